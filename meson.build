@@ -37,16 +37,11 @@ else
   dep_criterion = dependency('criterion', required: get_option('tests'))
 endif
 
-root = include_directories('.', 'broker')
+root = include_directories('.', 'proto', 'broker')
 
 # One static library for each folder, lowest first. A folder may include only the folders
 # named in its own meson.build; tests/include_directions checks this.
-# The client library needs wire/, and the broker's admin/ is a client.
-subdir('broker/base')
 subdir('proto')
-foreach folder : ['mailbox', 'replica', 'cluster', 'journal', 'rlog', 'wire']
-  subdir('broker' / folder)
-endforeach
 subdir('client')
 subdir('broker')
 if get_option('tests').allowed()

@@ -11,10 +11,10 @@
 
 #include "admin/admin.h"
 #include "amqp/amqp.h"
-#include "base/config.h"
+#include "config/config.h"
 #include "base/level.h"
 #include "base/log.h"
-#include "base/memory.h"
+#include "config/memory.h"
 #include "base/xalloc.h"
 #include "controller/controller.h"
 #include "gateway/gateway.h"
@@ -26,7 +26,7 @@
 #include "supervisor/ports.h"
 #include "supervisor/sandbox.h"
 #include "supervisor/supervisor.h"
-#include "wire/security.h"
+#include "peering/security.h"
 
 const char mailroom_release[] = MAILROOM_VERSION;
 

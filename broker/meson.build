@@ -1,5 +1,6 @@
 # lowest first: a folder may use those above it here, as its own file says
-foreach folder : ['supervisor', 'shard', 'gateway', 'controller', 'front', 'admin', 'amqp']
+foreach folder : ['config', 'mailbox', 'replica', 'cluster', 'journal', 'rlog', 'peering',
+    'supervisor', 'shard', 'gateway', 'controller', 'front', 'admin', 'amqp']
   subdir(folder)
 endforeach
 

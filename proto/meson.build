@@ -1,3 +1,5 @@
+subdir('base')
+
 batch = declare_dependency(
   link_with: static_library('batch', 'batch.c',
     include_directories: root, dependencies: [base, dep_xxhash], pic: true),
@@ -21,3 +23,5 @@ protocol = declare_dependency(
     dependencies: dep_protobuf, pic: true),
   sources: protocol_headers, include_directories: include_directories('.'),
   dependencies: dep_protobuf)
+
+subdir('wire')

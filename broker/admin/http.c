@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "admin/http_tls.h"
-#include "base/address.h"
+#include "config/address.h"
 #include "base/check.h"
 #include "base/xalloc.h"
 

@@ -6,7 +6,7 @@
 
 #include <gnutls/abstract.h>
 
-#include "base/key_texts.h"
+#include "config/key_texts.h"
 
 /* TLS 1.3 only. */
 #define HTTP_TLS_PRIORITIES "NORMAL:-VERS-ALL:+VERS-TLS1.3"

@@ -17,7 +17,7 @@
 #include "admin/metrics.h"
 #include "admin/page.h"
 #include "admin/processes.h"
-#include "base/address.h"
+#include "config/address.h"
 #include "base/certificate.h"
 #include "base/counters.h"
 #include "base/log.h"

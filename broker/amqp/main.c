@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "amqp/server.h"
-#include "base/address.h"
+#include "config/address.h"
 #include "base/log.h"
 #include "front/keyfile.h"
 

@@ -7,7 +7,7 @@
 #include <sys/types.h>
 
 #include "amqp/poller.h"
-#include "base/config.h"
+#include "config/config.h"
 #include "wire/tls.h"
 
 struct stream {

@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "base/mutation.h"
+#include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "cluster/control_private.h"
 

@@ -14,7 +14,7 @@
 #include "base/counters.h"
 #include "base/level.h"
 #include "base/log.h"
-#include "base/memory.h"
+#include "config/memory.h"
 #include "base/xalloc.h"
 #include "controller/process.h"
 #include "supervisor/node.h"

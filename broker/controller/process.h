@@ -12,7 +12,7 @@
 #include "wire/link.h"
 #include "wire/listener.h"
 #include "wire/loop.h"
-#include "wire/security.h"
+#include "peering/security.h"
 
 enum {
     PROCESS_CHECKPOINT_ENTRIES = 4096,

@@ -8,7 +8,7 @@
 #include <time.h>
 #include <utlist.h>
 
-#include "base/address.h"
+#include "config/address.h"
 #include "base/log.h"
 #include "base/login.h"
 #include "base/xalloc.h"

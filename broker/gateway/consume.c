@@ -18,7 +18,7 @@
 #include "base/crc.h"
 #include "base/level.h"
 #include "base/log.h"
-#include "base/mutation.h"
+#include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
 

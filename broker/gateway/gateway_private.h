@@ -17,7 +17,7 @@
 #include "wire/link.h"
 #include "wire/listener.h"
 #include "wire/loop.h"
-#include "wire/security.h"
+#include "peering/security.h"
 #include "wire/settings_message.h"
 
 enum {

@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/address.h"
+#include "config/address.h"
 #include "base/counters.h"
 #include "base/log.h"
 #include "base/login.h"

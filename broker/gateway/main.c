@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "base/memory.h"
+#include "config/memory.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
 #include "supervisor/child.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "base/mutation.h"
+#include "testing/mutation.h"
 #include "base/xalloc.h"
 
 /* The writes of a turn and the turns themselves are ordered by segment, so each segment is synced

@@ -6,7 +6,7 @@
 
 #include "base/check.h"
 #include "base/crc.h"
-#include "base/mutation.h"
+#include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "journal/recover_table.h"
 

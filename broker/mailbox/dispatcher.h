@@ -15,7 +15,7 @@
 #include "base/body.h"
 #include "base/check.h"
 #include "base/level.h"
-#include "base/mutation.h"
+#include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "mailbox/heap.h"
 #include "mailbox/ledger.h"

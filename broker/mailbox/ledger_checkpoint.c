@@ -17,7 +17,7 @@
 #include <utlist.h>
 
 #include "base/level.h"
-#include "base/mutation.h"
+#include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
 

@@ -12,7 +12,7 @@
  */
 #include <stdlib.h>
 
-#include "base/mutation.h"
+#include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "rlog/rlog.h"
 

@@ -18,7 +18,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "base/mutation.h"
+#include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "journal/format.h"
 

@@ -12,7 +12,7 @@
 #include "base/counters.h"
 #include "base/level.h"
 #include "base/log.h"
-#include "base/memory.h"
+#include "config/memory.h"
 #include "base/xalloc.h"
 #include "shard/process.h"
 #include "supervisor/node.h"

@@ -25,8 +25,8 @@
 #include <string.h>
 #include <sys/types.h>
 
-#include "base/config.h"
-#include "base/key_texts.h"
+#include "config/config.h"
+#include "config/key_texts.h"
 #include "base/units.h"
 
 struct child;

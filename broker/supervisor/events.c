@@ -5,7 +5,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "base/config.h"
+#include "config/config.h"
 
 static size_t put(struct event_bytes *out, size_t at, const char *text) {
     size_t size = strlen(text), room = sizeof out->texts - at - 1;

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/config.h"
+#include "config/config.h"
 #include "supervisor/spawn.h"
 
 enum { HANDOVER_MAGIC = 0x4f48524d, HANDOVER_ROW_BYTES_MAX = 65536 };

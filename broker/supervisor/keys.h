@@ -19,9 +19,9 @@
 
 #include <stddef.h>
 
-#include "base/config.h"
+#include "config/config.h"
 #include "base/err.h"
-#include "base/key_texts.h"
+#include "config/key_texts.h"
 
 enum { KEYS_FILE_BYTES_MAX = 256 * 1024 };
 

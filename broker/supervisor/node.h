@@ -16,7 +16,7 @@
 #ifndef MAILROOM_SUPERVISOR_NODE_H
 #define MAILROOM_SUPERVISOR_NODE_H
 
-#include "base/config.h"
+#include "config/config.h"
 #include "base/err.h"
 #include "supervisor/tree.h"
 

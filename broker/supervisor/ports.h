@@ -4,7 +4,7 @@
 #ifndef MAILROOM_SUPERVISOR_PORTS_H
 #define MAILROOM_SUPERVISOR_PORTS_H
 
-#include "base/config.h"
+#include "config/config.h"
 #include "base/err.h"
 
 enum { PORTS_WAIT_MS = 3000 };

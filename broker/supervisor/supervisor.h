@@ -8,7 +8,7 @@
 
 #include <stddef.h>
 
-#include "base/config.h"
+#include "config/config.h"
 #include "supervisor/tree.h"
 
 struct handover;

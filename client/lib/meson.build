@@ -16,10 +16,10 @@ mailroom = declare_dependency(link_with: libmailroom, include_directories: root)
 libmailroom_static = custom_target('libmailroom.a',
   input: libmailroom.extract_all_objects(recursive: false), output: 'libmailroom.a', depends: libmailroom,
   command: [find_program('one-object'), '@OUTPUT@', '@PRIVATE_DIR@', '@INPUT@',
-    meson.project_build_root() / 'broker/wire/libwire.a', meson.project_build_root() / 'proto/libprotocol.a',
-    meson.project_build_root() / 'proto/libbatch.a', meson.project_build_root() / 'broker/base/liblogin.a',
-    meson.project_build_root() / 'broker/base/libcertificate.a',
-    meson.project_build_root() / 'broker/base/libbase.a'],
+    meson.project_build_root() / 'proto/wire/libwire.a', meson.project_build_root() / 'proto/libprotocol.a',
+    meson.project_build_root() / 'proto/libbatch.a', meson.project_build_root() / 'proto/base/liblogin.a',
+    meson.project_build_root() / 'proto/base/libcertificate.a',
+    meson.project_build_root() / 'proto/base/libbase.a'],
   install: true, install_dir: get_option('libdir'), build_by_default: true)
 
 install_headers('../include/mailroom.h')

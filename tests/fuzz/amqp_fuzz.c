@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "amqp/content.h"
-#include "amqp/route.h"
+#include "amqp/v091/content.h"
+#include "amqp/v091/route.h"
 #include "fuzz.h"
 #include "unit/amqp/delivered.h"
 

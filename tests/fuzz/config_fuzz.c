@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Configuration files: refused with file, line and error text, or complete. */
-#include "base/config.h"
+#include "config/config.h"
 
 #include <string.h>
 

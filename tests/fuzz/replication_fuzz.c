@@ -6,7 +6,7 @@
 #include "base/body.h"
 #include "base/xalloc.h"
 #include "fuzz.h"
-#include "wire/replication.h"
+#include "peering/replication.h"
 
 static void appends(const Mr__Appends *m, struct body *body) {
     size_t at = 0;

@@ -13,7 +13,7 @@
 
 #include "base/body.h"
 #include "base/codec.h"
-#include "base/config.h"
+#include "config/config.h"
 #include "base/level.h"
 #include "base/log.h"
 #include "base/xalloc.h"

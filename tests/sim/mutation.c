@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The protocol rule that is disabled in this run: none, or in sim_mutated the one of --mutation. */
-#include "base/mutation.h"
+#include "testing/mutation.h"
 
 #include <stdio.h>
 #include <string.h>

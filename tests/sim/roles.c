@@ -12,7 +12,7 @@
 #include "base/check.h"
 #include "base/level.h"
 #include "base/log.h"
-#include "base/memory.h"
+#include "config/memory.h"
 #include "base/xalloc.h"
 #include "controller/controller.h"
 #include "gateway/gateway.h"

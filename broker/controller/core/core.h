@@ -17,9 +17,9 @@
 
 #include <string.h>
 
-#include "base/config.h"
+#include "config/config.h"
 #include "base/events.h"
-#include "base/key_texts.h"
+#include "config/key_texts.h"
 #include "base/rng.h"
 #include "cluster/control.h"
 #include "cluster/election.h"

@@ -19,7 +19,7 @@
 #include "base/body.h"
 #include "base/identity.h"
 #include "base/level.h"
-#include "base/mutation.h"
+#include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "controller/core/core.h"
 

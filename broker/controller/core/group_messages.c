@@ -7,7 +7,7 @@
 
 #include "base/xalloc.h"
 #include "controller/core/core.h"
-#include "wire/replication.h"
+#include "peering/replication.h"
 
 /* NULL: not connected. */
 static struct link *link_to(const struct controller *c, member_t to) {

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/address.h"
+#include "config/address.h"
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "controller/core/core.h"

@@ -7,7 +7,7 @@
 #include <utlist.h>
 
 #include "base/check.h"
-#include "base/mutation.h"
+#include "testing/mutation.h"
 #include "base/xalloc.h"
 
 /* Lend at least this part (1/8) of a consumer's credit at once, so that many small settlements do not

@@ -7,7 +7,7 @@
 #include <utlist.h>
 
 #include "base/check.h"
-#include "base/mutation.h"
+#include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "proto/batch.h"
 

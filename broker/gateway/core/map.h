@@ -23,7 +23,7 @@
 
 #include <uthash.h>
 
-#include "base/config.h"
+#include "config/config.h"
 #include "base/err.h"
 #include "base/settings.h"
 #include "base/units.h"

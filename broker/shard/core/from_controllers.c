@@ -10,7 +10,7 @@
 
 #include "base/xalloc.h"
 #include "shard/core/core.h"
-#include "wire/replication.h"
+#include "peering/replication.h"
 
 /* ---- reports ---- */
 

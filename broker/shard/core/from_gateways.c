@@ -11,9 +11,9 @@
 #include "base/body.h"
 #include "base/check.h"
 #include "base/counters.h"
-#include "base/fault.h"
+#include "testing/fault.h"
 #include "base/level.h"
-#include "base/mutation.h"
+#include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "shard/core/core.h"
 

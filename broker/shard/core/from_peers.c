@@ -8,10 +8,10 @@
 
 #include "base/check.h"
 #include "base/level.h"
-#include "base/mutation.h"
+#include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "shard/core/core.h"
-#include "wire/replication.h"
+#include "peering/replication.h"
 
 enum { FIRST_EPOCH = 1 };
 #define ANY_EPOCH UINT64_MAX /* a promise is lost: this copy confirms no leader */

@@ -6,7 +6,7 @@
 
 #include "base/body.h"
 #include "base/check.h"
-#include "base/fault.h"
+#include "testing/fault.h"
 #include "base/level.h"
 #include "base/xalloc.h"
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* AMQP 0-9-1 messages in a mailbox: conversion of properties to headers and back. */
-#include "amqp/content.h"
+#include "amqp/v091/content.h"
 
 #include <criterion/criterion.h>
 #include <string.h>

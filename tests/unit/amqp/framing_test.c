@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "amqp/framing.h"
+#include "amqp/v091/framing.h"
 
 #include <criterion/criterion.h>
 #include <string.h>

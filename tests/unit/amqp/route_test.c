@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "amqp/route.h"
+#include "amqp/v091/route.h"
 
 #include <criterion/criterion.h>
 #include <stdlib.h>

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/memory.h"
+#include "config/memory.h"
 #include "base/units.h"
 
 enum { PIECES = 1024, PIECE_BYTES = 64 << 10 }; /* 64 MiB */

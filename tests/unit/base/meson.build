@@ -7,7 +7,7 @@ foreach name, uses : {
   'err': [base],
   'certificate': [certificate],
   'body': [base],
-  'memory': [base],
+  'memory': [config],
   'counters': [base],
   'config': [config],
   'log': [base],

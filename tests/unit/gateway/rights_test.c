@@ -5,7 +5,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "base/key_texts.h"
+#include "config/key_texts.h"
 #include "base/login.h"
 #include "tunnel.h"
 #include "wire/hello.h"

@@ -12,7 +12,7 @@
 #include "wire/frames.h"
 #include "wire/listener.h"
 #include "wire/loop.h"
-#include "wire/security.h"
+#include "peering/security.h"
 
 enum { WORLD_SHARDS = 2, WORLD_PATH_BYTES = 96, WORLD_MAILBOX = 5, WORLD_P0 = 50, WORLD_P1 = 51 };
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The roles that a certificate allows, and the keys that a process accepts. */
-#include "wire/security.h"
+#include "peering/security.h"
 
 #include <criterion/criterion.h>
 #include <stdlib.h>

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "amqp/v091/framing.h"
+
+#include <string.h>
+
+#include "base/check.h"
+
+enum { METHOD_BYTES_MAX = 4096 /* of methods that this process sends */ };
+
+uint16_t framing_u16(const uint8_t *p) {
+    return (uint16_t)(p[0] << 8 | p[1]);
+}
+
+uint32_t framing_u32(const uint8_t *p) {
+    return (uint32_t)framing_u16(p) << 16 | framing_u16(p + 2);
+}
+
+uint64_t framing_u64(const uint8_t *p) {
+    return (uint64_t)framing_u32(p) << 32 | framing_u32(p + 4);
+}
+
+static void put_be16(uint8_t *p, uint16_t v) {
+    p[0] = (uint8_t)(v >> 8);
+    p[1] = (uint8_t)v;
+}
+
+static void put_be32(uint8_t *p, uint32_t v) {
+    put_be16(p, (uint16_t)(v >> 16));
+    put_be16(p + 2, (uint16_t)v);
+}
+
+int framing_read(const uint8_t *data, size_t size, size_t frame_max, struct framed *out) {
+    if (size < FRAMING_BYTES - 1)
+        return 0;
+    *out = (struct framed){data[0], framing_u16(data + 1), data + 7, framing_u32(data + 3)};
+    if (out->size > frame_max - FRAMING_BYTES)
+        return -1;
+    if (size < out->size + FRAMING_BYTES)
+        return 0;
+    return out->payload[out->size] == AMQP_FRAME_END ? (int)(out->size + FRAMING_BYTES) : -1;
+}
+
+/* Returns where the frame starts. Write its payload, then call end_frame. */
+static size_t begin_frame(struct encoder *out, uint8_t type, uint16_t channel) {
+    uint8_t start[FRAMING_BYTES - 1] = {type};
+    put_be16(start + 1, channel);
+    encode_raw(out, start, sizeof start);
+    return out->size - sizeof start;
+}
+
+static void end_frame(struct encoder *out, size_t begun) {
+    put_be32(out->data + begun + 3, (uint32_t)(out->size - begun - FRAMING_BYTES + 1));
+    encode_u8(out, AMQP_FRAME_END);
+}
+
+void framing_heartbeat(struct encoder *out) {
+    end_frame(out, begin_frame(out, AMQP_FRAME_HEARTBEAT, 0));
+}
+
+void framing_method(struct encoder *out, uint16_t channel, amqp_method_number_t method, void *fields) {
+    size_t begun = begin_frame(out, AMQP_FRAME_METHOD, channel);
+    encoder_reserve(out, METHOD_BYTES_MAX);
+    put_be32(out->data + out->size, method);
+    int size =
+        amqp_encode_method(method, fields, (amqp_bytes_t){METHOD_BYTES_MAX - 4, out->data + out->size + 4});
+    CHECK(size >= 0);
+    out->size += 4 + (size_t)size;
+    end_frame(out, begun);
+}
+
+void framing_content(struct encoder *out, uint16_t channel, size_t frame_max, const void *properties,
+                     size_t properties_size, const void *body, size_t size) {
+    uint8_t header[FRAMING_CONTENT_BYTES] = {0};
+    size_t begun = begin_frame(out, AMQP_FRAME_HEADER, channel), most = frame_max - FRAMING_BYTES;
+    put_be16(header, AMQP_BASIC_CLASS);
+    put_be32(header + 4, (uint32_t)((uint64_t)size >> 32));
+    put_be32(header + 8, (uint32_t)size);
+    encode_raw(out, header, sizeof header);
+    encode_raw(out, properties, properties_size);
+    end_frame(out, begun);
+    for (size_t at = 0, part; at < size; at += part) {
+        part = size - at < most ? size - at : most;
+        begun = begin_frame(out, AMQP_FRAME_BODY, channel);
+        encode_raw(out, (const uint8_t *)body + at, part);
+        end_frame(out, begun);
+    }
+}
+
+amqp_bytes_t framing_text(const char *text) {
+    return (amqp_bytes_t){strlen(text), (void *)(uintptr_t)text};
+}
+
+bool framing_copy(amqp_bytes_t from, char *out, size_t capacity) {
+    if (from.len >= capacity || (from.len && memchr(from.bytes, 0, from.len)))
+        return false;
+    if (from.len)
+        memcpy(out, from.bytes, from.len);
+    out[from.len] = 0;
+    return true;
+}

@@ -1,0 +1,291 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * AMQP 1.0 on one connection. The engine is a state machine without sockets: bytes go in, events and
+ * bytes come out.
+ *
+ * The engine only announces limits, so this process enforces them. Events can arrive before the login,
+ * because a client may send frames during it; they are ignored.
+ */
+#include "amqp/v10/engine.h"
+
+#include <proton/condition.h>
+#include <proton/connection.h>
+#include <proton/event.h>
+#include <proton/session.h>
+#include <proton/transport.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <utlist.h>
+
+#include "base/log.h"
+#include "base/xalloc.h"
+
+enum {
+    FRAME_BYTES_AT_FIRST = 4096, /* the engine decodes property maps into 70 times their size */
+    IDLE_MS = 120000             /* the client receives half of this value */
+};
+
+const char *engine_condition(int code) {
+    switch (code) {
+    case MR_ENOTFOUND:
+        return "amqp:not-found";
+    case MR_EDENIED:
+    case MR_ELOGIN:
+        return "amqp:unauthorized-access";
+    case MR_ETOOLARGE:
+        return "amqp:link:message-size-exceeded";
+    case MR_EINVALID:
+        return "amqp:invalid-field";
+    case MR_EFULL:
+    case MR_EDISKFULL:
+    case MR_ENOMEMORY:
+    case MR_EBUSY:
+        return "amqp:resource-limit-exceeded";
+    default:
+        return "amqp:internal-error";
+    }
+}
+
+void engine_refuse(pn_link_t *link, const char *condition, const char *text) {
+    pn_condition_t *c = pn_link_condition(link);
+    if (pn_link_state(link) & PN_LOCAL_CLOSED)
+        return;
+    if (pn_link_state(link) & PN_LOCAL_UNINIT)
+        pn_link_open(link);
+    pn_condition_set_name(c, condition);
+    pn_condition_set_description(c, text);
+    pn_link_close(link);
+}
+
+/* End the connection and send the reason to the client. */
+static void fail(struct engine *e, const char *condition, const char *text) {
+    pn_condition_t *c = pn_connection_condition(e->driver.connection);
+    if (pn_connection_state(e->driver.connection) & PN_LOCAL_CLOSED)
+        return;
+    log_info("closing the AMQP connection of %s: %s", e->connection->stream.peer, text);
+    pn_condition_set_name(c, condition);
+    pn_condition_set_description(c, text);
+    pn_connection_close(e->driver.connection);
+}
+
+/* ---- events ---- */
+
+static void on_open(struct engine *e) {
+    pn_connection_t *c = e->driver.connection;
+    struct connection *own = e->connection;
+    if (!own->server->logins)
+        own->client = server_anonymous(own->server); /* clients that skip SASL are anonymous too */
+    else if (!pn_transport_is_authenticated(e->driver.transport))
+        own->client = NULL;
+    if (!own->client) {
+        pn_connection_open(c);
+        fail(e, "amqp:unauthorized-access", "log in first");
+        return;
+    }
+    pn_transport_set_max_frame(e->driver.transport, CONNECTION_FRAME_BYTES);
+    pn_connection_set_container(c, own->server->config->node);
+    pn_data_put_symbol(pn_connection_offered_capabilities(c), pn_bytes(15, "ANONYMOUS-RELAY"));
+    pn_data_t *properties = pn_connection_properties(c);
+    pn_data_put_map(properties);
+    pn_data_enter(properties);
+    pn_data_put_symbol(properties, pn_bytes(7, "product"));
+    pn_data_put_string(properties, pn_bytes(8, "mailroom"));
+    pn_data_put_symbol(properties, pn_bytes(7, "version"));
+    pn_data_put_string(properties, pn_bytes(strlen(mailroom_release), mailroom_release));
+    pn_data_exit(properties);
+    pn_connection_open(c);
+    e->opened = true;
+}
+
+static void on_attach(struct engine *e, pn_link_t *link) {
+    if (++e->links > ENGINE_LINKS_MAX) {
+        fail(e, "amqp:resource-limit-exceeded", "too many links, at most 256 per connection");
+        return;
+    }
+    if (pn_link_is_sender(link))
+        consumer_open(e, link);
+    else
+        publisher_open(e, link);
+}
+
+static void on_detach(struct engine *e, pn_link_t *link, bool closed) {
+    void *context = pn_link_get_context(link);
+    pn_link_set_context(link, NULL);
+    if (context && pn_link_is_sender(link))
+        consumer_close(context, true);
+    else if (context)
+        publisher_close(context);
+    if (closed)
+        pn_link_close(link);
+    else
+        pn_link_detach(link);
+    e->links--;
+    pn_link_free(link);
+}
+
+static void on_session_end(struct engine *e, pn_session_t *session) {
+    pn_link_t *link = pn_link_head(e->driver.connection, 0), *next;
+    for (; link; link = next) {
+        next = pn_link_next(link, 0);
+        if (pn_link_session(link) == session)
+            on_detach(e, link, true);
+    }
+    pn_session_close(session);
+    pn_session_free(session);
+}
+
+static void on_delivery(pn_delivery_t *d) {
+    pn_link_t *link = pn_delivery_link(d);
+    void *context = pn_link_get_context(link);
+    if (context && pn_link_is_sender(link))
+        consumer_settle(context, d);
+    else if (context)
+        publisher_read(context);
+}
+
+static void handle_events(struct engine *e) {
+    pn_event_t *event;
+    while ((event = pn_connection_driver_next_event(&e->driver))) {
+        pn_event_type_t type = pn_event_type(event);
+        if (type == PN_CONNECTION_REMOTE_OPEN)
+            on_open(e);
+        else if (type == PN_TRANSPORT_ERROR)
+            e->broken = true;
+        else if (type == PN_CONNECTION_REMOTE_CLOSE)
+            pn_connection_close(e->driver.connection);
+        if (!e->opened)
+            continue;
+        switch (type) {
+        case PN_SESSION_REMOTE_OPEN:
+            pn_session_set_incoming_capacity(pn_event_session(event), ENGINE_SESSION_BYTES);
+            pn_session_open(pn_event_session(event));
+            break;
+        case PN_SESSION_REMOTE_CLOSE:
+            on_session_end(e, pn_event_session(event));
+            break;
+        case PN_LINK_REMOTE_OPEN:
+            on_attach(e, pn_event_link(event));
+            break;
+        case PN_LINK_REMOTE_CLOSE:
+        case PN_LINK_REMOTE_DETACH:
+            on_detach(e, pn_event_link(event), type == PN_LINK_REMOTE_CLOSE);
+            break;
+        case PN_DELIVERY:
+            on_delivery(pn_event_delivery(event));
+            break;
+        default:
+            break;
+        }
+    }
+}
+
+/* ---- turns ---- */
+
+/* Limits the memory for messages without a receipt. */
+static bool is_paused(const struct engine *e) {
+    for (const struct publisher *p = e->publishers; p; p = p->next)
+        if (p->stuck)
+            return true;
+    return e->connection->unstored >= CONNECTION_UNSTORED_BYTES;
+}
+
+static void read_all(struct engine *e) {
+    struct stream *s = &e->connection->stream;
+    handle_events(e);
+    while (!is_paused(e)) {
+        pn_rwbytes_t to = pn_connection_driver_read_buffer_sized(&e->driver, CONNECTION_FRAME_BYTES);
+        size_t n = to.size ? stream_read(s, to.start, to.size) : 0;
+        if (n == 0)
+            break;
+        pn_connection_driver_read_done(&e->driver, n);
+        handle_events(e);
+    }
+    if (s->ended) {
+        pn_connection_driver_read_close(&e->driver);
+        handle_events(e);
+    }
+}
+
+/* True: the stream accepts no more now. */
+static bool write_all(struct engine *e) {
+    struct stream *s = &e->connection->stream;
+    for (;;) {
+        handle_events(e);
+        pn_bytes_t from = pn_connection_driver_write_buffer(&e->driver);
+        if (from.size == 0)
+            return false;
+        size_t n = stream_write(s, from.start, from.size);
+        if (s->failed) {
+            pn_connection_driver_write_close(&e->driver);
+            handle_events(e);
+            return false;
+        }
+        pn_connection_driver_write_done(&e->driver, n);
+        if (n < from.size)
+            return true;
+    }
+}
+
+static void engine_turn(struct connection *c) {
+    struct engine *e = c->state;
+    read_all(e);
+    /* The engine sends heartbeats and ends connections that are silent. Until the login, the timer is the
+     * login's deadline. */
+    int64_t next =
+        e->opened ? pn_transport_tick(e->driver.transport, loop_now(c->server->loop) / USEC_MS) : 0;
+    if (next)
+        connection_wake(c, next * USEC_MS);
+    struct publisher *p, *next_publisher;
+    DL_FOREACH_SAFE(e->publishers, p, next_publisher)
+    publisher_turn(p);
+    struct consumer *k, *next_consumer;
+    DL_FOREACH_SAFE(e->consumers, k, next_consumer)
+    consumer_turn(k);
+    bool blocked = write_all(e);
+    if (pn_connection_driver_finished(&e->driver) || c->stream.failed || (e->broken && !blocked))
+        connection_end(c);
+    else
+        stream_wait(&c->stream, !is_paused(e), blocked);
+}
+
+static void *engine_open(struct connection *c) {
+    struct engine *e = xcalloc(1, sizeof *e);
+    e->connection = c;
+    pn_connection_driver_init(&e->driver, NULL, NULL);
+    pn_transport_t *t = e->driver.transport;
+    pn_transport_set_server(t);
+    pn_transport_require_auth(t, c->server->logins);
+    pn_transport_set_max_frame(t, FRAME_BYTES_AT_FIRST);
+    pn_transport_set_channel_max(t, ENGINE_SESSIONS_MAX - 1);
+    pn_transport_set_idle_timeout(t, IDLE_MS);
+    sasl_open(e);
+    handle_events(e);
+    pn_rwbytes_t to = pn_connection_driver_read_buffer_sized(&e->driver, CONNECTION_FRAME_BYTES);
+    memcpy(to.start, c->greeting, sizeof c->greeting);
+    pn_connection_driver_read_done(&e->driver, sizeof c->greeting);
+    return e;
+}
+
+static void engine_close(struct connection *c) {
+    struct engine *e = c->state;
+    bool clean = pn_connection_state(e->driver.connection) & PN_REMOTE_CLOSED;
+    while (e->publishers)
+        publisher_close(e->publishers);
+    while (e->consumers)
+        consumer_close(e->consumers, clean);
+    pn_connection_driver_destroy(&e->driver);
+    incoming_free(&e->incoming);
+    free(e);
+}
+
+const struct protocol protocol_1 = {.greeting = {'A', 'M', 'Q', 'P', 0, 1, 0, 0},
+                                    .compared = 6,
+                                    .open = engine_open,
+                                    .turn = engine_turn,
+                                    .close = engine_close};
+const struct protocol protocol_1_sasl = {.greeting = {'A', 'M', 'Q', 'P', 3, 1, 0, 0},
+                                         .compared = 6,
+                                         .open = engine_open,
+                                         .turn = engine_turn,
+                                         .close = engine_close};

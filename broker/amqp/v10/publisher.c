@@ -1,0 +1,248 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Messages from an AMQP 1.0 client. A message gets its outcome when the cluster has stored it:
+ *
+ *   stored                                 accepted
+ *   no leader, or busy, until the deadline released: send it again
+ *   it may have been stored                modified, delivery-failed
+ *   refused                                rejected, with the reason
+ */
+#include <proton/condition.h>
+#include <proton/disposition.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <utlist.h>
+
+#include "amqp/v10/engine.h"
+#include "base/check.h"
+#include "base/xalloc.h"
+
+/* A message that is being published. */
+struct publication {
+    struct transit transit;
+    struct publication *prev, *next; /* in publisher.first */
+    struct publisher *publisher;     /* NULL: its link has ended */
+    pn_delivery_t *delivery;         /* NULL: the client wants no outcome */
+    bool done;
+};
+
+/* ---- results ---- */
+
+static void send_outcome(struct publisher *p, const struct publication *m) {
+    pn_delivery_t *d = m->delivery;
+    const mr_error *e = m->transit.error;
+    if (!d) {
+        if (e) /* the only way to report the reason */
+            engine_refuse(p->link, engine_condition(e->code), e->text);
+        return;
+    }
+    /* the client should not retry at once */
+    bool full = e && (e->code == MR_EFULL || e->code == MR_EDISKFULL || e->code == MR_ENOMEMORY);
+    if (!e) {
+        pn_delivery_update(d, PN_ACCEPTED);
+    } else if (e->advice == MR_RETRYABLE && !full) {
+        pn_delivery_update(d, PN_RELEASED);
+    } else if (e->advice == MR_MAYBE) {
+        pn_disposition_set_failed(pn_delivery_local(d), true);
+        pn_delivery_update(d, PN_MODIFIED);
+    } else {
+        pn_condition_t *c = pn_disposition_condition(pn_delivery_local(d));
+        pn_condition_set_name(c, engine_condition(e->code));
+        pn_condition_set_description(c, e->text);
+        pn_delivery_update(d, PN_REJECTED);
+    }
+    pn_delivery_set_context(d, NULL);
+    pn_delivery_settle(d);
+}
+
+static void publication_free(struct publication *m) {
+    free(m->transit.error);
+    free(m);
+}
+
+static void on_decided(struct transit *t) {
+    struct publication *m = (struct publication *)t;
+    m->done = true;
+    if (m->publisher)
+        m->publisher->decided++;
+    else
+        publication_free(m);
+}
+
+/* ---- messages ---- */
+
+/* A message that cannot be published at all. */
+static void refuse_message(struct publisher *p, struct publication *m, int code, const char *text) {
+    m->transit.error = xcalloc(1, sizeof *m->transit.error);
+    m->transit.error->code = code;
+    snprintf(m->transit.error->text, sizeof m->transit.error->text, "%s", text);
+    m->done = true;
+    p->decided++;
+}
+
+/* False: the client library has no space now. */
+static bool publish(struct publisher *p, pn_delivery_t *d) {
+    struct connection *c = p->engine->connection;
+    struct incoming *in = &p->engine->incoming;
+    struct publication *m = xcalloc(1, sizeof *m);
+    struct address to = p->address;
+    mr_error error;
+    m->transit.decided = on_decided;
+    m->publisher = p;
+    m->delivery = pn_delivery_settled(d) ? NULL : d;
+    const char *wrong = incoming_parse(in, p->message, p->size);
+    if (wrong) {
+        refuse_message(p, m, MR_EINVALID, wrong);
+    } else if (!to.mailbox[0] && !(in->to && address_of(in->to, in->to_size, &to))) {
+        refuse_message(p, m, MR_ENOTFOUND, "the property 'to' is not the name of a mailbox");
+    } else if (connection_publish(c, &m->transit, to.mailbox, &in->publication, &error) == MR_EBUSY) {
+        publication_free(m);
+        return false;
+    } else if (error.code) {
+        refuse_message(p, m, error.code, error.text);
+    }
+    DL_APPEND(p->first, m);
+    p->waiting++;
+    return true;
+}
+
+/* True: the message is complete. */
+static bool receive(struct publisher *p, pn_delivery_t *d) {
+    size_t most = p->engine->connection->server->config->message_bytes_max + MESSAGE_HEAD_BYTES_MAX;
+    size_t pending = pn_delivery_pending(d);
+    if (p->size + pending > most) {
+        engine_refuse(p->link, "amqp:link:message-size-exceeded",
+                      "the message is larger than the cluster accepts");
+        return false;
+    }
+    xgrow(&p->message, &p->capacity, p->size + pending, 1);
+    ssize_t n = pending ? pn_link_recv(p->link, (char *)p->message + p->size, pending) : 0;
+    p->size += n > 0 ? (size_t)n : 0;
+    return !pn_delivery_partial(d);
+}
+
+/* Publish the complete message. False: the link is stuck. */
+static bool publish_complete(struct publisher *p, pn_delivery_t *d) {
+    p->stuck = !publish(p, d);
+    if (p->stuck) {
+        connection_wake(p->engine->connection,
+                        loop_now(p->engine->connection->server->loop) + CONNECTION_RETRY_USEC);
+        return false;
+    }
+    p->size = 0;
+    pn_link_advance(p->link);
+    if (pn_delivery_settled(d))
+        pn_delivery_settle(d);
+    return true;
+}
+
+void publisher_read(struct publisher *p) {
+    pn_delivery_t *d;
+    while (!p->stuck && !(pn_link_state(p->link) & PN_LOCAL_CLOSED) && (d = pn_link_current(p->link)) &&
+           pn_delivery_readable(d)) {
+        if (pn_link_remote_credit(p->link) < 0) {
+            engine_refuse(p->link, "amqp:link:transfer-limit-exceeded",
+                          "more messages than the credit allows");
+        } else if (pn_delivery_aborted(d)) {
+            p->size = 0;
+            pn_delivery_settle(d);
+        } else if (!receive(p, d) || !publish_complete(p, d)) {
+            return;
+        }
+    }
+}
+
+/* ---- the link ---- */
+
+void publisher_turn(struct publisher *p) {
+    struct publication *m, *next;
+    if (p->stuck && publish_complete(p, pn_link_current(p->link)))
+        publisher_read(p);
+    /* Send the outcomes in the order of arrival, so that the engine can merge them. */
+    DL_FOREACH_SAFE(p->first, m, next) {
+        if (p->decided == 0)
+            break;
+        if (!m->done)
+            continue;
+        DL_DELETE(p->first, m);
+        p->decided--;
+        p->waiting--;
+        send_outcome(p, m);
+        publication_free(m);
+    }
+    int credit = pn_link_credit(p->link), wanted = ENGINE_WINDOW - (int)p->waiting;
+    if (!p->lookup && credit < wanted / 2)
+        pn_link_flow(p->link, wanted - credit);
+}
+
+static void grant(struct publisher *p) {
+    pn_terminus_copy(pn_link_source(p->link), pn_link_remote_source(p->link));
+    pn_terminus_copy(pn_link_target(p->link), pn_link_remote_target(p->link));
+    pn_link_set_snd_settle_mode(p->link, pn_link_remote_snd_settle_mode(p->link));
+    pn_link_set_max_message_size(p->link, p->engine->connection->server->config->message_bytes_max);
+    pn_link_open(p->link);
+}
+
+static void on_found(struct loop_event *event) {
+    struct reply *r = (struct reply *)event;
+    struct publisher *p = r->owner;
+    if (p) {
+        p->lookup = NULL;
+        if (r->error.code)
+            engine_refuse(p->link, engine_condition(r->error.code), r->error.text);
+        else if (!(pn_link_state(p->link) & PN_LOCAL_CLOSED))
+            grant(p);
+    }
+    reply_free(r);
+}
+
+static void post_found(void *reply, const mr_error *error) {
+    reply_post(reply, error);
+}
+
+void publisher_open(struct engine *e, pn_link_t *link) {
+    pn_terminus_t *target = pn_link_remote_target(link);
+    const char *name = pn_terminus_get_address(target);
+    struct address address = {0};
+    mr_error error;
+    if (pn_terminus_get_type(target) == PN_COORDINATOR) {
+        engine_refuse(link, "amqp:not-implemented", "there are no transactions");
+        return;
+    }
+    if (pn_terminus_is_dynamic(target) ||
+        (name && (!address_of(name, strlen(name), &address) || address.subscription[0]))) {
+        engine_refuse(link, "amqp:not-found", "expected the name of a mailbox as target");
+        return;
+    }
+    struct publisher *p = xcalloc(1, sizeof *p);
+    p->engine = e;
+    p->link = link;
+    p->address = address;
+    pn_link_set_context(link, p);
+    DL_APPEND(e->publishers, p);
+    if (!name) { /* each message has its own address */
+        grant(p);
+        return;
+    }
+    p->lookup = reply_new(e->connection, p, on_found);
+    if (mr_mailbox_find_async(e->connection->client, address.mailbox, MR_TIMEOUT_DEFAULT, post_found,
+                              p->lookup, &error) != MR_OK)
+        reply_post(p->lookup, &error);
+}
+
+void publisher_close(struct publisher *p) {
+    struct publication *m, *next;
+    DL_FOREACH_SAFE(p->first, m, next) {
+        m->publisher = NULL;
+        m->delivery = NULL;
+        if (m->done)
+            publication_free(m);
+    }
+    if (p->lookup)
+        p->lookup->owner = NULL;
+    DL_DELETE(p->engine->publishers, p);
+    free(p->message);
+    free(p);
+}

@@ -1,0 +1,446 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * libyaml loads the document. read_mapping walks through it with the tables of keys below; each key
+ * has a function that reads its value. Then config_rules.c checks rules that concern several keys. An
+ * error is recorded with its line, and reading continues, so that all errors are reported at once.
+ */
+#include "config/config_private.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "config/address.h"
+#include "base/settings.h"
+#include "base/xalloc.h"
+
+enum { CONFIG_ERROR_BYTES_MAX = 320 };
+
+typedef enum err (*read_value)(struct reader *r, const yaml_node_t *value, void *field);
+
+struct key {
+    const char *name;
+    read_value read;
+    size_t offset; /* of the field in struct config */
+    enum section section;
+};
+
+enum err config_refuse(struct reader *r, size_t line, const char *format, ...) {
+    struct config_errors *e = r->errors;
+    char text[CONFIG_ERROR_BYTES_MAX];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    int n = snprintf(e->text + e->size, sizeof e->text - e->size, "%s%s:%zu: %s%s%s", e->size ? "\n" : "",
+                     r->file, line, r->key ? r->key : "", r->key ? ": " : "", text);
+    e->size += (size_t)n;
+    if (e->size >= sizeof e->text)
+        e->size = sizeof e->text - 1;
+    return ERR_INVALID;
+}
+
+/* ---- values ---- */
+
+/* The text of a scalar; NULL if it is not a scalar, is empty or contains a NUL. */
+static const char *scalar(const yaml_node_t *node) {
+    if (node->type != YAML_SCALAR_NODE || node->data.scalar.length == 0)
+        return NULL;
+    const char *text = (const char *)node->data.scalar.value;
+    return strlen(text) == node->data.scalar.length ? text : NULL;
+}
+
+/* The value as written in the file, for an error text; valid until the next call. */
+static const char *value_text(struct reader *r, const yaml_node_t *node) {
+    if (node->type == YAML_MAPPING_NODE)
+        return "a mapping";
+    if (node->type == YAML_SEQUENCE_NODE)
+        return "a list";
+    const char *text = scalar(node);
+    if (!text)
+        return "an empty value";
+    snprintf(r->shown, sizeof r->shown, "'%.80s'", text);
+    return r->shown;
+}
+
+static enum err read_name(struct reader *r, const yaml_node_t *value, void *field) {
+    const char *text = scalar(value);
+    if (!text || !name_valid(text) || strlen(text) > CONFIG_NAME_BYTES_MAX)
+        return REFUSE(r, value, "%s is not a valid name, expected 1 to %d characters from A-Z a-z 0-9 . _ -",
+                      value_text(r, value), CONFIG_NAME_BYTES_MAX);
+    strcpy(field, text);
+    return ERR_OK;
+}
+
+static enum err read_path(struct reader *r, const yaml_node_t *value, void *field) {
+    const char *text = scalar(value);
+    if (!text || strlen(text) > CONFIG_PATH_BYTES_MAX)
+        return REFUSE(r, value, "%s is not a valid path, expected 1 to %d bytes", value_text(r, value),
+                      CONFIG_PATH_BYTES_MAX);
+    strcpy(field, text);
+    return ERR_OK;
+}
+
+static enum err read_address(struct reader *r, const yaml_node_t *value, void *field) {
+    const char *text = scalar(value);
+    if (!text || !address_parse(text, field))
+        return REFUSE(r, value, "%s is not a valid address, expected host:port with a port from 1 to 65535",
+                      value_text(r, value));
+    return ERR_OK;
+}
+
+static enum err read_duration(struct reader *r, const yaml_node_t *value, void *field) {
+    const char *text = scalar(value);
+    if (!text || !duration_parse(text, field))
+        return REFUSE(r, value,
+                      "%s is not a duration, expected a number with a unit (ms, s, m, h or d), like 500ms",
+                      value_text(r, value));
+    return ERR_OK;
+}
+
+static enum err read_size(struct reader *r, const yaml_node_t *value, void *field) {
+    const char *text = scalar(value);
+    if (!text || !size_parse(text, field))
+        return REFUSE(r, value,
+                      "%s is not a size, expected a number of bytes or one with KiB, MiB or GiB, like 64MiB",
+                      value_text(r, value));
+    return ERR_OK;
+}
+
+static enum err read_shards(struct reader *r, const yaml_node_t *value, void *field) {
+    const char *text = scalar(value);
+    unsigned *shards = field;
+    char *end = NULL;
+    *shards = 0;
+    if (text && strcmp(text, "auto") == 0)
+        return ERR_OK;
+    long n = text && text[0] >= '0' && text[0] <= '9' ? strtol(text, &end, 10) : 0;
+    if (n < 1 || n > CONFIG_SHARDS_MAX || *end)
+        return REFUSE(r, value, "%s is not a valid number of shards, expected auto or 1 to %d",
+                      value_text(r, value), CONFIG_SHARDS_MAX);
+    *shards = (unsigned)n;
+    return ERR_OK;
+}
+
+static enum err read_log_level(struct reader *r, const yaml_node_t *value, void *field) {
+    const char *text = scalar(value);
+    if (!text || !log_level_parse(text, field))
+        return REFUSE(r, value, "%s is not valid, expected debug, info, warn or error", value_text(r, value));
+    return ERR_OK;
+}
+
+static enum err read_role_level(struct reader *r, const yaml_node_t *value, void *field) {
+    enum log_level level = LOG_INFO;
+    enum err e = read_log_level(r, value, &level);
+    *(uint8_t *)field = (uint8_t)(1 + level);
+    return e;
+}
+
+static enum err read_tls_mode(struct reader *r, const yaml_node_t *value, void *field) {
+    static const char *const words[] = {
+        [TLS_REQUIRE] = "require", [TLS_PREFER] = "prefer", [TLS_ALLOW] = "allow"};
+    const char *text = scalar(value);
+    for (unsigned i = 0; text && i < sizeof words / sizeof words[0]; i++)
+        if (strcmp(text, words[i]) == 0) {
+            *(enum tls_mode *)field = (enum tls_mode)i;
+            return ERR_OK;
+        }
+    return REFUSE(r, value, "%s is not valid, expected allow, prefer or require", value_text(r, value));
+}
+
+static enum err read_log_format(struct reader *r, const yaml_node_t *value, void *field) {
+    const char *text = scalar(value);
+    if (!text || !log_format_parse(text, field))
+        return REFUSE(r, value, "%s is not valid, expected text or json", value_text(r, value));
+    return ERR_OK;
+}
+
+static enum err read_bool(struct reader *r, const yaml_node_t *value, void *field) {
+    const char *text = scalar(value);
+    bool yes = text && strcmp(text, "true") == 0;
+    if (!yes && (!text || strcmp(text, "false") != 0))
+        return REFUSE(r, value, "%s is not valid, expected true or false", value_text(r, value));
+    *(bool *)field = yes;
+    return ERR_OK;
+}
+
+/* ---- mappings ---- */
+
+static yaml_node_t *node_at(struct reader *r, int index) {
+    return yaml_document_get_node(&r->document, index);
+}
+
+const yaml_node_t *config_find(struct reader *r, const yaml_node_t *mapping, const char *name) {
+    if (!mapping || mapping->type != YAML_MAPPING_NODE)
+        return NULL;
+    for (yaml_node_pair_t *p = mapping->data.mapping.pairs.start; p < mapping->data.mapping.pairs.top; p++) {
+        const char *text = scalar(node_at(r, p->key));
+        if (text && strcmp(text, name) == 0)
+            return node_at(r, p->value);
+    }
+    return NULL;
+}
+
+/* Read the key's text; refuse duplicates. */
+static enum err read_key(struct reader *r, const yaml_node_t *mapping, const yaml_node_pair_t *pair,
+                         const char **text) {
+    const yaml_node_t *key = node_at(r, pair->key);
+    *text = scalar(key);
+    if (!*text)
+        return REFUSE(r, key, "%s is not valid here, expected a key", value_text(r, key));
+    const yaml_node_pair_t *first = mapping->data.mapping.pairs.start;
+    for (; first < pair; first++) {
+        const char *other = scalar(node_at(r, first->key));
+        if (other && strcmp(other, *text) == 0)
+            return REFUSE(r, key, "duplicate key '%.80s', already defined in line %zu", *text,
+                          line_of(node_at(r, first->key)));
+    }
+    return ERR_OK;
+}
+
+static enum err read_pair(struct reader *r, const yaml_node_t *mapping, const yaml_node_pair_t *pair,
+                          const struct key *keys) {
+    const char *name;
+    enum err e = read_key(r, mapping, pair, &name);
+    if (e)
+        return e;
+    const struct key *k = keys;
+    while (k->name && strcmp(k->name, name) != 0)
+        k++;
+    if (!k->name) {
+        const yaml_node_t *key = node_at(r, pair->key);
+        char expected[160] = "";
+        for (size_t n = 0; keys->name && n < sizeof expected; keys++)
+            n += (size_t)snprintf(expected + n, sizeof expected - n, "%s%s", n ? ", " : "", keys->name);
+        return REFUSE(r, key, "unknown key %.64s, expected one of %s", value_text(r, key), expected);
+    }
+    const char *outer = r->key;
+    r->key = k->name;
+    e = k->read(r, node_at(r, pair->value), (char *)r->out + k->offset);
+    r->key = outer;
+    if (e)
+        r->wrong |= k->section;
+    return e;
+}
+
+static enum err read_mapping(struct reader *r, const yaml_node_t *node, const struct key *keys) {
+    if (node->type != YAML_MAPPING_NODE)
+        return REFUSE(r, node, "%s is not valid, expected keys with values", value_text(r, node));
+    enum err result = ERR_OK;
+    for (yaml_node_pair_t *p = node->data.mapping.pairs.start; p < node->data.mapping.pairs.top; p++) {
+        enum err e = read_pair(r, node, p, keys);
+        result = e ? e : result;
+    }
+    return result;
+}
+
+/* initial: { n1: 127.0.0.1:7410, ... }: keys are names, values addresses. */
+static enum err read_initial(struct reader *r, const yaml_node_t *value, void *field) {
+    if (value->type != YAML_MAPPING_NODE)
+        return REFUSE(r, value,
+                      "%s is not valid, expected node names with addresses: { n1: host:port, n2: host:port }",
+                      value_text(r, value));
+    yaml_node_pair_t *start = value->data.mapping.pairs.start;
+    size_t count = (size_t)(value->data.mapping.pairs.top - start);
+    if (count == 0 || count > CONFIG_NODES_MAX)
+        return REFUSE(r, value, "%zu nodes, expected 1 to %d", count, CONFIG_NODES_MAX);
+    struct config_node *nodes = r->out->initial = xcalloc(count, sizeof *nodes);
+    r->out->initial_count = count;
+    enum err result = ERR_OK;
+    for (size_t i = 0; i < count; i++) {
+        const char *name;
+        enum err e = read_key(r, value, start + i, &name);
+        if (!e)
+            e = read_name(r, node_at(r, start[i].key), nodes[i].name);
+        if (!e)
+            e = read_address(r, node_at(r, start[i].value), &nodes[i].address);
+        result = e ? e : result;
+    }
+    return result;
+}
+
+static enum err read_join(struct reader *r, const yaml_node_t *value, void *field) {
+    if (value->type != YAML_SEQUENCE_NODE)
+        return REFUSE(r, value, "%s is not valid, expected a list of addresses: [host:port, host:port]",
+                      value_text(r, value));
+    yaml_node_item_t *start = value->data.sequence.items.start;
+    size_t count = (size_t)(value->data.sequence.items.top - start);
+    if (count == 0 || count > CONFIG_NODES_MAX)
+        return REFUSE(r, value, "%zu addresses, expected 1 to %d", count, CONFIG_NODES_MAX);
+    r->out->join = xcalloc(count, sizeof *r->out->join);
+    r->out->join_count = count;
+    enum err result = ERR_OK;
+    for (size_t i = 0; i < count; i++) {
+        enum err e = read_address(r, node_at(r, start[i]), &r->out->join[i]);
+        result = e ? e : result;
+    }
+    return result;
+}
+
+#define FIELD(name) offsetof(struct config, name)
+
+/* read_NAME for a mapping with the keys NAME_keys. */
+#define READER(name)                                                                                         \
+    static enum err read_##name(struct reader *r, const yaml_node_t *value, void *field) {                   \
+        return read_mapping(r, value, name##_keys);                                                          \
+    }
+
+static const struct key listen_keys[] = {{"client", read_address, FIELD(listen_client)},
+                                         {"cluster", read_address, FIELD(listen_cluster)},
+                                         {"admin", read_address, FIELD(listen_admin)},
+                                         {"amqp", read_address, FIELD(listen_amqp)},
+                                         {0}};
+static const struct key advertise_keys[] = {{"client", read_address, FIELD(advertise_client)},
+                                            {"cluster", read_address, FIELD(advertise_cluster)},
+                                            {"admin", read_address, FIELD(advertise_admin)},
+                                            {0}};
+static const struct key cluster_keys[] = {
+    {"name", read_name, FIELD(cluster)}, {"initial", read_initial}, {"join", read_join}, {0}};
+static const struct key failure_keys[] = {{"heartbeat", read_duration, FIELD(heartbeat)},
+                                          {"timeout", read_duration, FIELD(timeout)},
+                                          {"replace_after", read_duration, FIELD(replace_after)},
+                                          {"rebuild_grace", read_duration, FIELD(rebuild_grace)},
+                                          {"watchdog", read_duration, FIELD(watchdog)},
+                                          {0}};
+static const struct key limits_keys[] = {{"message", read_size, FIELD(message_bytes_max)},
+                                         {"memory", read_size, FIELD(memory_bytes_max)},
+                                         {"segment", read_size, FIELD(segment_bytes)},
+                                         {0}};
+
+static const struct key tls_clients_keys[] = {
+    {"certificate", read_path, FIELD(tls_certificate)}, {"key", read_path, FIELD(tls_key)}, {0}};
+
+static const struct key log_keys[] = {
+#define X(role) {#role, read_role_level, FIELD(log.levels[LOG_ROLE_##role])},
+    {"level", read_log_level, FIELD(log.level)},
+    {"format", read_log_format, FIELD(log.format)},
+    LOG_ROLES(X){0}};
+#undef X
+
+READER(tls_clients)
+
+static const struct key tls_keys[] = {{"folder", read_path, FIELD(tls_folder)},
+                                      {"mode", read_tls_mode, FIELD(tls_mode)},
+                                      {"clients", read_tls_clients},
+                                      {0}};
+
+READER(tls)
+READER(listen)
+READER(advertise)
+READER(cluster)
+READER(failure)
+READER(limits)
+
+/* `log: warn` is short for `log: { level: warn }`. */
+static enum err read_log(struct reader *r, const yaml_node_t *value, void *field) {
+    return value->type == YAML_MAPPING_NODE ? read_mapping(r, value, log_keys)
+                                            : read_log_level(r, value, &r->out->log.level);
+}
+
+static const struct key root_keys[] = {{"node", read_name, FIELD(node), SECTION_NODE},
+                                       {"data", read_path, FIELD(data), SECTION_DATA},
+                                       {"run", read_path, FIELD(run), SECTION_RUN},
+                                       {"upgrade_from", read_path, FIELD(upgrade_from)},
+                                       {"listen", read_listen, 0, SECTION_LISTEN},
+                                       {"advertise", read_advertise, 0, SECTION_ADVERTISE},
+                                       {"shards", read_shards, FIELD(shards), SECTION_SHARDS},
+                                       {"cluster", read_cluster, 0, SECTION_CLUSTER},
+                                       {"failure", read_failure, 0, SECTION_FAILURE},
+                                       {"limits", read_limits, 0, SECTION_LIMITS},
+                                       {"tls", read_tls, 0, SECTION_TLS},
+                                       {"sandbox", read_bool, FIELD(sandbox)},
+                                       {"insecure", read_bool, FIELD(insecure), SECTION_INSECURE},
+                                       {"log", read_log},
+                                       {0}};
+
+static void config_defaults(struct config *out) {
+    *out = (struct config){.heartbeat = 100 * USEC_MS,
+                           .timeout = 600 * USEC_MS,
+                           .replace_after = 30 * USEC_S,
+                           .rebuild_grace = 30 * USEC_S,
+                           .watchdog = 2 * USEC_S,
+                           .message_bytes_max = 8 * MIB,
+                           .memory_bytes_max = GIB,
+                           .segment_bytes = 64 * MIB,
+                           .cluster = "mailroom",
+                           .sandbox = true,
+                           .log.level = LOG_INFO};
+    address_parse("127.0.0.1:7400", &out->listen_client);
+    address_parse("127.0.0.1:7410", &out->listen_cluster);
+    address_parse("127.0.0.1:7480", &out->listen_admin);
+
+    const char *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
+    int n = 0;
+    if (state && state[0] == '/')
+        n = snprintf(out->data, sizeof out->data, "%s/mailroom", state);
+    else if (geteuid() == 0)
+        n = snprintf(out->data, sizeof out->data, "/var/lib/mailroom");
+    else if (home && home[0] == '/')
+        n = snprintf(out->data, sizeof out->data, "%s/.local/state/mailroom", home);
+    if (n <= 0 || n > CONFIG_PATH_BYTES_MAX)
+        out->data[0] = 0; /* the environment does not determine the folder */
+}
+
+/* ---- the document ---- */
+
+static enum err yaml_error(struct reader *r, const yaml_parser_t *parser) {
+    return config_refuse(r, parser->problem_mark.line + 1, "not valid YAML (%s)",
+                         parser->problem ? parser->problem : "unreadable");
+}
+
+/* Load the only document into r->document; delete it after ERR_OK. */
+static enum err load(struct reader *r, yaml_parser_t *parser) {
+    if (!yaml_parser_load(parser, &r->document))
+        return yaml_error(r, parser);
+    enum err e = ERR_OK;
+    if (!yaml_document_get_root_node(&r->document))
+        e = config_refuse(r, 1, "the file is empty, expected keys with values");
+    yaml_document_t second;
+    if (!e && !yaml_parser_load(parser, &second))
+        e = yaml_error(r, parser);
+    else if (!e) {
+        const yaml_node_t *more = yaml_document_get_root_node(&second);
+        if (more)
+            e = REFUSE(r, more, "the file has a second YAML document, expected only one");
+        yaml_document_delete(&second);
+    }
+    if (e)
+        yaml_document_delete(&r->document);
+    return e;
+}
+
+enum err config_parse(const char *file_name, const void *text, size_t size, struct config *out,
+                      struct config_errors *errors) {
+    struct reader r = {.file = file_name, .errors = errors, .out = out};
+    *out = (struct config){0};
+    errors->size = 0;
+    errors->text[0] = 0;
+    if (size > CONFIG_FILE_BYTES_MAX)
+        return config_refuse(&r, 1, "the file has %zu bytes, expected at most %d", size,
+                             CONFIG_FILE_BYTES_MAX);
+    yaml_parser_t parser;
+    if (!yaml_parser_initialize(&parser))
+        return config_refuse(&r, 1, "out of memory in the YAML parser");
+    yaml_parser_set_input_string(&parser, text, size);
+    enum err e = load(&r, &parser);
+    if (!e) {
+        const yaml_node_t *root = yaml_document_get_root_node(&r.document);
+        config_defaults(out);
+        e = read_mapping(&r, root, root_keys);
+        enum err rules = root->type == YAML_MAPPING_NODE ? config_check_rules(&r) : e;
+        e = e ? e : rules;
+        yaml_document_delete(&r.document);
+    }
+    yaml_parser_delete(&parser);
+    if (e)
+        config_free(out);
+    return e;
+}
+
+void config_free(struct config *config) {
+    free(config->initial);
+    free(config->join);
+    *config = (struct config){0};
+}

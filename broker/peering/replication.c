@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "peering/replication.h"
+
+#include <stdlib.h>
+
+#include "base/body.h"
+#include "base/xalloc.h"
+
+Mr__Append *replication_append(uint64_t partition, const struct replica_append *a) {
+    struct {
+        Mr__Append append;
+        Mr__EntryHead heads[];
+    } *all = xmalloc(sizeof *all + a->count * (sizeof *all->heads + sizeof *all->append.entries));
+    Mr__Append *m = &all->append;
+    Mr__EntryHead *heads = all->heads;
+    mr__append__init(m);
+    m->partition = partition;
+    m->from = a->from;
+    m->to = a->to;
+    m->epoch = a->epoch;
+    m->prev_index = a->prev_index;
+    m->prev_epoch = a->prev_epoch;
+    m->commit = a->commit;
+    m->damage = a->damage;
+    m->mend_to = a->mend_to;
+    m->sent_at = a->sent_at;
+    m->n_entries = a->count;
+    m->entries = (Mr__EntryHead **)(heads + a->count);
+    for (size_t i = 0; i < a->count; i++) {
+        mr__entry_head__init(&heads[i]);
+        heads[i].index = a->entries[i].index;
+        heads[i].epoch = a->entries[i].epoch;
+        heads[i].type = a->entries[i].type;
+        heads[i].size = a->entries[i].body ? (uint32_t)a->entries[i].body->size : 0;
+        m->entries[i] = &heads[i];
+    }
+    return m;
+}
+
+bool replication_read_append(const Mr__Append *m, struct body *frame, size_t *at,
+                             struct replica_append *out) {
+    *out = (struct replica_append){.from = m->from,
+                                   .to = m->to,
+                                   .epoch = m->epoch,
+                                   .prev_index = m->prev_index,
+                                   .prev_epoch = m->prev_epoch,
+                                   .commit = m->commit,
+                                   .damage = m->damage,
+                                   .mend_to = m->mend_to,
+                                   .sent_at = m->sent_at,
+                                   .entries = xcalloc(m->n_entries, sizeof *out->entries),
+                                   .count = m->n_entries};
+    for (size_t i = 0; i < m->n_entries; i++) {
+        const Mr__EntryHead *head = m->entries[i];
+        struct entry *entry = &out->entries[i];
+        *entry = (struct entry){.index = head->index, .epoch = head->epoch, .type = (uint8_t)head->type};
+        if (head->index != m->prev_index + 1 + i || head->type > UINT8_MAX)
+            return false;
+        if (head->size == 0)
+            continue;
+        if (!frame || *at > frame->size || head->size > frame->size - *at)
+            return false;
+        /* Reference the frame if the body is most of it. Copy a small body, so that it does not hold the
+         * whole frame in memory. */
+        bool is_most = (size_t)head->size * 2 >= frame->size;
+        entry->body = is_most ? body_slice(frame, *at, head->size) : body_copy(frame->data + *at, head->size);
+        *at += head->size;
+    }
+    return true;
+}
+
+void replication_entries_free(struct replica_append *a) {
+    for (size_t i = 0; i < a->count; i++)
+        body_drop(a->entries[i].body);
+    free(a->entries);
+    a->entries = NULL;
+    a->count = 0;
+}
+
+void replication_append_reply(uint64_t partition, const struct replica_append_reply *a,
+                              Mr__AppendReply *out) {
+    mr__append_reply__init(out);
+    out->partition = partition;
+    out->from = a->from;
+    out->to = a->to;
+    out->epoch = a->epoch;
+    out->status = a->status;
+    out->verified = a->verified;
+    out->promise = a->promise;
+    out->damaged = a->damaged;
+    out->damage = a->damage;
+    out->sent_at = a->sent_at;
+}
+
+bool replication_read_append_reply(const Mr__AppendReply *m, struct replica_append_reply *out) {
+    *out = (struct replica_append_reply){.from = m->from,
+                                         .to = m->to,
+                                         .epoch = m->epoch,
+                                         .status = m->status,
+                                         .verified = m->verified,
+                                         .promise = m->promise,
+                                         .damaged = m->damaged,
+                                         .damage = m->damage,
+                                         .sent_at = m->sent_at};
+    return m->status <= REPLICA_APPEND_REFUSED;
+}
+
+void replication_chunk(uint64_t partition, const struct replica_chunk *a, Mr__Chunk *out) {
+    mr__chunk__init(out);
+    out->partition = partition;
+    out->from = a->from;
+    out->to = a->to;
+    out->epoch = a->epoch;
+    out->base_index = a->base_index;
+    out->base_epoch = a->base_epoch;
+    out->number = a->number;
+    out->last = a->last;
+    out->is_batch = a->is_batch;
+    out->batch_index = a->batch.index;
+    out->batch_epoch = a->batch.epoch;
+    out->batch_type = a->batch.type;
+}
+
+struct body *replication_chunk_body(const struct replica_chunk *a) {
+    return a->is_batch ? a->batch.body : a->state;
+}
+
+void replication_read_chunk(const Mr__Chunk *m, struct body *body, struct replica_chunk *out) {
+    *out = (struct replica_chunk){.from = m->from,
+                                  .to = m->to,
+                                  .epoch = m->epoch,
+                                  .base_index = m->base_index,
+                                  .base_epoch = m->base_epoch,
+                                  .number = m->number,
+                                  .last = m->last,
+                                  .is_batch = m->is_batch};
+    if (m->is_batch)
+        out->batch = (struct entry){m->batch_index, m->batch_epoch, (uint8_t)m->batch_type, body};
+    else
+        out->state = body;
+}
+
+void replication_chunk_reply(uint64_t partition, const struct replica_chunk_reply *a, Mr__ChunkReply *out) {
+    mr__chunk_reply__init(out);
+    out->partition = partition;
+    out->from = a->from;
+    out->to = a->to;
+    out->epoch = a->epoch;
+    out->base_index = a->base_index;
+    out->number = a->number;
+    out->done = a->done;
+    out->refused = a->refused;
+    out->promise = a->promise;
+}
+
+void replication_read_chunk_reply(const Mr__ChunkReply *m, struct replica_chunk_reply *out) {
+    *out = (struct replica_chunk_reply){.from = m->from,
+                                        .to = m->to,
+                                        .epoch = m->epoch,
+                                        .base_index = m->base_index,
+                                        .number = m->number,
+                                        .done = m->done,
+                                        .refused = m->refused,
+                                        .promise = m->promise};
+}
+
+bool replication_read_set(const Mr__Set *in, struct replica_set *out) {
+    *out = (struct replica_set){0};
+    if (!in)
+        return true;
+    if (in->n_members > REPLICA_SET_MAX)
+        return false;
+    for (size_t i = 0; i < in->n_members; i++)
+        out->members[out->count++] = in->members[i];
+    return true;
+}

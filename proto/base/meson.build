@@ -1,0 +1,29 @@
+base = declare_dependency(
+  link_with: static_library('base',
+    'body.c',
+    'buckets.c',
+    'check.c',
+    'codec.c',
+    'counters.c',
+    'crc.c',
+    'err.c',
+    'exchanges.c',
+    'identity.c',
+    'level.c',
+    'log.c',
+    'settings.c',
+    'units.c',
+    'users.c',
+    'xalloc.c',
+    include_directories: root, dependencies: [dep_isal], pic: true),
+  include_directories: root, dependencies: [dep_isal])
+
+certificate = declare_dependency(
+  link_with: static_library('certificate', 'certificate.c',
+    include_directories: root, dependencies: [base, dep_gnutls], pic: true),
+  include_directories: root, dependencies: [base, dep_gnutls])
+
+login = declare_dependency(
+  link_with: static_library('login', 'login.c',
+    include_directories: root, dependencies: [base, dep_sodium], pic: true),
+  include_directories: root, dependencies: [base, dep_sodium])
