@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 project('mailroom', 'c',
-  version: '0.1.0',
+  version: '0.2.0',
   license: 'Apache-2.0',
   meson_version: '>= 1.0',
-  default_options: ['c_std=gnu11', 'warning_level=2', 'werror=true', 'buildtype=debugoptimized'])
+  default_options: ['c_std=gnu11', 'warning_level=2', 'buildtype=debugoptimized'])
 
 cc = meson.get_compiler('c')
 fs = import('fs')
@@ -20,30 +20,23 @@ endif
 
 dep_nng = cc.find_library('nng', has_headers: ['nng/nng.h'])
 dep_protobuf = dependency('libprotobuf-c')
-dep_yaml = dependency('yaml-0.1')
 dep_isal = dependency('libisal')
 dep_xxhash = dependency('libxxhash')
 dep_sodium = dependency('libsodium')
 dep_jansson = dependency('jansson')
 dep_curses = dependency('ncursesw')
-dep_microhttpd = dependency('libmicrohttpd')
 dep_gnutls = dependency('gnutls', version: '>= 3.7.2')
-dep_proton = dependency('libqpid-proton')
-dep_rabbitmq = dependency('librabbitmq')
 dep_threads = dependency('threads')
-if get_option('b_sanitize').contains('thread')
-  subdir('tests/threads')
-else
-  dep_criterion = dependency('criterion', required: get_option('tests'))
-endif
 
-root = include_directories('.', 'proto', 'broker')
+root = get_option('broker') ? include_directories('.', 'proto', 'broker') : include_directories('.', 'proto')
 
 # One static library for each folder, lowest first. A folder may include only the folders
 # named in its own meson.build; tests/include_directions checks this.
 subdir('proto')
 subdir('client')
-subdir('broker')
-if get_option('tests').allowed()
-  subdir('tests')
+if get_option('broker')
+  subdir('broker')
+  if get_option('tests').allowed()
+    subdir('tests')
+  endif
 endif

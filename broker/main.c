@@ -3,6 +3,7 @@
  * starts it again with --role for each child. */
 #include <errno.h>
 #include <getopt.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,13 +12,15 @@
 
 #include "admin/admin.h"
 #include "amqp/amqp.h"
-#include "config/config.h"
 #include "base/level.h"
 #include "base/log.h"
-#include "config/memory.h"
 #include "base/xalloc.h"
+#include "config/config.h"
+#include "config/memory.h"
 #include "controller/controller.h"
+#include "controller/rescue.h"
 #include "gateway/gateway.h"
+#include "peering/security.h"
 #include "shard/shard.h"
 #include "supervisor/child.h"
 #include "supervisor/handover.h"
@@ -26,7 +29,6 @@
 #include "supervisor/ports.h"
 #include "supervisor/sandbox.h"
 #include "supervisor/supervisor.h"
-#include "peering/security.h"
 
 const char mailroom_release[] = MAILROOM_VERSION;
 
@@ -46,11 +48,17 @@ static const char help[] =
     "usage: mailroomd                       run a single node with default settings\n"
     "       mailroomd --config FILE         run a node with the settings in FILE\n"
     "       mailroomd --check-config FILE   check FILE and the data folder, start nothing\n"
+    "       mailroomd --config FILE --recover-cluster [--accept-loss]\n"
+    "                                       make this stopped node a cluster of its own\n"
+    "                                       after the others are lost for good; without\n"
+    "                                       --accept-loss, only show what that would do\n"
     "       mailroomd --version | --help\n"
     "\n"
     "By default clients connect to 127.0.0.1:7400. The data folder is\n"
     "$XDG_STATE_HOME/mailroom if that variable is set, else /var/lib/mailroom for root\n"
     "and ~/.local/state/mailroom for other users.\n"
+    "--data FOLDER chooses another one. Every key of FILE can also be set in the\n"
+    "environment: MAILROOMD_NODE, MAILROOMD_LISTEN_CLIENT, and so on.\n"
     "\n"
     "The node runs in the foreground and logs to standard error. Ctrl-C or SIGTERM stops\n"
     "it cleanly. 'man 8 mailroomd' describes the configuration.\n"
@@ -82,17 +90,35 @@ static char *read_file(const char *name, size_t *size) {
     return text;
 }
 
+static bool is_first_try(const char *file) {
+    return !file && !getenv("MAILROOMD_NODE");
+}
+
+/* The absolute path, valid until the next call. */
+static const char *data_folder(const struct config *c) {
+    static char path[PATH_MAX + sizeof c->data];
+    char here[PATH_MAX];
+    if (c->data[0] == '/' || !getcwd(here, sizeof here))
+        return c->data;
+    snprintf(path, sizeof path, "%s/%s", here[1] ? here : "", c->data);
+    return path;
+}
+
 /* `file` may be NULL. Free the text, and the configuration with config_free. */
 static int load_config(const char *file, char **text, size_t *size, struct config *out) {
     struct config_errors errors;
-    *size = strlen(default_settings);
-    *text = file ? read_file(file, size) : xstrdup(default_settings);
+    const char *without = is_first_try(file) ? default_settings : "log: info\n";
+    *size = strlen(without);
+    *text = file ? read_file(file, size) : xstrdup(without);
     if (!*text) {
         fprintf(stderr, "mailroomd: %s: %s\n", file, strerror(errno));
         return EXIT_USAGE;
     }
-    if (config_parse(file ? file : DEFAULT_SETTINGS, *text, *size, out, &errors) == ERR_OK)
+    if (config_parse(file ? file : DEFAULT_SETTINGS, *text, *size, out, &errors) == ERR_OK) {
+        for (char *rest = errors.warnings, *line; (line = strsep(&rest, "\n")) && line[0];)
+            fprintf(stderr, "mailroomd: warning: %s\n", line);
         return EXIT_DONE;
+    }
     fprintf(stderr, "%s\n", errors.text);
     free(*text);
     return EXIT_USAGE;
@@ -141,7 +167,25 @@ static int check_config(const char *file) {
         fprintf(stderr, "mailroomd: %s\n", d.text);
     else
         printf("%s is valid: node %s of cluster %s, clients at %s, data in %s\n", file, c.node, c.cluster,
-               c.listen_client.text, c.data);
+               c.listen_client.text, data_folder(&c));
+    config_free(&c);
+    free(text);
+    return refusal(e);
+}
+
+static int recover_cluster(const char *file, bool accept_loss) {
+    struct config c;
+    struct err_detail d = {0};
+    char *text;
+    size_t size;
+    int code = load_config(file, &text, &size, &c);
+    if (code)
+        return code;
+    log_open(c.node, "supervisor", c.log);
+    enum err e = rescue_cluster(&c, accept_loss, stdout, &d);
+    fflush(stdout);
+    if (e)
+        fprintf(stderr, "mailroomd: %s\n", d.text);
     config_free(&c);
     free(text);
     return refusal(e);
@@ -152,7 +196,7 @@ static void print_first_steps(const struct config *c) {
            "Data is kept in %s\n"
            "Try in another terminal: mailroom mailbox create hello; mailroom publish hello hi; "
            "mailroom consume hello\n",
-           c->listen_client.text, c->data);
+           c->listen_client.text, data_folder(c));
     fflush(stdout);
 }
 
@@ -173,12 +217,12 @@ static int supervise(struct config *c, struct keys *keys, const char *file, cons
                                    .keys = keys,
                                    .check_keys = check_keys,
                                    .lock = lock,
-                                   .ready = file || handover ? NULL : print_first_steps,
+                                   .ready = is_first_try(file) && !handover ? print_first_steps : NULL,
                                    .reload_from = file,
                                    .arguments = arguments,
                                    .handover = handover};
     log_info("mailroomd %s: starting node %s of cluster %s (shards %u, data in %s)", mailroom_release,
-             c->node, c->cluster, c->shards, c->data);
+             c->node, c->cluster, c->shards, data_folder(c));
     if (c->sandbox)
         prctl(PR_SET_DUMPABLE,
               0); /* no core dump, because it could contain the keys that check_keys has read */
@@ -330,6 +374,9 @@ static int run_role(const char *name, unsigned index) {
 enum option_code {
     OPTION_CONFIG = 1,
     OPTION_CHECK,
+    OPTION_DATA,
+    OPTION_RECOVER,
+    OPTION_ACCEPT_LOSS,
     OPTION_ROLE,
     OPTION_INDEX,
     OPTION_HANDOVER,
@@ -340,6 +387,9 @@ enum option_code {
 
 static const struct option options[] = {{"config", required_argument, NULL, OPTION_CONFIG},
                                         {"check-config", required_argument, NULL, OPTION_CHECK},
+                                        {"data", required_argument, NULL, OPTION_DATA},
+                                        {"recover-cluster", no_argument, NULL, OPTION_RECOVER},
+                                        {"accept-loss", no_argument, NULL, OPTION_ACCEPT_LOSS},
                                         {"role", required_argument, NULL, OPTION_ROLE},
                                         {"index", required_argument, NULL, OPTION_INDEX},
                                         {"handover", required_argument, NULL, OPTION_HANDOVER},
@@ -366,8 +416,20 @@ int main(int count, char **arguments) {
         return printf("mailroomd %s\n", mailroom_release) < 0 ? EXIT_REFUSED : EXIT_DONE;
     if (values[OPTION_ROLE])
         return run_role(values[OPTION_ROLE], values[OPTION_INDEX] ? (unsigned)atoi(values[OPTION_INDEX]) : 0);
+    /* Children and later binaries inherit both. Shells know HOSTNAME, but do not export it. */
+    char host[HOST_NAME_MAX + 1] = "";
+    if (gethostname(host, sizeof host) == 0)
+        setenv("HOSTNAME", host, 0);
+    if (values[OPTION_DATA] && !values[OPTION_DATA][0])
+        return usage("--data needs a folder", "");
+    if (values[OPTION_DATA])
+        setenv("MAILROOMD_DATA", values[OPTION_DATA], 1);
     if (values[OPTION_CHECK])
         return check_config(values[OPTION_CHECK]);
+    if (values[OPTION_RECOVER])
+        return recover_cluster(values[OPTION_CONFIG], values[OPTION_ACCEPT_LOSS]);
+    if (values[OPTION_ACCEPT_LOSS])
+        return usage("--accept-loss needs --recover-cluster", "");
     if (values[OPTION_CHECK_HANDOVER])
         return check_handover(values[OPTION_CONFIG], atoi(values[OPTION_CHECK_HANDOVER]));
     if (values[OPTION_HANDOVER])

@@ -1,3 +1,8 @@
+dep_yaml = dependency('yaml-0.1')
+dep_microhttpd = dependency('libmicrohttpd')
+dep_proton = dependency('libqpid-proton')
+dep_rabbitmq = dependency('librabbitmq')
+
 # lowest first: a folder may use those above it here, as its own file says
 foreach folder : ['config', 'mailbox', 'replica', 'cluster', 'journal', 'rlog', 'peering',
     'supervisor', 'shard', 'gateway', 'controller', 'front', 'admin', 'amqp']

@@ -1,3 +1,10 @@
+# Installed files find each other by relative paths, so an installation works from any prefix and can be moved.
+relative = {}
+foreach name, ends : {'bin to lib': ['bindir', 'libdir'], 'lib to include': ['libdir', 'includedir']}
+  relative += {name: run_command('realpath', '-ms', '--relative-to', get_option('prefix') / get_option(ends[0]),
+    get_option('prefix') / get_option(ends[1]), check: true).stdout().strip()}
+endforeach
+
 foreach folder : ['lib', 'json', 'cli', 'examples']
   if fs.exists(folder / 'meson.build')
     subdir(folder)
@@ -7,3 +14,13 @@ install_man('man/mailroom.3', 'man/mailroomd.8')
 custom_target('mailroom.1', input: 'man/mailroom.1.in', output: 'mailroom.1', capture: true,
   command: [find_program('man/add-commands'), '@INPUT@', mailroom_cli],
   install: true, install_dir: get_option('mandir') / 'man1')
+
+foreach shell, path : {'bash': 'bash-completion/completions/mailroom', 'zsh': 'zsh/site-functions/_mailroom'}
+  custom_target(shell + '-completion', output: fs.name(path), capture: true, command: [mailroom_cli, 'completion', shell],
+    install: true, install_dir: get_option('datadir') / fs.parent(path))
+endforeach
+
+foreach name : ['mailroom-config.cmake', 'mailroom-config-version.cmake']
+  configure_file(input: 'cmake' / name + '.in', output: name, install_dir: get_option('libdir') / 'cmake/mailroom',
+    configuration: {'VERSION': meson.project_version(), 'LIB_TO_INCLUDE': relative['lib to include']})
+endforeach

@@ -8,6 +8,9 @@
 #include "base/codec.h"
 #include "base/crc.h"
 #include "base/xalloc.h"
+#include "proto/attributes.h"
+
+#define ATTRIBUTES_HEADER "mailroom"
 
 /* Positions of the fields; batch.h has the table. */
 enum {
@@ -25,11 +28,17 @@ enum {
     AT_AFTER = 64,
     AT_PUBLISHED = 72,
     MESSAGE_FIXED_BYTES = BATCH_MESSAGE_OVERHEAD_BYTES,
-    FIELD_FIXED_BYTES = 4
+    FIELD_FIXED_BYTES = 4,
+    MESSAGE_FLAG_ATTRIBUTES = 1
 };
 
 _Static_assert((int)AT_PUBLISHED + 8 == (int)BATCH_HEADER_BYTES, "the header's last field ends it");
 _Static_assert((int)AT_MAGIC == (int)BATCH_LEADER_BYTES, "the checksum starts behind the leader's bytes");
+
+/* Earlier releases stored unknown flags without looking at them. */
+static uint8_t flags_of(const uint8_t *batch) {
+    return batch[AT_VERSION] == BATCH_VERSION ? batch[AT_FLAGS] & BATCH_FLAG_DEAD_LETTER : batch[AT_FLAGS];
+}
 
 void batch_read_header(const void *data, struct batch_header *out) {
     const uint8_t *p = data;
@@ -38,12 +47,24 @@ void batch_read_header(const void *data, struct batch_header *out) {
     out->stamp = (int64_t)get_u64(p + AT_STAMP);
     out->size = get_u32(p + AT_SIZE);
     out->crc = get_u32(p + AT_CRC);
-    out->flags = p[AT_FLAGS];
+    out->version = p[AT_VERSION];
+    out->flags = flags_of(p);
     out->count = get_u32(p + AT_COUNT);
     memcpy(out->producer.bytes, p + AT_PRODUCER, sizeof out->producer.bytes);
     out->sequence = get_u64(p + AT_SEQUENCE);
     out->after = get_u64(p + AT_AFTER);
     out->published = (int64_t)get_u64(p + AT_PUBLISHED);
+}
+
+static void take_attributes(struct batch_message *m) {
+    const uint8_t *at = m->headers_start;
+    struct batch_string name, value;
+    batch_header_next(&at, &name, &value);
+    if (name.size != strlen(ATTRIBUTES_HEADER) || memcmp(name.data, ATTRIBUTES_HEADER, name.size) != 0)
+        return;
+    m->attributes = value;
+    m->headers_start = at;
+    m->headers--;
 }
 
 /* Read the fields of one message; false if they do not fit in `left` bytes at p. */
@@ -72,11 +93,25 @@ static bool read_message(const uint8_t *p, size_t left, struct batch_message *ou
         at += FIELD_FIXED_BYTES + field;
     }
     out->payload = (struct batch_string){(const char *)at, (size_t)(end - at)};
+    out->attributes = (struct batch_string){0};
+    if (p[4] & MESSAGE_FLAG_ATTRIBUTES && out->headers)
+        take_attributes(out);
     return true;
 }
 
-static enum err check_messages(const void *data, size_t size, uint32_t count, struct err_detail *detail) {
-    struct batch_cursor cursor = batch_messages(data, size);
+static enum err check_attributes(const struct batch_header *h, const struct batch_message *m,
+                                 struct err_detail *detail) {
+    struct batch_attributes a;
+    if (h->version == BATCH_VERSION || m->start[4] != (m->attributes.size ? MESSAGE_FLAG_ATTRIBUTES : 0) ||
+        (m->attributes.size && m->headers == BATCH_HEADERS_MAX) || !attributes_read(m->attributes, &a))
+        return err_set(detail, ERR_INVALID, "batch: the attributes of a message are malformed");
+    if (attributes_timed(&a) != !!(h->flags & BATCH_FLAG_SCHEDULED))
+        return err_set(detail, ERR_INVALID, "batch: delayed messages need a batch of their own");
+    return attributes_check(&a, detail);
+}
+
+static enum err check_messages(const void *data, const struct batch_header *h, struct err_detail *detail) {
+    struct batch_cursor cursor = batch_messages(data, h->size);
     struct batch_message m;
     uint32_t seen = 0;
     while (batch_next(&cursor, &m)) {
@@ -84,12 +119,14 @@ static enum err check_messages(const void *data, size_t size, uint32_t count, st
             return err_set(detail, ERR_INVALID,
                            "batch: message %u: key of %zu bytes and %u headers, expected at most %d and %d",
                            seen, m.key.size, m.headers, BATCH_KEY_BYTES_MAX, BATCH_HEADERS_MAX);
+        if ((h->version != BATCH_VERSION || m.attributes.data) && check_attributes(h, &m, detail) != ERR_OK)
+            return ERR_INVALID;
         seen++;
     }
     if (cursor.at != cursor.end)
         return err_set(detail, ERR_INVALID, "batch: message %u is malformed", seen);
-    if (seen != count)
-        return err_set(detail, ERR_INVALID, "batch: %u messages found, header says %u", seen, count);
+    if (seen != h->count)
+        return err_set(detail, ERR_INVALID, "batch: %u messages found, header says %u", seen, h->count);
     return ERR_OK;
 }
 
@@ -101,8 +138,8 @@ enum err batch_check(const void *data, size_t size, struct err_detail *detail) {
     if (get_u16(p + AT_MAGIC) != BATCH_MAGIC)
         return err_set(detail, ERR_INVALID, "batch: magic %04x, expected %04x", get_u16(p + AT_MAGIC),
                        BATCH_MAGIC);
-    if (p[AT_VERSION] != BATCH_VERSION)
-        return err_set(detail, ERR_INVALID, "batch: version %u, expected %d", p[AT_VERSION], BATCH_VERSION);
+    if (p[AT_VERSION] != BATCH_VERSION && p[AT_VERSION] != BATCH_VERSION_ATTRIBUTES)
+        return err_set(detail, ERR_INVALID, "batch: version %u, expected 1 or 2", p[AT_VERSION]);
     struct batch_header h;
     batch_read_header(data, &h);
     if (h.size != size)
@@ -115,7 +152,9 @@ enum err batch_check(const void *data, size_t size, struct err_detail *detail) {
     if (h.sequence <= h.after)
         return err_set(detail, ERR_INVALID, "batch: sequence %llu not above after %llu",
                        (unsigned long long)h.sequence, (unsigned long long)h.after);
-    return check_messages(data, size, h.count, detail);
+    if (h.flags & ~(BATCH_FLAG_DEAD_LETTER | BATCH_FLAG_SCHEDULED))
+        return err_set(detail, ERR_INVALID, "batch: flags %02x are not allowed in a publish", h.flags);
+    return check_messages(data, &h, detail);
 }
 
 void batch_stamp(void *data, uint64_t base_offset, uint64_t epoch, int64_t stamp) {
@@ -127,6 +166,9 @@ void batch_stamp(void *data, uint64_t base_offset, uint64_t epoch, int64_t stamp
 
 struct batch_cursor batch_messages(const void *data, size_t size) {
     const uint8_t *p = data;
+    if (size >= BATCH_HEADER_BYTES && flags_of(p) & BATCH_FLAG_MOVED &&
+        get_u64(p + AT_AFTER) <= size - BATCH_HEADER_BYTES)
+        size -= get_u64(p + AT_AFTER);
     return (struct batch_cursor){p + (size < BATCH_HEADER_BYTES ? size : BATCH_HEADER_BYTES), p + size};
 }
 
@@ -150,10 +192,12 @@ void batch_header_next(const uint8_t **at, struct batch_string *name, struct bat
 }
 
 static bool skip(struct batch_cursor *cursor, uint32_t count) {
-    struct batch_message m;
-    for (; count > 0; count--)
-        if (!batch_next(cursor, &m))
+    for (; count > 0; count--) {
+        size_t left = (size_t)(cursor->end - cursor->at);
+        if (left < MESSAGE_FIXED_BYTES || get_u32(cursor->at) > left - 4)
             return false;
+        cursor->at += 4 + (size_t)get_u32(cursor->at);
+    }
     return true;
 }
 
@@ -194,6 +238,16 @@ static uint8_t *put_bytes(uint8_t *p, const void *data, size_t size) {
     return p + size;
 }
 
+/* Room for `bytes` more at the end. */
+static uint8_t *reserve(struct batch_builder *b, size_t bytes) {
+    if (b->size == 0) {
+        b->size = BATCH_HEADER_BYTES;
+        b->attributes = b->timed = false;
+    }
+    xgrow(&b->data, &b->capacity, b->size + bytes, 1);
+    return b->data + b->size;
+}
+
 enum err batch_add(struct batch_builder *b, const void *key, size_t key_size,
                    const struct batch_field *headers, size_t headers_count, const void *payload,
                    size_t payload_size) {
@@ -201,10 +255,7 @@ enum err batch_add(struct batch_builder *b, const void *key, size_t key_size,
         b->count == BATCH_MESSAGES_MAX || payload_size > UINT32_MAX / 2)
         return ERR_TOO_LARGE;
     size_t bytes = batch_message_bytes(key_size, headers, headers_count, payload_size);
-    if (b->size == 0)
-        b->size = BATCH_HEADER_BYTES;
-    xgrow(&b->data, &b->capacity, b->size + bytes, 1);
-    uint8_t *p = b->data + b->size;
+    uint8_t *p = reserve(b, bytes);
     put_u32(p, (uint32_t)(bytes - 4));
     p[4] = 0;
     put_u16(p + 5, (uint16_t)key_size);
@@ -222,14 +273,66 @@ enum err batch_add(struct batch_builder *b, const void *key, size_t key_size,
     return ERR_OK;
 }
 
+enum err batch_add_with(struct batch_builder *b, const struct batch_attributes *attributes, const void *key,
+                        size_t key_size, const struct batch_field *headers, size_t headers_count,
+                        const void *payload, size_t payload_size) {
+    if (!attributes_any(attributes))
+        return batch_add(b, key, key_size, headers, headers_count, payload, payload_size);
+    if (headers_count >= BATCH_HEADERS_MAX)
+        return ERR_TOO_LARGE;
+    struct batch_field all[BATCH_HEADERS_MAX];
+    struct encoder e = {0};
+    size_t start = b->size ? b->size : BATCH_HEADER_BYTES;
+    attributes_write(attributes, &e);
+    all[0] = (struct batch_field){ATTRIBUTES_HEADER, strlen(ATTRIBUTES_HEADER), (const char *)e.data, e.size};
+    for (size_t i = 0; i < headers_count; i++)
+        all[i + 1] = headers[i];
+    enum err err = batch_add(b, key, key_size, all, headers_count + 1, payload, payload_size);
+    encoder_free(&e);
+    if (err != ERR_OK)
+        return err;
+    b->data[start + 4] = MESSAGE_FLAG_ATTRIBUTES;
+    b->attributes = true;
+    b->timed |= b->count == 1 && attributes_timed(attributes);
+    return ERR_OK;
+}
+
+bool batch_takes(const struct batch_builder *b, const struct batch_attributes *attributes) {
+    return b->count == 0 || b->timed == attributes_timed(attributes);
+}
+
+size_t batch_fields(const struct batch_message *m, struct batch_field out[BATCH_HEADERS_MAX]) {
+    const uint8_t *at = m->headers_start;
+    size_t n = 0;
+    for (struct batch_string name, value; n < m->headers && n < BATCH_HEADERS_MAX; n++) {
+        batch_header_next(&at, &name, &value);
+        out[n] = (struct batch_field){name.data, name.size, value.data, value.size};
+    }
+    return n;
+}
+
+void batch_append(struct batch_builder *b, const void *data, size_t size, uint32_t count) {
+    struct batch_cursor cursor = batch_run(data, size);
+    struct batch_message m;
+    struct batch_attributes a;
+    put_bytes(reserve(b, size), data, size);
+    b->size += size;
+    for (; count > 0 && batch_next(&cursor, &m); count--, b->count++) {
+        b->attributes |= m.attributes.size > 0;
+        b->timed |= b->count == 0 && attributes_read(m.attributes, &a) && attributes_timed(&a);
+    }
+}
+
 void batch_finish(struct batch_builder *b, const struct producer_id *producer, uint64_t sequence,
                   uint64_t after, int64_t published, uint8_t flags) {
+    reserve(b, 0);
     uint8_t *p = b->data;
     memset(p, 0, BATCH_HEADER_BYTES);
     put_u32(p + AT_SIZE, (uint32_t)b->size);
     put_u16(p + AT_MAGIC, BATCH_MAGIC);
-    p[AT_VERSION] = BATCH_VERSION;
-    p[AT_FLAGS] = flags;
+    p[AT_VERSION] =
+        b->attributes || flags & ~BATCH_FLAG_DEAD_LETTER ? BATCH_VERSION_ATTRIBUTES : BATCH_VERSION;
+    p[AT_FLAGS] = b->timed && !(flags & BATCH_FLAG_MOVED) ? flags | BATCH_FLAG_SCHEDULED : flags;
     put_u32(p + AT_COUNT, b->count);
     memcpy(p + AT_PRODUCER, producer->bytes, sizeof producer->bytes);
     put_u64(p + AT_SEQUENCE, sequence);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * The batch: messages that the client library packs together. It is stored, replicated and read as one
- * unit; a broker never re-encodes it.
+ * unit; a broker packs messages again only to move them or to leave out known ids.
  *
  * Bytes (little-endian). The checksum excludes the first 32 bytes, so the leader sets its fields
  * without touching the rest.
@@ -13,8 +13,8 @@
  *   24    4   size           bytes of the whole batch, including the header
  *   28    4   crc            CRC-32C over bytes 32 .. size
  *   32    2   magic          0x4d42 ("BM")
- *   34    1   version        BATCH_VERSION
- *   35    1   flags          BATCH_FLAG_DEAD_LETTER or 0
+ *   34    1   version        BATCH_VERSION, or BATCH_VERSION_ATTRIBUTES
+ *   35    1   flags          BATCH_FLAG_*
  *   36    4   count          messages, 1 .. BATCH_MESSAGES_MAX
  *   40   16   producer       random bits drawn by the client
  *   56    8   sequence       of this batch, from 1; increases per (producer, partition)
@@ -24,15 +24,20 @@
  *
  * A message:
  *
- *   u32 size (of the rest), u8 flags (0), u16 key size, u16 headers count,
+ *   u32 size (of the rest), u8 flags, u16 key size, u16 headers count,
  *   key, headers (u16 name size, u16 value size, name, value), payload (rest).
  *
- * A batch is valid if magic and version are known, `size` equals the number of bytes, the checksum is
+ * Version 2 (from LEVEL_JOBS on) is for batches with attributes (attributes.h). Bit 0 of a message's flags
+ * says that its first header, `mailroom`, holds them. Either all messages of a published batch have a delay
+ * or a due time, and it is SCHEDULED, or none. Leaders also write batches without messages, and MOVED ones:
+ * there, `after` is the size of a list that follows the messages (mailbox/entries.h).
+ *
+ * A publish is valid if magic and version are known, `size` equals the number of bytes, the checksum is
  * right, `count` messages fill it exactly, sequence > after, and no header name is empty. batch_check
  * names the rule that a batch violates. The client writes `size` and `crc`; they are in the first 32
  * bytes because the checksum cannot cover itself.
  *
- * To change the format: bump BATCH_VERSION, keep the old reader, add a fixture to tests/unit/proto.
+ * To change the format: add a version, keep the old reader, add a fixture to tests/unit/proto.
  */
 #ifndef MAILROOM_PROTO_BATCH_H
 #define MAILROOM_PROTO_BATCH_H
@@ -47,13 +52,19 @@ enum {
     BATCH_HEADER_BYTES = 80,
     BATCH_LEADER_BYTES = 32, /* base_offset .. crc: outside the checksum */
     BATCH_VERSION = 1,
+    BATCH_VERSION_ATTRIBUTES = 2,
     BATCH_MAGIC = 0x4d42,
     BATCH_MESSAGES_MAX = 65536,
     BATCH_KEY_BYTES_MAX = 1024,
     BATCH_HEADERS_MAX = 64,
     BATCH_MESSAGE_OVERHEAD_BYTES = 9,
-    BATCH_FLAG_DEAD_LETTER = 1
+    BATCH_FLAG_DEAD_LETTER = 1,
+    BATCH_FLAG_SCHEDULED = 2, /* its messages have no offsets yet; base_offset is the number of the first */
+    BATCH_FLAG_MOVED = 4,     /* the leader took its messages from SCHEDULED batches; it has no producer */
+    BATCH_FLAG_FILTERED = 8   /* the leader has left out some of the published messages */
 };
+
+struct batch_attributes;
 
 struct producer_id {
     uint8_t bytes[16];
@@ -65,6 +76,7 @@ struct batch_header {
     int64_t stamp;
     uint32_t size;
     uint32_t crc;
+    uint8_t version;
     uint8_t flags;
     uint32_t count;
     struct producer_id producer;
@@ -85,6 +97,7 @@ struct batch_message {
     uint16_t headers; /* their number; read them with batch_header_next */
     const uint8_t *headers_start;
     struct batch_string payload;
+    struct batch_string attributes; /* for attributes_read; not among the headers */
 };
 
 /* A position in the messages of a batch or of a delivered run. */
@@ -118,6 +131,7 @@ struct batch_builder {
     size_t size;
     size_t capacity;
     uint32_t count;
+    bool attributes, timed; /* some message has attributes; the first has a delay or a due time */
 };
 struct batch_field {
     const char *name;
@@ -133,6 +147,16 @@ size_t batch_message_bytes(size_t key_size, const struct batch_field *headers, s
 enum err batch_add(struct batch_builder *b, const void *key, size_t key_size,
                    const struct batch_field *headers, size_t headers_count, const void *payload,
                    size_t payload_size);
+/* The same with attributes (NULL: none), which have passed attributes_check. They take one of the headers. */
+enum err batch_add_with(struct batch_builder *b, const struct batch_attributes *attributes, const void *key,
+                        size_t key_size, const struct batch_field *headers, size_t headers_count,
+                        const void *payload, size_t payload_size);
+/* False: the message needs another batch, because delayed messages do not share one with others. */
+bool batch_takes(const struct batch_builder *b, const struct batch_attributes *attributes);
+/* The headers of a message, for batch_add. Returns their number. */
+size_t batch_fields(const struct batch_message *m, struct batch_field out[BATCH_HEADERS_MAX]);
+/* Appends bytes as they are: `count` messages of another batch, or the list of a MOVED batch. */
+void batch_append(struct batch_builder *b, const void *data, size_t size, uint32_t count);
 /* Write the header and the checksum; the bytes are then a valid batch. It can be called again with
  * other values. */
 void batch_finish(struct batch_builder *b, const struct producer_id *producer, uint64_t sequence,

@@ -11,7 +11,7 @@
  *
  * Numbers are never used twice. A type a side does not know ends the link with
  * an error that names it; a new type is sent only to a side that has its release
- * level (broker/base/level.h).
+ * level (proto/base/level.h).
  */
 #ifndef MAILROOM_PROTO_FRAMES_H
 #define MAILROOM_PROTO_FRAMES_H
@@ -23,6 +23,11 @@ enum {
     FRAME_TYPES = 128 /* numbers are below it */
 };
 
+/* Values in frames. */
+enum { SUBSCRIBE_SOLE = 1, SUBSCRIBE_PASSIVE = 2 }; /* Subscribe.flags: MR_CONSUMER_* */
+#define FETCH_NOTHING       UINT32_MAX              /* Credit.fetch: only answer */
+#define FETCHED_UNSUPPORTED UINT64_MAX              /* Fetched.ready: the cluster is below LEVEL_JOBS */
+
 /* Frames that gateways receive from clients and from shards. broker/gateway has a handler on_<name>() for
  * each. */
 #define FRAMES_FROM_CLIENT(X)                                                                                \
@@ -32,6 +37,7 @@ enum {
     X(UNSUBSCRIBE, 17, Unsubscribe, unsubscribe)                                                             \
     X(CREDIT, 18, Credit, credit)                                                                            \
     X(SETTLE, 20, Settle, settle)                                                                            \
+    X(ROUTES_SEEN, 27, RoutesSeen, routes_seen)                                                              \
     X(REQUEST, 23, Request, request)
 
 #define FRAMES_FROM_SHARD(X)                                                                                 \
@@ -59,6 +65,8 @@ enum {
     X(GOAWAY, 4, Goaway, goaway)                                                                             \
     X(PING, 5, Ping, ping)                                                                                   \
     X(PONG, 6, Pong, pong)                                                                                   \
+    X(LOGIN_ASK, 7, LoginAsk, login_ask)                                                                     \
+    X(LOGIN_TERMS, 8, LoginTerms, login_terms)                                                               \
     FRAMES_FROM_CLIENT(X)                                                                                    \
     /* gateway -> client */                                                                                  \
     X(MAILBOX_INFO, 11, MailboxInfo, mailbox_info)                                                           \
@@ -69,6 +77,8 @@ enum {
     X(SETTLED, 21, Settled, settled)                                                                         \
     X(CONSUMER_END, 22, ConsumerEnd, consumer_end)                                                           \
     X(RESPONSE, 24, Response, response)                                                                      \
+    X(FETCHED, 25, Fetched, fetched)                                                                         \
+    X(ROUTES, 26, Routes, routes)                                                                            \
     /* replica <-> replica, controller <-> shard */                                                          \
     X(APPENDS, 40, Appends, appends)                                                                         \
     X(APPEND_REPLIES, 41, AppendReplies, append_replies)                                                     \
@@ -89,6 +99,7 @@ enum {
     X(RESTORE_PROMISE, 56, RestorePromise, restore_promise)                                                  \
     X(LEVEL, 57, Level, level)                                                                               \
     X(DISK_STATE, 58, DiskState, disk_state)                                                                 \
+    X(HISTORY, 59, History, history)                                                                         \
     /* controller <-> controller */                                                                          \
     X(HEARTBEAT, 60, Heartbeat, heartbeat)                                                                   \
     X(HEARTBEAT_REPLY, 61, HeartbeatReply, heartbeat_reply)                                                  \
@@ -112,6 +123,8 @@ enum {
     X(PURGE_PARTITION, 98, PurgePartition, purge_partition)                                                  \
     X(FORWARD_REPLY, 101, ForwardReply, forward_reply)                                                       \
     X(SHOW_LED, 102, ShowLed, show_led)                                                                      \
+    /* gateway and shard -> controller */                                                                    \
+    X(APPLIED, 111, Applied, applied)                                                                        \
     /* controller -> gateway */                                                                              \
     X(MAP, 110, Map, map)
 

@@ -1,7 +1,7 @@
 subdir('base')
 
 batch = declare_dependency(
-  link_with: static_library('batch', 'batch.c',
+  link_with: static_library('batch', 'batch.c', 'attributes.c',
     include_directories: root, dependencies: [base, dep_xxhash], pic: true),
   dependencies: [base, dep_xxhash])
 

@@ -1,3 +1,9 @@
+if get_option('b_sanitize').contains('thread')
+  subdir('threads')
+else
+  dep_criterion = dependency('criterion', required: get_option('tests'))
+endif
+
 include_directions = find_program('include_directions')
 test('include_directions', include_directions, suite: 'unit')
 test('include_directions_self', include_directions, args: '--self', suite: 'unit')

@@ -17,12 +17,18 @@ const free = port => new Promise(resolve => {
     server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
 });
 
+// Keeps tests that run at the same time out of a block, until this process ends.
+const claim = first => new Promise(resolve => {
+    const server = createServer().once('error', () => resolve(false));
+    server.listen(`\0mailroom-test-ports-${first}`, () => resolve(true)).unref();
+});
+
 // A block below the range from which the system takes ports for outgoing connections.
 async function findPorts() {
     const size = names.length * PORTS_A_NODE;
-    for (base = 10000 + (process.pid * size) % 21000; ; base += size) {
+    for (base = 30000 + (process.pid % 100) * size; ; base += size) {
         const block = Array.from({ length: size }, (_, i) => base + i);
-        if ((await Promise.all(block.map(free))).every(Boolean))
+        if (await claim(base) && (await Promise.all(block.map(free))).every(Boolean))
             return;
     }
 }

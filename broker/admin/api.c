@@ -10,6 +10,7 @@
 #include <time.h>
 #include <utlist.h>
 
+#include "admin/actions.h"
 #include "admin/errors.h"
 #include "admin/history.h"
 #include "admin/mailbox_metrics.h"
@@ -46,6 +47,8 @@ struct api {
     int64_t metrics_ms;             /* under the lock: when they were collected */
     struct api_latencies latencies; /* under the lock */
     struct worker explainers[API_EXPLAINERS];
+    struct worker changer;
+    _Atomic int64_t changed_ms; /* replies from before the last change are not used again */
     struct worker main;     /* for all other requests; only this thread uses the fields below */
     const mr_stats *before; /* previous statistics for the history; NULL: none */
     int64_t before_ms;
@@ -77,8 +80,7 @@ static json_t *get_cluster(struct api *a, const struct call *c, mr_error *error)
 }
 
 static json_t *invalid(mr_error *error, const char *what, const char *expected) {
-    *error = (mr_error){.code = MR_EINVALID, .advice = MR_FATAL};
-    snprintf(error->text, sizeof error->text, "wrong %s, expected %s", what, expected);
+    error_of(error, MR_EINVALID, "wrong %s, expected %s", what, expected);
     return NULL;
 }
 
@@ -132,8 +134,11 @@ static json_t *get_messages(struct api *a, const struct call *c, mr_error *error
     const mr_peeked_list *list;
     if (!most)
         return invalid(error, "count", "1 to 100");
-    if (mr_mailbox_peek(c->client, c->name, http_argument(c->request, "subscription"), most,
-                        API_MESSAGE_BYTES, API_CALL_MS, &list, error) != MR_OK)
+    if ((http_argument(c->request, "scheduled")
+             ? mr_mailbox_peek_scheduled(c->client, c->name, most, API_MESSAGE_BYTES, API_CALL_MS, &list,
+                                         error)
+             : mr_mailbox_peek(c->client, c->name, http_argument(c->request, "subscription"), most,
+                               API_MESSAGE_BYTES, API_CALL_MS, &list, error)) != MR_OK)
         return NULL;
     json_t *messages = json_array();
     for (size_t i = 0; i < list->count; i++)
@@ -170,6 +175,24 @@ static json_t *get_events(struct api *a, const struct call *c, mr_error *error) 
     return NULL;
 }
 
+static json_t *get_exchanges(struct api *a, const struct call *c, mr_error *error) {
+    const mr_exchange_list *list;
+    if (mr_exchanges(c->client, 0, API_CALL_MS, &list, error) != MR_OK)
+        return NULL;
+    json_t *json = json_exchanges(list);
+    mr_info_free(list);
+    return json;
+}
+
+static json_t *get_connections(struct api *a, const struct call *c, mr_error *error) {
+    const mr_connection_list *list;
+    if (mr_connections(c->client, http_argument(c->request, "node"), API_CALL_MS, &list, error) != MR_OK)
+        return NULL;
+    json_t *json = json_connections(list);
+    mr_info_free(list);
+    return json;
+}
+
 static json_t *get_history(struct api *a, const struct call *c, mr_error *error) {
     return history_json(&a->history);
 }
@@ -179,6 +202,7 @@ static const struct route {
     const char *before, *after; /* after NULL: no name */
     json_t *(*get)(struct api *a, const struct call *c, mr_error *error);
     bool as_user; /* the gateway decides whether this user may see it */
+    action *post; /* instead of `get` */
 } routes[] = {
     {"cluster", NULL, get_cluster, false},
     {"mailboxes", NULL, get_mailboxes, false},
@@ -188,6 +212,14 @@ static const struct route {
     {"mailboxes/", "", get_mailbox, true},
     {"mailboxes/", "/explain", get_explanation, true},
     {"mailboxes/", "/messages", get_messages, true},
+    {"exchanges", NULL, get_exchanges, true},
+    {"connections", NULL, get_connections, true},
+    {"connections/close", NULL, NULL, true, action_close},
+    {"mailboxes/", "/publish", NULL, true, action_publish},
+    {"mailboxes/", "/purge", NULL, true, action_purge},
+    {"mailboxes/", "/redrive", NULL, true, action_redrive},
+    {"mailboxes/", "/pause", NULL, true, action_pause},
+    {"mailboxes/", "/resume", NULL, true, action_resume},
 };
 
 static bool matches(const struct route *r, const char *path, struct call *c) {
@@ -205,6 +237,23 @@ static bool matches(const struct route *r, const char *path, struct call *c) {
 
 /* ---- replies ---- */
 
+static json_t *post(struct api *a, const struct route *r, const struct call *c, mr_error *error) {
+    const struct text *body = http_posted(c->request);
+    size_t flags = JSON_REJECT_DUPLICATES | (r->post == action_publish ? JSON_ALLOW_NUL : 0);
+    json_t *input = body->size ? json_loadb(body->data, body->size, flags, NULL) : json_object(),
+           *json = NULL;
+    if (!a->logins)
+        error_of(error, MR_EDENIED,
+                 "changes need a login, and this node has none: set up tls, or use the command line");
+    else if (!json_is_object(input))
+        invalid(error, "body", "a JSON object");
+    else
+        json = r->post(c->client, c->name, input, error);
+    json_decref(input);
+    a->changed_ms = now_ms();
+    return json;
+}
+
 static char *answer_of(struct api *a, struct http_request *request, unsigned *status) {
     const char *path = http_path(request) + strlen(API_PREFIX);
     struct call call = {.request = request};
@@ -213,6 +262,11 @@ static char *answer_of(struct api *a, struct http_request *request, unsigned *st
     const struct route *r = routes, *end = routes + sizeof routes / sizeof *routes;
     while (r < end && !matches(r, path, &call))
         r++;
+    if (r < end && !r->post != !http_posted(request)) {
+        invalid(&error, "method", r->post ? "POST" : "GET");
+        *status = 405;
+        return error_json(&error);
+    }
     if (r < end) {
         bool as_user = r->as_user && a->logins;
         error = (mr_error){0};
@@ -220,7 +274,7 @@ static char *answer_of(struct api *a, struct http_request *request, unsigned *st
         if (as_user)
             call.client = logins_acquire(a->logins, http_user(request), http_password(request), &error);
         if (call.client)
-            json = r->get(a, &call, &error);
+            json = r->post ? post(a, r, &call, &error) : r->get(a, &call, &error);
         if (as_user && call.client)
             logins_release(a->logins, call.client, error.code);
     }
@@ -232,7 +286,7 @@ static char *answer_of(struct api *a, struct http_request *request, unsigned *st
 static struct cached *cached_of(struct worker *w, struct http_request *request) {
     /* Requests with the same target have the same reply. */
     static const char *const arguments[] = {"sort",         "order", "search", "limit",
-                                            "subscription", "count", "node"};
+                                            "subscription", "count", "node",   "scheduled"};
     struct text target = {0};
     text_add(&target, "%s %s", http_user(request) ? http_user(request) : "", http_path(request));
     for (size_t i = 0; i < sizeof arguments / sizeof *arguments; i++) {
@@ -256,7 +310,8 @@ static struct cached *cached_of(struct worker *w, struct http_request *request) 
 
 static void reply(struct worker *w, struct http_request *request) {
     struct cached *c = cached_of(w, request);
-    if (!c->text || now_ms() - c->at_ms > API_CACHED_MS) {
+    if (!c->text || http_posted(request) || c->at_ms <= w->api->changed_ms ||
+        now_ms() - c->at_ms > API_CACHED_MS) {
         free(c->text);
         c->text = answer_of(w->api, request, &c->status);
         c->at_ms = now_ms();
@@ -362,7 +417,7 @@ static void *run(void *worker) {
     return NULL;
 }
 
-static void *explain(void *worker) {
+static void *serve(void *worker) {
     struct worker *w = worker;
     for (;;) {
         struct http_request *request = next_request(w, now_ms() + API_COLLECT_MS_MAX);
@@ -383,6 +438,8 @@ void api_handle(void *ctx, struct http_request *request) {
             sum += (unsigned char)path[i];
         w = &a->explainers[sum % API_EXPLAINERS];
     }
+    if (http_posted(request))
+        w = &a->changer;
     struct waiting *last = xcalloc(1, sizeof *last);
     last->request = request;
     pthread_mutex_lock(&a->lock);
@@ -416,7 +473,9 @@ struct api *api_open(const char *server, const char *credentials, struct logins 
     pthread_mutex_init(&a->lock, NULL);
     int e = start(a, &a->main, run);
     for (int i = 0; i < API_EXPLAINERS && !e; i++)
-        e = start(a, &a->explainers[i], explain);
+        e = start(a, &a->explainers[i], serve);
+    if (!e)
+        e = start(a, &a->changer, serve);
     if (!e)
         return a;
     err_set(detail, ERR_IO, "cannot start a thread: %s", strerror(e));

@@ -1,23 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * /api/v1/: the cluster as JSON, as `mailroom --json` prints it.
- *
- *   cluster                              nodes, processes, partitions
- *   mailboxes?sort=&order=&search=&limit=   counters and rates (client/json/tally.h)
- *   mailboxes/NAME                       settings, partitions, subscriptions, consumers
- *   mailboxes/NAME/explain               why messages are not delivered; takes up to a second
- *   mailboxes/NAME/messages?subscription=&count=   the first ones, not consumed, cut after 1 KiB
- *   nodes/NAME/deaths                    processes that crashed
- *   events?limit=&node=                  oldest first
- *   history                              rates of the last 15 minutes (admin/history.h)
+ * /api/v1/: the cluster as JSON, as `mailroom --json` prints it. docs/monitoring.md lists the routes.
  *
  * One thread handles the requests one after the other; it asks the node's own gateway. It caches each
- * reply for a second, so many readers cost no more than one. Explanations take longer and have their
+ * reply for a second, so many readers cost no more than one. Explanations and changes have their
  * own threads. If the gateway does not reply, the response is {"error":{...}} with status 503 or 504,
  * never old data.
  *
- * If users log in, requests about one mailbox are sent on their behalf. All other data is for
- * everybody who may use the admin port.
+ * If users log in, changes and requests about one mailbox, exchanges or connections are sent on their behalf.
+ * All other data is for everybody who may use the admin port.
  */
 #ifndef MAILROOM_ADMIN_API_H
 #define MAILROOM_ADMIN_API_H

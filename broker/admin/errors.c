@@ -3,6 +3,14 @@
 
 #include "client/json/json.h"
 
+void error_of(mr_error *error, int code, const char *format, ...) {
+    va_list args;
+    *error = (mr_error){.code = code, .advice = MR_FATAL};
+    va_start(args, format);
+    vsnprintf(error->text, sizeof error->text, format, args);
+    va_end(args);
+}
+
 unsigned error_status(const mr_error *error) {
     switch (error->code) {
     case MR_OK:
@@ -15,6 +23,11 @@ unsigned error_status(const mr_error *error) {
         return 403;
     case MR_ENOTFOUND:
         return 404;
+    case MR_EFULL:
+    case MR_EVERSION:
+        return 409;
+    case MR_ETOOLARGE:
+        return 413;
     case MR_ETIMEOUT:
         return 504;
     default:

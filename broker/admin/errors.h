@@ -5,6 +5,7 @@
 
 #include "client/include/mailroom.h"
 
+void error_of(mr_error *error, int code, const char *format, ...) __attribute__((format(printf, 3, 4)));
 unsigned error_status(const mr_error *error);
 /* {"error":{...}}, malloc'ed. */
 char *error_json(const mr_error *error);

@@ -35,7 +35,8 @@ struct http_request {
     char *path;
     char *user, *password; /* allocated by libmicrohttpd; NULL: none */
     struct http_answer answer;
-    bool admitted, replied;
+    struct text upload;
+    bool admitted, replied, post, too_large;
 };
 
 static const char plain[] = "text/plain; charset=utf-8";
@@ -108,6 +109,10 @@ const char *http_argument(const struct http_request *r, const char *name) {
     return MHD_lookup_connection_value(r->connection, MHD_GET_ARGUMENT_KIND, name);
 }
 
+const struct text *http_posted(const struct http_request *r) {
+    return r->post ? &r->upload : NULL;
+}
+
 const char *http_user(const struct http_request *r) {
     return r->user;
 }
@@ -159,18 +164,44 @@ static bool is_same_site(const struct http *h, struct MHD_Connection *connection
     return a->status == MHD_HTTP_OK;
 }
 
+/* A browser sends its saved login also with the requests of other pages. But a form cannot send JSON, and a
+ * script may do so only after a preflight request, which is refused. False: the request was refused. */
+static bool post_is_valid(const struct http_request *r, struct http_answer *a) {
+    static const char json[] = "application/json";
+    const char *type = MHD_lookup_connection_value(r->connection, MHD_HEADER_KIND, "Content-Type");
+    const char *site = MHD_lookup_connection_value(r->connection, MHD_HEADER_KIND, "Sec-Fetch-Site");
+    if (site && strcmp(site, "same-origin") != 0) {
+        a->status = MHD_HTTP_FORBIDDEN;
+        text_add(&a->body, "requests from other web sites are refused\n");
+    } else if (!type || strncasecmp(type, json, strlen(json)) != 0 || !strchr("; ", type[strlen(json)]) ||
+               strchr(type, ',')) {
+        a->status = MHD_HTTP_UNSUPPORTED_MEDIA_TYPE;
+        text_add(&a->body, "expected the header 'Content-Type: application/json'\n");
+    } else if (r->too_large) {
+        a->status = MHD_HTTP_CONTENT_TOO_LARGE;
+        text_add(&a->body, "the request is larger than %d bytes\n", HTTP_UPLOAD_BYTES_MAX);
+    }
+    return a->status == MHD_HTTP_OK;
+}
+
 /* ---- requests ---- */
+
+static bool is_deferred(const struct http *h, const char *path) {
+    return h->deferred && strncmp(path, h->deferred, strlen(h->deferred)) == 0;
+}
 
 /* True: r->answer is filled in. False: later, or the function will be called again. */
 static bool answer(struct http *h, struct http_request *r, const char *method) {
     struct http_answer *a = &r->answer;
     *a = (struct http_answer){.status = MHD_HTTP_OK, .type = plain};
-    if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0) {
+    if (!r->post && strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0) {
         a->status = MHD_HTTP_METHOD_NOT_ALLOWED;
         text_add(&a->body, "method %s is not allowed, expected GET\n", method);
         return true;
     }
     if (!r->admitted && (h->o.open(h->o.ctx, r->path, a) || !is_same_site(h, r->connection, a)))
+        return true;
+    if (r->post && !post_is_valid(r, a))
         return true;
     if (!r->admitted && h->o.guard) { /* it decides; the connection is suspended until then */
         r->user = MHD_basic_auth_get_username_password(r->connection, &r->password);
@@ -178,9 +209,9 @@ static bool answer(struct http *h, struct http_request *r, const char *method) {
         h->o.guard(h->o.ctx, r);
         return false;
     }
-    if (h->o.page(h->o.ctx, r->path, a))
+    if (!r->post && h->o.page(h->o.ctx, r->path, a))
         return true;
-    if (h->deferred && strncmp(r->path, h->deferred, strlen(h->deferred)) == 0) {
+    if (is_deferred(h, r->path)) {
         MHD_suspend_connection(r->connection); /* until http_reply */
         h->async_handler(h->async_ctx, r);
         return false;
@@ -202,10 +233,14 @@ static enum MHD_Result on_access(void *ctx, struct MHD_Connection *connection, c
         r->connection = connection;
         r->http = h;
         r->path = xstrdup(path);
+        r->post = strcmp(method, MHD_HTTP_METHOD_POST) == 0 && is_deferred(h, path);
         return MHD_YES;
     }
     if (*upload_size > 0) {
-        *upload_size = 0; /* read and discard it */
+        r->too_large |= r->upload.size + *upload_size > HTTP_UPLOAD_BYTES_MAX;
+        if (r->post && !r->too_large)
+            text_add_bytes(&r->upload, upload, *upload_size);
+        *upload_size = 0;
         return MHD_YES;
     }
     if (!r->replied && !answer(h, r, method))
@@ -218,6 +253,7 @@ static void on_completed(void *ctx, struct MHD_Connection *connection, void **st
     struct http_request *r = *state;
     if (!r)
         return;
+    text_free(&r->upload);
     text_free(&r->answer.body);
     if (r->password)
         explicit_bzero(r->password, strlen(r->password));
@@ -241,14 +277,14 @@ struct http *http_open(const struct http_options *options, struct err_detail *de
     struct http *h = xcalloc(1, sizeof *h);
     h->o = *options;
     unsigned flags = MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | (h->o.tls ? MHD_USE_TLS : 0) |
-                     (found->ai_family == AF_INET6 ? MHD_USE_IPv6 : 0);
+                     (found->ai_family == AF_INET6 ? MHD_USE_DUAL_STACK : 0);
     h->daemon = MHD_start_daemon(
         flags, 0, NULL, NULL, on_access, h, MHD_OPTION_SOCK_ADDR, found->ai_addr, MHD_OPTION_CONNECTION_LIMIT,
         (unsigned)HTTP_CONNECTIONS_MAX, MHD_OPTION_PER_IP_CONNECTION_LIMIT,
         (unsigned)HTTP_CONNECTIONS_ADDRESS_MAX, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
         (size_t)HTTP_CONNECTION_BYTES_MAX, MHD_OPTION_NOTIFY_COMPLETED, on_completed, NULL,
         MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)HTTP_IDLE_S, MHD_OPTION_HTTPS_PRIORITIES,
-        HTTP_TLS_PRIORITIES, MHD_OPTION_HTTPS_CERT_CALLBACK2, http_tls_find, MHD_OPTION_END);
+        http_tls_priorities(), MHD_OPTION_HTTPS_CERT_CALLBACK2, http_tls_find, MHD_OPTION_END);
     freeaddrinfo(found);
     if (!h->daemon) {
         err_set(detail, ERR_IO, "cannot listen on %s: %s", address->text, strerror(errno));

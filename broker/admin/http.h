@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * A small HTTP server for GET and HEAD, based on libmicrohttpd; it runs on the caller's thread.
+ * A small HTTP server, based on libmicrohttpd; it runs on the caller's thread. It serves GET and HEAD, and
+ * below the prefix of http_defer also POST with JSON.
  *
  * Pages of other web sites are refused: requests that they start (Origin), and requests for their own
  * host name with our address (Host). Only open pages are for everybody.
@@ -22,6 +23,7 @@ enum {
     HTTP_CONNECTIONS_MAX = 64,
     HTTP_CONNECTIONS_ADDRESS_MAX = 16, /* per client address */
     HTTP_CONNECTION_BYTES_MAX = 32768, /* for request line and headers */
+    HTTP_UPLOAD_BYTES_MAX = 262144,    /* the body of a POST */
     HTTP_IDLE_S = 5                    /* an idle connection is closed after this time */
 };
 
@@ -63,6 +65,8 @@ void http_reply(struct http_request *request, const struct http_answer *answer);
 /* Any thread. Serve the request. */
 void http_admit(struct http_request *request);
 const char *http_path(const struct http_request *request);
+/* The body of a POST; NULL: another method. */
+const struct text *http_posted(const struct http_request *request);
 /* User and password of the request (HTTP Basic); NULL: none. */
 const char *http_user(const struct http_request *request);
 const char *http_password(const struct http_request *request);

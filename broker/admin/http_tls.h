@@ -5,13 +5,16 @@
 #define MAILROOM_ADMIN_HTTP_TLS_H
 
 #include <gnutls/abstract.h>
+#include <stdbool.h>
 
 #include "config/key_texts.h"
 
-/* TLS 1.3 only. */
-#define HTTP_TLS_PRIORITIES "NORMAL:-VERS-ALL:+VERS-TLS1.3"
+#define HTTP_TLS_PRIORITIES http_tls_priorities()
 
-/* Copy the certificate and the key. Call it before http_open, and later on the thread of http_turn. */
+/* Accept TLS 1.2 beside 1.3. Call it before http_open. */
+void http_tls_allow_1_2(bool allowed);
+const char *http_tls_priorities(void);
+/* Copy the certificates and keys. Call it before http_open, and later on the thread of http_turn. */
 void http_tls_renew(const struct key_texts *texts);
 /* A gnutls_certificate_retrieve_function3. */
 int http_tls_find(gnutls_session_t session, const struct gnutls_cert_retr_st *info, gnutls_pcert_st **chain,

@@ -16,7 +16,9 @@
 #define GAUGES(X)                                                                                            \
     X(waiting_messages, "messages that wait for a consumer", s->ready)                                       \
     X(leased_messages, "messages that consumers hold", s->leased)                                            \
-    X(delayed_messages, "messages that wait after a nack with a delay", s->delayed)                          \
+    X(delayed_messages, "messages that wait for their next attempt", s->delayed)                             \
+    X(dying_messages, "dead letters that their target has not stored yet", s->dying)                         \
+    X(paused, "1 while deliveries are paused", s->paused != 0)                                               \
     X(consumers, "connected consumers", s->consumers)                                                        \
     X(oldest_message_age_seconds, "age of the oldest unsettled message; 0: there is none", age(s, now_us))
 #define COUNTS(X)                                                                                            \
@@ -173,6 +175,28 @@ static void add_totals(struct text *out, const mr_stats *stats) {
     text_add(out, "mailroom_partitions_without_leader %" PRIu64 "\n", without_leader);
 }
 
+/* Values of whole mailboxes. Only those that are not 0 have a series. */
+static void add_mailboxes(struct text *out, const mr_stats *stats) {
+    static const char scheduled[] = "mailroom_mailbox_scheduled_messages";
+    uint64_t others = 0;
+    metrics_head(out, scheduled, "gauge", "messages whose delay is not over");
+    for (size_t i = 0, listed = 0; i < stats->count; i++) {
+        const mr_mailbox_stats *m = stats->mailboxes[i];
+        if (m->scheduled && listed++ < MAILBOX_METRICS_MAX)
+            text_add(out, "%s{mailbox=\"%s\"} %" PRIu64 "\n", scheduled, m->name, m->scheduled);
+        else
+            others += m->scheduled;
+    }
+    if (others)
+        text_add(out, "%s{mailbox=\"(others)\"} %" PRIu64 "\n", scheduled, others);
+    metrics_head(out, "mailroom_mailbox_refusing", "gauge", "1 while publishes fail, with the reason");
+    for (size_t i = 0, listed = 0; i < stats->count; i++) {
+        const mr_mailbox_stats *m = stats->mailboxes[i];
+        if (m->reason && m->reason[0] && listed++ < MAILBOX_METRICS_MAX)
+            text_add(out, "mailroom_mailbox_refusing{mailbox=\"%s\",reason=\"%s\"} 1\n", m->name, m->reason);
+    }
+}
+
 static void forget_deleted(struct mailbox_metrics *m) {
     struct subscription_counters *c, *next;
     HASH_ITER(hh, m->counters, c, next) {
@@ -202,6 +226,7 @@ void mailbox_metrics_add(struct mailbox_metrics *m, const mr_stats *stats, int64
         count = MAILBOX_METRICS_MAX + 1;
     }
     add_totals(out, stats);
+    add_mailboxes(out, stats);
     add_rows(out, rows, count);
     free(rows);
 }

@@ -27,7 +27,7 @@
 #include "supervisor/child.h"
 #include "wire/loop.h"
 
-enum { ADMIN_USERS_MAX = 32 /* concurrent ones */ };
+enum { ADMIN_USERS_MAX = 32 /* concurrent ones */, ADMIN_CLOCK_NOTE_US = 1000000 };
 
 struct admin {
     struct child *child;
@@ -44,8 +44,32 @@ struct admin {
 };
 #define ADMIN_OF(member, field) ((struct admin *)((char *)(member)-offsetof(struct admin, field)))
 
+/* Gauges that make a node not ready. Some can be set on all nodes at once while consuming works, and only
+ * consumers can end a lack of space: a load balancer must keep such nodes. */
+static const struct {
+    const char *gauge, *text;
+    bool serves;
+} troubles[] = {{"disk_full", "refuses publishes: the disk is nearly full", true},
+                {"memory_full", "refuses publishes: the node has reached limits.memory", true},
+                {"partitions_stuck", "leads partitions that cannot commit", true},
+                {"disk_stalled", "waits for a disk that has stalled", false},
+                {"node_removed", "belongs to a node that was removed from the cluster", false}};
+
+/* Gauges that are only reported: clients would be no better off at another node. */
+static const char *const notes[][2] = {{"partitions_rebuilding", "replicas are still being rebuilt"},
+                                       {"nodes_foreign", "a node has the data folder of another cluster"}};
+
+static void add_notes(const struct admin *a, struct text *out) {
+    const void *controller = child_counters_of(a->child, "controller", 0);
+    for (size_t i = 0; i < sizeof notes / sizeof *notes; i++)
+        if (counters_find(controller, notes[i][0]))
+            text_add(out, "note: %s\n", notes[i][1]);
+    if (counters_find(controller, "clock_offset_seconds") > ADMIN_CLOCK_NOTE_US)
+        text_add(out, "note: the clocks of the nodes differ\n");
+}
+
 /* Lists the reasons not to send clients here. */
-static void ready_page(struct admin *a, struct http_answer *out) {
+static void ready_page(struct admin *a, bool strict, struct http_answer *out) {
     struct metrics_process processes[TREE_CHILDREN_MAX];
     size_t count = processes_list(&a->processes, processes);
     for (size_t i = 0; i < count; i++) {
@@ -55,15 +79,19 @@ static void ready_page(struct admin *a, struct http_answer *out) {
         else if (!p->settled)
             text_add(&out->body, "%s/%u is still catching up\n", p->role, p->index);
         else if (strcmp(p->role, "controller") == 0 && !counters_find(p->segment, "reaches_cluster"))
-            text_add(&out->body, "this node has no contact with a majority of the cluster's controllers\n");
-        if (counters_find(p->segment, "disk_full"))
-            text_add(&out->body, "%s/%u refuses publishes: the disk is nearly full\n", p->role, p->index);
+            text_add(&out->body,
+                     "cut off: this node has no contact with a majority of the cluster's controllers\n");
+        for (size_t k = 0; k < sizeof troubles / sizeof *troubles; k++)
+            if ((strict || !troubles[k].serves) && counters_find(p->segment, troubles[k].gauge))
+                text_add(&out->body, "%s/%u %s\n", p->role, p->index, troubles[k].text);
     }
     out->status = out->body.size ? 503 : 200;
     if (out->status == 200 || a->logins) { /* with logins, strangers do not see the reasons */
         text_free(&out->body);
         text_add(&out->body, out->status == 200 ? "ready\n" : "not ready\n");
     }
+    if (!a->logins)
+        add_notes(a, &out->body);
 }
 
 static void metrics_page(struct admin *a, struct http_answer *out) {
@@ -91,8 +119,8 @@ static void node_page(struct admin *a, struct http_answer *out) {
                                               "version", p->version, "cpu_s", p->cpu_seconds, "memory_bytes",
                                               (json_int_t)p->memory_bytes));
     }
-    char *line = json_line(json_pack("{s:s, s:s, s:o}", "node", child_config(a->child)->node, "version",
-                                     mailroom_release, "processes", list));
+    char *line = json_line(json_pack("{s:s, s:s, s:o, s:b}", "node", child_config(a->child)->node, "version",
+                                     mailroom_release, "processes", list, "logins", a->logins != NULL));
     out->type = "application/json";
     text_add(&out->body, "%s", line);
     free(line);
@@ -102,7 +130,9 @@ static bool on_open_page(void *ctx, const char *path, struct http_answer *out) {
     if (strcmp(path, "/healthz") == 0)
         text_add(&out->body, "ok\n");
     else if (strcmp(path, "/readyz") == 0)
-        ready_page(ctx, out);
+        ready_page(ctx, true, out);
+    else if (strcmp(path, "/readyz/serving") == 0)
+        ready_page(ctx, false, out);
     else
         return false;
     return true;
@@ -125,6 +155,14 @@ static bool on_page(void *ctx, const char *path, struct http_answer *out) {
     return true;
 }
 
+static bool names_host(const char *certificate, const char *host) {
+    gnutls_x509_crt_t crt = certificate && certificate[0] ? certificate_of_text(certificate) : NULL;
+    bool named = crt && gnutls_x509_crt_check_hostname(crt, host);
+    if (crt)
+        gnutls_x509_crt_deinit(crt);
+    return named;
+}
+
 /* The names of this node in the configuration or its certificate. */
 static bool is_ours(void *ctx, const char *host) {
     const struct admin *a = ctx;
@@ -134,12 +172,11 @@ static bool is_ours(void *ctx, const char *host) {
     for (size_t i = 0; i < sizeof ours / sizeof *ours; i++)
         if (strcasecmp(host, ours[i]->host) == 0)
             return true;
+    for (size_t i = 0; i < c->admin_names_count; i++)
+        if (strcasecmp(host, c->admin_names[i]) == 0)
+            return true;
     const struct key_texts *keys = child_keys(a->child);
-    gnutls_x509_crt_t crt = keys ? certificate_of_text(keys->certificate) : NULL;
-    bool named = crt && gnutls_x509_crt_check_hostname(crt, host);
-    if (crt)
-        gnutls_x509_crt_deinit(crt);
-    return named;
+    return keys && (names_host(keys->certificate, host) || names_host(keys->clients_certificate, host));
 }
 
 static void on_login(void *request, const mr_error *error) {
@@ -262,6 +299,7 @@ static bool open_all(struct admin *a, struct err_detail *detail) {
         err_set(detail, ERR_IO, "cannot store credentials in memory: %s", strerror(errno));
         return false;
     }
+    http_tls_allow_1_2(config->tls_allow_1_2);
     a->http = http_open(&options, detail);
     a->api = a->http ? api_open(server, a->credentials.path, a->logins, detail) : NULL;
     return a->api;

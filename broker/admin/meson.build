@@ -1,4 +1,5 @@
 page = ['index.html', 'style.css', 'icon.svg',
+  'action.js', 'connections.js', 'exchanges.js', 'table.js',
   'main.js', 'chart.js', 'feed.js', 'format.js', 'health.js', 'html.js', 'mailbox.js', 'overview.js', 'place.js',
   'section.js', 'timeline.js',
   'vendor/htm/htm.mjs', 'vendor/htm/LICENSE.txt', 'vendor/preact/preact.mjs', 'vendor/preact/LICENSE.txt',
@@ -13,7 +14,7 @@ page_files = custom_target('page_files', output: 'page_files.c', capture: true, 
 admin_dependencies = [wire, config, front, supervisor, client_json, dep_microhttpd, dep_gnutls, dep_threads]
 admin = declare_dependency(
   link_with: [
-    static_library('admin', 'api.c', 'errors.c', 'history.c', 'http.c', 'http_tls.c', 'mailbox_metrics.c', 'main.c', 'metrics.c', 'page.c', 'processes.c', page_files,
+    static_library('admin', 'actions.c', 'api.c', 'errors.c', 'history.c', 'http.c', 'http_tls.c', 'mailbox_metrics.c', 'main.c', 'metrics.c', 'page.c', 'processes.c', page_files,
       include_directories: root, dependencies: admin_dependencies),
     libmailroom_static],
   include_directories: root, dependencies: [admin_dependencies, dep_nng, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_gnutls])

@@ -48,7 +48,9 @@ static void add_histogram(struct text *out, const struct row *r) {
 static void add_row(struct text *out, const struct row *r) {
     const struct counters_sample *s = &r->sample;
     size_t name = strlen(s->name), suffix = strlen("_seconds");
-    bool is_time = name > suffix && strcmp(s->name + name - suffix, "_seconds") == 0;
+    bool is_time =
+        name > suffix && strcmp(s->name + name - suffix, "_seconds") == 0 &&
+        strcmp(s->name, "certificate_expires_seconds") != 0; /* every release stores it in seconds */
     if (s->type == COUNTER_TYPE_HISTOGRAM) {
         add_histogram(out, r);
         return;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Connections, for both protocols: the first bytes, the login, publishing, and the end. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -8,7 +9,9 @@
 
 #include "amqp/server.h"
 #include "base/check.h"
+#include "base/counters.h"
 #include "base/log.h"
+#include "base/password.h"
 #include "base/xalloc.h"
 
 static const struct protocol *const protocols[] = {&protocol_1, &protocol_1_sasl, &protocol_091};
@@ -34,13 +37,34 @@ void connection_end(struct connection *c) {
         return;
     c->closing = true;
     loop_timer_stop(s->loop, &c->timer);
+    loop_timer_stop(s->loop, &c->cut);
     if (c->state)
         c->protocol->close(c);
     c->state = NULL;
     stream_close(&c->stream);
     DL_DELETE(s->connections, c);
-    s->connections_count--;
+    counters_set(COUNTER_amqp_connections, --s->connections_count);
     connection_drop(c);
+}
+
+static void on_cut(struct loop_timer *timer) {
+    connection_end((struct connection *)((char *)timer - offsetof(struct connection, cut)));
+}
+
+void connection_cut_soon(struct connection *c) {
+    c->cut.fire = on_cut;
+    if (!loop_timer_started(&c->cut))
+        loop_timer_start(c->server->loop, &c->cut, loop_now(c->server->loop) + CONNECTION_SHUT_USEC);
+}
+
+void connection_shut(struct connection *c, const char *reason) {
+    if (!c->client) {
+        connection_end(c);
+    } else if (!loop_timer_started(&c->cut)) {
+        connection_cut_soon(c);
+        connection_dirty(c);
+        c->protocol->shut(c, reason);
+    }
 }
 
 static void on_login_late(struct loop_timer *timer) {
@@ -56,19 +80,23 @@ static void on_stream(struct polled *polled) {
 
 void connection_accept(struct server *s, int fd) {
     if (s->connections_count == SERVER_CONNECTIONS_MAX) {
-        log_warn("refused an AMQP connection: there are %d already", SERVER_CONNECTIONS_MAX);
+        log_event(LOG_WARN, EVENT_LIMIT_REACHED, "amqp", "refused an AMQP connection: there are %d already",
+                  SERVER_CONNECTIONS_MAX);
         close(fd);
         return;
     }
     struct connection *c = xcalloc(1, sizeof *c);
     c->server = s;
     c->refs = 1;
+    c->id = 2 * s->accepted++ + 1;
+    c->since = loop_wall(s->loop);
     c->stream.polled.fire = on_stream;
     stream_open(&c->stream, s->poller, fd, s->keys);
     c->timer.fire = on_login_late;
     loop_timer_start(s->loop, &c->timer, loop_now(s->loop) + CONNECTION_LOGIN_USEC);
     DL_APPEND(s->connections, c);
-    s->connections_count++;
+    counters_set(COUNTER_amqp_connections, ++s->connections_count);
+    listing_dial(s);
 }
 
 /* ---- the protocol ---- */
@@ -122,6 +150,40 @@ void connection_wake(struct connection *c, usec_t at) {
         loop_timer_start(c->server->loop, &c->timer, at);
 }
 
+const char *connection_blocked(const struct connection *c) {
+    return c->blocked;
+}
+
+void connection_identify(const struct connection *c, mr_consumer_options *options) {
+    static char name[sizeof c->name + sizeof c->user + 16];
+    bool unchecked = c->user[0] && !c->server->logins; /* the gateway adds only the user of a login */
+    snprintf(name, sizeof name, unchecked ? "%.40s (user %s)" : "%s", c->name[0] ? c->name : "AMQP client",
+             c->user);
+    options->name = name;
+    options->host = c->stream.peer;
+}
+
+bool connection_is_user(const struct connection *c, const void *id, size_t size, mr_error *error) {
+    if (size == strlen(c->user) && (!size || memcmp(id, c->user, size) == 0))
+        return true;
+    *error = (mr_error){.code = MR_EDENIED};
+    snprintf(error->text, sizeof error->text, "user '%.80s' may not publish with the user id '%.*s'", c->user,
+             size < 80 ? (int)size : 80, (const char *)id);
+    log_event(LOG_WARN, EVENT_DENIED, c->user, "%s, from %s", error->text, c->stream.peer);
+    return false;
+}
+
+bool connection_watch(struct connection *c, mr_consumer *consumer, struct polled *polled, mr_error *error) {
+    polled->fd = mr_consumer_fd(consumer);
+    if (polled->fd >= 0) {
+        poller_add(c->server->poller, polled);
+        return true;
+    }
+    *error = (mr_error){.code = MR_EBUSY, .advice = MR_RETRYABLE, .text = SERVER_NO_DESCRIPTOR};
+    log_event(LOG_WARN, EVENT_LIMIT_REACHED, "descriptors", "refused an AMQP consumer: %s", error->text);
+    return false;
+}
+
 struct reply *reply_new(struct connection *c, void *owner, void (*fire)(struct loop_event *event)) {
     struct reply *r = xcalloc(1, sizeof *r);
     r->event.fire = fire;
@@ -147,13 +209,15 @@ static void on_decided(struct loop_event *event) {
     struct transit *t = (struct transit *)event;
     struct connection *c = t->connection;
     c->unstored -= t->bytes;
+    if (t->error)
+        blocked_note(c, t->error->code);
     t->decided(t);
     connection_dirty(c);
     connection_drop(c);
 }
 
 /* On the client library's thread. */
-static void on_published(void *ctx, const mr_receipt *receipt, const mr_error *error) {
+void transit_published(void *ctx, const mr_receipt *receipt, const mr_error *error) {
     struct transit *t = ctx;
     (void)receipt;
     if (error) {
@@ -163,18 +227,16 @@ static void on_published(void *ctx, const mr_receipt *receipt, const mr_error *e
     loop_post(t->connection->server->loop, &t->event);
 }
 
-int connection_publish(struct connection *c, struct transit *t, const char *mailbox,
-                       const mr_publication *message, mr_error *error) {
+void transit_init(struct connection *c, struct transit *t) {
     t->event.fire = on_decided;
     t->connection = c;
-    t->bytes = message->payload_size;
-    int code =
-        mr_publish_async(c->client, mailbox, message, MR_TIMEOUT_DEFAULT, MR_NO_WAIT, on_published, t, error);
-    if (code == MR_OK) {
-        connection_keep(c);
-        c->unstored += t->bytes;
-    }
-    return code;
+}
+
+void transit_begin(struct connection *c, struct transit *t, size_t bytes) {
+    connection_keep(c);
+    t->bytes = bytes;
+    c->unstored += bytes;
+    blocked_note(c, MR_OK);
 }
 
 void connections_turn(struct loop_deferred *deferred) {
@@ -196,7 +258,7 @@ struct login {
     struct loop_event event;
     struct connection *connection;
     connection_checked checked;
-    char user[NAME_BYTES_MAX + 1], secret[LOGIN_TEXT_BYTES];
+    char user[NAME_BYTES_MAX + 1], secret[PASSWORD_BYTES_MAX + 1];
     mr_error error;
 };
 
@@ -226,9 +288,11 @@ static void post_checked(void *ctx, const mr_error *error) {
 void connection_login(struct connection *c, const char *user, const char *secret,
                       connection_checked checked) {
     struct server *s = c->server;
+    static const mr_error no_client = {.code = MR_EBUSY, .advice = MR_RETRYABLE, .text = SERVER_NO_DESCRIPTOR};
+    snprintf(c->user, sizeof c->user, "%s", user ? user : USER_ANONYMOUS);
     if (!user || !s->logins) {
         c->client = server_anonymous(s);
-        checked(c, NULL);
+        checked(c, c->client ? NULL : &no_client);
         return;
     }
     struct login *l = xcalloc(1, sizeof *l);
@@ -243,7 +307,7 @@ void connection_login(struct connection *c, const char *user, const char *secret
 
 bool connection_login_sasl(struct connection *c, const char *mechanism, const char *response, size_t size,
                            connection_checked checked) {
-    char text[2 * NAME_BYTES_MAX + LOGIN_TEXT_BYTES + 4] = "";
+    char text[2 * NAME_BYTES_MAX + PASSWORD_BYTES_MAX + 5] = "";
     if (strcmp(mechanism, "ANONYMOUS") == 0) {
         connection_login(c, NULL, NULL, checked);
         return true;

@@ -14,7 +14,7 @@ struct jobs {
     struct job *first, *last; /* that wait for a thread */
     unsigned waiting;
     pthread_cond_t finished;
-    unsigned running;
+    unsigned running, threads;
 };
 
 /* The threads end with the process. */
@@ -38,17 +38,23 @@ static void *work(void *ctx) {
     return NULL;
 }
 
+/* If the system has no thread left, the others do the work. */
+static void add_thread(struct jobs *jobs) {
+    pthread_t thread;
+    if (pthread_create(&thread, NULL, work, jobs) != 0)
+        return;
+    pthread_detach(thread);
+    jobs->threads++;
+}
+
 struct jobs *jobs_new(struct loop *loop) {
     struct jobs *jobs = xcalloc(1, sizeof *jobs);
     jobs->loop = loop;
     pthread_mutex_init(&jobs->lock, NULL);
     pthread_cond_init(&jobs->added, NULL);
     pthread_cond_init(&jobs->finished, NULL);
-    for (int i = 0; i < JOBS_THREADS; i++) {
-        pthread_t thread;
-        CHECK(pthread_create(&thread, NULL, work, jobs) == 0);
-        pthread_detach(thread);
-    }
+    add_thread(jobs);
+    CHECK(jobs->threads);
     return jobs;
 }
 
@@ -63,6 +69,8 @@ bool jobs_add(struct jobs *jobs, struct job *job) {
             jobs->first = job;
         jobs->last = job;
         jobs->waiting++;
+        if (jobs->waiting + jobs->running > jobs->threads && jobs->threads < JOBS_THREADS_MAX)
+            add_thread(jobs);
         pthread_cond_signal(&jobs->added);
     }
     pthread_mutex_unlock(&jobs->lock);

@@ -9,7 +9,7 @@
 #include "wire/loop.h"
 
 enum {
-    JOBS_THREADS = 4,
+    JOBS_THREADS_MAX = 64, /* started when needed, so that a call that hangs does not delay other clients */
     JOBS_WAITING_MAX = 4096 /* enough for more than one per connection */
 };
 

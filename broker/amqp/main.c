@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -16,9 +17,11 @@
 #include "config/address.h"
 #include "base/log.h"
 #include "front/keyfile.h"
+#include "peering/security.h"
 
 enum { ACCEPTS = 64 /* in one turn */, BACKLOG = 1024 };
 #define SWEEP_USEC (10 * USEC_S)
+#define PAUSE_USEC (100 * USEC_MS)
 #define STOP_USEC  (2 * USEC_S)
 
 struct amqp {
@@ -33,10 +36,31 @@ struct amqp {
 
 /* ---- the port ---- */
 
+static void on_accept_again(struct loop_timer *timer) {
+    poller_change(&AMQP_OF(timer, server.accept_timer)->server.listener, EPOLLIN);
+}
+
+/* Close the waiting connections, so that their clients try another node. */
+static void refuse_waiting(struct server *s) {
+    if (s->spare >= 0)
+        close(s->spare);
+    for (int i = 0, fd; i < BACKLOG && (fd = accept4(s->listener.fd, NULL, NULL, SOCK_CLOEXEC)) >= 0; i++) {
+        log_event(LOG_WARN, EVENT_LIMIT_REACHED, "descriptors",
+                  "refused an AMQP connection: " SERVER_NO_DESCRIPTOR);
+        close(fd);
+    }
+    s->spare = eventfd(0, EFD_CLOEXEC);
+    poller_change(&s->listener, 0);
+    s->accept_timer.fire = on_accept_again;
+    loop_timer_start(s->loop, &s->accept_timer, loop_now(s->loop) + PAUSE_USEC);
+}
+
 static void on_accept(struct polled *polled) {
     struct server *s = (struct server *)((char *)polled - offsetof(struct server, listener));
     for (int i = 0; i < ACCEPTS; i++) {
         int fd = accept4(polled->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+        if (fd < 0 && (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM))
+            refuse_waiting(s);
         if (fd < 0)
             return;
         connection_accept(s, fd);
@@ -63,6 +87,7 @@ static bool listen_at(struct server *s, const struct config_address *address, st
         return false;
     }
     s->listener = (struct polled){.fd = fd, .events = EPOLLIN, .fire = on_accept};
+    s->spare = eventfd(0, EFD_CLOEXEC);
     poller_add(s->poller, &s->listener);
     return true;
 }
@@ -75,9 +100,7 @@ static bool load_keys(struct amqp *a, struct err_detail *detail) {
     struct server *s = &a->server;
     if (!texts)
         return true;
-    struct tls_texts own = {
-        .authorities = texts->authorities, .certificate = texts->certificate, .key = texts->key};
-    struct tls_keys *keys = tls_keys_new(&own, detail);
+    struct tls_keys *keys = security_amqp_keys(s->config, texts, detail);
     if (!keys)
         return false;
     tls_keys_drop(s->keys);
@@ -110,6 +133,13 @@ static void on_sweep(struct loop_timer *timer) {
     struct amqp *a = AMQP_OF(timer, sweep_timer);
     if (a->server.logins)
         logins_sweep(a->server.logins);
+    for (struct connection *c = a->server.connections, *next; c; c = next) {
+        next = c->next;
+        if (c->own_client && mr_client_wait(c->client, 0, NULL) == MR_ELOGIN)
+            connection_shut(c, "the user or its password or key was removed, or has expired");
+        else if (stream_vanished(&c->stream))
+            connection_shut(c, "its host does not answer");
+    }
     loop_timer_start(a->server.loop, timer, loop_now(a->server.loop) + SWEEP_USEC);
 }
 
@@ -121,6 +151,8 @@ static void on_child(struct loop_watch *watch, short ready) {
     while (child_next(a->child, &e))
         if (e.kind == CHILD_EVENT_STOP)
             loop_stop(a->server.loop);
+        else if (e.kind == CHILD_EVENT_PEER_UP)
+            listing_peer_up(&a->server, &e.peer);
         else if (e.kind == CHILD_EVENT_KEYS && !load_keys(a, &detail))
             log_error("the new certificate is not used: %s", detail.text);
 }
@@ -175,5 +207,7 @@ int amqp_main(struct child *child) {
         connection_end(a.server.connections);
     jobs_finish(a.server.jobs, STOP_USEC); /* temporary mailboxes are deleted */
     mr_client_close(a.server.anonymous, 1000, NULL);
+    if (a.server.logins)
+        logins_close(a.server.logins, 1000);
     return 0;
 }

@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "amqp/message.h"
 
+#include <stdio.h>
 #include <string.h>
 
-#include "amqp/value.h"
+#include "base/queue_names.h"
+
+#define USER_HEADER     "user-id"
+#define EXCHANGE_HEADER "mailroom-exchange"
 
 enum section {
     HEADER = 0x70,
@@ -17,8 +21,11 @@ enum section {
     FOOTER = 0x78
 };
 
+/* The fields of the header section. */
+enum { DURABLE, PRIORITY, TTL, FIRST_ACQUIRER, DELIVERY_COUNT, HEADER_FIELDS };
+
 /* The fields of the properties section, in their order. */
-enum { TO = 2, GROUP_ID = 10 };
+enum { MESSAGE_ID = 0, USER_ID = 1, TO = 2, GROUP_ID = 10 };
 static const struct {
     const char *name; /* of the header; NULL: none */
     uint8_t kind;
@@ -37,18 +44,35 @@ static const struct {
 };
 enum { PROPERTIES_COUNT = sizeof properties / sizeof *properties };
 
+/* A number or a symbol. */
+static bool read_descriptor(struct amqp_cursor *c, enum section *section) {
+    static const char *const symbols[] = {
+        "amqp:header:list",        "amqp:delivery-annotations:map",   "amqp:message-annotations:map",
+        "amqp:properties:list",    "amqp:application-properties:map", "amqp:data:binary",
+        "amqp:amqp-sequence:list", "amqp:amqp-value:*",               "amqp:footer:map"};
+    struct amqp_value v;
+    if (c->at == c->end || *c->at++ != AMQP_DESCRIBED || !amqp_read(c, &v))
+        return false;
+    uint64_t number = v.code == AMQP_SMALL_ULONG ? v.data[0]
+                      : v.code == AMQP_ULONG     ? __builtin_bswap64(get_u64(v.data))
+                                                 : 0;
+    for (unsigned i = HEADER; i <= FOOTER && !number && amqp_kind(&v) == AMQP_SYMBOL8; i++)
+        if (amqp_text_equals(v.data, v.size, symbols[i - HEADER]))
+            number = i;
+    *section = (enum section)(uint8_t)number;
+    return number >= HEADER && number <= FOOTER;
+}
+
 static bool read_section(struct amqp_cursor *c, enum section *section, struct amqp_value *contents) {
-    struct amqp_value number;
-    if (c->at == c->end || *c->at != AMQP_DESCRIBED)
-        return false;
-    c->at++;
-    if (!amqp_read(c, &number) || (number.code != AMQP_SMALL_ULONG && number.code != AMQP_ULONG))
-        return false;
-    *section = (enum section)number.data[number.size - 1];
-    for (size_t i = 0; i + 1 < number.size; i++)
-        if (number.data[i])
-            return false;
-    return *section >= HEADER && *section <= FOOTER && amqp_read(c, contents);
+    return read_descriptor(c, section) && amqp_read(c, contents);
+}
+
+/* Copy the beginning of a valid section, or all of it, with the short form of its descriptor. */
+static void copy_section(struct encoder *e, struct amqp_cursor c) {
+    enum section section = DATA;
+    read_descriptor(&c, &section);
+    amqp_write_descriptor(e, (uint8_t)section);
+    encode_raw(e, c.at, (size_t)(c.end - c.at));
 }
 
 /* ---- from AMQP ---- */
@@ -69,6 +93,8 @@ bool message_is_head(const void *name, size_t size) {
 void incoming_start(struct incoming *in) {
     in->publication = (mr_publication){.struct_size = sizeof in->publication, .headers = in->headers};
     in->to = NULL;
+    in->user.size = 0;
+    in->message_id = (struct amqp_cursor){0};
     in->head.size = in->texts.size = 0;
 }
 
@@ -92,6 +118,15 @@ void incoming_end(struct incoming *in, const char *head_name) {
             (mr_header){.name = head_name, .value = in->head.data, .value_size = in->head.size};
 }
 
+void incoming_fit(struct incoming *in, bool routed) {
+    mr_publication *p = &in->publication;
+    bool attributes = p->priority || p->ttl_ms || p->delay_ms || p->at_us || p->id;
+    size_t most = MR_HEADERS_MAX - (routed ? 3 : attributes); /* an exchange may add a delay */
+    for (size_t i = p->headers_count; p->headers_count > most && i-- > 0;)
+        if (!message_is_head(in->headers[i].name, strlen(in->headers[i].name)))
+            memmove(&in->headers[i], &in->headers[i + 1], (--p->headers_count - i) * sizeof *in->headers);
+}
+
 static void header_add(struct incoming *in, const void *name, size_t name_size, const struct amqp_value *v) {
     char text[AMQP_TEXT_BYTES];
     if (amqp_is_text(v)) {
@@ -103,12 +138,57 @@ static void header_add(struct incoming *in, const void *name, size_t name_size, 
         incoming_header(in, name, name_size, text, size);
 }
 
+static void read_header(struct incoming *in, const struct amqp_value *list) {
+    struct amqp_cursor c = amqp_elements(list);
+    struct amqp_value v;
+    int64_t n;
+    for (uint32_t i = 0; i < list->count && i <= TTL && amqp_read(&c, &v); i++) {
+        if (i == PRIORITY && v.code == AMQP_UBYTE)
+            in->publication.priority = v.data[0];
+        else if (i == TTL && amqp_integer(&v, &n))
+            in->publication.ttl_ms = n ? n : MR_TTL_ZERO;
+    }
+}
+
+/* A time wins over a delay: clients that send both mean the same by them. */
+static const char *read_annotations(struct incoming *in, const struct amqp_value *map) {
+    struct amqp_value v;
+    int64_t ms;
+    if (amqp_find(map, MESSAGE_DELIVERY_TIME, &v)) {
+        if (!amqp_integer(&v, &ms) || ms > INT64_MAX / 1000)
+            return MESSAGE_DELIVERY_TIME ": expected milliseconds since 1970";
+        in->publication.at_us = ms > 0 ? ms * 1000 : 0;
+    } else if (amqp_find(map, MESSAGE_DELIVERY_DELAY, &v)) {
+        if (!amqp_integer(&v, &ms) || ms < 0)
+            return MESSAGE_DELIVERY_DELAY ": expected 0 or more milliseconds";
+        in->publication.delay_ms = ms;
+    }
+    return NULL;
+}
+
+static const char *read_id(struct incoming *in, const struct amqp_value *v) {
+    size_t size = amqp_is_text(v) ? v->size : amqp_text(v, in->id);
+    if (size == 0 || size >= sizeof in->id || (amqp_is_text(v) && memchr(v->data, 0, size)))
+        return "x-deduplication-header: expected a number, or a text of 1 to 255 bytes";
+    if (amqp_is_text(v))
+        memcpy(in->id, v->data, size);
+    in->id[size] = 0;
+    in->publication.id = in->id;
+    return NULL;
+}
+
 static void read_properties(struct incoming *in, const struct amqp_value *list) {
     struct amqp_cursor c = amqp_elements(list);
     struct amqp_value v;
     for (uint32_t i = 0; i < list->count && i < PROPERTIES_COUNT && amqp_read(&c, &v); i++) {
         if (v.code == AMQP_NULL)
             continue;
+        if (i == MESSAGE_ID)
+            in->message_id = (struct amqp_cursor){list->data, c.at};
+        if (i == USER_ID && v.size) {
+            in->user = v;
+            incoming_header(in, USER_HEADER, strlen(USER_HEADER), v.data, v.size);
+        }
         if (i == TO) {
             in->to = (const char *)v.data;
             in->to_size = v.size;
@@ -122,12 +202,15 @@ static void read_properties(struct incoming *in, const struct amqp_value *list) 
     }
 }
 
-static void read_application_properties(struct incoming *in, const struct amqp_value *map) {
+/* Consumers trust the header "user-id", so only the checked property may become it. */
+static const char *read_application_properties(struct incoming *in, const struct amqp_value *map) {
     struct amqp_cursor c = amqp_elements(map);
     struct amqp_value name, v;
     for (uint32_t i = 0; i + 1 < map->count && amqp_read(&c, &name) && amqp_read(&c, &v); i += 2)
-        if (amqp_is_text(&name))
+        if (amqp_is_text(&name) && !amqp_text_equals(name.data, name.size, USER_HEADER) &&
+            !amqp_text_equals(name.data, name.size, EXCHANGE_HEADER))
             header_add(in, name.data, name.size, &v);
+    return amqp_find(map, "x-deduplication-header", &v) ? read_id(in, &v) : NULL;
 }
 
 /* The sections from `body` on: only the body, and a footer. */
@@ -142,7 +225,7 @@ static const char *read_body(struct incoming *in, const uint8_t *body, const uin
     if (plain) {
         in->publication.payload = v.data;
         in->publication.payload_size = v.size;
-        encode_raw(&in->head, body, (size_t)(v.data - body));
+        copy_section(&in->head, (struct amqp_cursor){body, v.data});
         return NULL;
     }
     for (c.at = body; c.at < end;)
@@ -163,20 +246,32 @@ const char *incoming_parse(struct incoming *in, const void *data, size_t size) {
     const uint8_t *at = c.at;
     enum section section = 0;
     struct amqp_value v;
+    const char *wrong = NULL;
+    unsigned seen = 0;
     incoming_start(in);
-    for (; c.at < c.end; at = c.at) {
+    for (; c.at < c.end && !wrong; at = c.at) {
         if (!read_section(&c, &section, &v))
             return "malformed message: expected sections of AMQP 1.0";
         if (section >= DATA)
             break;
-        if (section == PROPERTIES)
+        if (seen & 1u << (section - HEADER))
+            return "malformed message: a section occurs twice";
+        seen |= 1u << (section - HEADER);
+        if (section == PROPERTIES && v.size && amqp_kind(&v) != AMQP_LIST8)
+            return "malformed message: expected a list of properties";
+        if (section == HEADER)
+            read_header(in, &v);
+        else if (section == MESSAGE_ANNOTATIONS)
+            wrong = read_annotations(in, &v);
+        else if (section == PROPERTIES)
             read_properties(in, &v);
         else if (section == APPLICATION_PROPERTIES)
-            read_application_properties(in, &v);
+            wrong = read_application_properties(in, &v);
         if (section != DELIVERY_ANNOTATIONS) /* delivery annotations are not forwarded */
-            encode_raw(&in->head, at, (size_t)(c.at - at));
+            copy_section(&in->head, (struct amqp_cursor){at, c.at});
     }
-    const char *wrong = read_body(in, at, c.end);
+    if (!wrong)
+        wrong = read_body(in, at, c.end);
     if (!wrong && in->head.size > MESSAGE_HEAD_BYTES_MAX)
         wrong = "the properties and annotations are too large, expected at most 65535 bytes";
     if (wrong)
@@ -192,37 +287,152 @@ void incoming_free(struct incoming *in) {
 
 /* ---- to AMQP ---- */
 
-/* Fields of the header section: durable, priority, ttl, first-acquirer, delivery-count. */
-static void write_header(struct encoder *e, const struct amqp_value *old, uint32_t deliveries) {
-    struct amqp_cursor c = old ? amqp_elements(old) : (struct amqp_cursor){0};
+/* The sections that a client of AMQP 1.0 has published. */
+struct stored {
+    struct amqp_value header, annotations; /* code 0: none */
+    const uint8_t *behind_header, *behind_annotations;
+};
+
+/* Keeps the first `kept` fields of `old`, whose code may be 0. */
+static void write_header(struct encoder *e, const struct amqp_value *old, uint32_t kept, uint32_t deliveries) {
+    struct amqp_cursor c = old->code ? amqp_elements(old) : (struct amqp_cursor){0};
     struct amqp_value v;
     amqp_write_descriptor(e, HEADER);
     size_t list = amqp_begin(e, AMQP_LIST32);
-    for (uint32_t i = 0; i < 4; i++) {
+    for (uint32_t i = 0; i < DELIVERY_COUNT; i++) {
         const uint8_t *from = c.at;
-        if (old && i < 3 && i < old->count && amqp_read(&c, &v))
+        if (i < kept && i < old->count && amqp_read(&c, &v))
             encode_raw(e, from, (size_t)(c.at - from));
         else
             amqp_write_null(e);
     }
     amqp_write_uint(e, deliveries);
-    amqp_end(e, list, 5);
+    amqp_end(e, list, HEADER_FIELDS);
 }
 
-/* Whether `head` and the payload are a message. A native client may have written any header "amqp".
- * *rest: behind the header section; *header: that section's fields, code 0 if there is none. */
-static bool is_message(const uint8_t *head, size_t size, const void *body, size_t payload,
-                       struct amqp_value *header, const uint8_t **rest) {
+/* Only a client of AMQP 0-9-1 can have asked for less. Its header has exchange, routing key and properties. */
+static bool is_durable(const mr_message *m) {
+    enum { CONTENT_TYPE = 0x80, CONTENT_ENCODING = 0x40, HEADERS = 0x20, DELIVERY_MODE = 0x10, PERSISTENT = 2 };
+    size_t size;
+    const void *head = mr_message_header_get(m, MESSAGE_091_HEADER, &size);
+    if (!head)
+        return true;
+    struct decoder d = decoder_of(head, size);
+    for (int i = 0; i < 2; i++)
+        decode_raw(&d, decode_u8(&d));
+    uint8_t flags = decode_u8(&d);
+    decode_u8(&d);
+    if (flags & CONTENT_TYPE)
+        decode_raw(&d, decode_u8(&d));
+    if (flags & CONTENT_ENCODING)
+        decode_raw(&d, decode_u8(&d));
+    if (flags & HEADERS)
+        decode_raw(&d, __builtin_bswap32(decode_u32(&d)));
+    return (flags & DELIVERY_MODE && decode_u8(&d) == PERSISTENT) || d.failed;
+}
+
+/* For a message of another protocol. */
+static void write_new_header(const mr_message *m, struct encoder *e, uint32_t deliveries) {
+    uint8_t fields[] = {is_durable(m) ? AMQP_TRUE : AMQP_FALSE, AMQP_UBYTE,
+                        (uint8_t)mr_message_priority(m)};
+    write_header(e, &(struct amqp_value){AMQP_LIST8, fields, sizeof fields, 2}, fields[2] ? TTL : PRIORITY,
+                 deliveries);
+}
+
+/* With the names that RabbitMQ uses. */
+static void write_death(const mr_dead *d, struct encoder *e) {
+    char exchange[ROUTE_NAME_BYTES];
+    const char *queue = d->declared[0] ? d->declared : d->mailbox + route_prefix_size(d->mailbox);
+    size_t map = amqp_begin_element(e);
+    route_exchange_declared(d->exchange, exchange);
+    amqp_write_symbol(e, "queue");
+    amqp_write_string(e, queue);
+    amqp_write_symbol(e, "reason");
+    amqp_write_symbol(e, strcmp(d->reason, "overflow") == 0         ? "maxlen"
+                         : strcmp(d->reason, "max-deliveries") == 0 ? "delivery_limit"
+                                                                    : d->reason);
+    amqp_write_symbol(e, "count");
+    amqp_write_wide(e, AMQP_ULONG, d->count);
+    for (int last = 0; last < 2; last++) { /* only one time is stored */
+        amqp_write_symbol(e, last ? "last-time" : "first-time");
+        amqp_write_wide(e, AMQP_TIMESTAMP, (uint64_t)(d->time_us / 1000));
+    }
+    amqp_write_symbol(e, "exchange");
+    amqp_write_string(e, exchange);
+    amqp_write_symbol(e, "routing-keys");
+    amqp_write_strings(e, d->key[0] || exchange[0] ? &d->key : &queue, 1);
+    amqp_end(e, map, 14);
+}
+
+static void header_text(const mr_message *m, const char *name, char out[ROUTE_NAME_BYTES]) {
+    size_t size;
+    const char *value = mr_message_header_get(m, name, &size);
+    snprintf(out, ROUTE_NAME_BYTES, "%.*s", value ? (int)size : 0, value ? value : "");
+}
+
+static bool is_replaced(const struct amqp_value *key, bool dead) {
+    static const char *const keys[] = {"x-exchange", "x-routing-key", "x-opt-deaths", MESSAGE_DELIVERY_TIME,
+                                       MESSAGE_DELIVERY_DELAY};
+    for (int i = 0; i < (dead ? 5 : 3); i++)
+        if (amqp_text_equals(key->data, key->size, keys[i]))
+            return true;
+    return false;
+}
+
+/* The publisher's annotations, and how the message came here. False: there is nothing to add. */
+static bool write_annotations(const mr_message *m, const struct amqp_value *old, struct encoder *e) {
+    char text[ROUTE_NAME_BYTES], exchange[ROUTE_NAME_BYTES];
+    struct amqp_value key, v;
+    size_t size;
+    uint32_t pairs = 0, deaths = 0;
+    bool dead = mr_message_death(m, 0), routed = mr_message_header_get(m, EXCHANGE_HEADER, &size);
+    if (!dead && !routed)
+        return false;
+    amqp_write_descriptor(e, MESSAGE_ANNOTATIONS);
+    size_t map = amqp_begin(e, AMQP_MAP32);
+    struct amqp_cursor c = old->code ? amqp_elements(old) : (struct amqp_cursor){0};
+    for (const uint8_t *from = c.at; from && amqp_read(&c, &key) && amqp_read(&c, &v); from = c.at)
+        if (!is_replaced(&key, dead)) {
+            encode_raw(e, from, (size_t)(c.at - from));
+            pairs++;
+        }
+    if (routed) {
+        header_text(m, EXCHANGE_HEADER, text);
+        route_exchange_declared(text, exchange);
+        amqp_write_symbol(e, "x-exchange");
+        amqp_write_string(e, exchange);
+        header_text(m, "subject", text);
+        amqp_write_symbol(e, "x-routing-key");
+        amqp_write_string(e, text);
+        pairs += 2;
+    }
+    if (dead) {
+        amqp_write_symbol(e, "x-opt-deaths");
+        size_t array = amqp_begin(e, AMQP_ARRAY32);
+        encode_u8(e, AMQP_MAP32);
+        for (const mr_dead *d; (d = mr_message_death(m, deaths)); deaths++)
+            write_death(d, e);
+        amqp_end(e, array, deaths);
+        pairs++;
+    }
+    amqp_end(e, map, 2 * pairs);
+    return true;
+}
+
+/* Whether `head` and the payload are a message. A native client may have written any header "amqp". */
+static bool is_message(const uint8_t *head, size_t size, const void *body, size_t payload, struct stored *out) {
     struct amqp_cursor c = {head, head + size};
     enum section section;
     struct amqp_value v;
     const uint8_t *at = head;
-    *header = (struct amqp_value){0};
-    *rest = head;
+    *out = (struct stored){.behind_header = head, .behind_annotations = head};
     for (; c.at < c.end && read_section(&c, &section, &v) && section < DATA; at = c.at)
         if (section == HEADER && at == head && (v.code == AMQP_LIST0 || amqp_kind(&v) == AMQP_LIST8)) {
-            *header = v;
-            *rest = c.at;
+            out->header = v;
+            out->behind_header = out->behind_annotations = c.at;
+        } else if (section == MESSAGE_ANNOTATIONS && at == out->behind_header) {
+            out->annotations = v;
+            out->behind_annotations = c.at;
         }
     if (at == c.end) { /* the payload has the encoded body */
         c = (struct amqp_cursor){body, (const uint8_t *)body + payload};
@@ -285,7 +495,8 @@ static void write_application_properties(const mr_message *m, struct encoder *e)
     uint32_t count = 0;
     for (size_t i = 0; mr_message_header(m, i, &name, &name_size, &value, &size) == 0; i++) {
         if (property_of(name, name_size, value, size) >= 0 || !amqp_is_utf8(name, name_size) ||
-            amqp_text_equals(name, name_size, MESSAGE_091_HEADER))
+            amqp_text_equals(name, name_size, MESSAGE_091_HEADER) ||
+            amqp_text_equals(name, name_size, EXCHANGE_HEADER))
             continue;
         if (count == 0) {
             amqp_write_descriptor(e, APPLICATION_PROPERTIES);
@@ -303,21 +514,23 @@ static void write_application_properties(const mr_message *m, struct encoder *e)
 
 void outgoing_head(const mr_message *m, struct encoder *e) {
     size_t size, payload_size;
-    struct amqp_value header;
-    const uint8_t *rest, *head = mr_message_header_get(m, MESSAGE_AMQP_HEADER, &size);
+    struct stored s;
+    const uint8_t *head = mr_message_header_get(m, MESSAGE_AMQP_HEADER, &size);
     uint32_t failed = mr_message_attempt(m) - 1;
     const void *payload = mr_message_payload(m, &payload_size);
     e->size = 0;
-    if (head && is_message(head, size, payload, payload_size, &header, &rest)) {
-        if (failed)
-            write_header(e, header.code ? &header : NULL, failed);
+    if (head && is_message(head, size, payload, payload_size, &s)) {
+        bool dead = mr_message_death(m, 0); /* a dead letter has lost its ttl */
+        if (failed || dead)
+            write_header(e, &s.header, dead ? TTL : FIRST_ACQUIRER, failed);
         else
-            rest = head;
+            encode_raw(e, head, (size_t)(s.behind_header - head));
+        const uint8_t *rest = write_annotations(m, &s.annotations, e) ? s.behind_annotations : s.behind_header;
         encode_raw(e, rest, size - (size_t)(rest - head));
         return;
     }
-    if (failed)
-        write_header(e, NULL, failed);
+    write_new_header(m, e, failed);
+    write_annotations(m, &(struct amqp_value){0}, e);
     write_properties(m, e);
     write_application_properties(m, e);
     amqp_write_descriptor(e, DATA);

@@ -8,10 +8,12 @@
  *   message-id, correlation-id, reply-to, subject, to,
  *   content-type, content-encoding                        headers of these names, as text
  *   application-properties                                headers, as text
+ *   priority, ttl; x-opt-delivery-time and -delay;
+ *   x-deduplication-header                                attributes
  *   all bytes before the payload                          header "amqp"; none for a bare data section
  *
  * To another AMQP client, the header "amqp" and the payload are sent as they are, so it receives the
- * message bit for bit. Only a redelivered message gets a new header section with its delivery-count.
+ * message bit for bit. Only header section and annotations change, for redeliveries, exchanges and deaths.
  * For messages of native clients, the sections are built from key and headers.
  *
  * Pure.
@@ -19,11 +21,15 @@
 #ifndef MAILROOM_AMQP_MESSAGE_H
 #define MAILROOM_AMQP_MESSAGE_H
 
+#include "amqp/value.h"
 #include "base/codec.h"
 #include "client/include/mailroom.h"
 
 #define MESSAGE_AMQP_HEADER "amqp"
 #define MESSAGE_091_HEADER  "amqp-0-9-1" /* see content.h */
+
+#define MESSAGE_DELIVERY_TIME  "x-opt-delivery-time"
+#define MESSAGE_DELIVERY_DELAY "x-opt-delivery-delay"
 
 enum { MESSAGE_HEAD_BYTES_MAX = 65535 /* before the payload: the limit of a header's value */ };
 
@@ -33,6 +39,9 @@ struct incoming {
     mr_header headers[MR_HEADERS_MAX];
     const char *to; /* address; NULL: none */
     size_t to_size;
+    struct amqp_value user;       /* user-id; size 0: none */
+    struct amqp_cursor message_id; /* encoded; empty: none */
+    char id[256];                 /* for publication.id */
     struct encoder head, texts;
 };
 
@@ -44,6 +53,9 @@ bool message_is_head(const void *name, size_t size);
 void incoming_start(struct incoming *in);
 void incoming_header(struct incoming *in, const void *name, size_t name_size, const void *value, size_t size);
 void incoming_end(struct incoming *in, const char *head_name);
+/* Then leave out more, to make room for what the client library adds: the attributes, and if the message is
+ * `routed` through a named exchange, that and the key. */
+void incoming_fit(struct incoming *in, bool routed);
 
 /* A message of AMQP 1.0. Returns NULL, or what is wrong with it. */
 const char *incoming_parse(struct incoming *in, const void *data, size_t size);

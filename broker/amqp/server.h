@@ -21,11 +21,12 @@ enum {
     CONNECTION_FRAME_BYTES = 65536 /* largest frame of both protocols */
 };
 #define CONNECTION_LOGIN_USEC     (10 * USEC_S)
+#define CONNECTION_SHUT_USEC      (3 * USEC_S)
 #define CONNECTION_RETRY_USEC     (5 * USEC_MS)
 #define CONNECTION_UNSTORED_BYTES (16 * MIB) /* if more has no receipt, the connection is not read */
+#define SERVER_NO_DESCRIPTOR      "the amqp process has no file descriptor left: raise its limit (ulimit -n)"
 
 struct connection;
-struct exchange_table;
 
 /* The result of a client library call; the callback posts it to the loop. */
 struct reply {
@@ -54,6 +55,8 @@ struct protocol {
     void (*turn)(struct connection *c);
     /* The connection has ended: free messages and consumers. */
     void (*close)(struct connection *c);
+    /* Begin to close the connection, and send the reason to the client. */
+    void (*shut)(struct connection *c, const char *reason);
 };
 extern const struct protocol protocol_1, protocol_1_sasl, protocol_091;
 
@@ -67,11 +70,16 @@ struct server {
     mr_client *anonymous;      /* for clients without a login; NULL: there was none yet */
     mr_client_options options; /* of `anonymous` */
     struct polled listener;
+    int spare; /* a descriptor that is given up to refuse a connection when there is no other */
+    struct loop_timer accept_timer; /* ends a pause in accepting */
+    uint64_t accepted;
+    struct dialer *controller; /* listing.c; NULL: not dialled */
+    char controller_url[CHILD_PATH_BYTES + 8];
+    struct loop_timer blocked_timer; /* blocked.c */
+    unsigned blocked_probes;
     struct loop_deferred turn;
     struct connection *connections, *dirty;
-    struct exchange_table *exchanges; /* NULL: no client has used one */
     size_t connections_count;
-    struct loop_timer retry_timer; /* for messages that did not fit into the client library's buffer */
 };
 
 struct connection {
@@ -82,6 +90,7 @@ struct connection {
     struct server *server;
     struct stream stream;
     struct loop_timer timer; /* login deadline; afterwards used by the protocol */
+    struct loop_timer cut;   /* deadline of connection_shut */
     uint8_t greeting[8];     /* the first bytes */
     size_t greeting_size;
     const struct protocol *protocol; /* NULL: not known yet */
@@ -89,10 +98,25 @@ struct connection {
     mr_client *client;               /* NULL: not logged in */
     bool own_client;                 /* from server.logins */
     size_t unstored;                 /* bytes published without a receipt */
+    uint64_t id;                     /* for `connection close` */
+    usec_t since;                    /* wall clock */
+    const char *blocked;             /* see connection_blocked */
+    bool published;                  /* since blocked.c last looked */
+    char user[256];                  /* of the login; without logins, the name given in SASL; "": none */
+    /* set by the protocol: */
+    char name[256], vhost[256]; /* as the client gave them */
+    unsigned consumers;
 };
 
 /* main.c */
 mr_client *server_anonymous(struct server *s);
+
+/* listing.c */
+void listing_dial(struct server *s);
+void listing_peer_up(struct server *s, const struct child_peer *peer);
+
+/* blocked.c: the connection has published a message (code MR_OK), or got this error for one */
+void blocked_note(struct connection *c, int code);
 
 /* connection.c */
 void connection_accept(struct server *s, int fd);
@@ -112,23 +136,31 @@ bool connection_login_sasl(struct connection *c, const char *mechanism, const ch
 /* After the login: run the protocol's `turn` at `at` or earlier. */
 void connection_wake(struct connection *c, usec_t at);
 
+/* End it after CONNECTION_SHUT_USEC at the latest. */
+void connection_cut_soon(struct connection *c);
+/* Close it in the way of its protocol. A client that does not follow is cut off. */
+void connection_shut(struct connection *c, const char *reason);
+/* Why the client should stop publishing; NULL: it need not. The connection has a turn after each change. */
+const char *connection_blocked(const struct connection *c);
+/* Set the name and address under which a consumer is shown. The name lasts until the next call. */
+void connection_identify(const struct connection *c, mr_consumer_options *options);
+/* May the client publish a message with this user id? If not, an event is logged, and *error is set. */
+bool connection_is_user(const struct connection *c, const void *id, size_t size, mr_error *error);
+/* Watch the consumer's descriptor; polled->fire is set. False: the process has none left, see *error. */
+bool connection_watch(struct connection *c, mr_consumer *consumer, struct polled *polled, mr_error *error);
+
 /* A new reply, with a reference to the connection; `fire` runs on the loop. */
 struct reply *reply_new(struct connection *c, void *owner, void (*fire)(struct loop_event *event));
 /* For a callback, on any thread: post the reply to the loop. */
 void reply_post(struct reply *r, const mr_error *error);
 void reply_free(struct reply *r);
 
-/* Publish a message; `decided` is set by the caller. Returns the code of mr_publish_async; unless it is
- * MR_OK, nothing is called. MR_EBUSY: there is no space now, try again after CONNECTION_RETRY_USEC. */
-int connection_publish(struct connection *c, struct transit *t, const char *mailbox,
-                       const mr_publication *message, mr_error *error);
+/* To publish: set t->decided, call transit_init, then the library with transit_published and `t`, and after
+ * MR_OK transit_begin. After MR_EBUSY, try again in CONNECTION_RETRY_USEC. */
+void transit_init(struct connection *c, struct transit *t);
+void transit_published(void *t, const mr_receipt *receipt, const mr_error *error);
+void transit_begin(struct connection *c, struct transit *t, size_t bytes);
 
 void connections_turn(struct loop_deferred *turn);
-
-/* address.c: "MAILBOX", "MAILBOX/SUBSCRIPTION", "/queues/MAILBOX" with %XX. False: not an address. */
-struct address {
-    char mailbox[MR_NAME_BYTES_MAX + 1], subscription[MR_NAME_BYTES_MAX + 1]; /* "": none */
-};
-bool address_of(const char *text, size_t size, struct address *out);
 
 #endif

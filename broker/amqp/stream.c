@@ -11,9 +11,29 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/log.h"
 #include "base/xalloc.h"
+#include "config/address.h"
 
 enum { CIPHERTEXT_BYTES = 65536 };
+
+/* A client without heartbeats may vanish: the kernel notices it after a minute of silence. */
+static void keep_alive(int fd) {
+    int on = 1, idle_s = 30, interval_s = 10, probes = 3;
+    setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
+    setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, sizeof idle_s);
+    setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof interval_s);
+    setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof probes);
+}
+
+/* Not TCP_USER_TIMEOUT, which would also end a live client that does not read for a while. */
+bool stream_vanished(const struct stream *s) {
+    enum { SILENT_MS = 60000, TRIES = 3 };
+    struct tcp_info info;
+    socklen_t size = sizeof info;
+    return getsockopt(s->polled.fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 &&
+           info.tcpi_last_ack_recv > SILENT_MS && (info.tcpi_retransmits >= TRIES || info.tcpi_probes >= TRIES);
+}
 
 void stream_open(struct stream *s, struct poller *poller, int fd, struct tls_keys *keys) {
     int on = 1;
@@ -23,6 +43,7 @@ void stream_open(struct stream *s, struct poller *poller, int fd, struct tls_key
     const struct sockaddr_in *four = (const void *)&a;
     const struct sockaddr_in6 *six = (const void *)&a;
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    keep_alive(fd);
     s->polled.fd = fd;
     s->polled.events = EPOLLIN;
     s->tls = keys ? tls_new(keys, TLS_SERVER_OPEN, NULL) : NULL;
@@ -91,6 +112,10 @@ static bool feed(struct stream *s) {
 }
 
 static void on_step(struct stream *s, enum tls_step step) {
+    struct config_address peer;
+    if (step == TLS_FAILED && !s->failed && address_parse(s->peer, &peer))
+        log_event(LOG_WARN, EVENT_CONNECTION_REFUSED, peer.host, "refused %s at the AMQP port: %s", s->peer,
+                  tls_failure(s->tls)->text);
     s->ended |= step == TLS_END || step == TLS_FAILED;
     flush(s);
     s->failed |= step == TLS_FAILED;

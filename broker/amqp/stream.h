@@ -24,6 +24,9 @@ struct stream {
 /* keys NULL: without TLS. Takes ownership of fd. */
 void stream_open(struct stream *s, struct poller *poller, int fd, struct tls_keys *keys);
 void stream_close(struct stream *s);
+/* The peer's host has answered nothing for a minute. TCP sends no keep-alive probes while it has data for the
+ * peer, and would go on for a quarter of an hour. */
+bool stream_vanished(const struct stream *s);
 
 /* Read into `to`. Returns the number of bytes; 0: there are none now, or the connection has ended. */
 size_t stream_read(struct stream *s, void *to, size_t size);

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum { DEPTH_MAX = 4 /* described values inside each other */ };
@@ -137,6 +138,28 @@ size_t amqp_text(const struct amqp_value *v, char out[AMQP_TEXT_BYTES]) {
     return (size_t)size;
 }
 
+bool amqp_integer(const struct amqp_value *v, int64_t *out) {
+    char text[AMQP_TEXT_BYTES], *end;
+    if (v->size > 8 || !amqp_text(v, text))
+        return false;
+    *out = strtoll(text, &end, 10);
+    return end > text && !strchr(end, 'e');
+}
+
+bool amqp_is_true(const struct amqp_value *v) {
+    return v->code == AMQP_TRUE || (v->code == 0x56 && v->data[0]);
+}
+
+bool amqp_find(const struct amqp_value *map, const char *key, struct amqp_value *out) {
+    struct amqp_value name;
+    if (amqp_kind(map) != AMQP_MAP8)
+        return false;
+    for (struct amqp_cursor c = amqp_elements(map); amqp_read(&c, &name) && amqp_read(&c, out);)
+        if (amqp_is_text(&name) && amqp_text_equals(name.data, name.size, key))
+            return out->code != AMQP_NULL;
+    return false;
+}
+
 /* ---- writing ---- */
 
 static void write_u32(struct encoder *e, uint32_t v) {
@@ -171,8 +194,40 @@ void amqp_write_bytes(struct encoder *e, uint8_t kind, const void *data, size_t 
     encode_raw(e, data, size);
 }
 
+void amqp_write_bool(struct encoder *e, bool v) {
+    encode_u8(e, v ? AMQP_TRUE : AMQP_FALSE);
+}
+
+void amqp_write_wide(struct encoder *e, uint8_t kind, uint64_t v) {
+    encode_u8(e, kind);
+    encode_u64(e, __builtin_bswap64(v));
+}
+
+void amqp_write_symbol(struct encoder *e, const char *text) {
+    amqp_write_bytes(e, AMQP_SYMBOL8, text, strlen(text));
+}
+
+void amqp_write_string(struct encoder *e, const char *text) {
+    amqp_write_bytes(e, AMQP_STRING8, text, amqp_utf8_part(text, strlen(text)));
+}
+
+void amqp_write_strings(struct encoder *e, const char *const *texts, size_t count) {
+    size_t array = amqp_begin(e, AMQP_ARRAY32);
+    encode_u8(e, AMQP_STRING32);
+    for (size_t i = 0; i < count; i++) {
+        size_t size = amqp_utf8_part(texts[i], strlen(texts[i]));
+        write_u32(e, (uint32_t)size);
+        encode_raw(e, texts[i], size);
+    }
+    amqp_end(e, array, (uint32_t)count);
+}
+
 size_t amqp_begin(struct encoder *e, uint8_t kind) {
     encode_u8(e, kind);
+    return amqp_begin_element(e);
+}
+
+size_t amqp_begin_element(struct encoder *e) {
     size_t begun = e->size;
     write_u32(e, 0);
     write_u32(e, 0);
@@ -203,12 +258,16 @@ static size_t utf8_size(const uint8_t *p, size_t left) {
     return valid ? size : 0;
 }
 
-bool amqp_is_utf8(const void *data, size_t size) {
+size_t amqp_utf8_part(const void *data, size_t size) {
     const uint8_t *p = data;
-    for (size_t at = 0, step; at < size; at += step)
-        if (!(step = utf8_size(p + at, size - at)))
-            return false;
-    return true;
+    size_t at = 0, step;
+    while (at < size && (step = utf8_size(p + at, size - at)))
+        at += step;
+    return at;
+}
+
+bool amqp_is_utf8(const void *data, size_t size) {
+    return amqp_utf8_part(data, size) == size;
 }
 
 bool amqp_text_equals(const void *data, size_t size, const char *expected) {

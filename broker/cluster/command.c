@@ -18,8 +18,16 @@ const char *command_name(enum command_type type) {
 }
 
 uint32_t command_level(const struct command *c) {
-    if (c->type == COMMAND_USER || c->type == COMMAND_EXCHANGE)
+    if (c->type >= COMMAND_SUBSCRIPTION_PAUSE)
+        return LEVEL_JOBS;
+    if (c->type == COMMAND_EXCHANGE)
+        return exchange_change_level(&c->exchange);
+    if (c->type == COMMAND_USER)
         return LEVEL_PARTITIONS;
+    if (c->type == COMMAND_MAILBOX_CREATE)
+        return settings_level(&c->mailbox_create.settings);
+    if (c->type == COMMAND_MAILBOX_UPDATE && settings_level(&c->mailbox_update.settings) > LEVEL_FIRST)
+        return settings_level(&c->mailbox_update.settings);
     bool resize = c->type == COMMAND_MAILBOX_UPDATE && c->mailbox_update.fields & SETTINGS_REPLICAS;
     return c->type == COMMAND_NODE_STATE || resize ? LEVEL_REMOVAL : LEVEL_FIRST;
 }
@@ -316,6 +324,28 @@ static bool decode_exchange(struct decoder *d, struct command *c) {
     return exchange_change_decode(d, &c->exchange);
 }
 
+static void encode_lifetime(const struct command *c, struct encoder *e) {
+    encode_varint(e, c->lifetime.mailbox);
+    encode_varint(e, c->lifetime.epoch);
+    encode_string(e, c->lifetime.name);
+}
+
+static bool decode_lifetime(struct decoder *d, struct command *c) {
+    c->lifetime.mailbox = decode_varint(d);
+    c->lifetime.epoch = decode_varint(d);
+    decode_string(d, c->lifetime.name, sizeof c->lifetime.name);
+    return true;
+}
+
+static void encode_balancing(const struct command *c, struct encoder *e) {
+    encode_u8(e, c->paused);
+}
+
+static bool decode_balancing(struct decoder *d, struct command *c) {
+    c->paused = decode_u8(d) != 0;
+    return true;
+}
+
 static const struct {
     void (*encode)(const struct command *c, struct encoder *e);
     bool (*decode)(struct decoder *d, struct command *c);
@@ -337,6 +367,10 @@ static const struct {
     [COMMAND_LEVEL] = {encode_level, decode_level},
     [COMMAND_USER] = {encode_user, decode_user},
     [COMMAND_EXCHANGE] = {encode_exchange, decode_exchange},
+    [COMMAND_SUBSCRIPTION_PAUSE] = {encode_subscription, decode_subscription},
+    [COMMAND_MAILBOX_USED] = {encode_lifetime, decode_lifetime},
+    [COMMAND_MAILBOX_END] = {encode_lifetime, decode_lifetime},
+    [COMMAND_BALANCING] = {encode_balancing, decode_balancing},
 };
 
 void command_encode(const struct command *c, struct encoder *e) {

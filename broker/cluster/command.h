@@ -39,7 +39,11 @@
     X(DROPPED, 14)   /* members have deleted the data that they had to */                                    \
     X(LEVEL, 15)     /* all nodes have this release level now */                                             \
     X(USER, 16)      /* a user created, replaced or deleted */                                               \
-    X(EXCHANGE, 17)  /* an exchange or binding created or deleted */
+    X(EXCHANGE, 17)  /* an exchange or binding created or deleted */                                         \
+    X(SUBSCRIPTION_PAUSE, 18)                                                                                \
+    X(MAILBOX_USED, 19) /* it has had a consumer */                                                          \
+    X(MAILBOX_END, 20)  /* delete by id */                                                                   \
+    X(BALANCING, 21)    /* pause or resume */
 
 enum command_type {
 #define X(name, number) COMMAND_##name = (number),
@@ -71,19 +75,6 @@ struct node_info {
     uint64_t starts;     /* how many times that journal had been opened */
     uint32_t shards_count;
     member_t shards[NODE_SHARDS_MAX]; /* by index */
-};
-
-/* Bits of MAILBOX_UPDATE, like enum UpdateField of proto/client.proto. */
-enum settings_field {
-    SETTINGS_MAX_MESSAGES = 1,
-    SETTINGS_MAX_BYTES = 2,
-    SETTINGS_TTL = 4,
-    SETTINGS_MAX_DELIVERIES = 8,
-    SETTINGS_DEAD_LETTER = 16,
-    SETTINGS_ACK_TIMEOUT = 32,
-    SETTINGS_OVERFLOW = 64,
-    SETTINGS_RETAIN = 128,
-    SETTINGS_REPLICAS = 256
 };
 
 /* One partition's first replicas; the leader is one of them. */
@@ -126,6 +117,7 @@ struct command {
             struct mailbox_settings settings;
             uint32_t count; /* 0 in a request: the leading controller fills in the placement */
             struct placing *placing;
+            uint32_t near; /* for control_prepare, not encoded: id of the node that got the request */
         } mailbox_create;
         struct {
             char name[NAME_BYTES_MAX + 1];
@@ -140,7 +132,13 @@ struct command {
             char name[NAME_BYTES_MAX + 1];
             uint32_t from; /* enum subscription_from */
             uint64_t value;
-        } subscription; /* SUBSCRIPTION_CREATE, SUBSCRIPTION_DELETE */
+        } subscription; /* SUBSCRIPTION_CREATE, SUBSCRIPTION_DELETE; SUBSCRIPTION_PAUSE: value 1 or 0 */
+        struct {
+            uint64_t mailbox;
+            uint64_t epoch;                /* END: only if partition 0 still has it; 0: in any case */
+            char name[NAME_BYTES_MAX + 1]; /* END: only if the mailbox has it; "": any */
+        } lifetime;                        /* MAILBOX_USED, MAILBOX_END */
+        bool paused;                       /* BALANCING */
         struct {
             uint32_t count;
             struct record_change *changes;

@@ -47,6 +47,8 @@ static void watch_free(struct control *c, struct watch *w) {
         c->queue_count--;
     }
     HASH_DEL(c->watches, w);
+    control_count_leader(c, w, 0);
+    free(w->heir);
     restore_promise_free(w);
     free(w);
 }
@@ -56,6 +58,7 @@ void control_stop(struct control *c) {
     HASH_ITER(hh, c->watches, w, next)
     watch_free(c, w);
     memset(c->leaders, 0, sizeof c->leaders);
+    memset(c->loads, 0, sizeof c->loads);
     c->ready_count = c->dropped_count = 0;
     memset(c->tallies, 0, sizeof c->tallies);
     c->blocked = c->blocked_reported = 0;
@@ -67,11 +70,7 @@ void control_free(struct control *c) {
     if (!c)
         return;
     control_stop(c);
-    struct load *l, *next;
-    HASH_ITER(hh, c->loads, l, next) {
-        HASH_DEL(c->loads, l);
-        free(l);
-    }
+    usage_free(&c->usage);
     free(c->ready);
     free(c->dropped);
     free(c);
@@ -97,6 +96,14 @@ bool control_led(const struct watch *w, const struct metadata_partition *p) {
     return w->led_epoch == p->record.epoch;
 }
 
+bool control_volatile(const struct control *c, const struct metadata_partition *p) {
+    return metadata_mailbox(c->m, p->mailbox)->settings.durability == DURABILITY_NONE;
+}
+
+usec_t control_wait(const struct control *c, usec_t usual) {
+    return usual + 3 * c->round_trip;
+}
+
 struct control_counts control_counts(const struct control *c) {
     return (struct control_counts){
         .seals = c->ops_count, .moves = c->moves, .changes = c->changes, .waiting = c->queue_count};
@@ -113,7 +120,7 @@ struct op *op_begin(struct control *c, struct watch *w, enum op_kind kind, const
     op->from = control_partition(c, w)->record.leader;
     op->failover = kind == OP_SEAL && !control_usable(c, op->from);
     op->started_at = now;
-    op->cancel_at = kind == OP_SEAL ? USEC_NEVER : now + CONTROL_PLANNED_US;
+    op->cancel_at = kind == OP_SEAL ? USEC_NEVER : now + control_wait(c, CONTROL_PLANNED_US);
     w->op = op;
     DL_APPEND(c->ops, op);
     c->ops_count++;
@@ -184,7 +191,7 @@ void control_review(struct control *c, struct watch *w, usec_t now, struct contr
         }
         return;
     }
-    if (!control_led(w, p) || r->activating)
+    if (!control_led(w, p) || r->activating || (w->heir && move_to_heir(c, w, now, fx)))
         return;
     if (!replica_set_has(&r->current, r->leader)) {
         if (now >= w->cool_until &&
@@ -207,7 +214,7 @@ static struct watch *watch_make(struct control *c, const struct metadata_partiti
         w->epoch = p->record.epoch;
         w->epoch_at = now;
         w->quarantined = metadata_quarantined(p);
-        w->led_due = now + CONTROL_LED_US;
+        w->led_due = now + control_wait(c, CONTROL_LED_US);
         HASH_ADD(hh, c->watches, partition, sizeof w->partition, w);
         control_count_leader(c, w, p->record.leader);
     }
@@ -218,6 +225,7 @@ void control_start(struct control *c, uint64_t term, usec_t now, struct control_
     control_stop(c);
     c->running = true;
     c->term = term;
+    c->now = now;
     c->sweep_at = c->drops_at = now;
     c->plan_at = now + c->options.settle;
     c->plan_wanted = true;
@@ -246,7 +254,7 @@ static void epoch_changed(struct control *c, struct watch *w, const struct metad
     }
     w->epoch = p->record.epoch;
     w->epoch_at = now;
-    w->led_due = now + CONTROL_LED_US * (1 + w->led_rounds);
+    w->led_due = now + control_wait(c, CONTROL_LED_US) * (1 + w->led_rounds);
     w->led_tries = 0;
     w->mended = false;
     if (w->leader != p->record.leader)
@@ -289,16 +297,22 @@ void control_applied(struct control *c, const struct metadata_changes *changes, 
     }
     for (size_t i = 0; i < changes->partitions_count; i++)
         partition_changed(c, changes->partitions[i], now, fx);
+    for (size_t i = 0; i < changes->mailboxes_count; i++) { /* perhaps another number of replicas */
+        const struct metadata_mailbox *b = metadata_mailbox(c->m, changes->mailboxes[i]);
+        for (uint32_t k = 0; b && k < b->partitions_count; k++)
+            watch_of(c, b->partitions[k])->occupied_until = 0;
+    }
     if (changes->nodes_count) {
         change_nodes_changed(c, now, fx);
         struct watch *w, *next;
         HASH_ITER(hh, c->watches, w, next) {
+            w->occupied_until = 0; /* a drain does not wait for it */
             control_review(c, w, now, fx);
         }
     }
     if (changes->drops_count)
         c->drops_at = now;
-    c->plan_wanted |= changes->nodes_count || changes->partitions_count;
+    c->plan_wanted |= changes->nodes_count || changes->partitions_count || changes->balancing;
 }
 
 void control_proposed(struct control *c, uint64_t tag, enum err code, usec_t now,
@@ -371,6 +385,33 @@ void control_on_seal_reply(struct control *c, uint64_t partition, const struct r
         seal_on_reply(c, w->op, m, unknown, now, fx);
     else if (w && m->promise > w->promise_seen)
         w->promise_seen = m->promise;
+}
+
+void control_on_count(struct control *c, uint64_t partition, uint64_t epoch, uint64_t messages, bool sealed,
+                      usec_t now, struct control_effects *fx) {
+    enum { OCCUPIED_COOLS = 6 };
+    struct watch *w = watch_of(c, partition);
+    if (w && sealed) {
+        w->counted_epoch = epoch;
+        w->counted = messages;
+    } else if (w && w->op && w->op->if_empty) {
+        change_cancel(c, w->op, "its messages are only in memory", now, fx);
+        w->occupied_until = now + OCCUPIED_COOLS * c->options.cool;
+    }
+}
+
+static void on_lifetime(struct control *c, const struct metadata_partition *p, bool over,
+                        struct control_effects *fx) {
+    const struct metadata_mailbox *b = metadata_mailbox(c->m, p->mailbox);
+    if (p->number != 0 || metadata_level(c->m) < LEVEL_JOBS || (!over && b->used))
+        return;
+    if (over && b->settings.expires)
+        control_event(c, fx, LOG_INFO, EVENT_MAILBOX_ENDED, b->name,
+                      "deleting mailbox %s: it has no consumer any more", b->name);
+    control_propose(c,
+                    &(struct command){.type = over ? COMMAND_MAILBOX_END : COMMAND_MAILBOX_USED,
+                                      .lifetime = {.mailbox = b->id, .epoch = p->record.epoch}},
+                    fx);
 }
 
 static void on_led(struct control *c, struct watch *w, const struct metadata_partition *p, usec_t now,
@@ -449,21 +490,8 @@ static void on_dropped(struct control *c, struct watch *w, const struct control_
     c->dropped[c->dropped_count++] = (struct drop_done){.partition = r->partition, .member = r->from};
 }
 
-void control_on_report(struct control *c, const struct control_report *r, usec_t now,
-                       struct control_effects *fx) {
-    if (!c->running)
-        return;
-    if (r->kind == CONTROL_LEAVING) {
-        leave_requested(c, r->from, now, fx);
-        return;
-    }
-    struct watch *w = watch_of(c, r->partition);
-    if (r->kind == CONTROL_DROPPED) {
-        on_dropped(c, w, r);
-        return;
-    }
-    if (!w)
-        return;
+static void on_partition_report(struct control *c, struct watch *w, const struct control_report *r,
+                                usec_t now, struct control_effects *fx) {
     const struct metadata_partition *p = control_partition(c, w);
     bool now_leads = r->from == p->record.leader && r->epoch == p->record.epoch;
     switch (r->kind) {
@@ -507,20 +535,31 @@ void control_on_report(struct control *c, const struct control_report *r, usec_t
     case CONTROL_PROMISE_LOST:
         restore_lost_promise(c, w, r, now, fx);
         break;
+    case CONTROL_USED:
+    case CONTROL_IDLE:
+        if (now_leads)
+            on_lifetime(c, p, r->kind == CONTROL_IDLE, fx);
+        break;
+    case CONTROL_NO_COMMIT:
+        if (now_leads)
+            stall_of_leader(c, w, now, fx);
+        break;
     default:
-        break; /* DROPPED and LEAVING are handled above */
+        break;
     }
 }
 
-void control_load(struct control *c, member_t member, uint64_t value) {
-    struct load *l;
-    HASH_FIND(hh, c->loads, &member, sizeof member, l);
-    if (!l) {
-        l = xcalloc(1, sizeof *l);
-        l->member = member;
-        HASH_ADD(hh, c->loads, member, sizeof l->member, l);
-    }
-    l->value = value;
+void control_on_report(struct control *c, const struct control_report *r, usec_t now,
+                       struct control_effects *fx) {
+    struct watch *w = watch_of(c, r->partition);
+    if (r->kind == CONTROL_DISK_STALLED)
+        stall_of_disk(c, r->from, now, fx);
+    else if (c->running && r->kind == CONTROL_LEAVING)
+        leave_requested(c, r->from, now, fx);
+    else if (c->running && r->kind == CONTROL_DROPPED)
+        on_dropped(c, w, r);
+    else if (w)
+        on_partition_report(c, w, r, now, fx);
 }
 
 /* ---- the end of a turn ---- */
@@ -550,6 +589,7 @@ static void emit_proposals(struct control *c, struct control_effects *fx) {
 void control_pump(struct control *c, usec_t now, struct control_effects *fx) {
     if (!c->running)
         return;
+    c->now = now;
     while (c->queue && c->ops_count < CONTROL_SEALS_MAX) {
         struct watch *w = c->queue;
         DL_DELETE(c->queue, w);
@@ -602,7 +642,7 @@ static void sweep(struct control *c, usec_t now, struct control_effects *fx) {
         if (!led && now >= w->led_due && !quarantined) {
             /* The leader has not reported LED: resend the record. After some tries, control_review()
              * seals the partition again, less and less often. */
-            w->led_due = now + CONTROL_LED_US * (1 + w->led_rounds);
+            w->led_due = now + control_wait(c, CONTROL_LED_US) * (1 + w->led_rounds);
             control_effect_add(fx, CONTROL_SEND_RECORD, p->record.leader, p->id);
             if (++w->led_tries >= CONTROL_LED_TRIES_MAX && w->led_rounds < CONTROL_LED_SLOW_MAX)
                 w->led_rounds++;

@@ -49,6 +49,7 @@ enum {
     CONTROL_CHANGES_MAX = 8,      /* concurrent changes of replicas; limits the load of copying */
     CONTROL_RECOVER_US = 5000000, /* if sealing has failed for so long, an operator may accept data loss */
     CONTROL_LEAVING_US = 400000,  /* a shard that no longer repeats LEAVING has stopped, or is back */
+    CONTROL_STALL_US = 1000000,   /* a stall that is no longer reported is over */
     CONTROL_LEAVING_MAX = 256,    /* shards that leave at the same time; others follow later */
     CONTROL_CRASH_FORGET_US = 600000000 /* after so long without a crash, the crash count is reset */
 };
@@ -68,7 +69,11 @@ enum control_report_kind {
     CONTROL_PROMISE_LOST, /* damaged, and a promise may be lost: see replica_on_restore_promise */
     CONTROL_LEAVING,      /* from a shard that is about to stop: move its leaderships. Its `partition` is 0.
                              Repeated every CONTROL_LEAVING_US / 4 */
-    CONTROL_COPYING       /* a learner receives data. Repeated every REPLICA_COPYING_US */
+    CONTROL_COPYING,      /* a learner receives data. Repeated every REPLICA_COPYING_US */
+    CONTROL_USED,         /* auto-delete: the mailbox has its first consumer. Repeated */
+    CONTROL_IDLE,         /* the mailbox's lifetime is over. Repeated */
+    CONTROL_NO_COMMIT,    /* the leader gets nothing committed. Repeated */
+    CONTROL_DISK_STALLED  /* the shard's disk completes nothing. Its `partition` is 0. Repeated */
 };
 
 struct control_report {
@@ -109,6 +114,7 @@ struct control_effect {
     enum control_effect_type type;
     member_t member;
     uint64_t partition;
+    bool if_empty; /* SEND_SEAL: a leader with messages in memory refuses */
     union {
         struct replica_seal seal;
         struct {
@@ -177,12 +183,20 @@ void control_on_seal_reply(struct control *c, uint64_t partition, const struct r
                            bool unknown, usec_t now, struct control_effects *fx);
 void control_on_report(struct control *c, const struct control_report *r, usec_t now,
                        struct control_effects *fx);
-/* Measured load of a shard (breaks ties). */
-void control_load(struct control *c, member_t member, uint64_t load);
+/* Durability none: a seal found the leader of `epoch` with so many messages. sealed: it has given them up;
+ * otherwise it has refused, because of `if_empty`. */
+void control_on_count(struct control *c, uint64_t partition, uint64_t epoch, uint64_t messages, bool sealed,
+                      usec_t now, struct control_effects *fx);
 /* Call this once per turn after the events: emits the turn's proposals and starts queued operations. */
 void control_pump(struct control *c, usec_t now, struct control_effects *fx);
 usec_t control_deadline(const struct control *c);
 void control_tick(struct control *c, usec_t now, struct control_effects *fx);
+
+/* ---- measurements; also while not running, as is the report DISK_STALLED ---- */
+
+struct usage *control_usage(struct control *c);      /* the owner adds the reports of the shards */
+void control_measure(struct control *c, usec_t now); /* call several times a second */
+void control_round_trip(struct control *c, usec_t longest);
 
 /* ---- requests ---- */
 

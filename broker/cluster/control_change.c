@@ -23,16 +23,47 @@ enum { DROPS_PER_TURN_MAX = 1024 };
 
 /* ---- leaders per node ---- */
 
-static void count_leader(struct control *c, member_t leader, int by) {
-    const struct metadata_node *n = metadata_node_of(c->m, leader, NULL);
-    if (n && n->id < 1025 && (by > 0 || c->leaders[n->id] > 0))
+static void count_leader(struct control *c, const struct watch *w, int by) {
+    const struct metadata_node *n = metadata_node_of(c->m, w->leader, NULL);
+    if (n && n->id < 1025 && (by > 0 || c->leaders[n->id] > 0)) {
         c->leaders[n->id] += (uint32_t)by;
+        c->loads[n->id] += (uint64_t)by * w->load;
+    }
 }
 
+/* For the choice of a new leader, a load counts at once: waiting for the median avoids no move. */
 void control_count_leader(struct control *c, struct watch *w, member_t leader) {
-    count_leader(c, w->leader, -1);
-    count_leader(c, leader, 1);
+    const struct partition_usage *u = usage_of(&c->usage, w->partition);
+    count_leader(c, w, -1);
     w->leader = leader;
+    w->load = u->load > u->rates[0] ? u->load : u->rates[0];
+    count_leader(c, w, 1);
+}
+
+/* ---- measurements ---- */
+
+struct usage *control_usage(struct control *c) {
+    return &c->usage;
+}
+
+void control_round_trip(struct control *c, usec_t longest) {
+    c->round_trip = longest;
+}
+
+void control_measure(struct control *c, usec_t now) {
+    usec_t window = c->options.cool * 4 / 5;
+    if (window < USAGE_REPORT_US)
+        window = USAGE_REPORT_US;
+    if (now < c->window_at)
+        return;
+    c->window_at = now + window;
+    usage_roll(&c->usage, c->m, window);
+    for (const struct partition_usage *u = c->usage.partitions; u; u = u->hh.next) {
+        struct watch *w = watch_of(c, u->partition);
+        c->plan_wanted |= w && w->load >= USAGE_BUSY;
+        if (w)
+            control_count_leader(c, w, w->leader);
+    }
 }
 
 /* ---- moving a leader ---- */
@@ -47,11 +78,56 @@ bool move_start(struct control *c, struct watch *w, member_t to, const char *why
     op->stage = STAGE_HOLD;
     op->target = to;
     op->base_version = p->record.version;
-    op->deadline = now + 2 * CONTROL_HOLD_US;
+    op->deadline = now + 2 * control_wait(c, CONTROL_HOLD_US);
     struct control_effect *e = control_effect_add(fx, CONTROL_SEND_HOLD, p->record.leader, p->id);
     e->hold.target = to;
-    e->hold.at_most = CONTROL_HOLD_US;
+    e->hold.at_most = control_wait(c, CONTROL_HOLD_US);
     return true;
+}
+
+static const char *reason_of(const struct placement_step *s) {
+    static const char *const reasons[] = {[PLACEMENT_COUNT] = "balancing replicas",
+                                          [PLACEMENT_REPAIR] = "adding replicas",
+                                          [PLACEMENT_DISK] = "the disk is filling",
+                                          [PLACEMENT_ZONES] = "spreading over zones",
+                                          [PLACEMENT_LOAD] = "balancing load"};
+    return s->reason == PLACEMENT_COUNT && s->type == PLACEMENT_LEAD ? "balancing leaders"
+                                                                     : reasons[s->reason];
+}
+
+/* With durability none, each new epoch loses the messages. Only an operator's request may cause that: a
+ * drain, a removal, or another number of replicas. */
+static bool needs_empty(const struct control *c, const struct metadata_partition *p,
+                        const struct placement_step *s) {
+    const struct replica_set *set = &p->record.current;
+    bool requested = metadata_mailbox(c->m, p->mailbox)->operation && s->set.count != set->count;
+    for (uint32_t i = 0; i < set->count; i++) {
+        const struct metadata_node *n = metadata_node_of(c->m, set->members[i], NULL);
+        requested |= n && n->state != NODE_ALIVE;
+    }
+    return control_volatile(c, p) && !(requested && s->reason == PLACEMENT_REPAIR);
+}
+
+static void op_for_step(struct control *c, struct op *op, const struct placement_step *s) {
+    op->step = *s;
+    op->if_empty = needs_empty(c, control_partition(c, op->watch), s);
+}
+
+static bool move_for_step(struct control *c, struct watch *w, member_t to, const struct placement_step *s,
+                          usec_t now, struct control_effects *fx) {
+    bool started = move_start(c, w, to, reason_of(s), now, fx);
+    if (started)
+        op_for_step(c, w->op, s);
+    return started;
+}
+
+bool move_to_heir(struct control *c, struct watch *w, usec_t now, struct control_effects *fx) {
+    const struct replica_record *r = &control_partition(c, w)->record;
+    struct placement_step step = *w->heir;
+    free(w->heir);
+    w->heir = NULL;
+    return step.to != r->leader && replica_set_has(&r->current, step.to) &&
+           move_for_step(c, w, step.to, &step, now, fx);
 }
 
 /* The replica whose node leads the fewest partitions. */
@@ -64,8 +140,9 @@ member_t change_best(struct control *c, const struct replica_record *r, member_t
         if (m == not || !n || detector_member(c->d, m) != DETECTOR_UP || control_leaving(c, m) ||
             n->id >= 1025)
             continue;
-        if (c->leaders[n->id] < least) {
-            least = c->leaders[n->id];
+        uint32_t leads = c->leaders[n->id] + (control_shunned(c, m) ? UINT32_MAX / 2 : 0);
+        if (leads < least) {
+            least = leads;
             best = m;
         }
     }
@@ -102,8 +179,10 @@ static bool change_impossible(const struct control *c, const struct watch *w, co
     return false;
 }
 
-bool change_start(struct control *c, struct watch *w, const struct replica_set *set, const char *why,
-                  usec_t now, struct control_effects *fx) {
+static bool change_start(struct control *c, struct watch *w, const struct placement_step *step, usec_t now,
+                         struct control_effects *fx) {
+    const struct replica_set *set = &step->set;
+    bool leads = step->reason == PLACEMENT_LOAD; /* the new replica */
     const struct replica_record *r = &control_partition(c, w)->record;
     struct replica_set learners = set_difference(set, &r->current);
     if (w->op || r->activating || r->learners.count || c->changes >= CONTROL_CHANGES_MAX ||
@@ -111,16 +190,21 @@ bool change_start(struct control *c, struct watch *w, const struct replica_set *
         return false;
     /* If the leader does not stay, a member that does takes over first, so that the leadership does not
      * have to move a second time. The change follows at the next plan. */
-    for (uint32_t i = 0; i < set->count && !replica_set_has(set, r->leader); i++) {
+    for (uint32_t i = 0; i < set->count && !leads && !replica_set_has(set, r->leader); i++) {
         member_t heir = set->members[i];
-        if (!replica_set_has(&r->current, heir) || !control_usable(c, heir))
+        if (!replica_set_has(&r->current, heir) || !control_usable(c, heir) || control_shunned(c, heir))
             continue;
-        bool started = move_start(c, w, heir, why, now, fx);
+        bool started = move_for_step(c, w, heir, step, now, fx);
         if (started)
             w->op->before_change = true;
         return started;
     }
-    struct op *op = op_begin(c, w, OP_CHANGE, why, now);
+    struct op *op = op_begin(c, w, OP_CHANGE, reason_of(step), now);
+    op_for_step(c, op, step);
+    if (leads) {
+        w->heir = xrealloc(w->heir, sizeof *w->heir);
+        *w->heir = *step;
+    }
     op->set = *set;
     op->base_version = r->version;
     if (learners.count == 0) {
@@ -128,7 +212,8 @@ bool change_start(struct control *c, struct watch *w, const struct replica_set *
         return true;
     }
     op->stage = STAGE_LEARN;
-    op->deadline = now + CONTROL_PROPOSE_US; /* for the proposal; catching up has another deadline */
+    op->deadline =
+        now + control_wait(c, CONTROL_PROPOSE_US); /* for the proposal; catching up has another deadline */
     change_propose_learners(c, w, &learners, now, fx);
     return true;
 }
@@ -147,7 +232,7 @@ void change_applied(struct control *c, struct op *op, const struct replica_recor
         op->deadline = now + CONTROL_LEARN_US;
         return;
     }
-    op->deadline = now + CONTROL_PROPOSE_US;
+    op->deadline = now + control_wait(c, CONTROL_PROPOSE_US);
     change_propose_learners(c, op->watch, &learners, now,
                             fx); /* the record changed: the earlier proposal is outdated */
 }
@@ -166,7 +251,7 @@ void change_learner(struct control *c, struct op *op, const struct control_repor
     struct replica_set learners = set_difference(&op->set, &r->current);
     if (op->caught_up.count < learners.count)
         return;
-    op->cancel_at = now + CONTROL_PLANNED_US;
+    op->cancel_at = now + control_wait(c, CONTROL_PLANNED_US);
     seal_start(c, op, now, fx);
 }
 
@@ -198,8 +283,9 @@ static bool op_member_replaced(const struct control *c, const struct op *op) {
 
 void change_nodes_changed(struct control *c, usec_t now, struct control_effects *fx) {
     memset(c->leaders, 0, sizeof c->leaders);
+    memset(c->loads, 0, sizeof c->loads);
     for (const struct watch *w = c->watches; w; w = w->hh.next)
-        count_leader(c, w->leader, 1);
+        count_leader(c, w, 1);
     struct op *op, *next;
     DL_FOREACH_SAFE(c->ops, op, next) {
         if ((op->stage == STAGE_HOLD || op->stage == STAGE_LEARN) && op_member_replaced(c, op))
@@ -262,14 +348,29 @@ static void fill_view_node(const struct control *c, const struct metadata_node *
         out->shards[s] = n->info.shards[s];
         out->shard_up[s] =
             detector_member(c->d, n->info.shards[s]) == DETECTOR_UP && !control_leaving(c, n->info.shards[s]);
-        const struct load *l;
-        HASH_FIND(hh, c->loads, &n->info.shards[s], sizeof n->info.shards[s], l);
-        out->load += l ? l->value : 0;
+        out->shunned |= control_shunned(c, n->info.shards[s]);
     }
+    out->load = c->loads[n->id];
+    out->disk = usage_node_disk(&c->usage, &n->info);
+}
+
+/* The bytes of a replica that is being copied will leave one disk and fill another. */
+static void count_bytes(const struct control *c, struct placement_view *v, const struct placement_step *s) {
+    const struct metadata_node *from = metadata_node_of(c->m, s->from, NULL);
+    const struct metadata_node *to = metadata_node_of(c->m, s->to, NULL);
+    uint64_t bytes = usage_of(&c->usage, s->partition)->bytes;
+    if (!from || !to)
+        return;
+    struct disk_usage *disk = &v->nodes[to->id - 1].disk;
+    disk->free -= bytes < disk->free ? bytes : disk->free;
+    v->nodes[to->id - 1].leaving_bytes += bytes; /* a part has arrived and is counted twice: evict nothing */
+    v->nodes[from->id - 1].leaving_bytes += bytes;
 }
 
 void control_view(struct control *c, struct placement_view *v, usec_t now) {
-    v->seed = c->options.seed ^ metadata_index(c->m);
+    *v = (struct placement_view){.seed = c->options.seed ^ metadata_index(c->m),
+                                 .usage = &c->usage,
+                                 .paused = metadata_balancing_paused(c->m)};
     v->count = metadata_nodes_count(c->m);
     v->nodes = xcalloc(v->count + 1, sizeof *v->nodes);
     for (size_t i = 0; i < v->count; i++)
@@ -278,6 +379,8 @@ void control_view(struct control *c, struct placement_view *v, usec_t now) {
     struct op *op;
     DL_FOREACH(c->ops, op) {
         const struct replica_record *r = &control_partition(c, op->watch)->record;
+        if (op->kind == OP_CHANGE)
+            count_bytes(c, v, &op->step);
         if (op->kind == OP_MOVE) {
             placement_count_leader(v, c->m, r->leader, -1);
             placement_count_leader(v, c->m, op->target, 1);
@@ -310,9 +413,16 @@ static bool repair_in_progress(const struct watch *w, const struct replica_recor
 static bool may_change(void *ctx, const struct metadata_partition *p) {
     struct may *may = ctx;
     const struct watch *w = watch_of(may->c, p->id);
-    return w && !w->op && !w->queued && !w->blocked && may->now >= w->cool_until && control_led(w, p) &&
-           !metadata_quarantined(p) && !repair_in_progress(w, &p->record) &&
-           detector_majority(may->c->d, &p->record.current);
+    return w && !w->op && !w->queued && !w->blocked && may->now >= w->cool_until &&
+           may->now >= w->occupied_until && control_led(w, p) && !metadata_quarantined(p) &&
+           !repair_in_progress(w, &p->record) && detector_majority(may->c->d, &p->record.current);
+}
+
+static member_t heading(void *ctx, const struct metadata_partition *p) {
+    const struct watch *w = watch_of(((struct may *)ctx)->c, p->id);
+    if (w && w->op && w->op->kind == OP_MOVE)
+        return w->op->target;
+    return w && w->heir ? w->heir->to : p->record.leader;
 }
 
 /* Whether the plan has to be checked again without an event: a grace period ends, a partition may move
@@ -323,11 +433,14 @@ static bool plan_pending(const struct control *c, usec_t now) {
         usec_t dead = detector_dead_since(c->d, n->id);
         if (n->state == NODE_ALIVE && dead == USEC_NEVER && detector_node(c->d, n->id) != DETECTOR_UP)
             return true;
+        for (uint32_t s = 0; s < n->info.shards_count; s++)
+            if (control_shunned(c, n->info.shards[s]))
+                return true;
         if (dead != USEC_NEVER && now - dead <= c->options.rebuild_grace + CONTROL_PLAN_US)
             return true;
     }
     for (const struct watch *w = c->watches; w; w = w->hh.next) {
-        if (w->op || w->cool_until > now)
+        if (w->op || w->cool_until > now || w->occupied_until > now)
             return true;
     }
     return false;
@@ -342,15 +455,16 @@ void control_plan(struct control *c, usec_t now, struct control_effects *fx) {
     struct placement_step steps[CONTROL_MOVES_MAX];
     struct may may = {.c = c, .now = now};
     control_view(c, &v, now);
+    v.heading = heading;
     size_t count = placement_plan(&v, c->m, may_change, &may, steps, room);
     free(v.nodes);
     for (size_t i = 0; i < count; i++) {
         const struct placement_step *s = &steps[i];
         struct watch *w = watch_of(c, s->partition);
         if (s->type == PLACEMENT_LEAD)
-            move_start(c, w, s->to, "balancing leaders", now, fx);
+            move_for_step(c, w, s->to, s, now, fx);
         else
-            change_start(c, w, &s->set, s->urgent ? "adding replicas" : "balancing replicas", now, fx);
+            change_start(c, w, s, now, fx);
     }
     c->plan_wanted = count > 0 || plan_pending(c, now);
 }
@@ -376,6 +490,7 @@ enum err control_prepare(struct control *c, struct command *request, struct err_
     }
     struct placement_view v;
     control_view(c, &v, c->plan_at);
+    v.near = placement_stays_near(s) ? request->mailbox_create.near : 0;
     free(request->mailbox_create.placing);
     request->mailbox_create.placing = xcalloc(s->partitions, sizeof *request->mailbox_create.placing);
     request->mailbox_create.count = s->partitions;

@@ -45,6 +45,7 @@ struct op {
     usec_t started_at;
     usec_t deadline;              /* of this stage: then resend or cancel */
     usec_t majority_at;           /* when a majority had replied; 0: it has not */
+    usec_t extended_until;        /* followers have extended the old leader's lease so long */
     usec_t cancel_at;             /* USEC_NEVER: continues until it succeeds */
     member_t target;              /* MOVE, RECOVER */
     struct replica_set set;       /* CHANGE */
@@ -54,6 +55,9 @@ struct op {
     bool failover;      /* SEAL: `from` has failed */
     bool lossy;         /* SEAL: a majority may have lost messages in a power failure */
     bool before_change; /* MOVE: it prepares a change of replicas */
+    bool hand_over;     /* SEAL: `from` is alive but makes no progress */
+    bool if_empty;      /* durability none: ask the others only after the leader has promised */
+    struct placement_step step; /* that started it; partition 0: none */
     struct vote votes[VOTES_MAX];
     uint32_t votes_count;
     struct op *prev, *next;
@@ -72,6 +76,7 @@ struct watch {
     uint64_t version; /* of the latest record */
     uint64_t epoch;
     member_t leader;    /* counted in leaders[] */
+    uint64_t load;      /* counted in loads[] */
     uint64_t led_epoch; /* the epoch for which LED was reported */
     usec_t epoch_at;    /* when the record with this epoch was applied */
     usec_t led_at;
@@ -85,6 +90,11 @@ struct watch {
     bool quarantined;      /* the state that was reported */
     bool queued;           /* waits in control.queue */
     usec_t cool_until;
+    usec_t occupied_until;           /* durability none: it has refused to move, so try others first */
+    struct placement_step *heir;     /* its new replica leads when the set has changed; NULL: none */
+    uint64_t counted_epoch, counted; /* durability none: the messages with which that epoch ended */
+    usec_t hand_over_at;             /* the next one is not before */
+    uint32_t hand_overs;             /* in a row */
     usec_t proposed_at; /* when ACTIVATED, LEARNERS or CRASHES was proposed; 0: none is pending */
     struct replica_set damaged;
     struct lost_promise *lost_promises;
@@ -92,12 +102,6 @@ struct watch {
     bool active;               /* in control.active */
     struct watch *prev, *next; /* control.queue */
     struct watch *active_prev, *active_next;
-    UT_hash_handle hh;
-};
-
-struct load {
-    member_t member;
-    uint64_t value;
     UT_hash_handle hh;
 };
 
@@ -114,6 +118,7 @@ struct tally {
     const char *why;
     char from[NODE_NAME_BYTES_MAX + 1]; /* their old leader */
     bool several;                       /* not all had the same */
+    char first[192];                    /* the first move, with its figures */
 };
 
 struct control {
@@ -130,7 +135,10 @@ struct control {
     struct watch *queue;
     struct watch *active; /* watches that sweep() checks: they need something, or may soon */
     size_t queue_count;
-    struct load *loads;
+    struct usage usage;
+    usec_t window_at, round_trip;
+    usec_t now;             /* of the last control_pump */
+    uint64_t loads[1025];   /* as `leaders` */
     uint32_t leaders[1025]; /* by node id; includes leaders that are chosen but not applied yet */
 
     struct record_change *ready; /* record changes of this turn */
@@ -150,6 +158,8 @@ struct control {
     size_t failovers;                    /* operations */
     int blocked, blocked_reported;       /* partitions without a majority; the number that was reported */
     usec_t blocked_at;
+    size_t losses; /* partitions with durability none that have lost their leader since losses_at */
+    usec_t losses_at;
     uint32_t lines; /* logged in this turn */
 };
 
@@ -183,6 +193,9 @@ const struct metadata_partition *control_partition(const struct control *c, cons
 bool control_usable(const struct control *c, member_t member);  /* up, or only suspected */
 bool control_leaving(const struct control *c, member_t member); /* about to stop */
 bool control_led(const struct watch *w, const struct metadata_partition *p);
+bool control_volatile(const struct control *c, const struct metadata_partition *p); /* durability none */
+/* One of the waits of control.h, extended for distant nodes. */
+usec_t control_wait(const struct control *c, usec_t usual);
 /* When the partition may be moved again. */
 usec_t control_cool_until(const struct control *c, const struct replica_record *r, usec_t now);
 void control_review(struct control *c, struct watch *w, usec_t now, struct control_effects *fx);
@@ -207,6 +220,11 @@ void restore_lost_promise(struct control *c, struct watch *w, const struct contr
 void restore_promise_all(struct watch *w, const struct metadata_partition *p, struct control_effects *fx);
 void restore_promise_free(struct watch *w);
 
+/* ---- control_stall.c ---- */
+void stall_of_disk(struct control *c, member_t member, usec_t now, struct control_effects *fx);
+void stall_of_leader(struct control *c, struct watch *w, usec_t now, struct control_effects *fx);
+bool control_shunned(const struct control *c, member_t member);
+
 /* ---- control_leave.c ---- */
 void leave_requested(struct control *c, member_t member, usec_t now, struct control_effects *fx);
 void leave_pump(struct control *c, usec_t now, struct control_effects *fx); /* once per turn */
@@ -218,8 +236,8 @@ void control_count_leader(struct control *c, struct watch *w, member_t leader);
 void change_nodes_changed(struct control *c, usec_t now, struct control_effects *fx);
 bool move_start(struct control *c, struct watch *w, member_t to, const char *why, usec_t now,
                 struct control_effects *fx);
-bool change_start(struct control *c, struct watch *w, const struct replica_set *set, const char *why,
-                  usec_t now, struct control_effects *fx);
+/* Moves the leader to w->heir, or forgets the heir. True: an operation has started. */
+bool move_to_heir(struct control *c, struct watch *w, usec_t now, struct control_effects *fx);
 void change_applied(struct control *c, struct op *op, const struct replica_record *r, usec_t now,
                     struct control_effects *fx);
 /* COPYING or CAUGHT_UP */

@@ -3,15 +3,18 @@
  * Log lines and events of the leading controller. A failed node may have led thousands of partitions,
  * so their changes are reported together.
  */
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "base/counters.h"
 #include "base/xalloc.h"
 #include "cluster/control_private.h"
 
 enum {
     LINES_PER_TURN_MAX = 16,
+    LOSSES_NAMED_MAX = 16,        /* in REPORT_FAILOVER_US */
     REPORT_FAILOVER_US = 1000000, /* slower partitions are reported in another event */
     REPORT_PLANNED_US = 3000000,  /* planned changes come in groups */
     REPORT_MAJORITY_US = 1000000
@@ -49,11 +52,13 @@ static void report_tally(struct control *c, enum op_kind kind, struct control_ef
                       t.count, plural(t.count), *node ? node : "several nodes", t.count == 1 ? "s" : "",
                       (double)(t.last - t.since) / USEC_MS, t.why);
     else if (kind == OP_MOVE)
-        control_event(c, fx, LOG_INFO, EVENT_LEADER_MOVED, node, "moved the leader%s of %zu partition%s (%s)",
-                      plural(t.count), t.count, plural(t.count), t.why);
+        control_event(c, fx, LOG_INFO, EVENT_LEADER_MOVED, node,
+                      "moved the leader%s of %zu partition%s (%s)%s", plural(t.count), t.count,
+                      plural(t.count), t.why, t.first);
     else
         control_event(c, fx, LOG_INFO, EVENT_REPLICAS_MOVED, node,
-                      "changed the replicas of %zu partition%s (%s)", t.count, plural(t.count), t.why);
+                      "changed the replicas of %zu partition%s (%s)%s", t.count, plural(t.count), t.why,
+                      t.first);
 }
 
 static void tally_add(struct control *c, const struct op *op, usec_t now, struct control_effects *fx) {
@@ -67,10 +72,68 @@ static void tally_add(struct control *c, const struct op *op, usec_t now, struct
         usec_t dead = n && op->kind == OP_SEAL ? detector_dead_since(c->d, n->id) : USEC_NEVER;
         *t = (struct tally){.since = dead < op->started_at ? dead : op->started_at, .why = op->why};
         snprintf(t->from, sizeof t->from, "%s", from);
+        const struct placement_step *s = &op->step;
+        char name[NAME_BYTES_MAX + 16];
+        if (s->from)
+            snprintf(t->first, sizeof t->first,
+                     ", first %.60s from %.30s, which had %u, to %.30s, which had %u",
+                     control_name(c, control_partition(c, op->watch), name), control_node(c, s->from),
+                     (unsigned)s->from_has, control_node(c, s->to), (unsigned)s->to_has);
     }
     t->count++;
     t->last = now;
     t->several |= strcmp(t->from, from) != 0;
+}
+
+/* "n1", or "n1 shard 0" for a move within a node. */
+static const char *place_name(const struct control *c, member_t member, member_t other, char *out,
+                              size_t size) {
+    int shard = 0;
+    if (metadata_node_of(c->m, member, &shard) != metadata_node_of(c->m, other, NULL))
+        return control_node(c, member);
+    snprintf(out, size, "%s shard %d", control_node(c, member), shard);
+    return out;
+}
+
+/* Moves for load and disk space are few, so each has its own event. */
+static void report_step(struct control *c, const struct op *op, const char *name,
+                        struct control_effects *fx) {
+    const struct placement_step *s = &op->step;
+    const struct partition_usage *u = usage_of(&c->usage, s->partition);
+    char a[NODE_NAME_BYTES_MAX + 24], b[sizeof a];
+    const char *from = place_name(c, s->from, s->to, a, sizeof a),
+               *to = place_name(c, s->to, s->from, b, sizeof b);
+    if (s->reason == PLACEMENT_DISK)
+        control_event(c, fx, LOG_INFO, EVENT_REPLICAS_MOVED, name,
+                      "%s: moved a replica of %" PRIu64 " MiB from %s (%" PRIu64 " MiB free) to %s (%" PRIu64
+                      " MiB free): %s",
+                      name, u->bytes >> 20, from, s->from_has >> 20, to, s->to_has >> 20, op->why);
+    else
+        control_event(c, fx, LOG_INFO, op->kind == OP_MOVE ? EVENT_LEADER_MOVED : EVENT_REPLICAS_MOVED, name,
+                      "%s: %s the leader with load %" PRIu64 " from %s (load %" PRIu64
+                      ") to %s (load %" PRIu64 "): %s",
+                      name, op->kind == OP_MOVE ? "moved" : "moved a replica, in order to move", u->load,
+                      from, s->from_has, to, s->to_has, op->why);
+}
+
+/* Durability none: the messages have ended with the epoch w->epoch. */
+static void report_volatile(struct control *c, const struct watch *w, const char *name, usec_t now,
+                            struct control_effects *fx) {
+    const char *why = w->op ? w->op->why : "it has a new leader";
+    bool counted = w->counted_epoch == w->epoch;
+    if (counted && !w->counted)
+        return;
+    if (!c->losses++)
+        c->losses_at = now;
+    if (c->losses > LOSSES_NAMED_MAX)
+        return;
+    if (counted)
+        control_event(c, fx, LOG_WARN, EVENT_DATA_LOSS, name,
+                      "%s: lost %" PRIu64 " message%s with durability none (%s)", name, w->counted,
+                      plural(w->counted), why);
+    else
+        control_event(c, fx, LOG_WARN, EVENT_DATA_LOSS, name,
+                      "%s: has durability none, so any messages that it held are lost (%s)", name, why);
 }
 
 void control_report_epoch(struct control *c, const struct watch *w, const struct metadata_partition *p,
@@ -80,6 +143,8 @@ void control_report_epoch(struct control *c, const struct watch *w, const struct
     unsigned long long epoch = p->record.epoch;
     char name[NAME_BYTES_MAX + 16];
     control_name(c, p, name);
+    if (control_volatile(c, p))
+        report_volatile(c, w, name, now, fx);
     if (!op) {
         control_log(c, fx, LOG_DEBUG, "%s: new epoch (leader %s, epoch %llu)", name, leader, epoch);
         return;
@@ -92,7 +157,12 @@ void control_report_epoch(struct control *c, const struct watch *w, const struct
                           ? "%s: messages may be lost: an operator continued it with one replica"
                           : "%s: messages may be lost: most replicas lost power at the same time",
                       name);
-    if (op->kind == OP_MOVE ? !op->before_change : op->kind == OP_CHANGE || op->failover)
+    bool moved = p->record.leader != op->from;
+    bool planned = op->kind == OP_MOVE ? moved && !op->before_change : op->kind == OP_CHANGE;
+    counters_add(COUNTER_planned_moves, planned);
+    if (planned && (op->step.reason == PLACEMENT_LOAD || op->step.reason == PLACEMENT_DISK))
+        report_step(c, op, name, fx);
+    else if (planned || op->failover || (op->hand_over && moved))
         tally_add(c, op, now, fx);
 }
 
@@ -133,6 +203,13 @@ void control_report_turn(struct control *c, usec_t now, struct control_effects *
         if (c->tallies[k].count && now - c->tallies[k].last >= REPORT_PLANNED_US)
             report_tally(c, k, fx);
     c->lines = 0;
+    if (c->losses && now - c->losses_at >= REPORT_FAILOVER_US) {
+        if (c->losses > LOSSES_NAMED_MAX)
+            control_event(c, fx, LOG_WARN, EVENT_DATA_LOSS, "",
+                          "%zu more partitions with durability none have lost any messages that they held",
+                          c->losses - LOSSES_NAMED_MAX);
+        c->losses = 0;
+    }
     if (c->blocked == c->blocked_reported || now - c->blocked_at < REPORT_MAJORITY_US)
         return;
     c->blocked_reported = c->blocked;

@@ -30,8 +30,12 @@ static void vote_add(struct op *op, member_t member) {
 }
 
 static void vote_request(struct op *op, struct vote *a, struct control_effects *fx) {
+    if (op->if_empty && a->member != op->from)
+        return;
     a->sent = true;
-    control_effect_add(fx, CONTROL_SEND_SEAL, a->member, op->watch->partition)->seal = (struct replica_seal){
+    struct control_effect *e = control_effect_add(fx, CONTROL_SEND_SEAL, a->member, op->watch->partition);
+    e->if_empty = op->if_empty;
+    e->seal = (struct replica_seal){
         .token = op->token, .to = a->member, .epoch = op->epoch, .accept_loss = op->kind == OP_RECOVER};
 }
 
@@ -44,7 +48,7 @@ void seal_start(struct control *c, struct op *op, usec_t now, struct control_eff
     op->token = ++c->next_token;
     op->base_version = r->version;
     op->majority_at = 0;
-    op->deadline = now + CONTROL_SEAL_RETRY_US;
+    op->deadline = now + control_wait(c, CONTROL_SEAL_RETRY_US);
     op->votes_count = 0;
     if (op->kind == OP_RECOVER) {
         vote_add(op, op->target);
@@ -167,27 +171,42 @@ static int log_compare(const struct vote *a, const struct vote *b) {
 }
 
 /* Among equal logs, prefer the target of the operation, then the current leader, then the node that
- * leads the fewest partitions. The smallest value wins. */
-static uint32_t preference(const struct control *c, const struct op *op, const struct replica_record *r,
+ * leads the fewest partitions; for a busy partition, the node with the least load. The smallest value wins.
+ */
+static uint64_t preference(const struct control *c, const struct op *op, const struct replica_record *r,
                            member_t m) {
     const struct metadata_node *n = metadata_node_of(c->m, m, NULL);
-    uint32_t leads = n && n->id < 1025 ? c->leaders[n->id] : UINT32_MAX / 2;
     bool stays = op->kind != OP_CHANGE || replica_set_has(&op->set, m);
     if (m == op->target)
         return 0;
-    if (m == r->leader && stays && op->kind != OP_MOVE && !control_leaving(c, m))
+    if (m == r->leader && stays && op->kind != OP_MOVE && !op->hand_over && !control_leaving(c, m))
         return 1;
+    if (!n || n->id >= 1025)
+        return UINT64_MAX;
+    uint64_t leads = c->leaders[n->id] + (op->watch->load >= USAGE_BUSY ? c->loads[n->id] : 0);
     if (detector_member(c->d, m) != DETECTOR_UP || !stays || control_leaving(c, m))
-        return leads + UINT32_MAX / 4;
-    return leads + 2;
+        return leads + UINT64_MAX / 2;
+    return leads + (control_shunned(c, m) ? UINT64_MAX / 4 : 2);
+}
+
+/* A leader that cannot commit has the longest log. It can be passed over only if the promises of the others
+ * would be enough had it died. */
+static bool others_suffice(const struct op *op, const struct replica_record *r) {
+    struct op without = *op;
+    for (uint32_t i = 0; i < without.votes_count; i++)
+        without.votes[i].granted &= without.votes[i].member != r->leader;
+    return set_grant(&without, &r->current) == GRANT_KNOWN &&
+           (!r->activating || set_grant(&without, &r->previous) == GRANT_KNOWN);
 }
 
 static const struct vote *pick(const struct control *c, const struct op *op, const struct replica_record *r,
                                const struct replica_set *a, const struct replica_set *b) {
     const struct vote *best = NULL;
+    member_t passed_over = op->hand_over && others_suffice(op, r) ? r->leader : 0;
     for (uint32_t i = 0; i < op->votes_count; i++) {
         const struct vote *x = &op->votes[i];
-        if (!x->granted || !(replica_set_has(a, x->member) || replica_set_has(b, x->member)))
+        if (!x->granted || x->member == passed_over ||
+            !(replica_set_has(a, x->member) || replica_set_has(b, x->member)))
             continue;
         int order = !best ? 1 : MUTATED(any_log_leads) ? 0 : log_compare(x, best);
         if (order > 0 || (order == 0 && preference(c, op, r, x->member) < preference(c, op, r, best->member)))
@@ -230,7 +249,7 @@ static void decide(struct control *c, struct op *op, enum verdict v, usec_t now)
                                                         .lossy = op->kind == OP_RECOVER};
     op->stage = STAGE_COMMIT;
     op->tag = 0;
-    op->deadline = now + CONTROL_PROPOSE_US;
+    op->deadline = now + control_wait(c, CONTROL_PROPOSE_US);
     control_count_leader(c, op->watch, next.leader);
 }
 
@@ -244,8 +263,15 @@ static void count(struct control *c, struct op *op, usec_t now) {
     bool lost = lossy(op, r);
     if (!op->majority_at)
         op->majority_at = now;
-    usec_t until = op->majority_at + (lost ? CONTROL_POWER_LINGER_US : CONTROL_SEAL_LINGER_US);
-    if (all_answered(c, op, lost) || now >= until) {
+    bool successor_missing =
+        op->hand_over ? !others_suffice(op, r) : op->kind == OP_MOVE && !granted_by(op, op->target);
+    usec_t linger = successor_missing ? control_wait(c, op->hand_over ? CONTROL_STALL_US : CONTROL_HOLD_US)
+                                      : CONTROL_SEAL_LINGER_US;
+    usec_t until = op->majority_at + (lost ? CONTROL_POWER_LINGER_US : linger);
+    bool may_deliver = !granted_by(op, r->leader) && detector_member(c->d, r->leader) != DETECTOR_GONE;
+    if (may_deliver && now < op->extended_until && !MUTATED(long_lease_not_waited)) {
+        until = op->extended_until;
+    } else if (all_answered(c, op, lost) || now >= until) {
         op->lossy = lost;
         decide(c, op, v, now);
         return;
@@ -277,6 +303,8 @@ void seal_on_reply(struct control *c, struct op *op, const struct replica_seal_r
         a->damaged = m->damaged;
         a->granted = m->granted && (!m->damaged || MUTATED(damaged_counts));
         a->tail_suspect = m->tail_suspect;
+        if (a->granted && m->extension > op->extended_until - now && m->extension < CONTROL_LEARN_US)
+            op->extended_until = now + m->extension;
         a->last_epoch = m->last_epoch;
         a->last_index = m->last_index;
         if (!m->granted &&
@@ -288,6 +316,11 @@ void seal_on_reply(struct control *c, struct op *op, const struct replica_seal_r
             seal_start(c, op, now, fx);
             return;
         }
+    }
+    if (op->if_empty && granted_by(op, op->from)) {
+        op->if_empty = false;
+        seal_tick(c, op, now, fx);
+        return;
     }
     count(c, op, now);
 }
@@ -305,6 +338,10 @@ static bool end_if_impossible(struct control *c, struct op *op, usec_t now) {
 void seal_member(struct control *c, struct op *op, member_t member, usec_t now, struct control_effects *fx) {
     if (op->stage != STAGE_SEAL || end_if_impossible(c, op, now))
         return;
+    if (op->if_empty && !control_usable(c, op->from)) {
+        change_cancel(c, op, "the leader is down", now, fx);
+        return;
+    }
     for (uint32_t i = 0; i < op->votes_count; i++) {
         struct vote *a = &op->votes[i];
         if (a->member == member && !a->granted && control_usable(c, member))
@@ -321,6 +358,6 @@ void seal_tick(struct control *c, struct op *op, usec_t now, struct control_effe
         if (!a->granted && !a->damaged && control_usable(c, a->member))
             vote_request(op, a, fx);
     }
-    op->deadline = now + CONTROL_SEAL_RETRY_US;
+    op->deadline = now + control_wait(c, CONTROL_SEAL_RETRY_US);
     count(c, op, now);
 }

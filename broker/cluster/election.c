@@ -27,7 +27,7 @@ struct peer {
 struct election {
     struct replica *replica;
     struct rng *rng;
-    usec_t timeout;
+    usec_t timeout, round_trip;
 
     member_t leader;
     uint64_t leader_epoch;
@@ -38,6 +38,7 @@ struct election {
     uint64_t epoch;      /* of this round */
     uint64_t epoch_seen; /* highest promise that any member has reported */
     bool transfer;       /* this round: the leader requested it */
+    bool yielded;        /* to another candidate, since the last leader or own candidacy */
 
     usec_t led_since;
     member_t transfer_to;
@@ -122,7 +123,17 @@ static usec_t round_up(usec_t t) {
 }
 
 static usec_t random_timeout(struct election *e) {
-    return e->timeout + (usec_t)rng_below(e->rng, (uint64_t)e->timeout);
+    usec_t least = e->timeout + 2 * e->round_trip;
+    return least + (usec_t)rng_below(e->rng, (uint64_t)least);
+}
+
+static usec_t quorum_timeout(const struct election *e) {
+    usec_t scaled = e->timeout * 4 / 3;
+    return (scaled > ELECTION_QUORUM_US ? scaled : ELECTION_QUORUM_US) + e->round_trip;
+}
+
+void election_round_trip(struct election *e, usec_t longest) {
+    e->round_trip = longest;
 }
 
 static void schedule_timeout(struct election *e, usec_t now) {
@@ -135,9 +146,10 @@ struct election *election_new(struct replica *r, struct rng *rng, usec_t timeout
     struct election *e = xcalloc(1, sizeof *e);
     e->replica = r;
     e->rng = rng;
-    e->timeout = timeout ? timeout : ELECTION_TIMEOUT_US;
+    e->timeout = timeout > ELECTION_TIMEOUT_US ? timeout : ELECTION_TIMEOUT_US;
     e->heard_at = now - 2 * e->timeout;
-    schedule_timeout(e, now);
+    /* the first time is short: a pre-vote disturbs no leader */
+    e->deadline = round_up(now + ELECTION_TIMEOUT_US + (usec_t)rng_below(rng, ELECTION_TIMEOUT_US));
     return e;
 }
 
@@ -171,6 +183,10 @@ static bool quorum_seen(const struct election *e, usec_t since) {
     return seen * 2 > voters->count;
 }
 
+bool election_confirmed(const struct election *e, usec_t since) {
+    return election_leading(e) && quorum_seen(e, since);
+}
+
 bool election_proposable(const struct election *e) {
     return election_leading(e) && e->transfer_to == 0;
 }
@@ -178,7 +194,7 @@ bool election_proposable(const struct election *e) {
 /* This voter considers the leader alive, so it grants no votes to others. */
 static bool leader_alive(const struct election *e, usec_t now) {
     if (election_leading(e))
-        return quorum_seen(e, now - ELECTION_QUORUM_US) || now - e->led_since < ELECTION_QUORUM_US;
+        return quorum_seen(e, now - quorum_timeout(e)) || now - e->led_since < quorum_timeout(e);
     return e->leader != 0 && e->leader != replica_self(e->replica) && !peer_gone(e, e->leader) &&
            now - e->heard_at < e->timeout;
 }
@@ -203,12 +219,13 @@ static bool round_won(const struct election *e) {
     return granted * 2 > voters->count;
 }
 
-/* Too many have refused: this round cannot be won any more. */
+/* Too many have refused or are gone: this round cannot be won any more. */
 static bool round_lost(const struct election *e) {
     const struct replica_set *voters = replica_voters(e->replica);
     uint32_t refused = 0;
     for (size_t i = 0; i < e->peers_count; i++)
-        refused += e->peers[i].refused && replica_set_has(voters, e->peers[i].member);
+        refused += (e->peers[i].refused || (e->peers[i].gone && !e->peers[i].granted)) &&
+                   replica_set_has(voters, e->peers[i].member);
     return refused * 2 >= voters->count;
 }
 
@@ -217,7 +234,7 @@ static void round_open(struct election *e, enum round round, usec_t now, struct 
     e->round = round;
     uint64_t promise = replica_promise(e->replica);
     e->epoch = (e->epoch_seen > promise ? e->epoch_seen : promise) + 1;
-    e->deadline = round_up(now + (round == PRE ? e->timeout / 2 : random_timeout(e)));
+    e->deadline = round_up(now + (round == PRE ? e->timeout / 2 + e->round_trip : random_timeout(e)));
     for (size_t i = 0; i < e->peers_count; i++)
         e->peers[i].granted = e->peers[i].refused = false;
     for (uint32_t i = 0; i < voters->count; i++) {
@@ -230,6 +247,7 @@ static void round_open(struct election *e, enum round round, usec_t now, struct 
 static void start_election(struct election *e, const char *why, usec_t now, struct replica_effects *rfx,
                            struct election_effects *fx) {
     round_open(e, STANDING, now, fx);
+    e->yielded = false;
     report(fx, ELECTION_STANDS, e->epoch, why);
     /* our own vote counts when it is durable, like any other (election_seal_reply) */
     struct replica_seal own = {.token = replica_self(e->replica),
@@ -256,6 +274,7 @@ void election_heard(struct election *e, member_t from, uint64_t epoch, usec_t no
     if (epoch < replica_promise(e->replica) || epoch < e->leader_epoch || from == replica_self(e->replica))
         return;
     e->leader = from;
+    e->yielded = false;
     e->leader_epoch = epoch;
     e->heard_at = now;
     if (e->round != STANDING || epoch >= e->epoch)
@@ -284,7 +303,7 @@ void election_gone(struct election *e, member_t peer, usec_t now) {
         member_t v = voters->members[i];
         rank += v < replica_self(e->replica) && v != e->leader && !peer_gone(e, v);
     }
-    e->deadline = now + rank * ELECTION_RANK_US;
+    e->deadline = now + rank * (ELECTION_RANK_US + 2 * e->round_trip);
 }
 
 void election_back(struct election *e, member_t peer) {
@@ -294,16 +313,26 @@ void election_back(struct election *e, member_t peer) {
 void election_on_pre_vote(struct election *e, const struct election_ask *m, usec_t now,
                           struct election_effects *fx) {
     uint64_t promise = replica_promise(e->replica);
-    send_reply(e, fx, ELECTION_SEND_PRE_VOTE_REPLY, m->from, m->epoch,
-               m->epoch > promise && accepts(e, m, now), promise);
+    bool granted = m->epoch > promise && accepts(e, m, now);
+    send_reply(e, fx, ELECTION_SEND_PRE_VOTE_REPLY, m->from, m->epoch, granted, promise);
+    /* Give the candidate time to ask for the vote; of two at once, the lower identity goes on. Otherwise
+     * distant voters split their votes. Only once, because the candidate may receive nothing. */
+    if (!granted || e->yielded || e->round == STANDING ||
+        (e->round == PRE && m->from > replica_self(e->replica)))
+        return;
+    usec_t until = round_up(now + ELECTION_RANK_US + 2 * e->round_trip);
+    e->yielded = true;
+    e->round = RESTS;
+    e->deadline = e->deadline > until ? e->deadline : until;
 }
 
 /* The round failed: retry soon if the leader is gone, else after the next timeout. */
 static void round_failed(struct election *e, usec_t now) {
     bool lead_gone = e->leader == 0 || peer_gone(e, e->leader);
     schedule_timeout(e, now);
+    uint64_t spread = (uint64_t)(2 * ELECTION_RETRY_US + 4 * e->round_trip);
     if (lead_gone)
-        e->deadline = round_up(now + ELECTION_RETRY_US + (usec_t)rng_below(e->rng, 2 * ELECTION_RETRY_US));
+        e->deadline = round_up(now + ELECTION_RETRY_US + (usec_t)rng_below(e->rng, spread));
 }
 
 static bool round_record_reply(struct election *e, const struct election_answer *m, enum round round) {
@@ -430,7 +459,7 @@ enum err election_transfer(struct election *e, member_t to, usec_t now, struct e
     if (to == 0 || to == replica_self(e->replica) || !replica_set_has(replica_voters(e->replica), to))
         return ERR_NOT_FOUND;
     e->transfer_to = to;
-    e->transfer_until = now + ELECTION_TRANSFER_US;
+    e->transfer_until = now + ELECTION_TRANSFER_US + 2 * e->round_trip;
     e->transfer_sent = false;
     transfer_continue(e, fx);
     return ERR_OK;
@@ -448,8 +477,8 @@ void election_on_timeout_now(struct election *e, const struct election_ask *m, u
 
 usec_t election_deadline(const struct election *e) {
     if (election_leading(e)) {
-        usec_t check = e->led_since + ELECTION_QUORUM_US;
-        usec_t heard = e->heard_at + ELECTION_HEARTBEAT_US_MAX;
+        usec_t check = e->led_since + quorum_timeout(e);
+        usec_t heard = e->heard_at + quorum_timeout(e) / 3;
         usec_t next = check > heard ? check : heard;
         return e->transfer_to ? e->heard_at + ELECTION_GRAIN_US : next;
     }
@@ -463,7 +492,7 @@ static void tick_leading(struct election *e, usec_t now, struct replica_effects 
         e->transfer_to = 0;
     if (e->transfer_to)
         transfer_continue(e, fx);
-    if (now - e->led_since < ELECTION_QUORUM_US || quorum_seen(e, now - ELECTION_QUORUM_US))
+    if (now - e->led_since < quorum_timeout(e) || quorum_seen(e, now - quorum_timeout(e)))
         return;
     /* The replica stops leading when it promises a higher epoch. The promise names only itself, so that it
      * still follows somebody who is elected in that epoch meanwhile. */
@@ -526,16 +555,32 @@ static bool remove_voter(const struct replica_set *now, uint32_t at, const struc
     return majority_alive(out, all, count);
 }
 
+/* The other voters in the candidate's zone that will stay. */
+static uint32_t zone_mates(const struct replica_set *voters, const struct election_candidate *c,
+                           const struct election_candidate *all, size_t count) {
+    uint32_t mates = 0;
+    for (uint32_t i = 0; c->zone && c->zone[0] && i < voters->count; i++) {
+        const struct election_candidate *v = candidate_of(voters->members[i], all, count);
+        mates += v && v != c && !v->left && !v->replace && v->zone && strcmp(v->zone, c->zone) == 0;
+    }
+    return mates;
+}
+
+/* Adds a candidate from the zone with the fewest voters, if they are fewer than `below`. */
 static bool add_voter(const struct replica_set *now, const struct election_candidate *all, size_t count,
-                      struct replica_set *out) {
-    for (size_t i = 0; i < count && now->count < REPLICA_SET_MAX; i++) {
+                      uint32_t below, struct replica_set *out) {
+    *out = *now;
+    for (size_t i = 0; i < count && below && now->count < REPLICA_SET_MAX; i++) {
         if (!all[i].alive || all[i].replace || all[i].left || replica_set_has(now, all[i].member))
             continue;
-        *out = *now;
-        out->members[out->count++] = all[i].member;
-        return majority_alive(out, all, count);
+        uint32_t mates = zone_mates(now, &all[i], all, count);
+        if (mates >= below)
+            continue;
+        below = mates;
+        out->members[now->count] = all[i].member;
+        out->count = now->count + 1;
     }
-    return false;
+    return out->count > now->count && majority_alive(out, all, count);
 }
 
 /* The number of voters for so many nodes: odd. */
@@ -552,11 +597,14 @@ bool election_next_voters(const struct replica_set *now, const struct election_c
     uint32_t wanted = election_voters_wanted(nodes), good = 0, gone = 0;
     uint32_t bad = REPLICA_SET_MAX, worst = REPLICA_SET_MAX;
     size_t worst_at = 0;
+    uint32_t crowd = 0; /* other voters in the zone of `worst` */
     for (uint32_t i = 0; i < now->count; i++) {
         const struct election_candidate *c = candidate_of(now->members[i], all, count);
         if (c && !c->left && !c->replace) {
             good++;
-            if ((size_t)(c - all) >= worst_at) {
+            uint32_t mates = zone_mates(now, c, all, count);
+            if (mates > crowd || (mates == crowd && (size_t)(c - all) >= worst_at)) {
+                crowd = mates;
                 worst = i;
                 worst_at = (size_t)(c - all);
             }
@@ -574,7 +622,9 @@ bool election_next_voters(const struct replica_set *now, const struct election_c
             return true;
     }
     if (good < wanted)
-        return add_voter(now, all, count, out);
+        return add_voter(now, all, count, UINT32_MAX, out);
+    if (now->count == wanted) /* one from an emptier zone; then there are too many */
+        return add_voter(now, all, count, crowd, out);
     if (bad == REPLICA_SET_MAX && good > wanted) /* too many */
         bad = worst;
     return now->count > 1 && bad < now->count && remove_voter(now, bad, all, count, out);

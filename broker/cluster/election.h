@@ -11,7 +11,8 @@
  *
  * Failover: the leader's connection is reset and its port refuses (election_gone). Each survivor
  * requests pre-votes after its rank times 20 ms. After a majority of pre-votes and then of votes, the
- * replica reports LEADING. If the leader is only silent, this starts after 150-300 ms.
+ * replica reports LEADING. If the leader is only silent, this starts after one to two timeouts. All waits
+ * grow with the measured round trip.
  *
  * Pure, one thread; `now` is CLOCK_BOOTTIME. The replica and the election have separate lists of
  * effects; carry out both after each call.
@@ -31,8 +32,8 @@
 #include "replica/replica.h"
 
 enum {
-    ELECTION_TIMEOUT_US = 150000,      /* each timeout is random, between this and twice as long */
-    ELECTION_HEARTBEAT_US_MAX = 50000, /* of a leader */
+    ELECTION_TIMEOUT_US = 150000,      /* at least; each is random, up to twice as long */
+    ELECTION_HEARTBEAT_US_MAX = 50000, /* of a leader, with that timeout */
     ELECTION_GRAIN_US = 5000,          /* deadlines are rounded up to a multiple */
     ELECTION_RANK_US = 20000,    /* after a reset and refusal, each survivor waits for its rank times this */
     ELECTION_RETRY_US = 20000,   /* pause after pre-votes were refused although the leader is gone */
@@ -92,9 +93,10 @@ void election_effects_free(struct election_effects *fx);
 
 struct election;
 
-/* Does not own replica and rng. `timeout` 0: ELECTION_TIMEOUT_US. */
+/* Does not own replica and rng. `timeout` is raised to ELECTION_TIMEOUT_US. */
 struct election *election_new(struct replica *r, struct rng *rng, usec_t timeout, usec_t now);
 void election_free(struct election *e);
+void election_round_trip(struct election *e, usec_t longest);
 
 /* ---- events; rfx receives the replica's effects, fx those of the election ---- */
 
@@ -139,6 +141,8 @@ void election_tick(struct election *e, usec_t now, struct replica_effects *rfx, 
 bool election_leading(const struct election *e);
 /* Leading, and a majority has replied recently: can act as the controller. */
 bool election_proposable(const struct election *e);
+/* Leading, and a majority has replied to a frame sent at `since` or later: nobody else led at that time. */
+bool election_confirmed(const struct election *e, usec_t since);
 member_t election_leader(const struct election *e); /* as known; 0: unknown */
 uint64_t election_epoch(const struct election *e);  /* of that leader */
 bool election_voter(const struct election *e);      /* whether this member is one */
@@ -151,13 +155,14 @@ bool election_voter(const struct election *e);      /* whether this member is on
  * The number of voters is odd and at most ELECTION_VOTERS_MAX. A voter that is not in `all`, because
  * its disk was replaced, is removed before another is added. A dead one may return, so it stays until
  * its replacement has been added. A majority of the new set must be alive, because the others may
- * never return.
+ * never return. Voters are spread over the zones.
  */
 struct election_candidate {
     member_t member;
     bool alive;   /* counts toward a majority; may be added */
     bool replace; /* dead for longer than replace_after: may be removed */
     bool left;    /* its node was drained or removed: it only votes until it is replaced or removed */
+    const char *zone; /* NULL or "": none */
 };
 uint32_t election_voters_wanted(size_t nodes);
 bool election_next_voters(const struct replica_set *now, const struct election_candidate *all, size_t count,

@@ -72,7 +72,7 @@ void metadata_free(struct metadata *m) {
 /* ---- changes ---- */
 
 void metadata_changes_clear(struct metadata_changes *c) {
-    c->everything = c->users = false;
+    c->everything = c->users = c->exchanges = c->balancing = false;
     c->nodes_count = c->mailboxes_count = c->partitions_count = c->drops_count = 0;
 }
 
@@ -297,6 +297,10 @@ const char *metadata_cluster(const struct metadata *m) {
 
 uint64_t metadata_cluster_id(const struct metadata *m) {
     return m->cluster_id;
+}
+
+bool metadata_balancing_paused(const struct metadata *m) {
+    return m->balancing_paused;
 }
 
 uint32_t metadata_level(const struct metadata *m) {

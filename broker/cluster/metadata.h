@@ -38,6 +38,7 @@ struct metadata_subscription {
     uint64_t value;
     uint64_t made; /* index of the entry that created it, to distinguish subscriptions with the same name; 0:
                       unknown */
+    bool paused;
 };
 
 struct metadata_mailbox {
@@ -49,6 +50,7 @@ struct metadata_mailbox {
     uint32_t subscriptions_count;
     struct metadata_subscription *subscriptions; /* by name */
     uint64_t operation; /* index of the command that last changed the number of replicas; 0: none */
+    bool used;          /* auto-delete: it has had a consumer */
 };
 
 struct metadata_partition {
@@ -71,7 +73,7 @@ struct metadata_drop {
 /* What was changed since the last clear. Ids can be listed twice. */
 struct metadata_changes {
     bool everything; /* restored from a checkpoint */
-    bool users;
+    bool users, exchanges, balancing;
     uint32_t *nodes;
     size_t nodes_count, nodes_capacity;
     uint64_t *mailboxes; /* including deleted ones, which are no longer found */
@@ -121,11 +123,24 @@ uint64_t metadata_index(const struct metadata *m);
 void metadata_encode(const struct metadata *m, struct encoder *e);
 bool metadata_restore(struct metadata *m, struct decoder *d, struct metadata_changes *changes);
 
+/* ---- metadata_rescue.c: changes outside the log, while the node is stopped ---- */
+
+/* Skipped in epochs, versions, indexes and ids, to be beyond all that lost disks may have had. */
+#define METADATA_RESCUE_GAP ((uint64_t)1 << 24)
+
+/* The node's replica of the partition, a complete one if possible; 0: it has none. */
+member_t metadata_replica_on(const struct metadata *m, const struct metadata_partition *p, uint32_t node);
+/* Makes the node the only one of a cluster with a new id, and the only replica of every partition. */
+void metadata_keep_only(struct metadata *m, uint32_t node, uint64_t cluster_id);
+/* The node's controller continues with a new journal. */
+void metadata_adopt(struct metadata *m, uint32_t node, member_t controller);
+
 /* ---- questions ---- */
 
 const char *metadata_cluster(const struct metadata *m); /* "" until formed */
 uint64_t metadata_cluster_id(const struct metadata *m); /* 0 until formed */
 uint32_t metadata_level(const struct metadata *m);      /* that all nodes have */
+bool metadata_balancing_paused(const struct metadata *m);
 
 const struct users *metadata_users(const struct metadata *m);
 const struct exchanges *metadata_exchanges(const struct metadata *m);

@@ -47,6 +47,11 @@ static void apply_level(struct apply *a, const struct command *c) {
     raise_level(a, c->level);
 }
 
+static void apply_balancing(struct apply *a, const struct command *c) {
+    a->m->balancing_paused = c->paused;
+    a->changes->balancing = true;
+}
+
 /* ---- nodes ---- */
 
 static bool node_valid(struct apply *a, const struct node_info *n) {
@@ -191,13 +196,7 @@ static void touch_dead_letter_users(struct apply *a, const char *name) {
 }
 
 static bool dead_letter_valid(struct apply *a, const char *name, const char *target) {
-    if (target[0] == 0)
-        return true;
-    if (!name_valid(target)) {
-        refuse(a, ERR_INVALID, TEXT_BAD_NAME, "dead-letter mailbox", target, NAME_BYTES_MAX);
-        return false;
-    }
-    for (int depth = 0; target[0]; depth++) {
+    for (int depth = 0; target[0] && a->m->level < LEVEL_JOBS; depth++) {
         if (strcmp(target, name) == 0 || depth > METADATA_DEAD_LETTER_DEPTH_MAX) {
             refuse(a, ERR_INVALID, "dead-letter mailbox %s would form a cycle with %s", target, name);
             return false;
@@ -243,39 +242,12 @@ static bool within_limits(struct apply *a, const char *name, const struct mailbo
 }
 
 static bool settings_valid(struct apply *a, const char *name, const struct mailbox_settings *s) {
+    struct err_detail detail;
     if (!name_valid(name))
         refuse(a, ERR_INVALID, TEXT_BAD_NAME, "mailbox", name, NAME_BYTES_MAX);
-    else if (s->partitions < 1 || s->partitions > MAILBOX_PARTITIONS_MAX)
-        refuse(a, ERR_INVALID, TEXT_BAD_PARTITIONS, s->partitions, MAILBOX_PARTITIONS_MAX);
-    else if (s->replicas < 1 || s->replicas > MAILBOX_REPLICAS_MAX)
-        refuse(a, ERR_INVALID, TEXT_BAD_REPLICAS, s->replicas, MAILBOX_REPLICAS_MAX);
-    else if (s->ack_timeout <= 0)
-        refuse(a, ERR_INVALID, "ack-timeout must be longer than 0");
-    else if (s->ttl < 0 || s->retain_time < 0)
-        refuse(a, ERR_INVALID, "ttl and retain must not be negative");
+    else if (settings_check(s, &detail) != ERR_OK)
+        refuse(a, ERR_INVALID, "%s", detail.text);
     return a->result->code == ERR_OK && dead_letter_valid(a, name, s->dead_letter);
-}
-
-static const char *settings_difference(const struct mailbox_settings *a, const struct mailbox_settings *b) {
-#define DIFFERS(field, word)                                                                                 \
-    if (a->field != b->field)                                                                                \
-        return word;
-    DIFFERS(partitions, "partitions")
-    DIFFERS(replicas, "replicas")
-    DIFFERS(durability, "durability")
-    DIFFERS(route, "route")
-    DIFFERS(dispatch, "dispatch")
-    DIFFERS(overflow, "overflow")
-    DIFFERS(no_default, "no-default")
-    DIFFERS(max_messages, "max-messages")
-    DIFFERS(max_bytes, "max-bytes")
-    DIFFERS(ttl, "ttl")
-    DIFFERS(max_deliveries, "max-deliveries")
-    DIFFERS(ack_timeout, "ack-timeout")
-    DIFFERS(retain_time, "retain")
-    DIFFERS(retain_bytes, "retain")
-#undef DIFFERS
-    return strcmp(a->dead_letter, b->dead_letter) ? "dead-letter" : NULL;
 }
 
 static bool placing_valid(struct apply *a, const struct command *c) {
@@ -358,30 +330,6 @@ static struct mailbox_slot *mailbox_wanted(struct apply *a, const char *name) {
     return slot;
 }
 
-static void settings_merge(struct mailbox_settings *to, const struct mailbox_settings *from,
-                           uint32_t fields) {
-    if (fields & SETTINGS_MAX_MESSAGES)
-        to->max_messages = from->max_messages;
-    if (fields & SETTINGS_MAX_BYTES)
-        to->max_bytes = from->max_bytes;
-    if (fields & SETTINGS_TTL)
-        to->ttl = from->ttl;
-    if (fields & SETTINGS_MAX_DELIVERIES)
-        to->max_deliveries = from->max_deliveries;
-    if (fields & SETTINGS_DEAD_LETTER)
-        memcpy(to->dead_letter, from->dead_letter, sizeof to->dead_letter);
-    if (fields & SETTINGS_ACK_TIMEOUT)
-        to->ack_timeout = from->ack_timeout;
-    if (fields & SETTINGS_OVERFLOW)
-        to->overflow = from->overflow;
-    if (fields & SETTINGS_REPLICAS)
-        to->replicas = from->replicas;
-    if (fields & SETTINGS_RETAIN) {
-        to->retain_time = from->retain_time;
-        to->retain_bytes = from->retain_bytes;
-    }
-}
-
 static void apply_mailbox_update(struct apply *a, const struct command *c) {
     struct mailbox_slot *slot = mailbox_wanted(a, c->mailbox_update.name);
     if (!slot)
@@ -434,16 +382,38 @@ static void partition_delete(struct apply *a, uint64_t id) {
     metadata_remove_partition(a->m, id);
 }
 
-static void apply_mailbox_delete(struct apply *a, const struct command *c) {
-    struct mailbox_slot *slot = mailbox_wanted(a, c->mailbox.name);
-    if (!slot)
-        return;
+static void mailbox_delete(struct apply *a, struct mailbox_slot *slot) {
+    char name[NAME_BYTES_MAX + 1];
+    name_copy(name, slot->mailbox.name);
     for (uint32_t i = 0; i < slot->mailbox.partitions_count; i++)
         partition_delete(a, slot->mailbox.partitions[i]);
     metadata_changed_mailbox(a->changes, slot->mailbox.id);
     metadata_remove_mailbox(a->m, slot);
-    exchanges_forget(&a->m->exchanges, c->mailbox.name);
-    touch_dead_letter_users(a, c->mailbox.name);
+    exchanges_forget(&a->m->exchanges, name);
+    touch_dead_letter_users(a, name);
+}
+
+static void apply_mailbox_delete(struct apply *a, const struct command *c) {
+    struct mailbox_slot *slot = mailbox_wanted(a, c->mailbox.name);
+    if (slot)
+        mailbox_delete(a, slot);
+}
+
+/* By id, because the name may belong to a new mailbox by now. A later leader may have consumers again. */
+static void apply_lifetime(struct apply *a, const struct command *c) {
+    const struct metadata_mailbox *b = metadata_mailbox(a->m, c->lifetime.mailbox);
+    if (!b || !b->partitions_count || (c->lifetime.name[0] && strcmp(b->name, c->lifetime.name) != 0)) {
+        refuse(a, ERR_NOT_FOUND, TEXT_NO_MAILBOX, c->lifetime.name);
+    } else if (c->type == COMMAND_MAILBOX_USED) {
+        metadata_slot_named(a->m, b->name)->mailbox.used = true;
+        touch_mailbox(a, b);
+    } else if (c->lifetime.epoch &&
+               (!settings_have_lifetime(&b->settings) ||
+                metadata_partition(a->m, b->partitions[0])->record.epoch != c->lifetime.epoch)) {
+        refuse(a, ERR_STALE, "%s", err_text(ERR_STALE));
+    } else {
+        mailbox_delete(a, metadata_slot_named(a->m, b->name));
+    }
 }
 
 static void apply_release(struct apply *a, const struct command *c) {
@@ -494,7 +464,7 @@ static void apply_subscription_create(struct apply *a, const struct command *c) 
     touch_mailbox(a, b);
 }
 
-static void apply_subscription_delete(struct apply *a, const struct command *c) {
+static void apply_subscription_change(struct apply *a, const struct command *c) {
     struct mailbox_slot *slot = mailbox_wanted(a, c->subscription.mailbox);
     if (!slot)
         return;
@@ -505,9 +475,11 @@ static void apply_subscription_delete(struct apply *a, const struct command *c) 
         refuse(a, ERR_NOT_FOUND, TEXT_NO_SUBSCRIPTION, b->name, c->subscription.name);
         return;
     }
-    b->subscriptions_count--;
     struct metadata_subscription *s = &b->subscriptions[at];
-    memmove(s, s + 1, (b->subscriptions_count - at) * sizeof *s);
+    if (c->type == COMMAND_SUBSCRIPTION_PAUSE)
+        s->paused = c->subscription.value != 0;
+    else
+        memmove(s, s + 1, (--b->subscriptions_count - at) * sizeof *s);
     touch_mailbox(a, b);
 }
 
@@ -644,7 +616,10 @@ static void apply_dropped(struct apply *a, const struct command *c) {
 
 static void apply_user(struct apply *a, const struct command *c) {
     struct err_detail detail = {0};
-    if (users_change(&a->m->users, &c->user, &detail) == ERR_OK)
+    struct user_change change = c->user;
+    const struct user *old = users_find(&a->m->users, change.user.name);
+    change.user.before_jobs = old ? old->before_jobs : a->m->level < LEVEL_JOBS;
+    if (users_change(&a->m->users, &change, &detail) == ERR_OK)
         a->changes->users = true;
     else
         refuse(a, detail.code, "%s", detail.text);
@@ -652,7 +627,8 @@ static void apply_user(struct apply *a, const struct command *c) {
 
 static void apply_exchange(struct apply *a, const struct command *c) {
     struct err_detail detail = {0};
-    if (c->exchange.action == EXCHANGE_BIND && !mailbox_wanted(a, c->exchange.binding.mailbox))
+    if (c->exchange.action == EXCHANGE_BIND && !c->exchange.binding.to_exchange &&
+        !mailbox_wanted(a, c->exchange.binding.mailbox))
         return;
     if (exchanges_change(&a->m->exchanges, &c->exchange, &detail) != ERR_OK)
         refuse(a, detail.code, "%s", detail.text);
@@ -666,7 +642,7 @@ static void (*const appliers[])(struct apply *a, const struct command *c) = {
     [COMMAND_MAILBOX_UPDATE] = apply_mailbox_update,
     [COMMAND_MAILBOX_DELETE] = apply_mailbox_delete,
     [COMMAND_SUBSCRIPTION_CREATE] = apply_subscription_create,
-    [COMMAND_SUBSCRIPTION_DELETE] = apply_subscription_delete,
+    [COMMAND_SUBSCRIPTION_DELETE] = apply_subscription_change,
     [COMMAND_RECORDS] = apply_records,
     [COMMAND_ACTIVATED] = apply_activated,
     [COMMAND_LEARNERS] = apply_learners,
@@ -676,6 +652,10 @@ static void (*const appliers[])(struct apply *a, const struct command *c) = {
     [COMMAND_LEVEL] = apply_level,
     [COMMAND_USER] = apply_user,
     [COMMAND_EXCHANGE] = apply_exchange,
+    [COMMAND_SUBSCRIPTION_PAUSE] = apply_subscription_change,
+    [COMMAND_MAILBOX_USED] = apply_lifetime,
+    [COMMAND_MAILBOX_END] = apply_lifetime,
+    [COMMAND_BALANCING] = apply_balancing,
 };
 
 void metadata_skip(struct metadata *m, uint64_t index) {
@@ -693,6 +673,8 @@ void metadata_apply(struct metadata *m, uint64_t index, const void *command, siz
         refuse(&a, ERR_INVALID, "%s", TEXT_NEWER_REQUEST);
         return;
     }
+    uint64_t exchanges = m->exchanges.version;
     appliers[c.type](&a, &c);
+    changes->exchanges |= m->exchanges.version != exchanges;
     command_free(&c);
 }

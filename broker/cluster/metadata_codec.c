@@ -8,7 +8,7 @@
  * format_of() chooses the format that all nodes can read.
  *
  * Format 1 had no `made` of subscriptions, format 2 no `operation` of nodes and mailboxes, format 3 no
- * release level, format 4 no users, format 5 no exchanges.
+ * release level, format 4 no users, format 5 no exchanges, format 6 no `paused` and `used`.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -17,7 +17,9 @@
 #include "cluster/metadata_private.h"
 
 static uint8_t format_of(const struct metadata *m) {
-    return m->level >= LEVEL_PARTITIONS ? METADATA_FORMAT : m->level >= LEVEL_REMOVAL ? 4 : 2;
+    if (m->level >= LEVEL_JOBS)
+        return METADATA_FORMAT;
+    return m->level >= LEVEL_PARTITIONS ? 6 : m->level >= LEVEL_REMOVAL ? 4 : 2;
 }
 
 static void mailbox_encode(const struct metadata_mailbox *b, uint8_t format, struct encoder *e) {
@@ -33,9 +35,13 @@ static void mailbox_encode(const struct metadata_mailbox *b, uint8_t format, str
         encode_varint(e, b->subscriptions[i].from);
         encode_varint(e, b->subscriptions[i].value);
         encode_varint(e, b->subscriptions[i].made);
+        if (format > 6)
+            encode_u8(e, b->subscriptions[i].paused);
     }
     if (format > 2)
         encode_varint(e, b->operation);
+    if (format > 6)
+        encode_u8(e, b->used);
 }
 
 void metadata_encode(const struct metadata *m, struct encoder *e) {
@@ -48,6 +54,8 @@ void metadata_encode(const struct metadata *m, struct encoder *e) {
     encode_varint(e, m->next_partition);
     if (format > 3)
         encode_varint(e, m->level);
+    if (format > 6)
+        encode_u8(e, m->balancing_paused);
     encode_varint(e, m->nodes_count);
     for (size_t i = 0; i < m->nodes_count; i++) {
         encode_u8(e, (uint8_t)m->nodes[i].state);
@@ -76,9 +84,9 @@ void metadata_encode(const struct metadata *m, struct encoder *e) {
         encode_u8(e, m->drops[i].removed);
     }
     if (format > 4)
-        users_encode(&m->users, e);
+        users_encode_at(&m->users, m->level, e);
     if (format > 5)
-        exchanges_encode(&m->exchanges, e);
+        exchanges_encode_at(&m->exchanges, m->level, e);
 }
 
 /* Format 3 has no release level: it was the first one, which has no operations. */
@@ -138,7 +146,8 @@ static bool restore_mailbox(struct metadata *m, uint8_t format, struct decoder *
     b->partitions = xcalloc(partitions + 1, sizeof *b->partitions);
     for (uint32_t i = 0; i < b->partitions_count; i++) {
         b->partitions[i] = decode_varint(d);
-        if (!metadata_partition(m, b->partitions[i]))
+        const struct metadata_partition *p = metadata_partition(m, b->partitions[i]);
+        if (!p || p->mailbox != b->id || p->number != i)
             return false;
     }
     uint64_t subscriptions = decode_varint(d);
@@ -151,8 +160,10 @@ static bool restore_mailbox(struct metadata *m, uint8_t format, struct decoder *
         b->subscriptions[i].from = (uint32_t)decode_varint(d);
         b->subscriptions[i].value = decode_varint(d);
         b->subscriptions[i].made = format > 1 ? decode_varint(d) : 0;
+        b->subscriptions[i].paused = format > 6 && decode_u8(d);
     }
     b->operation = restore_operation(format, d);
+    b->used = format > 6 && decode_u8(d);
     return !d->failed && b->id < m->next_mailbox;
 }
 
@@ -195,6 +206,7 @@ static bool restore_all(struct metadata *m, struct decoder *d) {
     m->next_mailbox = decode_varint(d);
     m->next_partition = decode_varint(d);
     m->level = format > 3 ? (uint32_t)decode_varint(d) : LEVEL_FIRST;
+    m->balancing_paused = format > 6 && decode_u8(d);
     return !d->failed && restore_nodes(m, format, d) && restore_partitions(m, d) &&
            restore_mailboxes(m, format, d) && restore_drops(m, d) &&
            (format < 5 || users_decode(d, &m->users)) && (format < 6 || exchanges_decode(d, &m->exchanges));

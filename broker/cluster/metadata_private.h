@@ -7,7 +7,7 @@
 
 #include "cluster/metadata.h"
 
-enum { METADATA_FORMAT = 6, METADATA_NODES_MAX = 1024 /* including LEFT ones */ };
+enum { METADATA_FORMAT = 7, METADATA_NODES_MAX = 1024 /* including LEFT ones */ };
 
 struct mailbox_slot {
     struct metadata_mailbox mailbox;
@@ -40,6 +40,7 @@ struct metadata {
     char cluster[NODE_NAME_BYTES_MAX + 1];
     uint64_t cluster_id;
     uint32_t level;
+    bool balancing_paused;
 
     struct metadata_node *nodes; /* by id */
     size_t nodes_count, nodes_capacity;

@@ -6,6 +6,7 @@
 
 #include "base/check.h"
 #include "base/xalloc.h"
+#include "cluster/placement_private.h"
 
 uint32_t placement_slack(uint64_t total, size_t nodes) {
     uint64_t share = nodes ? total * PLACEMENT_SPREAD_PERCENT / 100 / nodes : 0;
@@ -100,12 +101,11 @@ static bool chosen_has(const struct chosen *c, const struct placement_node *n) {
     return false;
 }
 
-static bool zone_taken(const struct chosen *c, const struct placement_node *n) {
-    for (uint32_t i = 0; i < c->count && n->zone[0]; i++) {
-        if (strcmp(c->nodes[i]->zone, n->zone) == 0)
-            return true;
-    }
-    return false;
+static uint32_t zone_mates(const struct chosen *c, const struct placement_node *n) {
+    uint32_t mates = 0;
+    for (uint32_t i = 0; i < c->count && n->zone[0]; i++)
+        mates += strcmp(c->nodes[i]->zone, n->zone) == 0;
+    return mates;
 }
 
 static bool node_better(const struct placement_view *v, const struct chosen *c,
@@ -114,9 +114,13 @@ static bool node_better(const struct placement_view *v, const struct chosen *c,
         return node_up(a);
     if (a->lost != b->lost)
         return b->lost;
-    bool za = zone_taken(c, a), zb = zone_taken(c, b);
+    if (disk_filling(&a->disk) != disk_filling(&b->disk))
+        return disk_filling(&b->disk);
+    uint32_t za = zone_mates(c, a), zb = zone_mates(c, b);
     if (za != zb)
-        return zb;
+        return za < zb;
+    if (a->shunned != b->shunned)
+        return b->shunned;
     if (a->replicas != b->replicas)
         return a->replicas < b->replicas;
     if (a->leaders != b->leaders)
@@ -139,17 +143,23 @@ static struct placement_node *node_pick(const struct placement_view *v, const st
     return best;
 }
 
-/* The leader of a new partition: the node that leads the fewest. */
-static struct placement_node *leader_pick(const struct placement_view *v) {
+/* The lowest leads a new partition. */
+static uint64_t leader_rank(const struct placement_view *v, const struct placement_node *n, bool all_needed) {
+    bool avoided = n->shunned || (!all_needed && disk_filling(&n->disk));
+    return (uint64_t)avoided << 33 | (uint64_t)(n->id != v->near) << 32 | n->leaders;
+}
+
+static struct placement_node *leader_pick(const struct placement_view *v, uint32_t replicas) {
     struct placement_node *best = NULL;
     const struct chosen none = {.count = 0};
+    uint64_t least = UINT64_MAX;
     for (size_t i = 0; i < v->count; i++) {
         struct placement_node *n = &v->nodes[i];
-        if (!node_up(n))
-            continue;
-        bool fewer = best && n->leaders < best->leaders;
-        if (!best || fewer || (n->leaders == best->leaders && node_better(v, &none, n, best)))
+        uint64_t rank = leader_rank(v, n, replicas >= v->count);
+        if (node_up(n) && (!best || rank < least || (rank == least && node_better(v, &none, n, best)))) {
             best = n;
+            least = rank;
+        }
     }
     return best;
 }
@@ -178,7 +188,7 @@ enum err placement_new(struct placement_view *v, uint32_t count, uint32_t replic
         struct chosen c = {.count = 0};
         out[i] = (struct placing){0};
         v->seed = mix(v->seed, i);
-        struct placement_node *leader = leader_pick(v);
+        struct placement_node *leader = leader_pick(v, replicas);
         if (!leader)
             return ERR_UNAVAILABLE;
         replica_add(&c, &out[i].set, leader);
@@ -191,24 +201,9 @@ enum err placement_new(struct placement_view *v, uint32_t count, uint32_t replic
 
 /* ---- planning ---- */
 
-struct spread {
-    uint32_t least, most;
-    bool even;
-};
-
-struct plan {
-    struct placement_view *v;
-    const struct metadata *m;
-    placement_may *may;
-    void *ctx; /* for may */
-    struct placement_step *out;
-    size_t count, max;
-    uint32_t replicas_most; /* possible number of replicas */
-    /* Cached until the next step. */
-    struct spread spread;
-    size_t spread_at;
-    bool spread_known, spread_leaders;
-};
+struct placement_node *plan_host(const struct plan *plan, member_t member, int *shard) {
+    return host_of(plan->v, plan->m, member, shard ? shard : &(int){0});
+}
 
 static bool planned(const struct plan *p, uint64_t partition) {
     for (size_t i = 0; i < p->count; i++) {
@@ -223,6 +218,35 @@ static struct placement_step *step_add(struct plan *p, enum placement_step_type 
     struct placement_step *s = &p->out[p->count++];
     *s = (struct placement_step){.type = type, .partition = partition};
     return s;
+}
+
+struct placement_step *plan_leader(struct plan *plan, const struct metadata_partition *p, member_t to) {
+    struct placement_step *s = step_add(plan, PLACEMENT_LEAD, p->id);
+    s->from = p->record.leader;
+    s->to = to;
+    s->from_has = plan_host(plan, s->from, NULL)->leaders--;
+    s->to_has = plan_host(plan, to, NULL)->leaders++;
+    return s;
+}
+
+static bool may_change(const struct plan *plan, const struct metadata_partition *p) {
+    return !p->record.activating && !p->record.learners.count && !planned(plan, p->id) &&
+           plan->may(plan->ctx, p);
+}
+
+bool placement_stays_near(const struct mailbox_settings *s) {
+    return s->durability == DURABILITY_NONE && (s->owner[0] || s->auto_delete);
+}
+
+/* With durability none, only an empty partition moves, and earlier releases cannot ensure that. */
+bool plan_may_balance(const struct plan *plan, const struct metadata_partition *p) {
+    const struct mailbox_settings *s = &metadata_mailbox(plan->m, p->mailbox)->settings;
+    return p->record.current.count > 1 && !placement_stays_near(s) &&
+           (s->durability != DURABILITY_NONE || metadata_level(plan->m) >= LEVEL_JOBS) && may_change(plan, p);
+}
+
+static bool is_busy(const struct plan *plan, const struct metadata_partition *p) {
+    return usage_of(plan->v->usage, p->id)->load >= USAGE_BUSY;
 }
 
 static uint32_t replicas_configured(const struct plan *plan, const struct metadata_partition *p) {
@@ -247,8 +271,8 @@ static bool repair_due(const struct plan *plan, const struct metadata_partition 
            p->record.current.count > replicas_configured(plan, p);
 }
 
-/* The number of replicas was reduced: remove lost ones first, then those on the fullest nodes, the
- * leader last. */
+/* The number of replicas was reduced: remove lost ones first, then those in the fullest zones and
+ * on the fullest nodes, the leader last. */
 static void plan_shrink(struct plan *plan, const struct metadata_partition *p, uint32_t wanted) {
     struct replica_set set = p->record.current;
     while (set.count > wanted) {
@@ -258,7 +282,8 @@ static void plan_shrink(struct plan *plan, const struct metadata_partition *p, u
             int shard;
             const struct placement_node *n = host_of(plan->v, plan->m, set.members[i], &shard);
             bool gone = !n || n->lost || !n->shard_up[shard], leads = set.members[i] == p->record.leader;
-            uint64_t weight = 1 + (n ? n->replicas : 0) + ((uint64_t)!leads << 32) + ((uint64_t)gone << 33);
+            uint64_t crowd = n ? n->replicas + (plan_zone_mates(plan, &set, i, n) << 24) : 0;
+            uint64_t weight = 1 + crowd + ((uint64_t)!leads << 32) + ((uint64_t)gone << 33);
             worst = weight > most ? i : worst;
             most = weight > most ? weight : most;
         }
@@ -268,7 +293,7 @@ static void plan_shrink(struct plan *plan, const struct metadata_partition *p, u
     }
     struct placement_step *s = step_add(plan, PLACEMENT_SET, p->id);
     s->set = set;
-    s->urgent = true;
+    s->reason = PLACEMENT_REPAIR;
 }
 
 /* Rebuild lost replicas elsewhere, and add replicas to sets that are too small. A set never shrinks
@@ -297,7 +322,7 @@ static void plan_repair(struct plan *plan, const struct metadata_partition *p) {
     if (better || (lost && set.count >= wanted)) {
         struct placement_step *s = step_add(plan, PLACEMENT_SET, p->id);
         s->set = set;
-        s->urgent = true;
+        s->reason = PLACEMENT_REPAIR;
         for (uint32_t i = 0; i < p->record.current.count; i++) {
             if (!replica_set_has(&set, p->record.current.members[i]))
                 placement_count_replica(plan->v, plan->m, p->record.current.members[i], -1);
@@ -317,14 +342,15 @@ static struct spread plan_spread(struct plan *p, bool leaders) {
     for (size_t i = 0; i < p->v->count; i++) {
         const struct placement_node *n = &p->v->nodes[i];
         uint32_t has = leaders ? n->leaders : n->replicas;
-        if (!n->usable)
+        if (!n->usable || (leaders && n->shunned))
             continue;
         nodes++;
         total += has;
         s.least = has < s.least ? has : s.least;
         s.most = has > s.most ? has : s.most;
     }
-    s.even = nodes < 2 || s.most - s.least <= placement_slack(total, nodes);
+    s.slack = placement_slack(total, nodes);
+    s.even = nodes < 2 || s.most - s.least <= s.slack;
     p->spread = s;
     p->spread_at = p->count;
     p->spread_leaders = leaders;
@@ -348,7 +374,7 @@ static void plan_lead(struct plan *plan, const struct metadata_partition *p) {
     const struct placement_node *best_node = NULL;
     for (uint32_t i = 0; i < p->record.current.count; i++) {
         const struct placement_node *to = host_of(plan->v, plan->m, p->record.current.members[i], &shard);
-        if (!to || to == from || !to->usable || !to->shard_up[shard] ||
+        if (!to || to == from || !to->usable || to->shunned || !to->shard_up[shard] ||
             !move_helps(&s, from->leaders, to->leaders))
             continue;
         if (!best_node || to->leaders < best_node->leaders ||
@@ -357,11 +383,8 @@ static void plan_lead(struct plan *plan, const struct metadata_partition *p) {
             best_node = to;
         }
     }
-    if (!best)
-        return;
-    step_add(plan, PLACEMENT_LEAD, p->id)->to = best;
-    placement_count_leader(plan->v, plan->m, p->record.leader, -1);
-    placement_count_leader(plan->v, plan->m, best, 1);
+    if (best)
+        plan_leader(plan, p, best);
 }
 
 /* ---- a chain of leader moves, when no single one helps ---- */
@@ -383,12 +406,11 @@ static void chain_edges(struct chain *c) {
          p = metadata_partition_next(c->plan->m, p->id)) {
         int shard;
         const struct placement_node *from = host_of(v, c->plan->m, p->record.leader, &shard);
-        if (!from || p->record.activating || p->record.learners.count || planned(c->plan, p->id) ||
-            !c->plan->may(c->plan->ctx, p))
+        if (!from || is_busy(c->plan, p) || !plan_may_balance(c->plan, p))
             continue;
         for (uint32_t i = 0; i < p->record.current.count; i++) {
             const struct placement_node *to = host_of(v, c->plan->m, p->record.current.members[i], &shard);
-            if (to && to != from && to->usable && to->shard_up[shard]) {
+            if (to && to != from && to->usable && !to->shunned && to->shard_up[shard]) {
                 c->edge[from - v->nodes][to - v->nodes].partition = p->id;
                 c->edge[from - v->nodes][to - v->nodes].to = p->record.current.members[i];
             }
@@ -431,9 +453,7 @@ static bool chain_apply(struct chain *c, size_t start) {
     for (size_t at = end; at != start; at = c->from[at]) {
         size_t before = c->from[at];
         const struct metadata_partition *p = metadata_partition(plan->m, c->edge[before][at].partition);
-        step_add(plan, PLACEMENT_LEAD, p->id)->to = c->edge[before][at].to;
-        placement_count_leader(plan->v, plan->m, p->record.leader, -1);
-        placement_count_leader(plan->v, plan->m, c->edge[before][at].to, 1);
+        plan_leader(plan, p, c->edge[before][at].to);
     }
     return true;
 }
@@ -453,37 +473,169 @@ static void plan_chain(struct plan *plan) {
     free(c);
 }
 
-static void plan_move(struct plan *plan, const struct metadata_partition *p, bool leaders_too) {
-    struct spread s = plan_spread(plan, false);
-    struct replica_set set = p->record.current;
-    if (s.even || set.count < 2)
-        return;
-    struct chosen all = {.count = 0}, others = {.count = 0};
-    uint32_t at = set.count; /* the replica to move: on the fullest node, and a follower if possible */
-    for (uint32_t i = 0; i < set.count; i++) {
-        int shard;
-        const struct placement_node *n = host_of(plan->v, plan->m, set.members[i], &shard);
-        bool leads = set.members[i] == p->record.leader;
-        if (!n || n->lost)
-            return;
-        all.nodes[all.count++] = n;
-        if (at == set.count && n->usable && n->replicas == s.most && (leaders_too || !leads))
-            at = i;
-        else
-            others.nodes[others.count++] = n;
+/* ---- moving a replica ---- */
+
+static struct chosen nodes_of(const struct plan *plan, const struct replica_set *set, uint32_t except) {
+    struct chosen c = {.count = 0};
+    for (uint32_t i = 0; i < set->count; i++) {
+        const struct placement_node *n = plan_host(plan, set->members[i], NULL);
+        if (n && i != except)
+            c.nodes[c.count++] = n;
     }
-    struct placement_node *to = at < set.count ? node_pick(plan->v, &all, false) : NULL;
-    if (!to || !move_helps(&s, s.most, to->replicas))
-        return;
-    if (zone_taken(&others, to) && !zone_taken(&others, all.nodes[at]))
-        return;
-    placement_count_replica(plan->v, plan->m, set.members[at], -1);
-    set.members[at] = to->shards[shard_least(to, false)];
-    placement_count_replica(plan->v, plan->m, set.members[at], 1);
-    step_add(plan, PLACEMENT_SET, p->id)->set = set;
+    return c;
 }
 
-enum pass { PASS_REPAIR, PASS_LEAD, PASS_MOVE_FOLLOWERS, PASS_MOVE_ANY, PASSES };
+uint32_t plan_zone_mates(const struct plan *plan, const struct replica_set *set, uint32_t except,
+                         const struct placement_node *n) {
+    if (!n->zone[0])
+        return 0;
+    struct chosen others = nodes_of(plan, set, except);
+    return zone_mates(&others, n);
+}
+
+bool plan_fits(const struct plan *plan, const struct metadata_partition *p, const struct placement_node *n) {
+    return plan->all_tight || disk_fits(&n->disk, usage_of(plan->v->usage, p->id)->bytes);
+}
+
+struct placement_step *plan_replace(struct plan *plan, const struct metadata_partition *p, uint32_t at,
+                                    member_t to) {
+    struct placement_step *s = step_add(plan, PLACEMENT_SET, p->id);
+    struct disk_usage *disk = &plan_host(plan, to, NULL)->disk;
+    uint64_t bytes = usage_of(plan->v->usage, p->id)->bytes;
+    s->set = p->record.current;
+    s->from = s->set.members[at];
+    s->to = s->set.members[at] = to;
+    disk->free -= bytes < disk->free ? bytes : disk->free;
+    placement_count_replica(plan->v, plan->m, s->from, -1);
+    placement_count_replica(plan->v, plan->m, to, 1);
+    return s;
+}
+
+/* The best other node for the replica at position `at`, which is on `from`; NULL: none has room. */
+static const struct placement_node *replacement(const struct plan *plan, const struct metadata_partition *p,
+                                                uint32_t at, const struct placement_node *from) {
+    struct chosen others = nodes_of(plan, &p->record.current, at);
+    const struct placement_node *best = NULL;
+    for (size_t i = 0; i < plan->v->count; i++) {
+        const struct placement_node *n = &plan->v->nodes[i];
+        if (n != from && node_up(n) && !n->shunned && !chosen_has(&others, n) &&
+            (!best || node_better(plan->v, &others, n, best)) && plan_fits(plan, p, n))
+            best = n;
+    }
+    return best;
+}
+
+/* Moves a replica to a zone that has fewer of the partition, or to a node that has fewer in all. */
+static void plan_move(struct plan *plan, const struct metadata_partition *p, enum placement_reason reason,
+                      bool leaders_too) {
+    const struct replica_set *set = &p->record.current;
+    struct spread s = plan_spread(plan, false);
+    const struct placement_node *from = NULL, *to = NULL;
+    uint32_t at = 0;
+    for (uint32_t i = 0; i < set->count; i++) {
+        const struct placement_node *n = plan_host(plan, set->members[i], NULL);
+        if (!n || n->lost)
+            return;
+        uint32_t mates = plan_zone_mates(plan, set, i, n);
+        if (!n->usable || (set->members[i] == p->record.leader && !leaders_too) ||
+            (from && from->replicas >= n->replicas) ||
+            (reason == PLACEMENT_ZONES ? !mates : n->replicas < s.least + 2))
+            continue;
+        const struct placement_node *other = replacement(plan, p, i, n);
+        uint32_t there = other ? plan_zone_mates(plan, set, i, other) : UINT32_MAX;
+        if (reason == PLACEMENT_ZONES ? there < mates
+                                      : there <= mates && n->replicas > other->replicas + s.slack) {
+            from = n;
+            to = other;
+            at = i;
+        }
+    }
+    if (!to)
+        return;
+    struct placement_step *step = plan_replace(plan, p, at, to->shards[shard_least(to, false)]);
+    step->reason = reason;
+    step->from_has = from->replicas + 1;
+    step->to_has = to->replicas - 1;
+}
+
+/* Moves the largest replica of a filling disk that fits elsewhere. Returns its size; UINT64_MAX: none. */
+static uint64_t plan_evict(struct plan *plan, const struct placement_node *from) {
+    const struct metadata_partition *p = NULL, *best = NULL;
+    const struct placement_node *to = NULL, *other;
+    uint64_t most = 0;
+    uint32_t at = 0;
+    while ((p = metadata_partition_next(plan->m, p ? p->id : 0))) {
+        uint64_t bytes = usage_of(plan->v->usage, p->id)->bytes;
+        for (uint32_t i = 0; (!best || bytes > most) && i < p->record.current.count; i++) {
+            if (plan_host(plan, p->record.current.members[i], NULL) != from || !plan_may_balance(plan, p) ||
+                !(other = replacement(plan, p, i, from)))
+                continue;
+            best = p;
+            most = bytes;
+            to = other;
+            at = i;
+        }
+    }
+    if (!best)
+        return UINT64_MAX;
+    uint64_t there = to->disk.free;
+    struct placement_step *step = plan_replace(plan, best, at, to->shards[shard_least(to, false)]);
+    step->reason = PLACEMENT_DISK;
+    step->from_has = from->disk.free;
+    step->to_has = there;
+    return most;
+}
+
+static void plan_disks(struct plan *plan) {
+    enum { AT_ONCE = 4 };
+    for (size_t i = 0; i < plan->v->count && !plan->all_tight; i++) {
+        const struct placement_node *n = &plan->v->nodes[i];
+        struct disk_usage after = n->disk;
+        after.free += n->leaving_bytes;
+        for (int k = 0; k < AT_ONCE && n->usable && disk_filling(&after) && plan->count < plan->max; k++) {
+            uint64_t bytes = plan_evict(plan, n);
+            if (bytes == UINT64_MAX)
+                break;
+            after.free += bytes;
+        }
+    }
+}
+
+const char *placement_vital_zone(const struct metadata *m, const struct replica_set *set) {
+    const char *zones[REPLICA_SET_MAX];
+    for (uint32_t i = 0; i < set->count; i++) {
+        const struct metadata_node *n = metadata_node_of(m, set->members[i], NULL);
+        uint32_t there = 0;
+        zones[i] = n ? n->info.zone : "";
+        for (uint32_t k = 0; zones[i][0] && k <= i; k++)
+            there += strcmp(zones[k], zones[i]) == 0;
+        if (there * 2 >= set->count)
+            return zones[i];
+    }
+    return NULL;
+}
+
+/* ---- the plan ---- */
+
+enum pass { PASS_REPAIR, PASS_ZONES, PASS_LEAD, PASS_MOVE_FOLLOWERS, PASS_MOVE_ANY };
+
+static void plan_pass(struct plan *plan, enum pass pass) {
+    const struct metadata_partition *p = NULL;
+    while (plan->count < plan->max && (p = metadata_partition_next(plan->m, p ? p->id : 0))) {
+        if (pass >= PASS_LEAD && plan_spread(plan, pass == PASS_LEAD).even)
+            break;
+        if (pass == PASS_REPAIR ? !repair_due(plan, p) || !may_change(plan, p) : !plan_may_balance(plan, p))
+            continue;
+        if (pass == PASS_REPAIR)
+            plan_repair(plan, p);
+        else if (pass == PASS_ZONES)
+            plan_move(plan, p, PLACEMENT_ZONES, false);
+        else if (pass != PASS_LEAD)
+            plan_move(plan, p, PLACEMENT_COUNT, pass == PASS_MOVE_ANY && !is_busy(plan, p));
+        else if (!is_busy(plan, p))
+            plan_lead(plan, p);
+    }
+}
 
 size_t placement_plan(struct placement_view *v, const struct metadata *m, placement_may *may, void *ctx,
                       struct placement_step *out, size_t max) {
@@ -494,24 +646,25 @@ size_t placement_plan(struct placement_view *v, const struct metadata *m, placem
                         .out = out,
                         .max = max < PLACEMENT_STEPS_MAX ? max : PLACEMENT_STEPS_MAX};
     plan.replicas_most = metadata_replicas(m, &(struct mailbox_settings){.replicas = UINT32_MAX});
-    for (enum pass pass = 0; pass < PASSES; pass++) {
-        size_t before = plan.count;
-        for (const struct metadata_partition *p = metadata_partition_next(m, 0); p;
-             p = metadata_partition_next(m, p->id)) {
-            if (plan.count == plan.max || (pass != PASS_REPAIR && plan_spread(&plan, pass == PASS_LEAD).even))
-                break;
-            if (p->record.activating || p->record.learners.count || planned(&plan, p->id) ||
-                (pass == PASS_REPAIR && !repair_due(&plan, p)) || !may(ctx, p))
-                continue;
-            if (pass == PASS_REPAIR)
-                plan_repair(&plan, p);
-            else if (pass == PASS_LEAD)
-                plan_lead(&plan, p);
-            else
-                plan_move(&plan, p, pass == PASS_MOVE_ANY);
-        }
-        if (pass == PASS_LEAD && plan.count == before)
-            plan_chain(&plan);
+    bool zones = false;
+    plan.all_tight = true;
+    for (size_t i = 0; i < v->count; i++) {
+        zones |= v->nodes[i].zone[0] != 0;
+        plan.all_tight &= !v->nodes[i].usable || !disk_fits(&v->nodes[i].disk, 0);
     }
+    plan_pass(&plan, PASS_REPAIR);
+    if (v->paused)
+        return plan.count;
+    plan_disks(&plan);
+    if (zones)
+        plan_pass(&plan, PASS_ZONES);
+    if (v->usage)
+        plan_load(&plan);
+    size_t before = plan.count;
+    plan_pass(&plan, PASS_LEAD);
+    if (plan.count == before)
+        plan_chain(&plan);
+    plan_pass(&plan, PASS_MOVE_FOLLOWERS);
+    plan_pass(&plan, PASS_MOVE_ANY);
     return plan.count;
 }

@@ -2,7 +2,8 @@
 /*
  * Decides where replicas and leaders are placed. Goal: the numbers of leaders and replicas per node
  * differ by at most 1 or 10 %, whichever is more. If zones are named, the replicas of a partition are
- * in different zones as far as possible.
+ * in different zones as far as possible. Replicas leave a filling disk. The leaders of busy partitions
+ * follow their load instead of the numbers (placement_load.c).
  *
  * A plan is a short list of steps. Each makes the distribution more even (the sum of squares falls),
  * so planning ends and never oscillates. Differences within the goal are ignored. Operations in
@@ -15,6 +16,7 @@
 
 #include "base/units.h"
 #include "cluster/metadata.h"
+#include "cluster/usage.h"
 
 enum {
     PLACEMENT_SPREAD_MIN = 1,      /* a difference that is accepted */
@@ -29,7 +31,10 @@ struct placement_node {
     bool lost; /* its replicas have to be rebuilt elsewhere: left, draining, or dead for longer than the grace
                   period */
     bool stays;    /* neither left nor draining: new partitions use it even while it is down */
-    uint64_t load; /* measured, in any unit; decides between equal counts */
+    bool shunned;  /* it has failed as a leader recently */
+    uint64_t load; /* measured; decides between equal counts */
+    struct disk_usage disk;
+    uint64_t leaving_bytes; /* of replicas that are being moved away */
     uint32_t shards_count;
     member_t shards[NODE_SHARDS_MAX];
     bool shard_up[NODE_SHARDS_MAX];
@@ -43,6 +48,12 @@ struct placement_view {
     struct placement_node *nodes;
     size_t count;
     uint64_t seed; /* decides the remaining ties; the same seed gives the same result */
+    const struct usage *usage; /* may be NULL */
+    uint32_t near;             /* id of the node that should lead new partitions; 0: any */
+    bool paused;               /* plan only repairs */
+    /* The partition's leader after the operations in progress, with the context of `may`. Set with `usage`.
+     */
+    member_t (*heading)(void *ctx, const struct metadata_partition *p);
 };
 
 /* Count leaders and replicas from the metadata. Unknown members are ignored. A set that is being
@@ -57,16 +68,23 @@ void placement_count_leader(struct placement_view *v, const struct metadata *m, 
  * leader is up. ERR_UNAVAILABLE: no shard is up. With fewer nodes than replicas, the sets are smaller. */
 enum err placement_new(struct placement_view *v, uint32_t count, uint32_t replicas, struct placing *out);
 
+/* Such a mailbox is led on the node of the client that creates it, and is not balanced. */
+bool placement_stays_near(const struct mailbox_settings *s);
+
 enum placement_step_type {
     PLACEMENT_LEAD, /* move the leadership to `to`, a member of the set */
-    PLACEMENT_SET   /* change the replicas to `set` */
+    PLACEMENT_SET   /* change the replicas to `set`; for the load, `to` then leads */
 };
+enum placement_reason { PLACEMENT_COUNT, PLACEMENT_REPAIR, PLACEMENT_DISK, PLACEMENT_ZONES, PLACEMENT_LOAD };
 struct placement_step {
     enum placement_step_type type;
     uint64_t partition;
     member_t to;
     struct replica_set set;
-    bool urgent; /* replaces lost replicas; otherwise it only balances */
+    enum placement_reason reason;
+    /* For events, except repairs: what moves from `from` to `to`, and their count, free bytes or load. */
+    member_t from;
+    uint64_t from_has, to_has;
 };
 
 /* Whether this partition can be changed now: it has a leader and no operation in progress, and is not
@@ -78,6 +96,9 @@ typedef bool placement_may(void *ctx, const struct metadata_partition *p);
  * never to balance. */
 size_t placement_plan(struct placement_view *v, const struct metadata *m, placement_may *may, void *ctx,
                       struct placement_step *out, size_t max);
+
+/* The zone whose loss would leave the set without a majority; NULL: there is none. */
+const char *placement_vital_zone(const struct metadata *m, const struct replica_set *set);
 
 /* The largest difference that counts as even. */
 uint32_t placement_slack(uint64_t total, size_t nodes);

@@ -45,7 +45,7 @@ bool address_parse(const char *text, struct config_address *out) {
         return false;
     out->port = (uint16_t)port;
 
-    /* letters, digits, dots and dashes; an IPv6 address only between brackets */
+    /* letters, digits, dots, dashes and underscores; an IPv6 address only between brackets */
     size_t size = (size_t)(colon - text);
     bool bracketed = size > 2 && text[0] == '[' && text[size - 1] == ']';
     if (bracketed)
@@ -55,7 +55,7 @@ bool address_parse(const char *text, struct config_address *out) {
     memcpy(out->host, bracketed ? text + 1 : text, size);
     out->host[size] = 0;
     bool valid =
-        strspn(out->host, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789.-") == size;
+        strspn(out->host, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789.-_") == size;
     struct in6_addr six;
     if (bracketed)
         valid = inet_pton(AF_INET6, out->host, &six) == 1;

@@ -18,38 +18,52 @@
 
 enum { CONFIG_ERROR_BYTES_MAX = 320 };
 
-typedef enum err (*read_value)(struct reader *r, const yaml_node_t *value, void *field);
-
-struct key {
-    const char *name;
-    read_value read;
-    size_t offset; /* of the field in struct config */
-    enum section section;
-};
+/* Append a line to the errors or the warnings. */
+__attribute__((format(printf, 5, 0))) static void note(struct reader *r, char *all, size_t capacity,
+                                                       size_t line, const char *format, va_list args) {
+    char text[CONFIG_ERROR_BYTES_MAX];
+    size_t size = strlen(all);
+    const char *newline = size ? "\n" : "";
+    vsnprintf(text, sizeof text, format, args);
+    if (line == 0)
+        snprintf(all + size, capacity - size, "%s%s", newline, text);
+    else if (line >= CONFIG_VARIABLE_LINE)
+        snprintf(all + size, capacity - size, "%s%s: %s", newline, r->variables[line - CONFIG_VARIABLE_LINE],
+                 text);
+    else
+        snprintf(all + size, capacity - size, "%s%s:%zu: %s%s%s", newline, r->file, line,
+                 r->key ? r->key : "", r->key ? ": " : "", text);
+}
 
 enum err config_refuse(struct reader *r, size_t line, const char *format, ...) {
-    struct config_errors *e = r->errors;
-    char text[CONFIG_ERROR_BYTES_MAX];
     va_list args;
     va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
+    note(r, r->errors->text, sizeof r->errors->text, line, format, args);
     va_end(args);
-    int n = snprintf(e->text + e->size, sizeof e->text - e->size, "%s%s:%zu: %s%s%s", e->size ? "\n" : "",
-                     r->file, line, r->key ? r->key : "", r->key ? ": " : "", text);
-    e->size += (size_t)n;
-    if (e->size >= sizeof e->text)
-        e->size = sizeof e->text - 1;
+    r->errors->size = strlen(r->errors->text);
     return ERR_INVALID;
+}
+
+void config_warn(struct reader *r, size_t line, const char *format, ...) {
+    va_list args;
+    va_start(args, format);
+    note(r, r->errors->warnings, sizeof r->errors->warnings, line, format, args);
+    va_end(args);
 }
 
 /* ---- values ---- */
 
-/* The text of a scalar; NULL if it is not a scalar, is empty or contains a NUL. */
-static const char *scalar(const yaml_node_t *node) {
+const char *config_scalar(const yaml_node_t *node) {
     if (node->type != YAML_SCALAR_NODE || node->data.scalar.length == 0)
         return NULL;
     const char *text = (const char *)node->data.scalar.value;
     return strlen(text) == node->data.scalar.length ? text : NULL;
+}
+
+bool config_is_null(const yaml_node_t *node) {
+    const char *text = config_scalar(node);
+    return node->type == YAML_SCALAR_NODE && node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE &&
+           (!text || strcmp(text, "~") == 0 || choice_equal(text, "null"));
 }
 
 /* The value as written in the file, for an error text; valid until the next call. */
@@ -58,7 +72,7 @@ static const char *value_text(struct reader *r, const yaml_node_t *node) {
         return "a mapping";
     if (node->type == YAML_SEQUENCE_NODE)
         return "a list";
-    const char *text = scalar(node);
+    const char *text = config_scalar(node);
     if (!text)
         return "an empty value";
     snprintf(r->shown, sizeof r->shown, "'%.80s'", text);
@@ -66,7 +80,7 @@ static const char *value_text(struct reader *r, const yaml_node_t *node) {
 }
 
 static enum err read_name(struct reader *r, const yaml_node_t *value, void *field) {
-    const char *text = scalar(value);
+    const char *text = config_scalar(value);
     if (!text || !name_valid(text) || strlen(text) > CONFIG_NAME_BYTES_MAX)
         return REFUSE(r, value, "%s is not a valid name, expected 1 to %d characters from A-Z a-z 0-9 . _ -",
                       value_text(r, value), CONFIG_NAME_BYTES_MAX);
@@ -74,8 +88,13 @@ static enum err read_name(struct reader *r, const yaml_node_t *value, void *fiel
     return ERR_OK;
 }
 
+static enum err read_zone(struct reader *r, const yaml_node_t *value, void *field) {
+    bool none = config_is_null(value) || (value->type == YAML_SCALAR_NODE && !value->data.scalar.length);
+    return none ? ERR_OK : read_name(r, value, field);
+}
+
 static enum err read_path(struct reader *r, const yaml_node_t *value, void *field) {
-    const char *text = scalar(value);
+    const char *text = config_scalar(value);
     if (!text || strlen(text) > CONFIG_PATH_BYTES_MAX)
         return REFUSE(r, value, "%s is not a valid path, expected 1 to %d bytes", value_text(r, value),
                       CONFIG_PATH_BYTES_MAX);
@@ -84,7 +103,7 @@ static enum err read_path(struct reader *r, const yaml_node_t *value, void *fiel
 }
 
 static enum err read_address(struct reader *r, const yaml_node_t *value, void *field) {
-    const char *text = scalar(value);
+    const char *text = config_scalar(value);
     if (!text || !address_parse(text, field))
         return REFUSE(r, value, "%s is not a valid address, expected host:port with a port from 1 to 65535",
                       value_text(r, value));
@@ -92,7 +111,7 @@ static enum err read_address(struct reader *r, const yaml_node_t *value, void *f
 }
 
 static enum err read_duration(struct reader *r, const yaml_node_t *value, void *field) {
-    const char *text = scalar(value);
+    const char *text = config_scalar(value);
     if (!text || !duration_parse(text, field))
         return REFUSE(r, value,
                       "%s is not a duration, expected a number with a unit (ms, s, m, h or d), like 500ms",
@@ -101,7 +120,7 @@ static enum err read_duration(struct reader *r, const yaml_node_t *value, void *
 }
 
 static enum err read_size(struct reader *r, const yaml_node_t *value, void *field) {
-    const char *text = scalar(value);
+    const char *text = config_scalar(value);
     if (!text || !size_parse(text, field))
         return REFUSE(r, value,
                       "%s is not a size, expected a number of bytes or one with KiB, MiB or GiB, like 64MiB",
@@ -110,11 +129,11 @@ static enum err read_size(struct reader *r, const yaml_node_t *value, void *fiel
 }
 
 static enum err read_shards(struct reader *r, const yaml_node_t *value, void *field) {
-    const char *text = scalar(value);
+    const char *text = config_scalar(value);
     unsigned *shards = field;
     char *end = NULL;
     *shards = 0;
-    if (text && strcmp(text, "auto") == 0)
+    if (text && choice_equal(text, "auto"))
         return ERR_OK;
     long n = text && text[0] >= '0' && text[0] <= '9' ? strtol(text, &end, 10) : 0;
     if (n < 1 || n > CONFIG_SHARDS_MAX || *end)
@@ -125,7 +144,7 @@ static enum err read_shards(struct reader *r, const yaml_node_t *value, void *fi
 }
 
 static enum err read_log_level(struct reader *r, const yaml_node_t *value, void *field) {
-    const char *text = scalar(value);
+    const char *text = config_scalar(value);
     if (!text || !log_level_parse(text, field))
         return REFUSE(r, value, "%s is not valid, expected debug, info, warn or error", value_text(r, value));
     return ERR_OK;
@@ -141,64 +160,74 @@ static enum err read_role_level(struct reader *r, const yaml_node_t *value, void
 static enum err read_tls_mode(struct reader *r, const yaml_node_t *value, void *field) {
     static const char *const words[] = {
         [TLS_REQUIRE] = "require", [TLS_PREFER] = "prefer", [TLS_ALLOW] = "allow"};
-    const char *text = scalar(value);
+    const char *text = config_scalar(value);
     for (unsigned i = 0; text && i < sizeof words / sizeof words[0]; i++)
-        if (strcmp(text, words[i]) == 0) {
+        if (choice_equal(text, words[i])) {
             *(enum tls_mode *)field = (enum tls_mode)i;
             return ERR_OK;
         }
     return REFUSE(r, value, "%s is not valid, expected allow, prefer or require", value_text(r, value));
 }
 
+static enum err read_tls_version(struct reader *r, const yaml_node_t *value, void *field) {
+    const char *text = config_scalar(value);
+    bool old = text && strcmp(text, "1.2") == 0;
+    if (!old && (!text || strcmp(text, "1.3") != 0))
+        return REFUSE(r, value, "%s is not valid, expected 1.2 or 1.3", value_text(r, value));
+    *(bool *)field = old;
+    return ERR_OK;
+}
+
 static enum err read_log_format(struct reader *r, const yaml_node_t *value, void *field) {
-    const char *text = scalar(value);
+    const char *text = config_scalar(value);
     if (!text || !log_format_parse(text, field))
         return REFUSE(r, value, "%s is not valid, expected text or json", value_text(r, value));
     return ERR_OK;
 }
 
 static enum err read_bool(struct reader *r, const yaml_node_t *value, void *field) {
-    const char *text = scalar(value);
-    bool yes = text && strcmp(text, "true") == 0;
-    if (!yes && (!text || strcmp(text, "false") != 0))
+    const char *text = config_scalar(value);
+    if (!text || !flag_parse(text, field))
         return REFUSE(r, value, "%s is not valid, expected true or false", value_text(r, value));
-    *(bool *)field = yes;
     return ERR_OK;
 }
 
 /* ---- mappings ---- */
 
-static yaml_node_t *node_at(struct reader *r, int index) {
-    return yaml_document_get_node(&r->document, index);
-}
-
-const yaml_node_t *config_find(struct reader *r, const yaml_node_t *mapping, const char *name) {
+yaml_node_pair_t *config_pair(struct reader *r, const yaml_node_t *mapping, const char *name) {
     if (!mapping || mapping->type != YAML_MAPPING_NODE)
         return NULL;
     for (yaml_node_pair_t *p = mapping->data.mapping.pairs.start; p < mapping->data.mapping.pairs.top; p++) {
-        const char *text = scalar(node_at(r, p->key));
+        const char *text = config_scalar(node_at(r, p->key));
         if (text && strcmp(text, name) == 0)
-            return node_at(r, p->value);
+            return p;
     }
     return NULL;
+}
+
+const yaml_node_t *config_find(struct reader *r, const yaml_node_t *mapping, const char *name) {
+    const yaml_node_pair_t *pair = config_pair(r, mapping, name);
+    return pair && !config_is_null(node_at(r, pair->value)) ? node_at(r, pair->value) : NULL;
 }
 
 /* Read the key's text; refuse duplicates. */
 static enum err read_key(struct reader *r, const yaml_node_t *mapping, const yaml_node_pair_t *pair,
                          const char **text) {
     const yaml_node_t *key = node_at(r, pair->key);
-    *text = scalar(key);
+    *text = config_scalar(key);
     if (!*text)
         return REFUSE(r, key, "%s is not valid here, expected a key", value_text(r, key));
     const yaml_node_pair_t *first = mapping->data.mapping.pairs.start;
     for (; first < pair; first++) {
-        const char *other = scalar(node_at(r, first->key));
+        const char *other = config_scalar(node_at(r, first->key));
         if (other && strcmp(other, *text) == 0)
             return REFUSE(r, key, "duplicate key '%.80s', already defined in line %zu", *text,
                           line_of(node_at(r, first->key)));
     }
     return ERR_OK;
 }
+
+static enum err read_mapping(struct reader *r, const yaml_node_t *node, const struct key *keys);
 
 static enum err read_pair(struct reader *r, const yaml_node_t *mapping, const yaml_node_pair_t *pair,
                           const struct key *keys) {
@@ -218,7 +247,11 @@ static enum err read_pair(struct reader *r, const yaml_node_t *mapping, const ya
     }
     const char *outer = r->key;
     r->key = k->name;
-    e = k->read(r, node_at(r, pair->value), (char *)r->out + k->offset);
+    const yaml_node_t *value = node_at(r, pair->value);
+    if (!k->keys)
+        e = k->read(r, value, (char *)r->out + k->offset);
+    else if (!config_is_null(value))
+        e = read_mapping(r, value, k->keys);
     r->key = outer;
     if (e)
         r->wrong |= k->section;
@@ -279,25 +312,49 @@ static enum err read_join(struct reader *r, const yaml_node_t *value, void *fiel
     return result;
 }
 
-#define FIELD(name) offsetof(struct config, name)
+/* A further name of the admin port. A port after it is allowed and has no meaning. */
+static enum err read_admin_name(struct reader *r, const yaml_node_t *value) {
+    const char *text = config_scalar(value);
+    struct config_address address;
+    char with_port[sizeof address.text + 8];
+    snprintf(with_port, sizeof with_port, "%.264s:1", text ? text : "");
+    if (!text || (!address_parse(text, &address) && !address_parse(with_port, &address)))
+        return REFUSE(r, value, "%s is not valid, expected a host name", value_text(r, value));
+    strcpy(r->out->admin_names[r->out->admin_names_count++], address.host);
+    return ERR_OK;
+}
 
-/* read_NAME for a mapping with the keys NAME_keys. */
-#define READER(name)                                                                                         \
-    static enum err read_##name(struct reader *r, const yaml_node_t *value, void *field) {                   \
-        return read_mapping(r, value, name##_keys);                                                          \
-    }
+/* host:port, or [host:port, name, ...]. */
+static enum err read_admin(struct reader *r, const yaml_node_t *value, void *field) {
+    if (value->type != YAML_SEQUENCE_NODE)
+        return read_address(r, value, field);
+    yaml_node_item_t *start = value->data.sequence.items.start;
+    size_t count = (size_t)(value->data.sequence.items.top - start);
+    if (count == 0 || count > 1 + CONFIG_ADMIN_NAMES_MAX)
+        return REFUSE(r, value, "%zu entries, expected host:port and up to %d more names", count,
+                      CONFIG_ADMIN_NAMES_MAX);
+    enum err e = read_address(r, node_at(r, start[0]), field);
+    for (size_t i = 1; !e && i < count; i++)
+        e = read_admin_name(r, node_at(r, start[i]));
+    return e;
+}
+
+#define FIELD(name) offsetof(struct config, name)
 
 static const struct key listen_keys[] = {{"client", read_address, FIELD(listen_client)},
                                          {"cluster", read_address, FIELD(listen_cluster)},
                                          {"admin", read_address, FIELD(listen_admin)},
                                          {"amqp", read_address, FIELD(listen_amqp)},
                                          {0}};
-static const struct key advertise_keys[] = {{"client", read_address, FIELD(advertise_client)},
-                                            {"cluster", read_address, FIELD(advertise_cluster)},
-                                            {"admin", read_address, FIELD(advertise_admin)},
-                                            {0}};
-static const struct key cluster_keys[] = {
-    {"name", read_name, FIELD(cluster)}, {"initial", read_initial}, {"join", read_join}, {0}};
+static const struct key advertise_keys[] = {
+    {"client", read_address, FIELD(advertise_client)},
+    {"cluster", read_address, FIELD(advertise_cluster)},
+    {"admin", read_admin, FIELD(advertise_admin), .shape = SHAPE_LIST},
+    {0}};
+static const struct key cluster_keys[] = {{"name", read_name, FIELD(cluster)},
+                                          {"initial", read_initial, .shape = SHAPE_NAMED},
+                                          {"join", read_join, .shape = SHAPE_LIST},
+                                          {0}};
 static const struct key failure_keys[] = {{"heartbeat", read_duration, FIELD(heartbeat)},
                                           {"timeout", read_duration, FIELD(timeout)},
                                           {"replace_after", read_duration, FIELD(replace_after)},
@@ -310,7 +367,9 @@ static const struct key limits_keys[] = {{"message", read_size, FIELD(message_by
                                          {0}};
 
 static const struct key tls_clients_keys[] = {
-    {"certificate", read_path, FIELD(tls_certificate)}, {"key", read_path, FIELD(tls_key)}, {0}};
+    {"certificate", read_path, FIELD(tls_certificate), .shape = SHAPE_PATH},
+    {"key", read_path, FIELD(tls_key), .shape = SHAPE_PATH},
+    {0}};
 
 static const struct key log_keys[] = {
 #define X(role) {#role, read_role_level, FIELD(log.levels[LOG_ROLE_##role])},
@@ -319,40 +378,27 @@ static const struct key log_keys[] = {
     LOG_ROLES(X){0}};
 #undef X
 
-READER(tls_clients)
-
-static const struct key tls_keys[] = {{"folder", read_path, FIELD(tls_folder)},
+static const struct key tls_keys[] = {{"folder", read_path, FIELD(tls_folder), .shape = SHAPE_PATH},
                                       {"mode", read_tls_mode, FIELD(tls_mode)},
-                                      {"clients", read_tls_clients},
+                                      {"clients", .keys = tls_clients_keys},
+                                      {"min_version", read_tls_version, FIELD(tls_allow_1_2)},
                                       {0}};
 
-READER(tls)
-READER(listen)
-READER(advertise)
-READER(cluster)
-READER(failure)
-READER(limits)
-
-/* `log: warn` is short for `log: { level: warn }`. */
-static enum err read_log(struct reader *r, const yaml_node_t *value, void *field) {
-    return value->type == YAML_MAPPING_NODE ? read_mapping(r, value, log_keys)
-                                            : read_log_level(r, value, &r->out->log.level);
-}
-
 static const struct key root_keys[] = {{"node", read_name, FIELD(node), SECTION_NODE},
-                                       {"data", read_path, FIELD(data), SECTION_DATA},
-                                       {"run", read_path, FIELD(run), SECTION_RUN},
-                                       {"upgrade_from", read_path, FIELD(upgrade_from)},
-                                       {"listen", read_listen, 0, SECTION_LISTEN},
-                                       {"advertise", read_advertise, 0, SECTION_ADVERTISE},
+                                       {"data", read_path, FIELD(data), SECTION_DATA, SHAPE_PATH},
+                                       {"run", read_path, FIELD(run), SECTION_RUN, SHAPE_PATH},
+                                       {"upgrade_from", read_path, FIELD(upgrade_from), .shape = SHAPE_PATH},
+                                       {"listen", .keys = listen_keys, .section = SECTION_LISTEN},
+                                       {"advertise", .keys = advertise_keys, .section = SECTION_ADVERTISE},
                                        {"shards", read_shards, FIELD(shards), SECTION_SHARDS},
-                                       {"cluster", read_cluster, 0, SECTION_CLUSTER},
-                                       {"failure", read_failure, 0, SECTION_FAILURE},
-                                       {"limits", read_limits, 0, SECTION_LIMITS},
-                                       {"tls", read_tls, 0, SECTION_TLS},
+                                       {"cluster", .keys = cluster_keys, .section = SECTION_CLUSTER},
+                                       {"failure", .keys = failure_keys, .section = SECTION_FAILURE},
+                                       {"limits", .keys = limits_keys, .section = SECTION_LIMITS},
+                                       {"tls", .keys = tls_keys, .section = SECTION_TLS},
                                        {"sandbox", read_bool, FIELD(sandbox)},
                                        {"insecure", read_bool, FIELD(insecure), SECTION_INSECURE},
-                                       {"log", read_log},
+                                       {"log", .keys = log_keys, .shape = SHAPE_SHORT},
+                                       {"zone", read_zone, FIELD(zone)},
                                        {0}};
 
 static void config_defaults(struct config *out) {
@@ -386,8 +432,19 @@ static void config_defaults(struct config *out) {
 /* ---- the document ---- */
 
 static enum err yaml_error(struct reader *r, const yaml_parser_t *parser) {
-    return config_refuse(r, parser->problem_mark.line + 1, "not valid YAML (%s)",
-                         parser->problem ? parser->problem : "unreadable");
+    const unsigned char *text = parser->input.string.start;
+    static const char *const hints[][2] = {
+        {"\n\t", "; indent with spaces, not tabs"},
+        {"\xc2\xa0", "; the file has a no-break space, as text from a web page often does"},
+        {"```", "; remove the lines with ```"},
+        {"${", "; between { } or [ ], a value with ${NAME} needs quotes"},
+        {": [::", "; an IPv6 address needs quotes"}};
+    const char *hint = "";
+    for (size_t i = 0; i < sizeof hints / sizeof *hints && !hint[0]; i++)
+        if (memmem(text, (size_t)(parser->input.string.end - text), hints[i][0], strlen(hints[i][0])))
+            hint = hints[i][1];
+    return config_refuse(r, parser->problem_mark.line + 1, "not valid YAML (%s)%s",
+                         parser->problem ? parser->problem : "unreadable", hint);
 }
 
 /* Load the only document into r->document; delete it after ERR_OK. */
@@ -395,6 +452,8 @@ static enum err load(struct reader *r, yaml_parser_t *parser) {
     if (!yaml_parser_load(parser, &r->document))
         return yaml_error(r, parser);
     enum err e = ERR_OK;
+    if (!yaml_document_get_root_node(&r->document) && config_in_environment())
+        yaml_document_add_mapping(&r->document, NULL, YAML_ANY_MAPPING_STYLE);
     if (!yaml_document_get_root_node(&r->document))
         e = config_refuse(r, 1, "the file is empty, expected keys with values");
     yaml_document_t second;
@@ -416,7 +475,7 @@ enum err config_parse(const char *file_name, const void *text, size_t size, stru
     struct reader r = {.file = file_name, .errors = errors, .out = out};
     *out = (struct config){0};
     errors->size = 0;
-    errors->text[0] = 0;
+    errors->text[0] = errors->warnings[0] = 0;
     if (size > CONFIG_FILE_BYTES_MAX)
         return config_refuse(&r, 1, "the file has %zu bytes, expected at most %d", size,
                              CONFIG_FILE_BYTES_MAX);
@@ -426,11 +485,14 @@ enum err config_parse(const char *file_name, const void *text, size_t size, stru
     yaml_parser_set_input_string(&parser, text, size);
     enum err e = load(&r, &parser);
     if (!e) {
-        const yaml_node_t *root = yaml_document_get_root_node(&r.document);
+        bool mapping = yaml_document_get_root_node(&r.document)->type == YAML_MAPPING_NODE;
         config_defaults(out);
-        e = read_mapping(&r, root, root_keys);
-        enum err rules = root->type == YAML_MAPPING_NODE ? config_check_rules(&r) : e;
-        e = e ? e : rules;
+        if (mapping)
+            config_apply_environment(&r, root_keys);
+        read_mapping(&r, yaml_document_get_root_node(&r.document), root_keys);
+        if (mapping)
+            config_check_rules(&r);
+        e = errors->size ? ERR_INVALID : ERR_OK;
         yaml_document_delete(&r.document);
     }
     yaml_parser_delete(&parser);

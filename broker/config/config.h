@@ -5,6 +5,7 @@
  *
  *   key             type                    default
  *   node            name                    n1 without `cluster`, else required
+ *   zone            name                    none ("" here)
  *   data            path                    $XDG_STATE_HOME/mailroom if that is set, else
  *                                           /var/lib/mailroom for root and
  *                                           ~/.local/state/mailroom for other users
@@ -16,6 +17,7 @@
  *   listen.amqp     host:port               none; 127.0.0.1:5672 for a node without `cluster`, if it is free
  *   advertise.*     host:port               as listen.*: what other nodes and clients connect to;
  *                                           required where listen.* is a wildcard address
+ *   advertise.admin also a list             its address, then more host names that the port answers to
  *   shards          auto, 1 .. 64           auto (0 here; see node_open)
  *   cluster.name    name                    mailroom
  *   cluster.initial mapping name: host:port one of the two, not both
@@ -23,8 +25,9 @@
  *   failure.*       durations               see config_defaults
  *   limits.*        sizes                   see config_defaults
  *   tls.folder      path                    without it there is no TLS; files: supervisor/keys.h
- *   tls.mode        allow, prefer, require  require; the others while a cluster moves to TLS: wire/security.h
- *   tls.clients     certificate, key: paths gateway.crt, gateway.key of the folder
+ *   tls.mode        allow, prefer, require  require; the others while a cluster moves to TLS:
+ * peering/security.h tls.clients     certificate, key: paths gateway.crt, gateway.key of the folder
+ *   tls.min_version 1.2, 1.3                1.3; for the AMQP and admin ports
  *   sandbox         true, false             true: processes can do only what they need (supervisor/sandbox.h)
  *   insecure        true, false             false: loopback addresses only
  *   log.level       debug, info, warn, error   info: less important lines are not written
@@ -32,8 +35,8 @@
  *   log.shard, ...  as log.level            log.level; for one role (LOG_ROLES)
  *
  * Without `cluster` the node forms a cluster of its own, which others can join.
- * A name is [A-Za-z0-9._-]{1,64}. No file is opened and no host is looked up; only
- * the default of `data` reads the environment.
+ * A name is [A-Za-z0-9._-]{1,64}. No host is looked up. The environment can set every key, and values can
+ * refer to it (config_environment.c). The default of limits.memory follows the cgroup (machine.h).
  */
 #ifndef MAILROOM_BASE_CONFIG_H
 #define MAILROOM_BASE_CONFIG_H
@@ -54,6 +57,8 @@ enum {
     CONFIG_SHARDS_MAX = 64,
     CONFIG_SHARDS_AUTO_MAX = 16,
     CONFIG_NODES_MAX = 128,
+    CONFIG_ADMIN_NAMES_MAX = 8,
+    CONFIG_WARNINGS_BYTES_MAX = 2048,
     CONFIG_FILE_BYTES_MAX = 1 << 20,
     CONFIG_ERRORS_BYTES_MAX = 8192,  /* longer text is cut */
     CONFIG_IPC_PATH_BYTES_MAX = 107, /* sun_path is 108 bytes with its NUL */
@@ -76,6 +81,7 @@ struct config_node {
 
 struct config {
     char node[CONFIG_NAME_BYTES_MAX + 1];
+    char zone[CONFIG_NAME_BYTES_MAX + 1]; /* "" = none */
     char data[CONFIG_PATH_BYTES_MAX + 1];
     char run[CONFIG_PATH_BYTES_MAX + 1];
     char upgrade_from[CONFIG_PATH_BYTES_MAX + 1]; /* "" = the running binary's folder */
@@ -87,7 +93,10 @@ struct config {
     struct config_address advertise_client; /* never a wildcard address */
     struct config_address advertise_cluster;
     struct config_address advertise_admin;
+    char admin_names[CONFIG_ADMIN_NAMES_MAX][CONFIG_HOST_BYTES_MAX + 1]; /* more hosts of the admin port */
+    size_t admin_names_count;
     unsigned shards; /* 0: auto; never 0 in a child process */
+    uint64_t descriptors_max; /* no key: the limit of a child process; 0 elsewhere */
     char cluster[CONFIG_NAME_BYTES_MAX + 1];
     struct config_node *initial; /* owned; NULL if `join` is set */
     size_t initial_count;
@@ -105,6 +114,7 @@ struct config {
     enum tls_mode tls_mode;
     char tls_certificate[CONFIG_PATH_BYTES_MAX + 1]; /* of tls.clients; "" = as in the folder */
     char tls_key[CONFIG_PATH_BYTES_MAX + 1];
+    bool tls_allow_1_2; /* tls.min_version is 1.2 */
     bool sandbox;
     bool insecure;
     struct log_settings log;
@@ -113,6 +123,7 @@ struct config {
 struct config_errors {
     size_t size;
     char text[CONFIG_ERRORS_BYTES_MAX]; /* lines "file:line: what was wrong, what was expected" */
+    char warnings[CONFIG_WARNINGS_BYTES_MAX]; /* the same, about a configuration that is valid */
 };
 
 /* Parse `size` bytes of YAML. file_name is only used in error texts. ERR_OK: free *out with
@@ -121,6 +132,8 @@ struct config_errors {
 enum err config_parse(const char *file_name, const void *text, size_t size, struct config *out,
                       struct config_errors *errors);
 void config_free(struct config *config);
+/* Whether a variable MAILROOMD_... is set. */
+bool config_in_environment(void);
 /* Whether programs on other hosts can connect without TLS. */
 bool config_insecure(const struct config *config);
 

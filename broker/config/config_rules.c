@@ -3,9 +3,13 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/xalloc.h"
 #include "config/address.h"
 #include "config/config_private.h"
-#include "base/xalloc.h"
+#include "config/machine.h"
+
+#define MESSAGE_BYTES_ROOMY (17 * MIB)  /* RabbitMQ's largest body, with room for headers */
+#define MEMORY_BYTES_ROOMY  (512 * MIB) /* from here on, that is the default of limits.message */
 
 /* The line of section.key, or of the section if the key is missing. */
 static size_t line_at(struct reader *r, const char *section, const char *key) {
@@ -155,6 +159,19 @@ static enum err check_size(struct reader *r, const char *key, uint64_t value, ui
                          size_format(value, has), size_format(least, low), size_format(most, high));
 }
 
+/* By default, half of the cgroup's memory is left for the page cache and for what the limit does not count.
+ */
+static void fit_memory(struct reader *r, bool given, uint64_t least) {
+    uint64_t *memory = &r->out->memory_bytes_max, allowed = machine_share("").memory_bytes;
+    char has[32], most[32];
+    if (!given && *memory > allowed / 2)
+        *memory = allowed / 2 > least ? allowed / 2 : least;
+    if (*memory > allowed)
+        config_warn(r, line_at(r, "limits", "memory"),
+                    "memory is %s, but the cgroup allows only %s: the kernel may kill processes of this node",
+                    size_format(*memory, has), size_format(allowed, most));
+}
+
 /* A segment must have room for several of the largest messages; otherwise its space cannot be reclaimed. And
  * a message must fit into a frame between two nodes. */
 static enum err check_sizes(struct reader *r) {
@@ -163,14 +180,18 @@ static enum err check_sizes(struct reader *r) {
         c->segment_bytes / 4 < CONFIG_MESSAGE_BYTES_MAX ? c->segment_bytes / 4 : CONFIG_MESSAGE_BYTES_MAX;
     const yaml_node_t *root = yaml_document_get_root_node(&r->document);
     bool given = config_find(r, config_find(r, root, "limits"), "message");
+    uint64_t least = c->message_bytes_max > 16 * MIB ? 4 * c->message_bytes_max : 64 * MIB;
+    fit_memory(r, config_find(r, config_find(r, root, "limits"), "memory"), least);
+    if (largest >= 16 * MIB && largest < MESSAGE_BYTES_ROOMY)
+        largest = MESSAGE_BYTES_ROOMY;
+    if (!given && c->memory_bytes_max >= MEMORY_BYTES_ROOMY)
+        c->message_bytes_max = MESSAGE_BYTES_ROOMY;
     if (!given && c->message_bytes_max > largest)
         c->message_bytes_max = largest;
     enum err e = check_size(r, "segment", c->segment_bytes, 256 * KIB, GIB);
     if (!e)
         e = check_size(r, "message", c->message_bytes_max, 1 * KIB, largest);
-    uint64_t least = 4 * c->message_bytes_max;
-    enum err memory = check_size(r, "memory", c->memory_bytes_max, e || least < 64 * MIB ? 64 * MIB : least,
-                                 1024 * 1024 * GIB);
+    enum err memory = check_size(r, "memory", c->memory_bytes_max, e ? 64 * MIB : least, 1024 * 1024 * GIB);
     return e ? e : memory;
 }
 

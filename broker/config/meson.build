@@ -1,4 +1,4 @@
 config = declare_dependency(
   link_with: static_library('config', 'address.c', 'config.c', 'config_changes.c', 'config_ports.c', 'config_rules.c',
-    'memory.c', include_directories: root, dependencies: [base, dep_yaml]),
+    'config_environment.c', 'machine.c', 'memory.c', include_directories: root, dependencies: [base, dep_yaml]),
   include_directories: root, dependencies: [base, dep_yaml])

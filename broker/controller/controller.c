@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/counters.h"
 #include "base/level.h"
@@ -48,12 +49,32 @@ static void level(void *host, uint32_t level) {
         log_error("%s", detail.text); /* an earlier release then detects this in the metadata */
 }
 
+/* Resident memory without mapped files, which the processes share. */
+static uint64_t private_bytes(int pid) {
+    char path[32];
+    unsigned long resident, shared;
+    snprintf(path, sizeof path, "/proc/%d/statm", pid);
+    FILE *f = fopen(path, "re");
+    bool read = f && fscanf(f, "%*u %lu %lu", &resident, &shared) == 2;
+    if (f)
+        fclose(f);
+    return read ? (uint64_t)(resident - shared) * (uint64_t)sysconf(_SC_PAGESIZE) : 0;
+}
+
 static void processes(void *host, Mr__Heartbeat *m) {
     struct controller_process *p = host;
     static struct board_view board;
     m->insecure = config_insecure(p->config);
     if (!child_board(p->child, &board))
         return;
+    if (loop_now(p->loop) >= p->memory_due) {
+        p->memory_due = loop_now(p->loop) + PROCESS_MEMORY_US;
+        p->memory_bytes = 0;
+        for (uint32_t i = 0; i < board.processes_count; i++)
+            p->memory_bytes += private_bytes(board.processes[i].pid);
+    }
+    m->memory_bytes = p->memory_bytes;
+    m->memory_limit_bytes = p->config->memory_bytes_max;
     m->processes = controller_part(&p->controller, board.processes_count * sizeof *m->processes);
     for (uint32_t i = 0; i < board.processes_count; i++) {
         const struct board_process *b = &board.processes[i];
@@ -76,6 +97,12 @@ static const struct controller_calls calls = {.now = now,
 
 /* ---- the turn ---- */
 
+/* A tick that is due just before or after the next heartbeat shares its wake-up. */
+static usec_t next_tick(const struct controller_process *p) {
+    usec_t at = controller_deadline(&p->controller), beat = p->heartbeat_timer.at;
+    return beat > loop_now(p->loop) && at > beat - USEC_MS ? beat : at;
+}
+
 static void on_turn(void *ctx, struct loop *loop) {
     struct controller_process *p = ctx;
     (void)loop;
@@ -83,9 +110,8 @@ static void on_turn(void *ctx, struct loop *loop) {
     controller_turn(&p->controller);
     if (controller_settled(&p->controller))
         child_settled(p->child);
-    /* This turn may need an earlier tick: without further appends, followers learn of a commit
-     * REPLICA_IDLE_US later, and the client that created a mailbox waits for that. */
-    usec_t at = controller_deadline(&p->controller);
+    /* This turn may need an earlier tick. */
+    usec_t at = next_tick(p);
     if (loop_timer_started(&p->tick_timer) && at < p->tick_timer.at)
         loop_timer_start(p->loop, &p->tick_timer, at);
 }
@@ -97,15 +123,13 @@ static void on_beat(struct loop_timer *timer) {
     memory_tick();
     loop_count(p->loop);
     counters_set(COUNTER_links, loop_stats(p->loop)->links);
-    counters_set(COUNTER_leads_cluster, p->controller.leads);
-    counters_set(COUNTER_reaches_cluster, controller_confirmed(&p->controller));
     loop_timer_start(p->loop, timer, loop_now(p->loop) + child_beat_interval(p->child));
 }
 
 static void on_tick(struct loop_timer *timer) {
     struct controller_process *p = PROCESS_OF(timer, tick_timer);
     controller_on_timer(&p->controller);
-    loop_timer_start(p->loop, timer, controller_deadline(&p->controller));
+    loop_timer_start(p->loop, timer, next_tick(p));
 }
 
 static void on_heartbeat_timer(struct loop_timer *timer) {
@@ -113,6 +137,8 @@ static void on_heartbeat_timer(struct loop_timer *timer) {
     controller_beat(&p->controller);
     security_remind(&p->security);
     node_requests_tick(p);
+    counters_set(COUNTER_leads_cluster, p->controller.leads);
+    counters_set(COUNTER_reaches_cluster, controller_confirmed(&p->controller));
     loop_timer_start(p->loop, timer, loop_now(p->loop) + controller_beat_interval(&p->controller));
 }
 

@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Opens and closes the journal, and posts its completions into the event loop. */
-#include <stdio.h>
-#include <sys/random.h>
+#include <errno.h>
+#include <poll.h>
 
-#include "base/check.h"
+#include "base/log.h"
 #include "controller/process.h"
-
-enum { SEGMENT_BYTES = 16 << 20 };
+#include "controller/rescue.h"
 
 static void on_synced_thread(void *ctx, uint64_t ticket) {
     loop_ticket_post(&((struct controller_process *)ctx)->synced, ticket);
@@ -18,34 +17,45 @@ static void on_synced(struct loop_ticket *t, uint64_t ticket) {
     rlogs_synced(&p->controller.logs, ticket, loop_now(p->loop));
 }
 
-static uint64_t random_number(void) {
-    uint64_t random;
-    CHECK(getrandom(&random, sizeof random, 0) == (ssize_t)sizeof random);
-    return random;
+/* The shards report the full disk. */
+static bool wait_for_space(void *ctx) {
+    enum { PAUSE_MS = 100 };
+    child_beat(((struct controller_process *)ctx)->child);
+    poll(NULL, 0, PAUSE_MS);
+    return true;
+}
+
+/* From three nodes on, there will be more voters. */
+static void keep_spare(void *host, const struct body *command) {
+    struct controller_process *p = host;
+    const struct controller *c = &p->controller;
+    if (metadata_nodes_in(c->metadata) >= 3 || replica_voters(c->replica)->count != 1 ||
+        !election_voter(c->election))
+        spare_remove(&p->spare, p->config->data);
+    else if (!c->leads) /* it applies old entries again */
+        spare_close(&p->spare);
+    else if (metadata_cluster_id(c->metadata) &&
+             !spare_add(&p->spare, p->config->data, c->metadata, replica_epoch(c->replica), command))
+        log_warn("metadata: cannot write the spare copy: %s", strerror(errno));
 }
 
 bool controller_disk_open(struct controller_process *p, struct err_detail *detail) {
-    char folder[CONFIG_PATH_BYTES_MAX + 32];
     struct journal_recovered recovered = {0};
     struct journal *journal;
-    snprintf(folder, sizeof folder, "%s/controller", p->config->data);
+    struct journal_options hooks = {
+        .completed = on_synced_thread, .wait_for_space = wait_for_space, .ctx = p};
     p->synced = (struct loop_ticket){.loop = p->loop, .fire = on_synced};
-    enum err err = journal_open(&(struct journal_options){.folder = folder,
-                                                          .segment_bytes = SEGMENT_BYTES,
-                                                          .batch_type = UINT8_MAX,
-                                                          .random = random_number() | 1,
-                                                          .completed = on_synced_thread,
-                                                          .ctx = p},
-                                &journal, &recovered, detail);
-    if (err != ERR_OK)
+    if (rescue_open(p->config, &hooks, &journal, &recovered, detail) != ERR_OK)
         return false;
-    p->controller.rng.state = random_number();
-    p->controller.control_seed = random_number();
+    p->controller.rng.state = rescue_random();
+    p->controller.control_seed = rescue_random();
+    p->controller.applied = keep_spare;
     controller_open(&p->controller, journal, recovered.identity, recovered.start);
     return true;
 }
 
 void controller_disk_close(struct controller_process *p) {
+    spare_close(&p->spare);
     journal_flush(p->controller.logs.journal);
     journal_close(p->controller.logs.journal);
 }

@@ -18,6 +18,8 @@
 
 enum { IPC_MODE = 0600 };
 
+#define TEXT_SAME_NAME "belongs to another cluster with the same name"
+
 /* A link to or from a controller, or from this node's gateway. */
 struct process_link {
     struct controller_link link; /* first */
@@ -82,8 +84,8 @@ static bool cluster_fits(struct process_link *l, const Mr__Identity *who) {
         return false;
     }
     if (own && who->cluster_id && who->cluster_id != own) {
-        link_refuse(l->link.link, ERR_DENIED, "node %s belongs to another cluster with the same name",
-                    who->node);
+        warnings_foreign(l->link.controller, who->node);
+        link_refuse(l->link.link, ERR_DENIED, "node %s " TEXT_SAME_NAME, who->node);
         return false;
     }
     return true;
@@ -94,6 +96,8 @@ static bool cluster_fits(struct process_link *l, const Mr__Identity *who) {
 static bool role_fits(struct process_link *l, const Mr__Identity *who) {
     const struct controller *c = l->link.controller;
     bool gateway = strcmp(who->role, "gateway") == 0 && strcmp(who->node, c->config->node) == 0;
+    if (l->local && strcmp(who->role, "amqp") == 0)
+        return true;
     if (gateway && !l->local)
         link_refuse(l->link.link, ERR_DENIED,
                     "the gateway of node %s is accepted over the node's own socket only", who->node);
@@ -124,6 +128,8 @@ static void on_hello(struct process_link *l, const struct frame *frame) {
     loop_timer_stop(process_of(c)->loop, &l->hello_timer);
     if (controller) {
         controllers_up(&l->link, m->identity);
+    } else if (strcmp(m->identity->role, "amqp") == 0) {
+        process_of(c)->amqp_link = l->link.id; /* it stays LINK_NEW: it may only answer node_requests.c */
     } else {
         l->link.kind = LINK_GATEWAY;
         status_map(&l->link);
@@ -181,6 +187,12 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
         Mr__Fail *m = frame_read_fail(link, frame);
         if (m && m->code == ERR_EXISTS && l->dialled && l->link.kind == LINK_NEW)
             controllers_name_taken(l->link.controller, m->text);
+        if (m && l->dialled && m->code == ERR_DENIED && strstr(m->text, TEXT_SAME_NAME))
+            warnings_foreign(l->link.controller, l->dialled->name);
+        if (m && l->dialled)
+            link_close(link, ERR_CLOSED, m->text); /* on_outage reports it */
+    } else if (frame->type == FRAME_RESPONSE && l->local) {
+        node_requests_answered(process_of(l->link.controller), frame_read_response(link, frame));
     } else if (l->link.kind != LINK_NEW) {
         controller_receive(&l->link, frame);
     } else if (frame->type == FRAME_HELLO && !l->dialled) {
@@ -212,10 +224,12 @@ static void on_refused(void *ctx, struct link *link, const struct link_end *end)
 }
 
 bool links_listen(struct controller_process *p, struct err_detail *detail) {
-    static const struct listener_handlers handlers = {.accepted = on_accepted, .refused = on_refused};
+    static const struct listener_handlers handlers = {
+        .accepted = on_accepted, .refused = on_refused, .failed = refusal_report_accept};
     char url[CONFIG_HOST_BYTES_MAX + 64];
     struct listener_options options = {.handlers = &handlers, .ctx = p, .link = link_options(p)};
-    snprintf(url, sizeof url, "tcp://%s", p->config->listen_cluster.text);
+    const struct config_address *at = &p->config->listen_cluster;
+    snprintf(url, sizeof url, strchr(at->host, ':') ? "tcp://[%s]:%u" : "tcp://%s:%u", at->host, at->port);
     p->tcp = listener_open(p->loop, url, &options, detail);
     if (!p->tcp)
         return false;
@@ -269,9 +283,15 @@ static void on_dialer_down(void *ctx, struct dialer *dialer, const struct link_e
         controllers_refused(ctx);
 }
 
+static void on_outage(void *ctx, const char *url, const char *why) {
+    const struct peer *peer = ctx;
+    log_event(LOG_WARN, EVENT_CONNECTION_FAILED, peer->address, "cannot connect to the node at %s: %s",
+              peer->address, why);
+}
+
 void links_dial(void *host, struct peer *peer) {
     static const struct dialer_handlers handlers = {
-        .up = on_dialer_up, .frame = on_dialer_frame, .down = on_dialer_down};
+        .up = on_dialer_up, .frame = on_dialer_frame, .down = on_dialer_down, .outage = on_outage};
     struct controller_process *p = host;
     char url[NODE_ADDRESS_BYTES_MAX + 8] = "";
     if (peer->address[0])
@@ -318,9 +338,14 @@ static void on_shard_down(void *ctx, struct dialer *dialer, const struct link_en
         shards_refused(ctx);
 }
 
+static void on_shard_outage(void *ctx, const char *url, const char *why) {
+    if (!((const struct shard_peer *)ctx)->own)
+        log_warn("cannot connect to the shard at %s: %s", url, why);
+}
+
 void links_dial_shard(void *host, struct shard_peer *s) {
     static const struct dialer_handlers handlers = {
-        .up = on_shard_up, .frame = on_shard_frame, .down = on_shard_down};
+        .up = on_shard_up, .frame = on_shard_frame, .down = on_shard_down, .outage = on_shard_outage};
     struct controller_process *p = host;
     dial(p, &s->dialer, s->url,
          &(struct dialer_options){.handlers = &handlers,

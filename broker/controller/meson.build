@@ -1,13 +1,15 @@
 # pure: the simulator links it without the process
 controller_core_sources = files(
   'core/core.c', 'core/group.c', 'core/group_messages.c', 'core/controllers.c', 'core/shards.c', 'core/forming.c',
-  'core/node_events.c', 'core/requests.c', 'core/from_gateways.c', 'core/status.c')
+  'core/node_events.c', 'core/requests.c', 'core/from_gateways.c', 'core/status.c', 'core/audit.c',
+  'core/exchanges.c', 'core/set_back.c', 'core/warnings.c')
 controller_core = declare_dependency(
   link_with: static_library('controller_core', controller_core_sources,
     include_directories: root, dependencies: [cluster, rlog, wire, replication, config, login]),
   dependencies: [cluster, rlog, wire, replication, config, login])
 
 controller = declare_dependency(
-  link_with: static_library('controller', 'controller.c', 'disk.c', 'links.c', 'node_requests.c',
+  link_with: static_library('controller', 'controller.c', 'disk.c', 'links.c', 'node_requests.c', 'rescue.c',
+    'spare.c',
     include_directories: root, dependencies: [controller_core, security, supervisor]),
   dependencies: [controller_core, security, supervisor])

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "base/xalloc.h"
 #include "controller/process.h"
 #include "supervisor/deaths.h"
@@ -16,8 +17,11 @@ enum {
     NODE_REQUESTS_MAX = 256,    /* waiting */
     NODE_PROGRESS_US = 1000000, /* without progress, send the same state again after this */
     NODE_EVENTS_MAX = 1000,     /* per reply: 512 KB at most */
+    NODE_RELAY_US = 5000000,
     NODE_EVENTS_CHECK_US = 100000
 };
+
+#define TEXT_NO_ANSWER "the process that has these connections does not answer"
 
 /* A request that waits for the supervisor, or for something new to report. */
 struct node_request {
@@ -27,6 +31,7 @@ struct node_request {
     char seen[ERR_DETAIL_BYTES];
     uint64_t events_after; /* wait for events after this one; 0: none */
     uint32_t events_count;
+    uint64_t relayed_to; /* wait for the answer on the link with this id; 0: none */
     usec_t check_at; /* next check for events */
     usec_t until;
     struct node_request *next;
@@ -199,6 +204,10 @@ static void on_events(struct controller_link *l, uint64_t number, const Mr__Node
 
 /* True: a reply was sent. */
 static bool try_reply(struct controller_link *l, struct node_request *r, usec_t now) {
+    if (r->relayed_to && (now >= r->until || !controller_link_by_id(l->controller, r->relayed_to))) {
+        controller_refuse(l, r->requester_number, ERR_UNAVAILABLE, TEXT_NO_ANSWER);
+        return true;
+    }
     if (r->operation)
         return reply_progress(l, r->requester_number, r->operation, now < r->until ? r->seen : NULL);
     if (!r->events_after || (now < r->check_at && now < r->until))
@@ -220,6 +229,48 @@ void node_requests_tick(struct controller_process *p) {
     }
 }
 
+/* ---- connections: peering/roster.h ---- */
+
+/* The link to the process that has the connection with this id; NULL: none. */
+static struct controller_link *holder_of(struct controller_process *p, uint64_t id) {
+    struct controller_link *newest = NULL;
+    if (id % 2)
+        return p->amqp_link ? controller_link_by_id(&p->controller, p->amqp_link) : NULL;
+    LINKS_EACH(&p->controller, l) {
+        if (l->kind == LINK_GATEWAY && link_level(l->link) >= LEVEL_JOBS && (!newest || l->id > newest->id))
+            newest = l;
+    }
+    return newest;
+}
+
+static void relay(struct controller_link *l, uint64_t number, const Mr__Request *m, uint64_t id) {
+    struct controller_link *holder = holder_of(process_of(l), id);
+    struct node_request *r = holder ? add(l, number) : NULL;
+    if (r) {
+        Mr__Request relayed = *m;
+        relayed.request = r->own_number;
+        r->relayed_to = holder->id;
+        r->until = loop_now(process_of(l)->loop) + NODE_RELAY_US;
+        frame_send_request(holder->link, &relayed, NULL, 0);
+    }
+    if (holder)
+        return;
+    if (id % 2 == 0)
+        controller_refuse(l, number, ERR_UNAVAILABLE, TEXT_NO_ANSWER);
+    else if (m->what_case == MR__REQUEST__WHAT_CONNECTION_LIST) /* amqp dials with its first connection */
+        RESPOND(l, number, CONNECTIONS, .connections = NEW(connections, .n_items = 0));
+    else
+        controller_refuse(l, number, ERR_NOT_FOUND, "connection not found");
+}
+
+void node_requests_answered(struct controller_process *p, Mr__Response *m) {
+    struct node_request *r = m ? remove_request(p, m->request) : NULL;
+    struct controller_link *l = r ? controller_link_by_id(&p->controller, r->requester) : NULL;
+    if (l)
+        controller_respond(l, r->requester_number, m);
+    free(r);
+}
+
 /* ---- all requests ---- */
 
 void node_requests_serve(void *host, struct controller_link *l, uint64_t number, const Mr__Request *m) {
@@ -238,6 +289,12 @@ void node_requests_serve(void *host, struct controller_link *l, uint64_t number,
         break;
     case MR__REQUEST__WHAT_NODE_OPERATION:
         on_operation(l, number, m->node_operation);
+        break;
+    case MR__REQUEST__WHAT_CONNECTION_LIST:
+        relay(l, number, m, m->connection_list->from);
+        break;
+    case MR__REQUEST__WHAT_CONNECTION_CLOSE:
+        relay(l, number, m, m->connection_close->id);
         break;
     default:
         controller_refuse(l, number, ERR_INVALID, TEXT_NEWER_REQUEST);

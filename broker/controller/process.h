@@ -6,17 +6,19 @@
 
 #include "controller/controller.h"
 #include "controller/core/core.h"
+#include "controller/spare.h"
+#include "peering/security.h"
 #include "supervisor/board.h"
 #include "supervisor/child.h"
 #include "wire/dialer.h"
 #include "wire/link.h"
 #include "wire/listener.h"
 #include "wire/loop.h"
-#include "peering/security.h"
 
 enum {
     PROCESS_CHECKPOINT_ENTRIES = 4096,
-    PROCESS_STOP_US = 1000000, /* time for links to send their queued frames */
+    PROCESS_MEMORY_US = 3000000, /* how often to measure the memory */
+    PROCESS_STOP_US = 1000000,   /* time for links to send their queued frames */
     PROCESS_LINK_QUEUED_BYTES = 268435456
 };
 
@@ -26,9 +28,13 @@ struct controller_process {
     const struct config *config;
     struct loop *loop;
     struct security security;
+    struct spare spare;
     struct loop_ticket synced; /* from the journal's thread */
     struct listener *tcp, *ipc;
     struct node_request *node_requests; /* node_requests.c */
+    uint64_t amqp_link;                 /* id of the link from this node's amqp process */
+    uint64_t memory_bytes;              /* of all processes of the node */
+    usec_t memory_due;
     struct loop_watch child_watch;
     struct loop_timer beat_timer, tick_timer, heartbeat_timer, stop_timer;
 };
@@ -50,5 +56,7 @@ void node_requests_serve(void *host, struct controller_link *from, uint64_t numb
 void node_requests_ordered(struct controller_process *p, const struct child_ordered *answer);
 void node_requests_tick(struct controller_process *p); /* call with each heartbeat */
 void node_requests_close(struct controller_process *p);
+/* The gateway or amqp has answered a request about its connections. m may be NULL. */
+void node_requests_answered(struct controller_process *p, Mr__Response *m);
 
 #endif

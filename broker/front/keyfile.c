@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/password.h"
 #include "front/text.h"
 
 bool keyfile_open(struct keyfile *f) {
@@ -23,7 +24,7 @@ bool keyfile_write(struct keyfile *f, const char *cluster, const char *user, con
     struct text t = {0};
     text_add(&t, "cluster %s\n", cluster);
     if (user)
-        text_add(&t, "user %s\nsecret %s\n", user, secret);
+        text_add(&t, "user %s\n%s %s\n", user, password_fault(secret) ? "secret" : "password", secret);
     text_add_bytes(&t, authorities, strlen(authorities));
     bool written = lseek(f->fd, 0, SEEK_SET) == 0 && write(f->fd, t.data, t.size) == (ssize_t)t.size &&
                    ftruncate(f->fd, (off_t)t.size) == 0;

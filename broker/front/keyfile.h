@@ -15,7 +15,8 @@ struct keyfile {
 
 /* False: no memory or descriptor is left, see errno. */
 bool keyfile_open(struct keyfile *f);
-/* Replace the contents. user NULL: no login. False: no memory is left, see errno. */
+/* Replace the contents. user NULL: no login. secret: or a password.
+ * False: no memory is left, see errno. */
 bool keyfile_write(struct keyfile *f, const char *cluster, const char *user, const char *secret,
                    const char *authorities);
 void keyfile_close(struct keyfile *f);

@@ -2,6 +2,7 @@
 #include "front/logins.h"
 
 #include <pthread.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,12 +11,12 @@
 
 #include "config/address.h"
 #include "base/log.h"
-#include "base/login.h"
+#include "base/password.h"
 #include "base/xalloc.h"
 #include "front/keyfile.h"
 
 struct login {
-    char user[NAME_BYTES_MAX + 1], secret[LOGIN_TEXT_BYTES];
+    char user[NAME_BYTES_MAX + 1], secret[PASSWORD_BYTES_MAX + 1];
     struct keyfile credentials;
     mr_client *client;
     int64_t until_ms; /* time of the next check */
@@ -76,7 +77,8 @@ void logins_trust(struct logins *l, const char *authorities) {
 /* ---- the table; call these with the lock ---- */
 
 static bool is_of(const struct login *login, const char *user, const char *secret) {
-    return strcmp(login->user, user) == 0 && strcmp(login->secret, secret) == 0;
+    size_t size = strnlen(secret, PASSWORD_BYTES_MAX) + 1;
+    return strcmp(login->user, user) == 0 && sodium_memcmp(login->secret, secret, size) == 0;
 }
 
 /* The user's newest connection; NULL: none. */
@@ -140,6 +142,15 @@ static int ask_gateway(struct logins *l, struct login *login, mr_error *error) {
     return code;
 }
 
+/* With the client's address: the gateway only sees this process. */
+static void log_refusal(const struct logins *l, const char *user, const char *peer) {
+    struct config_address address = {0};
+    address_parse(peer, &address);
+    log_event(LOG_WARN, EVENT_LOGIN_REFUSED, address.host,
+              "refused %s at the %s port: unknown user or wrong credentials of user '%.128s'", peer, l->o.port,
+              user);
+}
+
 static void *run_check(void *check) {
     struct check *c = check;
     struct logins *l = c->logins;
@@ -147,10 +158,8 @@ static void *run_check(void *check) {
     struct waiting *w, *tmp;
     mr_error error = {0};
     int code = ask_gateway(l, c->login, &error);
-    if (code == MR_ELOGIN) /* log the client's address: the gateway only sees this process */
-        log_event(LOG_WARN, EVENT_LOGIN_REFUSED, c->peer.host,
-                  "refused %s at the %s port: unknown user or wrong credentials of user '%s'", c->peer.text,
-                  l->o.port, c->login->user);
+    if (code == MR_ELOGIN)
+        log_refusal(l, c->login->user, c->peer.text);
     pthread_mutex_lock(&l->lock);
     struct login **place = code == MR_OK ? find_place(l) : NULL;
     if (place) {
@@ -205,21 +214,23 @@ static struct check *find_check(struct logins *l, const char *user, const char *
 void logins_check(struct logins *l, const char *user, const char *secret, const char *peer,
                   logins_checked checked, void *ctx) {
     static const mr_error none = {.code = MR_ELOGIN,
-                                  .text = "login required: the name and the secret of a user"};
+                                  .text = "login required: the name and the password or secret of a user"};
     static const mr_error busy = {
         .code = MR_EBUSY, .advice = MR_RETRYABLE, .text = "too many logins at the same time; try again"};
     /* only a login of a valid form can be written to a credentials file */
     struct login_secret parsed;
-    bool valid = user && secret && name_valid(user) && strlen(secret) < LOGIN_TEXT_BYTES &&
-                 login_secret_parse(secret, &parsed);
+    bool valid =
+        user && secret && name_valid(user) && (login_secret_parse(secret, &parsed) || !password_fault(secret));
     login_secret_wipe(&parsed);
     if (!valid) {
+        if (user && secret)
+            log_refusal(l, user, peer);
         checked(ctx, &none);
         return;
     }
     pthread_mutex_lock(&l->lock);
     const struct login *known = find(l, user, secret);
-    bool good = known && known->until_ms > now_ms();
+    bool good = known && known->until_ms > now_ms() && mr_client_wait(known->client, 0, NULL) != MR_ELOGIN;
     struct check *c = good ? NULL : find_check(l, user, secret, peer);
     if (c) {
         struct waiting *w = xcalloc(1, sizeof *w);
@@ -271,4 +282,15 @@ void logins_sweep(struct logins *l) {
         if (unused)
             login_free(login);
     }
+}
+
+void logins_close(struct logins *l, int64_t timeout_ms) {
+    int64_t until = now_ms() + timeout_ms, left;
+    pthread_mutex_lock(&l->lock);
+    for (size_t i = 0; i < l->o.users_max && (left = until - now_ms()) > 0; i++)
+        if (l->items[i]) {
+            mr_client_close(l->items[i]->client, left, NULL);
+            l->items[i]->client = NULL;
+        }
+    pthread_mutex_unlock(&l->lock);
 }

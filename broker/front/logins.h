@@ -20,8 +20,8 @@
 enum {
     LOGINS_KEPT_MS = 300000, /* time until a user is checked again */
     LOGINS_REST_MS = 60000,  /* after that, requests in progress can use the old connection for this time */
-    LOGINS_CHECKS_MAX = 16,  /* concurrent checks, */
-    LOGINS_CHECKS_PEER_MAX = 4, /* and those for one client address (IPv6: /64) */
+    LOGINS_CHECKS_MAX = 32,  /* concurrent checks, */
+    LOGINS_CHECKS_PEER_MAX = 12, /* and those for one client address (IPv6: /64) */
     LOGINS_CHECK_MS = 12000     /* deadline of a check */
 };
 
@@ -42,7 +42,7 @@ void logins_trust(struct logins *l, const char *authorities);
 
 /* Called exactly once, on any thread, also before logins_check returns. error NULL: admitted. */
 typedef void (*logins_checked)(void *ctx, const mr_error *error);
-/* user, secret: NULL if the client sent none. peer: its "host:port". */
+/* user, secret (or password): NULL if the client sent none. peer: its "host:port". */
 void logins_check(struct logins *l, const char *user, const char *secret, const char *peer,
                   logins_checked checked, void *ctx);
 
@@ -52,5 +52,7 @@ mr_client *logins_acquire(struct logins *l, const char *user, const char *secret
 void logins_release(struct logins *l, mr_client *client, int code);
 /* Call this regularly: closes old connections, and those of deleted users. */
 void logins_sweep(struct logins *l);
+/* Before the process ends: close the connections, so that the cluster gets what they still have to send. */
+void logins_close(struct logins *l, int64_t timeout_ms);
 
 #endif

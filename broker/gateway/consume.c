@@ -2,8 +2,7 @@
 /*
  * Consumers. on_subscribe adds a consumer and attaches it to the leader of each partition. on_ready notes
  * which partitions have messages, and consume_turn lends them credit. on_shard_delivery forwards messages
- * to the client. on_settle splits the client's settlements by partition; on_shard_settle_reply frees the
- * credit and replies to the client.
+ * to the client. settle.c handles their settlements.
  *
  * A new leader is informed of the messages that consumers hold (Attach), gets the settlements that have no
  * reply yet, and then AttachDone.
@@ -27,12 +26,13 @@
 enum { ATTACH_RANGES_MAX = FRAME_HEADER_BYTES_MAX / 48 };
 
 #define TEXT_RECONNECTED "the consumer reconnected in another session"
+#define SUBSCRIBE_WAIT_US (1 * USEC_S) /* for the leader, which may refuse a consumer */
 
 static ProtobufCBinaryData id_bytes(const uint8_t id[CONSUMER_ID_BYTES]) {
     return (ProtobufCBinaryData){CONSUMER_ID_BYTES, (uint8_t *)(uintptr_t)id};
 }
 
-static struct consumer *by_handle(const struct session *s, uint32_t handle) {
+struct consumer *session_consumer(const struct session *s, uint32_t handle) {
     struct consumer *c;
     HASH_FIND(hh_handle, s->consumers, &handle, sizeof handle, c);
     return c;
@@ -76,6 +76,7 @@ static void attach(struct gateway *g, struct consumer *c, const struct map_parti
     struct part *part = &c->parts[p->number];
     const struct session *s = sessions_find(g, c->session);
     Mr__Attach m = MR__ATTACH__INIT;
+    uint8_t owner[CONSUMER_ID_BYTES];
     size_t n = part->unacked.count < ATTACH_RANGES_MAX ? part->unacked.count : ATTACH_RANGES_MAX;
     Mr__Held *held = xcalloc(n + 1, sizeof *held);
     m.held = xcalloc(n + 1, sizeof *m.held);
@@ -93,7 +94,12 @@ static void attach(struct gateway *g, struct consumer *c, const struct map_parti
     m.consumer_id = id_bytes(c->key.id);
     m.subscription = c->group->subscription;
     m.client = c->client;
-    m.host = (char *)(uintptr_t)(s ? link_peer(s->link) : "");
+    m.host = (char *)(uintptr_t)(s && !c->host[0] ? link_peer(s->link) : c->host);
+    m.user = (char *)(uintptr_t)(s ? s->user : "");
+    m.owner = rights_owner(p->mailbox, owner); /* on_subscribe has checked it */
+    m.sole = c->sole;
+    m.passive = c->passive;
+    m.priority = c->priority;
     m.connection = c->connection;
     m.total_credit = c->credit;
     m.epoch = p->epoch;
@@ -136,6 +142,17 @@ static void attach_everywhere(struct gateway *g, struct consumer *c, const struc
     }
 }
 
+static void answer_subscribe(struct gateway *g, struct consumer *c, const struct map_mailbox *box) {
+    const struct session *s = c->answer_at ? sessions_find(g, c->session) : NULL;
+    c->answer_at = 0;
+    if (s)
+        SEND(s->link, subscribed, .request = c->unanswered, .consumer = c->handle, .mailbox_id = box->id,
+             .mailbox = (char *)(uintptr_t)box->name, .partitions = (uint32_t)box->partition_count,
+             .ack_timeout_us = box->settings.ack_timeout, .any_order = c->any_order);
+}
+
+static void end_consumer(struct gateway *g, struct consumer *c, bool clean, enum err code, const char *text);
+
 void on_attach_reply(void *ctx, struct link *link, const void *header, struct body *body) {
     struct shard_link *l = ctx;
     struct gateway *g = l->gateway;
@@ -144,13 +161,19 @@ void on_attach_reply(void *ctx, struct link *link, const void *header, struct bo
     struct consumer *c = find_named(l, p, &m->consumer_id, m->subscription);
     if (!c || (m->connection && m->connection != c->connection))
         return;
-    if (m->code == ERR_OK)
+    if (m->code == ERR_OK) {
         consumer_attached(&g->consumers, c, p->number);
-    else
+        if (p->number == 0)
+            answer_subscribe(g, c, p->mailbox);
+        fetch_continue(g, c);
+    } else if (m->code == ERR_DENIED || (m->code == ERR_IN_USE && p->number == 0)) {
+        end_consumer(g, c, true, (enum err)m->code, m->text[0] ? m->text : err_text((int)m->code));
+    } else {
         /* The shard does not lead yet, or does not know the subscription yet: Led, the next retry or the
          * map will attach the consumer. ERR_EXISTS: the consumer has reconnected through another gateway;
          * its session here is dead and will time out. */
         consumer_idle(&g->consumers, c, p->number);
+    }
 }
 
 void on_active_consumer(void *ctx, struct link *link, const void *header, struct body *body) {
@@ -161,6 +184,14 @@ void on_active_consumer(void *ctx, struct link *link, const void *header, struct
     struct consumer *c = find_named(l, from, &m->consumer_id, m->subscription);
     if (!c)
         return;
+    if (m->stalled) { /* partition 0 has to choose another one */
+        const struct map_partition *first = from->mailbox->partitions[0];
+        struct shard_link *chooser = first ? shards_leader(g, first) : NULL;
+        if (chooser && link_level(chooser->link) >= LEVEL_JOBS)
+            SEND(chooser->link, active_consumer, .partition = first->id, .consumer_id = m->consumer_id,
+                 .subscription = m->subscription, .choice = m->choice, .stalled = true);
+        return;
+    }
     c->choice = m->choice;
     c->choice_epoch = from->epoch;
     for (uint32_t i = 0; i < c->group->partitions; i++) {
@@ -201,9 +232,9 @@ static void end_consumer(struct gateway *g, struct consumer *c, bool clean, enum
 void on_unsubscribe(void *ctx, struct link *link, const void *header, struct body *body) {
     struct session *s = ctx;
     const Mr__Unsubscribe *m = header;
-    struct consumer *c = by_handle(s, m->consumer);
+    struct consumer *c = session_consumer(s, m->consumer);
     if (c)
-        end_consumer(s->gateway, c, true, ERR_OK, "");
+        end_consumer(s->gateway, c, !m->lost, ERR_OK, "");
 }
 
 void on_detached(void *ctx, struct link *link, const void *header, struct body *body) {
@@ -257,11 +288,12 @@ void consume_check_subscriptions(struct gateway *g, const struct map_mailbox *bo
 
 /* ---- subscribe ---- */
 
-static void subscribe(struct session *s, const Mr__Subscribe *m, const struct map_mailbox *box) {
+static void subscribe(struct session *s, const Mr__Subscribe *m, const struct map_mailbox *box,
+                      const char *subscription) {
     struct gateway *g = s->gateway;
     uint8_t id[CONSUMER_ID_BYTES];
     rights_consumer_id(s, m->consumer_id.data, id);
-    const struct group *group = consumers_group(&g->consumers, box->id, m->subscription);
+    const struct group *group = consumers_group(&g->consumers, box->id, subscription);
     struct consumer *c = group ? consumers_find(&g->consumers, group, id) : NULL;
     if (c && m->connection && m->connection < c->connection) {
         frame_send_failure(s->link, m->request, ERR_CLOSED, TEXT_RECONNECTED);
@@ -274,7 +306,7 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
         send_consumer_end(g, c, ERR_CLOSED, TEXT_RECONNECTED);
     if (c)
         remove_consumer(g, c);
-    c = consumers_add(&g->consumers, box->id, m->subscription, (uint32_t)box->partition_count, id,
+    c = consumers_add(&g->consumers, box->id, subscription, (uint32_t)box->partition_count, id,
                       *m->client ? m->client : s->name, m->credit, &s->lent_bytes);
     if (!c) {
         log_event(LOG_WARN, EVENT_LIMIT_REACHED, "consumers",
@@ -294,35 +326,49 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
     c->connection = m->connection;
     HASH_ADD(hh_handle, s->consumers, handle, sizeof c->handle, c);
     consumer_pause(&g->consumers, c, s->paused);
-    Mr__Subscribed reply = MR__SUBSCRIBED__INIT;
-    reply.request = m->request;
-    reply.consumer = m->consumer;
-    reply.mailbox_id = box->id;
-    reply.partitions = (uint32_t)box->partition_count;
-    reply.ack_timeout_us = box->settings.ack_timeout;
-    reply.any_order = box->settings.dispatch != DISPATCH_EXCLUSIVE && box->settings.dispatch != DISPATCH_KEY;
-    frame_send_subscribed(s->link, &reply, NULL, 0);
+    snprintf(c->host, sizeof c->host, "%s", m->host);
+    c->sole = m->flags & SUBSCRIBE_SOLE;
+    c->passive = m->flags & SUBSCRIBE_PASSIVE && g->map.level >= LEVEL_JOBS;
+    c->priority = m->priority;
+    c->any_order = box->settings.dispatch != DISPATCH_EXCLUSIVE && box->settings.dispatch != DISPATCH_KEY;
+    c->eager = box->partition_count == 1 && g->map.level >= LEVEL_JOBS;
+    c->unanswered = m->request;
+    c->answer_at = loop_now(g->loop) + SUBSCRIBE_WAIT_US;
     attach_everywhere(g, c, box);
+    bool waits = c->parts[0].state != PART_IDLE || c->sole || box->settings.auto_delete;
+    if (!waits || c->passive || m->mailbox_id || m->n_held || g->map.level < LEVEL_JOBS)
+        answer_subscribe(g, c, box);
 }
 
 void on_subscribe(void *ctx, struct link *link, const void *header, struct body *body) {
     struct session *s = ctx;
     const Mr__Subscribe *m = header;
-    const struct map_mailbox *box = map_find(&s->gateway->map, m->mailbox);
-    if (m->consumer_id.len != CONSUMER_ID_BYTES || by_handle(s, m->consumer)) {
+    struct map_resolved name;
+    const struct map_mailbox *box = map_resolve(&s->gateway->map, m->mailbox, &name);
+    const char *subscription = name.subscription[0] ? name.subscription : m->subscription;
+    if (m->consumer_id.len != CONSUMER_ID_BYTES || session_consumer(s, m->consumer)) {
         link_refuse(link, ERR_PROTOCOL, "SUBSCRIBE: expected a consumer id of %d bytes and an unused handle",
                     CONSUMER_ID_BYTES);
         return;
     }
     char text[ERR_DETAIL_BYTES];
-    if (rights_lack(s, RIGHT_CONSUME, m->mailbox, text)) {
+    if (rights_lack(s, RIGHT_CONSUME, name.mailbox, text)) {
         frame_send_failure(link, m->request, ERR_DENIED, text);
         return;
     }
-    enum err missing = map_missing(&s->gateway->map, m->mailbox, m->subscription, text);
-    if (missing) { /* the client may know of a new mailbox earlier than this node's map */
-        if (!session_park(s, NULL))
-            frame_send_failure(link, m->request, missing, text);
+    enum err code = map_missing(&s->gateway->map, name.mailbox, subscription, text);
+    if (!code && m->mailbox_id && m->mailbox_id != box->id) { /* its settlements would hit other messages */
+        code = map_lacks(&s->gateway->map);
+        snprintf(text, sizeof text, TEXT_MAILBOX_DELETED);
+    }
+    if (code && session_park(s, NULL, &code, text))
+        return;
+    if (!code && rights_not_owner(s, box, m->owner, text))
+        code = ERR_DENIED;
+    if (!code && m->flags & SUBSCRIBE_SOLE)
+        code = gateway_has_jobs(s->gateway, "exclusive consumers", text);
+    if (code) {
+        frame_send_failure(link, m->request, code, text);
         return;
     }
     for (size_t i = 0; i < m->n_held; i++) {
@@ -335,17 +381,30 @@ void on_subscribe(void *ctx, struct link *link, const void *header, struct body 
     if (HASH_CNT(hh_handle, s->consumers) >= SESSION_CONSUMERS_MAX)
         frame_send_failure(link, m->request, ERR_BUSY, "too many consumers in this session");
     else
-        subscribe(s, m, box);
+        subscribe(s, m, box, subscription);
 }
 
 void on_credit(void *ctx, struct link *link, const void *header, struct body *body) {
     struct session *s = ctx;
     const Mr__Credit *m = header;
-    struct consumer *c = by_handle(s, m->consumer);
+    struct consumer *c = session_consumer(s, m->consumer);
     if (!c)
         return; /* it has ended, and ConsumerEnd was sent */
+    uint32_t before = c->credit;
     uint64_t credit = m->credit || !m->more ? m->credit : (uint64_t)c->credit + m->more;
     consumer_credit(&s->gateway->consumers, c, credit < UINT32_MAX ? (uint32_t)credit : UINT32_MAX);
+    if (m->passive && !c->passive && s->gateway->map.level >= LEVEL_JOBS) {
+        c->passive = true;
+        c->sole = false;
+        for (uint32_t i = 0; i < c->group->partitions; i++)
+            if (c->parts[i].state != PART_IDLE)
+                consume_lend(s->gateway, &c->parts[i], NEW(lend, .passive = true));
+    }
+    struct part *only = &c->parts[0];
+    if (only->keeps && only->lent && credit < before && consume_lend(s->gateway, only, NEW(lend, .drain = true)))
+        consumer_draining(&s->gateway->consumers, c, 0, 0); /* the leader would not return it by itself */
+    if (m->fetch)
+        fetch_begin(s, c, m->fetch);
 }
 
 /* ---- lending ---- */
@@ -373,24 +432,26 @@ void on_credit_back(void *ctx, struct link *link, const void *header, struct bod
     struct consumer *c = find_named(l, p, &m->consumer_id, m->subscription);
     if (c)
         consumer_credit_back(&l->gateway->consumers, c, p->number, m->credit);
+    if (c && m->drained)
+        fetch_drained(l->gateway, c, p->number, m->ready);
 }
 
-static void send_lend(void *ctx, const struct part *part, uint32_t more) {
-    struct gateway *g = ctx;
+bool consume_lend(struct gateway *g, const struct part *part, Mr__Lend *m) {
     const struct group *group = part->consumer->group;
     const struct map_mailbox *box = map_find_id(&g->map, group->mailbox);
     const struct map_partition *p = box ? box->partitions[part->number] : NULL;
     struct shard_link *l = p ? shards_leader(g, p) : NULL;
-    Mr__Lend m = MR__LEND__INIT;
     if (!l)
-        return; /* gateway_leader_lost resets the lent credit */
-    m.partition = p->id;
-    m.consumer_id = id_bytes(part->consumer->key.id);
-    m.subscription = (char *)(uintptr_t)group->subscription;
-    m.more = more;
-    m.message_bytes = 2 * part->lent_message_bytes;
-    m.total_credit = part->consumer->credit;
-    frame_send_lend(l->link, &m, NULL, 0);
+        return false; /* gateway_leader_lost resets the lent credit */
+    m->partition = p->id;
+    m->consumer_id = id_bytes(part->consumer->key.id);
+    m->subscription = (char *)(uintptr_t)group->subscription;
+    m->total_credit = part->consumer->credit;
+    return frame_send_lend(l->link, m, NULL, 0) == ERR_OK;
+}
+
+static void send_lend(void *ctx, const struct part *part, uint32_t more) {
+    consume_lend(ctx, part, NEW(lend, .more = more, .keep = part->keeps, .message_bytes = 2 * part->lent_message_bytes));
 }
 
 /* Reports a changed credit to all leaders, also to those that are not lent more now. */
@@ -411,6 +472,7 @@ void consume_pause(struct session *s, bool paused) {
     struct consumer *c, *tmp;
     HASH_ITER(hh_handle, s->consumers, c, tmp) {
         consumer_pause(&s->gateway->consumers, c, paused);
+        fetch_continue(s->gateway, c);
     }
 }
 
@@ -453,6 +515,8 @@ void on_shard_delivery(void *ctx, struct link *link, const void *header, struct 
         release(l, m);
         return;
     }
+    answer_subscribe(g, c, p->mailbox);
+    c->fetch.got += d->count;
     d->partition = p->number;
     d->consumer = c->handle;
     if (d->crc == 0)
@@ -465,147 +529,11 @@ void on_shard_delivery(void *ctx, struct link *link, const void *header, struct 
         session_queue(s);
 }
 
-/* ---- settlements ---- */
-
-static bool send_part(void *ctx, const struct ack_part *part) {
-    struct gateway *g = ctx;
-    const struct pending_ack *s = part->ack;
-    const struct map_mailbox *box = map_find_id(&g->map, s->mailbox);
-    const struct map_partition *p = box ? box->partitions[part->partition] : NULL;
-    struct shard_link *l = p ? shards_leader(g, p) : NULL;
-    if (!l)
-        return false;
-    Mr__ShardSettle m = MR__SHARD_SETTLE__INIT;
-    Mr__Settlement *items = xcalloc(part->count, sizeof *items);
-    m.items = xcalloc(part->count, sizeof *m.items);
-    for (size_t i = 0; i < part->count; i++) {
-        const struct settlement *from = &s->items[part->items[i]];
-        mr__settlement__init(&items[i]);
-        items[i].kind = from->kind;
-        items[i].partition = from->partition;
-        items[i].first_offset = from->range.first;
-        items[i].count = from->range.count;
-        items[i].epoch = from->range.epoch;
-        items[i].delivery_number = from->range.number;
-        items[i].delay_us = from->delay;
-        m.items[m.n_items++] = &items[i];
-    }
-    m.request = part->number;
-    m.partition = p->id;
-    m.consumer_id = id_bytes(s->consumer.id);
-    m.subscription = (char *)(uintptr_t)s->consumer.subscription;
-    enum err e = frame_send_shard_settle(l->link, &m, NULL, 0);
-    free(m.items);
-    free(items);
-    return e == ERR_OK;
-}
-
-static void reply_settle(struct gateway *g, struct pending_ack *done) {
-    struct session *s = sessions_find(g, done->owner);
-    if (s) {
-        Mr__Settled m = MR__SETTLED__INIT;
-        m.request = done->request;
-        m.results = (ProtobufCBinaryData){done->count, done->results};
-        s->settle_items -= done->count;
-        frame_send_settled(s->link, &m, NULL, 0);
-    }
-    pending_acks_remove(&g->pending_acks, done);
-}
-
-static void begin_settle(struct session *s, const Mr__Settle *m, struct consumer *c,
-                         const struct settlement *items) {
-    struct gateway *g = s->gateway;
-    struct ack_consumer sender = {.number = c->number};
-    memcpy(sender.id, c->key.id, sizeof sender.id);
-    strcpy(sender.subscription, c->group->subscription);
-    struct pending_ack *pending = pending_acks_begin(&g->pending_acks, s->number, m->request, &sender,
-                                                     c->group->mailbox, items, m->n_items);
-    struct ack_part *part;
-    s->settle_items += m->n_items;
-    DL_FOREACH(pending->parts, part) {
-        part->sent = send_part(g, part);
-    }
-    if (!pending->parts)
-        reply_settle(g, pending);
-}
-
-void on_settle(void *ctx, struct link *link, const void *header, struct body *body) {
-    struct session *s = ctx;
-    const Mr__Settle *m = header;
-    struct consumer *c = by_handle(s, m->consumer);
-    const struct map_mailbox *box = c ? map_find_id(&s->gateway->map, c->group->mailbox) : NULL;
-    if (!box) {
-        frame_send_failure(link, m->request, ERR_NOT_FOUND, "the consumer is closed");
-        return;
-    }
-    if (s->settle_items + m->n_items > PENDING_ACKS_OWNER_ITEMS_MAX ||
-        m->n_items > SESSION_SETTLE_ITEMS_MAX) {
-        frame_send_failure(link, m->request, ERR_BUSY, "too many settlements in progress in this session");
-        return;
-    }
-    struct settlement *items = xcalloc(m->n_items + 1, sizeof *items);
-    bool valid = true;
-    for (size_t i = 0; i < m->n_items; i++) {
-        const Mr__Settlement *in = m->items[i];
-        items[i] = (struct settlement){.kind = in->kind,
-                                       .partition = in->partition,
-                                       .range = {.first = in->first_offset,
-                                                 .count = in->count,
-                                                 .epoch = in->epoch,
-                                                 .number = in->delivery_number},
-                                       .delay = in->delay_us};
-        valid &= in->kind <= SETTLEMENT_RELEASE && in->partition < box->partition_count && in->count > 0 &&
-                 in->delay_us >= 0 && in->first_offset <= UINT64_MAX - in->count;
-    }
-    if (valid)
-        begin_settle(s, m, c, items);
-    else
-        link_refuse(link, ERR_PROTOCOL, "SETTLE: item out of range");
-    free(items);
-}
-
-static void on_settled(void *ctx, const struct pending_ack *s, const struct settlement *item,
-                       enum settlement_result result) {
-    struct gateway *g = ctx;
-    struct consumer *c = consumers_numbered(&g->consumers, s->consumer.number);
-    if (result == SETTLEMENT_TOO_LATE)
-        counters_add(COUNTER_settled_late_messages, item->range.count);
-    else if (item->kind == SETTLEMENT_ACK)
-        counters_add(COUNTER_acked_messages, item->range.count);
-    else if (item->kind == SETTLEMENT_NACK)
-        counters_add(COUNTER_nacked_messages, item->range.count);
-    else if (item->kind == SETTLEMENT_REJECT)
-        counters_add(COUNTER_rejected_messages, item->range.count);
-    if (c && settlement_ends(item->kind))
-        consumer_settled(&g->consumers, c, item->partition, &item->range);
-}
-
-void on_shard_settle_reply(void *ctx, struct link *link, const void *header, struct body *body) {
-    struct shard_link *l = ctx;
-    struct gateway *g = l->gateway;
-    const Mr__ShardSettleReply *m = header;
-    struct ack_part *part = pending_acks_find(&g->pending_acks, m->request);
-    if (!part)
-        return; /* release() needs no reply, or the session has ended */
-    struct pending_ack *s = part->ack;
-    if (!pending_acks_answer(&g->pending_acks, part, m->results.data, m->results.len, on_settled, g)) {
-        link_refuse(link, ERR_PROTOCOL,
-                    "SHARD_SETTLE_REPLY: the number of results differs from the number of items");
-        return;
-    }
-    if (!s->parts)
-        reply_settle(g, s);
-}
-
 void consume_mailbox_removed(struct gateway *g, const struct map_mailbox *box) {
     struct group *group;
-    struct pending_ack *s, *tmp;
     while ((group = consumers_groups(&g->consumers, box->id)))
         end_group(g, group, map_lacks(&g->map), TEXT_MAILBOX_DELETED);
-    DL_FOREACH_SAFE(g->pending_acks.all, s, tmp) {
-        if (s->mailbox == box->id)
-            reply_settle(g, s); /* items without a reply get the result "unknown" */
-    }
+    settle_mailbox_removed(g, box);
 }
 
 /* ---- changes of leaders ---- */
@@ -622,7 +550,7 @@ void consume_leader_found(struct gateway *g, struct map_partition *p) {
                 attach(g, c, p, l);
         }
     }
-    pending_acks_send(&g->pending_acks, p->mailbox->id, p->number, send_part, g);
+    settle_leader_found(g, p);
 }
 
 void consume_leader_lost(struct gateway *g, struct map_partition *p) {
@@ -645,13 +573,9 @@ void consume_retry(struct gateway *g) {
         if (box && c->parts_open < c->group->partitions)
             attach_everywhere(g, c, box);
         send_credit(g, c);
+        fetch_continue(g, c);
+        if (box && !c->sole && c->answer_at <= loop_now(g->loop))
+            answer_subscribe(g, c, box);
     }
-    struct pending_ack *s;
-    DL_FOREACH(g->pending_acks.all, s) {
-        struct ack_part *part;
-        DL_FOREACH(s->parts, part) {
-            if (!part->sent)
-                part->sent = send_part(g, part);
-        }
-    }
+    settle_retry(g);
 }

@@ -65,7 +65,7 @@ static enum err send_mailboxes(const struct session *s, Mr__Response *m) {
         brief->id = box->id;
         brief->name = (char *)(uintptr_t)box->name;
         brief->settings = &settings[used++];
-        settings_fill_message(&box->settings, brief->settings);
+        rights_show_settings(box, brief->settings);
         if (response_split(s, m, &bytes, mr__mailbox_brief__get_packed_size(brief)))
             list.n_mailboxes = 0;
         list.mailboxes[list.n_mailboxes++] = brief;
@@ -81,6 +81,9 @@ static void on_response(void *ctx, struct link *link, const void *header, struct
     struct gateway *g = ctx;
     Mr__Response *m = (Mr__Response *)(uintptr_t)header; /* may be changed until this function returns */
     struct request *r;
+    struct encoder exchanges = {0};
+    if (parked_caught_up(g, m))
+        return;
     HASH_FIND(hh, g->requests, &m->request, sizeof m->request, r);
     if (!r)
         return; /* it has timed out, or its session has ended */
@@ -94,13 +97,18 @@ static void on_response(void *ctx, struct link *link, const void *header, struct
         m->text = (char *)"";
     }
     m->request = r->client_request;
-    if (s)
+    /* publishers that poll the table do not have the change yet */
+    m->incomplete |= what == MR__REQUEST__WHAT_EXCHANGE_CHANGE && g->map.level < LEVEL_JOBS;
+    if (s) {
         rights_filter(s, m);
+        routes_filter(s, m, &exchanges);
+    }
     enum err e = !s                ? ERR_OK
                  : m->mailbox_list ? send_mailboxes(s, m)
                                    : frame_send_response(s->link, m, NULL, 0);
     if (e == ERR_TOO_LARGE)
         request_reply(g, r->session, r->client_request, ERR_TOO_LARGE, TEXT_LARGE_REPLY);
+    encoder_free(&exchanges);
     request_free(g, r);
 }
 
@@ -198,8 +206,10 @@ static void on_map(void *ctx, struct link *link, const void *header, struct body
     bool same_cluster = m->cluster_id == 0 || g->cluster_id == 0 || m->cluster_id == g->cluster_id;
     if (g->map.known && same_cluster && m->version < g->map.version) {
         g->map.confirmed = false;
+        routes_confirm(g, m->confirm);
         return;
     }
+    g->map.level = m->level;
     if (m->users.len)
         rights_set_users(g, m->users.data, m->users.len);
     if (m->complete)
@@ -214,6 +224,8 @@ static void on_map(void *ctx, struct link *link, const void *header, struct body
              .receiving) /* if the link is lost before, the next complete map may be as old as the last one */
         g->map.version = m->version;
     g->cluster_id = m->cluster_id ? m->cluster_id : g->cluster_id;
+    routes_follow_map(g, m);
+    routes_confirm(g, m->confirm);
     if (first && g->map.known)
         sessions_map_known(g);
     sessions_retry_parked(g, true);
@@ -252,6 +264,7 @@ static const frame_handler from_controller[FRAME_TYPES] = {
     [FRAME_PING] = on_ping,
     [FRAME_MAP] = on_map,
     [FRAME_RESPONSE] = on_response,
+    [FRAME_REQUEST] = on_connections_request,
 };
 
 static void on_up(void *ctx, struct dialer *dialer, struct link *link) {
@@ -271,6 +284,8 @@ static void mark_down(struct gateway *g) {
     if (!g->controller_link)
         return;
     g->controller_link = NULL;
+    g->oldest_change.confirm = g->newest_change.confirm = 0;
+    g->catch_up_at = 0;
     g->map.receiving = false;
     g->map.confirmed = false; /* from now on, this gateway does not learn about new mailboxes */
     counters_sub(COUNTER_links, 1);

@@ -20,6 +20,16 @@ uint64_t gateway_next_number(struct gateway *g) {
     return ++g->last_number;
 }
 
+enum err gateway_has_jobs(const struct gateway *g, const char *feature, char text[ERR_DETAIL_BYTES]) {
+    if (g->map.level >= LEVEL_JOBS)
+        return ERR_OK;
+    if (g->map.confirmed)
+        snprintf(text, ERR_DETAIL_BYTES, TEXT_UPGRADE, feature);
+    else
+        snprintf(text, ERR_DETAIL_BYTES, TEXT_CATCHING_UP);
+    return g->map.confirmed ? ERR_VERSION : ERR_UNAVAILABLE;
+}
+
 void gateway_identity(const struct gateway *g, Mr__Identity *out) {
     mr__identity__init(out);
     out->cluster = (char *)(uintptr_t)g->config->cluster;
@@ -62,6 +72,12 @@ void gateway_turn(struct gateway *g) {
     publish_turn(g);
     consume_turn(g);
     sessions_send_results(g);
+    parked_turn(g);
+    usec_t soon = loop_now(g->loop) + GATEWAY_TICK_US;
+    bool waits = g->inflight.bytes || g->map.slow || g->loads_changed || g->queries || g->stats || g->requests ||
+                 g->parked || g->oldest_change.confirm;
+    if (waits && g->tick_timer.at > soon)
+        loop_timer_start(g->loop, &g->tick_timer, soon);
 }
 
 /* ---- changes of leaders ---- */
@@ -92,12 +108,16 @@ void gateway_mailbox_removed(struct gateway *g, struct map_mailbox *box) {
 static void on_tick(struct loop_timer *timer) {
     struct gateway *g = (struct gateway *)((char *)timer - offsetof(struct gateway, tick_timer));
     usec_t now = loop_now(g->loop);
+    g->loads_changed |= g->map.slow != NULL;
     publish_tick(g);
+    routes_confirm(g, 0);
     partition_queries_tick(g);
     stats_tick(g);
     controller_tick(g);
     sessions_retry_parked(g, false);
-    sessions_send_loads(g);
+    if (g->loads_changed || g->map.slow || now >= g->next_scan)
+        sessions_send_loads(g);
+    g->loads_changed = false;
     if (now >= g->next_retry) {
         g->next_retry = now + GATEWAY_RETRY_US;
         consume_retry(g);
@@ -110,9 +130,9 @@ static void on_tick(struct loop_timer *timer) {
         loop_count(g->loop);
         counters_set(COUNTER_buffered_bytes, g->inflight.bytes + g->parked_bytes);
         counters_set(COUNTER_buffered_limit_bytes, g->publish_bytes);
-        counters_set(COUNTER_sessions_limit, GATEWAY_SESSIONS_MAX);
+        counters_set(COUNTER_sessions_limit, sessions_limit(g));
     }
-    loop_timer_start(g->loop, timer, now + GATEWAY_TICK_US);
+    loop_timer_start(g->loop, timer, now + GATEWAY_IDLE_TICK_US);
 }
 
 /* ---- start and stop ---- */
@@ -176,6 +196,7 @@ void gateway_free(struct gateway *g) {
     consumers_free(&g->consumers);
     map_free(&g->map);
     users_free(&g->users);
+    exchanges_free(&g->exchanges);
     free(g->administrators);
     CHECK(!g->requests && !g->queries && !g->stats && !g->parked);
     free(g);

@@ -35,7 +35,7 @@ struct gateway_options {
     struct loop *loop;           /* not owned; its `turn` must call gateway_turn */
     const struct config *config; /* must outlive the gateway */
     uint32_t instance;           /* increases with each start */
-    struct security *security;   /* wire/security.h; must outlive the links. NULL: no TLS */
+    struct security *security;   /* peering/security.h; must outlive the links. NULL: no TLS */
     const char *client_url;      /* where to listen; NULL: from the configuration */
     void (*stopped)(void *ctx);  /* called when gateway_stop is done */
     void *ctx;

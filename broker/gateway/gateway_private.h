@@ -5,6 +5,8 @@
 
 #include <uthash.h>
 
+#include "base/level.h"
+#include "base/route.h"
 #include "base/users.h"
 #include "gateway/core/consumers.h"
 #include "gateway/core/inflight_publishes.h"
@@ -33,6 +35,7 @@ enum {
     SESSION_LOOKUPS_MAX = 1024,       /* mailboxes whose loads are sent to a session */
     SESSION_CONSUMERS_MAX = 16384,    /* the amqp process has one session for all connections of a user */
     SESSION_REQUESTS_MAX = 256,       /* administration in progress */
+    SHARD_PEEKS_MAX = 8,              /* without a reply: for each, a shard copies 1 MiB within one turn */
     RESPONSE_FRAME_BYTES = 1048576,   /* lists that are longer than this continue in the next frame */
     RESPONSES_QUEUED_MAX = 50331648,  /* bytes; 3/4 of the session's send queue. Longer lists are refused */
     SESSION_PARKED_MAX = 256,         /* frames that wait for the map */
@@ -43,6 +46,7 @@ enum {
 };
 
 #define GATEWAY_TICK_US         (20 * USEC_MS)
+#define GATEWAY_IDLE_TICK_US    (200 * USEC_MS) /* while nothing waits */
 #define GATEWAY_RETRY_US        (200 * USEC_MS) /* retry Attach and settlements */
 #define GATEWAY_SCAN_US         (1 * USEC_S)    /* look for silent sessions and connections */
 #define GATEWAY_UNREACHABLE_US  (500 * USEC_MS) /* if a leader is unreachable for longer, redirect clients */
@@ -51,11 +55,14 @@ enum {
 #define SESSION_MAP_WAIT_US     (2 * USEC_S)    /* how long a HELLO waits for the first map */
 #define SESSION_CONFIRM_US      (1 * USEC_S)    /* how long a frame waits until the map is confirmed */
 #define SESSION_PARKED_US       (300 * USEC_MS) /* how long a frame waits for a name, if the map is confirmed */
+#define SESSION_CATCH_UP_US     (2 * USEC_S)    /* the same, if the controller can say when the map is current */
 #define SESSION_PING_US         (10 * USEC_S)   /* of silence; then send a ping */
 #define SESSION_SILENCE_US      (30 * USEC_S)   /* of silence; then end the session */
 #define REQUEST_DEADLINE_US     (10 * USEC_S)   /* for requests without a deadline */
 #define REQUEST_DEADLINE_MAX_US (600 * USEC_S)
 #define SHOW_TIMEOUT_US         (1 * USEC_S) /* for partitions that do not reply */
+
+#define TEXT_UPGRADE "%s: not available until all nodes are upgraded to release 0.2"
 
 struct gateway;
 
@@ -63,6 +70,7 @@ struct gateway;
 struct parked {
     struct session *session;
     uint16_t type;
+    uint64_t round; /* the first catch-up that starts after its arrival */
     usec_t deadline;
     struct body *header;
     struct body *body; /* may be NULL */
@@ -72,6 +80,8 @@ struct parked {
 struct lookup {
     uint64_t mailbox;
     uint64_t version; /* of the loads that were last sent */
+    char name[NAME_BYTES_MAX + 1];
+    size_t partitions;
 };
 
 struct publish_result {
@@ -79,6 +89,8 @@ struct publish_result {
     uint64_t base_offset;
     uint64_t last;
     bool duplicate;
+    uint32_t *known; /* owned; see Receipt */
+    size_t known_count;
     enum err code; /* ERR_OK: a receipt */
     char text[ERR_DETAIL_BYTES];
 };
@@ -102,15 +114,19 @@ struct session {
     bool has_key;                  /* false: `user` is "anonymous" */
     uint8_t key[USER_KEY_BYTES];
     struct rights rights;
+    const char *action; /* the request that is being denied; NULL: none */
     /* before WELCOME: greeting.c */
     bool stranger;
+    bool salt_unsure;        /* it got the salt of its password while the map was not confirmed */
     usec_t stranger_since;   /* when its TLS handshake was done */
     unsigned stranger_index; /* in gateway.strangers */
     uint64_t network;
     Mr__Hello *hello;          /* waits for the first map, or for its refusal; NULL: none */
     struct loop_timer refusal; /* delays the refusal of a wrong login */
-    usec_t park_until;         /* deadline of the parked frame that is being handled again; 0: none */
-    bool last_try;             /* if it still cannot be handled, reply with an error */
+    struct parked *again;      /* the parked frame that is being handled again; NULL: none */
+    bool routes;               /* it gets the table of exchanges */
+    bool routes_late;          /* changes no longer wait for it */
+    uint64_t routes_sent, routes_seen;
     const struct frame *frame; /* being handled */
     char name[CONSUMER_CLIENT_BYTES + 1];
     usec_t opened;
@@ -144,6 +160,7 @@ struct shard_link {
     uint64_t member;
     uint64_t owner;        /* number of this connection, for the publishes of its dead letters */
     uint64_t show_request; /* the ShowLed that the shard is replying to; 0: none */
+    unsigned peeks;        /* without a reply */
     UT_hash_handle hh;     /* by member, while `link` is set */
     struct shard_link *next, *prev;
 };
@@ -161,7 +178,7 @@ struct request {
 };
 
 /* A request that the leaders of partitions handle. */
-enum query_kind { QUERY_SHOW, QUERY_PURGE, QUERY_PEEK };
+enum query_kind { QUERY_SHOW, QUERY_PURGE, QUERY_PEEK, QUERY_RESOLVE };
 enum query_state { QUERY_WAITING, QUERY_SENT, QUERY_DONE };
 
 struct query_part {
@@ -178,8 +195,19 @@ struct partition_query {
     usec_t deadline;
     size_t count, left;
     struct query_part *parts;
-    Mr__MailboxPeek peek; /* its strings are owned; only for one partition */
+    char subscription[NAME_BYTES_MAX + 1];
+    Mr__MailboxPeek peek; /* only for one partition */
+    uint8_t owner[CONSUMER_ID_BYTES];
+    uint64_t purged;
+    bool ended; /* resolve: the mailbox is about to be deleted */
     UT_hash_handle hh;
+};
+
+/* A change that the controller confirms when the sessions that route have its table. */
+struct confirmation {
+    uint64_t confirm; /* 0: none */
+    uint64_t routes;
+    usec_t deadline;
 };
 
 struct gateway {
@@ -204,6 +232,15 @@ struct gateway {
     struct inflight_publishes inflight;
     struct consumers consumers;
     struct pending_acks pending_acks;
+
+    struct exchanges exchanges; /* from the map */
+    uint64_t routes;            /* rises when the table or the users change */
+    bool routes_current;        /* the map was confirmed at least once */
+    struct confirmation oldest_change, newest_change;
+    uint64_t rounds_started, rounds_done; /* of catching up with the metadata */
+    uint64_t catch_up;                    /* the request of the current round; 0: none */
+    usec_t catch_up_at;                   /* the next round starts no earlier */
+    bool loads_changed;
 
     struct users users;                   /* from the map */
     char *administrators;                 /* base/login.h; NULL: no TLS */
@@ -253,6 +290,8 @@ FRAMES_FROM_SHARD(X)
 
 /* ---- gateway.c ---- */
 uint64_t gateway_next_number(struct gateway *g);
+/* ERR_OK: the cluster has LEVEL_JOBS. Otherwise ERR_VERSION, or ERR_UNAVAILABLE while this node cannot know. */
+enum err gateway_has_jobs(const struct gateway *g, const char *feature, char text[ERR_DETAIL_BYTES]);
 /* This gateway's identity for Welcome; points into g. */
 void gateway_identity(const struct gateway *g, Mr__Identity *out);
 /* To a shard or the controller. */
@@ -283,12 +322,26 @@ void sessions_send_results(struct gateway *g);
 void sessions_send_loads(struct gateway *g);
 /* Call this when bytes were queued or all are sent. It pauses or resumes the session's consumers. */
 void session_queue(struct session *s);
-/* Parks the current frame, to be handled again when the map has changed. False: it has waited long enough,
- * or too many frames are parked; reply to it now. */
-bool session_park(struct session *s, struct body *body);
+/* The mailbox to which a session publishes by this id. NULL: it is not in the map. */
+struct map_mailbox *session_mailbox(const struct session *s, uint64_t id);
+void session_handle(struct session *s, const struct frame *frame);
+unsigned sessions_limit(const struct gateway *g);
+
+/* ---- parked.c ---- */
+/* Parks the current frame, which names something that is missing, to be handled again when the map has changed.
+ * False: reply now with *code and text. ERR_NOT_FOUND becomes ERR_UNAVAILABLE unless it is certain. */
+bool session_park(struct session *s, struct body *body, enum err *code, char text[ERR_DETAIL_BYTES]);
+void parked_turn(struct gateway *g);
+/* False: it is the response to something else. */
+bool parked_caught_up(struct gateway *g, const Mr__Response *m);
+void parked_forget_session(struct session *s);
 void sessions_retry_parked(struct gateway *g, bool map_changed);
 
+/* ---- connections.c: a request from the controller ---- */
+void on_connections_request(void *ctx, struct link *link, const void *header, struct body *body);
+
 /* ---- greeting.c ---- */
+void on_login_ask(void *ctx, struct link *link, const void *header, struct body *body);
 void greeting_begin(struct session *s);
 void on_hello(void *ctx, struct link *link, const void *header, struct body *body);
 /* Checks the login of the session's HELLO, and replies. */
@@ -301,10 +354,22 @@ void greeting_end(struct session *s);
  * ERR_UNAVAILABLE: refused, but this node may not know all users yet. */
 enum err rights_login(struct session *s, const Mr__Login *login);
 /* True: the session has none of these rights on the mailbox; text (may be NULL) has the reason. With
- * RIGHTS_ALL, any right is enough, or `observe`. */
+ * RIGHTS_ALL, any right is enough, or `observe`. With a text, it is a denial and leaves an event. */
 bool rights_lack(const struct session *s, unsigned right, const char *mailbox, char text[ERR_DETAIL_BYTES]);
+/* The same for publishing through an exchange ("": none). ERR_NOT_FOUND: the mailbox is not bound to it. */
+enum err rights_publish(const struct session *s, const char *exchange, const char *mailbox,
+                        char text[ERR_DETAIL_BYTES]);
+/* The same for reading a temporary mailbox. owner: as the client has sent it. */
+bool rights_not_owner(const struct session *s, const struct map_mailbox *box, ProtobufCBinaryData owner,
+                      char text[ERR_DETAIL_BYTES]);
+/* The owner of a temporary mailbox, for shards; empty: it has none. */
+ProtobufCBinaryData rights_owner(const struct map_mailbox *box, uint8_t out[CONSUMER_ID_BYTES]);
+/* The settings for clients, without the owner's id. Strings point into the map. */
+void rights_show_settings(const struct map_mailbox *box, Mr__Settings *out);
+/* Completes the settings of a request in place, before rights_refuse. False: it needs a missing mailbox. */
+bool rights_complete(const struct session *s, const Mr__Request *m);
 /* The same for a request. */
-bool rights_refuse(const struct session *s, const Mr__Request *m, char text[ERR_DETAIL_BYTES]);
+bool rights_refuse(struct session *s, const Mr__Request *m, char text[ERR_DETAIL_BYTES]);
 /* Removes what the session may not see from the controller's response, except from a list of mailboxes. */
 void rights_filter(const struct session *s, Mr__Response *m);
 /* The consumer id for shards: a hash of the client's id and the user. */
@@ -315,6 +380,22 @@ void rights_set_users(struct gateway *g, const void *table, size_t size);
 /* Closes the session if its key has expired. */
 void rights_scan(struct session *s);
 
+/* ---- routes.c: the table of exchanges ---- */
+void routes_follow_map(struct gateway *g, const Mr__Map *m);
+void routes_confirm(struct gateway *g, uint64_t confirm); /* Map.confirm; 0: only check the waiting ones */
+/* Replaces the table in a response by what the session may see. The new bytes belong to `out`. */
+void routes_filter(const struct session *s, Mr__Response *m, struct encoder *out);
+
+/* ---- fetch.c ---- */
+void fetch_begin(struct session *s, struct consumer *c, uint32_t most);
+void fetch_continue(struct gateway *g, struct consumer *c);
+void fetch_drained(struct gateway *g, struct consumer *c, uint32_t partition, uint64_t ready);
+
+/* ---- settle.c ---- */
+void settle_leader_found(struct gateway *g, const struct map_partition *p);
+void settle_mailbox_removed(struct gateway *g, const struct map_mailbox *box);
+void settle_retry(struct gateway *g);
+
 /* ---- publish.c ---- */
 void publish_turn(struct gateway *g);
 void publish_tick(struct gateway *g);
@@ -324,6 +405,9 @@ void publish_quarantined(struct gateway *g, const struct map_partition *p);
 void on_publish_retry(struct loop_timer *timer);
 
 /* ---- consume.c ---- */
+struct consumer *session_consumer(const struct session *s, uint32_t handle);
+/* Completes the frame and sends it. False: the partition has no leader. */
+bool consume_lend(struct gateway *g, const struct part *part, Mr__Lend *m);
 /* Attaches all consumers that are not attached, and sends the waiting settlements. */
 void consume_leader_found(struct gateway *g, struct map_partition *p);
 void consume_leader_lost(struct gateway *g, struct map_partition *p);

@@ -17,6 +17,7 @@
 #include "base/counters.h"
 #include "base/log.h"
 #include "base/login.h"
+#include "base/password.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
 #include "wire/refusal.h"
@@ -144,7 +145,7 @@ static void on_refusal(struct loop_timer *timer) {
     if (e == ERR_OK)
         send_welcome(s, s->hello);
     else if (e != ERR_CLOSED)
-        refuse(s, e);
+        refuse(s, s->salt_unsure ? ERR_UNAVAILABLE : e);
     free_hello(s);
 }
 
@@ -173,6 +174,22 @@ void greeting_reply(struct session *s) {
     }
     s->refusal.fire = on_refusal;
     loop_timer_start(g->loop, &s->refusal, now + wait);
+}
+
+void on_login_ask(void *ctx, struct link *link, const void *header, struct body *body) {
+    struct session *s = ctx;
+    const struct gateway *g = s->gateway;
+    const Mr__LoginAsk *m = header;
+    uint8_t salt[PASSWORD_SALT_BYTES];
+    if (link_queued_bytes(link) > HELLO_BYTES_MAX) {
+        link_refuse(link, ERR_PROTOCOL, "too many LOGIN_ASK");
+    } else if (!g->map.known) {
+        session_end(s, ERR_UNAVAILABLE, TEXT_CATCHING_UP);
+    } else {
+        s->salt_unsure = map_lacks(&g->map) != ERR_NOT_FOUND;
+        password_salt(&g->users, m->user, g->cluster_id, salt);
+        SEND(link, login_terms, .salt = {sizeof salt, salt});
+    }
 }
 
 void on_hello(void *ctx, struct link *link, const void *header, struct body *body) {

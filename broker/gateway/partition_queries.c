@@ -48,8 +48,6 @@ static void query_free(struct gateway *g, struct partition_query *q) {
         if (q->parts[i].show)
             mr__partition_show__free_unpacked(q->parts[i].show, NULL);
     HASH_DEL(g->queries, q);
-    if (q->kind == QUERY_PEEK)
-        free(q->peek.subscription);
     free(q->parts);
     free(q);
 }
@@ -69,18 +67,21 @@ static void send_query(struct gateway *g, struct partition_query *q, const struc
     struct query_part *part = &q->parts[p->number];
     struct shard_link *l = part->state == QUERY_WAITING ? query_target(g, q, p) : NULL;
     enum err e;
-    if (!l)
+    if (!l || (q->kind == QUERY_PEEK && l->peeks >= SHARD_PEEKS_MAX))
         return;
     if (q->kind != QUERY_PURGE) {
         Mr__ShowPartition m = MR__SHOW_PARTITION__INIT;
         m.request = q->number;
         m.partition = p->id;
         m.peek = q->kind == QUERY_PEEK ? &q->peek : NULL;
+        m.touch = q->kind == QUERY_RESOLVE;
         e = frame_send_show_partition(l->link, &m, NULL, 0);
+        l->peeks += e == ERR_OK && m.peek && link_level(l->link) >= LEVEL_PARTITIONS;
     } else {
         Mr__PurgePartition m = MR__PURGE_PARTITION__INIT;
         m.request = q->number;
         m.partition = p->id;
+        m.ready_of = q->subscription;
         e = frame_send_purge_partition(l->link, &m, NULL, 0);
     }
     if (e == ERR_OK)
@@ -93,7 +94,7 @@ static void send_queries(struct gateway *g, struct partition_query *q, const str
 }
 
 static void begin_query(struct session *s, const Mr__Request *m, enum query_kind kind,
-                        const struct map_mailbox *box, usec_t deadline) {
+                        const struct map_mailbox *box, const char *subscription, usec_t deadline) {
     struct gateway *g = s->gateway;
     struct partition_query *q = xcalloc(1, sizeof *q);
     usec_t show_deadline = loop_now(g->loop) + SHOW_TIMEOUT_US;
@@ -102,16 +103,19 @@ static void begin_query(struct session *s, const Mr__Request *m, enum query_kind
     q->session = s->number;
     q->client_request = m->request;
     q->mailbox = box->id;
-    q->deadline = kind != QUERY_PURGE && show_deadline < deadline ? show_deadline : deadline;
+    q->deadline = kind != QUERY_PURGE && kind != QUERY_PEEK && show_deadline < deadline ? show_deadline : deadline;
     q->count = q->left = box->partition_count;
     q->parts = xcalloc(q->count, sizeof *q->parts);
+    name_copy(q->subscription, subscription);
     if (kind == QUERY_PEEK) {
         q->peek = *m->mailbox_peek;
         q->peek.name = (char *)(uintptr_t)protobuf_c_empty_string;
-        q->peek.subscription = xstrdup(m->mailbox_peek->subscription);
-        for (size_t i = 0; i < q->count; i++)
-            q->parts[i].state = i == q->peek.partition ? QUERY_WAITING : QUERY_DONE;
+        q->peek.base.n_unknown_fields = 0;
+        q->peek.subscription = q->subscription;
+        q->peek.owner = rights_owner(box, q->owner);
     }
+    for (size_t i = 0; (kind == QUERY_PEEK || kind == QUERY_RESOLVE) && i < q->count; i++)
+        q->parts[i].state = i == q->peek.partition ? QUERY_WAITING : QUERY_DONE;
     if (kind == QUERY_PURGE && s->user[0]) /* the controller logs all other changes */
         log_event(LOG_INFO, EVENT_ADMINISTRATION, box->name, "user %s: mailbox purge %s", s->user, box->name);
     s->requests++;
@@ -119,19 +123,60 @@ static void begin_query(struct session *s, const Mr__Request *m, enum query_kind
     send_queries(g, q, box);
 }
 
-static void on_query(struct session *s, const Mr__Request *m, enum query_kind kind, const char *name,
+/* box NULL: it is missing. */
+static void reply_resolved(const struct session *s, uint64_t request, const struct map_mailbox *box,
+                           const char *mailbox, const char *subscription) {
+    Mr__Resolved resolved = MR__RESOLVED__INIT;
+    Mr__Settings settings;
+    resolved.mailbox = (char *)(uintptr_t)mailbox;
+    resolved.subscription = (char *)(uintptr_t)subscription;
+    if (box) {
+        rights_show_settings(box, &settings);
+        resolved.id = box->id;
+        resolved.settings = &settings;
+    }
+    SEND(s->link, response, .request = request, .what_case = MR__RESPONSE__WHAT_RESOLVED, .resolved = &resolved);
+}
+
+static void on_query(struct session *s, const Mr__Request *m, enum query_kind kind, const char *address,
                      usec_t deadline) {
     struct gateway *g = s->gateway;
     char text[ERR_DETAIL_BYTES];
-    const char *subscription = kind == QUERY_PEEK ? m->mailbox_peek->subscription : NULL;
-    enum err missing = map_missing(&g->map, name, subscription, text);
-    const struct map_mailbox *box = missing ? NULL : map_find(&g->map, name);
-    if (box && kind == QUERY_PEEK && m->mailbox_peek->partition >= box->partition_count)
+    struct map_resolved name;
+    const Mr__MailboxPeek *peek = kind == QUERY_PEEK ? m->mailbox_peek : NULL;
+    bool of_ready = m->what_case == MR__REQUEST__WHAT_MAILBOX_PURGE_READY;
+    const struct map_mailbox *box = map_resolve(&g->map, address, &name);
+    const char *subscription = peek                                ? peek->subscription
+                               : of_ready && !name.subscription[0] ? "default"
+                                                                   : name.subscription;
+    /* the other requests take no address: their right was checked on the text as it is */
+    enum err code = map_missing(&g->map, of_ready || kind == QUERY_RESOLVE ? name.mailbox : address,
+                                of_ready || (peek && !peek->scheduled && !peek->stored) ? subscription : NULL, text);
+    if (code && session_park(s, NULL, &code, text))
+        return;
+    if (!code && peek && rights_not_owner(s, box, peek->owner, text))
+        code = ERR_DENIED;
+    /* only its leader knows whether a mailbox with a lifetime has just ended */
+    if (kind == QUERY_RESOLVE && (code ? code == ERR_NOT_FOUND : !settings_have_lifetime(&box->settings)))
+        reply_resolved(s, m->request, box, name.mailbox, subscription);
+    else if (code)
+        request_reply(g, s->number, m->request, code, text);
+    else if (peek && peek->partition >= box->partition_count)
         request_reply(g, s->number, m->request, ERR_INVALID, "the mailbox has no such partition");
-    else if (box)
-        begin_query(s, m, kind, box, deadline);
-    else if (!session_park(s, NULL))
-        request_reply(g, s->number, m->request, missing, text);
+    else
+        begin_query(s, m, kind, box, subscription, deadline);
+}
+
+/* Older controllers and shards would ignore parts of such a request. */
+static bool needs_jobs(const Mr__Request *m) {
+    const Mr__Settings *given = m->what_case == MR__REQUEST__WHAT_MAILBOX_CREATE   ? m->mailbox_create->settings
+                                : m->what_case == MR__REQUEST__WHAT_MAILBOX_UPDATE ? m->mailbox_update->settings
+                                                                                   : NULL;
+    struct mailbox_settings settings;
+    if (m->what_case == MR__REQUEST__WHAT_MAILBOX_PEEK)
+        return m->mailbox_peek->scheduled || m->mailbox_peek->stored || m->mailbox_peek->whole;
+    return m->what_case == MR__REQUEST__WHAT_MAILBOX_PURGE_READY ||
+           (given && settings_read_message(given, &settings) && settings_level(&settings) >= LEVEL_JOBS);
 }
 
 void on_request(void *ctx, struct link *link, const void *header, struct body *body) {
@@ -141,7 +186,15 @@ void on_request(void *ctx, struct link *link, const void *header, struct body *b
     usec_t deadline =
         loop_now(s->gateway->loop) + (left < REQUEST_DEADLINE_MAX_US ? left : REQUEST_DEADLINE_MAX_US);
     char text[ERR_DETAIL_BYTES];
-    if (s->requests >= SESSION_REQUESTS_MAX)
+    enum err code = needs_jobs(m) ? gateway_has_jobs(s->gateway, "this request or one of its settings", text) : ERR_OK;
+    if (!code && !rights_complete(s, m)) {
+        code = map_missing(&s->gateway->map, m->mailbox_update->name, NULL, text);
+        if (session_park(s, NULL, &code, text))
+            return;
+    }
+    if (code)
+        request_reply(s->gateway, s->number, m->request, code, text);
+    else if (s->requests >= SESSION_REQUESTS_MAX)
         request_reply(s->gateway, s->number, m->request, ERR_BUSY,
                       "too many requests in progress in this session");
     else if (m->what_case == MR__REQUEST__WHAT__NOT_SET)
@@ -154,6 +207,10 @@ void on_request(void *ctx, struct link *link, const void *header, struct body *b
         on_query(s, m, QUERY_PURGE, m->mailbox_purge->name, deadline);
     else if (m->what_case == MR__REQUEST__WHAT_MAILBOX_PEEK)
         on_query(s, m, QUERY_PEEK, m->mailbox_peek->name, deadline);
+    else if (m->what_case == MR__REQUEST__WHAT_MAILBOX_PURGE_READY)
+        on_query(s, m, QUERY_PURGE, m->mailbox_purge_ready->name, deadline);
+    else if (m->what_case == MR__REQUEST__WHAT_MAILBOX_RESOLVE)
+        on_query(s, m, QUERY_RESOLVE, m->mailbox_resolve->name, deadline);
     else if (m->what_case == MR__REQUEST__WHAT_STATS)
         stats_begin(s, m, deadline);
     else
@@ -245,11 +302,12 @@ static void reply_show(struct gateway *g, struct partition_query *q, const struc
     Mr__MailboxShow show = MR__MAILBOX_SHOW__INIT;
     Mr__Settings settings;
     Mr__PartitionShow *parts = xcalloc(q->count, sizeof *parts);
-    settings_fill_message(&box->settings, &settings);
+    rights_show_settings(box, &settings);
     m.request = q->client_request;
     m.mailbox_show = &show;
     show.name = (char *)(uintptr_t)box->name;
     show.settings = &settings;
+    show.no_observe = s && !s->rights.all && !s->rights.observe;
     show.partitions = xcalloc(q->count, sizeof *show.partitions);
     for (size_t i = 0; i < q->count; i++) {
         merge(g, box->partitions[i], &q->parts[i], &parts[i]);
@@ -270,12 +328,19 @@ static void reply_purge(struct gateway *g, const struct partition_query *q) {
     snprintf(text, sizeof text,
              "only %zu of %zu partitions were purged in time; the others have no leader or did not reply",
              q->count - q->left, q->count);
-    request_reply(g, q->session, q->client_request, q->left ? ERR_TIMEOUT : ERR_OK, q->left ? text : "");
+    if (q->left)
+        request_reply(g, q->session, q->client_request, ERR_TIMEOUT, text);
+    else
+        SEND(sessions_find(g, q->session)->link, response, .request = q->client_request, .purged = q->purged);
 }
 
 static void finish_query(struct gateway *g, struct partition_query *q) {
     const struct map_mailbox *box = map_find_id(&g->map, q->mailbox);
-    if (!box)
+    if (q->kind == QUERY_RESOLVE && (!box || q->ended)) /* the client asks again */
+        request_reply(g, q->session, q->client_request, ERR_UNAVAILABLE, "the mailbox is being deleted");
+    else if (q->kind == QUERY_RESOLVE)
+        reply_resolved(sessions_find(g, q->session), q->client_request, box, box->name, q->subscription);
+    else if (!box)
         request_reply(g, q->session, q->client_request, map_lacks(&g->map), TEXT_MAILBOX_DELETED);
     else if (q->kind == QUERY_SHOW)
         reply_show(g, q, box);
@@ -325,20 +390,27 @@ static void reply_peek(struct gateway *g, struct partition_query *q, const Mr__S
     m.next = reply->next;
     for (size_t i = 0; i < m.n_peeked; i++)
         m.peeked[i]->partition = q->peek.partition;
-    if (s)
-        frame_send_response(s->link, &m, NULL, 0);
+    if (s && frame_send_response(s->link, &m, NULL, 0) == ERR_TOO_LARGE)
+        request_reply(g, q->session, q->client_request, ERR_TOO_LARGE, TEXT_LARGE_REPLY);
     query_free(g, q);
 }
 
 void on_show_partition_reply(void *ctx, struct link *link, const void *header, struct body *body) {
-    struct gateway *g = ((struct shard_link *)ctx)->gateway;
+    struct shard_link *l = ctx;
+    struct gateway *g = l->gateway;
     const Mr__ShowPartitionReply *m = header;
+    l->peeks -= m->knows_peek && l->peeks;
     struct partition_query *q;
     struct query_part *part = find_part(g, m->request, m->partition, &q);
     if (!part)
         return;
     if (q->kind == QUERY_PEEK && err_advice((int)m->code) != ERR_ADVICE_RETRY) {
         reply_peek(g, q, m);
+        return;
+    }
+    if (q->kind == QUERY_RESOLVE && err_advice((int)m->code) != ERR_ADVICE_RETRY) {
+        q->ended = m->code == ERR_NOT_FOUND;
+        finish_query(g, q);
         return;
     }
     if (m->show) {
@@ -360,6 +432,7 @@ void on_purge_partition_reply(void *ctx, struct link *link, const void *header, 
     if (!part)
         return;
     if (m->code == ERR_OK) {
+        q->purged += m->purged;
         part_done(g, q, part);
     } else if (err_advice((int)m->code) == ERR_ADVICE_RETRY) {
         part->state = QUERY_WAITING;

@@ -11,15 +11,17 @@
 #include "base/codec.h"
 #include "base/counters.h"
 #include "base/log.h"
+#include "base/xalloc.h"
 #include "gateway/gateway_private.h"
 #include "proto/batch.h"
 
 static_assert(CONFIG_MESSAGE_BYTES_MAX + (1 << 20) <= FRAME_BYTES_DEFAULT, "a message fits into a frame");
 
 #define TEXT_GATEWAY_FULL "too many messages without a receipt on this gateway"
+#define PUBLISH_BUSY_US   (1 * USEC_S) /* then the client learns why the leader is busy, and retries itself */
 
 /* Offsets in the fixed header of a batch (proto/batch.h). */
-enum { BATCH_SIZE_AT = 24, BATCH_MAGIC_AT = 32, BATCH_FLAGS_AT = 35, BATCH_COUNT_AT = 36 };
+enum { BATCH_SIZE_AT = 24, BATCH_MAGIC_AT = 32, BATCH_VERSION_AT = 34, BATCH_FLAGS_AT = 35, BATCH_COUNT_AT = 36 };
 
 /* The number of messages, from the batch's header. Only the shard verifies it. */
 static uint64_t messages_in(const struct body *batch) {
@@ -50,7 +52,8 @@ static const char *batch_error(const struct body *body) {
 /* NULL: within the limits. */
 static const char *limit_error(const struct session *s, size_t size, enum err *code) {
     const struct gateway *g = s->gateway;
-    *code = ERR_NO_MEMORY;
+    /* to a newer client, NO_MEMORY means that no attempt was stored, which only the leader knows */
+    *code = link_level(s->link) < LEVEL_JOBS ? ERR_NO_MEMORY : ERR_BUSY;
     if (g->inflight.bytes + g->parked_bytes + size > g->publish_bytes) {
         log_event(LOG_WARN, EVENT_LIMIT_REACHED, "memory",
                   "publishes are refused: messages without a receipt have reached this node's memory limit");
@@ -62,10 +65,25 @@ static const char *limit_error(const struct session *s, size_t size, enum err *c
     return NULL;
 }
 
+/* The leader need no longer remember a producer that has closed. Nothing depends on this frame. */
+static void producer_ended(struct session *s, const Mr__Publish *m, const struct map_partition *p) {
+    struct shard_link *l = p ? shards_leader(s->gateway, p) : NULL;
+    if (l && link_level(l->link) >= LEVEL_JOBS && m->last_of.len == sizeof(struct producer_id) &&
+        rights_publish(s, m->exchange, p->mailbox->name, NULL) == ERR_OK)
+        SEND(l->link, shard_publish, .partition = p->id, .ended_producer = m->last_of);
+}
+
 void on_publish(void *ctx, struct link *link, const void *header, struct body *body) {
     struct session *s = ctx;
     struct gateway *g = s->gateway;
     const Mr__Publish *m = header;
+    struct map_mailbox *box = session_mailbox(s, m->mailbox_id);
+    struct map_partition *p =
+        box && m->partition < box->partition_count ? box->partitions[m->partition] : NULL;
+    if (m->last_of.len) {
+        producer_ended(s, m, p);
+        return;
+    }
     enum err code = ERR_INVALID;
     const char *error = batch_error(body);
     /* leaders never forget the producer of a dead letter, so clients must not create such producers */
@@ -81,21 +99,16 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
         refuse(s, m->request, body, code, error, 0);
         return;
     }
-    struct map_mailbox *box = map_find_id(&g->map, m->mailbox_id);
-    struct map_partition *p =
-        box && m->partition < box->partition_count ? box->partitions[m->partition] : NULL;
-    if (!p) {
-        if (!box || m->partition < box->partition_count)
-            if (session_park(s, body))
-                return;
-        code = s->last_try ? map_lacks(&g->map) : ERR_UNAVAILABLE;
-        refuse(s, m->request, body, code,
-               code == ERR_NOT_FOUND ? "mailbox or partition not found" : TEXT_CATCHING_UP, 0);
-        return;
-    }
     char text[ERR_DETAIL_BYTES];
-    if (rights_lack(s, RIGHT_PUBLISH, box->name, text)) {
-        refuse(s, m->request, body, ERR_DENIED, text, 0);
+    code = p ? rights_publish(s, m->exchange, box->name, text) : map_lacks(&g->map);
+    if (!p)
+        snprintf(text, sizeof text, code == ERR_NOT_FOUND ? "mailbox or partition not found" : TEXT_CATCHING_UP);
+    if (!p && session_park(s, body, &code, text))
+        return;
+    if (!code && body->data[BATCH_VERSION_AT] == BATCH_VERSION_ATTRIBUTES)
+        code = gateway_has_jobs(g, "delay, priority, ttl and id", text);
+    if (code) {
+        refuse(s, m->request, body, code, text, 0);
         return;
     }
     if (map_quarantined(p)) {
@@ -152,6 +165,9 @@ static void handle_receipt(struct gateway *g, const Mr__Receipt *r) {
         struct publish_result *result = session_add_result(s, p->request);
         result->base_offset = r->base_offset;
         result->duplicate = r->duplicate;
+        result->known_count = r->n_known;
+        if (r->n_known)
+            result->known = memcpy(xcalloc(r->n_known, sizeof *r->known), r->known, r->n_known * sizeof *r->known);
         counters_time(HISTOGRAM_receipt_seconds, age, messages_in(p->body));
     } else {
         send_forward_reply(g, p->owner, p->request, ERR_OK, "");
@@ -174,7 +190,8 @@ static void handle_refused(struct gateway *g, const Mr__Refused *r) {
     struct publish *p = inflight_find(&g->inflight, r->request);
     if (!p)
         return;
-    if (!inflight_refused(&g->inflight, p, (enum err)r->code, loop_now(g->loop))) {
+    bool long_busy = r->code == ERR_BUSY && inflight_age(p, loop_now(g->loop)) > PUBLISH_BUSY_US;
+    if (long_busy || !inflight_refused(&g->inflight, p, (enum err)r->code, loop_now(g->loop))) {
         fail_publish(g, p, (enum err)r->code, r->text, r->last);
         return;
     }
@@ -235,7 +252,8 @@ void on_forward_publish(void *ctx, struct link *link, const void *header, struct
     struct gateway *g = l->gateway;
     const Mr__ForwardPublish *m = header;
     const char *error = batch_error(body);
-    struct map_mailbox *box = map_find(&g->map, m->mailbox);
+    struct map_resolved name;
+    struct map_mailbox *box = map_resolve(&g->map, m->mailbox, &name);
     /* the mailbox may have been recreated with fewer partitions */
     uint32_t number = box && box->partition_count ? m->partition % box->partition_count : 0;
     if (error)

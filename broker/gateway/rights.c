@@ -8,6 +8,7 @@
  */
 #include <assert.h>
 #include <sodium.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,6 +19,8 @@
 #include "base/login.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
+
+enum { DEAD_LETTER_FIELDS = SETTINGS_DEAD_LETTER | SETTINGS_DEAD_LETTER_EXCHANGE | SETTINGS_DEAD_LETTER_KEY };
 
 /* ---- logins ---- */
 
@@ -79,78 +82,280 @@ enum err rights_login(struct session *s, const Mr__Login *login) {
 
 /* ---- mailboxes ---- */
 
-bool rights_lack(const struct session *s, unsigned right, const char *mailbox, char text[ERR_DETAIL_BYTES]) {
-    static const char *const words[] = {[RIGHT_PUBLISH] = "publish to",
-                                        [RIGHT_CONSUME] = "consume from",
-                                        [RIGHT_MANAGE] = "manage",
-                                        [RIGHTS_ALL] = "see"};
-    const struct rights *r = &s->rights;
-    if (r->all || (r->user && user_may(r->user, right, mailbox)) || (right == RIGHTS_ALL && r->observe))
-        return false;
-    if (text)
-        snprintf(text, ERR_DETAIL_BYTES, "user '%.80s' may not %s mailbox '%.128s'", s->user, words[right],
-                 mailbox);
+/* Always true. Without `text`, it was only a question. The event's subject is the user, so that one user cannot
+ * displace the events of others. */
+__attribute__((format(printf, 3, 4))) static bool deny(const struct session *s, char text[ERR_DETAIL_BYTES],
+                                                       const char *format, ...) {
+    va_list args;
+    if (!text)
+        return true;
+    int used = snprintf(text, ERR_DETAIL_BYTES, "user '%.64s' may not ", s->user[0] ? s->user : USER_ANONYMOUS);
+    va_start(args, format);
+    vsnprintf(text + used, ERR_DETAIL_BYTES - (size_t)used, format, args);
+    va_end(args);
+    log_event(LOG_WARN, EVENT_DENIED, s->user, "denied %s%sfrom %s: %s", s->action ? s->action : "",
+              s->action ? " " : "",
+              link_peer(s->link), text);
     return true;
 }
 
-/* Otherwise a user could publish to any mailbox, by naming it as the dead-letter mailbox of another one. */
-static bool dead_letter_lacks(const struct session *s, const Mr__Settings *settings,
-                              char text[ERR_DETAIL_BYTES]) {
-    return settings && settings->dead_letter[0] && rights_lack(s, RIGHT_PUBLISH, settings->dead_letter, text);
+static bool has(const struct session *s, unsigned right, const char *name) {
+    const struct rights *r = &s->rights;
+    return r->all || (r->user && user_may(r->user, right, name)) || (right == RIGHTS_ALL && r->observe);
 }
 
-static bool lacks(const struct session *s, bool has, const char *right, char text[ERR_DETAIL_BYTES]) {
-    if (!has)
-        snprintf(text, ERR_DETAIL_BYTES, "user '%.80s' may not do this: the right '%s' is required", s->user,
-                 right);
-    return !has;
+static const char *const verbs[] = {[RIGHT_PUBLISH] = "publish to",
+                                    [RIGHT_CONSUME] = "consume from",
+                                    [RIGHT_MANAGE] = "manage",
+                                    [RIGHT_CONSUME | RIGHT_MANAGE] = "consume from or manage",
+                                    [RIGHTS_ALL] = "see"};
+
+bool rights_lack(const struct session *s, unsigned right, const char *mailbox, char text[ERR_DETAIL_BYTES]) {
+    return !has(s, right, mailbox) && deny(s, text, "%s mailbox '%.128s'", verbs[right], mailbox);
+}
+
+static bool lacks(const struct session *s, bool granted, const char *right, char text[ERR_DETAIL_BYTES]) {
+    return !granted && deny(s, text, "do this: the right '%s' is required", right);
+}
+
+/* Only its owner or an administrator changes a temporary mailbox. Others could read its messages by replacing
+ * it, or through its dead letters. */
+static bool manage_lacks(const struct session *s, const char *mailbox, char text[ERR_DETAIL_BYTES]) {
+    const struct gateway *g = s->gateway;
+    const struct map_mailbox *box = map_find(&g->map, mailbox);
+    uint8_t id[CONSUMER_ID_BYTES];
+    if (rights_lack(s, RIGHT_MANAGE, mailbox, text))
+        return true;
+    if (s->rights.all || !box || !rights_owner(box, id).len)
+        return false;
+    const struct group *group = consumers_group(&g->consumers, box->id, "default");
+    const struct consumer *owner = group ? consumers_find(&g->consumers, group, id) : NULL;
+    return (!owner || owner->session != s->number) &&
+           deny(s, text, "change mailbox '%s': it belongs to another connection", box->name);
+}
+
+/* ---- exchanges ---- */
+
+static bool exchange_lacks(const struct session *s, unsigned right, const char *name, char text[ERR_DETAIL_BYTES]) {
+    return !has(s, right, name) && deny(s, text, "%s exchange '%.128s'", verbs[right], name);
+}
+
+enum err rights_publish(const struct session *s, const char *exchange, const char *mailbox,
+                        char text[ERR_DETAIL_BYTES]) {
+    if (!exchange[0])
+        return rights_lack(s, RIGHT_PUBLISH, mailbox, text) ? ERR_DENIED : ERR_OK;
+    if (exchange_lacks(s, RIGHT_PUBLISH, exchange, text))
+        return ERR_DENIED;
+    const struct exchange *e = exchanges_find(&s->gateway->exchanges, exchange);
+    struct routes reached = {0};
+    bool bound = false;
+    if (e && e->internal && deny(s, text, "publish to internal exchange '%s'", exchange))
+        return ERR_DENIED;
+    for (size_t i = 0; e && !bound && i < e->count; i++)
+        bound = !e->bindings[i].to_exchange && strcmp(e->bindings[i].mailbox, mailbox) == 0;
+    if (!bound)
+        route_targets(&s->gateway->exchanges, exchange, NULL, &reached);
+    for (size_t i = 0; !bound && i < reached.count; i++)
+        bound = strcmp(reached.items[i].mailbox, mailbox) == 0;
+    routes_free(&reached);
+    if (!bound && text)
+        snprintf(text, ERR_DETAIL_BYTES, "mailbox '%.100s' is not bound to exchange '%.100s'", mailbox, exchange);
+    return bound ? ERR_OK : map_lacks(&s->gateway->map);
+}
+
+/* Release 0.1 asked for no right on the exchange. What its users have set up goes on working. */
+static bool binding_is_inherited(const struct session *s, const struct exchange_change *c) {
+    const struct user *u = s->rights.user;
+    return !s->gateway->map.level || (c->action == EXCHANGE_BIND && exchanges_bound(&s->gateway->exchanges, c)) ||
+           (u && u->before_jobs && exchange_is_built_in(c->exchange) && !route_prefix_size(c->exchange));
+}
+
+static bool change_lacks(const struct session *s, const Mr__ExchangeChange *m, char text[ERR_DETAIL_BYTES]) {
+    struct decoder d = decoder_of(m->change.data, m->change.len);
+    struct exchange_change c;
+    if (!exchange_change_decode(&d, &c))
+        return lacks(s, s->rights.all, "admin", text);
+    bool binds = c.action == EXCHANGE_BIND || c.action == EXCHANGE_UNBIND;
+    if (binds && !c.binding.to_exchange)
+        return manage_lacks(s, c.binding.mailbox, text) ||
+               (!binding_is_inherited(s, &c) && exchange_lacks(s, RIGHT_CONSUME | RIGHT_MANAGE, c.exchange, text));
+    const char *other = binds ? c.binding.mailbox : c.alternate;
+    return exchange_lacks(s, RIGHT_MANAGE, c.exchange, text) ||
+           (other[0] && exchange_lacks(s, RIGHT_MANAGE, other, text));
+}
+
+/* Otherwise a user could publish to any mailbox, by sending the dead letters of another one there. */
+static bool dead_letter_lacks(const struct session *s, const Mr__Settings *settings, uint32_t fields,
+                              char text[ERR_DETAIL_BYTES]) {
+    char target[ROUTE_ADDRESS_BYTES];
+    struct map_resolved name;
+    struct queue_names names;
+    if (!settings)
+        return false;
+    if (fields & SETTINGS_DEAD_LETTER && settings->dead_letter[0] &&
+        rights_lack(s, RIGHT_PUBLISH, settings->dead_letter, text))
+        return true;
+    const char *exchange = settings->dead_letter_exchange;
+    if (!(fields & SETTINGS_DEAD_LETTER_EXCHANGE) || !exchange[0])
+        return false;
+    if (!route_is_default(exchange))
+        return exchange_lacks(s, RIGHT_PUBLISH, exchange, text);
+    if (!route_default_target(exchange, settings->dead_letter_key, target)) {
+        snprintf(target, sizeof target, "%.*s*", (int)route_prefix_size(exchange), exchange);
+        return !has(s, RIGHT_PUBLISH, target) &&
+               deny(s, text, "publish to '%s', so dead letters to the default exchange need a routing key", target);
+    }
+    map_resolve(&s->gateway->map, target, &name);
+    return rights_lack(s, RIGHT_PUBLISH, name.mailbox, text) ||
+           (route_candidates(target, &names) && names.older[0] && rights_lack(s, RIGHT_PUBLISH, names.older, text));
+}
+
+/* ---- temporary mailboxes ---- */
+
+static bool id_parse(const char *hex, uint8_t out[CONSUMER_ID_BYTES]) {
+    size_t size = strlen(hex);
+    return size == 2 * CONSUMER_ID_BYTES && sodium_hex2bin(out, CONSUMER_ID_BYTES, hex, size, NULL, NULL, NULL) == 0;
+}
+
+ProtobufCBinaryData rights_owner(const struct map_mailbox *box, uint8_t out[CONSUMER_ID_BYTES]) {
+    return (ProtobufCBinaryData){id_parse(box->settings.owner, out) ? CONSUMER_ID_BYTES : 0, out};
+}
+
+bool rights_not_owner(const struct session *s, const struct map_mailbox *box, ProtobufCBinaryData owner,
+                      char text[ERR_DETAIL_BYTES]) {
+    uint8_t wanted[CONSUMER_ID_BYTES], given[CONSUMER_ID_BYTES];
+    if (!rights_owner(box, wanted).len)
+        return false;
+    if (owner.len == sizeof given) {
+        rights_consumer_id(s, owner.data, given);
+        if (sodium_memcmp(wanted, given, sizeof given) == 0)
+            return false;
+    }
+    return deny(s, text, "read mailbox '%s': it belongs to another connection", box->name);
+}
+
+void rights_show_settings(const struct map_mailbox *box, Mr__Settings *out) {
+    settings_fill_message(&box->settings, out);
+    if (box->settings.owner[0])
+        out->owner = (char *)"00000000000000000000000000000000";
+}
+
+/* A mailbox without a declared name keeps the names of release 0.1, also "vh.HOST.NAME" in the virtual host "/".
+ * So a new one in a virtual host gets a declared name, unless its name may be the escape of another. */
+static void declare_in_host(const struct map *map, char *name, Mr__Settings *settings) {
+    const struct map_mailbox *box = map_find(map, name);
+    char target[ROUTE_ADDRESS_BYTES], *queue = name + route_prefix_size(name);
+    if (queue != name && map->level >= LEVEL_JOBS && !settings->declared_name[0] &&
+        (!box || box->settings.declared_name[0]) && route_default_target(name, queue, target) &&
+        !route_is_address(target))
+        settings->declared_name = queue;
+}
+
+bool rights_complete(const struct session *s, const Mr__Request *m) {
+    const uint32_t pair = SETTINGS_DEAD_LETTER_EXCHANGE | SETTINGS_DEAD_LETTER_KEY;
+    uint8_t id[CONSUMER_ID_BYTES], hashed[CONSUMER_ID_BYTES];
+    Mr__Settings *created = m->what_case == MR__REQUEST__WHAT_MAILBOX_CREATE ? m->mailbox_create->settings : NULL;
+    Mr__MailboxUpdate *u = m->what_case == MR__REQUEST__WHAT_MAILBOX_UPDATE ? m->mailbox_update : NULL;
+    if (created)
+        declare_in_host(&s->gateway->map, m->mailbox_create->name, created);
+    if (created && id_parse(created->owner, id)) {
+        rights_consumer_id(s, id, hashed);
+        sodium_bin2hex(created->owner, 2 * sizeof id + 1, hashed, sizeof hashed);
+    }
+    if (!u || !u->settings || !(u->fields & DEAD_LETTER_FIELDS) || s->rights.all || !has(s, RIGHT_MANAGE, u->name))
+        return true;
+    struct map_mailbox *box = map_find(&s->gateway->map, u->name);
+    if (box && u->fields & pair) { /* exchange and key are checked together, so they are set together */
+        if (!(u->fields & SETTINGS_DEAD_LETTER_EXCHANGE))
+            u->settings->dead_letter_exchange = box->settings.dead_letter_exchange;
+        if (!(u->fields & SETTINGS_DEAD_LETTER_KEY))
+            u->settings->dead_letter_key = box->settings.dead_letter_key;
+        u->fields |= pair;
+    }
+    return box != NULL;
 }
 
 /* ---- requests ---- */
 
-bool rights_refuse(const struct session *s, const Mr__Request *m, char text[ERR_DETAIL_BYTES]) {
+static bool request_lacks(const struct session *s, const Mr__Request *m, char text[ERR_DETAIL_BYTES]) {
+    struct map_resolved name;
     const struct rights *r = &s->rights;
     switch (m->what_case) {
     case MR__REQUEST__WHAT_MAILBOX_CREATE:
         return rights_lack(s, RIGHT_MANAGE, m->mailbox_create->name, text) ||
-               dead_letter_lacks(s, m->mailbox_create->settings, text);
+               dead_letter_lacks(s, m->mailbox_create->settings, DEAD_LETTER_FIELDS, text);
     case MR__REQUEST__WHAT_MAILBOX_UPDATE:
-        return rights_lack(s, RIGHT_MANAGE, m->mailbox_update->name, text) ||
-               (m->mailbox_update->fields & MR__UPDATE_FIELD__UPDATE_DEAD_LETTER &&
-                dead_letter_lacks(s, m->mailbox_update->settings, text));
+        return manage_lacks(s, m->mailbox_update->name, text) ||
+               dead_letter_lacks(s, m->mailbox_update->settings, m->mailbox_update->fields, text);
+    case MR__REQUEST__WHAT_MAILBOX_RESOLVE:
+        map_resolve(&s->gateway->map, m->mailbox_resolve->name, &name);
+        return rights_lack(s, RIGHTS_ALL, name.mailbox, text);
+    case MR__REQUEST__WHAT_MAILBOX_PURGE_READY:
+        map_resolve(&s->gateway->map, m->mailbox_purge_ready->name, &name);
+        return manage_lacks(s, name.mailbox, text);
+    case MR__REQUEST__WHAT_SUBSCRIPTION_PAUSE:
+        return manage_lacks(s, m->subscription_pause->mailbox, text);
     case MR__REQUEST__WHAT_MAILBOX_DELETE:
-        return rights_lack(s, RIGHT_MANAGE, m->mailbox_delete->name, text);
+        return manage_lacks(s, m->mailbox_delete->name, text);
     case MR__REQUEST__WHAT_MAILBOX_PURGE:
-        return rights_lack(s, RIGHT_MANAGE, m->mailbox_purge->name, text);
+        return manage_lacks(s, m->mailbox_purge->name, text);
     case MR__REQUEST__WHAT_SUBSCRIPTION_CREATE:
-        return rights_lack(s, RIGHT_MANAGE, m->subscription_create->mailbox, text);
+        return manage_lacks(s, m->subscription_create->mailbox, text);
     case MR__REQUEST__WHAT_SUBSCRIPTION_DELETE:
-        return rights_lack(s, RIGHT_MANAGE, m->subscription_delete->mailbox, text);
+        return manage_lacks(s, m->subscription_delete->mailbox, text);
     case MR__REQUEST__WHAT_MAILBOX_PEEK:
         return rights_lack(s, RIGHT_CONSUME, m->mailbox_peek->name, text);
     case MR__REQUEST__WHAT_MAILBOX_SHOW:
         return rights_lack(s, RIGHTS_ALL, m->mailbox_show->name, text);
     case MR__REQUEST__WHAT_SUBSCRIPTION_LIST:
         return rights_lack(s, RIGHTS_ALL, m->subscription_list->name, text);
-    case MR__REQUEST__WHAT_EXCHANGE_CHANGE: /* for a binding, the right on the mailbox counts */
-        return rights_lack(s, RIGHT_MANAGE,
-                           m->exchange_change->mailbox[0] ? m->exchange_change->mailbox
-                                                          : m->exchange_change->exchange,
-                           text);
-    case MR__REQUEST__WHAT_EXCHANGE_LIST: /* publishers need the names of the mailboxes behind an exchange */
-        return false;
+    case MR__REQUEST__WHAT_EXCHANGE_CHANGE:
+        return change_lacks(s, m->exchange_change, text);
     /* these replies contain only what the user may see */
+    case MR__REQUEST__WHAT_EXCHANGE_LIST:  /* routes.c */
     case MR__REQUEST__WHAT_MAILBOX_LIST:   /* controller.c */
     case MR__REQUEST__WHAT_STATS:          /* stats.c */
     case MR__REQUEST__WHAT_OPERATION_SHOW: /* rights_filter */
         return false;
     case MR__REQUEST__WHAT_CLUSTER_STATUS:
     case MR__REQUEST__WHAT_NODE_EVENTS:
+    case MR__REQUEST__WHAT_CONNECTION_LIST:
     case MR__REQUEST__WHAT_NODE_DEATHS:
         return lacks(s, r->all || r->observe, "observe", text);
     default:
         return lacks(s, r->all, "admin", text);
     }
+}
+
+/* "mailbox delete orders": the request's field, and its first one if that is a name. */
+static void describe(const Mr__Request *m, char *out, size_t size) {
+    static const char *const changes[] = {"create", "delete", "bind", "unbind"};
+    const ProtobufCMessage *what = &m->mailbox_show->base; /* all members of the union are messages */
+    const ProtobufCFieldDescriptor *first = protobuf_c_message_descriptor_get_field(what->descriptor, 1);
+    const char *object = "";
+    struct exchange_change change;
+    if (first && first->type == PROTOBUF_C_TYPE_STRING)
+        memcpy(&object, (const char *)what + first->offset, sizeof object);
+    snprintf(out, size, "%s%s%s", protobuf_c_message_descriptor_get_field(m->base.descriptor, m->what_case)->name,
+             object[0] ? " " : "", object);
+    for (size_t i = strcspn(out, " "); i-- > 0;)
+        out[i] = out[i] == '_' ? ' ' : out[i];
+    if (m->what_case != MR__REQUEST__WHAT_EXCHANGE_CHANGE)
+        return;
+    struct decoder d = decoder_of(m->exchange_change->change.data, m->exchange_change->change.len);
+    if (exchange_change_decode(&d, &change))
+        snprintf(out, size, "exchange %s %s", changes[change.action], object);
+}
+
+bool rights_refuse(struct session *s, const Mr__Request *m, char text[ERR_DETAIL_BYTES]) {
+    char action[NAME_BYTES_MAX + 32];
+    if (!request_lacks(s, m, NULL))
+        return false;
+    describe(m, action, sizeof action);
+    s->action = action;
+    request_lacks(s, m, text);
+    s->action = NULL;
+    return true;
 }
 
 void rights_filter(const struct session *s, Mr__Response *m) {

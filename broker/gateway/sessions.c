@@ -59,17 +59,18 @@ void on_lookup(void *ctx, struct link *link, const void *header, struct body *bo
     struct session *s = ctx;
     const Mr__Lookup *m = header;
     char text[ERR_DETAIL_BYTES];
-    if (rights_lack(s, RIGHTS_ALL, m->mailbox, text)) { /* also if the mailbox does not exist */
-        frame_send_failure(link, m->request, ERR_DENIED, text);
+    struct map_resolved name;
+    struct map_mailbox *box = map_resolve(&s->gateway->map, m->mailbox, &name);
+    enum err code = m->exchange[0]                                   ? rights_publish(s, m->exchange, name.mailbox, text)
+                    : rights_lack(s, RIGHTS_ALL, name.mailbox, text) ? ERR_DENIED /* also if it does not exist */
+                                                                     : ERR_OK;
+    if (!code)
+        code = map_missing(&s->gateway->map, name.mailbox, NULL, text);
+    if (code) {
+        if (code == ERR_DENIED || !session_park(s, NULL, &code, text))
+            frame_send_failure(link, m->request, code, text);
         return;
     }
-    enum err missing = map_missing(&s->gateway->map, m->mailbox, NULL, text);
-    if (missing) {
-        if (!session_park(s, NULL))
-            frame_send_failure(link, m->request, missing, text);
-        return;
-    }
-    struct map_mailbox *box = map_find(&s->gateway->map, m->mailbox);
     Mr__MailboxInfo info = MR__MAILBOX_INFO__INIT;
     info.request = m->request;
     info.mailbox_id = box->id;
@@ -80,9 +81,28 @@ void on_lookup(void *ctx, struct link *link, const void *header, struct body *bo
     info.durability = box->settings.durability;
     info.loads = loads_of(box);
     info.n_loads = box->partition_count;
-    lookup_of(s, box->id)->version = box->loads_version;
+    /* an unconfirmed map may be outdated; then on_publish decides */
+    info.level = s->gateway->map.confirmed ? s->gateway->map.level : mailroom_level;
+    /* at a limit, the order of publishing decides which messages stay */
+    info.priorities = box->settings.max_messages || box->settings.max_bytes ? 0 : box->settings.priorities;
+    struct lookup *known = lookup_of(s, box->id);
+    known->version = box->loads_version;
+    known->partitions = box->partition_count;
+    name_copy(known->name, box->name);
     frame_send_mailbox_info(link, &info, NULL, 0);
     free(info.loads);
+}
+
+/* A client of release 0.1 does not follow a mailbox that was created again, so the gateway does that for it. */
+struct map_mailbox *session_mailbox(const struct session *s, uint64_t id) {
+    struct map_mailbox *box = map_find_id(&s->gateway->map, id);
+    for (size_t i = 0; !box && link_level(s->link) < LEVEL_JOBS && i < s->lookup_count; i++) {
+        const struct lookup *old = &s->lookups[i];
+        struct map_mailbox *now = old->mailbox == id ? map_find(&s->gateway->map, old->name) : NULL;
+        if (now && now->partition_count == old->partitions && (old->partitions == 1 || now->settings.route != ROUTE_KEY))
+            box = now;
+    }
+    return box;
 }
 
 static void send_loads(struct session *s) {
@@ -122,9 +142,16 @@ struct publish_result *session_add_result(struct session *s, uint64_t request) {
     result->request = request;
     result->base_offset = result->last = 0;
     result->duplicate = false;
+    result->known = NULL;
+    result->known_count = 0;
     result->code = ERR_OK;
     result->text[0] = 0;
     return result;
+}
+
+static void clear_results(struct session *s) {
+    while (s->result_count)
+        free(s->results[--s->result_count].known);
 }
 
 static void send_results(struct session *s) {
@@ -143,6 +170,8 @@ static void send_results(struct session *s) {
             receipt->request = result->request;
             receipt->base_offset = result->base_offset;
             receipt->duplicate = result->duplicate;
+            receipt->known = result->known;
+            receipt->n_known = result->known_count;
         } else {
             Mr__Refused *refusal = &refused[m.n_refused];
             m.refused[m.n_refused++] = refusal;
@@ -158,7 +187,7 @@ static void send_results(struct session *s) {
     free(m.refused);
     free(receipts);
     free(refused);
-    s->result_count = 0;
+    clear_results(s);
 }
 
 void sessions_send_results(struct gateway *g) {
@@ -174,6 +203,7 @@ void sessions_send_results(struct gateway *g) {
 
 static const frame_handler before_welcome[FRAME_TYPES] = {
     [FRAME_HELLO] = on_hello,
+    [FRAME_LOGIN_ASK] = on_login_ask,
     [FRAME_PING] = on_ping,
     [FRAME_PONG] = on_pong,
 };
@@ -183,11 +213,14 @@ static const frame_handler from_client[FRAME_TYPES] = {
     [FRAME_PING] = on_ping, [FRAME_PONG] = on_pong, FRAMES_FROM_CLIENT(X)};
 #undef X
 
-static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
-    struct session *s = ctx;
+void session_handle(struct session *s, const struct frame *frame) {
     s->frame = frame;
-    frame_dispatch(s->greeted ? from_client : before_welcome, s, link, frame);
+    frame_dispatch(s->greeted ? from_client : before_welcome, s, s->link, frame);
     s->frame = NULL;
+}
+
+static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
+    session_handle(ctx, frame);
 }
 
 /* Limits the bytes that wait for slow clients: fewer per session while all together have too many. */
@@ -208,80 +241,14 @@ static void on_drained(void *ctx, struct link *link) {
     session_queue(ctx);
 }
 
-/* ---- frames that wait for the map ---- */
-
-bool session_park(struct session *s, struct body *body) {
-    struct gateway *g = s->gateway;
-    if (s->last_try || !s->frame || s->parked >= SESSION_PARKED_MAX)
-        return false;
-    struct parked *p = xcalloc(1, sizeof *p);
-    p->session = s;
-    p->type = s->frame->type;
-    p->header = body_copy(s->frame->header, s->frame->header_size);
-    p->body = body_keep(body);
-    p->deadline = loop_now(g->loop) + (g->map.confirmed ? SESSION_PARKED_US : SESSION_CONFIRM_US);
-    if (s->park_until && s->park_until < p->deadline)
-        p->deadline = s->park_until;
-    s->parked++;
-    s->parked_bytes += body ? body->size : 0;
-    g->parked_bytes += body ? body->size : 0;
-    DL_APPEND(g->parked, p);
-    return true;
-}
-
-static void unpark(struct gateway *g, struct parked *p) {
-    DL_DELETE(g->parked, p);
-    p->session->parked--;
-    p->session->parked_bytes -= p->body ? p->body->size : 0;
-    g->parked_bytes -= p->body ? p->body->size : 0;
-    body_drop(p->header);
-    body_drop(p->body);
-    free(p);
-}
-
-void sessions_retry_parked(struct gateway *g, bool map_changed) {
-    usec_t now = loop_now(g->loop);
-    size_t n = 0;
-    struct parked *p;
-    DL_COUNT(g->parked, p, n);
-    /* frames that are parked again are appended: do not handle them twice */
-    while (n-- > 0 && g->parked) {
-        p = g->parked;
-        bool last_try = p->deadline <= now;
-        if (!last_try && !map_changed) {
-            DL_DELETE(g->parked, p);
-            DL_APPEND(g->parked, p);
-            continue;
-        }
-        /* handle the frame as if it had just arrived; it may be parked again */
-        struct session *s = p->session;
-        struct body *header = body_keep(p->header), *body = body_keep(p->body);
-        struct frame frame = {
-            .type = p->type, .header = header->data, .header_size = header->size, .body = body};
-        s->park_until = p->deadline;
-        unpark(g, p);
-        if (link_is_open(s->link)) {
-            s->last_try = last_try;
-            on_frame(s, s->link, &frame);
-            s->last_try = false;
-        }
-        s->park_until = 0;
-        body_drop(header);
-        body_drop(body);
-    }
-}
-
 /* ---- start and end ---- */
 
 static void session_free(struct session *s) {
     struct gateway *g = s->gateway;
-    struct parked *p, *tmp;
-    DL_FOREACH_SAFE(g->parked, p, tmp) {
-        if (p->session == s)
-            unpark(g, p);
-    }
+    parked_forget_session(s);
     if (s->has_results)
         LL_DELETE2(g->with_results, s, next_with_results);
+    clear_results(s);
     free(s->results);
     inflight_forget(&g->inflight, s->number);
     pending_acks_forget(&g->pending_acks, s->number);
@@ -311,13 +278,20 @@ static void on_closed(void *ctx, struct link *link, const struct link_end *end) 
 static const struct link_handlers session_handlers = {
     .frame = on_frame, .closed = on_closed, .drained = on_drained, .refusing = frame_say_why};
 
+/* An eighth of the descriptors stays for links to shards, and to tell clients why they are refused. */
+unsigned sessions_limit(const struct gateway *g) {
+    uint64_t fitting = g->config->descriptors_max / 8 * 7;
+    return fitting && fitting < GATEWAY_SESSIONS_MAX ? (unsigned)fitting : GATEWAY_SESSIONS_MAX;
+}
+
 static void on_accepted(void *ctx, struct listener *listener, struct link *link) {
     struct gateway *g = ctx;
-    if (HASH_COUNT(g->sessions) >= GATEWAY_SESSIONS_MAX) {
+    int most = (int)sessions_limit(g);
+    if ((int)HASH_COUNT(g->sessions) >= most) {
         counters_add(COUNTER_sessions_refused, 1);
         log_event(LOG_WARN, EVENT_LIMIT_REACHED, "sessions",
                   "refused the connection from %s: this node has %d clients, which is its limit",
-                  link_peer(link), GATEWAY_SESSIONS_MAX);
+                  link_peer(link), most);
         frame_send_failure(link, 0, ERR_BUSY, "too many sessions on this gateway");
         link_close(link, ERR_BUSY, "too many sessions on this gateway");
         return;
@@ -405,7 +379,8 @@ static void on_refused(void *ctx, struct link *link, const struct link_end *end)
     refusal_report(link, end);
 }
 
-static const struct listener_handlers listener_handlers = {.accepted = on_accepted, .refused = on_refused};
+static const struct listener_handlers listener_handlers = {
+    .accepted = on_accepted, .refused = on_refused, .failed = refusal_report_accept};
 
 bool sessions_open(struct gateway *g, const char *url, struct err_detail *detail) {
     struct listener_options options = {.handlers = &listener_handlers,
@@ -413,6 +388,7 @@ bool sessions_open(struct gateway *g, const char *url, struct err_detail *detail
                                        .link = {.security = security_of_clients(g->options.security),
                                                 .frame_bytes = HELLO_BYTES_MAX,
                                                 .header_bytes = SESSION_HEADER_BYTES_MAX}};
+    options.link.shows_progress = true;
     g->listener = listener_open(g->loop, url, &options, detail);
     if (g->listener)
         snprintf(g->url, sizeof g->url, "%s", listener_url(g->listener));

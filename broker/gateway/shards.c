@@ -81,6 +81,7 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
     }
     dialer_settled(l->dialer);
     l->show_request = 0;
+    l->peeks = 0;
     HASH_FIND(hh, g->by_member, &m->identity->member, sizeof m->identity->member, other);
     if (other) {
         /* the same journal at two addresses: keep the newer connection */
@@ -137,6 +138,7 @@ void on_not_leading(void *ctx, struct link *link, const void *header, struct bod
 void on_partition_loads(void *ctx, struct link *link, const void *header, struct body *body) {
     struct shard_link *l = ctx;
     const Mr__PartitionLoads *m = header;
+    l->gateway->loads_changed = true;
     for (size_t i = 0; i < m->n_loads; i++)
         map_load(&l->gateway->map, m->loads[i]->partition, m->loads[i]->wait_us);
 }
@@ -187,7 +189,7 @@ static void connect_to(struct shard_link *l, const char *url) {
     struct dialer_options options = {
         .handlers = &dialer_handlers,
         .ctx = l,
-        .silent = DIALER_SILENT_USEC,
+        .silent = dialer_silent_for(l->gateway->config->timeout),
         .asks = true,
         .link = {.security = security_of_nodes(l->gateway->options.security),
                  .frame_bytes = FRAME_BYTES_DEFAULT,

@@ -99,6 +99,7 @@ static void add_subscription(Mr__SubscriptionShow *to, const Mr__SubscriptionSho
     to->expired += s->expired;
     to->dropped += s->dropped;
     to->purged += s->purged;
+    to->paused |= s->paused;
     to->delivered += s->delivered;
     to->redelivered += s->redelivered;
     if (s->oldest && (!to->oldest || s->oldest < to->oldest))
@@ -144,6 +145,7 @@ static void add_partition(struct stats_request *r, const struct map_partition *p
     set_worse(&sum->show->reason, show->reason);
     sum->show->messages += show->messages;
     sum->show->bytes += show->bytes;
+    sum->show->scheduled += show->scheduled;
     for (size_t i = 0; i < show->n_subscriptions; i++)
         add_subscription(find_or_add_subscription(sum->show, i, show->subscriptions[i]->name),
                          show->subscriptions[i]);
@@ -182,6 +184,7 @@ static bool fill_mailbox(const struct gateway *g, const struct stats_request *r,
         out->reason = sum->show->reason;
         out->messages = sum->show->messages;
         out->bytes = sum->show->bytes;
+        out->scheduled = sum->show->scheduled;
         out->subscriptions = sum->show->subscriptions;
         out->n_subscriptions = sum->show->n_subscriptions;
     }

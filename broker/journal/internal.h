@@ -20,6 +20,7 @@ struct journal {
     void *executor;
     struct commit_thread *thread; /* NULL: the owner has its own executor */
     uint64_t space_target;
+    uint64_t random;
     uint64_t made_since; /* partitions with this id or a higher one are new; UINT64_MAX: unknown */
 
     struct turn *in_flight, **in_flight_end; /* oldest first */
@@ -50,7 +51,8 @@ enum err journal_read_at(struct store *s, uint64_t identity, struct position at,
                          struct record *header, struct body **out);
 /* Write the records of a tombstone (and its damage); the state is unchanged. */
 void journal_put_drop(struct journal *j, struct partition *p);
-/* Write a checkpoint record for p, with the base and the live list of c. */
-enum err journal_put_checkpoint(struct journal *j, struct partition *p, const struct journal_checkpoint *c);
+/* Write a checkpoint record for p, with the base of c and these live runs. */
+enum err journal_put_checkpoint(struct journal *j, struct partition *p, const struct journal_checkpoint *c,
+                                const struct checkpoint_prefix *runs);
 
 #endif

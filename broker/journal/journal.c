@@ -27,6 +27,7 @@ static void set_up(struct journal *j, const struct journal_options *o) {
     CHECK(o->completed && o->folder);
     j->store.reserve_bytes = o->reserve_bytes;
     j->space_target = o->space_target;
+    j->random = o->random;
     j->execute = o->execute;
     j->executor = o->executor;
     j->hooks = (struct job_hooks){.completed = o->completed, .written = o->written, .ctx = o->ctx};
@@ -124,6 +125,10 @@ uint64_t journal_in_flight(const struct journal *j) {
     return j->in_flight_bytes;
 }
 
+uint64_t journal_unwritten(const struct journal *j) {
+    return j->in_flight_bytes + j->writer.turn->bytes;
+}
+
 void journal_prove(struct journal *j) {
     j->prove_wanted = true;
 }
@@ -142,6 +147,8 @@ enum err journal_open(const struct journal_options *options, struct journal **ou
     *recovered = (struct journal_recovered){0};
     j->store.fatal = opening_failed;
     j->store.ctx = &own;
+    j->store.wait_for_space = options->wait_for_space;
+    j->store.waiter = options->ctx;
     enum err e = store_open(&j->store, options->disk ? options->disk : disk_posix(), options->folder, &own);
     if (e == ERR_OK)
         e = recover(&j->writer, options, recovered, &own);
@@ -152,6 +159,7 @@ enum err journal_open(const struct journal_options *options, struct journal **ou
     }
     j->store.fatal = options->fatal ? options->fatal : exit_on_disk_error;
     j->store.ctx = options->ctx;
+    j->store.wait_for_space = NULL;
     j->writer.turn = turn_new(j->state.ticket);
     if (!j->execute) {
         j->thread = commit_thread_start(&j->store);
@@ -214,6 +222,14 @@ void journal_trust(struct journal *j, uint64_t next) {
         j->made_since = next;
 }
 
+uint64_t journal_trusted(const struct journal *j) {
+    return j->made_since;
+}
+
+uint64_t journal_random(const struct journal *j) {
+    return j->random;
+}
+
 static int by_id(const void *a, const void *b) {
     uint64_t x = (*(struct partition *const *)a)->id, y = (*(struct partition *const *)b)->id;
     return x < y ? -1 : x > y;
@@ -237,10 +253,11 @@ void journal_each(const struct journal *j, void (*each)(void *ctx, const struct 
 
 size_t journal_live(const struct journal *j, uint64_t partition, struct journal_live *out, size_t room) {
     const struct partition *p = partition_find(&j->state, partition);
-    size_t n = p ? p->live.count : 0;
-    n = n < room ? n : room;
-    for (size_t i = 0; i < n; i++)
-        out[i] = (struct journal_live){p->live.items[i].index, p->live.items[i].slot.epoch};
+    size_t n = 0;
+    if (!p)
+        return 0;
+    for (struct live_cursor c = live_from(&p->live, 0); c.slot && n < room; live_next(&p->live, &c))
+        out[n++] = (struct journal_live){c.index, c.epoch};
     return n;
 }
 
@@ -261,12 +278,13 @@ static struct body *in_flight_body(const struct journal *j, struct position at) 
 enum err journal_locate(const struct journal *j, uint64_t partition, uint64_t index,
                         struct journal_location *out) {
     const struct partition *p = partition_find(&j->state, partition);
-    const struct slot *slot = p ? partition_slot(p, index) : NULL;
+    uint64_t epoch = 0;
+    const struct slot *slot = p ? partition_slot(p, index, &epoch) : NULL;
     if (!slot)
         return ERR_NOT_FOUND;
     *out = (struct journal_location){.partition = partition,
                                      .index = index,
-                                     .epoch = slot->epoch,
+                                     .epoch = epoch,
                                      .type = slot->type,
                                      .bytes = slot->bytes,
                                      .segment = slot->segment,
@@ -350,6 +368,15 @@ uint64_t journal_space(const struct journal *j) {
 
 uint64_t journal_reserve(const struct journal *j) {
     return atomic_load(&j->store.reserve);
+}
+
+uint64_t journal_disk_bytes(const struct journal *j) {
+    return atomic_load(&j->store.disk_bytes);
+}
+
+size_t journal_memory(const struct journal *j, uint64_t partition) {
+    const struct partition *p = partition_find(&j->state, partition);
+    return p ? p->count * sizeof *p->entries + live_memory(&p->live) + live_memory(&p->staged) : 0;
 }
 
 bool journal_full(const struct journal *j) {

@@ -53,7 +53,7 @@ struct journal_options {
     uint64_t space_target;  /* if the journal is larger, the oldest segment is copied forward. 0: no target */
     uint8_t batch_type;     /* entries of this type contain messages: they are kept until marked dead. A
                                checkpoint covers all others */
-    uint64_t random;        /* 64 random bits, used for a new journal only */
+    uint64_t random;        /* 64 random bits: the identity of a new journal; see journal_random */
 
     /* This ticket and all before it are synced. Called on the journal's thread. */
     void (*completed)(void *ctx, uint64_t ticket);
@@ -62,6 +62,10 @@ struct journal_options {
     /* The disk failed. Must not return; if it does, nothing is completed any more. NULL: log the error
      * and _exit(JOURNAL_EXIT_STORAGE). */
     void (*fatal)(void *ctx, const char *text);
+    /* journal_open finds no space, not even by deleting the spare: wait a moment, and return true to try
+     * again. NULL: it fails. */
+    bool (*wait_for_space)(void *ctx);
+    void (*opening)(void *ctx); /* journal_open is about to read another segment. May be NULL */
     void *ctx;
 
     /* NULL: use the journal's own thread. Otherwise it gets each job in order, and must call
@@ -73,7 +77,7 @@ struct journal_options {
 
 struct journal_recovered {
     uint64_t identity;        /* of this journal; never changes */
-    uint64_t start;           /* how many times it was opened, from 1; compare it with the metadata */
+    uint64_t start;           /* how many times it was opened, from 1 */
     uint64_t flush;           /* number of the last flush */
     bool created;             /* a new journal in an empty folder */
     bool lost;                /* there was a journal, but nothing can be read: it got a new identity */
@@ -135,6 +139,8 @@ bool journal_suspects(const struct journal *j);
 /* Partitions with the id `next` or a higher one were created after this start, so they cannot have
  * been lost. */
 void journal_trust(struct journal *j, uint64_t next);
+uint64_t journal_trusted(const struct journal *j); /* that id; UINT64_MAX: not known yet */
+uint64_t journal_random(const struct journal *j);  /* from the options: it identifies this start */
 /* Call `each` for every known partition, ascending by id. `each` must not write. */
 void journal_each(const struct journal *j, void (*each)(void *ctx, const struct journal_partition *p),
                   void *ctx);
@@ -191,6 +197,9 @@ struct journal_checkpoint {
      * live, or (with `install`) staged. epoch 0: the one it has; with `install`, set the epoch. */
     const struct journal_live *live;
     size_t live_count;
+    /* If `live` is NULL: reads them from a list of another form, which saves a copy. */
+    struct journal_live (*live_at)(const void *list, size_t i);
+    const void *live_list;
     struct body *body; /* the owner's bytes; NULL: empty */
     /* false: covers the partition's own log; entries after the base stay. true: a leader's snapshot
      * replaces everything. Then the log ends at the base, which can be any index. Live batches are
@@ -228,6 +237,8 @@ void journal_completed(struct journal *j, uint64_t ticket);
 /* The highest completed ticket; the bytes written but not completed. */
 uint64_t journal_synced(const struct journal *j);
 uint64_t journal_in_flight(const struct journal *j);
+/* The same with the open turn: all bytes that wait for the disk in memory. */
+uint64_t journal_unwritten(const struct journal *j);
 /* If something synced is not proven yet, write the next flush even if it is empty. After that,
  * recovery can tell damage from an interrupted write. Call it when idle. */
 void journal_prove(struct journal *j);
@@ -260,8 +271,13 @@ void journal_carry(struct journal *j, uint64_t partition);
  * reserved bytes. journal_full: free space is below the reserve, and has not exceeded it by a quarter
  * since. Then refuse publishes, but continue with settlements. */
 uint64_t journal_space(const struct journal *j);
+void journal_measure(struct journal *j); /* again soon, for an owner that calls journal_reclaim rarely */
 uint64_t journal_reserve(const struct journal *j);
+uint64_t journal_disk_bytes(const struct journal *j); /* the size of the disk */
 bool journal_full(const struct journal *j);
+
+/* Memory for the positions of the partition's entries. */
+size_t journal_memory(const struct journal *j, uint64_t partition);
 
 struct journal_statistics {
     uint64_t segments;

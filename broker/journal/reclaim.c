@@ -30,7 +30,7 @@ enum {
 
 void journal_mark_dead(struct journal *j, uint64_t partition, uint64_t index) {
     struct partition *p = partition_find(&j->state, partition);
-    struct slot *slot = p ? partition_slot(p, index) : NULL;
+    struct slot *slot = p ? partition_slot(p, index, NULL) : NULL;
     if (slot && slot->type == j->state.batch_type)
         slot_kill(&j->state, slot);
 }
@@ -56,15 +56,12 @@ void journal_carry(struct journal *j, uint64_t partition) {
         journal_write_damage(j, partition, 0);
         store_fail(&j->store, e == ERR_IO ? EIO : 0, "read", "checkpoint");
     }
-    struct journal_live *live = xcalloc(p->live.count + 1, sizeof *live);
-    struct journal_checkpoint c = {.base_index = p->base_index,
-                                   .base_epoch = p->base_epoch,
-                                   .live = live,
-                                   .live_count = journal_live(j, partition, live, p->live.count),
-                                   .body = body};
-    CHECK(journal_put_checkpoint(j, p, &c) == ERR_OK);
+    struct journal_checkpoint c = {.base_index = p->base_index, .base_epoch = p->base_epoch, .body = body};
+    struct checkpoint_prefix runs = {0};
+    partition_runs(p, &runs);
+    CHECK(journal_put_checkpoint(j, p, &c, &runs) == ERR_OK);
     body_drop(body);
-    free(live);
+    checkpoint_prefix_free(&runs);
 }
 
 /* ---- partitions that still need a segment ---- */
@@ -178,13 +175,11 @@ static bool is_at(const struct slot *slot, struct position at) {
 static size_t copy_record(struct journal *j, const struct segment *g, const struct scan_item *item) {
     struct position from = {g->number, item->offset};
     struct partition *p = partition_find(&j->state, item->record.partition);
-    struct slot *slot = p ? partition_slot(p, item->record.index) : NULL;
+    struct slot *slot = p ? partition_slot(p, item->record.index, NULL) : NULL;
     struct body *body = NULL;
     struct record r;
-    if (p && !is_at(slot, from)) {
-        struct live_slot *staged = live_find(&p->staged, item->record.index);
-        slot = staged ? &staged->slot : NULL;
-    }
+    if (p && !is_at(slot, from))
+        slot = live_find(&p->staged, item->record.index, NULL);
     if (!is_at(slot, from))
         return 0; /* nothing references this record */
     enum err e = journal_read_at(&j->store, j->writer.identity, from, slot->bytes, &r, &body);
@@ -195,7 +190,7 @@ static size_t copy_record(struct journal *j, const struct segment *g, const stru
         return 0;
     }
     struct record copy = {
-        .kind = RECORD_MOVED, .type = slot->type, .epoch = slot->epoch, .index = item->record.index};
+        .kind = RECORD_MOVED, .type = slot->type, .epoch = r.epoch, .index = item->record.index};
     struct position to = journal_put(j, p, &copy, NULL, 0, body->size ? body : NULL);
     slot_move(&j->state, slot, to.segment, to.offset);
     body_drop(body);
@@ -215,12 +210,12 @@ static void mark_lost(struct journal *j, struct partition *p, uint64_t index, st
 static void report_missing(struct journal *j, uint32_t segment) {
     struct partition *p, *next;
     HASH_ITER(hh, j->state.partitions, p, next) {
-        for (size_t i = 0; i < p->live.count; i++)
-            mark_lost(j, p, p->live.items[i].index, &p->live.items[i].slot, segment);
+        for (struct live_cursor c = live_from(&p->live, 0); c.slot; live_next(&p->live, &c))
+            mark_lost(j, p, c.index, c.slot, segment);
         for (size_t i = 0; i < p->count; i++)
-            mark_lost(j, p, p->base_index + 1 + i, &p->entries[p->first + i], segment);
-        for (size_t i = 0; i < p->staged.count; i++)
-            mark_lost(j, p, p->staged.items[i].index, &p->staged.items[i].slot, segment);
+            mark_lost(j, p, p->base_index + 1 + i, &p->entries[i].slot, segment);
+        for (struct live_cursor c = live_from(&p->staged, 0); c.slot; live_next(&p->staged, &c))
+            mark_lost(j, p, c.index, c.slot, segment);
     }
 }
 
@@ -310,11 +305,16 @@ static bool skip_victim(struct journal *j, struct segment *g) {
     return true;
 }
 
+void journal_measure(struct journal *j) {
+    if (!atomic_exchange(&j->store.measuring, true))
+        j->execute(j->executor, job_chore(&j->store, JOB_MEASURE, 0));
+}
+
 enum journal_progress journal_reclaim(struct journal *j) {
     /* other programs use the disk too: measure in every tenth call, and in every call while it is full */
     bool due = ++j->reclaims % RECLAIM_CALLS_PER_MEASUREMENT == 0 || journal_full(j);
-    if (due && !atomic_exchange(&j->store.measuring, true))
-        j->execute(j->executor, job_chore(&j->store, JOB_MEASURE, 0));
+    if (due)
+        journal_measure(j);
 
     bool worked = remove_left(j);
     struct segment *g = store_failed(&j->store) ? NULL : victim(j);

@@ -173,7 +173,7 @@ static enum err write_fresh(struct recover *r) {
     struct writer *w = r->writer;
     each_rewritten(r, count_bytes);
     CHECK(r->out->rewritten_bytes < JOURNAL_SEGMENT_BYTES_MAX / 2);
-    uint32_t number = fresh_number(r), usual = r->store->segment_bytes;
+    uint32_t number = fresh_number(r), usual = atomic_load(&r->store->next_bytes);
     uint64_t least = usual < STORE_SEGMENT_BYTES_MIN ? usual : STORE_SEGMENT_BYTES_MIN;
     uint64_t damages = RECORD_HEADER_BYTES * (uint64_t)HASH_COUNT(w->state->partitions);
     uint64_t need = 4096 + r->out->rewritten_bytes + damages + 8 * (uint64_t)r->count;

@@ -114,6 +114,8 @@ static enum err scan_file(struct recover *r, struct recover_file *f) {
 }
 
 enum err recover_load(struct recover *r, struct recover_file *f, struct scan *out, bool *borrowed) {
+    if (r->options->opening)
+        r->options->opening(r->options->ctx);
     *borrowed = f->scanned;
     if (f->scanned) {
         *out = f->scan;

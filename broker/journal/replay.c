@@ -26,10 +26,10 @@ void replay_survey(struct replay *r, uint32_t segment, const struct scan *scan, 
             continue;
         p->reset = at;
         p->base_index = checkpoint ? i->record.index : 0;
+        p->base_epoch = checkpoint ? i->record.epoch : 0;
         p->checkpoint = (struct slot){0};
         if (checkpoint)
-            p->checkpoint = (struct slot){
-                .segment = segment, .offset = i->offset, .bytes = i->record.bytes, .epoch = i->record.epoch};
+            p->checkpoint = (struct slot){.segment = segment, .offset = i->offset, .bytes = i->record.bytes};
     }
 }
 
@@ -63,23 +63,21 @@ static bool load_checkpoint(struct replay *r, struct partition *p, enum err *err
         return false;
     }
     p->promise = prefix.promise;
-    p->base_epoch = p->checkpoint.epoch;
     p->damaged = prefix.damaged;
     p->promise_lost = prefix.promise_lost;
     p->damaged_from = prefix.damaged_from;
 
     /* the listed batches and entries; the second pass finds their positions */
-    struct slot old;
     for (size_t i = 0; i < prefix.live_count; i++)
         for (uint64_t n = 0; n < prefix.live[i].count; n++)
-            live_put(&p->live, prefix.live[i].first + n, &(struct slot){.epoch = prefix.live[i].epoch}, &old);
+            live_append(&p->live, prefix.live[i].first + n, prefix.live[i].epoch, (struct slot){0});
     p->count = (size_t)(prefix.last_index - p->base_index);
     xgrow(&p->entries, &p->capacity, p->count + 1, sizeof *p->entries);
     uint64_t epoch = 0;
     for (size_t i = 0, run = 0; i < p->count; i++) {
         if (run < prefix.tail_count && prefix.tail[run].first == p->base_index + 1 + i)
             epoch = prefix.tail[run++].epoch;
-        p->entries[i] = (struct slot){.epoch = epoch};
+        p->entries[i] = (struct entry_slot){.epoch = epoch};
     }
     checkpoint_prefix_free(&prefix);
     return true;
@@ -109,19 +107,25 @@ bool replay_checkpoints(struct replay *r, enum err *error) {
 
 /* Note where the bytes of a listed entry are. The newest copy wins. */
 static void found(struct partition *p, const struct record *record, struct position now) {
-    struct slot *slot = partition_slot(p, record->index);
-    if (!slot || (slot->epoch && slot->epoch != record->epoch)) /* epoch 0: its own record is missing */
+    uint64_t epoch = 0;
+    struct slot *slot = partition_slot(p, record->index, &epoch);
+    if (!slot || (epoch && epoch != record->epoch)) /* epoch 0: its own record is missing */
         return;
-    slot->epoch = record->epoch;
+    if (record->index > p->base_index) {
+        p->entries[record->index - p->base_index - 1].epoch = record->epoch;
+    } else if (epoch != record->epoch) {
+        live_put(&p->live, record->index, record->epoch, *slot);
+        slot = live_find(&p->live, record->index, NULL);
+    }
     slot->segment = now.segment;
     slot->offset = now.offset;
     slot->bytes = record->bytes;
     slot->type = record->type;
 }
 
-static void append_slot(struct partition *p, const struct slot *slot) {
-    xgrow(&p->entries, &p->capacity, p->first + p->count + 1, sizeof *p->entries);
-    p->entries[p->first + p->count++] = *slot;
+static void append_slot(struct partition *p, uint64_t epoch) {
+    xgrow(&p->entries, &p->capacity, p->count + 1, sizeof *p->entries);
+    p->entries[p->count++] = (struct entry_slot){.epoch = epoch};
 }
 
 static void on_entry(struct partition *p, const struct record *record, struct position now) {
@@ -135,22 +139,19 @@ static void on_entry(struct partition *p, const struct record *record, struct po
             return;
         partition_damage(p, last + 1, true);
         if (record->index - last > REPLAY_HOLE_MAX || (p->count == 0 && p->base_index == 0)) {
-            p->count = p->first = 0;
+            p->count = 0;
             p->base_index = record->index - 1;
             p->base_epoch = 0;
         }
         while (partition_last(p) + 1 < record->index)
-            append_slot(p, &(struct slot){0});
+            append_slot(p, 0);
     }
     if (record->index <= last) { /* a TRUNCATE before it was lost */
         partition_damage(p, record->index, true);
         p->count = (size_t)(record->index - p->base_index - 1);
     }
-    append_slot(p, &(struct slot){.segment = now.segment,
-                                  .offset = now.offset,
-                                  .bytes = record->bytes,
-                                  .type = record->type,
-                                  .epoch = record->epoch});
+    append_slot(p, record->epoch);
+    found(p, record, now);
     p->dropped = false;
 }
 
@@ -245,7 +246,7 @@ void replay_record(struct replay *r, const struct record *record, uint8_t what, 
     }
     /* a checkpoint after the latest one was rejected, because its body is bad */
     if (kind == RECORD_MOVED && what == SCAN_RECORD && r->damaged && !p->reset.segment &&
-        !partition_slot(p, record->index))
+        !partition_slot(p, record->index, NULL))
         restore_copied(p, record->index);
     if (what == SCAN_BAD_BODY || (p->reached && kind == RECORD_CHECKPOINT))
         on_bad_body(r, p, record, now);
@@ -302,14 +303,14 @@ void replay_segment(struct replay *r, uint32_t segment, const struct scan *scan,
 
 static void finish_partition(struct state *s, struct partition *p) {
     checkpoint_count(s, p, 1);
-    for (size_t i = 0; i < p->live.count; i++) {
-        slot_hold(s, &p->live.items[i].slot);
-        if (!p->live.items[i].slot.segment)
-            partition_damage(p, p->live.items[i].index, false);
+    for (struct live_cursor c = live_from(&p->live, 0); c.slot; live_next(&p->live, &c)) {
+        slot_hold(s, c.slot);
+        if (!c.slot->segment)
+            partition_damage(p, c.index, false);
     }
     for (size_t i = 0; i < p->count; i++) {
-        slot_hold(s, &p->entries[i]);
-        if (!p->entries[i].segment)
+        slot_hold(s, &p->entries[i].slot);
+        if (!p->entries[i].slot.segment)
             partition_damage(p, p->base_index + 1 + i, false);
     }
 }

@@ -7,46 +7,81 @@
 #include "base/crc.h"
 #include "base/xalloc.h"
 
+enum { WINDOW_BYTES = 256 << 10 };
+
 static void add(struct scan *s, const struct record *r, uint32_t offset, uint32_t end, uint8_t what) {
     xgrow(&s->items, &s->capacity, s->count + 1, sizeof *s->items);
     s->items[s->count++] = (struct scan_item){.record = *r, .offset = offset, .end = end, .what = what};
     s->end = end;
 }
 
-/* The next valid header at or after `at`; size: none. */
-static size_t next_header(const uint8_t *data, size_t size, uint32_t seed, size_t at, struct record *out) {
-    for (; at + RECORD_HEADER_BYTES <= size; at += RECORD_ALIGN_BYTES)
-        if (data[at + 7] == RECORD_MAGIC && record_decode(data + at, seed, (uint32_t)at, out))
-            return at;
-    return size;
+/* The part [from, to) of a segment, so that a scan needs little memory. */
+struct window {
+    struct store *store;
+    uint32_t number;
+    uint8_t *buffer;
+    const uint8_t *data;
+    size_t from, to, size;
+    enum err error;
+};
+
+/* At least `need` bytes from `at` on; NULL: the segment ends before. `at` never decreases. */
+static const uint8_t *window_at(struct window *w, size_t at, size_t need) {
+    if (at + need > w->to && at + need <= w->size) {
+        size_t want = w->size - at < WINDOW_BYTES ? w->size - at : WINDOW_BYTES, got = 0;
+        w->error = store_read(w->store, w->number, at, w->buffer, want, &got);
+        w->from = at;
+        w->to = at + got;
+        if (got < want || w->error)
+            w->size = w->to;
+    }
+    return at + need <= w->to ? w->data + (at - w->from) : NULL;
 }
 
-void scan_bytes(const uint8_t *data, size_t size, uint32_t seed, uint32_t from, struct scan *out) {
+/* Moves *at to the next valid header. False: none. */
+static bool next_header(struct window *w, uint32_t seed, size_t *at, struct record *out) {
+    for (const uint8_t *data; (data = window_at(w, *at, RECORD_HEADER_BYTES));)
+        for (; *at + RECORD_HEADER_BYTES <= w->to; *at += RECORD_ALIGN_BYTES, data += RECORD_ALIGN_BYTES)
+            if (data[7] == RECORD_MAGIC && record_decode(data, seed, (uint32_t)*at, out))
+                return true;
+    return false;
+}
+
+static bool body_is_right(struct window *w, uint32_t crc, size_t at, const struct record *r) {
+    for (size_t end = at + r->bytes; at < end; at = w->to) {
+        const uint8_t *data = window_at(w, at, 1);
+        if (!data)
+            return false;
+        crc = crc32c(crc, data, (end < w->to ? end : w->to) - at);
+    }
+    return crc == r->body_crc;
+}
+
+static void scan_window(struct window *w, uint32_t seed, uint32_t from, struct scan *out) {
+    struct record r;
     *out = (struct scan){.end = from};
-    for (size_t at = from;;) {
-        struct record r;
-        size_t found = next_header(data, size, seed, at, &r);
-        if (found >= size)
-            return;
-        if (found > at)
-            add(out, &(struct record){0}, (uint32_t)at, (uint32_t)found, SCAN_GAP);
-        size_t body = found + RECORD_HEADER_BYTES, end = found + record_space(r.bytes);
-        bool right = r.bytes <= size - body && crc32c(seed, data + body, r.bytes) == r.body_crc;
-        end = end < size ? end : size;
-        add(out, &r, (uint32_t)found, (uint32_t)end, right ? SCAN_RECORD : SCAN_BAD_BODY);
-        at = end;
+    for (size_t at = from; next_header(w, seed, &at, &r); at = out->end) {
+        if (at > out->end)
+            add(out, &(struct record){0}, out->end, (uint32_t)at, SCAN_GAP);
+        bool right = body_is_right(w, seed, at + RECORD_HEADER_BYTES, &r);
+        size_t end = at + record_space(r.bytes);
+        add(out, &r, (uint32_t)at, (uint32_t)(end < w->size ? end : w->size),
+            right ? SCAN_RECORD : SCAN_BAD_BODY);
     }
 }
 
+void scan_bytes(const uint8_t *data, size_t size, uint32_t seed, uint32_t from, struct scan *out) {
+    scan_window(&(struct window){.data = data, .to = size, .size = size}, seed, from, out);
+}
+
 enum err scan_segment(struct store *s, uint64_t identity, uint32_t number, uint32_t size, struct scan *out) {
-    uint8_t *data = xmalloc(size);
-    size_t got = 0;
-    *out = (struct scan){0};
-    enum err e = store_read(s, number, 0, data, size, &got);
-    if (e == ERR_OK)
-        scan_bytes(data, got, segment_seed(identity, number), SEGMENT_HEADER_BYTES, out);
-    free(data);
-    return e;
+    struct window w = {.store = s, .number = number, .size = size};
+    w.data = w.buffer = xmalloc(size < WINDOW_BYTES ? size : WINDOW_BYTES);
+    scan_window(&w, segment_seed(identity, number), SEGMENT_HEADER_BYTES, out);
+    free(w.buffer);
+    if (w.error)
+        scan_free(out);
+    return w.error;
 }
 
 static bool decode_index(const uint8_t *index, const struct seal *seal, struct scan *out) {

@@ -127,43 +127,10 @@ void checkpoint_count(struct state *s, const struct partition *p, int by) {
         g->checkpoints += (uint64_t)((int64_t)p->checkpoint.bytes * by);
 }
 
-/* ---- lists of live batches ---- */
-
-static size_t live_place(const struct live_list *l, uint64_t index) {
-    size_t low = 0, high = l->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (l->items[middle].index < index)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
-}
-
-struct live_slot *live_find(const struct live_list *l, uint64_t index) {
-    size_t at = live_place(l, index);
-    return at < l->count && l->items[at].index == index ? &l->items[at] : NULL;
-}
-
-void live_put(struct live_list *l, uint64_t index, const struct slot *slot, struct slot *old) {
-    size_t at = live_place(l, index);
-    *old = (struct slot){0};
-    if (at < l->count && l->items[at].index == index) {
-        *old = l->items[at].slot;
-    } else {
-        xgrow(&l->items, &l->capacity, l->count + 1, sizeof *l->items);
-        memmove(l->items + at + 1, l->items + at, (l->count - at) * sizeof *l->items);
-        l->count++;
-    }
-    l->items[at] = (struct live_slot){.index = index, .slot = *slot};
-}
-
 static void live_clear(struct state *s, struct live_list *l) {
     for (size_t i = 0; i < l->count; i++)
-        slot_release(s, &l->items[i].slot);
-    free(l->items);
-    *l = (struct live_list){0};
+        slot_release(s, &l->items[i]);
+    live_free(l);
 }
 
 /* ---- partitions ---- */
@@ -187,8 +154,8 @@ struct partition *partition_get(struct state *s, uint64_t id) {
 void partition_clear(struct partition *p) {
     struct partition cleared = {.id = p->id, .reject = p->reject, .hh = p->hh};
     free(p->entries);
-    free(p->live.items);
-    free(p->staged.items);
+    live_free(&p->live);
+    live_free(&p->staged);
     *p = cleared;
 }
 
@@ -212,26 +179,25 @@ uint64_t partition_last(const struct partition *p) {
 }
 
 uint64_t partition_last_epoch(const struct partition *p) {
-    return p->count ? p->entries[p->first + p->count - 1].epoch : p->base_epoch;
+    return p->count ? p->entries[p->count - 1].epoch : p->base_epoch;
 }
 
-struct slot *partition_slot(const struct partition *p, uint64_t index) {
-    if (index > p->base_index)
-        return index <= partition_last(p) ? &p->entries[p->first + (index - p->base_index - 1)] : NULL;
-    struct live_slot *l = live_find(&p->live, index);
-    return l ? &l->slot : NULL;
+struct slot *partition_slot(const struct partition *p, uint64_t index, uint64_t *epoch) {
+    if (index <= p->base_index)
+        return live_find(&p->live, index, epoch);
+    if (index > partition_last(p))
+        return NULL;
+    struct entry_slot *e = &p->entries[index - p->base_index - 1];
+    if (epoch)
+        *epoch = e->epoch;
+    return &e->slot;
 }
 
-void partition_append(struct state *s, struct partition *p, const struct slot *slot) {
-    /* before growing, reuse the space at the front that checkpoints have freed */
-    if (p->first + p->count == p->capacity && p->first > p->count) {
-        memcpy(p->entries, p->entries + p->first, p->count * sizeof *p->entries);
-        p->first = 0;
-    }
-    xgrow(&p->entries, &p->capacity, p->first + p->count + 1, sizeof *p->entries);
-    p->entries[p->first + p->count++] = *slot;
-    slot_hold(s, slot);
-    partition_promise(p, slot->epoch, 0);
+void partition_append(struct state *s, struct partition *p, uint64_t epoch, struct slot slot) {
+    xgrow(&p->entries, &p->capacity, p->count + 1, sizeof *p->entries);
+    p->entries[p->count++] = (struct entry_slot){slot, epoch};
+    slot_hold(s, &slot);
+    partition_promise(p, epoch, 0);
 }
 
 bool partition_promise(struct partition *p, uint64_t epoch, uint64_t candidate) {
@@ -244,13 +210,12 @@ bool partition_promise(struct partition *p, uint64_t epoch, uint64_t candidate) 
 
 void partition_truncate(struct state *s, struct partition *p, uint64_t after_index) {
     while (partition_last(p) > after_index && p->count > 0)
-        slot_release(s, &p->entries[p->first + --p->count]);
+        slot_release(s, &p->entries[--p->count].slot);
 }
 
-void partition_stage(struct state *s, struct partition *p, uint64_t index, const struct slot *slot) {
-    struct slot old;
-    live_put(&p->staged, index, slot, &old);
-    slot_hold(s, slot);
+void partition_stage(struct state *s, struct partition *p, uint64_t index, uint64_t epoch, struct slot slot) {
+    struct slot old = live_put(&p->staged, index, epoch, slot);
+    slot_hold(s, &slot);
     slot_release(s, &old);
 }
 
@@ -262,7 +227,7 @@ static void forget_entries(struct state *s, struct partition *p) {
     partition_truncate(s, p, p->base_index);
     free(p->entries);
     p->entries = NULL;
-    p->first = p->capacity = 0;
+    p->capacity = 0;
 }
 
 void partition_drop(struct state *s, struct partition *p, uint64_t promise) {
@@ -294,47 +259,131 @@ void partition_mend(struct partition *p) {
 
 /* ---- checkpoints ---- */
 
-static bool same_epoch(const struct slot *slot, uint64_t epoch) {
-    return slot && (epoch == 0 || slot->epoch == epoch);
+/* Finds batches in ascending order. A checkpoint of the partition's own log only lists what the log contains.
+ * Staged batches stay separate; otherwise two slots would reference one record, and reclaiming would move
+ * only one. */
+struct finder {
+    const struct partition *p;
+    struct live_cursor live, staged;
+};
+
+static struct finder finder_of(const struct partition *p, bool install) {
+    return (struct finder){p, live_from(&p->live, 0),
+                           install ? live_from(&p->staged, 0) : (struct live_cursor){0}};
 }
 
-bool partition_resolve(const struct partition *p, const struct journal_checkpoint *c, struct live_list *out) {
-    *out = (struct live_list){0};
-    if (c->live_count)
-        xgrow(&out->items, &out->capacity, c->live_count, sizeof *out->items);
+static bool reaches(const struct live_list *l, struct live_cursor *c, struct journal_live *want) {
+    while (c->slot && c->index < want->index)
+        live_next(l, c);
+    if (!c->slot || c->index != want->index || (want->epoch && want->epoch != c->epoch))
+        return false;
+    want->epoch = c->epoch;
+    return true;
+}
+
+/* Sets want->epoch if it is 0. NULL: not found. */
+static const struct slot *find_next(struct finder *f, struct journal_live *want) {
+    uint64_t epoch = want->epoch;
+    if (reaches(&f->p->staged, &f->staged, want))
+        return f->staged.slot;
+    if (want->index <= f->p->base_index)
+        return reaches(&f->p->live, &f->live, want) ? f->live.slot : NULL;
+    const struct slot *slot = partition_slot(f->p, want->index, &want->epoch);
+    return !epoch || epoch == want->epoch ? slot : NULL;
+}
+
+static void extend_runs(struct checkpoint_prefix *out, size_t *capacity, uint64_t index, uint64_t epoch) {
+    struct checkpoint_run *run = out->live_count ? &out->live[out->live_count - 1] : NULL;
+    if (run && run->epoch == epoch && run->first + run->count == index) {
+        run->count++;
+        return;
+    }
+    xgrow(&out->live, capacity, out->live_count + 1, sizeof *out->live);
+    out->live[out->live_count++] = (struct checkpoint_run){index, 1, epoch};
+}
+
+bool partition_resolve(const struct partition *p, const struct journal_checkpoint *c,
+                       struct checkpoint_prefix *out) {
+    struct finder f = finder_of(p, c->install);
+    size_t capacity = 0;
+    uint64_t previous = 0;
     for (size_t i = 0; i < c->live_count; i++) {
-        const struct journal_live *want = &c->live[i];
-        /* A checkpoint of the partition's own log only lists what the log contains. Staged batches stay
-         * separate; otherwise two slots would reference one record, and reclaiming would move only one. */
-        const struct live_slot *staged = c->install ? live_find(&p->staged, want->index) : NULL;
-        const struct slot *slot = staged ? &staged->slot : NULL;
-        if (!same_epoch(slot, want->epoch))
-            slot = partition_slot(p, want->index);
-        if (!same_epoch(slot, want->epoch)) {
-            free(out->items);
-            *out = (struct live_list){0};
+        struct journal_live want = c->live ? c->live[i] : c->live_at(c->live_list, i);
+        CHECK(want.index > previous && want.index <= c->base_index);
+        previous = want.index;
+        if (!find_next(&f, &want))
             return false;
-        }
-        out->items[out->count++] = (struct live_slot){.index = want->index, .slot = *slot};
+        extend_runs(out, &capacity, want.index, want.epoch);
     }
     return true;
 }
 
-void partition_rebase(struct state *s, struct partition *p, const struct journal_checkpoint *c,
-                      struct live_list *live) {
-    for (size_t i = 0; i < live->count; i++)
-        slot_hold(s, &live->items[i].slot);
+void partition_runs(const struct partition *p, struct checkpoint_prefix *out) {
+    size_t capacity = 0;
+    for (struct live_cursor c = live_from(&p->live, 0); c.slot; live_next(&p->live, &c))
+        extend_runs(out, &capacity, c.index, c.epoch);
+}
+
+static void install(struct state *s, struct partition *p, const struct checkpoint_prefix *runs) {
+    struct finder f = finder_of(p, true);
+    struct live_list live = {0};
+    for (size_t i = 0; i < runs->live_count; i++) {
+        for (uint64_t n = 0; n < runs->live[i].count; n++) {
+            struct journal_live want = {runs->live[i].first + n, runs->live[i].epoch};
+            const struct slot *slot = find_next(&f, &want);
+            CHECK(slot);
+            slot_hold(s, slot);
+            live_append(&live, want.index, want.epoch, *slot);
+        }
+    }
     live_clear(s, &p->live);
-    p->live = *live;
-    if (c->install) {
-        forget_entries(s, p);
-        live_clear(s, &p->staged);
+    live_clear(s, &p->staged);
+    forget_entries(s, p);
+    p->live = live;
+}
+
+/* For ascending indexes; *at starts as 0. */
+static bool is_listed(const struct checkpoint_prefix *runs, size_t *at, uint64_t index) {
+    while (*at < runs->live_count && runs->live[*at].first + runs->live[*at].count <= index)
+        ++*at;
+    return *at < runs->live_count && runs->live[*at].first <= index;
+}
+
+/* In place, because the list can be the largest thing in memory. */
+static void advance(struct state *s, struct partition *p, uint64_t base,
+                    const struct checkpoint_prefix *runs) {
+    struct live_list old = p->live;
+    size_t run = 0, covered = (size_t)(base - p->base_index);
+    p->live = (struct live_list){.items = old.items, .capacity = old.capacity};
+    for (struct live_cursor c = live_from(&old, 0); c.slot; live_next(&old, &c)) {
+        if (is_listed(runs, &run, c.index))
+            live_append(&p->live, c.index, c.epoch, *c.slot);
+        else
+            slot_release(s, c.slot);
     }
-    while (!c->install && p->base_index < c->base_index) {
-        slot_release(s, &p->entries[p->first++]);
-        p->base_index++;
-        p->count--;
+    free(old.spans);
+    for (size_t i = 0; i < covered; i++) {
+        if (is_listed(runs, &run, p->base_index + 1 + i))
+            live_append(&p->live, p->base_index + 1 + i, p->entries[i].epoch, p->entries[i].slot);
+        else
+            slot_release(s, &p->entries[i].slot);
     }
+    if (p->live.count < old.count)
+        live_shrink(&p->live);
+    if (!covered)
+        return;
+    p->count -= covered;
+    p->capacity = p->count + 1;
+    memmove(p->entries, p->entries + covered, p->count * sizeof *p->entries);
+    p->entries = xrealloc(p->entries, p->capacity * sizeof *p->entries);
+}
+
+void partition_rebase(struct state *s, struct partition *p, const struct journal_checkpoint *c,
+                      const struct checkpoint_prefix *runs) {
+    if (c->install)
+        install(s, p, runs);
+    else
+        advance(s, p, c->base_index, runs);
     p->base_index = c->base_index;
     p->base_epoch = c->base_epoch;
     p->dropped = false;

@@ -15,27 +15,11 @@
 #include "base/body.h"
 #include "journal/format.h"
 #include "journal/journal.h"
+#include "journal/live.h"
 
-enum { SLOT_DEAD = 1 };
-
-/* 24 bytes per entry, which matters for a backlog of many small batches. */
-struct slot {
-    uint32_t segment; /* 0: the bytes are lost */
-    uint32_t offset;
-    uint32_t bytes;
-    uint8_t type;
-    uint8_t flags;
-    uint64_t epoch;
-};
-
-struct live_slot {
-    uint64_t index;
+struct entry_slot {
     struct slot slot;
-};
-
-struct live_list { /* ascending by index */
-    struct live_slot *items;
-    size_t count, capacity;
+    uint64_t epoch;
 };
 
 struct partition {
@@ -45,11 +29,11 @@ struct partition {
     uint64_t boot;
     uint64_t base_index;
     uint64_t base_epoch;
-    struct slot *entries; /* [first .. first+count): the entries base+1 .. last */
-    size_t first, count, capacity;
+    struct entry_slot *entries; /* base+1 .. last */
+    size_t count, capacity;
     struct live_list live;
     struct live_list staged;
-    struct slot checkpoint; /* its record; segment 0: none. epoch: base epoch */
+    struct slot checkpoint; /* its record; segment 0: none */
     struct position reset;  /* position of the latest checkpoint or drop; 0: none */
     uint64_t ticket;        /* of the turn with that record; 0: before the start */
     struct position reject; /* replay: a checkpoint at this position or later is bad */
@@ -107,12 +91,8 @@ void partition_delete(struct state *s, struct partition *p);
 void partition_clear(struct partition *p);
 uint64_t partition_last(const struct partition *p);
 uint64_t partition_last_epoch(const struct partition *p);
-/* After the base, or live up to it; NULL: none. */
-struct slot *partition_slot(const struct partition *p, uint64_t index);
-struct live_slot *live_find(const struct live_list *l, uint64_t index);
-/* Insert it in order. If the index exists, replace it and return the old slot in *old (else
- * old->segment is 0). */
-void live_put(struct live_list *l, uint64_t index, const struct slot *slot, struct slot *old);
+/* After the base, or live up to it; NULL: none. epoch may be NULL. */
+struct slot *partition_slot(const struct partition *p, uint64_t index, uint64_t *epoch);
 
 /* Count a reference, change its position, mark it as dead. */
 void slot_hold(struct state *s, const struct slot *slot);
@@ -122,9 +102,9 @@ void slot_kill(struct state *s, struct slot *slot);
 /* Count the partition's checkpoint in its segment (by = 1), or no longer (-1). */
 void checkpoint_count(struct state *s, const struct partition *p, int by);
 
-void partition_append(struct state *s, struct partition *p, const struct slot *slot);
+void partition_append(struct state *s, struct partition *p, uint64_t epoch, struct slot slot);
 void partition_truncate(struct state *s, struct partition *p, uint64_t after_index);
-void partition_stage(struct state *s, struct partition *p, uint64_t index, const struct slot *slot);
+void partition_stage(struct state *s, struct partition *p, uint64_t index, uint64_t epoch, struct slot slot);
 void partition_forget_staged(struct state *s, struct partition *p);
 /* Promise this epoch, if it is new. False: nothing has changed. */
 bool partition_promise(struct partition *p, uint64_t epoch, uint64_t candidate);
@@ -133,10 +113,13 @@ void partition_drop(struct state *s, struct partition *p, uint64_t promise);
 void partition_damage(struct partition *p, uint64_t from_index, bool promise_lost);
 void partition_mend(struct partition *p);
 
-/* Find the slots of the live batches in a checkpoint. False: one is missing. */
-bool partition_resolve(const struct partition *p, const struct journal_checkpoint *c, struct live_list *out);
-/* Apply a checkpoint; takes ownership of `live`. */
+/* Set the live runs of `out` to the live batches of a checkpoint. False: one is missing. */
+bool partition_resolve(const struct partition *p, const struct journal_checkpoint *c,
+                       struct checkpoint_prefix *out);
+/* The same with the batches that are live now. */
+void partition_runs(const struct partition *p, struct checkpoint_prefix *out);
+/* Apply a checkpoint with these runs. */
 void partition_rebase(struct state *s, struct partition *p, const struct journal_checkpoint *c,
-                      struct live_list *live);
+                      const struct checkpoint_prefix *runs);
 
 #endif

@@ -27,7 +27,8 @@ enum err store_open(struct store *s, struct disk *disk, const char *folder, stru
 }
 
 static void file_close(struct store *s, struct store_file *f) {
-    s->disk->close(s->disk, f->file);
+    if (f->file)
+        s->disk->close(s->disk, f->file);
     free(f);
 }
 
@@ -85,21 +86,74 @@ void store_path(const struct store *s, const char *name, char out[STORE_PATH_BYT
 
 /* ---- handles ---- */
 
-static size_t find(const struct store *s, uint32_t number) {
-    size_t i = 0;
-    while (i < s->count && s->files[i]->number != number)
-        i++;
-    return i;
+/* The functions up to file_hold need the mutex. */
+static size_t place(const struct store *s, uint32_t number) {
+    size_t low = 0, high = s->count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (s->files[middle]->number < number)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
 }
 
-static struct store_file *file_hold(struct store *s, uint32_t number) {
+static struct store_file *find(const struct store *s, uint32_t number) {
+    size_t i = place(s, number);
+    return i < s->count && s->files[i]->number == number ? s->files[i] : NULL;
+}
+
+/* Closes the file that has been idle longest, but not the newest, which is being written. False: none. */
+static bool close_idle(struct store *s) {
+    struct store_file *oldest = NULL;
+    for (size_t i = 0; i + 1 < s->count; i++) {
+        struct store_file *f = s->files[i];
+        if (f->file && !f->users && !f->unsynced && (!oldest || f->used < oldest->used))
+            oldest = f;
+    }
+    if (!oldest)
+        return false;
+    s->disk->close(s->disk, oldest->file);
+    oldest->file = NULL;
+    s->open_count--;
+    return true;
+}
+
+static bool lacks_descriptors(int error) {
+    return error == EMFILE || error == ENFILE;
+}
+
+static bool lacks_space(int error) {
+    return error == ENOSPC || error == EDQUOT;
+}
+
+static int reopen(struct store *s, struct store_file *f) {
+    char name[32], path[STORE_PATH_BYTES_MAX];
+    uint64_t size;
+    int error;
+    store_name(f->number, name);
+    store_path(s, name, path);
+    if (s->open_count >= STORE_OPEN_FILES_MAX)
+        close_idle(s);
+    do
+        error = s->disk->open(s->disk, path, &f->file, &size);
+    while (lacks_descriptors(error) && close_idle(s));
+    s->open_count += !error;
+    return error;
+}
+
+/* NULL: see *error, which is 0 if the segment is not in the table. */
+static struct store_file *file_hold(struct store *s, uint32_t number, int *error) {
     pthread_mutex_lock(&s->mutex);
-    size_t i = find(s, number);
-    struct store_file *f = i < s->count ? s->files[i] : NULL;
-    if (f)
+    struct store_file *f = find(s, number);
+    *error = f && !f->file ? reopen(s, f) : 0;
+    if (f && !*error) {
         f->users++;
+        f->used = ++s->uses;
+    }
     pthread_mutex_unlock(&s->mutex);
-    return f;
+    return *error ? NULL : f;
 }
 
 static void file_release(struct store *s, struct store_file *f) {
@@ -115,7 +169,12 @@ void store_add(struct store *s, uint32_t number, struct disk_file *file, uint64_
     *f = (struct store_file){.number = number, .bytes = bytes, .file = file};
     pthread_mutex_lock(&s->mutex);
     xgrow(&s->files, &s->capacity, s->count + 1, sizeof *s->files);
-    s->files[s->count++] = f;
+    size_t at = place(s, number);
+    memmove(s->files + at + 1, s->files + at, (s->count++ - at) * sizeof *s->files);
+    s->files[at] = f;
+    f->used = ++s->uses;
+    if (++s->open_count > STORE_OPEN_FILES_MAX)
+        close_idle(s);
     pthread_mutex_unlock(&s->mutex);
 }
 
@@ -127,11 +186,14 @@ static uint32_t fitting_bytes(const struct store *s) {
     uint32_t bytes = s->segment_bytes;
     while (bytes / 2 >= STORE_SEGMENT_BYTES_MIN && bytes > room / STORE_SEGMENT_PART)
         bytes = bytes / 2 / 8 * 8;
+    while (!s->spare && bytes / 2 >= STORE_SEGMENT_BYTES_LEAST && bytes > room / 2)
+        bytes = bytes / 2 / 8 * 8;
     return bytes;
 }
 
 static void spare_is(struct store *s, struct disk_file *file, uint32_t bytes, uint64_t filled) {
     s->spare = file;
+    s->over_quota = s->over_quota && !file;
     s->spare_bytes = bytes;
     s->spare_filled = filled;
     atomic_store(&s->next_bytes, bytes);
@@ -154,9 +216,13 @@ void store_reserve(struct store *s) {
     spare_close(s);
     store_path(s, spare_name, path);
     s->disk->remove(s->disk, path); /* too large, or left by a crash */
-    if (s->disk->create(s->disk, path, bytes, &file) != 0)
-        file = NULL;
-    spare_is(s, file, bytes, 0);
+    int error = s->disk->create(s->disk, path, bytes, &file);
+    while (error == EDQUOT && bytes / 2 >= STORE_SEGMENT_BYTES_MIN) {
+        bytes = bytes / 2 / 8 * 8;
+        error = s->disk->create(s->disk, path, bytes, &file);
+    }
+    s->over_quota = error == EDQUOT;
+    spare_is(s, error ? NULL : file, bytes, 0);
 }
 
 bool store_unfilled(const struct store *s) {
@@ -177,6 +243,15 @@ void store_fill(struct store *s) {
     s->spare_filled += piece.iov_len;
 }
 
+static int give_name(struct store *s, const char *from, const char *to, struct disk_file **file) {
+    int error = s->disk->rename(s->disk, from, to);
+    if (error) {
+        s->disk->close(s->disk, *file);
+        *file = NULL;
+    }
+    return error;
+}
+
 /* Files are complete before they get their name, so a short segment file has lost bytes. */
 static int create_whole(struct store *s, const char *to, uint64_t bytes, struct disk_file **out) {
     char path[STORE_PATH_BYTES_MAX];
@@ -184,7 +259,7 @@ static int create_whole(struct store *s, const char *to, uint64_t bytes, struct 
     if (s->spare && s->spare_bytes == bytes) {
         *out = s->spare;
         s->spare = NULL;
-        return s->disk->rename(s->disk, path, to);
+        return give_name(s, path, to, out);
     }
     if (s->spare) { /* its space may be needed */
         spare_close(s);
@@ -193,7 +268,28 @@ static int create_whole(struct store *s, const char *to, uint64_t bytes, struct 
     store_path(s, "begin", path);
     s->disk->remove(s->disk, path); /* left by a crash */
     int error = s->disk->create(s->disk, path, bytes, out);
-    return error ? error : s->disk->rename(s->disk, path, to);
+    return error ? error : give_name(s, path, to, out);
+}
+
+/* After an error that lost nothing: frees what was lacking, or waits for it. False: give up. */
+static bool may_retry(struct store *s, int error) {
+    char path[STORE_PATH_BYTES_MAX];
+    bool freed;
+    if (lacks_descriptors(error)) {
+        pthread_mutex_lock(&s->mutex);
+        freed = close_idle(s);
+        pthread_mutex_unlock(&s->mutex);
+    } else if (lacks_space(error)) {
+        atomic_store(&s->full, true);
+        s->refused = true;
+        spare_close(s);
+        store_path(s, spare_name, path);
+        freed = s->disk->remove(s->disk, path) == 0;
+    } else {
+        s->refused = false;
+        return false;
+    }
+    return freed || (s->wait_for_space && s->wait_for_space(s->waiter));
 }
 
 int store_begin(struct store *s, uint32_t number, uint32_t bytes) {
@@ -206,9 +302,12 @@ int store_begin(struct store *s, uint32_t number, uint32_t bytes) {
     store_path(s, name, path);
     do
         error = create_whole(s, path, bytes, &file);
-    while (error == ENOSPC && s->wait_for_space && s->wait_for_space(s->waiter));
-    if (!error)
-        error = s->disk->sync_folder(s->disk, s->folder);
+    while (may_retry(s, error));
+    if (!error) {
+        do
+            error = s->disk->sync_folder(s->disk, s->folder);
+        while (lacks_descriptors(error) && may_retry(s, error));
+    }
     if (file)
         store_add(s, number, file, bytes);
     return store_fail(s, error, "create", name);
@@ -221,9 +320,13 @@ int store_write(struct store *s, uint32_t number, uint64_t offset, const struct 
     if (store_failed(s))
         return EIO;
     store_name(number, name);
-    struct store_file *f = file_hold(s, number);
+    int error;
+    struct store_file *f = file_hold(s, number, &error);
     CHECK(f);
-    int error = s->disk->write(s->disk, f->file, offset, pieces, count);
+    f->unsynced = true;
+    do /* a file system that copies on write needs space even within a reserved file */
+        error = s->disk->write(s->disk, f->file, offset, pieces, count);
+    while (may_retry(s, error));
     for (size_t i = 0; i < count; i++)
         s->written += pieces[i].iov_len;
     file_release(s, f);
@@ -235,9 +338,11 @@ int store_sync(struct store *s, uint32_t number) {
     if (store_failed(s))
         return EIO;
     store_name(number, name);
-    struct store_file *f = file_hold(s, number);
+    int error;
+    struct store_file *f = file_hold(s, number, &error);
     CHECK(f);
-    int error = s->disk->sync(s->disk, f->file);
+    error = s->disk->sync(s->disk, f->file);
+    f->unsynced = false;
     file_release(s, f);
     return store_fail(s, error, "sync", name);
 }
@@ -247,23 +352,27 @@ int store_seal(struct store *s, uint32_t number, const struct iovec *pieces, siz
     if (store_failed(s))
         return EIO;
     store_name(number, name);
-    struct store_file *f = file_hold(s, number);
-    CHECK(f);
-    int error = s->disk->write(s->disk, f->file, f->bytes, pieces, count);
+    int error;
+    struct store_file *f = file_hold(s, number, &error);
+    CHECK(f || error);
+    if (!f)
+        return 0;
+    error = s->disk->write(s->disk, f->file, f->bytes, pieces, count);
     if (!error)
         error = s->disk->sync(s->disk, f->file);
     file_release(s, f);
     /* a seal only makes the next start faster */
-    return error == ENOSPC ? 0 : store_fail(s, error, "seal", name);
+    return lacks_space(error) ? 0 : store_fail(s, error, "seal", name);
 }
 
 /* Remove it from the table; NULL if the file was missing when the journal was opened. */
 static struct store_file *remove_from_table(struct store *s, uint32_t number, bool *idle) {
     pthread_mutex_lock(&s->mutex);
-    size_t i = find(s, number);
-    struct store_file *f = i < s->count ? s->files[i] : NULL;
+    struct store_file *f = find(s, number);
     if (f) {
-        s->files[i] = s->files[--s->count];
+        size_t at = place(s, number);
+        memmove(s->files + at, s->files + at + 1, (--s->count - at) * sizeof *s->files);
+        s->open_count -= f->file != NULL;
         *idle = f->users == 0;
         f->gone = true;
     }
@@ -283,7 +392,7 @@ int store_remove(struct store *s, uint32_t number) {
     if (!f)
         return 0;
     /* its blocks are written, which is better than only reserved */
-    bool wanted = idle && f->bytes == fitting_bytes(s) && (!s->spare || store_unfilled(s));
+    bool wanted = idle && f->file && f->bytes == fitting_bytes(s) && (!s->spare || store_unfilled(s));
     if (wanted && s->disk->rename(s->disk, path, spare) == 0) {
         spare_close(s);
         spare_is(s, f->file, (uint32_t)f->bytes, f->bytes);
@@ -311,10 +420,11 @@ void store_measure(struct store *s) {
         if (!reserve)
             reserve = part < STORE_RESERVE_BYTES_MAX ? part : STORE_RESERVE_BYTES_MAX;
         atomic_store(&s->free_bytes, bytes);
+        atomic_store(&s->disk_bytes, total);
         atomic_store(&s->reserve, reserve);
-        atomic_store(&s->full, bytes < reserve + (s->full ? reserve / 4 : 0));
+        atomic_store(&s->full, s->refused || s->over_quota || bytes < reserve + (s->full ? reserve / 4 : 0));
     }
-    if (s->spare)
+    if (s->spare || (s->over_quota && !s->refused))
         store_reserve(s);
     else
         atomic_store(&s->next_bytes, fitting_bytes(s));
@@ -322,10 +432,14 @@ void store_measure(struct store *s) {
 }
 
 enum err store_read(struct store *s, uint32_t number, uint64_t offset, void *data, size_t size, size_t *got) {
-    struct store_file *f = file_hold(s, number);
-    if (!f)
-        return ERR_STALE;
-    int error = s->disk->read(s->disk, f->file, offset, data, size, got);
+    int error;
+    struct store_file *f = file_hold(s, number, &error);
+    *got = 0;
+    if (error == ENOENT)
+        return ERR_OK; /* somebody has deleted it: the caller finds damage */
+    if (!f) /* the data may be intact, so the caller must not get to report damage */
+        return store_fail(s, error, "open", "segment") ? ERR_IO : ERR_STALE;
+    error = s->disk->read(s->disk, f->file, offset, data, size, got);
     file_release(s, f);
     return error ? ERR_IO : ERR_OK;
 }

@@ -24,6 +24,8 @@
 
 enum {
     STORE_PATH_BYTES_MAX = 4096,
+    STORE_OPEN_FILES_MAX = 32,
+    STORE_SEGMENT_BYTES_LEAST = 64 << 10, /* on a completely full disk */
     STORE_FILL_STEP_BYTES = 256 << 10, /* small, because a turn may have to wait for a step */
     STORE_SEGMENT_BYTES_MIN = 1 << 20, /* unless segment_bytes is smaller */
     STORE_SEGMENT_PART = 64,           /* a new segment takes at most this part of the free space */
@@ -33,7 +35,9 @@ enum {
 struct store_file {
     uint32_t number;
     uint64_t bytes; /* position of its seal; the file has at least this size */
-    struct disk_file *file;
+    struct disk_file *file; /* NULL: closed until it is needed */
+    uint64_t used;          /* under the mutex: store.uses at its last use */
+    bool unsynced;          /* it stays open, so that the sync reports errors of the writes */
     int users; /* under the mutex */
     bool gone; /* under the mutex */
 };
@@ -48,17 +52,21 @@ struct store {
     void (*fatal)(void *ctx, const char *text);
     void *ctx;
     pthread_mutex_t mutex;
-    struct store_file **files; /* under the mutex */
+    struct store_file **files; /* under the mutex; ascending by number */
     size_t count, capacity;
+    size_t open_count;
+    uint64_t uses;
     struct disk_file *spare; /* the file for the next segment, with reserved space */
     uint32_t spare_bytes;
     uint64_t spare_filled; /* its bytes that were written with zeros */
     uint64_t written;      /* by turns since the last store_fill */
-    _Atomic uint64_t free_bytes;
+    bool refused;          /* a write is waiting for space */
+    bool over_quota;       /* there is no spare because of a quota, which the free space does not show */
+    _Atomic uint64_t free_bytes, disk_bytes;
     _Atomic uint64_t reserve; /* the actual one for this disk */
     _Atomic bool full; /* free space fell below the reserve and has not exceeded it by a quarter since */
     _Atomic uint32_t next_bytes; /* size of the next segment, which is that of the spare */
-    /* Called if there is no space for the next segment. It waits and returns true to try again. NULL:
+    /* Called if there is no space or descriptor for a write. It waits and returns true to try again. NULL:
      * fail. */
     bool (*wait_for_space)(void *waiter);
     void *waiter;

@@ -16,8 +16,7 @@ struct position journal_put(struct journal *j, struct partition *p, struct recor
 }
 
 static struct slot slot_at(struct position at, const struct record *r) {
-    return (struct slot){
-        .segment = at.segment, .offset = at.offset, .bytes = r->bytes, .type = r->type, .epoch = r->epoch};
+    return (struct slot){.segment = at.segment, .offset = at.offset, .bytes = r->bytes, .type = r->type};
 }
 
 void journal_write_entry(struct journal *j, uint64_t partition, uint64_t epoch, uint64_t index, uint8_t type,
@@ -26,8 +25,7 @@ void journal_write_entry(struct journal *j, uint64_t partition, uint64_t epoch, 
     CHECK(index == partition_last(p) + 1 && epoch >= partition_last_epoch(p));
     struct record r = {.kind = RECORD_ENTRY, .type = type, .epoch = epoch, .index = index};
     struct position at = journal_put(j, p, &r, NULL, 0, body);
-    struct slot slot = slot_at(at, &r);
-    partition_append(&j->state, p, &slot);
+    partition_append(&j->state, p, epoch, slot_at(at, &r));
     p->dropped = false;
 }
 
@@ -65,8 +63,7 @@ void journal_write_staged(struct journal *j, uint64_t partition, uint64_t epoch,
     struct partition *p = partition_get(&j->state, partition);
     struct record r = {.kind = RECORD_STAGED, .type = type, .epoch = epoch, .index = index};
     struct position at = journal_put(j, p, &r, NULL, 0, body);
-    struct slot slot = slot_at(at, &r);
-    partition_stage(&j->state, p, index, &slot);
+    partition_stage(&j->state, p, index, epoch, slot_at(at, &r));
 }
 
 void journal_forget_staged(struct journal *j, uint64_t partition) {
@@ -123,60 +120,41 @@ void journal_write_mended(struct journal *j, uint64_t partition) {
 
 /* ---- checkpoints ---- */
 
-static struct checkpoint_run *add_run(struct checkpoint_run **runs, size_t *count, size_t *capacity) {
-    xgrow(runs, capacity, *count + 1, sizeof **runs);
-    return &(*runs)[(*count)++];
-}
-
 static void encode_prefix(struct encoder *e, const struct partition *p, const struct journal_checkpoint *c,
-                          const struct live_list *live) {
+                          const struct checkpoint_prefix *runs) {
     struct checkpoint_prefix prefix = {.promise = p->promise,
                                        .damaged = p->damaged,
                                        .promise_lost = p->promise_lost,
                                        .damaged_from = p->damaged_from,
+                                       .live = runs->live,
+                                       .live_count = runs->live_count,
                                        .last_index = c->install ? c->base_index : partition_last(p)};
     if (c->base_epoch > prefix.promise)
         prefix.promise = c->base_epoch;
-
-    size_t live_capacity = 0, tail_capacity = 0;
-    struct checkpoint_run *run = NULL;
-    for (size_t i = 0; i < live->count; i++) {
-        uint64_t index = live->items[i].index, epoch = live->items[i].slot.epoch;
-        if (run && run->epoch == epoch && run->first + run->count == index) {
-            run->count++;
-            continue;
-        }
-        run = add_run(&prefix.live, &prefix.live_count, &live_capacity);
-        *run = (struct checkpoint_run){index, 1, epoch};
-    }
-
-    uint64_t epoch = UINT64_MAX;
+    size_t capacity = 0;
     for (uint64_t index = c->base_index + 1; index <= prefix.last_index; index++) {
-        const struct slot *slot = partition_slot(p, index);
-        if (slot->epoch == epoch)
+        uint64_t epoch = p->entries[index - p->base_index - 1].epoch;
+        if (prefix.tail_count && prefix.tail[prefix.tail_count - 1].epoch == epoch)
             continue;
-        epoch = slot->epoch;
-        *add_run(&prefix.tail, &prefix.tail_count, &tail_capacity) = (struct checkpoint_run){index, 0, epoch};
+        xgrow(&prefix.tail, &capacity, prefix.tail_count + 1, sizeof *prefix.tail);
+        prefix.tail[prefix.tail_count++] = (struct checkpoint_run){index, 0, epoch};
     }
     checkpoint_encode(e, c->base_index, &prefix);
-    checkpoint_prefix_free(&prefix);
+    free(prefix.tail);
 }
 
-enum err journal_put_checkpoint(struct journal *j, struct partition *p, const struct journal_checkpoint *c) {
-    struct live_list live;
+enum err journal_put_checkpoint(struct journal *j, struct partition *p, const struct journal_checkpoint *c,
+                                const struct checkpoint_prefix *runs) {
     struct encoder e = {0};
-    if (!partition_resolve(p, c, &live))
-        return ERR_NOT_FOUND;
-    encode_prefix(&e, p, c, &live);
+    encode_prefix(&e, p, c, runs);
     if (e.size + (c->body ? c->body->size : 0) > RECORD_BODY_BYTES_MAX) {
-        free(live.items);
         encoder_free(&e);
         return ERR_TOO_LARGE;
     }
     struct record r = {.kind = RECORD_CHECKPOINT, .epoch = c->base_epoch, .index = c->base_index};
     struct position at = journal_put(j, p, &r, e.data, e.size, c->body);
     encoder_free(&e);
-    partition_rebase(&j->state, p, c, &live);
+    partition_rebase(&j->state, p, c, runs);
     partition_promise(p, c->base_epoch, 0);
     checkpoint_count(&j->state, p, -1);
     p->checkpoint = slot_at(at, &r);
@@ -194,7 +172,8 @@ enum err journal_put_checkpoint(struct journal *j, struct partition *p, const st
 enum err journal_write_checkpoint(struct journal *j, uint64_t partition, const struct journal_checkpoint *c) {
     struct partition *p = partition_get(&j->state, partition);
     CHECK(c->install || (c->base_index >= p->base_index && c->base_index <= partition_last(p)));
-    for (size_t i = 0; i < c->live_count; i++)
-        CHECK(c->live[i].index > (i ? c->live[i - 1].index : 0) && c->live[i].index <= c->base_index);
-    return journal_put_checkpoint(j, p, c);
+    struct checkpoint_prefix runs = {0};
+    enum err e = partition_resolve(p, c, &runs) ? journal_put_checkpoint(j, p, c, &runs) : ERR_NOT_FOUND;
+    checkpoint_prefix_free(&runs);
+    return e;
 }

@@ -17,7 +17,8 @@ enum {
     SERVICE_SMOOTH = 8,          /* a new measurement has a weight of 1/8 */
     SERVICE_NS_MAX = 1000000000, /* upper limit for a measurement */
     SERVICE_NS_DEFAULT = 1000000,
-    CHOICE_BITS = 32 /* counter of a leader's choices; the bits above are its epoch */
+    EXPECTED_US = 200000, /* messages wait this long for credit that a gateway should lend */
+    CHOICE_BITS = 32      /* counter of a leader's choices; the bits above are its epoch */
 };
 
 struct consumer *consumer_find(const struct queue *q, const struct consumer_id *id) {
@@ -42,12 +43,14 @@ static bool in_partition_0(const struct queue *q) {
 
 /* Earlier releases do not know HOLDER entries, and do not forward the choice of the active consumer. */
 static bool level_reached(const struct dispatcher *d) {
-    return d->ledger->level >= LEVEL_PARTITIONS || d->mailbox->usable_level >= LEVEL_PARTITIONS;
+    return has_level(d, LEVEL_PARTITIONS);
 }
 
 /* Exclusive: only the first consumer gets messages. Other partitions wait until partition 0 has chosen it. */
 static bool is_served(const struct consumer *c) {
     const struct queue *q = c->queue;
+    if (c->role.passive)
+        return c->drains > 0;
     if (!exclusive(q) || (MUTATED(exclusive_forgotten) && q->subscription->returned.total))
         return true;
     return q->attached == c &&
@@ -103,28 +106,42 @@ void holder_committed(struct dispatcher *d, const struct entry *e) {
 
 /* ---- exclusive: the active consumer ---- */
 
-void credit_back(struct consumer *c) {
+static struct mailbox_effect *credit_return(struct consumer *c) {
     struct mailbox_effect *e = effect_add(c->queue->dispatcher->fx, MAILBOX_CREDIT_BACK);
     e->credit_back.consumer = c->id;
     e->credit_back.gateway = c->place.gateway;
     e->credit_back.subscription = c->queue->name;
     e->credit_back.credit = c->credit;
+    e->credit_back.connection = c->place.connection;
     c->credit = 0;
     consumer_reorder(c);
+    return e;
+}
+
+void credit_back(struct consumer *c) {
+    credit_return(c);
 }
 
 static void make_active(struct consumer *c) {
     struct queue *q = c->queue;
     struct consumer *first = q->attached;
-    if (first == c)
+    if (first == c || c->role.passive)
         return;
     DL_DELETE(q->attached, c);
     DL_PREPEND(q->attached, c);
     first->choice = 0;
-    if (first->credit)
+    if (first->credit && !first->role.passive)
         credit_back(first);
     consumer_reorder(first);
     consumer_reorder(c);
+}
+
+static void effect_active(const struct consumer *c, enum mailbox_effect_type type) {
+    struct mailbox_effect *e = effect_add(c->queue->dispatcher->fx, type);
+    e->active.consumer = c->id;
+    e->active.gateway = c->place.gateway;
+    e->active.subscription = c->queue->name;
+    e->active.choice = c->choice;
 }
 
 /* "An exclusive mailbox has one active consumer": partition 0 chooses it for all partitions. Its HOLDER entry
@@ -132,26 +149,74 @@ static void make_active(struct consumer *c) {
 void choose_active(struct queue *q) {
     struct dispatcher *d = q->dispatcher;
     struct consumer *c = q->attached;
-    if (!exclusive(q) || !in_partition_0(q) || !c || c->choice || is_lost(c) || recovering(d))
+    if (!exclusive(q) || !in_partition_0(q) || !c || c->choice || is_lost(c) || c->role.passive ||
+        recovering(d))
         return;
     become_holder(c);
     if (c->eligible_after > d->proposals.committed)
         return;
     q->choice = q->choice ? q->choice + 1 : d->epoch << CHOICE_BITS;
     c->choice = q->choice;
-    struct mailbox_effect *e = effect_add(d->fx, MAILBOX_ACTIVE);
-    e->active.consumer = c->id;
-    e->active.gateway = c->place.gateway;
-    e->active.subscription = q->name;
-    e->active.choice = c->choice;
+    effect_active(c, MAILBOX_ACTIVE);
+}
+
+/* The connected consumer of the highest priority that has waited longest, other than the first; or NULL. */
+static struct consumer *standby(const struct queue *q) {
+    struct consumer *best = NULL;
+    for (struct consumer *c = q->attached->next; c; c = c->next)
+        if (!c->role.passive && !is_lost(c) && (!best || c->role.priority > best->role.priority))
+            best = c;
+    return best;
+}
+
+/* The first consumer goes to the end of the line. False: no other one waits. */
+static bool pass_on(struct queue *q) {
+    struct consumer *first = q->attached, *next = standby(q);
+    if (!next)
+        return false;
+    make_active(next);
+    DL_DELETE(q->attached, first);
+    DL_APPEND(q->attached, first);
+    q->handover = q->dirty = true;
+    q->reason = WAIT_NOTHING; /* so that its gateway gets READY */
+    return true;
+}
+
+/* The standby starts when the other leases of the active consumer have ended too. */
+static void stalled(struct consumer *c) {
+    struct queue *q = c->queue;
+    if (!exclusive(q) || q->attached != c || !c->choice || !has_level(q->dispatcher, LEVEL_PARTITIONS))
+        return;
+    if (!in_partition_0(q))
+        effect_active(c, MAILBOX_STALLED);
+    else if (pass_on(q))
+        effect_notice(q->dispatcher, NOTICE_REPLACED, 0);
+}
+
+void on_lease_timer(struct lease *l) {
+    struct consumer *c = l->consumer;
+    lease_end(l, true);
+    stalled(c);
+}
+
+void mailbox_stalled(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
+                     uint64_t choice, usec_t now, struct mailbox_effects *fx) {
+    struct dispatcher *d = dispatcher_at(m, now, fx);
+    struct consumer *c = consumer_at(d, consumer, subscription);
+    if (!c || !in_partition_0(c->queue) || c->choice != choice)
+        return;
+    stalled(c);
+    dispatch_all(d);
 }
 
 void mailbox_activate(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
                       uint64_t choice, usec_t now, struct mailbox_effects *fx) {
     struct dispatcher *d = dispatcher_at(m, now, fx);
     struct consumer *c = consumer_at(d, consumer, subscription);
-    if (!c || !exclusive(c->queue) || in_partition_0(c->queue) || choice < c->queue->choice)
+    if (!c || !exclusive(c->queue) || in_partition_0(c->queue) || choice < c->queue->choice ||
+        c->role.passive)
         return;
+    c->queue->handover |= c->queue->attached != c;
     make_active(c);
     c->choice = c->queue->choice = choice;
     consumer_reorder(c);
@@ -169,12 +234,44 @@ static struct consumer *consumer_new(struct queue *q, const struct consumer_id *
     c->timer.kind = TIMER_CONSUMER;
     c->client = xstrdup("");
     c->host = xstrdup("");
+    c->user = xstrdup("");
     c->served = q->served;
     c->service_ns = SERVICE_NS_DEFAULT;
     HASH_ADD(hh, q->consumers, id, sizeof c->id, c);
     DL_APPEND(q->attached, c);
     q->served_total = 0;
     return c;
+}
+
+static void set_keeping(struct consumer *c, bool keeps) {
+    c->queue->keepers = c->queue->keepers - c->keeps_credit + keeps;
+    c->keeps_credit = keeps;
+}
+
+static void set_role(struct consumer *c, const struct consumer_role *role) {
+    struct queue *q = c->queue;
+    q->passive = q->passive - c->role.passive + role->passive;
+    q->passive_held = q->passive_held - c->role.passive * c->unsettled + role->passive * c->unsettled;
+    q->ranked = q->ranked - (c->role.priority != 0) + (role->priority != 0);
+    if (role->sole && !role->passive)
+        q->sole = c;
+    else if (q->sole == c)
+        q->sole = NULL;
+    c->role = *role;
+}
+
+/* What its gateway has asked for ends with the connection. */
+static void forget_terms(struct consumer *c) {
+    if (c->drains)
+        DL_DELETE2(c->queue->draining, c, drain_prev, drain_next);
+    c->drains = 0;
+    c->expected_until = 0;
+    set_keeping(c, false);
+}
+
+static void skip_passive(struct queue *q) {
+    if (exclusive(q) && q->attached && q->attached->role.passive)
+        pass_on(q);
 }
 
 void consumer_free(struct consumer *c) {
@@ -184,6 +281,8 @@ void consumer_free(struct consumer *c) {
         heap_remove(&q->dispatcher->timers, &l->timer);
         free(l);
     }
+    set_role(c, &(struct consumer_role){0});
+    forget_terms(c);
     keys_release(c);
     q->dispatcher->awaited -= c->awaited;
     heap_remove(&q->eligible, &c->turn);
@@ -192,6 +291,7 @@ void consumer_free(struct consumer *c) {
     DL_DELETE(q->attached, c);
     free(c->client);
     free(c->host);
+    free(c->user);
     free(c);
 }
 
@@ -202,7 +302,10 @@ void consumer_remove(struct consumer *c, bool attempt) {
         lease_end(c->leases, attempt);
     if (c->holder)
         propose_holder(c, false);
+    if (exclusive(q) && q->ranked && q->attached == c)
+        pass_on(q);
     consumer_free(c);
+    skip_passive(q);
     q->served_total = 0;
     q->dirty = true;
     if (exclusive(q) && q->attached) { /* the next active consumer */
@@ -217,6 +320,8 @@ static void consumer_lost(struct consumer *c) {
     if (is_lost(c))
         return;
     heap_put(&d->timers, &c->timer, d->now + MAILBOX_LOST_GRACE_US);
+    forget_terms(c);
+    lifetime_consumer(d, c, CONSUMER_LOST);
     c->credit = 0;
     consumer_reorder(c);
 }
@@ -243,6 +348,7 @@ void consumer_detached(const struct consumer *c, enum err reason) {
 
 static void credit_add(struct consumer *c, uint32_t more, uint32_t message_bytes) {
     c->announced = false;
+    c->expected_until = 0;
     c->credit = c->credit > UINT32_MAX - more ? UINT32_MAX : c->credit + more;
     uint64_t most = (uint64_t)c->credit * message_bytes; /* smaller messages leave no bytes for later ones */
     c->credit_bytes += (uint64_t)more * message_bytes;
@@ -264,11 +370,53 @@ void on_credit_timer(struct queue *q) {
     }
     struct consumer *c;
     DL_FOREACH(q->attached, c)
-    if (c->credit && c->eligible_after <= d->proposals.committed)
+    if (c->credit && !c->keeps_credit && !c->drains && c->eligible_after <= d->proposals.committed)
         credit_back(c);
     if (q->reason == WAIT_CREDIT || (q->counts[MESSAGE_BLOCKED] && q->attached)) {
         announce_all(q);
         heap_put(&d->timers, &q->credit_timer, d->now + MAILBOX_READY_AGAIN_US);
+    }
+}
+
+bool credit_expected(struct queue *q, int64_t above) {
+    struct dispatcher *d = q->dispatcher;
+    usec_t until = 0;
+    for (struct consumer *c = q->attached; c; c = c->next) {
+        if (c->role.priority <= above || c->role.passive || c->total_credit <= c->unsettled || is_lost(c) ||
+            !is_served(c))
+            continue;
+        if (!c->expected_until && !c->credit && !c->announced)
+            announce(q, c->place.gateway);
+        if (!c->expected_until)
+            c->expected_until = d->now + EXPECTED_US;
+        until = c->expected_until > until ? c->expected_until : until;
+    }
+    if (until > d->now)
+        heap_put(&d->timers, &q->expected_timer, until);
+    return until > d->now;
+}
+
+/* A drain waits while messages are about to become deliverable, so that it finds a queue empty only if it is.
+ */
+void drains_answer(struct queue *q) {
+    const struct dispatcher *d = q->dispatcher;
+    const uint64_t *n = q->counts;
+    struct consumer *c, *next;
+    DL_FOREACH_SAFE2(q->draining, c, next, drain_next) {
+        bool inherited = d->filling || n[MESSAGE_MAYBE_DELIVERED] || n[MESSAGE_UNCLAIMED];
+        bool early =
+            c->eligible_after > d->proposals.committed && (n[MESSAGE_READY] || n[MESSAGE_REQUEUEING]);
+        bool behind = n[MESSAGE_READY] && q->reason == WAIT_NOTHING &&
+                      (recovering(d) || n[MESSAGE_DROPPING] || n[MESSAGE_ACKING] ||
+                       (d->ttl_timer.place && d->ttl_timer.key <= d->now));
+        if (c->credit && !q->paused && (inherited || early || behind))
+            continue;
+        for (; c->drains; c->drains--) {
+            struct mailbox_effect *e = credit_return(c);
+            e->credit_back.drained = true;
+            e->credit_back.ready = n[MESSAGE_READY] + n[MESSAGE_BLOCKED];
+        }
+        DL_DELETE2(q->draining, c, drain_prev, drain_next);
     }
 }
 
@@ -281,29 +429,55 @@ static void text_set(char **text, const char *value) {
     *text = xstrdup(value);
 }
 
-enum err mailbox_attach(struct mailbox *m, const struct consumer_id *consumer, struct mailbox_place place,
-                        const char *subscription, const char *client, uint32_t credit, usec_t now,
-                        struct mailbox_effects *fx) {
-    struct dispatcher *d = dispatcher_at(m, now, fx);
-    struct queue *q = d ? queue_find(d, subscription) : NULL;
+bool place_outdated(struct mailbox_place place, struct mailbox_place known) {
+    return place.connection && !MUTATED(late_attach_taken) &&
+           (place.connection < known.connection ||
+            (place.connection == known.connection && place.gateway < known.gateway));
+}
+
+static bool in_use(const struct queue *q, const struct consumer *c, const struct consumer_role *role) {
+    if (role->passive)
+        return false;
+    for (const struct consumer *other = q->attached; role->sole && other; other = other->next)
+        if (other != c && !other->role.passive && !is_lost(other))
+            return true;
+    return q->sole && q->sole != c;
+}
+
+static enum err attach(struct dispatcher *d, const struct consumer_id *consumer, struct mailbox_place place,
+                       const char *subscription, const char *client, const struct consumer_role *role,
+                       uint32_t credit) {
+    if (!d || d->lifetime.ended)
+        return d ? ERR_NOT_FOUND : ERR_NOT_LEADER;
+    if (is_owner(d->mailbox, consumer))
+        return owner_attach(d, place);
+    if (!mailbox_admits(d->mailbox, &role->owner))
+        return ERR_DENIED;
+    struct queue *q = queue_find(d, subscription);
     struct consumer *c = q ? consumer_find(q, consumer) : NULL;
     if (!q)
-        return d ? ERR_NOT_FOUND : ERR_NOT_LEADER;
-    if (!c && mailbox_consumers(m) >= MAILBOX_CONSUMERS_MAX)
+        return ERR_NOT_FOUND;
+    if (!c && mailbox_consumers(d->mailbox) >= MAILBOX_CONSUMERS_MAX)
         return ERR_BUSY;
-    if (c && place.connection && !MUTATED(late_attach_taken) &&
-        (place.connection < c->place.connection ||
-         (place.connection == c->place.connection && place.gateway < c->place.gateway)))
+    if (c && place_outdated(place, c->place))
         return ERR_EXISTS; /* it has reconnected since it sent this Attach, and the newer one arrived first */
+    if (in_use(q, c, role))
+        return q->sole && is_lost(q->sole) ? ERR_BUSY : ERR_IN_USE; /* the gateway tries again */
     if (c && c->place.gateway != place.gateway && !is_lost(c))
         consumer_detached(c, ERR_EXISTS);
     if (!c)
         c = consumer_new(q, consumer);
+    if (is_lost(c))
+        lifetime_consumer(d, c, CONSUMER_RETURNED);
     heap_remove(&d->timers, &c->timer);
+    set_role(c, role);
+    forget_terms(c);
     c->place = place;
     c->credit = 0; /* credit of its previous session is invalid */
     c->choice = 0; /* partition 0 sends it again to the gateway, which informs the other partitions */
     text_set(&c->client, client ? client : "");
+    skip_passive(q);
+    lifetime_update(d);
     credit_add(c, credit, MAILBOX_MESSAGE_BYTES_ANY);
     bool announced = q->reason == WAIT_CREDIT;
     dispatch_all(d);
@@ -312,17 +486,65 @@ enum err mailbox_attach(struct mailbox *m, const struct consumer_id *consumer, s
     return ERR_OK;
 }
 
+enum err mailbox_attach(struct mailbox *m, const struct consumer_id *consumer, struct mailbox_place place,
+                        const char *subscription, const char *client, uint32_t credit, usec_t now,
+                        struct mailbox_effects *fx) {
+    return attach(dispatcher_at(m, now, fx), consumer, place, subscription, client,
+                  &(struct consumer_role){0}, credit);
+}
+
+enum err mailbox_attach_as(struct mailbox *m, const struct consumer_id *consumer, struct mailbox_place place,
+                           const char *subscription, const char *client, const struct consumer_role *role,
+                           usec_t now, struct mailbox_effects *fx) {
+    return attach(dispatcher_at(m, now, fx), consumer, place, subscription, client, role, 0);
+}
+
 void mailbox_detach(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
                     bool clean, usec_t now, struct mailbox_effects *fx) {
     struct dispatcher *d = dispatcher_at(m, now, fx);
     struct consumer *c = consumer_at(d, consumer, subscription);
+    if (d && is_owner(m, consumer))
+        owner_detach(d, clean);
     if (!c)
         return;
-    if (clean)
+    if (clean) {
+        lifetime_consumer(d, c, CONSUMER_CLOSED);
         consumer_remove(c, false);
-    else
+    } else {
         consumer_lost(c);
+    }
     dispatch_all(d);
+}
+
+void mailbox_lend_terms(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
+                        unsigned terms, usec_t now, struct mailbox_effects *fx) {
+    struct dispatcher *d = dispatcher_at(m, now, fx);
+    struct consumer *c = consumer_at(d, consumer, subscription);
+    if (!c || is_lost(c))
+        return;
+    struct queue *q = c->queue;
+    if (terms & (LEND_KEEP | LEND_RETURN))
+        set_keeping(c, terms & LEND_KEEP);
+    if (terms & LEND_PASSIVE && !c->role.passive) {
+        lifetime_consumer(d, c, CONSUMER_CLOSED);
+        set_role(c, &(struct consumer_role){.passive = true});
+        if (c->credit)
+            credit_back(c);
+        c->choice = 0;
+        skip_passive(q);
+        lifetime_update(d);
+        d->work = q->dirty = true;
+    }
+    if (!(terms & LEND_DRAIN))
+        return;
+    if (c->drains++ == 0)
+        DL_APPEND2(q->draining, c, drain_prev, drain_next);
+    if (c->role.passive && q->counts[MESSAGE_REQUEUEING]) { /* what was just returned comes first */
+        turn_propose(d, &d->returns, ENTRY_RETURN);
+        c->eligible_after = d->proposals.committed + d->proposals.count;
+    }
+    mailbox_touch(m, now);
+    d->work = true;
 }
 
 void mailbox_lend(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
@@ -331,7 +553,7 @@ void mailbox_lend(struct mailbox *m, const struct consumer_id *consumer, const c
     struct consumer *c = consumer_at(d, consumer, subscription);
     if (!c || is_lost(c))
         return;
-    d->credit_added = true;
+    d->work = true;
     credit_add(c, more, message_bytes);
 }
 
@@ -350,17 +572,21 @@ void mailbox_total_credit(struct mailbox *m, const struct consumer_id *consumer,
 }
 
 void mailbox_consumer_host(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
-                           const char *host) {
+                           const char *host, const char *user) {
     struct consumer *c = consumer_at(m->dispatcher, consumer, subscription);
-    if (c)
-        text_set(&c->host, host);
+    if (!c)
+        return;
+    text_set(&c->host, host);
+    text_set(&c->user, user);
 }
 
 bool mailbox_consumer_at(const struct mailbox *m, const struct consumer_id *consumer,
                          const char *subscription, struct mailbox_place place) {
     const struct consumer *c = consumer_at(m->dispatcher, consumer, subscription);
-    return c && c->place.gateway == place.gateway &&
-           (!place.connection || c->place.connection == place.connection);
+    const struct mailbox_place *at = c ? &c->place : NULL;
+    if (!c && m->dispatcher && is_owner(m, consumer))
+        at = &m->dispatcher->lifetime.owner;
+    return at && at->gateway == place.gateway && (!place.connection || at->connection == place.connection);
 }
 
 /* ---- deliveries that consumers hold ---- */
@@ -372,6 +598,7 @@ static void claim(struct consumer *c, const struct mailbox_hold *held) {
     uint64_t at = held->first_offset, end = at + held->count;
     if (held->epoch >= d->epoch || held->epoch < q->subscription->first_epoch || end < at)
         return;
+    recovery_fill(q, at, end);
     for (struct range r; messages_next(q, &at, end, &r);) {
         struct returned history;
         at = r.end = returned_run(q->subscription, r.first, r.end, &history);
@@ -452,5 +679,7 @@ void mailbox_gateway_lost(struct mailbox *m, uint64_t gateway, usec_t now, struc
         for (struct consumer *c = d->queues[i]->attached; c; c = c->next)
             if (c->place.gateway == gateway)
                 consumer_lost(c);
+    if (d->lifetime.owner.gateway == gateway)
+        owner_detach(d, false);
     mailbox_presented(m, gateway, now, fx); /* do not wait for its report */
 }

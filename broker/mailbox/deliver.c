@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Dispatch of READY messages, in the order of their offsets, so returned messages come before new ones. The
- * next consumer is the one that got the fewest messages (round-robin), has the least work left
- * (least-loaded), or is the active one (exclusive). For dispatch by key, see keys.c.
+ * Dispatch of READY messages, by priority and then by offset, so returned messages come before new ones.
+ * Among the consumers of the highest priority, the next is the one that got the fewest messages
+ * (round-robin), has the least work left (least-loaded), or is the active one (exclusive). For dispatch by
+ * key, see keys.c.
  */
 #include <utlist.h>
 
@@ -13,6 +14,7 @@ enum {
     QUANTUM_SHARE = 32,         /* and at most 1/32 of the messages that each has got, for fairness */
     LAG_MAX = QUANTUM_MAX,      /* messages by which a consumer catches up after it had no credit */
     ANNOUNCE_GATEWAYS_MAX = 64, /* above it, some get READY twice */
+    SKIPS_PER_TURN = 16384,     /* runs of expired messages */
 };
 
 /* ---- the next consumer ---- */
@@ -26,7 +28,8 @@ void consumer_reorder(struct consumer *c) {
     if (!c->turn.place && c->served < q->served - LAG_MAX)
         c->served = q->served - LAG_MAX;
     bool by_load = q->dispatcher->ledger->settings.dispatch == DISPATCH_LEAST_LOADED;
-    heap_put(&q->eligible, &c->turn, by_load ? (int64_t)(c->unsettled + 1) * c->service_ns : c->served);
+    c->turn.tie = by_load ? (int64_t)(c->unsettled + 1) * c->service_ns : c->served;
+    heap_put(&q->eligible, &c->turn, -(int64_t)c->role.priority);
 }
 
 /* "The bytes on their way to consumers are limited": credit for small messages is not enough for a large one.
@@ -69,10 +72,16 @@ uint32_t run_messages_max(const struct queue *q) {
 
 bool next_ready(struct queue *q, uint64_t at, struct range *r, const struct stored_batch **b,
                 struct returned *history) {
-    bool from_start = at <= q->ready_from;
-    const struct range *found = ranges_find(&q->messages, from_start ? q->ready_from : at, MESSAGE_READY);
-    if (from_start)
-        q->ready_from = found ? found->first : q->dispatcher->ledger->next_offset;
+    uint32_t priority = q->dispatcher->ledger->settings.priorities;
+    if (!q->counts[MESSAGE_READY])
+        return false;
+    while (!q->levels[priority].count)
+        priority--;
+    struct ready_level *level = &q->levels[priority];
+    const struct range *found =
+        ranges_find(&q->messages, at > level->from ? at : level->from, ready_kind(priority));
+    if (at <= level->from)
+        level->from = found->first;
     if (!found)
         return false;
     *r = *found;
@@ -97,6 +106,8 @@ void deliver(struct consumer *c, const struct stored_batch *b, const struct rang
     e->deliver.connection = c->place.connection;
     e->deliver.subscription = q->name;
     e->deliver.batch_index = b->index;
+    e->deliver.batch_bytes = b->bytes;
+    e->deliver.after = q->deliver_after;
     e->deliver.base_offset = b->base;
     e->deliver.first_offset = r->first;
     e->deliver.count = count;
@@ -104,9 +115,8 @@ void deliver(struct consumer *c, const struct stored_batch *b, const struct rang
     e->deliver.delivery_number = history->number;
     e->deliver.attempt = history->attempts + 1;
     e->deliver.stamp = b->stamp;
-    if (b->body)
-        e->deliver.body = body_keep(b->body);
-    else if (d->new_batch && d->new_batch->index == b->index)
+    e->deliver.body = body_keep(batch_extra(&d->ledger->batches, b)->body);
+    if (!e->deliver.body && d->new_batch && d->new_batch->index == b->index)
         e->deliver.body = body_keep(d->new_batch->body);
     messages_lease(c, r, d->epoch, history->number);
     q->served = c->served;
@@ -116,24 +126,47 @@ void deliver(struct consumer *c, const struct stored_batch *b, const struct rang
     q->delivered_at = d->now;
     c->served += count;
     c->delivered += count;
+    d->mailbox->delivered += count;
+    d->mailbox->traffic_bytes += (uint64_t)count * q->message_bytes;
     c->credit -= count;
     c->credit_bytes -= (uint64_t)count * q->message_bytes;
     consumer_reorder(c);
+}
+
+bool retries_full(const struct queue *q, const struct returned *history) {
+    const struct dispatcher *d = q->dispatcher;
+    return q->delayed.count >= MAILBOX_RETRY_RUNS_MAX && history->attempts == 0 &&
+           (d->latest_settings.retry_min || d->pressure.memory_full);
 }
 
 static enum wait_reason dispatch_runs(struct queue *q) {
     struct dispatcher *d = q->dispatcher;
     const struct stored_batch *b;
     struct returned history;
+    size_t skips = 0;
+    /* a short burst is shared evenly */
+    int64_t part = q->eligible.count ? (int64_t)(q->counts[MESSAGE_READY] / q->eligible.count) : 0;
     for (struct range r; next_ready(q, 0, &r, &b, &history);) {
-        if (limits_expired(d, b))
-            return WAIT_NOTHING;
+        if (expiry_reached(q, b, &r)) {
+            if (d->ledger->settings.dispatch == DISPATCH_EXCLUSIVE) {
+                expiry_hurry(q);
+                return WAIT_NOTHING;
+            }
+            messages_drop(q, &r, DEAD_LETTER_EXPIRED);
+            if (++skips == SKIPS_PER_TURN)
+                return WAIT_NOTHING;
+            continue;
+        }
+        if (retries_full(q, &history))
+            return WAIT_RETRIES;
         if (d->ledger->settings.dispatch == DISPATCH_EXCLUSIVE && q->counts[MESSAGE_DELAYED] &&
             ranges_find(&q->messages, 0, MESSAGE_DELAYED)->first < r.first)
             return WAIT_NOTHING; /* later messages must not overtake a delayed one */
         struct consumer *c = next_consumer(q);
         if (!c)
-            return q->attached ? WAIT_CREDIT : WAIT_CONSUMER;
+            return HASH_COUNT(q->consumers) > q->passive ? WAIT_CREDIT : WAIT_CONSUMER;
+        if (q->ranked && !c->drains && credit_expected(q, c->role.priority))
+            return WAIT_CREDIT;
         uint64_t count = r.end - r.first, most = run_messages_max(q),
                  fit = c->credit_bytes / q->message_bytes;
         count = count < most ? count : most;
@@ -141,6 +174,7 @@ static enum wait_reason dispatch_runs(struct queue *q) {
         count = count < fit ? count : fit;
         if (q->eligible.count > 1) { /* each consumer gets only a part at a time */
             int64_t turn = q->served_total / ((int64_t)q->eligible.count * QUANTUM_SHARE);
+            turn = turn < part ? turn : part;
             turn = turn < 1 ? 1 : turn > QUANTUM_MAX ? QUANTUM_MAX : turn;
             count = count < (uint64_t)turn ? count : (uint64_t)turn;
         }
@@ -168,7 +202,7 @@ void announce_all(struct queue *q) {
         size_t i = 0;
         while (i < count && gateways[i] != c->place.gateway)
             i++;
-        if (i == count && !c->timer.place) { /* not lost */
+        if (i == count && !c->timer.place && !c->role.passive) { /* not lost */
             announce(q, c->place.gateway);
             if (count < ANNOUNCE_GATEWAYS_MAX)
                 gateways[count++] = c->place.gateway;
@@ -186,35 +220,61 @@ static bool is_paused_for_order(struct queue *q) {
     enum dispatch dispatch = q->dispatcher->ledger->settings.dispatch;
     const uint64_t *n = q->counts;
     q->handover &= n[MESSAGE_ACKING] > 0;
+    bool inherited = n[MESSAGE_UNCLAIMED] || n[MESSAGE_MAYBE_DELIVERED];
     if (dispatch == DISPATCH_KEY)
-        return recovering(q->dispatcher) || n[MESSAGE_UNCLAIMED];
+        return recovering(q->dispatcher) || inherited;
+    /* A lone consumer expects its order too. And a long backlog returns in parts, whatever their priority. */
     if (dispatch != DISPATCH_EXCLUSIVE)
-        return false;
-    bool others_hold = q->attached && n[MESSAGE_DELIVERED] > q->attached->unsettled;
+        return inherited && (HASH_COUNT(q->consumers) == 1 ||
+                             (q->dispatcher->ledger->settings.priorities && !recovering(q->dispatcher)));
+    bool others_hold = q->attached && n[MESSAGE_DELIVERED] - q->passive_held > q->attached->unsettled;
+    q->handover |= others_hold;
     return recovering(q->dispatcher) ||
-           (!MUTATED(return_overtaken) &&
-            (n[MESSAGE_REQUEUEING] || n[MESSAGE_UNCLAIMED] || q->handover || others_hold));
+           (!MUTATED(return_overtaken) && (n[MESSAGE_REQUEUEING] || inherited || q->handover));
+}
+
+static void dispatch(struct queue *q) {
+    struct dispatcher *d = q->dispatcher;
+    choose_active(q);
+    for (struct consumer *c = q->draining; c; c = c->drain_next)
+        consumer_reorder(c);
+    q->refused_bytes = 0;
+    q->deliver_after = 0;
+    if (q->counts[MESSAGE_DROPPING] && q->eligible.count &&
+        (ledger_by_key(d->ledger) || d->ledger->settings.dispatch == DISPATCH_EXCLUSIVE)) {
+        turn_propose_drops(d);
+        q->deliver_after = d->proposals.committed + d->proposals.count;
+    }
+    bool ordering = is_paused_for_order(q);
+    enum wait_reason reason = q->paused                  ? WAIT_PAUSED
+                              : ordering                 ? WAIT_NOTHING
+                              : ledger_by_key(d->ledger) ? keys_dispatch(q)
+                                                         : dispatch_runs(q);
+    bool announced = q->reason == WAIT_CREDIT, waits = reason == WAIT_CREDIT;
+    q->reason = reason;
+    if (waits && !announced)
+        announce_all(q);
+    if (!ordering)
+        expiry_offered(q);
+    limits_trim(q);
+    drains_answer(q);
+    q->dirty = false;
+    usec_t at =
+        d->now + (waits || q->counts[MESSAGE_BLOCKED] ? MAILBOX_READY_AGAIN_US : MAILBOX_CREDIT_LINGER_US);
+    bool returnable =
+        q->eligible.count && (q->keepers < HASH_COUNT(q->consumers) || q->counts[MESSAGE_BLOCKED]);
+    if ((waits || returnable) && (!q->credit_timer.place || q->credit_timer.key > at))
+        heap_put(&d->timers, &q->credit_timer, at);
 }
 
 void dispatch_all(struct dispatcher *d) {
-    for (size_t i = 0; i < d->queues_count && d->now < d->allowed_until; i++) {
+    for (size_t i = 0; i < d->queues_count; i++) {
         struct queue *q = d->queues[i];
-        if (!q->dirty)
-            continue;
-        choose_active(q);
-        q->refused_bytes = 0;
-        enum wait_reason reason = is_paused_for_order(q)     ? WAIT_NOTHING
-                                  : ledger_by_key(d->ledger) ? keys_dispatch(q)
-                                                             : dispatch_runs(q);
-        bool announced = q->reason == WAIT_CREDIT;
-        q->reason = reason;
-        q->dirty = false;
-        bool waits = q->reason == WAIT_CREDIT;
-        if (waits && !announced)
-            announce_all(q);
-        usec_t wait = waits || q->counts[MESSAGE_BLOCKED] ? MAILBOX_READY_AGAIN_US : MAILBOX_CREDIT_LINGER_US;
-        usec_t at = d->now + wait;
-        if ((waits || q->eligible.count) && (!q->credit_timer.place || q->credit_timer.key > at))
-            heap_put(&d->timers, &q->credit_timer, at);
+        if (d->now < d->allowed_until && (q->dirty || q->draining)) {
+            dispatch(q);
+        } else if (q->dirty && !q->attached) { /* a leader without consumers may have no lease */
+            expiry_offered(q);
+            limits_trim(q);
+        }
     }
 }

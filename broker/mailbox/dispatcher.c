@@ -9,7 +9,7 @@
 
 #include <utlist.h>
 
-enum { LOCAL_INDEX_BITS = 40 /* durability none: counter of a leader's entries */, TURN_RANGES_MAX = 16384 };
+enum { TURN_RANGES_MAX = 16384 };
 
 struct dispatcher *dispatcher_at(const struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
     struct dispatcher *d = m->dispatcher;
@@ -24,6 +24,20 @@ int64_t log_time(const struct dispatcher *d) {
     return d->now + d->clock_offset;
 }
 
+void clock_catch_up(struct dispatcher *d) {
+    if (d->wall_offset - d->clock_offset <= CLOCK_TOLERANCE_US)
+        return;
+    d->clock_offset = d->wall_offset;
+    for (size_t i = 0; i < d->queues_count; i++)
+        heap_put(&d->timers, &d->queues[i]->delay_timer, d->now);
+    heap_put(&d->timers, &d->retention_timer, d->now);
+    expiry_arm(d);
+}
+
+bool has_level(const struct dispatcher *d, uint32_t level) {
+    return d->ledger->level >= level || d->mailbox->usable_level >= level;
+}
+
 /* ---- queues ---- */
 
 struct queue *queue_find(const struct dispatcher *d, const char *subscription) {
@@ -33,12 +47,17 @@ struct queue *queue_find(const struct dispatcher *d, const char *subscription) {
     return NULL;
 }
 
+static bool is_paused(const struct dispatcher *d, const char *subscription) {
+    for (size_t i = 0; i < d->paused_count; i++)
+        if (strcmp(d->paused[i], subscription) == 0)
+            return true;
+    return false;
+}
+
 /* unsettled: the state of messages that are not known to be delayed or dying. */
 static struct queue *queue_new(struct dispatcher *d, const struct subscription *s,
                                enum message_state unsettled) {
     struct queue *q = xcalloc(1, sizeof *q);
-    uint64_t at = s->start, stop;
-    struct returned history;
     q->dispatcher = d;
     q->subscription = s;
     q->id = s->id;
@@ -48,39 +67,38 @@ static struct queue *queue_new(struct dispatcher *d, const struct subscription *
     q->dirty = true;
     xgrow(&d->queues, &d->queues_capacity, d->queues_count + 1, sizeof(struct queue *));
     d->queues[d->queues_count++] = q;
-    while (ranges_gap(&s->settled, &at, d->ledger->next_offset, &stop))
-        while (at < stop) {
-            struct range r = {.first = at, .end = returned_run(s, at, stop, &history)};
-            at = r.end;
-            if (!history.dead_letter && history.due > log_time(d))
-                messages_delay(q, &r, 0, history.due); /* an earlier leader's clock may have been ahead */
-            else
-                messages_move(q, &r, history.dead_letter ? MESSAGE_DYING : unsettled, NULL);
-        }
+    q->expected_timer.kind = TIMER_EXPECTED;
+    q->levels = xcalloc(d->ledger->settings.priorities + 1, sizeof *q->levels);
+    q->offered = d->ledger->next_offset;
+    q->paused = is_paused(d, s->name);
+    q->inherited = unsettled;
+    ranges_add(&q->unfilled, s->start, d->ledger->next_offset);
     return q;
 }
 
 static void queue_free(struct queue *q) {
     struct consumer *c, *next;
-    struct heap_node *n;
     DL_FOREACH_SAFE(q->attached, c, next)
     consumer_free(c);
-    while ((n = heap_first(&q->delayed))) {
-        heap_remove(&q->delayed, n);
-        free(OWNER_OF(n, struct lease, timer));
-    }
+    for (size_t i = 0; i < q->delayed.count; i++)
+        free(OWNER_OF(q->delayed.items[i], struct lease, timer));
+    heap_remove(&q->dispatcher->timers, &q->expected_timer);
     heap_remove(&q->dispatcher->timers, &q->delay_timer);
     heap_remove(&q->dispatcher->timers, &q->credit_timer);
     heap_free(&q->delayed);
     heap_free(&q->eligible);
     keys_free(q);
     ranges_free(&q->messages);
+    ranges_free(&q->unfilled);
+    free(q->levels);
     free(q);
 }
 
 /* ---- the ledger has changed ---- */
 
 void dispatcher_change(struct dispatcher *d, const struct ledger_change *c) {
+    static const enum message_state states[] = {
+        [LEDGER_SETTLED] = MESSAGE_SETTLED, [LEDGER_DYING] = MESSAGE_DYING, [LEDGER_ROUTED] = MESSAGE_ROUTED};
     uint64_t at = c->first;
     struct range r = {.first = c->first, .end = c->end};
     const struct consumer *consumer;
@@ -92,24 +110,29 @@ void dispatcher_change(struct dispatcher *d, const struct ledger_change *c) {
     case LEDGER_STORED:
         for (i = 0; i < d->queues_count; i++)
             messages_move(d->queues[i], &r, MESSAGE_READY, NULL);
+        expiry_stored(d, c->first, c->end);
         break;
     case LEDGER_SETTLED:
     case LEDGER_DYING:
+    case LEDGER_ROUTED:
         while (messages_next(q, &at, c->end, &r))
-            messages_move(q, &r, c->type == LEDGER_DYING ? MESSAGE_DYING : MESSAGE_SETTLED, NULL);
+            messages_move(q, &r, states[c->type], NULL);
         break;
     case LEDGER_RETURNED:
         while (messages_next(q, &at, c->end, &r)) {
-            if (state_of(&r) == MESSAGE_DYING)
+            if (state_of(&r) >= MESSAGE_DYING)
                 continue;
             if (c->due > log_time(d))
                 messages_delay(q, &r, d->epoch, c->due);
             else
                 messages_move(q, &r, MESSAGE_READY, NULL);
         }
+        expiry_returned(d, c->first, c->end);
         break;
     case LEDGER_SUBSCRIBED:
-        queue_new(d, ledger_subscription_by_id(d->ledger, c->subscription), MESSAGE_READY);
+        q = queue_new(d, ledger_subscription_by_id(d->ledger, c->subscription), MESSAGE_READY);
+        recovery_fill(q, 0, UINT64_MAX);
+        expiry_restart(d);
         break;
     case LEDGER_UNSUBSCRIBED:
         DL_FOREACH(q->attached, consumer)
@@ -123,7 +146,6 @@ void dispatcher_change(struct dispatcher *d, const struct ledger_change *c) {
         dead_letter_forget(d, c->first);
         break;
     case LEDGER_LOST: /* only before the partition leads */
-    case LEDGER_BATCH_DEAD:
         break;
     }
 }
@@ -140,36 +162,19 @@ void dispatcher_committed(struct dispatcher *d, const struct entry *e) {
         limits_drop_committed(d, &p);
     else if (e->type == ENTRY_SUBSCRIBE)
         d->subscribing--;
-    else if (e->type == ENTRY_DEAD_LETTER_STARTED)
-        dead_letters_send(d);
+    else if (e->type == ENTRY_DEAD_LETTER_ROUTED)
+        d->letters.proposed--;
     else if (e->type == ENTRY_SETTINGS)
         limits_changed(d);
     else if (e->type == ENTRY_HOLDER)
         holder_committed(d, e);
+    d->letters.due |= e->type == ENTRY_DEAD_LETTER_ROUTED;
+    scheduler_committed(d, p.source, e->index);
     waiters_answer(d, p.waiters, true, p.publisher);
     limits_arm(d);
 }
 
 /* ---- leading ---- */
-
-bool recovering(const struct dispatcher *d) {
-    return (d->gateways_count || (d->awaited && !MUTATED(holders_not_awaited))) &&
-           !MUTATED(inherited_at_once);
-}
-
-void recovery_check(struct dispatcher *d) {
-    if (recovering(d))
-        return;
-    heap_remove(&d->timers, &d->recovery_timer);
-    for (size_t i = 0; i < d->queues_count; i++) {
-        struct queue *q = d->queues[i];
-        uint64_t at = 0;
-        for (struct range r; q->counts[MESSAGE_MAYBE_DELIVERED] && messages_next(q, &at, UINT64_MAX, &r);)
-            if (state_of(&r) == MESSAGE_MAYBE_DELIVERED)
-                messages_requeue(q, r, false, 0, NULL);
-        q->dirty = true;
-    }
-}
 
 void mailbox_lead(struct mailbox *m, uint64_t epoch, const uint64_t *gateways, size_t gateways_count,
                   usec_t failure_timeout, usec_t now, int64_t stamp, struct mailbox_effects *fx) {
@@ -193,7 +198,15 @@ void mailbox_lead(struct mailbox *m, uint64_t epoch, const uint64_t *gateways, s
                              .ttl_timer.kind = TIMER_TTL,
                              .retention_timer.kind = TIMER_RETENTION,
                              .producers_timer.kind = TIMER_PRODUCERS,
-                             .dead_letter_timer.kind = TIMER_DEAD_LETTERS};
+                             .recovery_step_timer.kind = TIMER_RECOVERY_STEP,
+                             .schedule_timer.kind = TIMER_SCHEDULE,
+                             .ids_timer.kind = TIMER_IDS,
+                             .letters.timer.kind = TIMER_DEAD_LETTERS,
+                             .wall_offset = stamp - now,
+                             .proposed_number = m->ledger.schedule.numbered,
+                             .filling = true};
+    mailbox_use_level(m, 0);
+    lifetime_start(d);
     d->gateways = xmalloc((gateways_count + 1) * sizeof *gateways);
     for (size_t i = 0; i < gateways_count; i++)
         d->gateways[i] = gateways[i];
@@ -203,7 +216,9 @@ void mailbox_lead(struct mailbox *m, uint64_t epoch, const uint64_t *gateways, s
     recovery_check(d);
     producers_arm(d);
     limits_arm(d);
-    dead_letters_send(d);
+    expiry_restart(d);
+    ids_arm(d);
+    scheduler_start(d);
 }
 
 void mailbox_unlead(struct mailbox *m, struct mailbox_effects *fx) {
@@ -213,16 +228,24 @@ void mailbox_unlead(struct mailbox *m, struct mailbox_effects *fx) {
     d->fx = fx;
     while (d->queues_count)
         queue_free(d->queues[--d->queues_count]);
+    waiters_answer(d, d->dying.waiters, false, NULL);
     waiters_answer(d, d->settles.waiters, false, NULL);
     waiters_answer(d, d->returns.waiters, false, NULL);
     proposals_abandon(d);
     publishers_free(d);
     dead_letters_free(d);
+    scheduler_free(d);
+    expiry_free(d);
+    ids_free(&d->proposed_ids);
     heap_free(&d->timers);
     free(d->queues);
     free(d->gateways);
     free(d->settles.items);
     free(d->returns.items);
+    free(d->dying.items);
+    free(d->expired.items);
+    free(d->overflowed.items);
+    free(d->paused);
     free(d);
     m->dispatcher = NULL;
     if (m->ledger.settings.durability == DURABILITY_NONE) { /* only this leader had the messages */
@@ -239,6 +262,28 @@ void mailbox_allow(struct mailbox *m, usec_t until, usec_t now, struct mailbox_e
         return;
     d->allowed_until = until;
     dispatch_all(d);
+}
+
+void mailbox_surroundings(struct mailbox *m, struct mailbox_pressure pressure, usec_t wall_offset,
+                          const struct exchanges *exchanges) {
+    struct dispatcher *d = m->dispatcher;
+    if (!d)
+        return;
+    for (size_t i = 0; pressure.memory_full != d->pressure.memory_full && i < d->queues_count; i++)
+        d->work = d->queues[i]->dirty = true;
+    d->work |= d->scheduler && memcmp(&pressure, &d->pressure, sizeof pressure) != 0;
+    d->pressure = pressure;
+    d->wall_offset = wall_offset;
+    d->exchanges = exchanges;
+}
+
+void mailbox_read(struct mailbox *m, uint64_t index, struct body *body, usec_t now,
+                  struct mailbox_effects *fx) {
+    struct dispatcher *d = dispatcher_at(m, now, fx);
+    if (!d)
+        return;
+    scheduler_read(d, index, body);
+    dead_letters_read(d, index, body);
 }
 
 /* ---- turns ---- */
@@ -271,7 +316,7 @@ static int order_of_ranges(const void *x, const void *y) {
 }
 
 /* Sorts the ranges, merges adjacent ones, and proposes one entry; several if there are very many ranges. */
-static void turn_propose(struct dispatcher *d, struct turn_list *t, uint8_t type) {
+void turn_propose(struct dispatcher *d, struct turn_list *t, uint8_t type) {
     size_t kept = 0;
     if (t->count == 0)
         return;
@@ -295,20 +340,30 @@ static void turn_propose(struct dispatcher *d, struct turn_list *t, uint8_t type
     free(all.items);
 }
 
+void turn_propose_drops(struct dispatcher *d) {
+    turn_propose(d, &d->dying, ENTRY_DYING);
+    turn_propose(d, &d->expired, ENTRY_DROP);
+    turn_propose(d, &d->overflowed, ENTRY_DROP);
+}
+
 bool mailbox_dirty(const struct mailbox *m) {
     const struct dispatcher *d = m->dispatcher;
-    return d && (d->settles.count || d->returns.count || d->letters_stored.size || d->credit_added);
+    return d && (d->settles.count || d->returns.count || d->dying.count || d->expired.count ||
+                 d->overflowed.count || d->letters.due || d->work);
 }
 
 void mailbox_pump(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
     struct dispatcher *d = dispatcher_at(m, now, fx);
     if (!d)
         return;
-    d->credit_added = false;
+    d->work = false;
+    turn_propose_drops(d);
     turn_propose(d, &d->settles, ENTRY_SETTLE);
     turn_propose(d, &d->returns, ENTRY_RETURN);
-    if (d->letters_stored.size)
-        propose(d, (struct proposal){.type = ENTRY_DEAD_LETTER_DONE}, encoder_body(&d->letters_stored));
+    if (d->ledger->schedule.messages)
+        clock_catch_up(d);
+    scheduler_turn(d);
+    dead_letters_turn(d);
     dispatch_all(d);
 }
 
@@ -328,7 +383,7 @@ void mailbox_tick(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
         heap_remove(&d->timers, n);
         switch ((enum timer_kind)n->kind) {
         case TIMER_LEASE:
-            lease_end(OWNER_OF(n, struct lease, timer), true);
+            on_lease_timer(OWNER_OF(n, struct lease, timer));
             break;
         case TIMER_DELAY:
             on_delay_timer(OWNER_OF(n, struct queue, delay_timer));
@@ -343,6 +398,21 @@ void mailbox_tick(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
             d->gateways_count = 0;
             recovery_check(d);
             break;
+        case TIMER_RECOVERY_STEP:
+            recovery_check(d);
+            break;
+        case TIMER_EXPECTED:
+            OWNER_OF(n, struct queue, expected_timer)->dirty = true;
+            break;
+        case TIMER_SCHEDULE:
+            d->work = true;
+            break;
+        case TIMER_IDS:
+            propose_empty_batch(d);
+            break;
+        case TIMER_LIFETIME:
+            lifetime_update(d);
+            break;
         case TIMER_TTL:
             on_ttl(d);
             break;
@@ -353,7 +423,7 @@ void mailbox_tick(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
             on_producers_timer(d);
             break;
         case TIMER_DEAD_LETTERS:
-            dead_letters_send(d);
+            dead_letters_retry(d);
             break;
         }
     }
@@ -401,7 +471,28 @@ void mailbox_settings(struct mailbox *m, const struct mailbox_settings *settings
     if (!d || settings_equal(&d->latest_settings, settings))
         return;
     d->fx = fx;
+    bool expires = d->latest_settings.expires != settings->expires;
     d->latest_settings = *settings;
+    mailbox_use_level(m, 0);
+    if (expires)
+        lifetime_changed(d);
+    dead_letters_retry(d);
     settings_encode(settings, &e);
     propose(d, (struct proposal){.type = ENTRY_SETTINGS}, encoder_body(&e));
+}
+
+void mailbox_pause(struct mailbox *m, const char *const *subscriptions, size_t count, usec_t now,
+                   struct mailbox_effects *fx) {
+    struct dispatcher *d = dispatcher_at(m, now, fx);
+    if (!d || (!count && !d->paused_count))
+        return;
+    d->paused = xrealloc(d->paused, (count + 1) * sizeof *d->paused);
+    d->paused_count = count;
+    for (size_t i = 0; i < count; i++)
+        name_copy(d->paused[i], subscriptions[i]);
+    for (size_t i = 0; i < d->queues_count; i++) {
+        d->queues[i]->paused = is_paused(d, d->queues[i]->name);
+        d->queues[i]->dirty = true;
+    }
+    dispatch_all(d);
 }

@@ -15,11 +15,17 @@
 #include "base/body.h"
 #include "base/check.h"
 #include "base/level.h"
+#include "base/route.h"
 #include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "mailbox/heap.h"
 #include "mailbox/ledger.h"
 #include "mailbox/ranges.h"
+
+enum {
+    LOCAL_INDEX_BITS = 40,     /* durability none: counter of a leader's entries */
+    CLOCK_TOLERANCE_US = 20000 /* log time and wall clock count as equal */
+};
 
 enum message_state {
     MESSAGE_SETTLED,    /* not in the map */
@@ -31,17 +37,24 @@ enum message_state {
     MESSAGE_DELAYED,    /* until the end of a lease without consumer */
     MESSAGE_MAYBE_DELIVERED, /* by an earlier leader: its consumer may attach and claim it */
     MESSAGE_UNCLAIMED,       /* was MAYBE_DELIVERED; its RETURN entry is in flight */
-    MESSAGE_DYING,           /* on its way to the dead-letter mailbox */
-    MESSAGE_STATES
+    MESSAGE_DYING,           /* a dead letter whose targets are not chosen yet */
+    MESSAGE_ROUTED,          /* a dead letter on its way */
+    MESSAGE_DROPPING,        /* expired, overflowed or purged; the entry is in flight */
+    MESSAGE_STATES           /* in the map, this + p stands for READY with a priority p above 0 */
 };
 
 enum timer_kind {
-    TIMER_LEASE,       /* struct lease: it expires */
-    TIMER_DELAY,       /* struct queue: a delay ends */
-    TIMER_CREDIT,      /* struct queue: return unused credit */
-    TIMER_CONSUMER,    /* struct consumer: lost, and has not attached again */
-    TIMER_RECOVERY,    /* struct dispatcher, like all below: stop waiting for gateways */
-    TIMER_TTL,         /* a batch expires */
+    TIMER_LEASE,    /* struct lease: it expires */
+    TIMER_DELAY,    /* struct queue: a delay ends */
+    TIMER_CREDIT,   /* struct queue: return unused credit */
+    TIMER_EXPECTED, /* struct queue: stop waiting for credit */
+    TIMER_CONSUMER, /* struct consumer: lost, and has not attached again */
+    TIMER_RECOVERY, /* struct dispatcher, like all below: stop waiting for gateways */
+    TIMER_RECOVERY_STEP,
+    TIMER_SCHEDULE,
+    TIMER_IDS,
+    TIMER_LIFETIME,
+    TIMER_TTL,         /* a message expires */
     TIMER_RETENTION,   /* the retention of a settled batch ends */
     TIMER_PRODUCERS,   /* a producer expires */
     TIMER_DEAD_LETTERS /* send refused dead letters again */
@@ -76,14 +89,19 @@ struct publisher { /* a producer that has published to this leader */
     uint32_t in_flight; /* batches */
     uint64_t last;      /* sequence of its last batch, committed or in flight */
     uint64_t proposal;  /* number of that batch's proposal, if in flight */
+    struct publisher *prev, *next; /* in dispatcher.ended_publishers; prev NULL: it has not closed */
+    usec_t ended_at;
 };
 
 struct proposal {
     uint8_t type;
-    bool expires;                /* DROP of expired messages */
-    struct publisher *publisher; /* BATCH, like the next three */
+    bool partial;                /* BATCH: some dead letters did not fit */
+    struct publisher *publisher; /* BATCH, like the next ones; NULL: a move */
     struct mailbox_origin origin;
     uint64_t sequence, base;
+    uint64_t source;              /* a scheduled batch: its serial number, from 1 */
+    uint32_t *known, known_count; /* for the receipt */
+    uint32_t ids;
     uint32_t messages; /* of a BATCH; or dropped by a DROP */
     uint64_t bytes;
     struct waiter *waiters;
@@ -147,7 +165,12 @@ struct consumer {
     uint64_t eligible_after;    /* committed proposals before it gets messages */
     uint64_t choice; /* exclusive: the choice that made it the active consumer; 0: it is not active */
     struct mailbox_place place;
-    char *client, *host;
+    struct consumer_role role;
+    bool keeps_credit;
+    uint32_t drains;                          /* that are not answered yet */
+    struct consumer *drain_prev, *drain_next; /* then it is in queue->draining */
+    usec_t expected_until;                    /* messages wait for its credit; 0: they do not */
+    char *client, *host, *user;
     uint32_t credit;       /* lent by its gateway and not used yet */
     uint64_t credit_bytes; /* the messages for this credit may have so many bytes in all */
     uint32_t total_credit; /* over all partitions */
@@ -160,7 +183,12 @@ struct consumer {
     struct key *blocked;  /* its keys whose first blocked message could be delivered */
 };
 
-enum wait_reason { WAIT_NOTHING, WAIT_CONSUMER, WAIT_CREDIT, WAIT_KEY };
+enum wait_reason { WAIT_NOTHING, WAIT_CONSUMER, WAIT_CREDIT, WAIT_KEY, WAIT_PAUSED, WAIT_RETRIES };
+
+struct ready_level { /* the READY messages of a priority */
+    uint64_t count;
+    uint64_t from; /* none is below this offset */
+};
 
 struct queue {
     struct dispatcher *dispatcher;
@@ -169,9 +197,18 @@ struct queue {
     const char *name;
     struct ranges messages;          /* value a: enum message_state, b: struct lease */
     uint64_t counts[MESSAGE_STATES]; /* of messages */
-    uint64_t ready_from;             /* no message below this offset is READY */
+    struct ready_level *levels;      /* one for each priority */
+    struct ranges unfilled;          /* offsets that are not in the map yet (recovery.c) */
+    enum message_state inherited;    /* their state, unless they are delayed or dying */
+    uint64_t offered;                /* below this offset, a ttl of zero has ended */
+    uint64_t limited_bytes;          /* of the messages that count against max-bytes, if that is set */
+    uint64_t deliver_after;          /* in this dispatch: see mailbox_delivery_waits */
+    bool paused;
+    struct consumer *sole, *draining;
+    size_t passive, ranked, keepers; /* consumers that are passive; have a priority; keep their credit */
+    uint64_t passive_held;           /* DELIVERED to passive consumers */
     struct heap delayed;             /* leases without a consumer, by due time */
-    struct heap_node delay_timer, credit_timer;
+    struct heap_node delay_timer, credit_timer, expected_timer;
     struct consumer *consumers; /* hash */
     struct consumer *attached;  /* list; exclusive: the first one gets the messages */
     uint64_t choice;            /* exclusive: the latest known choice */
@@ -189,10 +226,28 @@ struct queue {
     struct key *blocked;     /* the same for keys without an owner */
 };
 
-struct letter { /* a dead letter that was sent */
-    uint64_t intent;
-    UT_hash_handle hh;
-    bool stored; /* at its target; only the DEAD_LETTER_DONE entry is missing */
+struct letters {             /* dead_letters.c */
+    struct letter *open;     /* hash */
+    struct fetched *fetched; /* hash */
+    size_t fetched_bytes, packed_bytes;
+    size_t proposed; /* intents in flight */
+    size_t next_queue;
+    struct encoder done, cancelled; /* intents for the next entries */
+    bool due;                       /* something has changed */
+    uint32_t partitions;            /* of the dead-letter mailbox */
+    struct heap_node timer;
+    usec_t backoff;
+    enum err error;
+};
+
+struct lifetime {
+    struct heap_node timer;
+    struct mailbox_place owner;
+    usec_t owner_until; /* USEC_NEVER while it is attached */
+    usec_t lost_until;  /* lost consumers may return */
+    size_t lost;
+    usec_t unused_since, notice_at;
+    bool in_use, used, used_recorded, ended;
 };
 
 struct dispatcher {
@@ -209,15 +264,22 @@ struct dispatcher {
     struct queue **queues;
     size_t queues_count, queues_capacity;
     struct heap timers;
-    bool credit_added; /* since the last mailbox_pump */
+    bool work; /* for the next mailbox_pump */
+    /* see mailbox_surroundings */
+    struct mailbox_pressure pressure;
+    usec_t wall_offset;
+    const struct exchanges *exchanges;
+    char (*paused)[NAME_BYTES_MAX + 1];
+    size_t paused_count;
     /* recovery: see recovering() */
     uint64_t *gateways; /* that have not reported their consumers' messages */
     size_t gateways_count;
     size_t awaited; /* consumers */
+    bool filling;   /* queues lack some of the ledger's messages */
     /* entries in flight */
     struct proposals proposals;
     size_t waiters;
-    struct turn_list settles, returns;
+    struct turn_list settles, returns, dying, expired, overflowed;
     uint64_t local_index; /* durability none: index of the last entry */
     uint32_t proposed_level;
     int64_t proposed_stamp;
@@ -228,20 +290,25 @@ struct dispatcher {
     size_t publishers_unknown;    /* not in the ledger yet */
     size_t publishers_dropping;
     uint64_t proposed_offset, proposed_messages, proposed_bytes;
+    struct publisher *ended_publishers; /* in the order in which they closed */
+    struct ids proposed_ids;
+    /* the schedule */
+    struct scheduler *scheduler; /* NULL: not needed so far */
+    uint64_t proposed_number, sources_proposed;
+    uint64_t scheduling_messages, scheduling_bytes; /* their part of proposed_messages and proposed_bytes */
+    uint64_t moving_bytes;
     /* limits */
     uint64_t overflow_below; /* drop-oldest: messages below this offset are being dropped */
     uint64_t overflow_messages, overflow_bytes;
     usec_t expired_at;       /* last search for expired messages */
-    bool expiring;           /* a DROP of expired messages is in flight */
+    struct heap watches;     /* expiry.c */
+    struct watch *last_watch;
+    uint64_t ttl_zero_below; /* no later message has a ttl of zero */
     uint64_t retained_below; /* retention is being ended for batches below this offset */
-    struct heap_node recovery_timer, ttl_timer, retention_timer, producers_timer, dead_letter_timer;
-    /* dead letters */
-    struct letter *letters;        /* hash */
-    size_t letters_sent;           /* not stored yet */
-    struct encoder letters_stored; /* for the next DEAD entry */
-    uint32_t dead_letter_partitions;
-    usec_t dead_letter_backoff;
-    enum err dead_letter_error;
+    struct heap_node recovery_timer, recovery_step_timer, ttl_timer, retention_timer, producers_timer;
+    struct heap_node schedule_timer, ids_timer;
+    struct letters letters;
+    struct lifetime lifetime;
 };
 
 struct mailbox {
@@ -250,6 +317,7 @@ struct mailbox {
     struct dispatcher *dispatcher; /* NULL: does not lead */
     struct ledger_changes changes; /* reused for each entry */
     uint32_t usable_level;         /* release level that all nodes have */
+    uint64_t delivered, traffic_bytes; /* see mailbox_stats */
     char *old_names[MAILBOX_OLD_NAMES];
     size_t old_names_next;
 };
@@ -268,6 +336,7 @@ static inline int64_t time_before(int64_t now, int64_t age) {
 /* mailbox.c */
 struct mailbox_effect *effect_add(struct mailbox_effects *fx, enum mailbox_effect_type type);
 void effect_lost(struct mailbox_effects *fx, uint64_t first, uint64_t end);
+void effect_notice(struct dispatcher *d, enum mailbox_notice kind, uint64_t messages);
 /* Changes the ledger, then the dispatcher. */
 void entry_apply(struct mailbox *m, const struct entry *e, struct mailbox_effects *fx);
 
@@ -278,15 +347,24 @@ void dispatcher_change(struct dispatcher *d, const struct ledger_change *c); /* 
 void dispatcher_committed(struct dispatcher *d, const struct entry *e);      /* after its changes */
 struct queue *queue_find(const struct dispatcher *d, const char *subscription);
 int64_t log_time(const struct dispatcher *d);
+/* If the wall clock was set forward, log time follows. Only scheduled messages need that. */
+void clock_catch_up(struct dispatcher *d);
+bool has_level(const struct dispatcher *d, uint32_t level); /* all nodes can read its formats */
+void turn_propose_drops(struct dispatcher *d);
+void turn_propose(struct dispatcher *d, struct turn_list *t, uint8_t type);
+/* Adds messages to an entry of this turn. */
+void turn_add(struct turn_list *t, const struct queue *q, const struct range *r, uint8_t kind, int64_t due);
+
+/* recovery.c */
 /* Messages may be held by consumers that have not reported them to this leader yet. */
 bool recovering(const struct dispatcher *d);
-/* If recovery has ended, returns the MAYBE_DELIVERED messages. */
+/* Does the next step. If recovery has ended, returns the MAYBE_DELIVERED messages. */
 void recovery_check(struct dispatcher *d);
-/* Adds messages to the SETTLE or RETURN entry of this turn. */
-void turn_add(struct turn_list *t, const struct queue *q, const struct range *r, uint8_t kind, int64_t due);
+void recovery_fill(struct queue *q, uint64_t first, uint64_t end); /* these offsets are needed now */
 
 /* messages.c */
 enum message_state state_of(const struct range *r);
+uint64_t ready_kind(uint32_t priority); /* for ranges_find */
 struct lease *lease_of(const struct range *r);
 /* The next messages of [*at, end) in the same state; sets *at to their end. False: all others are settled. */
 bool messages_next(const struct queue *q, uint64_t *at, uint64_t end, struct range *out);
@@ -299,6 +377,8 @@ bool maybe_delivered(const struct dispatcher *d, const struct range *r);
 /* Proposes a RETURN entry; or dead letters, if that was the last attempt. */
 void messages_requeue(struct queue *q, struct range r, bool attempt, int64_t due,
                       const struct reply_to *reply_to);
+/* They have expired or overflowed. */
+void messages_drop(struct queue *q, const struct range *r, enum dead_letter_reason reason);
 void lease_end(struct lease *l, bool attempt);
 void on_delay_timer(struct queue *q);
 
@@ -318,6 +398,11 @@ void consumer_reorder(struct consumer *c);
 void consumer_update_speed(struct consumer *c, uint64_t messages); /* least-loaded: measures its speed */
 void choose_active(struct queue *q);                               /* exclusive */
 void on_credit_timer(struct queue *q);
+void on_lease_timer(struct lease *l);
+bool place_outdated(struct mailbox_place place, struct mailbox_place known);
+/* A consumer with a priority above this has room for messages, and its gateway is about to lend credit. */
+bool credit_expected(struct queue *q, int64_t above);
+void drains_answer(struct queue *q); /* after a dispatch */
 
 /* deliver.c */
 void dispatch_all(struct dispatcher *d);
@@ -331,6 +416,7 @@ bool next_ready(struct queue *q, uint64_t at, struct range *r, const struct stor
                 struct returned *history);
 /* The batch to dispatch: its message size determines the credit that is needed. */
 void dispatch_batch(struct queue *q, const struct stored_batch *b);
+bool retries_full(const struct queue *q, const struct returned *history); /* a first delivery has to wait */
 uint32_t run_messages_max(const struct queue *q);
 void announce(const struct queue *q, uint64_t gateway);
 void announce_all(struct queue *q);
@@ -359,6 +445,8 @@ void request_respond(const struct reply_to *reply_to, enum settle_result result)
 void request_release(struct request *q, struct mailbox_effects *fx); /* SETTLED, if it has all results */
 
 /* publish.c */
+/* Stamps it and takes the reference; returns the proposal's number. */
+uint64_t propose_batch(struct dispatcher *d, struct proposal p, struct body *body);
 void publish_committed(struct dispatcher *d, const struct proposal *p);
 void receipt_duplicate(struct dispatcher *d, const struct publisher *p, struct mailbox_origin origin,
                        uint64_t sequence);
@@ -370,23 +458,90 @@ void publishers_free(struct dispatcher *d);
 void producers_arm(struct dispatcher *d);
 void on_producers_timer(struct dispatcher *d);
 
+/* admit.c */
+struct admitted {
+    struct body *body; /* a reference; may be replaced */
+    struct batch_header header;
+    uint32_t *known, known_count; /* positions of the messages that were left out for their id */
+    struct ids ids;               /* of the others */
+    bool partial;
+};
+/* last: the producer's last sequence. */
+enum err admit(struct dispatcher *d, struct admitted *a, uint64_t last, const char **text);
+void message_repack(struct batch_builder *b, const struct batch_message *m, const struct batch_attributes *a);
+uint64_t ids_remembered(const struct dispatcher *d);
+void ids_arm(struct dispatcher *d);
+
+/* schedule.c */
+void scheduler_start(struct dispatcher *d);
+void scheduler_turn(struct dispatcher *d);
+uint64_t scheduler_proposed(struct dispatcher *d, struct body *body);            /* returns proposal.source */
+void scheduler_committed(struct dispatcher *d, uint64_t serial, uint64_t index); /* after every entry */
+void scheduler_read(struct dispatcher *d, uint64_t index, struct body *body);
+void scheduler_lose(struct dispatcher *d, uint64_t index);
+bool scheduler_behind(const struct dispatcher *d); /* publishers have to wait for merging */
+int64_t scheduler_next(const struct dispatcher *d);
+size_t scheduler_memory(const struct dispatcher *d);
+void scheduler_free(struct dispatcher *d);
+void propose_empty_batch(struct dispatcher *d); /* its stamp expires ids */
+
 /* limits.c */
 bool limits_full(const struct dispatcher *d); /* no room for one more small message */
-/* Whether a batch fits. May drop the oldest messages. */
-enum err limits_check(struct dispatcher *d, uint32_t messages, uint32_t bytes);
+/* Whether a batch with these flags fits, if need be after the oldest messages are dropped. */
+enum err limits_fit(const struct dispatcher *d, uint64_t messages, uint64_t bytes, uint8_t flags);
+void limits_make_room(struct dispatcher *d, uint64_t messages, uint64_t bytes); /* before it is proposed */
+void limits_trim(struct queue *q);                                              /* after a dispatch */
+void limits_moved(struct queue *q, const struct range *r, enum message_state to);
 void limits_arm(struct dispatcher *d);
 void limits_changed(struct dispatcher *d); /* a SETTINGS entry is committed */
 void limits_drop_committed(struct dispatcher *d, const struct proposal *p);
-bool limits_expired(struct dispatcher *d, const struct stored_batch *b); /* if so, it will be dropped soon */
-void on_ttl(struct dispatcher *d);
 void on_retention(struct dispatcher *d);
 
+/* expiry.c */
+/* Whether the first of these messages of b has expired. Cuts r to those for which the same holds. */
+bool expiry_reached(const struct queue *q, const struct stored_batch *b, struct range *r);
+void expiry_hurry(struct queue *q);   /* ordered dispatch has stopped at an expired message */
+void expiry_offered(struct queue *q); /* after a dispatch: a ttl of zero ends */
+void expiry_stored(struct dispatcher *d, uint64_t first, uint64_t end);
+void expiry_returned(struct dispatcher *d, uint64_t first, uint64_t end);
+void expiry_restart(struct dispatcher *d); /* looks at all messages again */
+void expiry_arm(struct dispatcher *d);
+void on_ttl(struct dispatcher *d);
+size_t expiry_memory(const struct dispatcher *d);
+void expiry_free(struct dispatcher *d);
+
 /* dead_letters.c */
-/* Proposes dead letters; or drops the messages if there is no dead-letter mailbox. */
+bool dead_letters_wanted(const struct mailbox_settings *s);
+/* Proposes dead letters; or drops the messages if there is no target for them. */
 void dead_letters_start(struct queue *q, const struct range *r, enum dead_letter_reason reason,
                         const struct reply_to *reply_to);
-void dead_letters_send(struct dispatcher *d);
+void dead_letters_turn(struct dispatcher *d);
+void dead_letters_retry(struct dispatcher *d);
+void dead_letters_read(struct dispatcher *d, uint64_t index, struct body *body);
 void dead_letter_forget(struct dispatcher *d, uint64_t intent);
 void dead_letters_free(struct dispatcher *d);
+
+/* deaths.c */
+struct dying_message {
+    struct batch_message message;
+    uint64_t offset;
+    uint32_t attempts; /* that ended in a return */
+    enum dead_letter_reason reason;
+};
+/* False: the exchange does not exist, or the table is not known yet. */
+bool death_targets(const struct dispatcher *d, const struct entry_intent *plan, const struct dying_message *m,
+                   struct routes *out);
+void death_pack(const struct mailbox *box, const struct dead_letter *letter, const struct dying_message *m,
+                struct batch_builder *out);
+
+/* lifetime.c */
+enum consumer_event { CONSUMER_LOST, CONSUMER_RETURNED, CONSUMER_CLOSED };
+void lifetime_start(struct dispatcher *d);
+void lifetime_consumer(struct dispatcher *d, const struct consumer *c, enum consumer_event event);
+void lifetime_update(struct dispatcher *d);  /* after consumers have changed, and on its timer */
+void lifetime_changed(struct dispatcher *d); /* the setting `expires` */
+bool is_owner(const struct mailbox *m, const struct consumer_id *id);
+enum err owner_attach(struct dispatcher *d, struct mailbox_place place);
+void owner_detach(struct dispatcher *d, bool clean);
 
 #endif

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "mailbox/entries.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/body.h"
 #include "base/check.h"
 #include "base/level.h"
+#include "base/queue_names.h"
+#include "base/xalloc.h"
 
 enum { SAME_GROUP = 0x80 };
 
@@ -24,6 +27,12 @@ struct body *entry_encode_ranges(uint8_t type, const struct entry_range *items, 
                                  int64_t log_time) {
     struct encoder e = {0};
     bool delayed = false;
+    if (type == ENTRY_DROP) {
+        entry_encode_drop(&e, items->kind, 0, count);
+        for (size_t i = 0; i < count; i++)
+            entry_encode_drop_range(&e, items[i].subscription, items[i].first, items[i].end);
+        return encoder_body(&e);
+    }
     encode_varint(&e, count);
     for (const struct entry_range *r = items, *last = NULL; r < items + count; last = r++) {
         bool same_group = last && last->subscription == r->subscription && last->kind == r->kind &&
@@ -86,7 +95,8 @@ bool entry_ranges_next(struct entry_ranges *r) {
     }
     uint64_t skip = decode_varint(&r->d), length = decode_varint(&r->d);
     CHECK(!r->d.failed && skip <= UINT64_MAX - out->end && length <= UINT64_MAX - out->end - skip);
-    CHECK(r->type == ENTRY_DROP || out->kind <= 1);
+    CHECK(r->type == ENTRY_DYING ? out->kind >= DEAD_LETTER_REJECTED && out->kind <= DEAD_LETTER_REASON_MAX
+                                 : r->type == ENTRY_DROP || out->kind <= 1);
     out->first = out->end + skip;
     out->end = out->first + length;
     return true;
@@ -128,15 +138,115 @@ struct body *entry_encode_dead_letter(const struct entry_dead_letter *l) {
     return encoder_body(&e);
 }
 
-struct entry_dead_letter entry_read_dead_letter(const struct entry *entry) {
+void entry_write_intent(const struct entry_intent *in, struct encoder *e) {
+    encode_varint(e, in->subscription);
+    encode_u8(e, in->direct_reason);
+    encode_varint(e, in->target_partition);
+    encode_varint(e, (uint64_t)in->time);
+    encode_string(e, in->exchange);
+    encode_string(e, in->key);
+    encode_varint(e, in->count);
+    encode_varint(e, in->targets_count);
+    for (size_t i = 0; i < in->count; i++)
+        encode_varint(e, in->offsets[i] - (i ? in->offsets[i - 1] : 0));
+    for (size_t i = 0; i < in->targets_count; i++)
+        encode_string(e, in->targets[i]);
+}
+
+bool entry_decode_intent(struct decoder *d, struct entry_intent *out) {
+    *out = (struct entry_intent){.subscription = decode_varint(d)};
+    out->direct_reason = decode_u8(d);
+    out->target_partition = (uint32_t)decode_varint(d);
+    out->time = (int64_t)decode_varint(d);
+    decode_string(d, out->exchange, sizeof out->exchange);
+    decode_string(d, out->key, sizeof out->key);
+    uint64_t count = decode_varint(d), targets = decode_varint(d), offset = 0;
+    if (d->failed || count == 0 || count > MAILBOX_INTENT_MESSAGES_MAX || targets == 0 ||
+        targets > decoder_left(d) || out->direct_reason > DEAD_LETTER_REASON_MAX)
+        return false;
+    out->offsets = xmalloc(count * sizeof *out->offsets);
+    out->targets = xmalloc(targets * sizeof *out->targets);
+    while (out->count < count) {
+        uint64_t next = offset + decode_varint(d);
+        d->failed |= out->count && next <= offset;
+        out->offsets[out->count++] = offset = next;
+    }
+    for (char name[ROUTE_ADDRESS_BYTES] = ""; out->targets_count < targets && !d->failed;) {
+        decode_string(d, name, sizeof name);
+        out->targets[out->targets_count++] = xstrdup(name);
+    }
+    if (d->failed)
+        entry_intent_free(out);
+    return !d->failed;
+}
+
+void entry_intent_free(struct entry_intent *in) {
+    for (size_t i = 0; i < in->targets_count; i++)
+        free(in->targets[i]);
+    free(in->targets);
+    free(in->offsets);
+    *in = (struct entry_intent){0};
+}
+
+struct entry_intent entry_direct_intent(const struct entry_dead_letter *l) {
+    struct entry_intent in = {.subscription = l->subscription,
+                              .direct_reason = l->reason,
+                              .target_partition = l->target_partition,
+                              .offsets = xmalloc(sizeof *in.offsets),
+                              .count = 1,
+                              .targets = xmalloc(sizeof *in.targets),
+                              .targets_count = 1};
+    in.offsets[0] = l->offset;
+    in.targets[0] = xstrdup(l->target);
+    return in;
+}
+
+struct entry_intent entry_read_intent(const struct entry *entry) {
     struct decoder d = decoder_of_entry(entry);
+    struct entry_intent in;
+    if (entry->type == ENTRY_DEAD_LETTER_ROUTED) {
+        CHECK(entry_decode_intent(&d, &in));
+        return in;
+    }
     struct entry_dead_letter l = {.subscription = decode_varint(&d)};
     l.offset = decode_varint(&d);
     l.reason = decode_u8(&d);
     decode_string(&d, l.target, sizeof l.target);
     l.target_partition = (uint32_t)decode_varint(&d);
     CHECK(!d.failed && l.reason >= DEAD_LETTER_REJECTED && l.reason <= DEAD_LETTER_REASON_MAX);
-    return l;
+    return entry_direct_intent(&l);
+}
+
+void entry_encode_moves(struct encoder *e, uint8_t generation, uint64_t chain) {
+    encode_varint(e, generation);
+    encode_varint(e, chain);
+}
+
+void entry_encode_move(struct encoder *e, const struct entry_move *move) {
+    encode_varint(e, move->index);
+    encode_varint(e, move->taken);
+    encode_varint(e, (uint64_t)move->next.time);
+    encode_varint(e, move->next.number);
+}
+
+struct entry_moves entry_moves(const struct body *batch) {
+    const uint8_t *list = batch_messages(batch->data, batch->size).end;
+    struct entry_moves m = {.d = decoder_of(list, (size_t)(batch->data + batch->size - list))};
+    m.generation = (uint8_t)decode_varint(&m.d);
+    m.chain = decode_varint(&m.d);
+    CHECK(!m.d.failed);
+    return m;
+}
+
+bool entry_moves_next(struct entry_moves *m) {
+    if (decoder_left(&m->d) == 0)
+        return false;
+    m->move.index = decode_varint(&m->d);
+    m->move.taken = (uint32_t)decode_varint(&m->d);
+    m->move.next.time = (int64_t)decode_varint(&m->d);
+    m->move.next.number = decode_varint(&m->d);
+    CHECK(!m->d.failed);
+    return true;
 }
 
 struct body *entry_encode_holder(const struct entry_holder *h) {

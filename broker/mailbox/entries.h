@@ -4,17 +4,20 @@
  * reads them. Journals contain old entries, so the bytes must not change their meaning. base/level.h explains
  * how to add new ones.
  *
- *   BATCH                proto/batch.h
+ *   BATCH                proto/batch.h. The list of a MOVED batch has varints: generation, chain, then for
+ *                        each source its log index, messages taken so far, due time and number of the next
  *   SETTLE, RETURN       varint count, then the ranges (below); RETURN with a due time: varint log time
+ *   DYING                like SETTLE
  *   DROP                 u8 enum drop_reason, varint offset below which retention releases batches
  *                        (0: no change), varint count, then for each range: varint subscription
- *                        (0: all), varint first, varint length
+ *                        (0: all), varint first, varint length. A purge of all includes the schedule
  *   SUBSCRIBE            u8 1 (begin) or 0 (end), name; begin: u8 enum subscription_from, varint value,
  *                        varint made
  *   PRODUCER_DROP        producer ids
  *   DEAD_LETTER_STARTED  varint subscription, varint offset, u8 enum dead_letter_reason, target,
  *                        varint target partition
- *   DEAD_LETTER_DONE     varint indexes of the STARTED entries
+ *   DEAD_LETTER_ROUTED   struct entry_intent: see entry_write_intent
+ *   DEAD_LETTER_DONE     varint indexes of the STARTED or ROUTED entries; DEAD_LETTER_CANCELLED alike
  *   SETTINGS             base/settings.h
  *   LEVEL                varint release level
  *   HOLDER               u8 1 (may hold messages from now on) or 0, varint subscription, consumer id,
@@ -30,6 +33,7 @@
 #include "base/codec.h"
 #include "base/entry.h"
 #include "mailbox/mailbox.h"
+#include "proto/attributes.h"
 
 enum settle_how { SETTLED_ACK, SETTLED_DROPPED };
 
@@ -41,16 +45,10 @@ enum drop_reason {
     DROP_REASON_MAX = DROP_RETENTION
 };
 
-enum dead_letter_reason {
-    DEAD_LETTER_REJECTED = 1,
-    DEAD_LETTER_MAX_DELIVERIES,
-    DEAD_LETTER_REASON_MAX = DEAD_LETTER_MAX_DELIVERIES
-};
-
 struct entry_range {
     uint64_t subscription; /* id */
     uint64_t first, end;
-    uint8_t kind; /* SETTLE: enum settle_how; RETURN: 1 if it counts as an attempt; DROP: enum drop_reason */
+    uint8_t kind; /* SETTLE: enum settle_how; RETURN: 1 if it counts as an attempt; DROP, DYING: reason */
     int64_t due;  /* RETURN: log time of the next delivery, at the earliest; 0: at once */
 };
 
@@ -90,7 +88,41 @@ struct entry_dead_letter {
     uint32_t target_partition;
 };
 struct body *entry_encode_dead_letter(const struct entry_dead_letter *l);
-struct entry_dead_letter entry_read_dead_letter(const struct entry *entry);
+
+/* Dying messages of a subscription, and where they go. */
+struct entry_intent {
+    uint64_t subscription;
+    uint8_t direct_reason; /* of a DEAD_LETTER_STARTED entry, which needs no DYING entry; else 0 */
+    uint32_t target_partition;
+    int64_t time;                      /* log time of the deaths */
+    char exchange[NAME_BYTES_MAX + 1]; /* the settings that chose the targets */
+    char key[SETTINGS_TEXT_BYTES_MAX + 1];
+    uint64_t *offsets; /* ascending */
+    size_t count;
+    char **targets; /* names of mailboxes, or queue addresses */
+    size_t targets_count;
+};
+void entry_write_intent(const struct entry_intent *in, struct encoder *e);
+bool entry_decode_intent(struct decoder *d, struct entry_intent *out); /* false: malformed; nothing to free */
+struct entry_intent entry_direct_intent(const struct entry_dead_letter *l);
+struct entry_intent entry_read_intent(const struct entry *entry); /* STARTED or ROUTED */
+void entry_intent_free(struct entry_intent *in);
+
+struct entry_move { /* a source of a MOVED batch, afterwards */
+    uint64_t index;
+    uint32_t taken;
+    struct due next;
+};
+void entry_encode_moves(struct encoder *e, uint8_t generation, uint64_t chain);
+void entry_encode_move(struct encoder *e, const struct entry_move *move);
+struct entry_moves { /* read like struct entry_ranges */
+    uint8_t generation;
+    uint64_t chain;
+    struct entry_move move;
+    struct decoder d;
+};
+struct entry_moves entry_moves(const struct body *batch);
+bool entry_moves_next(struct entry_moves *m);
 
 struct entry_holder {
     bool holds;

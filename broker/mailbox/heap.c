@@ -7,18 +7,22 @@
 
 static void put_at(struct heap *h, size_t place, struct heap_node *n) {
     h->items[place - 1] = n;
-    n->place = place;
+    n->place = (uint32_t)place;
+}
+
+static bool before(const struct heap_node *a, const struct heap_node *b) {
+    return a->key != b->key ? a->key < b->key : a->tie < b->tie;
 }
 
 /* Moves the node up or down, until no parent has a higher key than its children. */
 static void sift(struct heap *h, struct heap_node *n) {
     size_t at = n->place;
-    for (; at > 1 && h->items[at / 2 - 1]->key > n->key; at /= 2)
+    for (; at > 1 && before(n, h->items[at / 2 - 1]); at /= 2)
         put_at(h, at, h->items[at / 2 - 1]);
     for (size_t child; (child = at * 2) <= h->count; at = child) {
-        if (child < h->count && h->items[child]->key < h->items[child - 1]->key)
+        if (child < h->count && before(h->items[child], h->items[child - 1]))
             child++;
-        if (h->items[child - 1]->key >= n->key)
+        if (!before(h->items[child - 1], n))
             break;
         put_at(h, at, h->items[child - 1]);
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A binary min-heap, for timers and for the consumers with credit. The nodes are members of other structs, so
- * that each can be moved or removed by itself. Nodes with equal keys are in any order. */
+ * that each can be moved or removed by itself. Equal nodes are in any order. */
 #ifndef MAILROOM_MAILBOX_HEAP_H
 #define MAILROOM_MAILBOX_HEAP_H
 
@@ -10,7 +10,8 @@
 
 struct heap_node {
     int64_t key;
-    size_t place; /* from 1; 0: not in a heap */
+    int64_t tie;    /* decides between equal keys; set it before heap_put */
+    uint32_t place; /* from 1; 0: not in a heap */
     uint8_t kind; /* for the owner: which struct contains the node */
 };
 

@@ -234,8 +234,10 @@ static void dispatch_key(struct run *run, struct key *k, uint64_t limit) {
         run->batch = batches_at(&d->ledger->batches, offset);
         CHECK(run->batch);
         dispatch_batch(q, run->batch);
-        if (limits_expired(d, run->batch))
+        if (expiry_reached(q, run->batch, &(struct range){.first = offset, .end = offset + 1})) {
+            expiry_hurry(q);
             return;
+        }
         struct consumer *c = consumer_for(run, k->hash, offset);
         if (!c)
             return;
@@ -247,7 +249,7 @@ static void dispatch_key(struct run *run, struct key *k, uint64_t limit) {
 
 /* Blocked messages behind this READY one have to wait, because it may have their key. */
 static uint64_t ready_limit(const struct queue *q) {
-    const struct range *r = ranges_find(&q->messages, q->ready_from, MESSAGE_READY);
+    const struct range *r = ranges_find(&q->messages, q->levels[0].from, MESSAGE_READY);
     return r ? r->first : UINT64_MAX;
 }
 
@@ -292,10 +294,15 @@ enum wait_reason keys_dispatch(struct queue *q) {
     uint64_t limit = ready_limit(q);
     dispatch_blocked(&run, limit);
     while (reason == WAIT_NOTHING && next_ready(q, r.end, &r, &run.batch, &run.history)) {
-        if (limits_expired(q->dispatcher, run.batch))
+        if (expiry_reached(q, run.batch, &r)) {
+            expiry_hurry(q);
             break;
+        }
+        if (retries_full(q, &run.history))
+            reason = WAIT_RETRIES;
         for (uint64_t at = r.first; at < r.end && reason == WAIT_NOTHING; at++)
-            reason = deliver_or_block(&run, at, batch_key(run.batch, at));
+            reason = deliver_or_block(
+                &run, at, batch_trait(&q->dispatcher->ledger->batches, run.batch, TRAIT_KEY, at, NULL));
         run_deliver(&run);
     }
     if (reason == WAIT_NOTHING && q->counts[MESSAGE_BLOCKED] && ready_limit(q) > limit)

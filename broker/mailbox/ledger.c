@@ -18,6 +18,11 @@ void ledger_change(struct ledger_changes *changes, struct ledger_change change) 
     changes->items[changes->count++] = change;
 }
 
+void ledger_batch_dead(struct ledger_changes *changes, uint64_t index) {
+    xgrow(&changes->dead, &changes->dead_capacity, changes->dead_count + 1, sizeof *changes->dead);
+    changes->dead[changes->dead_count++] = index;
+}
+
 /* ---- producers ---- */
 
 struct producer *ledger_producer(const struct ledger *l, const struct producer_id *id) {
@@ -50,7 +55,7 @@ void producer_published(struct ledger *l, const struct batch_header *h) {
         DL_APPEND(*(p->pinned ? &l->pinned_producers : &l->idle_producers), p);
     }
     p->last = h->sequence;
-    p->last_base = h->base_offset;
+    p->last_base = h->flags & (BATCH_FLAG_SCHEDULED | BATCH_FLAG_FILTERED) ? UINT64_MAX : h->base_offset;
     p->stamp = h->stamp;
 }
 
@@ -78,7 +83,8 @@ uint64_t returned_run(const struct subscription *s, uint64_t offset, uint64_t en
     if (r && r->first <= offset) {
         *out = (struct returned){.number = (uint32_t)r->value.a,
                                  .attempts = (uint32_t)(r->value.a >> 32),
-                                 .due = (int64_t)r->value.b,
+                                 .due = r->value.c ? 0 : (int64_t)r->value.b,
+                                 .reason = r->value.c ? (uint8_t)r->value.b : 0,
                                  .dead_letter = r->value.c};
         return r->end < end ? r->end : end;
     }
@@ -87,7 +93,8 @@ uint64_t returned_run(const struct subscription *s, uint64_t offset, uint64_t en
 }
 
 void returned_set(struct subscription *s, uint64_t first, uint64_t end, struct returned r) {
-    struct range_value value = {r.number | (uint64_t)r.attempts << 32, (uint64_t)r.due, r.dead_letter};
+    struct range_value value = {r.number | (uint64_t)r.attempts << 32,
+                                r.dead_letter ? r.reason : (uint64_t)r.due, r.dead_letter};
     ranges_set(&s->returned, first, end, value);
 }
 
@@ -120,58 +127,9 @@ static void apply_return(struct ledger *l, const struct entry *e, struct ledger_
         l->last_stamp = in.log_time;
 }
 
-/* ---- dead letters ---- */
-
-static struct dead_letter *dead_letter_find(const struct ledger *l, uint64_t intent) {
-    struct dead_letter *d;
-    HASH_FIND(hh, l->dead_letters_by_intent, &intent, sizeof intent, d);
-    return d;
-}
-
-struct dead_letter *dead_letter_new(struct ledger *l, uint64_t intent) {
-    struct dead_letter *d = xcalloc(1, sizeof *d);
-    d->intent = intent;
-    HASH_ADD(hh, l->dead_letters_by_intent, intent, sizeof d->intent, d);
-    DL_APPEND(l->dead_letters, d);
-    return d;
-}
-
-static void dead_letter_end(struct ledger *l, struct dead_letter *d, struct ledger_changes *changes) {
-    ledger_change(changes, (struct ledger_change){.type = LEDGER_DEAD_LETTER_ENDED, .first = d->intent});
-    HASH_DELETE(hh, l->dead_letters_by_intent, d);
-    DL_DELETE(l->dead_letters, d);
-    free(d);
-}
-
-static void apply_dead_letter_started(struct ledger *l, const struct entry *e,
-                                      struct ledger_changes *changes) {
-    struct entry_dead_letter in = entry_read_dead_letter(e);
-    struct subscription *s = ledger_subscription_by_id(l, in.subscription);
-    struct returned history;
-    if (!s || in.offset >= l->next_offset || ranges_has(&s->settled, in.offset))
-        return;
-    returned_run(s, in.offset, in.offset + 1, &history);
-    if (history.dead_letter)
-        return;
-    struct dead_letter *d = dead_letter_new(l, e->index);
-    d->subscription = s;
-    d->offset = in.offset;
-    d->attempts = history.attempts + 1;
-    d->reason = in.reason;
-    memcpy(d->target, in.target, sizeof d->target);
-    d->target_partition = in.target_partition;
-    history.dead_letter = e->index;
-    history.due = 0;
-    returned_set(s, in.offset, in.offset + 1, history);
-    ledger_change(changes,
-                  (struct ledger_change){
-                      .type = LEDGER_DYING, .subscription = s->id, .first = in.offset, .end = in.offset + 1});
-}
-
 /* ---- settled messages ---- */
 
-/* Settles the unsettled messages of [first, end) and returns their number. */
-static uint64_t settle(struct ledger *l, struct subscription *s, uint64_t first, uint64_t end,
+uint64_t ledger_settle(struct ledger *l, struct subscription *s, uint64_t first, uint64_t end,
                        struct ledger_changes *changes) {
     uint64_t sum = 0, at = first, stop, run;
     struct returned history;
@@ -181,7 +139,7 @@ static uint64_t settle(struct ledger *l, struct subscription *s, uint64_t first,
         for (run = at; s->returned.total && run < stop;) {
             run = returned_run(s, run, stop, &history);
             if (history.dead_letter)
-                dead_letter_end(l, dead_letter_find(l, history.dead_letter), changes);
+                dead_letter_settled(l, history.dead_letter, at, stop, changes);
         }
         ranges_clear(&s->returned, at, stop);
         ranges_add(&s->settled, at, stop);
@@ -200,7 +158,7 @@ static void apply_settle(struct ledger *l, const struct entry *e, struct ledger_
         struct subscription *s = ledger_subscription_by_id(l, in.range.subscription);
         if (s)
             *(in.range.kind == SETTLED_ACK ? &s->acked : &s->dropped) +=
-                settle(l, s, in.range.first, in.range.end, changes);
+                ledger_settle(l, s, in.range.first, in.range.end, changes);
     }
 }
 
@@ -214,24 +172,14 @@ static void apply_drop(struct ledger *l, const struct entry *e, struct ledger_ch
             *(in.range.kind == DROP_EXPIRED    ? &s->expired
               : in.range.kind == DROP_OVERFLOW ? &s->dropped
                                                : &s->purged) +=
-                settle(l, s, in.range.first, in.range.end, changes);
+                ledger_settle(l, s, in.range.first, in.range.end, changes);
         }
+    if (in.range.kind == DROP_PURGED && !in.range.subscription)
+        schedule_purge(&l->schedule, changes);
     if (in.release_below > l->release_below) {
         l->release_below = in.release_below;
         batches_release(l, changes);
     }
-}
-
-static void apply_dead_letter_done(struct ledger *l, const struct entry *e, struct ledger_changes *changes) {
-    CHECK(e->body);
-    struct decoder in = decoder_of(e->body->data, e->body->size);
-    while (decoder_left(&in)) {
-        const struct dead_letter *d = dead_letter_find(l, decode_varint(&in));
-        struct subscription *s = d ? d->subscription : NULL;
-        if (s)
-            s->dead += settle(l, s, d->offset, d->offset + 1, changes);
-    }
-    CHECK(!in.failed);
 }
 
 uint64_t subscription_settled(const struct subscription *s) {
@@ -357,7 +305,7 @@ static void apply_holder(struct ledger *l, const struct entry *e) {
 
 /* ---- the whole ledger ---- */
 
-/* Partitions, durability, dispatch and default subscription cannot be changed. */
+/* Partitions, durability, dispatch, priorities and default subscription cannot be changed. */
 static void apply_settings(struct ledger *l, const struct entry *e, struct ledger_changes *changes) {
     struct mailbox_settings s;
     CHECK(e->body);
@@ -367,7 +315,10 @@ static void apply_settings(struct ledger *l, const struct entry *e, struct ledge
     s.durability = l->settings.durability;
     s.dispatch = l->settings.dispatch;
     s.no_default = l->settings.no_default;
+    s.priorities = l->settings.priorities;
     l->settings = s;
+    if (!s.dedup_window)
+        ids_free(&l->ids);
     batches_release(l, changes);
 }
 
@@ -379,7 +330,6 @@ static void apply_lost(struct ledger *l) {
 }
 
 void ledger_apply(struct ledger *l, const struct entry *e, struct ledger_changes *changes) {
-    batches_sweep(&l->batches);
     /* With durability none, only entries of replica/ are in the log; the leader numbers all others. */
     if (l->settings.durability != DURABILITY_NONE || e->type < ENTRY_BATCH)
         l->applied = e->index;
@@ -402,11 +352,16 @@ void ledger_apply(struct ledger *l, const struct entry *e, struct ledger_changes
     case ENTRY_PRODUCER_DROP:
         apply_producer_drop(l, e);
         break;
+    case ENTRY_DYING:
+        dead_letters_apply_dying(l, e, changes);
+        break;
     case ENTRY_DEAD_LETTER_STARTED:
-        apply_dead_letter_started(l, e, changes);
+    case ENTRY_DEAD_LETTER_ROUTED:
+        dead_letters_apply_intent(l, e, changes);
         break;
     case ENTRY_DEAD_LETTER_DONE:
-        apply_dead_letter_done(l, e, changes);
+    case ENTRY_DEAD_LETTER_CANCELLED:
+        dead_letters_apply_end(l, e, changes);
         break;
     case ENTRY_SETTINGS:
         apply_settings(l, e, changes);
@@ -447,6 +402,8 @@ void ledger_free(struct ledger *l) {
     }
     free(l->subscriptions);
     batches_free(&l->batches);
+    schedule_free(&l->schedule);
+    ids_free(&l->ids);
     struct producer *p, *next;
     HASH_ITER(hh, l->producers, p, next)
     producer_free(l, p);

@@ -15,21 +15,80 @@
 #include "mailbox/mailbox.h"
 #include "mailbox/ranges.h"
 
+enum { ALLOCATION_BYTES = 16 /* what malloc adds, about */, STORED_BYTES_BITS = 29, BATCH_EXTRA_FEW = 2 };
+
 struct stored_batch {
     uint64_t index, base; /* log index; first offset */
     int64_t stamp;
-    uint32_t count, bytes;
-    uint32_t unsettled; /* messages that some subscription has not settled */
-    bool dead;          /* no longer needed; removed with the next entry */
-    bool one_key;       /* `keys` has one element, for all messages */
-    uint32_t *keys;     /* dispatch by key: a hash for each message, 0: no key; else NULL */
-    struct body *body;  /* durability none: the only copy; else NULL */
+    uint64_t count : 17, bytes : STORED_BYTES_BITS;
+    uint64_t unsettled : 17; /* messages that some subscription has not settled */
+    bool dead : 1;           /* no longer needed; until batches_sweep */
+};
+_Static_assert(sizeof(struct stored_batch) == 32, "a backlog of single messages has one for each");
+
+/* Stored in checkpoints: never renumber. */
+enum trait {
+    TRAIT_KEY, /* dispatch by key: a hash of it; 0: no key */
+    TRAIT_PRIORITY,
+    TRAIT_TTL_LOW, /* the halves of batch_attributes.ttl */
+    TRAIT_TTL_HIGH,
+    TRAIT_SIZE, /* if limits count bodies: its size + 1 */
+    TRAITS
+};
+enum { TRAITS_TTL = 1 << TRAIT_TTL_LOW | 1 << TRAIT_TTL_HIGH };
+
+struct batch_extra {       /* what only some mailboxes need of a batch */
+    uint8_t present, each; /* a bit for each trait: it is stored; once for each message */
+    uint32_t words;
+    union {
+        uint32_t few[BATCH_EXTRA_FEW];
+        uint32_t *many;
+    };
+    struct body *body; /* durability none: the only copy; else NULL */
 };
 
 struct batches { /* ascending by index, base and stamp */
     struct stored_batch *items;
+    struct batch_extra *extras;   /* one for each item; NULL until a batch needs one */
     size_t head, count, capacity; /* items[head .. head+count) */
     size_t dead;
+    size_t with_ttl;     /* batches with messages that have their own */
+    size_t traits_bytes; /* in batch_extra.many */
+};
+
+struct scheduled_batch {
+    uint64_t index;
+    uint64_t chain;        /* shared by batches that one merge has written: they continue each other */
+    struct due next, last; /* of the messages that are left */
+    uint32_t count, taken; /* messages are taken in the order of struct due. Equal: the batch is dead */
+    uint32_t bytes;
+    uint8_t generation; /* how often its messages were merged */
+    struct body *body;  /* as in struct batch_extra */
+};
+
+struct schedule { /* ascending by index */
+    struct scheduled_batch *items;
+    size_t count, capacity, dead;
+    uint64_t numbered;        /* the number of the last published message */
+    uint64_t messages, bytes; /* not taken yet */
+    uint64_t stored_bytes;
+};
+
+struct id_hash {
+    uint64_t low, high;
+};
+
+struct known_id {
+    struct id_hash hash;
+    int64_t stamp;
+    uint64_t older; /* serial number of the next one in its bucket */
+};
+
+struct ids { /* all zero: empty */
+    struct known_id *items;
+    uint64_t *buckets;
+    uint64_t first; /* serial numbers up to this one are forgotten */
+    size_t count, capacity;
 };
 
 struct producer {
@@ -38,7 +97,7 @@ struct producer {
     struct producer *prev, *next; /* idle_producers or pinned_producers */
     bool pinned;                  /* publishes dead letters: dropped only if there are too many producers */
     uint64_t last;                /* sequence of its last batch */
-    uint64_t last_base;           /* its first offset */
+    uint64_t last_base;           /* its first offset; UINT64_MAX if it was scheduled or filtered */
     int64_t stamp;                /* its log time */
 };
 
@@ -48,8 +107,10 @@ struct returned {
     uint32_t number;      /* the delivery number: count of its RETURN entries */
     uint32_t attempts;    /* those of them that count as one */
     int64_t due;          /* log time of the next delivery, at the earliest */
-    uint64_t dead_letter; /* index of its DEAD_LETTER_STARTED entry; 0: none */
+    uint64_t dead_letter; /* its intent, or UNROUTED; 0: it is not dying */
+    uint8_t reason;       /* of its DYING entry */
 };
+#define UNROUTED UINT64_MAX
 
 struct holder { /* a consumer that may hold messages: a new leader waits until it has attached again */
     struct consumer_id id;
@@ -70,16 +131,12 @@ struct subscription {
     struct holder *holders; /* hash, in the order of their entries */
 };
 
-struct dead_letter { /* a message on its way to the dead-letter mailbox */
-    uint64_t intent; /* index of its DEAD_LETTER_STARTED entry */
+struct dead_letter { /* messages on their way to the same dead-letter mailboxes */
+    uint64_t intent; /* index of the DEAD_LETTER_STARTED or DEAD_LETTER_ROUTED entry */
     UT_hash_handle hh;
     struct dead_letter *prev, *next; /* ascending */
     struct subscription *subscription;
-    uint64_t offset;
-    uint32_t attempts;
-    uint8_t reason; /* enum dead_letter_reason */
-    char target[NAME_BYTES_MAX + 1];
-    uint32_t target_partition;
+    struct entry_intent plan; /* without the messages that were settled since */
 };
 
 struct ledger {
@@ -90,6 +147,8 @@ struct ledger {
     int64_t last_stamp;
     uint64_t release_below; /* retention has ended for batches below this offset */
     struct batches batches;
+    struct schedule schedule;
+    struct ids ids;
     struct producer *producers;                         /* hash */
     struct producer *idle_producers, *pinned_producers; /* least recent first */
     struct subscription **subscriptions;
@@ -103,14 +162,14 @@ struct ledger {
 };
 
 /* Changes by one entry. [first, end) may include messages that were settled before and have not changed. Dead
- * batches stay readable until the next entry. */
+ * batches stay readable until batches_sweep. */
 enum ledger_change_type {
     LEDGER_STORED,            /* a new batch: [first, end) */
     LEDGER_SETTLED,           /* subscription, [first, end) */
     LEDGER_RETURNED,          /* subscription, [first, end), due */
-    LEDGER_DYING,             /* subscription, [first, end): on its way to the dead-letter mailbox */
+    LEDGER_DYING,             /* subscription, [first, end): dead letters without an intent */
+    LEDGER_ROUTED,            /* subscription, [first, end): with an intent */
     LEDGER_DEAD_LETTER_ENDED, /* first: its intent */
-    LEDGER_BATCH_DEAD,        /* first: its index */
     LEDGER_SUBSCRIBED,        /* subscription */
     LEDGER_UNSUBSCRIBED,      /* subscription, name */
     LEDGER_LOST               /* [first, end): their batches could not be read */
@@ -125,6 +184,8 @@ struct ledger_change {
 struct ledger_changes {
     struct ledger_change *items;
     size_t count, capacity;
+    uint64_t *dead; /* indexes of batches that are no longer needed; the caller of ledger_apply owns it */
+    size_t dead_count, dead_capacity;
 };
 
 /* The initial state of a mailbox with these settings. */
@@ -148,14 +209,38 @@ uint64_t subscription_settled(const struct subscription *s);                    
 uint64_t returned_run(const struct subscription *s, uint64_t offset, uint64_t end, struct returned *out);
 
 uint64_t batch_end(const struct stored_batch *b);
-uint32_t batch_key(const struct stored_batch *b, uint64_t offset); /* by key: hash of its key; 0: none */
 struct stored_batch *batches_at(const struct batches *b, uint64_t offset); /* contains the offset; or NULL */
 struct stored_batch *batches_from(const struct batches *b, uint64_t offset); /* the first that ends above */
-struct stored_batch *batches_younger(const struct batches *b,
-                                     int64_t stamp); /* the first with a later stamp */
 struct stored_batch *batches_next(const struct batches *b, const struct stored_batch *r);
-/* batch_key of the batch with this offset, even if it died with the last entry. */
-uint32_t batches_key(const struct batches *b, uint64_t offset);
+/* The batch with this offset, even if it died with the last entry. */
+const struct stored_batch *batches_of(const struct batches *b, uint64_t offset);
+uint32_t batches_key(const struct batches *b, uint64_t offset); /* TRAIT_KEY, by batches_of */
+
+/* ledger_traits.c */
+const struct batch_extra *batch_extra(const struct batches *all, const struct stored_batch *b);
+/* The value for one message. Lowers *end, unless NULL, to where the value changes or the batch ends. */
+uint32_t batch_trait(const struct batches *all, const struct stored_batch *b, enum trait trait,
+                     uint64_t offset, uint64_t *end);
+int64_t batch_ttl(const struct batches *all, const struct stored_batch *b, uint64_t offset, uint64_t *end);
+/* What these of its messages count against max-bytes. */
+uint64_t batch_weight(const struct batches *all, const struct stored_batch *b, uint64_t first, uint64_t end);
+bool ledger_counts_bodies(const struct mailbox_settings *s);
+
+/* ledger_ids.c */
+bool message_id(const struct batch_message *m, struct id_hash *out);     /* false: it has none */
+void ids_add(struct ids *ids, struct id_hash hash, int64_t stamp);       /* stamps must not go back */
+bool ids_has(const struct ids *ids, struct id_hash hash, int64_t after); /* with a stamp above `after` */
+struct known_id *ids_at(const struct ids *ids, uint64_t position);       /* 0: the oldest */
+size_t ids_until(const struct ids *ids, int64_t stamp);                  /* how many are not later */
+void ids_forget(struct ids *ids, size_t count);                          /* the oldest */
+void ids_free(struct ids *ids);
+
+/* ledger_schedule.c */
+struct scheduled_batch schedule_describe(const struct body *body);               /* without index and body */
+struct scheduled_batch *schedule_from(const struct schedule *s, uint64_t index); /* the first that is alive */
+struct scheduled_batch *schedule_find(const struct schedule *s, uint64_t index);
+
+struct dead_letter *dead_letter_find(const struct ledger *l, uint64_t intent);
 
 /* ---- between the ledger's files ---- */
 
@@ -163,10 +248,38 @@ struct subscription *subscription_new(struct ledger *l, const char *name, uint64
 void returned_set(struct subscription *s, uint64_t first, uint64_t end, struct returned r);
 /* Adds or removes a holder, or updates its connection. False: the number of holders is the same. */
 bool holder_set(struct subscription *s, const struct consumer_id *id, uint64_t connection, bool holds);
-struct dead_letter *dead_letter_new(struct ledger *l, uint64_t intent);
 struct producer *producer_new(struct ledger *l, const struct producer_id *id, bool pinned);
 void producer_published(struct ledger *l, const struct batch_header *h);
 void ledger_change(struct ledger_changes *changes, struct ledger_change change);
+void ledger_batch_dead(struct ledger_changes *changes, uint64_t index);
+/* Settles the unsettled messages of [first, end) and returns their number. */
+uint64_t ledger_settle(struct ledger *l, struct subscription *s, uint64_t first, uint64_t end,
+                       struct ledger_changes *changes);
+
+/* Takes what the plan points to. */
+void dead_letter_add(struct ledger *l, uint64_t intent, struct subscription *s,
+                     const struct entry_intent *plan);
+void dead_letter_end(struct ledger *l, struct dead_letter *d, struct ledger_changes *changes);
+void dead_letter_settled(struct ledger *l, uint64_t intent, uint64_t first, uint64_t end,
+                         struct ledger_changes *changes);
+void dead_letters_apply_dying(struct ledger *l, const struct entry *e, struct ledger_changes *changes);
+void dead_letters_apply_intent(struct ledger *l, const struct entry *e, struct ledger_changes *changes);
+void dead_letters_apply_end(struct ledger *l, const struct entry *e, struct ledger_changes *changes);
+
+struct batch_extra *batch_extra_make(struct batches *all, const struct stored_batch *b);
+const uint32_t *batch_extra_words(const struct batch_extra *x);
+void batch_extra_free(struct batches *all, const struct stored_batch *b);
+/* Returns the words, for the caller to fill in. */
+uint32_t *traits_make(struct batches *all, const struct stored_batch *b, uint8_t present, uint8_t each);
+void traits_store(struct ledger *l, const struct stored_batch *b, const struct batch_header *h,
+                  const struct body *body);
+void ids_store(struct ledger *l, const struct batch_header *h, const struct body *body);
+
+void schedule_add(struct schedule *s, const struct scheduled_batch *b);
+void schedule_store(struct ledger *l, const struct entry *entry, const struct batch_header *h);
+void schedule_advance(struct schedule *s, const struct body *moved, struct ledger_changes *changes);
+void schedule_purge(struct schedule *s, struct ledger_changes *changes);
+void schedule_free(struct schedule *s);
 
 struct stored_batch *batches_push(struct batches *b);
 void batches_free(struct batches *b);

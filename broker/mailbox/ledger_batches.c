@@ -11,14 +11,10 @@
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
 
-enum { BATCHES_SWEEP_MIN = 64 };
+enum { BATCHES_SWEEP_MIN = 64, BATCHES_SHRINK_MIN = 4096 };
 
 uint64_t batch_end(const struct stored_batch *b) {
     return b->base + b->count;
-}
-
-uint32_t batch_key(const struct stored_batch *b, uint64_t offset) {
-    return b->keys[b->one_key ? 0 : offset - b->base];
 }
 
 /* ---- lookups ---- */
@@ -58,68 +54,62 @@ struct stored_batch *batches_next(const struct batches *b, const struct stored_b
     return alive_from(b, (size_t)(r - (b->items + b->head)) + 1);
 }
 
-struct stored_batch *batches_younger(const struct batches *b, int64_t stamp) {
-    size_t low = 0, high = b->count;
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        if (b->items[b->head + middle].stamp > stamp)
-            high = middle;
-        else
-            low = middle + 1;
-    }
-    return alive_from(b, low);
+const struct stored_batch *batches_of(const struct batches *b, uint64_t offset) {
+    return &b->items[b->head + position_from(b, offset)];
 }
 
 uint32_t batches_key(const struct batches *b, uint64_t offset) {
-    return batch_key(&b->items[b->head + position_from(b, offset)], offset);
+    return batch_trait(b, batches_of(b, offset), TRAIT_KEY, offset, NULL);
 }
 
 /* ---- the list ---- */
 
+static void resize(struct batches *b, size_t capacity) {
+    b->capacity = capacity;
+    b->items = xrealloc(b->items, capacity * sizeof *b->items);
+    if (b->extras)
+        b->extras = xrealloc(b->extras, capacity * sizeof *b->extras);
+}
+
 struct stored_batch *batches_push(struct batches *b) {
-    /* Move the records only if half of the array is free, so that this is rare. Otherwise the array grows. */
-    if (b->head + b->count == b->capacity && b->head > b->count) {
-        memmove(b->items, b->items + b->head, b->count * sizeof *b->items);
-        b->head = 0;
-    }
-    xgrow(&b->items, &b->capacity, b->head + b->count + 1, sizeof *b->items);
-    struct stored_batch *r = &b->items[b->head + b->count++];
-    *r = (struct stored_batch){0};
-    return r;
+    size_t at = b->head + b->count++;
+    if (at == b->capacity)
+        resize(b, at ? 2 * at : 4);
+    b->items[at] = (struct stored_batch){0};
+    if (b->extras)
+        b->extras[at] = (struct batch_extra){0};
+    return &b->items[at];
 }
 
-static void record_free(struct stored_batch *r) {
-    free(r->keys);
-    r->keys = NULL;
-    body_drop(r->body);
-    r->body = NULL;
-}
-
-/* Dead batches at the head are removed at once, others when there are many. */
+/* Dead batches at the head are removed at once. Their room and the other dead ones follow when they are a
+ * fifth of the list, so that the memory of a long backlog falls soon after consumers start. */
 void batches_sweep(struct batches *b) {
     for (; b->count && b->items[b->head].dead; b->head++, b->count--, b->dead--)
-        record_free(&b->items[b->head]);
-    if (b->count == 0)
-        b->head = 0;
-    if (b->dead < BATCHES_SWEEP_MIN || b->dead * 2 < b->count)
+        batch_extra_free(b, &b->items[b->head]);
+    size_t unused = b->head + b->dead, kept = 0;
+    if (b->count && (unused < BATCHES_SWEEP_MIN || unused * 5 < b->head + b->count))
         return;
-    size_t kept = 0;
-    for (size_t i = 0; i < b->count; i++) {
-        struct stored_batch *r = &b->items[b->head + i];
-        if (r->dead)
-            record_free(r);
-        else
-            b->items[kept++] = *r;
+    for (size_t i = b->head; i < b->head + b->count; i++) {
+        if (b->items[i].dead) {
+            batch_extra_free(b, &b->items[i]);
+            continue;
+        }
+        if (b->extras)
+            b->extras[kept] = b->extras[i];
+        b->items[kept++] = b->items[i];
     }
     b->head = 0;
     b->count = kept;
     b->dead = 0;
+    if (b->capacity > kept + BATCHES_SHRINK_MIN)
+        resize(b, kept + BATCHES_SHRINK_MIN);
 }
 
 void batches_free(struct batches *b) {
-    for (size_t i = 0; i < b->count; i++)
-        record_free(&b->items[b->head + i]);
+    for (size_t i = 0; b->extras && i < b->count; i++)
+        batch_extra_free(b, &b->items[b->head + i]);
     free(b->items);
+    free(b->extras);
     *b = (struct batches){0};
 }
 
@@ -158,7 +148,12 @@ static void end_unless_retained(struct ledger *l, struct stored_batch *r, struct
     bool retention = l->settings.retain_time || l->settings.retain_bytes;
     if (retention && batch_end(r) > l->release_below)
         return;
-    ledger_change(changes, (struct ledger_change){.type = LEDGER_BATCH_DEAD, .first = r->index});
+    ledger_batch_dead(changes, r->index);
+    if (l->batches.extras) {
+        struct batch_extra *x = batch_extra_make(&l->batches, r);
+        body_drop(x->body);
+        x->body = NULL;
+    }
     l->stored_bytes -= r->bytes;
     r->dead = true;
     l->batches.dead++;
@@ -184,27 +179,13 @@ void batches_count(struct ledger *l, uint64_t first) {
 
 void batches_release(struct ledger *l, struct ledger_changes *changes) {
     struct stored_batch *r = batches_from(&l->batches, 0);
-    for (; r; r = batches_next(&l->batches, r))
+    uint64_t end = l->settings.retain_time || l->settings.retain_bytes ? l->release_below : UINT64_MAX;
+    for (; r && r->base < end; r = batches_next(&l->batches, r))
         if (r->unsettled == 0)
             end_unless_retained(l, r, changes);
 }
 
 /* ---- a new batch ---- */
-
-static void read_keys(struct stored_batch *r, const struct body *body) {
-    struct batch_cursor cursor = batch_messages(body->data, body->size);
-    struct batch_message message;
-    r->keys = xmalloc(r->count * sizeof *r->keys);
-    r->one_key = true;
-    for (uint32_t i = 0; i < r->count; i++) {
-        CHECK(batch_next(&cursor, &message));
-        uint32_t hash = message.key.size ? (uint32_t)batch_key_hash(message.key.data, message.key.size) : 0;
-        r->keys[i] = message.key.size && !hash ? 1 : hash;
-        r->one_key &= r->keys[i] == r->keys[0];
-    }
-    if (r->one_key)
-        r->keys = xrealloc(r->keys, sizeof *r->keys);
-}
 
 /* The batches before this offset were lost: their messages count as dropped. */
 static void skip_lost(struct ledger *l, uint64_t end, struct ledger_changes *changes) {
@@ -220,25 +201,36 @@ void batches_store(struct ledger *l, const struct entry *entry, struct ledger_ch
     struct batch_header h;
     CHECK(entry->body && entry->body->size >= BATCH_HEADER_BYTES);
     batch_read_header(entry->body->data, &h);
+    CHECK(h.size == entry->body->size && h.size >> STORED_BYTES_BITS == 0 && h.stamp >= l->last_stamp);
+    l->last_stamp = h.stamp;
+    ids_store(l, &h, entry->body);
+    if (h.flags & BATCH_FLAG_MOVED)
+        schedule_advance(&l->schedule, entry->body, changes);
+    else
+        producer_published(l, &h);
+    if (h.count == 0) {
+        ledger_batch_dead(changes, entry->index);
+        return;
+    }
+    if (h.flags & BATCH_FLAG_SCHEDULED) {
+        schedule_store(l, entry, &h);
+        return;
+    }
     if (l->lost && h.base_offset > l->next_offset)
         skip_lost(l, h.base_offset, changes);
     l->lost = false;
-    CHECK(h.count > 0 && h.size == entry->body->size && h.base_offset == l->next_offset &&
-          h.stamp >= l->last_stamp);
+    CHECK(h.base_offset == l->next_offset);
     struct stored_batch *r = batches_push(&l->batches);
     r->index = entry->index;
     r->base = h.base_offset;
     r->stamp = h.stamp;
     r->count = h.count;
     r->bytes = h.size;
-    if (ledger_by_key(l))
-        read_keys(r, entry->body);
+    traits_store(l, r, &h, entry->body);
     if (l->settings.durability == DURABILITY_NONE)
-        r->body = body_keep(entry->body);
+        batch_extra_make(&l->batches, r)->body = body_keep(entry->body);
     l->next_offset += h.count;
-    l->last_stamp = h.stamp;
     l->stored_bytes += h.size;
-    producer_published(l, &h);
     ledger_change(changes, (struct ledger_change){.type = LEDGER_STORED,
                                                   .first = h.base_offset,
                                                   .end = h.base_offset + h.count});

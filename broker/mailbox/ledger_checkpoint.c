@@ -5,11 +5,12 @@
  *
  * u8 version, varint release level, settings, position (applied, next offset, last stamp, release
  * below, next subscription), batches, producers (idle, then pinned), subscriptions (with settled and
- * returned ranges), dead letters, holders of each subscription.
+ * returned ranges), dead letters, holders of each subscription, scheduled batches, ids.
  *
  * To change the format, add a version number, which format_of() uses from a new release level on
  * (base/level.h). Keep the reader and the writer of the old version. Version 1 had no `made` of
- * subscriptions, version 2 no release level and no holders.
+ * subscriptions, version 2 no release level and no holders. Version 3 had only the trait KEY, only dead
+ * letters of DEAD_LETTER_STARTED entries, no schedule and no ids.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -21,13 +22,25 @@
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
 
-enum { CHECKPOINT_VERSION = 3, KEYS_NONE = 0, KEYS_ONE = 1, KEYS_EACH = 2 };
+enum { CHECKPOINT_VERSION = 4, KEYS_NONE = 0, KEYS_ONE = 1, KEYS_EACH = 2 };
 
 static uint8_t format_of(const struct ledger *l) {
-    return l->level >= LEVEL_PARTITIONS ? CHECKPOINT_VERSION : 2;
+    return l->level >= LEVEL_JOBS ? CHECKPOINT_VERSION : l->level >= LEVEL_PARTITIONS ? 3 : 2;
 }
 
 /* ---- writing ---- */
+
+static void write_traits(const struct ledger *l, const struct batch_extra *x, struct encoder *e) {
+    if (format_of(l) > 3) {
+        encode_varint(e, x->present | (unsigned)x->each << TRAITS);
+    } else {
+        encode_u8(e, !ledger_by_key(l) ? KEYS_NONE : x->each ? KEYS_EACH : KEYS_ONE);
+        if (ledger_by_key(l) && !x->present)
+            encode_u32(e, 0);
+    }
+    for (uint32_t i = 0; i < x->words; i++)
+        encode_u32(e, batch_extra_words(x)[i]);
+}
 
 static void write_batches(const struct ledger *l, struct encoder *e) {
     uint64_t index = 0, end = 0;
@@ -40,10 +53,7 @@ static void write_batches(const struct ledger *l, struct encoder *e) {
         encode_varint(e, (uint64_t)b->stamp - (uint64_t)stamp);
         encode_varint(e, b->count);
         encode_varint(e, b->bytes);
-        encode_u8(e, !b->keys ? KEYS_NONE : b->one_key ? KEYS_ONE : KEYS_EACH);
-        uint32_t keys = !b->keys ? 0 : b->one_key ? 1 : b->count;
-        for (uint32_t i = 0; i < keys; i++)
-            encode_u32(e, b->keys[i]);
+        write_traits(l, batch_extra(&l->batches, b), e);
         index = b->index;
         end = batch_end(b);
         stamp = b->stamp;
@@ -68,16 +78,17 @@ static void write_producers(const struct producer *list, struct encoder *e) {
 static void write_ranges(const struct ranges *s, bool with_value, struct encoder *e) {
     uint64_t end = 0;
     encode_varint(e, ranges_count(s));
-    for (const struct range *r = ranges_from(s, 0); r; r = ranges_from(s, end)) {
-        encode_varint(e, r->first - end);
-        encode_varint(e, r->end - r->first);
-        if (with_value) {
-            encode_varint(e, r->value.a);
-            encode_varint(e, r->value.b);
-            encode_varint(e, r->value.c);
+    for (size_t i = 0; i < s->count; i++)
+        for (const struct range *r = s->chunks[i].items; r < s->chunks[i].items + s->chunks[i].count; r++) {
+            encode_varint(e, r->first - end);
+            encode_varint(e, r->end - r->first);
+            if (with_value) {
+                encode_varint(e, r->value.a);
+                encode_varint(e, r->value.b);
+                encode_varint(e, r->value.c);
+            }
+            end = r->end;
         }
-        end = r->end;
-    }
 }
 
 static void counters_of(struct subscription *s, uint64_t *out[5]) {
@@ -120,6 +131,54 @@ static void write_subscription(const struct ledger *l, struct subscription *s, s
     }
 }
 
+static void write_dead_letter(const struct dead_letter *d, uint8_t version, struct encoder *e) {
+    struct returned history;
+    encode_varint(e, d->intent);
+    if (version > 3) {
+        entry_write_intent(&d->plan, e);
+        return;
+    }
+    returned_run(d->subscription, d->plan.offsets[0], UINT64_MAX, &history);
+    encode_varint(e, d->subscription->id);
+    encode_varint(e, d->plan.offsets[0]);
+    encode_varint(e, history.attempts + 1);
+    encode_u8(e, d->plan.direct_reason);
+    encode_string(e, d->plan.targets[0]);
+    encode_varint(e, d->plan.target_partition);
+}
+
+static void write_schedule(const struct schedule *s, struct encoder *e) {
+    encode_varint(e, s->numbered);
+    encode_varint(e, s->count - s->dead);
+    for (size_t i = 0; i < s->count; i++) {
+        const struct scheduled_batch *b = &s->items[i];
+        if (b->taken == b->count)
+            continue;
+        encode_varint(e, b->index);
+        encode_varint(e, b->chain);
+        encode_u64(e, (uint64_t)b->next.time);
+        encode_varint(e, b->next.number);
+        encode_u64(e, (uint64_t)b->last.time);
+        encode_varint(e, b->last.number);
+        encode_varint(e, b->count);
+        encode_varint(e, MUTATED(taken_not_in_checkpoint) ? 0 : b->taken);
+        encode_varint(e, b->bytes);
+        encode_u8(e, b->generation);
+    }
+}
+
+static void write_ids(const struct ids *ids, struct encoder *e) {
+    uint64_t stamp = 0;
+    encode_varint(e, ids->count);
+    for (size_t i = 0; i < ids->count; i++) {
+        const struct known_id *id = ids_at(ids, i);
+        encode_u64(e, id->hash.low);
+        encode_u64(e, id->hash.high);
+        encode_varint(e, (uint64_t)id->stamp - stamp);
+        stamp = (uint64_t)id->stamp;
+    }
+}
+
 void ledger_write(const struct ledger *l, struct encoder *e) {
     uint8_t version = format_of(l);
     const struct dead_letter *d;
@@ -139,15 +198,8 @@ void ledger_write(const struct ledger *l, struct encoder *e) {
     for (size_t i = 0; i < l->subscriptions_count; i++)
         write_subscription(l, l->subscriptions[i], e);
     encode_varint(e, HASH_COUNT(l->dead_letters_by_intent));
-    DL_FOREACH(l->dead_letters, d) {
-        encode_varint(e, d->intent);
-        encode_varint(e, d->subscription->id);
-        encode_varint(e, d->offset);
-        encode_varint(e, d->attempts);
-        encode_u8(e, d->reason);
-        encode_string(e, d->target);
-        encode_varint(e, d->target_partition);
-    }
+    DL_FOREACH(l->dead_letters, d)
+    write_dead_letter(d, version, e);
     for (size_t i = 0; version > 2 && i < l->subscriptions_count; i++) {
         const struct holder *h = l->subscriptions[i]->holders;
         encode_varint(e, HASH_COUNT(h));
@@ -156,9 +208,39 @@ void ledger_write(const struct ledger *l, struct encoder *e) {
             encode_varint(e, h->connection);
         }
     }
+    if (version > 3) {
+        write_schedule(&l->schedule, e);
+        write_ids(MUTATED(ids_not_in_checkpoint) ? &(struct ids){0} : &l->ids, e);
+    }
 }
 
 /* ---- reading: false if a value is invalid ---- */
+
+static bool read_traits(struct ledger *l, const struct stored_batch *b, struct decoder *d) {
+    uint64_t form = decode_varint(d), present = form % (1 << TRAITS), each = form >> TRAITS;
+    if (format_of(l) < 4) {
+        struct decoder ahead = *d;
+        if (form > KEYS_EACH || (form != KEYS_NONE) != ledger_by_key(l))
+            return false;
+        present = form == KEYS_EACH || (form == KEYS_ONE && decode_u32(&ahead) != 0);
+        each = form == KEYS_EACH;
+        if (!present)
+            *d = ahead;
+    }
+    if (d->failed || each & ~present)
+        return false;
+    if (!present)
+        return true;
+    uint32_t *words = traits_make(&l->batches, b, (uint8_t)present, (uint8_t)each);
+    for (uint32_t i = 0, count = batch_extra(&l->batches, b)->words; i < count; i++)
+        words[i] = decode_u32(d);
+    for (uint64_t at = b->base, end; present >> TRAIT_PRIORITY & 1 && at < batch_end(b); at = end) {
+        end = UINT64_MAX;
+        if (batch_trait(&l->batches, b, TRAIT_PRIORITY, at, &end) >= l->settings.priorities)
+            return false;
+    }
+    return !d->failed;
+}
 
 static bool read_batches(struct ledger *l, struct decoder *d) {
     uint64_t index = 0, end = 0;
@@ -167,7 +249,7 @@ static bool read_batches(struct ledger *l, struct decoder *d) {
         uint64_t step = decode_varint(d), gap = decode_varint(d), later = decode_varint(d);
         uint64_t count = decode_varint(d), bytes = decode_varint(d);
         if (d->failed || step == 0 || step > UINT64_MAX - index || gap > l->next_offset - end || count == 0 ||
-            count > BATCH_MESSAGES_MAX || count > l->next_offset - end - gap || bytes > UINT32_MAX ||
+            count > BATCH_MESSAGES_MAX || count > l->next_offset - end - gap || bytes >> STORED_BYTES_BITS ||
             bytes < BATCH_HEADER_BYTES)
             return false;
         struct stored_batch *b = batches_push(&l->batches);
@@ -178,15 +260,8 @@ static bool read_batches(struct ledger *l, struct decoder *d) {
         b->bytes = (uint32_t)bytes;
         l->stored_bytes += bytes;
         end = batch_end(b);
-        uint8_t form = decode_u8(d);
-        uint32_t keys = form == KEYS_ONE ? 1 : form == KEYS_EACH ? b->count : 0;
-        if (d->failed || form > KEYS_EACH || (form != KEYS_NONE) != ledger_by_key(l) ||
-            decoder_left(d) / 4 < keys)
+        if (!read_traits(l, b, d))
             return false;
-        b->one_key = form == KEYS_ONE;
-        b->keys = keys ? xmalloc(keys * sizeof *b->keys) : NULL;
-        for (uint32_t i = 0; i < keys; i++)
-            b->keys[i] = decode_u32(d);
     }
     return !d->failed && stamp <= l->last_stamp && index <= l->applied;
 }
@@ -221,16 +296,15 @@ static bool read_range(struct decoder *d, uint64_t limit, uint64_t *end, uint64_
 static bool unsettled_is_stored(const struct ledger *l, const struct subscription *s) {
     uint64_t at = 0, stop;
     for (; ranges_gap(&s->settled, &at, l->next_offset, &stop); at = stop)
-        for (uint64_t from = at; from < stop;) {
-            const struct stored_batch *b = batches_at(&l->batches, from);
-            if (!b)
+        for (const struct stored_batch *b = NULL; at < stop; at = batch_end(b)) {
+            b = b ? batches_next(&l->batches, b) : batches_from(&l->batches, at);
+            if (!b || b->base > at)
                 return false;
-            from = batch_end(b);
         }
     return true;
 }
 
-/* *dying: increases by its messages on their way to the dead-letter mailbox. */
+/* *dying: increases by its messages that have an intent. */
 static bool read_subscription(struct ledger *l, uint8_t version, struct decoder *d, uint64_t *dying) {
     char name[NAME_BYTES_MAX + 1];
     uint64_t *counters[5], sum = 0;
@@ -263,34 +337,82 @@ static bool read_subscription(struct ledger *l, uint8_t version, struct decoder 
         value.b = decode_varint(d);
         value.c = decode_varint(d);
         ranges_set(&s->returned, first, end, value);
-        *dying += value.c ? end - first : 0;
+        if (value.c && (value.b > DEAD_LETTER_REASON_MAX || (value.c == UNROUTED && !value.b)))
+            return false;
+        *dying += value.c && value.c != UNROUTED ? end - first : 0;
     }
     return !d->failed && ranges_covered(&s->settled, 0, start) == start &&
            absent <= s->settled.total - start && subscription_settled(s) == sum && unsettled_is_stored(l, s);
 }
 
-static bool read_dead_letter(struct ledger *l, struct decoder *d) {
-    uint64_t intent = decode_varint(d);
-    struct subscription *s = ledger_subscription_by_id(l, decode_varint(d));
-    uint64_t offset = decode_varint(d), attempts = decode_varint(d);
-    uint8_t reason = decode_u8(d);
-    char target[NAME_BYTES_MAX + 1];
-    decode_string(d, target, sizeof target);
-    uint64_t partition = decode_varint(d);
-    struct returned history = {0};
-    if (s)
-        returned_run(s, offset, offset, &history);
-    if (d->failed || intent == 0 || history.dead_letter != intent || reason < DEAD_LETTER_REJECTED ||
-        reason > DEAD_LETTER_REASON_MAX || (l->dead_letters && l->dead_letters->prev->intent >= intent))
+static bool read_direct_intent(struct decoder *d, struct entry_intent *out) {
+    struct entry_dead_letter in = {.subscription = decode_varint(d)};
+    in.offset = decode_varint(d);
+    decode_varint(d); /* its attempts, which the subscription has too */
+    in.reason = decode_u8(d);
+    decode_string(d, in.target, sizeof in.target);
+    in.target_partition = (uint32_t)decode_varint(d);
+    if (d->failed || in.reason < DEAD_LETTER_REJECTED || in.reason > DEAD_LETTER_REASON_MAX)
         return false;
-    struct dead_letter *letter = dead_letter_new(l, intent);
-    letter->subscription = s;
-    letter->offset = offset;
-    letter->attempts = (uint32_t)attempts;
-    letter->reason = reason;
-    memcpy(letter->target, target, sizeof letter->target);
-    letter->target_partition = (uint32_t)partition;
+    *out = entry_direct_intent(&in);
     return true;
+}
+
+/* *dying: decreases by its messages. */
+static bool read_dead_letter(struct ledger *l, struct decoder *d, uint64_t *dying) {
+    uint64_t intent = decode_varint(d);
+    struct entry_intent plan;
+    if (intent == 0 || intent > l->applied || intent == UNROUTED ||
+        (l->dead_letters && l->dead_letters->prev->intent >= intent) ||
+        !(format_of(l) > 3 ? entry_decode_intent(d, &plan) : read_direct_intent(d, &plan)))
+        return false;
+    struct subscription *s = ledger_subscription_by_id(l, plan.subscription);
+    dead_letter_add(l, intent, s, &plan);
+    for (size_t i = 0; s && i < plan.count; i++) {
+        struct returned history;
+        returned_run(s, plan.offsets[i], UINT64_MAX, &history);
+        if (history.dead_letter != intent || (!history.reason && !plan.direct_reason))
+            return false;
+    }
+    *dying -= plan.count;
+    return s != NULL;
+}
+
+static bool read_schedule(struct ledger *l, struct decoder *d) {
+    uint64_t index = 0;
+    l->schedule.numbered = decode_varint(d);
+    for (uint64_t n = decode_varint(d); n > 0; n--) {
+        struct scheduled_batch b = {.index = decode_varint(d)};
+        b.chain = decode_varint(d);
+        b.next.time = (int64_t)decode_u64(d);
+        b.next.number = decode_varint(d);
+        b.last.time = (int64_t)decode_u64(d);
+        b.last.number = decode_varint(d);
+        b.count = (uint32_t)decode_varint(d);
+        b.taken = (uint32_t)decode_varint(d);
+        b.bytes = (uint32_t)decode_varint(d);
+        b.generation = decode_u8(d);
+        if (d->failed || b.index <= index || b.index > l->applied || b.taken >= b.count ||
+            b.count > BATCH_MESSAGES_MAX || b.next.time < 0)
+            return false;
+        schedule_add(&l->schedule, &b);
+        index = b.index;
+    }
+    return !d->failed;
+}
+
+static bool read_ids(struct ledger *l, struct decoder *d) {
+    uint64_t stamp = 0;
+    for (uint64_t n = decode_varint(d); n > 0; n--) {
+        struct id_hash hash = {.low = decode_u64(d)};
+        hash.high = decode_u64(d);
+        uint64_t later = decode_varint(d);
+        if (d->failed || l->last_stamp < 0 || later > (uint64_t)l->last_stamp - stamp)
+            return false;
+        stamp += later;
+        ids_add(&l->ids, hash, (int64_t)stamp);
+    }
+    return !d->failed;
 }
 
 static bool read_holders(struct subscription *s, struct decoder *d) {
@@ -312,7 +434,7 @@ static bool read_all(struct ledger *l, struct decoder *d) {
     if (version < 1 || version > CHECKPOINT_VERSION)
         return false;
     l->level = version > 2 ? (uint32_t)decode_varint(d) : LEVEL_FIRST;
-    if (!settings_decode(d, &l->settings))
+    if ((version > 3) != (format_of(l) > 3) || !settings_decode(d, &l->settings))
         return false;
     l->applied = decode_varint(d);
     l->next_offset = decode_varint(d);
@@ -329,12 +451,12 @@ static bool read_all(struct ledger *l, struct decoder *d) {
             return false;
     count = decode_varint(d);
     for (uint64_t n = count; n > 0; n--)
-        if (!read_dead_letter(l, d))
+        if (!read_dead_letter(l, d, &dying))
             return false;
     for (size_t i = 0; version > 2 && i < l->subscriptions_count; i++)
         if (!read_holders(l->subscriptions[i], d))
             return false;
-    return !d->failed && dying == count;
+    return !d->failed && dying == 0 && (version < 4 || (read_schedule(l, d) && read_ids(l, d)));
 }
 
 bool ledger_read(struct ledger *l, struct decoder *d) {
@@ -350,7 +472,7 @@ bool ledger_read(struct ledger *l, struct decoder *d) {
 uint32_t mailbox_checkpoint_level(const struct decoder *d) {
     struct decoder head = *d;
     uint8_t version = decode_u8(&head);
-    if (version < CHECKPOINT_VERSION)
+    if (version < 3)
         return LEVEL_FIRST;
     uint64_t level = decode_varint(&head);
     return version > CHECKPOINT_VERSION || level > MAILBOX_LEVEL_UNKNOWN ? MAILBOX_LEVEL_UNKNOWN

@@ -1,10 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Limits, time to live, retention and purge. The leader decides and proposes DROP entries.
+ * Limits, retention and purge. The leader decides and proposes DROP entries.
+ *
+ * Limits count what any subscription has not settled, and drop-oldest makes room before a batch is stored. If
+ * only some states count (limit_ready; dying messages under drop-oldest), each queue is limited by itself,
+ * and trimmed after its consumers had their turn.
  */
 #include "mailbox/dispatcher.h"
 
-enum { EXPIRE_PACE_US = 10000 };
+enum { TRIM_RUNS_PER_TURN = 16384 };
+
+struct amount {
+    uint64_t messages, bytes;
+};
 
 /* This partition's part of a limit of the whole mailbox; 0: no limit. */
 static uint64_t share(const struct dispatcher *d, uint64_t limit) {
@@ -67,91 +75,133 @@ static void drop_oldest(struct dispatcher *d, uint64_t messages, uint64_t bytes)
     propose(d, p, encoder_body(&e));
 }
 
-bool limits_full(const struct dispatcher *d) {
+static bool by_queue(const struct dispatcher *d) {
     const struct mailbox_settings *s = &d->latest_settings;
-    const struct ledger *l = d->ledger;
-    return s->overflow == OVERFLOW_REJECT &&
-           (excess(l->messages + d->proposed_messages, 1, share(d, s->max_messages)) ||
-            excess(l->bytes + d->proposed_bytes, BATCH_HEADER_BYTES + 1, share(d, s->max_bytes)));
+    return s->limit_ready ||
+           (s->overflow == OVERFLOW_DROP_OLDEST && dead_letters_wanted(s) && has_level(d, LEVEL_JOBS));
 }
 
-enum err limits_check(struct dispatcher *d, uint32_t messages, uint32_t bytes) {
-    uint64_t limit = share(d, d->latest_settings.max_messages),
-             limit_bytes = share(d, d->latest_settings.max_bytes);
-    uint64_t used = d->ledger->messages + d->proposed_messages;
-    uint64_t used_bytes = d->ledger->bytes + d->proposed_bytes;
-    used -= d->overflow_messages < used ? d->overflow_messages : used;
-    used_bytes -= d->overflow_bytes < used_bytes ? d->overflow_bytes : used_bytes;
-    uint64_t too_many = excess(used, messages, limit), too_large = excess(used_bytes, bytes, limit_bytes);
-    if (!too_many && !too_large)
+/* The kinds in a queue's map that count against its limits. */
+static uint64_t counted_kinds(const struct dispatcher *d) {
+    uint64_t ready = UINT64_MAX << MESSAGE_STATES | 1 << MESSAGE_READY | 1 << MESSAGE_BLOCKED |
+                     1 << MESSAGE_MAYBE_DELIVERED | 1 << MESSAGE_UNCLAIMED;
+    uint64_t held = 1 << MESSAGE_DELIVERED | 1 << MESSAGE_REQUEUEING | 1 << MESSAGE_DELAYED;
+    return d->ledger->settings.limit_ready ? ready : ready | held;
+}
+
+void limits_moved(struct queue *q, const struct range *r, enum message_state to) {
+    const struct batches *all = &q->dispatcher->ledger->batches;
+    uint64_t kinds = counted_kinds(q->dispatcher), bytes = 0, at = r->first;
+    if ((kinds >> state_of(r) & 1) == (kinds >> to & 1))
+        return;
+    for (const struct stored_batch *b = batches_of(all, at); at < r->end; at = batch_end(b++))
+        bytes += batch_weight(all, b, at, batch_end(b) < r->end ? batch_end(b) : r->end);
+    q->limited_bytes += kinds >> to & 1 ? bytes : -bytes;
+}
+
+static struct amount queue_amount(const struct queue *q) {
+    struct amount sum = {0, q->limited_bytes};
+    for (unsigned state = 0; state < MESSAGE_STATES; state++)
+        sum.messages += counted_kinds(q->dispatcher) >> state & 1 ? q->counts[state] : 0;
+    return sum;
+}
+
+/* Scheduled messages count, but drop-oldest cannot remove them. */
+static struct amount scheduled(const struct dispatcher *d) {
+    const struct schedule *s = &d->ledger->schedule;
+    if (d->ledger->settings.limit_ready)
+        return (struct amount){0};
+    return (struct amount){s->messages + d->scheduling_messages, s->bytes + d->scheduling_bytes};
+}
+
+static struct amount used(const struct dispatcher *d, bool of_queues) {
+    struct amount sum =
+        of_queues ? (struct amount){0} : (struct amount){d->ledger->messages, d->ledger->bytes};
+    for (size_t i = 0; of_queues && i < d->queues_count; i++) {
+        struct amount one = queue_amount(d->queues[i]);
+        sum.messages = one.messages > sum.messages ? one.messages : sum.messages;
+        sum.bytes = one.bytes > sum.bytes ? one.bytes : sum.bytes;
+    }
+    sum.messages += d->proposed_messages - d->scheduling_messages + scheduled(d).messages;
+    sum.bytes += d->proposed_bytes - d->scheduling_bytes + scheduled(d).bytes;
+    sum.messages -= d->overflow_messages < sum.messages ? d->overflow_messages : sum.messages;
+    sum.bytes -= d->overflow_bytes < sum.bytes ? d->overflow_bytes : sum.bytes;
+    return sum;
+}
+
+static struct amount over(const struct dispatcher *d, struct amount sum, uint64_t messages, uint64_t bytes) {
+    return (struct amount){excess(sum.messages, messages, share(d, d->latest_settings.max_messages)),
+                           excess(sum.bytes, bytes, share(d, d->latest_settings.max_bytes))};
+}
+
+static bool limited(const struct dispatcher *d) {
+    return d->latest_settings.max_messages || d->latest_settings.max_bytes;
+}
+
+static uint64_t most_dying(const struct dispatcher *d) {
+    uint64_t most = 0;
+    for (size_t i = 0; i < d->queues_count; i++) {
+        uint64_t dying = d->queues[i]->counts[MESSAGE_DYING] + d->queues[i]->counts[MESSAGE_ROUTED];
+        most = dying > most ? dying : most;
+    }
+    return most;
+}
+
+enum err limits_fit(const struct dispatcher *d, uint64_t messages, uint64_t bytes, uint8_t flags) {
+    const struct mailbox_settings *s = &d->latest_settings;
+    bool dead_letters = flags & BATCH_FLAG_DEAD_LETTER, drops = s->overflow == OVERFLOW_DROP_OLDEST;
+    if (!limited(d) || messages == 0)
         return ERR_OK;
-    if (messages == 1 && excess(0, bytes, limit_bytes))
+    if (drops && by_queue(d) && !dead_letters && most_dying(d) >= MAILBOX_DYING_MAX)
+        return ERR_BUSY;
+    if (s->limit_ready && (drops || flags & BATCH_FLAG_SCHEDULED))
+        return ERR_OK;
+    if (messages == 1 && excess(0, bytes, share(d, s->max_bytes)))
         return ERR_TOO_LARGE;
-    if (d->latest_settings.overflow == OVERFLOW_REJECT || excess(0, messages, limit) ||
-        excess(0, bytes, limit_bytes))
-        return ERR_FULL;
-    drop_oldest(d, too_many, too_large);
-    return ERR_OK;
+    /* Dying messages take no room from arriving dead letters: a full cycle would never move again. */
+    struct amount sum = drops ? scheduled(d) : used(d, by_queue(d) || (dead_letters && most_dying(d)));
+    struct amount rest = over(d, sum, messages, bytes);
+    return rest.messages || rest.bytes ? ERR_FULL : ERR_OK;
+}
+
+bool limits_full(const struct dispatcher *d) {
+    return limits_fit(d, 1, d->latest_settings.limit_ready ? 1 : BATCH_HEADER_BYTES + 1, 0) != ERR_OK;
+}
+
+void limits_make_room(struct dispatcher *d, uint64_t messages, uint64_t bytes) {
+    if (!limited(d) || messages == 0 || d->latest_settings.overflow != OVERFLOW_DROP_OLDEST)
+        return;
+    struct amount rest = over(d, used(d, false), messages, bytes);
+    for (size_t i = 0; by_queue(d) && i < d->queues_count; i++)
+        d->queues[i]->dirty = true;
+    if (!by_queue(d) && (rest.messages || rest.bytes))
+        drop_oldest(d, rest.messages, rest.bytes);
+}
+
+void limits_trim(struct queue *q) {
+    struct dispatcher *d = q->dispatcher;
+    const struct range *found;
+    uint64_t at = 0;
+    if (!limited(d) || d->latest_settings.overflow != OVERFLOW_DROP_OLDEST || !by_queue(d) || recovering(d))
+        return;
+    for (size_t runs = 0; runs < TRIM_RUNS_PER_TURN; runs++) {
+        struct amount rest = over(d, queue_amount(q), scheduled(d).messages, scheduled(d).bytes);
+        if ((!rest.messages && !rest.bytes) || !(found = ranges_find_any(&q->messages, at, counted_kinds(d))))
+            return;
+        struct range r = *found;
+        if (state_of(&r) == MESSAGE_MAYBE_DELIVERED ||
+            (!runs && d->latest_settings.limit_ready && q->reason == WAIT_CREDIT &&
+             credit_expected(q, INT64_MIN)))
+            return;
+        uint64_t count = rest.messages ? rest.messages : 1;
+        at = r.end = r.end - r.first < count ? r.end : r.first + count;
+        messages_drop(q, &r, DEAD_LETTER_OVERFLOW);
+    }
 }
 
 void limits_drop_committed(struct dispatcher *d, const struct proposal *p) {
     d->overflow_messages -= p->messages;
     d->overflow_bytes -= p->bytes;
-    d->expiring &= !p->expires;
-}
-
-/* ---- time to live ---- */
-
-/* Not too often, because on_ttl visits all old unsettled messages. */
-static void schedule_expiry(struct dispatcher *d, usec_t at) {
-    usec_t soonest = time_after(d->expired_at, EXPIRE_PACE_US);
-    heap_put(&d->timers, &d->ttl_timer, at > soonest ? at : soonest);
-}
-
-bool limits_expired(struct dispatcher *d, const struct stored_batch *b) {
-    usec_t ttl = d->ledger->settings.ttl;
-    if (!ttl || b->stamp > time_before(log_time(d), ttl))
-        return false;
-    schedule_expiry(d, d->now);
-    return true;
-}
-
-/* Delivered messages, those in an entry in flight, and dead letters do not expire. */
-static size_t expire(struct queue *q, uint64_t end, struct encoder *e) {
-    size_t count = 0;
-    uint64_t at = 0;
-    for (struct range r; messages_next(q, &at, end, &r);) {
-        enum message_state state = state_of(&r);
-        if (state != MESSAGE_READY && state != MESSAGE_BLOCKED && state != MESSAGE_DELAYED)
-            continue;
-        entry_encode_drop_range(e, q->id, r.first, r.end);
-        count++;
-    }
-    return count;
-}
-
-void on_ttl(struct dispatcher *d) {
-    usec_t ttl = d->ledger->settings.ttl;
-    struct encoder ranges = {0}, e = {0};
-    size_t count = 0;
-    if (!ttl)
-        return;
-    if (d->expiring || recovering(d)) { /* consumers may hold messages that they have not claimed yet */
-        schedule_expiry(d, time_after(d->now, EXPIRE_PACE_US));
-        return;
-    }
-    d->expired_at = d->now;
-    const struct stored_batch *younger = batches_younger(&d->ledger->batches, time_before(log_time(d), ttl));
-    for (size_t i = 0; i < d->queues_count; i++)
-        count += expire(d->queues[i], younger ? younger->base : d->ledger->next_offset, &ranges);
-    if (count) {
-        entry_encode_drop(&e, DROP_EXPIRED, 0, count);
-        encode_raw(&e, ranges.data, ranges.size);
-        d->expiring = true;
-        propose(d, (struct proposal){.type = ENTRY_DROP, .expires = true}, encoder_body(&e));
-    }
-    encoder_free(&ranges);
-    limits_arm(d);
 }
 
 /* ---- retention ---- */
@@ -197,11 +247,6 @@ void on_retention(struct dispatcher *d) {
 void limits_arm(struct dispatcher *d) {
     const struct ledger *l = d->ledger;
     const struct mailbox_settings *s = &l->settings;
-    const struct stored_batch *b = NULL;
-    if (s->ttl && !d->ttl_timer.place)
-        b = batches_younger(&l->batches, time_before(log_time(d), s->ttl));
-    if (b)
-        schedule_expiry(d, due_at(d, b, s->ttl));
     if (d->retained_below < l->release_below)
         d->retained_below = l->release_below;
     if (s->retain_bytes && l->stored_bytes - l->bytes > s->retain_bytes)
@@ -210,20 +255,49 @@ void limits_arm(struct dispatcher *d) {
 }
 
 void limits_changed(struct dispatcher *d) {
-    const struct stored_batch *oldest = batches_from(&d->ledger->batches, 0);
-    heap_remove(&d->timers, &d->ttl_timer);
     heap_remove(&d->timers, &d->retention_timer);
-    if (oldest)
-        limits_expired(d, oldest); /* with a shorter ttl, messages may have expired already */
-    for (size_t i = 0; i < d->queues_count; i++)
-        d->queues[i]->dirty = true; /* with a longer ttl, expired messages may be valid again */
+    expiry_restart(d);
+    ids_arm(d);
+    for (size_t i = 0; i < d->queues_count; i++) {
+        struct queue *q = d->queues[i];
+        uint64_t at = 0;
+        q->dirty = true; /* with a longer ttl, expired messages may be valid again */
+        q->limited_bytes = 0;
+        for (struct range r; d->ledger->settings.max_bytes && messages_next(q, &at, UINT64_MAX, &r);)
+            limits_moved(q, &(struct range){.first = r.first, .end = r.end}, state_of(&r));
+    }
+}
+
+enum err mailbox_purge_ready(struct mailbox *m, const char *subscription, uint64_t *purged, usec_t now,
+                             struct mailbox_effects *fx) {
+    struct dispatcher *d = dispatcher_at(m, now, fx);
+    struct queue *q = d ? queue_find(d, subscription) : NULL;
+    struct turn_list list = {0};
+    uint64_t at = 0;
+    *purged = 0;
+    if (!q)
+        return d ? ERR_NOT_FOUND : ERR_NOT_LEADER;
+    if (d->filling || q->counts[MESSAGE_MAYBE_DELIVERED])
+        return ERR_BUSY;
+    for (struct range r; messages_next(q, &at, UINT64_MAX, &r);) {
+        enum message_state state = state_of(&r);
+        if (state == MESSAGE_DELIVERED || state == MESSAGE_ACKING || state >= MESSAGE_DYING)
+            continue;
+        messages_move(q, &r, MESSAGE_DROPPING, NULL);
+        turn_add(&list, q, &r, DROP_PURGED, 0);
+        *purged += r.end - r.first;
+    }
+    turn_propose(d, &list, ENTRY_DROP);
+    dispatch_all(d);
+    return ERR_OK;
 }
 
 void mailbox_purge(struct mailbox *m, struct mailbox_effects *fx) {
     struct dispatcher *d = m->dispatcher;
     struct encoder e = {0};
-    if (!d || d->proposed_offset == 0)
+    if (!d || (d->proposed_offset == 0 && d->proposed_number == 0))
         return;
+    scheduler_free(d); /* with its reads and merges */
     d->fx = fx;
     entry_encode_drop(&e, DROP_PURGED, d->proposed_offset, 1);
     entry_encode_drop_range(&e, 0, 0, d->proposed_offset);
@@ -237,9 +311,12 @@ void mailbox_lose(struct mailbox *m, uint64_t index, struct mailbox_effects *fx)
     const struct stored_batch *b = batches_from(&m->ledger.batches, 0);
     while (b && b->index < index)
         b = batches_next(&m->ledger.batches, b);
-    if (!d || !b || b->index > index)
+    if (!d)
         return;
     d->fx = fx;
+    scheduler_lose(d, index);
+    if (!b || b->index > index)
+        return;
     effect_lost(fx, b->base, batch_end(b));
     entry_encode_drop(&e, DROP_OVERFLOW, 0, 1);
     entry_encode_drop_range(&e, 0, b->base, batch_end(b));

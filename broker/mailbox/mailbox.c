@@ -12,7 +12,10 @@
 
 #include "mailbox/dispatcher.h"
 
-enum { CHANGES_KEPT_MAX = 64 /* a larger array is freed after use */ };
+enum {
+    CHANGES_KEPT_MAX = 64,    /* a larger array is freed after use */
+    BODY_OVERHEAD_BYTES = 384 /* of the frame in which a batch arrived, about */
+};
 
 /* ---- life ---- */
 
@@ -41,10 +44,15 @@ void entry_apply(struct mailbox *m, const struct entry *e, struct mailbox_effect
     m->changes = (struct ledger_changes){0};
     changes.count = 0;
     ledger_apply(&m->ledger, e, &changes);
+    if (changes.dead) {
+        struct mailbox_effect *dead = effect_add(fx, MAILBOX_DEAD_BATCHES);
+        dead->dead_batches.indexes = changes.dead;
+        dead->dead_batches.count = changes.dead_count;
+        changes = (struct ledger_changes){
+            .items = changes.items, .count = changes.count, .capacity = changes.capacity};
+    }
     for (size_t i = 0; i < changes.count; i++) {
         const struct ledger_change *c = &changes.items[i];
-        if (c->type == LEDGER_BATCH_DEAD)
-            effect_add(fx, MAILBOX_DEAD_BATCH)->index = c->first;
         if (c->type == LEDGER_LOST)
             effect_lost(fx, c->first, c->end);
         if (c->type == LEDGER_UNSUBSCRIBED) { /* pending effects may point at the name */
@@ -57,6 +65,7 @@ void entry_apply(struct mailbox *m, const struct entry *e, struct mailbox_effect
     }
     if (m->dispatcher)
         dispatcher_committed(m->dispatcher, e);
+    batches_sweep(&m->ledger.batches);
     free(m->changes.items);
     m->changes = changes;
     if (changes.capacity > CHANGES_KEPT_MAX) {
@@ -102,8 +111,13 @@ bool mailbox_restore(struct mailbox *m, struct decoder *d) {
     return true;
 }
 
+/* Settings of a level prove that the cluster has it, even if this shard has not heard of it yet. */
 void mailbox_use_level(struct mailbox *m, uint32_t level) {
-    m->usable_level = level;
+    if (level > m->usable_level)
+        m->usable_level = level;
+    if (m->usable_level < LEVEL_JOBS && m->dispatcher &&
+        settings_level(&m->dispatcher->latest_settings) >= LEVEL_JOBS)
+        m->usable_level = LEVEL_JOBS;
 }
 
 /* ---- effects ---- */
@@ -121,6 +135,12 @@ void effect_lost(struct mailbox_effects *fx, uint64_t first, uint64_t end) {
     e->lost.end = end;
 }
 
+void effect_notice(struct dispatcher *d, enum mailbox_notice kind, uint64_t messages) {
+    struct mailbox_effect *e = effect_add(d->fx, MAILBOX_NOTICE);
+    e->notice.kind = kind;
+    e->notice.messages = messages;
+}
+
 void mailbox_effects_clear(struct mailbox_effects *fx) {
     for (; fx->count; fx->count--) {
         struct mailbox_effect *e = &fx->items[fx->count - 1];
@@ -132,6 +152,12 @@ void mailbox_effects_clear(struct mailbox_effects *fx) {
             body_drop(e->dead_letter.body);
         else if (e->type == MAILBOX_SETTLED)
             free(e->settled.results);
+        else if (e->type == MAILBOX_RECEIPT)
+            free(e->receipt.known);
+        else if (e->type == MAILBOX_DEAD_BATCHES)
+            free(e->dead_batches.indexes);
+        if (e->type == MAILBOX_DEAD_LETTER)
+            free(e->dead_letter.target);
     }
 }
 
@@ -145,11 +171,20 @@ void mailbox_effects_free(struct mailbox_effects *fx) {
 
 uint64_t *mailbox_live(const struct mailbox *m, size_t *count) {
     const struct batches *all = &m->ledger.batches;
-    uint64_t *out = xmalloc((all->count + 1) * sizeof *out);
+    const struct schedule *schedule = &m->ledger.schedule;
+    uint64_t *out = xmalloc((all->count + schedule->count + 1) * sizeof *out);
     const struct stored_batch *b = batches_from(all, 0);
+    const struct scheduled_batch *s = schedule_from(schedule, 0);
     *count = 0;
-    for (; b && m->ledger.settings.durability != DURABILITY_NONE; b = batches_next(all, b))
-        out[(*count)++] = b->index;
+    while ((b || s) && m->ledger.settings.durability != DURABILITY_NONE) {
+        if (b && (!s || b->index < s->index)) {
+            out[(*count)++] = b->index;
+            b = batches_next(all, b);
+        } else {
+            out[(*count)++] = s->index;
+            s = schedule_from(schedule, s->index + 1);
+        }
+    }
     return out;
 }
 
@@ -169,7 +204,8 @@ static size_t position_from(const struct batches *b, uint64_t index) {
 bool mailbox_batch_live(const struct mailbox *m, uint64_t index) {
     const struct batches *b = &m->ledger.batches;
     size_t at = position_from(b, index);
-    return at < b->head + b->count && b->items[at].index == index && !b->items[at].dead;
+    return (at < b->head + b->count && b->items[at].index == index && !b->items[at].dead) ||
+           schedule_find(&m->ledger.schedule, index);
 }
 
 uint64_t mailbox_live_from(const struct mailbox *m, uint64_t index) {
@@ -177,12 +213,41 @@ uint64_t mailbox_live_from(const struct mailbox *m, uint64_t index) {
     size_t at = position_from(b, index), end = b->head + b->count;
     while (at < end && b->items[at].dead)
         at++;
-    return at < end ? b->items[at].index : 0;
+    const struct scheduled_batch *s = schedule_from(&m->ledger.schedule, index);
+    return at < end && (!s || b->items[at].index < s->index) ? b->items[at].index : s ? s->index : 0;
 }
 
 uint64_t mailbox_batch_index(const struct mailbox *m, uint64_t offset) {
     const struct stored_batch *b = batches_at(&m->ledger.batches, offset);
     return b ? b->index : 0;
+}
+
+static size_t dispatcher_memory(const struct dispatcher *d) {
+    size_t sum = scheduler_memory(d) + expiry_memory(d) + d->letters.fetched_bytes + d->letters.packed_bytes +
+                 HASH_COUNT(d->publishers) * (sizeof(struct publisher) + ALLOCATION_BYTES);
+    size_t leases = d->timers.count;
+    for (size_t i = 0; i < d->queues_count; i++) {
+        const struct queue *q = d->queues[i];
+        leases += q->delayed.count;
+        sum += ranges_memory(&q->messages) + HASH_COUNT(q->keys) * (sizeof(struct key) + ALLOCATION_BYTES);
+    }
+    return sum + leases * (sizeof(struct lease) + sizeof(struct heap_node *) + ALLOCATION_BYTES);
+}
+
+size_t mailbox_memory(const struct mailbox *m) {
+    const struct ledger *l = &m->ledger;
+    const struct batches *b = &l->batches;
+    size_t sum = (b->head + b->count) * (sizeof *b->items + (b->extras ? sizeof *b->extras : 0)) +
+                 b->traits_bytes + l->schedule.count * sizeof *l->schedule.items +
+                 l->ids.capacity * (sizeof *l->ids.items + sizeof *l->ids.buckets) +
+                 HASH_COUNT(l->producers) * (sizeof *l->producers + ALLOCATION_BYTES) +
+                 HASH_COUNT(l->dead_letters_by_intent) * sizeof *l->dead_letters;
+    for (size_t i = 0; i < l->subscriptions_count; i++)
+        sum += ranges_memory(&l->subscriptions[i]->settled) + ranges_memory(&l->subscriptions[i]->returned);
+    if (l->settings.durability == DURABILITY_NONE)
+        sum += l->stored_bytes + l->schedule.stored_bytes +
+               (b->count - b->dead + l->schedule.count - l->schedule.dead) * BODY_OVERHEAD_BYTES;
+    return sum + (m->dispatcher ? dispatcher_memory(m->dispatcher) : 0);
 }
 
 uint64_t mailbox_next_offset(const struct mailbox *m) {
@@ -210,6 +275,12 @@ void mailbox_stats(const struct mailbox *m, struct mailbox_stats *out) {
     const struct stored_batch *oldest = batches_from(&m->ledger.batches, 0);
     *out = (struct mailbox_stats){.messages = m->ledger.messages,
                                   .bytes = m->ledger.bytes,
+                                  .stored_bytes = m->ledger.stored_bytes + m->ledger.schedule.stored_bytes,
+                                  .scheduled = m->ledger.schedule.messages,
+                                  .next_due = m->dispatcher ? scheduler_next(m->dispatcher) : 0,
+                                  .ids = m->dispatcher ? ids_remembered(m->dispatcher) : 0,
+                                  .delivered = m->delivered,
+                                  .traffic_bytes = m->traffic_bytes,
                                   .next_offset = m->ledger.next_offset,
                                   .first_offset = oldest ? oldest->base : m->ledger.next_offset,
                                   .full = m->dispatcher && limits_full(m->dispatcher),
@@ -217,25 +288,27 @@ void mailbox_stats(const struct mailbox *m, struct mailbox_stats *out) {
 }
 
 static void queue_stats(const struct queue *q, struct subscription_stats *out) {
-    static const char *const reasons[] = {[WAIT_NOTHING] = "",
-                                          [WAIT_CONSUMER] = "no-consumer",
-                                          [WAIT_CREDIT] = "no-credit",
-                                          [WAIT_KEY] = "key-blocked"};
+    static const char *const reasons[] = {[WAIT_NOTHING] = "",         [WAIT_CONSUMER] = "no-consumer",
+                                          [WAIT_CREDIT] = "no-credit", [WAIT_KEY] = "key-blocked",
+                                          [WAIT_PAUSED] = "",          [WAIT_RETRIES] = "retry-limit"};
     const struct dispatcher *d = q->dispatcher;
-    const struct dead_letter *letter = d->ledger->dead_letters;
     const struct heap_node *delay = heap_first(&q->delayed);
     const uint64_t *n = q->counts;
     out->ready = n[MESSAGE_READY] + n[MESSAGE_BLOCKED] + n[MESSAGE_MAYBE_DELIVERED];
-    out->leased = n[MESSAGE_DELIVERED] + n[MESSAGE_ACKING] + n[MESSAGE_REQUEUEING] + n[MESSAGE_UNCLAIMED];
+    out->leased = n[MESSAGE_DELIVERED] + n[MESSAGE_ACKING] + n[MESSAGE_REQUEUEING] + n[MESSAGE_UNCLAIMED] +
+                  n[MESSAGE_DROPPING];
     out->delayed = n[MESSAGE_DELAYED];
-    out->dying = n[MESSAGE_DYING];
-    out->reason = out->ready ? reasons[q->reason] : "";
+    out->dying = n[MESSAGE_DYING] + n[MESSAGE_ROUTED];
+    if (q->unfilled.total) /* delays are what takes a new leader long to read */
+        out->delayed += out->published - subscription_settled(q->subscription) - q->messages.total;
+    out->paused = q->paused;
+    out->reason = q->paused ? "paused" : out->ready ? reasons[q->reason] : "";
     out->delivered = q->delivered;
     out->redelivered = q->redelivered;
     out->delayed_until = delay ? delay->key : 0;
-    out->consumers = HASH_COUNT(q->consumers);
-    if (letter && letter->subscription == q->subscription && d->dead_letter_error != ERR_OK)
-        out->dying_reason = err_name(d->dead_letter_error);
+    out->consumers = HASH_COUNT(q->consumers) - q->passive;
+    if (out->dying && d->letters.error != ERR_OK)
+        out->dying_reason = err_name(d->letters.error);
 }
 
 /* On a replica that does not lead. */
@@ -291,6 +364,8 @@ bool mailbox_consumer_stats(const struct mailbox *m, size_t subscription, const 
         c = (*at)->next;
     else if (d && subscription < d->queues_count)
         c = queue_find(d, m->ledger.subscriptions[subscription]->name)->attached;
+    while (c && c->role.passive)
+        c = c->next;
     if (!c)
         return false;
     *at = c;
@@ -299,11 +374,50 @@ bool mailbox_consumer_stats(const struct mailbox *m, size_t subscription, const 
     *out = (struct consumer_stats){.id = c->id,
                                    .client = c->client,
                                    .host = c->host,
+                                   .user = c->user,
                                    .holds_since = c->leases ? since + d->clock_offset : 0,
                                    .credit = c->total_credit,
                                    .leased = c->unsettled,
                                    .delivered = c->delivered};
     return true;
+}
+
+struct mailbox_peeked mailbox_peek_scheduled(const struct mailbox *m, uint64_t index, struct due *from,
+                                             struct due until) {
+    const struct schedule *all = &m->ledger.schedule;
+    for (const struct scheduled_batch *b = schedule_from(all, index); b && b < all->items + all->count; b++) {
+        if (b->taken == b->count || due_before(b->last, *from) || due_before(until, b->next))
+            continue;
+        if (due_before(*from, b->next))
+            *from = b->next;
+        return (struct mailbox_peeked){
+            .index = b->index, .count = b->count, .state = "scheduled", .body = b->body};
+    }
+    return (struct mailbox_peeked){0};
+}
+
+static struct mailbox_peeked peek_stored(const struct ledger *l, uint64_t from) {
+    uint64_t first = UINT64_MAX, end = UINT64_MAX, stop;
+    if (l->settings.retain_time || l->settings.retain_bytes)
+        first = from > l->release_below ? from : l->release_below;
+    for (size_t i = 0; i < l->subscriptions_count; i++) {
+        uint64_t at = from;
+        if (ranges_gap(&l->subscriptions[i]->settled, &at, l->next_offset, &stop) && at < first) {
+            first = at;
+            end = stop;
+        }
+    }
+    const struct stored_batch *b = batches_from(&l->batches, first);
+    if (!b)
+        return (struct mailbox_peeked){0};
+    first = first > b->base ? first : b->base;
+    return (struct mailbox_peeked){.index = b->index,
+                                   .base = b->base,
+                                   .first = first,
+                                   .count = (uint32_t)((end < batch_end(b) ? end : batch_end(b)) - first),
+                                   .stamp = b->stamp,
+                                   .state = "stored",
+                                   .body = batch_extra(&l->batches, b)->body};
 }
 
 enum err mailbox_peek(const struct mailbox *m, const char *subscription, uint64_t from,
@@ -312,8 +426,13 @@ enum err mailbox_peek(const struct mailbox *m, const char *subscription, uint64_
         [MESSAGE_READY] = "ready",      [MESSAGE_BLOCKED] = "ready",   [MESSAGE_MAYBE_DELIVERED] = "ready",
         [MESSAGE_DELIVERED] = "leased", [MESSAGE_ACKING] = "leased",   [MESSAGE_REQUEUEING] = "leased",
         [MESSAGE_UNCLAIMED] = "leased", [MESSAGE_DELAYED] = "delayed", [MESSAGE_DYING] = "dying",
+        [MESSAGE_ROUTED] = "dying",     [MESSAGE_DROPPING] = "leased",
     };
     const struct ledger *l = &m->ledger;
+    if (!subscription) {
+        *out = peek_stored(l, from);
+        return ERR_OK;
+    }
     const struct subscription *s = ledger_subscription(l, subscription);
     uint64_t at = s && from < s->start ? s->start : from, stop;
     struct returned history;
@@ -328,7 +447,8 @@ enum err mailbox_peek(const struct mailbox *m, const char *subscription, uint64_
     uint64_t first = at;
     stop = returned_run(s, at, stop < batch_end(b) ? stop : batch_end(b), &history);
     const char *state = history.dead_letter ? "dying" : "ready";
-    if (m->dispatcher && messages_next(queue_find(m->dispatcher, subscription), &at, stop, &r)) {
+    if (m->dispatcher && messages_next(queue_find(m->dispatcher, subscription), &at, stop, &r) &&
+        r.first == first) {
         stop = r.end;
         state = names[state_of(&r)];
     }
@@ -339,6 +459,6 @@ enum err mailbox_peek(const struct mailbox *m, const char *subscription, uint64_
                                    .attempts = history.attempts,
                                    .stamp = b->stamp,
                                    .state = state,
-                                   .body = b->body};
+                                   .body = batch_extra(&l->batches, b)->body};
     return ERR_OK;
 }

@@ -34,17 +34,24 @@ enum {
     MAILBOX_MESSAGE_BYTES_ANY = 1 << 30, /* for credit without a limit in bytes */
     MAILBOX_LOST_GRACE_US = 1000000,     /* afterwards, the messages of a lost consumer return */
     MAILBOX_UNCOMMITTED_MAX = 65536,     /* proposals in flight; further publishes are refused (BUSY) */
-    MAILBOX_WAITERS_MAX = 65536,      /* retries that wait for a commit; further ones get BUSY or UNKNOWN */
-    MAILBOX_BLOCKED_MAX = 65536,      /* by key: BLOCKED messages of a subscription */
-    MAILBOX_DEAD_LETTERS_MAX = 64,    /* dead letters in flight */
-    MAILBOX_CREDIT_LINGER_US = 5000,  /* unused credit is returned if there was no delivery for this long */
-    MAILBOX_READY_AGAIN_US = 1000000, /* READY is repeated while messages wait for credit */
+    MAILBOX_WAITERS_MAX = 65536,   /* retries that wait for a commit; further ones get BUSY or UNKNOWN */
+    MAILBOX_BLOCKED_MAX = 65536,   /* by key: BLOCKED messages of a subscription */
+    MAILBOX_DEAD_LETTERS_MAX = 64, /* open intents: groups of dead letters in flight */
+    MAILBOX_INTENT_MESSAGES_MAX = 256,
+    MAILBOX_DYING_MAX = 65536,         /* drop-oldest: further publishes of clients get BUSY */
+    MAILBOX_IDS_MAX = 1000000,         /* per partition; further ones get FULL */
+    MAILBOX_RETRY_RUNS_MAX = 100000,   /* delayed runs of a subscription; then it makes no first deliveries */
+    MAILBOX_OWNER_GRACE_US = 10000000, /* a temporary or auto-delete mailbox waits for a lost consumer */
+    MAILBOX_CREDIT_LINGER_US = 5000,   /* unused credit is returned if there was no delivery for this long */
+    MAILBOX_READY_AGAIN_US = 1000000,  /* READY is repeated while messages wait for credit */
 };
 
 struct mailbox;
+struct exchanges;
 
 /* The text of REFUSED if there are MAILBOX_PRODUCERS_MAX. */
 #define MAILBOX_MANY_PRODUCERS "too many producers"
+#define MAILBOX_MANY_IDS       "the partition remembers 1,000,000 ids: shorten dedup-window"
 
 /* The source of a request; repeated in RECEIPT, REFUSED, SETTLED. Opaque to the mailbox. */
 struct mailbox_origin {
@@ -82,6 +89,21 @@ struct mailbox_place {   /* a consumer's connection */
     uint64_t connection; /* increases each time the client connects; 0: unknown */
 };
 
+struct consumer_role {
+    int32_t priority;         /* a lower one gets only what the higher ones have no credit for */
+    bool sole;                /* no other consumer may use the subscription */
+    bool passive;             /* gets messages only by a drain, and does not count as a consumer */
+    struct consumer_id owner; /* of a temporary mailbox */
+};
+
+struct due { /* scheduled messages are ordered by this */
+    int64_t time;
+    uint64_t number;
+};
+bool due_before(struct due a, struct due b);
+/* Of the message at this position of a SCHEDULED batch. */
+struct due message_due(const struct batch_header *h, uint32_t position, const struct batch_message *m);
+
 struct mailbox_hold { /* a delivery that a consumer still holds, as reported to the leader */
     uint64_t first_offset;
     uint32_t count;
@@ -92,23 +114,37 @@ struct mailbox_hold { /* a delivery that a consumer still holds, as reported to 
 /* ---- effects ---- */
 
 #define MAILBOX_EFFECTS(X)                                                                                   \
-    X(PROPOSE)     /* append to the log. Then call mailbox_apply, in order, or mailbox_unlead */             \
-    X(RECEIPT)     /* publish committed (or a duplicate of a committed one) */                               \
-    X(REFUSED)     /* publish refused: code, text, last accepted sequence */                                 \
-    X(DELIVER)     /* consecutive messages, to a consumer */                                                 \
-    X(SETTLED)     /* reply to one settlement request; results in the order of its items */                  \
-    X(READY)       /* messages of a subscription wait for credit of consumers at this gateway */             \
-    X(CREDIT_BACK) /* return unused credit to a consumer */                                                  \
-    X(DETACHED)    /* the subscription was deleted, or the consumer attached through another gateway */      \
-    X(ACTIVE)      /* exclusive, partition 0: this consumer gets the messages of all partitions */           \
-    X(DEAD_LETTER) /* publish this message to `target`; then call mailbox_dead_lettered */                   \
-    X(DEAD_BATCH)  /* no subscription needs the batch at this index any more; the journal may delete it */   \
-    X(LOST)        /* messages that could not be read: report them */
+    X(PROPOSE)      /* append to the log. Then call mailbox_apply, in order, or mailbox_unlead */            \
+    X(RECEIPT)      /* publish committed (or a duplicate of a committed one) */                              \
+    X(REFUSED)      /* publish refused: code, text, last accepted sequence */                                \
+    X(DELIVER)      /* consecutive messages, to a consumer */                                                \
+    X(SETTLED)      /* reply to one settlement request; results in the order of its items */                 \
+    X(READY)        /* messages of a subscription wait for credit of consumers at this gateway */            \
+    X(CREDIT_BACK)  /* return unused credit to a consumer */                                                 \
+    X(DETACHED)     /* the subscription was deleted, or the consumer attached through another gateway */     \
+    X(ACTIVE)       /* exclusive, partition 0: this consumer gets the messages of all partitions */          \
+    X(STALLED)      /* exclusive, other partitions: call mailbox_stalled in partition 0 */                   \
+    X(DEAD_LETTER)  /* publish this batch to `target`; then call mailbox_dead_lettered */                    \
+    X(DEAD_BATCHES) /* nobody needs the batches at these indexes any more; the journal may delete them */    \
+    X(DEAD_BATCH)   /* one of them: a partition passes them to its host, some in each turn */                \
+    X(READ)         /* read the batch at this index; then call mailbox_read */                               \
+    X(NOTICE)       /* something to count or to report */                                                    \
+    X(LOST)         /* messages that could not be read: report them */
 
 enum mailbox_effect_type {
 #define X(name) MAILBOX_##name,
     MAILBOX_EFFECTS(X)
 #undef X
+};
+
+enum mailbox_notice {
+    NOTICE_USED,  /* auto-delete: it has a consumer; repeated until mailbox_used */
+    NOTICE_ENDED, /* its lifetime is over; repeated until it is deleted */
+    NOTICE_PROMOTED,
+    NOTICE_DEAD_LETTERED,
+    NOTICE_UNROUTABLE,     /* dead letters without a target are dropped */
+    NOTICE_SCHEDULED_LOST, /* they could not be read */
+    NOTICE_REPLACED        /* exclusive: the active consumer let a lease run out */
 };
 
 struct mailbox_effect {
@@ -122,8 +158,10 @@ struct mailbox_effect {
             struct mailbox_origin origin;
             struct producer_id producer;
             uint64_t sequence;
-            uint64_t base_offset; /* UINT64_MAX: unknown (an old duplicate) */
+            uint64_t base_offset; /* UINT64_MAX: unknown (an old duplicate), or scheduled */
             bool duplicate;
+            uint32_t *known; /* positions of the messages with a known id; owned by the effects */
+            uint32_t known_count;
         } receipt;
         struct {
             struct mailbox_origin origin;
@@ -139,6 +177,8 @@ struct mailbox_effect {
             uint64_t connection;      /* from mailbox_attach */
             const char *subscription; /* valid until MAILBOX_OLD_NAMES more subscriptions are deleted */
             uint64_t batch_index;     /* log index of the batch */
+            uint64_t after;           /* see mailbox_delivery_waits; 0: it does not */
+            uint32_t batch_bytes;
             uint64_t base_offset;     /* of the batch */
             uint64_t first_offset;    /* of the delivery */
             uint32_t count;
@@ -165,6 +205,9 @@ struct mailbox_effect {
             uint64_t gateway;
             const char *subscription;
             uint32_t credit;
+            bool drained;   /* ends a drain; send it after the deliveries */
+            uint64_t ready; /* with it: messages that are left */
+            uint64_t connection;
         } credit_back;
         struct {
             struct consumer_id consumer;
@@ -177,22 +220,23 @@ struct mailbox_effect {
             uint64_t gateway;
             const char *subscription;
             uint64_t choice; /* higher than all earlier ones, even those of earlier leaders */
-        } active;
+        } active;            /* also STALLED */
         struct {
-            uint64_t intent; /* log index of its DEAD_LETTER_STARTED entry; used as sequence */
-            uint64_t after;  /* sequence of the previous dead letter to this target; 0: none in flight */
-            struct producer_id producer; /* derived from partition and subscription; never expires */
-            char target[NAME_BYTES_MAX + 1];
-            uint32_t target_partition;
-            const char *subscription;
-            uint64_t batch_index;
-            uint64_t base_offset;
-            uint64_t offset;
-            uint32_t attempts;
-            const char *reason; /* "rejected", "max-deliveries" */
-            struct body *body;  /* as in `deliver` */
+            uint64_t intent;           /* log index of the entry that names the targets */
+            uint32_t copy;             /* which of them */
+            uint32_t target_partition; /* modulo the target's number of partitions */
+            char *target;              /* owned by the effects, like the body */
+            struct body *body;
         } dead_letter;
-        uint64_t index; /* DEAD_BATCH */
+        struct {
+            uint64_t *indexes; /* owned by the effects */
+            size_t count;
+        } dead_batches;
+        uint64_t index; /* DEAD_BATCH, READ */
+        struct {
+            enum mailbox_notice kind;
+            uint64_t messages;
+        } notice;
         struct {
             uint64_t first, end; /* offsets */
         } lost;
@@ -211,6 +255,7 @@ void mailbox_effects_free(struct mailbox_effects *fx);
 
 struct mailbox_options {
     uint64_t id;                      /* of the partition */
+    char name[NAME_BYTES_MAX + 1];    /* of the mailbox */
     uint32_t partition;               /* 0 .. settings.partitions-1 */
     struct mailbox_settings settings; /* at creation; SETTINGS entries change them */
     /* Called before an entry changes the ledger; or NULL. With durability none, the leader applies its
@@ -246,6 +291,8 @@ bool mailbox_batch_live(const struct mailbox *m, uint64_t index);
 uint64_t mailbox_live_from(const struct mailbox *m, uint64_t index);
 /* Log index of the batch with this offset; 0: deleted, or not written yet. */
 uint64_t mailbox_batch_index(const struct mailbox *m, uint64_t offset);
+/* Bytes of memory that grow with its messages, producers and ids. Quick enough for every turn. */
+size_t mailbox_memory(const struct mailbox *m);
 uint64_t mailbox_next_offset(const struct mailbox *m);
 int64_t mailbox_last_stamp(const struct mailbox *m); /* latest log time of the applied entries */
 
@@ -263,19 +310,37 @@ void mailbox_unlead(struct mailbox *m, struct mailbox_effects *fx);
 bool mailbox_leading(const struct mailbox *m);
 /* All nodes have this release level. The leader writes it to the log before its next proposal. */
 void mailbox_use_level(struct mailbox *m, uint32_t level);
+struct mailbox_pressure {
+    bool disk_full, memory_full; /* of any replica */
+    bool held;                   /* the log should not grow now: scheduled messages wait */
+};
+/* What the leader needs from outside; call it before mailbox_pump and mailbox_publish. wall_offset: the wall
+ * clock minus `now`. exchanges: stays valid; NULL: not known yet. */
+void mailbox_surroundings(struct mailbox *m, struct mailbox_pressure pressure, usec_t wall_offset,
+                          const struct exchanges *exchanges);
+/* Answers READ; body NULL: it could not be read. A batch that was not asked for is ignored. */
+void mailbox_read(struct mailbox *m, uint64_t index, struct body *body, usec_t now,
+                  struct mailbox_effects *fx);
 /* Number of attached consumers of all subscriptions. */
 size_t mailbox_consumers(const struct mailbox *m);
 /* The leader may deliver and settle until then: the end of its lease, or USEC_NEVER. Call it whenever the
  * lease changes; it sends waiting deliveries. */
 void mailbox_allow(struct mailbox *m, usec_t until, usec_t now, struct mailbox_effects *fx);
 
+struct mailbox_refusal { /* why the host cannot store a batch; NULL or ERR_OK: it can */
+    enum err code;
+    const char *text; /* NULL: that of the code */
+};
 /* Publish a batch. The caller has checked it (batch_check) and has the only reference, because the mailbox
  * writes offset and time into it (batch_stamp). The mailbox adds a reference.
- * Effects: PROPOSE and later RECEIPT; or REFUSED (OUT_OF_ORDER, FORGOTTEN, FULL, BUSY, NOT_LEADER, DISK_FULL
- * if `disk_full`). A PROPOSE cannot be refused: if the log accepts no more entries, do not call this, reply
- * BUSY. */
+ * Effects: PROPOSE and later RECEIPT; or REFUSED (OUT_OF_ORDER, FORGOTTEN, FULL, BUSY, NOT_LEADER, VERSION,
+ * or `refusal` unless it is a duplicate; STALE: only some of these dead letters fit). A PROPOSE cannot be
+ * refused: if the log accepts no more entries, do not call this, reply BUSY. */
 void mailbox_publish(struct mailbox *m, struct mailbox_origin origin, struct body *body, usec_t now,
-                     bool disk_full, struct mailbox_effects *fx);
+                     const struct mailbox_refusal *refusal, struct mailbox_effects *fx);
+/* The producer has closed, and has all its receipts. */
+void mailbox_producer_ended(struct mailbox *m, const struct producer_id *id, usec_t now,
+                            struct mailbox_effects *fx);
 
 /* Attach a consumer to `subscription`. If it was attached already, it has reconnected, and its deliveries
  * stay valid. credit: usually 0. ERR_NOT_FOUND: no such subscription; ERR_NOT_LEADER; ERR_BUSY: too many
@@ -283,6 +348,13 @@ void mailbox_publish(struct mailbox *m, struct mailbox_origin origin, struct bod
 enum err mailbox_attach(struct mailbox *m, const struct consumer_id *consumer, struct mailbox_place place,
                         const char *subscription, const char *client, uint32_t credit, usec_t now,
                         struct mailbox_effects *fx);
+/* The same with a role, and without credit. ERR_DENIED: the mailbox has another owner; ERR_IN_USE: a sole
+ * consumer and another one; ERR_NOT_FOUND also if the mailbox's lifetime has ended. */
+enum err mailbox_attach_as(struct mailbox *m, const struct consumer_id *consumer, struct mailbox_place place,
+                           const char *subscription, const char *client, const struct consumer_role *role,
+                           usec_t now, struct mailbox_effects *fx);
+/* May a client that presents this owner read the messages? */
+bool mailbox_admits(const struct mailbox *m, const struct consumer_id *owner);
 /* clean: its unsettled messages return at once, which does not count as an attempt. Otherwise, they return
  * after MAILBOX_LOST_GRACE_US and count, unless it attaches again. */
 void mailbox_detach(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
@@ -294,9 +366,9 @@ void mailbox_credit(struct mailbox *m, const struct consumer_id *consumer, const
 /* A consumer's credit over all partitions, for mailbox_consumer_stats. */
 void mailbox_total_credit(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
                           uint32_t credit);
-/* The address of its client, for mailbox_consumer_stats; copied. */
+/* The address and the user of its client, for mailbox_consumer_stats; copied. */
 void mailbox_consumer_host(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
-                           const char *host);
+                           const char *host, const char *user);
 /* Is the consumer attached through this link and connection (0: any)? If not, the caller ignores the request:
  * it was sent before the consumer reconnected. */
 bool mailbox_consumer_at(const struct mailbox *m, const struct consumer_id *consumer,
@@ -312,6 +384,15 @@ void mailbox_still_held(struct mailbox *m, const struct consumer_id *consumer, c
  * average. If the next one is larger than all credit of the consumer allows, the credit is returned. */
 void mailbox_lend(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
                   uint32_t more, uint32_t message_bytes, usec_t now, struct mailbox_effects *fx);
+enum {
+    LEND_KEEP = 1,   /* unused credit is not returned .. */
+    LEND_RETURN = 2, /* .. until this */
+    LEND_DRAIN = 4,  /* deliver what is ready, then return the other credit */
+    LEND_PASSIVE = 8 /* the consumer is passive from now on */
+};
+/* Call it before mailbox_lend. */
+void mailbox_lend_terms(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
+                        unsigned terms, usec_t now, struct mailbox_effects *fx);
 /* The deliveries of earlier epochs that a consumer holds. Call it after each mailbox_attach, even if there
  * are none, and before mailbox_presented. */
 void mailbox_hold(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
@@ -320,6 +401,9 @@ void mailbox_hold(struct mailbox *m, const struct consumer_id *consumer, const c
  * later choice is known. */
 void mailbox_activate(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
                       uint64_t choice, usec_t now, struct mailbox_effects *fx);
+/* Exclusive, partition 0: a lease of the consumer of this choice has run out in another partition. */
+void mailbox_stalled(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
+                     uint64_t choice, usec_t now, struct mailbox_effects *fx);
 /* The gateway has reported all of its consumers. */
 void mailbox_presented(struct mailbox *m, uint64_t gateway, usec_t now, struct mailbox_effects *fx);
 /* Settle messages. One SETTLED replies to all items when they are committed; at once if nothing needs an
@@ -330,12 +414,15 @@ void mailbox_settle(struct mailbox *m, struct mailbox_origin origin, const struc
 /* Is a message of this DELIVER effect still leased? Check it if the batch had to be read first: if the lease
  * has expired meanwhile, do not send the delivery. */
 bool mailbox_delivery_stands(const struct mailbox *m, const struct mailbox_effect *deliver);
+/* Ordered dispatch has passed messages whose removal is not committed yet, so a new leader could still
+ * deliver them. Send neither this DELIVER effect nor later ones until that has changed. */
+bool mailbox_delivery_waits(const struct mailbox *m, const struct mailbox_effect *deliver);
 /* The number of partitions of the dead-letter mailbox (0: unknown). New dead letters go to partition (our
  * number modulo that), so that they stay in order. Those already in flight keep their partition. */
 void mailbox_dead_letter_partitions(struct mailbox *m, uint32_t partitions);
 /* The target has stored the dead letter of `intent` (ERR_OK) or refused it. After a refusal, it is sent again
  * later, and the statistics show the reason. */
-void mailbox_dead_lettered(struct mailbox *m, uint64_t intent, enum err code, usec_t now,
+void mailbox_dead_lettered(struct mailbox *m, uint64_t intent, uint32_t copy, enum err code, usec_t now,
                            struct mailbox_effects *fx);
 
 /* Subscriptions and settings come from the metadata; the leader writes them to the log. Idempotent.
@@ -347,8 +434,20 @@ bool mailbox_subscribe(struct mailbox *m, const char *subscription, enum subscri
 void mailbox_unsubscribe(struct mailbox *m, const char *subscription, struct mailbox_effects *fx);
 /* Limits apply at once, all other settings when they are committed. */
 void mailbox_settings(struct mailbox *m, const struct mailbox_settings *settings, struct mailbox_effects *fx);
-/* Purge all unsettled messages, including leased and dying ones, and end the retention of all others. */
+/* Purge all unsettled messages, including leased, dying and scheduled ones, and end the retention of all
+ * others. */
 void mailbox_purge(struct mailbox *m, struct mailbox_effects *fx);
+/* Purge what waits in one subscription. ERR_NOT_FOUND; ERR_BUSY: it is not known yet what consumers hold. */
+enum err mailbox_purge_ready(struct mailbox *m, const char *subscription, uint64_t *purged, usec_t now,
+                             struct mailbox_effects *fx);
+/* Exactly these subscriptions make no deliveries. They need not exist yet. */
+void mailbox_pause(struct mailbox *m, const char *const *subscriptions, size_t count, usec_t now,
+                   struct mailbox_effects *fx);
+/* The metadata says that the mailbox has had a consumer. */
+void mailbox_used(struct mailbox *m, usec_t now, struct mailbox_effects *fx);
+/* Restarts the time after which the unused mailbox expires. False: its lifetime has ended, or ends unless its
+ * owner returns. */
+bool mailbox_touch(struct mailbox *m, usec_t now);
 
 /* This batch cannot be read, and an operator has accepted the loss: drop its messages. */
 void mailbox_lose(struct mailbox *m, uint64_t index, struct mailbox_effects *fx);
@@ -364,7 +463,8 @@ void mailbox_tick(struct mailbox *m, usec_t now, struct mailbox_effects *fx);
 
 struct subscription_stats {
     const char *name;
-    const char *reason; /* why messages wait: "no-consumer", "no-credit", "key-blocked", or "" */
+    const char *reason; /* why messages wait: no-consumer, no-credit, key-blocked, paused, retry-limit, "" */
+    bool paused;
     uint64_t published; /* since its start */
     uint64_t ready, leased, delayed, dying;
     uint64_t acked, dead, expired, dropped, purged;
@@ -377,7 +477,7 @@ struct subscription_stats {
 struct consumer;
 struct consumer_stats {
     struct consumer_id id;
-    const char *client, *host;
+    const char *client, *host, *user;
     uint32_t credit; /* over all partitions */
     uint64_t leased, delivered;
     int64_t holds_since; /* log time of its oldest lease; 0: none */
@@ -385,6 +485,12 @@ struct consumer_stats {
 struct mailbox_stats {
     uint64_t messages; /* unsettled in some subscription */
     uint64_t bytes;
+    uint64_t scheduled;     /* delayed messages without an offset; not in `messages` and `bytes` */
+    uint64_t delivered;     /* messages, by this replica as leader */
+    uint64_t traffic_bytes; /* published and delivered, the same */
+    int64_t next_due;       /* on the leader: log time of the first scheduled message; 0: there is none */
+    uint64_t ids;           /* on the leader: within the dedup window */
+    uint64_t stored_bytes;  /* also retained and scheduled ones */
     uint64_t next_offset;
     uint64_t first_offset; /* oldest still stored */
     bool full;             /* on the leader: publishes are refused because of a limit */
@@ -400,9 +506,14 @@ struct mailbox_peeked {
     const char *state; /* "ready", "leased", "delayed", "dying" */
     struct body *body; /* durability none: the batch, without a reference; else NULL */
 };
-/* The first such messages from offset `from` on. ERR_NOT_FOUND: no such subscription. */
+/* The first such messages from offset `from` on. ERR_NOT_FOUND: no such subscription. NULL as subscription:
+ * all that are unsettled in any, or retained; their state is "stored". */
 enum err mailbox_peek(const struct mailbox *m, const char *subscription, uint64_t from,
                       struct mailbox_peeked *out);
+/* The first scheduled batch from log index `index` on that may have messages in [*from, until]; count 0:
+ * none. Raises *from to the first of its messages that is still there. Moved messages get a higher index. */
+struct mailbox_peeked mailbox_peek_scheduled(const struct mailbox *m, uint64_t index, struct due *from,
+                                             struct due until);
 void mailbox_stats(const struct mailbox *m, struct mailbox_stats *out);
 /* Statistics of subscription i, and of its next consumer after *at (NULL: the first), which becomes *at.
  * False: there is none. Followers do not know leases: they count leased messages as ready. */

@@ -17,8 +17,15 @@
 
 #include "mailbox/dispatcher.h"
 
+enum { DELAYS_PER_TURN = 16384 };
+_Static_assert(MESSAGE_STATES + MAILBOX_PRIORITIES_MAX <= 64, "ranges_find knows 64 kinds");
+
 enum message_state state_of(const struct range *r) {
-    return (enum message_state)r->value.a;
+    return r->value.a > MESSAGE_STATES ? MESSAGE_READY : (enum message_state)r->value.a;
+}
+
+uint64_t ready_kind(uint32_t priority) {
+    return priority ? MESSAGE_STATES + priority : MESSAGE_READY;
 }
 
 struct lease *lease_of(const struct range *r) {
@@ -45,22 +52,46 @@ bool maybe_delivered(const struct dispatcher *d, const struct range *r) {
 
 /* ---- changes of state ---- */
 
+static void set_ready(struct queue *q, uint64_t at, uint64_t end) {
+    const struct ledger *l = q->dispatcher->ledger;
+    bool mixed = l->settings.priorities && l->batches.extras && !MUTATED(priority_ignored);
+    const struct stored_batch *b = mixed ? batches_of(&l->batches, at) : NULL;
+    for (uint64_t stop = end; at < end; at = stop, stop = end) {
+        if (b && at == batch_end(b))
+            b++;
+        uint32_t priority = b ? batch_trait(&l->batches, b, TRAIT_PRIORITY, at, &stop) : 0;
+        struct ready_level *level = &q->levels[priority];
+        ranges_set(&q->messages, at, stop, (struct range_value){ready_kind(priority), 0, 0});
+        if (level->count == 0 || at < level->from)
+            level->from = at;
+        level->count += stop - at;
+    }
+}
+
 void messages_move(struct queue *q, const struct range *r, enum message_state to, struct lease *lease) {
     enum message_state from = state_of(r);
     struct lease *before = lease_of(r);
     uint64_t n = r->end - r->first;
+    if (q->dispatcher->ledger->settings.max_bytes)
+        limits_moved(q, r, to);
+    if (from == MESSAGE_READY)
+        q->levels[r->value.a > MESSAGE_STATES ? r->value.a - MESSAGE_STATES : 0].count -= n;
     if (to == MESSAGE_SETTLED)
         ranges_clear(&q->messages, r->first, r->end);
+    else if (to == MESSAGE_READY)
+        set_ready(q, r->first, r->end);
     else
         ranges_set(&q->messages, r->first, r->end, (struct range_value){to, (uintptr_t)lease, 0});
     q->counts[from] -= n;
     q->counts[to] += n;
     q->dirty = true;
-    if (to == MESSAGE_READY && r->first < q->ready_from)
-        q->ready_from = r->first;
-    if (to == MESSAGE_DELIVERED)
+    q->dispatcher->letters.due |= to == MESSAGE_DYING || to == MESSAGE_ROUTED || from == MESSAGE_DYING;
+    if (to == MESSAGE_DELIVERED) {
         lease->consumer->unsettled += n;
+        q->passive_held += lease->consumer->role.passive ? n : 0;
+    }
     if (from == MESSAGE_DELIVERED) {
+        q->passive_held -= before->consumer->role.passive ? n : 0;
         before->consumer->unsettled -= n;
         consumer_reorder(before->consumer);
     }
@@ -108,6 +139,31 @@ void messages_delay(struct queue *q, const struct range *r, uint64_t epoch, int6
     messages_move(q, r, MESSAGE_DELAYED, l);
 }
 
+/* The due time after one more failed attempt; 0: at once. A hash of the offset spreads the retries. */
+static int64_t back_off(const struct dispatcher *d, uint32_t earlier_attempts, uint64_t offset) {
+    const struct mailbox_settings *s = &d->latest_settings;
+    usec_t delay = s->retry_min;
+    if (!delay)
+        return 0;
+    for (; earlier_attempts > 0 && delay < s->retry_max; earlier_attempts--)
+        delay *= 2;
+    delay = delay < s->retry_max ? delay : s->retry_max;
+    return log_time(d) + delay +
+           (usec_t)(batch_key_hash(&offset, sizeof offset) % (uint64_t)(delay / 10 + 1));
+}
+
+void messages_drop(struct queue *q, const struct range *r, enum dead_letter_reason reason) {
+    struct dispatcher *d = q->dispatcher;
+    const struct mailbox_settings *s = &d->latest_settings;
+    bool expired = reason == DEAD_LETTER_EXPIRED;
+    messages_move(q, r, MESSAGE_DROPPING, NULL);
+    if (dead_letters_wanted(s) &&
+        s->dead_letter_on & (expired ? DEAD_LETTER_ON_EXPIRED : DEAD_LETTER_ON_OVERFLOW))
+        turn_add(&d->dying, q, r, (uint8_t)reason, 0);
+    else
+        turn_add(expired ? &d->expired : &d->overflowed, q, r, expired ? DROP_EXPIRED : DROP_OVERFLOW, 0);
+}
+
 void messages_requeue(struct queue *q, struct range r, bool attempt, int64_t due,
                       const struct reply_to *reply_to) {
     struct dispatcher *d = q->dispatcher;
@@ -121,7 +177,7 @@ void messages_requeue(struct queue *q, struct range r, bool attempt, int64_t due
         }
         bool unclaimed = state_of(&r) == MESSAGE_MAYBE_DELIVERED;
         messages_move(q, &r, unclaimed ? MESSAGE_UNCLAIMED : MESSAGE_REQUEUEING, NULL);
-        turn_add(&d->returns, q, &r, attempt, due);
+        turn_add(&d->returns, q, &r, attempt, attempt && !due ? back_off(d, history.attempts, r.first) : due);
         wait_settle(d, &d->returns.waiters, reply_to, SETTLE_DONE);
     }
 }
@@ -150,10 +206,10 @@ void lease_end(struct lease *l, bool attempt) {
 void on_delay_timer(struct queue *q) {
     struct dispatcher *d = q->dispatcher;
     struct heap_node *n;
-    while ((n = heap_first(&q->delayed)) && n->key <= log_time(d))
+    for (size_t i = 0; (n = heap_first(&q->delayed)) && n->key <= log_time(d) && i < DELAYS_PER_TURN; i++)
         lease_end(OWNER_OF(n, struct lease, timer), false);
     if (n)
-        heap_put(&d->timers, &q->delay_timer, n->key - d->clock_offset);
+        heap_put(&d->timers, &q->delay_timer, n->key > log_time(d) ? n->key - d->clock_offset : d->now + 1);
 }
 
 bool mailbox_delivery_stands(const struct mailbox *m, const struct mailbox_effect *e) {
@@ -166,4 +222,8 @@ bool mailbox_delivery_stands(const struct mailbox *m, const struct mailbox_effec
             return true;
     }
     return false;
+}
+
+bool mailbox_delivery_waits(const struct mailbox *m, const struct mailbox_effect *e) {
+    return e->deliver.after && (!m->dispatcher || m->dispatcher->proposals.committed < e->deliver.after);
 }

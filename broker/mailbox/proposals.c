@@ -74,6 +74,7 @@ struct proposal proposal_pop(struct dispatcher *d, uint8_t type) {
 void proposals_abandon(struct dispatcher *d) {
     while (d->proposals.count) {
         struct proposal p = proposal_pop(d, d->proposals.items[d->proposals.head].type);
+        free(p.known);
         if (p.publisher)
             refuse(d->fx, &p.publisher->id, p.origin, p.sequence, ERR_NOT_LEADER, 0, NULL);
         waiters_answer(d, p.waiters, false, p.publisher);

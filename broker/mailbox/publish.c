@@ -10,18 +10,23 @@
 
 #include "mailbox/dispatcher.h"
 
-enum { PRODUCERS_DROP_MAX = 1024 /* in one entry */ };
+enum {
+    PRODUCERS_DROP_MAX = 1024,   /* in one entry */
+    PRODUCER_ENDED_US = 60000000 /* a late copy of a closed producer's batch is still recognised */
+};
 
 /* ---- replies ---- */
 
-static void receipt(struct dispatcher *d, const struct producer_id *id, struct mailbox_origin origin,
-                    uint64_t sequence, uint64_t base, bool duplicate) {
+static struct mailbox_effect *receipt(struct dispatcher *d, const struct producer_id *id,
+                                      struct mailbox_origin origin, uint64_t sequence, uint64_t base,
+                                      bool duplicate) {
     struct mailbox_effect *e = effect_add(d->fx, MAILBOX_RECEIPT);
     e->receipt.origin = origin;
     e->receipt.producer = *id;
     e->receipt.sequence = sequence;
     e->receipt.base_offset = base;
     e->receipt.duplicate = duplicate;
+    return e;
 }
 
 void receipt_duplicate(struct dispatcher *d, const struct publisher *p, struct mailbox_origin origin,
@@ -62,7 +67,14 @@ static struct publisher *publisher_find(struct dispatcher *d, const struct produ
     return known ? publisher_new(d, id, known) : p;
 }
 
+static void publisher_unlist(struct dispatcher *d, struct publisher *p) {
+    if (p->prev)
+        DL_DELETE(d->ended_publishers, p);
+    p->prev = NULL;
+}
+
 static void publisher_free(struct dispatcher *d, struct publisher *p) {
+    publisher_unlist(d, p);
     HASH_DELETE(hh, d->publishers, p);
     free(p);
 }
@@ -87,12 +99,46 @@ static void drop_idle(struct dispatcher *d, const struct producer *list, int64_t
         if (p->dropping || p->in_flight)
             continue;
         p->dropping = true;
+        publisher_unlist(d, p);
         encode_raw(&e, known->id.bytes, sizeof known->id.bytes);
         count++;
     }
     d->publishers_dropping += count;
     if (count)
         propose(d, (struct proposal){.type = ENTRY_PRODUCER_DROP}, encoder_body(&e));
+}
+
+/* Drops producers that have closed by this time, the earliest first. */
+static void drop_ended(struct dispatcher *d, usec_t until) {
+    struct encoder e = {0};
+    struct publisher *p;
+    for (size_t n = 0; n < PRODUCERS_DROP_MAX && (p = d->ended_publishers) && p->ended_at <= until; n++) {
+        publisher_unlist(d, p);
+        p->dropping = true;
+        d->publishers_dropping++;
+        encode_raw(&e, p->id.bytes, sizeof p->id.bytes);
+    }
+    if (e.size)
+        propose(d, (struct proposal){.type = ENTRY_PRODUCER_DROP}, encoder_body(&e));
+}
+
+/* Those that closed within a second share an entry. */
+static void arm_ended(struct dispatcher *d) {
+    usec_t at = d->ended_publishers ? d->ended_publishers->ended_at + PRODUCER_ENDED_US + USEC_S : USEC_NEVER;
+    if (at < (d->producers_timer.place ? d->producers_timer.key : USEC_NEVER))
+        heap_put(&d->timers, &d->producers_timer, at);
+}
+
+void mailbox_producer_ended(struct mailbox *m, const struct producer_id *id, usec_t now,
+                            struct mailbox_effects *fx) {
+    struct dispatcher *d = dispatcher_at(m, now, fx);
+    const struct producer *known = d ? ledger_producer(d->ledger, id) : NULL;
+    struct publisher *p = known && !known->pinned ? publisher_find(d, id) : NULL;
+    if (!p || p->in_flight || p->dropping || p->prev)
+        return;
+    p->ended_at = now;
+    DL_APPEND(d->ended_publishers, p);
+    arm_ended(d);
 }
 
 void publishers_dropped(struct dispatcher *d, const struct entry *e) {
@@ -114,6 +160,8 @@ static bool producers_full(const struct dispatcher *d) {
 static bool producers_room(struct dispatcher *d) {
     int64_t before = log_time(d) - MAILBOX_PRODUCER_EVICT_IDLE_S * USEC_S;
     if (producers_full(d))
+        drop_ended(d, d->now);
+    if (producers_full(d))
         drop_idle(d, d->ledger->idle_producers, before);
     if (producers_full(d))
         drop_idle(d, d->ledger->pinned_producers, before);
@@ -134,6 +182,8 @@ void on_producers_timer(struct dispatcher *d) {
     /* The remaining expired producers are being dropped or have batches in flight: check again later. */
     if (d->producers_timer.place && d->producers_timer.key <= d->now)
         heap_put(&d->timers, &d->producers_timer, d->now + USEC_S);
+    drop_ended(d, d->now - PRODUCER_ENDED_US);
+    arm_ended(d);
 }
 
 /* ---- publish ---- */
@@ -146,13 +196,19 @@ int64_t stamp_next(struct dispatcher *d) {
 
 /* The reason to refuse a batch that is not a duplicate; or ERR_OK. */
 static enum err publish_check(struct dispatcher *d, const struct publisher *p, const struct batch_header *h,
-                              bool disk_full, const char **text) {
+                              const struct mailbox_refusal *refusal, const char **text) {
     if (!p && h->after > 0)
         return ERR_FORGOTTEN;
     if (p && h->after > p->last && !MUTATED(gaps_taken))
         return ERR_OUT_OF_ORDER;
-    if (disk_full)
-        return ERR_DISK_FULL;
+    if (!p && refusal && refusal->code == ERR_NO_MEMORY)
+        drop_ended(d, d->now - USEC_S);
+    /* Dead letters only change their place, and consumers would otherwise not free any memory. */
+    if (refusal && refusal->code != ERR_OK &&
+        (refusal->code != ERR_NO_MEMORY || !(h->flags & BATCH_FLAG_DEAD_LETTER || MUTATED(memory_ignored)))) {
+        *text = refusal->text;
+        return refusal->code;
+    }
     if (d->proposals.count >= MAILBOX_UNCOMMITTED_MAX) {
         *text = "too many batches in flight";
         return ERR_BUSY;
@@ -161,14 +217,79 @@ static enum err publish_check(struct dispatcher *d, const struct publisher *p, c
         *text = MAILBOX_MANY_PRODUCERS;
         return ERR_BUSY;
     }
-    enum err err = limits_check(d, h->count, h->size);
+    return ERR_OK;
+}
+
+uint64_t propose_batch(struct dispatcher *d, struct proposal p, struct body *body) {
+    struct batch_header h;
+    batch_read_header(body->data, &h);
+    p.type = ENTRY_BATCH;
+    if (h.flags & BATCH_FLAG_SCHEDULED) {
+        batch_stamp(body->data, d->proposed_number + 1, d->epoch, stamp_next(d));
+        p.base = UINT64_MAX;
+        p.source = scheduler_proposed(d, body);
+    } else {
+        batch_stamp(body->data, d->proposed_offset, d->epoch, stamp_next(d));
+        p.base = d->proposed_offset;
+        d->proposed_offset += h.count;
+    }
+    if (p.source && p.publisher) {
+        d->proposed_number += h.count;
+        d->scheduling_messages += p.messages;
+        d->scheduling_bytes += p.bytes;
+    }
+    return propose(d, p, body);
+}
+
+/* What the batch counts against max-bytes. */
+static uint64_t weight(const struct dispatcher *d, const struct body *body) {
+    if (!ledger_counts_bodies(&d->latest_settings))
+        return body->size;
+    struct batch_cursor cursor = batch_messages(body->data, body->size);
+    uint64_t sum = 0;
+    for (struct batch_message m; batch_next(&cursor, &m);)
+        sum += m.payload.size;
+    return sum;
+}
+
+/* Even a batch without messages is proposed: the sequence advances, and no receipt precedes the commit of the
+ * message that has the id. */
+static enum err store(struct dispatcher *d, struct publisher *p, struct mailbox_origin origin,
+                      struct admitted *a, const char **text) {
+    enum err err = admit(d, a, p ? p->last : 0, text);
+    if (err != ERR_OK)
+        return err;
+    struct proposal proposal = {.origin = origin,
+                                .sequence = a->header.sequence,
+                                .partial = a->partial,
+                                .known = a->known,
+                                .known_count = a->known_count,
+                                .ids = (uint32_t)a->ids.count,
+                                .messages = a->header.count,
+                                .bytes = weight(d, a->body)};
+    err = limits_fit(d, proposal.messages, proposal.bytes, a->header.flags);
     if (err == ERR_TOO_LARGE)
         *text = "the message is larger than the mailbox's max-bytes for a partition";
-    return err;
+    if (err == ERR_BUSY)
+        *text = "too many dead letters are waiting for their target";
+    if (err != ERR_OK)
+        return err;
+    limits_make_room(d, proposal.messages, proposal.bytes);
+    proposal.publisher = p = p ? p : publisher_new(d, &a->header.producer, NULL);
+    a->known = NULL;
+    for (size_t i = 0; i < a->ids.count; i++)
+        ids_add(&d->proposed_ids, ids_at(&a->ids, i)->hash, stamp_next(d));
+    d->proposed_messages += proposal.messages;
+    d->proposed_bytes += proposal.bytes;
+    publisher_unlist(d, p);
+    p->last = proposal.sequence;
+    p->in_flight++;
+    p->proposal = propose_batch(d, proposal, body_keep(a->body));
+    return ERR_OK;
 }
 
 void mailbox_publish(struct mailbox *m, struct mailbox_origin origin, struct body *body, usec_t now,
-                     bool disk_full, struct mailbox_effects *fx) {
+                     const struct mailbox_refusal *refusal, struct mailbox_effects *fx) {
     struct dispatcher *d = dispatcher_at(m, now, fx);
     struct batch_header h;
     const char *text = NULL;
@@ -190,38 +311,46 @@ void mailbox_publish(struct mailbox *m, struct mailbox_origin origin, struct bod
         code = ERR_BUSY;
         text = "too many retries are waiting";
     } else if (d) {
-        code = publish_check(d, p, &h, disk_full, &text);
+        code = publish_check(d, p, &h, refusal, &text);
+    }
+    if (code == ERR_OK) {
+        struct admitted a = {.body = body_keep(body), .header = h};
+        code = store(d, p, origin, &a, &text);
+        body_drop(a.body);
+        free(a.known);
+        ids_free(&a.ids);
     }
     if (code != ERR_OK) {
         refuse(fx, &h.producer, origin, h.sequence, code, code == ERR_OUT_OF_ORDER ? p->last : 0, text);
         return;
     }
-    if (!p)
-        p = publisher_new(d, &h.producer, NULL);
-    struct proposal proposal = {.type = ENTRY_BATCH,
-                                .publisher = p,
-                                .origin = origin,
-                                .sequence = h.sequence,
-                                .base = d->proposed_offset,
-                                .messages = h.count,
-                                .bytes = h.size};
-    batch_stamp(body->data, d->proposed_offset, d->epoch, stamp_next(d));
-    d->proposed_offset += h.count;
-    d->proposed_messages += h.count;
-    d->proposed_bytes += h.size;
-    p->last = h.sequence;
-    p->in_flight++;
-    p->proposal = propose(d, proposal, body_keep(body));
     dispatch_all(d);
 }
 
 void publish_committed(struct dispatcher *d, const struct proposal *p) {
     struct publisher *from = p->publisher;
+    ids_arm(d);
+    if (!from) {
+        d->moving_bytes -= p->bytes;
+        if (p->messages)
+            effect_notice(d, NOTICE_PROMOTED, p->messages);
+        return;
+    }
+    ids_forget(&d->proposed_ids, p->ids);
+    d->scheduling_messages -= p->source ? p->messages : 0;
+    d->scheduling_bytes -= p->source ? p->bytes : 0;
     d->publishers_unknown -= !from->known;
     from->known = true;
     from->in_flight--;
     d->proposed_messages -= p->messages;
     d->proposed_bytes -= p->bytes;
-    receipt(d, &from->id, p->origin, p->sequence, p->base, false);
+    d->mailbox->traffic_bytes += p->bytes;
+    if (p->partial) {
+        refuse(d->fx, &from->id, p->origin, p->sequence, ERR_STALE, 0, err_text(ERR_FULL));
+    } else {
+        struct mailbox_effect *e = receipt(d, &from->id, p->origin, p->sequence, p->base, false);
+        e->receipt.known = p->known;
+        e->receipt.known_count = p->known_count;
+    }
     producers_arm(d);
 }

@@ -23,6 +23,8 @@ void ranges_free(struct ranges *s) {
 /* The first range with end > offset. */
 static struct place place_of(const struct ranges *s, uint64_t offset) {
     size_t low = 0, high = s->count;
+    if (high && s->chunks[high - 1].items[s->chunks[high - 1].count - 1].end <= offset)
+        low = high;
     while (low < high) {
         size_t middle = (low + high) / 2;
         const struct range_chunk *c = &s->chunks[middle];
@@ -83,10 +85,11 @@ static struct place insert_at(struct ranges *s, struct place p, struct range r) 
         chunk_insert(s, 0);
     if (p.item == 0 && p.chunk > 0) /* append to the previous chunk */
         p = (struct place){p.chunk - 1, s->chunks[p.chunk - 1].count};
-    if (s->chunks[p.chunk].count == RANGES_CHUNK_MAX) { /* move the upper half to a new chunk behind it */
+    if (s->chunks[p.chunk].count == RANGES_CHUNK_MAX) { /* move the upper part to a new chunk behind it */
         chunk_insert(s, p.chunk + 1);
         struct range_chunk *low = &s->chunks[p.chunk], *high = low + 1;
-        low->count = RANGES_CHUNK_MAX / 2;
+        /* a map that grows in order keeps its chunks nearly full */
+        low->count = p.item > RANGES_CHUNK_MAX * 7 / 8 ? RANGES_CHUNK_MAX * 7 / 8 : RANGES_CHUNK_MAX / 2;
         *high = (struct range_chunk){.items = xmalloc(RANGES_CHUNK_MAX * sizeof *high->items),
                                      .count = RANGES_CHUNK_MAX - low->count,
                                      .capacity = RANGES_CHUNK_MAX,
@@ -199,16 +202,19 @@ bool ranges_has(const struct ranges *s, uint64_t offset) {
 }
 
 const struct range *ranges_find(const struct ranges *s, uint64_t offset, uint64_t kind) {
-    uint64_t bit = (uint64_t)1 << kind;
+    return ranges_find_any(s, offset, (uint64_t)1 << kind);
+}
+
+const struct range *ranges_find_any(const struct ranges *s, uint64_t offset, uint64_t kinds) {
     for (struct place p = place_of(s, offset); p.chunk < s->count; p = (struct place){p.chunk + 1, 0}) {
         struct range_chunk *c = &s->chunks[p.chunk];
-        if (!(c->kinds & bit))
+        if (!(c->kinds & kinds))
             continue;
         for (uint32_t i = p.item; i < c->count; i++)
-            if (c->items[i].value.a == kind)
+            if (c->items[i].value.a < 64 && kinds >> c->items[i].value.a & 1)
                 return &c->items[i];
         if (p.item == 0)
-            c->kinds &= ~bit;
+            c->kinds &= ~kinds;
     }
     return NULL;
 }
@@ -240,4 +246,8 @@ size_t ranges_count(const struct ranges *s) {
     for (size_t i = 0; i < s->count; i++)
         n += s->chunks[i].count;
     return n;
+}
+
+size_t ranges_memory(const struct ranges *s) {
+    return (s->count == 1 ? s->chunks[0].capacity : s->count * RANGES_CHUNK_MAX) * sizeof(struct range);
 }

@@ -43,6 +43,8 @@ const struct range *ranges_at(const struct ranges *s, uint64_t offset);
 bool ranges_has(const struct ranges *s, uint64_t offset);
 /* The first range that ends above `offset` and has value.a == kind (below 64); skips chunks without any. */
 const struct range *ranges_find(const struct ranges *s, uint64_t offset, uint64_t kind);
+/* The same for several kinds, one bit for each. */
+const struct range *ranges_find_any(const struct ranges *s, uint64_t offset, uint64_t kinds);
 /* Sets the value of [first, end). Does nothing if the range is empty. */
 void ranges_set(struct ranges *s, uint64_t first, uint64_t end, struct range_value value);
 void ranges_add(struct ranges *s, uint64_t first, uint64_t end); /* with a value of zeros */
@@ -54,5 +56,6 @@ uint64_t ranges_covered(const struct ranges *s, uint64_t first, uint64_t end);
  * Loop: for (at = first; ranges_gap(s, &at, end, &stop); at = stop). */
 bool ranges_gap(const struct ranges *s, uint64_t *at, uint64_t end, uint64_t *stop);
 size_t ranges_count(const struct ranges *s);
+size_t ranges_memory(const struct ranges *s); /* bytes, about */
 
 #endif

@@ -82,7 +82,7 @@ static void settle_run(const struct settling *g, struct range r) {
 /* An entry with these messages is in flight. Reply when the last entry in flight is committed. */
 static void answer_later(const struct settling *g, bool acking) {
     struct dispatcher *d = g->q->dispatcher;
-    struct turn_list *turn = acking ? &d->settles : &d->returns;
+    struct turn_list *turn = !acking ? &d->returns : d->settles.count ? &d->settles : &d->dying;
     struct proposal *last = proposal_last(d);
     if (d->waiters >= MAILBOX_WAITERS_MAX || (!turn->count && !last))
         request_respond(&g->reply_to, SETTLE_UNKNOWN);
@@ -102,13 +102,14 @@ static void settle_item(const struct settling *g) {
         request_respond(&g->reply_to, SETTLE_TOO_LATE);
         return;
     }
+    recovery_fill(q, at, end);
     /* The result starts as ALREADY, which is right for settled messages. */
     for (struct range r; messages_next(q, &at, end, &r);) {
         struct returned history;
         at = r.end = returned_run(q->subscription, r.first, r.end, &history);
         enum message_state state = state_of(&r);
         const struct lease *l = lease_of(&r);
-        if (state == MESSAGE_DYING)
+        if (state == MESSAGE_DYING || state == MESSAGE_ROUTED)
             request_respond(&g->reply_to, SETTLE_ALREADY);
         else if (history.number != item->delivery_number && !any_token)
             request_respond(&g->reply_to, SETTLE_TOO_LATE);

@@ -1,9 +1,9 @@
 security = declare_dependency(
-  link_with: static_library('security', 'security.c', include_directories: root, dependencies: [wire]),
+  link_with: static_library('security', 'roster.c', 'security.c', include_directories: root, dependencies: [wire]),
   dependencies: [wire])
 
 # the core's messages as frames; only broker processes need it
 replication = declare_dependency(
   link_with: static_library('replication', 'replication.c',
-    include_directories: root, dependencies: [wire, replica]),
-  dependencies: [wire, replica])
+    include_directories: root, dependencies: [wire, replica, rlog]),
+  dependencies: [wire, replica, rlog])

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/body.h"
+#include "base/level.h"
 #include "base/xalloc.h"
 
 Mr__Append *replication_append(uint64_t partition, const struct replica_append *a) {
@@ -173,4 +174,42 @@ bool replication_read_set(const Mr__Set *in, struct replica_set *out) {
     for (size_t i = 0; i < in->n_members; i++)
         out->members[out->count++] = in->members[i];
     return true;
+}
+
+/* ---- marks ---- */
+
+static Mr__HistoryMark message_of(struct history_mark mark) {
+    Mr__HistoryMark m = MR__HISTORY_MARK__INIT;
+    m.start = mark.start;
+    m.random = mark.random;
+    m.step = mark.step;
+    return m;
+}
+
+static struct history_mark mark_of(const Mr__HistoryMark *m) {
+    return m ? (struct history_mark){m->start, m->random, m->step} : (struct history_mark){0};
+}
+
+bool marks_ask(struct link *link, const struct rlogs *s, member_t peer) {
+    Mr__HistoryMark yours = message_of(history_of(s, peer));
+    Mr__History m = MR__HISTORY__INIT;
+    m.asks = true;
+    m.yours = &yours;
+    if (link_level(link) < LEVEL_JOBS)
+        return false;
+    frame_send_history(link, &m, NULL, 0);
+    return true;
+}
+
+void marks_tell(struct link *link, const struct rlogs *s, bool set_back) {
+    Mr__HistoryMark mine = message_of(history_own(s));
+    Mr__History m = MR__HISTORY__INIT;
+    m.mine = &mine;
+    m.set_back = set_back;
+    frame_send_history(link, &m, NULL, 0);
+}
+
+bool marks_receive(struct rlogs *s, member_t peer, const Mr__History *m, usec_t now) {
+    history_heard(s, peer, mark_of(m->mine));
+    return history_check(s, mark_of(m->yours), now);
 }

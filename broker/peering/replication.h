@@ -8,6 +8,7 @@
 #define MAILROOM_WIRE_REPLICATION_H
 
 #include "replica/replica.h"
+#include "rlog/history.h"
 #include "wire/frames.h"
 
 /* The header of an append; the caller frees it with free(). The caller adds the bodies of its entries to the
@@ -33,5 +34,18 @@ void replication_read_chunk_reply(const Mr__ChunkReply *m, struct replica_chunk_
 
 /* Sets of members. */
 bool replication_read_set(const Mr__Set *in, struct replica_set *out);
+
+/* ---- HISTORY: the marks of rlog/history.h ---- */
+
+#define TEXT_SET_BACK                                                                                        \
+    "this node's data is older than another node remembers it: the disk was set back. Its replicas count "    \
+    "toward no majority until they have caught up"
+
+/* The first frame of a link. False: the peer has an earlier release, and will not ask either. */
+bool marks_ask(struct link *link, const struct rlogs *s, member_t peer);
+/* Only after the peer has asked on this link, because it forgets the mark that it had. */
+void marks_tell(struct link *link, const struct rlogs *s, bool set_back);
+/* True: see history_check. */
+bool marks_receive(struct rlogs *s, member_t peer, const Mr__History *m, usec_t now);
 
 #endif

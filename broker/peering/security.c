@@ -40,11 +40,11 @@ static struct tls_keys *load_own(const struct config *c, const char *set, const 
 /* The certificate for clients may come from a public authority, and then names no node. Only clients
  * that know the server by its host name accept it. Others, such as the node's admin process, get the
  * node's own certificate. */
-static struct tls_keys *load_clients(struct tls_keys *own, const struct key_texts *texts,
+static struct tls_keys *load_clients(struct tls_keys *own, const struct key_texts *texts, bool allows_1_2,
                                      struct err_detail *detail) {
-    struct tls_texts pem = {texts->authorities, texts->clients_certificate, texts->clients_key};
+    struct tls_texts pem = {texts->authorities, texts->clients_certificate, texts->clients_key, allows_1_2};
     struct err_detail why;
-    if (!texts->clients_certificate[0])
+    if (!texts->clients_key[0])
         return tls_keys_keep(own);
     struct tls_keys *keys = tls_keys_new(&pem, &why);
     if (keys)
@@ -54,10 +54,31 @@ static struct tls_keys *load_clients(struct tls_keys *own, const struct key_text
     return keys;
 }
 
+struct tls_keys *security_amqp_keys(const struct config *config, const struct key_texts *texts,
+                                    struct err_detail *detail) {
+    struct tls_texts pem = {texts->authorities, texts->certificate, texts->key, config->tls_allow_1_2};
+    struct tls_keys *own = tls_keys_new(&pem, detail);
+    struct tls_keys *keys = own ? load_clients(own, texts, config->tls_allow_1_2, detail) : NULL;
+    tls_keys_drop(own);
+    return keys;
+}
+
+/* The controller has the certificate of tls.clients without its key, for `cluster status`. */
+static int64_t first_expiry(const struct tls_keys *own, const struct key_texts *texts) {
+    int64_t until = tls_keys_certificate(own)->until;
+    gnutls_x509_crt_t crt = certificate_of_text(texts->clients_certificate);
+    struct certificate clients;
+    if (!crt)
+        return until;
+    certificate_read(crt, &clients);
+    gnutls_x509_crt_deinit(crt);
+    return clients.until < until ? clients.until : until;
+}
+
 enum err security_load(struct security *s, const struct config *config, const char *set,
                        const struct key_texts *texts, struct err_detail *detail) {
     struct tls_keys *own = texts ? load_own(config, set, texts, detail) : NULL;
-    struct tls_keys *clients = own ? load_clients(own, texts, detail) : NULL;
+    struct tls_keys *clients = own ? load_clients(own, texts, false, detail) : NULL;
     if (texts && !clients) {
         tls_keys_drop(own);
         return ERR_INVALID;
@@ -70,6 +91,7 @@ enum err security_load(struct security *s, const struct config *config, const ch
     s->nodes.accepts_plain = s->clients.accepts_plain = config->tls_mode != TLS_REQUIRE;
     s->clients.keys = clients;
     s->clients.for_all = true;
+    s->until = own ? first_expiry(own, texts) : 0;
     s->warn_at = 0;
     return ERR_OK;
 }
@@ -118,14 +140,17 @@ const struct link_security *security_of_clients(const struct security *s) {
 void security_remind(struct security *s) {
     if (!s->nodes.keys)
         return;
-    int64_t now = time(NULL), until = tls_keys_certificate(s->nodes.keys)->until;
-    int64_t clients = tls_keys_certificate(s->clients.keys)->until;
+    int64_t now = time(NULL), until = s->until;
     char date[CERTIFICATE_DATE_BYTES];
-    until = clients < until ? clients : until;
     counters_set(COUNTER_certificate_expires_seconds, until > now ? (uint64_t)(until - now) : 1);
     if (now < s->warn_at || until - now > SECURITY_WARN_DAYS * DAY_S)
         return;
     s->warn_at = now + DAY_S;
+    if (until < tls_keys_certificate(s->nodes.keys)->until) {
+        log_warn("the certificate of tls.clients expires on %s: replace it and send the node a SIGHUP",
+                 certificate_date(until, date));
+        return;
+    }
     log_warn("the certificate of this process expires on %s, and no new connection is possible from then on: "
              "renew it "
              "('mailroom certificate renew') and send the node a SIGHUP",

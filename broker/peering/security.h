@@ -26,6 +26,7 @@ struct security {
     struct tls_expect peers;
     struct link_security nodes;   /* for links to other nodes */
     struct link_security clients; /* for the gateway's links with clients */
+    int64_t until;                /* when the first of its own and that of tls.clients expires */
     int64_t warn_at;              /* seconds since 1970 */
 };
 
@@ -40,6 +41,9 @@ void security_renew(struct security *s, const struct config *config, const char 
  * certificates now. */
 enum err security_check(const struct config *config, const char *set, const struct key_texts *texts,
                         struct err_detail *detail);
+/* The keys of the AMQP port; NULL: see *detail. */
+struct tls_keys *security_amqp_keys(const struct config *config, const struct key_texts *texts,
+                                    struct err_detail *detail);
 /* All links that use it must have ended. */
 void security_close(struct security *s);
 

@@ -64,6 +64,8 @@ struct snapshot_send {
     uint64_t states; /* number of chunks with state; the batches follow */
     uint64_t next;   /* number of the next chunk to send */
     uint64_t done;   /* chunks below this number are stored there */
+    usec_t asked_at; /* of the first empty append since the last chunk or progress; 0: none */
+    bool passed;     /* the peer has replied to it, so no chunk is on its way any more */
 };
 
 struct peer {
@@ -71,10 +73,12 @@ struct peer {
     bool learner; /* in the record's learners: CAUGHT_UP is reported repeatedly */
     bool keep;    /* used while the list is rebuilt */
     bool up;
+    bool paused; /* see replica_peer_pause */
     bool damaged;
     bool caught_up; /* reported */
     enum peer_mode mode;
     bool waiting;        /* PROBE: one is in flight */
+    bool probed;         /* PROBE: it was sent; otherwise `waiting` is a pause */
     uint64_t fetch_from; /* start of the FETCH in progress; 0: none */
     uint64_t gone;       /* a live batch that a FETCH did not find */
     uint64_t match;      /* the peer has stored everything up to here in this epoch; 0: unknown */
@@ -83,6 +87,7 @@ struct peer {
     uint64_t mend_to;
     uint64_t commit_sent, commit_confirmed;
     usec_t commit_sent_at;
+    usec_t matched_at; /* when a reply last raised `match` */
     usec_t probe_at;   /* when the latest probe was sent */
     usec_t retry_at;   /* something is in flight: send a probe then */
     usec_t notice_at;  /* when to send a commit index that no append has carried */
@@ -157,6 +162,7 @@ struct replica {
     bool promise_lost;      /* damaged, and a promise may be lost */
     usec_t promise_lost_at; /* reported to the leader `promise_lost_to`; not again before this time */
     member_t promise_lost_to;
+    uint64_t restored; /* the epoch of the restored promise: it may have led this one already */
     bool tail_suspect;  /* damaged only in the sense that its end may be missing */
     bool whole_written; /* MARK_WHOLE was emitted */
     uint64_t damage;
@@ -186,7 +192,7 @@ struct replica {
 
 /* It can neither promise nor lead. */
 static inline bool broken(const struct replica *r) {
-    return r->damaged && !r->tail_suspect;
+    return r->damaged && (!r->tail_suspect || r->promise_lost);
 }
 
 /* ---- effects.c ---- */
@@ -253,6 +259,7 @@ void peer_arrived(struct peer *p, uint64_t upto);
 void peer_fetch(struct peer *p, uint64_t from, uint64_t to, struct replica_effects *fx);
 void peer_fetched(struct replica *r, struct peer *p, const struct entry *entries, size_t count, usec_t now,
                   struct replica_effects *fx);
+void peer_retry(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx);
 usec_t peer_deadline(const struct peer *p);
 
 /* ---- snapshot_send.c ---- */

@@ -54,6 +54,7 @@ void damage_mark_due(struct replica *r, struct replica_effects *fx) {
     if (r->tail_suspect) { /* nothing to write: until MARK_WHOLE, the journal has the earlier boot id */
         r->damage++;
         r->damage_marked = true;
+        r->report_at = r->promise_lost ? 0 : r->report_at;
         return;
     }
     mark(r, r->log.last_index + 1, fx);
@@ -86,11 +87,33 @@ void damage_overruled(struct replica *r, struct replica_effects *fx) {
     fx_push(fx, REPLICA_INSTALLED)->install.state = encoder_body(&e);
 }
 
+void replica_set_back(struct replica *r, uint64_t damage, struct replica_effects *fx) {
+    r->damage = (damage > r->damage ? damage : r->damage) + 1;
+    if (only_copy(r))
+        return;
+    damage_mark_due(r, fx);
+    if (r->leading) {
+        lead_stop(r, fx);
+        r->cannot = !r->config_in_log;
+    }
+    r->tail_suspect = r->tail_suspect || !r->damaged;
+    r->damaged = r->damage_marked = r->promise_lost = true;
+    r->whole_written = r->reply_pending = r->current = false;
+    r->mend_to = 0;
+    r->report_at = 0;
+}
+
+void replica_accept_tail(struct replica *r, struct replica_effects *fx) {
+    if (r->tail_suspect)
+        damage_accepted(r, fx);
+}
+
 void replica_on_restore_promise(struct replica *r, uint64_t epoch, uint64_t damage,
                                 struct replica_effects *fx) {
     if (!r->promise_lost || damage != r->damage)
         return;
     r->promise_lost = false;
+    r->restored = epoch;
     if (epoch <= r->promise)
         return; /* the journal already has this promise */
     r->promise = epoch;

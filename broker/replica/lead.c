@@ -171,6 +171,7 @@ void lead_stop(struct replica *r, struct replica_effects *fx) {
 static bool can_lead(const struct replica *r) {
     const struct replica_record *record = &r->record;
     return !broken(r) && !r->snapshot_receive.installing && r->promise <= record->epoch &&
+           r->restored < record->epoch &&
            ((r->log.last_epoch < record->epoch && r->log.last_epoch == record->last_epoch &&
              r->log.last_index == record->last_index) ||
             (MUTATED(leads_again) && r->log.last_epoch == record->epoch));
@@ -207,7 +208,7 @@ enum err replica_propose(struct replica *r, uint8_t type, struct body *body, use
     CHECK(body && type != ENTRY_EPOCH);
     if (!r->leading)
         return ERR_NOT_LEADER;
-    if ((type == ENTRY_BATCH || type == ENTRY_COMMAND) && !replica_room(r))
+    if (type == ENTRY_COMMAND && !replica_room(r))
         return ERR_BUSY;
     struct entry entry = {.index = r->log.last_index + 1, .epoch = r->epoch, .type = type, .body = body};
     log_append(r, &entry, fx);
@@ -230,8 +231,10 @@ void lead_copying(struct peer *p, usec_t now, struct replica_effects *fx) {
 static void on_stored(struct replica *r, struct peer *p, const struct replica_append_reply *m, usec_t now,
                       struct replica_effects *fx) {
     bool more = m->verified > p->match;
-    if (more)
+    if (more) {
         p->match = m->verified;
+        p->matched_at = now;
+    }
     if (p->mode == PEER_PROBE) {
         p->mode = PEER_STREAM;
         p->waiting = false;
@@ -262,7 +265,7 @@ static void on_mismatch(struct replica *r, struct peer *p, const struct replica_
         return;
     if (m->verified < p->match) {
         /* An old reply; or (durability written) the peer lost its unsynced entries in a power failure. */
-        if (p->mode != PEER_PROBE || m->sent_at != p->probe_at)
+        if (p->mode != PEER_PROBE && m->sent_at <= p->matched_at)
             return;
         p->match = 0;
     }
@@ -301,6 +304,8 @@ void replica_on_append_reply(struct replica *r, const struct replica_append_repl
     }
     if (m->sent_at > p->confirmed)
         p->confirmed = m->sent_at;
+    if (p->snapshot_send.asked_at && m->sent_at >= p->snapshot_send.asked_at)
+        p->snapshot_send.passed = true;
     if (m->status == REPLICA_APPEND_STORED)
         on_stored(r, p, m, now, fx);
     else if (m->status == REPLICA_APPEND_MISMATCH)
@@ -314,6 +319,15 @@ void replica_peer_up(struct replica *r, member_t peer, usec_t now, struct replic
     p->up = true;
     peer_probe(r, p, p->match ? p->match + 1 : p->next);
     r->dirty = true;
+}
+
+bool replica_peer_pause(struct replica *r, member_t peer, bool paused) {
+    struct peer *p = r->leading ? lead_peer(r, peer) : NULL;
+    if (!p || p->paused == paused)
+        return false;
+    p->paused = paused;
+    r->dirty = r->dirty || !paused;
+    return true;
 }
 
 void replica_peer_down(struct replica *r, member_t peer, usec_t now, struct replica_effects *fx) {

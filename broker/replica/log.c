@@ -233,11 +233,33 @@ void log_commit_moved(struct replica *r, uint64_t from) {
 
 /* Drop applied entries first. A reader that is far behind (applying after a restart) does not retain
  * more than REPLICA_UNCOMMITTED_BYTES_MAX; it fetches the rest. */
-void log_trim(struct replica *r) {
+static void trim_to(struct replica *r, size_t bytes) {
     struct log *log = &r->log;
     uint64_t stored = log->stored < log->written ? log->stored : log->written;
-    while (log->ring_count && log->cache_bytes > r->cache_limit && log->cache_from <= stored &&
+    while (log->ring_count && log->cache_bytes > bytes && log->cache_from <= stored &&
            log->cache_from <= r->commit &&
            (log->cache_from <= r->applied || log->cache_bytes > REPLICA_UNCOMMITTED_BYTES_MAX))
         ring_drop_first(log);
+}
+
+void log_trim(struct replica *r) {
+    trim_to(r, r->cache_limit);
+}
+
+void replica_shrink_cache(struct replica *r, size_t bytes) {
+    struct log *log = &r->log;
+    trim_to(r, bytes);
+    if (log->ring_count)
+        return;
+    free(log->ring);
+    log->ring = NULL;
+    log->ring_head = log->ring_capacity = 0;
+}
+
+size_t replica_cache_bytes(const struct replica *r) {
+    return r->log.cache_bytes + r->log.ring_capacity * sizeof *r->log.ring;
+}
+
+size_t replica_uncommitted_bytes(const struct replica *r) {
+    return r->log.uncommitted_bytes;
 }

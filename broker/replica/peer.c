@@ -6,7 +6,8 @@
  *   STREAM  up to REPLICA_WINDOW_BYTES_MAX in flight, from the cache or by one FETCH at a time
  *
  * A peer that needs entries at or below the base gets a snapshot (snapshot_send.c). If there is no
- * reply for REPLICA_RETRY_US, the next append is a probe.
+ * reply for REPLICA_RETRY_US, an empty append follows. The link keeps the order, so its reply shows what
+ * is missing, and nothing is sent again that is only slow.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -31,7 +32,7 @@ void peer_free(struct peer *p) {
 void peer_probe(struct replica *r, struct peer *p, uint64_t next) {
     snapshot_send_free(&p->snapshot_send);
     p->mode = PEER_PROBE;
-    p->waiting = false;
+    p->waiting = p->probed = false;
     p->next = next <= r->log.last_index ? next : r->log.last_index + 1;
     p->sent_count = p->sent_bytes = 0;
     p->retry_at = p->notice_at = USEC_NEVER;
@@ -83,7 +84,7 @@ static void send(struct replica *r, struct peer *p, const struct entry *entries,
     p->retry_at = now + REPLICA_RETRY_US;
     p->notice_at = USEC_NEVER;
     if (p->mode == PEER_PROBE) {
-        p->waiting = true;
+        p->waiting = p->probed = true;
         p->probe_at = now;
     } else if (count) {
         p->next += count;
@@ -95,10 +96,11 @@ static void send(struct replica *r, struct peer *p, const struct entry *entries,
 static void send_cached(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
     struct entry entries[REPLICA_APPEND_CACHED_MAX];
     size_t count = 0, bytes = 0;
+    bool probe = p->mode == PEER_PROBE;
     const struct slot *slot;
     while (count < r->append_entries && (slot = log_slot(&r->log, p->next + count))) {
         size_t cost = body_cost(slot->body);
-        if (count && bytes + cost > REPLICA_APPEND_BYTES_MAX)
+        if (probe ? bytes + cost > REPLICA_PROBE_BYTES_MAX : count && bytes + cost > REPLICA_APPEND_BYTES_MAX)
             break;
         entries[count] = slot_entry(slot, p->next + count);
         bytes += cost;
@@ -149,7 +151,7 @@ static bool can_feed(const struct log *log, uint64_t next) {
 }
 
 void peer_pump(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
-    if (!p->up || (p->mode == PEER_PROBE && p->waiting))
+    if (!p->up || p->paused || (p->mode == PEER_PROBE && p->waiting))
         return;
     if (p->mode != PEER_SNAPSHOT && !can_feed(&r->log, p->next))
         snapshot_send_start(p, fx);
@@ -180,16 +182,36 @@ void peer_pump(struct replica *r, struct peer *p, usec_t now, struct replica_eff
     if (!notice)
         p->notice_at = USEC_NEVER;
     else if (p->notice_at == USEC_NEVER)
-        p->notice_at = now + REPLICA_IDLE_US;
+        p->notice_at = r->config_in_log ? now : now + REPLICA_IDLE_US; /* clients wait for metadata */
     if (p->notice_at <= now)
         send(r, p, NULL, 0, 0, now, fx);
+}
+
+void peer_retry(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
+    struct snapshot_send *g = &p->snapshot_send;
+    if (p->mode == PEER_SNAPSHOT && g->passed) { /* continue after the last confirmed chunk */
+        g->next = g->done;
+        p->sent_count = p->sent_bytes = 0;
+        p->retry_at = USEC_NEVER;
+    } else if (p->mode == PEER_SNAPSHOT) {
+        g->asked_at = g->asked_at ? g->asked_at : now;
+        send(r, p, NULL, 0, 0, now, fx);
+    } else if (p->mode == PEER_STREAM && p->sent_count) {
+        send(r, p, NULL, 0, 0, now, fx);
+    } else if (p->mode == PEER_PROBE && p->probed) { /* a late reply to the probe still counts */
+        usec_t first = p->probe_at;
+        send(r, p, NULL, 0, 0, now, fx);
+        p->probe_at = first;
+    } else {
+        peer_probe(r, p, p->match ? p->match + 1 : p->next);
+    }
 }
 
 usec_t peer_deadline(const struct peer *p) {
     usec_t at = p->report_at;
     if (p->up && p->retry_at < at)
         at = p->retry_at;
-    if (p->up && p->notice_at < at)
+    if (p->up && !p->paused && p->notice_at < at)
         at = p->notice_at;
     return at;
 }

@@ -39,9 +39,10 @@ struct replica *replica_new(const struct replica_options *options, const struct 
     }
     r->commit = r->applied = state->base_index;
     r->epoch = r->log.last_epoch;
-    r->tail_suspect = state->tail_suspect && !state->damaged;
-    r->damaged = state->damaged || state->tail_suspect;
-    r->promise_lost = state->damaged && state->promise_lost && !MUTATED(forgotten_promise);
+    r->tail_suspect = (state->tail_suspect || state->set_back) && !state->damaged;
+    r->damaged = state->damaged || r->tail_suspect;
+    r->promise_lost =
+        state->set_back || (state->damaged && state->promise_lost && !MUTATED(forgotten_promise));
     r->damage = state->damage;
     r->report_at = USEC_NEVER;
     return r;
@@ -137,15 +138,8 @@ void replica_tick(struct replica *r, usec_t now, struct replica_effects *fx) {
             fx_push(fx, REPLICA_REPORT_CAUGHT_UP)->peer = p->id;
             p->report_at = p->learner ? now + REPLICA_RETRY_US : USEC_NEVER;
         }
-        if (!p->up || p->retry_at > now)
-            continue;
-        if (p->mode == PEER_SNAPSHOT) { /* continue after the last confirmed chunk */
-            p->snapshot_send.next = p->snapshot_send.done;
-            p->sent_count = p->sent_bytes = 0;
-            p->retry_at = USEC_NEVER;
-        } else {
-            peer_probe(r, p, p->match ? p->match + 1 : p->next);
-        }
+        if (p->up && p->retry_at <= now)
+            peer_retry(r, p, now, fx);
     }
     replica_pump(r, now, fx);
 }
@@ -249,6 +243,10 @@ bool replica_transferring(const struct replica *r) {
 struct body *replica_cached(const struct replica *r, uint64_t index) {
     const struct slot *slot = log_slot(&r->log, index);
     return slot ? slot->body : NULL;
+}
+
+member_t replica_followed(const struct replica *r) {
+    return r->follow_leader;
 }
 
 uint64_t replica_match(const struct replica *r, member_t peer) {

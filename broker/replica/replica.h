@@ -42,6 +42,7 @@ enum {
     REPLICA_CACHE_BYTES_DEFAULT = 4194304, /* bodies of recent entries kept in memory */
     REPLICA_LEASE_US = 200000,             /* the leader lease: see replica_lease_until */
     REPLICA_RETRY_US = 1000000,        /* an append without a reply is followed by a probe after this time */
+    REPLICA_PROBE_BYTES_MAX = 65536,   /* bodies in a probe, which may have to be sent again */
     REPLICA_COPYING_US = 60000000,     /* interval of REPORT_COPYING */
     REPLICA_CHUNK_BYTES_MAX = 1048576, /* state in one chunk of a snapshot */
     REPLICA_IDLE_US = 10000,           /* a commit index that no append has carried is sent after this time */
@@ -101,6 +102,7 @@ struct replica_state {
                   /* journal was not followed by MARK_WHOLE */
     bool promise_lost; /* damaged, and a promise may be lost: see replica_on_restore_promise */
     bool tail_suspect; /* readable, but entries may be missing at the end: see replica_suspect_tail */
+    bool set_back;     /* see replica_set_back */
     uint64_t damage;   /* higher than the number of each MARK_DAMAGED so far, and rising with each start, */
                        /* such as the journal's start counter shifted left by 20 bits */
 };
@@ -162,6 +164,7 @@ struct replica_seal_reply {
     uint64_t last_epoch, last_index;
     bool damaged;      /* the reply does not count */
     bool tail_suspect; /* the promise counts, but the end of the log may be lost: see replica_suspect_tail */
+    usec_t extension;  /* set by the owner: what remains of a longer lease (peers_extension) */
 };
 
 /* A snapshot, for a peer that needs entries at or below the leader's base index. The first chunks
@@ -298,6 +301,15 @@ void replica_effects_free(struct replica_effects *fx);
  * id under which it was last complete (journal_write_boot), 0: never; boot_now: 0 if unknown. */
 bool replica_suspect_tail(bool written, uint64_t boot_then, uint64_t boot_now, uint64_t last_index);
 
+/* ---- a disk that was set back ----
+ *
+ * The log is one that this replica once had, but later entries and promises are lost. It accepts nothing
+ * until its promise is restored (replica_on_restore_promise), and is tail_suspect from then on. The only copy
+ * continues as it is. `damage`: as in replica_state. */
+void replica_set_back(struct replica *r, uint64_t damage, struct replica_effects *fx);
+/* The metadata group has no majority without this tail_suspect voter: it counts again as it is. */
+void replica_accept_tail(struct replica *r, struct replica_effects *fx);
+
 /* ---- a damaged replica without another copy ----
  *
  * A damaged replica deletes what it cannot trust, and copies it from the others. If there is no other
@@ -324,8 +336,9 @@ void replica_on_record(struct replica *r, const struct replica_record *record, u
 void replica_set_learners(struct replica *r, const member_t *members, size_t count,
                           struct replica_effects *fx);
 /* Leader only: append an entry. Takes a reference to body. ERR_OK: *index is set. ERR_NOT_LEADER.
- * ERR_BUSY: too much is uncommitted (REPLICA_UNCOMMITTED_BYTES_MAX). Only BATCH and COMMAND are refused:
- * the other types complete earlier work, which also limits their number. */
+ * ERR_BUSY: too much is uncommitted (REPLICA_UNCOMMITTED_BYTES_MAX). Only COMMAND is refused. The owner
+ * asks replica_room for a client's BATCH; all others complete earlier work, which also limits their number.
+ */
 enum err replica_propose(struct replica *r, uint8_t type, struct body *body, usec_t now, uint64_t *index,
                          struct replica_effects *fx);
 /* Everything up to this mark is written, or synced. */
@@ -371,6 +384,9 @@ void replica_snapshot(struct replica *r, member_t peer, uint64_t base_index, str
  * so report those that are down. */
 void replica_peer_up(struct replica *r, member_t peer, usec_t now, struct replica_effects *fx);
 void replica_peer_down(struct replica *r, member_t peer, usec_t now, struct replica_effects *fx);
+/* Send nothing to the peer for now, or again: its link or its disk is behind. Nothing in flight is lost.
+ * False: nothing has changed. */
+bool replica_peer_pause(struct replica *r, member_t peer, bool paused);
 /* The peer has replied to a Confirm that was sent at sent_at. Do not call this for a partition for
  * which the peer has promised a newer epoch. */
 void replica_confirm(struct replica *r, member_t peer, usec_t sent_at);
@@ -419,6 +435,13 @@ uint64_t replica_config_index(const struct replica *r);
 bool replica_transferring(const struct replica *r);
 /* The entry's body if it is in the cache, else NULL. Takes no reference. */
 struct body *replica_cached(const struct replica *r, uint64_t index);
+/* Memory of the cache, and the part of it that is not committed. */
+size_t replica_cache_bytes(const struct replica *r);
+size_t replica_uncommitted_bytes(const struct replica *r);
+/* Reduce the cache to `bytes`, as far as its entries are stored and applied. */
+void replica_shrink_cache(struct replica *r, size_t bytes);
+/* The leader of the latest epoch that it has followed since its start; 0: none. */
+member_t replica_followed(const struct replica *r);
 /* Until when the leader may deliver, by a majority's confirmations. USEC_NEVER: it is a majority by
  * itself. 0: it may not, also while it waits for the old leader's lease to end. */
 usec_t replica_lease_until(const struct replica *r, usec_t now);

@@ -81,14 +81,14 @@ static bool assemble(struct replica *r) {
     return true;
 }
 
-static void fill(const struct snapshot_receive *t, struct replica_effect *e) {
+static void fill(struct snapshot_receive *t, struct replica_effect *e) {
     e->install.base_index = t->base_index;
     e->install.base_epoch = t->base_epoch;
     e->install.state = body_keep(t->checkpoint);
-    e->install.live = xmalloc((t->live_count ? t->live_count : 1) * sizeof *t->live);
-    if (t->live_count)
-        memcpy(e->install.live, t->live, t->live_count * sizeof *t->live);
+    e->install.live = t->live; /* only INSTALL needs the list */
     e->install.live_count = t->live_count;
+    t->live = NULL;
+    t->live_count = t->live_capacity = 0;
 }
 
 static void add(struct replica *r, const struct replica_chunk *m, struct replica_effects *fx) {

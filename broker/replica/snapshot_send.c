@@ -64,6 +64,8 @@ static struct replica_chunk *send(struct replica *r, struct peer *p, size_t byte
                                 .number = g->next,
                                 .last = g->next + 1 == chunks_total(g)};
     peer_sent(p, g->next++, bytes);
+    g->asked_at = 0;
+    g->passed = false;
     p->retry_at = now + REPLICA_RETRY_US;
     return m;
 }

@@ -16,9 +16,6 @@
 #include "base/xalloc.h"
 #include "rlog/rlog.h"
 
-/* Damage is numbered within a start of the journal, so that the numbers only rise. */
-enum { DAMAGE_START_SHIFT = 24 };
-
 /* A deleted replica counts as new, except for its promise. */
 static struct journal_partition state_in_journal(struct rlog *l) {
     struct journal *j = l->logs->journal;
@@ -41,9 +38,12 @@ static enum checkpoint read_checkpoint(struct rlog *l, const struct journal_part
         return CHECKPOINT_LOST;
     if (!jp->checkpointed)
         return CHECKPOINT_NONE;
+    rlog_announce(l, 0);
     if (journal_read_checkpoint(l->logs->journal, l->id, &body) != ERR_OK)
         return CHECKPOINT_LOST;
     enum checkpoint result = CHECKPOINT_READ;
+    l->checkpoint_bytes = body->size;
+    rlog_announce(l, body->size);
     struct decoder d = decoder_of(body->data, body->size);
     if (replica_newer(&d))
         l->machine->problem(l->owner, RLOG_NEWER, jp->base_index);
@@ -95,8 +95,9 @@ static bool recover(struct rlog *l, const struct rlog_options *o) {
     state.base_index = jp.base_index;
     state.base_epoch = jp.base_epoch;
     state.promise_lost = jp.promise_lost;
-    state.tail_suspect = replica_suspect_tail(o->check_boot, jp.boot, s->boot, jp.last_index);
-    state.damage = s->starts << DAMAGE_START_SHIFT;
+    state.tail_suspect = replica_suspect_tail(o->check_boot, jp.boot, history_boot(s, true), jp.last_index);
+    state.set_back = !o->only_copy && history_suspects(s, l->id, jp.boot);
+    state.damage = s->starts << RLOG_DAMAGE_START_SHIFT;
     if (jp.promise >= state.promise) {
         state.promise = jp.promise;
         state.candidate = jp.candidate;
@@ -139,8 +140,8 @@ struct rlog *rlog_open(struct rlogs *s, const struct rlog_options *o) {
     HASH_ADD(hh, s->open, id, sizeof l->id, l);
     if (o->check_boot)
         s->any_written = true;
-    if (o->check_boot && s->boot && !replica_damaged(l->replica))
-        journal_write_boot(s->journal, l->id, s->boot);
+    if (history_boot(s, o->check_boot) && !replica_damaged(l->replica))
+        journal_write_boot(s->journal, l->id, history_boot(s, o->check_boot));
     return l;
 }
 

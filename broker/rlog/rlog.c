@@ -42,6 +42,12 @@ void rlog_working_on(struct rlogs *s, void *owner) {
         s->working_on(s->host, owner);
 }
 
+void rlog_announce(struct rlog *l, size_t bytes) {
+    struct rlogs *s = l->logs;
+    if (s->long_step && bytes + journal_memory(s->journal, l->id) >= RLOG_LONG_STEP_BYTES)
+        s->long_step(s->host);
+}
+
 /* ---- checkpoints ---- */
 
 static void mark_unflushed(struct rlog *l) {
@@ -54,27 +60,36 @@ static void mark_unflushed(struct rlog *l) {
     s->unflushed[s->unflushed_count++] = l;
 }
 
+static struct journal_live index_at(const void *list, size_t i) {
+    return (struct journal_live){.index = ((const uint64_t *)list)[i]};
+}
+
+static struct journal_live staged_at(const void *list, size_t i) {
+    const struct replica_live *live = list;
+    return (struct journal_live){live[i].index, live[i].epoch};
+}
+
 bool rlog_checkpoint(struct rlog *l) {
     uint64_t base = MUTATED(checkpoint_ahead) ? replica_last_index(l->replica) : l->applied;
     if (base <= l->checkpoint_base || !replica_counts(l->replica))
         return false;
     struct encoder e = {0};
     size_t live_count = 0;
+    rlog_announce(l, l->checkpoint_bytes);
     replica_encode(l->replica, base, &e);
     uint64_t *indexes = l->machine->checkpoint(l->owner, &e, &live_count);
-    struct journal_live *live = xcalloc(live_count, sizeof *live);
-    for (size_t i = 0; i < live_count; i++)
-        live[i].index = indexes[i];
     struct body *body = encoder_body(&e);
+    l->checkpoint_bytes = body->size;
+    l->dead = 0;
     enum err err = journal_write_checkpoint(
         l->logs->journal, l->id,
         &(struct journal_checkpoint){.base_index = base,
                                      .base_epoch = replica_epoch_at(l->replica, base),
-                                     .live = live,
+                                     .live_at = index_at,
+                                     .live_list = indexes,
                                      .live_count = live_count,
                                      .body = body});
     body_drop(body);
-    free(live);
     free(indexes);
     /* any other error: the journal does not have a batch that its log contains */
     CHECK(err == ERR_OK || err == ERR_TOO_LARGE);
@@ -92,6 +107,7 @@ bool rlog_checkpoint(struct rlog *l) {
 static void send_snapshot(struct rlog *l, member_t peer, usec_t now) {
     struct encoder e = {0};
     size_t live_count = 0;
+    rlog_announce(l, l->checkpoint_bytes);
     uint64_t *live = l->machine->checkpoint(l->owner, &e, &live_count);
     struct body *state = encoder_body(&e);
     replica_snapshot(l->replica, peer, l->applied, state, live, live_count, now, l->effects);
@@ -102,17 +118,14 @@ static void send_snapshot(struct rlog *l, member_t peer, usec_t now) {
 
 /* The leader's snapshot is complete: in the journal, it replaces everything at once. */
 static void install(struct rlog *l, const struct replica_effect *e) {
-    struct journal_live *live = xcalloc(e->install.live_count, sizeof *live);
-    for (size_t i = 0; i < e->install.live_count; i++)
-        live[i] = (struct journal_live){e->install.live[i].index, e->install.live[i].epoch};
     enum err err = journal_write_checkpoint(l->logs->journal, l->id,
                                             &(struct journal_checkpoint){.base_index = e->install.base_index,
                                                                          .base_epoch = e->install.base_epoch,
-                                                                         .live = live,
+                                                                         .live_at = staged_at,
+                                                                         .live_list = e->install.live,
                                                                          .live_count = e->install.live_count,
                                                                          .body = e->install.state,
                                                                          .install = true});
-    free(live);
     CHECK(err == ERR_OK);
 }
 
@@ -124,6 +137,7 @@ static void installed(struct rlog *l, const struct replica_effect *e) {
         l->machine->problem(l->owner, RLOG_NEWER, e->install.base_index);
     CHECK(replica_decode(&d, &head));
     free((void *)(uintptr_t)head.epochs);
+    rlog_announce(l, l->checkpoint_bytes = d.size);
     CHECK(l->machine->restore(l->owner, &d));
     l->checkpoint_base = l->applied = e->install.base_index;
 }
@@ -135,8 +149,8 @@ static void write_whole(struct rlog *l) {
     struct rlogs *s = l->logs;
     struct journal_partition jp = {0};
     journal_get(s->journal, l->id, &jp);
-    if (l->check_boot && s->boot)
-        journal_write_boot(s->journal, l->id, s->boot);
+    if (history_boot(s, l->check_boot))
+        journal_write_boot(s->journal, l->id, history_boot(s, l->check_boot));
     if (jp.damaged)
         journal_write_mended(s->journal, l->id);
 }
@@ -167,6 +181,7 @@ static void carry_out(struct rlog *l, const struct replica_effect *e, usec_t now
         journal_forget_staged(j, l->id);
         return;
     case REPLICA_INSTALL:
+        rlog_announce(l, e->install.state->size);
         install(l, e);
         break;
     case REPLICA_INSTALLED:
@@ -207,7 +222,8 @@ void rlog_pump(struct rlog *l, usec_t now) {
     if (replica_dirty(l->replica))
         replica_pump(l->replica, now, l->effects);
     l->machine->run(l->owner, now);
-    bool due = l->applied >= l->checkpoint_base + l->checkpoint_entries ||
+    uint64_t entries = l->checkpoint_entries + l->checkpoint_bytes / RLOG_CHECKPOINT_BYTES_PER_ENTRY;
+    bool due = l->applied >= l->checkpoint_base + entries ||
                (l->checkpoint_due && l->applied >= l->checkpoint_due);
     if (due && !replica_transferring(l->replica)) {
         l->checkpoint_due = 0;
@@ -219,8 +235,12 @@ void rlog_pump(struct rlog *l, usec_t now) {
 
 void rlogs_flush(struct rlogs *s) {
     s->flushed = journal_flush(s->journal);
+    if (s->history.unflushed)
+        s->history.ticket = s->flushed;
+    s->history.unflushed = false;
     if (!s->unflushed_count)
         return;
+    s->history.worked = true;
     struct rlog_flush *f = xcalloc(1, sizeof *f + s->unflushed_count * sizeof f->items[0]);
     f->ticket = s->flushed;
     for (size_t i = 0; i < s->unflushed_count; i++) {
@@ -286,9 +306,15 @@ void rlogs_free(struct rlogs *s) {
     for (size_t i = 0; i < s->unflushed_count; i++)
         rlog_drop(s->unflushed[i]);
     free(s->unflushed);
+    history_free(&s->history);
 }
 
 /* ---- space ---- */
+
+void rlog_batch_dead(struct rlog *l, uint64_t index) {
+    journal_mark_dead(l->logs->journal, l->id, index);
+    l->dead++;
+}
 
 static void needs_checkpoint(void *ctx, uint64_t id) {
     struct rlogs *s = ctx;
@@ -299,7 +325,7 @@ static void needs_checkpoint(void *ctx, uint64_t id) {
         journal_carry(s->journal, id);
 }
 
-void rlogs_reclaim(struct rlogs *s) {
+bool rlogs_reclaim(struct rlogs *s) {
     enum journal_progress progress = JOURNAL_WORKED;
     rlog_working_on(s, NULL);
     for (int i = 0; i < RLOG_RECLAIM_STEPS && progress == JOURNAL_WORKED; i++) {
@@ -308,6 +334,9 @@ void rlogs_reclaim(struct rlogs *s) {
             journal_needs_checkpoint(s->journal, needs_checkpoint, s);
         rlog_working_on(s, NULL);
     }
-    if (journal_in_flight(s->journal) == 0)
+    bool quiet = s->flushed == s->flushed_before; /* otherwise, the next flush proves the last one for free */
+    s->flushed_before = s->flushed;
+    if (quiet && journal_in_flight(s->journal) == 0)
         journal_prove(s->journal);
+    return progress != JOURNAL_IDLE || !quiet;
 }

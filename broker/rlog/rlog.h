@@ -21,11 +21,17 @@
 #include "base/codec.h"
 #include "journal/journal.h"
 #include "replica/replica.h"
+#include "rlog/history.h"
 
 enum {
     RLOG_FETCH_BYTES = 1048576, /* read at once for a follower that is behind, or to apply */
     RLOG_FETCH_ENTRIES = 1024,
-    RLOG_RECLAIM_STEPS = 8 /* in one call, each of at most 1 MiB */
+    RLOG_DAMAGE_START_SHIFT = 24, /* damage is numbered within a start, so that the numbers only rise */
+    /* A large checkpoint is due after one entry for so many of its bytes, so its cost per entry is constant.
+     */
+    RLOG_CHECKPOINT_BYTES_PER_ENTRY = 256,
+    RLOG_LONG_STEP_BYTES = 1048576, /* of a checkpoint */
+    RLOG_RECLAIM_STEPS = 8          /* in one call, each of at most 1 MiB */
 };
 
 struct rlog_read;
@@ -64,6 +70,8 @@ struct rlog {
     uint64_t applied;         /* by the state machine. The replica is ahead while effects are carried out */
     uint64_t checkpoint_base; /* of the last checkpoint written */
     uint64_t checkpoint_entries;
+    size_t checkpoint_bytes;       /* of the last one */
+    uint64_t dead;                 /* batches that have died since */
     uint64_t checkpoint_due;       /* write one when this entry is applied; 0: none */
     uint64_t checkpoint_unflushed; /* base of a checkpoint written in this turn; 0: none */
     bool unflushed;                /* it wrote something in this turn */
@@ -81,14 +89,19 @@ struct rlogs {
     void *host;
     /* From now on, a crash is blamed on this log's owner (NULL: on nobody). May be NULL. */
     void (*working_on)(void *host, void *owner);
+    /* A large state is about to be written or read in one step, which takes time in proportion. May be NULL.
+     */
+    void (*long_step)(void *host);
     /* Run the job on another thread: see struct rlog_read. NULL: read at once. */
     void (*read)(void *host, struct rlog_read *job);
 
+    struct disk_history history;
     struct rlog *open; /* by id */
     struct rlog **unflushed;
     size_t unflushed_count, unflushed_capacity;
     struct rlog_flush *flushes, *flushes_last;
     uint64_t flushed;                /* the ticket of the last flush */
+    uint64_t flushed_before;         /* the same at the last rlogs_reclaim */
     struct rlog_flush *written_next; /* the first flush that is not reported as written */
     _Atomic bool any_written;        /* a log has durability written: call rlogs_written */
 };
@@ -127,8 +140,10 @@ void rlogs_written(struct rlogs *s, uint64_t ticket, usec_t now);
 void rlogs_synced(struct rlogs *s, uint64_t ticket, usec_t now);
 /* Write a checkpoint now. False: there is nothing new, or the replica is incomplete. */
 bool rlog_checkpoint(struct rlog *l);
-/* From time to time: free space in the journal. */
-void rlogs_reclaim(struct rlogs *s);
+/* The state machine no longer needs this batch. */
+void rlog_batch_dead(struct rlog *l, uint64_t index);
+/* From time to time: free space in the journal. False: the journal is at rest. */
+bool rlogs_reclaim(struct rlogs *s);
 
 /* ---- read.c ---- */
 
@@ -159,6 +174,7 @@ enum err rlog_read_entry(struct rlog *l, uint64_t index, struct entry *out);
 
 /* for the files of this folder */
 void rlog_fetch(struct rlog *l, uint64_t from, uint64_t to, member_t reader, usec_t now);
+void rlog_announce(struct rlog *l, size_t bytes); /* of a state: see rlogs.long_step */
 void rlog_drop(struct rlog *l);                     /* a reference */
 void rlog_working_on(struct rlogs *s, void *owner); /* see struct rlogs */
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Opens and closes the journal, and posts its completions into the event loop. */
 #include <inttypes.h>
+#include <poll.h>
 #include <stdio.h>
 #include <sys/random.h>
 
@@ -8,6 +9,8 @@
 #include "base/counters.h"
 #include "base/log.h"
 #include "shard/process.h"
+
+enum { SEGMENT_MEMORY_PART = 16, SPACE_PAUSE_MS = 100 };
 
 static void on_synced_thread(void *ctx, uint64_t ticket) {
     loop_ticket_post(&((struct shard_process *)ctx)->synced, ticket);
@@ -46,6 +49,28 @@ static uint64_t boot_of_machine(void) {
     return (uint64_t)high << 32 | (uint64_t)middle << 16 | low;
 }
 
+static void on_opening(void *ctx) {
+    child_beat(((struct shard_process *)ctx)->child);
+}
+
+static bool wait_for_space(void *ctx) {
+    struct shard_process *p = ctx;
+    if (!p->disk_full)
+        log_event(LOG_ERROR, EVENT_DISK_FULL, "", "the disk of %s is full: waiting for 1 MiB to start",
+                  p->config->data);
+    p->disk_full = true;
+    counters_set(COUNTER_disk_full, 1);
+    child_beat(p->child);
+    poll(NULL, 0, SPACE_PAUSE_MS);
+    return true;
+}
+
+/* The list of a segment's records has to fit into memory when it is read. */
+static uint32_t segment_bytes(const struct config *c) {
+    uint64_t most = c->memory_bytes_max / SEGMENT_MEMORY_PART / MIB * MIB;
+    return (uint32_t)(most && most < c->segment_bytes ? most : c->segment_bytes);
+}
+
 bool disk_open(struct shard_process *p, struct err_detail *detail) {
     char folder[CONFIG_PATH_BYTES_MAX + 32];
     snprintf(folder, sizeof folder, "%s/shard-%u", p->config->data, child_index(p->child));
@@ -56,11 +81,13 @@ bool disk_open(struct shard_process *p, struct err_detail *detail) {
     struct journal *journal;
     struct journal_recovered recovered;
     enum err err = journal_open(&(struct journal_options){.folder = folder,
-                                                          .segment_bytes = (uint32_t)p->config->segment_bytes,
+                                                          .segment_bytes = segment_bytes(p->config),
                                                           .batch_type = ENTRY_BATCH,
                                                           .random = random | 1,
                                                           .completed = on_synced_thread,
                                                           .written = on_written_thread,
+                                                          .wait_for_space = wait_for_space,
+                                                          .opening = on_opening,
                                                           .ctx = p},
                                 &journal, &recovered, detail);
     if (err != ERR_OK)
@@ -79,6 +106,38 @@ void disk_close(struct shard_process *p) {
         return;
     journal_flush(p->shard.journal);
     journal_close(p->shard.journal);
+}
+
+static void report_stall(struct shard_process *p) {
+    char limit[32];
+    if (p->disk_stalled == p->shard.progress.stalled)
+        return;
+    p->disk_stalled = !p->disk_stalled;
+    duration_format(PROGRESS_TIMEOUTS * p->config->timeout, limit);
+    if (p->disk_stalled)
+        log_event(LOG_ERROR, EVENT_DISK_STALLED, "",
+                  "the disk of %s has not completed a write for %s; other replicas take over where they can",
+                  p->config->data, limit);
+    else
+        log_event(LOG_INFO, EVENT_DISK_STALLED, "", "the disk of %s completes writes again", p->config->data);
+}
+
+static void report_memory(struct shard_process *p) {
+    const struct budget *b = &p->shard.budget;
+    char part[32], limit[32];
+    if (child_index(p->child) != 0 || p->memory_full == b->full)
+        return;
+    p->memory_full = b->full;
+    size_format(b->backlog_limit / MIB * MIB, part);
+    size_format(b->limit, limit);
+    if (b->full)
+        log_event(
+            LOG_ERROR, EVENT_MEMORY_FULL, "",
+            "stored messages use %s, their part of limits.memory (%s); publishes are refused until some "
+            "are consumed or purged",
+            part, limit);
+    else
+        log_event(LOG_INFO, EVENT_MEMORY_FREE, "", "there is memory again; publishes are accepted");
 }
 
 void disk_statistics(struct shard_process *p) {
@@ -101,6 +160,14 @@ void disk_statistics(struct shard_process *p) {
             log_event(LOG_INFO, EVENT_DISK_FREE, "",
                       "the disk has space again: %s free; publishes are accepted", free_bytes);
     }
+    report_stall(p);
+    report_memory(p);
+    counters_set(COUNTER_disk_stalled, p->disk_stalled);
+    counters_set(COUNTER_partitions_stuck, p->shard.progress.stuck);
+    counters_set(COUNTER_memory_full, p->shard.budget.full);
+    counters_set(COUNTER_backlog_memory_bytes, p->shard.budget.backlog_bytes);
+    counters_set(COUNTER_backlog_memory_limit_bytes, p->shard.budget.backlog_limit);
+    counters_set(COUNTER_unwritten_bytes, journal_unwritten(j));
     counters_set(COUNTER_journal_bytes, stats.total_bytes);
     counters_set(COUNTER_journal_written_bytes, stats.written_bytes);
     counters_set(COUNTER_journal_copied_bytes, stats.moved_bytes);

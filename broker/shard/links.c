@@ -3,6 +3,7 @@
  * Connections that other processes open: over TCP from other nodes, over a local socket from this one. HELLO
  * shows whether the other side is a gateway, a controller or another shard.
  */
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -87,6 +88,25 @@ static bool role_fits(struct process_link *l, const Mr__Identity *who) {
     return false;
 }
 
+/* A recovery (controller/rescue.h) gives the cluster a new id. Nodes that return from before it must not seal
+ * or overwrite this shard. */
+static bool cluster_fits(struct process_link *l, const Mr__Identity *who) {
+    char path[CONFIG_PATH_BYTES_MAX + 16];
+    unsigned long long own = 0;
+    if (l->local || !who->cluster_id)
+        return true;
+    snprintf(path, sizeof path, "%s/cluster-id", l->process->config->data);
+    FILE *f = fopen(path, "re");
+    bool fits = f ? fscanf(f, "%16llx", &own) == 1 && own == who->cluster_id : errno == ENOENT;
+    if (f)
+        fclose(f);
+    if (!fits && own)
+        link_refuse(l->shard.link, ERR_DENIED, "node %s is from before this cluster's recovery", who->node);
+    else if (!fits)
+        link_refuse(l->shard.link, ERR_IO, "cannot read %.150s", path);
+    return fits;
+}
+
 static void on_hello(struct process_link *l, const struct frame *frame) {
     struct shard_process *p = l->process;
     Mr__Hello *m = frame_read_hello(l->shard.link, frame);
@@ -97,7 +117,8 @@ static void on_hello(struct process_link *l, const struct frame *frame) {
                     p->config->cluster);
         return;
     }
-    if (!security_vouches(l->shard.link, m->identity) || !role_fits(l, m->identity))
+    if (!security_vouches(l->shard.link, m->identity) || !role_fits(l, m->identity) ||
+        !cluster_fits(l, m->identity))
         return;
     Mr__Welcome welcome = MR__WELCOME__INIT;
     Mr__Identity identity;
@@ -161,11 +182,13 @@ static void on_refused(void *ctx, struct link *link, const struct link_end *end)
     refusal_report(link, end);
 }
 
-static const struct listener_handlers listener_calls = {.accepted = on_accepted, .refused = on_refused};
+static const struct listener_handlers listener_calls = {
+    .accepted = on_accepted, .refused = on_refused, .failed = refusal_report_accept};
 
 bool links_open(struct shard_process *p, struct err_detail *detail) {
     char url[CONFIG_HOST_BYTES_MAX + 64];
     struct listener_options options = {.handlers = &listener_calls, .ctx = p, .link = links_options(p)};
+    options.link.shows_progress = true;
     const char *bracket = strchr(p->config->listen_cluster.host, ':') ? "[" : "";
     snprintf(url, sizeof url, "tcp://%s%s%s:%u", bracket, p->config->listen_cluster.host, *bracket ? "]" : "",
              p->config->listen_cluster.port + 1 + child_index(p->child));

@@ -102,6 +102,7 @@ static void add_peer(struct shard_process *process, const Mr__MemberAddress *m) 
         peers_add(s, &p->peer);
     }
     snprintf(p->node, sizeof p->node, "%s", m->node);
+    p->peer.sibling = strcmp(m->node, process->config->node) == 0;
     bool moved = strcmp(p->url, url) != 0;
     memcpy(p->url, url, sizeof url);
     if (s->self > p->peer.member || !m->address[0])
@@ -110,7 +111,7 @@ static void add_peer(struct shard_process *process, const Mr__MemberAddress *m) 
         struct dialer_options options = {.handlers = &dialer_calls,
                                          .ctx = p,
                                          .link = links_options(process),
-                                         .silent = DIALER_SILENT_USEC,
+                                         .silent = dialer_silent_for(process->config->timeout),
                                          .asks = true};
         struct err_detail detail;
         p->dialer = dialer_new(process->loop, p->url, &options, &detail);

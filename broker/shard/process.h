@@ -19,6 +19,8 @@ enum {
     PROCESS_LEAVE_US = 1000000, /* when stopping: time for others to take over its partitions */
     PROCESS_FLUSH_US = 500000,  /* then: time for pending writes and their receipts */
     PROCESS_COUNT_US = 5000000, /* how often partitions are counted */
+    PROCESS_LONG_TURN_US = 60000000, /* the watchdog allows this for a turn that handles a large backlog */
+    PROCESS_REST_US = 500000,
     PROCESS_STOP_EVERY_US = 2000,
     PROCESS_STOP_US = 2000000 /* time for links to send their queued frames */
 };
@@ -51,6 +53,7 @@ struct shard_process {
     struct security security;
     bool settled;   /* reported to the supervisor */
     bool disk_full; /* the full disk was logged */
+    bool disk_stalled, memory_full; /* the same */
     bool stopping;
     bool partitions_moved; /* when stopping: other replicas have taken over, or the time for this is over */
     usec_t leave_sent_at;  /* last request to the controllers */
@@ -60,7 +63,9 @@ struct shard_process {
     struct listener *tcp;
     struct listener *ipc;
     struct loop_watch child_watch;
-    struct loop_timer beat_timer, confirm_timer, load_timer, reclaim_timer, stop_timer;
+    struct loop_timer beat_timer, tick_timer, stop_timer;
+    bool resting; /* nothing to do: tick_timer runs slowly */
+    usec_t reclaim_at;
     struct loop_timer turn_timer; /* the shard needs another turn */
     usec_t counted_at;            /* when partitions were last counted */
     uint64_t next_link_id;
@@ -68,6 +73,7 @@ struct shard_process {
     struct loop_ticket synced, written; /* from the journal's thread */
 
     struct reader *reader;
+    _Atomic usec_t stand_in_left; /* see reader_stand_in */
     struct loop_event read_event; /* jobs are done */
 };
 
@@ -83,6 +89,8 @@ void disk_statistics(struct shard_process *p);
 /* ---- reader.c: cold reads on a thread of their own ---- */
 struct reader *reader_start(struct shard_process *p);
 void reader_stop(struct reader *r);
+/* The thread gives signs of life for the loop until its turn ends, for at most PROCESS_LONG_TURN_US. */
+void reader_stand_in(void *host);
 void reader_give(void *host, struct rlog_read *job); /* shard_calls.read */
 
 /* ---- links.c: accepted connections ---- */

@@ -2,12 +2,17 @@
 /*
  * Reads from disk (rlog/read.c) on a thread of their own, because the loop must not wait for the disk.
  */
+#include <errno.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdlib.h>
+#include <time.h>
 
 #include "base/check.h"
 #include "base/xalloc.h"
 #include "shard/process.h"
+
+enum { STAND_IN_US = 50000 };
 
 struct reader {
     struct shard_process *process;
@@ -17,15 +22,48 @@ struct reader {
     struct rlog_read *first, *last; /* to read */
     struct rlog_read *done, **done_end;
     bool stopping;
+    bool standing_in;
     bool posted; /* process->read_event */
 };
+
+/* Called with the lock. */
+static void wait_for_work(struct reader *r) {
+    struct shard_process *p = r->process;
+    struct timespec until;
+    if (!r->standing_in) {
+        pthread_cond_wait(&r->wake, &r->lock);
+        return;
+    }
+    clock_gettime(CLOCK_MONOTONIC, &until);
+    until.tv_nsec += STAND_IN_US * 1000L;
+    until.tv_sec += until.tv_nsec / 1000000000;
+    until.tv_nsec %= 1000000000;
+    if (pthread_cond_timedwait(&r->wake, &r->lock, &until) != ETIMEDOUT)
+        return;
+    r->standing_in = atomic_fetch_sub(&p->stand_in_left, STAND_IN_US) > 0;
+    if (r->standing_in)
+        child_beat(p->child);
+}
+
+void reader_stand_in(void *host) {
+    struct shard_process *p = host;
+    struct reader *r = p->reader;
+    if (!r || p->stand_in_left > 0)
+        return;
+    pthread_mutex_lock(&r->lock);
+    p->stand_in_left = PROCESS_LONG_TURN_US;
+    if (!r->standing_in)
+        pthread_cond_signal(&r->wake);
+    r->standing_in = true;
+    pthread_mutex_unlock(&r->lock);
+}
 
 static void *run(void *arg) {
     struct reader *r = arg;
     for (;;) {
         pthread_mutex_lock(&r->lock);
         while (!r->first && !r->stopping)
-            pthread_cond_wait(&r->wake, &r->lock);
+            wait_for_work(r);
         struct rlog_read *job = r->stopping ? NULL : r->first;
         if (job)
             r->first = job->next;
@@ -86,7 +124,11 @@ struct reader *reader_start(struct shard_process *p) {
     r->done_end = &r->done;
     p->read_event.fire = on_done;
     pthread_mutex_init(&r->lock, NULL);
-    pthread_cond_init(&r->wake, NULL);
+    pthread_condattr_t monotonic;
+    pthread_condattr_init(&monotonic);
+    pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
+    pthread_cond_init(&r->wake, &monotonic);
+    pthread_condattr_destroy(&monotonic);
     CHECK(pthread_create(&r->thread, NULL, run, r) == 0);
     return r;
 }

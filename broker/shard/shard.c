@@ -91,6 +91,7 @@ static const struct shard_calls calls = {.now = now,
                                          .give_up = give_up,
                                          .timer = set_timer,
                                          .read = reader_give,
+                                         .long_step = reader_stand_in,
                                          .crashes = crashes,
                                          .forget_crashes = forget_crashes};
 
@@ -98,9 +99,16 @@ static const struct shard_calls calls = {.now = now,
 
 static void on_turn(void *ctx, struct loop *loop) {
     struct shard_process *p = ctx;
-    (void)loop;
     child_beat(p->child);
     shard_turn(&p->shard);
+    if (p->resting && !shard_idle(&p->shard)) {
+        p->resting = false;
+        loop_timer_start(loop, &p->tick_timer, loop_now(loop) + SHARD_CONFIRM_US);
+    }
+    if (p->stand_in_left) {
+        p->stand_in_left = 0;
+        child_beat(p->child);
+    }
 }
 
 /* ---- periodic work ---- */
@@ -123,46 +131,41 @@ static void on_beat(struct loop_timer *timer) {
     loop_timer_start(p->loop, timer, loop_now(p->loop) + child_beat_interval(p->child));
 }
 
-static void on_confirm(struct loop_timer *timer) {
-    struct shard_process *p = PROCESS_OF(timer, confirm_timer);
-    peers_confirm(&p->shard);
-    loop_timer_start(p->loop, timer, loop_now(p->loop) + SHARD_CONFIRM_US);
-}
-
-static void on_load(struct loop_timer *timer) {
-    struct shard_process *p = PROCESS_OF(timer, load_timer);
-    shard_send_loads(&p->shard);
-    if (!p->settled && shard_caught_up(&p->shard)) {
+/* One timer does all of it, so that the process wakes up rarely. */
+static void on_tick(struct loop_timer *timer) {
+    struct shard_process *p = PROCESS_OF(timer, tick_timer);
+    struct shard *s = &p->shard;
+    usec_t now = loop_now(p->loop);
+    peers_confirm(s);
+    progress_check(s);
+    budget_relieve(s);
+    shard_send_loads(s);
+    if (!p->settled && shard_caught_up(s)) {
         p->settled = true;
         child_settled(p->child);
     }
-    loop_timer_start(p->loop, timer, loop_now(p->loop) + SHARD_LOAD_US);
-}
-
-static void on_reclaim(struct loop_timer *timer) {
-    struct shard_process *p = PROCESS_OF(timer, reclaim_timer);
-    rlogs_reclaim(&p->shard.logs);
-    disk_statistics(p);
-    loop_timer_start(p->loop, timer, loop_now(p->loop) + SHARD_RECLAIM_US);
+    if (p->resting)
+        journal_measure(s->journal);
+    if (now >= p->reclaim_at) {
+        p->reclaim_at = now + SHARD_RECLAIM_US;
+        p->resting = !rlogs_reclaim(&s->logs) && p->settled && shard_idle(s);
+        disk_statistics(p);
+    }
+    loop_timer_start(p->loop, timer, now + (p->resting ? PROCESS_REST_US : SHARD_CONFIRM_US));
 }
 
 static void start_timers(struct shard_process *p) {
     usec_t now = loop_now(p->loop);
     p->beat_timer.fire = on_beat;
-    p->confirm_timer.fire = on_confirm;
-    p->load_timer.fire = on_load;
-    p->reclaim_timer.fire = on_reclaim;
+    p->tick_timer.fire = on_tick;
     loop_timer_start(p->loop, &p->beat_timer, now);
-    loop_timer_start(p->loop, &p->confirm_timer, now + SHARD_CONFIRM_US);
-    loop_timer_start(p->loop, &p->load_timer, now + SHARD_LOAD_US);
-    loop_timer_start(p->loop, &p->reclaim_timer, now + SHARD_RECLAIM_US);
+    loop_timer_start(p->loop, &p->tick_timer, now + SHARD_CONFIRM_US);
 }
 
 static void stop_timers(struct shard_process *p) {
     loop_timer_stop(p->loop, &p->beat_timer);
-    loop_timer_stop(p->loop, &p->confirm_timer);
-    loop_timer_stop(p->loop, &p->load_timer);
-    loop_timer_stop(p->loop, &p->reclaim_timer);
+    loop_timer_stop(p->loop, &p->tick_timer);
+    p->resting = false;
     loop_timer_stop(p->loop, &p->stop_timer);
     loop_timer_stop(p->loop, &p->turn_timer);
     for (struct hosted_partition *h = p->shard.partitions; h; h = h->hh.next)
@@ -231,6 +234,7 @@ struct shard_process *shard_process_open(struct child *child, int *exit_code) {
     p->shard.failure_timeout = p->config->timeout;
     p->shard.crashes_max = CHILD_CRASHES_QUARANTINE;
     p->shard.next_request = 1;
+    budget_set(&p->shard.budget, p->config->memory_bytes_max, p->config->shards);
     if (security_load(&p->security, p->config, "cluster", child_keys(child), &detail) != ERR_OK ||
         !disk_open(p, &detail) || !links_open(p, &detail)) {
         log_error("shard cannot start: %s", detail.text);
@@ -255,8 +259,6 @@ void shard_process_close(struct shard_process *p) {
     peer_links_free(p);
     security_close(&p->security);
     disk_close(p);
-    for (struct hosted_partition *h = p->shard.partitions; h; h = h->hh.next)
-        free(h->user);
     shard_free(&p->shard);
     free(p);
 }

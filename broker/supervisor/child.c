@@ -164,6 +164,7 @@ struct child *child_open(const char *role, unsigned index) {
         descriptors.rlim_cur = descriptors.rlim_max;
         setrlimit(RLIMIT_NOFILE, &descriptors);
     }
+    c->config.descriptors_max = (uint64_t)sysconf(_SC_OPEN_MAX);
     return c;
 }
 

@@ -44,8 +44,10 @@ static enum err read_file(const char *path, bool secret, char **text, size_t *si
                        errno == ENOENT ? " ('mailroom certificate renew' writes all files)" : "");
     if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode))
         e = err_set(detail, ERR_INVALID, "%.200s is not a file", path);
-    else if (secret && (st.st_mode & 077))
+    else if (secret && (st.st_mode & LOGIN_FORBIDDEN_MODE))
         e = err_set(detail, ERR_INVALID, "others can read the key %.90s: run 'chmod 600 %.90s'", path, path);
+    else if (secret && st.st_size == 0)
+        e = err_set(detail, ERR_INVALID, "the key %.200s is empty", path);
     else if (st.st_size > KEYS_FILE_BYTES_MAX)
         e = err_set(detail, ERR_INVALID, "%.150s has %lld bytes, expected at most %d", path,
                     (long long)st.st_size, KEYS_FILE_BYTES_MAX);
@@ -88,10 +90,9 @@ static enum err read_set(const struct config *c, const char *name, int *out, str
     snprintf(paths[KEYS_AUTHORITIES], KEYS_PATH_BYTES, "%s/ca.crt", c->tls_folder);
     snprintf(paths[KEYS_CERTIFICATE], KEYS_PATH_BYTES, "%s/%s.crt", c->tls_folder, name);
     snprintf(paths[KEYS_KEY], KEYS_PATH_BYTES, "%s/%s.key", c->tls_folder, name);
-    if (strcmp(name, "cluster") != 0) { /* amqp shows the same certificate as the gateway */
-        snprintf(paths[KEYS_CLIENTS_CERTIFICATE], KEYS_PATH_BYTES, "%s", c->tls_certificate);
+    snprintf(paths[KEYS_CLIENTS_CERTIFICATE], KEYS_PATH_BYTES, "%s", c->tls_certificate);
+    if (strcmp(name, "cluster") != 0)
         snprintf(paths[KEYS_CLIENTS_KEY], KEYS_PATH_BYTES, "%s", c->tls_key);
-    }
     if (strcmp(name, "admin") == 0)
         snprintf(paths[KEYS_NODE_SECRET], KEYS_PATH_BYTES, "%s/gateway.key", c->tls_folder);
     else

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * The files of tls.folder. The supervisor reads them and passes each child those of its role in a
- * sealed memfd. It does not parse them (wire/security.h does).
+ * sealed memfd. It does not parse them (peering/security.h does).
  *
  *   ca.crt                    the authorities that must have signed certificates
  *   cluster.crt, cluster.key  certificate and private key of controller and shards
@@ -9,7 +9,7 @@
  *   admin.crt, admin.key      the same for the admin process
  *   administrators            users that may do everything on this node (base/login.h)
  *
- * With tls.clients, the gateway shows another certificate to clients.
+ * With tls.clients, gateway, amqp and admin show another certificate to clients.
  *
  * The admin process logs in to its gateway with a secret. It is derived from the gateway's key, which
  * the admin process does not get.

@@ -1,4 +1,6 @@
 # child.h is what role folders use; the rest is the supervisor's own
+# Sanitizers call sysconf before instrumented code may run.
+nng_threads = get_option('b_sanitize') == 'none' and not get_option('fuzz') ? ['nng_threads.c'] : []
 supervisor = declare_dependency(
   link_with: static_library('supervisor',
     'board.c',
@@ -20,5 +22,6 @@ supervisor = declare_dependency(
     'supervisor.c',
     'tree.c',
     'upgrade.c',
+    nng_threads,
     include_directories: root, dependencies: [base, config, login]),
   include_directories: root, dependencies: [base, config, login])

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/level.h"
+#include "config/machine.h"
 #include "supervisor/child.h"
 
 enum {
@@ -84,7 +85,8 @@ static enum err take_lock(const char *data, int *lock, struct err_detail *detail
         poll(NULL, 0, NODE_LOCK_RETRY_MS);
     }
     int n = snprintf(text, sizeof text, "%d\n", getpid());
-    if (ftruncate(fd, 0) != 0 || pwrite(fd, text, (size_t)n, 0) != n) {
+    bool written = pwrite(fd, text, (size_t)n, 0) == n && ftruncate(fd, n) == 0;
+    if (!written && errno != ENOSPC && errno != EDQUOT) { /* the lock holds without the number */
         enum err e = FAILED(detail, "cannot write", path);
         close(fd);
         return e;
@@ -143,8 +145,7 @@ static enum err choose_shards(struct config *config, bool *fresh, struct err_det
     if (fd < 0 && !*fresh)
         return FAILED(detail, "cannot read", path);
     if (*fresh && !config->shards) { /* auto */
-        long cores = sysconf(_SC_NPROCESSORS_ONLN);
-        config->shards = cores < 1 ? 1 : (unsigned)cores;
+        config->shards = machine_share("").cores;
         if (config->shards > CONFIG_SHARDS_AUTO_MAX)
             config->shards = CONFIG_SHARDS_AUTO_MAX;
     }
@@ -234,6 +235,12 @@ unsigned node_level(const struct config *config) {
 
 /* ---- opening ---- */
 
+static bool has_file(const struct config *config, const char *name) {
+    char path[CONFIG_PATH_BYTES_MAX + 16];
+    snprintf(path, sizeof path, "%s/%s", config->data, name);
+    return access(path, F_OK) == 0;
+}
+
 enum err node_check(struct config *config, struct err_detail *detail) {
     bool fresh;
     enum err e = check_makeable(config->data, detail);
@@ -243,7 +250,15 @@ enum err node_check(struct config *config, struct err_detail *detail) {
         e = check_owner_file(config, detail);
     if (!e)
         e = node_check_level(config, detail);
-    return e ? e : choose_shards(config, &fresh, detail);
+    if (!e)
+        e = choose_shards(config, &fresh, detail);
+    if (!e && !fresh && !has_file(config, "owner") && !has_file(config, "level"))
+        e = err_set(
+            detail, ERR_INVALID,
+            "data folder %.120s is from a build before release 0.1.0, which this one cannot continue: "
+            "start the node with an empty one",
+            config->data);
+    return e;
 }
 
 enum err node_open(struct config *config, int *lock, struct err_detail *detail) {

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "config/address.h"
 
 enum { PORTS_RETRY_MS = 50, TCP_STATE_LISTEN = 10 /* in /proc/net/tcp */ };
 
@@ -126,20 +127,58 @@ static enum err wait_child(const struct config *config, const char *role, unsign
     return wait_port(cluster, cluster->port + 1 + index, setting, left_ms, detail);
 }
 
+/* Of a name's addresses, take one that this host has, and a loopback address only if there is no other. */
 static void look_up(struct config_address *address) {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE}, *found;
-    if (getaddrinfo(address->host, NULL, &hints, &found) != 0)
+    char host[sizeof address->host] = "";
+    int best = -1;
+    if (!address->host[0] || getaddrinfo(address->host, NULL, &hints, &found) != 0)
         return; /* ports_wait_child reports it */
-    getnameinfo(found->ai_addr, found->ai_addrlen, address->host, sizeof address->host, NULL, 0,
-                NI_NUMERICHOST);
+    for (const struct addrinfo *a = found; a; a = a->ai_next) {
+        if (getnameinfo(a->ai_addr, a->ai_addrlen, host, sizeof host, NULL, 0, NI_NUMERICHOST) != 0)
+            continue;
+        /* 127.0.0.1 before ::1, which nng cannot dial on a host with only IPv4 */
+        int rank = try_port(host, 0) != 0       ? 0
+                   : !address_is_loopback(host) ? 3
+                                                : 1 + (a->ai_family == AF_INET);
+        if (rank > best) {
+            best = rank;
+            memcpy(address->host, host, sizeof host);
+        }
+    }
     freeaddrinfo(found);
 }
 
+#define LISTENERS(config)                                                                                    \
+    { &(config)->listen_client, &(config)->listen_cluster, &(config)->listen_admin, &(config)->listen_amqp }
+enum { LISTENERS_COUNT = 4 };
+
+/* Each name once, because a lookup can take many seconds. */
 void ports_look_up(struct config *config) {
-    look_up(&config->listen_client);
-    look_up(&config->listen_cluster);
-    look_up(&config->listen_admin);
-    look_up(&config->listen_amqp);
+    const struct config before = *config;
+    const struct config_address *named[] = LISTENERS(&before);
+    struct config_address *all[] = LISTENERS(config);
+    for (size_t i = 0; i < LISTENERS_COUNT; i++) {
+        size_t same = 0;
+        while (strcmp(named[same]->host, named[i]->host) != 0)
+            same++;
+        if (same < i)
+            memcpy(all[i]->host, all[same]->host, sizeof all[i]->host);
+        else
+            look_up(all[i]);
+    }
+}
+
+static void log_names(const struct config *config, const struct config *numeric) {
+    static const char *const keys[] = {"client", "cluster", "admin", "amqp"};
+    const struct config_address *named[] = LISTENERS(config), *bound[] = LISTENERS(numeric);
+    for (size_t i = 0; i < LISTENERS_COUNT; i++)
+        if (address_is_loopback(bound[i]->host) && !address_is_loopback(named[i]->host))
+            log_warn("listen.%s: %s is the loopback address %s here (see /etc/hosts), so other hosts cannot "
+                     "connect; listen on 0.0.0.0 and put the name into 'advertise'",
+                     keys[i], named[i]->host, bound[i]->host);
+        else if (strcmp(named[i]->host, bound[i]->host) != 0)
+            log_info("listen.%s: %s has the address %s", keys[i], named[i]->host, bound[i]->host);
 }
 
 void ports_drop_amqp(struct config *config) {
@@ -159,7 +198,10 @@ enum err ports_wait_child(const struct config *config, const char *role, unsigne
     return wait_child(config, role, index, &left_ms, detail);
 }
 
-enum err ports_wait(const struct config *config, struct err_detail *detail) {
+enum err ports_wait(const struct config *named, struct err_detail *detail) {
+    struct config numeric = *named, *config = &numeric;
+    ports_look_up(config);
+    log_names(named, config);
     int left_ms = PORTS_WAIT_MS;
     enum err e = wait_child(config, "gateway", 0, &left_ms, detail);
     if (!e)

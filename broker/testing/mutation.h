@@ -47,6 +47,10 @@
     X(leavers_drop_early, "old replicas keep their data until the new set is active: the new set is not complete yet") \
     X(voters_without_majority, "new voters are chosen so that a majority is alive: the metadata can never be changed again") \
     /* delivery */ \
+    X(set_back_ignored, "a disk that was set back counts")                                                   \
+    X(long_lease_not_waited, "a seal does not wait for an extended lease")                                   \
+    X(stuck_not_reported, "a leader without progress does not report it")                                    \
+    X(memory_not_limited, "shards ignore limits.memory")                                                     \
     X(lease_not_waited, "a new leader waits until the old one's lease has ended: two consumers have the same message") \
     X(lease_unconfirmed, "a leader delivers only while a majority confirms it: an isolated leader continues to deliver") \
     X(fences_ignored, "a replica with a newer promise does not confirm the old leader: an isolated leader continues to deliver") \
@@ -74,6 +78,16 @@
     X(producers_not_in_checkpoint, "checkpoints contain the producers' sequences: a retried message is stored twice") \
     X(marks_not_in_checkpoint, "checkpoints contain delivery numbers: outdated tokens are accepted again") \
     X(settled_not_in_checkpoint, "checkpoints contain what is settled: acked messages are delivered again") \
+    /* job queues */ \
+    X(promoted_early, "a scheduled message gets its offset when it is due: it is delivered early") \
+    X(taken_not_in_checkpoint, "checkpoints say which scheduled messages were moved: they are stored twice") \
+    X(expired_delivered, "no delivery starts after a message has expired: consumers get outdated messages") \
+    X(priority_ignored, "the highest priority is delivered first: urgent messages wait") \
+    X(ids_in_flight_ignored, "an id counts from its proposal on: a repeated publish is stored twice") \
+    X(ids_not_in_checkpoint, "checkpoints contain the ids: a repeated publish is stored twice") \
+    X(done_after_one_target, "a dead letter ends when all its targets have stored it: the others never get it") \
+    X(owner_ignored, "a temporary mailbox stays while its owner is attached: it is deleted while in use") \
+    X(memory_ignored, "publishes are refused at the memory limit: a node grows without bound") \
     /* damage */ \
     X(damaged_counts, "a damaged replica promises nothing and counts toward no majority: messages with a receipt are lost") \
     X(damage_unmarked, "damage is remembered after a restart: an incomplete log looks complete and leads") \

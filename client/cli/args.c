@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-#include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/settings.h"
 #include "base/units.h"
@@ -17,13 +15,14 @@ int args_wrong(const struct cli *cli, const char *name, const char *format, ...)
     va_start(list, format);
     vsnprintf(text, sizeof text, format, list);
     va_end(list);
-    fprintf(stderr, "mailroom%s%s: %s: %s", space, command, name, text);
+    print_line(stderr, "mailroom%s%s: %s: %s", space, command, name, text);
     if (cli->json) {
         char all[600];
         snprintf(all, sizeof all, "%.60s: %.512s", name, text);
-        json_print(json_pack("{s:{s:s, s:s, s:b}}", "error", "code", "USAGE", "text", all, "retryable", 0));
+        json_print(json_pack("{s:{s:s, s:o, s:b}}", "error", "code", "USAGE", "text", json_name(all),
+                             "retryable", 0));
     }
-    fprintf(stderr, "\nTry 'mailroom %s%s--help'.\n", command, space);
+    fprintf(stderr, "Try 'mailroom %s%s--help'.\n", command, space);
     return EXIT_USAGE;
 }
 
@@ -35,22 +34,27 @@ int args_name(const struct cli *cli, const char *what, const char *name) {
                       name, NAME_BYTES_MAX);
 }
 
-bool number_parse(const char *text, uint64_t *out) {
-    char *end;
-    errno = 0;
-    uint64_t n = strtoull(text, &end, 10);
-    if (text[0] < '0' || text[0] > '9' || *end || errno)
-        return false;
-    *out = n;
+int64_t time_parse(const char *text) {
+    usec_t t;
+    return instant_parse(text, &t) ? t / USEC_S : -1;
+}
+
+bool moment_parse(const char *text, int64_t *us) {
+    usec_t ago = 0, now = wall_us();
+    if (!choice_equal(text, "now") && !duration_parse(text, &ago))
+        return instant_parse(text, us);
+    *us = ago < now ? now - ago : 0;
     return true;
 }
 
-int64_t time_parse(const char *text) {
-    struct tm tm = {0};
-    const char *rest = strptime(text, "%Y-%m-%d", &tm);
-    if (rest && *rest)
-        rest = strptime(rest, "T%H:%M:%S", &tm);
-    return rest && (!*rest || strcmp(rest, "Z") == 0) ? timegm(&tm) : -1;
+/* Splits the argument in place. */
+static bool parse_header(struct headers_arg *headers, const char *value) {
+    char *equals = (char *)strchr(value, '=');
+    if (!equals || equals == value || headers->count == MR_HEADERS_MAX)
+        return false;
+    *equals = 0;
+    headers->items[headers->count++] = (mr_header){value, equals + 1, strlen(equals + 1)};
+    return true;
 }
 
 static bool parse_value(const struct arg *a, const char *value) {
@@ -69,12 +73,17 @@ static bool parse_value(const struct arg *a, const char *value) {
     case ARG_DURATION:
         if (!duration_parse(value, &span))
             return false;
-        *(int64_t *)a->out = span / USEC_MS;
+        *(int64_t *)a->out = duration_ms(span);
         return true;
     case ARG_SIZE:
         return size_parse(value, a->out);
-    case ARG_WORD:
-        word = a->word(value);
+    case ARG_NAME:
+        *(const char **)a->out = value;
+        return name_valid(value);
+    case ARG_HEADER:
+        return parse_header(a->out, value);
+    case ARG_CHOICE:
+        word = choice_parse(value, a->words);
         if (word < 0)
             return false;
         *(int *)a->out = word;
@@ -91,9 +100,13 @@ static const char *expectation(const struct arg *a) {
     case ARG_NUMBER:
         return a->min ? "a number from 1 on" : "a number";
     case ARG_DURATION:
-        return "a number with ms, s, m, h or d, like 30s";
+        return DURATION_EXPECTED;
     case ARG_SIZE:
-        return "a number of bytes or one with KiB, MiB or GiB, like 64MiB";
+        return SIZE_EXPECTED;
+    case ARG_NAME:
+        return "a name of 1 to 128 characters from A-Z a-z 0-9 . _ -";
+    case ARG_HEADER:
+        return "K=V, at most 64 times";
     default:
         return "a value";
     }

@@ -445,8 +445,7 @@ static int run(struct cli *cli, char **argv) {
         code = args_count(cli, &p, 2, 2, "publish|consume|both NAME");
     if (code == EXIT_DONE)
         code = bench_check(&b, &p);
-    if (code == EXIT_DONE)
-        code = settings_args_apply(cli, &s);
+    settings_args_apply(&s);
     if (code == EXIT_DONE)
         code = cli_client(cli, 0);
     if (code == EXIT_DONE)

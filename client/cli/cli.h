@@ -15,8 +15,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/settings.h"
 #include "client/include/mailroom.h"
 #include "client/json/json.h"
+#include "client/json/printable.h"
 
 enum { EXIT_DONE = 0, EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_NO_ANSWER = 3 };
 
@@ -50,7 +52,15 @@ extern const struct command command_mailbox_create, command_mailbox_update, comm
     command_top, command_explain, command_events, command_node_deaths, command_node_reload,
     command_node_upgrade, command_mailbox_release, command_bench, command_user_create, command_user_list,
     command_user_show, command_user_update, command_user_delete, command_user_key_add,
-    command_user_key_remove;
+    command_user_key_remove, command_mailbox_peek, command_mailbox_redrive, command_mailbox_export,
+    command_mailbox_import, command_subscription_pause, command_subscription_resume, command_exchange_create,
+    command_exchange_bind, command_exchange_unbind, command_exchange_list, command_exchange_delete,
+    command_request, command_balance_pause, command_balance_resume, command_connection_list,
+    command_connection_close, command_definitions_export, command_definitions_apply, command_completion;
+
+extern const struct command *const commands[]; /* ends with NULL */
+/* The command that argv starts with, and how many words its name has; NULL: none. */
+const struct command *command_find(char **argv, size_t *words);
 
 /* ---- arguments (args.c) ---- */
 
@@ -61,7 +71,9 @@ enum arg_kind {
     ARG_NUMBER,   /* uint64_t, between min and max */
     ARG_DURATION, /* int64_t, milliseconds */
     ARG_SIZE,     /* uint64_t, bytes */
-    ARG_WORD,     /* int, by `word` */
+    ARG_CHOICE,   /* int, the index in `words` */
+    ARG_NAME,     /* const char *, a valid name */
+    ARG_HEADER,   /* struct headers_arg, may be repeated */
     ARG_CUSTOM    /* by `parse_custom`, may be repeated */
 };
 
@@ -72,8 +84,13 @@ struct arg {
     bool *given;                                        /* may be NULL */
     const char *expected;                               /* for the error message: "1 to 1024" */
     uint64_t min, max;                                  /* ARG_NUMBER; max 0: no limit */
-    int (*word)(const char *text);                      /* returns -1 for an unknown word */
+    const char *const *words;                           /* ends with NULL */
     bool (*parse_custom)(void *out, const char *value); /* false: invalid */
+};
+
+struct headers_arg {
+    mr_header items[MR_HEADERS_MAX];
+    size_t count;
 };
 
 struct positionals {
@@ -96,10 +113,17 @@ int args_names(struct cli *cli, const struct arg *args, char **argv, struct posi
 /* Print "mailroom COMMAND: name: <format>"; returns EXIT_USAGE. */
 int args_wrong(const struct cli *cli, const char *name, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* A decimal number without sign or unit. False: it is none; *out has not changed. */
-bool number_parse(const char *text, uint64_t *out);
+/* Microseconds since 1970 for a time, "now", or a duration, which means that long ago. */
+bool moment_parse(const char *text, int64_t *us);
 /* Seconds since 1970 for a time in UTC: "2026-01-31" or "2026-01-31T12:00:00Z". -1: invalid. */
 int64_t time_parse(const char *text);
+/* Where a subscription starts (subscription.c). */
+struct from_arg {
+    int from; /* MR_FROM_* */
+    uint64_t value;
+};
+bool from_parse(void *from_arg, const char *value);
+#define FROM_EXPECTED "new, first, an offset, a duration or " INSTANT_EXPECTED
 /* Check the name of a mailbox, subscription, node or user. */
 int args_name(const struct cli *cli, const char *what, const char *name);
 
@@ -125,8 +149,13 @@ int cli_operation(struct cli *cli, const char *node, uint64_t operation);
 /* ---- output (output.c) ---- */
 
 int64_t now_ms(void); /* CLOCK_BOOTTIME */
+int64_t wall_us(void); /* since 1970 */
 /* The time since then, like "25s"; since_us: microseconds since 1970. */
 const char *age_text(int64_t since_us, char out[32]);
+
+/* "load 120, disk 3.5 GiB free, memory 20 of 1024 MiB"; "": not known (cluster.c). */
+enum { NODE_USAGE_BYTES = 160 };
+const char *node_usage_text(const mr_node_info *n, char out[NODE_USAGE_BYTES]);
 
 /* Open cli->client; returns an exit code. If it is not connected after a second, a notice is printed
  * to standard error. */
@@ -141,12 +170,25 @@ int cli_call(struct cli *cli, char **argv,
 /* Another client with the same options. */
 int cli_open(struct cli *cli, size_t buffer_bytes, mr_client **client);
 void cli_close(struct cli *cli);
+/* The credentials file; NULL: none. */
+const char *cli_credentials(const struct cli *cli);
 bool cli_connected(const struct cli *cli);
 /* Print the error to standard error, with --json as JSON. Returns the exit code. */
 int cli_fail(const struct cli *cli, const mr_error *error);
 /* The same for an error of the command itself. */
 int cli_failed(const struct cli *cli, int code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+void cli_warn(const struct cli *cli, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* The largest message that the cluster accepts; if it cannot be reached, that any cluster accepts. */
+size_t cli_message_limit(const struct cli *cli);
+#define TOO_LARGE_FORMAT "message too large, the cluster accepts at most %zu bytes"
+/* Wait until every published message has its receipt or has failed. */
+void cli_await_receipts(const struct cli *cli);
+enum { RECEIPT_KNOWN_ID = 2 }; /* mr_receipt.duplicate */
+/* Print a body and a newline; escaped if standard output is a terminal. False: write error. */
+bool print_body(const void *body, size_t size);
+/* Write one line; takes ownership of value. False: write error. */
+bool json_write(FILE *to, json_t *value);
 int exit_code_of(int code);
 /* Print one line to standard output; takes ownership of value. EXIT_FAILED: it cannot be written. */
 int json_print(json_t *value);
@@ -157,19 +199,31 @@ int cli_flush(int code);
 
 /* Settings as options, shared by mailbox create, update and bench (settings.c). */
 struct settings_args {
-    mr_settings settings;
-    const char *dead_letter;
-    bool partitions, replicas, durability, route, dispatch, overflow, max_messages, max_bytes, ttl,
-        max_deliveries, dead_letter_given, ack_timeout, retain, no_default; /* which options were given */
-    uint64_t numbers[3]; /* partitions, replicas, max deliveries as parsed */
+    mr_settings settings; /* the result */
+    unsigned fields;      /* MR_UPDATE_* of the given options */
+    const char *fixed;    /* a given option that an update cannot change; NULL: none */
+    struct mailbox_settings parsed;
+    struct settings_option {
+        struct settings_args *all;
+        const struct setting *row;
+        bool given;
+        char expected[SETTING_EXPECTED_BYTES];
+    } options[SETTINGS_COUNT];
 };
-enum { SETTINGS_ARGS = 14 };
+enum { SETTINGS_ARGS = SETTINGS_COUNT };
 void settings_args_init(struct settings_args *s);
-/* Fill `out` with SETTINGS_ARGS rows. */
+/* Fill `out` with at most SETTINGS_ARGS rows. */
 void settings_args_table(struct settings_args *s, struct arg *out);
-/* Copy the parsed values to s->settings. EXIT_USAGE: invalid name. */
-int settings_args_apply(struct cli *cli, struct settings_args *s);
+/* After parsing: set s->settings, s->fields and s->fixed. */
+void settings_args_apply(struct settings_args *s);
 bool settings_args_any(const struct settings_args *s);
+/* One setting as people type it, and back. False: invalid, see setting_expected(). */
+bool setting_parse(const struct setting *row, const char *text, struct mailbox_settings *s);
+const char *setting_format(const struct setting *row, const struct mailbox_settings *s,
+                           char out[SETTING_EXPECTED_BYTES]);
+/* The same for a whole option, which may stand for two settings: "1s..5m". */
+bool option_parse(const struct setting *row, const char *text, struct mailbox_settings *s);
+const char *option_expected(const struct setting *row, char out[SETTING_EXPECTED_BYTES]);
 void print_settings(const mr_settings *s);
 
 #endif

@@ -19,11 +19,32 @@ static void waiting_text(const mr_cluster_info *c, char *out, size_t size) {
     }
 }
 
+static double gib(uint64_t bytes) {
+    return (double)bytes / GIB;
+}
+
+const char *node_usage_text(const mr_node_info *n, char out[NODE_USAGE_BYTES]) {
+    out[0] = 0;
+    if ((n->disk_free_bytes || n->disk_used_bytes) && strcmp(n->state, "dead") != 0)
+        snprintf(out, NODE_USAGE_BYTES,
+                 "load %" PRIu64 ", disk %.1f GiB free, memory %" PRIu64 " of %" PRIu64 " MiB", n->load,
+                 gib(n->disk_free_bytes), n->memory_bytes / MIB, n->memory_limit_bytes / MIB);
+    return out;
+}
+
+static void print_warnings(const mr_cluster_info *c) {
+    for (size_t i = 0; i < c->warnings_count; i++)
+        print_line(stdout, "warning: %s", c->warnings[i]->text);
+    if (c->balancing_paused)
+        printf("balancing is paused: see 'mailroom cluster balance resume'\n");
+}
+
 static int status_text(const mr_cluster_info *c) {
     if (c->waiting_count) {
         char waiting[1024];
         waiting_text(c, waiting, sizeof waiting);
         printf("cluster %s is not ready yet: %s\n", c->cluster, waiting);
+        print_warnings(c);
         return EXIT_DONE;
     }
     printf("cluster %s, controller %s\n", c->cluster, c->controller[0] ? c->controller : "none");
@@ -32,8 +53,11 @@ static int status_text(const mr_cluster_info *c) {
            c->partitions, c->without_leader, c->under_replicated, c->quarantined);
     for (size_t i = 0; i < c->nodes_count; i++) {
         const mr_node_info *n = c->nodes[i];
-        printf("%-12s %-9s %-21s leads %u, holds %u\n", n->name, n->state, n->address, n->leaders,
-               n->replicas);
+        printf("%-12s %-9s %-21s leads %u, holds %u%s%s\n", n->name, n->state, n->address, n->leaders,
+               n->replicas, n->zone[0] ? ", zone " : "", n->zone);
+        char usage[NODE_USAGE_BYTES];
+        if (*node_usage_text(n, usage))
+            printf("  %s, journals %.1f GiB\n", usage, gib(n->disk_used_bytes));
         for (size_t k = 0; k < n->processes_count; k++) {
             const mr_process_info *p = n->processes[k];
             printf("  %-12s pid %-8d %-10s restarts %u, %s\n", p->role, p->pid, p->state, p->restarts,
@@ -53,14 +77,23 @@ static int status_text(const mr_cluster_info *c) {
     }
     for (size_t i = 0; i < c->operations_count; i++)
         printf("operation %" PRIu64 ": %s\n", c->operations[i]->id, c->operations[i]->text);
+    print_warnings(c);
     return EXIT_DONE;
+}
+
+/* Its first start of a process is not over, so a port may still be closed. */
+static bool is_starting(const mr_node_info *n) {
+    for (size_t i = 0; i < n->processes_count && strcmp(n->state, "alive") == 0; i++)
+        if (!n->processes[i]->restarts && strstr(n->processes[i]->state, "starting"))
+            return true;
+    return false;
 }
 
 /* A new cluster needs some milliseconds to detect which of its nodes are alive. */
 static bool is_formed(const mr_cluster_info *c) {
     bool formed = !c->waiting_count && c->nodes_count && c->controller[0];
     for (size_t i = 0; i < c->nodes_count; i++)
-        formed = formed && strcmp(c->nodes[i]->state, "suspect") != 0;
+        formed = formed && strcmp(c->nodes[i]->state, "suspect") != 0 && !is_starting(c->nodes[i]);
     return formed;
 }
 
@@ -71,7 +104,7 @@ static int cluster_status(struct cli *cli, bool wait, const mr_cluster_info **in
     while ((code = mr_cluster_status(cli->client, left, info, error)) == MR_OK && wait && !is_formed(*info)) {
         left = end - now_ms();
         if (left <= 0) {
-            char waiting[MR_ERROR_TEXT_BYTES - 64] = "waiting for a controller";
+            char waiting[MR_ERROR_TEXT_BYTES - 64] = "waiting for a controller, or for a node to start";
             if ((*info)->waiting_count)
                 waiting_text(*info, waiting, sizeof waiting);
             *error = (mr_error){.code = code = MR_ETIMEOUT, .advice = MR_RETRYABLE};
@@ -101,9 +134,27 @@ static int status(struct cli *cli, char **argv) {
     return code;
 }
 
+static int balance(struct cli *cli, char **argv) {
+    bool paused = cli->command == &command_balance_pause;
+    struct positionals p;
+    mr_error error;
+    int code = cli_begin(cli, NULL, argv, &p, "");
+    if (code != EXIT_DONE)
+        return code;
+    if (mr_cluster_balancing_pause(cli->client, paused, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
+        return cli_fail(cli, &error);
+    return cli_done(cli, "balancing", paused ? "paused" : "resumed");
+}
+
+const struct command command_balance_pause = {
+    "cluster balance pause", "",
+    "stop moving leaders and replicas for balance\nFailovers, repairs and drains go on.\n", balance};
+const struct command command_balance_resume = {"cluster balance resume", "", "balance the cluster again\n",
+                                               balance};
+
 const struct command command_cluster_status = {
     "cluster status", "[--wait]",
     "show the nodes, their processes and the partitions\n"
     "While a cluster forms, shows which nodes are missing.\n"
-    "  --wait  wait until the cluster has formed, for at most --timeout\n",
+    "  --wait  wait until the cluster has formed and its processes have started, for at most --timeout\n",
     status};

@@ -20,6 +20,7 @@
 #include "base/units.h"
 #include "base/xalloc.h"
 #include "client/cli/cli.h"
+#include "client/cli/exec.h"
 
 enum {
     CONSUME_ROUND = 256,
@@ -39,7 +40,8 @@ struct consume {
     const char *mailbox, *subscription;
     uint64_t count;
     int64_t wait_ms;
-    bool wait_given, no_ack, peek;
+    bool wait_given, no_ack, peek, scheduled;
+    struct exec exec;
     uint64_t credit;
     int format;
     mr_consumer *consumer;
@@ -55,9 +57,7 @@ struct consume {
     bool interrupted, closed_pipe;
 };
 
-static int parse_format(const char *word) {
-    return strcmp(word, "raw") == 0 ? FORMAT_RAW : strcmp(word, "json") == 0 ? FORMAT_JSON : -1;
-}
+static const char *const formats[] = {"raw", "json", NULL};
 
 /* --- a round ---------------------------------------------------------------- */
 
@@ -144,7 +144,7 @@ static bool round_run(struct consume *c) {
         if (c->format == FORMAT_JSON)
             written = json_print(json_message(m)) == EXIT_DONE;
         else
-            written = fwrite(body, 1, size, stdout) == size && putchar('\n') != EOF;
+            written = print_body(body, size);
         bytes += size;
     }
     if (code == MR_ETIMEOUT)
@@ -228,12 +228,36 @@ static int outcome(struct consume *c) {
     return late ? EXIT_NO_ANSWER : EXIT_FAILED;
 }
 
+/* A third of the mailbox's ack-timeout, so that one late extension loses no lease. */
+static int64_t extend_interval(const struct consume *c) {
+    const mr_mailbox_info *m;
+    if (mr_mailbox_show(c->cli->client, c->mailbox, CLI_CLOSE_MS, &m, NULL) != MR_OK)
+        return CONSUME_EXTEND_MS / 5;
+    int64_t ms = m->settings->ack_timeout_ms / 3 + 1;
+    mr_info_free(m);
+    return ms < CONSUME_EXTEND_MS ? ms : CONSUME_EXTEND_MS;
+}
+
+static void execute(struct consume *c) {
+    struct exec *e = &c->exec;
+    e->consumer = c->consumer;
+    e->count = c->count;
+    e->wait_ms = c->wait_given ? c->wait_ms : -1;
+    e->signals = c->signals;
+    exec_run(e);
+    c->printed = e->started;
+    c->interrupted = e->interrupted;
+    c->error = e->error;
+}
+
 static int consume(struct consume *c) {
     mr_consumer_options o = {
         .struct_size = sizeof o, .subscription = c->subscription, .credit = (uint32_t)c->credit};
     int code = cli_client(c->cli, 0);
     if (code != EXIT_DONE)
         return code;
+    if (c->exec.command)
+        c->exec.extend_ms = extend_interval(c);
     if (mr_consumer_open(c->cli->client, c->mailbox, &o, MR_TIMEOUT_DEFAULT, &c->consumer, &c->error) !=
         MR_OK)
         return cli_fail(c->cli, &c->error);
@@ -242,7 +266,9 @@ static int consume(struct consume *c) {
     CHECK(stdout);
     c->cli->endless = true;
     c->last_ms = now_ms();
-    while (round_run(c) && wait_more(c)) {
+    if (c->exec.command)
+        execute(c);
+    while (!c->exec.command && round_run(c) && wait_more(c)) {
     }
     /* After an interrupt, wait for the last settlements only if there is a connection. A second interrupt
      * ends the process. */
@@ -268,15 +294,17 @@ static int peek(struct consume *c) {
     int code = cli_client(c->cli, 0);
     if (code != EXIT_DONE)
         return code;
-    if (mr_mailbox_peek(c->cli->client, c->mailbox, c->subscription,
-                        c->count ? (uint32_t)c->count : CONSUME_LOOK_DEFAULT, CONSUME_PEEK_BYTES,
-                        MR_TIMEOUT_DEFAULT, &list, &c->error) != MR_OK)
+    uint32_t count = c->count ? (uint32_t)c->count : CONSUME_LOOK_DEFAULT;
+    if ((c->scheduled ? mr_mailbox_peek_scheduled(c->cli->client, c->mailbox, count, CONSUME_PEEK_BYTES,
+                                                  MR_TIMEOUT_DEFAULT, &list, &c->error)
+                      : mr_mailbox_peek(c->cli->client, c->mailbox, c->subscription, count,
+                                        CONSUME_PEEK_BYTES, MR_TIMEOUT_DEFAULT, &list, &c->error)) != MR_OK)
         return cli_fail(c->cli, &c->error);
     for (size_t i = 0; code == EXIT_DONE && i < list->count; i++) {
         const mr_peeked *m = list->messages[i];
         if (c->format == FORMAT_JSON)
             code = json_print(json_peeked(c->mailbox, m));
-        else if (fwrite(m->payload, 1, m->payload_shown, stdout) != m->payload_shown || putchar('\n') == EOF)
+        else if (!print_body(m->payload, m->payload_shown))
             code = EXIT_FAILED;
     }
     mr_info_free(list);
@@ -298,16 +326,19 @@ static void fit_credit(struct consume *c, bool given) {
 
 static int run(struct cli *cli, char **argv) {
     static struct consume c;
-    bool credit_given = false, format_given = false;
-    c = (struct consume){.cli = cli};
+    bool credit_given = false, format_given = false, jobs_given = false;
+    c = (struct consume){.cli = cli, .exec = {.cli = cli, .jobs = 1}};
     const struct arg args[] = {
         {"--subscription", ARG_TEXT, &c.subscription, .expected = "the name of a subscription"},
         {"--count", ARG_NUMBER, &c.count, .min = 1},
         {"--wait", ARG_DURATION, &c.wait_ms, &c.wait_given},
         {"--credit", ARG_NUMBER, &c.credit, &credit_given, "1 to 1000000", 1, CONSUME_CREDIT_MAX},
-        {"--format", ARG_WORD, &c.format, &format_given, "raw or json", .word = parse_format},
+        {"--format", ARG_CHOICE, &c.format, &format_given, "raw or json", .words = formats},
         {"--no-ack", ARG_FLAG, &c.no_ack},
         {"--peek", ARG_FLAG, &c.peek},
+        {"--exec", ARG_TEXT, &c.exec.command, .expected = "a shell command"},
+        {"--jobs", ARG_NUMBER, &c.exec.jobs, &jobs_given, "1 to 1024", 1, EXEC_JOBS_MAX},
+        {"--reply", ARG_FLAG, &c.exec.reply},
         {.kind = ARG_END}};
     static struct positionals p;
     int code = args_names(cli, args, argv, &p, "NAME");
@@ -322,17 +353,56 @@ static int run(struct cli *cli, char **argv) {
         return args_wrong(cli, "--peek",
                           "goes with --subscription, --format and a --count of at most %d only",
                           CONSUME_PEEK_MAX);
-    fit_credit(&c, credit_given);
+    if (!c.exec.command && (jobs_given || c.exec.reply))
+        return args_wrong(cli, jobs_given ? "--jobs" : "--reply", "needs --exec");
+    if (c.exec.command && (c.peek || c.no_ack || credit_given || format_given))
+        return args_wrong(cli, "--exec", "cannot be combined with --peek, --no-ack, --credit or --format");
+    if (c.exec.command && !c.exec.command[strspn(c.exec.command, " \t\r\n")])
+        return args_wrong(cli, "--exec", "the command is empty, and would acknowledge every message");
+    if (c.exec.command)
+        c.credit = c.exec.jobs;
+    fit_credit(&c, credit_given || c.exec.command);
     return c.peek ? peek(&c) : consume(&c);
 }
+
+static int run_peek(struct cli *cli, char **argv) {
+    struct consume c = {.cli = cli};
+    bool format_given = false;
+    const struct arg args[] = {
+        {"--subscription", ARG_NAME, &c.subscription},
+        {"--scheduled", ARG_FLAG, &c.scheduled},
+        {"--count", ARG_NUMBER, &c.count, NULL, "1 to 10000", 1, CONSUME_PEEK_MAX},
+        {"--format", ARG_CHOICE, &c.format, &format_given, "raw or json", .words = formats},
+        {.kind = ARG_END}};
+    struct positionals p;
+    int code = args_names(cli, args, argv, &p, "NAME");
+    if (code != EXIT_DONE)
+        return code;
+    if (c.scheduled && c.subscription)
+        return args_wrong(cli, "--scheduled", "cannot be combined with --subscription");
+    c.mailbox = p.items[0];
+    if (cli->json && !format_given)
+        c.format = FORMAT_JSON;
+    return peek(&c);
+}
+
+const struct command command_mailbox_peek = {
+    "mailbox peek", "NAME [--subscription S | --scheduled] [--count N] [--format raw|json]",
+    "show the first messages without consuming them\n"
+    "Includes those that a consumer holds. After 64 KiB, a message is cut.\n"
+    "  --subscription S  the unsettled messages of this subscription (default: default)\n"
+    "  --scheduled       the messages that were published with a delay; the next due first\n"
+    "  --count N         1 to 10000 (default 100)\n"
+    "  --format FORMAT   as for consume; json adds state and body_size\n",
+    run_peek};
 
 const struct command command_consume = {
     "consume",
     "NAME [--subscription S] [--count N] [--wait DUR] [--credit N] [--format raw|json] [--no-ack]\n"
-    "         [--peek]",
-    "print messages and acknowledge them\n"
-    "Messages that were not printed go back to the mailbox, also after Ctrl-C or when the reader\n"
-    "of a pipe ends.\n"
+    "         [--peek] [--exec CMD [--jobs N] [--reply]]",
+    "print messages, or run a command for each, and acknowledge them\n"
+    "Messages that were not printed go back to the mailbox, also after Ctrl-C. A message that was\n"
+    "written to a pipe is acknowledged even if the reader never processes it: use --exec for jobs.\n"
     "  --subscription S  read this subscription (default: default)\n"
     "  --count N         end after N messages\n"
     "  --wait DUR        end when no message has arrived for that long (exit 0, or 3 if fewer\n"
@@ -340,9 +410,15 @@ const struct command command_consume = {
     "  --credit N        fetch at most N messages ahead (default: as fast as they are printed)\n"
     "  --format FORMAT   raw (default): each message and a newline; json: one object per line with\n"
     "                    mailbox, partition, offset, key, headers, body (body_base64 if it is not\n"
-    "                    UTF-8), attempt and time\n"
+    "                    UTF-8), attempt, time, priority, id, due and deaths\n"
     "  --no-ack          only show messages: all return to the mailbox at the end. Shows at most\n"
     "                    --credit messages (default: --count, else 100)\n"
-    "  --peek            show the first --count messages (default: 100) without consuming them, also\n"
-    "                    those that a consumer holds; after 64 KiB, a message is cut\n",
+    "  --peek            the same as 'mailroom mailbox peek'\n"
+    "  --exec CMD        run 'sh -c CMD' for each message, with the body as standard input and\n"
+    "                    MAILROOM_MAILBOX, MAILROOM_KEY, MAILROOM_ID and MAILROOM_ATTEMPT set. Exit\n"
+    "                    code 0: acknowledge; 65: reject; 126, 127: keep the message and end; any\n"
+    "                    other: deliver it again. --count counts runs, --wait the time without one.\n"
+    "                    SIGTERM lets running commands finish; a second one is passed on to them\n"
+    "  --jobs N          run up to N commands at a time (default 1)\n"
+    "  --reply           send the output of a successful command to the message's reply-to\n",
     run};

@@ -16,8 +16,8 @@ static int print(const struct cli *cli, const struct events *e) {
         if (cli->json)
             code = json_print(json_event(&e->items[i]));
         else
-            printf("%s %s %s %s %s\n", time_text(event->at_us, 3, at), e->items[i].node, event->process,
-                   event->level, event->text);
+            print_line(stdout, "%s %s %s %s %s", time_text(event->at_us, 3, at), e->items[i].node,
+                       event->process, event->level, event->text);
     }
     return cli_flush(code);
 }
@@ -78,7 +78,7 @@ const struct command command_events = {
     "events", "[--follow] [--node NAME] [--count N]",
     "show what happened in the cluster: lost nodes, failovers, crashes, full disks\n"
     "Oldest first, from all nodes that are running. Each node keeps its last 10,000 events.\n"
-    "mailroomd(8) lists the kinds. With --json one object per line:\n"
+    "docs/monitoring.md lists the kinds. With --json one object per line:\n"
     "{\"time\",\"node\",\"process\",\"level\",\"kind\",\"subject\",\"text\"}.\n"
     "  --follow  wait for more events and print them\n"
     "  --node    only the events that this node keeps\n"

@@ -5,6 +5,8 @@
 #include "client/cli/cli.h"
 
 static const char *summary(const mr_explanation *e) {
+    if (strcmp(e->findings[0]->code, "cut-off") == 0)
+        return "this node cannot tell";
     if (!e->moving)
         return "messages are stuck";
     for (size_t i = 0; i < e->count; i++)
@@ -28,9 +30,9 @@ static int run(struct cli *cli, char **argv) {
         printf("%s: %s\n", e->mailbox, summary(e));
         for (size_t i = 0; i < e->count; i++) {
             const mr_finding *f = e->findings[i];
-            printf("  %s%s%s\n", f->subscription, f->subscription[0] ? ": " : "", f->text);
+            print_line(stdout, "  %s%s%s", f->subscription, f->subscription[0] ? ": " : "", f->text);
             if (f->advice[0])
-                printf("    %s.\n", f->advice);
+                print_line(stdout, "    %s.", f->advice);
         }
     }
     mr_info_free(e);

@@ -10,7 +10,8 @@ static int settings_parse(struct cli *cli, char **argv, struct settings_args *s,
     settings_args_init(s);
     settings_args_table(s, args);
     int code = args_names(cli, args, argv, p, "NAME");
-    return code == EXIT_DONE ? settings_args_apply(cli, s) : code;
+    settings_args_apply(s);
+    return code;
 }
 
 static int create(struct cli *cli, char **argv) {
@@ -33,33 +34,22 @@ static int update(struct cli *cli, char **argv) {
     int code = settings_parse(cli, argv, &s, &p);
     if (code != EXIT_DONE)
         return code;
-    const char *fixed = s.partitions   ? "--partitions"
-                        : s.durability ? "--durability"
-                        : s.route      ? "--route"
-                        : s.dispatch   ? "--dispatch"
-                        : s.no_default ? "--no-default"
-                                       : NULL;
-    if (fixed)
-        return args_wrong(cli, fixed,
-                          "is fixed when a mailbox is created; limits, ttl, ack-timeout, dead-letter, retain "
-                          "and replicas can be changed");
+    if (s.fixed)
+        return args_wrong(cli, s.fixed, "is fixed when a mailbox is created");
     if (!settings_args_any(&s))
         return args_wrong(cli, "missing options", "expected at least one setting to change");
     code = cli_client(cli, 0);
     if (code != EXIT_DONE)
         return code;
-    unsigned fields =
-        (s.max_messages ? MR_UPDATE_MAX_MESSAGES : 0) | (s.max_bytes ? MR_UPDATE_MAX_BYTES : 0) |
-        (s.ttl ? MR_UPDATE_TTL : 0) | (s.max_deliveries ? MR_UPDATE_MAX_DELIVERIES : 0) |
-        (s.dead_letter_given ? MR_UPDATE_DEAD_LETTER : 0) | (s.ack_timeout ? MR_UPDATE_ACK_TIMEOUT : 0) |
-        (s.overflow ? MR_UPDATE_OVERFLOW : 0) | (s.retain ? MR_UPDATE_RETAIN : 0);
+    unsigned fields = s.fields & ~(unsigned)MR_UPDATE_REPLICAS;
     mr_error error;
     if (fields &&
         mr_mailbox_update(cli->client, p.items[0], fields, &s.settings, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
         return cli_fail(cli, &error);
     uint64_t operation = 0;
-    if (s.replicas && mr_mailbox_resize(cli->client, p.items[0], s.settings.replicas, MR_TIMEOUT_DEFAULT,
-                                        &operation, &error) != MR_OK)
+    if (s.fields & MR_UPDATE_REPLICAS &&
+        mr_mailbox_resize(cli->client, p.items[0], s.settings.replicas, MR_TIMEOUT_DEFAULT,
+                          &operation, &error) != MR_OK)
         return cli_fail(cli, &error);
     return operation ? cli_operation(cli, NULL, operation) : cli_done(cli, "updated", p.items[0]);
 }
@@ -136,13 +126,18 @@ static void subscription_text(const mr_subscription_state *s) {
            s->name, s->published, s->ready, s->leased, s->delayed, s->dying, s->acked, s->dead, s->expired,
            s->dropped, s->purged, s->reason[0] ? ": " : "", s->reason);
     char age[32];
+    if (s->paused)
+        printf("      deliveries are paused\n");
     if (s->oldest_us)
         printf("      the oldest unsettled message is %s old\n", age_text(s->oldest_us, age));
     for (size_t i = 0; i < s->consumers_count; i++) {
         const mr_consumer_info *k = s->consumers[i];
-        printf("      consumer %.8s %s at %s: credit %u, leased %" PRIu64 ", delivered %" PRIu64, k->id,
-               k->client, k->host, k->credit, k->leased, k->delivered);
-        printf(k->holds_since_us ? ", the oldest for %s\n" : "\n", age_text(k->holds_since_us, age));
+        print_line(stdout,
+                   "      consumer %.8s %s at %s%s%s: credit %u, leased %" PRIu64 ", delivered %" PRIu64
+                   "%s%s",
+                   k->id, k->client, k->host, k->user[0] ? " as user " : "", k->user, k->credit, k->leased,
+                   k->delivered, k->holds_since_us ? ", the oldest for " : "",
+                   k->holds_since_us ? age_text(k->holds_since_us, age) : "");
     }
 }
 
@@ -168,6 +163,12 @@ static int show_text(const mr_mailbox_info *m) {
         else
             printf(", %" PRIu64 " messages, %" PRIu64 " bytes%s%s\n", p->messages, p->bytes,
                    p->reason[0] ? ": " : "", p->reason);
+        char due[TIME_TEXT_BYTES];
+        if (p->scheduled)
+            printf("    %" PRIu64 " scheduled, the next for %s\n", p->scheduled,
+                   time_text(p->next_due_us, 3, due));
+        if (p->ids)
+            printf("    %" PRIu64 " ids in the dedup window\n", p->ids);
         for (size_t s = 0; s < p->subscriptions_count; s++)
             subscription_text(p->subscriptions[s]);
     }
@@ -190,48 +191,20 @@ static int show(struct cli *cli, char **argv) {
 
 /* --- the table -------------------------------------------------------------- */
 
-#define LIMITS_HELP                                                                                          \
-    "  --max-messages N     limit of unsettled messages (default 0: no limit)\n"                             \
-    "  --max-bytes SIZE     limit of their bytes (default 0: no limit)\n"                                    \
-    "  --overflow MODE      at a limit: reject new messages (default) or drop-oldest\n"                      \
-    "  --ttl DUR            messages expire if they are not settled by then (default 0s: never)\n"           \
-    "  --max-deliveries N   reject a message after N failed deliveries (default 0: never)\n"                 \
-    "  --dead-letter NAME   mailbox for rejected messages\n"                                                 \
-    "  --ack-timeout DUR    deliver a message again if it is not settled by then (default 30s)\n"            \
-    "  --retain DUR|SIZE    keep settled messages for that long, or that many bytes of them\n"
+#define HELP(type, field, name, help, ...) help
+#define NO_HELP(...)
 
 const struct command command_mailbox_create = {
-    "mailbox create",
-    "NAME [--partitions N] [--replicas N] [--durability synced|written|none]\n"
-    "         [--route round-robin|least-loaded|key] [--dispatch round-robin|least-loaded|key|exclusive]\n"
-    "         [--max-messages N] [--max-bytes SIZE] [--overflow reject|drop-oldest] [--ttl DUR]\n"
-    "         [--max-deliveries N] [--dead-letter NAME] [--ack-timeout DUR] [--retain DUR|SIZE] "
-    "[--no-default]",
-    "create a mailbox\n"
-    "  --partitions N       1 to 1024 partitions (default 1); their number cannot be changed\n"
-    "  --replicas N         copies of each partition (default 3; fewer while the cluster has\n"
-    "                       fewer nodes)\n"
-    "  --durability MODE    when a message counts as stored. synced (default): a majority of the\n"
-    "                       replicas has it on disk; written: a majority has handed it to the\n"
-    "                       operating system; none: it is in the leader's memory only, and lost\n"
-    "                       when the leader or the replicas change\n"
-    "  --route MODE         how publishers choose a partition: round-robin (default),\n"
-    "                       least-loaded, or key (messages with the same key stay together)\n"
-    "  --dispatch MODE      how consumers share the messages: round-robin (default),\n"
-    "                       least-loaded, key (one consumer per key) or exclusive (one at all,\n"
-    "                       until it disconnects)\n" LIMITS_HELP
-    "  --no-default         do not create the subscription \"default\"\n"
+    "mailbox create", "NAME [OPTION]...",
+    "create a mailbox\n" SETTINGS_TABLE(HELP, HELP)
     "If the mailbox exists with the same settings, nothing happens; other settings are an error.\n",
     create};
 
 const struct command command_mailbox_update = {
-    "mailbox update",
-    "NAME [--max-messages N] [--max-bytes SIZE] [--overflow reject|drop-oldest] [--ttl DUR]\n"
-    "         [--max-deliveries N] [--dead-letter NAME] [--ack-timeout DUR] [--retain DUR|SIZE] [--replicas "
-    "N]",
-    "change settings of a mailbox\n" LIMITS_HELP
-    "  --replicas N         copies of each partition; prints the progress until they are complete\n"
-    "Settings that are not given stay as they are. --dead-letter '' removes that setting.\n",
+    "mailbox update", "NAME OPTION...",
+    "change settings of a mailbox\n" SETTINGS_TABLE(NO_HELP, HELP)
+    "Settings that are not given stay as they are; 0s or '' turns one off. --replicas prints the\n"
+    "progress until the copies are complete.\n",
     update};
 
 const struct command command_mailbox_list = {"mailbox list", "", "list the mailboxes\n", list};
@@ -239,7 +212,7 @@ const struct command command_mailbox_show = {
     "mailbox show", "NAME",
     "show the settings, partitions, subscriptions and consumers of a mailbox\n"
     "If messages are not delivered, the subscription shows the reason: no-consumer, no-credit,\n"
-    "key-blocked, no-majority, quarantined, damaged or disk-full.\n",
+    "paused, ... 'mailroom explain' says what to do.\n",
     show};
 const struct command command_mailbox_purge = {
     "mailbox purge", "NAME", "delete all unsettled messages of a mailbox, also those being processed\n",

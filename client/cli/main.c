@@ -10,24 +10,42 @@
 
 #include "client/cli/cli.h"
 
-static const struct command *const commands[] = {
+const struct command *const commands[] = {
     &command_mailbox_create,
     &command_mailbox_list,
     &command_mailbox_show,
     &command_mailbox_update,
+    &command_mailbox_peek,
+    &command_mailbox_redrive,
+    &command_mailbox_export,
+    &command_mailbox_import,
     &command_mailbox_purge,
     &command_mailbox_delete,
     &command_mailbox_recover,
     &command_mailbox_release,
     &command_subscription_create,
     &command_subscription_list,
+    &command_subscription_pause,
+    &command_subscription_resume,
     &command_subscription_delete,
+    &command_exchange_create,
+    &command_exchange_list,
+    &command_exchange_bind,
+    &command_exchange_unbind,
+    &command_exchange_delete,
     &command_publish,
     &command_consume,
+    &command_request,
     &command_top,
     &command_explain,
     &command_events,
+    &command_connection_list,
+    &command_connection_close,
+    &command_definitions_export,
+    &command_definitions_apply,
     &command_cluster_status,
+    &command_balance_pause,
+    &command_balance_resume,
     &command_node_drain,
     &command_node_resume,
     &command_node_remove,
@@ -46,12 +64,14 @@ static const struct command *const commands[] = {
     &command_certificate_renew,
     &command_certificate_show,
     &command_bench,
+    &command_completion,
+    NULL,
 };
 
-enum { COMMANDS = sizeof commands / sizeof *commands, NAME_BYTES = 128 /* of a command */ };
+enum { COMMANDS = sizeof commands / sizeof *commands - 1, NAME_BYTES = 128 /* of a command */ };
 
 static void print_summary(FILE *to, const struct command *c) {
-    fprintf(to, "  %-22s %.*s\n", c->name, (int)strcspn(c->help, "\n"), c->help);
+    fprintf(to, "  %-23s %.*s\n", c->name, (int)strcspn(c->help, "\n"), c->help);
 }
 
 static void print_help(FILE *to) {
@@ -67,7 +87,8 @@ static void print_help(FILE *to) {
             "  --json         print JSON, also for errors: {\"error\":{\"code\",\"text\",\"retryable\"}}\n"
             "  --timeout      deadline of each request and of each published message (default 10s)\n"
             "  --version      print the version\n\n"
-            "DUR is a number with ms, s, m, h or d; SIZE is one with KiB, MiB or GiB.\n"
+            "DUR is like 500ms, 30s, 1h30m or 7d; SIZE like 64KiB, 1.5GiB or 10MB; TIME like\n"
+            "2026-01-31T12:00 (in UTC, unless it ends with an offset such as +01:00).\n"
             "Exit codes: 0 done, 1 refused or failed, 2 wrong usage, 3 no reply in time.\n");
 }
 
@@ -86,7 +107,7 @@ static size_t matches(const struct command *c, char **argv) {
     }
 }
 
-static const struct command *find(char **argv, size_t *words) {
+const struct command *command_find(char **argv, size_t *words) {
     for (size_t i = 0; i < COMMANDS; i++)
         if ((*words = matches(commands[i], argv)))
             return commands[i];
@@ -175,7 +196,7 @@ static bool wants_help(char **argv) {
 /* "mailroom help", "mailroom help mailbox", "mailroom help mailbox create". */
 static int help(struct cli *cli, char **argv) {
     size_t words;
-    const struct command *c = find(argv, &words);
+    const struct command *c = command_find(argv, &words);
     if (c) {
         size_t summary = strcspn(c->help, "\n") + 1;
         printf("usage: mailroom %s%s%s\n\n%.*s", c->name, *c->args ? " " : "", c->args, (int)summary,
@@ -213,7 +234,7 @@ static int dispatch(struct cli *cli, char **argv) {
         return EXIT_USAGE;
     }
     size_t words;
-    cli->command = find(argv, &words);
+    cli->command = command_find(argv, &words);
     if (!cli->command)
         return unknown(cli, argv);
     code = cli->command->run(cli, argv + words);
@@ -223,6 +244,7 @@ static int dispatch(struct cli *cli, char **argv) {
 
 int main(int argc, char **argv) {
     struct cli cli = {.timeout_ms = CLI_TIMEOUT_MS_DEFAULT};
+    setvbuf(stderr, NULL, _IOLBF, 0);
     signal(SIGPIPE, SIG_IGN); /* a closed pipe is reported by the write */
     return cli_flush(dispatch(&cli, argv + (argc > 0)));
 }

@@ -1,6 +1,17 @@
 cli_sources = files(
-  'args.c', 'bench.c', 'certificate.c', 'certificate_show.c', 'cluster.c', 'consume.c', 'events.c', 'explain.c', 'guess.c', 'histogram.c', 'mailbox.c', 'node.c',
-  'operation.c', 'output.c', 'publish.c', 'settings.c', 'subscription.c', 'top.c', 'user.c')
+  'args.c', 'backup.c', 'bench.c', 'certificate.c', 'certificate_show.c', 'cluster.c', 'completion.c', 'connection.c',
+  'consume.c', 'events.c', 'exchange.c', 'exec.c', 'explain.c', 'guess.c', 'histogram.c', 'input.c', 'mailbox.c',
+  'node.c', 'operation.c', 'output.c', 'publish.c', 'redrive.c', 'request.c', 'settings.c', 'subscription.c', 'top.c',
+  'user.c',
+  'definitions/commands.c', 'definitions/document.c', 'definitions/exchanges.c', 'definitions/mailboxes.c',
+  'definitions/rabbitmq.c', 'definitions/users.c')
 
-mailroom_cli = executable('mailroom', 'main.c', cli_sources,
-  include_directories: root, dependencies: [client_json, mailroom, base, certificate, login, dep_curses, dep_threads], install: true)
+# Without libyaml, definitions files are JSON.
+cli_yaml = dependency('yaml-0.1', required: false)
+if cli_yaml.found()
+  cli_yaml = declare_dependency(sources: files('definitions/yaml.c'), compile_args: '-DHAVE_YAML', dependencies: cli_yaml)
+endif
+
+mailroom_cli = executable('mailroom', 'main.c', cli_sources, include_directories: root,
+  dependencies: [client_json, mailroom, base, certificate, login, cli_yaml, dep_curses, dep_threads],
+  install: true, install_rpath: '$ORIGIN' / relative['bin to lib'])

@@ -11,6 +11,7 @@
 
 #include "base/units.h"
 #include "client/cli/cli.h"
+#include "proto/frames.h"
 
 int64_t now_ms(void) {
     struct timespec t;
@@ -18,10 +19,14 @@ int64_t now_ms(void) {
     return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
 }
 
-const char *age_text(int64_t since_us, char out[32]) {
+int64_t wall_us(void) {
     struct timespec t;
     clock_gettime(CLOCK_REALTIME, &t);
-    int64_t age = (int64_t)t.tv_sec * USEC_S + t.tv_nsec / 1000 - since_us;
+    return (int64_t)t.tv_sec * USEC_S + t.tv_nsec / 1000;
+}
+
+const char *age_text(int64_t since_us, char out[32]) {
+    int64_t age = wall_us() - since_us;
     return duration_about(age > 0 ? age : 0, out);
 }
 
@@ -37,6 +42,11 @@ int cli_open(struct cli *cli, size_t buffer_bytes, mr_client **client) {
         return args_wrong(cli, strstr(error.text, "credentials") ? "--credentials" : "--server", "%s",
                           error.text);
     return code == MR_OK ? EXIT_DONE : cli_fail(cli, &error);
+}
+
+const char *cli_credentials(const struct cli *cli) {
+    const char *file = cli->credentials ? cli->credentials : getenv("MAILROOM_CREDENTIALS");
+    return file && *file ? file : NULL;
 }
 
 /* ---- watching the connection ---- */
@@ -147,17 +157,55 @@ int exit_code_of(int code) {
     }
 }
 
-int json_print(json_t *value) {
+size_t cli_message_limit(const struct cli *cli) {
+    mr_client_wait(cli->client, cli->timeout_ms < WATCH_NOTICE_MS ? cli->timeout_ms : WATCH_NOTICE_MS, NULL);
+    size_t limit = mr_client_message_limit(cli->client);
+    return limit ? limit : FRAME_BYTES_DEFAULT;
+}
+
+void cli_await_receipts(const struct cli *cli) {
+    while (mr_client_flush(cli->client, CLI_CLOSE_MS, NULL) == MR_ETIMEOUT) { /* each has a deadline */
+    }
+}
+
+static bool on_terminal(void) {
+    static int terminal = -1;
+    if (terminal < 0)
+        terminal = isatty(STDOUT_FILENO);
+    return terminal;
+}
+
+bool print_body(const void *body, size_t size) {
+    bool written = on_terminal() ? print_escaped(stdout, body, size, "\n\t")
+                                 : !size || fwrite(body, 1, size, stdout) == size;
+    return written && putchar('\n') != EOF;
+}
+
+bool json_write(FILE *to, json_t *value) {
     char *line = json_line(value);
-    bool written = line && printf("%s\n", line) >= 0;
+    bool written = line && (on_terminal() ? print_json_escaped(to, line) : fputs(line, to) != EOF) &&
+                   fputc('\n', to) != EOF;
     free(line);
-    return written ? EXIT_DONE : EXIT_FAILED;
+    return written;
+}
+
+int json_print(json_t *value) {
+    return json_write(stdout, value) ? EXIT_DONE : EXIT_FAILED;
+}
+
+void cli_warn(const struct cli *cli, const char *format, ...) {
+    char text[1024];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    print_line(stderr, "mailroom %s: warning: %s", cli->command->name, text);
 }
 
 int cli_fail(const struct cli *cli, const mr_error *error) {
     const char *text = error->text[0] ? error->text : mr_error_text(error->code);
-    fprintf(stderr, "mailroom%s%s: %s\n", cli->command ? " " : "", cli->command ? cli->command->name : "",
-            text);
+    print_line(stderr, "mailroom%s%s: %s", cli->command ? " " : "", cli->command ? cli->command->name : "",
+               text);
     if (cli->json)
         json_print(json_pack("{s:o}", "error", json_error(error)));
     return exit_code_of(error->code);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include <errno.h>
+#include <inttypes.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -7,44 +7,41 @@
 #include <string.h>
 
 #include "base/units.h"
-#include "base/xalloc.h"
 #include "client/cli/cli.h"
+#include "client/cli/input.h"
 
-enum { PUBLISH_HEADERS_MAX = MR_HEADERS_MAX };
+enum { PUBLISH_ID_BYTES_MAX = 255 };
 /* Limits what is in flight: with more, messages would wait longer than their deadline. */
-#define PUBLISH_WINDOW_BYTES    (8 * MIB)
-#define PUBLISH_INPUT_BYTES_MAX (1 * GIB) /* of one message; the cluster's limit is lower */
+#define PUBLISH_WINDOW_BYTES   (8 * MIB)
+#define PUBLISH_SMALL_BYTES    (64 * KIB) /* read without knowing the cluster's limit */
+#define PUBLISH_SKIP_BYTES_MAX (1 * GIB)  /* of a line that is too large; then the input counts as endless */
 
-struct publish {
+/* Static, so that the context of a callback can be the number of its message. */
+static struct publish {
     struct cli *cli;
-    const char *mailbox, *file, *key;
-    mr_header headers[PUBLISH_HEADERS_MAX];
-    size_t headers_count;
-    bool lines;
-    uint64_t count;
+    const char *name, *exchange, *file, *key, *id;
+    struct headers_arg headers;
+    int64_t delay_ms, at_us, ttl_ms;
+    bool lines, strip, delay_given, at_given, ttl_given, numbered;
+    uint64_t count, priority;
     uint64_t published;
     pthread_mutex_t lock; /* protects the fields below, which the callbacks change */
-    uint64_t receipted, refused, unknown;
-    mr_error first;              /* failure */
+    uint64_t receipted, duplicates, refused, unknown;
+    mr_error first; /* failure */
+    uint64_t first_number;
     atomic_bool permanent_error; /* the error would be the same for every message */
     atomic_bool timed_out;
     bool gave_up;
-};
+} publishing = {.count = 1, .lock = PTHREAD_MUTEX_INITIALIZER};
 
-static bool parse_header(void *out, const char *value) {
-    struct publish *p = out;
-    const char *equals = strchr(value, '=');
-    if (!equals || equals == value || p->headers_count == PUBLISH_HEADERS_MAX)
-        return false;
-    char *name = strndup(value, (size_t)(equals - value)); /* freed by headers_free */
-    p->headers[p->headers_count++] = (mr_header){name, equals + 1, strlen(equals + 1)};
-    return true;
-}
-
-static void failed(struct publish *p, const mr_error *error) {
+static void failed(struct publish *p, uint64_t number, const mr_error *error) {
     pthread_mutex_lock(&p->lock);
-    if (!p->refused && !p->unknown)
+    if (!p->first_number || number < p->first_number) {
         p->first = *error;
+        p->first_number = number;
+        if (p->lines)
+            snprintf(p->first.text, sizeof p->first.text, "line %" PRIu64 ": %.220s", number, error->text);
+    }
     if (exit_code_of(error->code) == EXIT_NO_ANSWER)
         p->unknown++;
     else
@@ -52,18 +49,20 @@ static void failed(struct publish *p, const mr_error *error) {
     pthread_mutex_unlock(&p->lock);
     if (exit_code_of(error->code) == EXIT_NO_ANSWER)
         atomic_store(&p->timed_out, true);
-    if (error->code == MR_ENOTFOUND || error->code == MR_EDENIED || error->code == MR_EVERSION)
+    if (error->code == MR_ENOTFOUND || error->code == MR_EDENIED || error->code == MR_EVERSION ||
+        error->code == MR_EINVALID)
         atomic_store(&p->permanent_error, true);
 }
 
 static void on_published(void *ctx, const mr_receipt *receipt, const mr_error *error) {
-    struct publish *p = ctx;
+    struct publish *p = &publishing;
     if (error) {
-        failed(p, error);
+        failed(p, (uintptr_t)ctx, error);
         return;
     }
     pthread_mutex_lock(&p->lock);
     p->receipted++;
+    p->duplicates += receipt->duplicate == RECEIPT_KNOWN_ID;
     pthread_mutex_unlock(&p->lock);
 }
 
@@ -79,13 +78,26 @@ static void publish_one(struct publish *p, const char *payload, size_t size) {
                         .payload_size = size,
                         .key = p->key,
                         .key_size = p->key ? strlen(p->key) : 0,
-                        .headers = p->headers,
-                        .headers_count = p->headers_count};
+                        .headers = p->headers.items,
+                        .headers_count = p->headers.count,
+                        .delay_ms = p->delay_ms,
+                        .at_us = p->at_us,
+                        .ttl_ms = p->ttl_ms,
+                        .id = p->id,
+                        .priority = (uint32_t)p->priority};
+    void *number = (void *)(uintptr_t)++p->published;
+    char id[PUBLISH_ID_BYTES_MAX + 32];
+    if (p->id && p->numbered) {
+        snprintf(id, sizeof id, "%s.%" PRIu64, p->id, p->published);
+        m.id = id;
+    }
     mr_error error;
-    p->published++;
-    if (mr_publish_async(p->cli->client, p->mailbox, &m, MR_TIMEOUT_DEFAULT, 0, on_published, p, &error) !=
-        MR_OK)
-        failed(p, &error);
+    int code = p->exchange ? mr_exchange_publish_async(p->cli->client, p->exchange, p->name, &m,
+                                                       MR_TIMEOUT_DEFAULT, 0, on_published, number, &error)
+                           : mr_publish_async(p->cli->client, p->name, &m, MR_TIMEOUT_DEFAULT, 0,
+                                              on_published, number, &error);
+    if (code != MR_OK)
+        failed(p, p->published, &error);
 }
 
 static void publish_times(struct publish *p, const char *payload, size_t size) {
@@ -93,45 +105,78 @@ static void publish_times(struct publish *p, const char *payload, size_t size) {
         publish_one(p, payload, size);
 }
 
-static int publish_input(struct publish *p) {
-    FILE *in = p->file ? fopen(p->file, "re") : stdin;
-    const char *name = p->file ? p->file : "standard input";
-    if (!in)
-        return cli_failed(p->cli, MR_EIO, "%.150s: %s", name, strerror(errno));
-    char *data = NULL;
-    size_t room = 0, size = 0, n;
-    if (p->lines) {
-        ssize_t line;
-        while (!gives_up(p) && (line = getline(&data, &room, in)) >= 0)
-            publish_one(p, data, (size_t)line - (line > 0 && data[line - 1] == '\n'));
-    } else {
-        do {
-            xgrow(&data, &room, size + 65536, 1);
-            size += n = fread(data + size, 1, room - size, in);
-        } while (n > 0 && size < PUBLISH_INPUT_BYTES_MAX);
-        if (!ferror(in))
-            publish_times(p, data, size);
+/* True: it has warned. */
+static bool warn_of_line(const struct publish *p, const struct input *in) {
+    bool ends_with_cr = in->size && in->data[in->size - 1] == '\r';
+    if (in->mark && strcmp(in->mark, "UTF-8") != 0)
+        cli_warn(p->cli, "the input is UTF-16 and is split as bytes; --strip converts it to UTF-8");
+    else if (in->mark)
+        cli_warn(p->cli, "the messages keep the input's byte order mark (BOM)%s; use --strip to remove that",
+                 ends_with_cr ? " and carriage returns (\\r)" : "");
+    else if (ends_with_cr)
+        cli_warn(p->cli, "line %" PRIu64 " keeps its carriage return (\\r); use --strip to remove that",
+                 in->line);
+    return in->mark || ends_with_cr;
+}
+
+/* Input that cannot be read counts as a message that failed. */
+static void publish_input(struct publish *p) {
+    struct input in = {.lines = p->lines, .text = p->strip, .limit = PUBLISH_SMALL_BYTES};
+    bool warned = !p->lines || p->strip, more = true;
+    input_open(&in, p->file);
+    while (more && !gives_up(p)) {
+        enum input_result result = input_next(&in);
+        mr_error error = {.code = result == INPUT_FAILED ? MR_EIO : MR_ETOOLARGE};
+        size_t limit = result == INPUT_TOO_LARGE ? cli_message_limit(p->cli) : 0;
+        if (result == INPUT_READ) {
+            warned = warned || warn_of_line(p, &in);
+            publish_times(p, in.data, in.size);
+            more = p->lines;
+        } else if (limit > in.limit) {
+            in.limit = limit;
+        } else if (result == INPUT_TOO_LARGE) {
+            snprintf(error.text, sizeof error.text, TOO_LARGE_FORMAT, limit);
+            failed(p, ++p->published, &error);
+            more = p->lines && input_skip(&in, PUBLISH_SKIP_BYTES_MAX);
+            p->gave_up = p->lines && !more;
+        } else if (result == INPUT_FAILED) {
+            snprintf(error.text, sizeof error.text, "%.150s: %s", p->file ? p->file : "standard input",
+                     input_error(&in));
+            failed(p, ++p->published, &error);
+            more = false;
+        } else {
+            more = false;
+        }
     }
-    int code = ferror(in) ? cli_failed(p->cli, MR_EIO, "%.150s: %s", name, strerror(errno)) : EXIT_DONE;
-    free(data);
-    if (p->file)
-        fclose(in);
-    return code;
+    input_close(&in);
+}
+
+static void warn_of_settings(const struct publish *p) {
+    const mr_mailbox_info *m;
+    if (p->exchange || !p->receipted || !(p->id || p->priority) ||
+        mr_mailbox_show(p->cli->client, p->name, MR_TIMEOUT_DEFAULT, &m, NULL) != MR_OK)
+        return;
+    if (p->id && !m->settings->dedup_window_ms)
+        cli_warn(p->cli, "--id has no effect, because mailbox '%s' has no --dedup-window", p->name);
+    if (p->priority && !m->settings->priorities)
+        cli_warn(p->cli, "--priority has no effect, because mailbox '%s' has no --priorities", p->name);
+    mr_info_free(m);
 }
 
 static int report(struct publish *p) {
     uint64_t bad = p->refused + p->unknown;
     if (p->cli->json) {
-        json_t *all = json_pack("{s:I, s:I, s:I}", "published", (json_int_t)p->published, "receipted",
-                                (json_int_t)p->receipted, "failed", (json_int_t)bad);
+        json_t *all = json_pack("{s:I, s:I, s:I, s:I}", "published", (json_int_t)p->published, "receipted",
+                                (json_int_t)p->receipted, "failed", (json_int_t)bad, "duplicates",
+                                (json_int_t)p->duplicates);
         if (bad)
             json_object_set_new(all, "error", json_error(&p->first));
         json_print(all);
     }
     if (!bad)
         return EXIT_DONE;
-    fprintf(stderr, "mailroom publish: %s\n",
-            p->first.text[0] ? p->first.text : mr_error_text(p->first.code));
+    print_line(stderr, "mailroom publish: %s",
+               p->first.text[0] ? p->first.text : mr_error_text(p->first.code));
     if (p->published > 1)
         fprintf(stderr,
                 "mailroom publish: %llu of %llu messages failed: %llu refused, %llu with unknown outcome\n",
@@ -150,62 +195,91 @@ static int check(struct publish *p, const struct positionals *args) {
     if (p->key && strlen(p->key) > MR_KEY_BYTES_MAX)
         return args_wrong(p->cli, "--key", "%zu bytes, expected at most %d", strlen(p->key),
                           MR_KEY_BYTES_MAX);
-    return args_name(p->cli, "NAME", p->mailbox);
+    if (p->delay_given && p->at_given)
+        return args_wrong(p->cli, "--at", "cannot be combined with --delay");
+    if (p->delay_ms > SETTINGS_SPAN_MAX_US / USEC_MS || p->at_us - wall_us() > SETTINGS_SPAN_MAX_US)
+        return args_wrong(p->cli, p->at_given ? "--at" : "--delay", "expected a delay of at most 10 years");
+    if (p->ttl_given && (!p->ttl_ms || p->ttl_ms > SETTINGS_SPAN_MAX_US / USEC_MS))
+        return args_wrong(p->cli, "--ttl", "expected 1ms to 10 years");
+    /* the longest ".n"; the number of lines is not known yet */
+    uint64_t messages = p->count * (args->count > 1 ? args->count - 1 : 1);
+    int most = PUBLISH_ID_BYTES_MAX - (p->numbered ? snprintf(NULL, 0, ".%" PRIu64, messages) : 0);
+    if (p->id && (!p->id[0] || strlen(p->id) > (size_t)most))
+        return args_wrong(p->cli, "--id", "%zu bytes, expected 1 to %d", strlen(p->id), most);
+    return p->exchange ? EXIT_DONE : args_name(p->cli, "NAME", p->name);
 }
 
-static void headers_free(struct publish *p) {
-    for (size_t i = 0; i < p->headers_count; i++)
-        free((char *)p->headers[i].name);
+static bool parse_at(void *out, const char *value) {
+    struct publish *p = out;
+    usec_t ago;
+    if (duration_parse(value, &ago))
+        cli_warn(p->cli, "--at %s means that long ago, so now; for a later time, use --delay", value);
+    return moment_parse(value, &p->at_us);
 }
 
 /* Publish everything and wait for the results. */
 static int publish_all(struct publish *p, const struct positionals *texts) {
-    int code = EXIT_DONE;
     for (size_t i = 1; i < texts->count; i++)
         publish_times(p, texts->items[i], strlen(texts->items[i]));
     if (texts->count == 1)
-        code = publish_input(p);
-    /* returns, because each message has a deadline */
-    mr_client_flush(p->cli->client, p->cli->timeout_ms + 2 * CLI_CLOSE_MS, NULL);
-    int outcome = report(p);
-    return outcome != EXIT_DONE ? outcome : code;
+        publish_input(p);
+    cli_await_receipts(p->cli);
+    warn_of_settings(p);
+    return report(p);
 }
 
 static int run(struct cli *cli, char **argv) {
-    struct publish p = {.cli = cli, .count = 1, .lock = PTHREAD_MUTEX_INITIALIZER};
+    struct publish *p = &publishing;
+    p->cli = cli;
     const struct arg args[] = {
-        {"--file", ARG_TEXT, &p.file, .expected = "the name of a file"},
-        {"--lines", ARG_FLAG, &p.lines},
-        {"--key", ARG_TEXT, &p.key},
-        {"--header", ARG_CUSTOM, &p, .parse_custom = parse_header, .expected = "K=V, at most 64 times"},
-        {"--count", ARG_NUMBER, &p.count, .min = 1},
+        {"--file", ARG_TEXT, &p->file, .expected = "the name of a file"},
+        {"--lines", ARG_FLAG, &p->lines},
+        {"--strip", ARG_FLAG, &p->strip},
+        {"--key", ARG_TEXT, &p->key},
+        {"--header", ARG_HEADER, &p->headers},
+        {"--count", ARG_NUMBER, &p->count, &p->numbered, .min = 1},
+        {"--delay", ARG_DURATION, &p->delay_ms, &p->delay_given},
+        {"--at", ARG_CUSTOM, p, &p->at_given, INSTANT_EXPECTED, .parse_custom = parse_at},
+        {"--priority", ARG_NUMBER, &p->priority, .expected = "0 to 255", .max = UINT8_MAX},
+        {"--ttl", ARG_DURATION, &p->ttl_ms, &p->ttl_given},
+        {"--id", ARG_TEXT, &p->id},
+        {"--exchange", ARG_NAME, &p->exchange},
         {.kind = ARG_END}};
     static struct positionals texts;
     int code = args_parse(cli, args, argv, &texts);
     if (code == EXIT_DONE)
         code = args_count(cli, &texts, 1, CLI_POSITIONALS_MAX, "NAME [TEXT...]");
     if (code == EXIT_DONE) {
-        p.mailbox = texts.items[0];
-        code = check(&p, &texts);
+        p->name = texts.items[0];
+        p->numbered |= p->lines || texts.count > 2;
+        code = check(p, &texts);
     }
     if (code == EXIT_DONE)
         code = cli_client(cli, PUBLISH_WINDOW_BYTES);
-    if (code == EXIT_DONE)
-        code = publish_all(&p, &texts);
-    headers_free(&p);
-    return code;
+    return code == EXIT_DONE ? publish_all(p, &texts) : code;
 }
 
 const struct command command_publish = {
-    "publish", "NAME [TEXT...] [--file F] [--lines] [--key K] [--header K=V] [--count N]",
+    "publish",
+    "NAME [TEXT...] [--file F] [--lines] [--strip] [--key K] [--header K=V]\n"
+    "         [--count N] [--delay DUR | --at TIME] [--priority N] [--ttl DUR] [--id ID] [--exchange X]",
     "publish messages\n"
     "Each TEXT is a message. Without TEXT, standard input is one message, or one per line with\n"
     "--lines.\n"
     "  --file F      read this file instead of standard input\n"
     "  --lines       publish each line as a message, without its newline\n"
+    "  --strip       for text from Windows: remove a byte order mark and the \\r of each line,\n"
+    "                and convert UTF-16 to UTF-8\n"
     "  --key K       key of the messages, for mailboxes with --route key or --dispatch key\n"
     "  --header K=V  add a header; may be repeated\n"
     "  --count N     publish each message N times\n"
+    "  --delay DUR   deliver them after this time, at most 10 years\n"
+    "  --at TIME     or at this time, like 2026-01-31T12:00Z; a past one means now\n"
+    "  --priority N  0 (default) to 255, for a mailbox with --priorities; the highest goes first\n"
+    "  --ttl DUR     they expire if they are not settled this long after they were due\n"
+    "  --id ID       a mailbox with --dedup-window stores each id once. With --lines, --count or\n"
+    "                several texts, the messages get ID.1, ID.2, ...\n"
+    "  --exchange X  publish to this exchange, with NAME as the routing key\n"
     "Exit code 0: all messages are stored; 1: some were refused; 3: some may or may not be stored.\n"
-    "--json prints {\"published\":N,\"receipted\":N,\"failed\":N}.\n",
+    "--json prints {\"published\":N,\"receipted\":N,\"failed\":N,\"duplicates\":N}.\n",
     run};

@@ -6,109 +6,166 @@
 
 #include "base/units.h"
 #include "client/cli/cli.h"
+#include "client/lib/settings_public.h"
 
-/* "--retain DUR|SIZE": a number without a unit means bytes, as in other options. */
-static bool parse_retain(void *out, const char *value) {
-    mr_settings *s = out;
-    usec_t t;
-    uint64_t bytes;
-    if (duration_parse(value, &t)) {
-        s->retain_ms = t / USEC_MS;
-        s->retain_bytes = 0;
-        return true;
+static bool word_parse(const struct setting *row, const char *text, size_t size, uint64_t *out) {
+    char word[64];
+    snprintf(word, sizeof word, "%.*s", (int)size, text);
+    int found = choice_parse(word, row->words);
+    *out = (uint64_t)found;
+    return found >= 0;
+}
+
+static bool value_parse(const struct setting *row, const char *text, uint64_t *out) {
+    switch (row->type) {
+    case SETTING_DURATION:
+        return duration_parse(text, (usec_t *)out);
+    case SETTING_SIZE:
+        return size_parse(text, out);
+    case SETTING_FLAG: {
+        bool flag = false, valid = flag_parse(text, &flag);
+        *out = flag;
+        return valid;
     }
-    if (!size_parse(value, &bytes))
+    case SETTING_CHOICE:
+        return word_parse(row, text, strlen(text), out);
+    case SETTING_CHOICES:
+        for (uint64_t word; *(text += strspn(text, ", ")); text += strcspn(text, ", ")) {
+            if (!word_parse(row, text, strcspn(text, ", "), &word))
+                return false;
+            *out |= UINT64_C(1) << word;
+        }
+        return true;
+    default:
+        return number_parse(text, out);
+    }
+}
+
+bool setting_parse(const struct setting *row, const char *text, struct mailbox_settings *s) {
+    if (setting_is_text(row))
+        return setting_put_text(s, row->place, text) && setting_valid(row, s);
+    uint64_t value = 0;
+    bool off = row->level && !*text;
+    if (!off && (!value_parse(row, text, &value) || value > setting_max(row)))
         return false;
-    s->retain_bytes = bytes;
-    s->retain_ms = 0;
-    return true;
+    setting_put(s, row->place, value);
+    return setting_valid(row, s);
+}
+
+/* "MIN..MAX", or one value for both. */
+static bool range_parse(const struct setting *row, const char *text, struct mailbox_settings *s) {
+    const char *dots = strstr(text, "..");
+    char first[64];
+    int size = snprintf(first, sizeof first, "%.*s", (int)(dots ? (size_t)(dots - text) : strlen(text)), text);
+    return size < (int)sizeof first && setting_parse(row, first, s) &&
+           setting_parse(row + 1, dots ? dots + 2 : text, s) &&
+           setting_get(s, row[0].place) <= setting_get(s, row[1].place) &&
+           setting_is_on(row, s) == setting_is_on(row + 1, s);
+}
+
+/* This row and the next have one option. Unless they are a range, they are a duration and a size. */
+static bool is_pair(const struct setting *row) {
+    return row + 1 < settings_table + SETTINGS_COUNT && strcmp(row[0].option, row[1].option) == 0;
+}
+
+bool option_parse(const struct setting *row, const char *text, struct mailbox_settings *s) {
+    uint64_t number;
+    if (row->starts_range)
+        return range_parse(row, text, s);
+    if (!is_pair(row))
+        return setting_parse(row, text, s);
+    if (number_parse(text, &number) && number)
+        fprintf(stderr, "mailroom: warning: %s %" PRIu64 " means bytes; for seconds, write %" PRIu64 "s\n",
+                row->option, number, number);
+    if (*text && text[strlen(text) - 1] == 'M')
+        return false; /* minutes, months or megabytes */
+    return setting_parse(row, text, s) || setting_parse(row + 1, text, s);
+}
+
+const char *option_expected(const struct setting *row, char out[SETTING_EXPECTED_BYTES]) {
+    return row->starts_range ? "MIN..MAX with 0 < MIN <= MAX <= 10 years, like 1s..5m"
+           : is_pair(row)    ? "a duration (1h) or a size (1GiB)"
+                             : setting_expected(row, out);
+}
+
+static bool on_option(void *out, const char *text) {
+    const struct settings_option *o = out;
+    return option_parse(o->row, text, &o->all->parsed);
 }
 
 void settings_args_init(struct settings_args *s) {
     memset(s, 0, sizeof *s);
-    mr_settings_init(&s->settings);
+    settings_default(&s->parsed);
 }
 
 void settings_args_table(struct settings_args *a, struct arg *out) {
-    mr_settings *s = &a->settings;
-    const struct arg rows[SETTINGS_ARGS] = {
-        {"--partitions", ARG_NUMBER, &a->numbers[0], &a->partitions, "1 to 1024", 1, 1024},
-        {"--replicas", ARG_NUMBER, &a->numbers[1], &a->replicas, "1 to 7", 1, 7},
-        {"--durability", ARG_WORD, &s->durability, &a->durability, "synced, written or none",
-         .word = mr_durability_parse},
-        {"--route", ARG_WORD, &s->route, &a->route, "round-robin, least-loaded or key",
-         .word = mr_route_parse},
-        {"--dispatch", ARG_WORD, &s->dispatch, &a->dispatch, "round-robin, least-loaded, key or exclusive",
-         .word = mr_dispatch_parse},
-        {"--overflow", ARG_WORD, &s->overflow, &a->overflow, "reject or drop-oldest",
-         .word = mr_overflow_parse},
-        {"--max-messages", ARG_NUMBER, &s->max_messages, &a->max_messages},
-        {"--max-bytes", ARG_SIZE, &s->max_bytes, &a->max_bytes},
-        {"--ttl", ARG_DURATION, &s->ttl_ms, &a->ttl},
-        {"--max-deliveries", ARG_NUMBER, &a->numbers[2], &a->max_deliveries, "0 to 4294967295", 0,
-         UINT32_MAX},
-        {"--dead-letter", ARG_TEXT, &a->dead_letter, &a->dead_letter_given, "the name of a mailbox"},
-        {"--ack-timeout", ARG_DURATION, &s->ack_timeout_ms, &a->ack_timeout},
-        {"--retain", ARG_CUSTOM, s, &a->retain, "a duration (1h) or a size (1GiB)",
-         .parse_custom = parse_retain},
-        {"--no-default", ARG_FLAG, &a->no_default},
-    };
-    memcpy(out, rows, sizeof rows);
+    SETTINGS_FOREACH(row) {
+        if (!*row->help)
+            continue;
+        struct settings_option *o = &a->options[row - settings_table];
+        *o = (struct settings_option){a, row};
+        const char *expected = option_expected(row, o->expected);
+        if (row->type == SETTING_FLAG)
+            *out++ = (struct arg){row->option, ARG_FLAG, (char *)&a->parsed + row->place.offset, &o->given};
+        else
+            *out++ = (struct arg){row->option, ARG_CUSTOM, o, &o->given, expected, .parse_custom = on_option};
+        row += is_pair(row);
+    }
 }
 
-int settings_args_apply(struct cli *cli, struct settings_args *a) {
-    mr_settings *s = &a->settings;
-    if (a->partitions)
-        s->partitions = (uint32_t)a->numbers[0];
-    if (a->replicas)
-        s->replicas = (uint32_t)a->numbers[1];
-    if (a->max_deliveries)
-        s->max_deliveries = (uint32_t)a->numbers[2];
-    s->no_default = a->no_default;
-    if (!a->dead_letter || !*a->dead_letter)
-        return EXIT_DONE; /* "" removes the setting */
-    int code = args_name(cli, "--dead-letter", a->dead_letter);
-    if (code == EXIT_DONE)
-        snprintf(s->dead_letter, sizeof s->dead_letter, "%s", a->dead_letter);
-    return code;
+void settings_args_apply(struct settings_args *a) {
+    settings_to_public(&a->parsed, &a->settings);
+    SETTINGS_FOREACH(row) {
+        if (!a->options[row - settings_table].given)
+            continue;
+        a->fields |= row->update;
+        if (!row->update && !a->fixed)
+            a->fixed = row->option;
+    }
 }
 
 bool settings_args_any(const struct settings_args *a) {
-    return a->partitions || a->replicas || a->durability || a->route || a->dispatch || a->overflow ||
-           a->max_messages || a->max_bytes || a->ttl || a->max_deliveries || a->dead_letter_given ||
-           a->ack_timeout || a->retain || a->no_default;
+    return a->fields || a->fixed;
 }
 
-static void print_duration(const char *name, int64_t ms) {
-    char text[32];
-    if (ms)
-        printf("  %-15s %s\n", name, duration_format(ms * USEC_MS, text));
+const char *setting_format(const struct setting *row, const struct mailbox_settings *s,
+                           char out[SETTING_EXPECTED_BYTES]) {
+    if (setting_is_text(row))
+        return setting_text(s, row->place);
+    uint64_t value = setting_get(s, row->place);
+    switch (row->type) {
+    case SETTING_DURATION:
+        return duration_format((usec_t)value, out);
+    case SETTING_SIZE:
+        return size_format(value, out);
+    case SETTING_FLAG:
+        return value ? "true" : "false";
+    case SETTING_CHOICE:
+        return value <= setting_max(row) ? row->words[value] : "unknown";
+    case SETTING_CHOICES:
+        *out = 0;
+        for (size_t i = 0; row->words[i]; i++)
+            if (value >> i & 1)
+                snprintf(out + strlen(out), SETTING_EXPECTED_BYTES - strlen(out), "%s%s", *out ? "," : "",
+                         row->words[i]);
+        return out;
+    default:
+        snprintf(out, SETTING_EXPECTED_BYTES, "%" PRIu64, value);
+        return out;
+    }
 }
 
-static void print_size(const char *name, uint64_t bytes) {
-    char text[32];
-    if (bytes)
-        printf("  %-15s %s\n", name, size_format(bytes, text));
-}
-
-static void print_number(const char *name, uint64_t n) {
-    if (n)
-        printf("  %-15s %" PRIu64 "\n", name, n);
-}
-
-void print_settings(const mr_settings *s) {
-    print_number("replicas", s->replicas);
-    printf("  %-15s %s\n", "durability", mr_durability_name(s->durability));
-    printf("  %-15s %s\n", "route", mr_route_name(s->route));
-    printf("  %-15s %s\n", "dispatch", mr_dispatch_name(s->dispatch));
-    printf("  %-15s %s\n", "overflow", mr_overflow_name(s->overflow));
-    print_number("max-messages", s->max_messages);
-    print_size("max-bytes", s->max_bytes);
-    print_duration("ttl", s->ttl_ms);
-    print_number("max-deliveries", s->max_deliveries);
-    if (s->dead_letter[0])
-        printf("  %-15s %s\n", "dead-letter", s->dead_letter);
-    print_duration("ack-timeout", s->ack_timeout_ms);
-    print_duration("retain", s->retain_ms);
-    print_size("retain", s->retain_bytes);
+void print_settings(const mr_settings *public) {
+    struct mailbox_settings s;
+    settings_from_public(public, &s, NULL);
+    s.partitions = 0; /* they are listed one by one */
+    SETTINGS_FOREACH(row) {
+        char text[SETTING_EXPECTED_BYTES];
+        if (row->type != SETTING_CHOICE && !setting_is_on(row, &s))
+            continue;
+        printf("  %-15s ", row->option + 2);
+        if (row->starts_range)
+            printf("%s..", setting_format(row++, &s, text));
+        print_line(stdout, "%s", setting_format(row, &s, text));
+    }
 }

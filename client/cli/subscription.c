@@ -7,39 +7,46 @@
 
 static const char *const from_names[] = {"new", "first", "offset", "time"};
 
-struct from {
-    int from;
-    uint64_t value;
-};
-
-/* new, first, an offset, or a time in UTC. */
-static bool parse_from(void *out, const char *value) {
-    struct from *f = out;
-    if (strcmp(value, "new") == 0 || strcmp(value, "first") == 0) {
-        f->from = value[0] == 'n' ? MR_FROM_NEW : MR_FROM_FIRST;
+bool from_parse(void *from_arg, const char *value) {
+    struct from_arg *f = from_arg;
+    if (choice_equal(value, "new") || choice_equal(value, "first")) {
+        f->from = choice_equal(value, "new") ? MR_FROM_NEW : MR_FROM_FIRST;
         return true;
     }
     if (number_parse(value, &f->value)) {
         f->from = MR_FROM_OFFSET;
         return true;
     }
-    int64_t t = time_parse(value);
-    if (t < 0)
+    int64_t t;
+    if (!moment_parse(value, &t))
         return false;
     f->from = MR_FROM_TIME;
-    f->value = (uint64_t)t * 1000000;
+    f->value = (uint64_t)t;
     return true;
 }
 
+static void warn_if_date(const struct cli *cli, uint64_t offset) {
+    char date[32];
+    usec_t t;
+    snprintf(date, sizeof date, "%" PRIu64 "-%02d-%02d", offset / 10000, (int)(offset / 100 % 100),
+             (int)(offset % 100));
+    bool is_date = offset < 21000000 && instant_parse(date, &t);
+    if (is_date || offset >= 1000000000) /* seconds since 1970 */
+        cli_warn(cli, "--from %" PRIu64 " is an offset; write a date like %s", offset,
+                 is_date ? date : "2026-01-31T12:00:00Z");
+}
+
 static int create(struct cli *cli, char **argv) {
-    struct from from = {MR_FROM_NEW, 0};
-    const struct arg args[] = {{"--from", ARG_CUSTOM, &from, .parse_custom = parse_from,
-                                .expected = "new, first, an offset or a time like 2026-01-31T12:00:00Z"},
-                               {.kind = ARG_END}};
+    struct from_arg from = {MR_FROM_NEW, 0};
+    const struct arg args[] = {
+        {"--from", ARG_CUSTOM, &from, .parse_custom = from_parse, .expected = FROM_EXPECTED},
+        {.kind = ARG_END}};
     struct positionals p;
     int code = cli_begin(cli, args, argv, &p, "MAILBOX NAME");
     if (code != EXIT_DONE)
         return code;
+    if (from.from == MR_FROM_OFFSET)
+        warn_if_date(cli, from.value);
     mr_error error;
     if (mr_subscription_create(cli->client, p.items[0], p.items[1], from.from, from.value, MR_TIMEOUT_DEFAULT,
                                &error) != MR_OK)
@@ -58,6 +65,19 @@ static int delete (struct cli *cli, char **argv) {
     return cli_done(cli, "deleted", p.items[1]);
 }
 
+static int pause_or_resume(struct cli *cli, char **argv) {
+    bool paused = cli->command == &command_subscription_pause;
+    struct positionals p;
+    int code = cli_begin(cli, NULL, argv, &p, "MAILBOX NAME");
+    if (code != EXIT_DONE)
+        return code;
+    mr_error error;
+    if (mr_subscription_pause(cli->client, p.items[0], p.items[1], paused, MR_TIMEOUT_DEFAULT, &error) !=
+        MR_OK)
+        return cli_fail(cli, &error);
+    return cli_done(cli, paused ? "paused" : "resumed", p.items[1]);
+}
+
 static int list(struct cli *cli, char **argv) {
     struct positionals p;
     const mr_subscription_list *all;
@@ -71,13 +91,17 @@ static int list(struct cli *cli, char **argv) {
     for (size_t i = 0; i < all->count; i++) {
         const mr_subscription_info *s = all->subscriptions[i];
         const char *from = s->from >= 0 && s->from <= MR_FROM_TIME ? from_names[s->from] : "unknown";
+        const char *paused = s->paused ? ", paused" : "";
+        char at[TIME_TEXT_BYTES];
         if (cli->json)
-            json_array_append_new(array, json_pack("{s:s, s:s, s:I}", "name", s->name, "from", from, "value",
-                                                   (json_int_t)s->value));
-        else if (s->from == MR_FROM_OFFSET || s->from == MR_FROM_TIME)
-            printf("%-24s from %s %" PRIu64 "\n", s->name, from, s->value);
+            json_array_append_new(array, json_pack("{s:s, s:s, s:I, s:b}", "name", s->name, "from", from,
+                                                   "value", (json_int_t)s->value, "paused", s->paused));
+        else if (s->from == MR_FROM_TIME)
+            printf("%-24s from time %s%s\n", s->name, time_text((int64_t)s->value, 6, at), paused);
+        else if (s->from == MR_FROM_OFFSET)
+            printf("%-24s from offset %" PRIu64 "%s\n", s->name, s->value, paused);
         else
-            printf("%-24s from %s\n", s->name, from);
+            printf("%-24s from %s%s\n", s->name, from, paused);
     }
     mr_info_free(all);
     return cli->json ? json_print(json_pack("{s:o}", "subscriptions", array)) : EXIT_DONE;
@@ -88,9 +112,18 @@ const struct command command_subscription_create = {
     "create a subscription, which receives every message of a mailbox\n"
     "  --from WHERE  first message: new (default): those published from now on; first: the oldest\n"
     "                that is kept; an offset in each partition; a time in UTC, for example\n"
-    "                2026-01-31T12:00:00Z. An offset or time in the future means new\n",
+    "                2026-01-31T12:00:00Z; a duration: that long ago. An offset or time in the\n"
+    "                future means new\n",
     create};
 const struct command command_subscription_list = {"subscription list", "MAILBOX",
                                                   "list the subscriptions of a mailbox\n", list};
 const struct command command_subscription_delete = {"subscription delete", "MAILBOX NAME",
                                                     "delete a subscription\n", delete};
+const struct command command_subscription_pause = {
+    "subscription pause", "MAILBOX NAME",
+    "stop the deliveries of a subscription\n"
+    "Publishing, settling and expiry go on. A mailbox's first subscription is named 'default'.\n",
+    pause_or_resume};
+const struct command command_subscription_resume = {"subscription resume", "MAILBOX NAME",
+                                                    "deliver the messages of a paused subscription again\n",
+                                                    pause_or_resume};

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include "base/units.h"
@@ -24,7 +25,7 @@ enum {
     TOP_ANSWER_MS = 2000, /* after that time, the screen reports that there is no reply */
     TOP_KEY_MS = 100,
     TOP_LINE_BYTES = 512,
-    TOP_NODE_LINES = 3
+    TOP_NODE_LINES = 6
 };
 
 struct picture {
@@ -56,22 +57,13 @@ static void picture_free(struct picture *p) {
 
 /* ---- order ---- */
 
-static const struct order {
-    const char *word; /* a key of tally_sort */
-    int key;
-} orders[] = {{"attention", 't'}, {"ready", 'r'},           {"name", 'n'},
-              {"oldest", 'o'},    {"published_per_s", 'p'}, {"delivered_per_s", 'd'}};
-enum { ORDERS = sizeof orders / sizeof *orders };
-
-static int parse_order(const char *word) {
-    for (int i = 0; i < ORDERS; i++)
-        if (strcmp(orders[i].word, word) == 0)
-            return i;
-    return -1;
-}
+/* The words of tally_sort, and the key for each. */
+static const char *const orders[] = {"attention",       "ready",           "name", "oldest",
+                                     "published_per_s", "delivered_per_s", NULL};
+static const char order_keys[] = "trnopd";
 
 static void sort(struct top *t) {
-    tally_sort(&t->shown.tally, orders[t->sort].word, NULL);
+    tally_sort(&t->shown.tally, orders[t->sort], NULL);
 }
 
 /* ---- text ---- */
@@ -81,13 +73,36 @@ static const char *rate_text(double per_s, char out[32]) {
     return out;
 }
 
-static const char *const columns =
-    "MAILBOX                       READY   UNACKED  DELAYED     PUB/s     ACK/s  "
-    "OLDEST  CONSUMERS  TROUBLE";
+/* A narrow screen leaves out the columns with the highest ranks. A negative width aligns to the left. */
+static const struct column {
+    const char *heading;
+    int width, rank;
+} table[] = {{"MAILBOX", -24, 0}, {"READY", 10, 1},     {"UNACKED", 9, 2},
+             {"DELAYED", 8, 7},   {"PUB/s", 9, 5},      {"ACK/s", 9, 4},
+             {"OLDEST", 7, 3},    {"CONSUMERS", 10, 6}, {" TROUBLE", -14, 0}};
+enum { TABLE_COLUMNS = sizeof table / sizeof *table, TABLE_RANK_MAX = 7, CELL_BYTES = 32 };
 
-static void row_text(const struct tally_mailbox *m, char out[TOP_LINE_BYTES]) {
-    char published[32], acked[32], age[32] = "-";
-    unsigned long long leased = 0, delayed = 0;
+static int table_width(int rank) {
+    int width = -1;
+    for (size_t i = 0; i < TABLE_COLUMNS; i++)
+        width += table[i].rank <= rank ? abs(table[i].width) + 1 : 0;
+    return width;
+}
+
+/* cells: NULL for the headings. */
+static void table_line(char (*cells)[CELL_BYTES], int screen, char out[TOP_LINE_BYTES]) {
+    int rank = TABLE_RANK_MAX, size = 0;
+    while (rank && table_width(rank) > screen)
+        rank--;
+    for (size_t i = 0; i < TABLE_COLUMNS; i++)
+        if (table[i].rank <= rank)
+            size += snprintf(out + size, TOP_LINE_BYTES - (size_t)size, "%s%*s", i ? " " : "",
+                             i + 1 < TABLE_COLUMNS ? table[i].width : 0, cells ? cells[i] : table[i].heading);
+}
+
+static void row_text(const struct tally_mailbox *m, int screen, char out[TOP_LINE_BYTES]) {
+    char cells[TABLE_COLUMNS][CELL_BYTES], (*cell)[CELL_BYTES] = cells, age[32] = "-";
+    unsigned long long leased = 0, delayed = m->stats->scheduled;
     unsigned consumers = 0;
     for (size_t i = 0; i < m->stats->subscriptions_count; i++) {
         leased += m->stats->subscriptions[i]->leased;
@@ -96,9 +111,16 @@ static void row_text(const struct tally_mailbox *m, char out[TOP_LINE_BYTES]) {
     }
     if (m->oldest_us)
         age_text(m->oldest_us, age);
-    snprintf(out, TOP_LINE_BYTES, "%-24.24s %10llu %9llu %8llu %9s %9s %7s %10u  %s", m->stats->name,
-             (unsigned long long)m->ready, leased, delayed, rate_text(m->published_per_s, published),
-             rate_text(m->acked_per_s, acked), age, consumers, m->trouble);
+    snprintf(*cell++, CELL_BYTES, "%.24s", m->stats->name);
+    snprintf(*cell++, CELL_BYTES, "%llu", (unsigned long long)m->ready);
+    snprintf(*cell++, CELL_BYTES, "%llu", leased);
+    snprintf(*cell++, CELL_BYTES, "%llu", delayed);
+    rate_text(m->published_per_s, *cell++);
+    rate_text(m->acked_per_s, *cell++);
+    snprintf(*cell++, CELL_BYTES, "%s", age);
+    snprintf(*cell++, CELL_BYTES, "%u", consumers);
+    snprintf(*cell, CELL_BYTES, " %s", m->trouble);
+    table_line(cells, screen, out);
 }
 
 static void cluster_text(const struct picture *p, char out[TOP_LINE_BYTES]) {
@@ -113,7 +135,10 @@ static void cluster_text(const struct picture *p, char out[TOP_LINE_BYTES]) {
 }
 
 static void node_text(const mr_node_info *n, char out[TOP_LINE_BYTES]) {
-    snprintf(out, TOP_LINE_BYTES, "%s %s, leads %u  ", n->name, n->state, n->leaders);
+    char usage[NODE_USAGE_BYTES];
+    node_usage_text(n, usage);
+    snprintf(out, TOP_LINE_BYTES, "%s %s, leads %u%s%s  ", n->name, n->state, n->leaders,
+             usage[0] ? ", " : "", usage);
 }
 
 /* ---- requests ---- */
@@ -199,7 +224,7 @@ static void draw_rows(struct top *t, int y) {
         t->first = count > room ? count - room : 0;
     for (size_t i = t->first; i < count && room; i++, room--) {
         const struct tally_mailbox *m = &t->shown.tally.mailboxes[i];
-        row_text(m, text);
+        row_text(m, COLS, text);
         put(y++, m->trouble[0] ? A_BOLD | COLOR_PAIR(1) : A_NORMAL, text);
     }
 }
@@ -212,6 +237,8 @@ static void draw(struct top *t, const mr_error *error) {
         cluster_text(&t->shown, text);
         put(y++, A_NORMAL, text);
         y = draw_nodes(t->shown.cluster, y);
+        if (t->shown.cluster->warnings_count)
+            put(y++, A_BOLD | COLOR_PAIR(1), t->shown.cluster->warnings[0]->text);
     }
     if (error->code) {
         if (t->shown.stats)
@@ -224,13 +251,14 @@ static void draw(struct top *t, const mr_error *error) {
         put(y++, A_NORMAL, "connecting ...");
     }
     if (t->shown.stats) {
-        put(y++, A_REVERSE, columns);
+        table_line(NULL, COLS, text);
+        put(y++, A_REVERSE, text);
         draw_rows(t, y);
     }
     snprintf(text, sizeof text,
              "by %s | sort: t trouble, r ready, n name, o oldest, p published, d delivered | arrows, "
              "PgUp, PgDn: scroll | q: quit",
-             orders[t->sort].word);
+             orders[t->sort]);
     put(LINES - 1, A_REVERSE, text);
     refresh();
 }
@@ -238,8 +266,8 @@ static void draw(struct top *t, const mr_error *error) {
 /* False: quit. */
 static bool on_key(struct top *t, int key) {
     size_t page = t->page ? t->page : 1;
-    for (int i = 0; i < ORDERS; i++)
-        if (orders[i].key == key) {
+    for (int i = 0; orders[i]; i++)
+        if (order_keys[i] == key) {
             t->sort = i;
             t->first = 0;
             sort(t);
@@ -318,9 +346,15 @@ static int print(const struct top *t) {
         node_text(p->cluster->nodes[i], text);
         printf("%s\n", text);
     }
-    printf("%s\n", columns);
+    for (size_t i = 0; i < p->cluster->warnings_count; i++)
+        print_line(stdout, "warning: %s", p->cluster->warnings[i]->text);
+    struct winsize window;
+    int screen =
+        ioctl(STDOUT_FILENO, TIOCGWINSZ, &window) == 0 && window.ws_col ? window.ws_col : TOP_LINE_BYTES;
+    table_line(NULL, screen, text);
+    printf("%s\n", text);
     for (size_t i = 0; i < p->stats->count; i++) {
-        row_text(&p->tally.mailboxes[i], text);
+        row_text(&p->tally.mailboxes[i], screen, text);
         printf("%s\n", text);
     }
     return EXIT_DONE;
@@ -339,7 +373,7 @@ static int once(struct top *t) {
     }
     if (!t->cli->json)
         return print(t);
-    struct tally_query all = {.sort = orders[t->sort].word, .limit = SIZE_MAX};
+    struct tally_query all = {.sort = orders[t->sort], .limit = SIZE_MAX};
     json_t *json = tally_json(&t->shown.tally, &all);
     json_object_set_new(json, "cluster", json_cluster(t->shown.cluster));
     return json_print(json);
@@ -351,9 +385,8 @@ static int run(struct cli *cli, char **argv) {
     const struct arg args[] = {
         {"--once", ARG_FLAG, &only_once},
         {"--every", ARG_DURATION, &t.every_ms},
-        {"--sort", ARG_WORD, &t.sort,
-         .expected = "attention, ready, name, oldest, published_per_s or delivered_per_s",
-         .word = parse_order},
+        {"--sort", ARG_CHOICE, &t.sort,
+         .expected = "attention, ready, name, oldest, published_per_s or delivered_per_s", .words = orders},
         {.kind = ARG_END}};
     struct positionals p;
     int code = args_names(cli, args, argv, &p, "");
@@ -377,5 +410,6 @@ const struct command command_top = {
     "  --every DUR   update interval (default 2s, at least 500ms)\n"
     "  --once        measure once, for --every, and print the result as text, or with --json as JSON\n"
     "READY messages wait for a consumer, UNACKED ones are held by a consumer. PUB and ACK\n"
-    "count messages per second. 'mailroom explain MAILBOX' explains a TROUBLE.\n",
+    "count messages per second. 'mailroom explain MAILBOX' explains a TROUBLE. DELAYED counts\n"
+    "scheduled messages and those that wait for a retry. A narrow terminal shows fewer columns.\n",
     run};

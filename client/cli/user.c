@@ -13,12 +13,13 @@
 #include <unistd.h>
 
 #include "base/certificate.h"
-#include "base/login.h"
+#include "base/credentials_file.h"
+#include "base/password.h"
 #include "base/units.h"
 #include "base/xalloc.h"
 #include "client/cli/cli.h"
 
-enum { RIGHTS = 3, CREDENTIALS_BYTES_MAX = 256 * 1024, PATH_BYTES_MAX = 4096 };
+enum { RIGHTS = 3, PATH_BYTES_MAX = 4096 };
 
 #define FIRST_LABEL "first" /* label of the key that `user create` makes */
 
@@ -37,9 +38,11 @@ struct rights_args {
     struct patterns patterns[RIGHTS];
     uint64_t mailboxes_max, bytes_max; /* limits for the `manage` patterns */
     bool admin, observe, no_admin, no_observe;
+    bool password; /* read one; then its key and label: */
+    char key[LOGIN_TEXT_BYTES], label[PASSWORD_LABEL_BYTES];
 };
 
-enum { MANAGE = 2, RIGHTS_ARGS = 9 };
+enum { MANAGE = 2, RIGHTS_ARGS = 10 };
 
 /* '' removes the right. */
 static bool parse_pattern(void *out, const char *value) {
@@ -52,10 +55,50 @@ static bool parse_pattern(void *out, const char *value) {
     return true;
 }
 
-static int rights_check(const struct cli *cli, const struct rights_args *r) {
+/* Asked twice on a terminal; otherwise the first line of standard input. NULL, or what is wrong. */
+static const char *type_password(struct password *out) {
+    char line[PASSWORD_BYTES_MAX + 8] = "";
+    bool terminal = isatty(STDIN_FILENO);
+    char *text = terminal ? getpass("Password: ") : fgets(line, sizeof line, stdin);
+    if (!text)
+        return "expected the password on standard input";
+    text += strncmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+    text[strcspn(text, "\r\n")] = 0;
+    const char *wrong = password_fault(text);
+    snprintf(out->text, sizeof out->text, "%.*s", PASSWORD_BYTES_MAX, text);
+    if (!wrong && terminal && (!(text = getpass("Again: ")) || strcmp(text, out->text) != 0))
+        wrong = "the two passwords differ";
+    if (text)
+        explicit_bzero(text, strlen(text));
+    return wrong;
+}
+
+static int read_password(const struct cli *cli, struct rights_args *r) {
+    struct password p = {0};
+    uint8_t key[USER_KEY_BYTES];
+    const char *wrong = type_password(&p);
+    bool made = !wrong && password_create(&p, r->label);
+    login_public(&p.secret, key);
+    login_key_text(key, r->key);
+    explicit_bzero(&p, sizeof p);
+    if (wrong)
+        return args_wrong(cli, "--password", "%s", wrong);
+    return made ? EXIT_DONE : cli_failed(cli, MR_ENOMEMORY, "a password needs 64 MiB of memory");
+}
+
+static int rights_check(const struct cli *cli, const char *user, struct rights_args *r) {
     if ((r->mailboxes_max || r->bytes_max) && !r->patterns[MANAGE].count)
         return args_wrong(cli, r->bytes_max ? "--max-bytes" : "--max-mailboxes", "expected --manage too");
-    return EXIT_DONE;
+    if (r->password && strcmp(user, USER_ANONYMOUS) == 0)
+        return args_wrong(cli, "--password", "nobody logs in as '%s'", USER_ANONYMOUS);
+    for (int k = 0; k < RIGHTS; k++)
+        for (size_t i = 0; i < r->patterns[k].count; i++)
+            if (strncmp(r->patterns[k].items[i], ".*", 2) == 0)
+                cli_warn(cli,
+                         "--%s: a pattern is no regular expression: '.*' matches only names that begin with a "
+                         "dot, '*' matches all",
+                         right_names[k]);
+    return r->password ? read_password(cli, r) : EXIT_DONE;
 }
 
 static void rights_table(struct rights_args *r, struct arg *out) {
@@ -66,6 +109,7 @@ static void rights_table(struct rights_args *r, struct arg *out) {
         {"--manage", ARG_CUSTOM, &r->patterns[2], .expected = expected, .parse_custom = parse_pattern},
         {"--max-mailboxes", ARG_NUMBER, &r->mailboxes_max, .max = UINT32_MAX},
         {"--max-bytes", ARG_SIZE, &r->bytes_max},
+        {"--password", ARG_FLAG, &r->password},
         {"--admin", ARG_FLAG, &r->admin},
         {"--observe", ARG_FLAG, &r->observe},
         {"--no-admin", ARG_FLAG, &r->no_admin},
@@ -101,6 +145,19 @@ static void rule_add(struct draft *d, uint32_t right, const char *pattern) {
     d->rules[i].rights |= right;
 }
 
+/* The new password replaces the old one. */
+static void password_apply(struct draft *d, const struct rights_args *r) {
+    size_t i = 0;
+    while (i < d->user.keys_count && !password_label_parse(d->keys[i].label, NULL))
+        i++;
+    d->keys[i] = (mr_user_key){r->key, r->label, 0};
+    d->user.keys_count += i == d->user.keys_count;
+}
+
+static const char *label_of(const mr_user_key *k) {
+    return password_label_parse(k->label, NULL) ? PASSWORD_LABEL : k->label;
+}
+
 /* New patterns for a right replace all earlier ones. */
 static void rights_apply(struct draft *d, const struct rights_args *r) {
     size_t kept = 0;
@@ -124,6 +181,8 @@ static void rights_apply(struct draft *d, const struct rights_args *r) {
         }
     d->user.admin = (d->user.admin || r->admin) && !r->no_admin;
     d->user.observe = (d->user.observe || r->observe) && !r->no_observe;
+    if (r->password)
+        password_apply(d, r);
 }
 
 /* ---- credentials files ---- */
@@ -136,9 +195,9 @@ struct key_file {
     char key[LOGIN_TEXT_BYTES];  /* public */
 };
 
-/* Read the caller's own credentials (malloc'ed): the new file gets the same cluster, servers and
- * authorities. */
-static int own_credentials(const struct cli *cli, char **text) {
+/* Open the client. The new file gets the cluster, servers and authorities of the caller's own credentials,
+ * so they are read twice. */
+static int open_client(struct cli *cli) {
     const char *path = cli->credentials ? cli->credentials : getenv("MAILROOM_CREDENTIALS");
     if (!path || !*path)
         return args_wrong(
@@ -146,36 +205,26 @@ static int own_credentials(const struct cli *cli, char **text) {
             "users need TLS. Name your own file before the command: 'mailroom --credentials FILE %s', "
             "or in $MAILROOM_CREDENTIALS",
             cli->command->name);
-    FILE *f = fopen(path, "re");
-    if (!f)
-        return cli_failed(cli, MR_EIO, "cannot read %.200s: %s", path, strerror(errno));
-    *text = xcalloc(CREDENTIALS_BYTES_MAX + 1, 1);
-    bool read = fread(*text, 1, CREDENTIALS_BYTES_MAX, f) > 0 && !ferror(f);
-    fclose(f);
-    return read ? EXIT_DONE : cli_failed(cli, MR_EIO, "cannot read %.200s", path);
+    cli->credentials = credentials_file_lasting(path);
+    return cli_client(cli, 0);
 }
 
 /* Uses the servers of this command. */
-static void print_credentials(const struct cli *cli, FILE *to, char *own, const char *user,
-                              const struct login_secret *secret) {
+static void print_credentials(const struct cli *cli, FILE *to, const struct credentials_file *own,
+                              const char *user, const struct login_secret *secret) {
     const char *servers = cli->server ? cli->server : getenv("MAILROOM_SERVER");
     char text[LOGIN_TEXT_BYTES];
     login_secret_text(secret, text);
     fprintf(to, "# for 'mailroom --credentials FILE'. Keep it secret.\nuser %s\nsecret %s\n", user, text);
     explicit_bzero(text, sizeof text);
-    if (servers && *servers)
+    if (!servers || !*servers)
+        servers = own->servers;
+    if (servers)
         fprintf(to, "servers %s\n", servers);
-    while (own && *own && strncmp(own, "-----BEGIN", 10) != 0) {
-        const char *line = strsep(&own, "\n");
-        if (strncmp(line, "cluster ", 8) == 0 ||
-            (strncmp(line, "servers ", 8) == 0 && !(servers && *servers)))
-            fprintf(to, "%s\n", line);
-    }
-    if (own)
-        fputs(own, to);
+    fprintf(to, "cluster %s\n%s", own->cluster, own->authorities ? own->authorities : "");
 }
 
-static int write_key(const struct cli *cli, struct key_file *k, char *own) {
+static int write_key(const struct cli *cli, struct key_file *k, const struct credentials_file *own) {
     struct login_secret secret;
     uint8_t public[USER_KEY_BYTES];
     unlink(k->beside);
@@ -197,7 +246,8 @@ static int write_key(const struct cli *cli, struct key_file *k, char *own) {
 }
 
 static int create_key(const struct cli *cli, struct key_file *k) {
-    char *own = NULL;
+    struct credentials_file own;
+    struct err_detail detail;
     if (snprintf(k->beside, sizeof k->beside, "%s.new", k->path) >= (int)sizeof k->beside)
         return args_wrong(cli, "--credentials", "the name is too long");
     if (access(k->path, F_OK) == 0)
@@ -206,12 +256,10 @@ static int create_key(const struct cli *cli, struct key_file *k) {
             "%.150s exists already. Here, --credentials names a new file; your own credentials go "
             "before the command",
             k->path);
-    int code = own_credentials(cli, &own);
-    if (code == EXIT_DONE)
-        code = write_key(cli, k, own);
-    if (own)
-        explicit_bzero(own, CREDENTIALS_BYTES_MAX);
-    free(own);
+    if (credentials_file_read(cli->credentials, &own, &detail) != ERR_OK)
+        return cli_failed(cli, detail.code, "%s", detail.text);
+    int code = write_key(cli, k, &own);
+    credentials_file_free(&own);
     return code;
 }
 
@@ -265,17 +313,17 @@ static int create(struct cli *cli, char **argv) {
     args[RIGHTS_ARGS] = (struct arg){"--credentials", ARG_TEXT, &path, .expected = "the name of a new file"};
     int code = args_names(cli, args, argv, &p, "NAME");
     if (code == EXIT_DONE)
-        code = rights_check(cli, &rights);
+        code = rights_check(cli, p.items[0], &rights);
     bool anonymous = code == EXIT_DONE && strcmp(p.items[0], USER_ANONYMOUS) == 0;
     if (anonymous && path)
         code = args_wrong(cli, "--credentials", "nobody logs in as '%s'", USER_ANONYMOUS);
     if (code == EXIT_DONE)
-        code = cli_client(cli, 0);
+        code = anonymous ? cli_client(cli, 0) : open_client(cli);
     if (code != EXIT_DONE)
         return code;
     draft_init(&d, &(mr_user){.name = p.items[0]});
     rights_apply(&d, &rights);
-    if (!anonymous)
+    if (!anonymous && (path || !rights.password))
         return create_with_key(cli, &d, path);
     mr_error error;
     if (mr_user_create(cli->client, &d.user, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
@@ -315,8 +363,8 @@ static int update(struct cli *cli, char **argv) {
     rights_table(&rights, args);
     int code = args_names(cli, args, argv, &p, "NAME");
     if (code == EXIT_DONE)
-        code = rights_check(cli, &rights);
-    bool any = rights.admin || rights.observe || rights.no_admin || rights.no_observe;
+        code = rights_check(cli, p.items[0], &rights);
+    bool any = rights.password || rights.admin || rights.observe || rights.no_admin || rights.no_observe;
     for (int i = 0; i < RIGHTS; i++)
         any |= rights.patterns[i].given;
     if (code == EXIT_DONE && !any)
@@ -345,7 +393,8 @@ struct key_edit {
 static int edit_keys(struct cli *cli, struct draft *d, void *ctx) {
     const struct key_edit *e = ctx;
     size_t i = 0;
-    while (i < d->user.keys_count && strcmp(d->keys[i].label, e->label) != 0)
+    while (i < d->user.keys_count && strcmp(label_of(&d->keys[i]), e->label) != 0 &&
+           strcmp(d->keys[i].label, e->label) != 0)
         i++;
     bool found = i < d->user.keys_count;
     if (found == (e->key != NULL))
@@ -362,7 +411,10 @@ static int edit_keys(struct cli *cli, struct draft *d, void *ctx) {
 static bool parse_expires(void *out, const char *value) {
     int64_t *seconds = out, now = time(NULL);
     usec_t span;
-    *seconds = duration_parse(value, &span) ? now + span / USEC_S : time_parse(value);
+    if (duration_parse(value, &span))
+        *seconds = now + span / USEC_S;
+    else
+        *seconds = instant_parse(value, &span) ? span / USEC_S : 0;
     return *seconds > now;
 }
 
@@ -381,7 +433,7 @@ static int key_add(struct cli *cli, char **argv) {
         code = edit.label ? args_name(cli, "--label", edit.label)
                           : args_wrong(cli, "--label", "required, expected a name for the key");
     if (code == EXIT_DONE)
-        code = cli_client(cli, 0);
+        code = open_client(cli);
     if (code != EXIT_DONE)
         return code;
     k.user = p.items[0];
@@ -473,7 +525,7 @@ static int show_text(const mr_user *u) {
     for (size_t i = 0; i < u->keys_count; i++) {
         const mr_user_key *k = &u->keys[i];
         char until[CERTIFICATE_DATE_BYTES];
-        printf("  key %s: %s", k->label, k->key);
+        printf("  key %s: %s", label_of(k), k->key);
         if (k->expires)
             printf(", %s %s", k->expires > time(NULL) ? "until" : "expired on",
                    certificate_date(k->expires, until));
@@ -505,17 +557,19 @@ static int show(struct cli *cli, char **argv) {
     "  --max-mailboxes N   with --manage: at most N mailboxes may match each of its patterns\n"              \
     "  --max-bytes SIZE    with --manage: the max-bytes of these mailboxes add up to at most SIZE\n"         \
     "  --observe           see the state of the cluster and of all mailboxes, but no messages\n"             \
-    "  --admin             everything, also users and nodes\n"
+    "  --admin             everything, also users and nodes\n"                                               \
+    "  --password          set a password of at least 12 characters: typed, or from standard input\n"
 #define CREDENTIALS_HELP                                                                                     \
     "                      Your own credentials go before the command, or into $MAILROOM_CREDENTIALS.\n"
 
 const struct command command_user_create = {
     "user create",
     "NAME [--publish PATTERN] ... [--consume PATTERN] ... [--manage PATTERN] ...\n"
-    "         [--observe] [--admin] [--credentials FILE]",
+    "         [--observe] [--admin] [--password] [--credentials FILE]",
     "create a user, and a file with which its programs connect\n" RIGHTS_HELP
     "  --credentials FILE  the new user's file (default NAME.credentials). It holds the user's secret,\n"
     "                      which the cluster does not know.\n" CREDENTIALS_HELP
+    "With --password, a file is written only if --credentials names one.\n"
     "The user 'anonymous' has no credentials: its rights apply to clients that do not log in.\n",
     create};
 const struct command command_user_list = {
@@ -527,8 +581,8 @@ const struct command command_user_show = {"user show", "NAME", "show the rights 
 const struct command command_user_update = {
     "user update",
     "NAME [--publish PATTERN] ... [--consume PATTERN] ... [--manage PATTERN] ...\n"
-    "         [--observe | --no-observe] [--admin | --no-admin]",
-    "change the rights of a user\n" RIGHTS_HELP
+    "         [--observe | --no-observe] [--admin | --no-admin] [--password]",
+    "change the rights or the password of a user\n" RIGHTS_HELP
     "Patterns replace the old patterns of the same right; '' removes them. Other rights stay.\n"
     "The change also applies to open connections.\n",
     update};
@@ -547,5 +601,5 @@ const struct command command_user_key_add = {
 const struct command command_user_key_remove = {"user key remove", "NAME LABEL",
                                                 "remove a key of a user and end connections that use it\n"
                                                 "The key that 'user create' makes has the label '" FIRST_LABEL
-                                                "'.\n",
+                                                "',\na password has the label '" PASSWORD_LABEL "'.\n",
                                                 key_remove};

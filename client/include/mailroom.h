@@ -107,9 +107,9 @@ extern "C" {
 #define MR_API
 #endif
 
-#define MR_VERSION "0.1.0"
+#define MR_VERSION "0.2.0"
 
-/* The version of the library that is linked, "0.1.0". Static string. */
+/* The version of the library that is linked, "0.2.0". Static string. */
 MR_API const char *mr_version(void);
 
 /* ------------------------------------------------------------------ errors */
@@ -146,7 +146,9 @@ enum {
     MR_EUNSAFE = 27,      /* refused: would lose data or a majority */
     MR_EVERSION = 28,     /* no common protocol version */
     MR_EUNTRUSTED = 29,   /* TLS: one side does not accept the other's certificate */
-    MR_ELOGIN = 30        /* unknown user or wrong credentials */
+    MR_ELOGIN = 30,       /* unknown user or wrong credentials */
+    MR_ENOROUTE = 31,     /* no binding of the exchange matches */
+    MR_EINUSE = 32        /* the subscription is in exclusive use */
 };
 
 /* What you can do about an error. */
@@ -222,7 +224,26 @@ MR_API int mr_client_close(mr_client *client, int64_t timeout_ms, mr_error *erro
  *   MR_ETIMEOUT  not all are; the library continues with them */
 MR_API int mr_client_flush(mr_client *client, int64_t timeout_ms, mr_error *error);
 
+/* The largest message that the cluster accepts, in bytes; 0: not connected. */
+MR_API size_t mr_client_message_limit(mr_client *client);
+
+/* MR_ENOMEMORY or MR_EDISKFULL if the cluster has refused a message of this client for that
+ * reason within the last 2 s, otherwise MR_OK. */
+MR_API int mr_client_blocked(mr_client *client);
+
 /* ----------------------------------------------------------------- publish */
+
+/* A dead letter's history has one entry for each mailbox and reason. */
+typedef struct mr_dead {
+    const char *mailbox;
+    const char *declared; /* the mailbox's name in AMQP 0-9-1; "": none */
+    int64_t ttl_ms;       /* that the message had */
+    const char *reason;  /* "rejected", "max-deliveries", "expired", "overflow" */
+    uint64_t count;
+    int64_t time_us;
+    const char *exchange; /* through which it had come; "": none */
+    const char *key;      /* and its routing key */
+} mr_dead;
 
 typedef struct mr_header {
     const char *name; /* 1 to 65,535 bytes */
@@ -231,6 +252,7 @@ typedef struct mr_header {
 } mr_header;
 
 enum { MR_KEY_BYTES_MAX = 1024, MR_HEADERS_MAX = 64 };
+#define MR_TTL_ZERO INT64_MIN /* deliver it only to a consumer that is waiting with credit */
 
 typedef struct mr_publication {
     size_t struct_size;
@@ -240,13 +262,25 @@ typedef struct mr_publication {
     size_t key_size; /* at most MR_KEY_BYTES_MAX */
     const mr_header *headers;
     size_t headers_count; /* at most MR_HEADERS_MAX */
+    /* Attributes. Together they take the place of one header. Times are at most 10 years.
+     * MR_EVERSION until all nodes run release 0.2. */
+    int64_t delay_ms;  /* deliver it this long after it was stored, */
+    int64_t at_us;     /* or at this time. Its receipt then has no offset */
+    int64_t ttl_ms;    /* it expires this long after it was due; 0: never; or MR_TTL_ZERO */
+    const char *id;    /* 1 to 255 bytes; stored once within the mailbox's dedup window; NULL: none */
+    uint32_t priority; /* 0 to 255; the highest goes first if the mailbox has priorities */
+    const mr_dead *deaths; /* a history to restore, latest first */
+    size_t deaths_count;
+    const char *const *more_keys; /* mr_exchange_publish routes by these keys too */
+    size_t more_keys_count;
 } mr_publication;
 
 typedef struct mr_receipt {
     uint32_t partition;
     uint64_t offset; /* of the message in the partition; UINT64_MAX: no longer known (possible for a
                         duplicate) */
-    int duplicate;   /* 1: an earlier attempt was already stored; the message is stored once */
+    int duplicate;   /* 1: an earlier attempt was already stored; the message is stored once.
+                        2: its id is known, so nothing was stored */
 } mr_receipt;
 
 /* Publish a message and wait until it is stored. receipt may be NULL. Longer
@@ -268,7 +302,10 @@ typedef void (*mr_published)(void *ctx, const mr_receipt *receipt, const mr_erro
  * waits for room, up to timeout_ms; with MR_NO_WAIT, or in a callback, it returns
  * MR_EBUSY instead. If it fails, the message was not accepted and `published` is
  * not called. */
-enum { MR_NO_WAIT = 1 };
+enum {
+    MR_NO_WAIT = 1,
+    MR_IF_SUPPORTED = 2 /* instead of MR_EVERSION, leave out priority, ttl and id */
+};
 MR_API int mr_publish_async(mr_client *client, const char *mailbox, const mr_publication *message,
                             int64_t timeout_ms, unsigned flags, mr_published published, void *ctx,
                             mr_error *error);
@@ -287,6 +324,12 @@ MR_API int mr_mailbox_find_async(mr_client *client, const char *mailbox, int64_t
 
 typedef struct mr_consumer mr_consumer;
 typedef struct mr_message mr_message;
+typedef struct mr_temporary mr_temporary;
+
+enum {
+    MR_CONSUMER_EXCLUSIVE = 1, /* the subscription's only consumer: it, or others, get MR_EINUSE */
+    MR_CONSUMER_PASSIVE = 2    /* gets messages only by mr_consumer_fetch_async; not counted as a consumer */
+};
 
 #define MR_CREDIT_NONE UINT32_MAX
 #define MR_CREDIT_MAX  1000000 /* messages */
@@ -309,6 +352,10 @@ typedef struct mr_consumer_options {
     mr_consume consume; /* called for each message; NULL: use mr_consumer_next */
     void *ctx;
     const char *name; /* shown by `mailroom mailbox show`; NULL: the client's */
+    mr_temporary *owner; /* needed to consume from a temporary mailbox */
+    const char *host;    /* for proxies: the address shown with the name; NULL: the client's */
+    unsigned flags;      /* MR_CONSUMER_* */
+    int32_t priority;    /* consumers with a lower one get messages only while this one has no credit */
 } mr_consumer_options;
 
 /* Join a subscription as a consumer. Waits until the cluster has accepted it.
@@ -346,6 +393,9 @@ MR_API int mr_consumer_next(mr_consumer *consumer, int64_t timeout_ms, mr_messag
  * it; it is closed with the consumer. -1: the system has none left. */
 MR_API int mr_consumer_fd(mr_consumer *consumer);
 
+/* MR_OK, or why the consumer has ended, as mr_consumer_next would say. It takes no message. */
+MR_API int mr_consumer_error(mr_consumer *consumer, mr_error *error);
+
 /* Wait until every settlement is confirmed.
  *   MR_ETIMEOUT  not all are; the library keeps retrying them */
 MR_API int mr_consumer_flush(mr_consumer *consumer, int64_t timeout_ms, mr_error *error);
@@ -362,7 +412,30 @@ MR_API int mr_consumer_close(mr_consumer *consumer, int64_t timeout_ms, mr_error
  * settlements in the background before it leaves the subscription. NULL is allowed. */
 MR_API void mr_consumer_close_async(mr_consumer *consumer);
 
+/* Called exactly once, on the client's thread. ready: how many messages are left. */
+typedef void (*mr_fetched)(void *ctx, uint64_t ready, const mr_error *error);
+
+/* Fetch up to `most` messages that are ready now, in addition to the credit. When `fetched`
+ * is called, mr_consumer_next has them.
+ *   MR_EBUSY     another fetch is in progress
+ *   MR_EVERSION  a node still runs release 0.1 */
+MR_API int mr_consumer_fetch_async(mr_consumer *consumer, uint32_t most, int64_t timeout_ms,
+                                   mr_fetched fetched, void *ctx, mr_error *error);
+
+/* Make the consumer MR_CONSUMER_PASSIVE. You can still settle the messages that you have;
+ * those that wait inside the library are released. */
+MR_API void mr_consumer_cancel(mr_consumer *consumer);
+
+/* For proxies whose client may come back: the consumer's later close counts as a lost connection,
+ * so an auto-delete mailbox stays for 10 s. NULL is allowed. */
+MR_API void mr_consumer_abandon(mr_consumer *consumer);
+
 /* The fields of a message. Pointers are valid until mr_message_free. */
+MR_API uint32_t mr_message_priority(const mr_message *message);
+MR_API const char *mr_message_id(const mr_message *message); /* NULL: none */
+MR_API int64_t mr_message_due_us(const mr_message *message); /* 0: it had no delay */
+/* Entry i of a dead letter's history, latest first; NULL: there are no more. */
+MR_API const mr_dead *mr_message_death(const mr_message *message, size_t i);
 MR_API const char *mr_message_mailbox(const mr_message *message);
 MR_API uint32_t mr_message_partition(const mr_message *message);
 MR_API uint64_t mr_message_offset(const mr_message *message);
@@ -442,6 +515,7 @@ enum {
     MR_DISPATCH_EXCLUSIVE = 3 /* one consumer for the whole mailbox; the next one continues when it leaves */
 };
 enum { MR_OVERFLOW_REJECT = 0, MR_OVERFLOW_DROP_OLDEST = 1 };
+enum { MR_DEAD_LETTER_ON_EXPIRED = 1, MR_DEAD_LETTER_ON_OVERFLOW = 2 };
 enum { MR_NAME_BYTES_MAX = 128 };
 
 typedef struct mr_settings {
@@ -461,6 +535,22 @@ typedef struct mr_settings {
     int64_t retain_ms;                       /* keep settled messages for this time; 0: do not keep them */
     uint64_t retain_bytes;                   /* or keep this many bytes of them; 0: do not keep them */
     char dead_letter[MR_NAME_BYTES_MAX + 1]; /* "": none */
+    /* The following settings are off (0, "") by default. */
+    int64_t retry_min_ms;    /* the pause after a first failed delivery; it doubles with each further one */
+    int64_t retry_max_ms;    /* the longest such pause */
+    int64_t dedup_window_ms; /* a message whose id was stored within this time is not stored again */
+    int64_t expires_ms;      /* delete the mailbox after this time without a consumer */
+    uint32_t priorities;     /* 2 to 32 levels, fixed at creation */
+    uint32_t dead_letter_on; /* MR_DEAD_LETTER_ON_*, combined with | */
+    int auto_delete;         /* 1: delete the mailbox when its last consumer has left */
+    char dead_letter_exchange[MR_NAME_BYTES_MAX + 1]; /* route dead letters through it, not to dead_letter */
+    char dead_letter_key[256]; /* their routing key; "": the header "subject", else the mailbox's name */
+    char owner[33];            /* of a temporary mailbox; the library sets it */
+    /* For queues that are declared over AMQP 0-9-1; fixed at creation. */
+    char declared_name[256]; /* the queue's name */
+    int limit_ready;         /* 1: limits count and drop only ready messages, and only their bodies */
+    int ttl_zero;            /* 1: a message expires unless a consumer is waiting for it with credit */
+    int quorum;              /* 1: declared as a quorum queue */
 } mr_settings;
 
 /* Set the defaults and struct_size: 1 partition, 3 replicas, synced, round-robin for
@@ -494,12 +584,27 @@ enum {
     MR_UPDATE_ACK_TIMEOUT = 32,
     MR_UPDATE_OVERFLOW = 64,
     MR_UPDATE_RETAIN = 128,
-    MR_UPDATE_REPLICAS = 256 /* as mr_mailbox_resize does */
+    MR_UPDATE_REPLICAS = 256, /* as mr_mailbox_resize does */
+    MR_UPDATE_RETRY_BACKOFF = 512,
+    MR_UPDATE_DEDUP_WINDOW = 1024,
+    MR_UPDATE_DEAD_LETTER_ON = 2048,
+    MR_UPDATE_DEAD_LETTER_EXCHANGE = 4096,
+    MR_UPDATE_DEAD_LETTER_KEY = 8192,
+    MR_UPDATE_EXPIRES = 16384
 };
 MR_API int mr_mailbox_update(mr_client *client, const char *mailbox, unsigned fields,
                              const mr_settings *settings, int64_t timeout_ms, mr_error *error);
 /* Delete a mailbox with all its messages. MR_ENOTFOUND. */
 MR_API int mr_mailbox_delete(mr_client *client, const char *mailbox, int64_t timeout_ms, mr_error *error);
+/* Discard the unsettled messages that no consumer holds. purged may be NULL. */
+MR_API int mr_mailbox_purge_ready(mr_client *client, const char *mailbox, int64_t timeout_ms,
+                                  uint64_t *purged, mr_error *error);
+/* Move dead letters to the mailbox `to` (NULL: each to where it died), without their history:
+ * at most `most` (0: no limit) of those that are ready now. It stops at the first one that it
+ * cannot move. If the program dies meanwhile, a message may be in both mailboxes.
+ * timeout_ms applies to each step. *moved (may be NULL) is also set after an error. */
+MR_API int mr_mailbox_redrive(mr_client *client, const char *from, const char *to, uint64_t most,
+                              int64_t timeout_ms, uint64_t *moved, mr_error *error);
 /* Discard all unsettled messages, including those that consumers hold. */
 MR_API int mr_mailbox_purge(mr_client *client, const char *mailbox, int64_t timeout_ms, mr_error *error);
 /* The last resort if a majority of the replicas is lost for good: continue with the
@@ -546,6 +651,7 @@ typedef struct mr_consumer_info {
     const char *host;       /* the address that it connects from */
     int64_t holds_since_us; /* when it received the oldest of them (or the partition's leader changed); 0: it
                                holds none */
+    const char *user;       /* "": it has not logged in */
 } mr_consumer_info;
 
 /* Every message is in one of these states, so published is the sum of all others:
@@ -565,6 +671,7 @@ typedef struct mr_subscription_state {
     int64_t oldest_us;               /* when the oldest unsettled message was stored; 0: there is none */
     int64_t delayed_until_us;        /* when the next delayed message is due; 0: there is none */
     const char *dying_reason;        /* why dead letters are not stored: "NOT_FOUND", ...; "": they are */
+    int paused;
 } mr_subscription_state;
 
 typedef struct mr_replica_info {
@@ -586,6 +693,9 @@ typedef struct mr_partition_info {
     size_t copies_count;
     const mr_replica_info *const *copies;
     int no_reply; /* 1: its leader did not reply in time, so data that only a leader has is missing */
+    uint64_t scheduled;  /* messages whose delay is not over; not in `messages` */
+    int64_t next_due_us; /* of the first of them; 0: there is none */
+    uint64_t ids;        /* remembered for the dedup window */
 } mr_partition_info;
 
 typedef struct mr_mailbox_info {
@@ -618,6 +728,11 @@ typedef struct mr_peeked {
     uint64_t payload_size; /* of the whole */
     size_t headers_count;
     const mr_header *headers;
+    uint32_t priority;
+    const char *id;         /* NULL: none */
+    int64_t due_us, ttl_ms; /* 0: none */
+    size_t deaths_count;
+    const mr_dead *deaths;
 } mr_peeked;
 
 typedef struct mr_peeked_list {
@@ -632,11 +747,35 @@ MR_API int mr_mailbox_peek(mr_client *client, const char *mailbox, const char *s
                            uint32_t payload_bytes, int64_t timeout_ms, const mr_peeked_list **list,
                            mr_error *error);
 
+/* The same for the scheduled messages that are due next. */
+MR_API int mr_mailbox_peek_scheduled(mr_client *client, const char *mailbox, uint32_t count,
+                                     uint32_t payload_bytes, int64_t timeout_ms,
+                                     const mr_peeked_list **list, mr_error *error);
+
+/* Gets one whole message, which is valid until it returns. Not 0: stop with MR_ECANCELLED. */
+typedef int (*mr_visit)(void *ctx, const mr_peeked *message);
+
+/* Read the unsettled messages of a subscription (NULL: all stored ones) and the scheduled ones,
+ * without changing anything. Later messages are left out. timeout_ms applies to each step. */
+MR_API int mr_mailbox_read(mr_client *client, const char *mailbox, const char *subscription, mr_visit visit,
+                           void *ctx, int64_t timeout_ms, mr_error *error);
+
+/* The queue address ":NAME" or "vh.HOST.:NAME" stands for the mailbox that an AMQP 0-9-1 client
+ * reaches by NAME. You can publish to it, consume from it and resolve it. */
+typedef struct mr_resolved {
+    const char *mailbox;
+    const char *subscription;    /* "": the address names none */
+    const mr_settings *settings; /* NULL: the mailbox does not exist; this is the name for it */
+} mr_resolved;
+
+MR_API int mr_mailbox_resolve(mr_client *client, const char *address, int64_t timeout_ms,
+                              const mr_resolved **resolved, mr_error *error);
+
 /* One reason why messages wait, or publishes are refused. */
 typedef struct mr_finding {
     const char *code;   /* "no-consumer", "no-credit", "key-blocked", "delayed", "in-progress", "dead-letter",
                            "no-subscription", "no-majority", "no-leader", "quarantined", "damaged", "disk-full",
-                           "mailbox-full"; if nothing is wrong: "moving", "empty" */
+                           "mailbox-full", and more (docs/monitoring.md); if nothing is wrong: "moving", "empty" */
     const char *text;   /* what is wrong, for people */
     const char *advice; /* what to do; "": nothing */
     const char *subscription; /* "": it concerns all */
@@ -664,6 +803,7 @@ typedef struct mr_subscription_stats {
     uint64_t delivered, redelivered; /* start at 0 when a partition changes its leader */
     uint32_t consumers;
     int64_t oldest_us; /* when the oldest unsettled message was stored; 0: there is none */
+    int paused;
 } mr_subscription_stats;
 
 typedef struct mr_mailbox_stats {
@@ -674,6 +814,7 @@ typedef struct mr_mailbox_stats {
     uint64_t messages, bytes;
     size_t subscriptions_count;
     const mr_subscription_stats *const *subscriptions;
+    uint64_t scheduled;
 } mr_mailbox_stats;
 
 typedef struct mr_stats {
@@ -696,6 +837,7 @@ typedef struct mr_subscription_info {
     const char *name;
     int from;       /* MR_FROM_* */
     uint64_t value; /* offset, or microseconds since 1970 */
+    int paused;
 } mr_subscription_info;
 
 typedef struct mr_subscription_list {
@@ -707,25 +849,32 @@ MR_API int mr_subscription_create(mr_client *client, const char *mailbox, const 
                                   uint64_t value, int64_t timeout_ms, mr_error *error);
 MR_API int mr_subscription_delete(mr_client *client, const char *mailbox, const char *subscription,
                                   int64_t timeout_ms, mr_error *error);
+/* Stop deliveries (paused 1) or resume them (0). All else goes on. */
+MR_API int mr_subscription_pause(mr_client *client, const char *mailbox, const char *subscription, int paused,
+                                 int64_t timeout_ms, mr_error *error);
 MR_API int mr_subscriptions(mr_client *client, const char *mailbox, int64_t timeout_ms,
                             const mr_subscription_list **list, mr_error *error);
 
 /*
- * Exchanges of AMQP 0-9-1: publishers of that protocol send a message to an exchange, which routes it to each
- * mailbox whose binding matches the message's routing key:
+ * An exchange routes a message to each mailbox or exchange whose binding matches:
  *
  *   direct   the binding's key is the routing key
  *   fanout   always
  *   topic    both consist of words with dots between them; in the binding, `*` stands for one word and
  *            `#` for any number of words
+ *   headers  the message has all, or any, of the binding's headers
  *
  * Bindings end with their mailbox.
  */
-enum { MR_EXCHANGE_DIRECT = 0, MR_EXCHANGE_FANOUT = 1, MR_EXCHANGE_TOPIC = 2 };
+enum { MR_EXCHANGE_DIRECT = 0, MR_EXCHANGE_FANOUT = 1, MR_EXCHANGE_TOPIC = 2, MR_EXCHANGE_HEADERS = 3 };
 
 typedef struct mr_binding {
     const char *key;
     const char *mailbox;
+    int to_exchange; /* 1: `mailbox` names an exchange */
+    int match_any;
+    size_t headers_count;
+    const mr_header *headers;
 } mr_binding;
 
 typedef struct mr_exchange {
@@ -734,6 +883,8 @@ typedef struct mr_exchange {
     int auto_delete; /* 1: it ends with its last binding */
     size_t bindings_count;
     const mr_binding *const *bindings; /* sorted by key */
+    const char *alternate;             /* "": none */
+    int internal, delayed;
 } mr_exchange;
 
 typedef struct mr_exchange_list {
@@ -756,6 +907,82 @@ MR_API int mr_exchange_bind(mr_client *client, const char *exchange, const char 
 MR_API int mr_exchange_unbind(mr_client *client, const char *exchange, const char *key, const char *mailbox,
                               int64_t timeout_ms, mr_error *error);
 
+typedef struct mr_exchange_options {
+    size_t struct_size;
+    const char *name;
+    int type; /* MR_EXCHANGE_* */
+    int auto_delete;
+    const char *alternate; /* the exchange for messages that match no binding; NULL: none */
+    int internal;          /* 1: only other exchanges may route to it */
+    int delayed;           /* 1: the header "x-delay" delays a message, in milliseconds */
+    int passive;           /* 1: only check that it exists, else MR_ENOTFOUND */
+} mr_exchange_options;
+
+/* Also MR_OK if it exists like this; otherwise MR_EEXISTS. */
+MR_API int mr_exchange_declare(mr_client *client, const mr_exchange_options *options, int64_t timeout_ms,
+                               mr_error *error);
+/* MR_EEXISTS: it has bindings, and stays. */
+MR_API int mr_exchange_delete_unused(mr_client *client, const char *exchange, int64_t timeout_ms,
+                                     mr_error *error);
+
+typedef struct mr_binding_options {
+    size_t struct_size;
+    const char *exchange;
+    const char *target; /* a mailbox, */
+    int to_exchange;    /* or with 1 an exchange */
+    int match_any;      /* 1: one of the headers is enough */
+    const char *key;    /* NULL: "" */
+    const mr_header *headers; /* 1 KiB in all; the value NULL matches any value */
+    size_t headers_count;
+} mr_binding_options;
+
+/* When these return, publishers on all nodes use the change. */
+MR_API int mr_binding_add(mr_client *client, const mr_binding_options *options, int64_t timeout_ms,
+                          mr_error *error);
+MR_API int mr_binding_remove(mr_client *client, const mr_binding_options *options, int64_t timeout_ms,
+                             mr_error *error);
+
+/* Like mr_publish: store one copy in each mailbox that the exchange routes to, with the headers
+ * "subject" (the key) and "mailroom-exchange". After an error, some copies may be stored. The
+ * receipt has no offset. "amq.default" routes to the mailbox that the key names.
+ *   MR_ENOROUTE   no mailbox matches
+ *   MR_ENOTFOUND  exchange not found */
+MR_API int mr_exchange_publish(mr_client *client, const char *exchange, const char *key,
+                               const mr_publication *message, int64_t timeout_ms, mr_error *error);
+/* Like mr_publish_async. Each error may come from this call or through `published`. */
+MR_API int mr_exchange_publish_async(mr_client *client, const char *exchange, const char *key,
+                                     const mr_publication *message, int64_t timeout_ms, unsigned flags,
+                                     mr_published published, void *ctx, mr_error *error);
+
+/* Create a temporary mailbox: only its owner may consume or peek. The cluster deletes it when the
+ * owner closes it, or has been lost for 10 s. name NULL: "amq.gen.RANDOM". settings NULL: the
+ * defaults with durability written. mr_client_close closes and frees the handle too.
+ *   MR_EEXISTS  the name is in use */
+MR_API int mr_temporary_open(mr_client *client, const char *name, const mr_settings *settings,
+                             int64_t timeout_ms, mr_temporary **temporary, mr_error *error);
+MR_API const char *mr_temporary_name(const mr_temporary *temporary);
+/* MR_OK while the mailbox exists. */
+MR_API int mr_temporary_error(mr_temporary *temporary, mr_error *error);
+/* Free the handle and wait until the mailbox is deleted. With a timeout of 0, that happens in the
+ * background. NULL is allowed. */
+MR_API int mr_temporary_close(mr_temporary *temporary, int64_t timeout_ms, mr_error *error);
+
+/* Publish a request to the mailbox `name`, or with that key to an exchange (may be NULL), and wait for
+ * the first reply. Free the reply; it needs no ack. The request gets the headers "reply-to" and
+ * "correlation-id", and expires with the timeout. It may be processed twice.
+ *   MR_ETIMEOUT  no reply; the request may have been processed */
+MR_API int mr_request(mr_client *client, const char *exchange, const char *name, const mr_publication *request,
+                      int64_t timeout_ms, mr_message **reply, mr_error *error);
+/* Called exactly once, on the client's thread: with the reply, which you free, or with the error. */
+typedef void (*mr_replied)(void *ctx, mr_message *reply, const mr_error *error);
+MR_API int mr_request_async(mr_client *client, const char *exchange, const char *name,
+                            const mr_publication *request, int64_t timeout_ms, mr_replied replied, void *ctx,
+                            mr_error *error);
+/* Publish the reply to a request. Also MR_OK if the requester has gone.
+ *   MR_EINVALID  the request has no "reply-to" */
+MR_API int mr_reply(mr_client *client, const mr_message *request, const mr_publication *reply,
+                    int64_t timeout_ms, mr_error *error);
+
 typedef struct mr_process_info {
     const char *role;  /* "shard/0" */
     const char *state; /* "starting", "ready", "not responding", "restarting", "stopped" */
@@ -773,12 +1000,23 @@ typedef struct mr_node_info {
     const mr_process_info *const *processes;
     int64_t certificate_s; /* seconds until its certificate expires; 0: no TLS, or not known */
     int insecure;          /* 1: programs on other hosts can connect without TLS */
+    const char *zone;      /* "": none */
+    uint64_t load;         /* the work of its partitions per second, smoothed */
+    uint64_t disk_free_bytes, disk_used_bytes; /* free on its disk; used by its journals */
+    uint64_t memory_bytes, memory_limit_bytes; /* a limit of 0: not known */
+    int64_t clock_offset_us;                   /* how far its clock is ahead of the node that answers */
 } mr_node_info;
 
 typedef struct mr_waiting_info {
     const char *name;   /* a node, or its address while the name is not known */
     const char *reason; /* "": it cannot be reached */
 } mr_waiting_info;
+
+typedef struct mr_warning {
+    const char *kind;    /* "cut-off", "removed", "other-cluster", "clock", "rebuilding", "zone", ... */
+    const char *subject; /* a node, zone or partition; "": the cluster */
+    const char *text;    /* for people */
+} mr_warning;
 
 typedef struct mr_cluster_info {
     const char *cluster;
@@ -790,10 +1028,19 @@ typedef struct mr_cluster_info {
     const mr_operation_info *const *operations;
     size_t waiting_count; /* nodes that are still missing to form the cluster; 0: it has formed */
     const mr_waiting_info *const *waiting;
+    const char *node;     /* that answers */
+    int cut_off;          /* 1: that node reaches no majority, so all of this may be out of date */
+    int balancing_paused; /* see mr_cluster_balancing_pause */
+    uint64_t rebuilding;  /* partitions with a replica that is being filled */
+    size_t warnings_count;
+    const mr_warning *const *warnings;
 } mr_cluster_info;
 
 MR_API int mr_cluster_status(mr_client *client, int64_t timeout_ms, const mr_cluster_info **info,
                              mr_error *error);
+
+/* Stop (1) or resume (0) the moves that only balance the cluster. Failovers, repairs and drains go on. */
+MR_API int mr_cluster_balancing_pause(mr_client *client, int paused, int64_t timeout_ms, mr_error *error);
 
 /* How a process of a node died. Processes that were asked to stop are not listed. */
 typedef struct mr_death {
@@ -860,6 +1107,34 @@ MR_API int mr_node_upgrade(mr_client *client, const char *node, const char *bina
  * id. */
 MR_API int mr_node_operation(mr_client *client, const char *node, uint64_t operation, const char *seen,
                              int64_t timeout_ms, const mr_operation_info **info, mr_error *error);
+
+/* A client's connection. A node's own processes "amqp" and "admin" are native clients, too. */
+typedef struct mr_connection {
+    uint64_t id; /* on its node */
+    const char *node;
+    const char *protocol; /* "native", "amqp-0-9-1", "amqp-1.0" */
+    const char *address;  /* "host:port" of the client */
+    const char *name;     /* chosen by the client; "": none */
+    const char *user;     /* "": none */
+    const char *vhost;    /* "": native */
+    const char *blocked;  /* why an AMQP client cannot publish; "": it can */
+    int64_t since_us;
+    uint32_t consumers;
+    int tls;
+} mr_connection;
+
+typedef struct mr_connection_list {
+    size_t count;
+    const mr_connection *const *connections; /* by node */
+    int complete;                            /* 0: a node did not reply, its connections are missing */
+} mr_connection_list;
+
+/* The connections of a node (NULL: of all). Needs the right to observe. MR_ENOTFOUND: no such node. */
+MR_API int mr_connections(mr_client *client, const char *node, int64_t timeout_ms,
+                          const mr_connection_list **list, mr_error *error);
+/* Close a connection; its client may connect again. Needs an administrator. MR_ENOTFOUND. */
+MR_API int mr_connection_close(mr_client *client, const char *node, uint64_t id, int64_t timeout_ms,
+                               mr_error *error);
 
 /* ------------------------------------------------------------------- users */
 

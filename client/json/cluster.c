@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <string.h>
 
+#include "base/settings.h"
 #include "client/json/json.h"
 
 static json_t *node_json(const mr_node_info *n) {
@@ -11,11 +12,19 @@ static json_t *node_json(const mr_node_info *n) {
                                                    (json_int_t)p->pid, "state", p->state, "restarts",
                                                    (json_int_t)p->restarts, "version", p->version));
     }
-    return json_pack("{s:s, s:s, s:s, s:I, s:I, s:o, s:o, s:b}", "name", n->name, "state", n->state,
-                     "address", n->address, "leaders", (json_int_t)n->leaders, "replicas",
-                     (json_int_t)n->replicas, "processes", processes, "certificate_s",
-                     n->certificate_s ? json_integer(n->certificate_s) : json_null(), "insecure",
-                     n->insecure);
+    json_t *node =
+        json_pack("{s:s, s:s, s:s, s:I, s:I, s:o, s:o, s:b}", "name", n->name, "state", n->state, "address",
+                  n->address, "leaders", (json_int_t)n->leaders, "replicas", (json_int_t)n->replicas,
+                  "processes", processes, "certificate_s",
+                  n->certificate_s ? json_integer(n->certificate_s) : json_null(), "insecure", n->insecure);
+    json_object_set_new(node, "zone", json_name(n->zone));
+    json_object_set_new(node, "load", json_integer((json_int_t)n->load));
+    json_object_set_new(node, "disk_free_bytes", json_integer((json_int_t)n->disk_free_bytes));
+    json_object_set_new(node, "disk_used_bytes", json_integer((json_int_t)n->disk_used_bytes));
+    json_object_set_new(node, "memory_bytes", json_integer((json_int_t)n->memory_bytes));
+    json_object_set_new(node, "memory_limit_bytes", json_integer((json_int_t)n->memory_limit_bytes));
+    json_object_set_new(node, "clock_offset_us", json_integer((json_int_t)n->clock_offset_us));
+    return node;
 }
 
 json_t *json_cluster(const mr_cluster_info *c) {
@@ -32,11 +41,40 @@ json_t *json_cluster(const mr_cluster_info *c) {
     for (size_t i = 0; i < c->waiting_count; i++)
         json_array_append_new(
             waiting, json_pack("{s:s, s:s}", "name", c->waiting[i]->name, "reason", c->waiting[i]->reason));
-    return json_pack("{s:s, s:s, s:o, s:{s:I, s:I, s:I, s:I}, s:o, s:o}", "cluster", c->cluster, "controller",
-                     c->controller, "nodes", nodes, "partitions", "total", (json_int_t)c->partitions,
-                     "without_leader", (json_int_t)c->without_leader, "under_replicated",
-                     (json_int_t)c->under_replicated, "quarantined", (json_int_t)c->quarantined, "operations",
-                     operations, "waiting_for", waiting);
+    json_t *warnings = json_array();
+    for (size_t i = 0; i < c->warnings_count; i++) {
+        const mr_warning *w = c->warnings[i];
+        json_array_append_new(warnings, json_pack("{s:s, s:o, s:o}", "kind", w->kind, "subject",
+                                                  json_name(w->subject), "text", json_name(w->text)));
+    }
+    return json_pack("{s:s, s:s, s:o, s:{s:I, s:I, s:I, s:I, s:I}, s:o, s:o, s:s, s:b, s:b, s:o}", "cluster",
+                     c->cluster, "controller", c->controller, "nodes", nodes, "partitions", "total",
+                     (json_int_t)c->partitions, "without_leader", (json_int_t)c->without_leader,
+                     "under_replicated", (json_int_t)c->under_replicated, "quarantined",
+                     (json_int_t)c->quarantined, "rebuilding", (json_int_t)c->rebuilding, "operations",
+                     operations, "waiting_for", waiting, "node", c->node, "cut_off", c->cut_off,
+                     "balancing_paused", c->balancing_paused, "warnings", warnings);
+}
+
+/* The id is text, because JavaScript rounds large numbers. */
+json_t *json_connections(const mr_connection_list *list) {
+    json_t *all = json_array();
+    for (size_t i = 0; i < list->count; i++) {
+        const mr_connection *c = list->connections[i];
+        json_array_append_new(
+            all, json_pack("{s:o, s:s, s:s, s:s, s:o, s:o, s:o, s:o, s:I, s:b, s:s}", "id",
+                           json_sprintf("%s/%llu", c->node, (unsigned long long)c->id), "node", c->node,
+                           "protocol", c->protocol, "address", c->address, "name", json_name(c->name), "user",
+                           json_name(c->user), "vhost", json_name(c->vhost), "since", json_time(c->since_us),
+                           "consumers", (json_int_t)c->consumers, "tls", c->tls, "blocked", c->blocked));
+    }
+    return json_pack("{s:o, s:b}", "connections", all, "complete", list->complete);
+}
+
+bool connection_id_parse(const char *text, char node[MR_NAME_BYTES_MAX + 1], uint64_t *id) {
+    int size = (int)strcspn(text, "/");
+    snprintf(node, MR_NAME_BYTES_MAX + 1, "%.*s", size, text);
+    return text[size] && name_valid(node) && number_parse(text + size + 1, id);
 }
 
 json_t *json_deaths(const char *node, const mr_death_list *list) {

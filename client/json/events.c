@@ -105,9 +105,9 @@ void events_reader_free(struct events_reader *r) {
 
 json_t *json_event(const struct node_event *e) {
     char at[TIME_TEXT_BYTES];
-    json_t *json = json_pack("{s:s, s:s, s:s, s:s, s:s, s:s}", "time", time_text(e->event->at_us, 3, at),
+    json_t *json = json_pack("{s:s, s:s, s:s, s:s, s:s, s:o}", "time", time_text(e->event->at_us, 3, at),
                              "node", e->node, "process", e->event->process, "level", e->event->level, "kind",
-                             e->event->kind, "subject", e->event->subject);
+                             e->event->kind, "subject", json_name(e->event->subject));
     json_set_bytes(json, "text", e->event->text, strlen(e->event->text));
     return json;
 }

@@ -3,9 +3,11 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 #include "base/xalloc.h"
+#include "client/json/printable.h"
 
 char *json_line(json_t *value) {
     char *line =
@@ -15,8 +17,8 @@ char *json_line(json_t *value) {
 }
 
 json_t *json_error(const mr_error *error) {
-    return json_pack("{s:s, s:s*, s:b}", "code", mr_error_name(error->code), "text", error->text, "retryable",
-                     error->advice == MR_RETRYABLE);
+    return json_pack("{s:s, s:o, s:b}", "code", mr_error_name(error->code), "text", json_name(error->text),
+                     "retryable", error->advice == MR_RETRYABLE);
 }
 
 const char *time_text(int64_t us, int digits, char out[TIME_TEXT_BYTES]) {
@@ -47,9 +49,20 @@ static char *base64(const uint8_t *p, size_t size) {
     return text;
 }
 
+json_t *json_text(const char *text, size_t size) {
+    char *valid = xmalloc(4 * size + 1), *end = valid;
+    for (size_t at = 0; at < size;) {
+        size_t count = text[at] ? utf8_character(text + at, size - at) : 0;
+        end = count ? mempcpy(end, text + at, count) : end + sprintf(end, "\\x%02x", (uint8_t)text[at]);
+        at += count ? count : 1;
+    }
+    json_t *json = json_stringn(valid, (size_t)(end - valid));
+    free(valid);
+    return json;
+}
+
 json_t *json_name(const char *name) {
-    json_t *text = json_string(name);
-    return text ? text : json_string("(not UTF-8)");
+    return json_text(name, strlen(name));
 }
 
 void json_set_bytes(json_t *object, const char *name, const void *data, size_t size) {

@@ -8,6 +8,7 @@
 #define MAILROOM_JSON_JSON_H
 
 #include <jansson.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -21,6 +22,8 @@ json_t *json_cluster(const mr_cluster_info *cluster);
 json_t *json_mailboxes(const mr_mailbox_list *list);
 json_t *json_mailbox(const mr_mailbox_info *mailbox);
 json_t *json_mailbox_stats(const mr_mailbox_stats *mailbox);
+json_t *json_exchanges(const mr_exchange_list *list);
+json_t *json_connections(const mr_connection_list *list);
 json_t *json_users(const mr_user_list *list);
 json_t *json_user(const mr_user *user);
 json_t *json_explanation(const mr_explanation *explanation);
@@ -33,8 +36,17 @@ json_t *json_peeked(const char *mailbox,
 json_t *json_time(int64_t us);
 /* Bytes as UTF-8 text under `name`, or base64 under `name`_base64. */
 void json_set_bytes(json_t *object, const char *name, const void *data, size_t size);
-/* A name that a program has chosen, which may be invalid UTF-8. */
+/* A name that a program has chosen, or text that contains one. Bytes that are not UTF-8 become \xNN. */
 json_t *json_name(const char *name);
+json_t *json_text(const char *text, size_t size);
+
+/* "n1/42", as json_connections writes it. */
+bool connection_id_parse(const char *text, char node[MR_NAME_BYTES_MAX + 1], uint64_t *id);
+
+/* By MR_EXCHANGE_* and by match_any; they end with NULL. */
+extern const char *const exchange_types[], *const binding_matches[];
+#define EXCHANGE_TYPES_EXPECTED "direct, fanout, topic or headers"
+const char *exchange_type_word(int type);
 
 enum { TIME_TEXT_BYTES = 64 };
 /* Microseconds since 1970 as "2026-01-31T12:00:00.123Z", with 1 to 6 digits after the point. Returns out. */

@@ -1,18 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/json/json.h"
 
+#include "client/lib/settings_public.h"
+
+static json_t *setting_json(const struct setting *row, const mr_settings *s) {
+    if (setting_is_text(row))
+        return json_name(setting_text(s, setting_public(row)));
+    uint64_t value = setting_get(s, setting_public(row));
+    if (row->type == SETTING_CHOICE)
+        return json_string(value <= setting_max(row) ? row->words[value] : "unknown");
+    if (row->type != SETTING_CHOICES)
+        return row->type == SETTING_FLAG ? json_boolean(value) : json_integer((json_int_t)value);
+    json_t *words = json_array();
+    for (size_t i = 0; row->words[i]; i++)
+        if (value >> i & 1)
+            json_array_append_new(words, json_string(row->words[i]));
+    return words;
+}
+
+/* All but "partitions", which is a number in a list of mailboxes and an array in a single one. */
 static void set_settings(json_t *object, const mr_settings *s) {
-    json_t *all =
-        json_pack("{s:I, s:s, s:s, s:s, s:s, s:I, s:I, s:I, s:I, s:s, s:I, s:I, s:I, s:b}", "replicas",
-                  (json_int_t)s->replicas, "durability", mr_durability_name(s->durability), "route",
-                  mr_route_name(s->route), "dispatch", mr_dispatch_name(s->dispatch), "overflow",
-                  mr_overflow_name(s->overflow), "max_messages", (json_int_t)s->max_messages, "max_bytes",
-                  (json_int_t)s->max_bytes, "ttl_ms", (json_int_t)s->ttl_ms, "max_deliveries",
-                  (json_int_t)s->max_deliveries, "dead_letter", s->dead_letter, "ack_timeout_ms",
-                  (json_int_t)s->ack_timeout_ms, "retain_ms", (json_int_t)s->retain_ms, "retain_bytes",
-                  (json_int_t)s->retain_bytes, "no_default", s->no_default);
-    json_object_update(object, all);
-    json_decref(all);
+    SETTINGS_FOREACH(row) {
+        char name[64];
+        snprintf(name, sizeof name, "%s%s", row->name, row->type == SETTING_DURATION ? "_ms" : "");
+        if (row->place.offset != offsetof(struct mailbox_settings, partitions))
+            json_object_set_new(object, name, setting_json(row, s));
+    }
 }
 
 json_t *json_mailboxes(const mr_mailbox_list *list) {
@@ -41,13 +54,15 @@ static json_t *subscription_json(const mr_subscription_state *s) {
     json_t *consumers = json_array(), *one = SUBSCRIPTION_JSON(s);
     for (size_t i = 0; i < s->consumers_count; i++) {
         const mr_consumer_info *k = s->consumers[i];
-        json_array_append_new(consumers, json_pack("{s:s, s:o, s:s, s:I, s:I, s:I, s:o}", "id", k->id,
-                                                   "client", json_name(k->client), "host", k->host, "credit",
-                                                   (json_int_t)k->credit, "leased", (json_int_t)k->leased,
-                                                   "delivered", (json_int_t)k->delivered, "holds_since",
-                                                   json_time(k->holds_since_us)));
+        json_array_append_new(consumers,
+                              json_pack("{s:s, s:o, s:o, s:I, s:I, s:I, s:o, s:o}", "id", k->id, "client",
+                                        json_name(k->client), "host", json_name(k->host), "credit",
+                                        (json_int_t)k->credit, "leased", (json_int_t)k->leased, "delivered",
+                                        (json_int_t)k->delivered, "holds_since", json_time(k->holds_since_us),
+                                        "user", json_name(k->user)));
     }
     json_object_set_new(one, "oldest", json_time(s->oldest_us));
+    json_object_set_new(one, "paused", json_boolean(s->paused));
     json_object_set_new(one, "delayed_until", json_time(s->delayed_until_us));
     json_object_set_new(one, "dying_reason", json_string(s->dying_reason));
     json_object_set_new(one, "consumers", consumers);
@@ -65,11 +80,12 @@ static json_t *partition_json(const mr_partition_info *p) {
     }
     for (size_t i = 0; i < p->subscriptions_count; i++)
         json_array_append_new(subscriptions, subscription_json(p->subscriptions[i]));
-    return json_pack("{s:I, s:s, s:o, s:o, s:I, s:s, s:s, s:b, s:I, s:I, s:o}", "partition",
+    return json_pack("{s:I, s:s, s:o, s:o, s:I, s:s, s:s, s:b, s:I, s:I, s:I, s:o, s:I, s:o}", "partition",
                      (json_int_t)p->partition, "leader", p->leader, "replicas", replicas, "copies", copies,
                      "epoch", (json_int_t)p->epoch, "state", p->state, "reason", p->reason, "no_reply",
                      p->no_reply, "messages", (json_int_t)p->messages, "bytes", (json_int_t)p->bytes,
-                     "subscriptions", subscriptions);
+                     "scheduled", (json_int_t)p->scheduled, "next_due", json_time(p->next_due_us), "ids",
+                     (json_int_t)p->ids, "subscriptions", subscriptions);
 }
 
 json_t *json_mailbox(const mr_mailbox_info *m) {
@@ -86,14 +102,16 @@ json_t *json_mailbox_stats(const mr_mailbox_stats *m) {
     for (size_t i = 0; i < m->subscriptions_count; i++) {
         const mr_subscription_stats *s = m->subscriptions[i];
         json_t *one = SUBSCRIPTION_JSON(s);
+        json_object_set_new(one, "paused", json_boolean(s->paused));
         json_object_set_new(one, "consumers", json_integer(s->consumers));
         json_object_set_new(one, "oldest", json_time(s->oldest_us));
         json_array_append_new(subscriptions, one);
     }
-    return json_pack("{s:s, s:I, s:I, s:s, s:s, s:I, s:I, s:o}", "name", m->name, "partitions",
+    return json_pack("{s:s, s:I, s:I, s:s, s:s, s:I, s:I, s:I, s:o}", "name", m->name, "partitions",
                      (json_int_t)m->partitions, "without_leader", (json_int_t)m->without_leader, "state",
                      m->state, "reason", m->reason, "messages", (json_int_t)m->messages, "bytes",
-                     (json_int_t)m->bytes, "subscriptions", subscriptions);
+                     (json_int_t)m->bytes, "scheduled", (json_int_t)m->scheduled, "subscriptions",
+                     subscriptions);
 }
 
 json_t *json_explanation(const mr_explanation *e) {
@@ -101,9 +119,10 @@ json_t *json_explanation(const mr_explanation *e) {
     for (size_t i = 0; i < e->count; i++) {
         const mr_finding *f = e->findings[i];
         json_array_append_new(findings,
-                              json_pack("{s:s, s:s, s:I, s:I, s:s, s:s}", "code", f->code, "subscription",
+                              json_pack("{s:s, s:s, s:I, s:I, s:o, s:o}", "code", f->code, "subscription",
                                         f->subscription, "partition", (json_int_t)f->partition, "partitions",
-                                        (json_int_t)f->partitions, "text", f->text, "advice", f->advice));
+                                        (json_int_t)f->partitions, "text", json_name(f->text), "advice",
+                                        json_name(f->advice)));
     }
     return json_pack("{s:s, s:b, s:o}", "mailbox", e->mailbox, "moving", e->moving, "findings", findings);
 }

@@ -5,15 +5,53 @@
 #include "client/json/json.h"
 
 /* The headers "amqp" and "amqp-0-9-1" repeat the others as AMQP clients sent them (broker/amqp/message.h). */
-static void add_header(json_t *all, const char *name, const void *value, size_t size) {
+static void add_header(json_t *all, const char *name, size_t name_size, const void *value, size_t size) {
+    json_t *valid = json_text(name, name_size);
+    name = json_string_value(valid);
     if (strcmp(name, "amqp") != 0 && strcmp(name, "amqp-0-9-1") != 0)
         json_set_bytes(all, name, value, size);
+    json_decref(valid);
 }
 
+static void set_text(json_t *object, const char *name, const char *text) {
+    if (text)
+        json_set_bytes(object, name, text, strlen(text));
+    else
+        json_object_set_new(object, name, json_null());
+}
+
+static void set_time(json_t *object, const char *name, int64_t us) {
+    char time[TIME_TEXT_BYTES];
+    set_text(object, name, us ? time_text(us, 6, time) : NULL);
+}
+
+static void set_attributes(json_t *all, uint32_t priority, const char *id, int64_t due_us) {
+    json_object_set_new(all, "priority", json_integer(priority));
+    set_text(all, "id", id);
+    set_time(all, "due", due_us);
+    json_object_set_new(all, "deaths", json_array());
+}
+
+static void add_death(json_t *all, const mr_dead *d) {
+    json_t *death = json_object();
+    set_text(death, "mailbox", d->mailbox);
+    set_text(death, "reason", d->reason);
+    json_object_set_new(death, "count", json_integer((json_int_t)d->count));
+    set_time(death, "time", d->time_us);
+    set_text(death, "exchange", d->exchange);
+    set_text(death, "key", d->key);
+    if (d->declared && d->declared[0])
+        set_text(death, "declared", d->declared);
+    if (d->ttl_ms) /* 0 stands for MR_TTL_ZERO */
+        json_object_set_new(death, "ttl_ms", json_integer(d->ttl_ms > 0 ? d->ttl_ms : 0));
+    json_array_append_new(json_object_get(all, "deaths"), death);
+}
+
+/* A scheduled message has no offset yet. */
 static json_t *message_json(const char *mailbox, uint32_t partition, uint64_t offset, const void *key,
                             size_t key_size, json_t *headers) {
-    json_t *all = json_pack("{s:s, s:I, s:I}", "mailbox", mailbox, "partition", (json_int_t)partition,
-                            "offset", (json_int_t)offset);
+    json_t *all = json_pack("{s:s*, s:I, s:o}", "mailbox", mailbox, "partition", (json_int_t)partition,
+                            "offset", offset == UINT64_MAX ? json_null() : json_integer((json_int_t)offset));
     if (key_size)
         json_set_bytes(all, "key", key, key_size);
     else
@@ -27,11 +65,8 @@ json_t *json_message(const mr_message *m) {
     const char *name;
     const void *value;
     size_t name_size, size;
-    for (size_t i = 0; mr_message_header(m, i, &name, &name_size, &value, &size) == 0; i++) {
-        char text[256];
-        snprintf(text, sizeof text, "%.*s", (int)(name_size < 255 ? name_size : 255), name);
-        add_header(headers, text, value, size);
-    }
+    for (size_t i = 0; mr_message_header(m, i, &name, &name_size, &value, &size) == 0; i++)
+        add_header(headers, name, name_size, value, size);
     const void *key = mr_message_key(m, &size);
     json_t *all = message_json(mr_message_mailbox(m), mr_message_partition(m), mr_message_offset(m), key,
                                size, headers);
@@ -40,19 +75,30 @@ json_t *json_message(const mr_message *m) {
     json_object_set_new(all, "attempt", json_integer((json_int_t)mr_message_attempt(m)));
     char time[TIME_TEXT_BYTES];
     json_object_set_new(all, "time", json_string(time_text(mr_message_time_us(m), 6, time)));
+    set_attributes(all, mr_message_priority(m), mr_message_id(m), mr_message_due_us(m));
+    const mr_dead *death;
+    for (size_t i = 0; (death = mr_message_death(m, i)); i++)
+        add_death(all, death);
     return all;
 }
 
 json_t *json_peeked(const char *mailbox, const mr_peeked *m) {
     json_t *headers = json_object();
     for (size_t i = 0; i < m->headers_count; i++)
-        add_header(headers, m->headers[i].name, m->headers[i].value, m->headers[i].value_size);
-    json_t *all = message_json(mailbox, m->partition, m->offset, m->key, m->key_size, headers);
+        add_header(headers, m->headers[i].name, strlen(m->headers[i].name), m->headers[i].value,
+                   m->headers[i].value_size);
+    uint64_t offset = strcmp(m->state, "scheduled") == 0 ? UINT64_MAX : m->offset;
+    json_t *all = message_json(mailbox, m->partition, offset, m->key, m->key_size, headers);
     json_set_bytes(all, "body", m->payload, m->payload_shown);
     json_object_set_new(all, "body_size", json_integer((json_int_t)m->payload_size));
     json_object_set_new(all, "attempt", json_integer((json_int_t)m->attempts + 1));
     json_object_set_new(all, "state", json_string(m->state));
     char time[TIME_TEXT_BYTES];
     json_object_set_new(all, "time", json_string(time_text(m->time_us, 6, time)));
+    set_attributes(all, m->priority, m->id, m->due_us);
+    for (size_t i = 0; i < m->deaths_count; i++)
+        add_death(all, &m->deaths[i]);
+    if (m->ttl_ms > 0)
+        json_object_set_new(all, "ttl_ms", json_integer(m->ttl_ms));
     return all;
 }

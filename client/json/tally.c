@@ -11,7 +11,7 @@
 /* ---- counters and rates ---- */
 
 struct sums {
-    uint64_t published, delivered, acked;
+    uint64_t published, delivered, acked, leased;
 };
 
 static struct sums sums_of(const mr_mailbox_stats *m) {
@@ -23,6 +23,7 @@ static struct sums sums_of(const mr_mailbox_stats *m) {
                           : s.published; /* every subscription gets all messages since it was created */
         s.delivered += k->delivered;
         s.acked += k->acked;
+        s.leased += k->leased;
     }
     return s;
 }
@@ -62,11 +63,15 @@ static struct tally_mailbox mailbox_of(const mr_mailbox_stats *stats, const mr_s
         before && before->count
             ? bsearch(stats->name, before->mailboxes, before->count, sizeof *before->mailboxes, by_name)
             : NULL;
-    if (found && seconds > 0) {
+    if (found && seconds > 0 && (*found)->without_leader == stats->without_leader) {
         struct sums now = sums_of(stats), then = sums_of(*found);
         m.published_per_s = rate(now.published, then.published, seconds);
         m.delivered_per_s = rate(now.delivered, then.delivered, seconds);
         m.acked_per_s = rate(now.acked, then.acked, seconds);
+        /* A new leader counts deliveries from 0. Acks are replicated, and give a lower bound. */
+        double least = rate(now.acked + now.leased, then.acked + then.leased, seconds);
+        if (isnan(m.delivered_per_s) || least > m.delivered_per_s)
+            m.delivered_per_s = least;
     }
     m.trouble = trouble_of(&m);
     return m;

@@ -9,9 +9,12 @@
 #include "base/settings.h"
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
+#include "wire/settings_message.h"
 
 #define CALL_PAUSE_MIN_USEC (20 * USEC_MS)
 #define CALL_PAUSE_MAX_USEC (500 * USEC_MS)
+/* Below LEVEL_JOBS, publishers poll the exchanges. After this time, all have a change. */
+#define CALL_SPREAD_USEC (60 * USEC_MS)
 
 /* How requests are resent. Every request that changes something needs a row. */
 static const struct call_kind {
@@ -20,6 +23,7 @@ static const struct call_kind {
     bool once;       /* never resent */
     int gone_ok;     /* when resent, this error means that the first attempt was applied; 0: none */
     bool stale_ends; /* return ERR_STALE at once: the caller has to make another request */
+    unsigned level;  /* that the gateway needs */
 } call_kinds[] = {
     {MR__REQUEST__WHAT_MAILBOX_CREATE, .changes = true},
     {MR__REQUEST__WHAT_MAILBOX_UPDATE, .changes = true},
@@ -33,9 +37,14 @@ static const struct call_kind {
     {MR__REQUEST__WHAT_NODE_RESUME, .changes = true},
     {MR__REQUEST__WHAT_NODE_REMOVE, .changes = true, .gone_ok = MR_ENOTFOUND},
     {MR__REQUEST__WHAT_NODE_RELOAD, .changes = true},
+    {MR__REQUEST__WHAT_CONNECTION_CLOSE, .changes = true, .gone_ok = MR_ENOTFOUND},
     {MR__REQUEST__WHAT_NODE_UPGRADE, .changes = true},
     {MR__REQUEST__WHAT_USER_CHANGE, .changes = true, .stale_ends = true},
     {MR__REQUEST__WHAT_EXCHANGE_CHANGE, .changes = true},
+    {MR__REQUEST__WHAT_MAILBOX_PURGE_READY, .changes = true, .once = true, .level = LEVEL_JOBS},
+    {MR__REQUEST__WHAT_SUBSCRIPTION_PAUSE, .changes = true, .level = LEVEL_JOBS},
+    {MR__REQUEST__WHAT_BALANCING_PAUSE, .changes = true, .level = LEVEL_JOBS},
+    {MR__REQUEST__WHAT_MAILBOX_RESOLVE, .level = LEVEL_JOBS},
     {MR__REQUEST__WHAT__NOT_SET}, /* all others: they only ask */
 };
 
@@ -43,7 +52,9 @@ static const struct call_kind {
 
 static void call_complete(mr_client *c, struct call *call, int code, const char *text) {
     HASH_DEL(c->calls, call);
-    error_set(&call->waiter->error, code, "%s", text);
+    error_set(&call->waiter->error, call->applied ? MR_OK : code, "%s", text);
+    if (call->done)
+        call->done(c, call->waiter);
     waiter_done(call->waiter);
     free(call->packed);
     free(call);
@@ -52,6 +63,12 @@ static void call_complete(mr_client *c, struct call *call, int code, const char 
 
 static void call_send(mr_client *c, struct call *call, usec_t now) {
     Mr__Request head = MR__REQUEST__INIT;
+    if (call->level > link_level(c->session->link)) {
+        char text[MR_ERROR_TEXT_BYTES];
+        snprintf(text, sizeof text, TEXT_UPGRADE, "this request or one of its settings");
+        call_complete(c, call, MR_EVERSION, text);
+        return;
+    }
     call->waiter->answer_size = 0;
     head.request = call->request;
     head.deadline_us = call->deadline - now;
@@ -72,7 +89,7 @@ static void call_send(mr_client *c, struct call *call, usec_t now) {
 void calls_pump(mr_client *c, usec_t now) {
     struct call *call, *next;
     HASH_ITER(hh, c->calls, call, next)
-    if (!call->in_flight && !call->retry_at)
+    if (!call->in_flight && !call->retry_at && !call->applied)
         call_send(c, call, now);
 }
 
@@ -131,6 +148,13 @@ void on_response(struct session *s, const Mr__Response *m) {
         client_wake(c, call->retry_at);
         return;
     }
+    if (!m->code && call->kind->what_case == MR__REQUEST__WHAT_EXCHANGE_CHANGE &&
+        (m->incomplete || session_is_older(c))) {
+        call->applied = true;
+        call->deadline = loop_now(c->loop) + CALL_SPREAD_USEC;
+        client_wake(c, call->deadline);
+        return;
+    }
     bool had_been_done = call->resent && m->code && call->kind->gone_ok == (int)m->code;
     if (m->code == 0 || had_been_done) { /* append it: a response may span several frames */
         struct waiter *w = call->waiter;
@@ -149,49 +173,70 @@ void on_response(struct session *s, const Mr__Response *m) {
 
 /* --- on the caller's thread ----------------------------------------------------- */
 
-/* *waiter is for the caller, who drops it. After an error, there is none. */
-static int call_start(mr_client *c, const Mr__Request *request, usec_t deadline, struct waiter **waiter,
-                      mr_error *error) {
+/* An older gateway would ignore the parts that it does not know. */
+static unsigned request_level(const Mr__Request *m, const struct call_kind *kind) {
+    struct mailbox_settings settings;
+    struct exchange_change change;
+    struct decoder d;
+    switch (m->what_case) {
+    case MR__REQUEST__WHAT_MAILBOX_CREATE:
+        return settings_read_message(m->mailbox_create->settings, &settings) ? settings_level(&settings) : 0;
+    case MR__REQUEST__WHAT_MAILBOX_UPDATE:
+        return settings_read_message(m->mailbox_update->settings, &settings) ? settings_level(&settings) : 0;
+    case MR__REQUEST__WHAT_MAILBOX_PEEK:
+        return m->mailbox_peek->scheduled || m->mailbox_peek->whole ? LEVEL_JOBS : 0;
+    case MR__REQUEST__WHAT_EXCHANGE_CHANGE:
+        d = decoder_of(m->exchange_change->change.data, m->exchange_change->change.len);
+        return exchange_change_decode(&d, &change) ? exchange_change_level(&change) : 0;
+    default:
+        return kind->level;
+    }
+}
+
+/* With the lock. The caller drops the call's waiter. */
+static struct call *call_start(mr_client *c, Mr__Request__WhatCase what_case, void *what, usec_t deadline) {
+    Mr__Request request = MR__REQUEST__INIT;
+    request.what_case = what_case;
+    request.mailbox_show = what; /* all members of the union are pointers to messages */
     struct call *call = xcalloc(1, sizeof *call);
-    call->packed_size = mr__request__get_packed_size(request);
+    call->packed_size = mr__request__get_packed_size(&request);
     call->packed = xmalloc(call->packed_size);
-    mr__request__pack(request, call->packed);
+    mr__request__pack(&request, call->packed);
     call->kind = call_kinds;
-    while (call->kind->what_case && call->kind->what_case != request->what_case)
+    while (call->kind->what_case && call->kind->what_case != what_case)
         call->kind++;
+    call->level = request_level(&request, call->kind);
     call->deadline = deadline;
-    int code = MR_OK;
-    client_lock(c);
-    if (c->stopping) {
-        code = error_set(error, MR_ECANCELLED, TEXT_CLOSING);
-    } else if (HASH_COUNT(c->calls) >= CLIENT_CALLS_MAX) {
-        code = error_set(error, MR_EBUSY, "too many requests in progress, at most %d", CLIENT_CALLS_MAX);
-    } else {
-        *waiter = call->waiter = waiter_new();
-        call->request = client_request(c);
-        HASH_ADD(hh, c->calls, request, sizeof call->request, call);
-        client_wake(c, call->deadline);
-        client_kick(c);
-    }
-    client_unlock(c);
-    if (code != MR_OK) {
-        free(call->packed);
-        free(call);
-    }
-    return code;
+    call->waiter = waiter_new();
+    call->request = client_request(c);
+    HASH_ADD(hh, c->calls, request, sizeof call->request, call);
+    client_wake(c, call->deadline);
+    client_kick(c);
+    return call;
+}
+
+void call_background(mr_client *c, Mr__Request__WhatCase what_case, void *what, call_done done) {
+    struct call *call = call_start(c, what_case, what, clock_now() + CLIENT_TIMEOUT_MS_DEFAULT * USEC_MS);
+    call->done = done;
+    waiter_drop(call->waiter);
 }
 
 int call_run(mr_client *c, Mr__Request__WhatCase what_case, void *what, int64_t timeout_ms,
              Mr__Response **response, mr_error *error) {
     usec_t deadline;
     struct waiter *w = NULL;
-    Mr__Request request = MR__REQUEST__INIT;
-    request.what_case = what_case;
-    request.mailbox_show = what; /* all members of the union are pointers to messages */
     int code = client_wait_start(c, timeout_ms, &deadline, error);
-    if (code == MR_OK)
-        code = call_start(c, &request, deadline, &w, error);
     if (code != MR_OK)
+        return code;
+    client_lock(c);
+    if (c->stopping)
+        code = error_set(error, MR_ECANCELLED, TEXT_CLOSING);
+    else if (HASH_COUNT(c->calls) >= CLIENT_CALLS_MAX)
+        code = error_set(error, MR_EBUSY, "too many requests in progress, at most %d", CLIENT_CALLS_MAX);
+    else
+        w = call_start(c, what_case, what, deadline)->waiter;
+    client_unlock(c);
+    if (!w)
         return code;
     if (!waiter_wait(w, deadline + CLIENT_GRACE_USEC)) {
         code = error_set(error, MR_EUNKNOWN, TEXT_BLOCKED ": the request may have been applied");

@@ -13,11 +13,15 @@
 int call_run(mr_client *c, Mr__Request__WhatCase what_case, void *what, int64_t timeout_ms,
              Mr__Response **response, mr_error *error);
 
+/* The same for the library itself: with the lock, without waiting, also while the client closes. */
+void call_background(mr_client *c, Mr__Request__WhatCase what_case, void *what, call_done done);
+
 /* A block of memory that mr_info_free frees: a public struct of `size` bytes, the response that its
  * strings point into (may be NULL), and zeroed pieces. */
 struct info;
 struct info *info_new(Mr__Response *response, size_t size);
 void *info_public(struct info *info);
+const Mr__Response *info_response(const void *public);
 void *info_piece(struct info *info, size_t size);
 static inline const char *info_text(struct info *info, const char *text) {
     size_t size = strlen(text) + 1;
@@ -29,5 +33,7 @@ void *info_list(struct info *info, size_t count, size_t each);
 /* Convert the response to a request of this case into its public struct. *out, a pointer to that struct, is
  * for mr_info_free. Takes ownership of the response. MR_EPROTOCOL: it is of another kind. */
 int info_read(Mr__Request__WhatCase what_case, Mr__Response *response, void *out, mr_error *error);
+
+void peeked_attributes(struct info *info, const Mr__PeekedMessage *in, mr_peeked *out);
 
 #endif

@@ -75,10 +75,13 @@ void client_drop(mr_client *c) {
         return;
     struct mailbox *m, *next;
     HASH_CLEAR(hh_id, c->mailboxes_by_id);
+    HASH_CLEAR(hh_lookup, c->lookups);
     HASH_ITER(hh, c->mailboxes, m, next) {
         HASH_DEL(c->mailboxes, m);
         mailbox_free(m);
     }
+    router_free(c);
+    free(c->replies);
     connector_free(&c->connector);
     credentials_free(&c->credentials);
     pthread_cond_destroy(&c->changed);
@@ -128,6 +131,8 @@ static void client_tick(mr_client *c, usec_t now) {
     c->wake_at = USEC_NEVER;
     session_tick(c, now);
     batch_sweep(c, now);
+    router_tick(c, now);
+    replies_tick(c, now);
     sender_tick(c, now);
     consumers_tick(c, now);
     calls_tick(c, now);
@@ -136,6 +141,7 @@ static void client_tick(mr_client *c, usec_t now) {
 /* ---- callbacks of the program ---- */
 
 void callback_push(mr_client *c, struct callback *b) {
+    b->next = NULL;
     if (c->callbacks_last)
         c->callbacks_last->next = b;
     else
@@ -161,6 +167,12 @@ static void callbacks_run(mr_client *c) {
             b->settled(b->ctx, b->result, error);
         else if (b->opened)
             b->opened(b->ctx, b->consumer, error);
+        else if (b->fetched)
+            b->fetched(b->ctx, b->ready, error);
+        else if (b->published)
+            b->published(b->ctx, NULL, error);
+        else if (b->replied)
+            b->replied(b->ctx, b->reply, error);
         else
             b->found(b->ctx, error);
         if (b->consumer)
@@ -185,14 +197,16 @@ static void client_turn(void *ctx, struct loop *loop) {
     if (now >= c->wake_at)
         client_tick(c, now);
     if (session_is_open(c)) {
+        router_pump(c, now);
         sender_pump(c, now);
-        calls_pump(c, now);
     } else if (c->refused.code) {
         session_fail_all(c, c->refused.code, c->refused.text);
     }
     consumers_pump(c, now);
-    if (session_is_open(c))
+    if (session_is_open(c)) {
+        calls_pump(c, now); /* a request sees what consumers did before it */
         session_turn(c, now);
+    }
     if (c->timer.at != c->wake_at || !loop_timer_started(&c->timer))
         loop_timer_start(loop, &c->timer, c->wake_at);
     client_unlock(c);
@@ -205,6 +219,7 @@ static void *client_thread(void *arg) {
     loop_run(c->loop);
     client_lock(c);
     c->ended = true;
+    mailboxes_leave(c);
     session_end(c);
     connector_forget(&c->connector);
     client_unlock(c);
@@ -231,7 +246,11 @@ static int thread_start(mr_client *c) {
     sigset_t before;
     signals_block(&before);
     struct loop_options options = {.turn = client_turn, .ctx = c};
-    c->loop = loop_new(&options);
+    c->loop = loop_try_new(&options);
+    if (!c->loop) {
+        signals_restore(&before);
+        return errno;
+    }
     client_keep(c);
     int rc = thread_spawn(client_thread, c, &c->thread);
     if (rc != 0) {
@@ -335,10 +354,30 @@ int mr_client_wait(mr_client *c, int64_t timeout_ms, mr_error *error) {
     return code;
 }
 
+size_t mr_client_message_limit(mr_client *c) {
+    if (client_check(c, NULL) != MR_OK)
+        return 0;
+    client_lock(c);
+    size_t limit = session_is_open(c) ? c->session->message_bytes : 0;
+    client_unlock(c);
+    return limit;
+}
+
+int mr_client_blocked(mr_client *c) {
+    if (client_check(c, NULL) != MR_OK)
+        return MR_OK;
+    client_lock(c);
+    if (c->blocked && clock_now() >= c->blocked_until)
+        c->blocked = MR_OK;
+    int code = c->blocked;
+    client_unlock(c);
+    return code;
+}
+
 /* --- close ----------------------------------------------------------------- */
 
 static bool client_idle(const mr_client *c) {
-    return !c->batches && !c->completing && consumers_ended(c) && !c->calls;
+    return !c->batches && !c->held_back && !c->completing && consumers_ended(c) && !c->calls;
 }
 
 int mr_client_close(mr_client *c, int64_t timeout_ms, mr_error *error) {

@@ -21,10 +21,13 @@
 
 #include "base/body.h"
 #include "base/err.h"
+#include "base/level.h"
 #include "base/login.h"
+#include "base/route.h"
 #include "base/settings.h"
 #include "base/units.h"
 #include "client/include/mailroom.h"
+#include "proto/attributes.h"
 #include "proto/batch.h"
 #include "wire/frames.h"
 #include "wire/link.h"
@@ -58,6 +61,7 @@ struct waiter {
     mr_error error;
     mr_receipt receipt;
     int result;      /* of a settlement */
+    mr_message *reply;
     uint8_t *answer; /* of a request: the packed Response */
     size_t answer_size;
 };
@@ -96,6 +100,7 @@ int deadline_of(mr_client *c, int64_t timeout_ms, usec_t *deadline, mr_error *er
 const char *waiting_for(const mr_client *c, const struct err_detail *refusal);
 /* MR_EINVALID unless the name is valid; what: "mailbox", "subscription", ... */
 int name_check(const char *what, const char *name, mr_error *error);
+int address_check(const char *mailbox, mr_error *error); /* a mailbox's name, or a queue address */
 
 /* Texts used by several calls. */
 #define TEXT_CLOSING   "the client is closing"
@@ -105,6 +110,7 @@ int name_check(const char *what, const char *name, mr_error *error);
 #define TEXT_BLOCKED   "the client's thread is blocked in a callback"
 #define TEXT_NO_RANDOM "cannot get random bytes: %s"
 #define TEXT_NO_THREAD "cannot start a thread: %s"
+#define TEXT_UPGRADE   "%s: not available until all nodes are upgraded to release 0.2"
 
 /* ---- publishing ---- */
 
@@ -112,6 +118,8 @@ struct entry { /* the outcome of one message of a batch */
     mr_published published;
     void *ctx;
     usec_t deadline; /* 0: completed */
+    bool optional;   /* MR_IF_SUPPORTED */
+    bool known;      /* it was left out, because its id is known */
 };
 
 enum batch_state {
@@ -129,9 +137,11 @@ struct batch {
     struct mailbox *mailbox;
     struct lane *lane;           /* until it is sent */
     struct partition *partition; /* once it is sent */
+    struct lane *home;           /* the lane that it was sent from */
     enum batch_state state;
     bool fresh; /* sent less than SENDER_FRESH_USEC ago, no reply yet */
     bool part;  /* one half of a batch that was refused as too large */
+    bool asked; /* all its messages were accepted before the mailbox's last LOOKUP was sent */
     struct batch_builder built;
     struct entry *entries;
     size_t entries_capacity;
@@ -167,7 +177,7 @@ struct partition {
     size_t bytes;            /* of it */
     uint64_t last_receipted; /* last sequence with a receipt */
     usec_t receipted_at;     /* time of the last receipt */
-    enum err full;           /* why there was no room: FULL or DISK_FULL */
+    enum err full;           /* why there was no room: FULL, DISK_FULL or NO_MEMORY */
     uint64_t full_until;     /* last sequence that was sent before the client knew that */
     usec_t retry_at;         /* 0: not waiting */
     usec_t backoff;
@@ -177,12 +187,21 @@ struct partition {
 enum mailbox_state { MAILBOX_STALE, MAILBOX_LOOKED_UP, MAILBOX_KNOWN };
 
 struct mailbox {
-    UT_hash_handle hh;    /* in client.mailboxes, by name */
-    UT_hash_handle hh_id; /* in client.mailboxes_by_id, once the id is known */
+    UT_hash_handle hh;        /* in client.mailboxes, by name */
+    UT_hash_handle hh_id;     /* in client.mailboxes_by_id, once the id is known; not an alias */
+    UT_hash_handle hh_lookup; /* in client.lookups, while LOOKED_UP */
     struct mailbox *dirty_next;
     bool dirty;
     mr_client *client;
-    char *name;
+    char *name;     /* TARGET or EXCHANGE>TARGET */
+    char *target;   /* in `name`: a mailbox's name or a queue address */
+    char *exchange; /* whose right is used; "": none */
+    bool alias;     /* another entry may stand for the same mailbox, so this one has its own producer */
+    struct producer_id producer;
+    bool gone;   /* a batch was refused because the mailbox with this id is deleted */
+    bool unsure; /* a copy of some batch may still be on its way */
+    usec_t used_at;
+    uint32_t level, priorities; /* see MailboxInfo */
     enum mailbox_state state; /* in this session */
     uint64_t request;         /* of the LOOKUP */
     usec_t retry_at;
@@ -212,6 +231,7 @@ struct mr_message {
     uint8_t state;
     bool freed; /* the program has freed the message, or never received it */
     struct batch_message view;
+    struct details *details; /* NULL: not asked for yet */
 };
 
 struct run {                             /* one DELIVERY; lives until each message is settled and freed */
@@ -274,7 +294,19 @@ struct mr_consumer {
     uint32_t handle;
     uint8_t id[16];
     uint64_t connection; /* how many times it has subscribed */
-    char *mailbox, *subscription, *name;
+    char *mailbox, *subscription, *name, *host;
+    char *resolved;      /* the mailbox's name, if `mailbox` is an address */
+    uint64_t mailbox_id; /* 0: not subscribed yet */
+    enum { ROLE_PROGRAM, ROLE_OWNER, ROLE_REPLIES } role;
+    bool has_owner;
+    uint8_t owner[16];
+    unsigned flags; /* MR_CONSUMER_* */
+    bool passive_sent;
+    bool lost; /* see mr_consumer_abandon */
+    int32_t priority;
+    struct callback *fetch; /* of mr_consumer_fetch_async */
+    uint32_t fetch_most;
+    bool fetch_sent; /* no reply yet, even if the fetch has timed out */
     uint32_t credit;                       /* how many unsettled messages the cluster may send to it */
     uint32_t credit_sent, credit_sent_max; /* last value sent to the gateway; highest one in this session */
     bool adapts;                           /* see credit.c */
@@ -296,6 +328,7 @@ struct mr_consumer {
     uint32_t unsettled;         /* held or being settled; limited by the credit */
     struct settlement *pending; /* not sent yet */
     size_t pending_count, pending_capacity;
+    uint32_t pending_messages; /* that the program has settled since the last frame */
     usec_t settle_at; /* pause before a retry; 0: none */
     usec_t settle_backoff;
     struct settle_frame *frames; /* in flight, oldest first */
@@ -311,12 +344,22 @@ struct mr_consumer {
     bool running; /* there is a thread, because `consume` is set */
 };
 
+struct mr_temporary { /* its owner is a consumer without credit */
+    mr_consumer consumer;
+};
+
 struct callback { /* a pending callback; it runs without the lock */
     struct callback *next;
-    mr_settled settled; /* one of these three */
+    mr_settled settled; /* one of these */
     mr_opened opened;
     mr_found found;
-    usec_t until;          /* opened, found: deadline */
+    mr_fetched fetched;
+    mr_published published; /* only with an error */
+    mr_replied replied;
+    mr_message *reply;
+    uint64_t ready;        /* fetched */
+    bool asked;            /* found: as in struct batch */
+    usec_t until;          /* opened, found, fetched: deadline */
     mr_consumer *consumer; /* a reference */
     void *ctx;
     int result;
@@ -324,6 +367,9 @@ struct callback { /* a pending callback; it runs without the lock */
 };
 
 /* ---- administration ---- */
+
+/* The end of a request that the library has made for itself; with the lock. */
+typedef void (*call_done)(mr_client *c, const struct waiter *result);
 
 struct call {
     UT_hash_handle hh; /* in client.calls */
@@ -333,11 +379,14 @@ struct call {
     const struct call_kind *kind;
     bool resent; /* it was sent before, and the reply was lost */
     bool in_flight;
+    bool applied; /* it succeeds at its deadline */
     usec_t deadline;
     usec_t retry_at;
     usec_t backoff;
     struct err_detail refusal;
     struct waiter *waiter;
+    call_done done; /* may be NULL */
+    unsigned level; /* that the gateway needs */
 };
 
 /* ---- session ---- */
@@ -359,19 +408,7 @@ struct session { /* one connection; there are two while the client moves to anot
     size_t batch_bytes;   /* largest batch of several messages */
 };
 
-struct resolve;
-
-struct connector {                         /* chooses the next address (connect.c) */
-    char *addresses[CLIENT_ADDRESSES_MAX]; /* configured ones, then those that the cluster named */
-    size_t count, configured;
-    size_t at;                        /* next one to try */
-    size_t tried;                     /* addresses tried since the last pause */
-    char found[8][ADDRESS_BYTES_MAX]; /* results of resolving the current address */
-    size_t found_count, found_at;
-    struct resolve *resolve; /* in progress */
-    usec_t dial_at;
-    usec_t backoff;
-};
+#include "client/lib/connect.h"
 
 /* ---- credentials (credentials.c) ---- */
 
@@ -379,10 +416,12 @@ struct credentials {
     char *path; /* NULL: connect without TLS */
     struct link_security security;
     struct tls_expect peer;
+    char host[ADDRESS_BYTES_MAX]; /* that is being dialled */
     char cluster[NAME_BYTES_MAX + 1];
     bool by_host;                  /* check the servers' certificates against their host names */
     char user[NAME_BYTES_MAX + 1]; /* "": no login */
     struct login_secret secret;
+    struct password *password; /* NULL: none; `secret` is computed from it */
 };
 
 /* Read the file again, because it may change while the client runs. *servers (may be NULL) is
@@ -421,6 +460,7 @@ struct mr_client {
 
     struct mailbox *mailboxes; /* oldest first */
     struct mailbox *mailboxes_by_id;
+    struct mailbox *lookups;
     struct mailbox *dirty;
     struct batch *batches;  /* without those in `done` */
     struct batch *requests; /* those sent, by request */
@@ -438,6 +478,12 @@ struct mr_client {
     uint64_t callbacks_pushed, callbacks_done; /* since the start */
 
     struct call *calls;
+
+    struct router *router;   /* NULL: no exchange was used yet */
+    struct replies *replies; /* NULL: no request was made yet */
+    uint32_t held_back;      /* messages that wait in the router */
+    int blocked;             /* for mr_client_blocked, */
+    usec_t blocked_until;    /* until then */
 };
 
 /* client.c */
@@ -466,6 +512,7 @@ void session_tick(mr_client *c, usec_t now);
 void session_turn(mr_client *c, usec_t now); /* after everything of the turn was sent */
 void session_end(mr_client *c);              /* closing: end all links */
 bool session_is_open(const mr_client *c);
+bool session_is_older(const mr_client *c); /* it is open, and its gateway is below LEVEL_JOBS */
 /* No gateway accepts this client now: fail everything that waits for one. */
 void session_fail_all(mr_client *c, int code, const char *text);
 /* The peer violated the protocol: end the link and reconnect. */
@@ -488,52 +535,60 @@ void connector_lost(mr_client *c, bool lasted, usec_t now);
 
 /* publish.c: accepting and completing messages */
 void batch_sweep(mr_client *c, usec_t now); /* fail messages whose deadline has passed */
-void batch_complete(struct batch *b, const mr_receipt *receipt, int code, const char *text);
-void batch_free_done(mr_client *c); /* runs the callbacks, without the lock */
-struct batch *batch_new(struct mailbox *m);
-/* Remove it from all lists and free it: its messages are in other batches now. */
-void batch_discard(struct batch *b);
-/* The batch, new or being filled, for a message of that size. */
-struct batch *lane_room(struct mailbox *m, struct lane *lane, size_t bytes);
-/* Copy a message from another batch, with its encoding. */
-void batch_copy(struct batch *b, const struct batch_message *m, const struct entry *e);
-void lane_push(struct mailbox *m, struct lane *lane, struct batch *b, bool first);
-void lane_remove(struct batch *b);
+void batch_free_done(mr_client *c);         /* runs the callbacks, without the lock */
 void publish_fail_all(mr_client *c, int code, const char *text);
 
-struct mailbox *mailbox_find(mr_client *c, const char *name, mr_error *error);
-
-/* find.c */
-void finds_done(struct mailbox *m, const mr_error *error); /* NULL: it exists */
-void finds_fail_all(mr_client *c, int code, const char *text);
-void finds_tick(struct mailbox *m, usec_t now);
-
-/* sender.c: from lanes over partitions to the link; receipts and refusals */
-bool lane_ready(const struct mailbox *m, const struct lane *lane);
-void mailbox_dirty(struct mailbox *m);
+/* mailboxes.c: what the client knows of the mailboxes that it publishes to */
 /* The program has deleted this mailbox, so forget its ids: a new one with the same name has others. Any
  * thread, without the lock. */
 void mailbox_deleted(mr_client *c, const char *name);
-/* Make room for another mailbox: forget the oldest one that is not in use. False: all are. */
-bool mailboxes_make_room(mr_client *c);
+void mailbox_free(struct mailbox *m);
+void mailboxes_leave(mr_client *c); /* closing: the leaders may forget this producer */
+void on_mailbox_info(struct session *s, const Mr__MailboxInfo *info);
+void on_loads(struct session *s, const Mr__Loads *loads);
+bool lookup_failed(mr_client *c, uint64_t request, int code, const char *text);
+
+/* sender.c: from lanes over partitions to the link; receipts and refusals */
 void sender_pump(mr_client *c, usec_t now);
 void sender_tick(mr_client *c, usec_t now);
 void sender_lost(mr_client *c);
-void partition_remove(struct batch *b); /* from its queue and the requests */
-void mailbox_free(struct mailbox *m);
-void on_mailbox_info(struct session *s, const Mr__MailboxInfo *info);
-void on_loads(struct session *s, const Mr__Loads *loads);
 void on_receipts(struct session *s, const Mr__Receipts *receipts);
-bool lookup_failed(mr_client *c, uint64_t request, int code, const char *text);
 
-/* route.c */
-struct partition *route_choose(struct mailbox *m);
-/* The lane for messages with this key. */
-struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size);
-/* Distribute a lane's batches by key, once the mailbox's route is known to be `key`. */
-void route_by_key(struct mailbox *m);
+/* router.c: publishing through exchanges */
+void router_pump(mr_client *c, usec_t now);
+void router_tick(mr_client *c, usec_t now);
+void router_lost(mr_client *c);
+void router_free(mr_client *c);
+void on_routes(struct session *s, const Mr__Routes *m);
+
+/* reply.c: requests that wait for a reply */
+void replies_take(mr_consumer *k);
+void replies_tick(mr_client *c, usec_t now);
+void replies_ended(mr_consumer *k); /* the consumer of the replies */
+void replies_fail_all(mr_client *c, int code, const char *text);
+
+/* temporary.c; with the lock */
+/* Draws the owner's id into *settings, and a name. */
+int temporary_draw(uint8_t id[16], struct mailbox_settings *settings, char name[NAME_BYTES_MAX + 1],
+                   mr_error *error);
+mr_temporary *temporary_attach(mr_client *c, const char *mailbox, const uint8_t id[16]);
+void temporary_delete(const mr_consumer *owner);
+const mr_consumer *temporary_owner(const mr_client *c, const char *mailbox); /* NULL: not this client */
+
+/* fetch.c */
+void fetch_pump(mr_consumer *k);
+void fetch_tick(mr_consumer *k, usec_t now);
+void fetch_done(mr_consumer *k, uint64_t ready, int code, const char *text);
+void on_fetched(struct session *s, const Mr__Fetched *m);
 
 /* consumer.c */
+int consumer_draw_id(uint8_t id[16], mr_error *error);
+/* With the lock. The caller has the handle: consumer_abandon and consumer_drop give it up. */
+mr_consumer *consumer_new(mr_client *c, const char *mailbox, const mr_consumer_options *o,
+                          const uint8_t id[16]);
+int consumer_wait_open(mr_consumer *k, usec_t deadline, mr_error *error);
+void consumer_abandon(mr_consumer *k);
+void consumer_send_credit(mr_consumer *k, uint32_t fetch);
 void consumer_dirty(mr_consumer *k);
 void consumers_pump(mr_client *c, usec_t now);
 void consumers_forget(mr_client *c); /* empty the list of dirty ones */

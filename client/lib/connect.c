@@ -4,15 +4,13 @@
  * then those that the cluster named in WELCOME. After all have failed once, the client pauses; the
  * pause doubles each time and is randomised.
  *
- * A separate thread resolves host names, because getaddrinfo can block for a minute. It shares only a
- * `struct resolve` with the client, which drops its reference when it closes.
+ * A client behind a load balancer or NAT may not reach the named addresses at all. So if its last session was
+ * indirect, each round begins with all configured addresses and ends at the first named one that is silent,
+ * and the first rounds give up on a silent address soon.
  */
-#include <netdb.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 
 #include "base/check.h"
 #include "base/xalloc.h"
@@ -21,22 +19,7 @@
 #define CONNECT_PAUSE_MIN_USEC (20 * USEC_MS)
 #define CONNECT_PAUSE_MAX_USEC (1 * USEC_S)
 #define CONNECT_LOGIN_USEC     (30 * USEC_S) /* after a refused login */
-#define RESOLVE_USEC           (3 * USEC_S)  /* then the next address is tried */
-
-enum { FOUND_MAX = sizeof((struct connector *)0)->found / ADDRESS_BYTES_MAX };
-
-struct resolve { /* shared by the client and the resolving thread */
-    pthread_mutex_t lock;
-    int refs;
-    struct loop *loop; /* NULL: the client is no longer interested */
-    struct loop_event done;
-    mr_client *client;
-    usec_t started;
-    char host[ADDRESS_BYTES_MAX];
-    char port[8];
-    char found[FOUND_MAX][ADDRESS_BYTES_MAX];
-    size_t found_count;
-};
+#define CONNECT_HASTE_USEC     (300 * USEC_MS)
 
 /* --- addresses as text ------------------------------------------------------ */
 
@@ -72,20 +55,22 @@ static bool address_valid(const char *address) {
 void connector_host(const struct connector *k, char out[ADDRESS_BYTES_MAX]) {
     char port[8];
     out[0] = 0;
-    address_split(k->addresses[k->at], out, port);
+    address_split(k->servers[k->at].address, out, port);
 }
 
 int connector_init(struct connector *k, const char *servers, mr_error *error) {
     char *copy = xstrdup(servers), *rest = copy, *one;
     int code = MR_OK;
+    k->servers = xcalloc(CLIENT_ADDRESSES_MAX, sizeof *k->servers);
     while (code == MR_OK && (one = strsep(&rest, ","))) {
+        one += strspn(one, " ");
         if (!address_valid(one))
             code = error_set(error, MR_EINVALID, "server address '%s', expected HOST or HOST:PORT", one);
         else if (k->count == CLIENT_ADDRESSES_MAX)
             code = error_set(error, MR_EINVALID, "too many server addresses, expected at most %d",
                              CLIENT_ADDRESSES_MAX);
         else
-            k->addresses[k->count++] = xstrdup(one);
+            k->servers[k->count++].address = xstrdup(one);
     }
     free(copy);
     k->configured = k->count;
@@ -93,122 +78,58 @@ int connector_init(struct connector *k, const char *servers, mr_error *error) {
     return code;
 }
 
+void connector_forget(struct connector *k) {
+    for (size_t i = 0; i < k->count; i++) {
+        resolver_free(k->servers[i].resolver);
+        k->servers[i].resolver = NULL;
+    }
+    k->begun = false;
+}
+
 void connector_free(struct connector *k) {
     for (size_t i = 0; i < k->count; i++)
-        free(k->addresses[i]);
-    k->count = 0;
+        free(k->servers[i].address);
+    free(k->servers);
+    *k = (struct connector){0};
 }
 
 static bool address_known(const struct connector *k, const char *address) {
     for (size_t i = 0; i < k->count; i++)
-        if (strcmp(k->addresses[i], address) == 0)
+        if (strcmp(k->servers[i].address, address) == 0)
+            return true;
+    return false;
+}
+
+static bool address_among(const char *address, char *const *addresses, size_t count) {
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(addresses[i], address) == 0)
             return true;
     return false;
 }
 
 /* Replaces the addresses that the cluster named before. */
 void connector_learn(struct connector *k, char *const *addresses, size_t count) {
-    while (k->count > k->configured)
-        free(k->addresses[--k->count]);
+    const struct connector_server *used = &k->servers[k->at];
+    const char *numeric = used->resolver ? strrchr(resolver_current(used->resolver), '/') : NULL;
+    k->indirect = k->at < k->configured && numeric && !address_among(used->address, addresses, count) &&
+                  !address_among(numeric + 1, addresses, count);
+    if (k->indirect)
+        resolver_prefer(used->resolver);
+    size_t kept = k->configured;
+    for (size_t i = kept; i < k->count; i++) {
+        if (address_among(k->servers[i].address, addresses, count)) {
+            k->servers[kept++] = k->servers[i];
+        } else {
+            resolver_free(k->servers[i].resolver);
+            free(k->servers[i].address);
+        }
+        if (k->at == i)
+            k->at = kept - 1;
+    }
+    k->count = kept;
     for (size_t i = 0; i < count && k->count < CLIENT_ADDRESSES_MAX; i++)
         if (address_valid(addresses[i]) && !address_known(k, addresses[i]))
-            k->addresses[k->count++] = xstrdup(addresses[i]);
-    if (k->at != SIZE_MAX && k->at >= k->count)
-        k->at = 0;
-}
-
-/* --- resolving -------------------------------------------------------------- */
-
-static size_t look_up(const char *host, const char *port, int flags, char found[][ADDRESS_BYTES_MAX]) {
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = flags | AI_NUMERICSERV}, *all = NULL;
-    char name[64], number[8];
-    size_t count = 0;
-    if (getaddrinfo(host, port, &hints, &all) != 0)
-        return 0;
-    for (const struct addrinfo *a = all; a && count < FOUND_MAX; a = a->ai_next)
-        if (getnameinfo(a->ai_addr, a->ai_addrlen, name, sizeof name, number, sizeof number,
-                        NI_NUMERICHOST | NI_NUMERICSERV) == 0)
-            snprintf(found[count++], ADDRESS_BYTES_MAX, strchr(name, ':') ? "tcp://[%s]:%s" : "tcp://%s:%s",
-                     name, number);
-    freeaddrinfo(all);
-    return count;
-}
-
-static void resolve_drop(struct resolve *r) {
-    pthread_mutex_lock(&r->lock);
-    bool last = --r->refs == 0;
-    pthread_mutex_unlock(&r->lock);
-    if (last) {
-        pthread_mutex_destroy(&r->lock);
-        free(r);
-    }
-}
-
-static void *resolve_thread(void *arg) {
-    struct resolve *r = arg;
-    size_t count = look_up(r->host, r->port, 0, r->found);
-    pthread_mutex_lock(&r->lock);
-    r->found_count = count;
-    bool wanted = r->loop;
-    if (wanted)
-        loop_post(r->loop, &r->done); /* the event owns this reference now */
-    pthread_mutex_unlock(&r->lock);
-    if (!wanted)
-        resolve_drop(r);
-    return NULL;
-}
-
-static void on_resolved(struct loop_event *event) {
-    struct resolve *r = (struct resolve *)(void *)((char *)event - offsetof(struct resolve, done));
-    mr_client *c = r->client;
-    struct connector *k = &c->connector;
-    client_lock(c);
-    if (k->resolve == r) {
-        k->resolve = NULL;
-        memcpy(k->found, r->found, sizeof k->found);
-        k->found_count = r->found_count;
-        k->found_at = 0;
-        if (!k->found_count) {
-            snprintf(c->trouble, sizeof c->trouble, "%.100s: host name not found", r->host);
-            connector_failed(c, loop_now(c->loop));
-        }
-        client_wake(c, 0);
-        resolve_drop(r);
-    }
-    client_unlock(c);
-    resolve_drop(r);
-}
-
-static bool resolve_start(mr_client *c, const char *host, const char *port, usec_t now) {
-    struct resolve *r = xcalloc(1, sizeof *r);
-    CHECK(pthread_mutex_init(&r->lock, NULL) == 0);
-    r->refs = 2;
-    r->loop = c->loop;
-    r->client = c;
-    r->done.fire = on_resolved;
-    r->started = now;
-    snprintf(r->host, sizeof r->host, "%s", host);
-    snprintf(r->port, sizeof r->port, "%s", port);
-    c->connector.resolve = r;
-    pthread_t thread;
-    if (thread_spawn(resolve_thread, r, &thread) == 0) {
-        pthread_detach(thread);
-        return true;
-    }
-    c->connector.resolve = NULL;
-    free(r);
-    return false;
-}
-
-void connector_forget(struct connector *k) {
-    struct resolve *r = k->resolve;
-    if (!r)
-        return;
-    k->resolve = NULL;
-    pthread_mutex_lock(&r->lock);
-    r->loop = NULL;
-    pthread_mutex_unlock(&r->lock);
-    resolve_drop(r);
+            k->servers[k->count++] = (struct connector_server){xstrdup(addresses[i])};
 }
 
 /* --- the next one ----------------------------------------------------------- */
@@ -219,13 +140,24 @@ static void connector_wait(mr_client *c, usec_t now) {
     k->dial_at = now + backoff_next(c, &k->backoff, CONNECT_PAUSE_MIN_USEC, CONNECT_PAUSE_MAX_USEC);
 }
 
+static void connector_advance(struct connector *k) {
+    k->begun = false;
+    if (!k->indirect)
+        k->at = (k->at + 1) % k->count;
+    else if (k->tried < k->configured || k->count == k->configured)
+        k->at = (k->worked + 1 + k->tried) % k->configured;
+    else
+        k->at = k->configured + k->detour++ % (k->count - k->configured);
+}
+
 void connector_failed(mr_client *c, usec_t now) {
     struct connector *k = &c->connector;
-    if (k->found_at < k->found_count)
+    if (k->begun && resolver_has_next(k->servers[k->at].resolver))
         return; /* another address of the same name */
-    k->at = (k->at + 1) % k->count;
-    if (++k->tried >= k->count)
+    bool out_of_reach = k->indirect && k->at >= k->configured && now - k->dialled_at >= k->patience;
+    if (++k->tried >= k->count || out_of_reach)
         connector_wait(c, now);
+    connector_advance(k);
 }
 
 void connector_refused(mr_client *c, usec_t now) {
@@ -235,66 +167,75 @@ void connector_refused(mr_client *c, usec_t now) {
 
 void connector_opened(struct connector *k) {
     k->tried = 0;
+    k->begun = false;
+    k->worked = k->at;
+    k->handshake = clock_now() - k->dialled_at;
 }
 
 void connector_lost(mr_client *c, bool lasted, usec_t now) {
     struct connector *k = &c->connector;
-    k->found_at = k->found_count;
-    k->at = (k->at + 1) % k->count;
     k->dial_at = now;
     if (lasted)
         k->backoff = 0;
     else
         connector_wait(c, now);
+    if (!k->begun) /* after GOAWAY, the next server is being tried already */
+        connector_advance(k);
 }
 
 void connector_goaway(struct connector *k) {
-    k->found_at = k->found_count;
-    k->at = (k->at + 1) % k->count;
+    connector_advance(k);
     k->dial_at = 0;
 }
 
-/* Look up the current address in k->found; false: no result (yet). */
-static bool connector_look_up(mr_client *c, usec_t now) {
+static void on_resolved(void *ctx) {
+    client_lock(ctx);
+    client_wake(ctx, 0);
+    client_unlock(ctx);
+}
+
+static void connector_begin(mr_client *c, usec_t now) {
     struct connector *k = &c->connector;
-    const char *address = k->addresses[k->at];
-    char host[ADDRESS_BYTES_MAX], port[8];
-    k->found_at = k->found_count = 0;
-    if (is_ipc(address)) {
-        snprintf(k->found[k->found_count++], ADDRESS_BYTES_MAX, "%s", address);
-        return true;
+    struct connector_server *server = &k->servers[k->at];
+    char host[ADDRESS_BYTES_MAX], port[8], url[ADDRESS_BYTES_MAX + 24];
+    if (is_ipc(server->address)) {
+        snprintf(url, sizeof url, "%s", server->address);
+    } else {
+        CHECK(address_split(server->address, host, port));
+        snprintf(url, sizeof url, strchr(host, ':') ? "tcp://[%s]:%s" : "tcp://%s:%s", host, port);
     }
-    CHECK(address_split(address, host, port));
-    k->found_count = look_up(host, port, AI_NUMERICHOST, k->found);
-    if (k->found_count)
-        return true;
-    if (!resolve_start(c, host, port, now))
-        connector_wait(c, now);
-    return false;
+    if (!server->resolver)
+        server->resolver = resolver_new(c->loop, url, on_resolved, c);
+    resolver_rewind(server->resolver);
+    k->begun = true;
+    k->dialled_at = now;
+    k->patience = CONNECT_HASTE_USEC + 2 * (k->handshake + k->backoff);
+    if (!k->indirect || k->patience > LINK_DIAL_USEC_DEFAULT)
+        k->patience = LINK_DIAL_USEC_DEFAULT;
 }
 
 const char *connector_next(mr_client *c, usec_t now) {
     struct connector *k = &c->connector;
     if (k->at == SIZE_MAX)
         k->at = loop_random(c->loop, k->configured);
-    if (k->resolve && now - k->resolve->started < RESOLVE_USEC) {
-        client_wake(c, k->resolve->started + RESOLVE_USEC);
-        return NULL;
-    }
-    if (k->resolve) {
-        snprintf(c->trouble, sizeof c->trouble, "%.100s: name lookup timed out", k->resolve->host);
-        connector_forget(k);
-        connector_failed(c, now);
-        client_wake(c, now);
-        return NULL;
-    }
     if (now < k->dial_at) {
         client_wake(c, k->dial_at);
         return NULL;
     }
-    if (k->found_at >= k->found_count && !connector_look_up(c, now)) {
-        client_wake(c, k->resolve ? now + RESOLVE_USEC : k->dial_at);
+    if (!k->begun)
+        connector_begin(c, now);
+    const struct connector_server *server = &k->servers[k->at];
+    if (resolver_waits(server->resolver))
         return NULL;
+    const char *url = resolver_next(server->resolver);
+    if (url) {
+        k->dialled_at = now;
+        return url;
     }
-    return k->found[k->found_at++];
+    char host[ADDRESS_BYTES_MAX];
+    connector_host(k, host);
+    snprintf(c->trouble, sizeof c->trouble, "%.90s: %s", host, resolver_trouble(server->resolver));
+    connector_failed(c, now);
+    client_wake(c, now);
+    return NULL;
 }

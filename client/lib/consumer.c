@@ -31,6 +31,8 @@ void consumer_drop(mr_consumer *k) {
     free(k->mailbox);
     free(k->subscription);
     free(k->name);
+    free(k->host);
+    free(k->resolved);
     free(k);
     client_drop(c);
 }
@@ -112,6 +114,9 @@ static void consumer_end(mr_consumer *k, int code, const char *text) {
     runs_detach(k);
     k->state = CONSUMER_ENDED;
     error_set(&k->end, code, "%s", text);
+    fetch_done(k, 0, code, text);
+    if (k->role == ROLE_REPLIES)
+        replies_ended(k);
     if (k->opening)
         opening_failed(k, &k->end);
     consumer_notify(k);
@@ -129,6 +134,10 @@ bool consumers_ended(const mr_client *c) {
 }
 
 static void consumer_leave(mr_consumer *k) {
+    if (k->role == ROLE_OWNER && !k->leaving && k->state != CONSUMER_ENDED)
+        temporary_delete(k);
+    if (k->lost && !k->orphan) /* the cluster would count an attempt for them */
+        runs_release(k, 0);
     k->leaving = true;
     consumer_notify(k);
     consumer_dirty(k);
@@ -161,12 +170,30 @@ void consumers_close(mr_client *c) {
 static void subscribe(mr_consumer *k) {
     mr_client *c = k->client;
     Mr__Subscribe m = MR__SUBSCRIBE__INIT;
+    struct queue_names names;
+    if (session_is_older(c) && k->flags & MR_CONSUMER_EXCLUSIVE) {
+        err_set(&k->refusal, ERR_VERSION, TEXT_UPGRADE, "exclusive consumers");
+        consumer_end(k, MR_EVERSION, k->refusal.text);
+        return;
+    }
     m.request = k->request = client_request(c);
     m.consumer = k->handle;
     m.consumer_id.data = k->id;
     m.consumer_id.len = sizeof k->id;
     m.mailbox = k->mailbox;
     m.subscription = k->subscription;
+    if (session_is_older(c) && route_candidates(k->mailbox, &names)) {
+        m.mailbox = names.older;
+        m.subscription = names.subscription[0] ? names.subscription : k->subscription;
+        k->resolved = k->resolved ? k->resolved : xstrdup(names.older);
+    }
+    m.mailbox_id = k->mailbox_id;
+    m.owner = (ProtobufCBinaryData){k->has_owner ? sizeof k->owner : 0, k->owner};
+    m.flags = k->flags;
+    m.priority = k->priority;
+    m.host = k->host;
+    k->passive_sent = k->flags & MR_CONSUMER_PASSIVE;
+    k->fetch_sent = false;
     m.credit = k->credit_sent = k->credit_sent_max = k->credit;
     m.client = k->name;
     m.held = runs_held(k, &m.n_held);
@@ -179,13 +206,16 @@ static void subscribe(mr_consumer *k) {
 static void unsubscribe(mr_consumer *k) {
     Mr__Unsubscribe m = MR__UNSUBSCRIBE__INIT;
     m.consumer = k->handle;
+    m.lost = k->lost;
     k->state = CONSUMER_UNSUBSCRIBING;
     frame_send_unsubscribe(k->client->session->link, &m, NULL, 0);
 }
 
 /* Older gateways do not know `credit`. They only understand `more`, which can only raise it. */
-static void send_credit(mr_consumer *k) {
+void consumer_send_credit(mr_consumer *k, uint32_t fetch) {
     Mr__Credit m = MR__CREDIT__INIT;
+    m.fetch = fetch;
+    m.passive = k->passive_sent = k->flags & MR_CONSUMER_PASSIVE;
     m.consumer = k->handle;
     m.credit = k->credit_sent = k->credit;
     if (k->credit > k->credit_sent_max) {
@@ -204,9 +234,12 @@ static void consumer_pump(mr_consumer *k, usec_t now) {
     } else if (k->state == CONSUMER_STALE && !k->retry_at) {
         subscribe(k);
     } else if (k->state == CONSUMER_READY) {
-        if (k->credit != k->credit_sent)
-            send_credit(k);
+        if (k->credit != k->credit_sent || (k->flags & MR_CONSUMER_PASSIVE && !k->passive_sent))
+            consumer_send_credit(k, 0);
         settle_pump(k, now);
+        fetch_pump(k);
+        if (through && k->role == ROLE_OWNER) /* it may delete its mailbox only while it is subscribed */
+            calls_pump(k->client, now);
         if (through)
             unsubscribe(k);
     }
@@ -249,6 +282,7 @@ void consumers_tick(mr_client *c, usec_t now) {
             consumer_leave(k);
         }
         credit_check(k, now);
+        fetch_tick(k, now);
         consumer_dirty(k);
     }
 }
@@ -277,6 +311,9 @@ void on_subscribed(struct session *s, const Mr__Subscribed *m) {
         return;
     k->state = CONSUMER_READY;
     k->opened = true;
+    k->mailbox_id = m->mailbox_id;
+    if (m->mailbox[0] && !k->resolved)
+        k->resolved = xstrdup(m->mailbox);
     opening_done(k, NULL);
     k->lease = m->ack_timeout_us;
     k->any_order = m->any_order;
@@ -321,8 +358,12 @@ void on_consumer_end(struct session *s, const Mr__ConsumerEnd *m) {
 
 /* --- calls of the program ------------------------------------------------------ */
 
-static mr_consumer *consumer_new(mr_client *c, const char *mailbox, const mr_consumer_options *o,
-                                 const uint8_t id[16]) {
+int consumer_draw_id(uint8_t id[16], mr_error *error) {
+    return getrandom(id, 16, 0) == 16 ? MR_OK : error_set(error, MR_EIO, TEXT_NO_RANDOM, strerror(errno));
+}
+
+mr_consumer *consumer_new(mr_client *c, const char *mailbox, const mr_consumer_options *o,
+                          const uint8_t id[16]) {
     mr_consumer *k = xcalloc(1, sizeof *k);
     client_keep(c);
     k->client = c;
@@ -331,7 +372,13 @@ static mr_consumer *consumer_new(mr_client *c, const char *mailbox, const mr_con
     k->mailbox = xstrdup(mailbox);
     k->subscription = xstrdup(o->subscription ? o->subscription : "default");
     k->name = xstrdup(o->name ? o->name : c->name);
-    credit_init(k, o->credit);
+    k->host = xstrdup(o->host ? o->host : "");
+    k->flags = o->flags;
+    k->priority = o->priority;
+    k->has_owner = o->owner != NULL;
+    if (o->owner)
+        memcpy(k->owner, o->owner->consumer.id, sizeof k->owner);
+    credit_init(k, o->flags & MR_CONSUMER_PASSIVE ? MR_CREDIT_NONE : o->credit);
     k->consume = o->consume;
     k->ctx = o->ctx;
     k->fd = -1;
@@ -376,7 +423,7 @@ static int consumer_start(mr_consumer *k, mr_error *error) {
 }
 
 /* mr_consumer_open failed: the consumer unsubscribes in the background. */
-static void consumer_abandon(mr_consumer *k) {
+void consumer_abandon(mr_consumer *k) {
     consumer_leave(k);
     k->orphan = true;
     if (k->state == CONSUMER_ENDED)
@@ -384,7 +431,7 @@ static void consumer_abandon(mr_consumer *k) {
     client_kick(k->client);
 }
 
-static int consumer_wait_open(mr_consumer *k, usec_t deadline, mr_error *error) {
+int consumer_wait_open(mr_consumer *k, usec_t deadline, mr_error *error) {
     mr_client *c = k->client;
     while (!k->opened && k->state != CONSUMER_ENDED && !k->leaving &&
            steady_wait(&k->changed, &c->lock, deadline)) {
@@ -405,15 +452,15 @@ static int consumer_begin(mr_client *c, const char *mailbox, const mr_consumer_o
     uint8_t id[16];
     int code = options_copy(&o, sizeof o, options, "options", error);
     if (code == MR_OK)
-        code = name_check("mailbox", mailbox, error);
+        code = address_check(mailbox, error);
     if (code == MR_OK && o.subscription)
         code = name_check("subscription", o.subscription, error);
     if (code == MR_OK)
         code = credit_valid(o.credit, error);
     if (code == MR_OK)
         code = deadline_of(c, timeout_ms, deadline, error);
-    if (code == MR_OK && getrandom(id, sizeof id, 0) != sizeof id)
-        code = error_set(error, MR_EIO, TEXT_NO_RANDOM, strerror(errno));
+    if (code == MR_OK)
+        code = consumer_draw_id(id, error);
     if (code != MR_OK)
         return code;
     client_lock(c);
@@ -515,6 +562,18 @@ int mr_consumer_next(mr_consumer *k, int64_t timeout_ms, mr_message **message, m
     return code;
 }
 
+int mr_consumer_error(mr_consumer *k, mr_error *error) {
+    error_clear(error);
+    int code = k ? client_check(k->client, error) : argument_check(k, "consumer", error);
+    if (code != MR_OK)
+        return code;
+    client_lock(k->client);
+    if (k->state == CONSUMER_ENDED)
+        code = error_set(error, k->end.code, "%s", k->end.text);
+    client_unlock(k->client);
+    return code;
+}
+
 int mr_consumer_flush(mr_consumer *k, int64_t timeout_ms, mr_error *error) {
     error_clear(error);
     if (!k)
@@ -568,6 +627,17 @@ int mr_consumer_close(mr_consumer *k, int64_t timeout_ms, mr_error *error) {
     client_unlock(c);
     consumer_drop(k);
     return code;
+}
+
+void mr_consumer_abandon(mr_consumer *k) {
+    if (!k || client_check(k->client, NULL) != MR_OK)
+        return;
+    client_lock(k->client);
+    k->lost = true;
+    credit_init(k, MR_CREDIT_NONE);
+    consumer_dirty(k);
+    client_kick(k->client);
+    client_unlock(k->client);
 }
 
 void mr_consumer_close_async(mr_consumer *k) {

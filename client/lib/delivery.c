@@ -52,6 +52,9 @@ static struct run *run_new(mr_consumer *k, const Mr__Delivery *m, struct body *b
 }
 
 void run_free(struct run *r) {
+    for (uint32_t i = 0; i < r->count; i++)
+        if (r->messages[i].details)
+            free(r->messages[i].details);
     body_drop(r->body);
     consumer_drop(r->consumer);
     free(r);
@@ -60,7 +63,8 @@ void run_free(struct run *r) {
 static const char *delivery_error(const mr_consumer *k, const Mr__Delivery *m, const struct body *body) {
     if (!body || m->count == 0 || m->count > body->size / BATCH_MESSAGE_OVERHEAD_BYTES)
         return "more messages than its bytes can hold";
-    if ((uint64_t)k->held + m->count > 2 * (uint64_t)credit_max(k) + DELIVERY_SLACK_MESSAGES)
+    if (!k->fetch_sent && !k->passive_sent &&
+        (uint64_t)k->held + m->count > 2 * (uint64_t)credit_max(k) + DELIVERY_SLACK_MESSAGES)
         return "more than the credit allows";
     if (m->crc != crc32c(0, body->data, body->size))
         return "wrong checksum";
@@ -89,6 +93,10 @@ void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body) {
     k->queued += r->count;
     k->unsettled += r->count;
     credit_delivered(k, r->count, body->size);
+    if (k->role == ROLE_REPLIES)
+        replies_take(k);
+    else if (k->flags & MR_CONSUMER_PASSIVE && !k->credit && !(k->fetch && k->fetch_most))
+        runs_release(k, k->queued - r->count); /* it was on its way at a cancel, or its fetch has timed out */
     consumer_notify(k);
 }
 
@@ -220,7 +228,8 @@ Mr__Held **runs_held(mr_consumer *k, size_t *count) {
 /* --- accessors ----------------------------------------------------------------- */
 
 const char *mr_message_mailbox(const mr_message *m) {
-    return m->run->consumer->mailbox;
+    const mr_consumer *k = m->run->consumer;
+    return k->resolved ? k->resolved : k->mailbox;
 }
 
 uint32_t mr_message_partition(const mr_message *m) {

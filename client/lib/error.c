@@ -76,14 +76,19 @@ int name_check(const char *what, const char *name, mr_error *error) {
     return error_set(error, MR_EINVALID, TEXT_BAD_NAME, what, name ? name : "", NAME_BYTES_MAX);
 }
 
+int address_check(const char *mailbox, mr_error *error) {
+    return mailbox && route_is_address(mailbox) ? MR_OK : name_check("mailbox", mailbox, error);
+}
+
 int deadline_of(mr_client *c, int64_t timeout_ms, usec_t *deadline, mr_error *error) {
     if (timeout_ms < MR_TIMEOUT_DEFAULT)
         return error_set(error, MR_EINVALID, "timeout of %lld ms, expected 0 or more, or MR_TIMEOUT_DEFAULT",
                          (long long)timeout_ms);
     usec_t now = clock_now();
-    usec_t span = timeout_ms == MR_TIMEOUT_DEFAULT            ? c->timeout
-                  : timeout_ms > (USEC_NEVER - now) / USEC_MS ? USEC_NEVER - now
-                                                              : timeout_ms * USEC_MS;
+    usec_t most = USEC_NEVER / 2; /* callers add to a deadline */
+    usec_t span = timeout_ms == MR_TIMEOUT_DEFAULT ? c->timeout
+                  : timeout_ms > most / USEC_MS    ? most
+                                                   : timeout_ms * USEC_MS;
     *deadline = now + span;
     return MR_OK;
 }

@@ -4,6 +4,25 @@
 
 #include "base/exchanges.h"
 #include "client/lib/admin.h"
+#include "client/lib/publish.h"
+
+static const char *bytes_text(struct info *info, const char *data, size_t size) {
+    return data ? memcpy(info_piece(info, size + 1), data, size) : NULL;
+}
+
+static mr_binding show_binding(struct info *info, const struct binding *b) {
+    struct decoder d = decoder_of(b->headers, b->headers_size), again = d;
+    struct route_header h;
+    size_t count = 0;
+    while (binding_header_next(&d, &h))
+        count++;
+    mr_header *headers = count ? info_piece(info, count * sizeof *headers) : NULL;
+    for (size_t i = 0; i < count && binding_header_next(&again, &h); i++)
+        headers[i] = (mr_header){bytes_text(info, h.name, h.name_size), bytes_text(info, h.value, h.value_size),
+                                 h.value_size};
+    return (mr_binding){
+        info_text(info, b->key), info_text(info, b->mailbox), b->to_exchange, b->match_any, count, headers};
+}
 
 static void show(struct info *info, const struct exchanges *table) {
     mr_exchange **exchanges = info_list(info, table->count, sizeof **exchanges);
@@ -11,10 +30,15 @@ static void show(struct info *info, const struct exchanges *table) {
         const struct exchange *e = &table->items[i];
         mr_binding **bindings = info_list(info, e->count, sizeof **bindings);
         for (size_t k = 0; k < e->count; k++)
-            *bindings[k] =
-                (mr_binding){info_text(info, e->bindings[k].key), info_text(info, e->bindings[k].mailbox)};
-        *exchanges[i] = (mr_exchange){info_text(info, e->name), (int)e->type, e->auto_delete, e->count,
-                                      (const mr_binding *const *)bindings};
+            *bindings[k] = show_binding(info, &e->bindings[k]);
+        *exchanges[i] = (mr_exchange){.name = info_text(info, e->name),
+                                      .type = (int)e->type,
+                                      .auto_delete = e->auto_delete,
+                                      .bindings_count = e->count,
+                                      .bindings = (const mr_binding *const *)bindings,
+                                      .alternate = info_text(info, e->alternate),
+                                      .internal = e->internal,
+                                      .delayed = e->delayed};
     }
     mr_exchange_list *out = info_public(info);
     *out = (mr_exchange_list){table->version, table->count, (const mr_exchange *const *)exchanges};
@@ -60,56 +84,107 @@ static int change(mr_client *c, const struct exchange_change *change, int64_t ti
     return code;
 }
 
+int mr_exchange_declare(mr_client *c, const mr_exchange_options *options, int64_t timeout_ms, mr_error *error) {
+    mr_exchange_options o;
+    int code = options_copy(&o, sizeof o, options, "options", error);
+    if (code == MR_OK)
+        code = name_check("exchange", o.name, error);
+    if (code == MR_OK && o.alternate && o.alternate[0])
+        code = name_check("alternate exchange", o.alternate, error);
+    if (code != MR_OK)
+        return code;
+    if (o.passive)
+        return router_check_exchange(c, o.name, timeout_ms, error);
+    if (o.type < 0 || o.type > MR_EXCHANGE_HEADERS)
+        return error_set(error, MR_EINVALID, "exchange type %d, expected 0 to %d", o.type, MR_EXCHANGE_HEADERS);
+    struct exchange_change what = {.action = EXCHANGE_CREATE,
+                                   .type = (enum exchange_type)o.type,
+                                   .auto_delete = o.auto_delete,
+                                   .internal = o.internal,
+                                   .delayed = o.delayed};
+    name_copy(what.exchange, o.name);
+    name_copy(what.alternate, o.alternate ? o.alternate : "");
+    return change(c, &what, timeout_ms, error);
+}
+
 int mr_exchange_create(mr_client *c, const char *exchange, int type, int auto_delete, int64_t timeout_ms,
                        mr_error *error) {
-    struct exchange_change what = {.action = EXCHANGE_CREATE, .auto_delete = auto_delete};
-    error_clear(error);
+    mr_exchange_options o = {.struct_size = sizeof o, .name = exchange, .type = type, .auto_delete = auto_delete};
+    return mr_exchange_declare(c, &o, timeout_ms, error);
+}
+
+static int delete_exchange(mr_client *c, const char *exchange, bool if_unused, int64_t timeout_ms,
+                           mr_error *error) {
+    struct exchange_change what = {.action = EXCHANGE_DELETE, .if_unused = if_unused};
     int code = name_check("exchange", exchange, error);
     if (code != MR_OK)
         return code;
-    if (type < 0 || type > MR_EXCHANGE_TOPIC)
-        return error_set(error, MR_EINVALID, "exchange type %d, expected 0 to %d", type, MR_EXCHANGE_TOPIC);
     name_copy(what.exchange, exchange);
-    what.type = (enum exchange_type)type;
     return change(c, &what, timeout_ms, error);
 }
 
 int mr_exchange_delete(mr_client *c, const char *exchange, int64_t timeout_ms, mr_error *error) {
-    struct exchange_change what = {.action = EXCHANGE_DELETE};
-    error_clear(error);
-    int code = name_check("exchange", exchange, error);
+    return delete_exchange(c, exchange, false, timeout_ms, error);
+}
+
+int mr_exchange_delete_unused(mr_client *c, const char *exchange, int64_t timeout_ms, mr_error *error) {
+    return delete_exchange(c, exchange, true, timeout_ms, error);
+}
+
+static int set_headers(struct exchange_change *what, const mr_binding_options *o, mr_error *error) {
+    struct route_header headers[MR_HEADERS_MAX];
+    for (size_t i = 0; i < o->headers_count && i < MR_HEADERS_MAX; i++) {
+        const mr_header *h = o->headers ? &o->headers[i] : NULL;
+        if (!h || !h->name || !h->name[0])
+            return error_set(error, MR_EINVALID, "header %zu of the binding has no name", i);
+        headers[i] = (struct route_header){h->name, strlen(h->name), h->value, h->value ? h->value_size : 0};
+    }
+    if (o->headers_count > MR_HEADERS_MAX || !exchange_change_headers(what, headers, o->headers_count))
+        return error_set(error, MR_ETOOLARGE, "a binding may have %d headers of %d bytes in all", MR_HEADERS_MAX,
+                         BINDING_HEADERS_BYTES_MAX);
+    return MR_OK;
+}
+
+static int change_binding(mr_client *c, enum exchange_action action, const mr_binding_options *options,
+                          int64_t timeout_ms, mr_error *error) {
+    struct exchange_change what = {.action = action};
+    mr_binding_options o;
+    int code = options_copy(&o, sizeof o, options, "options", error);
+    if (code == MR_OK)
+        code = name_check("exchange", o.exchange, error);
+    if (code == MR_OK)
+        code = name_check(o.to_exchange ? "exchange" : "mailbox", o.target, error);
+    if (code == MR_OK)
+        code = set_headers(&what, &o, error);
     if (code != MR_OK)
         return code;
-    name_copy(what.exchange, exchange);
+    if (o.key && strlen(o.key) > EXCHANGE_KEY_BYTES_MAX)
+        return error_set(error, MR_EINVALID, "the binding's key has %zu bytes, expected at most %d",
+                         strlen(o.key), EXCHANGE_KEY_BYTES_MAX);
+    name_copy(what.exchange, o.exchange);
+    name_copy(what.binding.mailbox, o.target);
+    strcpy(what.binding.key, o.key ? o.key : "");
+    what.binding.to_exchange = o.to_exchange;
+    what.binding.match_any = o.match_any;
     return change(c, &what, timeout_ms, error);
 }
 
-static int change_binding(mr_client *c, enum exchange_action action, const char *exchange, const char *key,
-                          const char *mailbox, int64_t timeout_ms, mr_error *error) {
-    struct exchange_change what = {.action = action};
-    error_clear(error);
-    int code = name_check("exchange", exchange, error);
-    if (code == MR_OK)
-        code = name_check("mailbox", mailbox, error);
-    if (code == MR_OK)
-        code = argument_check(key, "key", error);
-    if (code != MR_OK)
-        return code;
-    if (strlen(key) > EXCHANGE_KEY_BYTES_MAX)
-        return error_set(error, MR_EINVALID, "the binding's key has %zu bytes, expected at most %d",
-                         strlen(key), EXCHANGE_KEY_BYTES_MAX);
-    name_copy(what.exchange, exchange);
-    name_copy(what.binding.mailbox, mailbox);
-    strcpy(what.binding.key, key);
-    return change(c, &what, timeout_ms, error);
+int mr_binding_add(mr_client *c, const mr_binding_options *options, int64_t timeout_ms, mr_error *error) {
+    return change_binding(c, EXCHANGE_BIND, options, timeout_ms, error);
+}
+
+int mr_binding_remove(mr_client *c, const mr_binding_options *options, int64_t timeout_ms, mr_error *error) {
+    return change_binding(c, EXCHANGE_UNBIND, options, timeout_ms, error);
 }
 
 int mr_exchange_bind(mr_client *c, const char *exchange, const char *key, const char *mailbox,
                      int64_t timeout_ms, mr_error *error) {
-    return change_binding(c, EXCHANGE_BIND, exchange, key, mailbox, timeout_ms, error);
+    mr_binding_options o = {.struct_size = sizeof o, .exchange = exchange, .target = mailbox, .key = key};
+    return key ? mr_binding_add(c, &o, timeout_ms, error) : argument_check(key, "key", error);
 }
 
 int mr_exchange_unbind(mr_client *c, const char *exchange, const char *key, const char *mailbox,
                        int64_t timeout_ms, mr_error *error) {
-    return change_binding(c, EXCHANGE_UNBIND, exchange, key, mailbox, timeout_ms, error);
+    mr_binding_options o = {.struct_size = sizeof o, .exchange = exchange, .target = mailbox, .key = key};
+    return key ? mr_binding_remove(c, &o, timeout_ms, error) : argument_check(key, "key", error);
 }

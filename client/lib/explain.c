@@ -23,11 +23,13 @@ struct sum {
     const char *name, *reason, *dying_reason;
     uint64_t ready, leased, delayed, dying, progress;
     int64_t delayed_until;
+    bool paused;
     uint32_t partition, partitions; /* with messages: the first, and how many */
 };
 
 struct explain {
     const mr_mailbox_info *mailbox;
+    const mr_cluster_info *cluster; /* NULL: no reply, or the user may not see it */
     struct info *info;
     struct sum *sums;
     size_t sums_count;
@@ -58,6 +60,7 @@ static void read_state(struct explain *x, const mr_mailbox_info *m) {
             s->leased += in->leased;
             s->delayed += in->delayed;
             s->dying += in->dying;
+            s->paused |= in->paused;
             s->progress += in->delivered + in->acked + in->dead + in->expired + in->dropped + in->purged;
             if (in->reason[0])
                 s->reason = in->reason;
@@ -161,7 +164,8 @@ static void append_holders(const struct explain *x, const char *subscription, ch
     size_t named = 0, count = HASH_COUNT(all);
     HASH_ITER(hh, all, h, tmp) {
         if (named++ < HOLDERS_NAMED) {
-            append(text, "%s%s at %s holds %s", named > 1 ? "; " : "", h->consumer->client, h->consumer->host,
+            append(text, "%s%s at %s%s%s holds %s", named > 1 ? "; " : "", h->consumer->client,
+                   h->consumer->host, h->consumer->user[0] ? " as user " : "", h->consumer->user,
                    messages(h->leased, "", number));
             if (h->since != INT64_MAX)
                 append(text, ", the oldest for %s", duration_about(wall_now() - h->since, age));
@@ -175,33 +179,34 @@ static void append_holders(const struct explain *x, const char *subscription, ch
 
 /* ---- subscriptions ---- */
 
-#define TEXT_CREATE_TARGET                                                                                   \
-    "Create it with 'mailroom mailbox create %s'. If --dead-letter has been changed since the messages "     \
-    "failed, create the mailbox that it named before"
-
 static void explain_dying(struct explain *x, const struct sum *s) {
-    const char *target = x->mailbox->settings->dead_letter;
+    const char *exchange = x->mailbox->settings->dead_letter_exchange;
+    const char *target = exchange[0] ? exchange : x->mailbox->settings->dead_letter;
     const char *why = s->dying_reason, *advice;
     char number[40];
-    for (int code = MR_OK; code <= MR_EVERSION; code++)
+    for (int code = MR_OK; code < ERR_COUNT; code++)
         if (strcmp(mr_error_name(code), s->dying_reason) == 0)
             why = mr_error_text(code);
-    /* each message keeps the target that was configured when it failed */
-    if (strcmp(s->dying_reason, "NOT_FOUND") == 0)
-        advice = fmt(x, TEXT_CREATE_TARGET, *target ? target : "NAME");
+    if (exchange[0])
+        advice = "Check that the exchange exists ('mailroom exchange list'), and that the mailboxes that it "
+                 "routes to exist and have room";
+    else if (strcmp(s->dying_reason, "NOT_FOUND") == 0)
+        advice = fmt(x, "Create it with 'mailroom mailbox create %s', or correct the setting --dead-letter",
+                     *target ? target : "NAME");
     else
         advice = fmt(x, "See why it accepts no messages: 'mailroom explain %s'", target);
     add_finding(x, "dead-letter",
-                fmt(x, "%s cannot be moved to the dead-letter mailbox '%s': %s",
-                    messages(s->dying, "", number), target, why),
+                fmt(x, "%s cannot be moved to the dead-letter %s '%s': %s", messages(s->dying, "", number),
+                    exchange[0] ? "exchange" : "mailbox", target, why),
                 advice, s);
 }
 
 static void explain_delayed(struct explain *x, const struct sum *s) {
     char text[TEXT_BYTES] = "", number[40], left[32];
     int64_t wait = s->delayed_until - wall_now();
-    append(text, "%s until the delay of a nack is over; the next is due in %s",
-           messages(s->delayed, " wait", number), duration_about(wait > 0 ? wait : 0, left));
+    append(text, "%s until %s is over; the next is due in %s", messages(s->delayed, " wait", number),
+           x->mailbox->settings->retry_min_ms ? "the back-off after a failed attempt" : "the delay of a nack",
+           duration_about(wait > 0 ? wait : 0, left));
     if (s->ready)
         append(text, ", and %s their order behind them", messages(s->ready, " keep", number));
     add_finding(x, "delayed", info_text(x->info, text), "", s);
@@ -236,6 +241,11 @@ static void explain_stuck(struct explain *x, const struct sum *s) {
                         : fmt(x, "Start a consumer, for example 'mailroom consume %s --subscription %s'",
                               x->mailbox->name, s->name),
                     s);
+    else if (strcmp(s->reason, "retry-limit") == 0)
+        add_finding(
+            x, "retry-limit",
+            fmt(x, "%s for a retry, so new ones are held back", messages(s->delayed, " wait", number)),
+            "Find out why the consumers fail, or limit the attempts with --max-deliveries", s);
     else if (s->reason[0] && !(key_blocked && !s->leased))
         explain_held(x, s, key_blocked ? "key-blocked" : "no-credit");
     else if (s->delayed)
@@ -251,7 +261,21 @@ static void explain_stuck(struct explain *x, const struct sum *s) {
 
 /* ---- partitions ---- */
 
-static const char *code_of(const mr_partition_info *p) {
+static bool all_nodes_alive(const struct explain *x, const mr_partition_info *p) {
+    size_t alive = 0;
+    for (size_t i = 0; x->cluster && i < x->cluster->nodes_count; i++) {
+        const mr_node_info *n = x->cluster->nodes[i];
+        for (size_t k = 0; k < p->copies_count; k++)
+            alive += strcmp(n->name, p->copies[k]->node) == 0 && strcmp(n->state, "alive") == 0;
+    }
+    return alive == p->copies_count;
+}
+
+static const char *code_of(const struct explain *x, const mr_partition_info *p) {
+    /* No data is lost and no node has to be started: the leader only does not reach the others. */
+    if (strcmp(p->state, "no-majority") == 0 && strcmp(p->reason, "no-progress") == 0 &&
+        all_nodes_alive(x, p))
+        return p->reason;
     static const char *const states[] = {"quarantined", "no-majority", "damaged"};
     for (size_t i = 0; i < sizeof states / sizeof *states; i++)
         if (strcmp(p->state, states[i]) == 0)
@@ -270,6 +294,9 @@ static void list_copies(const mr_partition_info *p, bool usable, char text[TEXT_
 static const char *recover(struct explain *x, const mr_partition_info *p, const char *first) {
     char usable[TEXT_BYTES] = "";
     size_t nodes = 0;
+    /* The others may be serving the mailbox: only a node in the majority can tell that data is lost. */
+    if (!x->cluster || x->cluster->cut_off)
+        return fmt(x, "Ask another node with --server, because this one may be cut off. %s", first);
     for (size_t i = 0; i < p->copies_count; i++)
         nodes += p->copies[i]->node[0] != 0;
     if (p->copies_count && !nodes)
@@ -287,6 +314,20 @@ static const char *recover(struct explain *x, const mr_partition_info *p, const 
                                  : "NODE");
 }
 
+/* Reasons whose text needs only the leader's node. */
+static const struct {
+    const char *code, *text, *advice;
+} plain_reasons[] = {
+    {"no-progress", "the leader cannot commit, because a majority of the replicas does not store its entries",
+     "Check the network between the nodes, also for large packets, and their disks. Another replica takes "
+     "over if it can do better"},
+    {"disk-stalled", "the leader's disk completes no writes",
+     "Check that disk. Another replica takes over if it can do better"},
+    {"memory-full", "publishes are refused because a node with a replica has reached limits.memory",
+     "Consume or purge messages, or raise limits.memory. 'mailroom events' names the node"},
+    {"ids-full", "messages with new ids are refused because the dedup window holds the most ids that it can",
+     "Shorten --dedup-window, or use a mailbox with more partitions"}};
+
 static void explain_partitions(struct explain *x, const char *code, const mr_partition_info *p,
                                uint32_t count) {
     const mr_settings *s = x->mailbox->settings;
@@ -295,7 +336,13 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
     char lost[TEXT_BYTES] = "", nodes[TEXT_BYTES] = "", which[64];
     snprintf(which, sizeof which, count > 1 ? "partition %u and %u more" : "partition %u", p->partition,
              count - 1);
-    if (strcmp(code, "quarantined") == 0) {
+    size_t plain = 0, plain_count = sizeof plain_reasons / sizeof *plain_reasons;
+    while (plain < plain_count && strcmp(plain_reasons[plain].code, code) != 0)
+        plain++;
+    if (plain < plain_count) {
+        text = fmt(x, "%s, led by node %s: %s", which, node, plain_reasons[plain].text);
+        advice = plain_reasons[plain].advice;
+    } else if (strcmp(code, "quarantined") == 0) {
         text = fmt(x, "%s: stopped after crashing its process repeatedly", which);
         advice = fmt(x,
                      "See the crashes with 'mailroom node deaths %s', then restart it with 'mailroom mailbox "
@@ -328,15 +375,16 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
 
 /* True: a partition cannot deliver messages. */
 static bool explain_all_partitions(struct explain *x) {
-    static const char *const codes[] = {"quarantined", "no-majority", "damaged",
-                                        "no-leader",   "disk-full",   "mailbox-full"};
+    static const char *const codes[] = {"quarantined",  "no-majority",  "damaged",   "no-leader",
+                                        "no-progress",  "disk-stalled", "disk-full", "memory-full",
+                                        "mailbox-full", "ids-full"};
     bool stuck = false;
     for (size_t c = 0; c < sizeof codes / sizeof *codes; c++) {
         const mr_partition_info *first = NULL;
         uint32_t count = 0;
         for (size_t i = 0; i < x->mailbox->partitions_count; i++) {
             const mr_partition_info *p = x->mailbox->partitions[i];
-            if (strcmp(code_of(p), codes[c]) != 0)
+            if (strcmp(code_of(x, p), codes[c]) != 0)
                 continue;
             first = first ? first : p;
             count++;
@@ -348,11 +396,74 @@ static bool explain_all_partitions(struct explain *x) {
     return stuck;
 }
 
+/* What is worth knowing, although nothing is stuck because of it. */
+static void explain_notes(struct explain *x) {
+    struct sum scheduled = {.name = "", .delayed_until = INT64_MAX}, rebuilt = {.name = ""};
+    const char *learner = NULL;
+    char number[40], left[32];
+    for (uint32_t i = 0; i < x->mailbox->partitions_count; i++) {
+        const mr_partition_info *p = x->mailbox->partitions[i];
+        scheduled.delayed += p->scheduled;
+        if (p->scheduled && scheduled.partitions++ == 0)
+            scheduled.partition = i;
+        if (p->scheduled && p->next_due_us < scheduled.delayed_until)
+            scheduled.delayed_until = p->next_due_us;
+        size_t k = 0;
+        while (k < p->copies_count && strcmp(p->copies[k]->state, "learner") != 0)
+            k++;
+        if (k < p->copies_count && rebuilt.partitions++ == 0) {
+            rebuilt.partition = i;
+            learner = p->copies[k]->node;
+        }
+    }
+    int64_t wait = scheduled.delayed_until - wall_now();
+    if (scheduled.delayed)
+        add_finding(x, "scheduled",
+                    fmt(x,
+                        wait < 0 ? "%s scheduled; the next has been due for %s"
+                                 : "%s scheduled; the next is due in %s",
+                        messages(scheduled.delayed, "", number), duration_about(llabs(wait), left)),
+                    fmt(x, "See them with 'mailroom mailbox peek %s --scheduled'", x->mailbox->name),
+                    &scheduled);
+    if (learner)
+        add_finding(
+            x, "rebuilding",
+            fmt(x, "partition %u: its replica on node %s is still being rebuilt", rebuilt.partition, learner),
+            "Stop no other node until it is complete", &rebuilt);
+}
+
+/* ---- the cluster ---- */
+
+/* True: there is a warning of this kind. */
+static bool explain_warning(struct explain *x, const char *kind, const char *advice,
+                            const struct sum *where) {
+    for (size_t i = 0; x->cluster && i < x->cluster->warnings_count; i++)
+        if (strcmp(x->cluster->warnings[i]->kind, kind) == 0) {
+            add_finding(x, kind, info_text(x->info, x->cluster->warnings[i]->text), advice, where);
+            return true;
+        }
+    return false;
+}
+
+/* True: the node that answers is not part of the working cluster. */
+static bool explain_isolation(struct explain *x, const struct sum *where) {
+    return explain_warning(x, "removed", "Ask another node, with --server", where) ||
+           explain_warning(x, "cut-off", "Choose the node with --server. If the others are down, start them",
+                           where);
+}
+
 /* ---- the whole ---- */
 
 static bool any_reply(const mr_mailbox_info *m) {
     for (size_t i = 0; i < m->partitions_count; i++)
         if (!m->partitions[i]->no_reply)
+            return true;
+    return false;
+}
+
+static bool any_scheduled(const mr_mailbox_info *m) {
+    for (size_t i = 0; i < m->partitions_count; i++)
+        if (m->partitions[i]->scheduled)
             return true;
     return false;
 }
@@ -375,13 +486,20 @@ static const mr_explanation *explain(struct explain *x, const struct explain *be
     char number[40];
     uint64_t left = 0;
     const struct sum everywhere = {.name = "", .partitions = (uint32_t)x->mailbox->partitions_count};
-    bool stuck = explain_all_partitions(x);
+    bool stuck = explain_isolation(x, &everywhere) && !any_reply(x->mailbox);
+    stuck |= explain_all_partitions(x);
     for (size_t i = 0; i < x->sums_count; i++) {
         const struct sum *s = &x->sums[i];
         left += unsettled(s);
         if (s->dying && s->dying_reason[0])
             explain_dying(x, s);
-        if (is_stuck(before, x, i)) {
+        if (s->paused) {
+            add_finding(
+                x, "paused", fmt(x, "deliveries are paused; %s", messages(s->ready, " wait", number)),
+                fmt(x, "Resume them with 'mailroom subscription resume %s %s'", x->mailbox->name, s->name),
+                s);
+            stuck |= s->ready > 0;
+        } else if (is_stuck(before, x, i)) {
             explain_stuck(x, s);
             stuck = true;
         }
@@ -390,12 +508,15 @@ static const mr_explanation *explain(struct explain *x, const struct explain *be
         add_finding(x, "no-subscription", "the mailbox has no subscription: nobody can consume its messages",
                     fmt(x, "Create one with 'mailroom subscription create %s NAME'", x->mailbox->name),
                     &everywhere);
-    if (x->count == 0)
+    if (x->count == 0 && (left || !any_scheduled(x->mailbox)))
         add_finding(
             x, left ? "moving" : "empty",
             left ? fmt(x, "messages are being delivered; %s not settled yet", messages(left, "", number))
                  : "no messages wait",
             "", &everywhere);
+    explain_notes(x);
+    explain_warning(x, "clock", "Synchronise the clocks of the nodes", &everywhere);
+    explain_warning(x, "other-cluster", "", &everywhere);
     mr_finding **list = info_piece(x->info, x->count * sizeof *list);
     memcpy(list, x->findings, x->count * sizeof *list);
     mr_explanation *out = info_public(x->info);
@@ -427,12 +548,15 @@ int mr_mailbox_explain(mr_client *c, const char *mailbox, int64_t timeout_ms,
         read_state(&now, last);
     }
     if (code == MR_OK) {
+        if (!info_response(last)->mailbox_show->no_observe) /* a refusal would be an event */
+            mr_cluster_status(c, 2 * LOOK_MS, &now.cluster, NULL);
         now.info = info_new(NULL, sizeof(mr_explanation));
         *explanation = explain(&now, &before);
     }
     free(now.findings);
     free(now.sums);
     free(before.sums);
+    mr_info_free(now.cluster);
     mr_info_free(first);
     mr_info_free(last);
     return code;

@@ -1,23 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Looking up a mailbox for a program with an event loop. */
 #include "base/xalloc.h"
-#include "client/lib/client.h"
+#include "client/lib/publish.h"
 
 void finds_done(struct mailbox *m, const mr_error *error) {
-    struct callback *b, *next;
-    LL_FOREACH_SAFE(m->finds, b, next) {
+    struct callback *list = m->finds, *b, *next;
+    m->finds = NULL;
+    LL_FOREACH_SAFE(list, b, next) {
+        if (error && !b->asked) {
+            LL_PREPEND(m->finds, b);
+            continue;
+        }
         if (error)
             b->error = *error;
         callback_push(m->client, b);
     }
-    m->finds = NULL;
 }
 
 void finds_fail_all(mr_client *c, int code, const char *text) {
     mr_error error;
     error_set(&error, code, "%s", text);
-    for (struct mailbox *m = c->mailboxes; m; m = m->hh.next)
+    for (struct mailbox *m = c->mailboxes; m; m = m->hh.next) {
+        for (struct callback *b = m->finds; b; b = b->next)
+            b->asked = true;
         finds_done(m, &error);
+    }
 }
 
 void finds_tick(struct mailbox *m, usec_t now) {
@@ -42,19 +49,21 @@ int mr_mailbox_find_async(mr_client *c, const char *mailbox, int64_t timeout_ms,
     if (code == MR_OK)
         code = argument_check((const void *)(uintptr_t)found, "found", error);
     if (code == MR_OK)
+        code = address_check(mailbox, error);
+    if (code == MR_OK)
         code = deadline_of(c, timeout_ms, &deadline, error);
     if (code != MR_OK)
         return code;
     client_lock(c);
-    struct mailbox *m = c->stopping ? NULL : mailbox_find(c, mailbox, &why);
+    struct mailbox *m = c->stopping ? NULL : mailbox_find(c, "", mailbox, &why);
     if (m) {
         struct callback *b = xcalloc(1, sizeof *b);
         b->found = found;
         b->ctx = ctx;
         b->until = deadline;
         LL_PREPEND(m->finds, b);
-        if (m->state == MAILBOX_KNOWN)
-            finds_done(m, NULL);
+        if (m->state == MAILBOX_KNOWN) /* it may have been deleted since */
+            mailbox_stale(m);
         mailbox_dirty(m);
         client_wake(c, deadline);
         client_kick(c);

@@ -6,33 +6,94 @@
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
 
+enum { READ_PAGE_MESSAGES = 4096 };
+
 struct peek {
     mr_client *client;
     Mr__MailboxPeek what; /* messages: how many are still missing */
     int64_t timeout_ms;
     uint8_t *packed; /* concatenated responses, which decode as one with all messages */
     size_t size;
+    mr_visit visit; /* gets each message instead */
+    void *ctx;
+    uint64_t end; /* visit: the first offset to leave out */
+    uint8_t owner[16];
 };
 
-static int peek_partition(struct peek *p, uint32_t partition, mr_error *error) {
-    p->what.partition = partition;
-    p->what.from = 0;
-    do {
+static int by_due(const void *one, const void *other) {
+    const Mr__PeekedMessage *a = *(Mr__PeekedMessage *const *)one, *b = *(Mr__PeekedMessage *const *)other;
+    return a->due != b->due ? (a->due > b->due) - (a->due < b->due) : (a->offset > b->offset) - (a->offset < b->offset);
+}
+
+/* These two take the response. */
+static int visit_page(struct peek *p, Mr__Response *response, mr_error *error) {
+    const mr_peeked_list *page = NULL;
+    int code = info_read(MR__REQUEST__WHAT_MAILBOX_PEEK, response, &page, error);
+    for (size_t i = 0; code == MR_OK && i < page->count; i++)
+        if ((p->what.scheduled || page->messages[i]->offset < p->end) && p->visit(p->ctx, page->messages[i]))
+            code = error_set(error, MR_ECANCELLED, "reading was stopped");
+    mr_info_free(page);
+    return code;
+}
+
+static int keep_page(struct peek *p, Mr__Response *response) {
+    size_t size = mr__response__get_packed_size(response);
+    p->packed = xrealloc(p->packed, p->size + size + 1);
+    mr__response__pack(response, p->packed + p->size);
+    p->size += size;
+    p->what.messages -= response->n_peeked < p->what.messages ? (uint32_t)response->n_peeked : p->what.messages;
+    mr__response__free_unpacked(response, NULL);
+    return MR_OK;
+}
+
+/* A large body comes in pieces, and is the last of its page. If the message is consumed meanwhile, it is left
+ * out. */
+static int complete_last(struct peek *p, Mr__Response *page, mr_error *error) {
+    Mr__PeekedMessage *last = page->peeked[page->n_peeked - 1];
+    Mr__MailboxPeek rest = p->what;
+    rest.from = last->offset;
+    rest.messages = 1;
+    while (last && last->body.len < last->body_size) {
         Mr__Response *response;
-        int code =
-            call_run(p->client, MR__REQUEST__WHAT_MAILBOX_PEEK, &p->what, p->timeout_ms, &response, error);
+        rest.body_from = last->body.len;
+        int code = call_run(p->client, MR__REQUEST__WHAT_MAILBOX_PEEK, &rest, p->timeout_ms, &response, error);
         if (code != MR_OK)
             return code;
-        size_t size = mr__response__get_packed_size(response);
-        p->packed = xrealloc(p->packed, p->size + size + 1);
-        mr__response__pack(response, p->packed + p->size);
-        p->size += size;
-        p->what.messages -=
-            response->n_peeked < p->what.messages ? (uint32_t)response->n_peeked : p->what.messages;
-        p->what.from = response->next;
+        const Mr__PeekedMessage *piece = response->n_peeked ? response->peeked[0] : NULL;
+        if (piece && piece->offset == last->offset && piece->body.len) {
+            last->body.data = xrealloc(last->body.data, last->body.len + piece->body.len);
+            memcpy(last->body.data + last->body.len, piece->body.data, piece->body.len);
+            last->body.len += piece->body.len;
+        } else {
+            mr__peeked_message__free_unpacked(page->peeked[--page->n_peeked], NULL);
+            last = NULL;
+        }
         mr__response__free_unpacked(response, NULL);
-    } while (p->what.from && p->what.messages);
+    }
     return MR_OK;
+}
+
+static int peek_partition(struct peek *p, uint32_t partition, mr_error *error) {
+    int code;
+    p->what.partition = partition;
+    p->what.from = 0;
+    p->what.from_due = 0;
+    do {
+        Mr__Response *response;
+        code = call_run(p->client, MR__REQUEST__WHAT_MAILBOX_PEEK, &p->what, p->timeout_ms, &response, error);
+        if (code != MR_OK)
+            return code;
+        p->what.from = response->next;
+        if (response->n_peeked)
+            p->what.from_due = response->peeked[response->n_peeked - 1]->due;
+        if (response->n_peeked && p->what.whole)
+            code = complete_last(p, response, error);
+        if (code != MR_OK)
+            mr__response__free_unpacked(response, NULL);
+        else
+            code = p->visit ? visit_page(p, response, error) : keep_page(p, response);
+    } while (code == MR_OK && p->what.from && p->what.from < p->end && p->what.messages);
+    return code;
 }
 
 static bool has_messages(const mr_partition_info *p, const char *subscription) {
@@ -44,32 +105,96 @@ static bool has_messages(const mr_partition_info *p, const char *subscription) {
     return false;
 }
 
-int mr_mailbox_peek(mr_client *c, const char *mailbox, const char *subscription, uint32_t count,
-                    uint32_t payload_bytes, int64_t timeout_ms, const mr_peeked_list **list,
-                    mr_error *error) {
+static int peek_begin(struct peek *p, const char *mailbox, const char *subscription,
+                      const mr_mailbox_info **info, mr_error *error) {
+    int code = mr_mailbox_show(p->client, mailbox, p->timeout_ms, info, error);
+    if (code != MR_OK)
+        return code;
+    mr__mailbox_peek__init(&p->what);
+    p->what.name = (char *)(uintptr_t)mailbox;
+    p->what.subscription = (char *)(uintptr_t)(subscription ? subscription : "default");
+    p->end = UINT64_MAX;
+    client_lock(p->client);
+    const mr_consumer *owner = temporary_owner(p->client, mailbox);
+    if (owner)
+        p->what.owner = (ProtobufCBinaryData){sizeof p->owner, memcpy(p->owner, owner->id, sizeof p->owner)};
+    client_unlock(p->client);
+    return MR_OK;
+}
+
+static int peek(mr_client *c, const char *mailbox, const char *subscription, bool scheduled, uint32_t count,
+                uint32_t payload_bytes, int64_t timeout_ms, const mr_peeked_list **list, mr_error *error) {
     struct peek p = {.client = c, .timeout_ms = timeout_ms};
     const mr_mailbox_info *info;
     if (argument_check(list, "list", error) != MR_OK)
         return MR_EINVALID;
     *list = NULL;
-    int code = mr_mailbox_show(c, mailbox, timeout_ms, &info, error);
-    if (code != MR_OK)
-        return code;
-    mr__mailbox_peek__init(&p.what);
-    p.what.name = (char *)(uintptr_t)mailbox;
-    p.what.subscription = (char *)(uintptr_t)(subscription ? subscription : "default");
+    int code = peek_begin(&p, mailbox, subscription, &info, error);
+    p.what.scheduled = scheduled;
     p.what.messages = count;
     p.what.bytes = payload_bytes;
     /* always ask the first one: it reports an unknown subscription */
-    for (uint32_t i = 0; code == MR_OK && p.what.messages && i < info->partitions_count; i++)
-        if (i == 0 || has_messages(info->partitions[i], p.what.subscription))
+    for (uint32_t i = 0; code == MR_OK && p.what.messages && i < info->partitions_count; i++) {
+        if (i == 0 || scheduled || has_messages(info->partitions[i], p.what.subscription))
             code = peek_partition(&p, i, error);
+        if (scheduled) /* any partition may have the earliest ones */
+            p.what.messages = count;
+    }
     if (code == MR_OK) {
         Mr__Response *all = mr__response__unpack(NULL, p.size, p.packed);
+        if (all && all->n_peeked && scheduled)
+            qsort(all->peeked, all->n_peeked, sizeof *all->peeked, by_due);
+        while (all && all->n_peeked > count)
+            mr__peeked_message__free_unpacked(all->peeked[--all->n_peeked], NULL);
         code = all ? info_read(MR__REQUEST__WHAT_MAILBOX_PEEK, all, list, error)
                    : error_set(error, MR_EPROTOCOL, "malformed response");
     }
     free(p.packed);
     mr_info_free(info);
     return code;
+}
+
+int mr_mailbox_peek(mr_client *c, const char *mailbox, const char *subscription, uint32_t count,
+                    uint32_t payload_bytes, int64_t timeout_ms, const mr_peeked_list **list,
+                    mr_error *error) {
+    return peek(c, mailbox, subscription, false, count, payload_bytes, timeout_ms, list, error);
+}
+
+int mr_mailbox_peek_scheduled(mr_client *c, const char *mailbox, uint32_t count, uint32_t payload_bytes,
+                              int64_t timeout_ms, const mr_peeked_list **list, mr_error *error) {
+    return peek(c, mailbox, NULL, true, count, payload_bytes, timeout_ms, list, error);
+}
+
+/* Reads each partition up to the offset at which it ends now. */
+static int read_stored(struct peek *p, mr_error *error) {
+    Mr__Response *response = NULL;
+    Mr__MailboxName what = MR__MAILBOX_NAME__INIT;
+    what.name = p->what.name;
+    int code = call_run(p->client, MR__REQUEST__WHAT_MAILBOX_SHOW, &what, p->timeout_ms, &response, error);
+    const Mr__MailboxShow *show = response ? response->mailbox_show : NULL;
+    for (uint32_t i = 0; code == MR_OK && show && i < show->n_partitions; i++) {
+        const Mr__PartitionShow *part = show->partitions[i];
+        p->end = part->no_reply || strcmp(part->state, "ok") != 0 ? UINT64_MAX : part->next_offset;
+        code = peek_partition(p, i, error);
+    }
+    mr__response__free_unpacked(response, NULL);
+    return code;
+}
+
+/* Scheduled messages come first: one that becomes due meanwhile is then read twice, rather than never. */
+int mr_mailbox_read(mr_client *c, const char *mailbox, const char *subscription, mr_visit visit, void *ctx,
+                    int64_t timeout_ms, mr_error *error) {
+    struct peek p = {.client = c, .timeout_ms = timeout_ms, .visit = visit, .ctx = ctx};
+    const mr_mailbox_info *info;
+    if (!visit)
+        return argument_check(NULL, "visit", error);
+    int code = peek_begin(&p, mailbox, subscription, &info, error);
+    p.what.messages = READ_PAGE_MESSAGES;
+    p.what.whole = p.what.scheduled = true;
+    for (uint32_t i = 0; code == MR_OK && i < info->partitions_count; i++)
+        code = peek_partition(&p, i, error);
+    mr_info_free(info);
+    p.what.scheduled = false;
+    p.what.stored = !subscription;
+    return code == MR_OK ? read_stored(&p, error) : code;
 }

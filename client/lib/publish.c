@@ -11,7 +11,7 @@
 #include "base/check.h"
 #include "base/settings.h"
 #include "base/xalloc.h"
-#include "client/lib/client.h"
+#include "client/lib/publish.h"
 
 #define PUBLISH_BATCH_BYTES (256 * KIB) /* limit for a batch of several messages */
 
@@ -38,13 +38,7 @@ static void batch_entry(struct batch *b, const struct entry *e, size_t bytes) {
 }
 
 void batch_copy(struct batch *b, const struct batch_message *m, const struct entry *e) {
-    struct batch_builder *to = &b->built;
-    if (to->size == 0)
-        to->size = BATCH_HEADER_BYTES;
-    xgrow(&to->data, &to->capacity, to->size + m->bytes, 1);
-    memcpy(to->data + to->size, m->start, m->bytes);
-    to->size += m->bytes;
-    to->count++;
+    batch_append(&b->built, m->start, m->bytes, 1);
     batch_entry(b, e, m->bytes);
 }
 
@@ -100,13 +94,13 @@ void batch_free_done(mr_client *c) {
     size_t bytes = 0;
     uint32_t count = 0;
     DL_FOREACH_SAFE(list, b, next) {
-        for (uint32_t i = 0; i < b->built.count; i++) {
+        for (uint32_t i = 0, stored = 0; i < b->built.count; i++) {
             const struct entry *e = &b->entries[i];
+            mr_receipt receipt = e->known ? (mr_receipt){b->receipt.partition, UINT64_MAX, 2} : b->receipt;
+            if (receipt.offset != UINT64_MAX)
+                receipt.offset += stored++;
             if (!e->deadline || !e->published)
                 continue;
-            mr_receipt receipt = b->receipt;
-            if (receipt.offset != UINT64_MAX)
-                receipt.offset += i;
             if (b->error.code == MR_OK)
                 e->published(e->ctx, &receipt, NULL);
             else
@@ -130,6 +124,7 @@ static void batch_expire(struct batch *b, usec_t now) {
     struct batch *late = xcalloc(1, sizeof *late);
     late->mailbox = b->mailbox;
     const char *why = waiting_for(b->mailbox->client, b->refusal.code ? &b->refusal : &b->mailbox->refusal);
+    b->mailbox->unsure |= b->body != NULL;
     if (b->body)
         error_set(&late->error, MR_EUNKNOWN, "outcome unknown, the message may have been stored: %s", why);
     else
@@ -189,9 +184,21 @@ void batch_sweep(mr_client *c, usec_t now) {
 
 void publish_fail_all(mr_client *c, int code, const char *text) {
     finds_fail_all(c, code, text);
+    replies_fail_all(c, code, text);
+    router_fail(c, false, code, text);
     struct batch *b, *next;
-    DL_FOREACH_SAFE2(c->batches, b, next, all_next)
-    batch_complete(b, NULL, b->body ? MR_EUNKNOWN : code, text);
+    DL_FOREACH_SAFE2(c->batches, b, next, all_next) {
+        b->mailbox->unsure |= b->body != NULL;
+        batch_complete(b, NULL, b->body ? MR_EUNKNOWN : code, text);
+    }
+}
+
+void entry_fail(mr_client *c, const struct entry *e, const mr_error *error) {
+    if (!e->published)
+        return;
+    struct callback *b = xmalloc(sizeof *b);
+    *b = (struct callback){.published = e->published, .ctx = e->ctx, .error = *error};
+    callback_push(c, b);
 }
 
 /* --- accepting ------------------------------------------------------------------ */
@@ -225,28 +232,68 @@ static int publication_check(const mr_publication *p, struct batch_field *fields
     return MR_OK;
 }
 
-struct mailbox *mailbox_find(mr_client *c, const char *name, mr_error *error) {
-    struct mailbox *m;
-    HASH_FIND_STR(c->mailboxes, name, m);
-    if (m)
-        return m;
-    if (name_check("mailbox", name, error) != MR_OK)
-        return NULL;
-    if (HASH_COUNT(c->mailboxes) >= CLIENT_MAILBOXES_MAX && !mailboxes_make_room(c)) {
-        error_set(error, MR_ENOMEMORY, "too many mailboxes with pending messages in one client, at most %d",
-                  CLIENT_MAILBOXES_MAX);
-        return NULL;
-    }
-    m = xcalloc(1, sizeof *m);
-    m->client = c;
-    m->name = xstrdup(name);
-    HASH_ADD_KEYPTR(hh, c->mailboxes, m->name, strlen(m->name), m);
-    return m;
+int outgoing_read(mr_client *c, const mr_publication *message, int64_t timeout_ms, unsigned flags,
+                  struct outgoing *out, mr_error *error) {
+    error_clear(error);
+    out->deaths = (struct encoder){0};
+    out->entry = (struct entry){.optional = flags & MR_IF_SUPPORTED};
+    out->flags = flags;
+    int code = client_check(c, error);
+    if (code != MR_OK)
+        return code;
+    if (timeout_ms == MR_TIMEOUT_DEFAULT)
+        timeout_ms = c->timeout / USEC_MS;
+    code = deadline_of(c, timeout_ms < CLIENT_PUBLISH_MS_MAX ? timeout_ms : CLIENT_PUBLISH_MS_MAX,
+                       &out->entry.deadline, error);
+    if (code == MR_OK)
+        code = argument_check(message, "message", error);
+    if (code == MR_OK)
+        code = options_copy(&out->given, sizeof out->given, message, "message", error);
+    if (code == MR_OK)
+        code = publication_check(&out->given, out->headers, error);
+    if (code != MR_OK)
+        return code;
+    out->headers_count = out->given.headers_count;
+    return attributes_of_publication(out, error);
 }
 
-/* Wait until the buffer has room for `bytes`. A single message always fits into an empty buffer. */
-static int wait_for_room(mr_client *c, size_t bytes, unsigned flags, usec_t deadline, mr_error *error) {
-    bool wait = !(flags & MR_NO_WAIT) && !pthread_equal(pthread_self(), c->thread);
+void outgoing_header(struct outgoing *o, const char *name, const void *value, size_t size) {
+    size_t kept = 0, name_size = strlen(name);
+    for (size_t i = 0; i < o->headers_count; i++)
+        if (o->headers[i].name_size != name_size || memcmp(o->headers[i].name, name, name_size) != 0)
+            o->headers[kept++] = o->headers[i];
+    CHECK(kept < sizeof o->headers / sizeof *o->headers);
+    o->headers[kept] = (struct batch_field){name, name_size, value, size};
+    o->headers_count = kept + 1;
+}
+
+size_t outgoing_bytes(const struct outgoing *o) {
+    return batch_message_bytes(o->given.key_size, o->headers, o->headers_count, o->given.payload_size) +
+           attributes_bytes(&o->attributes);
+}
+
+int outgoing_fits(const mr_client *c, const struct outgoing *o, mr_error *error) {
+    size_t limit = session_is_open(c) ? c->session->message_bytes : FRAME_BYTES_DEFAULT;
+    if (limit > UINT32_MAX / 4)
+        limit = UINT32_MAX / 4;
+    if (o->given.payload_size > limit)
+        return error_set(error, MR_ETOOLARGE, "message of %zu bytes, the cluster accepts at most %zu",
+                         o->given.payload_size, limit);
+    if (o->headers_count < MR_HEADERS_MAX)
+        return MR_OK;
+    size_t headers = o->headers_count + attributes_any(&o->attributes);
+    if (headers > MR_HEADERS_MAX)
+        return error_set(error, MR_ETOOLARGE,
+                         "%zu headers with those for attributes, routing and replies, expected at most %d",
+                         headers, MR_HEADERS_MAX);
+    return MR_OK;
+}
+
+/* A single message always fits into an empty buffer. */
+int outgoing_wait(mr_client *c, const struct outgoing *o, size_t copies, mr_error *error) {
+    size_t bytes = copies * (o->given.payload_size + PUBLISH_ENTRY_BYTES);
+    usec_t deadline = o->entry.deadline;
+    bool wait = !(o->flags & MR_NO_WAIT) && !pthread_equal(pthread_self(), c->thread);
     while (c->buffered && c->buffered + bytes > c->buffer_max && !c->stopping) {
         if (!wait)
             return error_set(error, MR_EBUSY,
@@ -261,25 +308,33 @@ static int wait_for_room(mr_client *c, size_t bytes, unsigned flags, usec_t dead
     return MR_OK;
 }
 
-struct batch *lane_room(struct mailbox *m, struct lane *lane, size_t bytes) {
+struct batch *lane_room(struct mailbox *m, struct lane *lane, size_t bytes, const struct batch_attributes *a) {
     struct batch *b = lane->batches ? lane->batches->prev : NULL;
-    if (b && b->built.size + bytes <= PUBLISH_BATCH_BYTES && b->built.count < BATCH_MESSAGES_MAX)
+    if (b && b->built.size + bytes <= PUBLISH_BATCH_BYTES && b->built.count < BATCH_MESSAGES_MAX &&
+        !b->asked && batch_takes(&b->built, a))
         return b;
     b = batch_new(m);
     lane_push(m, lane, b, false);
     return b;
 }
 
-static int message_accept(mr_client *c, const char *mailbox, const mr_publication *p,
-                          const struct batch_field *fields, const struct entry *e, mr_error *error) {
-    struct mailbox *m = mailbox_find(c, mailbox, error);
+void outgoing_encode(const struct outgoing *o, struct batch_builder *to) {
+    const mr_publication *p = &o->given;
+    CHECK(batch_add_with(to, &o->attributes, p->key, p->key_size, o->headers, o->headers_count, p->payload,
+                         p->payload_size) == ERR_OK);
+}
+
+int outgoing_accept(mr_client *c, const char *exchange, const char *mailbox, const struct outgoing *o,
+                    const struct entry *e, mr_error *error) {
+    mr_error why;
+    struct mailbox *m = mailbox_find(c, exchange, mailbox, &why);
     if (!m)
-        return error ? error->code : MR_EINVALID;
-    size_t bytes = batch_message_bytes(p->key_size, fields, p->headers_count, p->payload_size);
-    struct lane *lane = lane_of(m, p->key, p->key_size);
-    struct batch *b = lane_room(m, lane, bytes);
-    CHECK(batch_add(&b->built, p->key, p->key_size, fields, p->headers_count, p->payload, p->payload_size) ==
-          ERR_OK);
+        return error_set(error, why.code, "%s", why.text);
+    struct lane *lane = lane_of(m, o->given.key, o->given.key_size, o->attributes.id);
+    struct batch *b = lane_room(m, lane, outgoing_bytes(o), &o->attributes);
+    size_t size = b->built.count ? b->built.size : BATCH_HEADER_BYTES;
+    outgoing_encode(o, &b->built);
+    size_t bytes = b->built.size - size;
     size_t before = b->buffered;
     batch_entry(b, e, bytes);
     c->buffered += b->buffered - before;
@@ -291,51 +346,30 @@ static int message_accept(mr_client *c, const char *mailbox, const mr_publicatio
     return MR_OK;
 }
 
-static int publish(mr_client *c, const char *mailbox, const mr_publication *message, usec_t deadline,
-                   unsigned flags, mr_published published, void *ctx, mr_error *error) {
-    mr_publication p;
-    struct batch_field fields[MR_HEADERS_MAX];
-    int code = argument_check(mailbox, "mailbox", error);
+int publish_start(mr_client *c, const char *exchange, const char *name, const mr_publication *message,
+                  int64_t timeout_ms, unsigned flags, mr_published published, void *ctx, mr_error *error) {
+    struct outgoing o;
+    int code = outgoing_read(c, message, timeout_ms, flags, &o, error);
     if (code == MR_OK)
-        code = argument_check(message, "message", error);
-    if (code == MR_OK)
-        code = options_copy(&p, sizeof p, message, "message", error);
-    if (code == MR_OK)
-        code = publication_check(&p, fields, error);
-    if (code != MR_OK)
-        return code;
-    usec_t latest = clock_now() + CLIENT_PUBLISH_MS_MAX * USEC_MS;
-    struct entry e = {published, ctx, deadline < latest ? deadline : latest};
-    mr_error own;
-    client_lock(c);
-    size_t limit = session_is_open(c) ? c->session->message_bytes : FRAME_BYTES_DEFAULT;
-    if (limit > UINT32_MAX / 4)
-        limit = UINT32_MAX / 4;
-    if (p.payload_size > limit)
-        code = error_set(error, MR_ETOOLARGE, "message of %zu bytes, the cluster accepts at most %zu",
-                         p.payload_size, limit);
-    else
-        code = wait_for_room(c, p.payload_size + PUBLISH_ENTRY_BYTES, flags, e.deadline, error);
-    if (code == MR_OK)
-        code = message_accept(c, mailbox, &p, fields, &e, error ? error : &own);
-    client_unlock(c);
+        code = argument_check(name, exchange ? "key" : "mailbox", error);
+    if (code == MR_OK) {
+        o.entry.published = published;
+        o.entry.ctx = ctx;
+        client_lock(c);
+        code = router_publish(c, exchange, name, &o, false, error);
+        client_unlock(c);
+    }
+    encoder_free(&o.deaths);
     return code;
 }
 
 int mr_publish_async(mr_client *c, const char *mailbox, const mr_publication *message, int64_t timeout_ms,
                      unsigned flags, mr_published published, void *ctx, mr_error *error) {
-    error_clear(error);
-    usec_t deadline;
-    int code = client_check(c, error);
-    if (code == MR_OK)
-        code = deadline_of(c, timeout_ms, &deadline, error);
-    if (code != MR_OK)
-        return code;
-    return publish(c, mailbox, message, deadline, flags, published, ctx, error);
+    return publish_start(c, NULL, mailbox, message, timeout_ms, flags, published, ctx, error);
 }
 
-static void on_published(void *ctx, const mr_receipt *receipt, const mr_error *error) {
-    struct waiter *w = ctx;
+void publish_waited(void *waiter, const mr_receipt *receipt, const mr_error *error) {
+    struct waiter *w = waiter;
     if (receipt)
         w->receipt = *receipt;
     else
@@ -350,7 +384,12 @@ int mr_publish(mr_client *c, const char *mailbox, const mr_publication *message,
     if (code != MR_OK)
         return code;
     struct waiter *w = waiter_new();
-    code = publish(c, mailbox, message, deadline, 0, on_published, w, error);
+    code = mr_publish_async(c, mailbox, message, timeout_ms, 0, publish_waited, w, error);
+    return publish_wait(w, code, deadline, receipt, error);
+}
+
+int publish_wait(struct waiter *w, int accepted, usec_t deadline, mr_receipt *receipt, mr_error *error) {
+    int code = accepted;
     if (code != MR_OK) {
         waiter_drop(w);
         waiter_drop(w);
@@ -372,9 +411,9 @@ int mr_client_flush(mr_client *c, int64_t timeout_ms, mr_error *error) {
     if (code != MR_OK)
         return code;
     client_lock(c);
-    while ((c->batches || c->completing) && steady_wait(&c->changed, &c->lock, deadline)) {
+    while ((c->batches || c->held_back || c->completing) && steady_wait(&c->changed, &c->lock, deadline)) {
     }
-    if (c->batches || c->completing)
+    if (c->batches || c->held_back || c->completing)
         code = error_set(error, MR_ETIMEOUT, "timed out waiting for receipts: %s",
                          c->trouble[0] ? c->trouble : TEXT_NO_REPLY);
     client_unlock(c);

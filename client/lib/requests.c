@@ -4,19 +4,16 @@
 
 #include "base/settings.h"
 #include "client/lib/admin.h"
+#include "client/lib/settings_public.h"
+#include "wire/settings_message.h"
 
 /* --- settings --------------------------------------------------------------- */
 
 void mr_settings_default(mr_settings *out, size_t struct_size) {
     struct mailbox_settings d;
     settings_default(&d);
-    mr_settings s = {.partitions = d.partitions,
-                     .replicas = d.replicas,
-                     .durability = (int)d.durability,
-                     .route = (int)d.route,
-                     .dispatch = (int)d.dispatch,
-                     .overflow = (int)d.overflow,
-                     .ack_timeout_ms = d.ack_timeout / USEC_MS};
+    mr_settings s;
+    settings_to_public(&d, &s);
     memset(out, 0, struct_size);
     memcpy(out, &s, struct_size < sizeof s ? struct_size : sizeof s);
     out->struct_size = struct_size;
@@ -62,57 +59,21 @@ int mr_overflow_parse(const char *word) {
     return word && overflow_parse(word, &v) ? (int)v : -1;
 }
 
-static bool span_valid(int64_t ms) {
-    return ms >= 0 && ms <= INT64_MAX / USEC_MS;
-}
-
-static int settings_check(const mr_settings *s, mr_error *error) {
-    if (s->partitions < 1 || s->partitions > MAILBOX_PARTITIONS_MAX)
-        return error_set(error, MR_EINVALID, TEXT_BAD_PARTITIONS, s->partitions, MAILBOX_PARTITIONS_MAX);
-    if (s->replicas < 1 || s->replicas > MAILBOX_REPLICAS_MAX)
-        return error_set(error, MR_EINVALID, TEXT_BAD_REPLICAS, s->replicas, MAILBOX_REPLICAS_MAX);
-    if (!in_range(s->durability, MR_NONE) || !in_range(s->route, MR_ROUTE_KEY) ||
-        !in_range(s->dispatch, MR_DISPATCH_EXCLUSIVE) || !in_range(s->overflow, MR_OVERFLOW_DROP_OLDEST))
-        return error_set(error, MR_EINVALID,
-                         "durability %d, route %d, dispatch %d or overflow %d is not a known value",
-                         s->durability, s->route, s->dispatch, s->overflow);
-    if (!span_valid(s->ttl_ms) || !span_valid(s->ack_timeout_ms) || !span_valid(s->retain_ms))
-        return error_set(error, MR_EINVALID, "ttl_ms, ack_timeout_ms or retain_ms is negative or too large");
-    if (!memchr(s->dead_letter, 0, sizeof s->dead_letter) ||
-        (s->dead_letter[0] && !name_valid(s->dead_letter)))
-        return error_set(error, MR_EINVALID, TEXT_BAD_NAME, "dead-letter mailbox", s->dead_letter,
-                         NAME_BYTES_MAX);
-    return MR_OK;
-}
-
-/* Check the settings and convert them. The strings of *out belong to *s. */
-static int settings_convert(const mr_settings *in, mr_settings *s, Mr__Settings *out, mr_error *error) {
-    /* Start from the defaults: the caller may have passed no settings, or an older and shorter struct. */
-    mr_settings_init(s);
-    if (in && in->struct_size < sizeof in->struct_size)
-        return error_set(error, MR_EINVALID, "settings: struct_size is %zu, call mr_settings_init first",
-                         in->struct_size);
-    if (in)
-        memcpy(s, in, in->struct_size < sizeof *s ? in->struct_size : sizeof *s);
-    int code = settings_check(s, error);
-    if (code != MR_OK)
-        return code;
-    mr__settings__init(out);
-    out->partitions = s->partitions;
-    out->replicas = s->replicas;
-    out->durability = (uint32_t)s->durability;
-    out->route = (uint32_t)s->route;
-    out->dispatch = (uint32_t)s->dispatch;
-    out->overflow = (uint32_t)s->overflow;
-    out->no_default = s->no_default != 0;
-    out->max_messages = s->max_messages;
-    out->max_bytes = s->max_bytes;
-    out->ttl_us = s->ttl_ms * USEC_MS;
-    out->max_deliveries = s->max_deliveries;
-    out->dead_letter = s->dead_letter;
-    out->ack_timeout_us = s->ack_timeout_ms * USEC_MS;
-    out->retain_us = s->retain_ms * USEC_MS;
-    out->retain_bytes = s->retain_bytes;
+/* Check the settings and convert them. An update names its `fields`; NULL: all count. The strings of *out
+ * belong to *s. */
+static int settings_convert(const mr_settings *in, const unsigned *fields, struct mailbox_settings *s,
+                            Mr__Settings *out, mr_error *error) {
+    struct err_detail detail;
+    if (settings_from_public(in, s, &detail) != ERR_OK)
+        return error_set(error, MR_EINVALID, "%s", detail.text);
+    if (fields) {
+        struct mailbox_settings given = *s;
+        settings_default(s);
+        settings_merge(s, &given, *fields);
+    }
+    if (settings_check_values(s, &detail) != ERR_OK)
+        return error_set(error, MR_EINVALID, "%s", detail.text);
+    settings_fill_message(s, out);
     return MR_OK;
 }
 
@@ -150,14 +111,14 @@ static int change(mr_client *c, Mr__Request__WhatCase what_case, void *what, int
 
 int mr_mailbox_create(mr_client *c, const char *mailbox, const mr_settings *settings, int64_t timeout_ms,
                       mr_error *error) {
-    mr_settings s;
+    struct mailbox_settings s;
     Mr__Settings wire;
     Mr__MailboxCreate what = MR__MAILBOX_CREATE__INIT;
     what.name = (char *)mailbox;
     what.settings = &wire;
     int code = name_check("mailbox", mailbox, error);
     if (code == MR_OK)
-        code = settings_convert(settings, &s, &wire, error);
+        code = settings_convert(settings, NULL, &s, &wire, error);
     if (code == MR_OK)
         code = change(c, MR__REQUEST__WHAT_MAILBOX_CREATE, &what, timeout_ms, NULL, error);
     return code;
@@ -165,7 +126,7 @@ int mr_mailbox_create(mr_client *c, const char *mailbox, const mr_settings *sett
 
 static int mailbox_update(mr_client *c, const char *mailbox, unsigned fields, const mr_settings *settings,
                           int64_t timeout_ms, uint64_t *operation, mr_error *error) {
-    mr_settings s;
+    struct mailbox_settings s;
     Mr__Settings wire;
     Mr__MailboxUpdate what = MR__MAILBOX_UPDATE__INIT;
     what.name = (char *)mailbox;
@@ -173,7 +134,7 @@ static int mailbox_update(mr_client *c, const char *mailbox, unsigned fields, co
     what.settings = &wire;
     int code = name_check("mailbox", mailbox, error);
     if (code == MR_OK)
-        code = settings_convert(settings, &s, &wire, error);
+        code = settings_convert(settings, &fields, &s, &wire, error);
     if (code == MR_OK)
         code = change(c, MR__REQUEST__WHAT_MAILBOX_UPDATE, &what, timeout_ms, operation, error);
     return code;
@@ -210,6 +171,70 @@ int mr_mailbox_delete(mr_client *c, const char *mailbox, int64_t timeout_ms, mr_
 
 int mr_mailbox_purge(mr_client *c, const char *mailbox, int64_t timeout_ms, mr_error *error) {
     return mailbox_change(c, MR__REQUEST__WHAT_MAILBOX_PURGE, mailbox, timeout_ms, error);
+}
+
+int mr_mailbox_purge_ready(mr_client *c, const char *mailbox, int64_t timeout_ms, uint64_t *purged,
+                           mr_error *error) {
+    Mr__Response *response = NULL;
+    Mr__MailboxName what = MR__MAILBOX_NAME__INIT;
+    what.name = (char *)mailbox;
+    int code = address_check(mailbox, error);
+    if (code == MR_OK)
+        code = call_run(c, MR__REQUEST__WHAT_MAILBOX_PURGE_READY, &what, timeout_ms, &response, error);
+    if (purged)
+        *purged = response ? response->purged : 0;
+    mr__response__free_unpacked(response, NULL);
+    return code;
+}
+
+static const mr_resolved *resolved_new(const char *mailbox, const char *subscription, const Mr__Settings *in) {
+    struct info *info = info_new(NULL, sizeof(mr_resolved));
+    struct mailbox_settings settings;
+    mr_settings *public = in && settings_read_message(in, &settings) ? info_piece(info, sizeof *public) : NULL;
+    mr_resolved *out = info_public(info);
+    if (public)
+        settings_to_public(&settings, public);
+    *out = (mr_resolved){info_text(info, mailbox), info_text(info, subscription), public};
+    return out;
+}
+
+/* An older gateway knows no addresses, and each name has its old meaning. */
+static int resolve_older(mr_client *c, const char *address, int64_t timeout_ms, const mr_resolved **resolved,
+                         mr_error *error) {
+    struct queue_names names = {0};
+    Mr__Response *response = NULL;
+    Mr__MailboxName what = MR__MAILBOX_NAME__INIT;
+    what.name = route_candidates(address, &names) ? names.older : (char *)address;
+    if (!what.name[0])
+        return MR_EVERSION;
+    int code = call_run(c, MR__REQUEST__WHAT_MAILBOX_SHOW, &what, timeout_ms, &response, error);
+    if (code != MR_OK && code != MR_ENOTFOUND)
+        return code;
+    *resolved = resolved_new(what.name, names.subscription,
+                             response && response->mailbox_show ? response->mailbox_show->settings : NULL);
+    mr__response__free_unpacked(response, NULL);
+    error_clear(error);
+    return MR_OK;
+}
+
+int mr_mailbox_resolve(mr_client *c, const char *address, int64_t timeout_ms, const mr_resolved **resolved,
+                       mr_error *error) {
+    Mr__Response *m = NULL;
+    Mr__MailboxName what = MR__MAILBOX_NAME__INIT;
+    what.name = (char *)address;
+    int code = result_check(resolved, "resolved", error);
+    if (code == MR_OK)
+        code = address_check(address, error);
+    if (code == MR_OK)
+        code = call_run(c, MR__REQUEST__WHAT_MAILBOX_RESOLVE, &what, timeout_ms, &m, error);
+    if (code == MR_EVERSION)
+        return resolve_older(c, address, timeout_ms, resolved, error);
+    if (m && m->what_case != MR__RESPONSE__WHAT_RESOLVED)
+        code = error_set(error, MR_EPROTOCOL, "the response does not match the request");
+    else if (m)
+        *resolved = resolved_new(m->resolved->mailbox, m->resolved->subscription, m->resolved->settings);
+    mr__response__free_unpacked(m, NULL);
+    return code;
 }
 
 int mr_mailbox_release(mr_client *c, const char *mailbox, int64_t timeout_ms, mr_error *error) {
@@ -279,6 +304,18 @@ int mr_subscription_delete(mr_client *c, const char *mailbox, const char *subscr
     return code;
 }
 
+int mr_subscription_pause(mr_client *c, const char *mailbox, const char *subscription, int paused,
+                          int64_t timeout_ms, mr_error *error) {
+    Mr__SubscriptionPause what = MR__SUBSCRIPTION_PAUSE__INIT;
+    what.mailbox = (char *)mailbox;
+    what.name = (char *)subscription;
+    what.paused = paused != 0;
+    int code = name_check("mailbox", mailbox, error);
+    if (code == MR_OK)
+        code = name_check("subscription", subscription, error);
+    return code == MR_OK ? change(c, MR__REQUEST__WHAT_SUBSCRIPTION_PAUSE, &what, timeout_ms, NULL, error) : code;
+}
+
 int mr_subscriptions(mr_client *c, const char *mailbox, int64_t timeout_ms, const mr_subscription_list **list,
                      mr_error *error) {
     Mr__MailboxName what = MR__MAILBOX_NAME__INIT;
@@ -337,6 +374,12 @@ int mr_node_resume(mr_client *c, const char *node, int64_t timeout_ms, uint64_t 
 
 int mr_node_remove(mr_client *c, const char *node, int64_t timeout_ms, uint64_t *operation, mr_error *error) {
     return node_change(c, MR__REQUEST__WHAT_NODE_REMOVE, node, timeout_ms, operation, error);
+}
+
+int mr_cluster_balancing_pause(mr_client *c, int paused, int64_t timeout_ms, mr_error *error) {
+    Mr__BalancingPause what = MR__BALANCING_PAUSE__INIT;
+    what.paused = paused != 0;
+    return change(c, MR__REQUEST__WHAT_BALANCING_PAUSE, &what, timeout_ms, NULL, error);
 }
 
 /* --- one node ---------------------------------------------------------------- */

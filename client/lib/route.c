@@ -4,7 +4,7 @@
  * while, are skipped if there are others: they are probably changing their leader.
  */
 #include "base/settings.h"
-#include "client/lib/client.h"
+#include "client/lib/publish.h"
 
 enum {
     ROUTE_PARTITION_MAX = 16,  /* batches without a reply, per partition */
@@ -63,15 +63,16 @@ struct partition *route_choose(struct mailbox *m) {
     return p ? p : next_in_turn(m, usable_if_needed);
 }
 
-struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size) {
-    if (!m->partitions || m->route != ROUTE_KEY || !key_size)
+struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size, struct batch_string id) {
+    struct batch_string by = m->route == ROUTE_KEY && key_size ? (struct batch_string){key, key_size} : id;
+    if (m->partitions_count < 2 || !by.size)
         return &m->any;
-    return &m->partitions[batch_key_hash(key, key_size) % m->partitions_count].lane;
+    return &m->partitions[batch_key_hash(by.data, by.size) % m->partitions_count].lane;
 }
 
 void route_by_key(struct mailbox *m) {
     struct batch *list = m->any.batches, *b, *next;
-    if (!list)
+    if (!list || m->partitions_count < 2)
         return;
     DL_DELETE(m->lanes, &m->any);
     m->any.batches = NULL;
@@ -79,8 +80,10 @@ void route_by_key(struct mailbox *m) {
         struct batch_cursor cursor = batch_messages(b->built.data, b->built.size);
         struct batch_message view;
         for (uint32_t i = 0; batch_next(&cursor, &view); i++) {
-            struct lane *lane = lane_of(m, view.key.data, view.key.size);
-            batch_copy(lane_room(m, lane, view.bytes), &view, &b->entries[i]);
+            struct batch_attributes a;
+            attributes_read(view.attributes, &a);
+            struct lane *lane = lane_of(m, view.key.data, view.key.size, a.id);
+            batch_copy(lane_room(m, lane, view.bytes, &a), &view, &b->entries[i]);
         }
         DL_DELETE(list, b);
         b->lane = NULL;

@@ -17,19 +17,16 @@
 
 #include "base/settings.h"
 #include "base/xalloc.h"
-#include "client/lib/client.h"
+#include "client/lib/publish.h"
 
 #define SENDER_STEP_BYTES (16 * KIB)
 #define SENDER_GOOD_BYTES (64 * KIB)
 #define SENDER_FRESH_USEC                                                                                    \
     (200 * USEC_MS) /* after that time without a reply, other partitions are preferred */
-#define SENDER_PAUSE_MIN_USEC        (2 * USEC_MS)
-#define SENDER_PAUSE_MAX_USEC        (100 * USEC_MS)
-#define SENDER_LOOKUP_PAUSE_MIN_USEC (10 * USEC_MS)
-#define SENDER_LOOKUP_PAUSE_MAX_USEC (200 * USEC_MS)
-/* Leaders short of memory forget producers that are idle for 10 min. After a pause of this length, the
- * next batch has `after` = 0. Nothing is in flight then, so no message can be stored twice. */
-#define SENDER_REMEMBERED_USEC (300 * USEC_S)
+#define SENDER_PAUSE_MIN_USEC (2 * USEC_MS)
+#define SENDER_PAUSE_MAX_USEC (100 * USEC_MS)
+#define SENDER_MEMORY_USEC    (1 * USEC_S) /* how long a batch is retried while its leader has no memory */
+#define SENDER_BLOCKED_USEC   (2 * USEC_S) /* see mr_client_blocked */
 
 enum { SENDER_MAILBOX_IN_FLIGHT_MAX = 32, SENDER_PARTITION_IN_FLIGHT_MAX = 16 };
 
@@ -86,7 +83,7 @@ static void body_release(struct body *body) {
 
 /* Freeze the batch: the builder's bytes become its body. */
 static void batch_seal(struct batch *b) {
-    batch_finish(&b->built, &b->mailbox->client->producer, b->sequence, b->after, b->published, 0);
+    batch_finish(&b->built, &b->mailbox->producer, b->sequence, b->after, b->published, 0);
     b->body = xmalloc(sizeof *b->body);
     *b->body =
         (struct body){.data = b->built.data, .size = b->built.size, .release = body_release, .refs = 1};
@@ -142,6 +139,7 @@ static void batch_send(struct batch *b, usec_t now) {
     m.request = b->request;
     m.mailbox_id = b->mailbox->id;
     m.partition = b->partition->number;
+    m.exchange = b->mailbox->exchange;
     enum err e = frame_send_publish(c->session->link, &m, &b->body, 1);
     if (e == ERR_TOO_LARGE) {
         batch_complete(b, NULL, MR_ETOOLARGE, TEXT_LARGE_BATCH);
@@ -164,7 +162,10 @@ static bool window_has_room(const mr_client *c, size_t bytes) {
 
 static void batch_place(struct batch *b, struct partition *p, usec_t now) {
     mr_client *c = b->mailbox->client;
+    b->home = b->lane;
+    b->mailbox->used_at = now;
     lane_remove(b);
+    batch_sort(b);
     bool remembered = p->queue || now - p->receipted_at < SENDER_REMEMBERED_USEC;
     b->after = p->queue ? p->queue->prev->sequence : remembered ? p->last_receipted : 0;
     b->sequence = ++c->sequence;
@@ -187,9 +188,7 @@ static bool is_oversized(const struct batch *b) {
     return b->refusal.code == ERR_FULL && b->built.count > 1;
 }
 
-/* Replace a batch by two at the front of the lane: its first `most` messages, and the others. Abandoned
- * messages are dropped. */
-static void batch_requeue(struct batch *b, struct lane *lane, uint32_t most) {
+void batch_requeue(struct batch *b, struct lane *lane, uint32_t most) {
     struct mailbox *m = b->mailbox;
     struct batch *parts[2] = {batch_new(m), batch_new(m)};
     struct batch_cursor cursor = batch_messages(b->built.data, b->built.size);
@@ -212,19 +211,17 @@ static void batch_requeue(struct batch *b, struct lane *lane, uint32_t most) {
 /* Split batch b and return it to its lane, together with all batches behind it, so that they stay in
  * order. Nothing of them may be in flight. */
 static void partition_requeue(struct partition *p, struct batch *b) {
-    struct lane *lane = p->mailbox->route == ROUTE_KEY ? &p->lane : &p->mailbox->any;
     for (struct batch *other = b; other; other = other->next)
         if (other->state != BATCH_RESEND)
             return;
     while (p->queue->prev != b)
-        batch_requeue(p->queue->prev, lane, UINT32_MAX);
-    batch_requeue(b, lane, (b->open + 1) / 2);
+        batch_requeue(p->queue->prev, p->queue->prev->home, UINT32_MAX);
+    batch_requeue(b, b->home, (b->open + 1) / 2);
 }
 
 /* No room for a single message: refuse also the other parts of the batch that it came from. */
 static void refuse_other_parts(struct batch *b, const char *text) {
-    struct mailbox *m = b->mailbox;
-    struct lane *lane = m->route == ROUTE_KEY ? &b->partition->lane : &m->any;
+    struct lane *lane = b->home;
     while (lane->batches && lane->batches->part)
         batch_complete(lane->batches, NULL, MR_EFULL, text);
 }
@@ -233,9 +230,16 @@ static void refuse_other_parts(struct batch *b, const char *text) {
 
 /* False: the session's window is full. */
 static bool lane_pump(struct mailbox *m, struct lane *lane, usec_t now) {
-    while (lane_ready(m, lane)) {
+    while (m->state == MAILBOX_KNOWN && lane_ready(m, lane)) {
         struct batch *b = lane->batches;
         const struct session *session = m->client->session;
+        if (b->built.attributes && m->level < LEVEL_JOBS) {
+            if (b->asked)
+                batch_without_attributes(b);
+            else
+                mailbox_stale(m); /* the upgrade may have ended meanwhile */
+            continue;
+        }
         if (b->built.count > 1 && b->built.size > session->batch_bytes) {
             batch_requeue(b, lane, b->built.count / 2);
             continue;
@@ -271,17 +275,6 @@ static bool partition_resend(struct partition *p, usec_t now) {
     return true;
 }
 
-static void mailbox_look_up(struct mailbox *m) {
-    if (m->state == MAILBOX_LOOKED_UP || m->retry_at || (!m->lanes && !m->resend && !m->finds))
-        return;
-    mr_client *c = m->client;
-    Mr__Lookup ask = MR__LOOKUP__INIT;
-    ask.request = m->request = client_request(c);
-    ask.mailbox = m->name;
-    m->state = MAILBOX_LOOKED_UP;
-    frame_send_lookup(c->session->link, &ask, NULL, 0);
-}
-
 static void mailbox_mark_slow(struct mailbox *m, usec_t now) {
     while (m->fresh && m->fresh->sent_at + SENDER_FRESH_USEC <= now) {
         m->fresh->partition->slow++;
@@ -307,6 +300,8 @@ static void mailbox_pump(struct mailbox *m, usec_t now) {
     struct lane *lane, *next;
     DL_FOREACH_SAFE(m->lanes, lane, next)
     open = open && lane_pump(m, lane, now);
+    if (m->state == MAILBOX_STALE)
+        mailbox_look_up(m);
     if (!open) /* the session's window is full */
         mailbox_dirty(m);
     if (m->lanes && m->fresh)
@@ -340,6 +335,8 @@ static bool due(mr_client *c, usec_t *at, usec_t now) {
 void sender_tick(mr_client *c, usec_t now) {
     struct mailbox *m, *next;
     HASH_ITER(hh, c->mailboxes, m, next) {
+        if (mailbox_expire(m, now))
+            continue;
         mailbox_mark_slow(m, now);
         finds_tick(m, now);
         if (due(c, &m->retry_at, now))
@@ -361,167 +358,17 @@ static void partition_pause(struct partition *p) {
 
 void sender_lost(mr_client *c) {
     struct batch *b, *next_batch;
-    HASH_ITER(hh, c->requests, b, next_batch)
-    batch_mark_resend(b);
+    HASH_ITER(hh, c->requests, b, next_batch) {
+        batch_mark_resend(b);
+        b->mailbox->unsure = true;
+    }
     struct mailbox *m, *next;
     HASH_ITER(hh, c->mailboxes, m, next) {
-        m->state = MAILBOX_STALE;
+        mailbox_stale(m);
         m->retry_at = 0;
         for (uint32_t i = 0; i < m->partitions_count; i++)
             m->partitions[i].retry_at = m->partitions[i].backoff = 0;
-        mailbox_dirty(m);
     }
-}
-
-/* --- replies to LOOKUP ----------------------------------------------------------- */
-
-static void mailbox_forget(struct mailbox *m) {
-    HASH_DELETE(hh_id, m->client->mailboxes_by_id, m);
-    free(m->partitions);
-    m->partitions = NULL;
-    m->partitions_count = 0;
-    m->id = 0;
-}
-
-/* The mailbox was recreated with other partitions. Batches that were sent have an unknown outcome; the
- * others are routed again. */
-static void mailbox_replaced(struct mailbox *m) {
-    for (uint32_t i = 0; i < m->partitions_count; i++) {
-        struct partition *p = &m->partitions[i];
-        struct batch *b, *next;
-        DL_FOREACH_SAFE(p->queue, b, next)
-        batch_complete(b, NULL, MR_EUNKNOWN, "the mailbox was deleted and recreated");
-        DL_FOREACH_SAFE(p->lane.batches, b, next) {
-            lane_remove(b);
-            lane_push(m, &m->any, b, false);
-        }
-    }
-    mailbox_forget(m);
-}
-
-static void mailbox_learn(struct mailbox *m, const Mr__MailboxInfo *info) {
-    m->id = info->mailbox_id;
-    HASH_ADD(hh_id, m->client->mailboxes_by_id, id, sizeof m->id, m);
-    m->partitions_count = info->partitions;
-    m->partitions = xcalloc(info->partitions, sizeof *m->partitions);
-    m->turn = (uint32_t)loop_random(m->client->loop, info->partitions);
-    for (uint32_t i = 0; i < info->partitions; i++) {
-        struct partition *p = &m->partitions[i];
-        p->mailbox = m;
-        p->number = i;
-        p->lane.partition = p;
-    }
-}
-
-static void mailbox_loads(struct mailbox *m, const uint64_t *loads, size_t count) {
-    for (size_t i = 0; i < count && i < m->partitions_count; i++)
-        m->partitions[i].load = loads[i];
-}
-
-void on_mailbox_info(struct session *s, const Mr__MailboxInfo *info) {
-    mr_client *c = s->client;
-    if (info->partitions < 1 || info->partitions > MAILBOX_PARTITIONS_MAX || !info->mailbox_id) {
-        session_refuse(s, "MAILBOX_INFO: %u partitions, expected 1 to %d", info->partitions,
-                       MAILBOX_PARTITIONS_MAX);
-        return;
-    }
-    struct mailbox *m, *other;
-    HASH_FIND_STR(c->mailboxes, info->name, m);
-    if (!m || m->state != MAILBOX_LOOKED_UP || m->request != info->request)
-        return;
-    HASH_FIND(hh_id, c->mailboxes_by_id, &info->mailbox_id, sizeof info->mailbox_id, other);
-    if (other && other != m) {
-        session_refuse(s, "MAILBOX_INFO: %.60s and %.60s have the same id", m->name, other->name);
-        return;
-    }
-    if (m->id && (m->id != info->mailbox_id || m->partitions_count != info->partitions))
-        mailbox_replaced(m);
-    if (!m->id)
-        mailbox_learn(m, info);
-    m->route = (int)info->route;
-    m->state = MAILBOX_KNOWN;
-    m->backoff = 0;
-    m->refusal.code = ERR_OK;
-    mailbox_loads(m, info->loads, info->n_loads);
-    if (m->route == ROUTE_KEY)
-        route_by_key(m);
-    finds_done(m, NULL);
-    mailbox_dirty(m);
-}
-
-void on_loads(struct session *s, const Mr__Loads *loads) {
-    struct mailbox *m;
-    HASH_FIND(hh_id, s->client->mailboxes_by_id, &loads->mailbox_id, sizeof loads->mailbox_id, m);
-    if (m)
-        mailbox_loads(m, loads->loads, loads->n_loads);
-}
-
-static bool mailbox_in_use(const struct mailbox *m) {
-    return m->batches || m->finds || m->state == MAILBOX_LOOKED_UP;
-}
-
-static void mailbox_remove(struct mailbox *m) {
-    if (m->dirty)
-        LL_DELETE2(m->client->dirty, m, dirty_next);
-    if (m->id)
-        mailbox_forget(m);
-    HASH_DEL(m->client->mailboxes, m);
-    mailbox_free(m);
-}
-
-bool mailboxes_make_room(mr_client *c) {
-    struct mailbox *m = c->mailboxes;
-    while (m && mailbox_in_use(m))
-        m = m->hh.next;
-    if (m)
-        mailbox_remove(m);
-    return m != NULL;
-}
-
-bool lookup_failed(mr_client *c, uint64_t request, int code, const char *text) {
-    struct mailbox *m = c->mailboxes;
-    while (m && (m->state != MAILBOX_LOOKED_UP || m->request != request))
-        m = m->hh.next;
-    if (!m)
-        return false;
-    m->state = MAILBOX_STALE;
-    err_set(&m->refusal, (enum err)code, "%s", text);
-    if (code_is_temporary(code)) {
-        m->retry_at = loop_now(c->loop) + backoff_next(c, &m->backoff, SENDER_LOOKUP_PAUSE_MIN_USEC,
-                                                       SENDER_LOOKUP_PAUSE_MAX_USEC);
-        client_wake(c, m->retry_at);
-        return true;
-    }
-    mr_error error;
-    error_set(&error, code, "%s", text);
-    finds_done(m, &error);
-    struct batch *b, *next;
-    DL_FOREACH_SAFE2(c->batches, b, next, all_next)
-    if (b->mailbox == m)
-        batch_complete(b, NULL, b->body ? MR_EUNKNOWN : code, text);
-    if (!mailbox_in_use(m)) /* a program may try many names, so do not store unused ones */
-        mailbox_remove(m);
-    return true;
-}
-
-void mailbox_deleted(mr_client *c, const char *name) {
-    struct mailbox *m;
-    client_lock(c);
-    HASH_FIND_STR(c->mailboxes, name, m);
-    if (m && !mailbox_in_use(m)) {
-        mailbox_remove(m);
-    } else if (m && m->state == MAILBOX_KNOWN) {
-        m->state = MAILBOX_STALE;
-        mailbox_dirty(m);
-        client_kick(c);
-    }
-    client_unlock(c);
-}
-
-void mailbox_free(struct mailbox *m) {
-    free(m->partitions);
-    free(m->name);
-    free(m);
 }
 
 /* --- replies to PUBLISH ---------------------------------------------------------- */
@@ -540,6 +387,10 @@ static void on_receipt(mr_client *c, const Mr__Receipt *r) {
         p->retry_at = p->receipted_at;
         client_wake(c, p->receipted_at);
     }
+    for (size_t i = 0; i < r->n_known; i++)
+        if (r->known[i] < b->built.count)
+            b->entries[r->known[i]].known = true;
+    b->mailbox->gone = false;
     mr_receipt receipt = {p->number, r->base_offset, r->duplicate};
     batch_complete(b, &receipt, MR_OK, "");
 }
@@ -568,6 +419,21 @@ static void partition_relink(struct partition *p, uint64_t taken, uint64_t upto)
     }
 }
 
+/* True: the leader has no room. If it is short of memory, publishers are first slowed down; once a
+ * batch has failed, the next ones fail at once while the refusals go on. */
+static bool is_full(mr_client *c, const struct batch *b, uint32_t code) {
+    usec_t now = loop_now(c->loop), age = now - b->first_sent;
+    bool still = b->partition->full == ERR_NO_MEMORY && now < c->blocked_until;
+    if (code == ERR_NO_MEMORY || code == ERR_DISK_FULL) {
+        c->blocked = (int)code;
+        c->blocked_until = now + SENDER_BLOCKED_USEC;
+    }
+    if (code == ERR_NO_MEMORY) /* an older gateway also says this of a batch that is stored already */
+        return !session_is_older(c) &&
+               (still || age > SENDER_MEMORY_USEC || age > b->earliest - now);
+    return code == ERR_FULL || code == ERR_DISK_FULL;
+}
+
 static void on_refused(mr_client *c, const Mr__Refused *r) {
     struct batch *b;
     HASH_FIND(hh, c->requests, &r->request, sizeof r->request, b);
@@ -576,7 +442,7 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
     struct partition *p = b->partition;
     usec_t age = loop_now(c->loop) - b->first_sent;
     err_set(&b->refusal, (enum err)r->code, "%s", r->text);
-    bool full = r->code == ERR_FULL || r->code == ERR_DISK_FULL;
+    bool full = is_full(c, b, r->code);
     if (full)
         p->backoff = 0; /* the leader works */
     if ((r->code == ERR_OUT_OF_ORDER || r->code == ERR_FORGOTTEN) && b->sequence <= p->full_until) {
@@ -593,12 +459,16 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
     } else if (is_oversized(b)) {
         batch_mark_resend(b);
         mailbox_dirty(b->mailbox);
-    } else if (code_is_temporary((int)r->code) || r->code == ERR_UNKNOWN) {
+    } else if (r->code == ERR_NOT_FOUND) { /* a new mailbox may have the name */
+        batch_mark_resend(b);
+        partition_pause(p);
+        b->mailbox->gone = true;
+        if (b->mailbox->state == MAILBOX_KNOWN)
+            mailbox_stale(b->mailbox);
+    } else if (!full && (code_is_temporary((int)r->code) || r->code == ERR_UNKNOWN)) {
         batch_mark_resend(b);
         partition_pause(p);
     } else {
-        if (r->code == ERR_NOT_FOUND)
-            b->mailbox->state = MAILBOX_STALE;
         if (full) {
             p->full = (enum err)r->code;
             p->full_until = p->queue->prev->sequence;

@@ -18,6 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/password.h"
 #include "base/xalloc.h"
 #include "client/lib/client.h"
 #include "wire/hello.h"
@@ -37,6 +38,10 @@ bool session_is_open(const mr_client *c) {
     return c->session && c->session->state == SESSION_OPEN;
 }
 
+bool session_is_older(const mr_client *c) {
+    return session_is_open(c) && link_level(c->session->link) < LEVEL_JOBS;
+}
+
 static void trouble(mr_client *c, const char *address, const char *text) {
     snprintf(c->trouble, sizeof c->trouble, "%.60s: %.90s", address, text);
 }
@@ -51,6 +56,7 @@ static size_t limited(uint64_t announced, size_t fallback, size_t most) {
 /* Mark everything without a reply to be resent in the new session. */
 static void session_resend_all(mr_client *c) {
     sender_lost(c);
+    router_lost(c);
     consumers_lost(c);
     calls_lost(c);
 }
@@ -161,12 +167,37 @@ FORWARD(on_subscribed, Mr__Subscribed)
 FORWARD(on_settled, Mr__Settled)
 FORWARD(on_consumer_end, Mr__ConsumerEnd)
 FORWARD(on_response, Mr__Response)
+FORWARD(on_fetched, Mr__Fetched)
+FORWARD(on_routes, Mr__Routes)
 
 static void forward_delivery(void *ctx, struct link *link, const void *header, struct body *body) {
     on_delivery(ctx, header, body);
 }
 
+static void send_hello(struct session *s, struct link *link);
+
+static void on_login_terms(void *ctx, struct link *link, const void *header, struct body *body) {
+    struct session *s = ctx;
+    struct credentials *k = &s->client->credentials;
+    const Mr__LoginTerms *m = header;
+    if (!k->password || s->state == SESSION_HELLO || m->salt.len != PASSWORD_SALT_BYTES) {
+        session_refuse(s, "unexpected LOGIN_TERMS");
+        return;
+    }
+    usec_t began = clock_now();
+    client_unlock(s->client); /* only this thread uses the password */
+    bool stretched = password_stretch(k->password, m->salt.data);
+    client_lock(s->client);
+    s->since += clock_now() - began;
+    k->secret = k->password->secret;
+    if (stretched)
+        send_hello(s, link);
+    else
+        link_close(link, ERR_NO_MEMORY, "a password needs 64 MiB of memory");
+}
+
 static const frame_handler before_welcome[FRAME_TYPES] = {
+    [FRAME_LOGIN_TERMS] = on_login_terms,
     [FRAME_WELCOME] = on_welcome, [FRAME_FAIL] = on_fail,     [FRAME_PING] = on_ping,
     [FRAME_PONG] = on_pong,       [FRAME_GOAWAY] = on_goaway,
 };
@@ -184,13 +215,13 @@ static const frame_handler in_session[FRAME_TYPES] = {
     [FRAME_SETTLED] = take_on_settled,
     [FRAME_CONSUMER_END] = take_on_consumer_end,
     [FRAME_RESPONSE] = take_on_response,
+    [FRAME_FETCHED] = take_on_fetched,
+    [FRAME_ROUTES] = take_on_routes,
 };
 
 /* --- handlers of the link: they lock the mutex --------------------------------- */
 
-static void on_opened(void *ctx, struct link *link) {
-    struct session *s = ctx;
-    client_lock(s->client);
+static void send_hello(struct session *s, struct link *link) {
     struct credentials *k = &s->client->credentials;
     uint8_t binding[LOGIN_BINDING_BYTES], key[USER_KEY_BYTES], signature[LOGIN_SIGNATURE_BYTES];
     struct hello ours = hello_ours();
@@ -207,6 +238,15 @@ static void on_opened(void *ctx, struct link *link) {
     }
     s->state = SESSION_HELLO;
     hello_send(link, &ours, &m);
+}
+
+static void on_opened(void *ctx, struct link *link) {
+    struct session *s = ctx;
+    client_lock(s->client);
+    if (s->client->credentials.password)
+        SEND(link, login_ask, .user = s->client->credentials.user);
+    else
+        send_hello(s, link);
     client_unlock(s->client);
 }
 
@@ -266,7 +306,6 @@ void session_refuse(struct session *s, const char *format, ...) {
 /* With credentials, never connect without TLS. False: the file is not usable now. */
 static bool session_secure(mr_client *c, struct link_options *options) {
     struct credentials *k = &c->credentials;
-    char host[ADDRESS_BYTES_MAX];
     mr_error error;
     if (!k->path)
         return true;
@@ -274,8 +313,8 @@ static bool session_secure(mr_client *c, struct link_options *options) {
         snprintf(c->trouble, sizeof c->trouble, "%.150s", error.text);
         return false;
     }
-    connector_host(&c->connector, host);
-    k->peer.host = k->by_host ? host : NULL;
+    connector_host(&c->connector, k->host);
+    k->peer.host = k->by_host ? k->host : NULL;
     options->security = &k->security;
     return true;
 }
@@ -293,7 +332,8 @@ static void session_dial(mr_client *c, usec_t now) {
                                    .ctx = s,
                                    .frame_bytes = FRAME_BYTES_DEFAULT,
                                    .header_bytes = FRAME_HEADER_BYTES_MAX,
-                                   .dial_timeout = SESSION_HELLO_USEC};
+                                   .dial_timeout = c->connector.patience,
+                                   .shows_progress = true};
     options.queued_bytes = 4 * c->buffer_max + 64 * MIB; /* more than window and buffer */
     struct err_detail detail;
     bool secured = session_secure(c, &options);
@@ -322,10 +362,10 @@ static void session_kill(struct session *s, const char *text) {
 
 /* True: a request has no reply from the gateway yet. */
 static bool reply_pending(const mr_client *c) {
-    if (c->batches || c->settles || c->calls)
+    if (c->batches || c->held_back || c->settles || c->calls)
         return true;
     for (const mr_consumer *k = c->consumers; k; k = k->hh.next)
-        if (k->state == CONSUMER_SUBSCRIBING || k->state == CONSUMER_UNSUBSCRIBING)
+        if (k->state == CONSUMER_SUBSCRIBING || k->state == CONSUMER_UNSUBSCRIBING || k->fetch)
             return true;
     return false;
 }

@@ -13,7 +13,8 @@
 #define SETTLE_PAUSE_MAX_USEC (200 * USEC_MS)
 
 enum {
-    SETTLE_FRAMES_MAX = 4,
+    SETTLE_FRAMES_MAX = 16,
+    SETTLE_CREDIT_SHARE = 4,       /* this part of the credit does not wait for earlier frames */
     SETTLE_STEP_ITEMS = 64,        /* with n frames in flight, the next has n times as many */
     SETTLE_FRAME_ITEMS_MAX = 2048, /* about 40 bytes each */
     SETTLE_PENDING_SLACK = 1024,   /* items beyond the credit: extensions */
@@ -34,7 +35,8 @@ static void settle_push(mr_consumer *k, const struct settlement *item) {
 
 static bool settle_ready(const mr_consumer *k) {
     return k->pending_count && k->frames_count < SETTLE_FRAMES_MAX &&
-           k->pending_count >= (size_t)k->frames_count * SETTLE_STEP_ITEMS;
+           (k->pending_count >= (size_t)k->frames_count * SETTLE_STEP_ITEMS ||
+            k->pending_messages > k->credit / SETTLE_CREDIT_SHARE);
 }
 
 int settle_add(mr_message *m, int kind, usec_t delay, mr_settled settled, void *ctx, mr_error *error) {
@@ -52,6 +54,7 @@ int settle_add(mr_message *m, int kind, usec_t delay, mr_settled settled, void *
     } else {
         m->state = MESSAGE_SETTLING;
         k->held -= k->held > 0;
+        k->pending_messages++;
         if (kind != MR_RELEASE)
             credit_settled(k);
     }
@@ -170,6 +173,8 @@ static void settle_send(mr_consumer *k) {
     f->count = n;
     memcpy(f->items, k->pending, n * sizeof f->items[0]);
     k->pending_count -= n;
+    if (!k->pending_count)
+        k->pending_messages = 0;
     memmove(k->pending, k->pending + n, k->pending_count * sizeof *k->pending);
     DL_APPEND(k->frames, f);
     k->frames_count++;
@@ -204,7 +209,7 @@ void settle_pump(mr_consumer *k, usec_t now) {
         return;
     }
     k->settle_at = 0;
-    while (settle_ready(k))
+    while (settle_ready(k) || (k->pending_count && k->fetch && !k->fetch_sent)) /* a fetch sees them all */
         settle_send(k);
 }
 

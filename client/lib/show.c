@@ -8,6 +8,8 @@
 
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
+#include "client/lib/settings_public.h"
+#include "wire/settings_message.h"
 
 struct piece {
     struct piece *next;
@@ -55,6 +57,11 @@ void mr_info_free(const void *public) {
     free(info);
 }
 
+const Mr__Response *info_response(const void *public) {
+    return ((const struct info *)(const void *)((const char *)public - offsetof(struct info, bytes)))
+        ->response;
+}
+
 void *info_public(struct info *info) {
     return info->bytes;
 }
@@ -63,24 +70,11 @@ void *info_public(struct info *info) {
 
 static const mr_settings *settings_read(struct info *info, const Mr__Settings *in) {
     mr_settings *s = info_piece(info, sizeof *s);
-    mr_settings_init(s);
-    if (!in)
-        return s;
-    s->partitions = in->partitions;
-    s->replicas = in->replicas;
-    s->durability = (int)in->durability;
-    s->route = (int)in->route;
-    s->dispatch = (int)in->dispatch;
-    s->overflow = (int)in->overflow;
-    s->no_default = in->no_default;
-    s->max_deliveries = in->max_deliveries;
-    s->max_messages = in->max_messages;
-    s->max_bytes = in->max_bytes;
-    s->ttl_ms = in->ttl_us / USEC_MS;
-    s->ack_timeout_ms = in->ack_timeout_us / USEC_MS;
-    s->retain_ms = in->retain_us / USEC_MS;
-    s->retain_bytes = in->retain_bytes;
-    snprintf(s->dead_letter, sizeof s->dead_letter, "%s", in->dead_letter);
+    struct mailbox_settings read;
+    settings_default(&read);
+    if (in)
+        settings_read_message(in, &read); /* a later release may send values that are unknown here */
+    settings_to_public(&read, s);
     return s;
 }
 
@@ -96,7 +90,8 @@ static char *hex(struct info *info, const ProtobufCBinaryData *data) {
     .name = (in)->name, .reason = (in)->reason, .published = (in)->published, .ready = (in)->ready,          \
     .leased = (in)->leased, .delayed = (in)->delayed, .dying = (in)->dying, .acked = (in)->acked,            \
     .dead = (in)->dead, .expired = (in)->expired, .dropped = (in)->dropped, .purged = (in)->purged,          \
-    .delivered = (in)->delivered, .redelivered = (in)->redelivered, .oldest_us = (in)->oldest
+    .delivered = (in)->delivered, .redelivered = (in)->redelivered, .oldest_us = (in)->oldest,               \
+    .paused = (in)->paused
 
 static void subscription_read(struct info *info, const Mr__SubscriptionShow *in, mr_subscription_state *s) {
     *s = (mr_subscription_state){SUBSCRIPTION_FIELDS(in), .consumers_count = in->n_consumers,
@@ -104,8 +99,8 @@ static void subscription_read(struct info *info, const Mr__SubscriptionShow *in,
     mr_consumer_info **list = info_list(info, in->n_consumers, sizeof **list);
     for (size_t i = 0; i < in->n_consumers; i++) {
         const Mr__ConsumerShow *k = in->consumers[i];
-        *list[i] = (mr_consumer_info){hex(info, &k->id), k->client, k->credit,     k->leased,
-                                      k->delivered,      k->host,   k->holds_since};
+        *list[i] = (mr_consumer_info){hex(info, &k->id), k->client, k->credit,      k->leased,
+                                      k->delivered,      k->host,   k->holds_since, k->user};
     }
     s->consumers = (const mr_consumer_info *const *)list;
 }
@@ -122,7 +117,10 @@ static void partition_read(struct info *info, const Mr__PartitionShow *in, mr_pa
                              .replicas = (const char *const *)in->replicas,
                              .subscriptions_count = in->n_subscriptions,
                              .copies_count = in->n_copies,
-                             .no_reply = in->no_reply};
+                             .no_reply = in->no_reply,
+                             .scheduled = in->scheduled,
+                             .next_due_us = in->next_due,
+                             .ids = in->ids};
     mr_replica_info **copies = info_list(info, in->n_copies, sizeof **copies);
     for (size_t i = 0; i < in->n_copies; i++) {
         const Mr__ReplicaShow *copy = in->copies[i];
@@ -154,6 +152,7 @@ static void mailbox_stats_read(struct info *info, const Mr__MailboxStats *in, mr
                                            .consumers = in->subscriptions[i]->consumer_count};
     *m = (mr_mailbox_stats){.name = in->name,
                             .partitions = in->partitions,
+                            .scheduled = in->scheduled,
                             .without_leader = in->without_leader,
                             .state = in->state,
                             .reason = in->reason,
@@ -190,6 +189,7 @@ static void peeked_read(struct info *info, const Mr__PeekedMessage *in, mr_peeke
                      .payload_size = in->body_size,
                      .headers_count = in->n_headers,
                      .headers = headers};
+    peeked_attributes(info, in, m);
 }
 
 static bool peeked_list_read(struct info *info, const Mr__Response *response, void *out) {
@@ -232,7 +232,7 @@ static bool subscription_list_read(struct info *info, const Mr__Response *respon
     mr_subscription_info **list = info_list(info, in->n_subscriptions, sizeof **list);
     for (size_t i = 0; i < in->n_subscriptions; i++) {
         const Mr__SubscriptionBrief *s = in->subscriptions[i];
-        *list[i] = (mr_subscription_info){s->name, (int)s->from, s->value};
+        *list[i] = (mr_subscription_info){s->name, (int)s->from, s->value, s->paused};
     }
     *(mr_subscription_list *)out =
         (mr_subscription_list){in->n_subscriptions, (const mr_subscription_info *const *)list};
@@ -249,7 +249,14 @@ static void node_read(struct info *info, const Mr__NodeStatus *in, mr_node_info 
                         .replicas = in->replicas,
                         .processes_count = in->n_processes,
                         .certificate_s = (int64_t)in->certificate_s,
-                        .insecure = in->insecure};
+                        .insecure = in->insecure,
+                        .zone = in->zone,
+                        .load = in->load,
+                        .disk_free_bytes = in->disk_free_bytes,
+                        .disk_used_bytes = in->disk_used_bytes,
+                        .memory_bytes = in->memory_bytes,
+                        .memory_limit_bytes = in->memory_limit_bytes,
+                        .clock_offset_us = in->clock_offset_us};
     mr_process_info **list = info_list(info, in->n_processes, sizeof **list);
     for (size_t i = 0; i < in->n_processes; i++) {
         const Mr__ProcessStatus *p = in->processes[i];
@@ -280,6 +287,9 @@ static bool cluster_read(struct info *info, const Mr__Response *response, void *
     mr_waiting_info **waiting = info_list(info, in->n_waiting_for, sizeof **waiting);
     for (size_t i = 0; i < in->n_waiting_for; i++)
         *waiting[i] = (mr_waiting_info){in->waiting_for[i]->name, in->waiting_for[i]->reason};
+    mr_warning **warnings = info_list(info, in->n_warnings, sizeof **warnings);
+    for (size_t i = 0; i < in->n_warnings; i++)
+        *warnings[i] = (mr_warning){in->warnings[i]->kind, in->warnings[i]->subject, in->warnings[i]->text};
     *(mr_cluster_info *)out = (mr_cluster_info){.cluster = in->cluster,
                                                 .controller = in->controller,
                                                 .nodes_count = in->n_nodes,
@@ -291,7 +301,13 @@ static bool cluster_read(struct info *info, const Mr__Response *response, void *
                                                 .operations_count = in->n_operations,
                                                 .operations = (const mr_operation_info *const *)operations,
                                                 .waiting_count = in->n_waiting_for,
-                                                .waiting = (const mr_waiting_info *const *)waiting};
+                                                .waiting = (const mr_waiting_info *const *)waiting,
+                                                .node = in->node,
+                                                .cut_off = in->cut_off,
+                                                .balancing_paused = in->balancing_paused,
+                                                .rebuilding = in->rebuilding,
+                                                .warnings_count = in->n_warnings,
+                                                .warnings = (const mr_warning *const *)warnings};
     return true;
 }
 

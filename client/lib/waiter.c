@@ -71,6 +71,7 @@ static void waiter_unlock_drop(struct waiter *w) {
     pthread_cond_destroy(&w->done_cond);
     pthread_mutex_destroy(&w->lock);
     free(w->answer);
+    mr_message_free(w->reply);
     free(w);
 }
 

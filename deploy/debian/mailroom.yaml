@@ -1,6 +1,6 @@
 # The node that the service "mailroom" runs: alone, for programs on this machine.
-# 'man 8 mailroomd' describes all settings and how nodes form a cluster.
-# 'systemctl reload mailroom' applies changes without interrupting clients.
+# 'man 8 mailroomd' describes all settings.
+# 'systemctl reload mailroom' applies changes; only AMQP clients must reconnect.
 node: n1
 data: /var/lib/mailroom
 run: /run/mailroom

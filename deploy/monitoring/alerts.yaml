@@ -37,6 +37,41 @@ groups:
         annotations:
           summary: "{{ $labels.role }}/{{ $labels.index }} on {{ $labels.instance }} is not ready or does not respond"
           action: "See the log of the node."
+      - alert: MailroomCertificateExpires
+        expr: min by (instance) (mailroom_certificate_expires_seconds > 0) < 14 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires within 14 days"
+          action: "See 'mailroom certificate renew --help'."
+      - alert: MailroomNodeCutOff
+        expr: mailroom_reaches_cluster == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no contact with the majority of the nodes"
+          action: "Run 'mailroom cluster status' through another node."
+      - alert: MailroomCannotCommit
+        expr: mailroom_partitions_stuck > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Partitions led by {{ $labels.instance }} cannot commit"
+          action: "Check the network between the nodes, and their disks."
+      - alert: MailroomClocksDiffer
+        expr: mailroom_clock_offset_seconds > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} differs from that of another node"
+          action: "Synchronise the clocks: delays and expiry depend on them."
+      - alert: MailroomZoneBound
+        expr: mailroom_partitions_zone_bound > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports partitions that the loss of one zone would stop"
+          action: "Run 'mailroom cluster status'. Use at least three zones."
 
       # ---- disk and memory ----
       - alert: MailroomDiskFull
@@ -59,6 +94,20 @@ groups:
         annotations:
           summary: "Messages without a receipt fill the memory of {{ $labels.instance }}"
           action: "The disks or the network are slower than the publishers."
+      - alert: MailroomDiskStalled
+        expr: mailroom_disk_stalled == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} completes no writes"
+          action: "Check the disk, or drain the node."
+      - alert: MailroomMemoryFull
+        expr: mailroom_memory_full == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has reached limits.memory: publishes are refused"
+          action: "Consume or purge messages, or raise the limit."
 
       # ---- mailboxes ----
       - alert: MailroomBacklog

@@ -114,3 +114,72 @@ tests:
             exp_annotations:
               summary: "The disk of n1 is nearly full: publishes are refused"
               action: "Free space, or consume messages."
+
+  - name: n1 has every partial failure, n2 has none, n3 has no TLS
+    interval: 30s
+    input_series:
+      - {series: 'mailroom_certificate_expires_seconds{instance="n1"}', values: '86400x60'}
+      - {series: 'mailroom_certificate_expires_seconds{instance="n2"}', values: '31536000x60'}
+      - {series: 'mailroom_reaches_cluster{instance="n1"}', values: '0x60'}
+      - {series: 'mailroom_reaches_cluster{instance="n2"}', values: '1x60'}
+      - {series: 'mailroom_partitions_stuck{instance="n1"}', values: '2x60'}
+      - {series: 'mailroom_partitions_stuck{instance="n2"}', values: '0x60'}
+      - {series: 'mailroom_clock_offset_seconds{instance="n1"}', values: '5x60'}
+      - {series: 'mailroom_clock_offset_seconds{instance="n2"}', values: '0.003x60'}
+      - {series: 'mailroom_partitions_zone_bound{instance="n1"}', values: '4x60'}
+      - {series: 'mailroom_partitions_zone_bound{instance="n2"}', values: '0x60'}
+      - {series: 'mailroom_disk_stalled{instance="n1"}', values: '1x60'}
+      - {series: 'mailroom_disk_stalled{instance="n2"}', values: '0x60'}
+      - {series: 'mailroom_memory_full{instance="n1"}', values: '1x60'}
+      - {series: 'mailroom_memory_full{instance="n2"}', values: '0x60'}
+      - {series: 'mailroom_certificate_expires_seconds{instance="n3"}', values: '0x60'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: MailroomCertificateExpires
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations:
+              summary: "A certificate of n1 expires within 14 days"
+              action: "See 'mailroom certificate renew --help'."
+      - eval_time: 20m
+        alertname: MailroomNodeCutOff
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: n1}
+            exp_annotations:
+              summary: "n1 has no contact with the majority of the nodes"
+              action: "Run 'mailroom cluster status' through another node."
+      - eval_time: 20m
+        alertname: MailroomCannotCommit
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: n1}
+            exp_annotations:
+              summary: "Partitions led by n1 cannot commit"
+              action: "Check the network between the nodes, and their disks."
+      - eval_time: 20m
+        alertname: MailroomClocksDiffer
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations:
+              summary: "The clock of n1 differs from that of another node"
+              action: "Synchronise the clocks: delays and expiry depend on them."
+      - eval_time: 20m
+        alertname: MailroomZoneBound
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations:
+              summary: "n1 reports partitions that the loss of one zone would stop"
+              action: "Run 'mailroom cluster status'. Use at least three zones."
+      - eval_time: 20m
+        alertname: MailroomDiskStalled
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: n1}
+            exp_annotations:
+              summary: "The disk of n1 completes no writes"
+              action: "Check the disk, or drain the node."
+      - eval_time: 20m
+        alertname: MailroomMemoryFull
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: n1}
+            exp_annotations:
+              summary: "n1 has reached limits.memory: publishes are refused"
+              action: "Consume or purge messages, or raise the limit."

@@ -219,3 +219,11 @@ const char *certificate_date(int64_t seconds, char out[CERTIFICATE_DATE_BYTES]) 
     strftime(out, CERTIFICATE_DATE_BYTES, "%Y-%m-%d %H:%M UTC", &parts);
     return out;
 }
+
+bool certificate_is_asked(gnutls_session_t session, gnutls_x509_crt_t operators, gnutls_x509_crt_t own) {
+    char name[CERTIFICATE_HOST_BYTES];
+    size_t size = sizeof name;
+    unsigned kind;
+    return operators && gnutls_server_name_get(session, name, &size, &kind, 0) == 0 &&
+           (gnutls_x509_crt_check_hostname(operators, name) || !gnutls_x509_crt_check_hostname(own, name));
+}

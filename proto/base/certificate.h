@@ -53,6 +53,9 @@ void certificate_read(gnutls_x509_crt_t from, struct certificate *out);
 gnutls_x509_crt_t certificate_of_text(const char *pem);
 /* Host name or address number `i` of a certificate; false: there are not as many. */
 bool certificate_host(gnutls_x509_crt_t from, unsigned i, char out[CERTIFICATE_HOST_BYTES]);
+/* Should a server show the operator's certificate instead of the node's own? Yes if the client has named a
+ * host (SNI), unless only the node's own is valid for that host. */
+bool certificate_is_asked(gnutls_session_t session, gnutls_x509_crt_t operators, gnutls_x509_crt_t own);
 /* "2027-01-31 12:00 UTC"; returns out. */
 const char *certificate_date(int64_t seconds, char out[CERTIFICATE_DATE_BYTES]);
 

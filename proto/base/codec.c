@@ -18,7 +18,21 @@ void encoder_reserve(struct encoder *e, size_t more) {
     xgrow(&e->data, &e->capacity, e->size + more, 1);
 }
 
+enum { COPIED_BYTES_MAX = 1 << 20 }; /* a copy would double the memory for a large checkpoint */
+
+static void release_taken(struct body *b) {
+    free(b->owner);
+    free(b);
+}
+
 struct body *encoder_body(struct encoder *e) {
+    if (e->size > COPIED_BYTES_MAX) {
+        struct body *taken = xmalloc(sizeof *taken);
+        uint8_t *data = xrealloc(e->data, e->size);
+        *taken = (struct body){data, e->size, release_taken, data, 1};
+        *e = (struct encoder){0};
+        return taken;
+    }
     struct body *b = body_copy(e->data, e->size);
     encoder_free(e);
     return b;

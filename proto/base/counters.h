@@ -47,6 +47,7 @@
     X(sessions_plain, GAUGE, "gateway", "open client connections without TLS, if the node has certificates") \
     X(sessions_limit, GAUGE, "gateway", "client connections that this node accepts")                         \
     X(sessions_opened, COUNTER, "gateway", "client connections opened")                                      \
+    X(amqp_connections, GAUGE, "amqp", "open AMQP connections")                                              \
     X(sessions_refused, COUNTER, "gateway", "client connections refused or closed because of an error")      \
     X(consumers, GAUGE, "gateway", "consumers connected to this node")                                       \
     X(buffered_bytes, GAUGE, "gateway", "messages that wait for their receipt")                              \
@@ -69,10 +70,29 @@
     X(disk_free_bytes, GAUGE, "shard", "free space in the data folder")                                      \
     X(disk_reserved_bytes, GAUGE, "shard", "with less free space than this, publishes are refused")          \
     X(disk_full, GAUGE, "shard", "1 while publishes are refused because the disk is nearly full")            \
+    X(disk_stalled, GAUGE, "shard", "1 while a write has waited for the disk for two failure timeouts")      \
+    X(memory_full, GAUGE, "shard", "1 while publishes are refused because of limits.memory")                 \
+    X(backlog_memory_bytes, GAUGE, "shard", "memory for stored messages and their indexes")                  \
+    X(backlog_memory_limit_bytes, GAUGE, "shard",                                                            \
+      "the part of limits.memory for the backlogs of all shards of the node")                                \
+    X(unwritten_bytes, GAUGE, "shard", "bytes that wait for the disk")                                       \
+    X(partitions_stuck, GAUGE, "shard", "partitions led here that cannot commit")                            \
+    X(promoted_messages, COUNTER, "shard", "delayed messages that became due")                               \
+    X(duplicate_messages, COUNTER, "shard", "messages not stored because their id was known")                \
+    X(unroutable_dead_letters, COUNTER, "shard", "dead letters dropped because they had no target")          \
+    X(amqp_unroutable, COUNTER, "amqp", "published messages that reached no queue")                          \
     X(certificate_expires_seconds, GAUGE, "controller gateway",                                              \
       "time until the certificate of the process expires; 0 without TLS")                                    \
     X(nodes_alive, GAUGE, "controller", "nodes that this node can reach")                                    \
     X(nodes, GAUGE, "controller", "nodes of the cluster")                                                    \
+    X(node_load, GAUGE, "controller", "work per second of the partitions that this node leads")              \
+    X(node_removed, GAUGE, "controller", "1 if this node was removed from the cluster")                      \
+    X(nodes_foreign, GAUGE, "controller", "nodes whose data folder belongs to another cluster")              \
+    X(clock_offset_seconds, GAUGE, "controller", "largest difference to the clock of another node")          \
+    X(partitions_rebuilding, GAUGE, "controller", "partitions with a replica that is being copied")          \
+    X(partitions_zone_bound, GAUGE, "controller", "partitions that the loss of one zone would stop")         \
+    X(balancing_paused, GAUGE, "controller", "1 while an operator has paused balancing")                     \
+    X(planned_moves, COUNTER, "controller", "leaders and replicas that this controller has moved")           \
     X(leads_cluster, GAUGE, "controller", "1 on the node whose controller leads the cluster")                \
     X(reaches_cluster, GAUGE, "controller",                                                                  \
       "1 while this node is in contact with the controller that leads")                                      \

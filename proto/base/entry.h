@@ -30,7 +30,10 @@ struct body;
     X(LEVEL, 19)               /* release level of log and checkpoints from now on (base/level.h) */         \
     X(HOLDER, 20)              /* from now on, a consumer may hold messages, or holds none */                \
     X(LOST, 21)                /* never stored: applied in place of an entry that cannot be read, after an   \
-                                  operator has accepted the loss */
+                                  operator has accepted the loss */                                          \
+    X(DYING, 22)               /* messages become dead letters; their targets are not chosen yet */          \
+    X(DEAD_LETTER_ROUTED, 23)  /* dying messages have to be sent to these targets */                         \
+    X(DEAD_LETTER_CANCELLED, 24) /* their targets are chosen again */
 
 enum entry_type {
 #define X(name, number) ENTRY_##name = (number),

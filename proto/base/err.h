@@ -42,7 +42,9 @@
     X(UNSAFE, 27, FATAL, "refused: would lose data or a majority")                                           \
     X(VERSION, 28, FATAL, "no common protocol version")                                                      \
     X(UNTRUSTED, 29, FATAL, "certificate not accepted")                                                      \
-    X(LOGIN, 30, FATAL, "unknown user or wrong credentials")
+    X(LOGIN, 30, FATAL, "unknown user or wrong credentials")                                                 \
+    X(NO_ROUTE, 31, FATAL, "no binding matches")                                                             \
+    X(IN_USE, 32, FATAL, "in exclusive use")
 
 enum err_advice { ERR_ADVICE_FATAL, ERR_ADVICE_RETRY, ERR_ADVICE_MAYBE };
 
@@ -79,7 +81,6 @@ enum err err_set(struct err_detail *detail, enum err code, const char *format, .
 /* Texts used in several places. */
 #define TEXT_BAD_NAME        "%s name '%.128s' is not valid, expected 1 to %d characters from A-Z a-z 0-9 . _ -"
 #define TEXT_BAD_PARTITIONS  "%u partitions, expected 1 to %d"
-#define TEXT_BAD_REPLICAS    "%u replicas, expected 1 to %d"
 #define TEXT_LARGE_BATCH     "the batch is larger than this gateway accepts"
 #define TEXT_NO_MAILBOX      "mailbox '%.140s' not found"
 #define TEXT_NO_SUBSCRIPTION "mailbox '%.100s' has no subscription '%.100s'"

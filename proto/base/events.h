@@ -22,6 +22,9 @@ enum { LOG_LINES = 10, LOG_PERIOD_S = 10 };
     X(LEADER_MOVED, "leader-moved", LOG_LINES, LOG_PERIOD_S)                                                 \
     X(REPLICAS_MOVED, "replicas-moved", LOG_LINES, LOG_PERIOD_S)                                             \
     X(NO_MAJORITY, "no-majority", LOG_LINES, LOG_PERIOD_S)                                                   \
+    X(CLOCK, "clock", 2, 600)                                                                                \
+    X(OTHER_CLUSTER, "other-cluster", 1, 600)                                                                \
+    X(MAILBOX_ENDED, "mailbox-ended", 1, 600)                                                                \
     X(PROCESS_DEATH, "process-death", LOG_LINES, LOG_PERIOD_S)                                               \
     X(QUARANTINE, "quarantine", LOG_LINES, LOG_PERIOD_S)                                                     \
     X(DAMAGE, "damage", LOG_LINES, LOG_PERIOD_S)                                                             \
@@ -31,9 +34,19 @@ enum { LOG_LINES = 10, LOG_PERIOD_S = 10 };
     X(MAILBOX_FULL, "mailbox-full", 1, 600)                                                                  \
     X(LIMIT_REACHED, "limit-reached", 1, 600)                                                                \
     X(CONNECTION_REFUSED, "connection-refused", 10, 600)                                                     \
+    X(CONNECTION_FAILED, "connection-failed", 2, 600)                                                        \
     X(ADMINISTRATION, "administration", 100, 10)                                                             \
     X(LOGIN_REFUSED, "login-refused", 1, 60)                                                                 \
     X(USER_EXPELLED, "user-expelled", 10, 60)                                                                \
+    X(DISK_STALLED, "disk-stalled", LOG_LINES, LOG_PERIOD_S)                                                 \
+    X(DISK_SET_BACK, "disk-set-back", LOG_LINES, LOG_PERIOD_S)                                               \
+    X(MEMORY_FULL, "memory-full", LOG_LINES, LOG_PERIOD_S)                                                   \
+    X(MEMORY_FREE, "memory-free", LOG_LINES, LOG_PERIOD_S)                                                   \
+    X(NO_PROGRESS, "no-progress", LOG_LINES, LOG_PERIOD_S)                                                   \
+    X(DENIED, "denied", 10, 60)                                                                              \
+    X(DECLARE_MISMATCH, "declare-mismatch", 1, 600)                                                          \
+    X(DEAD_LETTER_DROPPED, "dead-letter-dropped", 1, 600)                                                    \
+    X(CONSUMER_REPLACED, "consumer-replaced", 2, 60)                                                         \
     X(UPGRADE, "upgrade", 100, 10)                                                                           \
     X(RELOAD, "reload", 100, 10)
 

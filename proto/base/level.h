@@ -20,6 +20,7 @@
  * 3. Write or send the new format only from that level on. Check the level here:
  *
  *      metadata command          command_level(), cluster/command.c
+ *      mailbox setting           its row in base/settings_table.h
  *      metadata checkpoint       format_of(), cluster/metadata_codec.c
  *      entry of a partition      ledger->level, where mailbox/ proposes it; new types: base/entry.h
  *      effect of an old entry    l->level, where mailbox/ledger.c applies it: all replicas must agree
@@ -42,7 +43,8 @@ enum {
     LEVEL_REMOVAL = 2,    /* node drain, resume and remove, mailbox update --replicas; operations */
     LEVEL_PARTITIONS = 3, /* partitions have a level; statistics of all partitions led; users; exchanges;
                              new nodes replace removed ones */
-    RELEASE_LEVEL = LEVEL_PARTITIONS
+    LEVEL_JOBS = 4,       /* release 0.2.0: attributes of messages, the schedule, lifetimes, pushed exchanges */
+    RELEASE_LEVEL = LEVEL_JOBS
 };
 
 /* The level of this process: RELEASE_LEVEL, unless a test simulates an earlier release. */

@@ -11,6 +11,8 @@
 
 #include "base/counters.h"
 
+#include "base/units.h"
+
 enum {
     LOG_LINE_BYTES_MAX = 4096, /* a pipe accepts this much at once */
     LOG_TEXT_BYTES_MAX = 1700, /* fits even if every character must be escaped */
@@ -32,8 +34,8 @@ static void *keeper_ctx;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* everything below, and the order of lines */
 static unsigned dropped;                                 /* lines since the last one that was written */
 
-static const char *const level_names[] = {"debug", "info", "warn", "error"};
-static const char *const format_names[] = {"text", "json"};
+static const char *const level_names[] = {"debug", "info", "warn", "error", NULL};
+static const char *const format_names[] = {"text", "json", NULL};
 #define X(name) #name,
 static const char *const role_names[] = {LOG_ROLES(X)};
 #undef X
@@ -99,14 +101,14 @@ void log_keep_events(log_keeper keep, void *ctx) {
 }
 
 bool log_level_parse(const char *word, enum log_level *out) {
-    int i = index_of(word, strlen(word), level_names, LOG_ERROR + 1);
+    int i = choice_equal(word, "warning") ? LOG_WARN : choice_parse(word, level_names);
     if (i >= 0)
         *out = (enum log_level)i;
     return i >= 0;
 }
 
 bool log_format_parse(const char *word, enum log_format *out) {
-    int i = index_of(word, strlen(word), format_names, LOG_JSON + 1);
+    int i = choice_parse(word, format_names);
     if (i >= 0)
         *out = (enum log_format)i;
     return i >= 0;

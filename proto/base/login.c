@@ -144,12 +144,16 @@ bool login_administrator(const char *administrators, const char *user, const uin
     char text[LOGIN_TEXT_BYTES];
     size_t name = strlen(user);
     login_key_text(key, text);
-    for (const char *line = administrators; line && *line; line += strspn(line, "\n")) {
-        size_t size = strcspn(line, "\n");
-        if (size == name + 1 + strlen(text) && strncmp(line, user, name) == 0 && line[name] == ' ' &&
-            strncmp(line + name + 1, text, strlen(text)) == 0)
+    if (administrators && strncmp(administrators, "\xef\xbb\xbf", 3) == 0)
+        administrators += 3;
+    for (const char *line = administrators; line && *line; line += strcspn(line, "\r\n")) {
+        line += strspn(line, " \t\r\n");
+        if (strcspn(line, " \t\r\n") != name || strncmp(line, user, name) != 0)
+            continue;
+        const char *listed = line + name + strspn(line + name, " \t");
+        if (strncmp(listed, text, strlen(text)) == 0 &&
+            strchr("\r\n", listed[strlen(text) + strspn(listed + strlen(text), " \t")]))
             return true;
-        line += size;
     }
     return false;
 }

@@ -15,6 +15,9 @@
 
 enum { LOGIN_TEXT_BYTES = 49 /* with its NUL */, LOGIN_SIGNATURE_BYTES = 64, LOGIN_BINDING_BYTES = 32 };
 
+/* Of a file with a secret. Its group may read it, as in the secret volumes of containers. */
+enum { LOGIN_FORBIDDEN_MODE = 037 };
+
 struct login_secret {
     uint8_t seed[32];
 };

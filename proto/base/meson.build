@@ -11,6 +11,8 @@ base = declare_dependency(
     'identity.c',
     'level.c',
     'log.c',
+    'queue_names.c',
+    'route.c',
     'settings.c',
     'units.c',
     'users.c',
@@ -24,6 +26,6 @@ certificate = declare_dependency(
   include_directories: root, dependencies: [base, dep_gnutls])
 
 login = declare_dependency(
-  link_with: static_library('login', 'login.c',
+  link_with: static_library('login', 'credentials_file.c', 'login.c', 'password.c',
     include_directories: root, dependencies: [base, dep_sodium], pic: true),
   include_directories: root, dependencies: [base, dep_sodium])

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "base/xalloc.h"
 
 /* ---- one user ---- */
@@ -83,11 +84,12 @@ bool user_has_key(const struct user *u, const uint8_t key[USER_KEY_BYTES], int64
 
 /* ---- bytes ---- */
 
-enum { FLAG_ADMIN = 1, FLAG_OBSERVE = 2, FLAGS_ALL = 3 };
+enum { FLAG_ADMIN = 1, FLAG_OBSERVE = 2, FLAG_SINCE_JOBS = 4, FLAGS_ALL = 7 };
 
-static void user_encode(const struct user *u, struct encoder *e) {
+static void user_encode(const struct user *u, unsigned level, struct encoder *e) {
     encode_string(e, u->name);
-    encode_u8(e, (u->admin ? FLAG_ADMIN : 0) | (u->observe ? FLAG_OBSERVE : 0));
+    encode_u8(e, (u->admin ? FLAG_ADMIN : 0) | (u->observe ? FLAG_OBSERVE : 0) |
+                     (level >= LEVEL_JOBS && !u->before_jobs ? FLAG_SINCE_JOBS : 0));
     encode_varint(e, u->keys_count);
     for (uint32_t i = 0; i < u->keys_count; i++) {
         encode_raw(e, u->keys[i].key, USER_KEY_BYTES);
@@ -110,6 +112,7 @@ static bool user_decode(struct decoder *d, struct user *out) {
     uint8_t flags = decode_u8(d);
     out->admin = flags & FLAG_ADMIN;
     out->observe = flags & FLAG_OBSERVE;
+    out->before_jobs = !(flags & FLAG_SINCE_JOBS);
     uint64_t count = decode_varint(d);
     if (d->failed || flags > FLAGS_ALL || count > USER_KEYS_MAX)
         return false;
@@ -171,10 +174,14 @@ const struct user *users_find(const struct users *u, const char *name) {
 }
 
 void users_encode(const struct users *u, struct encoder *e) {
+    users_encode_at(u, LEVEL_PARTITIONS, e);
+}
+
+void users_encode_at(const struct users *u, unsigned level, struct encoder *e) {
     encode_varint(e, u->version);
     encode_varint(e, u->count);
     for (size_t i = 0; i < u->count; i++)
-        user_encode(&u->items[i], e);
+        user_encode(&u->items[i], level, e);
 }
 
 bool users_decode(struct decoder *d, struct users *out) {
@@ -202,7 +209,7 @@ bool users_decode(struct decoder *d, struct users *out) {
 void user_change_encode(const struct user_change *c, struct encoder *e) {
     encode_varint(e, c->version);
     encode_u8(e, c->removed);
-    user_encode(&c->user, e);
+    user_encode(&c->user, LEVEL_PARTITIONS, e);
 }
 
 bool user_change_decode(const void *data, size_t size, struct user_change *out) {
@@ -217,7 +224,7 @@ bool user_change_decode(const void *data, size_t size, struct user_change *out) 
 static bool fits(const struct users *u, const struct user *added) {
     struct encoder e = {0};
     users_encode(u, &e);
-    user_encode(added, &e);
+    user_encode(added, LEVEL_PARTITIONS, &e);
     bool fine = e.size <= USERS_BYTES_MAX && u->count <= USERS_MAX;
     encoder_free(&e);
     return fine;

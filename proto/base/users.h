@@ -55,6 +55,7 @@ struct user {
     char name[NAME_BYTES_MAX + 1];
     bool admin;   /* may do everything */
     bool observe; /* may see the state of the cluster and of all mailboxes, but no messages */
+    bool before_jobs; /* created before the cluster had LEVEL_JOBS */
     uint32_t keys_count, rules_count;
     struct user_key *keys; /* malloc'ed, like the rules */
     struct user_rule *rules;
@@ -79,7 +80,9 @@ struct users {
 
 void users_free(struct users *u);
 const struct user *users_find(const struct users *u, const char *name);
-void users_encode(const struct users *u, struct encoder *e);
+void users_encode(const struct users *u, struct encoder *e); /* for clients of any release */
+/* From LEVEL_JOBS on, with `before_jobs`; without, it is read as true. */
+void users_encode_at(const struct users *u, unsigned level, struct encoder *e);
 /* Replaces the table. False: malformed, and the table is empty. */
 bool users_decode(struct decoder *d, struct users *out);
 

@@ -1,17 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "wire/dialer.h"
 
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
-#include "base/check.h"
 #include "base/xalloc.h"
 #include "wire/frames.h"
 #include "wire/loop_private.h"
+#include "wire/resolver.h"
 
 struct dialer {
     struct loop *loop;
     struct dialer_options options;
     char *url;
+    struct resolver *resolver;
+    bool redirected;           /* the resolver has an earlier url */
+    bool resumes;              /* the last attempt ended early: the next one tries the other addresses */
+    bool settled;              /* dialer_settled was called for this link */
+    enum link_cause cause;     /* of the attempt in progress, from the addresses that have failed */
+    struct err_detail failure; /* the same */
+    usec_t down_since;
+    enum link_cause reported; /* by `outage`; 0: nothing */
     struct link *link; /* dialling or up */
     bool up;
     unsigned failures;
@@ -28,18 +38,42 @@ enum {
 static const struct dialer_handlers no_handlers;
 static const struct link_handlers link_handlers;
 
-static enum err dial(struct dialer *dialer, struct err_detail *detail) {
+static void on_down(struct dialer *dialer, const struct link_end *end);
+
+/* Dial the next address, or end the attempt. */
+static void dial_next(void *ctx) {
+    struct dialer *dialer = ctx;
     struct link_options options = dialer->options.link;
     options.handlers = &link_handlers;
     options.ctx = dialer;
-    dialer->link = link_dial(dialer->loop, dialer->url, &options, detail);
-    return dialer->link ? ERR_OK : ERR_INVALID;
+    for (const char *url; (url = resolver_next(dialer->resolver));) {
+        if ((dialer->link = link_dial(dialer->loop, url, &options, &dialer->failure)))
+            return;
+        dialer->cause = LINK_END_FAILED;
+    }
+    struct err_detail failure = dialer->failure; /* a handler may free the dialer */
+    if (!dialer->cause)
+        err_set(&failure, ERR_UNAVAILABLE, "%s", resolver_trouble(dialer->resolver));
+    on_down(dialer,
+            &(struct link_end){dialer->cause ? dialer->cause : LINK_END_FAILED, failure.code, failure.text});
+}
+
+static void begin_attempt(struct dialer *dialer) {
+    if (dialer->redirected) {
+        resolver_free(dialer->resolver);
+        dialer->resolver = resolver_new(dialer->loop, dialer->url, dial_next, dialer);
+    }
+    if (dialer->redirected || !dialer->resumes)
+        resolver_rewind(dialer->resolver);
+    dialer->redirected = false;
+    dialer->cause = 0;
+    dialer->failure.text[0] = 0;
+    if (!resolver_waits(dialer->resolver))
+        dial_next(dialer);
 }
 
 static void on_retry(struct loop_timer *timer) {
-    struct dialer *dialer = container_of(timer, struct dialer, retry);
-    struct err_detail detail;
-    CHECK(dial(dialer, &detail) == ERR_OK); /* the url was checked before */
+    begin_attempt(container_of(timer, struct dialer, retry));
 }
 
 /* --- the link's events ---------------------------------------------------- */
@@ -60,14 +94,27 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
         dialer->options.handlers->frame(dialer->options.ctx, link, frame);
 }
 
+static void report_outage(struct dialer *dialer, const struct link_end *end) {
+    if (dialer->settled) {
+        dialer->down_since = loop_now(dialer->loop);
+        dialer->reported = 0;
+    }
+    if (loop_now(dialer->loop) - dialer->down_since < DIALER_OUTAGE_USEC || dialer->reported == end->cause)
+        return;
+    dialer->reported = end->cause;
+    if (dialer->options.handlers->outage)
+        dialer->options.handlers->outage(dialer->options.ctx, dialer->url, end->text);
+}
+
 /* Dial again after a pause: half of the back-off plus a random part of the other half. */
-static void on_closed(void *ctx, struct link *link, const struct link_end *end) {
-    struct dialer *dialer = ctx;
+static void on_down(struct dialer *dialer, const struct link_end *end) {
     const struct dialer_options *options = &dialer->options;
     bool was_up = dialer->up;
     loop_timer_stop(dialer->loop, &dialer->watch);
     dialer->link = NULL;
-    dialer->up = false;
+    report_outage(dialer, end);
+    dialer->resumes = !dialer->settled && resolver_has_next(dialer->resolver);
+    dialer->up = dialer->settled = false;
     dialer->failures += !was_up;
 
     usec_t pause = 0, next = options->retry_min;
@@ -79,6 +126,23 @@ static void on_closed(void *ctx, struct link *link, const struct link_end *end) 
     loop_timer_start(dialer->loop, &dialer->retry, loop_now(dialer->loop) + pause);
     if (options->handlers->down)
         options->handlers->down(options->ctx, dialer, end, was_up);
+}
+
+static void on_closed(void *ctx, struct link *link, const struct link_end *end) {
+    struct dialer *dialer = ctx;
+    const char *address = resolver_current(dialer->resolver);
+    if (dialer->up || strcmp(address, dialer->url) == 0 ||
+        (end->cause == LINK_END_REFUSED && resolver_at_preferred(dialer->resolver))) {
+        on_down(dialer, end);
+        return;
+    }
+    struct err_detail before = dialer->failure;
+    err_set(&dialer->failure, end->code, "%s%s%s: %s", before.text, before.text[0] ? "; " : "", address,
+            end->text);
+    if (!dialer->cause || dialer->cause == LINK_END_REFUSED || end->cause == LINK_END_UNTRUSTED)
+        dialer->cause = end->cause;
+    dialer->link = NULL;
+    dial_next(dialer);
 }
 
 static const struct link_handlers link_handlers = {
@@ -99,9 +163,8 @@ static void on_watch(struct loop_timer *timer) {
     bool asked = !dialer->options.asks || dialer->pinged_at > link_heard(dialer->link);
     if (silence > dialer->options.silent && asked) {
         struct link_end end = {LINK_END_TIMEOUT, ERR_TIMEOUT, TEXT_SILENT};
-        struct link *link = dialer->link;
-        link_kill(link);
-        on_closed(dialer, link, &end);
+        link_kill(dialer->link);
+        on_down(dialer, &end);
         return;
     }
     if (dialer->options.asks && silence > dialer->options.silent / DIALER_CHECKS * 2) {
@@ -116,6 +179,8 @@ static void on_watch(struct loop_timer *timer) {
 
 struct dialer *dialer_new(struct loop *loop, const char *url, const struct dialer_options *options,
                           struct err_detail *detail) {
+    if (link_check_url(url, detail) != ERR_OK)
+        return NULL;
     struct dialer *dialer = xcalloc(1, sizeof *dialer);
     dialer->loop = loop;
     dialer->options = *options;
@@ -129,11 +194,9 @@ struct dialer *dialer_new(struct loop *loop, const char *url, const struct diale
     dialer->retry.fire = on_retry;
     dialer->watch.fire = on_watch;
     dialer->url = xstrdup(url);
-    if (dial(dialer, detail) != ERR_OK) {
-        free(dialer->url);
-        free(dialer);
-        return NULL;
-    }
+    dialer->redirected = true;
+    dialer->down_since = loop_now(loop);
+    begin_attempt(dialer);
     return dialer;
 }
 
@@ -151,6 +214,8 @@ unsigned dialer_failures(const struct dialer *dialer) {
 
 void dialer_settled(struct dialer *dialer) {
     dialer->backoff = 0;
+    dialer->settled = true;
+    resolver_prefer(dialer->resolver);
     if (dialer->options.silent && dialer->up)
         schedule_check(dialer);
 }
@@ -164,6 +229,7 @@ enum err dialer_redirect(struct dialer *dialer, const char *url, struct err_deta
     enum err err = link_check_url(url, detail);
     if (err != ERR_OK)
         return err;
+    dialer->redirected |= strcmp(dialer->url, url) != 0;
     free(dialer->url);
     dialer->url = xstrdup(url);
     return ERR_OK;
@@ -179,6 +245,7 @@ void dialer_free(struct dialer *dialer) {
         link_attach(link, NULL, NULL);
         link_close(link, ERR_CLOSED, "closed");
     }
+    resolver_free(dialer->resolver);
     free(dialer->url);
     free(dialer);
 }

@@ -3,6 +3,9 @@
  * A dialer maintains an outgoing connection: it dials again whenever the link ends, one attempt at a
  * time. The pause between attempts doubles from retry_min to retry_max and is randomised.
  *
+ * An attempt tries each address of a host name (resolver.h). It counts as refused only if the address that
+ * worked last refuses, or all do.
+ *
  * If the link was established before (dialer_settled), the first attempt follows at once. So
  * within milliseconds after a reset, the owner learns whether the port refuses (the process is gone)
  * or accepts.
@@ -25,6 +28,12 @@ struct dialer;
 /* The usual value of `silent`. Longer than the default failure timeout, so that the controllers decide
  * first. */
 #define DIALER_SILENT_USEC (1500 * USEC_MS)
+#define DIALER_OUTAGE_USEC (3 * USEC_S)
+
+/* `silent` for a node with this failure timeout. */
+static inline usec_t dialer_silent_for(usec_t timeout) {
+    return 2 * timeout > DIALER_SILENT_USEC ? 2 * timeout : DIALER_SILENT_USEC;
+}
 
 /* All may be NULL. */
 struct dialer_handlers {
@@ -33,6 +42,8 @@ struct dialer_handlers {
     /* The link has ended (was_up), or an attempt failed; end->cause distinguishes a refusal from a timeout.
      * The next attempt is scheduled. dialer_redirect and dialer_free are allowed here. */
     void (*down)(void *ctx, struct dialer *dialer, const struct link_end *end, bool was_up);
+    /* No link has been established for DIALER_OUTAGE_USEC. Called again when the cause changes. */
+    void (*outage)(void *ctx, const char *url, const char *why);
 };
 
 struct dialer_options {

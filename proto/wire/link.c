@@ -14,7 +14,6 @@
 
 #include <arpa/inet.h>
 #include <assert.h>
-#include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,6 +22,7 @@
 
 #include "base/check.h"
 #include "base/xalloc.h"
+#include "wire/descriptor.h"
 #include "wire/link_private.h"
 
 static const struct link_handlers no_handlers;
@@ -52,10 +52,11 @@ int link_directly(struct link *link, void (*operation)(nng_stream *, nng_aio *),
     nng_aio *aio = link->loop->direct;
     CHECK(nng_aio_set_iov(aio, iovs, iov) == 0);
     operation(link->stream, aio);
-    nng_aio_abort(aio, NNG_EAGAIN); /* no effect if it is done */
+    nng_aio_abort(aio, NNG_EAGAIN);
     nng_aio_wait(aio);
     *count = nng_aio_count(aio);
-    return nng_aio_result(aio);
+    /* The count decides: nng 1.12 overwrites the result of an operation that had finished before the abort. */
+    return *count ? 0 : nng_aio_result(aio);
 }
 
 static void on_deferred(struct loop_deferred *deferred);
@@ -81,6 +82,7 @@ static struct link *link_make(struct loop *loop, const struct link_options *opti
         o->close_timeout = LINK_CLOSE_USEC_DEFAULT;
     link->send_bytes = LINK_FRAME_BYTES_DEFAULT;
     link->received.fire = on_link_received;
+    link->rx.watch = (struct loop_watch){.fd = -1, .events = POLLIN, .fire = on_link_readable};
     link->sent.fire = on_link_sent;
     link->emptied.fire = on_link_emptied;
     link->job = (struct worker_job){.run = link_tls_run, .loop = loop, .done.fire = on_link_stepped};
@@ -108,7 +110,9 @@ static bool name_peer(struct link *link) {
         snprintf(link->peer, sizeof link->peer, "%s:%u", text, ntohs(sa.s_in.sa_port));
     } else if (sa.s_family == NNG_AF_INET6) {
         inet_ntop(AF_INET6, sa.s_in6.sa_addr, text, sizeof text);
-        snprintf(link->peer, sizeof link->peer, "[%s]:%u", text, ntohs(sa.s_in6.sa_port));
+        bool four = strncmp(text, "::ffff:", 7) == 0 && strchr(text, '.'); /* through an IPv6 socket */
+        snprintf(link->peer, sizeof link->peer, four ? "%s:%u" : "[%s]:%u", four ? text + 7 : text,
+                 ntohs(sa.s_in6.sa_port));
     } else if (sa.s_family == NNG_AF_IPC || sa.s_family == NNG_AF_ABSTRACT) {
         uint64_t pid = 0, uid = 0;
         nng_stream_get_uint64(link->stream, NNG_OPT_IPC_PEER_PID, &pid);
@@ -122,7 +126,11 @@ static bool name_peer(struct link *link) {
 static void connected(struct link *link, nng_stream *stream) {
     link->stream = stream;
     name_peer(link);
-    nng_stream_set_bool(stream, NNG_OPT_TCP_NODELAY, true); /* fails for ipc, which does not need it */
+    link->rx.watch.fd = descriptor_find(link->loop, stream, link->descriptor_guess);
+    bool local = nng_stream_set_bool(stream, NNG_OPT_TCP_NODELAY, true) == NNG_ENOTSUP;
+    /* Unlike TCP's, the buffer of a local socket does not grow by itself. */
+    if (local && link->rx.watch.fd >= 0)
+        setsockopt(link->rx.watch.fd, SOL_SOCKET, SO_SNDBUF, &(int){LOOP_TURN_BYTES_MAX / 4}, sizeof(int));
 }
 
 struct link *link_adopt(struct loop *loop, nng_stream *stream, const struct link_options *options) {
@@ -166,6 +174,7 @@ static void dialer_drop(struct link *link) {
 
 static void dial_post(struct link *link) {
     link->tx.in_flight = true;
+    link->descriptor_guess = descriptor_next(link->loop);
     nng_stream_dialer_dial(link->dialer, link->send_aio);
 }
 
@@ -188,32 +197,19 @@ static bool connected_to_itself(const struct link *link) {
            memcmp(here.s_in6.sa_addr, there.s_in6.sa_addr, sizeof here.s_in6.sa_addr) == 0;
 }
 
-/* A normal close would block the port for a minute (TIME_WAIT) for the process that should listen
- * there. Disconnecting resets the connection instead. nng does not expose the descriptor, so search
- * for the one that is connected to itself. A new descriptor gets the lowest free number: the lower
- * ones are in use, except those closed since then. */
-static void disconnect_from_itself(void) {
-    const struct sockaddr nobody = {.sa_family = AF_UNSPEC};
-    for (int fd = 0, closed = 0; closed < LINK_CLOSED_MAX; fd++) {
-        struct sockaddr_storage here = {0}, there = {0};
-        socklen_t here_size = sizeof here, there_size = sizeof there;
-        if (getpeername(fd, (struct sockaddr *)&there, &there_size) != 0)
-            closed += errno == EBADF;
-        else if (there.ss_family != AF_UNIX && getsockname(fd, (struct sockaddr *)&here, &here_size) == 0 &&
-                 memcmp(&here, &there, sizeof here) == 0)
-            connect(fd, &nobody, sizeof nobody);
-    }
-}
-
 void link_connected(struct link *link) {
     dialer_drop(link);
+    connected(link, link->stream);
     if (connected_to_itself(link)) {
-        disconnect_from_itself();
+        /* A normal close would block the port for a minute (TIME_WAIT) for the process that should listen
+         * there. Disconnecting resets the connection instead. */
+        const struct sockaddr nobody = {.sa_family = AF_UNSPEC};
+        if (link->rx.watch.fd >= 0)
+            connect(link->rx.watch.fd, &nobody, sizeof nobody);
         link_die(link, LINK_END_REFUSED, ERR_CLOSED, "nothing listens on this port");
         return;
     }
     link->sent.fire = on_link_sent;
-    connected(link, link->stream);
     if (link->tls)
         link_tls_begin(link);
     else
@@ -231,6 +227,8 @@ void link_not_connected(struct link *link) {
 static void on_dialled(struct loop_event *event) {
     struct link *link = container_of(event, struct link, sent);
     int rv = nng_aio_result(link->send_aio);
+    char mapped[LINK_PEER_BYTES];
+    nng_stream_dialer *other;
     link->tx.in_flight = false;
     if (rv == 0)
         link->stream = nng_aio_get_output(link->send_aio, 0);
@@ -240,8 +238,13 @@ static void on_dialled(struct loop_event *event) {
         link_free_if_ended(link);
     } else if (rv == NNG_EAGAIN) {
         dial_later(link);
+    } else if (wire_mapped_url(rv, link->peer, mapped) && nng_stream_dialer_alloc(&other, mapped) == 0) {
+        dialer_drop(link);
+        link->dialer = other;
+        memcpy(link->peer, mapped, sizeof mapped);
+        dial_post(link);
     } else if (rv != 0) {
-        link_die(link, wire_cause(rv), wire_code(rv), nng_strerror(rv));
+        link_die(link, wire_cause(rv), wire_code(rv), wire_text(rv));
     } else if (name_peer(link)) {
         link_connected(link);
         if (link->state != LINK_DEAD)
@@ -321,6 +324,7 @@ void link_die(struct link *link, enum link_cause cause, enum err code, const cha
         return;
     set_end(link, cause, code, text);
     link->state = LINK_DEAD;
+    loop_watch_stop(link->loop, &link->rx.watch);
     loop_timer_stop(link->loop, &link->deadline);
     if (link->stream)
         nng_stream_close(link->stream);

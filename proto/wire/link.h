@@ -39,6 +39,8 @@ struct worker;
 #define LINK_SECURE_USEC_DEFAULT  (5 * USEC_S) /* the same for accepted links, with TLS */
 #define LINK_CLOSE_USEC_DEFAULT   (1 * USEC_S)
 
+#define LINK_PROGRESS_USEC (200 * USEC_MS)
+
 enum {
     LINK_PEER_BYTES = 128,         /* a peer's address as text */
     LINK_COALESCE_BYTES_MAX = 1023 /* smaller bodies are copied next to their header */
@@ -97,6 +99,9 @@ struct link_options {
     size_t queued_bytes;  /* limit of the send queue; the protocol's flow control must stay below it */
     usec_t dial_timeout;  /* until opened, including the TLS handshake */
     usec_t close_timeout; /* for writing the queue after link_close */
+    /* Send a PONG every LINK_PROGRESS_USEC while frames arrive slowly. The peer's PING waits behind them, so
+     * it would take this side for dead. */
+    bool shows_progress;
 };
 
 /* ERR_INVALID: url is malformed, see *detail. */

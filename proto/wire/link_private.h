@@ -22,11 +22,11 @@ enum {
     RX_DIRECT_BYTES_MIN = 16384,   /* if this much of a body is missing, receive it directly */
     RX_TAIL_BYTES_MIN = 1024,      /* buffer space after a body that is received directly */
     RX_BUSY_BUFFERS_MAX = 64,      /* large receive buffers of one loop; beyond it, links use small ones */
+    RX_SLICE_MS = 50,              /* for the frames of one receive; the rest waits for the next turn */
     TX_VECTOR_MAX = 8,             /* nng's limit of buffers per operation */
     TX_RECORDS_MAX = 16,           /* encrypted for one send */
     LINK_FIRST_BYTES = 3,          /* enough to distinguish TLS from plain frames */
     LINK_DIAL_AGAIN_USEC = 2000,   /* interval to check a dial without a result */
-    LINK_CLOSED_MAX = 1024,        /* descriptors that may have been closed during a dial */
     LINK_LAST_WORDS_USEC = 200000, /* to read what a dead peer had sent before */
     LINK_LINGER_USEC = 500000      /* for a refused peer to read the last frame and close */
 };
@@ -43,8 +43,14 @@ struct link_rx {
     struct body *body; /* a body that is received directly; the frame's prefix and header are at start */
     size_t body_have;
     size_t posted; /* space offered to the current receive */
+    nng_iov iov[2];
+    unsigned iovs;
     usec_t heard;
-    bool in_flight;
+    usec_t unanswered;       /* when the first bytes arrived after this side last sent a frame; 0: none */
+    struct loop_watch watch; /* of the stream's descriptor; fd -1: it is not known */
+    bool in_flight;          /* `received` is posted, or nng will post it */
+    bool unfinished;         /* the buffer may hold whole frames, for the next turn */
+    bool readable;           /* the watch has posted it: the bytes are still to be received */
     bool ending; /* the peer is gone, the rest is being read */
 };
 
@@ -98,6 +104,7 @@ struct link {
     struct loop_event emptied; /* everything was sent directly, and `drained` has to be called */
     struct loop_deferred deferred;
     usec_t dial_until;
+    int descriptor_guess;
     struct loop_timer deadline; /* of the dial, the close, the linger time, or reading the rest */
     struct link_rx rx;
     struct link_tx tx;
@@ -126,7 +133,8 @@ void link_arm(struct link *link, usec_t after);
 void link_linger(struct link *link, enum link_cause cause, enum err code, const char *text);
 
 /* Run one operation on this thread if it does not block. Returns 0 and *count if some bytes were sent
- * or received, else NNG_EAGAIN or another error. This avoids two of nng's threads and the inbox. */
+ * or received, else NNG_EAGAIN or another error. NNG_EAGAIN can hide an error, which the same operation
+ * with a callback then reports. This avoids two of nng's threads and the inbox. */
 int link_directly(struct link *link, void (*operation)(nng_stream *, nng_aio *), unsigned iovs,
                   const nng_iov *iov, size_t *count);
 
@@ -139,6 +147,7 @@ uint8_t *link_rx_room(struct link *link, size_t *size);
 void link_rx_parse(struct link *link, size_t count);
 /* There is no partial frame: an idle link needs no buffer. */
 void link_rx_idle(struct link *link);
+void on_link_readable(struct loop_watch *watch, short ready);
 void on_link_received(struct loop_event *event);
 
 /* link_tls.c */
@@ -164,5 +173,9 @@ void on_link_emptied(struct loop_event *event);
 /* nng_error.c: converts nng's error numbers. */
 enum link_cause wire_cause(int nng_error);
 enum err wire_code(int nng_error);
+const char *wire_text(int nng_error);
+/* nng refuses an IPv4 address, even 127.0.0.1, on a host whose interfaces have only IPv6. True: this was the
+ * error, and `out` is the same url with an IPv4-mapped address. */
+bool wire_mapped_url(int nng_error, const char *url, char out[LINK_PEER_BYTES]);
 
 #endif

@@ -8,8 +8,9 @@
  * With TLS, the bytes are decrypted first (link_tls.c): they are received into a small buffer, and
  * more is read at once as long as there is any.
  *
- * A receive is always posted while the link is open; otherwise nng does not notice that the peer is
- * gone.
+ * The loop watches the descriptor of an open link, and receives on its own thread when there are bytes.
+ * Otherwise (during the handshake, or if the descriptor is not known) a receive is always posted, which
+ * nng's threads complete. So the end of the peer is noticed in both cases.
  *
  * If the peer dies, nng reports the reset before it has read the data that was sent earlier. So the
  * link continues to receive after the first error until the second one, for at most
@@ -18,6 +19,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/body.h"
 #include "base/check.h"
@@ -109,11 +111,24 @@ static unsigned body_room(const struct link *link, nng_iov iov[2]) {
     return room ? 2 : 1;
 }
 
+static void post_to_nng(struct link *link) {
+    struct link_rx *rx = &link->rx;
+    loop_watch_stop(link->loop, &rx->watch);
+    CHECK(nng_aio_set_iov(link->recv_aio, rx->iovs, rx->iov) == 0);
+    rx->in_flight = true;
+    nng_stream_recv(link->stream, link->recv_aio);
+}
+
 /* received: bytes of the last receive. */
 static void post_next(struct link *link, size_t received) {
     struct link_rx *rx = &link->rx;
-    nng_iov iov[2];
+    nng_iov *iov = rx->iov;
     unsigned count = 1;
+    if (rx->unfinished) {
+        rx->in_flight = true;
+        loop_post(link->loop, &link->received); /* through the inbox, so not in this turn */
+        return;
+    }
     if (rx->cipher) {
         iov[0] =
             (nng_iov){.iov_buf = rx->cipher + rx->cipher_size, .iov_len = RX_IDLE_BYTES - rx->cipher_size};
@@ -126,9 +141,19 @@ static void post_next(struct link *link, size_t received) {
     rx->posted = 0;
     for (unsigned i = 0; i < count; i++)
         rx->posted += iov[i].iov_len;
-    CHECK(nng_aio_set_iov(link->recv_aio, count, iov) == 0);
-    rx->in_flight = true;
-    nng_stream_recv(link->stream, link->recv_aio);
+    rx->iovs = count;
+    bool watchable = link->state == LINK_OPEN && !rx->ending && rx->watch.fd >= 0;
+    if (!watchable || !(rx->watch.active || loop_watch_try(link->loop, &rx->watch)))
+        post_to_nng(link);
+}
+
+/* As an event, so that the byte limit of a turn applies. */
+void on_link_readable(struct loop_watch *watch, short ready) {
+    struct link *link = container_of(watch, struct link, rx.watch);
+    if (link->rx.in_flight)
+        return;
+    link->rx.in_flight = link->rx.readable = true;
+    loop_post_here(link->loop, &link->received);
 }
 
 void link_rx_post(struct link *link) {
@@ -216,6 +241,12 @@ static bool handle_frame(struct link *link) {
     return false;
 }
 
+static int64_t coarse_ms(void) {
+    struct timespec t;
+    clock_gettime(CLOCK_MONOTONIC_COARSE, &t);
+    return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
+}
+
 void link_rx_parse(struct link *link, size_t count) {
     struct link_rx *rx = &link->rx;
     if (rx->body) {
@@ -236,8 +267,10 @@ void link_rx_parse(struct link *link, size_t count) {
     } else {
         rx->end += count;
     }
-    while (link->state == LINK_OPEN && handle_frame(link)) {
-    }
+    /* A few bytes of requests can ask for more work than the watchdog allows a turn. */
+    int64_t until = coarse_ms() + RX_SLICE_MS;
+    while (link->state == LINK_OPEN && !rx->unfinished && handle_frame(link))
+        rx->unfinished = rx->start < rx->end && coarse_ms() > until;
 }
 
 uint8_t *link_rx_room(struct link *link, size_t *size) {
@@ -280,15 +313,26 @@ static void on_recv_error(struct link *link, int rv) {
     post_next(link, 0);
 }
 
+static void show_progress(struct link *link, bool inside_frame) {
+    struct link_rx *rx = &link->rx;
+    if (!rx->unanswered)
+        rx->unanswered = rx->heard;
+    if (inside_frame && rx->heard - rx->unanswered >= LINK_PROGRESS_USEC && !link->tx.queued)
+        link_send(link, FRAME_PONG, NULL, NULL, 0);
+}
+
 /* data: where the received bytes are, with TLS. */
 static void received(struct link *link, const uint8_t *data, size_t count) {
     struct link_rx *rx = &link->rx;
     link->loop->stats->bytes_in += count;
     rx->heard = loop_now(link->loop);
+    uint64_t frames = link->loop->stats->frames_in;
     if (rx->cipher && link->state != LINK_CLOSING)
         link_tls_received(link, data, count);
     else if (link->state == LINK_OPEN)
         link_rx_parse(link, count);
+    if (link->options.shows_progress && link->level)
+        show_progress(link, link_partial_bytes(link) > 0 || frames == link->loop->stats->frames_in);
     if (link->state != LINK_CLOSING)
         return;
     /* A closing link accepts no more frames: discard what arrives. */
@@ -306,7 +350,7 @@ static int receive_records(struct link *link, size_t *count) {
         return 0;
     uint8_t *data = pool_get(pool);
     for (*count = pool->size; rv == 0 && *count == pool->size && link->state == LINK_OPEN &&
-                              link->loop->turn_bytes < LOOP_TURN_BYTES_MAX;) {
+                              !link->rx.unfinished && link->loop->turn_bytes < LOOP_TURN_BYTES_MAX;) {
         nng_iov iov = {.iov_buf = data, .iov_len = pool->size};
         rv = link_directly(link, nng_stream_recv, 1, &iov, count);
         if (rv == 0)
@@ -321,10 +365,13 @@ static int receive_directly(struct link *link, size_t *count) {
     int rv = 0;
     if (link->tls && link->state == LINK_OPEN)
         return receive_records(link, count);
-    while (rv == 0 && link->state == LINK_OPEN && link->rx.body &&
+    size_t offered = link->rx.posted;
+    while (rv == 0 && *count == offered && link->state == LINK_OPEN && link->rx.body &&
            link->loop->turn_bytes < LOOP_TURN_BYTES_MAX) {
         nng_iov iov[2];
-        rv = link_directly(link, nng_stream_recv, body_room(link, iov), iov, count);
+        unsigned iovs = body_room(link, iov);
+        offered = iov[0].iov_len + iov[1].iov_len;
+        rv = link_directly(link, nng_stream_recv, iovs, iov, count);
         if (rv == 0)
             received(link, NULL, *count);
     }
@@ -339,6 +386,22 @@ void on_link_received(struct loop_event *event) {
     if (link->state == LINK_DEAD) {
         link_free_if_ended(link);
         return;
+    }
+    if (link->rx.unfinished) {
+        link->rx.unfinished = false;
+        link->rx.heard = loop_now(link->loop);
+        link_rx_parse(link, 0);
+        if (link->state != LINK_DEAD)
+            post_next(link, 0);
+        return;
+    }
+    if (link->rx.readable) {
+        link->rx.readable = false;
+        rv = link_directly(link, nng_stream_recv, link->rx.iovs, link->rx.iov, &count);
+        if (rv == NNG_EAGAIN) {
+            post_to_nng(link);
+            return;
+        }
     }
     if (link->state == LINK_DIALING) {
         if (rv != 0 || count == 0) {

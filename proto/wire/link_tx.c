@@ -137,6 +137,7 @@ static enum err push_frame(struct link *link, uint16_t type, size_t header_size,
             body_push(link, body);
     }
     link->loop->stats->frames_out++;
+    link->rx.unanswered = 0;
     loop_defer(link->loop, &link->deferred);
     return ERR_OK;
 }

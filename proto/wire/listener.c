@@ -175,8 +175,12 @@ static void on_accept_failed(struct loop_event *event) {
         return;
     }
     listener->failures++;
-    if (!loop_timer_started(&listener->retry))
-        loop_timer_start(listener->loop, &listener->retry, loop_now(listener->loop) + LISTENER_RETRY_USEC);
+    if (loop_timer_started(&listener->retry))
+        return;
+    loop_timer_start(listener->loop, &listener->retry, loop_now(listener->loop) + LISTENER_RETRY_USEC);
+    const struct listener_handlers *handlers = listener->options.handlers;
+    if (handlers && handlers->failed)
+        handlers->failed(listener->options.ctx, listener->url, wire_text(nng_aio_result(accept->aio)));
 }
 
 /* Runs on nng's thread. After the last submit or post, another thread may already use the object. */
@@ -211,9 +215,10 @@ static nng_stream_listener *bind_stream(const char *url, const struct listener_o
     enum err code = rv == NNG_EADDRINUSE ? ERR_BUSY : wire_code(rv);
     if (code == ERR_CLOSED)
         code = ERR_IO;
-    err_set(detail, code, "cannot listen on %s: %s", url, nng_strerror(rv));
+    err_set(detail, code, "cannot listen on %s: %s", url, wire_text(rv));
     nng_stream_listener_free(stream);
-    return NULL;
+    char mapped[LINK_PEER_BYTES];
+    return wire_mapped_url(rv, url, mapped) ? bind_stream(mapped, options, detail) : NULL;
 }
 
 struct listener *listener_open(struct loop *loop, const char *url, const struct listener_options *options,

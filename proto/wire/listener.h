@@ -35,6 +35,8 @@ struct listener_handlers {
     void (*accepted)(void *ctx, struct listener *listener, struct link *link);
     /* The TLS handshake of a link failed or timed out. NULL is allowed. */
     void (*refused)(void *ctx, struct link *link, const struct link_end *end);
+    /* Connections cannot be accepted, usually because no descriptor is left. NULL is allowed. */
+    void (*failed)(void *ctx, const char *url, const char *why);
     /* After listener_close, when no operation is in progress any more; then the listener is freed.
      * NULL is allowed. */
     void (*closed)(void *ctx, struct listener *listener);

@@ -6,6 +6,8 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/random.h>
 #include <time.h>
@@ -21,7 +23,10 @@ enum {
     RECEIVE_POOL_BYTES = 128 * 1024, /* receive buffer of a busy link */
     RECEIVE_POOL_SPARE_MAX = 32,
     SEND_POOL_BYTES = 32 * 1024, /* for queued headers and small bodies */
-    SEND_POOL_SPARE_MAX = 64
+    SEND_POOL_SPARE_MAX = 64,
+    READY_MAX = 1024,        /* descriptors per turn; the others come first in the next one */
+    PRECISE_USEC_MAX = 4000, /* longer waits are rounded up to milliseconds */
+    WAIT_MS_MAX = 3600 * 1000
 };
 
 static usec_t clock_read(clockid_t id) {
@@ -35,8 +40,9 @@ usec_t clock_now(void) {
 }
 
 static void clocks_read(struct loop *loop) {
-    loop->now = clock_now();
+    /* In this order, a pause between the two cannot look like a forward step of the wall clock. */
     loop->wall = clock_read(CLOCK_REALTIME);
+    loop->now = clock_now();
 }
 
 void loop_block_signals(void) {
@@ -49,12 +55,26 @@ void loop_block_signals(void) {
 }
 
 struct loop *loop_new(const struct loop_options *options) {
+    struct loop *loop = loop_try_new(options);
+    CHECK(loop);
+    return loop;
+}
+
+struct loop *loop_try_new(const struct loop_options *options) {
     struct loop *loop = xcalloc(1, sizeof *loop);
     if (options)
         loop->options = *options;
     loop->stats = loop->options.stats ? loop->options.stats : &loop->own_stats;
     loop->inbox_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-    CHECK(loop->inbox_fd >= 0);
+    loop->epoll_fd = loop->inbox_fd < 0 ? -1 : epoll_create1(EPOLL_CLOEXEC);
+    /* Each write to the inbox's counter is an edge, so it never has to be read. */
+    struct epoll_event inbox = {.events = EPOLLIN | EPOLLET, .data.fd = loop->inbox_fd};
+    if (loop->epoll_fd < 0 || epoll_ctl(loop->epoll_fd, EPOLL_CTL_ADD, loop->inbox_fd, &inbox) != 0) {
+        int error = errno;
+        loop_free(loop);
+        errno = error;
+        return NULL;
+    }
     loop->receive_pool = (struct pool){.size = RECEIVE_POOL_BYTES, .spare_max = RECEIVE_POOL_SPARE_MAX};
     loop->send_pool = (struct pool){.size = SEND_POOL_BYTES, .spare_max = SEND_POOL_SPARE_MAX};
     CHECK(getrandom(&loop->rng.state, sizeof loop->rng.state, 0) == sizeof loop->rng.state);
@@ -67,14 +87,16 @@ void loop_free(struct loop *loop) {
         return;
     CHECK(loop->attached == 0);
     CHECK(!loop->first && !atomic_load(&loop->inbox));
-    close(loop->inbox_fd);
+    if (loop->inbox_fd >= 0)
+        close(loop->inbox_fd);
+    if (loop->epoll_fd >= 0)
+        close(loop->epoll_fd);
     pool_free(&loop->receive_pool);
     pool_free(&loop->send_pool);
     arena_free(&loop->arena);
     nng_aio_free(loop->direct);
     free(loop->heap);
     free(loop->watches);
-    free(loop->polled);
     free(loop);
 }
 
@@ -151,20 +173,29 @@ static void inbox_fire(struct loop *loop) {
 
 /* --- watched descriptors -------------------------------------------------- */
 
-void loop_watch_start(struct loop *loop, struct loop_watch *watch) {
+bool loop_watch_try(struct loop *loop, struct loop_watch *watch) {
+    struct epoll_event event = {.events = (uint32_t)watch->events, .data.fd = watch->fd};
+    size_t before = loop->watch_capacity;
     CHECK(!watch->active);
+    if (epoll_ctl(loop->epoll_fd, EPOLL_CTL_ADD, watch->fd, &event) != 0)
+        return false;
+    xgrow(&loop->watches, &loop->watch_capacity, (size_t)watch->fd + 1, sizeof *loop->watches);
+    memset(loop->watches + before, 0, (loop->watch_capacity - before) * sizeof *loop->watches);
+    loop->watches[watch->fd] = watch;
     watch->active = true;
-    xgrow(&loop->watches, &loop->watch_capacity, loop->watch_count + 1, sizeof *loop->watches);
-    loop->watches[loop->watch_count++] = watch;
+    return true;
+}
+
+void loop_watch_start(struct loop *loop, struct loop_watch *watch) {
+    CHECK(loop_watch_try(loop, watch));
 }
 
 void loop_watch_stop(struct loop *loop, struct loop_watch *watch) {
     if (!watch->active)
         return;
     watch->active = false;
-    for (size_t i = 0; i < loop->watch_count; i++)
-        if (loop->watches[i] == watch)
-            loop->watches[i] = NULL; /* removed before the next wait */
+    loop->watches[watch->fd] = NULL;
+    epoll_ctl(loop->epoll_fd, EPOLL_CTL_DEL, watch->fd, NULL);
 }
 
 /* --- deferred work -------------------------------------------------------- */
@@ -212,18 +243,11 @@ static void deferred_fire(struct loop *loop) {
 
 /* --- turns ---------------------------------------------------------------- */
 
-/* Wait for an event, a watched descriptor or the next timer. Returns how many descriptors were watched. */
-static size_t wait_for_event(struct loop *loop, usec_t wait) {
-    size_t count = 0;
-    for (size_t i = 0; i < loop->watch_count; i++)
-        if (loop->watches[i])
-            loop->watches[count++] = loop->watches[i];
-    loop->watch_count = count;
-    xgrow(&loop->polled, &loop->polled_capacity, count + 1, sizeof *loop->polled);
-    loop->polled[0] = (struct pollfd){.fd = loop->inbox_fd, .events = POLLIN};
-    for (size_t i = 0; i < count; i++)
-        loop->polled[i + 1] = (struct pollfd){.fd = loop->watches[i]->fd, .events = loop->watches[i]->events};
-
+/* Wait for an event, a watched descriptor or the next timer. Returns how many descriptors are ready.
+ *
+ * ppoll is only for short waits: after the process was stopped, it waits for the rest of its timeout, as if
+ * no time had passed. epoll_wait returns instead. */
+static int wait_for_event(struct loop *loop, usec_t wait, struct epoll_event ready[READY_MAX]) {
     usec_t next = timers_next(loop);
     if (loop->first || loop->deferred_first || atomic_load(&loop->stopped)) {
         wait = 0; /* something is left over */
@@ -232,18 +256,22 @@ static size_t wait_for_event(struct loop *loop, usec_t wait) {
         if (left < wait)
             wait = left > 0 ? left : 0;
     }
-    struct timespec t = {.tv_sec = wait / USEC_S, .tv_nsec = wait % USEC_S * 1000};
-    CHECK(ppoll(loop->polled, count + 1, wait == USEC_NEVER ? NULL : &t, NULL) >= 0 || errno == EINTR);
-    uint64_t ignored;
-    if (loop->polled[0].revents)
-        while (read(loop->inbox_fd, &ignored, sizeof ignored) < 0 && errno == EINTR) {
-        }
+    if (wait > 0 && wait <= PRECISE_USEC_MAX) {
+        struct pollfd all = {.fd = loop->epoll_fd, .events = POLLIN};
+        if (ppoll(&all, 1, &(struct timespec){.tv_nsec = wait * 1000}, NULL) == 0)
+            return 0;
+        wait = 0;
+    }
+    int count, ms = wait / USEC_MS < WAIT_MS_MAX ? (int)((wait + USEC_MS - 1) / USEC_MS) : WAIT_MS_MAX;
+    for (; (count = epoll_wait(loop->epoll_fd, ready, READY_MAX, ms)) < 0; ms = 0)
+        CHECK(errno == EINTR);
     return count;
 }
 
 void loop_turn(struct loop *loop, usec_t wait) {
     struct loop_stats *stats = loop->stats;
-    size_t watches = wait_for_event(loop, wait);
+    struct epoll_event ready[READY_MAX];
+    int count = wait_for_event(loop, wait, ready);
     usec_t next = timers_next(loop);
     clocks_read(loop);
     loop->late = next < loop->now ? loop->now - next : 0;
@@ -253,9 +281,11 @@ void loop_turn(struct loop *loop, usec_t wait) {
         stats->late_usec_max = (uint64_t)loop->late;
     loop->turn_bytes = 0;
 
-    for (size_t i = 0; i < watches; i++)
-        if (loop->watches[i] && loop->polled[i + 1].revents)
-            loop->watches[i]->fire(loop->watches[i], loop->polled[i + 1].revents);
+    for (int i = 0; i < count; i++) {
+        int fd = ready[i].data.fd;
+        if (loop_watches(loop, fd))
+            loop->watches[fd]->fire(loop->watches[fd], (short)ready[i].events);
+    }
     inbox_fire(loop);
     timers_fire(loop, loop->now);
     if (loop->options.turn)

@@ -6,7 +6,7 @@
  *
  *   1. wait for an event or the next timer;
  *   2. handle watched descriptors;
- *   3. handle events from other threads, in the order in which they were posted, up to
+ *   3. handle received bytes and events from other threads, in the order in which they were posted, up to
  *      LOOP_TURN_BYTES_MAX of bodies (the rest follows in the next turn);
  *   4. run timers that are due. They come after the events, so that a loop that was suspended
  *      handles what arrived meanwhile before it decides who was silent;
@@ -57,7 +57,8 @@ struct loop_timer {
     void (*fire)(struct loop_timer *timer);
 };
 
-/* A descriptor to watch. `events` and `ready` are as for poll(2). */
+/* A descriptor to watch. `events` and `ready` are as for poll(2). Stop the watch before you close the
+ * descriptor or change `events`. */
 struct loop_watch {
     int fd;
     short events;
@@ -99,6 +100,8 @@ void loop_block_signals(void);
 
 /* Ends the process if the system has no descriptor or memory left. options may be NULL; copied. */
 struct loop *loop_new(const struct loop_options *options);
+/* The same, but NULL and errno if no descriptor is left. */
+struct loop *loop_try_new(const struct loop_options *options);
 /* All links, listeners, dialers and timers must have ended before (see loop_drain). */
 void loop_free(struct loop *loop);
 

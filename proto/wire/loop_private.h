@@ -28,11 +28,9 @@ struct loop {
     size_t timers;
     size_t heap_capacity;
 
-    struct loop_watch **watches; /* watches[i] belongs to polled[i + 1]; NULL: stopped */
-    struct pollfd *polled;       /* polled[0] is the inbox */
-    size_t watch_count;
+    int epoll_fd;
+    struct loop_watch **watches; /* by descriptor; NULL: not watched */
     size_t watch_capacity;
-    size_t polled_capacity;
 
     struct loop_deferred *deferred_first;
     struct loop_deferred *deferred_last;
@@ -51,6 +49,13 @@ struct loop {
 
 /* Post an event from the loop's thread. It fires in the next turn, which does not wait. */
 void loop_post_here(struct loop *loop, struct loop_event *event);
+
+/* Like loop_watch_start. False: the system has no room for it. */
+bool loop_watch_try(struct loop *loop, struct loop_watch *watch);
+
+static inline bool loop_watches(const struct loop *loop, int fd) {
+    return (size_t)fd < loop->watch_capacity && loop->watches[fd];
+}
 
 /* Count body bytes toward the limit of this turn. */
 static inline void loop_charge(struct loop *loop, size_t bytes) {

@@ -1,5 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
+#include <netdb.h>
+#include <stdio.h>
+
 #include "wire/link_private.h"
+
+/* nng passes even numeric addresses to getaddrinfo with AI_ADDRCONFIG. */
+enum { NO_SUCH_FAMILY = NNG_ESYSERR + EAI_ADDRFAMILY };
+
+const char *wire_text(int nng_error) {
+    return nng_error == NO_SUCH_FAMILY ? "this host has no IPv6 address besides ::1; use an IPv4 address"
+                                       : nng_strerror(nng_error);
+}
+
+bool wire_mapped_url(int nng_error, const char *url, char out[LINK_PEER_BYTES]) {
+    char host[16], port[6];
+    if (nng_error != NO_SUCH_FAMILY || sscanf(url, "tcp://%15[0-9.]:%5[0-9]", host, port) != 2)
+        return false;
+    snprintf(out, LINK_PEER_BYTES, "tcp://[::ffff:%s]:%s", host, port);
+    return true;
+}
 
 /* NNG_ENOENT: an ipc path does not exist, so nothing listens there. */
 enum link_cause wire_cause(int nng_error) {

@@ -28,4 +28,11 @@ bool refusal_report(const struct link *link, const struct link_end *end) {
 void refusal_report_dial(const char *url, const struct link_end *end, bool was_up) {
     if (end->cause == LINK_END_UNTRUSTED || (end->cause == LINK_END_PROTOCOL && !was_up))
         log_event(LOG_WARN, EVENT_CONNECTION_REFUSED, url, "no connection with %s: %s", url, end->text);
+    else if (was_up && (end->cause == LINK_END_TIMEOUT || end->cause == LINK_END_OVERFLOW))
+        log_info("closed the connection to %s: %s", url, end->text);
+}
+
+void refusal_report_accept(void *ctx, const char *url, const char *why) {
+    log_event(LOG_WARN, EVENT_LIMIT_REACHED, url, "cannot accept connections on %s: %s; see 'ulimit -Hn'", url,
+              why);
 }

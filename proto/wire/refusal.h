@@ -14,5 +14,7 @@ bool refusal_report(const struct link *link, const struct link_end *end);
 /* For the end of a dialled link. Reports it if one side does not trust the other, or if the protocol
  * was violated before WELCOME. */
 void refusal_report_dial(const char *url, const struct link_end *end, bool was_up);
+/* The handler `failed` of a listener. */
+void refusal_report_accept(void *ctx, const char *url, const char *why);
 
 #endif

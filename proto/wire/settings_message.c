@@ -3,48 +3,39 @@
 
 #include <string.h>
 
-static bool in_range(const Mr__Settings *s) {
-    return s->durability <= DURABILITY_NONE && s->route <= ROUTE_KEY && s->dispatch <= DISPATCH_EXCLUSIVE &&
-           s->overflow <= OVERFLOW_DROP_OLDEST && s->ttl_us >= 0 && s->ack_timeout_us >= 0 &&
-           s->retain_us >= 0 && strlen(s->dead_letter) <= NAME_BYTES_MAX;
-}
+static const struct setting_place places[SETTINGS_COUNT] = {
+#define X(type, field, name, ...) SETTING_PLACE(Mr__Settings, SETTING_MEMBER_##type(name, _us)),
+    SETTINGS_TABLE(X, X)
+#undef X
+};
 
 bool settings_read_message(const Mr__Settings *in, struct mailbox_settings *out) {
-    if (!in_range(in))
-        return false;
-    *out = (struct mailbox_settings){.partitions = in->partitions,
-                                     .replicas = in->replicas,
-                                     .durability = (enum durability)in->durability,
-                                     .route = (enum route)in->route,
-                                     .dispatch = (enum dispatch)in->dispatch,
-                                     .overflow = (enum overflow)in->overflow,
-                                     .no_default = in->no_default,
-                                     .max_messages = in->max_messages,
-                                     .max_bytes = in->max_bytes,
-                                     .ttl = in->ttl_us,
-                                     .max_deliveries = in->max_deliveries,
-                                     .ack_timeout = in->ack_timeout_us,
-                                     .retain_time = in->retain_us,
-                                     .retain_bytes = in->retain_bytes};
-    strcpy(out->dead_letter, in->dead_letter);
-    return true;
+    bool valid = true;
+    memset(out, 0, sizeof *out);
+    SETTINGS_FOREACH(row) {
+        struct setting_place place = places[row - settings_table];
+        if (setting_is_text(row)) {
+            const char *text;
+            memcpy(&text, (const char *)in + place.offset, sizeof text);
+            valid &= setting_put_text(out, row->place, text);
+        } else {
+            uint64_t value = setting_get(in, place);
+            setting_put(out, row->place, value);
+            valid &= row->type == SETTING_U32 || value <= setting_max(row);
+        }
+        valid &= !row->level || setting_valid(row, out); /* as settings_decode demands */
+    }
+    return valid;
 }
 
 void settings_fill_message(const struct mailbox_settings *in, Mr__Settings *out) {
     mr__settings__init(out);
-    out->partitions = in->partitions;
-    out->replicas = in->replicas;
-    out->durability = in->durability;
-    out->route = in->route;
-    out->dispatch = in->dispatch;
-    out->overflow = in->overflow;
-    out->no_default = in->no_default;
-    out->max_messages = in->max_messages;
-    out->max_bytes = in->max_bytes;
-    out->ttl_us = in->ttl;
-    out->max_deliveries = in->max_deliveries;
-    out->dead_letter = (char *)(uintptr_t)in->dead_letter;
-    out->ack_timeout_us = in->ack_timeout;
-    out->retain_us = in->retain_time;
-    out->retain_bytes = in->retain_bytes;
+    SETTINGS_FOREACH(row) {
+        struct setting_place place = places[row - settings_table];
+        const char *text = setting_text(in, row->place);
+        if (setting_is_text(row))
+            memcpy((char *)out + place.offset, &text, sizeof text);
+        else
+            setting_put(out, place, setting_get(in, row->place));
+    }
 }

@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "base/check.h"
+#include "base/codec.h"
 #include "base/xalloc.h"
 
 /* GnuTLS does not count references to credentials and priorities, so this struct must outlive all
@@ -19,6 +20,9 @@ struct tls_keys {
     gnutls_certificate_credentials_t credentials;
     gnutls_priority_t priority;
     struct certificate own;
+    gnutls_x509_crt_t *chain; /* our certificate first */
+    unsigned chain_count;
+    bool allows_1_2;
     struct tls_keys *unnamed; /* for clients that do not name a host; NULL: use the same for all */
 };
 
@@ -29,17 +33,15 @@ struct tls {
     char cluster[NAME_BYTES_MAX + 1], role[IDENTITY_ROLE_BYTES_MAX + 1], host[256]; /* expected */
     const uint8_t *in; /* [in, in + in_size) was fed but not read yet */
     size_t in_size;
-    bool heard; /* the first byte was checked */
+    bool either;  /* see tls_expect */
+    bool foreign; /* the client trusts no authority of keys->unnamed */
+    bool heard;   /* the first byte was checked */
     struct tls_bytes out;
     struct identity peer;
     struct err_detail failure;
     gnutls_alert_description_t alert; /* for a certificate that this side refuses */
     bool refused;
 };
-
-static const char ciphers[] = "NORMAL:-VERS-ALL:+VERS-TLS1.3:"
-                              "-CIPHER-ALL:+AES-128-GCM:+AES-256-GCM:+CHACHA20-POLY1305:"
-                              "-GROUP-ALL:+GROUP-X25519:+GROUP-SECP256R1";
 
 /* --- why a certificate is refused ------------------------------------------- */
 
@@ -77,15 +79,6 @@ static gnutls_datum_t datum(const char *text) {
     return (gnutls_datum_t){(unsigned char *)(uintptr_t)text, (unsigned)strlen(text)};
 }
 
-/* Our certificate with its chain; free it with free_chain. */
-static unsigned chain_of(const struct tls_keys *keys, gnutls_x509_crt_t **chain) {
-    unsigned count = 0;
-    *chain = NULL;
-    if (gnutls_certificate_get_x509_crt(keys->credentials, 0, chain, &count) < 0)
-        return 0;
-    return count;
-}
-
 static void free_chain(gnutls_x509_crt_t *chain, unsigned count) {
     for (unsigned i = 0; i < count; i++)
         gnutls_x509_crt_deinit(chain[i]);
@@ -112,11 +105,8 @@ static enum err load(struct tls_keys *keys, const struct tls_texts *texts, struc
         return err_set(detail, ERR_INVALID, "the key does not belong to the certificate");
     if (rv < 0)
         return err_set(detail, ERR_INVALID, "certificate or key cannot be read: %s", gnutls_strerror(rv));
-    gnutls_x509_crt_t *chain;
-    unsigned count = chain_of(keys, &chain);
-    if (count)
-        certificate_read(chain[0], &keys->own);
-    free_chain(chain, count);
+    CHECK(gnutls_certificate_get_x509_crt(keys->credentials, 0, &keys->chain, &keys->chain_count) == 0);
+    certificate_read(keys->chain[0], &keys->own);
     return ERR_OK;
 }
 
@@ -124,7 +114,9 @@ struct tls_keys *tls_keys_new(const struct tls_texts *texts, struct err_detail *
     struct tls_keys *keys = xcalloc(1, sizeof *keys);
     keys->refs = 1;
     CHECK(gnutls_certificate_allocate_credentials(&keys->credentials) == 0);
-    CHECK(gnutls_priority_init(&keys->priority, ciphers, NULL) == 0);
+    keys->allows_1_2 = texts->allows_1_2;
+    const char *priorities = texts->allows_1_2 ? TLS_PRIORITIES_1_2 : TLS_PRIORITIES;
+    CHECK(gnutls_priority_init(&keys->priority, priorities, NULL) == 0);
     if (load(keys, texts, detail) == ERR_OK)
         return keys;
     tls_keys_drop(keys);
@@ -141,6 +133,7 @@ void tls_keys_drop(struct tls_keys *keys) {
         return;
     gnutls_certificate_free_credentials(keys->credentials);
     gnutls_priority_deinit(keys->priority);
+    free_chain(keys->chain, keys->chain_count);
     tls_keys_drop(keys->unnamed);
     free(keys);
 }
@@ -155,13 +148,11 @@ const struct certificate *tls_keys_certificate(const struct tls_keys *keys) {
 
 enum err tls_keys_check(const struct tls_keys *keys, struct err_detail *detail) {
     gnutls_x509_trust_list_t authorities;
-    gnutls_x509_crt_t *chain;
     char text[160] = "";
-    unsigned status = GNUTLS_CERT_INVALID, count = chain_of(keys, &chain);
+    unsigned status = GNUTLS_CERT_INVALID, count = keys->chain_count;
     gnutls_certificate_get_trust_list(keys->credentials, &authorities);
     if (count)
-        gnutls_x509_trust_list_verify_crt2(authorities, chain, count, NULL, 0, 0, &status, NULL);
-    free_chain(chain, count);
+        gnutls_x509_trust_list_verify_crt2(authorities, keys->chain, count, NULL, 0, 0, &status, NULL);
     if (!status)
         return ERR_OK;
     explain_refusal(status, &keys->own, text, sizeof text);
@@ -199,12 +190,13 @@ static int verify(gnutls_session_t session) {
                  c.identity.cluster);
     else
         snprintf(who, sizeof who, "without the identity of a node");
-    if (gnutls_certificate_verify_peers(session, wanted, t->host[0] ? 2 : 1, &status) < 0)
+    bool by_host = t->host[0] && !(t->either && c.identity.node[0]);
+    if (gnutls_certificate_verify_peers(session, wanted, by_host ? 2 : 1, &status) < 0)
         return refuse(t, GNUTLS_A_BAD_CERTIFICATE, who, why);
     if (status)
         return refuse(t, explain_refusal(status, &c, why, sizeof why), who, why);
     t->peer = c.identity;
-    if (t->side != TLS_CLIENT || t->host[0] ||
+    if (t->side != TLS_CLIENT || by_host ||
         (strcmp(c.identity.cluster, t->cluster) == 0 && strcmp(c.identity.role, t->role) == 0))
         return 0;
     snprintf(why, sizeof why, "expected role %s of cluster %s", t->role, t->cluster);
@@ -295,23 +287,72 @@ static enum tls_step fail(struct tls *t, int rv) {
         gnutls_alert_send_appropriate(t->session, rv);
     if (rv == GNUTLS_E_CERTIFICATE_REQUIRED || rv == GNUTLS_E_NO_CERTIFICATE_FOUND)
         err_set(&t->failure, ERR_UNTRUSTED, "the peer has no certificate");
+    else if (t->side == TLS_SERVER_OPEN && !t->keys->allows_1_2 &&
+             (rv == GNUTLS_E_NO_CIPHER_SUITES || rv == GNUTLS_E_UNSUPPORTED_VERSION_PACKET))
+        err_set(&t->failure, ERR_PROTOCOL,
+                "the client offers no cipher of TLS 1.3; for TLS 1.2, set 'tls.min_version: 1.2'");
     else if (!t->refused)
         err_set(&t->failure, ERR_PROTOCOL, "TLS: %s", gnutls_strerror(rv));
     return TLS_FAILED;
 }
 
-/* --- connections ---------------------------------------------------------------- */
+/* --- which certificate a server shows ------------------------------------------- */
+
+enum { EXTENSION_AUTHORITIES = 47 /* RFC 8446, 4.2.4 */, AUTHORITIES_BYTES_MAX = 8192 };
+
+/* The client names the authorities that it trusts; none if they are too many. */
+static int send_authorities(gnutls_session_t session, gnutls_buffer_t out) {
+    const struct tls *t = gnutls_session_get_ptr(session);
+    gnutls_x509_trust_list_t authorities;
+    gnutls_x509_trust_list_iter_t at = NULL;
+    gnutls_x509_crt_t crt;
+    gnutls_datum_t name;
+    struct encoder e = {0};
+    encode_u16(&e, 0);
+    gnutls_certificate_get_trust_list(t->keys->credentials, &authorities);
+    while (gnutls_x509_trust_list_iter_get_ca(authorities, &at, &crt) == 0) {
+        if (gnutls_x509_crt_get_raw_dn(crt, &name) == 0) {
+            encode_u16(&e, __builtin_bswap16((uint16_t)name.size));
+            encode_raw(&e, name.data, name.size);
+            gnutls_free(name.data);
+        }
+        gnutls_x509_crt_deinit(crt);
+    }
+    gnutls_x509_trust_list_iter_deinit(at);
+    put_u16(e.data, __builtin_bswap16((uint16_t)(e.size - 2)));
+    int rv = e.size <= AUTHORITIES_BYTES_MAX ? gnutls_buffer_append_data(out, e.data, e.size) : 0;
+    encoder_free(&e);
+    return rv;
+}
+
+/* The names are only a hint, so they are searched, not parsed. */
+static int receive_authorities(gnutls_session_t session, const unsigned char *names, size_t size) {
+    struct tls *t = gnutls_session_get_ptr(session);
+    const struct tls_keys *own = t->keys->unnamed;
+    gnutls_datum_t issuer;
+    t->foreign = true;
+    for (unsigned i = 0; i < own->chain_count; i++)
+        if (gnutls_x509_crt_get_raw_issuer_dn(own->chain[i], &issuer) == 0) {
+            t->foreign &= !memmem(names, size, issuer.data, issuer.size);
+            gnutls_free(issuer.data);
+        }
+    return 0;
+}
+
+static void use_authorities(struct tls *t, gnutls_ext_recv_func receive, gnutls_ext_send_func send) {
+    gnutls_session_ext_register(t->session, "authorities", EXTENSION_AUTHORITIES, GNUTLS_EXT_MANDATORY, receive,
+                                send, NULL, NULL, NULL, GNUTLS_EXT_FLAG_CLIENT_HELLO | GNUTLS_EXT_FLAG_TLS);
+}
 
 /* GnuTLS calls this after the client's first message. */
 static int choose_certificate(gnutls_session_t session) {
     const struct tls *t = gnutls_session_get_ptr(session);
-    char name[256];
-    size_t size = sizeof name;
-    unsigned kind;
-    if (gnutls_server_name_get(session, name, &size, &kind, 0) != GNUTLS_E_REQUESTED_DATA_NOT_AVAILABLE)
+    if (t->foreign || certificate_is_asked(session, t->keys->chain[0], t->keys->unnamed->chain[0]))
         return 0;
     return gnutls_credentials_set(session, GNUTLS_CRD_CERTIFICATE, t->keys->unnamed->credentials);
 }
+
+/* --- connections ---------------------------------------------------------------- */
 
 struct tls *tls_new(struct tls_keys *keys, enum tls_side side, const struct tls_expect *peer) {
     static const gnutls_datum_t protocol = {(unsigned char *)"mailroom/1", 10};
@@ -334,8 +375,10 @@ struct tls *tls_new(struct tls_keys *keys, enum tls_side side, const struct tls_
     gnutls_transport_set_pull_function(t->session, pull);
     gnutls_transport_set_pull_timeout_function(t->session, pull_timeout);
     gnutls_transport_set_vec_push_function(t->session, push);
-    if (side != TLS_CLIENT && keys->unnamed)
+    if (side != TLS_CLIENT && keys->unnamed) {
+        use_authorities(t, receive_authorities, NULL);
         gnutls_handshake_set_post_client_hello_function(t->session, choose_certificate);
+    }
     if (side == TLS_SERVER) {
         gnutls_certificate_server_set_request(t->session, GNUTLS_CERT_REQUIRE);
         gnutls_certificate_send_x509_rdn_sequence(t->session, 1); /* peers have only one certificate */
@@ -345,7 +388,10 @@ struct tls *tls_new(struct tls_keys *keys, enum tls_side side, const struct tls_
     snprintf(t->host, sizeof t->host, "%s", peer->host ? peer->host : "");
     snprintf(t->cluster, sizeof t->cluster, "%s", peer->cluster ? peer->cluster : "");
     snprintf(t->role, sizeof t->role, "%s", peer->role ? peer->role : "");
-    if (t->host[0])
+    t->either = peer->either;
+    if (t->either)
+        use_authorities(t, NULL, send_authorities);
+    else if (t->host[0])
         gnutls_server_name_set(t->session, GNUTLS_NAME_DNS, t->host, strlen(t->host));
     return t;
 }
@@ -359,6 +405,13 @@ void tls_free(struct tls *tls) {
     free(tls);
 }
 
+/* GnuTLS also returns GNUTLS_E_AGAIN after a record without data, such as a key update, with input left. */
+static bool goes_on(const struct tls *t, ssize_t rv, size_t *unread) {
+    bool more = t->in_size > 0 && t->in_size < *unread;
+    *unread = t->in_size;
+    return rv == GNUTLS_E_INTERRUPTED || rv == GNUTLS_E_WARNING_ALERT_RECEIVED || (rv == GNUTLS_E_AGAIN && more);
+}
+
 enum tls_step tls_handshake(struct tls *t) {
     enum { CONTENT_ALERT = 21, CONTENT_HANDSHAKE = 22 };
     if (t->in_size && !t->heard && *t->in != CONTENT_ALERT && *t->in != CONTENT_HANDSHAKE) {
@@ -367,9 +420,10 @@ enum tls_step tls_handshake(struct tls *t) {
     }
     t->heard |= t->in_size > 0;
     int rv;
+    size_t unread = SIZE_MAX;
     do
         rv = gnutls_handshake(t->session);
-    while (rv == GNUTLS_E_INTERRUPTED || rv == GNUTLS_E_WARNING_ALERT_RECEIVED);
+    while (goes_on(t, rv, &unread));
     if (rv == GNUTLS_E_AGAIN)
         return TLS_WANT;
     gnutls_datum_t protocol;
@@ -380,9 +434,10 @@ enum tls_step tls_handshake(struct tls *t) {
 
 enum tls_step tls_read(struct tls *t, void *to, size_t *size) {
     ssize_t rv;
+    size_t unread = SIZE_MAX;
     do
         rv = gnutls_record_recv(t->session, to, *size);
-    while (rv == GNUTLS_E_INTERRUPTED || rv == GNUTLS_E_WARNING_ALERT_RECEIVED);
+    while (goes_on(t, rv, &unread));
     *size = rv > 0 ? (size_t)rv : 0;
     if (rv > 0)
         return TLS_DONE;

@@ -29,6 +29,13 @@ enum {
     TLS_BINDING_BYTES = 32
 };
 
+/* For GnuTLS. Version 1.2 also has only forward secrecy and authenticated ciphers. */
+#define TLS_CIPHERS    "-CIPHER-ALL:+AES-128-GCM:+AES-256-GCM:+CHACHA20-POLY1305"
+#define TLS_PRIORITIES "NORMAL:-VERS-ALL:+VERS-TLS1.3:" TLS_CIPHERS ":-GROUP-ALL:+GROUP-X25519:+GROUP-SECP256R1"
+#define TLS_PRIORITIES_1_2                                                                                   \
+    "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2:" TLS_CIPHERS ":-KX-ALL:+ECDHE-ECDSA:+ECDHE-RSA:"            \
+    "-GROUP-DH-ALL:-SIGN-RSA-SHA1:-SIGN-ECDSA-SHA1"
+
 /* ---- keys ---- */
 
 /* A certificate with its private key, and the authorities that must have signed the peers'
@@ -41,14 +48,16 @@ struct tls_texts {
     const char *authorities; /* NULL: those that the system trusts */
     const char *certificate; /* with its chain; NULL: none, for clients */
     const char *key;
+    bool allows_1_2; /* TLS 1.2 too; only for TLS_SERVER_OPEN */
 };
 
 /* NULL and ERR_INVALID: a text is not PEM, or the key does not belong to the certificate. */
 struct tls_keys *tls_keys_new(const struct tls_texts *texts, struct err_detail *detail);
 struct tls_keys *tls_keys_keep(struct tls_keys *keys);
 void tls_keys_drop(struct tls_keys *keys); /* NULL is allowed */
-/* Make a server with `keys` use the certificate of `others` for clients that do not name a host. Call
- * it before the first connection. Takes ownership of the caller's reference to `others`. */
+/* Make a server with `keys` use the certificate of `others`, except for clients that ask for the first one:
+ * by its host name, or by trusting only other authorities. Call it before the first connection. Takes
+ * ownership of the caller's reference to `others`. */
 void tls_keys_unnamed(struct tls_keys *keys, struct tls_keys *others);
 /* The contents of our certificate. */
 const struct certificate *tls_keys_certificate(const struct tls_keys *keys);
@@ -71,6 +80,7 @@ struct tls_expect {
     const char *cluster; /* checked against the identity in the certificate, like role */
     const char *role;
     const char *host; /* not NULL: check this host name instead */
+    bool either;      /* check `host` only if the certificate has no identity */
 };
 
 enum tls_step {

@@ -179,7 +179,7 @@ async function limitsAreEnforced(c) {
     };
     const large = own => {
         const sender = own.open_sender('shapes');
-        sender.once('sendable', () => sender.send({ body: Buffer.alloc(9 * 1024 * 1024) }));
+        sender.once('sendable', () => sender.send({ body: Buffer.alloc(sender.max_message_size + 1024 * 1024) }));
         return sender;
     };
     await violate('size', large, 'sender_error', 'amqp:link:message-size-exceeded');

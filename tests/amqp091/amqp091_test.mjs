@@ -137,16 +137,11 @@ async function refusalsReachThePublisher(c) {
     await publish(ch, '', 'nosuch', 'back', { mandatory: true });
     const [m] = await returned;
     assert.deepEqual([m.fields.replyCode, String(m.content)], [312, 'back']);
-    await assert.rejects(publish(ch, '', 'nosuch', 'x'));
+    await publish(ch, '', 'nosuch', 'x');
     await refused(ch.checkQueue('nosuch'), '404');
     ch = await channelOf(c);
-    await refused(ch.assertExchange('h', 'headers'), '540');
-    ch = await channelOf(c);
-    await refused(ch.assertQueue('prio', { maxPriority: 5 }), '540');
-    ch = await channelOf(c); // nothing would move the expired messages
-    await refused(ch.assertQueue('later', { messageTtl: 1000, deadLetterExchange: '', deadLetterRoutingKey: 'full' }), '540');
+    await refused(ch.assertQueue('log', { arguments: { 'x-queue-type': 'stream' } }), '540');
     await refused(connect(0, 'wrong'), '403');
-    await refused(amqplib.connect(url().replace('?', '/other?'), { rejectUnauthorized: false }), 'ConnectionClose');
 }
 
 async function requestsGetReplies(c) {

@@ -97,7 +97,8 @@ STORY(admin_port, users_see_only_what_their_rights_allow, .nodes = 1, .tls = "re
     cr_assert_eq(
         status("-u \"admin:$(sed -n 's/^secret //p' guess.credentials)\" https://localhost:$PORT/metrics"),
         401);
-    SHELL(c, 0, "grep \"admin warn refused 127.0.0.1:.* at the admin port: .* of user 'admin'\" n1.log");
+    /* Only the first refusal of an address is logged. */
+    SHELL(c, 0, "grep \"admin warn refused 127.0.0.1:.* at the admin port: .* of user 'ann'\" n1.log");
     SHELL(c, 0, "mailroom user delete ann");
     UNTIL(c, status_for("ann", "/metrics") == 401);
     cr_assert_eq(status_for("eve", "/metrics"), 200);

@@ -13,6 +13,7 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -47,13 +48,24 @@ static bool block_free(int base) {
     return true;
 }
 
+/* Keeps tests that run at the same time out of this block, until this process ends. */
+static bool block_claim(int base) {
+    struct sockaddr_un name = {.sun_family = AF_UNIX};
+    snprintf(name.sun_path + 1, sizeof name.sun_path - 1, "mailroom-test-ports-%d", base);
+    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (bind(fd, (struct sockaddr *)&name, sizeof name) == 0)
+        return true;
+    close(fd);
+    return false;
+}
+
 /* Finds a block of free ports below the range that the system uses for outgoing connections. */
 static int find_ports(void) {
     int size = CLUSTER_NODES_MAX * PORTS_A_NODE;
-    int blocks = (32000 - 10000) / size;
+    int blocks = (30000 - 20000) / size;
     for (int i = 0; i < blocks; i++) {
-        int base = 10000 + (int)((unsigned)(getpid() + i) % (unsigned)blocks) * size;
-        if (block_free(base))
+        int base = 20000 + (int)((unsigned)(getpid() + i) % (unsigned)blocks) * size;
+        if (block_claim(base) && block_free(base))
             return base;
     }
     cr_assert(false, "no free block of ports");

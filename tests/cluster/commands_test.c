@@ -14,15 +14,17 @@ STORY(commands, mailboxes_can_be_created_shown_and_deleted) {
           "--max-deliveries 5 --ack-timeout 5s --retain 1d");
     EXPECT_OUTPUT("{\"created\":\"a\"}\n");
     SHELL(c, 0, "mailroom --json mailbox show a");
-    output_members("", "name partitions replicas durability route dispatch overflow max_messages max_bytes "
-                       "ttl_ms max_deliveries dead_letter ack_timeout_ms retain_ms retain_bytes no_default");
     output_members(
-        "partitions.1",
-        "partition leader replicas copies epoch state reason no_reply messages bytes subscriptions");
+        "", "name partitions replicas durability route dispatch overflow no_default max_messages max_bytes "
+            "ttl_ms max_deliveries dead_letter ack_timeout_ms retain_ms retain_bytes "
+            "priorities retry_min_ms retry_max_ms dedup_window_ms dead_letter_on dead_letter_exchange "
+            "dead_letter_key expires_ms auto_delete owner declared_name limit_ready ttl_zero quorum");
+    output_members("partitions.1", "partition leader replicas copies epoch state reason no_reply messages "
+                                   "bytes scheduled next_due ids subscriptions");
     output_members(
         "partitions.1.subscriptions.0",
         "name reason published ready leased delayed dying acked dead expired dropped purged delivered "
-        "redelivered oldest delayed_until dying_reason consumers");
+        "redelivered oldest paused delayed_until dying_reason consumers");
     cr_assert_eq(output_number("replicas"), 3);
     cr_assert_str_eq(output_text("durability"), "written");
     cr_assert_str_eq(output_text("route"), "key");
@@ -108,7 +110,7 @@ STORY(commands, purge_deletes_and_counts_all_messages, .nodes = 1) {
 STORY(commands, publish_accepts_text_lines_and_files, .nodes = 1) {
     SHELL(c, 0, "mailroom mailbox create a");
     SHELL(c, 0, "mailroom --json publish a one 'two words' ''");
-    EXPECT_OUTPUT("{\"published\":3,\"receipted\":3,\"failed\":0}\n");
+    EXPECT_OUTPUT("{\"published\":3,\"receipted\":3,\"failed\":0,\"duplicates\":0}\n");
     SHELL(c, 0, "mailroom consume a --count 3");
     EXPECT_OUTPUT("one\ntwo words\n\n");
     SHELL(c, 0, "printf 'a\\n\\nb\\n\\n' | mailroom --json publish a --lines");
@@ -138,7 +140,7 @@ STORY(commands, consume_prints_json, .nodes = 1) {
     SHELL(c, 0, "mailroom publish a hello --key k1 --header color=red --header empty=");
     SHELL(c, 0, "printf '\\377\\000x' | mailroom publish a");
     SHELL(c, 0, "mailroom consume a --count 2 --format json --credit 1 > both; head -n 1 both");
-    output_members("", "mailbox partition offset key headers body attempt time");
+    output_members("", "mailbox partition offset key headers body attempt time priority id due deaths");
     cr_assert_str_eq(output_text("mailbox"), "a");
     cr_assert_eq(output_number("partition"), 0);
     cr_assert_str_eq(output_text("key"), "k1");
@@ -148,7 +150,8 @@ STORY(commands, consume_prints_json, .nodes = 1) {
     cr_assert_eq(output_number("attempt"), 1);
     cr_assert_eq(strlen(output_text("time")), strlen("2026-01-31T12:00:00.000000Z"));
     SHELL(c, 0, "tail -n 1 both");
-    output_members("", "mailbox partition offset key headers body_base64 attempt time");
+    output_members("",
+                   "mailbox partition offset key headers body_base64 attempt time priority id due deaths");
     cr_assert_str_eq(output_text("body_base64"), "/wB4");
     cr_assert_eq(output_number("offset"), 1);
 }
@@ -185,7 +188,7 @@ STORY(commands, an_interrupted_consumer_releases_unprinted_messages, .nodes = 1)
     pid_t pid = shell_start(c, "exec mailroom consume a --no-ack --credit 10");
     UNTIL(c, subscription_number(c, "a", "leased") == 10);
     output_members("partitions.0.subscriptions.0.consumers.0",
-                   "id client host credit leased delivered holds_since");
+                   "id client host credit leased delivered holds_since user");
     cr_assert_eq(shell_stop(pid, SIGINT), 0);
     cr_assert_eq(subscription_number(c, "a", "ready"), 10, "the messages must be released at the end");
     expect_all_first_attempts(10);
@@ -237,11 +240,15 @@ STORY(commands, servers_and_timeouts_can_be_set, .nodes = 1) {
 }
 
 STORY(commands, the_cluster_shows_its_nodes) {
-    SHELL(c, 0, "mailroom mailbox create a --partitions 4 && mailroom --json cluster status");
-    output_members("", "cluster controller nodes partitions operations waiting_for");
-    output_members("nodes.0", "name state address leaders replicas processes certificate_s insecure");
+    SHELL(c, 0, "mailroom mailbox create a --partitions 4 && mailroom --json cluster status --wait");
+    output_members(
+        "",
+        "cluster controller nodes partitions operations waiting_for node cut_off balancing_paused warnings");
+    output_members("nodes.0",
+                   "name state address leaders replicas processes certificate_s insecure zone load "
+                   "disk_free_bytes disk_used_bytes memory_bytes memory_limit_bytes clock_offset_us");
     output_members("nodes.0.processes.0", "role pid state restarts version");
-    output_members("partitions", "total without_leader under_replicated quarantined");
+    output_members("partitions", "total without_leader under_replicated quarantined rebuilding");
     cr_assert_str_eq(output_text("cluster"), "test");
     cr_assert_eq(output_number("partitions.total"), 4);
     for (int i = 0; i < 3; i++) {

@@ -55,6 +55,7 @@ static void drain(mr_consumer **consumers, int n, int *counts, int total) {
                 continue;
             any = true;
             counts[i]++;
+            stop = clock_ms() + CLUSTER_WAIT_MS;
             got++;
             cr_assert_eq(mr_ack(m), MR_OK);
         }
@@ -100,6 +101,7 @@ STORY_WITH_CLIENT(dispatch, least_loaded_skips_suspended_consumers) {
         if (m) {
             cr_assert_eq(mr_ack(m), MR_OK);
             count++;
+            stop = clock_ms() + CLUSTER_WAIT_MS;
         }
         if ((m = poll_one(still)))
             held[held_count++] = m;
@@ -197,6 +199,7 @@ STORY_WITH_CLIENT(dispatch, a_key_stays_with_one_consumer_in_order) {
             if (m) {
                 check_key_order(&keys[key_of(m)], i, m);
                 held[i][held_count[i]++] = m;
+                stop = clock_ms() + CLUSTER_WAIT_MS;
                 got++;
             }
             if (held_count[i] < HOLD && m)

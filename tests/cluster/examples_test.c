@@ -16,3 +16,23 @@ STORY(examples, publish_and_consume) {
     UNTIL(c, subscription_number(c, "work", "acked") == MESSAGES);
     cr_assert_eq(shell_stop(consumer, SIGINT), 0, "%s", shell_errors());
 }
+
+STORY(examples, a_worker_retries_and_gives_up, .nodes = 1) {
+    pid_t worker = shell_start(c, "exec %s/example-worker jobs", getenv("EXAMPLES"));
+    UNTIL(c, shell(c, "mailroom mailbox show jobs") == 0);
+    SHELL(c, 0, "mailroom publish jobs /dev/null /no/such/file");
+    SHELL(c, 0, "mailroom consume failed --count 1 --format json");
+    cr_assert_str_eq(output_text("body"), "/no/such/file");
+    cr_assert_str_eq(output_text("deaths.0.reason"), "max-deliveries");
+    cr_assert_eq(subscription_number(c, "jobs", "acked"), 1);
+    shell_stop(worker, SIGTERM);
+}
+
+STORY(examples, request_and_reply, .nodes = 1) {
+    SHELL(c, 0, "mailroom mailbox create sizes");
+    pid_t server = shell_start(c, "exec %s/example-reply sizes", getenv("EXAMPLES"));
+    SHELL(c, 0, "%s/example-request sizes abc hello", getenv("EXAMPLES"));
+    EXPECT_OUTPUT("3 bytes\n5 bytes\n");
+    SHELL(c, 1, "mailroom mailbox list | grep amq.gen");
+    shell_stop(server, SIGTERM);
+}

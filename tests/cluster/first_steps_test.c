@@ -13,12 +13,14 @@
 #include "cluster_story.h"
 #include "shell.h"
 
-/* Other programs may use the default ports, so run in a separate network if the system allows that. */
+/* Other programs may use the default ports, so run in a separate network. */
 static void begin(void) {
     struct ifreq loopback = {.ifr_name = "lo", .ifr_flags = IFF_UP};
     setenv("XDG_STATE_HOME", c->folder, 1);
-    if (unshare(CLONE_NEWNET) != 0)
-        return;
+    if (unshare(CLONE_NEWNET) != 0) {
+        cluster_end(c);
+        cr_skip_test("needs the default ports, and a network namespace is not permitted here");
+    }
     int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     cr_assert(ioctl(fd, SIOCSIFFLAGS, &loopback) == 0);
     close(fd);

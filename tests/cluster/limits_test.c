@@ -81,7 +81,7 @@ STORY(limits, retained_messages_can_be_replayed, .nodes = 1) {
     EXPECT_OUTPUT("5\n");
     SHELL(c, 0, "mailroom --json subscription list a");
     cr_assert(output_has("subscriptions.4") && !output_has("subscriptions.5"), "%s", shell_output());
-    output_members("subscriptions.0", "name from value");
+    output_members("subscriptions.0", "name from value paused");
     SHELL(c, 2, "mailroom subscription create a bad --from yesterday");
     SHELL(c, 0,
           "mailroom subscription create a far --from 1000 && mailroom publish a 6 && "
@@ -126,14 +126,7 @@ STORY(limits, each_subscription_gets_every_message, .nodes = 1) {
     cr_assert_eq(mailbox_number(c, "a", "partitions.0.messages"), 0);
 }
 
-STORY(limits, dead_letter_cycles_are_refused, .nodes = 1) {
-    SHELL(c, 1, "mailroom mailbox create a --dead-letter a");
-    SHELL(c, 0,
-          "mailroom mailbox create a && mailroom mailbox create b --dead-letter a && "
-          "mailroom mailbox create d --dead-letter b");
-    SHELL(c, 1, "mailroom mailbox update a --dead-letter a");
-    SHELL(c, 1, "mailroom mailbox update a --dead-letter d");
-    EXPECT_ERROR("would form a cycle");
-    SHELL(c, 0, "mailroom mailbox update d --dead-letter ''");
-    SHELL(c, 0, "mailroom mailbox update a --dead-letter d");
+STORY(limits, dead_letter_cycles_are_allowed, .nodes = 1) {
+    SHELL(c, 0, "mailroom mailbox create a && mailroom mailbox create b --dead-letter a");
+    SHELL(c, 0, "mailroom mailbox update a --dead-letter b");
 }

@@ -43,5 +43,6 @@ int64_t load_wait(struct load *l, const char *event) {
     fprintf(stderr, "%s: longest stall %lld ms, 99.9 %% below %lld ms, %lld messages, %lld twice\n", event,
             (long long)stall, (long long)output_number("p999_us") / 1000, (long long)published,
             (long long)duplicates);
+    cr_assert_lt(stall, LOAD_STALL_MS_MAX, "%s: messages stalled for %lld ms", event, (long long)stall);
     return stall;
 }

@@ -9,7 +9,7 @@
 
 #include "cluster.h"
 
-enum { LOAD_RATE = 3000 /* messages a second */ };
+enum { LOAD_RATE = 3000 /* messages a second */, LOAD_STALL_MS_MAX = 5000 /* generous: machines differ */ };
 
 struct load {
     struct cluster *cluster;
@@ -20,8 +20,8 @@ struct load {
 /* Uses the mailbox "load" and creates it with these options if it does not exist. Returns when messages
  * are delivered. */
 struct load load_begin(struct cluster *c, const char *options);
-/* Ends the load. Fails if a message was lost, refused or delivered twice. Prints "EVENT: longest stall N
- * ms" and returns N. */
+/* Ends the load. Fails if a message was lost, refused, delivered twice or stalled for LOAD_STALL_MS_MAX.
+ * Prints "EVENT: longest stall N ms" and returns N. */
 int64_t load_end(struct load *l, const char *event);
 /* The same for a command of the test that ends by itself:
  * mailroom --json bench both ... --verify > load.json 2> load.errors */

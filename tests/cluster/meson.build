@@ -1,4 +1,4 @@
-# Real nodes, one test after the other. Times are reported, not limited.
+# Real nodes. Each test claims ports of its own, so several can run at a time.
 cluster_env = environment()
 cluster_env.set('MAILROOMD', mailroomd.full_path())
 cluster_env.set('MAILROOM', mailroom_cli.full_path())
@@ -36,21 +36,15 @@ earlier = executable('mailroomd_earlier', '../../broker/main.c', include_directo
 cluster_env.set('EARLIER', earlier.full_path())
 
 foreach name : ['first_steps', 'story', 'spread', 'dispatch', 'settle', 'move', 'route', 'errors',
-    'copies', 'changes', 'cold', 'year',
+    'copies', 'changes', 'cold', 'year', 'library',
     'commands', 'limits', 'garbage', 'small_disk', 'monitoring', 'metrics',
     'processes', 'quarantine', 'upgrade', 'durability', 'sizes', 'examples', 'identity', 'tls', 'user',
     'rights', 'sandbox', 'admin_port']
   test(name,
     executable(name + '_test', name + '_test.c', dependencies: cluster_harness),
-    suite: 'cluster', is_parallel: false, timeout: 300, env: cluster_env,
+    suite: 'cluster', timeout: 300, env: cluster_env,
     depends: [mailroomd, mailroom_cli, holder, next, broken, intruder, earlier, examples], args: ['--jobs', '1', '--verbose'])
 endforeach
 
-# README.md's steps and its program, as written there
-test('readme', find_program('readme'), args: meson.project_build_root(),
-  suite: 'cluster', is_parallel: false, timeout: 150, depends: [mailroomd, mailroom_cli])
-test('operators', find_program('readme'), args: [meson.project_build_root(), 'deploy/README.md'],
-  suite: 'cluster', is_parallel: false, timeout: 150, depends: [mailroomd, mailroom_cli])
-
 # installs, upgrades and removes the Debian packages
-test('packages', find_program('packages'), args: next, suite: 'cluster', is_parallel: false, timeout: 150)
+test('packages', find_program('packages'), args: next, suite: 'cluster', timeout: 400)

@@ -147,7 +147,8 @@ STORY_WITH_CLIENT(monitoring, peek_shows_messages_without_consuming_them,
     pid_t first = start_holder(c, "a", 1);
     UNTIL(c, shell(c, "mailroom --json consume a --peek | grep '\"state\":\"leased\"'") == 0);
     SHELL(c, 0, "mailroom --json consume a --peek --count 1");
-    output_members("", "mailbox partition offset key headers body body_size attempt state time");
+    output_members(
+        "", "mailbox partition offset key headers body body_size attempt state time priority id due deaths");
     cr_assert_str_eq(output_text("headers.h"), "v");
     shell_stop(first, SIGKILL);
     for (int i = 0; i < 3; i++) /* after the restarts, the messages are read from the disk */
@@ -231,5 +232,5 @@ STORY_WITH_CLIENT(monitoring, events_report_failures_and_restarts, .extra = "fai
         expect_event(c, kinds[i]);
     SHELL(c, 1, "mailroom events --node n9");
     EXPECT_ERROR("'n9' not found");
-    shell_stop(follow, SIGINT);
+    shell_stop(follow, SIGTERM); /* a test that runs in the background ignores SIGINT */
 }

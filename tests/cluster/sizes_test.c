@@ -65,7 +65,8 @@ static void expect_size(mr_consumer *consumer, size_t size) {
     settle(m, MR_ACK, 0);
 }
 
-STORY_WITH_CLIENT(sizes, messages_up_to_the_limit_are_accepted_and_larger_ones_refused) {
+STORY_WITH_CLIENT(sizes, messages_up_to_the_limit_are_accepted_and_larger_ones_refused,
+                  .extra = "limits: { message: 8MiB }\n") {
     const size_t limit = (size_t)MESSAGE_MIB << 20, sizes[] = {0, 1, 65535, 1 << 20, limit - 1, limit};
     mr_error error;
     create_mailbox(client, "a");

@@ -20,7 +20,7 @@ STORY_WITH_CLIENT(tls, only_certificates_of_the_cluster_are_accepted, .tls = "re
     EXPECT_ERROR("it was signed by another authority");
     SHELL(c, 2, "sed 's,secure/n1,secure/n2,' n1.yaml > other.yaml; $MAILROOMD --check-config other.yaml");
     EXPECT_ERROR("cluster.crt is for node n2 (cluster) of cluster test, expected node n1");
-    SHELL(c, 2, "chmod 640 secure/n2/gateway.key; $MAILROOMD --check-config n2.yaml");
+    SHELL(c, 2, "chmod 644 secure/n2/gateway.key; $MAILROOMD --check-config n2.yaml");
     EXPECT_ERROR("run 'chmod 600 ");
     SHELL(c, 0, "chmod 600 secure/n2/gateway.key");
 

@@ -2,8 +2,9 @@
 // The dashboard of a real cluster in a real browser. Screenshots stay in the build folder.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { createServer } from 'node:http';
 import { chromium } from 'playwright-core';
-import { endCluster, mailroom, startCluster, startNode, step, stopNode } from './nodes.mjs';
+import { endCluster, eventually, mailroom, startCluster, startNode, step, stopNode } from './nodes.mjs';
 
 const WAIT_MS = 30000;
 
@@ -68,17 +69,91 @@ async function aMailboxIsExplained(page) {
     await page.getByRole('table', { name: 'First messages' }).getByRole('row').nth(3).waitFor();
 }
 
+const press = (page, name) => page.getByRole('button', { name, exact: true }).click();
+
+async function photograph(page, title) {
+    for (const [name, width, height, colorScheme] of [['phone', 390, 844, 'dark'], ['wide', 1600, 1000, 'light']]) {
+        await page.setViewportSize({ width, height });
+        await page.emulateMedia({ colorScheme });
+        await page.screenshot({ path: `${title}-${name}.png`, fullPage: true });
+        const overflow = await page.evaluate(() => document.documentElement.scrollWidth - window.innerWidth);
+        assert.ok(overflow <= 0, `${title} on a ${name} screen is ${overflow} px too wide`);
+    }
+    const misaligned = await page.locator('table.details').evaluateAll(tables => tables.flatMap(({ rows }) =>
+        [...rows[0].cells].filter((heading, i) => getComputedStyle(heading).textAlign !== getComputedStyle(rows[1].cells[i]).textAlign)
+            .map(heading => heading.textContent)));
+    assert.deepEqual(misaligned, [], 'headings are above their values');
+}
+
+async function aMailboxCanBeChanged(page) {
+    await page.locator('.settings').filter({ hasText: /ttl\s*90 min/ }).waitFor();
+    await page.getByLabel('Body').fill('<b>one scone</b>');
+    await page.getByLabel('Key').fill('table-7');
+    await page.getByLabel('Headers').fill('note=<i>warm</i>');
+    await press(page, 'Publish');
+    await page.getByRole('row').filter({ hasText: /table-7.*note<i>warm<\/i>.*<b>one scone<\/b>/ }).waitFor();
+    await press(page, 'Pause');
+    await page.locator('.finding').filter({ hasText: 'paused' }).waitFor();
+    await photograph(page, 'mailbox');
+    await press(page, 'Resume');
+    await page.getByRole('button', { name: 'Pause' }).waitFor();
+    await page.getByLabel('Target').fill('emials');
+    await page.getByLabel('At most').fill('1');
+    await press(page, 'Redrive');
+    await page.locator('.failed').filter({ hasText: 'emials' }).waitFor();
+    await page.getByLabel('Target').fill('emails');
+    await press(page, 'Redrive');
+    await page.getByText('Moved 1 message.').waitFor();
+
+    await page.evaluate(() => { location.hash = 'mailbox=emails'; });
+    await page.getByRole('heading', { name: 'emails' }).waitFor();
+    await press(page, 'Purge'); // the question is dismissed
+    assert.equal(await ready('emails'), 1);
+    page.once('dialog', dialog => dialog.accept());
+    await press(page, 'Purge');
+    await page.getByText('Purged.').waitFor();
+    assert.equal(await ready('emails'), 0);
+}
+
+// The browser knows the login, and would send it with the form of any page.
+async function otherPagesChangeNothing(page) {
+    const dashboard = page.url(), target = `${new URL(dashboard).origin}/api/v1/mailboxes/orders/purge`;
+    const other = createServer((request, response) => response.setHeader('Content-Type', 'text/html')
+        .end(`<form method="post" enctype="text/plain" action="${target}"><button>Send</button></form>`)).unref();
+    await new Promise(resolve => other.listen(0, '127.0.0.1', resolve));
+    await page.goto(`http://127.0.0.1:${other.address().port}/`);
+    await press(page, 'Send');
+    await page.getByText('requests from other web sites are refused').waitFor();
+    assert.equal(await ready('orders'), 3);
+    await page.goto(dashboard);
+}
+
+async function exchangesAndConnectionsAreListed(page) {
+    await mailroom('exchange', 'create', 'shop', '--type', 'topic');
+    await mailroom('exchange', 'bind', 'shop', 'orders', '--key', 'order.#');
+    await page.getByRole('link', { name: 'Exchanges' }).click();
+    await page.getByRole('row').filter({ hasText: /shop.*topic.*order\.#.*orders/ }).waitFor();
+    await photograph(page, 'exchanges');
+
+    const consumed = mailroom('consume', 'emails', '--count', '1', '--wait', '60s');
+    const listed = async () => JSON.parse(await mailroom('--json', 'connection', 'list')).connections;
+    const { id, address } = await eventually('the consumer', async () => (await listed()).find(c => c.consumers));
+    await page.getByRole('link', { name: 'Connections' }).click();
+    const own = page.getByRole('row').filter({ hasText: address });
+    await own.waitFor();
+    await photograph(page, 'connections');
+    page.once('dialog', dialog => dialog.accept());
+    await press(own, 'Close');
+    await eventually('the close', async () => (await listed()).every(c => c.id !== id));
+    await mailroom('publish', 'emails', 'bye');
+    await consumed;
+}
+
 async function looksGoodEverywhere(page) {
     await page.getByRole('link', { name: 'Overview' }).click();
-    for (const [name, width, height] of [['wide', 1600, 1000], ['phone', 390, 844]])
-        for (const colorScheme of ['light', 'dark']) {
-            await page.setViewportSize({ width, height });
-            await page.emulateMedia({ colorScheme });
-            await row(page, 'orders').waitFor();
-            await page.screenshot({ path: `${name}-${colorScheme}.png` });
-            const overflow = await page.evaluate(() => document.documentElement.scrollWidth - window.innerWidth);
-            assert.ok(overflow <= 0, `${name} is ${overflow} px too wide`);
-        }
+    await page.locator('.usage').filter({ hasText: /Load.*Disk.*free.*Memory.*of/ }).nth(2).waitFor();
+    await page.locator('.chart').first().waitFor();
+    await photograph(page, 'overview');
 }
 
 async function aNodeDies(page) {
@@ -101,13 +176,14 @@ async function theNodeOfThePageDies(page) {
 async function test() {
     const url = await startCluster();
     step('the cluster is up');
-    await mailroom('mailbox', 'create', 'orders', '--partitions', '2');
+    await mailroom('mailbox', 'create', 'orders', '--partitions', '2', '--ttl', '1h30m');
     await mailroom('mailbox', 'create', 'emails');
     await mailroom('publish', 'orders', 'two coffees', 'one tea', 'one cake');
     browser = await chromium.launch({ executablePath: execFileSync('which', ['chromium'], { encoding: 'utf8' }).trim(),
         args: ['--disable-gpu', '--disable-quic', '--disable-background-networking', '--disable-component-update', '--disable-sync'] });
     const page = await open(url);
     for (const check of [valuesMatchTheCommandLine, textIsNeverMarkup, keyboardIsEnough, aMailboxIsExplained,
+        aMailboxCanBeChanged, otherPagesChangeNothing, exchangesAndConnectionsAreListed,
         looksGoodEverywhere, aNodeDies, theNodeOfThePageDies]) {
         await check(page);
         step(check.name);

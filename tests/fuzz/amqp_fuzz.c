@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "amqp/arguments.h"
 #include "amqp/v091/content.h"
-#include "amqp/v091/route.h"
 #include "fuzz.h"
 #include "unit/amqp/delivered.h"
 
@@ -28,24 +28,43 @@ static void check_content(const uint8_t *properties, size_t size) {
     struct delivered d = {0};
     struct encoder scratch = {0};
     struct content c;
-    if (content_parse(&in, &pool, "news", "eu.de", "replies", properties, size))
+    struct content_source from = {"news", "eu.de", "replies", {size, (void *)(uintptr_t)properties}};
+    struct content_reader reader = {.queue = "orders", .counts_deliveries = true, .frame_max = FRAME_MAX};
+    amqp_bytes_t user_id;
+    if (content_parse(&in, &pool, &from, &user_id))
         return;
     deliver(&d, &in.publication, 1);
-    content_of(&d.message, &pool, &scratch, &c);
+    content_of(&d.message, &reader, &pool, &scratch, &c);
     EXPECT(c.key.len == 5 && memcmp(c.key.bytes, "eu.de", 5) == 0);
-    EXPECT(c.size == size || in.publication.headers_count); /* unless `reply-to` was replaced */
+    EXPECT((c.size == size && memcmp(c.properties, properties, size) == 0) ||
+           memmem(properties, size, "BCC", 3) || memmem(properties, size, "reply-to", 8) ||
+           memmem(properties, size, "mailroom-", 9));
+    d.run.attempt = 2; /* the properties are written anew */
+    content_of(&d.message, &reader, &pool, &scratch, &c);
     encoder_free(&scratch);
     batch_builder_free(&d.batch);
 }
 
+static void check_method(amqp_method_number_t method, amqp_bytes_t encoded) {
+    mr_settings settings;
+    void *fields;
+    if (amqp_decode_method(method, &pool, encoded, &fields) < 0)
+        return;
+    if (method == AMQP_QUEUE_DECLARE_METHOD && !arguments_read(fields, "", &settings).name)
+        EXPECT(settings.ttl_ms >= 0 && !arguments_mismatch(&settings, &settings));
+    else if (method == AMQP_EXCHANGE_DECLARE_METHOD)
+        arguments_exchange(fields, "vh.a.", &pool, &(mr_exchange_options){0});
+    else if (method == AMQP_QUEUE_BIND_METHOD)
+        arguments_binding(&((amqp_queue_bind_t *)fields)->arguments, &pool, &(mr_binding_options){0});
+}
+
 static void check_frames(const uint8_t *data, size_t size) {
     struct framed f;
-    void *fields;
     for (int n; (n = framing_read(data, size, FRAME_MAX, &f)) > 0; data += n, size -= (size_t)n) {
         recycle_amqp_pool(&pool);
         if (f.type == AMQP_FRAME_METHOD && f.size >= 4)
-            amqp_decode_method(framing_u32(f.payload), &pool,
-                               (amqp_bytes_t){f.size - 4, (void *)(uintptr_t)(f.payload + 4)}, &fields);
+            check_method(framing_u32(f.payload),
+                         (amqp_bytes_t){f.size - 4, (void *)(uintptr_t)(f.payload + 4)});
         else if (f.type == AMQP_FRAME_HEADER && f.size >= FRAMING_CONTENT_BYTES)
             check_content(f.payload + FRAMING_CONTENT_BYTES, f.size - FRAMING_CONTENT_BYTES);
     }
@@ -70,7 +89,10 @@ void fuzz_seeds(void) {
     static const char properties[] = "\xb6\0\x04text\0\0\0\x08\x01nI\0\0\0\x05\x02\x02"
                                      "c1\x15" CONTENT_REPLY_TO;
     struct encoder e = {0};
-    amqp_queue_declare_t declare = {.queue = framing_text("orders"), .durable = 1};
+    amqp_table_entry_t arguments[] = {
+        {bytes_text("x-message-ttl"), field_of_integer(5)},
+        {bytes_text("x-dead-letter-exchange"), field_of_text(bytes_text("a:b"))}};
+    amqp_queue_declare_t declare = {.queue = bytes_text("orders"), .durable = 1, .arguments = {2, arguments}};
     fuzz_seed(message, sizeof message - 1);
     encode_u8(&e, 1);
     framing_method(&e, 1, AMQP_QUEUE_DECLARE_METHOD, &declare);

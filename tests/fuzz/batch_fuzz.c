@@ -8,11 +8,23 @@
 #include "base/crc.h"
 #include "base/xalloc.h"
 #include "fuzz.h"
+#include "proto/attributes.h"
 #include "proto/batch.h"
 
 enum { SIZE_AT = 24, CRC_AT = 28, SLICE_STEPS = 8 };
 
 static volatile uint64_t sink;
+
+static void read_attributes(struct batch_string bytes) {
+    struct batch_attributes a;
+    struct encoder first = {0}, second = {0};
+    if (!attributes_read(bytes, &a) || attributes_check(&a, NULL) != ERR_OK)
+        return;
+    attributes_write(&a, &first);
+    EXPECT(attributes_read((struct batch_string){(const char *)first.data, first.size}, &a));
+    attributes_write(&a, &second);
+    fuzz_expect_same(&first, &second);
+}
 
 static uint32_t read_messages(struct batch_cursor cursor, const uint8_t *start, const uint8_t *end) {
     struct batch_message m;
@@ -26,6 +38,7 @@ static uint32_t read_messages(struct batch_cursor cursor, const uint8_t *start, 
             batch_header_next(&at, &name, &value);
             sink = name.size + value.size;
         }
+        read_attributes(m.attributes);
         sink = batch_key_hash(m.key.data, m.key.size);
         if (m.payload.size)
             sink = (uint8_t)m.payload.data[m.payload.size - 1];
@@ -72,8 +85,11 @@ void fuzz_seeds(void) {
     struct batch_builder b = {0};
     struct producer_id id = {{1, 2, 3}};
     struct batch_field field = {"name", 4, "value", 5};
-    for (int i = 0; i < 3; i++) {
-        batch_add(&b, "key", (size_t)i, &field, (size_t)i / 2, "payload", 7);
+    struct encoder deaths = {0};
+    deaths_append(&deaths, &(struct batch_death){.reason = DEAD_LETTER_EXPIRED, .mailbox = {"jobs", 4}});
+    struct batch_attributes a = {.ttl = 9, .id = {"id", 2}, .deaths = {(char *)deaths.data, deaths.size}};
+    for (int i = 0; i < 4; i++) {
+        batch_add_with(&b, i == 3 ? &a : NULL, "key", (size_t)i, &field, (size_t)i / 2, "payload", 7);
         batch_finish(&b, &id, 5, 4, 1000, 0);
         uint8_t *out = xmalloc(b.size + 1);
         out[0] = 1;
@@ -82,4 +98,5 @@ void fuzz_seeds(void) {
         free(out);
     }
     batch_builder_free(&b);
+    encoder_free(&deaths);
 }

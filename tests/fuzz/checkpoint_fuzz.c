@@ -8,21 +8,24 @@
 #include "base/xalloc.h"
 #include "fuzz.h"
 #include "mailbox/mailbox.h"
+#include "proto/attributes.h"
 #include "proto/batch.h"
 #include "replica/replica.h"
 
-static struct mailbox *fresh(void) {
+static struct mailbox *fresh(bool jobs) {
     struct mailbox_options o = {.id = 5};
     settings_default(&o.settings);
+    o.settings.priorities = jobs ? 3 : 0;
+    o.settings.dedup_window = jobs ? USEC_S : 0;
     return mailbox_new(&o);
 }
 
 static void check_mailbox(struct fuzz_input *in) {
-    struct mailbox *m = fresh();
+    struct mailbox *m = fresh(false);
     struct decoder d = decoder_of(in->data, in->size);
     if (mailbox_restore(m, &d)) {
         struct encoder first = {0}, second = {0};
-        struct mailbox *copy = fresh();
+        struct mailbox *copy = fresh(false);
         size_t count;
         mailbox_checkpoint(m, &first);
         d = decoder_of(first.data, first.size);
@@ -73,7 +76,7 @@ static void apply_effects(struct mailbox *m, struct mailbox_effects *fx, uint64_
     mailbox_effects_clear(fx);
 }
 
-static void fill(struct mailbox *m) {
+static void fill(struct mailbox *m, bool jobs) {
     struct mailbox_effects fx = {0};
     uint64_t index = 0;
     struct producer_id id = {{7}};
@@ -82,11 +85,12 @@ static void fill(struct mailbox *m) {
     apply_effects(m, &fx, &index);
     for (uint64_t sequence = 1; sequence <= 4; sequence++) {
         struct batch_builder b = {0};
-        for (int i = 0; i < 3; i++)
-            batch_add(&b, "k", 1, NULL, 0, "text", 4);
+        struct batch_attributes a = {.delay = sequence == 4, .ttl = 9, .id = {"id", sequence == 1}};
+        for (; a.priority < 3; a.priority++)
+            batch_add_with(&b, jobs ? &a : NULL, "k", 1, NULL, 0, "text", 4);
         batch_finish(&b, &id, sequence, sequence - 1, 5, 0);
         struct body *body = body_copy(b.data, b.size);
-        mailbox_publish(m, (struct mailbox_origin){0}, body, 1000, false, &fx);
+        mailbox_publish(m, (struct mailbox_origin){0}, body, 1000, NULL, &fx);
         body_drop(body);
         batch_builder_free(&b);
         apply_effects(m, &fx, &index);
@@ -96,12 +100,14 @@ static void fill(struct mailbox *m) {
 
 void fuzz_seeds(void) {
     struct encoder e = {0};
-    struct mailbox *m = fresh();
-    fill(m);
-    encode_u8(&e, 1);
-    mailbox_checkpoint(m, &e);
-    fuzz_finish(&e);
-    mailbox_free(m);
+    for (int jobs = 0; jobs < 2; jobs++) {
+        struct mailbox *m = fresh(jobs);
+        fill(m, jobs);
+        encode_u8(&e, 1);
+        mailbox_checkpoint(m, &e);
+        fuzz_finish(&e);
+        mailbox_free(m);
+    }
     struct replica_options options = {.self = 1, .synced = true};
     struct replica_epoch_start start = {0};
     struct replica_state state = {

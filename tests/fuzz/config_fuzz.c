@@ -23,6 +23,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
 void fuzz_seeds(void) {
     static const char *const texts[] = {
         "node: n1\ndata: /d\ncluster: { name: a, initial: { n1: 127.0.0.1:7410 } }\n",
+        "node: ${NODE:-n1}\ndata: ~/$$d\nlog: warn\ntls:\nadvertise: { admin: 'a:1, b' }\n"
+        "cluster:\n  initial: n1=127.0.0.1:7410,n2=[::1]:7510\n",
         "node: n2\ndata: /d\nrun: /r\nshards: auto\nlisten:\n  client: '[::1]:1'\n  cluster: 127.0.0.1:20\n"
         "cluster:\n  name: b\n  join: [127.0.0.1:7410, 127.0.0.1:7411]\n"
         "failure: { heartbeat: 50ms, timeout: 1s, watchdog: 3s }\nlimits: { message: 1MiB, memory: 64MiB }\n"

@@ -6,6 +6,7 @@
 #include "base/codec.h"
 #include "base/settings.h"
 #include "role.h"
+#include "supervisor/node.h"
 
 enum { GATEWAY, CONTROLLER, SHARD, SHARD_MEMBER = 2, OTHER = 3 };
 
@@ -18,6 +19,11 @@ static struct role controller = {
              {.role = "controller", .node = "n2", .member = OTHER, .url = "tcp://127.0.0.1:7410"},
              {.role = "shard", .node = "n1", .member = SHARD_MEMBER, .listens = true}},
 };
+
+/* role.c replaces supervisor/node.c. Only --recover-cluster calls this. */
+enum err node_open(struct config *config, int *lock, struct err_detail *detail) {
+    return ERR_INVALID;
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     role_input(&controller, data, size);

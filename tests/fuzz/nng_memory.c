@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * nng's byte streams in memory: the functions that broker/wire uses, without threads, sockets or waiting.
+ * nng's byte streams in memory: the functions that proto/wire uses, without threads, sockets or waiting.
  * Linked before the library, it makes fuzz targets with whole processes fast and reproducible.
  *
  * An operation completes at once, or when the other end completes its part. Callbacks run inside the call
- * that completes the operation; they only post events. A stream accepts all data: broker/wire limits the
+ * that completes the operation; they only post events. A stream accepts all data: proto/wire limits the
  * bytes in flight.
  */
 #pragma GCC visibility push(default) /* the client library is a shared library and must find these */

@@ -107,6 +107,7 @@ static void commit_dead_letter(struct sim *s, struct log *l, const struct batch_
                           (unsigned long long)h->sequence);
     xgrow(&l->dead_letters, &l->dead_letters_capacity, l->dead_letters_count + 1, sizeof *l->dead_letters);
     l->dead_letters[l->dead_letters_count++] = (struct dead_letter){h->producer, h->sequence};
+    l->dead_messages += h->count;
 }
 
 static void record_offset(struct sequences *q, const struct batch_header *h) {
@@ -140,33 +141,49 @@ static void commit_sequence(struct sim *s, struct log *l, uint64_t partition, co
     q->last = h->sequence;
 }
 
+/* All ids of the batch were known, so no payload names its publisher. False: that has given it up. */
+static bool find_publisher(struct sim *s, const struct batch_header *h, struct stamp *out) {
+    sim_count(s, RARE_ids_known);
+    for (int i = 0; h->sequence && i < s->clients->publishers_count; i++) {
+        const struct publisher *p = &s->clients->publishers[i];
+        for (int k = 0; k < SIM_PARTITIONS_MAX; k++) {
+            *out = (struct stamp){.publisher = (uint32_t)i, .generation = p->lanes[k].generation};
+            if (memcmp(&p->producers[k], &h->producer, sizeof h->producer) == 0)
+                return true;
+        }
+    }
+    return false;
+}
+
 static void commit_batch(struct sim *s, struct log *l, uint64_t partition, const struct entry *e) {
     struct batch_header h;
     struct batch_message m;
-    struct stamp stamp;
+    struct stamp stamp = {0};
     batch_read_header(e->body->data, &h);
-    if (h.base_offset != l->next_offset)
+    bool has_offsets = !(h.flags & BATCH_FLAG_SCHEDULED);
+    if (has_offsets && h.base_offset != l->next_offset)
         sim_violation(s, "agreement", "p%d index %llu begins at offset %llu, expected %llu", (int)partition,
                       (unsigned long long)e->index, (unsigned long long)h.base_offset,
                       (unsigned long long)l->next_offset);
     struct batch_cursor cursor = batch_messages(e->body->data, e->body->size);
     bool is_dead_letter = h.flags & BATCH_FLAG_DEAD_LETTER;
-    for (uint32_t i = 0; batch_next(&cursor, &m); i++) {
+    for (uint32_t i = 0; i < h.count && batch_next(&cursor, &m); i++) {
         if (!payload_check((const uint8_t *)m.payload.data, m.payload.size, &stamp))
             sim_violation(s, "honest", "p%d index %llu message %u differs from the published one",
                           (int)partition, (unsigned long long)e->index, i);
-        *origin_of(l, h.base_offset + i) = (struct origin){stamp.publisher,
-                                                           stamp.generation,
-                                                           stamp.number,
-                                                           stamp.sequence,
-                                                           e->index,
-                                                           is_dead_letter,
-                                                           m.key.size ? *(const uint8_t *)m.key.data : 0};
+        if (has_offsets)
+            *origin_of(l, l->next_offset++) = (struct origin){.publisher = stamp.publisher,
+                                                              .generation = stamp.generation,
+                                                              .number = stamp.number,
+                                                              .sequence = stamp.sequence,
+                                                              .index = e->index,
+                                                              .is_dead_letter = is_dead_letter,
+                                                              .key = m.key.size ? (uint8_t)*m.key.data : 0};
+        jobs_committed(s, partition, &h, i, &m, &stamp);
     }
-    l->next_offset += h.count;
     if (is_dead_letter)
         commit_dead_letter(s, l, &h);
-    else
+    else if (!(h.flags & BATCH_FLAG_MOVED) && (h.count || find_publisher(s, &h, &stamp)))
         commit_sequence(s, l, partition, &h, &stamp);
 }
 
@@ -218,6 +235,7 @@ void check_commit(struct sim *s, uint64_t partition, const struct entry *e) {
     if (e->type != ENTRY_DROP || e->body->data[0] != DROP_REASON_PURGED)
         return;
     sim_count(s, RARE_purged);
+    jobs_purged(&l->jobs);
     l->purged_below = l->next_offset;
     for (size_t i = 0; i < l->starts_count; i++)
         l->starts[i].purged = true;
@@ -317,11 +335,11 @@ static struct epoch_leader *leader_of(struct log *l, uint64_t epoch) {
 }
 
 /* Before the first entry of an epoch is synced, no other process knows of the epoch. After a crash in this
- * time, the same process may start it again. */
+ * time, the same process may start it again. So may a disk that was set back, until it meets a peer. */
 void checker_leading(struct process *p, uint64_t partition, uint64_t epoch) {
     struct log *l = check_log(p->sim, partition);
     struct epoch_leader *e = leader_of(l, epoch);
-    if (e && (e->has_sent || e->process != p->id))
+    if (e && ((e->has_sent && !p->set_back) || e->process != p->id))
         sim_violation(p->sim, "one leader", "p%d epoch %llu has two leaders: %s and %s%s", (int)partition,
                       (unsigned long long)epoch, p->sim->processes[e->process].name, p->name,
                       e->process == p->id ? " again" : "");
@@ -391,7 +409,7 @@ static void check_order(struct process *p, uint64_t partition, const struct box 
     struct log *l = check_log(p->sim, partition);
     struct history *h = check_history(l, k, offset);
     bool by_key = b->settings.dispatch == DISPATCH_KEY;
-    uint64_t *below = &l->sent_below[k][by_key ? origin_of(l, offset)->key : 0];
+    uint64_t *below = &l->sent_below[k][by_key ? origin_of(l, offset)->key : origin_of(l, offset)->priority];
     if (h->sent || offset < l->unseen_below)
         return;
     h->sent = true;
@@ -411,6 +429,7 @@ static void record_sent(struct process *p, uint64_t partition, const struct mail
     if (k >= 0 && check_log(p->sim, partition)->recreated[k])
         return;
     for (uint32_t i = 0; k >= 0 && i < e->deliver.count; i++) {
+        jobs_delivery(p, partition, k, e->deliver.first_offset + i, e->deliver.epoch);
         kept_delivery(p, partition, k, e->deliver.first_offset + i, e->deliver.epoch,
                       e->deliver.delivery_number);
         struct history *h = check_history(check_log(p->sim, partition), k, e->deliver.first_offset + i);
@@ -607,6 +626,7 @@ void checker_free(struct checker *c) {
             free(l->sequences[k].ever);
         }
         free(l->losses);
+        free(l->jobs.scheduled);
         free(l->sequences);
         for (int k = 0; k < SIM_SUBSCRIPTIONS_MAX; k++)
             free(l->histories[k]);

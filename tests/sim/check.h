@@ -3,7 +3,7 @@
 #ifndef MAILROOM_SIM_CHECK_H
 #define MAILROOM_SIM_CHECK_H
 
-#include "clients.h"
+#include "jobs.h"
 
 enum { STATE_EVERY = 64, DROP_REASON_PURGED = 3 /* value in the mailbox's log entries */ };
 
@@ -25,6 +25,10 @@ struct origin { /* where the message at an offset comes from */
     uint64_t sequence, index;
     bool is_dead_letter;
     uint8_t key; /* first byte of its key */
+    uint8_t priority;
+    usec_t committed_at;
+    int64_t expires; /* 0: never */
+    uint64_t epoch;
 };
 
 struct history { /* of one message in one subscription */
@@ -94,6 +98,8 @@ struct log {
     struct replica_record record; /* newest one that a controller has applied */
     struct dead_letter *dead_letters;
     size_t dead_letters_count, dead_letters_capacity;
+    uint64_t dead_messages; /* in these batches */
+    struct job_log jobs;
     /* The subscription was deleted and recreated under the same name, because requests were reordered. Until
      * the operator (life.c) notices, messages of the two cannot be distinguished. */
     bool recreated[SIM_SUBSCRIPTIONS_MAX];

@@ -77,6 +77,12 @@ static bool all_settled(struct sim *s, const struct box *b, uint64_t partition, 
             return false;
     }
     mailbox_stats(p->mailbox, &stored);
+    size_t waiting = jobs_waiting(&check_log(s, partition)->jobs);
+    if (waiting || stored.scheduled) {
+        snprintf(reason, size, "p%d: %zu messages are not promoted; the leader counts %llu", (int)partition,
+                 waiting, (unsigned long long)stored.scheduled);
+        return false;
+    }
     if (stored.messages) /* also those of deleted subscriptions must be deleted */
         snprintf(reason, size, "p%d: %llu messages are stored, but no subscription needs them",
                  (int)partition, (unsigned long long)stored.messages);
@@ -95,7 +101,7 @@ bool checker_receipted_all_delivered(struct sim *s, char *reason, size_t size) {
     return true;
 }
 
-/* Every dead letter that its mailbox counted is stored in box0, once. */
+/* Every dead letter that its mailbox counted is stored in each target, once. */
 void checker_dead_letters(struct sim *s) {
     uint64_t dead = 0, stored = 0;
     struct subscription_stats t;
@@ -107,13 +113,15 @@ void checker_dead_letters(struct sim *s) {
             uint64_t partition = (uint64_t)b->first_partition + k;
             struct partition *p = checker_leading_copy(s, partition);
             for (size_t n = 0; mailbox_subscription_stats(p->mailbox, n, &t); n++)
-                dead += b->settings.dead_letter[0] ? t.dead : 0;
+                dead += b->settings.dead_letter_exchange[0] ? ROUTED_TARGETS * t.dead
+                        : b->settings.dead_letter[0]        ? t.dead
+                                                            : 0;
         }
     }
     for (uint64_t i = 0; i <= s->partitions_max; i++)
-        stored += s->checker->logs[i].dead_letters_count;
+        stored += s->checker->logs[i].dead_messages;
     if (dead > stored || (dead < stored && !s->clients->dead_letters_lost))
-        sim_violation(s, "conserved", "%llu dead letters were sent, %llu are stored",
+        sim_violation(s, "moved", "%llu dead letters were sent, %llu are stored",
                       (unsigned long long)dead, (unsigned long long)stored);
 }
 

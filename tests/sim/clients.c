@@ -9,6 +9,7 @@
 #include "base/body.h"
 #include "base/check.h"
 #include "base/xalloc.h"
+#include "jobs.h"
 
 /* ---- payloads ---- */
 
@@ -76,7 +77,7 @@ void clients_disconnect_all(struct sim *s) {
 }
 
 bool clients_done(struct sim *s, char *reason, size_t size) {
-    if (!life_settled(s, reason, size))
+    if (!life_settled(s, reason, size) || !owner_done(s, reason, size))
         return false;
     for (int i = 0; i < s->clients->publishers_count; i++) {
         struct publisher *p = &s->clients->publishers[i];
@@ -107,5 +108,6 @@ void clients_free(struct sim *s) {
         for (int k = 0; k < SIM_PARTITIONS_MAX; k++)
             while (s->clients->publishers[i].lanes[k].count)
                 publisher_remove_batch(&s->clients->publishers[i].lanes[k], 0);
+    free(s->clients->owner);
     free(s->clients);
 }

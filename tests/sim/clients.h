@@ -62,6 +62,8 @@ struct box {
     uint32_t from[SIM_SUBSCRIPTIONS_MAX];                 /* enum subscription_from */
     uint64_t from_value[SIM_SUBSCRIPTIONS_MAX];
     bool exact;              /* no limit drops messages: all must be delivered */
+    bool message_ttl;        /* jobs.c: some messages have one */
+    usec_t delay_max;        /* of its delayed messages */
     bool is_dead_letter_box; /* receives the dead letters of the others */
 };
 
@@ -76,7 +78,7 @@ struct batch {
     struct body *body;
 };
 
-enum { GENERATIONS_MAX = 256 };
+enum { GENERATIONS_MAX = 256, ROUTED_TARGETS = 2 };
 
 struct lane { /* a publisher's state for one partition */
     unsigned generation;
@@ -146,6 +148,10 @@ struct clients {
     int consumers_count;
     uint64_t next_request;
     bool has_dead_letter_box; /* box0 receives the dead letters of the others */
+    bool routes_dead_letters; /* through an exchange, to the first ROUTED_TARGETS mailboxes */
+    bool routes_missing;      /* its bindings have not reached all shards yet */
+    unsigned early_batches;   /* with attributes, before the cluster has their level */
+    struct owner *owner;      /* NULL: none */
     bool dead_letters_lost;   /* mailboxes were purged or deleted: their dead letters cannot be counted */
     uint64_t metadata_seen;   /* index of the newest metadata that life.c has seen */
 };

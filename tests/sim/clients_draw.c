@@ -6,7 +6,7 @@
 
 #include "base/check.h"
 #include "base/xalloc.h"
-#include "clients.h"
+#include "jobs.h"
 
 /* ---- the seed's mailboxes and clients ---- */
 
@@ -30,7 +30,7 @@ static bool slow_consumers(struct sim *s) {
 
 /* Dead letters, limits and expiry. */
 static void draw_policy(struct sim *s, struct box *b, int i) {
-    if (s->clients->has_dead_letter_box && i == 0) {
+    if (s->clients->has_dead_letter_box && i < (s->clients->routes_dead_letters ? ROUTED_TARGETS : 1)) {
         b->is_dead_letter_box = true;
         b->subscriptions_count = 1;
         b->settings.max_deliveries = 0;
@@ -89,6 +89,7 @@ static void draw_box(struct sim *s, int i) {
             b->settings.dispatch = DISPATCH_ROUND_ROBIN;
     }
     draw_durability_none(s, b, i);
+    jobs_draw_box(s, b);
     if (b->settings.max_deliveries) /* lost deliveries count as attempts: some messages are never received */
         b->exact = false;
     b->wanted = true;
@@ -107,7 +108,7 @@ static void draw_publisher(struct sim *s, int i, int boxes) {
     p->index = i;
     p->box = i < boxes ? i : (int)rng_below(&s->work, (uint64_t)boxes);
     if (clients_box(s, p->box)->is_dead_letter_box)
-        p->box = 1;
+        p->box = s->clients->routes_dead_letters ? ROUTED_TARGETS : 1;
     p->session.gateway = sim_gateway(s, (int)rng_below(&s->work, (uint64_t)s->gateways_count))->id;
     session_start(&p->session, s, &publisher_calls, p);
     p->interval = sim_between(&s->work, s->swarm.publish_min, s->swarm.publish_max);
@@ -143,6 +144,7 @@ void clients_make(struct sim *s) {
     s->clients = c;
     c->boxes_count = 1 + (int)rng_below(&s->work, (uint64_t)s->swarm.boxes_max);
     c->has_dead_letter_box = c->boxes_count > 1 && sim_chance(&s->work, by_theme(s, 4000, 7000));
+    jobs_draw_clients(s);
     for (int i = 0; i < c->boxes_count; i++)
         draw_box(s, i);
     c->publishers_count = c->boxes_count + (int)rng_below(&s->work, (uint64_t)s->swarm.publishers_more + 1);
@@ -156,6 +158,7 @@ void clients_make(struct sim *s) {
 
 void clients_start(struct sim *s) {
     life_start(s);
+    jobs_start(s);
     for (int i = 0; i < s->clients->publishers_count; i++)
         sim_at(s, s->now, publisher_tick)->a = (uint64_t)i;
     for (int i = 0; i < s->clients->consumers_count; i++)

@@ -42,6 +42,11 @@
     X(purge)                                                                                                 \
     X(subscribe)                                                                                             \
     X(unsubscribe)                                                                                           \
+    X(disk_stall)                                                                                            \
+    X(slow_path)                                                                                             \
+    X(memory_full)                                                                                           \
+    X(set_back)                                                                                              \
+    X(lasting)                                                                                               \
     X(resize) /* change the number of replicas */                                                            \
     X(upgrade)                                                                                               \
     X(go_back) /* downgrade a node */
@@ -83,6 +88,13 @@
     X(abandoned)                                                                                             \
     X(refused_full)                                                                                          \
     X(refused_disk_full)                                                                                     \
+    X(refused_memory)                                                                                        \
+    X(refused_version)                                                                                       \
+    X(promoted)                                                                                              \
+    X(merged)                                                                                                \
+    X(ids_known)                                                                                             \
+    X(routed_dead_letters)                                                                                   \
+    X(owned_ended)                                                                                           \
     X(expired)                                                                                               \
     X(overflowed)                                                                                            \
     X(redeliveries)                                                                                          \

@@ -11,7 +11,7 @@ bool credit_returned(struct sim *s, char *reason, size_t size) {
         if (!p->up)
             continue;
         for (const struct consumer *c = p->gateway->gateway->consumers.by_key; c; c = c->hh.next) {
-            if (c->lent + c->held == 0)
+            if (c->held + c->acking == 0 && (c->lent == 0 || c->parts[0].keeps))
                 continue;
             snprintf(reason, size,
                      "%s: %llu credit of a consumer is lent and %llu used, but no message is left", p->name,

@@ -273,7 +273,7 @@ static bool majority_without(struct sim *s, const struct replica_set *set, int n
     return others * 2 > set->count;
 }
 
-static bool may_damage(struct sim *s, int node) {
+bool faults_may_damage(struct sim *s, int node) {
     if (checker_voters(s) < 3) /* while the cluster grows: two voters cannot lose a disk */
         return false;
     struct process *c = sim_leading_controller(s);
@@ -289,7 +289,7 @@ static bool may_damage(struct sim *s, int node) {
 }
 
 static void do_bit_flip(struct sim *s) {
-    if (!may_damage(s, s->swarm.victim))
+    if (!faults_may_damage(s, s->swarm.victim))
         return;
     struct process *p =
         sim_chance(&s->rng, 7500)
@@ -309,7 +309,7 @@ static void do_wipe(struct sim *s) {
     /* while the cluster forms, or a mailbox is being created, this disk may have the only copy of some data
      */
     if (!controller || controller_voters(controller) < 3 || !controller_all_applied(controller) ||
-        !may_damage(s, node))
+        !faults_may_damage(s, node))
         return;
     bool all = sim_chance(&s->rng, 5000);
     int index = (int)rng_below(&s->rng, (uint64_t)s->shards_per_node);
@@ -436,6 +436,10 @@ static void (*const kinds[SIM_COUNTS])(struct sim *) = {
     [FAULT_purge] = life_purge,
     [FAULT_subscribe] = life_subscribe,
     [FAULT_unsubscribe] = life_unsubscribe,
+    [FAULT_disk_stall] = partial_disk_stall,
+    [FAULT_slow_path] = partial_slow_path,
+    [FAULT_memory_full] = partial_memory_full,
+    [FAULT_set_back] = set_back_disks,
     [FAULT_resize] = life_resize,
     [FAULT_upgrade] = releases_upgrade,
     [FAULT_go_back] = releases_downgrade,
@@ -462,6 +466,8 @@ void faults_start(struct sim *s) {
         if (s->swarm.interval[i] && kinds[i])
             sim_at(s, s->now + sim_between(&s->rng, 0, 2 * s->swarm.interval[i]), on_fault)->a = (uint64_t)i;
     scripts_start(s);
+    if (s->lasting)
+        lasting_start(s);
 }
 
 /* Suspended processes are not resumed early: new messages would overtake those in their inbox. */

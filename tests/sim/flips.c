@@ -70,7 +70,8 @@ static bool flip_last(struct flips *f, struct process *p) {
     scan_bytes(bytes, f->proven.offset, segment_seed(h.identity, h.number), SEGMENT_HEADER_BYTES, &scan);
     f->at = 0;
     for (size_t i = 0; i < scan.count; i++)
-        if (scan.items[i].what == SCAN_RECORD && record_states(scan.items[i].record.kind))
+        if (scan.items[i].what == SCAN_RECORD && record_states(scan.items[i].record.kind) &&
+            scan.items[i].record.partition != HISTORY_ID)
             f->at = scan.items[i].offset + rng_below(&p->sim->rng, RECORD_HEADER_BYTES);
     scan_free(&scan);
     if (f->at)

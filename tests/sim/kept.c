@@ -15,6 +15,8 @@
 struct confirmed { /* by one process for one partition */
     member_t self; /* changes when the disk is replaced */
     uint64_t promise, last;
+    uint64_t needed, needed_epoch; /* what was committed when it was marked as damaged */
+    bool whole;                    /* marked so since then */
     uint64_t installed; /* number of the first sync that includes the last installed snapshot */
 };
 
@@ -100,6 +102,46 @@ static void check_partition(struct process *p, uint64_t partition) {
 void kept_started(struct process *p) {
     for (uint64_t i = 1; is_checked(p) && i <= p->sim->partitions_max; i++)
         check_partition(p, i);
+}
+
+static const char *broken_rule(struct process *p, const struct partition *at, const struct replica_effect *e) {
+    struct confirmed *a = confirmed(p, at->id);
+    const struct log *l = check_log(p->sim, at->id);
+    struct journal_partition jp = {0};
+    journal_get(p->journal, at->id, &jp);
+    switch (e->type) {
+    case REPLICA_PROMISE:
+        return e->promise.epoch < jp.promise ? "lowers its promise" : NULL;
+    case REPLICA_SEND_APPEND_REPLY:
+        if (e->append_reply.status != REPLICA_APPEND_STORED)
+            return NULL;
+        return e->append_reply.epoch < e->append_reply.promise ? "confirms entries below its promise" : NULL;
+    case REPLICA_MARK_DAMAGED:
+        a->needed = l->applied;
+        a->needed_epoch = l->active_epoch;
+        a->whole = false;
+        return NULL;
+    case REPLICA_REPORT_DAMAGED:
+        return jp.damaged || a->whole || replica_tail_suspect(at->replica) ? NULL : "would forget its damage";
+    case REPLICA_MARK_WHOLE:
+        a->whole = true;
+        if (!jp.damaged || l->losses_count || replica_epoch(at->replica) < a->needed_epoch)
+            return NULL;
+        return replica_last_index(at->replica) < a->needed ? "counts again before it is complete" : NULL;
+    default:
+        return NULL;
+    }
+}
+
+void kept_effect(struct process *p, const struct partition *at, const struct replica_effect *e) {
+    const char *rule = is_checked(p) ? broken_rule(p, at, e) : NULL;
+    if (rule)
+        sim_violation(p->sim, "durable", "p%d: %s %s", (int)at->id, p->name, rule);
+}
+
+void kept_set_back(struct process *p) {
+    for (uint64_t i = 1; is_checked(p) && i <= p->sim->partitions_max; i++)
+        *confirmed(p, i) = (struct confirmed){.self = p->self};
 }
 
 void kept_dropped(struct process *p, uint64_t partition) {

@@ -12,6 +12,9 @@ struct Mr__Attach;
 void kept_promised(struct process *p, uint64_t partition, uint64_t epoch);
 void kept_stored(struct process *p, uint64_t partition, uint64_t last);
 void kept_installed(struct process *p, uint64_t partition, uint64_t base_index);
+/* Before a replica's effect is carried out: promises never fall, and damage lasts until it is repaired. */
+void kept_effect(struct process *p, const struct partition *at, const struct replica_effect *e);
+void kept_set_back(struct process *p);
 void kept_started(struct process *p); /* a shard has opened its journal */
 void kept_dropped(struct process *p, uint64_t partition);
 void kept_truncated(struct process *p, uint64_t partition, uint64_t index);

@@ -5,7 +5,7 @@
  *
  * First a node that leads partitions of the sample loses power, then the node of the leading controller.
  * Measured: the simulated time from the failure until each partition of the node has another leader, and the
- * number of frames.
+ * number of frames. Last, the partitions get a skewed load that shifts, and the controller has to balance it.
  */
 #include <malloc.h>
 #include <stdio.h>
@@ -17,6 +17,7 @@
 #include "base/check.h"
 #include "base/xalloc.h"
 #include "clients.h"
+#include "shard/core/core.h"
 
 enum {
     BULK_PARTITIONS = 1000, /* partitions of each idle mailbox */
@@ -32,6 +33,9 @@ enum {
     SEGMENT_BYTES = 4194304,
     GATEWAYS = 3,
     CHECKPOINT_ENTRIES = 4096, /* as in the broker */
+    LOADED_MAX = 10000,        /* with more partitions, there is no test of balancing */
+    LOAD_STEP_US = 250000,
+    CALM_US = 10000000, /* longer than the controller takes to notice a load */
 
     /* limits */
     FAILOVER_US_MAX = 4000000, /* until all partitions have leaders again: detection, seals, leases */
@@ -136,6 +140,7 @@ static void draw(struct large_world *w) {
     s->checkpoint_entries = CHECKPOINT_ENTRIES;
     s->failure_timeout = 600 * USEC_MS;
     s->rebuild_grace = 30 * USEC_S;
+    x->cool = 1300 * USEC_MS; /* loads are noticed after 5 s */
     x->delay_min = 100;
     x->delay_max = 600;
     x->sync_min = 300;
@@ -388,6 +393,66 @@ static void drain_clients(struct large_world *w) {
     print_measure(s, &m);
 }
 
+/* ---- load ---- */
+
+/* Work per second by partition id: 1 / (rank + flatness). The leaders of three nodes get the first ranks. */
+static uint64_t *draw_loads(struct large_world *w, uint64_t flatness) {
+    struct sim *s = w->s;
+    const struct metadata *m = current_metadata(s);
+    uint64_t *loads = xcalloc(w->total + 1, sizeof *loads), rank = 0;
+    int first = (int)rng_below(&s->rng, (uint64_t)s->nodes_count);
+    for (int hot = 1; hot >= 0; hot--)
+        for (uint64_t id = sample_size(s) + 1; id <= w->total; id++)
+            if (((leader_of(s, m, metadata_partition(m, id))->node + first) % s->nodes_count < 3) == hot)
+                loads[id] = 200000 / (rank++ + flatness);
+    return loads;
+}
+
+/* The leaders count the work, with 20 % of noise; messages for it would take hours to simulate. Returns the
+ * busiest node's load relative to the best possible, and the sum of all epochs. */
+static double add_work(struct large_world *w, const uint64_t *loads, uint64_t *epochs) {
+    struct sim *s = w->s;
+    const struct metadata *m = current_metadata(s);
+    uint64_t *nodes = xcalloc((size_t)s->nodes_count, sizeof *nodes), total = 0, largest = 1, busiest = 0;
+    *epochs = 0;
+    for (uint64_t id = 1; id <= w->total; id++) {
+        const struct metadata_partition *p = metadata_partition(m, id);
+        struct process *at = leader_of(s, m, p);
+        if (has_leader(s, m, id))
+            shard_work_add(shard_partition(at, id)->user,
+                           loads[id] * (80 + rng_below(&s->rng, 41)) / 100 * LOAD_STEP_US / USEC_S);
+        *epochs += p->record.epoch;
+        total += loads[id];
+        nodes[at->node] += loads[id];
+        largest = loads[id] > largest ? loads[id] : largest;
+        busiest = nodes[at->node] > busiest ? nodes[at->node] : busiest;
+    }
+    free(nodes);
+    uint64_t mean = total / (uint64_t)s->nodes_count;
+    return (double)busiest / (double)(mean > largest ? mean : largest);
+}
+
+static void balance_load(struct large_world *w, uint64_t flatness) {
+    struct sim *s = w->s;
+    uint64_t *loads = draw_loads(w, flatness), first, epochs;
+    usec_t started_at = s->now, moved_at = s->now;
+    double before = add_work(w, loads, &first), after = before;
+    for (epochs = first; s->now - moved_at < CALM_US;) {
+        uint64_t earlier = epochs;
+        sim_until(s, s->now + LOAD_STEP_US);
+        after = add_work(w, loads, &epochs);
+        moved_at = epochs != earlier ? s->now : moved_at;
+        check_timeout(s, started_at, LED_US_MAX, "a steady load still causes moves");
+    }
+    printf("the load shifts: the busiest node has %.2f times its share; %.2f after %llu moves in %.1f s\n",
+           before, after, (unsigned long long)(epochs - first), (double)(moved_at - started_at) / USEC_S);
+    if (after > 1.2) {
+        printf("    LIMIT EXCEEDED\n");
+        w->good = false;
+    }
+    free(loads);
+}
+
 bool large_run(const struct large *o, struct sim_result *out) {
     mallopt(M_MMAP_THRESHOLD, MMAP_BYTES); /* zeros of new files then need no memory */
     struct large_world w = {.s = sim_new(o->seed, o->trace, out), .o = o, .good = true};
@@ -402,6 +467,8 @@ bool large_run(const struct large *o, struct sim_result *out) {
     wait_for_leaders(&w, 1, w.total);
     fail_over(&w, sim_leading_controller(s)->node, "the leading controller's");
     drain_clients(&w);
+    for (int i = 0; i < 2 && o->partitions <= LOADED_MAX; i++)
+        balance_load(&w, i ? 40 : 4);
     struct rusage r;
     getrusage(RUSAGE_SELF, &r);
     printf("trace %016llx\n%.1f s simulated, %llu events, %llu messages receipted; %.1f s of CPU, %ld MiB\n",

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The event loops of broker/wire (loop.h) in virtual time. Each turn is an event of the simulator. */
+/* The event loops of proto/wire (loop.h) in virtual time. Each turn is an event of the simulator. */
 #include "loops.h"
 
 #include <poll.h>

@@ -2,7 +2,7 @@
 sim_sources = files(
   'main.c', 'run.c', 'mutation.c', 'world.c', 'loops.c', 'wire.c', 'roles.c', 'files.c', 'watch.c', 'shard.c', 'controller.c',
   'clients.c', 'session.c', 'life.c', 'publishers.c', 'consumers.c', 'clients_draw.c', 'check.c', 'check_end.c', 'credit.c',
-  'faults.c', 'flips.c', 'members.c', 'scripts.c', 'swarm.c', 'branches.c', 'kept.c', 'losses.c', 'memory.c', 'power.c', 'records.c', 'releases.c', 'large.c')
+  'faults.c', 'jobs.c', 'check_jobs.c', 'owner.c', 'partial.c', 'lasting.c', 'set_back.c', 'flips.c', 'members.c', 'scripts.c', 'swarm.c', 'branches.c', 'kept.c', 'losses.c', 'memory.c', 'power.c', 'records.c', 'releases.c', 'large.c')
 sim = executable('sim', sim_sources,
   include_directories: root,
   dependencies: [mem_disk, shard, controller, gateway])
@@ -15,7 +15,7 @@ endif
 test('sim', sim, args: sim_args, suite: 'sim', timeout: 900)
 test('sim large', sim, args: ['--large', '--nodes', '20', '--partitions', '2000'], suite: 'sim', timeout: 600)
 
-# The simulator with rules that can be disabled (base/mutation.h). Nothing else is built like this.
+# The simulator with rules that can be disabled (testing/mutation.h). Nothing else is built like this.
 if get_option('mutations') and get_option('buildtype') != 'release'
   sim_mutated = executable('sim_mutated', sim_sources,
     shard_core_sources, controller_core_sources, cluster_sources, gateway_core_sources, gateway_sources, journal_sources,

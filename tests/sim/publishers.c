@@ -9,6 +9,7 @@
 
 #include "base/body.h"
 #include "base/check.h"
+#include "base/level.h"
 #include "base/xalloc.h"
 #include "check.h"
 
@@ -37,6 +38,7 @@ static void make_batch(struct sim *s, struct publisher *p, int lane) {
     uint8_t payload[2048];
     l->partitions[l->generation] = (uint16_t)publisher_partition(s, p, lane);
     *b = (struct batch){.sequence = l->next_sequence++, .after = l->after, .created_at = s->now};
+    enum job_kind kind = jobs_draw_batch(s);
     b->count = 1 + (uint32_t)rng_below(&s->work, BATCH_MESSAGES_SIM_MAX);
     for (uint32_t i = 0; i < b->count; i++) {
         uint32_t room =
@@ -49,7 +51,8 @@ static void make_batch(struct sim *s, struct publisher *p, int lane) {
                               .size = PAYLOAD_HEAD_BYTES + (uint32_t)rng_below(&s->work, room)};
         char key[4] = {(char)('a' + rng_below(&s->work, 8))};
         payload_fill(&stamp, payload);
-        CHECK(batch_add(&builder, key, 1, NULL, 0, payload, stamp.size) == ERR_OK);
+        struct batch_attributes attributes = jobs_draw_message(s, clients_box(s, p->box), kind);
+        CHECK(batch_add_with(&builder, &attributes, key, 1, NULL, 0, payload, stamp.size) == ERR_OK);
     }
     batch_finish(&builder, &p->producers[lane], b->sequence, b->after, s->now + SIM_WALL_START, 0);
     b->body = body_copy(builder.data, builder.size);
@@ -111,7 +114,7 @@ void publisher_tick(struct sim *s, struct event *e) {
     if (s->publishers_paused)
         return;
     session_tick(&p->session);
-    if (!b->created)
+    if (!b->created || s->clients->routes_missing)
         return;
     int lanes = (int)b->settings.partitions;
     for (int i = 0; i < lanes; i++) {
@@ -181,6 +184,20 @@ static void on_refused(struct sim *s, struct publisher *p, int lane, uint64_t se
     case ERR_FULL:
     case ERR_DISK_FULL:
         sim_count(s, code == ERR_FULL ? RARE_refused_full : RARE_refused_disk_full);
+        resend_from(l, sequence);
+        break;
+    case ERR_VERSION:
+        if (!s->had_older_level)
+            sim_violation(s, "live",
+                          "a publish is refused for its release level, although all nodes have it");
+        sim_count(s, RARE_refused_version);
+        if (s->level >= LEVEL_JOBS)
+            resend_from(l, sequence);
+        else
+            reset_lane(s, p, lane);
+        break;
+    case ERR_NO_MEMORY:
+        sim_count(s, RARE_refused_memory);
         resend_from(l, sequence);
         break;
     case ERR_NOT_FOUND: /* the mailbox was deleted (see life.c), or is not known there yet */

@@ -194,6 +194,11 @@ static bool is_member(struct process *controller, int node) {
     return metadata_cluster_id(m) ? n && n->state != NODE_LEFT : !controller->sim->nodes[node].joins;
 }
 
+/* The other nodes have not recorded the new level yet. */
+static void on_late_downgrade(struct sim *s, struct event *e) {
+    releases_downgrade(s);
+}
+
 static void on_level_committed(struct process *p, uint32_t level) {
     struct sim *s = p->sim;
     if (level <= s->level)
@@ -203,6 +208,8 @@ static void on_level_committed(struct process *p, uint32_t level) {
     sim_trace(s, "the cluster has release level %u", level);
     if (s->swarm.older_level && s->faults_started)
         sim_count(s, RARE_level_raised);
+    if (s->swarm.interval[FAULT_go_back] && s->faults_started && !s->faults_over)
+        sim_at(s, s->now, on_late_downgrade);
     for (int i = 0; i < s->nodes_count; i++)
         if (is_member(p, i))
             check_node(s, i);

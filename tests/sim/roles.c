@@ -120,6 +120,8 @@ void role_start(struct process *p) {
     int exit_code = 0;
     c->process = p;
     configure(&c->config, p);
+    if (p->kind == PROCESS_SHARD && p->sim->swarm.timeouts_differ)
+        c->config.timeout *= sim_between(&p->sim->rng, 1, 8);
     c->self.index = (unsigned)p->index;
     c->self.instance = (uint32_t)++p->sim->next_instance;
     snprintf(c->self.role, sizeof c->self.role, "%s", roles[p->kind]);
@@ -244,7 +246,7 @@ bool child_board(const struct child *child, struct board_view *out) {
     return false;
 }
 
-/* ---- base/config.h, supervisor/node.h ---- */
+/* ---- config/config.h, supervisor/node.h ---- */
 
 bool config_insecure(const struct config *config) {
     (void)config;
@@ -266,7 +268,7 @@ unsigned node_level(const struct config *config) {
     return p->sim->nodes[p->node].recorded_level;
 }
 
-/* ---- base/log.h, base/memory.h ---- */
+/* ---- base/log.h, config/memory.h ---- */
 
 static void trace_line(const char *text) {
     const struct process *p = sim_running();

@@ -115,6 +115,7 @@ void sim_end(struct sim *s) {
     power_free(s);
     kept_free(s);
     free(s->script);
+    free(s->lasting);
     world_free(s);
     free(s->heap);
     free(s);

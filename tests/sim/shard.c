@@ -7,8 +7,14 @@
 #include "shard/process.h"
 #include "sim.h"
 
+enum { JOBS_CHECKPOINT_ENTRIES = 50 }; /* so that restarts read schedules and ids from checkpoints */
+
 static struct process *process_at(const struct shard *s) {
     return child_process(((struct shard_process *)s->host)->child);
+}
+
+const struct rlogs *shard_logs(const struct process *p) {
+    return &p->shard->shard.logs;
 }
 
 struct partition *shard_partition(struct process *p, uint64_t id) {
@@ -28,8 +34,10 @@ static const struct shard_calls *calls;
 
 static void on_replica_effect(void *host, struct partition *at, const struct replica_effect *e) {
     struct process *p = process_at(host);
+    kept_effect(p, at, e);
     if (e->type == REPLICA_WRITE) {
         checker_write(p, at->id, &e->entry);
+        partial_written(p, at, &e->entry);
     } else if (e->type == REPLICA_TRUNCATE) {
         sim_count(p->sim, RARE_truncations);
         kept_truncated(p, at->id, e->index);
@@ -77,6 +85,8 @@ static void on_apply(void *host, struct partition *at, const struct entry *entry
 
 /* Called at the end of a turn for each partition that had an event. */
 static void on_timer(void *host, struct hosted_partition *h, usec_t at) {
+    if (h && h->partition && sim_world()->swarm.theme == THEME_jobs)
+        h->partition->log->checkpoint_entries = JOBS_CHECKPOINT_ENTRIES;
     if (h)
         checker_turn(process_at(h->shard), h->partition);
     calls->timer(host, h, at);
@@ -87,6 +97,8 @@ void shard_configure(struct process *p) {
     static struct shard_calls watched_calls;
     struct shard *s = &p->shard->shard;
     s->append_entries = p->sim->swarm.append_entries;
+    if (p->sim->lasting)
+        budget_set(&s->budget, SIM_LASTING_MEMORY_BYTES, 1);
     partition_host = shard_partition_host();
     watched = *partition_host;
     watched.replica_effect = on_replica_effect;
@@ -144,6 +156,10 @@ struct reader *reader_start(struct shard_process *shard) {
 
 void reader_stop(struct reader *r) {
     (void)r; /* dropped_read frees the pending reads */
+}
+
+void reader_stand_in(void *host) {
+    (void)host; /* a turn takes no simulated time */
 }
 
 static void dropped_read(struct event *e) {

@@ -27,16 +27,18 @@
 #include "shard/core/partition.h"
 
 enum {
+    SIM_NODES_MAX = 129,
     SIM_SHARDS_MAX = 2, /* per node */
     SIM_MAILBOXES_MAX = 8,
     SIM_PARTITIONS_MAX = 32, /* used by clients, in all mailboxes together; their ids start at 1 */
     SIM_SUBSCRIPTIONS_MAX = 3,
     SIM_PUBLISHERS_MAX = 8,
     SIM_CONSUMERS_MAX = 24,
-    SIM_HELD_MAX = 128, /* credit of a consumer, and messages in flight when it renews the credit */
+    SIM_HELD_MAX = 2048, /* credit of a consumer, and acks without a reply, which use no credit */
     SIM_NAME_BYTES = 24
 };
 
+enum { SIM_LASTING_MEMORY_BYTES = 2 << 20 }; /* limits.memory for the shards of that theme */
 enum { SIM_PORT_CLIENT = 7400, SIM_PORT_CLUSTER = 7410 }; /* the shards of a node use the next ports */
 #define SIM_HOST "10.0.0.%u"                              /* the first node has number 1 */
 
@@ -111,6 +113,8 @@ struct process {
     bool syncing; /* data is written but not yet synced */
     uint64_t synced_ticket, written_ticket, syncs_begun, syncs_done;
     bool synced_posted, written_posted, storage_failed;
+    usec_t stalled_until;   /* its disk completes nothing before */
+    bool set_back;          /* its disk was, at any time before */
     uint64_t disk_failures; /* storage failures; each may have lost unsynced writes */
 
     union { /* depends on `kind` */
@@ -159,8 +163,12 @@ enum sim_cut { CUT_ALL, CUT_SHARDS, CUT_ORDERS, CUT_CLIENTS, CUTS };
     X(sets)      /* replicas move while both the old and the new set have failures */                        \
     X(clients)   /* mailbox limits, leases, dead letters */                                                  \
     X(mailboxes) /* mailboxes and subscriptions are created, changed, purged, deleted */                     \
+    X(partial)   /* stalled disks, slow and narrow paths, full memory */                                     \
+    X(restores)  /* the disks of one node are set back to a copy */                                          \
+    X(jobs)      /* delays, priorities, expiry, ids, routed dead letters, owners (jobs.h) */                 \
     X(big)       /* more clients and a longer run, all kinds of faults */                                    \
     /* the following ones run a script (scripts.c) */                                                        \
+    X(lasting)      /* one partial failure lasts, and work must go on meanwhile (lasting.c) */               \
     X(figure8)      /* an entry of an older epoch reaches a majority (Raft paper, figure 8) */               \
     X(two_sets)     /* replicas move; only some of both sets receive entries, and these crash */             \
     X(late_fence)   /* a replaced leader reaches replicas that have promised a newer epoch */                \
@@ -192,9 +200,17 @@ struct swarm {
     usec_t interval[SIM_COUNTS];        /* time between two faults, by kind */
     usec_t faults_duration;             /* how long faults are injected */
     bool clocks_differ;
+    bool timeouts_differ; /* each start of a shard draws its failure timeout */
     uint32_t older_level; /* older release level that some nodes start with; 0: all nodes have the newest */
     bool stays_mixed;     /* at the end, some nodes still have the older level */
     int victim;           /* the only node whose disks may be damaged; -1: none */
+};
+
+/* The network from one node to another. */
+struct sim_path {
+    uint64_t bytes_per_s;   /* shared by all connections; 0: unlimited */
+    usec_t latency;         /* added */
+    size_t frame_bytes_max; /* a larger frame blocks its connection, as a wrong MTU does; 0: any */
 };
 
 struct sim {
@@ -222,6 +238,8 @@ struct sim {
     uint64_t partitions_max; /* highest partition id */
     int gateways_count;      /* only the first nodes have a gateway */
     bool **cut[CUTS];        /* [from node][to node] */
+    struct sim_path paths[SIM_NODES_MAX][SIM_NODES_MAX];
+    usec_t path_free_at[SIM_NODES_MAX][SIM_NODES_MAX];
     struct stream *streams;
     struct listener *listeners;
     struct loop *clients_loop;
@@ -237,6 +255,8 @@ struct sim {
     struct power *power;       /* NULL: no node has lost power yet */
     struct kept *kept;         /* NULL: no replica has confirmed anything yet */
     struct script *script;     /* NULL: the theme has no script */
+    struct lasting *lasting;
+    bool disks_copied; /* set_back.c */
     struct sim_result result, *out;
 };
 
@@ -293,6 +313,7 @@ bool wire_is_cut(const struct process *a, const struct process *b);
 void network_reset(struct sim *s, struct process *a, struct process *b);
 void network_back(struct sim *s, int node);
 void network_cut(struct sim *s, enum sim_cut kind, int from, int to, bool cut);
+void network_shape(struct sim *s, int from, int to, struct sim_path path);
 void network_heal(struct sim *s);
 
 /* ---- roles.c: the supervisor ---- */
@@ -306,6 +327,7 @@ struct process *child_process(const struct child *child);
 void shard_synced(struct process *p, uint64_t ticket);
 void shard_written(struct process *p, uint64_t ticket);
 void shard_configure(struct process *p); /* sets the parameters of the seed and the hooks of the checker */
+const struct rlogs *shard_logs(const struct process *p);
 struct partition *shard_partition(struct process *p, uint64_t id);
 const struct replica_record *shard_record(struct process *p, uint64_t id);
 
@@ -419,13 +441,23 @@ bool flips_one(struct process *p, bool last);
 
 /* ---- faults.c ---- */
 void faults_start(struct sim *s);
+bool faults_may_damage(struct sim *s, int node); /* the others have a majority of everything */
 void faults_new_leader(struct process *p); /* a shard has become the leader of a partition */
 void faults_stop(struct sim *s);           /* no more faults; repairs the network and the disks */
 bool faults_settled(struct sim *s, char *reason, size_t size); /* all nodes and replicas have recovered */
 
+/* ---- partial.c, lasting.c, set_back.c: more faults ---- */
+void partial_disk_stall(struct sim *s);
+void partial_slow_path(struct sim *s);
+void partial_memory_full(struct sim *s);
+void partial_written(struct process *p, struct partition *at, const struct entry *e); /* checks `bounded` */
+void lasting_draw(struct sim *s);
+void lasting_start(struct sim *s);
+void set_back_disks(struct sim *s);
+
 /* ---- mutation.c ---- */
 void sim_mutations_list(void);
-/* Disables this rule (base/mutation.h) before the run starts. False: unknown, or not built for mutations. */
+/* Disables this rule (testing/mutation.h) before the run starts. False: unknown, or not built for mutations. */
 bool sim_mutate(const char *name);
 
 /* ---- large.c: node failures in a large cluster ---- */

@@ -13,6 +13,7 @@ enum {
     LIKELY = 7000,            /* a kind of fault is enabled in a seed of its theme, of 10000 */
     OTHER_THEMES_DIVISOR = 3, /* in other themes, its probability is divided by this */
     SCRIPTED_OF_10000 = 200,  /* seeds with a script */
+    JOBS_OF_10000 = 800,      /* more seeds of the theme `jobs`, which has many features */
     SMALL_FACTOR = 6,         /* in small clusters, faults are more frequent by this factor */
     THEMED_FACTOR = 2         /* faults of the theme are more frequent by this factor again */
 };
@@ -41,7 +42,8 @@ static const struct kind kinds[] = {
     {FAULT_cut_orders, 1500, 2 * USEC_S, 20 * USEC_S, IN(leaders) | IN(sets)},
     {FAULT_cut_clients, 1500, 2 * USEC_S, 20 * USEC_S, IN(leaders) | IN(clients)},
     {FAULT_island, 1000, 4 * USEC_S, 12 * USEC_S, IN(leases)},
-    {FAULT_kill_leader, 1500, USEC_S, 20 * USEC_S, IN(members) | IN(leaders) | IN(sets) | IN(damage)},
+    {FAULT_kill_leader, 1500, USEC_S, 20 * USEC_S,
+     IN(members) | IN(leaders) | IN(sets) | IN(damage) | IN(jobs)},
     {FAULT_isolate, 2500, 2 * USEC_S, 20 * USEC_S, IN(elections) | IN(segments) | IN(leaders)},
     {FAULT_flap, 2000, 3 * USEC_S, 20 * USEC_S, IN(network)},
     {FAULT_slow_disk, 3000, USEC_S, USEC_S, IN(disks)},
@@ -49,6 +51,9 @@ static const struct kind kinds[] = {
     {FAULT_disk_full, 1000, 4 * USEC_S, 20 * USEC_S, IN(disks) | IN(segments)},
     {FAULT_bit_flip, 1500, 2 * USEC_S, 10 * USEC_S, IN(disks) | IN(damage)},
     {FAULT_wipe, 1500, 5 * USEC_S, 20 * USEC_S, IN(disks) | IN(members)},
+    {FAULT_disk_stall, 1000, 10 * USEC_S, 30 * USEC_S, IN(partial)},
+    {FAULT_slow_path, 1500, 6 * USEC_S, 30 * USEC_S, IN(partial)},
+    {FAULT_memory_full, 1000, 10 * USEC_S, 30 * USEC_S, IN(partial)},
     {FAULT_clock_jump, 2500, USEC_S, 20 * USEC_S, IN(clocks)},
     {FAULT_consumer_death, 4000, 500 * USEC_MS, 10 * USEC_S, IN(clients) | IN(leases)},
     {FAULT_consumer_moves, 3000, 500 * USEC_MS, 10 * USEC_S, IN(clients)},
@@ -124,7 +129,15 @@ static void draw_rates(struct sim *s) {
         w->interval[FAULT_island] = between(s, 500 * USEC_MS, 2 * USEC_S);
         w->faults_duration += 2 * USEC_S;
     }
-    if (w->interval[FAULT_bit_flip] || w->interval[FAULT_wipe])
+    if (w->theme == THEME_restores) { /* the only fault that loses data; new nodes would know nothing of it */
+        w->interval[FAULT_bit_flip] = w->interval[FAULT_wipe] = w->interval[FAULT_join] =
+            w->interval[FAULT_remove] = 0;
+        w->interval[FAULT_set_back] = between(s, 50 * USEC_MS, 500 * USEC_MS);
+        w->interval[FAULT_cut_shards] = between(s, 500 * USEC_MS, 2 * USEC_S);
+        w->interval[FAULT_kill_leader] = between(s, 500 * USEC_MS, 2 * USEC_S);
+        w->faults_duration += 2 * USEC_S;
+    }
+    if (w->interval[FAULT_bit_flip] || w->interval[FAULT_wipe] || w->interval[FAULT_set_back])
         w->victim = (int)rng_below(&s->rng, (uint64_t)s->nodes_count);
     if (w->victim >= 0 && s->nodes_count < 4) /* a drain leaves two replicas, too few for a damaged disk */
         w->interval[FAULT_drain] = 0;
@@ -165,8 +178,9 @@ static void draw_small(struct sim *s) {
     w->publishers_more = 1;
     w->publish_min = 15 * USEC_MS;
     w->publish_max = 120 * USEC_MS;
-    if (w->theme == THEME_leaders || w->theme == THEME_sets || w->theme == THEME_leases) {
-        w->boxes_max = 1;
+    if (w->theme == THEME_leaders || w->theme == THEME_sets || w->theme == THEME_leases ||
+        w->theme == THEME_jobs) {
+        w->boxes_max = w->theme == THEME_jobs ? 2 : 1;
         w->publish_min = 8 * USEC_MS;
         w->publish_max = 40 * USEC_MS;
     }
@@ -219,6 +233,10 @@ void swarm_draw(struct sim *s) {
     struct rng own = {s->seed ^ 0x9E6C63D0876A9A47u}; /* so that other seeds do not change */
     if (sim_chance(&own, SCRIPTED_OF_10000))
         w->theme = (enum theme)(THEME_big + 1 + rng_below(&s->rng, THEMES - THEME_big - 1));
+    else if (sim_chance(&own, SCRIPTED_OF_10000))
+        w->theme = THEME_lasting;
+    else if (sim_chance(&own, JOBS_OF_10000))
+        w->theme = THEME_jobs;
     if (forced >= 0)
         w->theme = (enum theme)forced;
     if (w->theme == THEME_big)
@@ -236,4 +254,8 @@ void swarm_draw(struct sim *s) {
         draw_scripted(s);
     else
         draw_rates(s);
+    if (w->theme == THEME_lasting)
+        lasting_draw(s);
+    else if (w->theme == THEME_leases || w->theme == THEME_late_fence || w->theme == THEME_partial)
+        w->timeouts_differ = sim_chance(&s->rng, 4000);
 }

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The connections of broker/wire (link.h, listener.h) in virtual time. They connect the real gateways, shards
+ * The connections of proto/wire (link.h, listener.h) in virtual time. They connect the real gateways, shards
  * and controllers, and the simulated clients.
  *
  * Frames arrive complete and in order, as over TCP. Between replicas, frames may also be lost, duplicated or
  * delayed. TCP does not do this, but the replication protocol must tolerate it. If the network is cut, frames
  * wait until it is repaired or the connection is reset. The two ends notice a closed connection at different
  * times.
+ *
+ * The path between two nodes can be slow, long, or lose large packets: struct sim_path.
  */
 #include <poll.h>
 #include <stdarg.h>
@@ -30,6 +32,7 @@
 enum {
     DOWN_US_MAX = 4000,       /* until the other end notices a closed connection */
     CUT_TIMEOUT_US = 3000000, /* a cut connection is reset after at most this time */
+    PACKET_BYTES = 1500,
     TWICE_US_MAX = 50000,
     LATE_US_MAX = 100000
 };
@@ -55,11 +58,13 @@ struct stream {
     struct link *end[2]; /* NULL: not connected yet, or closed */
     usec_t last[2];      /* arrival time of the last frames at this end */
     struct arrival *waiting[2];
+    bool blocked[2];    /* a frame for this end is too large for the path */
+    usec_t progress[2]; /* of the last ARRIVAL_PROGRESS */
 };
 
 enum { CLIENT = -1, NOBODY = -2 };
 
-enum arrival_type { ARRIVAL_FRAMES, ARRIVAL_ACCEPTED, ARRIVAL_OPENED, ARRIVAL_CLOSED };
+enum arrival_type { ARRIVAL_FRAMES, ARRIVAL_PROGRESS, ARRIVAL_ACCEPTED, ARRIVAL_OPENED, ARRIVAL_CLOSED };
 
 /* An event at one end of a connection. */
 struct arrival {
@@ -84,6 +89,7 @@ struct link {
     size_t send_bytes;
     uint32_t level;
     usec_t since, heard;
+    size_t partial;
     struct packet *out, *out_last;
     size_t queued;
     struct loop_deferred deferred;
@@ -154,7 +160,8 @@ static bool is_cut(const struct stream *st, int to) {
     bool shards = a->kind == PROCESS_SHARD && b->kind == PROCESS_SHARD;
     bool clients = (a->kind == PROCESS_GATEWAY) != (b->kind == PROCESS_GATEWAY);
     bool orders = a->kind != b->kind && !clients;
-    return s->cut[CUT_ALL][a->node][b->node] || (shards && s->cut[CUT_SHARDS][a->node][b->node]) ||
+    return st->blocked[to] || s->cut[CUT_ALL][a->node][b->node] ||
+           (shards && s->cut[CUT_SHARDS][a->node][b->node]) ||
            (orders && s->cut[CUT_ORDERS][a->node][b->node]) ||
            (clients && s->cut[CUT_CLIENTS][a->node][b->node]);
 }
@@ -166,7 +173,7 @@ static usec_t delay(struct sim *s, int from_node, int to_node) {
     usec_t d = sim_between(&s->rng, w->delay_min, w->delay_max);
     if (!s->faults_over && w->slow_percent && sim_chance(&s->rng, w->slow_percent * 100))
         d += sim_between(&s->rng, 0, w->slow_max);
-    return d;
+    return from_node >= 0 && to_node >= 0 ? d + s->paths[from_node][to_node].latency : d;
 }
 
 static usec_t trip_time(const struct stream *st, int to) {
@@ -352,8 +359,7 @@ size_t link_queued_bytes(const struct link *link) {
     return link->queued;
 }
 size_t link_partial_bytes(const struct link *link) {
-    (void)link;
-    return 0;
+    return link->partial;
 }
 usec_t link_since(const struct link *link) {
     return link->since;
@@ -495,12 +501,46 @@ static struct packet *apply_faults(struct stream *st, int to, struct packet *p, 
     return first;
 }
 
+static size_t packet_bytes(const struct packet *p) {
+    return FRAME_PREFIX_BYTES + p->header_size + (p->body ? p->body->size : 0);
+}
+
+static const struct sim_path *path_to(const struct stream *st, int to) {
+    static const struct sim_path perfect;
+    int a = node_of(st->sim, st->process[!to]), b = node_of(st->sim, st->process[to]);
+    return a < 0 || b < 0 || a == b ? &perfect : &st->sim->paths[a][b];
+}
+
+/* Frames take turns on the path, but a single packet passes those of other connections. Meanwhile the
+ * receiver sees bytes arrive. */
+static void transmit_slowly(struct stream *st, int to, struct packet *p, usec_t trip) {
+    struct sim *s = st->sim;
+    usec_t *free_at = &s->path_free_at[node_of(s, st->process[!to])][node_of(s, st->process[to])];
+    if (st->last[to] < s->now + trip)
+        st->progress[to] = s->now + trip;
+    for (struct packet *next; p; p = next) {
+        usec_t takes = (usec_t)(packet_bytes(p) * USEC_S / path_to(st, to)->bytes_per_s);
+        *free_at = (*free_at > s->now ? *free_at : s->now) + takes;
+        usec_t at = trip + (packet_bytes(p) > PACKET_BYTES ? *free_at : s->now + takes);
+        while (st->progress[to] + LINK_PROGRESS_USEC < at)
+            schedule_in_order(arrival_new(st, to, ARRIVAL_PROGRESS), st->progress[to] += LINK_PROGRESS_USEC);
+        struct arrival *a = arrival_new(st, to, ARRIVAL_FRAMES);
+        next = p->next;
+        p->next = NULL;
+        a->packets = p;
+        schedule_in_order(a, at);
+    }
+}
+
 static void transmit(struct stream *st, int to, struct packet *packets) {
     struct sim *s = st->sim;
     if (st->broken) {
         packets_free(packets);
         return;
     }
+    const struct sim_path *path = path_to(st, to);
+    for (const struct packet *p = packets; p && path->frame_bytes_max; p = p->next)
+        st->blocked[to] |= packet_bytes(p) > path->frame_bytes_max;
     if (is_cut(st, to)) {
         struct arrival *a = arrival_new(st, to, ARRIVAL_FRAMES);
         a->packets = packets;
@@ -511,6 +551,10 @@ static void transmit(struct stream *st, int to, struct packet *packets) {
     packets = apply_faults(st, to, packets, at);
     if (!packets)
         return;
+    if (path->bytes_per_s) {
+        transmit_slowly(st, to, packets, at - s->now);
+        return;
+    }
     struct arrival *a = arrival_new(st, to, ARRIVAL_FRAMES);
     a->packets = packets;
     schedule_in_order(a, at);
@@ -554,6 +598,7 @@ static void handle_frames(struct arrival *a, struct link *link) {
         struct loop *loop = &link->loop->loop;
         a->packets = p->next;
         link->heard = loop->now;
+        link->partial = 0;
         if (p->header_size + (p->body ? p->body->size : 0) > link->options.frame_bytes) {
             link_refuse(link, ERR_PROTOCOL, "a frame of %zu bytes, expected at most %zu",
                         p->header_size + (p->body ? p->body->size : 0), link->options.frame_bytes);
@@ -600,6 +645,11 @@ static void handle_arrival(struct loop_event *event) {
         accept_link(a);
     } else if (link && a->type == ARRIVAL_FRAMES) {
         handle_frames(a, link);
+    } else if (link && a->type == ARRIVAL_PROGRESS) {
+        link->heard = link->loop->loop.now;
+        link->partial += PACKET_BYTES;
+        if (link->options.shows_progress && link->level)
+            link_send_raw(link, FRAME_PONG, "", 0, NULL, 0);
     } else if (link && a->type == ARRIVAL_OPENED && link->state == LINK_DIALING) {
         const char *named = strstr(link->peer, "://");
         link->state = LINK_OPEN;
@@ -850,9 +900,25 @@ void network_cut(struct sim *s, enum sim_cut kind, int from, int to, bool cut) {
     }
 }
 
+void network_shape(struct sim *s, int from, int to, struct sim_path path) {
+    struct stream *st, *next;
+    s->paths[from][to] = path;
+    s->path_free_at[from][to] = 0;
+    DL_FOREACH_SAFE(s->streams, st, next) {
+        int side = path_to(st, 1) == &s->paths[from][to];
+        if (!st->blocked[side] || path_to(st, side) != &s->paths[from][to])
+            continue;
+        st->blocked[side] = false;
+        send_waiting(stream_keep(st));
+        stream_drop(st);
+    }
+}
+
 void network_heal(struct sim *s) {
     for (int a = 0; a < s->nodes_count; a++)
-        for (int b = 0; b < s->nodes_count; b++)
+        for (int b = 0; b < s->nodes_count; b++) {
+            network_shape(s, a, b, (struct sim_path){0});
             for (int kind = 0; kind < CUTS; kind++)
                 network_cut(s, (enum sim_cut)kind, a, b, false);
+        }
 }

@@ -277,7 +277,8 @@ static void start_jobs(struct process *p) {
     p->queued = NULL;
     p->syncs_begun++;
     usec_t writes = (usec_t)rng_below(&p->sim->rng, (uint64_t)duration);
-    sim_at_process(p, p->sim->now + writes, on_disk_written)->a = (uint64_t)(p->sim->now + duration);
+    usec_t begins = p->stalled_until > p->sim->now ? p->stalled_until : p->sim->now;
+    sim_at_process(p, begins + writes, on_disk_written)->a = (uint64_t)(begins + duration);
 }
 
 static void process_execute(void *executor, struct journal_job *job) {

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Values of the HTTP API, each with the time when it was fetched: an old value is never taken for a current one.
+import { duration } from './format.js';
 
 const REPLY_MS_MAX = 8000;
+const DENIED_EVERY_MS = 600000;
 const CURRENT_MS_MAX = 8000; // a value that has not been replaced for so long is old
 
 let clockAhead = 0; // of this browser, compared with the node, in ms
@@ -11,6 +13,9 @@ let lastReply = 0;
 export const nodeNow = () => Date.now() - clockAhead;
 export const repliedAt = () => lastReply;
 export const connected = () => Date.now() - lastReply < CURRENT_MS_MAX;
+export const since = time => (time ? duration((nodeNow() - Date.parse(time)) / 1000) : '');
+// The page's own address may contain user and secret, with which fetch refuses to work.
+export const address = path => new URL(path, location.origin + location.pathname);
 
 export class Feed {
     value = null;
@@ -24,6 +29,8 @@ export class Feed {
     }
 
     get due() {
+        if (this.error?.code === 'DENIED') // each refusal is an event
+            return Date.now() - this.asked >= DENIED_EVERY_MS;
         return this.error !== null || Date.now() - this.asked >= this.every;
     }
 
@@ -35,9 +42,7 @@ export class Feed {
     async fetch(abort) {
         this.asked = Date.now();
         try {
-            // the page's address may contain user and secret, with which fetch refuses to work
-            const url = new URL(this.path, location.origin + location.pathname);
-            const reply = await fetch(url, { signal: AbortSignal.any([abort, AbortSignal.timeout(REPLY_MS_MAX)]) });
+            const reply = await fetch(address(this.path), { signal: AbortSignal.any([abort, AbortSignal.timeout(REPLY_MS_MAX)]) });
             const value = await reply.json().catch(() => ({ error: { code: 'invalid', text: 'the reply is not JSON' } }));
             lastReply = Date.now();
             const date = Date.parse(reply.headers.get('Date'));

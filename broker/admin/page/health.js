@@ -8,6 +8,8 @@ function nodes(cluster) {
     const up = members.length - down.length;
     if (cluster.waiting_for?.length)
         return ['warn', `The cluster is forming and waits for ${list(cluster.waiting_for.map(w => w.name))}.`];
+    if (cluster.cut_off)
+        return ['bad', `Node ${cluster.node} is cut off from the majority: ask another node.`];
     if (down.length) {
         const who = `${down.length > 1 ? 'Nodes' : 'Node'} ${list(down)} ${down.length > 1 ? 'are' : 'is'} down`;
         return ['bad', `${who}, ${up} of ${members.length} ${up === 1 ? 'is' : 'are'} up.`];
@@ -37,9 +39,10 @@ function mailboxes(feed) {
 const levels = ['ok', 'unknown', 'warn', 'bad'];
 
 export function health(cluster, mailboxFeed) {
-    const parts = [nodes(cluster), processes(cluster), mailboxes(mailboxFeed)];
+    const parts = [nodes(cluster), processes(cluster), mailboxes(mailboxFeed), [cluster.warnings.length ? 'warn' : 'ok']];
     return {
         level: levels[Math.max(...parts.map(([level]) => levels.indexOf(level)))],
         text: parts.map(([, text]) => text).filter(Boolean).join(' '),
+        notes: [...cluster.warnings.map(w => w.text), ...cluster.balancing_paused ? ['balancing is paused'] : []],
     };
 }

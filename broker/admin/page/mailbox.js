@@ -1,17 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// The page of one mailbox: why messages are not delivered, its consumers and its copies.
-import { nodeNow } from './feed.js';
-import { brief, count, duration, plural, reason, size } from './format.js';
+// The page of one mailbox: why messages are not delivered, its consumers, messages, settings and copies.
+import { Action } from './action.js';
+import { since } from './feed.js';
+import { brief, count, plural, rate, reason, size } from './format.js';
 import { html } from './html.js';
-import { link } from './place.js';
+import { go } from './place.js';
 import { Section } from './section.js';
+import { Pairs, Table } from './table.js';
 
-const since = time => (time ? duration((nodeNow() - Date.parse(time)) / 1000) : '');
 const earliest = times => times.filter(Boolean).sort()[0];
 
 // ---- why messages are not delivered ----
 
-const calm = new Set(['moving', 'empty', 'in-progress', 'delayed']);
+const calm = new Set(['moving', 'empty', 'in-progress', 'delayed', 'scheduled']);
 
 const Explanation = ({ explanation }) => html`<ul class="findings">${explanation.findings.map((f, i) => html`
     <li key=${i} class=${`finding card ${calm.has(f.code) ? 'ok' : 'warn'}`}>
@@ -40,37 +41,35 @@ function subscriptionsOf(mailbox) {
         const parts = all.filter(s => s.name === name);
         const sums = counters.map(([field]) => [field, parts.reduce((sum, s) => sum + s[field], 0)]);
         return { name, ...Object.fromEntries(sums), reason: parts.find(s => s.reason)?.reason ?? '',
+            paused: parts.some(s => s.paused),
             oldest: earliest(parts.map(s => s.oldest)), consumers: mergeConsumers(parts.flatMap(s => s.consumers)) };
     });
 }
 
-const Consumer = ({ consumer: c }) => html`
-    <tr>
-        <th scope="row" data-label="Consumer">${c.client || c.id.slice(0, 8)}</th>
-        <td data-label="Host">${c.host}</td>
-        <td data-label="Credit" class="number">${count(c.credit)}</td>
-        <td data-label="Unacknowledged" class="number">${count(c.leased)}</td>
-        <td data-label="Holds the oldest for" class="number">${since(c.holds_since)}</td>
-        <td data-label="Delivered" class="number">${count(c.delivered)}</td>
-    </tr>`;
+const consumerColumns = [
+    ['Consumer', c => c.client || c.id.slice(0, 8)],
+    ['Host', c => c.host],
+    ['User', c => c.user],
+    ['Credit', c => count(c.credit), 'number'],
+    ['Unacknowledged', c => count(c.leased), 'number'],
+    ['Holds the oldest for', c => since(c.holds_since), 'number'],
+    ['Delivered', c => count(c.delivered), 'number'],
+];
 
-const Consumers = ({ consumers }) => consumers.length === 0 ? html`<p class="empty">No consumer is connected.</p>` : html`
-    <table class="details">
-        <caption class="hidden">Consumers</caption>
-        <thead><tr><th scope="col">Consumer</th><th scope="col">Host</th><th scope="col">Credit</th>
-            <th scope="col">Unacknowledged</th><th scope="col">Holds the oldest for</th><th scope="col">Delivered</th></tr></thead>
-        <tbody>${consumers.map(c => html`<${Consumer} key=${c.id} consumer=${c} />`)}</tbody>
-    </table>`;
-
-const Subscription = ({ subscription: s }) => html`
+// path: of the mailbox, if the user can change things
+const Subscription = ({ subscription: s, path }) => html`
     <article class="card">
-        <h3>${s.name} ${s.reason && html`<span class="state warn">${reason(s.reason)}</span>`}</h3>
+        <header>
+            <h3>${s.name} ${(s.paused || s.reason) && html`<span class="state warn">${reason(s.paused ? 'paused' : s.reason)}</span>`}</h3>
+            ${path && html`<${Action} label=${s.paused ? 'Resume' : 'Pause'} path=${`${path}/${s.paused ? 'resume' : 'pause'}`}
+                input=${() => ({ subscription: s.name })} />`}
+        </header>
         <dl class="counters">
             ${counters.filter(([field]) => always.has(field) || s[field]).map(([field, label]) => html`
                 <div key=${field}><dt>${label}</dt><dd title=${count(s[field])}>${brief(s[field])}</dd></div>`)}
             ${s.oldest && html`<div key="oldest"><dt>Oldest</dt><dd>${since(s.oldest)}</dd></div>`}
         </dl>
-        <${Consumers} consumers=${s.consumers} />
+        <${Table} caption="Consumers" columns=${consumerColumns} rows=${s.consumers} empty="No consumer is connected." />
     </article>`;
 
 // ---- partitions ----
@@ -85,59 +84,111 @@ function copyText(copy) {
 const Copy = ({ copy }) => html`
     <li class=${copy.state === 'unreachable' || copy.state === 'damaged' ? 'bad' : copy.lag ? 'warn' : 'ok'}><b>${copy.node}</b> ${copyText(copy)}</li>`;
 
-const Partition = ({ partition: p }) => html`
-    <tr>
-        <th scope="row" data-label="Partition">${p.partition}</th>
-        <td data-label="State"><span class=${`state ${p.state === 'ok' && !p.reason ? 'ok' : 'warn'}`}>
-            ${p.state !== 'ok' ? reason(p.state) : p.reason ? reason(p.reason) : 'OK'}</span></td>
-        <td data-label="Copies"><ul class="copies">${p.copies
-            ? p.copies.map(c => html`<${Copy} key=${c.node} copy=${c} />`)
-            : p.replicas.map(node => html`<li key=${node}><b>${node}</b> ${node === p.leader ? 'leader' : ''}</li>`)}</ul></td>
-        <td data-label="Messages" class="number">${brief(p.messages)}</td>
-        <td data-label="Size" class="number">${size(p.bytes)}</td>
-    </tr>`;
-
-const Partitions = ({ mailbox }) => html`
-    <table class="details card">
-        <caption class="hidden">Partitions</caption>
-        <thead><tr><th scope="col">Partition</th><th scope="col">State</th><th scope="col">Copies</th>
-            <th scope="col">Messages</th><th scope="col">Size</th></tr></thead>
-        <tbody>${mailbox.partitions.map(p => html`<${Partition} key=${p.partition} partition=${p} />`)}</tbody>
-    </table>`;
+const partitionColumns = [
+    ['Partition', p => p.partition],
+    ['State', p => html`<span class=${`state ${p.state === 'ok' && !p.reason ? 'ok' : 'warn'}`}>
+        ${p.state !== 'ok' ? reason(p.state) : p.reason ? reason(p.reason) : 'OK'}</span>`],
+    ['Copies', p => html`<ul class="copies">${p.copies.map(c => html`<${Copy} key=${c.node} copy=${c} />`)}</ul>`],
+    ['Scheduled', p => brief(p.scheduled), 'number'],
+    ['Messages', p => brief(p.messages), 'number'],
+    ['Size', p => size(p.bytes), 'number'],
+];
 
 // ---- the first messages that wait; looking at them does not consume them ----
 
+const TEXT_MAX = 200;
 const bodyText = m => m.body ?? (m.body_base64 ? 'Not text' : '');
 
-const Messages = ({ messages }) => messages.length === 0 ? html`<p class="empty">No message waits.</p>` : html`
-    <table class="details card">
-        <caption class="hidden">First messages</caption>
-        <thead><tr><th scope="col">Message</th><th scope="col">State</th><th scope="col">Age</th>
-            <th scope="col">Size</th><th scope="col">Beginning</th></tr></thead>
-        <tbody>${messages.map(m => html`<tr key=${`${m.partition} ${m.offset}`}>
-            <th scope="row" data-label="Message">${m.partition}/${m.offset}</th>
-            <td data-label="State">${m.state}</td>
-            <td data-label="Age" class="number">${since(m.time)}</td>
-            <td data-label="Size" class="number">${size(m.body_size)}</td>
-            <td data-label="Beginning" class="name">${bodyText(m).slice(0, 200)}</td></tr>`)}</tbody>
-    </table>`;
+const properties = m => [
+    ...['key', 'key_base64', 'id', 'priority', 'due'].filter(name => m[name]).map(name => [name, m[name]]),
+    ...m.deaths.map(d => ['died', `in ${d.mailbox}: ${d.reason}${d.count > 1 ? `, ${d.count} times` : ''}`]),
+    ...Object.entries(m.headers).map(([name, value]) => [name, value.slice(0, TEXT_MAX)]),
+];
+
+const messageColumns = [
+    ['Message', m => `${m.partition}/${m.offset ?? '–'}`, 'short'],
+    ['State', m => `${m.state}${m.attempt > 1 ? `, attempt ${m.attempt}` : ''}`, 'short'],
+    ['Age', m => since(m.time), 'number'],
+    ['Size', m => size(m.body_size), 'number'],
+    ['Key and headers', m => html`<${Pairs} pairs=${properties(m)} />`],
+    ['Beginning', m => bodyText(m).slice(0, TEXT_MAX)],
+];
+
+const Which = ({ place: { mailbox, scheduled, subscription = 'default' }, subscriptions }) => html`
+    <select aria-label="Which messages" value=${scheduled ? '' : subscription}
+        onChange=${e => go(e.target.value ? { mailbox, subscription: e.target.value } : { mailbox, scheduled: 1 })}>
+        ${subscriptions.map(s => html`<option value=${s.name}>Subscription ${s.name}</option>`)}
+        <option value="">Scheduled</option>
+    </select>`;
+
+// ---- rates and settings ----
+
+const Rates = ({ rates: r }) => html`<p class="quiet rates">Per second: ${
+    rate(r?.published_per_s)} published, ${rate(r?.delivered_per_s)} delivered, ${rate(r?.acked_per_s)} acknowledged</p>`;
+
+function settingText(field, value) {
+    if (!field.endsWith('_ms'))
+        return field.endsWith('_bytes') ? size(value) : String(value === true ? 'yes' : value);
+    const [unit, ms] = [['d', 86400000], ['h', 3600000], ['min', 60000], ['s', 1000], ['ms', 1]].find(([, n]) => value % n === 0);
+    return `${value / ms} ${unit}`;
+}
+
+// Every setting that is on.
+const settingsOf = ({ name, partitions, ...settings }) => Object.entries(settings)
+    .filter(([, value]) => value && value.length !== 0)
+    .map(([field, value]) => [field.replace(/_ms$/, '').replaceAll('_', '-'), settingText(field, value)]);
+
+// ---- changes ----
+
+const headersOf = text => text.split(/\r?\n/).filter(line => line.trim()).map(line => {
+    const at = line.indexOf('=');
+    if (at < 1)
+        throw new Error(`Header "${line}": expected NAME=VALUE`);
+    return { name: line.slice(0, at).trim(), value: line.slice(at + 1).trim() };
+});
+
+const Actions = ({ path, name }) => html`<div class="actions">
+    <${Action} label="Publish" path=${`${path}/publish`} done=${() => 'Published.'}
+        input=${({ body, key, headers }) => ({ body, key, headers: headersOf(headers) })}>
+        <label>Body<textarea name="body" rows="2" /></label>
+        <label>Key<input name="key" /></label>
+        <label>Headers<textarea name="headers" rows="2" placeholder="NAME=VALUE, one in each line" /></label>
+    <//>
+    <${Action} label="Redrive" path=${`${path}/redrive`} done=${({ moved }) => `Moved ${plural(moved, 'message')}.`}
+        input=${({ to, most }) => ({ to: to.trim() || undefined, count: Number(most) || undefined })}>
+        <p>Move the waiting messages to another mailbox.</p>
+        <label>Target<input name="to" placeholder="where each one died" /></label>
+        <label>At most<input name="most" type="number" min="1" max="100000" placeholder="100000" /></label>
+    <//>
+    <${Action} label="Purge" path=${`${path}/purge`} done=${() => 'Purged.'}
+        question=${`Delete all unsettled messages of ${name}? This cannot be undone.`}>
+        <p>Delete all unsettled messages, also scheduled ones and those being processed.</p>
+    <//>
+</div>`;
 
 // ---- the page ----
 
 export const Mailbox = ({ feeds, place }) => {
     const gone = feeds.mailbox.error?.code === 'NOT_FOUND';
     const subscriptions = feeds.mailbox.value ? subscriptionsOf(feeds.mailbox.value) : [];
+    const path = feeds.node.value?.logins && feeds.mailbox.path;
+    const rates = feeds.rates.old ? null : feeds.rates.value.mailboxes.find(m => m.name === place.mailbox);
     return html`
-        <nav><a href=${link({})}>← Overview</a></nav>
         <h1 class="name">${place.mailbox}</h1>
         ${gone ? html`<p class="finding card warn">There is no mailbox with this name (any more).</p>` : html`
-            <${Section} title="Delivery" feed=${feeds.explain}
+            <${Section} title="Delivery" feed=${feeds.explain} aside=${html`<${Rates} rates=${rates} />`}
                 body=${() => html`<${Explanation} explanation=${feeds.explain.value} />`} />
             <${Section} title="Subscriptions" feed=${feeds.mailbox} body=${() => subscriptions.length === 0
                 ? html`<p class="empty">There is no subscription, or no leader that could list them.</p>`
-                : subscriptions.map(s => html`<${Subscription} key=${s.name} subscription=${s} />`)} />
-            ${feeds.messages.value && html`<${Section} title="First messages" feed=${feeds.messages}
-                body=${() => html`<${Messages} messages=${feeds.messages.value.messages} />`} />`}
+                : subscriptions.map(s => html`<${Subscription} key=${s.name} subscription=${s} path=${path} />`)} />
+            <${Section} title="First messages" feed=${feeds.messages}
+                aside=${html`<${Which} place=${place} subscriptions=${subscriptions} />`}
+                body=${() => html`<${Table} caption="First messages" columns=${messageColumns}
+                    rows=${feeds.messages.value.messages} empty="No message waits." />`} />
+            <${Section} title="Settings" feed=${feeds.mailbox}
+                body=${() => html`<div class="card settings"><${Pairs} pairs=${settingsOf(feeds.mailbox.value)} /></div>`} />
+            <${Section} title="Actions" feed=${feeds.mailbox} body=${() => path ? html`<${Actions} path=${path} name=${place.mailbox} />`
+                : html`<p class="empty">Publishing, purging, redriving and pausing here need a login, and so a cluster with TLS.</p>`} />
             <${Section} title="Partitions" feed=${feeds.mailbox}
-                body=${() => html`<${Partitions} mailbox=${feeds.mailbox.value} />`} />`}`;
+                body=${() => html`<${Table} caption="Partitions" columns=${partitionColumns} rows=${feeds.mailbox.value.partitions} />`} />`}`;
 };

@@ -1,14 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 // Asks the node in rounds, one request after the other, and draws the page after each reply and once a second.
+import { Connections } from './connections.js';
+import { Exchanges } from './exchanges.js';
 import { connected, Feed, repliedAt } from './feed.js';
 import { clock, duration } from './format.js';
 import { health } from './health.js';
 import { html, render } from './html.js';
 import { Mailbox } from './mailbox.js';
 import { mailboxesPath, Overview } from './overview.js';
-import { place } from './place.js';
+import { link, place } from './place.js';
 
 const ROUND_MS = 2000;
+
+// By the `page` in the address: the title, the component, and its own feeds.
+const pages = new Map([
+    [undefined, ['Overview', Overview, ['events', 'history']]],
+    ['exchanges', ['Exchanges', Exchanges, ['exchanges']]],
+    ['connections', ['Connections', Connections, ['connections']]],
+]);
+const pageAt = ({ mailbox, page }) => (mailbox ? [mailbox, Mailbox, ['mailbox', 'messages', 'rates', 'explain']]
+    : pages.get(page) ?? pages.get(undefined));
 
 const feeds = {
     node: new Feed('api/v1/node'),
@@ -16,6 +27,8 @@ const feeds = {
     mailboxes: new Feed(mailboxesPath(place())),
     events: new Feed('api/v1/events?limit=100', 5000),
     history: new Feed('api/v1/history', 5000),
+    exchanges: new Feed('api/v1/exchanges', 4000),
+    connections: new Feed('api/v1/connections', 4000),
 };
 let at = place(); // what is shown; the address changes a moment before
 let abort = new AbortController();
@@ -31,14 +44,17 @@ function follow() {
     const own = at.mailbox && `api/v1/mailboxes/${encodeURIComponent(at.mailbox)}`;
     if (own && feeds.mailbox?.path !== own)
         Object.assign(feeds, { mailbox: new Feed(own), explain: new Feed(`${own}/explain`, 4000),
-            messages: new Feed(`${own}/messages?count=5`, 4000) });
+            rates: new Feed(mailboxesPath({ search: at.mailbox, sort: 'name', limit: 1000 }), 4000) });
+    const which = at.scheduled ? 'scheduled=1' : new URLSearchParams({ subscription: at.subscription ?? 'default' });
+    const messages = `${own}/messages?count=5&${which}`;
+    if (own && feeds.messages?.path !== messages)
+        feeds.messages = new Feed(messages, 4000);
 }
 
 async function round() {
     const { signal } = abort;
     const release = feeds.node.value?.version;
-    const shown = at.mailbox ? ['cluster', 'mailbox', 'explain', 'messages', 'mailboxes']
-        : ['cluster', 'mailboxes', 'events', 'history'];
+    const shown = ['cluster', 'mailboxes', ...pageAt(at)[2]];
     if (!await feeds.node.fetch(signal)) {
         for (const feed of Object.values(feeds).filter(Boolean))
             feed.error = feeds.node.error;
@@ -96,7 +112,8 @@ function summary() {
 }
 
 const Page = () => {
-    const { level, text, more } = summary();
+    const { level, text, more, notes = [] } = summary();
+    const [title, Shown] = pageAt(at);
     const cluster = feeds.cluster.value?.cluster;
     document.title = `${level === 'ok' ? '' : '! '}${text} ${cluster ?? 'mailroom'}`;
     return html`
@@ -105,11 +122,11 @@ const Page = () => {
             <p class="cluster">${cluster ? `Cluster ${cluster}` : 'mailroom'}</p>
             <p class="sentence" role="status"><i class="light" aria-hidden="true"></i><span>${text}</span></p>
             ${more && html`<p class="details">${more}</p>`}
+            ${notes.map(note => html`<p class="details warning">${note}</p>`)}
         </header>
-        <main tabindex="-1">${at.mailbox
-            ? html`<${Mailbox} key=${at.mailbox} feeds=${feeds} place=${at} />`
-            : html`<${Overview} feeds=${feeds} place=${at} />`}
-        </main>`;
+        <nav>${[...pages].map(([page, [label, component]]) => html`
+            <a href=${link({ page })} aria-current=${component === Shown ? 'page' : undefined}>${label}</a>`)}</nav>
+        <main tabindex="-1"><${Shown} key=${title} feeds=${feeds} place=${at} /></main>`;
 };
 
 // What could not be drawn would look current for ever.
@@ -125,6 +142,11 @@ const draw = () => render(html`<${Page} />`, document.getElementById('page'));
 addEventListener('error', fail);
 addEventListener('unhandledrejection', fail);
 addEventListener('hashchange', moved);
+addEventListener('changed', () => {
+    for (const name of pageAt(at)[2])
+        feeds[name].asked = 0;
+    moved();
+});
 addEventListener('keydown', event => {
     const search = document.getElementById('search');
     if (event.key === '/' && search && !event.target.matches('input, select') && !event.ctrlKey && !event.metaKey) {

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The first page: charts, nodes with their processes, mailboxes, and events.
 import { Chart } from './chart.js';
-import { brief, count, duration, latency, plural, rate, reason } from './format.js';
+import { brief, count, duration, latency, plural, rate, reason, size } from './format.js';
 import { nodeNow } from './feed.js';
 import { html } from './html.js';
 import { go, link } from './place.js';
-import { Section } from './section.js';
+import { Search, Section } from './section.js';
 import { failureTimes, Timeline } from './timeline.js';
 
 const LIMIT = matchMedia('(max-width: 640px)').matches ? 15 : 50;
@@ -55,8 +55,12 @@ function Node({ node: n, controller }) {
     return html`<li class=${`card node ${nodeLevels[n.state] ?? 'warn'}`}>
         <h3>${n.name}</h3>
         <span class=${`state ${nodeLevels[n.state] ?? 'warn'}`}>${nodeStates[n.state] ?? n.state}</span>
-        <p class="quiet">${n.address}${version && `, version ${version}`}<br />
+        <p class="quiet">${n.address}${n.zone && `, zone ${n.zone}`}${version && `, version ${version}`}<br />
             Leads ${count(n.leaders)} of ${plural(n.replicas, 'copy', 'copies')}${controller && ', and the cluster'}</p>
+        ${n.disk_free_bytes + n.disk_used_bytes > 0 && n.state !== 'dead' && html`<dl class="usage">
+            <div><dt>Load</dt><dd>${brief(n.load)}</dd></div>
+            <div><dt>Disk</dt><dd title=${`${size(n.disk_used_bytes)} used`}>${size(n.disk_free_bytes)} free</dd></div>
+            <div><dt>Memory</dt><dd>${size(n.memory_bytes)} of ${size(n.memory_limit_bytes)}</dd></div></dl>`}
         <ul class="processes" aria-label=${`Processes of ${n.name}`}>${n.processes.map(p => html`
             <${Process} key=${p.role} process=${p} version=${version} />`)}</ul>
     </li>`;
@@ -78,9 +82,10 @@ function ageOf(mailbox) {
     return times.length ? duration((nodeNow() - Math.min(...times)) / 1000) : '';
 }
 
-function Status({ mailbox: { trouble, subscriptions } }) {
+function Status({ mailbox: { trouble, subscriptions, scheduled } }) {
     if (!trouble)
-        return html`<span class="state ok">OK</span>`;
+        return html`<span class="state ok">OK${subscriptions.some(s => s.paused) && ', paused'}${
+            scheduled > 0 && `, ${brief(scheduled)} scheduled`}</span>`;
     const stuck = subscriptions.find(s => s.reason === trouble && s.name !== 'default');
     return html`<span class="state warn">${reason(trouble)}${stuck && ` (${stuck.name})`}</span>`;
 }
@@ -125,10 +130,6 @@ function Mailboxes({ feed, place }) {
             <button onClick=${() => go({ ...place, limit: limit * 4 })}>Show more</button></p>`}`;
 }
 
-const Search = ({ place }) => html`
-    <input type="search" id="search" placeholder="Search" aria-label="Search mailboxes by name" aria-keyshortcuts="/"
-        value=${place.search ?? ''} onInput=${e => go({ ...place, search: e.target.value || undefined, limit: undefined })} />`;
-
 export function mailboxesPath(place) {
     const query = new URLSearchParams({ sort: place.sort ?? 'attention', limit: place.limit ?? LIMIT });
     for (const name of ['order', 'search'])
@@ -142,7 +143,7 @@ export const Overview = ({ feeds, place }) => html`
         <div class="wide">
             <${Section} title="Last 15 minutes" feed=${feeds.history}
                 body=${() => html`<${Charts} feed=${feeds.history} events=${feeds.events} />`} />
-            <${Section} title="Mailboxes" feed=${feeds.mailboxes} aside=${html`<${Search} place=${place} />`}
+            <${Section} title="Mailboxes" feed=${feeds.mailboxes} aside=${html`<${Search} place=${place} what="mailboxes by name" />`}
                 body=${() => html`<${Mailboxes} feed=${feeds.mailboxes} place=${place} />`} />
         </div>
         <div class="narrow">

@@ -2,6 +2,7 @@
 // A part of the page that shows one feed. Old values are greyed out and carry their time.
 import { clock } from './format.js';
 import { html } from './html.js';
+import { go } from './place.js';
 
 function note(feed) {
     if (feed.value)
@@ -14,3 +15,7 @@ export const Section = ({ title, feed, aside, body }) => html`
         <header><h2>${title}</h2><span class="note">${note(feed)}</span>${aside}</header>
         ${feed.value && html`<div class="values">${body()}</div>`}
     </section>`;
+
+export const Search = ({ place, what }) => html`
+    <input type="search" id="search" placeholder="Search" aria-label=${`Search ${what}`} aria-keyshortcuts="/"
+        value=${place.search ?? ''} onInput=${e => go({ ...place, search: e.target.value || undefined, limit: undefined })} />`;

@@ -1,13 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Messages to an AMQP 0-9-1 client. Its replies are settlements:
- *
- *   ack                                 ack
- *   nack or reject, with requeue        nack
- *   nack or reject, without requeue     reject
- *   the channel is closed               release what it holds
- *   the connection is lost              nack what it holds, so that a message that kills its consumers
- *                                       reaches max-deliveries
+ * Consumers of an AMQP 0-9-1 client.
  *
  * The prefetch count is the consumer's credit. It also applies to existing consumers of the channel, as
  * in the standard (RabbitMQ: only to later ones), because Celery changes it while it consumes.
@@ -19,116 +12,39 @@
 
 #include <utlist.h>
 
-#include "amqp/v091/channel.h"
-#include "amqp/value.h"
+#include "amqp/v091/mailboxes.h"
 #include "base/xalloc.h"
 
-#define GET_USEC (20 * USEC_MS) /* basic.get: wait this long for a message */
-
-/* ---- settling ---- */
-
-static void subscriber_free(struct subscriber *k) {
-    poller_remove(&k->polled);
-    mr_consumer_close_async(k->consumer);
-    DL_DELETE(k->channel->subscribers, k);
-    k->channel->subscribers_count--;
-    free(k);
-}
-
-static void settle(struct channel *ch, struct delivery *d, int kind) {
-    struct subscriber *k = d->subscriber;
-    mr_settle_async(d->message, kind, 0, NULL, NULL, NULL);
-    mr_message_free(d->message);
-    HASH_DEL(ch->deliveries, d);
-    free(d);
-    if (--k->unacked == 0 && k->cancelled)
-        subscriber_free(k);
-}
-
-void basic_settle(struct channel *ch, amqp_method_number_t method, uint64_t tag, bool multiple, int kind) {
-    struct delivery *d, *next;
-    HASH_FIND(hh, ch->deliveries, &tag, sizeof tag, d);
-    if (!d && (!multiple || tag > ch->tag)) {
-        channel_fail(ch, AMQP_PRECONDITION_FAILED, method, "unknown delivery tag %llu",
-                     (unsigned long long)tag);
-        return;
-    }
-    if (!multiple) {
-        settle(ch, d, kind);
-        return;
-    }
-    HASH_ITER(hh, ch->deliveries, d, next) {
-        if (tag && d->tag > tag)
-            break;
-        settle(ch, d, kind);
-    }
-}
-
-/* ---- sending ---- */
-
-static bool has_room(const struct channel *ch) {
-    return ch->all->out.size < CHANNELS_OUT_BYTES;
-}
-
-static void send_message(struct subscriber *k, mr_message *m) {
-    struct channel *ch = k->channel;
-    struct channels *a = ch->all;
-    struct content c;
-    size_t size;
-    const void *body = mr_message_payload(m, &size);
-    bool again = mr_message_attempt(m) > 1;
-    recycle_amqp_pool(&a->pool);
-    content_of(m, &a->pool, &a->scratch, &c);
-    ch->tag++;
-    if (k->gets) {
-        amqp_basic_get_ok_t ok = {
-            .delivery_tag = ch->tag, .redelivered = again, .exchange = c.exchange, .routing_key = c.key};
-        channel_send(ch, AMQP_BASIC_GET_OK_METHOD, &ok);
-    } else {
-        amqp_basic_deliver_t deliver = {.consumer_tag = framing_text(k->tag),
-                                        .delivery_tag = ch->tag,
-                                        .redelivered = again,
-                                        .exchange = c.exchange,
-                                        .routing_key = c.key};
-        channel_send(ch, AMQP_BASIC_DELIVER_METHOD, &deliver);
-    }
-    framing_content(&a->out, ch->number, a->frame_max, c.properties, c.size, body, size);
-    if (k->no_ack) {
-        mr_ack(m);
-        mr_message_free(m);
-        return;
-    }
-    struct delivery *d = xcalloc(1, sizeof *d);
-    d->tag = ch->tag;
-    d->subscriber = k;
-    d->message = m;
-    HASH_ADD(hh, ch->deliveries, tag, sizeof d->tag, d);
-    k->unacked++;
-}
+/* Without a prefetch limit, so many messages may be on their way to the client. */
+enum { WINDOW_MIN = 2, WINDOW_FIRST = 64, WINDOW_MAX = 8192, WINDOW_BYTES = 8 << 20 };
 
 /* ---- credit ---- */
 
-/* How many messages the subscriber may hold; 0: as many as it settles quickly. */
+static void adapt_window(struct subscriber *k) {
+    while (k->window > WINDOW_MIN && k->window * k->message_bytes > WINDOW_BYTES)
+        k->window /= 2;
+    while (k->window < WINDOW_MAX && k->message_bytes && k->window * k->message_bytes <= WINDOW_BYTES / 4)
+        k->window *= 2;
+}
+
+/* How many messages the subscriber may hold. */
 static uint32_t credit_of(const struct subscriber *k) {
     const struct channel *ch = k->channel;
-    uint32_t held = HASH_COUNT(ch->deliveries), credit = ch->prefetch;
-    if (k->cancelled)
-        return MR_CREDIT_NONE;
+    uint32_t credit = ch->prefetch;
     if (k->gets)
-        return k->get_until ? k->unacked + 1 : k->unacked ? k->unacked : MR_CREDIT_NONE;
-    if (k->no_ack)
-        return 0;
-    if (!credit) /* grows in steps, so that it does not change with each message */
-        credit = (k->unacked / CHANNEL_WINDOW + 2) * CHANNEL_WINDOW;
-    if (ch->prefetch_channel) {
-        uint32_t left = ch->prefetch_channel > held ? ch->prefetch_channel - held : 0;
+        return MR_CREDIT_NONE;
+    if (!credit || k->no_ack) /* grows in steps, so that it does not change with each message */
+        credit = (k->unacked / k->window + 2) * k->window;
+    if (ch->prefetch_channel && !k->no_ack) {
+        uint32_t left = ch->prefetch_channel > ch->consumed ? ch->prefetch_channel - ch->consumed : 0;
         if (credit > k->unacked + left)
             credit = k->unacked + left;
     }
-    return credit ? credit : MR_CREDIT_NONE;
+    return credit == 0 ? MR_CREDIT_NONE : credit < MR_CREDIT_MAX ? credit : MR_CREDIT_MAX;
 }
 
 static void set_credit(struct subscriber *k) {
+    adapt_window(k);
     uint32_t credit = credit_of(k);
     if (credit == k->credit)
         return;
@@ -138,298 +54,275 @@ static void set_credit(struct subscriber *k) {
 
 static bool may_send(const struct subscriber *k) {
     const struct channel *ch = k->channel;
-    if (k->cancelled || !has_room(ch))
+    if (ch->all->out.size >= CHANNELS_OUT_BYTES) {
+        ch->all->congested = true;
         return false;
-    if (k->gets)
-        return k->get_until && k->get != GET_COUNTS;
+    }
     return k->no_ack || ((!ch->prefetch || k->unacked < ch->prefetch) &&
-                         (!ch->prefetch_channel || HASH_COUNT(ch->deliveries) < ch->prefetch_channel));
+                         (!ch->prefetch_channel || ch->consumed < ch->prefetch_channel));
 }
 
 void basic_qos(struct channel *ch, const amqp_basic_qos_t *m) {
-    amqp_basic_qos_ok_t ok = {0};
     if (m->prefetch_size) {
-        channel_fail(ch, AMQP_NOT_IMPLEMENTED, AMQP_BASIC_QOS_METHOD, "prefetch_size is not supported");
+        channels_fail(ch->all, AMQP_NOT_IMPLEMENTED, AMQP_BASIC_QOS_METHOD, "prefetch_size!=0 (%u)",
+                      m->prefetch_size);
         return;
     }
     if (m->global)
         ch->prefetch_channel = m->prefetch_count;
     else
         ch->prefetch = m->prefetch_count;
-    channel_send(ch, AMQP_BASIC_QOS_OK_METHOD, &ok);
+    channel_ok(ch, AMQP_BASIC_QOS_OK_METHOD);
+}
+
+/* ---- the end of a consumer ---- */
+
+void subscriber_retire(struct subscriber *k) {
+    struct channel *ch = k->channel;
+    struct connection *c = ch->all->connection;
+    if (ch->reply_to && strcmp(ch->reply_to->name, k->queue) == 0) {
+        owned_queue_release(c, ch->reply_to);
+        ch->reply_to = NULL;
+    }
+    if (k->gets && k->fetching)
+        ch->all->waits = false;
+    c->consumers -= !k->gets && !k->cancelled;
+    k->cancelled = true;
+    poller_remove(&k->polled);
+    if (k->unacked)
+        return;
+    if (k->fetching) {
+        k->fetching->subscriber = NULL;
+        k->fetching->orphan = k->consumer;
+    } else {
+        mr_consumer_close_async(k->consumer);
+    }
+    DL_DELETE(ch->subscribers, k);
+    ch->subscribers_count--;
+    free(k);
+}
+
+/* The empty fetch returns when the cluster knows of the cancellation. */
+static void cancel(struct subscriber *k) {
+    bool lost = k->channel->all->connection->closing;
+    if (!k->gets && !k->cancelled) {
+        if (lost && k->auto_delete) /* its queue stays for a while, so that the client can come back */
+            mr_consumer_abandon(k->consumer);
+        else
+            mr_consumer_cancel(k->consumer);
+        if (!lost)
+            step_fetch(k, 0, NULL);
+    }
+    subscriber_retire(k);
+}
+
+static struct subscriber *find(struct channel *ch, amqp_bytes_t tag) {
+    struct subscriber *k = ch->subscribers;
+    while (k && (k->gets || k->cancelled || !bytes_equal(tag, k->tag)))
+        k = k->next;
+    return k;
+}
+
+static void on_cancelled(struct channels *a, struct channel *ch) {
+    amqp_basic_cancel_ok_t ok = {.consumer_tag = bytes_text(a->cancelled)};
+    channel_send(ch, AMQP_BASIC_CANCEL_OK_METHOD, &ok);
+}
+
+void basic_cancel(struct channel *ch, const amqp_basic_cancel_t *m) {
+    struct subscriber *k = find(ch, m->consumer_tag);
+    if (k)
+        cancel(k);
+    if (!m->nowait && channel_name(ch, AMQP_BASIC_CANCEL_METHOD, m->consumer_tag, ch->all->cancelled))
+        channels_then(ch->all, ch, on_cancelled);
+}
+
+/* Cancels first, so that the requeued messages go to other consumers. */
+void basic_consume_close(struct channel *ch) {
+    struct subscriber *k, *next;
+    DL_FOREACH_SAFE(ch->subscribers, k, next) {
+        cancel(k);
+    }
+    deliveries_rollback(ch);
+    deliveries_requeue(ch);
 }
 
 /* ---- turns ---- */
 
-/* The cluster has ended the consumer, for example because its mailbox was deleted. */
-static void on_ended(struct subscriber *k, const mr_error *error) {
+/* False: it has ended. */
+static bool subscriber_turn(struct subscriber *k) {
     struct channel *ch = k->channel;
-    amqp_basic_cancel_t m = {.consumer_tag = framing_text(k->tag), .nowait = 1};
-    if (k->gets && k->get_until) {
-        ch->all->waits = false;
-        channel_refuse(ch, AMQP_BASIC_GET_METHOD, error);
-        return;
-    }
-    if (!k->gets && ch->all->cancel_notify)
-        channel_send(ch, AMQP_BASIC_CANCEL_METHOD, &m);
-    k->cancelled = true;
-    poller_remove(&k->polled);
-    if (k->unacked == 0)
-        subscriber_free(k);
-}
-
-/* Ends basic.get after its reply. */
-static void end_get(struct subscriber *k, bool found) {
-    amqp_basic_get_empty_t m = {0};
-    if (!found)
-        channel_send(k->channel, AMQP_BASIC_GET_EMPTY_METHOD, &m);
-    k->get_until = 0;
-    k->get = GET_WAITS;
-    set_credit(k);
-    k->channel->all->waits = false;
-    connection_dirty(k->channel->all->connection);
-}
-
-static void on_counted(struct channel *ch, uint64_t messages) {
-    struct subscriber *k;
-    ch->all->waits = true;
-    DL_FOREACH(ch->subscribers, k)
-    if (k->get == GET_COUNTS)
-        k->get = messages ? GET_WAITS : GET_EMPTY;
-}
-
-/* basic.get has received no message in time. */
-static void on_get_timeout(struct subscriber *k) {
-    k->get_until = loop_now(k->channel->all->connection->server->loop) + GET_USEC;
-    if (k->get == GET_EMPTY && k->channel->publications) { /* the channel's own messages count */
-        k->get = GET_WAITS;
-    } else if (k->get == GET_EMPTY) {
-        end_get(k, false);
-    } else if (k->get == GET_WAITS) {
-        k->get = GET_COUNTS;
-        queue_count(k->channel, &k->address, on_counted);
-    }
-}
-
-static void subscriber_turn(struct subscriber *k) {
-    struct connection *c = k->channel->all->connection;
     mr_message *m;
-    mr_error error;
     int code = MR_OK;
-    while (may_send(k) && (code = mr_consumer_next(k->consumer, 0, &m, &error)) == MR_OK) {
-        if (k->gets) /* before the acknowledgement; otherwise the cluster would send another message */
-            end_get(k, true);
-        send_message(k, m);
+    while (k->readable && may_send(k) && (code = mr_consumer_next(k->consumer, 0, &m, NULL)) == MR_OK)
+        delivery_send(k, m, 0);
+    if (code == MR_ETIMEOUT) {
+        k->readable = false;
+    } else if (k->readable && (code != MR_OK || mr_consumer_error(k->consumer, NULL) != MR_OK)) {
+        /* the cluster has ended it, for example because its mailbox was deleted */
+        amqp_basic_cancel_t cancelled = {.consumer_tag = bytes_text(k->tag), .nowait = 1};
+        if (ch->all->cancel_notify)
+            channel_send(ch, AMQP_BASIC_CANCEL_METHOD, &cancelled);
+        subscriber_retire(k);
+        return false;
     }
-    if (code != MR_OK && code != MR_ETIMEOUT) {
-        on_ended(k, &error);
-        return;
-    }
-    if (k->get == GET_EMPTY || (k->get_until && loop_now(c->server->loop) >= k->get_until))
-        on_get_timeout(k);
-    if (k->channel->closing)
-        return;
-    if (k->get_until)
-        connection_wake(c, k->get_until);
     set_credit(k);
-    k->channel->all->blocked |= !has_room(k->channel);
-    if (k->polled.poller)
-        poller_change(&k->polled, may_send(k) ? EPOLLIN : 0);
+    return true;
 }
 
 void basic_consume_turn(struct channel *ch) {
-    struct subscriber *k, *next;
+    struct subscriber *k, *next, *served = NULL;
     DL_FOREACH_SAFE(ch->subscribers, k, next) {
-        if (k->consumer && !k->cancelled)
-            subscriber_turn(k);
-        if (ch->closing)
-            return;
+        uint64_t tag = ch->tag;
+        if (!k->gets && !k->cancelled && subscriber_turn(k) && ch->tag != tag && !served)
+            served = k;
+    }
+    if (served) { /* the others go first next time: they share the output and the channel's prefetch */
+        DL_DELETE(ch->subscribers, served);
+        DL_APPEND(ch->subscribers, served);
     }
 }
 
-/* ---- consumers ---- */
-
-static void on_ready(struct polled *polled) {
+static void on_readable(struct polled *polled) {
     struct subscriber *k = (struct subscriber *)((char *)polled - offsetof(struct subscriber, polled));
+    k->readable = true;
     connection_dirty(k->channel->all->connection);
 }
 
-static void begin_get(struct subscriber *k) {
-    struct connection *c = k->channel->all->connection;
-    k->channel->all->waits = true;
-    k->get_until = loop_now(c->server->loop) + GET_USEC;
-    connection_dirty(c);
+/* ---- opening ---- */
+
+struct opening {
+    struct call call;
+    struct subscriber subscriber;
+    struct queue_mailbox queue;
+    mr_consumer_options options;
+    char name[3 * CHANNEL_TEXT_BYTES];
+    bool nowait, for_replies;
+};
+
+static bool create_reply_queue(struct call *call, struct queue_mailbox *q) {
+    mr_settings settings;
+    mr_settings_init(&settings);
+    settings.durability = MR_NONE;
+    return queue_resolve(call, q) && queue_create(call, q, &settings, true);
 }
 
-static void on_joined(struct loop_event *event) {
-    struct reply *r = (struct reply *)event;
-    struct subscriber *k = r->owner;
-    if (!k) {
-        mr_consumer_close_async(r->consumer);
-        reply_free(r);
+static void run_open(struct call *call) {
+    struct opening *o = (struct opening *)call;
+    struct queue_mailbox *q = &o->queue;
+    if (!(o->for_replies ? create_reply_queue(call, q) : queue_open(call, q)))
         return;
+    o->options.subscription = q->subscription[0] ? q->subscription : NULL;
+    o->options.owner = q->owned ? q->owned->temporary : NULL;
+    int code = mr_consumer_open(call->client, q->mailbox, &o->options, MR_TIMEOUT_DEFAULT,
+                                &o->subscriber.consumer, &call->error);
+    if (code == MR_EVERSION && o->options.priority) { /* release 0.1 ignores it */
+        o->options.priority = 0;
+        code = mr_consumer_open(call->client, q->mailbox, &o->options, MR_TIMEOUT_DEFAULT,
+                                &o->subscriber.consumer, &call->error);
     }
-    struct channel *ch = k->channel;
-    amqp_basic_consume_ok_t ok = {.consumer_tag = framing_text(k->tag)};
-    ch->all->waits = false;
-    k->opening = NULL;
-    if (r->error.code) {
-        amqp_method_number_t method = k->gets ? AMQP_BASIC_GET_METHOD : AMQP_BASIC_CONSUME_METHOD;
-        subscriber_free(k);
-        channel_refuse(ch, method, &r->error);
-        reply_free(r);
-        return;
-    }
-    k->consumer = r->consumer;
-    k->polled = (struct polled){.fd = mr_consumer_fd(k->consumer), .events = EPOLLIN, .fire = on_ready};
-    poller_add(r->connection->server->poller, &k->polled);
-    if (k->gets)
-        begin_get(k);
-    else if (!k->nowait)
-        channel_send(ch, AMQP_BASIC_CONSUME_OK_METHOD, &ok);
-    reply_free(r);
+    if (code == MR_ENOTFOUND && !q->settings.no_default)
+        call_not_found(call, "queue", q->name);
+    else if (code == MR_EINUSE)
+        call_fail(call, AMQP_ACCESS_REFUSED, "queue '%s' in vhost '%s' in exclusive use", q->name,
+                  call->all->connection->vhost);
 }
 
-static void post_joined(void *reply, mr_consumer *consumer, const mr_error *error) {
-    struct reply *r = reply;
-    r->consumer = consumer;
-    reply_post(r, error);
+static void release_opening(struct call *call) {
+    struct opening *o = (struct opening *)call;
+    mr_consumer_close_async(o->subscriber.consumer);
+    if (o->for_replies)
+        owned_queue_release(call->all->connection, o->queue.owned);
 }
 
-/* NULL: the channel has failed. */
-static struct subscriber *subscriber_open(struct channel *ch, amqp_method_number_t method,
-                                          amqp_bytes_t queue) {
-    struct address address;
-    struct connection *c = ch->all->connection;
-    mr_error error;
-    if (!channel_queue(ch, method, queue, &address))
-        return NULL;
-    if (ch->subscribers_count == CHANNEL_CONSUMERS_MAX) {
-        channel_fail(ch, AMQP_RESOURCE_ERROR, method, "too many consumers, at most %d per channel",
-                     CHANNEL_CONSUMERS_MAX);
-        return NULL;
-    }
-    struct subscriber *k = xcalloc(1, sizeof *k);
-    k->channel = ch;
-    k->address = address;
-    k->credit = MR_CREDIT_NONE;
+static void on_opened(struct channel *ch, struct call *call) {
+    struct opening *o = (struct opening *)call;
+    struct subscriber *k = xmalloc(sizeof *k);
+    amqp_basic_consume_ok_t ok = {.consumer_tag = bytes_text(o->subscriber.tag)};
+    call->release = NULL;
+    *k = o->subscriber;
+    k->auto_delete = o->queue.settings.auto_delete;
+    k->quorum = o->queue.settings.quorum;
     DL_APPEND(ch->subscribers, k);
     ch->subscribers_count++;
-    ch->all->waits = true;
-    k->opening = reply_new(c, k, on_joined);
-    mr_consumer_options options = {.struct_size = sizeof options,
-                                   .subscription = address.subscription[0] ? address.subscription : NULL,
-                                   .credit = MR_CREDIT_NONE};
-    if (mr_consumer_open_async(c->client, address.mailbox, &options, MR_TIMEOUT_DEFAULT, post_joined,
-                               k->opening, &error) != MR_OK)
-        reply_post(k->opening, &error);
-    return k;
-}
-
-static struct subscriber *find(struct channel *ch, const char *tag) {
-    struct subscriber *k;
-    DL_FOREACH(ch->subscribers, k)
-    if (!k->gets && !k->cancelled && strcmp(k->tag, tag) == 0)
-        return k;
-    return NULL;
-}
-
-static void on_reply_to(struct channel *ch) {
-    struct subscriber *k = subscriber_open(ch, AMQP_BASIC_CONSUME_METHOD, framing_text(ch->reply_to));
-    if (!k)
+    if (o->for_replies)
+        ch->reply_to = o->queue.owned;
+    if (k->gets) {
+        basic_get_from(k);
         return;
-    k->no_ack = true;
-    memcpy(k->tag, ch->reply_tag, sizeof k->tag);
+    }
+    ch->all->connection->consumers++;
+    /* edge-triggered: `readable` stays set until the consumer has no more messages */
+    k->polled = (struct polled){.events = EPOLLIN | EPOLLET, .fire = on_readable};
+    k->readable = true;
+    if (!connection_watch(ch->all->connection, k->consumer, &k->polled, &call->error))
+        channel_refuse(ch, call->method, &call->error);
+    else if (!o->nowait)
+        channel_send(ch, AMQP_BASIC_CONSUME_OK_METHOD, &ok);
+}
+
+static struct opening *opening_new(struct channel *ch, amqp_method_number_t method, const char *queue,
+                                   bool no_ack) {
+    struct opening *o = xcalloc(1, sizeof *o);
+    struct subscriber *k = &o->subscriber;
+    o->call =
+        (struct call){.method = method, .run = run_open, .reply = on_opened, .release = release_opening};
+    *k = (struct subscriber){
+        .channel = ch, .window = WINDOW_FIRST, .no_ack = no_ack, .gets = method == AMQP_BASIC_GET_METHOD};
+    k->credit = credit_of(k);
+    snprintf(k->queue, sizeof k->queue, "%s", queue);
+    memcpy(o->queue.name, k->queue, sizeof k->queue);
+    o->options = (mr_consumer_options){.struct_size = sizeof o->options, .credit = k->credit};
+    connection_identify(ch->all->connection, &o->options);
+    snprintf(o->name, sizeof o->name, "%s", o->options.name);
+    o->options.name = o->name;
+    return o;
+}
+
+void subscriber_open_for_get(struct channel *ch, const char *queue, bool no_ack) {
+    struct opening *o = opening_new(ch, AMQP_BASIC_GET_METHOD, queue, no_ack);
+    o->options.flags = MR_CONSUMER_PASSIVE;
+    call_start(ch->all, ch, &o->call);
+}
+
+/* False: the channel or connection has failed. */
+static bool may_consume(struct channel *ch, const amqp_basic_consume_t *m, int64_t *priority) {
+    const amqp_method_number_t method = AMQP_BASIC_CONSUME_METHOD;
+    const amqp_field_value_t *given = table_get(&m->arguments, "x-priority");
+    const struct subscriber *same = find(ch, m->consumer_tag);
+    if (same)
+        channels_fail(ch->all, AMQP_NOT_ALLOWED, method, "attempt to reuse consumer tag '%s'", same->tag);
+    else if (ch->subscribers_count >= CHANNEL_CONSUMERS_MAX)
+        channel_fail(ch, AMQP_RESOURCE_ERROR, method, "too many consumers, at most %d per channel",
+                     CHANNEL_CONSUMERS_MAX);
+    else if (given && !field_integer(given, priority))
+        channel_fail(ch, AMQP_PRECONDITION_FAILED, method, "invalid arg 'x-priority': expected an integer");
+    else if (bytes_equal(m->queue, CONTENT_REPLY_TO) && (!m->no_ack || ch->reply_to))
+        channel_fail(ch, AMQP_PRECONDITION_FAILED, method, "reply consumer %s",
+                     ch->reply_to ? "already set" : "cannot acknowledge");
+    else
+        return true;
+    return false;
 }
 
 void basic_consume(struct channel *ch, const amqp_basic_consume_t *m) {
-    char tag[CHANNEL_TEXT_BYTES];
-    if (!framing_copy(m->consumer_tag, tag, sizeof tag) || (tag[0] && find(ch, tag))) {
-        channels_fail(ch->all, AMQP_NOT_ALLOWED, AMQP_BASIC_CONSUME_METHOD,
-                      "the consumer tag is in use, or invalid");
+    const amqp_method_number_t method = AMQP_BASIC_CONSUME_METHOD;
+    char tag[CHANNEL_TEXT_BYTES], queue[CHANNEL_TEXT_BYTES];
+    bool for_replies = bytes_equal(m->queue, CONTENT_REPLY_TO);
+    int64_t priority = 0;
+    if (!channel_name(ch, method, m->consumer_tag, tag) || !channel_queue(ch, method, m->queue, queue) ||
+        !may_consume(ch, m, &priority))
         return;
-    }
-    if (m->exclusive) {
-        channel_fail(ch, AMQP_NOT_IMPLEMENTED, AMQP_BASIC_CONSUME_METHOD,
-                     "exclusive consumers are not supported, create the mailbox with --dispatch exclusive");
-        return;
-    }
-    if (amqp_text_equals(m->queue.bytes, m->queue.len, CONTENT_REPLY_TO)) {
-        if (!m->no_ack || ch->reply_to[0]) {
-            channel_fail(ch, AMQP_PRECONDITION_FAILED, AMQP_BASIC_CONSUME_METHOD,
-                         "%s has one consumer per channel, without acknowledgements", CONTENT_REPLY_TO);
-            return;
-        }
-        snprintf(ch->reply_tag, sizeof ch->reply_tag, "%s", tag[0] ? tag : CONTENT_REPLY_TO);
-        queue_temporary(ch, ch->reply_to, on_reply_to);
-        return;
-    }
-    struct subscriber *k = subscriber_open(ch, AMQP_BASIC_CONSUME_METHOD, m->queue);
-    if (!k)
-        return;
-    k->no_ack = m->no_ack;
-    k->nowait = m->nowait;
-    if (tag[0])
-        memcpy(k->tag, tag, sizeof tag);
-    else
-        snprintf(k->tag, sizeof k->tag, "mailroom.%u.%llu", ch->number, (unsigned long long)++ch->consumers);
-}
-
-void basic_cancel(struct channel *ch, const amqp_basic_cancel_t *m) {
-    char tag[CHANNEL_TEXT_BYTES];
-    amqp_basic_cancel_ok_t ok = {.consumer_tag = m->consumer_tag};
-    struct subscriber *k = framing_copy(m->consumer_tag, tag, sizeof tag) ? find(ch, tag) : NULL;
-    if (!m->nowait)
-        channel_send(ch, AMQP_BASIC_CANCEL_OK_METHOD, &ok);
-    if (!k)
-        return;
-    k->cancelled = true;
-    set_credit(k);
-    poller_remove(&k->polled);
-    if (k->unacked == 0)
-        subscriber_free(k);
-}
-
-void basic_get(struct channel *ch, const amqp_basic_get_t *m) {
-    struct address address;
-    struct subscriber *k;
-    mr_message *message = NULL;
-    mr_error error;
-    if (!channel_queue(ch, AMQP_BASIC_GET_METHOD, m->queue, &address))
-        return;
-    DL_FOREACH(ch->subscribers, k) /* find the one of an earlier basic.get */
-    if (k->gets && !k->cancelled && k->no_ack == m->no_ack &&
-        memcmp(&k->address, &address, sizeof address) == 0)
-        break;
-    if (k) {
-        int code =
-            mr_consumer_next(k->consumer, 0, &message, &error); /* without credit, there is no message */
-        mr_message_free(message);
-        if (code == MR_OK || code == MR_ETIMEOUT) {
-            begin_get(k);
-            return;
-        }
-        on_ended(k, &error); /* its mailbox was deleted meanwhile */
-    }
-    k = subscriber_open(ch, AMQP_BASIC_GET_METHOD, m->queue);
-    if (!k)
-        return;
-    k->gets = true;
-    k->no_ack = m->no_ack;
-}
-
-/* Unacknowledged messages count as failed deliveries, as in RabbitMQ: many programs close the connection when
- * they fail. */
-void basic_consume_close(struct channel *ch) {
-    struct delivery *d, *next;
-    HASH_ITER(hh, ch->deliveries, d, next)
-    settle(ch, d, MR_NACK);
-    while (ch->subscribers) {
-        struct subscriber *k = ch->subscribers;
-        if (k->opening)
-            k->opening->owner = NULL;
-        if (k->opening || (k->get_until && k->get != GET_COUNTS)) /* its reply is pending */
-            ch->all->waits = false;
-        subscriber_free(k);
-    }
+    if (!tag[0])
+        queue_random_name("amq.ctag-", tag);
+    if (for_replies)
+        queue_random_name(QUEUE_REPLY_TO, queue);
+    struct opening *o = opening_new(ch, method, queue, m->no_ack);
+    memcpy(o->subscriber.tag, tag, sizeof tag);
+    o->nowait = m->nowait;
+    o->for_replies = for_replies;
+    o->options.flags = m->exclusive ? MR_CONSUMER_EXCLUSIVE : 0;
+    o->options.priority = (int32_t)(priority > INT32_MAX   ? INT32_MAX
+                                    : priority < INT32_MIN ? INT32_MIN
+                                                           : priority);
+    call_start(ch->all, ch, &o->call);
 }

@@ -3,13 +3,12 @@
  * Messages from an AMQP 0-9-1 client. With confirms, a message gets its reply when each mailbox has
  * stored it:
  *
- *   stored                                ack
- *   refused, or unknown mailbox           nack
- *   no mailbox, with `mandatory`          return with 312, then ack
- *   no binding of the exchange matches    ack
+ *   stored                                    ack
+ *   no queue, or no binding matches           ack; with `mandatory`, after a return with 312
+ *   refused, or not stored in time            nack
+ *   no exchange, not allowed, or invalid      the channel is closed with the reason
  *
- * Without confirms, a refusal closes the channel with the reason. Messages to an unknown mailbox are
- * dropped, like in RabbitMQ: it is no error to send a reply to a client that has ended.
+ * Without confirms, the channel is closed instead of a nack.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -17,41 +16,69 @@
 #include <utlist.h>
 
 #include "amqp/v091/channel.h"
+#include "base/counters.h"
 #include "base/xalloc.h"
 
-struct copy {
-    struct transit transit;
-    struct publication *publication;
+#define UNCOMMITTED_BYTES_MAX (16 * MIB) /* per connection; the last message may exceed it */
+enum { ARRIVING_MESSAGES_MAX = 32 /* bounds the bytes of incomplete messages, in units of limits.message */ };
+enum { OVERHEAD_BYTES = 128 /* of a message, so that empty ones count against the limits too */ };
+
+/* A complete message. It points into the channel's arrival, or into the memory that follows it. */
+struct arrived {
+    const char *exchange, *key;
+    bool mandatory;
+    amqp_bytes_t properties, body;
 };
 
-/* A message that is being published to one or more mailboxes. */
+/* It is in one list: channel.uncommitted, channels.unsent or channel.publications. */
 struct publication {
-    struct publication *prev, *next; /* in channel.publications */
-    struct channel *channel;         /* NULL: it has ended */
-    uint64_t number;                 /* for the client's confirm */
-    bool mandatory, done;
-    char exchange[CHANNEL_TEXT_BYTES], key[CHANNEL_TEXT_BYTES];
-    struct encoder properties, body; /* with `mandatory`: to return it */
-    size_t sent;                     /* copies that were passed to the client library */
-    size_t waiting;                  /* copies without a result, plus 1 while some are not sent */
-    size_t missing;                  /* mailboxes that do not exist */
-    mr_error *error;                 /* any other error; NULL: none */
-    size_t count;
-    struct copy copies[];
+    struct transit transit;
+    struct publication *prev, *next;
+    struct channel *channel; /* NULL: it has ended */
+    uint64_t number;         /* for the client's confirm; 0: it wants none */
+    struct arrived *kept;    /* to send it later or to return it; NULL: not needed */
+    bool done;
+    char exchange[];
 };
 
-/* ---- results ---- */
+static size_t bytes_of(const struct arrived *m) {
+    return OVERHEAD_BYTES + m->properties.len + m->body.len;
+}
+
+static void *place(char **at, const void *data, size_t size) {
+    *at += size;
+    return size ? memcpy(*at - size, data, size) : *at;
+}
+
+static void keep(struct publication *m, const struct arrived *from) {
+    size_t key_size = strlen(from->key) + 1;
+    if (m->kept)
+        return;
+    m->kept = xmalloc(sizeof *from + key_size + from->properties.len + from->body.len);
+    char *at = (char *)(m->kept + 1);
+    *m->kept = *from;
+    m->kept->exchange = m->exchange;
+    m->kept->key = place(&at, from->key, key_size);
+    m->kept->properties.bytes = place(&at, from->properties.bytes, from->properties.len);
+    m->kept->body.bytes = place(&at, from->body.bytes, from->body.len);
+}
 
 static void publication_free(struct publication *m) {
-    encoder_free(&m->properties);
-    encoder_free(&m->body);
-    free(m->error);
+    free(m->kept);
+    free(m->transit.error);
     free(m);
 }
 
-static void copy_done(struct publication *m) {
-    if (--m->waiting)
-        return;
+/* ---- results ---- */
+
+static bool is_unroutable(const struct publication *m) {
+    const mr_error *error = m->transit.error;
+    return error && (error->code == MR_ENOROUTE || (error->code == MR_ENOTFOUND && !m->exchange[0]));
+}
+
+static void decide(struct publication *m) {
+    if (is_unroutable(m))
+        counters_add(COUNTER_amqp_unroutable, 1);
     m->done = true;
     if (m->channel)
         m->channel->decided++;
@@ -59,176 +86,222 @@ static void copy_done(struct publication *m) {
         publication_free(m);
 }
 
-static void add_error(struct publication *m, mr_error *error) {
-    if (error->code == MR_ENOTFOUND) {
-        m->missing++;
-    } else if (!m->error) {
-        m->error = error;
-        return;
-    }
-    free(error);
-}
-
 static void on_decided(struct transit *t) {
-    struct publication *m = ((struct copy *)t)->publication;
-    if (t->error)
-        add_error(m, t->error);
-    copy_done(m);
+    struct channels *a = t->connection->state;
+    if (a)
+        a->publishing--;
+    decide((struct publication *)t);
 }
 
-/* True: ack. False: nack, or the channel has failed. */
-static bool is_accepted(struct channel *ch, const struct publication *m) {
-    bool routed = m->missing < m->count;
-    if (m->error && (!ch->confirms || m->error->code == MR_EDENIED))
-        channel_refuse(ch, AMQP_BASIC_PUBLISH_METHOD, m->error);
-    if (m->error)
-        return false;
-    if (routed || !m->mandatory)
-        return routed || m->exchange[0];
+static void send_return(struct channel *ch, const struct arrived *m) {
     amqp_basic_return_t r = {.reply_code = AMQP_NO_ROUTE,
-                             .reply_text = framing_text("NO_ROUTE"),
-                             .exchange = framing_text(m->exchange),
-                             .routing_key = framing_text(m->key)};
+                             .reply_text = bytes_text("NO_ROUTE"),
+                             .exchange = bytes_text(m->exchange),
+                             .routing_key = bytes_text(m->key)};
     channel_send(ch, AMQP_BASIC_RETURN_METHOD, &r);
-    framing_content(&ch->all->out, ch->number, ch->all->frame_max, m->properties.data, m->properties.size,
-                    m->body.data, m->body.size);
-    return true;
+    framing_content(&ch->all->out, ch->number, ch->all->frame_max, m->properties.bytes, m->properties.len,
+                    m->body.bytes, m->body.len);
 }
 
-static void send_ack(struct channel *ch, uint64_t number, bool multiple) {
-    amqp_basic_ack_t m = {.delivery_tag = number, .multiple = multiple};
-    if (ch->confirms && number)
+static void send_refusal(struct channel *ch, const struct publication *m) {
+    const mr_error *error = m->transit.error;
+    amqp_basic_nack_t nack = {.delivery_tag = m->number};
+    bool wrong = error->code == MR_EDENIED || error->code == MR_EINVALID || error->code == MR_EVERSION ||
+                 error->code == MR_ETOOLARGE;
+    if (error->code == MR_ENOTFOUND)
+        channel_fail(ch, AMQP_NOT_FOUND, AMQP_BASIC_PUBLISH_METHOD, "no exchange '%s' in vhost '%s'",
+                     m->exchange, ch->all->connection->vhost);
+    else if (error->code == MR_EDENIED && strstr(error->text, "internal exchange"))
+        channel_fail(ch, AMQP_ACCESS_REFUSED, AMQP_BASIC_PUBLISH_METHOD,
+                     "cannot publish to internal exchange '%s' in vhost '%s'", m->exchange,
+                     ch->all->connection->vhost);
+    else if (!wrong && ch->mode == MODE_TX)
+        channel_fail(ch, AMQP_PRECONDITION_FAILED, AMQP_TX_COMMIT_METHOD, "partial tx completion: %s",
+                     error->text);
+    else if (wrong || !m->number)
+        channel_refuse(ch, AMQP_BASIC_PUBLISH_METHOD, error);
+    else
+        channel_send(ch, AMQP_BASIC_NACK_METHOD, &nack);
+}
+
+/* Confirms `count` messages, up to `last`. */
+static void send_ack(struct channel *ch, uint64_t last, unsigned count) {
+    amqp_basic_ack_t m = {.delivery_tag = last, .multiple = count > 1};
+    if (last && count)
         channel_send(ch, AMQP_BASIC_ACK_METHOD, &m);
 }
 
 /* One ack can confirm several messages if no older one waits. */
 void basic_publish_turn(struct channel *ch) {
-    struct publication *m, *next;
-    uint64_t acked = 0;
-    bool oldest = true;
-    DL_FOREACH_SAFE(ch->publications, m, next) {
-        if (ch->decided == 0)
-            break;
-        if (!m->done) {
-            oldest = false;
+    uint64_t last = 0;
+    unsigned count = 0;
+    for (struct publication *m = ch->publications, *next; ch->decided; m = next) {
+        next = m->next;
+        if (!m->done)
             continue;
-        }
+        bool oldest = m == ch->publications, accepted = !m->transit.error || is_unroutable(m);
         DL_DELETE(ch->publications, m);
         ch->decided--;
-        uint64_t number = m->number;
-        bool accepted = is_accepted(ch, m);
-        publication_free(m);
-        if (ch->closing)
-            return;
+        if (is_unroutable(m) && m->kept && m->kept->mandatory)
+            send_return(ch, m->kept);
         if (accepted && oldest) {
-            acked = number;
-            continue;
+            last = m->number;
+            count++;
+        } else {
+            send_ack(ch, last, count);
+            count = 0;
+            if (accepted)
+                send_ack(ch, m->number, 1);
+            else
+                send_refusal(ch, m);
         }
-        send_ack(ch, acked, true);
-        acked = 0;
-        amqp_basic_nack_t nack = {.delivery_tag = number};
-        if (accepted)
-            send_ack(ch, number, false);
-        else if (ch->confirms && number)
-            channel_send(ch, AMQP_BASIC_NACK_METHOD, &nack);
+        publication_free(m);
     }
-    send_ack(ch, acked, true);
-    if (!ch->arriving && !ch->all->stuck && !ch->all->unrouted && ch->body.capacity > CONNECTION_FRAME_BYTES)
-        encoder_free(&ch->body);
+    send_ack(ch, last, count);
+    if (!ch->arriving && ch->arrival.body.capacity > CONNECTION_FRAME_BYTES)
+        encoder_free(&ch->arrival.body);
 }
 
 /* ---- publishing ---- */
 
-static void send_copies(struct channels *a, struct publication *m) {
+/* Fills channels.incoming. False: the channel has failed. */
+static bool parse(struct channel *ch, const struct arrived *m) {
+    struct channels *a = ch->all;
+    struct content_source source = {.exchange = m->exchange,
+                                    .key = m->key,
+                                    .reply_to = ch->reply_to ? ch->reply_to->name : "",
+                                    .properties = m->properties};
+    amqp_bytes_t user;
     mr_error error;
-    for (; m->sent < m->count; m->sent++) {
-        struct copy *copy = &m->copies[m->sent];
-        copy->publication = m;
-        copy->transit.decided = on_decided;
-        int code = connection_publish(a->connection, &copy->transit, a->routes.mailboxes[m->sent],
-                                      &a->incoming.publication, &error);
-        if (code == MR_EBUSY) {
-            a->stuck = m;
-            connection_wake(a->connection, loop_now(a->connection->server->loop) + CONNECTION_RETRY_USEC);
-            return;
-        }
-        if (code == MR_OK) {
-            m->waiting++;
-        } else {
-            mr_error *e = xmalloc(sizeof *e);
-            *e = error;
-            add_error(m, e);
-        }
-    }
-    a->stuck = NULL;
-    copy_done(m);
+    recycle_amqp_pool(&a->pool);
+    const char *wrong = content_parse(&a->incoming, &a->pool, &source, &user);
+    a->incoming.publication.payload = m->body.bytes;
+    a->incoming.publication.payload_size = m->body.len;
+    if (wrong)
+        channel_fail(ch, AMQP_PRECONDITION_FAILED, AMQP_BASIC_PUBLISH_METHOD, "%s", wrong);
+    else if (user.bytes && !connection_is_user(a->connection, user.bytes, user.len, &error))
+        channel_fail(ch, AMQP_PRECONDITION_FAILED, AMQP_BASIC_PUBLISH_METHOD,
+                     "user_id property set to '%s' but authenticated user was '%s'",
+                     pool_text(&a->pool, user), a->connection->user);
+    return !ch->closing;
 }
 
-static void publish(struct channel *ch, usec_t arrived_at) {
+static int pass_on(struct channels *a, const struct arrived *m, struct transit *t, mr_error *error) {
+    const unsigned flags = MR_NO_WAIT | MR_IF_SUPPORTED;
+    const mr_publication *message = &a->incoming.publication;
+    mr_client *client = a->connection->client;
+    char exchange[NAME_BYTES_MAX + 1], target[ROUTE_ADDRESS_BYTES];
+    route_exchange_name(a->prefix, m->exchange, exchange);
+    if (!m->exchange[0] && !message->more_keys_count && route_default_target(exchange, m->key, target))
+        return mr_publish_async(client, target, message, MR_TIMEOUT_DEFAULT, flags, transit_published, t,
+                                error);
+    return mr_exchange_publish_async(client, exchange, m->key, message, MR_TIMEOUT_DEFAULT, flags,
+                                     transit_published, t, error);
+}
+
+/* Send the parsed message, which is in no list. False: the client library has no space now. */
+static bool publish(struct publication *m, const struct arrived *arrival) {
+    struct channel *ch = m->channel;
     struct channels *a = ch->all;
-    const char *wrong = content_parse(&a->incoming, &a->pool, ch->exchange, ch->key, ch->reply_to,
-                                      ch->properties.data, ch->properties.size);
-    if (wrong) {
-        channel_fail(ch, AMQP_PRECONDITION_FAILED, AMQP_BASIC_PUBLISH_METHOD, "%s", wrong);
-        return;
-    }
-    enum routed routed = exchange_route(ch, arrived_at);
-    if (routed == ROUTE_LATER) {
-        a->waits = true;
-        a->unrouted = ch;
-        a->unrouted_at = arrived_at;
-    }
-    if (routed != ROUTED)
-        return;
-    a->incoming.publication.payload = ch->body.data;
-    a->incoming.publication.payload_size = ch->body.size;
-    struct publication *m = xcalloc(1, sizeof *m + a->routes.count * sizeof *m->copies);
-    m->channel = ch;
-    m->number = ch->confirms ? ++ch->published : 0;
-    m->count = a->routes.count;
-    m->waiting = 1;
-    memcpy(m->exchange, ch->exchange, sizeof m->exchange);
-    if (ch->mandatory) {
-        m->mandatory = true;
-        memcpy(m->key, ch->key, sizeof m->key);
-        m->properties = ch->properties;
-        m->body = ch->body;
-        ch->properties = ch->body = (struct encoder){0};
+    mr_error error;
+    int code = pass_on(a, arrival, &m->transit, &error);
+    if (code == MR_EBUSY || arrival->mandatory)
+        keep(m, arrival);
+    if (code == MR_EBUSY) {
+        DL_PREPEND(a->unsent, m);
+        connection_wake(a->connection, loop_now(a->connection->server->loop) + CONNECTION_RETRY_USEC);
+        return false;
     }
     DL_APPEND(ch->publications, m);
-    send_copies(a, m);
+    if (code == MR_OK) {
+        transit_begin(a->connection, &m->transit, bytes_of(arrival));
+        a->publishing++;
+        return true;
+    }
+    m->transit.error = xmalloc(sizeof error);
+    *m->transit.error = error;
+    decide(m);
+    if (!is_unroutable(m) || !a->publishing) /* before the next method */
+        basic_publish_turn(ch);
+    return true;
 }
 
-void basic_publish_again(struct channels *a) {
-    struct channel *ch = a->unrouted;
-    if (a->stuck)
-        send_copies(a, a->stuck);
-    if (!ch)
-        return;
-    a->unrouted = NULL;
-    a->waits = false;
-    publish(ch, a->unrouted_at);
+void basic_publish_unsent(struct channels *a) {
+    while (a->unsent) {
+        struct publication *m = a->unsent;
+        DL_DELETE(a->unsent, m);
+        if (!parse(m->channel, m->kept))
+            publication_free(m);
+        else if (!publish(m, m->kept))
+            return;
+    }
+}
+
+static void end_arrival(struct channel *ch) {
+    if (ch->arriving == ARRIVING_BODY)
+        ch->all->arriving_bytes -= ch->arrival.body.size;
+    ch->arriving = ARRIVING_NONE;
 }
 
 static void on_complete(struct channel *ch) {
-    ch->arriving = ARRIVING_NONE;
-    publish(ch, loop_now(ch->all->connection->server->loop));
+    struct channels *a = ch->all;
+    const struct arrival *in = &ch->arrival;
+    struct arrived arrived = {.exchange = in->exchange,
+                              .key = in->key,
+                              .mandatory = in->mandatory,
+                              .properties = {in->properties.size, in->properties.data},
+                              .body = {in->body.size, in->body.data}};
+    size_t name_size = strlen(in->exchange) + 1;
+    end_arrival(ch);
+    if (ch->mode == MODE_TX && a->uncommitted_bytes >= UNCOMMITTED_BYTES_MAX)
+        channel_fail(ch, AMQP_PRECONDITION_FAILED, AMQP_BASIC_PUBLISH_METHOD,
+                     "the open transactions of this connection hold more than %d MiB: commit more often",
+                     (int)(UNCOMMITTED_BYTES_MAX / MIB));
+    if (ch->closing || !parse(ch, &arrived))
+        return;
+    struct publication *m = xcalloc(1, sizeof *m + name_size);
+    transit_init(a->connection, &m->transit);
+    m->transit.decided = on_decided;
+    m->channel = ch;
+    m->number = ch->mode == MODE_CONFIRM ? ++ch->published : 0;
+    memcpy(m->exchange, ch->arrival.exchange, name_size);
+    if (ch->mode != MODE_TX) {
+        publish(m, &arrived);
+        return;
+    }
+    keep(m, &arrived);
+    a->uncommitted_bytes += bytes_of(m->kept);
+    DL_APPEND(ch->uncommitted, m);
+}
+
+void basic_publish_commit(struct channel *ch) {
+    for (const struct publication *m = ch->uncommitted; m; m = m->next)
+        ch->all->uncommitted_bytes -= bytes_of(m->kept);
+    DL_CONCAT(ch->all->unsent, ch->uncommitted);
+    ch->uncommitted = NULL;
+    basic_publish_unsent(ch->all);
+}
+
+void basic_publish_rollback(struct channel *ch) {
+    struct publication *m, *next;
+    DL_FOREACH_SAFE(ch->uncommitted, m, next) {
+        ch->all->uncommitted_bytes -= bytes_of(m->kept);
+        publication_free(m);
+    }
+    ch->uncommitted = NULL;
 }
 
 /* ---- arriving ---- */
 
 void basic_publish(struct channel *ch, const amqp_basic_publish_t *m) {
     if (m->immediate) {
-        channels_fail(ch->all, AMQP_NOT_IMPLEMENTED, AMQP_BASIC_PUBLISH_METHOD,
-                      "`immediate` is not supported");
+        channels_fail(ch->all, AMQP_NOT_IMPLEMENTED, AMQP_BASIC_PUBLISH_METHOD, "immediate=true");
         return;
     }
-    if (!framing_copy(m->exchange, ch->exchange, sizeof ch->exchange) ||
-        !framing_copy(m->routing_key, ch->key, sizeof ch->key)) {
-        channel_fail(ch, AMQP_PRECONDITION_FAILED, AMQP_BASIC_PUBLISH_METHOD, "a name contains a zero byte");
+    if (!channel_name(ch, AMQP_BASIC_PUBLISH_METHOD, m->exchange, ch->arrival.exchange) ||
+        !channel_name(ch, AMQP_BASIC_PUBLISH_METHOD, m->routing_key, ch->arrival.key))
         return;
-    }
-    ch->mandatory = m->mandatory;
+    ch->arrival.mandatory = m->mandatory;
     ch->arriving = ARRIVING_HEADER;
 }
 
@@ -241,44 +314,51 @@ void basic_header(struct channel *ch, const struct framed *f) {
     }
     ch->body_size = framing_u64(f->payload + 4);
     if (ch->body_size > most) {
-        channel_fail(ch, AMQP_CONTENT_TOO_LARGE, AMQP_BASIC_PUBLISH_METHOD,
-                     "the message has %llu bytes, expected at most %llu", (unsigned long long)ch->body_size,
-                     (unsigned long long)most);
+        channel_fail(ch, AMQP_PRECONDITION_FAILED, AMQP_BASIC_PUBLISH_METHOD,
+                     "message size %llu is larger than configured max size %llu (limits.message)",
+                     (unsigned long long)ch->body_size, (unsigned long long)most);
         return;
     }
-    ch->properties.size = ch->body.size = 0;
-    encode_raw(&ch->properties, f->payload + FRAMING_CONTENT_BYTES, f->size - FRAMING_CONTENT_BYTES);
+    ch->arrival.properties.size = ch->arrival.body.size = 0;
+    encode_raw(&ch->arrival.properties, f->payload + FRAMING_CONTENT_BYTES, f->size - FRAMING_CONTENT_BYTES);
     ch->arriving = ARRIVING_BODY;
     if (!ch->body_size)
         on_complete(ch);
 }
 
 void basic_body(struct channel *ch, const struct framed *f) {
-    if (ch->arriving != ARRIVING_BODY || f->size > ch->body_size - ch->body.size) {
+    if (ch->arriving != ARRIVING_BODY || f->size > ch->body_size - ch->arrival.body.size) {
         channels_fail(ch->all, AMQP_UNEXPECTED_FRAME, 0, "unexpected content, or more than announced");
         return;
     }
-    encode_raw(&ch->body, f->payload, f->size);
-    if (ch->body.size == ch->body_size)
+    encode_raw(&ch->arrival.body, f->payload, f->size);
+    ch->all->arriving_bytes += f->size;
+    if (ch->arrival.body.size == ch->body_size)
         on_complete(ch);
+    else if (ch->all->arriving_bytes >
+             ARRIVING_MESSAGES_MAX * ch->all->connection->server->config->message_bytes_max)
+        channel_fail(ch, AMQP_RESOURCE_ERROR, AMQP_BASIC_PUBLISH_METHOD,
+                     "the incomplete messages of this connection exceed %d times limits.message",
+                     ARRIVING_MESSAGES_MAX);
 }
 
 void basic_publish_close(struct channel *ch) {
     struct publication *m, *next;
+    basic_publish_rollback(ch);
+    DL_FOREACH_SAFE(ch->all->unsent, m, next) {
+        if (m->channel != ch)
+            continue;
+        DL_DELETE(ch->all->unsent, m);
+        publication_free(m);
+    }
     DL_FOREACH_SAFE(ch->publications, m, next) {
         m->channel = NULL;
-        if (m == ch->all->stuck) {
-            ch->all->stuck = NULL;
-            copy_done(m);
-        } else if (m->done) {
+        if (m->done)
             publication_free(m);
-        }
-    }
-    if (ch->all->unrouted == ch) {
-        ch->all->unrouted = NULL;
-        ch->all->waits = false;
     }
     ch->publications = NULL;
     ch->decided = 0;
-    ch->arriving = ARRIVING_NONE;
+    end_arrival(ch);
+    encoder_free(&ch->arrival.properties);
+    encoder_free(&ch->arrival.body);
 }

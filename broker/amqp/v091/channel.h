@@ -1,25 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Types shared by the files that speak AMQP 0-9-1. Each of them handles the methods of one class of the
- * protocol: handshake.c (connection), channel.c, basic_publish.c, basic_consume.c, queue.c, exchange.c.
+ * Types shared by the files that speak AMQP 0-9-1; ../README.md lists them.
  *
  * While a method waits for the cluster, its connection is not read. So a client's requests are handled in
- * order.
+ * order, and a channel outlives its method unless the connection ends.
  */
 #ifndef MAILROOM_AMQP_CHANNEL_H
 #define MAILROOM_AMQP_CHANNEL_H
 
 #include <uthash.h>
 
-#include "amqp/v091/content.h"
-#include "amqp/v091/route.h"
 #include "amqp/server.h"
+#include "amqp/table.h"
+#include "amqp/v091/content.h"
+#include "base/queue_names.h"
 
 enum {
-    CHANNELS_MAX = 255,           /* per connection */
+    CHANNELS_MAX = 2047,          /* per connection */
     CHANNELS_OUT_BYTES = 1 << 20, /* unread output at which the client gets no more messages and replies */
-    CHANNEL_CONSUMERS_MAX = 256,
-    CHANNEL_WINDOW = 256, /* step of the credit for a client without a prefetch limit */
+    CHANNEL_CONSUMERS_MAX = 16384,
     CHANNEL_TEXT_BYTES = 256
 };
 
@@ -28,111 +27,133 @@ struct delivery {
     uint64_t tag;
     struct subscriber *subscriber;
     mr_message *message;
-    UT_hash_handle hh; /* in channel.deliveries, in the order of the tags */
+    bool uncommitted;      /* the open transaction settles it, */
+    int kind;              /* in this way */
+    struct delivery *next; /* in channel.settlements */
+    UT_hash_handle hh;     /* in channel.deliveries, in the order of the tags */
 };
 
 /* A consumer, or the one that serves basic.get. */
 struct subscriber {
     struct subscriber *prev, *next; /* in channel.subscribers */
     struct channel *channel;
-    struct address address;
-    char tag[CHANNEL_TEXT_BYTES];
-    struct reply *opening; /* NULL: it has joined */
+    char queue[CHANNEL_TEXT_BYTES], tag[CHANNEL_TEXT_BYTES];
     mr_consumer *consumer;
-    struct polled polled; /* mr_consumer_fd */
+    struct polled polled;  /* mr_consumer_fd */
+    struct step *fetching; /* NULL: no fetch is in progress */
     uint32_t credit;
+    uint32_t window;      /* credit for a client without a prefetch limit */
+    size_t message_bytes; /* recent size of its messages */
     uint32_t unacked;
-    bool no_ack;      /* messages count as acknowledged when they are sent */
-    bool cancelled;   /* no more messages; those that it holds can still be acknowledged */
-    bool nowait;      /* the client wants no reply */
-    bool gets;        /* for basic.get */
-    usec_t get_until; /* basic.get waits for a message; 0: it does not */
-    /* if no message arrives, count those of the mailbox */
-    enum { GET_WAITS, GET_COUNTS, GET_EMPTY } get;
+    bool readable;            /* the consumer may have a message, or have ended */
+    bool no_ack;              /* messages count as acknowledged when they are sent */
+    bool cancelled;           /* no more messages; those that it holds can still be acknowledged */
+    bool gets;                /* for basic.get */
+    bool reused;              /* an earlier basic.get opened it */
+    bool quorum, auto_delete; /* of its queue */
+};
+
+/* The message that the client is sending on a channel. */
+struct arrival {
+    char exchange[CHANNEL_TEXT_BYTES], key[CHANNEL_TEXT_BYTES];
+    bool mandatory;
+    struct encoder properties, body;
 };
 
 struct channel {
     struct channels *all;
     uint16_t number;
+    UT_hash_handle hh;              /* in channels.channels */
     bool closing;                   /* ignore everything until the client confirms the close */
+    bool crossed;                   /* the client has closed it too */
     char queue[CHANNEL_TEXT_BYTES]; /* the last declared queue; clients can call it "" */
 
-    /* the message that is arriving */
     enum { ARRIVING_NONE, ARRIVING_HEADER, ARRIVING_BODY } arriving;
-    char exchange[CHANNEL_TEXT_BYTES], key[CHANNEL_TEXT_BYTES];
-    bool mandatory;
-    struct encoder properties, body;
+    struct arrival arrival;
     uint64_t body_size;
 
-    bool confirms;
+    enum { MODE_PLAIN, MODE_CONFIRM, MODE_TX } mode;
     uint64_t published;               /* messages since the client asked for confirms */
-    struct publication *publications; /* messages without a result, oldest first */
+    struct publication *publications; /* messages whose result was not reported, oldest first */
     unsigned decided;                 /* of these, messages that now have a result */
+    struct publication *uncommitted;  /* of the open transaction */
+    struct delivery *settlements;     /* likewise */
 
     struct subscriber *subscribers;
     unsigned subscribers_count;
-    uint64_t consumers;                   /* number of consumers that this process has named */
-    char reply_to[MR_NAME_BYTES_MAX + 1]; /* see CONTENT_REPLY_TO; "": none */
-    char reply_tag[CHANNEL_TEXT_BYTES];   /* of its consumer */
+    struct owned_queue *reply_to; /* see CONTENT_REPLY_TO; NULL: none */
     struct delivery *deliveries;
     uint64_t tag;              /* of the last delivery */
+    uint32_t consumed;         /* deliveries that count against prefetch_channel */
     uint32_t prefetch;         /* for each consumer; 0: no limit */
     uint32_t prefetch_channel; /* for all of them together */
 };
 
-/* A mailbox that is deleted when the connection ends. */
-struct temporary_queue {
-    struct temporary_queue *next;
-    bool shared; /* delete it only if nobody else consumes from it */
-    char mailbox[MR_NAME_BYTES_MAX + 1];
+/* A queue that ends with its connection. */
+struct owned_queue {
+    struct owned_queue *next;
+    mr_temporary *temporary; /* NULL: the cluster still has nodes of release 0.1; this process deletes it */
+    bool shared;             /* in that case: only if it has no consumers */
+    char name[CHANNEL_TEXT_BYTES], mailbox[MR_NAME_BYTES_MAX + 1];
 };
+
+/* The rest of a method. ch: NULL for a method of the connection. */
+typedef void (*channel_rest)(struct channels *a, struct channel *ch);
 
 /* The state of a connection. */
 struct channels {
     struct connection *connection;
-    enum { PHASE_LOGIN, PHASE_TUNE, PHASE_OPEN, PHASE_OPENED, PHASE_CLOSED } phase;
-    bool finished;      /* the connection can end when everything is written */
-    bool waits;         /* for the reply to a method */
-    bool blocked;       /* messages or replies wait until the client reads */
-    bool cancel_notify; /* inform the client when its consumer ends */
+    enum {
+        PHASE_LOGIN,
+        PHASE_TUNE,
+        PHASE_OPEN,
+        PHASE_OPENED,
+        PHASE_LEAVING, /* the client has sent connection.close */
+        PHASE_CLOSED   /* this process has sent connection.close or close-ok */
+    } phase;
+    char prefix[ROUTE_PREFIX_BYTES]; /* of the virtual host */
+    bool finished;                   /* the connection ends with this turn */
+    bool waits;                      /* for the login or a basic.get */
+    bool calls;                      /* a worker thread has a call, and may use `owned` */
+    bool congested;                  /* messages or replies wait until the client reads */
+    bool cancel_notify;              /* inform the client when its consumer ends */
+    bool blocked_notify, blocked;    /* the client wants connection.blocked; it has got it */
     uint32_t frame_max;
     usec_t heartbeat; /* interval; 0: none */
-    usec_t received_at, sent_at;
+    usec_t alive_at, sent_at, closed_at;
     struct encoder in, out;
     size_t sent; /* of `out` */
     amqp_pool_t pool;
-    struct channel *channels[CHANNELS_MAX + 1];
+    struct channel *channels; /* by number */
     struct incoming incoming; /* the message that is being published */
-    struct routes routes;     /* its mailboxes */
     struct encoder scratch;
-    struct channel *unrouted; /* its message waits for the table of exchanges */
-    usec_t unrouted_at;
-    usec_t bound_at; /* when the reply to queue.bind is due on channel `bound`; 0: there is none */
-    uint16_t bound;
-    struct publication *stuck; /* refused by the client library for lack of space; points into `incoming` */
-    struct temporary_queue *temporaries;
+    struct owned_queue *owned;
+
+    struct publication *unsent; /* wait for space in the client library, oldest first */
+    size_t publishing;          /* messages in the client library */
+    size_t arriving_bytes;      /* of the incomplete messages of all channels */
+    size_t uncommitted_bytes;   /* of all open transactions */
+    struct step *steps;         /* settlements and cancellations that later methods wait for */
+    bool step_failed;           /* one of them was not confirmed */
+    channel_rest rest;          /* runs when all of these are done; NULL: nothing waits */
+    struct channel *rest_channel;
+    usec_t rest_until;
+    char cancelled[CHANNEL_TEXT_BYTES]; /* the tag for basic.cancel-ok */
 };
 
+/* session.c */
+void channels_free(struct channels *a);
+
 /* handshake.c */
+void handshake_start(struct channels *a);
+void handshake_method(struct channels *a, amqp_method_number_t method, void *fields);
+void handshake_turn(struct channels *a);
 /* End the connection with an error. */
 void channels_fail(struct channels *a, uint16_t code, amqp_method_number_t method, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 
-/* A method that a worker thread executes. It must be the first member of its owner, which is freed after the
- * reply. */
-struct call {
-    struct job job;
-    struct connection *connection;
-    uint16_t channel;
-    amqp_method_number_t method;
-    void (*reply)(struct channel *ch, struct call *call); /* on the loop, if there was no error */
-    mr_error error;
-};
-
 /* channel.c */
-/* Takes ownership of `call`, which is malloc'ed. */
-void channel_call(struct channel *ch, struct call *call, amqp_method_number_t method,
-                  void (*run)(struct job *job), void (*reply)(struct channel *ch, struct call *call));
+struct channel *channel_find(const struct channels *a, uint16_t number);
 void channel_method(struct channels *a, uint16_t number, amqp_method_number_t method, void *fields);
 /* End the channel with an error; method 0: no method caused it. */
 void channel_fail(struct channel *ch, uint16_t code, amqp_method_number_t method, const char *format, ...)
@@ -140,56 +161,113 @@ void channel_fail(struct channel *ch, uint16_t code, amqp_method_number_t method
 /* The same for an error of the client library. */
 void channel_refuse(struct channel *ch, amqp_method_number_t method, const mr_error *error);
 void channel_send(struct channel *ch, amqp_method_number_t method, void *fields);
-void channel_free(struct channel *ch);
-/* The mailbox of a queue. Bytes that are invalid in mailbox names are written as _HEX, because Celery's
- * queues contain '@'. False: the name is too long or empty. */
-bool channel_address(amqp_bytes_t queue, struct address *out);
-/* The same for a queue's name in a method. False: the channel has failed. */
-bool channel_queue(struct channel *ch, amqp_method_number_t method, amqp_bytes_t name, struct address *out);
+/* Send a method without fields. */
+void channel_ok(struct channel *ch, amqp_method_number_t method);
+/* End all channels, without a word to the client. */
+void channels_clear(struct channels *a);
+/* Copy a name or key of a method. False: the channel has failed. */
+bool channel_name(struct channel *ch, amqp_method_number_t method, amqp_bytes_t name,
+                  char out[CHANNEL_TEXT_BYTES]);
+/* The same for a queue. */
+bool channel_queue(struct channel *ch, amqp_method_number_t method, amqp_bytes_t name,
+                   char out[CHANNEL_TEXT_BYTES]);
+
+/* waiting.c */
+
+/* A method that a worker thread executes. It must be the first member of its malloc'ed owner. */
+struct call {
+    struct job job;
+    amqp_method_number_t method;
+    void (*run)(struct call *call);                       /* on the worker thread */
+    void (*reply)(struct channel *ch, struct call *call); /* on the loop, unless it or the channel failed */
+    void (*release)(struct call *call);                   /* on the loop, at last; may be NULL */
+    struct channels *all;
+    struct channel *channel; /* only for the loop */
+    mr_client *client;
+    mr_error error;
+    uint16_t code; /* of AMQP; 0: it follows from `error` */
+};
+
+/* Takes ownership of `call`. ch NULL: a call of the connection, which has no `reply`. */
+void call_start(struct channels *a, struct channel *ch, struct call *call);
+void call_fail(struct call *call, uint16_t code, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* kind: "queue" or "exchange". */
+void call_not_found(struct call *call, const char *kind, const char *name);
+
+/* A settlement or fetch that is on its way to the cluster. */
+struct step {
+    struct loop_event event;
+    struct step *prev, *next; /* in channels.steps */
+    struct connection *connection;
+    bool awaited; /* it is in that list */
+    void (*fetched)(struct subscriber *k, uint64_t ready, const mr_error *error);
+    struct subscriber *subscriber; /* of a fetch; NULL: it has ended, */
+    mr_consumer *orphan;           /* and its consumer is closed after the fetch */
+    uint64_t ready;
+    mr_error error;
+};
+
+void step_settle(struct channels *a, mr_message *message, int kind);
+/* fetched: runs on the loop unless the subscriber has ended; may be NULL. */
+void step_fetch(struct subscriber *k, uint32_t most,
+                void (*fetched)(struct subscriber *k, uint64_t ready, const mr_error *error));
+/* Stop waiting for the steps that are on their way. */
+void steps_abandon(struct channels *a);
+/* Have all publishes and steps of the connection taken effect? */
+bool channels_settled(const struct channels *a);
+/* Read nothing until they have. Then run `rest`, unless the channel or connection has failed. */
+void channels_then(struct channels *a, struct channel *ch, channel_rest rest);
+void channels_resume(struct channels *a);
 
 /* basic_publish.c */
 void basic_publish(struct channel *ch, const amqp_basic_publish_t *m);
 void basic_header(struct channel *ch, const struct framed *f);
 void basic_body(struct channel *ch, const struct framed *f);
-void basic_publish_again(struct channels *a); /* retries the stuck or unrouted message */
-void basic_publish_turn(struct channel *ch);  /* confirms */
+void basic_publish_unsent(struct channels *a);
+void basic_publish_turn(struct channel *ch); /* confirms */
+void basic_publish_commit(struct channel *ch);
+void basic_publish_rollback(struct channel *ch);
 void basic_publish_close(struct channel *ch);
 
 /* basic_consume.c */
 void basic_consume(struct channel *ch, const amqp_basic_consume_t *m);
 void basic_cancel(struct channel *ch, const amqp_basic_cancel_t *m);
-void basic_get(struct channel *ch, const amqp_basic_get_t *m);
 void basic_qos(struct channel *ch, const amqp_basic_qos_t *m);
-/* kind: MR_ACK, MR_NACK or MR_REJECT. */
-void basic_settle(struct channel *ch, amqp_method_number_t method, uint64_t tag, bool multiple, int kind);
 void basic_consume_turn(struct channel *ch); /* messages and credit */
 void basic_consume_close(struct channel *ch);
+/* Open the subscriber of a basic.get, then call basic_get_from. */
+void subscriber_open_for_get(struct channel *ch, const char *queue, bool no_ack);
+/* It takes no more messages, and is freed when it holds none: perhaps now. */
+void subscriber_retire(struct subscriber *k);
+
+/* basic_get.c */
+void basic_get(struct channel *ch, const amqp_basic_get_t *m);
+void basic_get_from(struct subscriber *k);
+
+/* deliveries.c */
+/* Takes ownership of the message. left: how many more its queue has, for basic.get. */
+void delivery_send(struct subscriber *k, mr_message *m, uint64_t left);
+/* kind: MR_ACK, MR_NACK or MR_REJECT. */
+void deliveries_settle(struct channel *ch, amqp_method_number_t method, uint64_t tag, bool multiple,
+                       int kind);
+/* Nack all that the open transaction has not settled. */
+void deliveries_requeue(struct channel *ch);
+void deliveries_commit(struct channel *ch);
+void deliveries_rollback(struct channel *ch);
+
+/* tx.c */
+void tx_method(struct channel *ch, amqp_method_number_t method);
 
 /* queue.c */
 void queue_declare(struct channel *ch, const amqp_queue_declare_t *m);
 void queue_delete(struct channel *ch, const amqp_queue_delete_t *m);
 void queue_purge(struct channel *ch, const amqp_queue_purge_t *m);
-/* Create a mailbox that is deleted with the connection. `name` is set at once, `created` is called later. */
-void queue_temporary(struct channel *ch, char name[MR_NAME_BYTES_MAX + 1],
-                     void (*created)(struct channel *ch));
-/* For basic.get: `counted` is called later with the number of waiting messages. */
-void queue_count(struct channel *ch, const struct address *queue,
-                 void (*counted)(struct channel *ch, uint64_t messages));
-/* The connection has ended: delete its temporary mailboxes. */
-void queues_close(struct channels *a);
 
 /* exchange.c */
-enum routed {
-    ROUTED,
-    ROUTE_FAILED /* the channel */,
-    ROUTE_LATER /* try again in the next turn of the connection */
-};
-/* Find the mailboxes for the channel's message, which arrived at `arrived_at`. */
-enum routed exchange_route(struct channel *ch, usec_t arrived_at);
-void exchange_turn(struct channels *a);
 void exchange_declare(struct channel *ch, const amqp_exchange_declare_t *m);
 void exchange_delete(struct channel *ch, const amqp_exchange_delete_t *m);
-void queue_bind(struct channel *ch, const amqp_queue_bind_t *m);
-void queue_unbind(struct channel *ch, const amqp_queue_unbind_t *m);
+/* bind and unbind, of a queue or an exchange */
+void exchange_binding(struct channel *ch, amqp_method_number_t method, const void *fields);
 
 #endif

@@ -1,23 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "amqp/v091/content.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "amqp/value.h"
+#include "amqp/table.h"
+#include "amqp/v091/x_death.h"
 #include "base/check.h"
+#include "base/route.h"
 
 enum {
     SHORT_BYTES_MAX = 255,   /* of a short string */
     BUILT_BYTES_MAX = 60000, /* properties that are created from headers; they have to fit into a frame */
     FIELD_BYTES = 1 + 1 + 4, /* of a table's entry, without name and value */
     DEAD_BYTES_MAX = 1024,   /* all headers with the reason of a dead letter */
+    LIBRARY_HEADERS = 3,     /* the client library adds attributes, exchange and routing key */
     PERSISTENT = 2           /* delivery mode */
 };
 
 #define DEAD "mailroom-dead-" /* headers of a dead letter */
-static const char KEY_HEADER[] = "group-id", SUBJECT[] = "subject";
+static const char KEY_HEADER[] = "group-id";
 
 /* Properties that are short strings. */
 static const struct {
@@ -44,58 +46,107 @@ static amqp_bytes_t *text_at(amqp_basic_properties_t *p, int i) {
     return (amqp_bytes_t *)((char *)p + texts[i].offset);
 }
 
+/* NULL: malformed. */
+static amqp_basic_properties_t *read_properties(amqp_pool_t *pool, amqp_bytes_t encoded) {
+    void *decoded;
+    if (encoded.len < 2 || amqp_decode_properties(AMQP_BASIC_CLASS, pool, encoded, &decoded) < 0)
+        return NULL;
+    amqp_basic_properties_t *p = decoded;
+    p->_flags &= UINT16_MAX; /* further words of flags stand for no properties */
+    if (!(p->_flags & AMQP_BASIC_HEADERS_FLAG))
+        p->headers = amqp_empty_table;
+    return p;
+}
+
+/* The codec cannot tell the size in advance. */
+static void write_properties(struct encoder *e, amqp_basic_properties_t *p) {
+    int size = -1;
+    for (size_t room = AMQP_FRAME_MIN_SIZE; size < 0; room *= 4) {
+        CHECK(room <= 4 * (size_t)MR_HEADERS_MAX * (MESSAGE_HEAD_BYTES_MAX + 1));
+        encoder_reserve(e, room);
+        size = amqp_encode_properties(AMQP_BASIC_CLASS, p, (amqp_bytes_t){room, e->data + e->size});
+    }
+    e->size += (size_t)size;
+}
+
 /* ---- from AMQP ---- */
 
-/* Returns the text's size; -1: tables and arrays have none. */
-static int number_text(const amqp_field_value_t *v, char out[AMQP_TEXT_BYTES]) {
-    switch (v->kind) {
-    case AMQP_FIELD_KIND_BOOLEAN:
-        return snprintf(out, AMQP_TEXT_BYTES, "%s", v->value.boolean ? "true" : "false");
-    case AMQP_FIELD_KIND_I8:
-        return snprintf(out, AMQP_TEXT_BYTES, "%d", v->value.i8);
-    case AMQP_FIELD_KIND_U8:
-        return snprintf(out, AMQP_TEXT_BYTES, "%u", v->value.u8);
-    case AMQP_FIELD_KIND_I16:
-        return snprintf(out, AMQP_TEXT_BYTES, "%d", v->value.i16);
-    case AMQP_FIELD_KIND_U16:
-        return snprintf(out, AMQP_TEXT_BYTES, "%u", v->value.u16);
-    case AMQP_FIELD_KIND_I32:
-        return snprintf(out, AMQP_TEXT_BYTES, "%" PRId32, v->value.i32);
-    case AMQP_FIELD_KIND_U32:
-        return snprintf(out, AMQP_TEXT_BYTES, "%" PRIu32, v->value.u32);
-    case AMQP_FIELD_KIND_I64:
-        return snprintf(out, AMQP_TEXT_BYTES, "%" PRId64, v->value.i64);
-    case AMQP_FIELD_KIND_U64:
-    case AMQP_FIELD_KIND_TIMESTAMP:
-        return snprintf(out, AMQP_TEXT_BYTES, "%" PRIu64, v->value.u64);
-    case AMQP_FIELD_KIND_F32:
-        return snprintf(out, AMQP_TEXT_BYTES, "%.9g", (double)v->value.f32);
-    case AMQP_FIELD_KIND_F64:
-        return snprintf(out, AMQP_TEXT_BYTES, "%.17g", v->value.f64);
-    case AMQP_FIELD_KIND_VOID:
-        return 0;
-    default:
-        return -1;
+static void read_headers(struct incoming *in, const amqp_table_t *headers, size_t most) {
+    char buffer[AMQP_TEXT_BYTES];
+    amqp_bytes_t text;
+    for (int i = 0; i < headers->num_entries; i++) {
+        const amqp_table_entry_t *e = &headers->entries[i];
+        if (!field_as_text(&e->value, buffer, &text) || bytes_equal(e->key, ROUTE_EXCHANGE_HEADER))
+            continue;
+        if (field_is_text(&e->value) && text.len <= MR_KEY_BYTES_MAX && bytes_equal(e->key, KEY_HEADER)) {
+            in->publication.key = text.bytes;
+            in->publication.key_size = text.len;
+        } else if (in->publication.headers_count < most) {
+            incoming_header(in, e->key.bytes, e->key.len, text.bytes, text.len);
+        }
     }
 }
 
-static void read_headers(struct incoming *in, const amqp_table_t *headers) {
-    char number[AMQP_TEXT_BYTES];
-    for (int i = 0; i < headers->num_entries; i++) {
-        const amqp_table_entry_t *e = &headers->entries[i];
-        const amqp_field_value_t *v = &e->value;
-        bool text = v->kind == AMQP_FIELD_KIND_UTF8 || v->kind == AMQP_FIELD_KIND_BYTES;
-        int size = text ? 0 : number_text(v, number);
-        if (text && v->value.bytes.len <= MR_KEY_BYTES_MAX &&
-            amqp_text_equals(e->key.bytes, e->key.len, KEY_HEADER)) {
-            in->publication.key = v->value.bytes.bytes;
-            in->publication.key_size = v->value.bytes.len;
-        } else if (text) {
-            incoming_header(in, e->key.bytes, e->key.len, v->value.bytes.bytes, v->value.bytes.len);
-        } else if (size >= 0) {
-            incoming_header(in, e->key.bytes, e->key.len, number, (size_t)size);
-        }
+static bool read_expiration(amqp_bytes_t text, int64_t *ttl_ms) {
+    const char *digits = text.bytes;
+    int64_t ms = 0;
+    for (size_t i = 0; i < text.len; i++) {
+        ms = ms * 10 + (digits[i] - '0');
+        if (digits[i] < '0' || digits[i] > '9' || ms > SETTINGS_SPAN_MAX_US / USEC_MS)
+            return false;
     }
+    *ttl_ms = ms ? ms : MR_TTL_ZERO;
+    return text.len > 0;
+}
+
+/* A number counts milliseconds, a timestamp seconds. */
+static bool read_time(const amqp_field_value_t *v, int64_t *at_us) {
+    int64_t n, unit = v->kind == AMQP_FIELD_KIND_TIMESTAMP ? USEC_S : USEC_MS;
+    if (v->kind == AMQP_FIELD_KIND_TIMESTAMP)
+        n = v->value.i64;
+    else if (v->kind == AMQP_FIELD_KIND_F64 && v->value.f64 >= 0 && v->value.f64 < 1e18)
+        n = (int64_t)v->value.f64;
+    else if (!field_integer(v, &n))
+        return false;
+    return n >= 0 && !__builtin_mul_overflow(n, unit, at_us);
+}
+
+static const char *read_attributes(mr_publication *out, amqp_pool_t *pool, const amqp_basic_properties_t *p) {
+    const amqp_field_value_t *at = table_get(&p->headers, "x-opt-delivery-time");
+    char buffer[AMQP_TEXT_BYTES], wrong[SHORT_BYTES_MAX];
+    amqp_bytes_t id;
+    if (p->_flags & AMQP_BASIC_PRIORITY_FLAG)
+        out->priority = p->priority;
+    if (p->_flags & AMQP_BASIC_EXPIRATION_FLAG && !read_expiration(p->expiration, &out->ttl_ms)) {
+        snprintf(wrong, sizeof wrong, "invalid expiration '%.64s': expected milliseconds, at most 10 years",
+                 pool_text(pool, p->expiration));
+        return pool_text(pool, bytes_text(wrong));
+    }
+    if (at && !read_time(at, &out->at_us))
+        return "invalid x-opt-delivery-time: expected milliseconds since 1970";
+    if (field_as_text(table_get(&p->headers, "x-deduplication-header"), buffer, &id) && id.len) {
+        out->id = pool_text(pool, id);
+        if (id.len > SHORT_BYTES_MAX || strlen(out->id) < id.len)
+            return "invalid x-deduplication-header: expected at most 255 bytes, none of them zero";
+    }
+    return NULL;
+}
+
+/* True: BCC was removed. */
+static bool read_more_keys(mr_publication *out, amqp_pool_t *pool, amqp_table_t *headers) {
+    amqp_array_t lists[] = {table_array(headers, "CC"), table_array(headers, "BCC")};
+    size_t most = (size_t)lists[0].num_entries + (size_t)lists[1].num_entries;
+    if (!most)
+        return false;
+    const char **keys = pool_alloc(pool, most * sizeof *keys);
+    for (int l = 0; l < 2; l++)
+        for (int i = 0; i < lists[l].num_entries; i++) {
+            const amqp_field_value_t *key = &lists[l].entries[i];
+            if (field_is_text(key) && key->value.bytes.len <= SHORT_BYTES_MAX)
+                keys[out->more_keys_count++] = pool_text(pool, key->value.bytes);
+        }
+    out->more_keys = keys;
+    return lists[1].num_entries && table_remove(headers, "BCC");
 }
 
 static void write_short(struct encoder *e, const char *text) {
@@ -103,65 +154,106 @@ static void write_short(struct encoder *e, const char *text) {
     encode_raw(e, text, strlen(text));
 }
 
-static void write_properties(struct encoder *e, amqp_basic_properties_t *p) {
-    encoder_reserve(e, UINT16_MAX);
-    int size = amqp_encode_properties(AMQP_BASIC_CLASS, p, (amqp_bytes_t){UINT16_MAX, e->data + e->size});
-    CHECK(size >= 0);
-    e->size += (size_t)size;
-}
-
-const char *content_parse(struct incoming *in, amqp_pool_t *pool, const char *exchange, const char *key,
-                          const char *reply_to, const void *properties, size_t size) {
-    void *decoded;
-    amqp_bytes_t encoded = {size, (void *)(uintptr_t)properties};
-    if (size < 2 || amqp_decode_properties(AMQP_BASIC_CLASS, pool, encoded, &decoded) < 0)
-        return "malformed properties";
-    amqp_basic_properties_t *p = decoded;
-    bool replaced = p->_flags & AMQP_BASIC_REPLY_TO_FLAG &&
-                    amqp_text_equals(p->reply_to.bytes, p->reply_to.len, CONTENT_REPLY_TO);
-    if (replaced && !reply_to[0])
-        return "consume from " CONTENT_REPLY_TO " first";
-    if (replaced)
-        p->reply_to = framing_text(reply_to);
-    incoming_start(in);
+static void add_headers(struct incoming *in, amqp_basic_properties_t *p) {
+    size_t parts = (in->head.size + MESSAGE_HEAD_BYTES_MAX - 1) / MESSAGE_HEAD_BYTES_MAX;
+    CHECK(parts + TEXTS + LIBRARY_HEADERS <= MR_HEADERS_MAX); /* the properties came in one frame */
     for (int i = 0; i < TEXTS; i++) {
         const amqp_bytes_t *text = text_at(p, i);
         if (p->_flags & texts[i].flag)
             incoming_header(in, texts[i].name, strlen(texts[i].name), text->bytes, text->len);
     }
-    if (exchange[0])
-        incoming_header(in, SUBJECT, strlen(SUBJECT), key, strlen(key));
-    if (p->_flags & AMQP_BASIC_HEADERS_FLAG)
-        read_headers(in, &p->headers);
-    write_short(&in->head, exchange);
-    write_short(&in->head, key);
-    if (replaced)
+    read_headers(in, &p->headers, MR_HEADERS_MAX - parts);
+    incoming_end(in, NULL);
+    for (size_t at = 0; at < in->head.size; at += MESSAGE_HEAD_BYTES_MAX) {
+        size_t left = in->head.size - at;
+        in->headers[in->publication.headers_count++] =
+            (mr_header){.name = MESSAGE_091_HEADER,
+                        .value = in->head.data + at,
+                        .value_size = left < MESSAGE_HEAD_BYTES_MAX ? left : MESSAGE_HEAD_BYTES_MAX};
+    }
+}
+
+const char *content_parse(struct incoming *in, amqp_pool_t *pool, const struct content_source *from,
+                          amqp_bytes_t *user_id) {
+    amqp_basic_properties_t *p = read_properties(pool, from->properties);
+    if (!p)
+        return "malformed properties";
+    *user_id = p->_flags & AMQP_BASIC_USER_ID_FLAG ? p->user_id : amqp_empty_bytes;
+    incoming_start(in);
+    bool changed = read_more_keys(&in->publication, pool, &p->headers);
+    if (p->_flags & AMQP_BASIC_REPLY_TO_FLAG && bytes_equal(p->reply_to, CONTENT_REPLY_TO)) {
+        if (!from->reply_to[0])
+            return "fast reply consumer does not exist: consume from " CONTENT_REPLY_TO " first";
+        p->reply_to = bytes_text(from->reply_to);
+        changed = true;
+    }
+    write_short(&in->head, from->exchange);
+    write_short(&in->head, from->key);
+    if (changed)
         write_properties(&in->head, p);
     else
-        encode_raw(&in->head, properties, size);
-    if (in->head.size > MESSAGE_HEAD_BYTES_MAX)
-        return "the properties are too large, expected at most 65535 bytes with exchange and routing key";
-    incoming_end(in, exchange[0] || p->_flags ? MESSAGE_091_HEADER : NULL);
-    return NULL;
+        encode_raw(&in->head, from->properties.bytes, from->properties.len);
+    add_headers(in, p);
+    const char *wrong = read_attributes(&in->publication, pool, p);
+    incoming_fit(in, from->exchange[0]);
+    return wrong;
 }
 
 /* ---- to AMQP ---- */
 
-/* NULL: malformed. A native client may have written any header "amqp-0-9-1". */
-static amqp_basic_properties_t *read_head(const uint8_t *head, size_t size, amqp_pool_t *pool,
-                                          struct content *out) {
-    struct decoder d = decoder_of(head, size);
-    void *decoded;
+static bool header_at(const mr_message *m, size_t i, amqp_bytes_t *name, amqp_bytes_t *value) {
+    const char *name_data;
+    const void *value_data;
+    if (mr_message_header(m, i, &name_data, &name->len, &value_data, &value->len) != 0)
+        return false;
+    name->bytes = (void *)(uintptr_t)name_data;
+    value->bytes = (void *)(uintptr_t)value_data;
+    return true;
+}
+
+/* Its bytes are NULL if there is none. */
+static amqp_bytes_t header_named(const mr_message *m, const char *name) {
+    size_t size = 0;
+    const void *data = mr_message_header_get(m, name, &size);
+    return (amqp_bytes_t){data ? size : 0, (void *)(uintptr_t)data};
+}
+
+static amqp_bytes_t join_head(const mr_message *m, amqp_pool_t *pool, struct encoder *scratch) {
+    amqp_bytes_t name, part = header_named(m, MESSAGE_091_HEADER);
+    if (part.len < MESSAGE_HEAD_BYTES_MAX)
+        return part;
+    scratch->size = 0;
+    for (size_t i = 0; scratch->size <= FRAMING_FRAME_BYTES_MAX + KIB && header_at(m, i, &name, &part); i++)
+        if (bytes_equal(name, MESSAGE_091_HEADER))
+            encode_raw(scratch, part.bytes, part.len);
+    return (amqp_bytes_t){scratch->size, pool_text(pool, (amqp_bytes_t){scratch->size, scratch->data})};
+}
+
+/* NULL: none, or malformed. A native client may have written any header "amqp-0-9-1". */
+static amqp_basic_properties_t *read_head(amqp_bytes_t head, amqp_pool_t *pool, struct content *out) {
+    if (!head.len)
+        return NULL;
+    struct decoder d = decoder_of(head.bytes, head.len);
     out->exchange.len = decode_u8(&d);
     out->exchange.bytes = (void *)(uintptr_t)decode_raw(&d, out->exchange.len);
     out->key.len = decode_u8(&d);
     out->key.bytes = (void *)(uintptr_t)decode_raw(&d, out->key.len);
-    if (d.failed || decoder_left(&d) < 2)
+    if (d.failed)
         return NULL;
-    out->properties = head + d.position;
-    out->size = decoder_left(&d);
-    amqp_bytes_t encoded = {out->size, (void *)(uintptr_t)out->properties};
-    return amqp_decode_properties(AMQP_BASIC_CLASS, pool, encoded, &decoded) == 0 ? decoded : NULL;
+    amqp_bytes_t encoded = {decoder_left(&d), (uint8_t *)head.bytes + d.position};
+    out->properties = encoded.bytes;
+    out->size = encoded.len;
+    return read_properties(pool, encoded);
+}
+
+/* The exchange that routed a native message or a dead letter. False: there was none. */
+static bool read_route(const mr_message *m, amqp_pool_t *pool, struct content *out) {
+    amqp_bytes_t exchange = header_named(m, ROUTE_EXCHANGE_HEADER), key = header_named(m, ROUTE_KEY_HEADER);
+    if (!exchange.len || exchange.len > NAME_BYTES_MAX || key.len > SHORT_BYTES_MAX)
+        return false;
+    out->exchange = x_death_exchange(pool, pool_text(pool, exchange));
+    out->key = key;
+    return true;
 }
 
 static bool set_text(amqp_basic_properties_t *p, const char *name, size_t name_size, amqp_bytes_t value) {
@@ -175,74 +267,82 @@ static bool set_text(amqp_basic_properties_t *p, const char *name, size_t name_s
     return false;
 }
 
-static void add_entry(amqp_table_t *table, const char *name, size_t name_size, amqp_bytes_t value) {
+static amqp_field_value_t field_of_header(amqp_bytes_t value) {
     bool text = amqp_is_utf8(value.bytes, value.len);
-    table->entries[table->num_entries++] = (amqp_table_entry_t){
-        .key = {name_size, (void *)(uintptr_t)name},
-        .value = {.kind = text ? AMQP_FIELD_KIND_UTF8 : AMQP_FIELD_KIND_BYTES, .value.bytes = value}};
+    return (amqp_field_value_t){.kind = text ? AMQP_FIELD_KIND_UTF8 : AMQP_FIELD_KIND_BYTES,
+                                .value.bytes = value};
+}
+
+/* For a message of another protocol. Headers that do not fit into a frame are left out. */
+static amqp_basic_properties_t *build_properties(const mr_message *m, amqp_pool_t *pool, bool routed) {
+    amqp_basic_properties_t *p = pool_alloc(pool, sizeof *p);
+    amqp_bytes_t name, value;
+    size_t bytes = 0;
+    *p = (amqp_basic_properties_t){._flags = AMQP_BASIC_DELIVERY_MODE_FLAG,
+                                   .delivery_mode = PERSISTENT,
+                                   .priority = (uint8_t)mr_message_priority(m)};
+    if (p->priority)
+        p->_flags |= AMQP_BASIC_PRIORITY_FLAG;
+    table_reserve(&p->headers, pool, mr_message_headers(m) + 1);
+    for (size_t i = 0; header_at(m, i, &name, &value); i++) {
+        /* consumers trust user_id, and only AMQP publishers have it checked */
+        bool unchecked = bytes_equal(name, "user-id") && !header_named(m, MESSAGE_AMQP_HEADER).bytes;
+        if (message_is_head(name.bytes, name.len) ||
+            (!unchecked && set_text(p, name.bytes, name.len, value)) ||
+            (routed && (bytes_equal(name, ROUTE_EXCHANGE_HEADER) || bytes_equal(name, ROUTE_KEY_HEADER))) ||
+            name.len > SHORT_BYTES_MAX || bytes + name.len + value.len > BUILT_BYTES_MAX)
+            continue;
+        bytes += name.len + value.len + FIELD_BYTES;
+        p->headers.entries[p->headers.num_entries++] = (amqp_table_entry_t){name, field_of_header(value)};
+    }
+    value.bytes = (void *)(uintptr_t)mr_message_key(m, &value.len);
+    if (value.len)
+        table_set(&p->headers, bytes_text(KEY_HEADER), field_of_header(value));
+    return p;
 }
 
 /* The headers that name the reason of a dead letter are not in its publisher's properties. A publisher may
  * have written such headers itself, of any size: those that do not fit are left out. */
-static void add_reason(const mr_message *m, amqp_basic_properties_t *p, amqp_pool_t *pool,
-                       struct encoder *scratch, struct content *out) {
-    const char *name;
-    const void *data;
-    size_t name_size, size, bytes = FIELD_BYTES; /* the table itself */
-    int own = p->_flags & AMQP_BASIC_HEADERS_FLAG ? p->headers.num_entries : 0;
-    amqp_table_t headers = {.num_entries = own};
-    headers.entries = amqp_pool_alloc(pool, ((size_t)own + MR_HEADERS_MAX) * sizeof *headers.entries);
-    CHECK(headers.entries);
-    if (own)
-        memcpy(headers.entries, p->headers.entries, (size_t)own * sizeof *headers.entries);
-    for (size_t i = 0; mr_message_header(m, i, &name, &name_size, &data, &size) == 0; i++) {
-        size_t more = FIELD_BYTES + name_size + size;
-        if (name_size <= strlen(DEAD) || memcmp(name, DEAD, strlen(DEAD)) != 0 ||
-            name_size > SHORT_BYTES_MAX || bytes + more > DEAD_BYTES_MAX)
+static void add_reason(const mr_message *m, amqp_table_t *headers, amqp_pool_t *pool) {
+    amqp_bytes_t name, value;
+    size_t bytes = 0;
+    table_reserve(headers, pool, mr_message_headers(m));
+    for (size_t i = 0; header_at(m, i, &name, &value); i++) {
+        size_t more = FIELD_BYTES + name.len + value.len;
+        if (!bytes_start_with(name, DEAD) || name.len > SHORT_BYTES_MAX || bytes + more > DEAD_BYTES_MAX)
             continue;
         bytes += more;
-        add_entry(&headers, name, name_size, (amqp_bytes_t){size, (void *)(uintptr_t)data});
+        table_set(headers, name, field_of_header(value));
     }
-    p->headers = headers;
-    p->_flags |= AMQP_BASIC_HEADERS_FLAG;
-    scratch->size = 0;
-    write_properties(scratch, p);
-    out->properties = scratch->data;
-    out->size = scratch->size;
 }
 
-void content_of(const mr_message *m, amqp_pool_t *pool, struct encoder *scratch, struct content *out) {
-    amqp_table_entry_t entries[MR_HEADERS_MAX + 1];
-    amqp_basic_properties_t p = {._flags = AMQP_BASIC_DELIVERY_MODE_FLAG | AMQP_BASIC_HEADERS_FLAG,
-                                 .delivery_mode = PERSISTENT,
-                                 .headers.entries = entries};
-    const char *name;
-    const void *data;
-    size_t name_size, size, bytes = 0;
-    const uint8_t *head = mr_message_header_get(m, MESSAGE_091_HEADER, &size);
-    *out = (struct content){0};
-    amqp_basic_properties_t *original = head ? read_head(head, size, pool, out) : NULL;
-    if (original) {
-        if (mr_message_header_get(m, DEAD "reason", &size) && out->size + DEAD_BYTES_MAX <= UINT16_MAX)
-            add_reason(m, original, pool, scratch, out);
+void content_of(const mr_message *m, const struct content_reader *reader, amqp_pool_t *pool,
+                struct encoder *scratch, struct content *out) {
+    size_t room = reader->frame_max - FRAMING_BYTES - FRAMING_CONTENT_BYTES;
+    bool counted = reader->counts_deliveries && mr_message_attempt(m) > 1;
+    amqp_basic_properties_t *p = read_head(join_head(m, pool, scratch), pool, out);
+    const amqp_bytes_t key = p ? out->key : amqp_empty_bytes, *published_key = p ? &key : NULL;
+    if (!p) {
+        *out = (struct content){.key = bytes_text(reader->queue)};
+        p = build_properties(m, pool, read_route(m, pool, out));
+    } else if (mr_message_death(m, 0) || header_named(m, DEAD "reason").bytes) {
+        read_route(m, pool, out);
+        add_reason(m, &p->headers, pool);
+    } else if (!counted) {
         return;
     }
-    for (size_t i = 0; mr_message_header(m, i, &name, &name_size, &data, &size) == 0; i++) {
-        amqp_bytes_t value = {size, (void *)(uintptr_t)data};
-        if (message_is_head(name, name_size) || set_text(&p, name, name_size, value) ||
-            name_size > SHORT_BYTES_MAX || bytes + name_size + size > BUILT_BYTES_MAX ||
-            p.headers.num_entries == MR_HEADERS_MAX)
-            continue; /* headers that do not fit into a frame are left out */
-        bytes += name_size + size + FIELD_BYTES;
-        add_entry(&p.headers, name, name_size, value);
+    p->_flags |= AMQP_BASIC_HEADERS_FLAG;
+    if (counted) {
+        table_reserve(&p->headers, pool, 1);
+        table_set(&p->headers, bytes_text("x-delivery-count"), field_of_integer(mr_message_attempt(m) - 1));
     }
-    data = mr_message_key(m, &size);
-    if (size)
-        add_entry(&p.headers, KEY_HEADER, strlen(KEY_HEADER), (amqp_bytes_t){size, (void *)(uintptr_t)data});
-    scratch->size = 0;
-    write_properties(scratch, &p);
-    *out = (struct content){.exchange = amqp_empty_bytes,
-                            .key = framing_text(mr_message_mailbox(m)),
-                            .properties = scratch->data,
-                            .size = scratch->size};
+    x_death_add(m, published_key, p, pool);
+    do {
+        scratch->size = 0;
+        write_properties(scratch, p);
+    } while (scratch->size > room && mr_message_death(m, 0) && x_death_shorten(&p->headers));
+    if (scratch->size > room && out->size && out->size <= room) /* only the publisher's own properties fit */
+        return;
+    out->properties = scratch->data;
+    out->size = scratch->size;
 }

@@ -7,33 +7,50 @@
  *   correlation-id, reply-to, type, expiration,
  *   user-id, app-id                              headers of these names
  *   headers                                      headers, as text (n = 5 -> "5"); group-id is the key
- *   routing key, if there is an exchange         header "subject"
- *   exchange, routing key and all properties     header "amqp-0-9-1"
+ *   priority, expiration, and the headers
+ *   x-opt-delivery-time, x-deduplication-header  attributes
+ *   the headers CC and BCC                       more routing keys; BCC is removed
+ *   exchange, routing key and all properties     header "amqp-0-9-1", repeated for each 65,535 bytes
  *
  * Another client of AMQP 0-9-1 gets the properties from the last one, bit for bit. For other messages
- * they are built from key and headers.
+ * they are built from key and headers. A dead letter also gets its history (x_death.h).
  *
  * Pure.
  */
 #ifndef MAILROOM_AMQP_CONTENT_H
 #define MAILROOM_AMQP_CONTENT_H
 
-#include "amqp/v091/framing.h"
 #include "amqp/message.h"
+#include "amqp/v091/framing.h"
 
 /* Clients consume from this queue to get replies without declaring one, and name it in `reply-to`. */
 #define CONTENT_REPLY_TO "amq.rabbitmq.reply-to"
 
-/* reply_to: the mailbox behind CONTENT_REPLY_TO; "": the channel does not consume from it.
- * properties: as they arrived. The payload is left out. Returns NULL, or what is wrong. */
-const char *content_parse(struct incoming *in, amqp_pool_t *pool, const char *exchange, const char *key,
-                          const char *reply_to, const void *properties, size_t size);
+/* A message as its publisher sent it, without the body. */
+struct content_source {
+    const char *exchange, *key;
+    const char *reply_to; /* the queue behind CONTENT_REPLY_TO; "": the channel does not consume from it */
+    amqp_bytes_t properties;
+};
+
+/* Returns NULL, or what is wrong. in->publication also points into `pool`. *user_id: its bytes are NULL if
+ * the message names no user. */
+const char *content_parse(struct incoming *in, amqp_pool_t *pool, const struct content_source *from,
+                          amqp_bytes_t *user_id);
+
+/* The consumer of a message. */
+struct content_reader {
+    const char *queue;
+    bool counts_deliveries; /* add x-delivery-count */
+    size_t frame_max;
+};
 
 struct content {
     amqp_bytes_t exchange, key;
-    const void *properties; /* encoded; valid until `scratch` is used again */
+    const void *properties; /* encoded; valid until `pool` or `scratch` is used again */
     size_t size;
 };
-void content_of(const mr_message *m, amqp_pool_t *pool, struct encoder *scratch, struct content *out);
+void content_of(const mr_message *m, const struct content_reader *reader, amqp_pool_t *pool,
+                struct encoder *scratch, struct content *out);
 
 #endif

@@ -1,278 +1,267 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Exchanges. With the default exchange "", the routing key is the mailbox. All others are in a table of the
- * controllers' metadata. This process reads it when necessary, and again when its copy is TABLE_USEC old.
- *
- * The reply to queue.bind is sent when all nodes use the new binding. So messages that are published after
- * that, on any node, reach the mailbox.
+ * Declaring and deleting exchanges, and their bindings. The client library routes the messages. Its calls
+ * return when all nodes use the change, so messages that are published after the reply follow it.
  */
 #include <stdlib.h>
 #include <string.h>
 
-#include <utlist.h>
-
-#include "amqp/v091/channel.h"
-#include "amqp/value.h"
+#include "amqp/arguments.h"
+#include "amqp/v091/mailboxes.h"
+#include "base/log.h"
 #include "base/xalloc.h"
 
-#define TABLE_USEC  (40 * USEC_MS) /* an older copy is not used */
-#define SPREAD_USEC (60 * USEC_MS) /* afterwards, all nodes use a new table */
-
-struct exchange_table {
-    const mr_exchange_list *list; /* NULL: not read yet */
-    mr_error error;               /* of the last attempt */
-    usec_t asked_at;              /* the list was current at this time */
-    uint64_t changes;             /* number of changes through this process, */
-    uint64_t seen;                /* and how many of them are in the list */
-    bool reading;
+struct exchange_name {
+    char declared[CHANNEL_TEXT_BYTES], stored[MR_NAME_BYTES_MAX + 1];
 };
 
-/* ---- reading the table ---- */
-
-struct reading {
-    struct job job;
-    struct connection *connection; /* its client reads the table */
-    uint64_t version, changes;
-    usec_t asked_at;
-    const mr_exchange_list *list;
-    mr_error error;
-};
-
-static struct exchange_table *table_of(struct server *s) {
-    if (!s->exchanges)
-        s->exchanges = xcalloc(1, sizeof *s->exchanges);
-    return s->exchanges;
-}
-
-static void run_reading(struct job *job) {
-    struct reading *r = (struct reading *)job;
-    mr_exchanges(r->connection->client, r->version, MR_TIMEOUT_DEFAULT, &r->list, &r->error);
-}
-
-/* Without a new list, for example because no controller responds, the old one stays in use. */
-static void on_read(struct loop_event *event) {
-    struct reading *r = (struct reading *)event;
-    struct server *s = r->connection->server;
-    struct exchange_table *t = s->exchanges;
-    struct connection *c;
-    t->reading = false;
-    t->asked_at = r->asked_at;
-    t->error = r->error;
-    t->seen = r->changes;
-    if (r->list) {
-        mr_info_free(t->list);
-        t->list = r->list;
-    }
-    DL_FOREACH(s->connections, c)
-    if (c->protocol == &protocol_091 && ((struct channels *)c->state)->unrouted)
-        connection_dirty(c);
-    connection_drop(r->connection);
-    free(r);
-}
-
-static void read_table(struct connection *c) {
-    struct exchange_table *t = table_of(c->server);
-    if (t->reading)
-        return;
-    struct reading *r = xcalloc(1, sizeof *r);
-    r->job = (struct job){.event.fire = on_read, .run = run_reading};
-    r->connection = c;
-    r->version = t->list ? t->list->version : 0;
-    r->changes = t->changes;
-    r->asked_at = loop_now(c->server->loop);
-    t->reading = true;
-    connection_keep(c);
-    if (!jobs_add(c->server->jobs, &r->job))
-        loop_post(c->server->loop, &r->job.event);
-}
-
-static bool is_current(const struct exchange_table *t, usec_t at) {
-    return t->asked_at && t->asked_at + TABLE_USEC >= at && t->seen == t->changes;
-}
-
-/* ---- routing ---- */
-
-enum routed exchange_route(struct channel *ch, usec_t arrived_at) {
-    struct channels *a = ch->all;
-    struct connection *c = a->connection;
-    struct exchange_table *t = table_of(c->server);
-    usec_t now = loop_now(c->server->loop);
-    struct address address;
-    if (!ch->exchange[0]) {
-        a->routes.count = 0;
-        if (channel_address(framing_text(ch->key), &address))
-            route_add(&a->routes, address.mailbox);
-        return ROUTED;
-    }
-    if (!is_current(t, now + TABLE_USEC / 2)) /* read it again before it is too old */
-        read_table(c);
-    if (!is_current(t, arrived_at))
-        return ROUTE_LATER;
-    if (!t->list && t->error.code)
-        channel_refuse(ch, AMQP_BASIC_PUBLISH_METHOD, &t->error);
-    else if (!route_find(t->list, ch->exchange, ch->key, &a->routes))
-        channel_fail(ch, AMQP_NOT_FOUND, AMQP_BASIC_PUBLISH_METHOD, "no exchange '%s'", ch->exchange);
-    else
-        return ROUTED;
-    return ROUTE_FAILED;
-}
-
-/* ---- changes ---- */
-
+/* A method about an exchange, on a worker thread. */
 struct change {
     struct call call;
-    char exchange[MR_NAME_BYTES_MAX + 1], mailbox[MR_NAME_BYTES_MAX + 1], key[CHANNEL_TEXT_BYTES];
-    int type;
-    bool auto_delete, passive, nowait;
+    amqp_method_number_t ok;              /* the reply; 0: the client wants none */
+    struct exchange_name exchange, other; /* `other` is the target of a binding */
+    mr_exchange_options options;
+    bool if_unused;
+    mr_binding_options binding;
+    struct queue_mailbox queue;
+    char key[CHANNEL_TEXT_BYTES];
+    amqp_pool_t pool; /* for the texts of `options` and `binding` */
 };
 
-static void check_exists(mr_client *client, const char *exchange, mr_error *error) {
-    const mr_exchange_list *list;
-    struct routes routes = {0};
-    if (mr_exchanges(client, 0, MR_TIMEOUT_DEFAULT, &list, error) != MR_OK)
+/* ---- on a worker thread ---- */
+
+static bool exists(struct call *call, const struct exchange_name *name) {
+    mr_exchange_options options = {.struct_size = sizeof options, .name = name->stored, .passive = 1};
+    if (mr_exchange_declare(call->client, &options, MR_TIMEOUT_DEFAULT, &call->error) == MR_ENOTFOUND)
+        call_not_found(call, "exchange", name->declared);
+    return call->error.code == MR_OK;
+}
+
+static const mr_exchange *find(const mr_exchange_list *list, const char *name) {
+    for (size_t i = 0; list && i < list->count; i++)
+        if (strcmp(list->exchanges[i]->name, name) == 0)
+            return list->exchanges[i];
+    return NULL;
+}
+
+/* An operator may have given it an alternate that the program does not know, as RabbitMQ's policies do. */
+static void on_mismatch(struct change *x) {
+    const mr_exchange_options *o = &x->options;
+    const struct connection *c = x->call.all->connection;
+    const mr_exchange_list *list = NULL;
+    mr_error cause = x->call.error;
+    if (mr_exchanges(x->call.client, 0, MR_TIMEOUT_DEFAULT, &list, &x->call.error) != MR_OK)
         return;
-    if (!route_find(list, exchange, "", &routes))
-        *error = (mr_error){.code = MR_ENOTFOUND, .text = "exchange not found"};
-    free(routes.mailboxes);
+    const mr_exchange *has = find(list, o->name);
+    const char *differs = o->alternate ? "alternate-exchange" : NULL;
+    if (!has || has->type != o->type || has->delayed != o->delayed)
+        differs = "type";
+    else if (has->internal != o->internal)
+        differs = "internal";
+    if (differs)
+        call_fail(&x->call, AMQP_PRECONDITION_FAILED,
+                  "inequivalent arg '%s' for exchange '%s' in vhost '%s': %s", differs, x->exchange.declared,
+                  c->vhost, cause.text);
+    else
+        log_event(LOG_WARN, EVENT_DECLARE_MISMATCH, o->name,
+                  "user '%s' declared exchange '%s' without its alternate, which it keeps", c->user, o->name);
     mr_info_free(list);
 }
 
-static void run_change(struct job *job) {
-    struct change *x = (struct change *)job;
-    mr_client *client = x->call.connection->client;
-    mr_error *error = &x->call.error;
-    switch (x->call.method) {
-    case AMQP_EXCHANGE_DECLARE_METHOD:
-        if (x->passive)
-            check_exists(client, x->exchange, error);
-        else
-            mr_exchange_create(client, x->exchange, x->type, x->auto_delete, MR_TIMEOUT_DEFAULT, error);
-        break;
-    case AMQP_EXCHANGE_DELETE_METHOD:
-        if (mr_exchange_delete(client, x->exchange, MR_TIMEOUT_DEFAULT, error) == MR_ENOTFOUND)
-            error->code = MR_OK; /* deleting is idempotent, like in RabbitMQ */
-        break;
-    case AMQP_QUEUE_BIND_METHOD:
-        mr_exchange_bind(client, x->exchange, x->key, x->mailbox, MR_TIMEOUT_DEFAULT, error);
-        break;
-    default:
-        mr_exchange_unbind(client, x->exchange, x->key, x->mailbox, MR_TIMEOUT_DEFAULT, error);
-    }
-}
-
-static void send_ok(struct channel *ch, amqp_method_number_t method) {
-    amqp_queue_bind_ok_t ok = {0}; /* these replies have no fields; their numbers follow the requests' */
-    channel_send(ch, method + 1, &ok);
-}
-
-static bool is_bound(const mr_exchange_list *list, const struct change *x) {
-    const mr_exchange *e = route_exchange(list, x->exchange);
-    for (size_t i = 0; e && i < e->bindings_count; i++)
-        if (strcmp(e->bindings[i]->key, x->key) == 0 && strcmp(e->bindings[i]->mailbox, x->mailbox) == 0)
-            return true;
-    return false;
-}
-
-static void on_changed(struct channel *ch, struct call *call) {
+static void run_declare(struct call *call) {
     struct change *x = (struct change *)call;
-    struct connection *c = call->connection;
-    struct exchange_table *t = table_of(c->server);
-    usec_t now = loop_now(c->server->loop);
-    if (call->method == AMQP_QUEUE_BIND_METHOD && !(is_current(t, now) && is_bound(t->list, x))) {
-        ch->all->waits = true;
-        ch->all->bound_at = now + SPREAD_USEC;
-        ch->all->bound = x->nowait ? 0 : ch->number;
-        connection_wake(c, ch->all->bound_at);
-    } else if (!x->nowait) {
-        send_ok(ch, call->method);
+    const char *name = x->exchange.declared;
+    if (x->options.passive) {
+        exists(call, &x->exchange);
+    } else if (bytes_start_with(bytes_text(name), "amq.") && !exists(call, &x->exchange)) {
+        if (call->code)
+            call_fail(call, AMQP_ACCESS_REFUSED, "exchange name '%s' contains reserved prefix 'amq.*'", name);
+    } else if (mr_exchange_declare(call->client, &x->options, MR_TIMEOUT_DEFAULT, &call->error) ==
+               MR_EEXISTS) {
+        on_mismatch(x);
     }
-    t->changes++;
 }
 
-void exchange_turn(struct channels *a) {
-    struct channel *ch = a->channels[a->bound];
-    if (!a->bound_at)
-        return;
-    if (loop_now(a->connection->server->loop) < a->bound_at) {
-        connection_wake(a->connection, a->bound_at);
-        return;
+/* Nodes of release 0.1 cannot check and delete in one step. */
+static int delete_unused(mr_client *client, const char *name, mr_error *error) {
+    const mr_exchange_list *list;
+    if (mr_exchange_delete_unused(client, name, MR_TIMEOUT_DEFAULT, error) != MR_EVERSION ||
+        mr_exchanges(client, 0, MR_TIMEOUT_DEFAULT, &list, error) != MR_OK)
+        return error->code;
+    const mr_exchange *exchange = find(list, name);
+    bool used = exchange && exchange->bindings_count;
+    mr_info_free(list);
+    return used ? MR_EEXISTS : mr_exchange_delete(client, name, MR_TIMEOUT_DEFAULT, error);
+}
+
+static void run_delete(struct call *call) {
+    struct change *x = (struct change *)call;
+    int code = x->if_unused
+                   ? delete_unused(call->client, x->exchange.stored, &call->error)
+                   : mr_exchange_delete(call->client, x->exchange.stored, MR_TIMEOUT_DEFAULT, &call->error);
+    if (code == MR_ENOTFOUND) /* deleting is idempotent, like in RabbitMQ */
+        call->error.code = MR_OK;
+    else if (code == MR_EEXISTS)
+        call_fail(call, AMQP_PRECONDITION_FAILED, "exchange '%s' in vhost '%s' in use", x->exchange.declared,
+                  call->all->connection->vhost);
+}
+
+/* Only the bindings of a headers exchange keep their arguments. So those of release 0.1, which stored none,
+ * are found again. */
+static int change_binding(struct change *x,
+                          int (*change)(mr_client *, const mr_binding_options *, int64_t, mr_error *)) {
+    const mr_exchange_list *list = NULL;
+    amqp_bytes_t name = bytes_text(x->exchange.declared);
+    if ((x->binding.headers_count || x->binding.match_any) &&
+        mr_exchanges(x->call.client, 0, MR_TIMEOUT_DEFAULT, &list, &x->call.error) != MR_OK)
+        return x->call.error.code;
+    const mr_exchange *exchange = find(list, x->exchange.stored);
+    if (exchange ? exchange->type != MR_EXCHANGE_HEADERS
+                 : bytes_equal(name, "amq.direct") || bytes_equal(name, "amq.fanout") ||
+                       bytes_equal(name, "amq.topic")) {
+        x->binding.headers_count = 0;
+        x->binding.match_any = 0;
     }
-    a->bound_at = 0;
-    a->waits = false;
-    if (ch && !ch->closing)
-        send_ok(ch, AMQP_QUEUE_BIND_METHOD);
+    mr_info_free(list);
+    return change(x->call.client, &x->binding, MR_TIMEOUT_DEFAULT, &x->call.error);
 }
 
-/* False: the channel has failed. */
-static bool name_exchange(struct channel *ch, amqp_method_number_t method, amqp_bytes_t name,
-                          struct change *x) {
-    struct address address;
-    if (!name.len)
-        channel_fail(ch, AMQP_ACCESS_REFUSED, method,
-                     "the default exchange has all queues and cannot be changed");
-    else if (!channel_address(name, &address) || address.subscription[0])
-        channel_fail(ch, AMQP_PRECONDITION_FAILED, method, "the exchange's name is too long");
-    else
-        memcpy(x->exchange, address.mailbox, sizeof x->exchange);
-    return !ch->closing;
+static void run_bind(struct call *call) {
+    struct change *x = (struct change *)call;
+    bool to_queue = !x->binding.to_exchange;
+    if (to_queue && !(queue_resolve(call, &x->queue) && queue_unlocked(call, &x->queue)))
+        return;
+    bool missing = (to_queue && !x->queue.exists) || change_binding(x, mr_binding_add) == MR_ENOTFOUND;
+    if (missing && exists(call, &x->exchange))
+        call_not_found(call, to_queue ? "queue" : "exchange", to_queue ? x->queue.name : x->other.declared);
 }
 
-static int type_of(amqp_bytes_t name) {
-    static const char *const names[] = {"direct", "fanout", "topic"};
-    for (int i = 0; i <= MR_EXCHANGE_TOPIC; i++)
-        if (amqp_text_equals(name.bytes, name.len, names[i]))
-            return i;
-    return -1;
+static void run_unbind(struct call *call) {
+    struct change *x = (struct change *)call;
+    if (!x->binding.to_exchange &&
+        !(queue_resolve(call, &x->queue) && x->queue.exists && queue_unlocked(call, &x->queue)))
+        return;
+    if (change_binding(x, mr_binding_remove) == MR_ENOTFOUND)
+        call->error.code = MR_OK;
 }
 
-static void start(struct channel *ch, amqp_method_number_t method, const struct change *x) {
-    struct change *own = xmalloc(sizeof *own);
-    *own = *x;
-    channel_call(ch, &own->call, method, run_change, on_changed);
+/* ---- on the loop ---- */
+
+static void send_reply(struct channel *ch, struct call *call) {
+    const struct change *x = (struct change *)call;
+    if (x->ok)
+        channel_ok(ch, x->ok);
+}
+
+static void release(struct call *call) {
+    empty_amqp_pool(&((struct change *)call)->pool);
+}
+
+static void read_name(struct channel *ch, struct change *x, amqp_bytes_t name, struct exchange_name *out) {
+    if (!channel_name(ch, x->call.method, name, out->declared))
+        return;
+    route_exchange_name(ch->all->prefix, out->declared, out->stored);
+    if (route_is_default(out->stored))
+        channel_fail(ch, AMQP_ACCESS_REFUSED, x->call.method,
+                     "operation not permitted on the default exchange");
+}
+
+/* The functions that fill it may fail the channel; `start` then frees it. */
+static struct change *change_new(struct channel *ch, amqp_method_number_t method, amqp_method_number_t ok,
+                                 amqp_bytes_t exchange) {
+    struct change *x = xcalloc(1, sizeof *x);
+    x->call = (struct call){.method = method, .reply = send_reply, .release = release};
+    x->ok = ok;
+    init_amqp_pool(&x->pool, AMQP_FRAME_MIN_SIZE);
+    read_name(ch, x, exchange, &x->exchange);
+    return x;
+}
+
+static void start(struct channel *ch, struct change *x, void (*run)(struct call *call)) {
+    x->call.run = run;
+    if (ch->closing) {
+        release(&x->call);
+        free(x);
+    } else {
+        call_start(ch->all, ch, &x->call);
+    }
+}
+
+static void refuse_argument(struct channel *ch, const struct change *x, struct wrong_argument wrong) {
+    if (wrong.name)
+        channel_fail(ch, AMQP_PRECONDITION_FAILED, x->call.method,
+                     "invalid arg '%s' for exchange '%s' in vhost '%s': expected %s", wrong.name,
+                     x->exchange.declared, ch->all->connection->vhost, wrong.expected);
 }
 
 void exchange_declare(struct channel *ch, const amqp_exchange_declare_t *m) {
-    struct change x = {
-        .type = type_of(m->type), .auto_delete = m->auto_delete, .passive = m->passive, .nowait = m->nowait};
-    if (!name_exchange(ch, AMQP_EXCHANGE_DECLARE_METHOD, m->exchange, &x))
-        return;
-    if (m->arguments.num_entries && !m->passive) {
-        channel_fail(ch, AMQP_NOT_IMPLEMENTED, AMQP_EXCHANGE_DECLARE_METHOD,
-                     "exchange '%s': arguments are not supported", x.exchange);
-        return;
-    }
-    if (m->internal || (x.type < 0 && !m->passive)) {
-        channel_fail(ch, AMQP_NOT_IMPLEMENTED, AMQP_EXCHANGE_DECLARE_METHOD,
-                     "exchange '%s': only direct, fanout and topic exchanges are supported", x.exchange);
-        return;
-    }
-    start(ch, AMQP_EXCHANGE_DECLARE_METHOD, &x);
+    struct change *x = change_new(ch, AMQP_EXCHANGE_DECLARE_METHOD,
+                                  m->nowait ? 0 : AMQP_EXCHANGE_DECLARE_OK_METHOD, m->exchange);
+    struct wrong_argument wrong = arguments_exchange(m, ch->all->prefix, &x->pool, &x->options);
+    x->options.name = x->exchange.stored;
+    if (wrong.name && strcmp(wrong.name, "type") == 0)
+        channel_fail(ch, AMQP_PRECONDITION_FAILED, x->call.method, "unknown exchange type '%s'",
+                     pool_text(&x->pool, m->type));
+    else
+        refuse_argument(ch, x, wrong);
+    start(ch, x, run_declare);
 }
 
 void exchange_delete(struct channel *ch, const amqp_exchange_delete_t *m) {
-    struct change x = {.nowait = m->nowait};
-    if (name_exchange(ch, AMQP_EXCHANGE_DELETE_METHOD, m->exchange, &x))
-        start(ch, AMQP_EXCHANGE_DELETE_METHOD, &x);
+    struct change *x = change_new(ch, AMQP_EXCHANGE_DELETE_METHOD,
+                                  m->nowait ? 0 : AMQP_EXCHANGE_DELETE_OK_METHOD, m->exchange);
+    x->if_unused = m->if_unused;
+    if (bytes_start_with(m->exchange, "amq."))
+        channel_fail(ch, AMQP_ACCESS_REFUSED, x->call.method,
+                     "deletion of system exchange '%s' in vhost '%s' not allowed", x->exchange.declared,
+                     ch->all->connection->vhost);
+    start(ch, x, run_delete);
 }
 
-static void change_binding(struct channel *ch, amqp_method_number_t method, amqp_bytes_t exchange,
-                           amqp_bytes_t queue, amqp_bytes_t key, bool nowait) {
-    struct change x = {.nowait = nowait};
-    struct address address;
-    if (!channel_queue(ch, method, queue, &address) || !name_exchange(ch, method, exchange, &x))
-        return;
-    if (!framing_copy(key, x.key, sizeof x.key)) {
-        channel_fail(ch, AMQP_PRECONDITION_FAILED, method, "the routing key contains a zero byte");
-        return;
+/* The fields that the four methods have in common. */
+struct binding_method {
+    amqp_bytes_t exchange, target, key;
+    const amqp_table_t *arguments;
+    amqp_method_number_t ok;
+};
+
+static struct binding_method binding_of(amqp_method_number_t method, const void *fields) {
+    const amqp_queue_bind_t *qb = fields;
+    const amqp_queue_unbind_t *qu = fields;
+    const amqp_exchange_bind_t *xb = fields;
+    const amqp_exchange_unbind_t *xu = fields;
+    switch (method) {
+    case AMQP_QUEUE_BIND_METHOD:
+        return (struct binding_method){qb->exchange, qb->queue, qb->routing_key, &qb->arguments,
+                                       qb->nowait ? 0 : AMQP_QUEUE_BIND_OK_METHOD};
+    case AMQP_QUEUE_UNBIND_METHOD:
+        return (struct binding_method){qu->exchange, qu->queue, qu->routing_key, &qu->arguments,
+                                       AMQP_QUEUE_UNBIND_OK_METHOD};
+    case AMQP_EXCHANGE_BIND_METHOD:
+        return (struct binding_method){xb->source, xb->destination, xb->routing_key, &xb->arguments,
+                                       xb->nowait ? 0 : AMQP_EXCHANGE_BIND_OK_METHOD};
+    default:
+        return (struct binding_method){xu->source, xu->destination, xu->routing_key, &xu->arguments,
+                                       xu->nowait ? 0 : AMQP_EXCHANGE_UNBIND_OK_METHOD};
     }
-    memcpy(x.mailbox, address.mailbox, sizeof x.mailbox);
-    start(ch, method, &x);
 }
 
-void queue_bind(struct channel *ch, const amqp_queue_bind_t *m) {
-    change_binding(ch, AMQP_QUEUE_BIND_METHOD, m->exchange, m->queue, m->routing_key, m->nowait);
-}
-
-void queue_unbind(struct channel *ch, const amqp_queue_unbind_t *m) {
-    change_binding(ch, AMQP_QUEUE_UNBIND_METHOD, m->exchange, m->queue, m->routing_key, false);
+void exchange_binding(struct channel *ch, amqp_method_number_t method, const void *fields) {
+    struct binding_method m = binding_of(method, fields);
+    struct change *x = change_new(ch, method, m.ok, m.exchange);
+    bool to_queue = method >> 16 == AMQP_QUEUE_CLASS;
+    x->binding = (mr_binding_options){.struct_size = sizeof x->binding,
+                                      .exchange = x->exchange.stored,
+                                      .target = to_queue ? x->queue.mailbox : x->other.stored,
+                                      .to_exchange = !to_queue,
+                                      .key = x->key};
+    if (to_queue)
+        channel_queue(ch, method, m.target, x->queue.name);
+    else
+        read_name(ch, x, m.target, &x->other);
+    /* without a queue and a key, the last declared queue stands for both */
+    channel_name(ch, method, m.target.len || m.key.len ? m.key : bytes_text(ch->queue), x->key);
+    refuse_argument(ch, x, arguments_binding(m.arguments, &x->pool, &x->binding));
+    start(ch, x,
+          method == AMQP_QUEUE_BIND_METHOD || method == AMQP_EXCHANGE_BIND_METHOD ? run_bind : run_unbind);
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "amqp/v091/framing.h"
 
+#include <ctype.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "base/check.h"
@@ -61,8 +63,8 @@ void framing_method(struct encoder *out, uint16_t channel, amqp_method_number_t 
     size_t begun = begin_frame(out, AMQP_FRAME_METHOD, channel);
     encoder_reserve(out, METHOD_BYTES_MAX);
     put_be32(out->data + out->size, method);
-    int size =
-        amqp_encode_method(method, fields, (amqp_bytes_t){METHOD_BYTES_MAX - 4, out->data + out->size + 4});
+    amqp_bytes_t room = {METHOD_BYTES_MAX - 4, out->data + out->size + 4};
+    int size = fields ? amqp_encode_method(method, fields, room) : 0;
     CHECK(size >= 0);
     out->size += 4 + (size_t)size;
     end_frame(out, begun);
@@ -86,15 +88,27 @@ void framing_content(struct encoder *out, uint16_t channel, size_t frame_max, co
     }
 }
 
-amqp_bytes_t framing_text(const char *text) {
-    return (amqp_bytes_t){strlen(text), (void *)(uintptr_t)text};
+void framing_reason(char out[FRAMING_NAME_BYTES], uint16_t code, const char *format, va_list args) {
+    char text[FRAMING_NAME_BYTES + 1];
+    size_t size = (size_t)snprintf(text, sizeof text, "%.32s - ", amqp_constant_name(code) + strlen("AMQP_"));
+    vsnprintf(text + size, sizeof text - size, format, args);
+    size = strnlen(text, FRAMING_NAME_BYTES - 1);
+    while ((text[size] & 0xc0) == 0x80)
+        size--;
+    memcpy(out, text, size);
+    out[size] = 0;
 }
 
-bool framing_copy(amqp_bytes_t from, char *out, size_t capacity) {
-    if (from.len >= capacity || (from.len && memchr(from.bytes, 0, from.len)))
-        return false;
-    if (from.len)
-        memcpy(out, from.bytes, from.len);
-    out[from.len] = 0;
-    return true;
+const char *framing_method_name(amqp_method_number_t method, char out[FRAMING_NAME_BYTES]) {
+    const char *name = amqp_method_name(method) + strlen("AMQP_");
+    size_t size = strlen(name) - strlen("_METHOD");
+    for (size_t i = 0; i < size; i++)
+        out[i] = (char)(name[i] == '_' ? '-' : tolower(name[i]));
+    out[strcspn(name, "_")] = '.';
+    out[size] = 0;
+    return out;
+}
+
+uint32_t framing_count(uint64_t count) {
+    return count < UINT32_MAX ? (uint32_t)count : UINT32_MAX;
 }

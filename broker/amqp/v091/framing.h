@@ -6,15 +6,20 @@
 #ifndef MAILROOM_AMQP_FRAMING_H
 #define MAILROOM_AMQP_FRAMING_H
 
-#include <amqp.h>
-#include <amqp_framing.h>
+#include <stdarg.h>
 
+#include "amqp/table.h"
 #include "base/codec.h"
 
 enum {
+    FRAMING_FRAME_BYTES_MAX = 131072,
+    FRAMING_NAME_BYTES = 256,  /* of a short string with a NUL */
     FRAMING_BYTES = 8,         /* of a frame without its payload */
     FRAMING_CONTENT_BYTES = 12 /* of a header frame's payload before the properties */
 };
+
+/* Older releases of librabbitmq do not know these methods. */
+enum { FRAMING_UPDATE_SECRET = 0x000A0046, FRAMING_UPDATE_SECRET_OK = 0x000A0047 };
 
 struct framed {
     uint8_t type; /* AMQP_FRAME_* */
@@ -31,14 +36,18 @@ uint32_t framing_u32(const uint8_t *p);
 uint64_t framing_u64(const uint8_t *p);
 
 void framing_heartbeat(struct encoder *out);
-/* `fields`: the method's struct, such as amqp_queue_declare_ok_t. */
+/* `fields`: the method's struct, such as amqp_queue_declare_ok_t; NULL if it has none. */
 void framing_method(struct encoder *out, uint16_t channel, amqp_method_number_t method, void *fields);
 /* The header and body frames of a message. */
 void framing_content(struct encoder *out, uint16_t channel, size_t frame_max, const void *properties,
                      size_t properties_size, const void *body, size_t size);
 
-amqp_bytes_t framing_text(const char *text);
-/* Copy a name with a NUL. False: it does not fit, or contains a NUL. */
-bool framing_copy(amqp_bytes_t from, char *out, size_t capacity);
+/* The text of a close, as RabbitMQ writes it: "NOT_FOUND - ...". It is cut between characters. */
+void framing_reason(char out[FRAMING_NAME_BYTES], uint16_t code, const char *format, va_list args)
+    __attribute__((format(printf, 3, 0)));
+/* As in the standard: "tx.select". Returns `out`. */
+const char *framing_method_name(amqp_method_number_t method, char out[FRAMING_NAME_BYTES]);
+/* A number of messages in a reply. */
+uint32_t framing_count(uint64_t count);
 
 #endif

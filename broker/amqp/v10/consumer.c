@@ -4,7 +4,8 @@
  *
  *   accepted                                        ack
  *   released, or modified without a flag            release
- *   modified, delivery-failed                       nack; annotation x-opt-delivery-delay: after so many ms
+ *   modified, delivery-failed                       nack
+ *   modified, x-opt-delivery-time or -delay         nack with that delay
  *   modified, undeliverable-here; rejected          reject
  *   the link is detached                            release what it holds
  *   the connection is lost                          nack what it holds, so that a message that kills its
@@ -22,12 +23,13 @@
 #include <utlist.h>
 
 #include "amqp/v10/engine.h"
-#include "amqp/temporary.h"
 #include "amqp/value.h"
 #include "base/xalloc.h"
 
 #define OUTGOING_BYTES_MAX ((size_t)MIB)  /* limit of a session's bytes that the client has not read */
-#define DRAIN_USEC         (50 * USEC_MS) /* if no message arrives for this long, there are no more */
+#define DRAIN_USEC         (50 * USEC_MS) /* release 0.1 cannot tell that there are no more messages */
+
+enum { FETCH_MESSAGES = 1024 };
 
 /* A message that the client has not settled: the context of its delivery. */
 struct outgoing {
@@ -48,26 +50,19 @@ static void outgoing_free(struct outgoing *o) {
     free(o);
 }
 
-static int64_t delay_of(pn_delivery_t *d) {
-    pn_data_t *map = pn_disposition_annotations(pn_delivery_remote(d));
-    pn_data_rewind(map);
-    if (!pn_data_next(map) || pn_data_type(map) != PN_MAP)
+/* In milliseconds. An outcome cannot be refused, so the delay is cut to the longest one. */
+static int64_t delay_of(pn_delivery_t *d, usec_t wall) {
+    const int64_t longest = 3650LL * 86400 * 1000;
+    struct amqp_value map = engine_map(pn_disposition_annotations(pn_delivery_remote(d))), v;
+    int64_t ms = 0;
+    if (amqp_find(&map, MESSAGE_DELIVERY_TIME, &v) && amqp_integer(&v, &ms) && ms > 0)
+        ms -= wall / USEC_MS;
+    else if (!amqp_find(&map, MESSAGE_DELIVERY_DELAY, &v) || !amqp_integer(&v, &ms))
         return 0;
-    pn_data_enter(map);
-    while (pn_data_next(map)) {
-        pn_bytes_t key = pn_data_get_bytes(map);
-        bool found = amqp_text_equals(key.start, key.size, "x-opt-delivery-delay");
-        if (!pn_data_next(map))
-            break;
-        if (found) {
-            pn_atom_t a = pn_data_get_atom(map);
-            return a.type == PN_UINT ? a.u.as_uint : a.type == PN_INT ? a.u.as_int : a.u.as_long;
-        }
-    }
-    return 0;
+    return ms < 0 ? 0 : ms < longest ? ms : longest;
 }
 
-static int kind_of(pn_delivery_t *d, int64_t *delay) {
+static int kind_of(pn_delivery_t *d, usec_t wall, int64_t *delay) {
     pn_disposition_t *outcome = pn_delivery_remote(d);
     switch (pn_delivery_remote_state(d)) {
     case PN_ACCEPTED:
@@ -77,10 +72,8 @@ static int kind_of(pn_delivery_t *d, int64_t *delay) {
     case PN_MODIFIED:
         if (pn_disposition_is_undeliverable(outcome))
             return MR_REJECT;
-        if (!pn_disposition_is_failed(outcome))
-            return MR_RELEASE;
-        *delay = delay_of(d);
-        return MR_NACK;
+        *delay = delay_of(d, wall);
+        return *delay || pn_disposition_is_failed(outcome) ? MR_NACK : MR_RELEASE;
     default:
         return MR_RELEASE;
     }
@@ -115,11 +108,12 @@ static void post_confirmed(void *reply, int result, const mr_error *error) {
 
 void consumer_settle(struct consumer *k, pn_delivery_t *d) {
     struct outgoing *o = pn_delivery_get_context(d);
-    if (!o || o->decided || !pn_delivery_updated(d) ||
-        (!pn_delivery_remote_state(d) && !pn_delivery_settled(d)))
+    uint64_t state = pn_delivery_remote_state(d);
+    bool final = pn_delivery_settled(d) || (state && state != PN_RECEIVED);
+    if (!o || o->decided || !pn_delivery_updated(d) || !final)
         return;
     o->decided = true;
-    o->kind = kind_of(d, &o->delay);
+    o->kind = kind_of(d, loop_wall(k->engine->connection->server->loop), &o->delay);
     if (k->decided)
         k->decided_last->next = o;
     else
@@ -178,21 +172,46 @@ static bool has_room(const struct consumer *k) {
            pn_session_outgoing_bytes(pn_link_session(k->link)) < OUTGOING_BYTES_MAX;
 }
 
-/* Drain: the client wants all available messages, and then its remaining credit is cancelled. */
-static void drain(struct consumer *k, bool sent) {
-    usec_t now = loop_now(k->engine->connection->server->loop);
-    if (!pn_link_get_drain(k->link) || pn_link_credit(k->link) <= 0) {
+static void on_fetched(struct loop_event *event) {
+    struct reply *r = (struct reply *)event;
+    struct consumer *k = r->owner;
+    if (k) {
+        k->fetch = NULL;
+        k->drained_at = loop_now(r->connection->server->loop) + (r->error.code ? DRAIN_USEC : 0);
+    }
+    reply_free(r);
+}
+
+static void post_fetched(void *reply, uint64_t ready, const mr_error *error) {
+    reply_post(reply, error);
+}
+
+/* Drain: the client wants all available messages, and then its remaining credit is cancelled. There are no
+ * more when a fetch has brought none. */
+static void drain(struct consumer *k) {
+    struct connection *c = k->engine->connection;
+    int credit = pn_link_credit(k->link);
+    mr_error error;
+    if (!pn_link_get_drain(k->link) || credit <= 0) {
+        if (k->fetch)
+            k->fetch->owner = NULL;
+        k->fetch = NULL;
         k->drained_at = 0;
+    } else if (k->fetch || !has_room(k)) {
         return;
+    } else if (k->drained_at > loop_now(c->server->loop)) {
+        connection_wake(c, k->drained_at);
+    } else if (k->drained_at && k->tag == k->tag_at_fetch) {
+        pn_link_drained(k->link);
+        k->drained_at = 0;
+    } else {
+        k->drained_at = 0;
+        k->tag_at_fetch = k->tag;
+        k->fetch = reply_new(c, k, on_fetched);
+        if (mr_consumer_fetch_async(k->consumer, credit < FETCH_MESSAGES ? (uint32_t)credit : FETCH_MESSAGES,
+                                    MR_TIMEOUT_DEFAULT, post_fetched, k->fetch, &error) != MR_OK)
+            reply_post(k->fetch, &error);
     }
-    if (sent || !k->drained_at)
-        k->drained_at = now + DRAIN_USEC;
-    if (now < k->drained_at) {
-        connection_wake(k->engine->connection, k->drained_at);
-        return;
-    }
-    pn_link_drained(k->link);
-    k->drained_at = 0;
 }
 
 /* Many clients grant INT_MAX for "unlimited". So the messages that wait in this process have a limit of their
@@ -209,26 +228,33 @@ void consumer_turn(struct consumer *k) {
     mr_message *m;
     mr_error error;
     int code = MR_OK;
-    bool sent = false;
     if (!k->consumer || pn_link_state(k->link) & PN_LOCAL_CLOSED)
         return;
-    while (has_room(k) && (code = mr_consumer_next(k->consumer, 0, &m, &error)) == MR_OK) {
+    while (has_room(k) && (code = mr_consumer_next(k->consumer, 0, &m, &error)) == MR_OK)
         send_message(k, m);
-        sent = true;
-    }
     if (code != MR_OK && code != MR_ETIMEOUT) {
         engine_refuse(k->link, engine_condition(code), error.text);
         poller_remove(&k->polled);
         return;
     }
-    drain(k, sent);
+    drain(k);
     uint32_t credit = credit_of(k->link);
+    if (k->fetch && credit > k->credit) /* the fetch uses the new credit */
+        credit = k->credit;
     if (credit != k->credit) {
         k->credit = credit;
         mr_consumer_credit(k->consumer, credit ? credit : MR_CREDIT_NONE, NULL);
     }
     settle_decided(k);
+}
+
+void consumer_wait(struct consumer *k) {
+    if (!k->polled.poller)
+        return;
     poller_change(&k->polled, has_room(k) ? EPOLLIN : 0);
+    if (has_room(k) && pn_link_get_drain(k->link) && !k->fetch &&
+        k->drained_at <= loop_now(k->engine->connection->server->loop))
+        connection_dirty(k->engine->connection);
 }
 
 /* ---- the link ---- */
@@ -238,31 +264,17 @@ static void on_ready(struct polled *polled) {
     connection_dirty(k->engine->connection);
 }
 
-/* Report the actual properties of the link, without filters or copies. */
-static void grant(struct consumer *k) {
-    pn_terminus_t *source = pn_link_source(k->link);
-    pn_terminus_set_type(source, PN_SOURCE);
-    pn_terminus_set_address(
-        source, k->temporary[0] ? k->temporary : pn_terminus_get_address(pn_link_remote_source(k->link)));
-    pn_terminus_set_dynamic(source, k->temporary[0]);
-    pn_terminus_copy(pn_link_target(k->link), pn_link_remote_target(k->link));
-    pn_link_set_snd_settle_mode(k->link, pn_link_remote_snd_settle_mode(k->link));
-    pn_link_set_rcv_settle_mode(k->link, pn_link_remote_rcv_settle_mode(k->link));
-    pn_link_open(k->link);
-}
-
 static void on_joined(struct loop_event *event) {
     struct reply *r = (struct reply *)event;
     struct consumer *k = r->owner;
-    if (!k) {
-        mr_consumer_close_async(r->consumer);
-    } else if (r->error.code) {
-        engine_refuse(k->link, engine_condition(r->error.code), r->error.text);
-    } else {
+    if (k && !r->error.code && connection_watch(r->connection, r->consumer, &k->polled, &r->error)) {
         k->consumer = r->consumer;
-        k->polled = (struct polled){.fd = mr_consumer_fd(k->consumer), .fire = on_ready};
-        poller_add(r->connection->server->poller, &k->polled);
-        grant(k);
+        r->connection->consumers++;
+        engine_grant(k->engine, k->link, &k->address);
+    } else {
+        mr_consumer_close_async(r->consumer);
+        if (k)
+            engine_refuse(k->link, engine_condition(r->error.code), r->error.text);
     }
     if (k)
         k->opening = NULL;
@@ -275,62 +287,89 @@ static void post_joined(void *reply, mr_consumer *consumer, const mr_error *erro
     reply_post(r, error);
 }
 
-static void join(struct consumer *k, const struct address *address) {
+static int32_t priority_of(pn_link_t *link) {
+    struct amqp_value map = engine_map(pn_link_remote_properties(link)), v;
+    int64_t n;
+    if (!amqp_find(&map, "rabbitmq:priority", &v) || !amqp_integer(&v, &n))
+        return 0;
+    return n < INT32_MIN ? INT32_MIN : n > INT32_MAX ? INT32_MAX : (int32_t)n;
+}
+
+static void join(struct consumer *k) {
     struct connection *c = k->engine->connection;
-    const char *container = pn_connection_remote_container(k->engine->driver.connection);
-    char name[64];
+    const struct owned *owned = owned_find(k->engine, &k->address);
     mr_error error;
-    snprintf(name, sizeof name, "%.30s from %.27s", container ? container : "?", c->stream.peer);
     mr_consumer_options options = {.struct_size = sizeof options,
-                                   .name = name,
-                                   .subscription = address->subscription[0] ? address->subscription : NULL,
-                                   .credit = MR_CREDIT_NONE};
+                                   .subscription = k->address.part[0] ? k->address.part : NULL,
+                                   .credit = MR_CREDIT_NONE,
+                                   .owner = owned ? owned->handle : NULL,
+                                   .priority = priority_of(k->link)};
+    connection_identify(c, &options);
     k->opening = reply_new(c, k, on_joined);
-    if (mr_consumer_open_async(c->client, address->mailbox, &options, MR_TIMEOUT_DEFAULT, post_joined,
+    if (mr_consumer_open_async(c->client, k->address.name, &options, MR_TIMEOUT_DEFAULT, post_joined,
                                k->opening, &error) != MR_OK)
         reply_post(k->opening, &error);
 }
 
-static void on_created(struct temporary *t) {
-    struct consumer *k = t->owner;
-    struct address address = {0};
-    if (!k) {
-        temporary_delete(t->connection, t->mailbox);
+static void on_created(struct loop_event *event) {
+    struct reply *r = (struct reply *)event;
+    if (!r->owner || r->error.code) {
+        on_joined(event);
         return;
     }
-    k->creating = NULL;
-    if (t->error.code) {
-        engine_refuse(k->link, engine_condition(t->error.code), t->error.text);
-        return;
-    }
-    strcpy(k->temporary, t->mailbox);
-    strcpy(address.mailbox, t->mailbox);
-    join(k, &address);
+    join(r->owner);
+    reply_free(r);
+}
+
+/* NULL, or what it asks for in vain. Ignoring that would consume messages that the client does not want. */
+static const char *unsupported(pn_terminus_t *source) {
+    struct amqp_value filters = engine_map(pn_terminus_filter(source)), name, v;
+    if (pn_terminus_get_distribution_mode(source) == PN_DIST_MODE_COPY)
+        return "links cannot browse (distribution-mode copy): use a subscription, or 'mailroom mailbox peek'";
+    for (struct amqp_cursor c = amqp_elements(&filters); amqp_read(&c, &name) && amqp_read(&c, &v);)
+        if (v.code != AMQP_NULL)
+            return "there are no filters or selectors: bind a mailbox to an exchange instead";
+    return NULL;
 }
 
 void consumer_open(struct engine *e, pn_link_t *link) {
     pn_terminus_t *source = pn_link_remote_source(link);
-    const char *name = pn_terminus_get_address(source);
+    const char *name = pn_terminus_get_address(source), *lacking = unsupported(source);
     bool dynamic = pn_terminus_is_dynamic(source);
-    struct address address;
-    if (!dynamic && (!name || !address_of(name, strlen(name), &address))) {
-        engine_refuse(link, "amqp:not-found", "expected MAILBOX or MAILBOX/SUBSCRIPTION as source");
+    struct terminus address = {0};
+    if (lacking) {
+        engine_refuse(link, "amqp:not-implemented", lacking);
+        return;
+    }
+    if (!dynamic && (!name || !terminus_parse(e->prefix, name, strlen(name), &address) ||
+                     address.kind == TERMINUS_EXCHANGE)) {
+        engine_refuse(link, "amqp:not-found", "expected MAILBOX[/SUBSCRIPTION] or /queues/NAME as source");
+        return;
+    }
+    if (address.kind == TERMINUS_MANAGEMENT) {
+        engine_grant(e, link, &address);
         return;
     }
     struct consumer *k = xcalloc(1, sizeof *k);
     k->engine = e;
     k->link = link;
+    k->polled.fire = on_ready;
     k->settled = pn_link_remote_snd_settle_mode(link) == PN_SND_SETTLED;
     k->confirms = pn_link_remote_rcv_settle_mode(link) == PN_RCV_SECOND;
     pn_link_set_context(link, k);
     DL_APPEND(e->consumers, k);
-    if (dynamic)
-        k->creating = temporary_create(e->connection, "reply", k, on_created);
-    else
-        join(k, &address);
+    k->address = address;
+    if (dynamic) {
+        k->opening = reply_new(e->connection, k, on_created);
+        node_create(k->opening, link, &k->address);
+    } else {
+        join(k);
+    }
 }
 
 void consumer_close(struct consumer *k, bool clean) {
+    if (!clean)
+        mr_consumer_abandon(k->consumer);
     for (pn_delivery_t *d = pn_unsettled_head(k->link); d; d = pn_unsettled_next(d)) {
         struct outgoing *o = pn_delivery_get_context(d);
         if (!o)
@@ -345,10 +384,9 @@ void consumer_close(struct consumer *k, bool clean) {
     settle_decided(k);
     if (k->opening)
         k->opening->owner = NULL;
-    if (k->creating)
-        k->creating->owner = NULL;
-    if (k->temporary[0])
-        temporary_delete(k->engine->connection, k->temporary);
+    if (k->fetch)
+        k->fetch->owner = NULL;
+    k->engine->connection->consumers -= k->consumer != NULL;
     poller_remove(&k->polled);
     mr_consumer_close_async(k->consumer);
     DL_DELETE(k->engine->consumers, k);

@@ -13,6 +13,7 @@
 #include <proton/event.h>
 #include <proton/session.h>
 #include <proton/transport.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -35,6 +36,10 @@ const char *engine_condition(int code) {
         return "amqp:unauthorized-access";
     case MR_ETOOLARGE:
         return "amqp:link:message-size-exceeded";
+    case MR_EINUSE:
+        return "amqp:resource-locked";
+    case MR_EVERSION:
+        return "amqp:not-implemented";
     case MR_EINVALID:
         return "amqp:invalid-field";
     case MR_EFULL:
@@ -47,14 +52,56 @@ const char *engine_condition(int code) {
     }
 }
 
+void engine_explain(pn_condition_t *c, const char *condition, const char *text) {
+    pn_condition_format(c, condition, "%.*s", (int)amqp_utf8_part(text, strlen(text)), text);
+}
+
+struct amqp_value engine_map(pn_data_t *data) {
+    static uint8_t *bytes;
+    static size_t capacity;
+    struct amqp_value map;
+    ssize_t size = data && pn_data_size(data) ? pn_data_encoded_size(data) : 0;
+    if (size > 0) {
+        xgrow(&bytes, &capacity, 2 * (size_t)size + 16, 1);
+        size = pn_data_encode(data, (char *)bytes, capacity);
+    }
+    if (size > 0 && amqp_read(&(struct amqp_cursor){bytes, bytes + size}, &map))
+        return map;
+    return (struct amqp_value){.code = AMQP_NULL, .data = (const uint8_t *)""};
+}
+
+void engine_grant(struct engine *e, pn_link_t *link, const struct terminus *node) {
+    pn_terminus_t *source = pn_link_source(link), *asked = pn_link_remote_source(link);
+    pn_terminus_t *ours = pn_link_is_sender(link) ? source : pn_link_target(link);
+    pn_terminus_copy(pn_link_target(link), pn_link_remote_target(link));
+    if (pn_link_is_sender(link)) { /* only what holds: no durability, capabilities or default outcome */
+        pn_terminus_set_type(source, PN_SOURCE);
+        pn_terminus_set_address(source, pn_terminus_get_address(asked));
+        pn_terminus_set_dynamic(source, pn_terminus_is_dynamic(asked));
+        pn_link_set_rcv_settle_mode(link, pn_link_remote_rcv_settle_mode(link));
+    } else {
+        pn_terminus_copy(source, asked);
+        pn_link_set_max_message_size(link, e->connection->server->config->message_bytes_max);
+    }
+    if (pn_terminus_is_dynamic(ours))
+        pn_terminus_set_address(ours, node->name + strlen(e->prefix));
+    if (node->kind == TERMINUS_MANAGEMENT && pn_link_remote_properties(link)) /* "paired" */
+        pn_data_copy(pn_link_properties(link), pn_link_remote_properties(link));
+    pn_link_set_snd_settle_mode(link, pn_link_remote_snd_settle_mode(link));
+    pn_link_open(link);
+}
+
 void engine_refuse(pn_link_t *link, const char *condition, const char *text) {
     pn_condition_t *c = pn_link_condition(link);
     if (pn_link_state(link) & PN_LOCAL_CLOSED)
         return;
-    if (pn_link_state(link) & PN_LOCAL_UNINIT)
+    if (pn_link_state(link) & PN_LOCAL_UNINIT) {
+        /* without our terminus, the client knows that the reason follows */
+        pn_terminus_set_type(pn_link_is_sender(link) ? pn_link_source(link) : pn_link_target(link),
+                             PN_UNSPECIFIED);
         pn_link_open(link);
-    pn_condition_set_name(c, condition);
-    pn_condition_set_description(c, text);
+    }
+    engine_explain(c, condition, text);
     pn_link_close(link);
 }
 
@@ -64,23 +111,50 @@ static void fail(struct engine *e, const char *condition, const char *text) {
     if (pn_connection_state(e->driver.connection) & PN_LOCAL_CLOSED)
         return;
     log_info("closing the AMQP connection of %s: %s", e->connection->stream.peer, text);
-    pn_condition_set_name(c, condition);
-    pn_condition_set_description(c, text);
+    engine_explain(c, condition, text);
     pn_connection_close(e->driver.connection);
+    connection_cut_soon(e->connection);
+}
+
+static void engine_shut(struct connection *c, const char *reason) {
+    fail(c->state, "amqp:connection:forced", reason);
 }
 
 /* ---- events ---- */
 
+/* Its name and virtual host. False: that is too long. */
+static bool identify(struct engine *e) {
+    struct connection *own = e->connection;
+    pn_connection_t *c = e->driver.connection;
+    const char *container = pn_connection_remote_container(c), *host = pn_connection_remote_hostname(c);
+    const char *vhost = host && strncmp(host, "vhost:", 6) == 0 ? host + 6 : "/";
+    struct amqp_value properties = engine_map(pn_connection_remote_properties(c)), name;
+    if (amqp_find(&properties, "connection_name", &name) && amqp_is_text(&name))
+        snprintf(own->name, sizeof own->name, "%.*s", (int)name.size, (const char *)name.data);
+    else
+        snprintf(own->name, sizeof own->name, "%s", container ? container : "");
+    snprintf(own->vhost, sizeof own->vhost, "%s", vhost);
+    route_prefix(own->vhost, e->prefix);
+    return strlen(vhost) < sizeof own->vhost;
+}
+
 static void on_open(struct engine *e) {
     pn_connection_t *c = e->driver.connection;
     struct connection *own = e->connection;
+    if (e->opened)
+        return;
     if (!own->server->logins)
         own->client = server_anonymous(own->server); /* clients that skip SASL are anonymous too */
     else if (!pn_transport_is_authenticated(e->driver.transport))
         own->client = NULL;
     if (!own->client) {
         pn_connection_open(c);
-        fail(e, "amqp:unauthorized-access", "log in first");
+        fail(e, "amqp:unauthorized-access", own->server->logins ? "log in first" : SERVER_NO_DESCRIPTOR);
+        return;
+    }
+    if (!identify(e)) {
+        pn_connection_open(c);
+        fail(e, "amqp:invalid-field", "the name of the virtual host is too long, expected at most 255 bytes");
         return;
     }
     pn_transport_set_max_frame(e->driver.transport, CONNECTION_FRAME_BYTES);
@@ -98,9 +172,16 @@ static void on_open(struct engine *e) {
     e->opened = true;
 }
 
+/* A session's context is the number of its links. */
+static intptr_t count_link(pn_link_t *link, int change) {
+    intptr_t links = (intptr_t)pn_session_get_context(pn_link_session(link)) + change;
+    pn_session_set_context(pn_link_session(link), (void *)links);
+    return links;
+}
+
 static void on_attach(struct engine *e, pn_link_t *link) {
-    if (++e->links > ENGINE_LINKS_MAX) {
-        fail(e, "amqp:resource-limit-exceeded", "too many links, at most 256 per connection");
+    if (count_link(link, 1) > ENGINE_LINKS_MAX) {
+        fail(e, "amqp:resource-limit-exceeded", "too many links, at most 256 per session");
         return;
     }
     if (pn_link_is_sender(link))
@@ -120,7 +201,8 @@ static void on_detach(struct engine *e, pn_link_t *link, bool closed) {
         pn_link_close(link);
     else
         pn_link_detach(link);
-    e->links--;
+    owned_release(e, link);
+    count_link(link, -1);
     pn_link_free(link);
 }
 
@@ -135,13 +217,26 @@ static void on_session_end(struct engine *e, pn_session_t *session) {
     pn_session_free(session);
 }
 
+/* Messages on a link that was refused. */
+static void discard(pn_link_t *link) {
+    char bytes[4096];
+    for (pn_delivery_t *d; (d = pn_link_current(link)); pn_delivery_settle(d)) {
+        while (pn_link_recv(link, bytes, sizeof bytes) > 0) {
+        }
+        if (pn_delivery_partial(d))
+            return;
+    }
+}
+
 static void on_delivery(pn_delivery_t *d) {
     pn_link_t *link = pn_delivery_link(d);
     void *context = pn_link_get_context(link);
     if (context && pn_link_is_sender(link))
         consumer_settle(context, d);
-    else if (context)
+    else if (context && !(pn_link_state(link) & PN_LOCAL_CLOSED))
         publisher_read(context);
+    else if (pn_link_is_receiver(link))
+        discard(link);
 }
 
 static void handle_events(struct engine *e) {
@@ -230,6 +325,7 @@ static bool write_all(struct engine *e) {
 static void engine_turn(struct connection *c) {
     struct engine *e = c->state;
     read_all(e);
+    bool paused = is_paused(e);
     /* The engine sends heartbeats and ends connections that are silent. Until the login, the timer is the
      * login's deadline. */
     int64_t next =
@@ -243,6 +339,12 @@ static void engine_turn(struct connection *c) {
     DL_FOREACH_SAFE(e->consumers, k, next_consumer)
     consumer_turn(k);
     bool blocked = write_all(e);
+    DL_FOREACH(e->consumers, k)
+    consumer_wait(k);
+    if (paused && !is_paused(e)) /* TLS may hold input that the socket no longer shows */
+        connection_dirty(c);
+    if (e->broken || c->stream.ended) /* a frozen client never reads the last frames */
+        connection_cut_soon(c);
     if (pn_connection_driver_finished(&e->driver) || c->stream.failed || (e->broken && !blocked))
         connection_end(c);
     else
@@ -274,6 +376,7 @@ static void engine_close(struct connection *c) {
         publisher_close(e->publishers);
     while (e->consumers)
         consumer_close(e->consumers, clean);
+    owned_release(e, NULL);
     pn_connection_driver_destroy(&e->driver);
     incoming_free(&e->incoming);
     free(e);
@@ -283,9 +386,11 @@ const struct protocol protocol_1 = {.greeting = {'A', 'M', 'Q', 'P', 0, 1, 0, 0}
                                     .compared = 6,
                                     .open = engine_open,
                                     .turn = engine_turn,
+                                    .shut = engine_shut,
                                     .close = engine_close};
 const struct protocol protocol_1_sasl = {.greeting = {'A', 'M', 'Q', 'P', 3, 1, 0, 0},
                                          .compared = 6,
                                          .open = engine_open,
                                          .turn = engine_turn,
+                                         .shut = engine_shut,
                                          .close = engine_close};

@@ -10,10 +10,12 @@
 
 #include "amqp/message.h"
 #include "amqp/server.h"
+#include "amqp/v10/terminus.h"
 
 enum {
-    ENGINE_LINKS_MAX = 256, /* per connection */
+    ENGINE_LINKS_MAX = 256, /* per session */
     ENGINE_SESSIONS_MAX = 64,
+    ENGINE_INCOMPLETE_MESSAGES = 8, /* limit of engine.incomplete, in messages of the largest size */
     ENGINE_WINDOW = 4096, /* messages that a publisher may send before it gets an outcome */
     /* Flow control of a session. It does not limit memory, because frames are read as they arrive. */
     ENGINE_SESSION_BYTES = ENGINE_WINDOW * CONNECTION_FRAME_BYTES
@@ -26,7 +28,7 @@ struct publisher {
     struct publisher *prev, *next; /* in engine.publishers */
     struct engine *engine;
     pn_link_t *link;
-    struct address address;           /* mailbox "": each message has its own address */
+    struct terminus address;          /* TERMINUS_NONE: each message has its own address */
     struct reply *lookup;             /* NULL: the mailbox exists */
     struct publication *first, *last; /* messages without an outcome, in the order of their arrival */
     unsigned waiting, decided;        /* number of these messages; of those with a result */
@@ -46,12 +48,21 @@ struct consumer {
     uint32_t credit;                       /* maximum number of unsettled messages */
     bool settled;                          /* messages count as acknowledged when they are sent */
     bool confirms;                         /* the client waits until its outcomes are stored */
-    struct temporary *creating;            /* its own mailbox; NULL: it exists, or it has none */
-    char temporary[MR_NAME_BYTES_MAX + 1]; /* that mailbox, which ends with the link; "": none */
-    uint64_t tag;
+    struct terminus address;
+    uint64_t tag, tag_at_fetch;
     struct outgoing *decided, *decided_last; /* to be settled at the end of the turn */
-    usec_t drained_at; /* when to report that there are no more messages; 0: the client does not drain */
+    struct reply *fetch; /* for a drain; NULL: none is in progress */
+    usec_t drained_at;   /* when to report that there are no more messages; 0: not known */
     struct encoder head;
+};
+
+/* A temporary mailbox of the connection. */
+struct owned {
+    struct owned *next;
+    const pn_link_t *link; /* with which it ends; NULL: with the connection */
+    mr_temporary *handle;  /* NULL: the cluster knows no owners yet */
+    char name[ROUTE_ADDRESS_BYTES]; /* as in struct terminus */
+    char mailbox[NAME_BYTES_MAX + 1];
 };
 
 struct engine {
@@ -59,7 +70,11 @@ struct engine {
     pn_connection_driver_t driver;
     bool opened; /* the client has logged in and opened the connection */
     bool broken; /* the client has violated the protocol */
-    unsigned links;
+    char prefix[ROUTE_PREFIX_BYTES]; /* of its virtual host */
+    struct owned *owned;
+    size_t incomplete; /* bytes of the messages that are arriving */
+    bool managing; /* a request to /management is in progress */
+    uint64_t responses;
     struct publisher *publishers;
     struct consumer *consumers;
     struct incoming incoming; /* for the message that is being parsed */
@@ -70,6 +85,22 @@ struct engine {
 const char *engine_condition(int code);
 /* End the link and send the reason to the client. The link may not be open yet. */
 void engine_refuse(pn_link_t *link, const char *condition, const char *text);
+/* Set both parts of a condition. */
+void engine_explain(pn_condition_t *c, const char *condition, const char *text);
+/* Open the link with the termini that the client has asked for; `node` gives a dynamic one its address. */
+void engine_grant(struct engine *e, pn_link_t *link, const struct terminus *node);
+/* A map of the engine as a value, valid until the next call; null if there is none. */
+struct amqp_value engine_map(pn_data_t *data);
+
+/* nodes.c. The reply fires when the exchange is found, or the node is created. */
+void node_find_exchange(struct reply *r, const char *exchange);
+void node_create(struct reply *r, pn_link_t *link, struct terminus *out);
+struct owned *owned_find(const struct engine *e, const struct terminus *node); /* NULL: not its own */
+void owned_release(struct engine *e, const pn_link_t *link); /* delete those of a link; NULL: all */
+void owned_end(struct connection *c, struct owned *o);       /* delete one that is in no list */
+
+/* management.c: start the request in e->incoming. MR_EBUSY: not before the previous one is done. */
+int management_request(struct engine *e, pn_link_t *link, mr_error *error);
 
 /* sasl.c */
 void sasl_open(struct engine *e);
@@ -84,6 +115,7 @@ void publisher_close(struct publisher *p);
 void consumer_open(struct engine *e, pn_link_t *link);
 void consumer_settle(struct consumer *k, pn_delivery_t *d); /* the client has sent an outcome */
 void consumer_turn(struct consumer *k);                     /* messages and credit */
+void consumer_wait(struct consumer *k);                     /* after writing, which may have made room */
 /* clean: the client has detached; otherwise the connection was lost. */
 void consumer_close(struct consumer *k, bool clean);
 

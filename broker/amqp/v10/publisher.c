@@ -4,6 +4,7 @@
  *
  *   stored                                 accepted
  *   no leader, or busy, until the deadline released: send it again
+ *   no binding matches                     released
  *   it may have been stored                modified, delivery-failed
  *   refused                                rejected, with the reason
  */
@@ -18,6 +19,8 @@
 #include "amqp/v10/engine.h"
 #include "base/check.h"
 #include "base/xalloc.h"
+
+#define TARGET_EXPECTED "expected MAILBOX, /queues/NAME or /exchanges/NAME[/KEY]"
 
 /* A message that is being published. */
 struct publication {
@@ -34,7 +37,7 @@ static void send_outcome(struct publisher *p, const struct publication *m) {
     pn_delivery_t *d = m->delivery;
     const mr_error *e = m->transit.error;
     if (!d) {
-        if (e) /* the only way to report the reason */
+        if (e && e->code != MR_ENOROUTE) /* the only way to report the reason */
             engine_refuse(p->link, engine_condition(e->code), e->text);
         return;
     }
@@ -42,15 +45,13 @@ static void send_outcome(struct publisher *p, const struct publication *m) {
     bool full = e && (e->code == MR_EFULL || e->code == MR_EDISKFULL || e->code == MR_ENOMEMORY);
     if (!e) {
         pn_delivery_update(d, PN_ACCEPTED);
-    } else if (e->advice == MR_RETRYABLE && !full) {
+    } else if (e->code == MR_ENOROUTE || (e->advice == MR_RETRYABLE && !full)) {
         pn_delivery_update(d, PN_RELEASED);
     } else if (e->advice == MR_MAYBE) {
         pn_disposition_set_failed(pn_delivery_local(d), true);
         pn_delivery_update(d, PN_MODIFIED);
     } else {
-        pn_condition_t *c = pn_disposition_condition(pn_delivery_local(d));
-        pn_condition_set_name(c, engine_condition(e->code));
-        pn_condition_set_description(c, e->text);
+        engine_explain(pn_disposition_condition(pn_delivery_local(d)), engine_condition(e->code), e->text);
         pn_delivery_update(d, PN_REJECTED);
     }
     pn_delivery_set_context(d, NULL);
@@ -73,39 +74,76 @@ static void on_decided(struct transit *t) {
 
 /* ---- messages ---- */
 
-/* A message that cannot be published at all. */
-static void refuse_message(struct publisher *p, struct publication *m, int code, const char *text) {
-    m->transit.error = xcalloc(1, sizeof *m->transit.error);
-    m->transit.error->code = code;
-    snprintf(m->transit.error->text, sizeof m->transit.error->text, "%s", text);
-    m->done = true;
-    p->decided++;
+static int refusal(mr_error *error, int code, const char *text) {
+    *error = (mr_error){.code = code};
+    snprintf(error->text, sizeof error->text, "%s", text);
+    return code;
+}
+
+static bool is_target(const struct terminus *t) {
+    return t->kind == TERMINUS_EXCHANGE || (t->kind == TERMINUS_MAILBOX && !t->part[0]);
+}
+
+/* Give the message to the client library. */
+static int hand_over(struct publisher *p, struct transit *t, mr_error *error) {
+    enum { FLAGS = MR_NO_WAIT | MR_IF_SUPPORTED };
+    struct connection *c = p->engine->connection;
+    struct incoming *in = &p->engine->incoming;
+    struct terminus own;
+    const struct terminus *to = p->address.kind ? &p->address : &own;
+    const char *wrong = incoming_parse(in, p->message, p->size);
+    if (wrong)
+        return refusal(error, MR_EINVALID, wrong);
+    if (to == &own && !(in->to && terminus_parse(p->engine->prefix, in->to, in->to_size, &own) && is_target(&own)))
+        return refusal(error, MR_ENOTFOUND, "the property 'to' is no address, " TARGET_EXPECTED);
+    if (in->user.size && !connection_is_user(c, in->user.data, in->user.size, error))
+        return error->code;
+    if (to->kind == TERMINUS_MANAGEMENT)
+        return management_request(p->engine, p->link, error);
+    incoming_fit(in, to->kind == TERMINUS_EXCHANGE);
+    transit_init(c, t);
+    int code = to->kind == TERMINUS_EXCHANGE
+                   ? mr_exchange_publish_async(c->client, to->name, to->part, &in->publication,
+                                               MR_TIMEOUT_DEFAULT, FLAGS, transit_published, t, error)
+                   : mr_publish_async(c->client, to->name, &in->publication, MR_TIMEOUT_DEFAULT, FLAGS,
+                                      transit_published, t, error);
+    if (code == MR_OK)
+        transit_begin(c, t, p->size);
+    return code;
 }
 
 /* False: the client library has no space now. */
 static bool publish(struct publisher *p, pn_delivery_t *d) {
-    struct connection *c = p->engine->connection;
-    struct incoming *in = &p->engine->incoming;
     struct publication *m = xcalloc(1, sizeof *m);
-    struct address to = p->address;
     mr_error error;
     m->transit.decided = on_decided;
     m->publisher = p;
     m->delivery = pn_delivery_settled(d) ? NULL : d;
-    const char *wrong = incoming_parse(in, p->message, p->size);
-    if (wrong) {
-        refuse_message(p, m, MR_EINVALID, wrong);
-    } else if (!to.mailbox[0] && !(in->to && address_of(in->to, in->to_size, &to))) {
-        refuse_message(p, m, MR_ENOTFOUND, "the property 'to' is not the name of a mailbox");
-    } else if (connection_publish(c, &m->transit, to.mailbox, &in->publication, &error) == MR_EBUSY) {
+    int code = hand_over(p, &m->transit, &error);
+    if (code == MR_EBUSY) {
         publication_free(m);
         return false;
-    } else if (error.code) {
-        refuse_message(p, m, error.code, error.text);
+    }
+    if (code != MR_OK)
+        m->transit.error = memcpy(xmalloc(sizeof error), &error, sizeof error);
+    if (code != MR_OK || p->address.kind == TERMINUS_MANAGEMENT) {
+        m->done = true;
+        p->decided++;
     }
     DL_APPEND(p->first, m);
     p->waiting++;
     return true;
+}
+
+/* A connection has many links, so none keeps a large buffer. */
+static void forget_message(struct publisher *p) {
+    p->engine->incomplete -= p->size;
+    p->size = 0;
+    if (p->capacity > CONNECTION_FRAME_BYTES) {
+        free(p->message);
+        p->message = NULL;
+        p->capacity = 0;
+    }
 }
 
 /* True: the message is complete. */
@@ -117,9 +155,15 @@ static bool receive(struct publisher *p, pn_delivery_t *d) {
                       "the message is larger than the cluster accepts");
         return false;
     }
-    xgrow(&p->message, &p->capacity, p->size + pending, 1);
+    if (p->engine->incomplete + pending > ENGINE_INCOMPLETE_MESSAGES * most) {
+        engine_refuse(p->link, "amqp:resource-limit-exceeded",
+                      "the incomplete messages of this connection are too large together");
+        return false;
+    }
+    xgrow(&p->message, &p->capacity, p->size + pending + 1, 1);
     ssize_t n = pending ? pn_link_recv(p->link, (char *)p->message + p->size, pending) : 0;
     p->size += n > 0 ? (size_t)n : 0;
+    p->engine->incomplete += n > 0 ? (size_t)n : 0;
     return !pn_delivery_partial(d);
 }
 
@@ -131,7 +175,7 @@ static bool publish_complete(struct publisher *p, pn_delivery_t *d) {
                         loop_now(p->engine->connection->server->loop) + CONNECTION_RETRY_USEC);
         return false;
     }
-    p->size = 0;
+    forget_message(p);
     pn_link_advance(p->link);
     if (pn_delivery_settled(d))
         pn_delivery_settle(d);
@@ -146,7 +190,7 @@ void publisher_read(struct publisher *p) {
             engine_refuse(p->link, "amqp:link:transfer-limit-exceeded",
                           "more messages than the credit allows");
         } else if (pn_delivery_aborted(d)) {
-            p->size = 0;
+            forget_message(p);
             pn_delivery_settle(d);
         } else if (!receive(p, d) || !publish_complete(p, d)) {
             return;
@@ -158,6 +202,8 @@ void publisher_read(struct publisher *p) {
 
 void publisher_turn(struct publisher *p) {
     struct publication *m, *next;
+    if (pn_link_state(p->link) & PN_LOCAL_CLOSED)
+        p->stuck = false;
     if (p->stuck && publish_complete(p, pn_link_current(p->link)))
         publisher_read(p);
     /* Send the outcomes in the order of arrival, so that the engine can merge them. */
@@ -173,16 +219,8 @@ void publisher_turn(struct publisher *p) {
         publication_free(m);
     }
     int credit = pn_link_credit(p->link), wanted = ENGINE_WINDOW - (int)p->waiting;
-    if (!p->lookup && credit < wanted / 2)
+    if (pn_link_state(p->link) & PN_LOCAL_ACTIVE && credit < wanted / 2)
         pn_link_flow(p->link, wanted - credit);
-}
-
-static void grant(struct publisher *p) {
-    pn_terminus_copy(pn_link_source(p->link), pn_link_remote_source(p->link));
-    pn_terminus_copy(pn_link_target(p->link), pn_link_remote_target(p->link));
-    pn_link_set_snd_settle_mode(p->link, pn_link_remote_snd_settle_mode(p->link));
-    pn_link_set_max_message_size(p->link, p->engine->connection->server->config->message_bytes_max);
-    pn_link_open(p->link);
 }
 
 static void on_found(struct loop_event *event) {
@@ -193,7 +231,7 @@ static void on_found(struct loop_event *event) {
         if (r->error.code)
             engine_refuse(p->link, engine_condition(r->error.code), r->error.text);
         else if (!(pn_link_state(p->link) & PN_LOCAL_CLOSED))
-            grant(p);
+            engine_grant(p->engine, p->link, &p->address);
     }
     reply_free(r);
 }
@@ -205,15 +243,17 @@ static void post_found(void *reply, const mr_error *error) {
 void publisher_open(struct engine *e, pn_link_t *link) {
     pn_terminus_t *target = pn_link_remote_target(link);
     const char *name = pn_terminus_get_address(target);
-    struct address address = {0};
+    bool dynamic = pn_terminus_is_dynamic(target);
+    struct terminus address = {0};
     mr_error error;
     if (pn_terminus_get_type(target) == PN_COORDINATOR) {
         engine_refuse(link, "amqp:not-implemented", "there are no transactions");
         return;
     }
-    if (pn_terminus_is_dynamic(target) ||
-        (name && (!address_of(name, strlen(name), &address) || address.subscription[0]))) {
-        engine_refuse(link, "amqp:not-found", "expected the name of a mailbox as target");
+    if (!dynamic && name && name[0] &&
+        !(terminus_parse(e->prefix, name, strlen(name), &address) &&
+          (is_target(&address) || address.kind == TERMINUS_MANAGEMENT))) {
+        engine_refuse(link, "amqp:not-found", TARGET_EXPECTED " as target");
         return;
     }
     struct publisher *p = xcalloc(1, sizeof *p);
@@ -222,13 +262,17 @@ void publisher_open(struct engine *e, pn_link_t *link) {
     p->address = address;
     pn_link_set_context(link, p);
     DL_APPEND(e->publishers, p);
-    if (!name) { /* each message has its own address */
-        grant(p);
+    if (!dynamic && !is_target(&address)) {
+        engine_grant(e, link, &address);
         return;
     }
     p->lookup = reply_new(e->connection, p, on_found);
-    if (mr_mailbox_find_async(e->connection->client, address.mailbox, MR_TIMEOUT_DEFAULT, post_found,
-                              p->lookup, &error) != MR_OK)
+    if (dynamic)
+        node_create(p->lookup, link, &p->address);
+    else if (address.kind == TERMINUS_EXCHANGE)
+        node_find_exchange(p->lookup, address.name);
+    else if (mr_mailbox_find_async(e->connection->client, address.name, MR_TIMEOUT_DEFAULT, post_found,
+                                   p->lookup, &error) != MR_OK)
         reply_post(p->lookup, &error);
 }
 
@@ -243,6 +287,7 @@ void publisher_close(struct publisher *p) {
     if (p->lookup)
         p->lookup->owner = NULL;
     DL_DELETE(p->engine->publishers, p);
+    forget_message(p);
     free(p->message);
     free(p);
 }

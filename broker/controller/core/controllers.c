@@ -10,6 +10,7 @@
 #include "base/counters.h"
 #include "base/xalloc.h"
 #include "controller/core/core.h"
+#include "peering/replication.h"
 
 /* ---- the table ---- */
 
@@ -187,6 +188,7 @@ void controllers_up(struct controller_link *l, const Mr__Identity *who) {
     bool replaces = p->link && p->member != who->member;
     l->kind = LINK_CONTROLLER;
     l->peer = p;
+    marks_ask(l->link, &c->logs, who->member);
     p->link = l;
     p->instance = who->instance;
     p->introduced =
@@ -248,16 +250,11 @@ void controllers_free(struct controller *c) {
 
 Mr__Heartbeat *heartbeat_new(struct controller *c) {
     Mr__Heartbeat *m = PART(c, heartbeat, .node = (char *)c->config->node, .sequence = ++c->heartbeats,
-                            .sent_at = controller_now(c), .applied = metadata_index(c->metadata),
+                            .sent_at = controller_now(c), .applied = exchanges_visible_index(c),
                             .client_address = (char *)c->config->advertise_client.text,
                             .admin_address = (char *)c->config->advertise_admin.text,
                             .term = election_leading(c->election) ? replica_epoch(c->replica) : 0,
                             .certificate_s = counters_get(COUNTER_certificate_expires_seconds));
-    m->shards = controller_part(c, c->config->shards * sizeof *m->shards);
-    SHARDS_EACH(c, s)
-    if (s->own && m->n_shards < c->config->shards)
-        m->shards[m->n_shards++] =
-            PART(c, shard_load, .member = s->member, .leaders = s->leaders, .backlog_messages = s->backlog);
     c->calls->processes(c->host, m);
     return m;
 }
@@ -265,12 +262,23 @@ Mr__Heartbeat *heartbeat_new(struct controller *c) {
 void heartbeat_send(struct controller *c) {
     Mr__Heartbeat *m = heartbeat_new(c);
     c->applied_sent = m->applied;
+    c->beat_wanted = false;
     /* short enough that a node counts as failed only after several lost heartbeats */
     usec_t quarter = c->config->timeout / 4;
     c->beat_due = m->sent_at + (c->config->heartbeat < quarter ? c->config->heartbeat : quarter);
     PEERS_EACH(c, p)
     if (p->link)
         frame_send_heartbeat(p->link->link, m, NULL, 0);
+    controller_sent(c);
+}
+
+void heartbeat_applied(struct controller *c) {
+    const struct peer *leader = controllers_member(c, election_leader(c->election));
+    c->applied_sent = exchanges_visible_index(c);
+    if (metadata_level(c->metadata) < LEVEL_JOBS) /* in earlier releases, every controller waits */
+        heartbeat_send(c);
+    else if (leader && leader->link)
+        frame_send_heartbeat(leader->link->link, heartbeat_new(c), NULL, 0);
     controller_sent(c);
 }
 
@@ -284,9 +292,12 @@ void on_heartbeat(struct controller_link *l, const void *message, struct body *b
     mr__heartbeat__free_unpacked(p->heartbeat, NULL);
     p->heartbeat = mr__heartbeat__unpack(NULL, size, packed); /* for `cluster status` */
     free(packed);
-    for (size_t i = 0; c->leads && i < m->n_shards; i++)
-        control_load(c->control, m->shards[i]->member, m->shards[i]->backlog_messages);
-    SEND(l->link, heartbeat_reply, .sequence = m->sequence, .sent_at = m->sent_at);
+    /* a leader needs replies to know its majority; others only measure round trip and clock */
+    if (m->term || controller_now(c) - p->replied_at >= USEC_S) {
+        p->replied_at = controller_now(c);
+        SEND(l->link, heartbeat_reply, .sequence = m->sequence, .sent_at = m->sent_at,
+             .wall = c->calls->wall(c->host));
+    }
     p->applied = m->applied;
     if (m->term)
         election_heard(c->election, p->member, m->term, controller_now(c));
@@ -294,9 +305,33 @@ void on_heartbeat(struct controller_link *l, const void *message, struct body *b
     requests_tick(c);
 }
 
+/* A busy process also replies late, so the estimate falls at once and rises in steps. */
+static void note_round_trip(struct controller *c, struct peer *from, usec_t took) {
+    took = took < c->config->timeout / 2 ? took : c->config->timeout / 2;
+    from->round_trip = took < from->round_trip ? took : (from->round_trip + took) / 2;
+    c->round_trip = 0;
+    PEERS_EACH(c, p)
+    if (p->link && p->round_trip > c->round_trip)
+        c->round_trip = p->round_trip;
+    election_round_trip(c->election, c->round_trip);
+    control_round_trip(c->control, c->round_trip);
+}
+
+/* The other clock was read at some time during the round trip. */
+static void note_clock(struct controller *c, struct peer *p, usec_t theirs, usec_t took) {
+    usec_t ahead = theirs - c->calls->wall(c->host);
+    p->clock_offset = ahead > 0 ? ahead : ahead + took < 0 ? ahead + took : 0;
+}
+
 void on_heartbeat_reply(struct controller_link *l, const void *message, struct body *body) {
     const Mr__HeartbeatReply *m = message;
     struct controller *c = l->controller;
-    counters_time(HISTOGRAM_heartbeat_seconds, controller_now(c) - m->sent_at, 1);
+    if (m->sent_at < 0 || m->sent_at > controller_now(c))
+        return;
+    usec_t took = controller_now(c) - m->sent_at;
+    counters_time(HISTOGRAM_heartbeat_seconds, took, 1);
+    note_round_trip(c, l->peer, took);
+    if (m->wall > 0)
+        note_clock(c, l->peer, m->wall, took);
     election_seen(c->election, l->peer->member, m->sent_at);
 }

@@ -51,8 +51,10 @@ static const struct {
     [FRAME_HEARTBEAT] = {LINK_CONTROLLER, on_heartbeat},
     [FRAME_HEARTBEAT_REPLY] = {LINK_CONTROLLER, on_heartbeat_reply},
     [FRAME_INTRODUCE] = {LINK_CONTROLLER, on_introduce},
+    [FRAME_HISTORY] = {LINK_CONTROLLER, on_history},
     /* administration */
     [FRAME_REQUEST] = {LINK_GATEWAY, on_gateway_request},
+    [FRAME_APPLIED] = {LINK_GATEWAY, on_applied}, /* also from shards */
     [FRAME_PROPOSE] = {LINK_CONTROLLER, on_propose},
     [FRAME_PROPOSE_REPLY] = {LINK_CONTROLLER, on_propose_reply},
     /* partitions */
@@ -70,7 +72,8 @@ void controller_receive(struct controller_link *from, const struct frame *frame)
         controllers_heard(c, from->peer);
     else if (from->kind == LINK_SHARD)
         shards_heard(c, from->shard);
-    if (frame->type >= FRAME_TYPES || handlers[frame->type].from != from->kind) {
+    bool confirms = frame->type == FRAME_APPLIED && from->kind == LINK_SHARD;
+    if (frame->type >= FRAME_TYPES || (handlers[frame->type].from != from->kind && !confirms)) {
         link_refuse(from->link, ERR_PROTOCOL, "unexpected frame %s from a %s", frame_name(frame->type),
                     senders[from->kind]);
         return;
@@ -180,6 +183,7 @@ void controller_on_timer(struct controller *c) {
     group_detected(c);
     election_tick(c->election, now, &c->replica_effects, &c->election_effects);
     replica_tick(c->replica, now, &c->replica_effects);
+    control_measure(c->control, now);
     if (c->leads)
         control_tick(c->control, now, &c->control_effects);
     group_run(c);
@@ -187,11 +191,16 @@ void controller_on_timer(struct controller *c) {
     controllers_try_addresses(c);
     requests_tick(c);
     node_events_tick(c);
+    warnings_tick(c);
     rlogs_reclaim(&c->logs);
 }
 
 usec_t controller_beat_interval(const struct controller *c) {
     usec_t half = c->config->heartbeat / 2;
+    /* A third of the election timeout, but no longer than nodes with the default timeout expect. Earlier
+     * releases start an election sooner. */
+    if (metadata_level(c->metadata) >= LEVEL_JOBS && c->config->timeout >= 12 * ELECTION_HEARTBEAT_US_MAX)
+        return 2 * (half < ELECTION_HEARTBEAT_US_MAX ? half : ELECTION_HEARTBEAT_US_MAX);
     return half < ELECTION_HEARTBEAT_US_MAX ? half : ELECTION_HEARTBEAT_US_MAX;
 }
 
@@ -208,17 +217,23 @@ void controller_beat(struct controller *c) {
 /* After new metadata is applied, send heartbeats at once: a controller may wait for this before it replies to
  * a request. */
 void controller_turn(struct controller *c) {
+    controller_history_turn(c);
     group_turn(c);
     shards_turn(c);
-    if (metadata_index(c->metadata) != c->applied_sent)
+    exchanges_turn(c);
+    if (c->beat_wanted)
         heartbeat_send(c);
+    else if (exchanges_visible_index(c) != c->applied_sent)
+        heartbeat_applied(c);
     status_map_turn(c);
+    requests_answer_visible(c);
 }
 
 /* ---- start and stop ---- */
 
 void controller_open(struct controller *c, struct journal *journal, member_t self, uint64_t starts) {
     c->logs = (struct rlogs){.journal = journal, .self = self, .starts = starts};
+    history_open(&c->logs, 0, controller_now(c));
     c->self = self;
     c->next_request = 1;
     c->leader_heard_at = controller_now(c);
@@ -235,7 +250,7 @@ usec_t controller_stop(struct controller *c) {
         election_transfer(c->election, 0, controller_now(c), &c->election_effects) != ERR_OK)
         return 0;
     group_run(c);
-    return ELECTION_TRANSFER_US;
+    return ELECTION_TRANSFER_US + 2 * c->round_trip;
 }
 
 void controller_hang_up(struct controller *c) {

@@ -30,8 +30,9 @@
 enum {
     GROUP_PARTITION = 0,            /* the metadata group in the journal */
     CONTROLLER_VISIBLE_US = 300000, /* reply to a change when all live nodes have applied it, or after this */
-    CONTROLLER_REQUESTS_MAX = 4096, /* administration requests in progress */
-    CONTROLLER_RECORDS_MAX = 256,   /* per frame */
+    CONTROLLER_CONFIRM_US = 1000000,  /* the same for exchanges, which gateways and shards confirm */
+    CONTROLLER_REQUESTS_MAX = 4096,   /* administration requests in progress */
+    CONTROLLER_RECORDS_MAX = 256,     /* per frame */
     CONTROLLER_FRAME_BYTES = 1048576, /* lists that are longer than this continue in the next frame */
     CONTROLLER_SEEK_US = 1000000,     /* how often to try another address of an unreachable controller */
     CONTROLLER_HAND_OVER_US = 1000000 /* how often a leader on a drained node tries to transfer leadership */
@@ -54,7 +55,11 @@ struct controller_link {
     enum link_kind kind;
     uint64_t id;              /* unique within the process */
     struct peer *peer;        /* LINK_CONTROLLER */
+    bool asked, set_back;     /* LINK_CONTROLLER: see set_back.c */
     struct shard_peer *shard; /* LINK_SHARD */
+    /* The gateway and own shards: metadata indexes of the exchanges that were sent, and that are in use. */
+    uint64_t exchanges_sent, exchanges_used;
+    usec_t confirm_by;
     struct controller_link *next, *previous;
 };
 #define LINKS_EACH(c, l)                                                                                     \
@@ -82,6 +87,11 @@ struct peer {
     uint64_t instance;            /* of its process; differs for a process that runs on a copy of its data */
     struct controller_link *link; /* the newest link that has completed HELLO; NULL: down */
     usec_t heard_at;              /* when its last frame arrived */
+    usec_t round_trip;            /* smoothed */
+    usec_t replied_at;            /* when this node last replied to its heartbeat */
+    usec_t clock_offset;          /* its wall clock is ahead by at least this; negative: behind */
+    bool clock_reported;
+    usec_t foreign_until; /* it has just introduced itself with the id of another cluster */
     bool introduced;
     struct introduction introduction;
     uint64_t applied;         /* index of the metadata that it has applied */
@@ -99,8 +109,6 @@ struct shard_peer {
     bool own;
     member_t member; /* from the metadata; for own shards, from WELCOME */
     uint32_t level;  /* release level of the latest link; 0: never connected */
-    uint32_t leaders;
-    uint64_t backlog;
     char url[320];                         /* where to dial it; "": do not dial */
     char numeric_address[LINK_PEER_BYTES]; /* of the latest link; "": the same as in url */
     struct outbox seals;                   /* sent at the end of the turn */
@@ -118,7 +126,9 @@ struct request {
     enum request_from from;
     uint64_t link;        /* id of the link that it came from */
     uint64_t number;      /* the requester's */
-    struct body *command; /* encoded; NULL: a recovery, or a request to a node */
+    struct body *command; /* encoded; NULL: a recovery, a request to a node, or one to catch up */
+    bool catch_up;        /* reply when this node has all that was committed at started_at */
+    usec_t started_at;
     char recover_mailbox[NAME_BYTES_MAX + 1];
     char recover_node[NODE_NAME_BYTES_MAX + 1];
     bool to_node;          /* forwarded to the controller of the node that it names */
@@ -178,6 +188,9 @@ struct controller {
     usec_t cool, settle;          /* for placement; 0: the defaults of cluster/control.h */
     uint64_t control_seed;
     struct rng rng;
+    /* May be NULL. Called after each entry, with its command if it has one, and when this node starts to
+     * lead. */
+    void (*applied)(void *host, const struct body *command);
 
     bool stopping;
     struct message_part *parts;    /* of the message that is about to be sent */
@@ -204,6 +217,7 @@ struct controller {
     bool leads;   /* the replica is an active leader, so control runs */
     usec_t hand_over_at, seek_at;
     bool caught_up;       /* the metadata has caught up with the leader's commit index since startup */
+    bool set_back;        /* as last sent to the other controllers */
     bool members_changed; /* own shards need the member list: a shard has returned or has a new address */
     struct control_proposal *proposals, *proposals_last;
 
@@ -214,6 +228,8 @@ struct controller {
     uint64_t introductions;    /* sent so far */
     uint64_t applied_sent;     /* metadata index in the last heartbeats */
     uint64_t heartbeats;       /* sent so far */
+    bool beat_wanted;          /* send heartbeats at the end of this turn */
+    usec_t round_trip;         /* to the most distant controller */
     usec_t beat_due, ping_due; /* the next heartbeats to controllers, and pings to shards */
     struct peer *peers;
     struct shard_peer *shards;
@@ -223,6 +239,13 @@ struct controller {
     /* the gateway's map */
     bool map_changed;   /* the state of a node or shard, or a shard's address */
     bool map_confirmed; /* last value sent to the gateway */
+    uint64_t exchanges_changed; /* metadata index of the first change that is not sent yet; 0: none */
+    bool exchanges_differ;      /* false: these changes have only deleted mailboxes without bindings */
+
+    /* warnings.c */
+    usec_t survey_at;
+    uint64_t survey_index;
+    bool removal_reported;
 
     /* node_events.c */
     struct node_seen *seen; /* by node id - 1 */
@@ -309,6 +332,8 @@ void group_send_election(struct controller *c, const struct election_effect *e);
 
 /* ---- controllers.c: other controllers ---- */
 controller_handler on_heartbeat, on_heartbeat_reply;
+controller_handler on_history; /* set_back.c */
+void controller_history_turn(struct controller *c);
 /* NULL: unknown. */
 struct peer *controllers_named(struct controller *c, const char *name);
 struct peer *controllers_member(const struct controller *c, member_t m);
@@ -337,6 +362,7 @@ enum err controllers_replaceable(struct controller *c, const struct node_info *i
                                  struct err_detail *detail);
 void controllers_free(struct controller *c);
 void heartbeat_send(struct controller *c);          /* to all */
+void heartbeat_applied(struct controller *c);       /* to those that may wait for the applied index */
 Mr__Heartbeat *heartbeat_new(struct controller *c); /* as a message part */
 
 /* ---- shards.c ---- */
@@ -405,6 +431,8 @@ void requests_change(struct controller *c, enum request_from from, uint64_t link
 /* for the files of this folder */
 void requests_recover(struct controller *c, enum request_from from, uint64_t link, uint64_t number,
                       const char *mailbox, const char *node, usec_t deadline);
+void requests_catch_up(struct controller *c, enum request_from from, uint64_t link, uint64_t number,
+                       usec_t deadline);
 void requests_to_node(struct controller_link *l, const char *node, const Mr__Request *m);
 /* A link was closed: forward its requests again. */
 void requests_link_gone(struct controller *c, uint64_t link);
@@ -417,7 +445,26 @@ bool requests_removing(const struct controller *c, const char *node); /* a waiti
 void requests_applied(struct controller *c, uint64_t index, const struct metadata_result *result);
 void requests_leadership_lost(struct controller *c); /* this node no longer leads */
 void requests_tick(struct controller *c);
+void requests_answer_visible(struct controller *c);
 void requests_close(struct controller *c);
+
+/* ---- exchanges.c; for the files of this folder ---- */
+controller_handler on_applied;
+ProtobufCBinaryData exchanges_part(struct controller_link *l); /* the table, as a message part */
+void exchanges_turn(struct controller *c);
+/* The metadata index up to which all changes have taken effect on this node. */
+uint64_t exchanges_visible_index(struct controller *c);
+
+/* ---- warnings.c ---- */
+void warnings_foreign(struct controller *c, const char *node); /* it has the id of another cluster */
+/* for the files of this folder */
+void warnings_add(struct controller *c, Mr__ClusterStatus *status);
+void warnings_tick(struct controller *c); /* the same conditions as metrics and events */
+
+/* ---- audit.c; for the files of this folder ---- */
+/* The mailbox, exchange or node that a request names; "": none. */
+const char *audit_subject(const Mr__Request *m);
+void audit_request(struct controller *c, const Mr__Request *m);
 
 /* ---- from_gateways.c ---- */
 controller_handler on_gateway_request; /* finds the request's handler in a table of its own */
@@ -428,6 +475,7 @@ void status_map(struct controller_link *l);
 /* for the files of this folder */
 void status_map_changed(struct controller *c, const struct metadata_changes *changes);
 void status_map_turn(struct controller *c);
+void status_map_exchanges(struct controller_link *l, uint64_t confirm);
 request_handler status_cluster, status_operation, status_mailboxes, status_subscriptions, status_users,
     status_exchanges;
 

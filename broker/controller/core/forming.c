@@ -37,6 +37,7 @@ void forming_check_folder(struct controller *c) {
 static struct node_info own_node(const struct controller *c) {
     struct node_info n = {.controller = c->self, .starts = c->logs.starts, .shards_count = c->config->shards};
     snprintf(n.name, sizeof n.name, "%s", c->config->node);
+    snprintf(n.zone, sizeof n.zone, "%s", c->config->zone);
     snprintf(n.cluster_address, sizeof n.cluster_address, "%s", c->config->advertise_cluster.text);
     snprintf(n.client_address, sizeof n.client_address, "%s", c->config->advertise_client.text);
     snprintf(n.admin_address, sizeof n.admin_address, "%s", c->config->advertise_admin.text);
@@ -68,12 +69,12 @@ void forming_introduce(struct controller *c, struct peer *p) {
          .n_shards = node.shards_count, .empty = c->empty, .cluster_address = node.cluster_address,
          .client_address = node.client_address, .admin_address = node.admin_address,
          .cluster_id = metadata_cluster_id(c->metadata), .join = c->config->join_count > 0,
-         .starts = node.starts, .level = own_level(c), .number = ++c->introductions);
+         .starts = node.starts, .zone = node.zone, .level = own_level(c), .number = ++c->introductions);
 }
 
 static bool same_node(const struct node_info *a, const struct node_info *b) {
     bool same = a->controller == b->controller && a->shards_count == b->shards_count &&
-                strcmp(a->cluster_address, b->cluster_address) == 0 &&
+                strcmp(a->zone, b->zone) == 0 && strcmp(a->cluster_address, b->cluster_address) == 0 &&
                 strcmp(a->client_address, b->client_address) == 0 &&
                 strcmp(a->admin_address, b->admin_address) == 0;
     for (uint32_t i = 0; same && i < a->shards_count; i++)
@@ -162,6 +163,7 @@ void on_introduce(struct controller_link *l, const void *message, struct body *b
     for (size_t i = 0; i < n->shards_count; i++)
         n->shards[i] = m->shards[i];
     snprintf(n->name, sizeof n->name, "%s", m->node);
+    snprintf(n->zone, sizeof n->zone, "%s", m->zone);
     snprintf(n->cluster_address, sizeof n->cluster_address, "%s", m->cluster_address);
     snprintf(n->client_address, sizeof n->client_address, "%s", m->client_address);
     snprintf(n->admin_address, sizeof n->admin_address, "%s", m->admin_address);

@@ -44,8 +44,20 @@ static bool exchange_of(const Mr__ExchangeChange *m, struct exchange_change *out
            strcmp(out->binding.mailbox, m->mailbox) == 0;
 }
 
+/* Rights were checked on the name, so a deletion by id must match the name too. */
+static bool deletion_of(const struct controller *c, const Mr__MailboxName *m, struct command *out) {
+    if (!m->id || !m->name[0] || metadata_level(c->metadata) < LEVEL_JOBS) {
+        out->type = COMMAND_MAILBOX_DELETE;
+        return name_fits(m->name, out->mailbox.name);
+    }
+    out->type = COMMAND_MAILBOX_END;
+    out->lifetime.mailbox = m->id;
+    return name_fits(m->name, out->lifetime.name);
+}
+
 /* False: not a command, or its fields are invalid; see *detail. */
-static bool command_of(const Mr__Request *m, struct command *out, struct err_detail *detail) {
+static bool command_of(const struct controller *c, const Mr__Request *m, struct command *out,
+                       struct err_detail *detail) {
     bool fits = true;
     err_set(detail, ERR_INVALID, "a name is longer than %d bytes, or a setting is out of range",
             NAME_BYTES_MAX);
@@ -62,8 +74,7 @@ static bool command_of(const Mr__Request *m, struct command *out, struct err_det
         out->mailbox_update.fields = m->mailbox_update->fields;
         break;
     case MR__REQUEST__WHAT_MAILBOX_DELETE:
-        out->type = COMMAND_MAILBOX_DELETE;
-        fits = name_fits(m->mailbox_delete->name, out->mailbox.name);
+        fits = deletion_of(c, m->mailbox_delete, out);
         break;
     case MR__REQUEST__WHAT_MAILBOX_RELEASE:
         out->type = COMMAND_RELEASE;
@@ -89,6 +100,16 @@ static bool command_of(const Mr__Request *m, struct command *out, struct err_det
         out->type = COMMAND_SUBSCRIPTION_DELETE;
         fits = name_fits(m->subscription_delete->mailbox, out->subscription.mailbox) &&
                name_fits(m->subscription_delete->name, out->subscription.name);
+        break;
+    case MR__REQUEST__WHAT_SUBSCRIPTION_PAUSE:
+        out->type = COMMAND_SUBSCRIPTION_PAUSE;
+        fits = name_fits(m->subscription_pause->mailbox, out->subscription.mailbox) &&
+               name_fits(m->subscription_pause->name, out->subscription.name);
+        out->subscription.value = m->subscription_pause->paused != 0;
+        break;
+    case MR__REQUEST__WHAT_BALANCING_PAUSE:
+        out->type = COMMAND_BALANCING;
+        out->paused = m->balancing_pause->paused;
         break;
     case MR__REQUEST__WHAT_EXCHANGE_CHANGE:
         out->type = COMMAND_EXCHANGE;
@@ -130,11 +151,12 @@ static bool user_of(const struct controller *c, const Mr__UserChange *m, struct 
 }
 
 static void on_change(struct controller_link *l, const Mr__Request *m) {
-    struct command command = {0};
+    struct command command;
     struct err_detail detail;
+    memset(&command, 0, sizeof command); /* all members of its union */
     bool fits = m->what_case == MR__REQUEST__WHAT_USER_CHANGE
                     ? user_of(l->controller, m->user_change, &command, &detail)
-                    : command_of(m, &command, &detail);
+                    : command_of(l->controller, m, &command, &detail);
     if (!fits) {
         controller_refuse(l, m->request, detail.code, detail.text);
         return;
@@ -149,20 +171,13 @@ static void on_change(struct controller_link *l, const Mr__Request *m) {
 
 /* ---- all requests ---- */
 
-/* The mailbox or node that a request names. In all requests that name one, it is the first field. */
-static const char *subject_of(const Mr__Request *m, const ProtobufCFieldDescriptor *what) {
-    const ProtobufCMessage *inner = *(ProtobufCMessage *const *)((const char *)m + what->offset);
-    const ProtobufCFieldDescriptor *first = &inner->descriptor->fields[0];
-    return first->type == PROTOBUF_C_TYPE_STRING ? *(char *const *)((const char *)inner + first->offset) : "";
-}
-
-static const ProtobufCFieldDescriptor *field_of(const Mr__Request *m) {
-    return protobuf_c_message_descriptor_get_field(m->base.descriptor, m->what_case);
+static void on_catch_up(struct controller_link *l, const Mr__Request *m) {
+    requests_catch_up(l->controller, FROM_GATEWAY, l->id, m->request, m->deadline_us);
 }
 
 static void on_node_request(struct controller_link *l, const Mr__Request *m) {
     struct controller *c = l->controller;
-    const char *node = subject_of(m, field_of(m));
+    const char *node = audit_subject(m);
     if (strcmp(node, c->config->node) == 0)
         c->calls->serve(c->host, l, m->request, m);
     else
@@ -187,6 +202,11 @@ static const struct {
     [MR__REQUEST__WHAT_SUBSCRIPTION_DELETE] = {on_change},
     [MR__REQUEST__WHAT_EXCHANGE_CHANGE] = {on_change},
     [MR__REQUEST__WHAT_USER_CHANGE] = {on_change},
+    [MR__REQUEST__WHAT_SUBSCRIPTION_PAUSE] = {on_change},
+    [MR__REQUEST__WHAT_BALANCING_PAUSE] = {on_change},
+    [MR__REQUEST__WHAT_CATCH_UP] = {on_catch_up, .reads = true},
+    [MR__REQUEST__WHAT_CONNECTION_CLOSE] = {on_node_request},
+    [MR__REQUEST__WHAT_CONNECTION_LIST] = {on_node_request, .reads = true},
     [MR__REQUEST__WHAT_NODE_DRAIN] = {on_change},
     [MR__REQUEST__WHAT_NODE_RESUME] = {on_change},
     [MR__REQUEST__WHAT_NODE_REMOVE] = {on_change},
@@ -203,26 +223,6 @@ static const struct {
     [MR__REQUEST__WHAT_EXCHANGE_LIST] = {status_exchanges, .reads = true},
 };
 
-/* Reports an event such as "user ann: mailbox create orders". The words are the request's name in the
- * protocol. */
-static void report_author(struct controller *c, const Mr__Request *m) {
-    const ProtobufCFieldDescriptor *what = field_of(m);
-    char words[64], subject[NAME_BYTES_MAX + 1];
-    snprintf(words, sizeof words, "%s", what->name);
-    for (char *at = words; (at = strchr(at, '_'));)
-        *at = ' ';
-    if (m->what_case == MR__REQUEST__WHAT_USER_CHANGE) {
-        struct user_change change;
-        user_change_decode(m->user_change->change.data, m->user_change->change.len, &change);
-        snprintf(words, sizeof words, change.removed ? "user delete" : "user change");
-        name_copy(subject, change.user.name);
-        user_free(&change.user);
-    } else {
-        name_copy(subject, subject_of(m, what));
-    }
-    controller_event(c, LOG_INFO, EVENT_ADMINISTRATION, subject, "user %s: %s %s", m->by, words, subject);
-}
-
 void on_gateway_request(struct controller_link *l, const void *message, struct body *body) {
     const Mr__Request *m = message;
     size_t what = m->what_case;
@@ -231,7 +231,7 @@ void on_gateway_request(struct controller_link *l, const void *message, struct b
         return;
     }
     if (m->by[0] && !requests[what].reads)
-        report_author(l->controller, m);
+        audit_request(l->controller, m);
     if (requests_have_room(l->controller))
         requests[what].call(l, m);
     else

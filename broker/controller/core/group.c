@@ -44,6 +44,7 @@ static void note_level(struct controller *c) {
         c->calls->level(c->host, level);
     if (level != c->level_recorded)
         shards_level(c);
+    c->map_changed |= level != c->level_recorded;
     c->level_recorded = level;
 }
 
@@ -57,6 +58,12 @@ static void metadata_changed(struct controller *c) {
         shards_level(c); /* at first, they do not know it */
         set_learners(c);
     }
+    bool deleted = false;
+    for (size_t i = 0; i < m->mailboxes_count; i++)
+        deleted |= !metadata_mailbox(c->metadata, m->mailboxes[i]);
+    c->exchanges_differ |= m->exchanges || m->everything;
+    if ((c->exchanges_differ || deleted) && !c->exchanges_changed)
+        c->exchanges_changed = metadata_index(c->metadata);
     shards_changed(c, m);
     node_events_changed(c, m);
     status_map_changed(c, m);
@@ -78,6 +85,8 @@ static void apply(void *owner, const struct entry *entry, usec_t now) {
     } else {
         metadata_skip(c->metadata, entry->index);
     }
+    if (c->applied)
+        c->applied(c->host, entry->type == ENTRY_COMMAND ? entry->body : NULL);
     if (c->changes.nodes_count) /* after a restart, this process finds the others at these addresses */
         c->log->checkpoint_due = entry->index;
     metadata_changed(c);
@@ -130,6 +139,8 @@ static void problem(void *owner, enum rlog_problem problem, uint64_t index) {
 static void start_leading(struct controller *c, uint64_t epoch) {
     c->leads = true;
     c->form_proposed = false;
+    if (c->applied)
+        c->applied(c->host, NULL);
     node_events_lead(c, epoch);
     shards_lead(c);
     control_start(c->control, epoch, controller_now(c), &c->control_effects);
@@ -210,7 +221,8 @@ static void change_voters(struct controller *c) {
         all[count] = (struct election_candidate){.member = n->info.controller,
                                                  .alive = voter_alive(c, n),
                                                  .replace = dead && now - since >= c->config->replace_after,
-                                                 .left = left};
+                                                 .left = left,
+                                                 .zone = n->info.zone};
         if (own && count > 0) { /* the last candidate is removed first: this must not be the leader */
             struct election_candidate first = all[0];
             all[0] = all[count];
@@ -275,10 +287,13 @@ static void on_replica_effect(void *owner, const struct replica_effect *e, usec_
         election_superseded(c->election, e->promise.epoch, now, &c->replica_effects, &c->election_effects);
         break;
     case REPLICA_REPORT_DAMAGED:
+        if (replica_tail_suspect(c->replica))
+            break; /* set back, which has its own event */
         controller_event(c, LOG_ERROR, EVENT_DAMAGE, "metadata", "metadata: this node's copy is damaged; %s",
                          replica_voters(c->replica)->count > 1
                              ? "repairing it from the other nodes"
-                             : "there is no other: restore the data folder from a backup");
+                             : "restart the node to use its spare copy. If that does not help, restore a "
+                               "backup, or see mailroomd --recover-cluster");
         break;
     case REPLICA_REPORT_MENDED:
         controller_event(c, LOG_INFO, EVENT_DAMAGE, "metadata", "metadata: this node's copy is repaired");
@@ -471,7 +486,7 @@ void group_form(struct controller *c) {
     c->log = NULL;
     open_log(c, true);
     c->empty = false;
-    c->election = election_new(c->replica, &c->rng, 0, controller_now(c));
+    c->election = election_new(c->replica, &c->rng, c->config->timeout / 2, controller_now(c));
     controller_say(c, LOG_DEBUG, "all nodes in 'initial' are running: forming cluster %s",
                    c->config->cluster);
     election_stand(c->election, controller_now(c), &c->replica_effects, &c->election_effects);
@@ -491,7 +506,7 @@ void group_open(struct controller *c) {
     forming_check_folder(c);
     dial_logged_nodes(c);
     c->empty = replica_last_index(c->replica) == 0 && replica_promise(c->replica) == 0;
-    c->election = election_new(c->replica, &c->rng, 0, now);
+    c->election = election_new(c->replica, &c->rng, c->config->timeout / 2, now);
     metadata_changes_clear(&c->changes);
     node_events_changed(c, &(struct metadata_changes){.everything = true});
     note_level(c);

@@ -66,6 +66,9 @@ static void node_changed(struct controller *c, const struct metadata_node *n, bo
 void node_events_changed(struct controller *c, const struct metadata_changes *m) {
     for (size_t i = 0; m->everything && i < metadata_nodes_count(c->metadata); i++)
         node_changed(c, metadata_node_at(c->metadata, i), false);
+    if (m->balancing && c->leads)
+        controller_event(c, LOG_INFO, EVENT_ADMINISTRATION, "", "balancing is %s",
+                         metadata_balancing_paused(c->metadata) ? "paused" : "resumed");
     bool first = true;
     for (size_t i = 0; i < c->seen_count; i++)
         first = first && !c->seen[i].controller;
@@ -145,7 +148,8 @@ void node_events_tick(struct controller *c) {
     if (c->leads || (leader && leader->link)) {
         c->leader_heard_at = now;
         c->leaderless_reported = false;
-    } else if (!c->leaderless_reported && now - c->leader_heard_at >= NODE_LEADERLESS_US) {
+    } else if (!c->leaderless_reported &&
+               now - c->leader_heard_at >= NODE_LEADERLESS_US + 4 * c->round_trip) {
         c->leaderless_reported = true;
         report_leaderless(c);
     }

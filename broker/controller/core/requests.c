@@ -107,10 +107,22 @@ static bool is_outdated(const struct controller *c, const struct request *r, con
            n->info.controller == info->controller && n->info.starts >= info->starts;
 }
 
+/* The id of the node whose gateway got the request; 0: not known. */
+static uint32_t origin_of(struct controller *c, const struct request *r) {
+    const struct controller_link *l = controller_link_by_id(c, r->link);
+    const struct metadata_node *n =
+        metadata_node_named(c->metadata, l && l->peer ? l->peer->name : c->config->node);
+    return n ? n->id : 0;
+}
+
 static void propose_here(struct controller *c, struct request *r) {
     struct command command;
     struct err_detail detail = {0};
     enum err err = ERR_OK;
+    if (r->catch_up) {
+        r->proposed = c->beat_wanted = true;
+        return;
+    }
     if (!r->command) {
         err = control_recover(c->control, r->recover_mailbox, r->recover_node, controller_now(c),
                               &c->control_effects, &detail);
@@ -127,6 +139,8 @@ static void propose_here(struct controller *c, struct request *r) {
         answer(c, r, ERR_OK, "");
         return;
     }
+    if (command.type == COMMAND_MAILBOX_CREATE)
+        command.mailbox_create.near = origin_of(c, r);
     if (command.type == COMMAND_NODE_SET)
         err = controllers_replaceable(c, &command.node, &detail);
     if (err == ERR_OK)
@@ -232,6 +246,14 @@ void requests_recover(struct controller *c, enum request_from from, uint64_t lin
     group_run(c);
 }
 
+void requests_catch_up(struct controller *c, enum request_from from, uint64_t link, uint64_t number,
+                       usec_t deadline) {
+    struct request *r = add(c, from, link, number, deadline);
+    r->catch_up = true;
+    r->started_at = controller_now(c);
+    process_request(c, r);
+}
+
 void on_propose(struct controller_link *l, const void *message, struct body *none) {
     const Mr__Propose *m = message;
     struct controller *c = l->controller;
@@ -247,6 +269,8 @@ void on_propose(struct controller_link *l, const void *message, struct body *non
         struct body *command = body_copy(m->command.data, m->command.len);
         requests_change(c, FROM_CONTROLLER, l->id, m->request, command, m->deadline_us);
         body_drop(command);
+    } else if (!m->recover_mailbox[0] && !m->recover_node[0]) {
+        requests_catch_up(c, FROM_CONTROLLER, l->id, m->request, m->deadline_us);
     } else {
         requests_recover(c, FROM_CONTROLLER, l->id, m->request, m->recover_mailbox, m->recover_node,
                          m->deadline_us);
@@ -286,20 +310,41 @@ void requests_to_node(struct controller_link *l, const char *node, const Mr__Req
 
 /* ---- after the proposal ---- */
 
-static bool visible(struct controller *c, const struct request *r) {
-    if (metadata_index(c->metadata) < r->visible_index)
+/* own: this node's exchanges_visible_index. The leading controller waits for the other nodes. */
+static bool visible(struct controller *c, const struct request *r, uint64_t own) {
+    if (r->catch_up)
+        return metadata_index(c->metadata) >= r->visible_index && !c->exchanges_changed;
+    if (own < r->visible_index)
         return false;
     PEERS_EACH(c, p)
-    if (p->link && metadata_node_named(c->metadata, p->name) && p->applied < r->visible_index)
+    if (r->proposed && p->link && metadata_node_named(c->metadata, p->name) &&
+        p->applied < r->visible_index && detector_member(c->detector, p->member) != DETECTOR_DEAD)
         return false;
     return true;
 }
 
-static void answer_visible(struct controller *c) {
+static usec_t visible_by(const struct controller *c, const struct request *r) {
+    if (r->catch_up)
+        return USEC_NEVER;
+    int type = r->command && r->proposed ? r->command->data[0] : 0;
+    bool routes = type == COMMAND_EXCHANGE || type == COMMAND_MAILBOX_DELETE || type == COMMAND_MAILBOX_END;
+    usec_t at =
+        controller_now(c) + (routes ? CONTROLLER_CONFIRM_US : CONTROLLER_VISIBLE_US) + 2 * c->round_trip;
+    return at < r->deadline ? at : r->deadline;
+}
+
+void requests_answer_visible(struct controller *c) {
     usec_t now = controller_now(c);
+    uint64_t own = c->requests ? exchanges_visible_index(c) : 0;
     for (struct request *r = c->requests, *next; r; r = next) {
         next = r->next;
-        if (r->applied && (r->result.code != ERR_OK || now >= r->visible_by || visible(c, r)))
+        /* Raft's read index: this node still led after the request had arrived */
+        if (r->catch_up && r->proposed && !r->applied && election_confirmed(c->election, r->started_at)) {
+            r->applied = true;
+            r->visible_index = replica_commit(c->replica);
+            r->visible_by = USEC_NEVER;
+        }
+        if (r->applied && (r->result.code != ERR_OK || now >= r->visible_by || visible(c, r, own)))
             answer(c, r, r->result.code, r->result.text);
     }
 }
@@ -311,9 +356,9 @@ void requests_applied(struct controller *c, uint64_t index, const struct metadat
         r->applied = true;
         r->result = *result;
         r->visible_index = index;
-        r->visible_by = controller_now(c) + CONTROLLER_VISIBLE_US;
+        r->visible_by = visible_by(c, r);
     }
-    answer_visible(c);
+    requests_answer_visible(c);
 }
 
 void requests_leadership_lost(struct controller *c) {
@@ -323,7 +368,7 @@ void requests_leadership_lost(struct controller *c) {
 
 void requests_tick(struct controller *c) {
     usec_t now = controller_now(c);
-    answer_visible(c);
+    requests_answer_visible(c);
     for (struct request *r = c->requests, *next; r; r = next) {
         next = r->next;
         if (now >= r->deadline)
@@ -369,12 +414,14 @@ void on_propose_reply(struct controller_link *l, const void *message, struct bod
         r->forwarded_to = 0;
     } else {
         r->applied = true;
-        r->result.code = m->code;
+        /* An earlier release takes a request to catch up for a recovery without a name. It has replied to
+         * changes only after this node had applied them. */
+        r->result.code = r->catch_up && m->code == ERR_NOT_FOUND ? ERR_OK : m->code;
         r->result.operation = m->operation;
         snprintf(r->result.text, sizeof r->result.text, "%s", m->text);
         r->visible_index = m->index;
-        r->visible_by = controller_now(c) + CONTROLLER_VISIBLE_US;
-        answer_visible(c);
+        r->visible_by = visible_by(c, r);
+        requests_answer_visible(c);
     }
 }
 

@@ -52,7 +52,7 @@ Mr__SubscriptionRecord **shards_subscriptions(struct controller *c, const struct
     for (uint32_t i = 0; i < b->subscriptions_count; i++) {
         const struct metadata_subscription *s = &b->subscriptions[i];
         list[i] = PART(c, subscription_record, .name = (char *)s->name, .from = s->from, .value = s->value,
-                       .made = s->made);
+                       .made = s->made, .paused = s->paused);
     }
     return list;
 }
@@ -67,7 +67,7 @@ static Mr__PartitionRecord *record_of(struct controller *c, uint64_t partition) 
     struct encoder settings = {0};
     settings_encode(&b->settings, &settings);
     return PART(c, partition_record, .partition = partition, .mailbox = (char *)b->name, .number = p->number,
-                .crashes = p->crashes, .settings = controller_bytes(c, &settings),
+                .crashes = p->crashes, .used = b->used, .settings = controller_bytes(c, &settings),
                 .dead_letter_partitions = metadata_dead_letter_partitions(c->metadata, b),
                 .subscriptions = shards_subscriptions(c, b), .n_subscriptions = b->subscriptions_count,
                 .version = r->version, .epoch = r->epoch, .leader = r->leader, .activating = r->activating,
@@ -94,6 +94,8 @@ static void send_records(struct controller *c, struct shard_peer *s, const uint6
             bytes += mr__partition_record__get_packed_size(record);
         }
         m.complete = complete && at == count;
+        if (m.complete)
+            m.exchanges = exchanges_part(&s->link);
         frame_send_records(s->link.link, &m, NULL, 0);
         controller_sent(c);
     } while (at < count);
@@ -230,13 +232,13 @@ static void send_effect(struct shard_peer *s, const struct control_effect *e) {
         queue_record(s, e->partition);
         break;
     case CONTROL_SEND_SEAL:
-        outbox_add(
-            &s->seals, FRAME_SEALS,
-            &NEW(seals, .n_seals = 1,
-                 .seals = ONE(seal, .partition = e->partition, .token = e->seal.token, .to = e->seal.to,
-                              .epoch = e->seal.epoch, .accept_loss = e->seal.accept_loss))
-                 ->base,
-            NULL, 0);
+        outbox_add(&s->seals, FRAME_SEALS,
+                   &NEW(seals, .n_seals = 1,
+                        .seals = ONE(seal, .partition = e->partition, .token = e->seal.token,
+                                     .to = e->seal.to, .epoch = e->seal.epoch,
+                                     .accept_loss = e->seal.accept_loss, .if_empty = e->if_empty))
+                        ->base,
+                   NULL, 0);
         break;
     case CONTROL_SEND_HOLD:
         SEND(link, hold, .partition = e->partition, .target = e->hold.target, .at_most_us = e->hold.at_most);
@@ -282,7 +284,7 @@ void shards_turn(struct controller *c) {
 }
 
 void shards_ping(struct controller *c) {
-    c->ping_due = controller_now(c) + c->config->timeout / 4;
+    c->ping_due = controller_now(c) + c->config->timeout / 3;
     SHARDS_EACH(c, s)
     if (s->link.link)
         SEND(s->link.link, ping, .sent_at = controller_now(c));
@@ -295,6 +297,11 @@ void on_seal_replies(struct controller_link *l, const void *message, struct body
     struct controller *c = l->controller;
     for (size_t i = 0; c->leads && i < m->n_seal_replies; i++) {
         const Mr__SealReply *a = m->seal_replies[i];
+        if (a->counted) {
+            control_on_count(c->control, a->partition, a->last_epoch, a->messages, a->granted,
+                             controller_now(c), &c->control_effects);
+            continue;
+        }
         control_on_seal_reply(c->control, a->partition,
                               &(struct replica_seal_reply){.token = a->token,
                                                            .from = a->from,
@@ -304,7 +311,8 @@ void on_seal_replies(struct controller_link *l, const void *message, struct body
                                                            .last_epoch = a->last_epoch,
                                                            .last_index = a->last_index,
                                                            .damaged = a->damaged,
-                                                           .tail_suspect = a->tail_suspect},
+                                                           .tail_suspect = a->tail_suspect,
+                                                           .extension = a->extension_us},
                               a->unknown, controller_now(c), &c->control_effects);
     }
 }
@@ -312,7 +320,7 @@ void on_seal_replies(struct controller_link *l, const void *message, struct body
 void on_reports(struct controller_link *l, const void *message, struct body *body) {
     const Mr__Reports *m = message;
     struct controller *c = l->controller;
-    for (size_t i = 0; c->leads && i < m->n_reports; i++) {
+    for (size_t i = 0; i < m->n_reports; i++) {
         const Mr__Report *r = m->reports[i];
         control_on_report(c->control,
                           &(struct control_report){.partition = r->partition,
@@ -328,10 +336,21 @@ void on_reports(struct controller_link *l, const void *message, struct body *bod
 void on_shard_load(struct controller_link *l, const void *message, struct body *body) {
     const Mr__ShardLoad *m = message;
     struct controller *c = l->controller;
-    l->shard->leaders = m->leaders;
-    l->shard->backlog = m->backlog_messages;
-    if (c->leads)
-        control_load(c->control, l->shard->member, m->backlog_messages);
+    const struct metadata_node *n = metadata_node_of(c->metadata, l->shard->member, NULL);
+    struct usage *usage = control_usage(c->control);
+    uint64_t work = 0;
+    if (!n || m->period_us <= 0 || m->period_us > 3600 * USEC_S) /* earlier releases measure nothing */
+        return;
+    for (size_t i = 0; i < m->n_work; i++) {
+        work += m->work[i]->work;
+        usage_add(usage, m->work[i]->partition, m->work[i]->work, m->period_us, m->work[i]->bytes);
+    }
+    struct disk_usage before = usage_node_disk(usage, &n->info);
+    usage_add_shard(usage, l->shard->member, work, m->period_us,
+                    (struct disk_usage){m->free_disk_bytes, m->reserved_disk_bytes, m->journal_bytes});
+    struct disk_usage disk = usage_node_disk(usage, &n->info);
+    if (disk_filling(&disk) || disk_fits(&disk, 0) != disk_fits(&before, 0))
+        control_node_changed(c->control);
 }
 
 void on_pong(struct controller_link *l, const void *message, struct body *body) {
@@ -415,6 +434,7 @@ bool shards_up(struct shard_peer *s, struct link *link, member_t member, uint32_
 
 void shards_down(struct shard_peer *s) {
     s->link.link = NULL;
+    s->link.confirm_by = 0;
     outbox_free(&s->seals);
     s->seals = (struct outbox){0};
 }

@@ -71,20 +71,32 @@ enum map_flags {
     MAP_USERS = 4     /* with all users */
 };
 
-static Mr__Map *map_new(struct controller *c, unsigned flags) {
+static Mr__Map *map_new(struct controller_link *l, unsigned flags) {
+    struct controller *c = l->controller;
     size_t nodes = flags & MAP_NODES ? metadata_nodes_count(c->metadata) : 0;
     Mr__Map *m = PART(c, map, .complete = flags & MAP_COMPLETE, .unconfirmed = !controller_confirmed(c),
                       .cluster = (char *)c->config->cluster, .cluster_id = metadata_cluster_id(c->metadata),
-                      .node = (char *)c->config->node, .version = metadata_index(c->metadata));
+                      .node = (char *)c->config->node, .version = metadata_index(c->metadata),
+                      .level = metadata_level(c->metadata));
     m->nodes = controller_part(c, nodes * sizeof *m->nodes);
     for (; m->n_nodes < nodes; m->n_nodes++)
         m->nodes[m->n_nodes] = map_node(c, metadata_node_at(c->metadata, m->n_nodes));
     if (flags & MAP_USERS) {
         struct encoder e = {0};
-        users_encode(metadata_users(c->metadata), &e);
+        users_encode_at(metadata_users(c->metadata), link_level(l->link), &e);
         m->users = controller_bytes(c, &e);
     }
+    if (flags & MAP_COMPLETE)
+        m->exchanges = exchanges_part(l);
     return m;
+}
+
+void status_map_exchanges(struct controller_link *l, uint64_t confirm) {
+    Mr__Map *m = map_new(l, 0);
+    if (l->controller->exchanges_differ)
+        m->exchanges = exchanges_part(l);
+    m->confirm = confirm;
+    frame_send_map(l->link, m, NULL, 0);
 }
 
 /* Mailboxes with many partitions need several frames. */
@@ -92,7 +104,7 @@ static void send_map(struct controller_link *l, unsigned flags, const uint64_t *
     struct controller *c = l->controller;
     size_t at = 0;
     do {
-        Mr__Map *m = map_new(c, at ? 0 : flags);
+        Mr__Map *m = map_new(l, at ? 0 : flags);
         m->mailboxes = controller_part(c, (count - at) * sizeof *m->mailboxes);
         for (size_t bytes = 0; at < count && bytes < CONTROLLER_FRAME_BYTES; at++) {
             Mr__MapMailbox *box = m->mailboxes[m->n_mailboxes++] = map_mailbox(c, mailboxes[at]);
@@ -206,10 +218,18 @@ static Mr__NodeStatus *node_status(struct controller *c, const struct metadata_n
     Mr__NodeStatus *m = PART(c, node_status, .name = (char *)n->info.name,
                              .state = (char *)state_of_node(c, n), .address = (char *)n->info.client_address,
                              .certificate_s = heartbeat ? heartbeat->certificate_s : 0,
-                             .insecure = heartbeat && heartbeat->insecure);
+                             .insecure = heartbeat && heartbeat->insecure, .zone = (char *)n->info.zone);
     /* the last heartbeat of a dead node is outdated */
-    if (heartbeat && (is_own || detector_node(c->detector, n->id) != DETECTOR_DEAD))
-        add_processes(c, m, heartbeat);
+    if (!heartbeat || (!is_own && detector_node(c->detector, n->id) == DETECTOR_DEAD))
+        return m;
+    struct disk_usage disk = usage_node_disk(control_usage(c->control), &n->info);
+    add_processes(c, m, heartbeat);
+    m->load = usage_node_load(control_usage(c->control), &n->info);
+    m->disk_free_bytes = disk.free;
+    m->disk_used_bytes = disk.used;
+    m->memory_bytes = heartbeat->memory_bytes;
+    m->memory_limit_bytes = heartbeat->memory_limit_bytes;
+    m->clock_offset_us = p ? p->clock_offset : 0;
     return m;
 }
 
@@ -266,6 +286,9 @@ void status_cluster(struct controller_link *l, const Mr__Request *m) {
         if (!group_left(c, metadata_node_at(c->metadata, i)))
             status->nodes[status->n_nodes++] = node_status(c, metadata_node_at(c->metadata, i), own);
     count_partitions(c, status, status->nodes);
+    status->node = (char *)c->config->node;
+    status->balancing_paused = metadata_balancing_paused(c->metadata);
+    warnings_add(c, status);
     RESPOND(l, m->request, CLUSTER_STATUS, .cluster_status = status);
 }
 
@@ -301,7 +324,7 @@ void status_exchanges(struct controller_link *l, const Mr__Request *m) {
     if (list_refused(l, m))
         return;
     if (!known || x->version != known)
-        exchanges_encode(x, &e);
+        exchanges_encode_at(x, link_level(l->link), &e);
     RESPOND(l, m->request, EXCHANGES, .exchanges = {e.size, e.data});
     encoder_free(&e);
 }
@@ -339,7 +362,8 @@ void status_subscriptions(struct controller_link *l, const Mr__Request *m) {
     for (uint32_t i = 0; i < b->subscriptions_count; i++) {
         const struct metadata_subscription *s = &b->subscriptions[i];
         list->subscriptions[list->n_subscriptions++] =
-            PART(c, subscription_brief, .name = (char *)s->name, .from = s->from, .value = s->value);
+            PART(c, subscription_brief, .name = (char *)s->name, .from = s->from, .value = s->value,
+                 .paused = s->paused);
     }
     RESPOND(l, m->request, SUBSCRIPTION_LIST, .subscription_list = list);
 }

@@ -13,6 +13,8 @@
 /* Lend at least this part (1/8) of a consumer's credit at once, so that many small settlements do not
  * cause a Lend frame each. */
 enum { LEND_SHARE = 8 };
+/* One consumer takes this part of the bytes that are left for kept credit. */
+enum { KEEP_SHARE = 16 };
 
 void consumers_init(struct consumers *t, uint64_t lent_bytes_max) {
     memset(t, 0, sizeof *t);
@@ -65,7 +67,7 @@ struct consumer *consumers_numbered(const struct consumers *t, uint64_t number) 
 }
 
 static void pending_add(struct consumers *t, struct consumer *c) {
-    if (c->pending || c->paused || !c->wanting)
+    if (c->pending || c->paused || (!c->wanting && !c->eager))
         return;
     c->pending = true;
     DL_APPEND2(t->pending, c, prev_pending, next_pending);
@@ -148,7 +150,8 @@ static void update_message_bytes(struct consumer *c, uint32_t count, size_t byte
 }
 
 static uint64_t credit_free(const struct consumer *c) {
-    uint64_t used = c->lent + (MUTATED(held_not_counted) ? 0 : c->held);
+    uint64_t held = c->held > c->acking ? c->held - c->acking : 0;
+    uint64_t used = c->lent + (MUTATED(held_not_counted) ? 0 : held);
     return used < c->credit ? c->credit - used : 0;
 }
 
@@ -209,6 +212,8 @@ static void part_set_state(struct consumers *t, struct part *p, enum part_state 
     if (p->state != PART_IDLE && state == PART_IDLE)
         c->parts_open--;
     p->state = state;
+    p->drains = 0;
+    p->keeps = p->declines = false;
     p->want = 0;
     p->last_want = 0;
     p->next_message_bytes = 0;
@@ -227,6 +232,7 @@ void consumer_attached(struct consumers *t, struct consumer *c, uint32_t partiti
     struct part *p = part_of(c, partition);
     if (p->state == PART_ATTACHING)
         p->state = PART_ATTACHED;
+    pending_add(t, c);
 }
 
 void consumer_idle(struct consumers *t, struct consumer *c, uint32_t partition) {
@@ -262,6 +268,7 @@ bool consumer_delivered(struct consumers *t, struct consumer *c, uint32_t partit
     if (p->state != PART_ATTACHED || run->epoch != p->epoch)
         return false;
     update_message_bytes(c, run->count, bytes);
+    p->declines = false;
     p->next_message_bytes /= 2; /* those after it may be large, too */
     set_lent(t, p, p->lent > run->count ? p->lent - run->count : 0);
     c->held += unacked_add(&p->unacked, run);
@@ -274,6 +281,7 @@ bool consumer_delivered(struct consumers *t, struct consumer *c, uint32_t partit
 
 void consumer_credit_back(struct consumers *t, struct consumer *c, uint32_t partition, uint32_t credit) {
     struct part *p = part_of(c, partition);
+    p->declines = p->keeps && !p->drains;
     if (!MUTATED(credit_leaks))
         set_lent(t, p, p->lent > credit ? p->lent - credit : 0);
     p->want = 0;
@@ -289,6 +297,17 @@ uint64_t consumer_settled(struct consumers *t, struct consumer *c, uint32_t part
     c->held -= freed;
     pending_add(t, c);
     return freed;
+}
+
+void consumer_acking(struct consumers *t, struct consumer *c, int64_t messages) {
+    c->acking += (uint64_t)messages;
+    pending_add(t, c);
+}
+
+void consumer_draining(struct consumers *t, struct consumer *c, uint32_t partition, uint32_t more) {
+    struct part *p = part_of(c, partition);
+    p->drains++;
+    set_lent(t, p, p->lent + more);
 }
 
 /* ---- lending ---- */
@@ -314,6 +333,32 @@ static uint64_t lendable(const struct consumers *t, const struct part *p) {
     return by_credit < by_bytes ? by_credit : by_bytes;
 }
 
+/* How much credit the partition's leader may keep. */
+static uint64_t keepable(const struct consumers *t, const struct part *p) {
+    const struct consumer *c = p->consumer;
+    int64_t session = (int64_t)(SESSION_LENT_BYTES_MAX / 2) - (int64_t)*c->session_lent_bytes;
+    int64_t all = (int64_t)(t->lent_bytes_max / 2) - (int64_t)t->lent_bytes;
+    int64_t left = (session < all ? session : all) + (int64_t)p->lent * p->lent_message_bytes;
+    return c->eager && left > 0 ? ((uint64_t)left / expected_bytes(p) + KEEP_SHARE - 1) / KEEP_SHARE : 0;
+}
+
+static void add_lent(struct consumers *t, struct part *p, uint32_t more) {
+    uint32_t lent = p->lent + more;
+    p->keeps = lent <= keepable(t, p);
+    set_lent(t, p, 0);
+    p->lent_message_bytes = expected_bytes(p);
+    set_lent(t, p, lent);
+}
+
+/* How much to lend to a partition that has not asked. */
+static uint32_t ahead(const struct consumers *t, const struct part *p) {
+    if (p->state != PART_ATTACHED || p->want || p->declines || p->drains)
+        return 0;
+    uint64_t most = p->lent + credit_free(p->consumer), kept = keepable(t, p);
+    most = most < kept ? most : kept;
+    return p->lent <= most / 2 ? (uint32_t)(most - p->lent) : 0;
+}
+
 /* One pass over the partitions that want credit. False: nothing was lent. */
 static bool lend_round(struct consumers *t, struct consumer *c,
                        void (*lend)(void *ctx, const struct part *part, uint32_t more), void *ctx) {
@@ -335,10 +380,7 @@ static bool lend_round(struct consumers *t, struct consumer *c,
         bool too_small = p->lent > 0 && amount < p->want && amount * LEND_SHARE < c->credit;
         if (!too_small) {
             p->want -= amount;
-            uint32_t lent = p->lent + (uint32_t)amount;
-            set_lent(t, p, 0);
-            p->lent_message_bytes = expected_bytes(p);
-            set_lent(t, p, lent);
+            add_lent(t, p, (uint32_t)amount);
             lend(ctx, p, (uint32_t)amount);
             progress = true;
         }
@@ -353,6 +395,11 @@ void consumers_pump(struct consumers *t, void (*lend)(void *ctx, const struct pa
     struct consumer *c, *tmp;
     DL_FOREACH_SAFE2(t->pending, c, tmp, next_pending) {
         while (bytes_free(t, c) > 0 && lend_round(t, c, lend, ctx)) {
+        }
+        uint32_t more = ahead(t, &c->parts[0]);
+        if (more) {
+            add_lent(t, &c->parts[0], more);
+            lend(ctx, &c->parts[0], more);
         }
         /* if only the limits in bytes prevent lending, try again in the next turn */
         if (credit_free(c) == 0 || !c->wanting || bytes_free(t, c) > 0)

@@ -19,6 +19,12 @@
  *   credit back             -> free again; the partition wants no more
  *   settled                 -> free again
  *
+ * With one partition, nobody else needs the credit. So some is lent ahead, and the leader keeps it: a message
+ * then leaves without READY and LEND. Kept credit may use half of the limits in bytes.
+ *
+ * Where order is not promised, an ack frees its credit when it is sent, so the next delivery does not wait for
+ * the commit.
+ *
  * The bytes of lent credit are limited too, for each session and for all together, so that no send queue
  * between a leader and a client overflows. READY has the size of the next message; later, the size of recent
  * ones is used. Twice as many bytes may arrive: leaders accept credit for messages up to twice that size on
@@ -72,6 +78,9 @@ struct part {
     uint64_t want;               /* messages for which credit is still to be lent */
     uint32_t last_want;          /* the value that `want` was last set to; 0: the partition has enough */
     struct unacked unacked;
+    uint32_t drains; /* Lend.drain without a reply */
+    bool keeps;      /* the leader keeps the lent credit */
+    bool declines;   /* it has returned such credit: lend no more until it asks */
     /* in consumer.wanting, if the partition wants credit; prev_wanting NULL: it does not */
     struct part *next_wanting, *prev_wanting;
 };
@@ -90,6 +99,17 @@ struct consumer_key {
     const struct group *group;
 };
 
+/* A fetch asks one partition after the other (gateway/fetch.c). */
+struct fetch {
+    uint32_t partitions; /* still to be asked; 0: no fetch is in progress */
+    uint32_t at;         /* the current one */
+    uint32_t wanted, got;
+    uint32_t asked, got_before; /* in the current step */
+    bool sent;
+    bool single;                /* the next message is too large for a step of several */
+    uint64_t ready;
+};
+
 struct consumer {
     struct consumer_key key;
     uint64_t number; /* never reused: identifies a consumer that may have been removed */
@@ -100,9 +120,18 @@ struct consumer {
     uint64_t choice;       /* number of the choice that made it active in an exclusive mailbox; 0: none */
     uint64_t choice_epoch; /* of partition 0, which has chosen it */
     char client[CONSUMER_CLIENT_BYTES + 1];
+    char host[CONSUMER_CLIENT_BYTES + 1]; /* "": that of its session */
+    bool sole, passive;                   /* see Attach */
+    bool any_order;                       /* see Subscribed */
+    int32_t priority;
+    uint64_t unanswered; /* its Subscribe, which waits for the leader of partition 0, */
+    usec_t answer_at;    /* until then; 0: it is answered */
+    struct fetch fetch;
     uint32_t credit;
     bool credit_changed; /* not yet sent to all partitions */
     uint64_t held;
+    uint64_t acking; /* of these: their credit is free already */
+    bool eager;      /* lend ahead */
     uint64_t lent;
     uint64_t *session_lent_bytes; /* of all consumers of its session */
     uint32_t message_bytes;       /* mean size of recent messages */
@@ -179,6 +208,11 @@ void consumer_credit_back(struct consumers *t, struct consumer *c, uint32_t part
 /* A settlement has ended these deliveries. Returns how many of them were held. */
 uint64_t consumer_settled(struct consumers *t, struct consumer *c, uint32_t partition,
                           const struct unacked_range *range);
+
+/* An ack of so many messages was sent; negative: it has its result. */
+void consumer_acking(struct consumers *t, struct consumer *c, int64_t messages);
+/* Lend.drain was sent, with `more` in addition to the consumer's credit. */
+void consumer_draining(struct consumers *t, struct consumer *c, uint32_t partition, uint32_t more);
 
 /* Lends free credit. Each call of `lend` stands for one Lend frame. The messages may have twice
  * part->lent_message_bytes on average. */

@@ -95,6 +95,7 @@ struct map {
     bool receiving; /* a complete map is being received */
     bool confirmed; /* a mailbox that is not in the map does not exist */
     uint64_t version;
+    unsigned level; /* release level of the cluster; 0: the controller is below LEVEL_JOBS */
     struct map_mailbox *by_id;
     struct map_mailbox *by_name;
     struct map_partition *partitions;
@@ -174,5 +175,15 @@ enum err map_missing(const struct map *m, const char *mailbox, const char *subsc
                      char text[ERR_DETAIL_BYTES]);
 /* The error for something that is not in the map: ERR_NOT_FOUND, or ERR_UNAVAILABLE until it is confirmed. */
 enum err map_lacks(const struct map *m);
+
+/* ---- resolve.c ---- */
+
+struct map_resolved {
+    char mailbox[NAME_BYTES_MAX + 1];      /* if it is missing: the name for a new one */
+    char subscription[NAME_BYTES_MAX + 1]; /* "": the address names none */
+};
+
+/* The mailbox of a name or a queue address (base/queue_names.h). NULL: it is not in the map. */
+struct map_mailbox *map_resolve(const struct map *m, const char *address, struct map_resolved *out);
 
 #endif

@@ -15,7 +15,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 
-enum { SAY_BYTES_MAX = 512 };
+enum { SAY_BYTES_MAX = 512, LARGE_BACKLOG_BYTES = 16 << 20 };
 
 void shard_event(struct shard *s, enum log_level level, enum event_kind event, const char *subject,
                  const char *format, ...) {
@@ -55,11 +55,19 @@ struct hosted_partition *shard_find(struct shard *s, uint64_t partition) {
     return h;
 }
 
+static void on_long_step(void *host) {
+    struct shard *s = host;
+    if (s->calls->long_step)
+        s->calls->long_step(s->host);
+}
+
 void shard_touch(struct hosted_partition *h) {
     struct shard *s = h->shard;
     shard_working_on(s, h->id);
     if (h->dirty)
         return;
+    if (h->memory.backlog_bytes >= LARGE_BACKLOG_BYTES) /* a purge or a new subscription visits all of it */
+        on_long_step(s);
     h->dirty = true;
     h->next_dirty = NULL;
     if (s->dirty_last)
@@ -148,9 +156,12 @@ static void on_replica_effect(void *host, struct partition *p, const struct repl
     case REPLICA_SEND_CHUNK_REPLY:
         peers_effect(h, e);
         break;
-    case REPLICA_SEND_SEAL_REPLY:
-        controllers_seal_reply(h, &e->seal_reply);
+    case REPLICA_SEND_SEAL_REPLY: {
+        struct replica_seal_reply reply = e->seal_reply;
+        reply.extension = peers_extension(h);
+        controllers_seal_reply(h, &reply);
         break;
+    }
     case REPLICA_REPORT_ACTIVATED:
         controllers_report(h, CONTROL_ACTIVATED, e->epoch, 0);
         break;
@@ -167,7 +178,8 @@ static void on_replica_effect(void *host, struct partition *p, const struct repl
         controllers_report(h, CONTROL_COPYING, h->record.epoch, e->peer);
         break;
     case REPLICA_REPORT_DAMAGED:
-        controllers_report(h, CONTROL_DAMAGED, h->record.epoch, 0);
+        if (!replica_tail_suspect(p->replica))
+            controllers_report(h, CONTROL_DAMAGED, h->record.epoch, 0);
         if (replica_promise_lost(h->partition->replica))
             controllers_report(h, CONTROL_PROMISE_LOST, replica_damage(h->partition->replica), 0);
         break;
@@ -193,7 +205,7 @@ static void on_mailbox_effect(void *host, struct partition *p, const struct mail
     (void)host;
     shard_touch(h);
     if (e->type == MAILBOX_DEAD_BATCH)
-        journal_mark_dead(h->shard->journal, h->id, e->index);
+        rlog_batch_dead(p->log, e->index);
     else if (e->type == MAILBOX_LOST)
         report_lost(h, e->lost.first, e->lost.end);
     else if (e->type == MAILBOX_DELIVER)
@@ -287,7 +299,12 @@ void shard_open(struct shard *s, struct journal *journal, member_t self, uint64_
                              .boot = boot,
                              .host = s,
                              .working_on = on_working_on,
+                             .long_step = on_long_step,
                              .read = on_read};
+    usec_t lease = s->failure_timeout / 3 < SHARD_LEASE_US_MAX ? s->failure_timeout / 3 : SHARD_LEASE_US_MAX;
+    s->opened_at = shard_now(s);
+    s->lease_extension = lease > REPLICA_LEASE_US ? lease - REPLICA_LEASE_US : 0;
+    history_open(&s->logs, s->lease_extension, s->opened_at);
 }
 
 void shard_open_partition(struct hosted_partition *h, bool only_copy) {
@@ -315,7 +332,9 @@ void shard_open_partition(struct hosted_partition *h, bool only_copy) {
         shard_working_on(s, 0);
         return;
     }
-    if (replica_damaged(h->partition->replica))
+    const struct replica *r = h->partition->replica;
+    bool set_back = replica_tail_suspect(r) && replica_promise_lost(r); /* that has its own event */
+    if (replica_damaged(r) && !set_back)
         shard_event(s, LOG_ERROR, EVENT_DAMAGE, shard_name(h, name),
                     only_copy
                         ? "%s: the only replica is damaged; 'mailbox recover' continues with what can be read"
@@ -358,6 +377,7 @@ static void pump_partitions(struct shard *s, usec_t now) {
             partition_time(h->partition, now, wall);
             mailbox_use_level(h->partition->mailbox, s->cluster_level);
             h->partition->waits = awaits_level(h);
+            gateways_prepare(h);
             reconcile_subscriptions(h);
             partition_pump(h->partition, now);
             shard_working_on(s, 0);
@@ -368,10 +388,41 @@ static void pump_partitions(struct shard *s, usec_t now) {
     }
 }
 
+static void free_hosted(struct hosted_partition *h) {
+    deliver_forget(h);
+    dead_letters_forget(h);
+    partition_free(h->partition);
+    free(h->desired);
+    free(h->user);
+    free(h);
+}
+
+void shard_forget(struct hosted_partition *h) {
+    struct shard *s = h->shard;
+    CHECK(!h->partition);
+    shard_touch(h);
+    HASH_DEL(s->partitions, h);
+    peers_forget(s, h->id);
+    xgrow(&s->forgotten, &s->forgotten_capacity, s->forgotten_count + 1, sizeof *s->forgotten);
+    s->forgotten[s->forgotten_count++] = h;
+}
+
+static void free_forgotten(struct shard *s) {
+    size_t kept = 0;
+    for (size_t i = 0; i < s->forgotten_count; i++) {
+        if (s->forgotten[i]->active || s->forgotten[i]->dirty)
+            s->forgotten[kept++] = s->forgotten[i];
+        else
+            free_hosted(s->forgotten[i]);
+    }
+    s->forgotten_count = kept;
+}
+
 void shard_turn(struct shard *s) {
     usec_t now = shard_now(s);
-    peers_report_disk(s);
+    budget_turn(s);
     pump_partitions(s, now);
+    set_back_turn(s);
     rlogs_flush(&s->logs);
     for (size_t i = 0; i < s->pumped_count; i++) {
         struct hosted_partition *h = s->pumped[i];
@@ -380,6 +431,8 @@ void shard_turn(struct shard *s) {
             xgrow(&s->active, &s->active_capacity, s->active_count + 1, sizeof *s->active);
             s->active[s->active_count++] = h;
         }
+        budget_count(h);
+        progress_watch(h);
         if (!h->partition)
             continue;
         if (h->sample_index && replica_commit(h->partition->replica) >= h->sample_index) {
@@ -390,6 +443,7 @@ void shard_turn(struct shard *s) {
         s->calls->timer(s->host, h, partition_deadline(h->partition));
     }
     s->pumped_count = 0;
+    free_forgotten(s);
     if (s->lease_wanted)
         peers_confirm(s);
     /* Send what the turn has collected. Followers first, because commits wait for them. */
@@ -405,16 +459,26 @@ void shard_turn(struct shard *s) {
     }
 }
 
+bool shard_idle(const struct shard *s) {
+    for (const struct peer *p = s->peers; p; p = p->hh.next)
+        if (p->paused || (p->link && link_partial_bytes(p->link->link)))
+            return false;
+    return !s->active_count && !s->progress.watched_count && !s->progress.stalled &&
+           !journal_unwritten(s->journal) && !journal_full(s->journal);
+}
+
 void shard_free(struct shard *s) {
     struct hosted_partition *h, *next;
     HASH_ITER(hh, s->partitions, h, next) {
         HASH_DEL(s->partitions, h);
-        deliver_forget(h);
-        dead_letters_forget(h);
-        partition_free(h->partition);
-        free(h->desired);
-        free(h);
+        free_hosted(h);
     }
+    for (size_t i = 0; i < s->forgotten_count; i++)
+        free_hosted(s->forgotten[i]);
+    free(s->forgotten);
+    free(s->progress.watched);
+    shard_work_free(&s->work);
+    exchanges_free(&s->exchanges);
     free(s->pumped);
     free(s->active);
     rlogs_free(&s->logs);

@@ -19,12 +19,16 @@
 #include "cluster/control.h"
 #include "journal/journal.h"
 #include "proto/batch.h"
+#include "shard/core/budget.h"
+#include "shard/core/load.h"
 #include "shard/core/partition.h"
+#include "shard/core/progress.h"
 #include "wire/frames.h"
 #include "wire/outbox.h"
 
 enum {
     SHARD_CONFIRM_US = 50000,  /* lease confirmations to peers, a quarter of the lease */
+    SHARD_LEASE_US_MAX = 10000000,
     SHARD_LOAD_US = 50000,     /* how often loads are sent to gateways, at most */
     SHARD_RECLAIM_US = 100000, /* how often to look for space to reclaim */
     SHARD_CACHED_READS = 4     /* batches cached after a read from disk, per partition */
@@ -42,6 +46,7 @@ enum link_kind { LINK_NEW, LINK_PEER, LINK_GATEWAY, LINK_CONTROLLER };
 struct purge {
     uint64_t request, partition;
     uint64_t epoch, index;
+    uint64_t purged;
 };
 
 /* A link; embedded in the struct of the host. */
@@ -52,6 +57,8 @@ struct shard_link {
     uint64_t id; /* unique within the process; identifies a gateway in mailboxes */
     struct peer *peer;
     bool own_node;
+    bool asked;   /* peer: its first HISTORY has arrived */
+    bool checked; /* peer: the same, or its release sends none */
     bool leads; /* controller: it leads the metadata group */
     /* LED, NOT_LEADING, PARTITION_LOADS, REPORTS, FENCED: sent before any other frame */
     struct outbox notices;
@@ -92,7 +99,14 @@ struct peer {
     struct shard_link *link; /* NULL: down */
     struct fence *fences;    /* the promises that it has sent on this link, by partition */
     bool confirming;         /* it confirms leases of partitions that are led here and have consumers */
-    bool disk_full;          /* nearly, as it has reported */
+    bool sibling;            /* on this node; set by the host */
+    bool paused;             /* some partitions send it nothing for now */
+    bool met;                /* a link to it was checked since the start */
+    usec_t extended_until;   /* see peers_extension */
+    usec_t extension_wanted; /* its confirmations take so long, */
+    usec_t slow_since;       /* since then; 0: they are quick */
+    struct resources resources;
+    struct peer_progress progress;
     UT_hash_handle hh;
 };
 
@@ -109,16 +123,11 @@ struct shard_calls {
      * shard needs another turn then. */
     void (*timer)(void *host, struct hosted_partition *h, usec_t at);
     void (*read)(void *host, struct rlog_read *job); /* see rlogs.read */
+    void (*long_step)(void *host);                   /* see rlogs.long_step; may be NULL */
     /* How many times in a row the shard's process crashed while it worked on the partition. *last: whether
      * the process before this one did. */
     unsigned (*crashes)(void *host, uint64_t partition, bool *last);
     void (*forget_crashes)(void *host, uint64_t partition);
-};
-
-/* Sums of the partitions led here. */
-struct shard_load {
-    uint32_t leaders;
-    uint64_t backlog_messages;
 };
 
 /* ---- state ---- */
@@ -148,6 +157,7 @@ struct desired_subscription {
     enum subscription_from from;
     uint64_t value;
     uint64_t made;
+    bool paused;
 };
 
 /* A partition, and what the shard knows about it. */
@@ -167,7 +177,7 @@ struct hosted_partition {
     bool quarantined;
     uint32_t crashes_known; /* the same count in the metadata, which includes other shards */
     uint64_t seal_link;     /* link id of the controller that sent the latest seal */
-    void *user;             /* owned by the host */
+    void *user;             /* for the host; freed with free() */
 
     struct hosted_partition *next_dirty;
     bool dirty;
@@ -183,9 +193,11 @@ struct hosted_partition {
     usec_t sample_at;
     usec_t commit_us; /* smoothed */
     uint64_t load_sent;
+    struct partition_work work;
+    struct partition_memory memory;
+    struct partition_progress progress;
+    bool used;                 /* auto-delete: the metadata says that the mailbox has had a consumer */
     bool active;               /* in shard.active */
-    bool load_leads;           /* its part of shard.load */
-    uint64_t load_messages;    /* the same */
     bool desired_due;          /* reconcile subscriptions and settings at the end of the turn */
     uint64_t desired_proposed; /* the end of the log after the last reconciliation */
     UT_hash_handle hh;
@@ -213,15 +225,21 @@ struct shard {
     struct hosted_partition **active;
     size_t active_count, active_capacity;
     struct peer *peers; /* by member */
-    unsigned full_peers;
-    bool disk_full; /* as reported to the peers */
+    usec_t lease_extension; /* see peers_extension */
+    usec_t opened_at; /* see shard_may_promise */
+    struct budget budget;
+    struct progress progress;
     struct shard_link *links;
     uint32_t cluster_level; /* the cluster's release level, which all nodes can read; 0: not known yet */
     uint64_t controller_term;
     uint64_t next_request;    /* to gateways (dead letters) */
     struct forward *forwards; /* dead letters without a reply yet */
     struct wanted_batch *wanted;
-    struct shard_load load, load_sent;
+    struct shard_work work;
+    struct exchanges exchanges; /* from this node's controller */
+    bool exchanges_known;
+    struct hosted_partition **forgotten; /* freed as soon as no list has them */
+    size_t forgotten_count, forgotten_capacity;
     bool lease_wanted;     /* a partition has its first consumer: request lease confirmations at once */
     bool records_complete; /* this node's controller has sent the records of all partitions here */
 };
@@ -231,6 +249,7 @@ struct shard {
 void shard_open(struct shard *s, struct journal *journal, member_t self, uint64_t starts, uint64_t boot);
 void shard_free(struct shard *s); /* the journal, peers and links belong to the host */
 void shard_turn(struct shard *s);
+bool shard_idle(const struct shard *s); /* periodic work may be rare */
 void shard_tick(struct hosted_partition *h); /* its timer */
 /* Handles a frame from a link that has completed HELLO. */
 void shard_receive(struct shard_link *l, const struct frame *frame);
@@ -242,6 +261,8 @@ void shard_link_remove(struct shard_link *l);
 /* Call when an event for this partition begins. The partition is pumped at the end of the turn, and blamed
  * for a crash until the next event. */
 void shard_touch(struct hosted_partition *h);
+/* Removes a closed partition from the shard. The pointer stays valid until the turn ends. */
+void shard_forget(struct hosted_partition *h);
 void shard_not_leading(struct hosted_partition *h);
 const struct partition_host *shard_partition_host(void);
 void shard_event(struct shard *s, enum log_level level, enum event_kind event, const char *subject,
@@ -267,14 +288,23 @@ void peers_down(struct shard_link *l);
 void peers_confirm(struct shard *s); /* call every SHARD_CONFIRM_US */
 /* Log entries that the slowest follower of a partition led here has not stored. */
 uint64_t peers_lag(const struct shard *s);
-/* The disk of a replica is nearly full: refuse publishes, because it would store them too. */
-bool peers_disk_full(const struct hosted_partition *h);
-void peers_report_disk(struct shard *s); /* if that has changed here */
 /* for the files of this folder */
 void peers_effect(struct hosted_partition *h, const struct replica_effect *e);
 void peers_leading(struct hosted_partition *h); /* informs the replica which peers are disconnected */
 void peers_connect(struct hosted_partition *h); /* informs the replica which peers are connected */
 void peers_fence(struct hosted_partition *h);
+void peers_forget(struct shard *s, uint64_t partition); /* its mailbox is deleted */
+/* A lease lasts a third of the failure timeout of the follower that confirms it, or longer
+ * while confirmations wait behind other frames. But a new leader waits only for
+ * REPLICA_LEASE_US. This is what remains of the difference: the controller waits for it during a seal. */
+usec_t peers_extension(const struct hosted_partition *h);
+bool wants_lease(const struct hosted_partition *h); /* it is led here and has consumers */
+
+/* ---- set_back.c; for the files of this folder ---- */
+
+void set_back_receive(struct shard_link *l, const Mr__History *m);
+void set_back_turn(struct shard *s);
+bool shard_may_promise(struct hosted_partition *h); /* false: ignore the seal; the controller repeats it */
 
 /* ---- from_controllers.c ---- */
 extern const struct shard_handler from_controllers[FRAME_TYPES];
@@ -290,6 +320,7 @@ void controllers_report(struct hosted_partition *h, enum control_report_kind kin
                         member_t peer);
 void controllers_seal_reply(struct hosted_partition *h, const struct replica_seal_reply *a);
 void reconcile_subscriptions(struct hosted_partition *h);
+void controllers_report_disk_stalled(struct shard *s);
 
 /* ---- from_gateways.c ---- */
 extern const struct shard_handler from_gateways[FRAME_TYPES];
@@ -331,7 +362,6 @@ void dead_letters_gateway_down(struct shard *s);
 /* for the files of this folder */
 shard_handler_call on_forward_reply;
 void dead_letters_forward(struct hosted_partition *h, const struct mailbox_effect *e);
-void dead_letters_read(struct hosted_partition *h, uint64_t index, struct body *body);
 void dead_letters_forget(struct hosted_partition *h);
 
 #endif

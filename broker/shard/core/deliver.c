@@ -2,6 +2,7 @@
 /*
  * Sends runs of messages to consumers. The bytes come from the replica's cache, from the batches that were
  * read last, or from disk. During a read, later runs of the partition wait, so that the order is preserved.
+ * So does the end of a drain.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +15,10 @@
 #include "base/crc.h"
 #include "base/xalloc.h"
 #include "shard/core/core.h"
+
+enum { READ_AHEAD_RUNS = 128, READ_AHEAD_BYTES = 2 << 20 };
+
+static void on_last_read(struct rlog_read *job, usec_t now);
 
 struct body *deliver_body(struct hosted_partition *h, uint64_t index) {
     struct body *body = replica_cached(h->partition->replica, index);
@@ -68,8 +73,53 @@ static void return_credit(struct hosted_partition *h, const struct waiting_run *
                                e->deliver.count);
 }
 
+static void send_drained(struct hosted_partition *h, const struct mailbox_effect *e,
+                         const char *subscription) {
+    struct shard_link *l = gateways_find(h->shard, e->credit_back.gateway);
+    struct mailbox_place place = {e->credit_back.gateway, e->credit_back.connection};
+    Mr__CreditBack m = MR__CREDIT_BACK__INIT;
+    m.partition = h->id;
+    m.consumer_id = CONSUMER_BYTES(&e->credit_back.consumer);
+    m.subscription = (char *)(uintptr_t)subscription;
+    m.credit = e->credit_back.credit;
+    m.drained = true;
+    m.ready = e->credit_back.ready;
+    if (l && mailbox_consumer_at(h->partition->mailbox, &e->credit_back.consumer, subscription, place))
+        frame_send_credit_back(shard_out(l), &m, NULL, 0);
+}
+
+/* Run i, if it waits for the bytes of its batch. */
+static struct mailbox_effect *unread_run(struct hosted_partition *h, size_t i) {
+    struct mailbox_effect *e = &h->runs[(h->runs_head + i) % h->runs_capacity].effect;
+    return e->type == MAILBOX_DELIVER && !e->deliver.body ? e : NULL;
+}
+
+/* Reads the batches of the first runs together: a backlog of single messages has one batch for each. */
+static void read_runs(struct hosted_partition *h) {
+    uint64_t indexes[READ_AHEAD_RUNS];
+    size_t count = 0, bytes = 0;
+    for (size_t i = 0; i < h->runs_count && i < READ_AHEAD_RUNS && bytes < READ_AHEAD_BYTES; i++) {
+        const struct mailbox_effect *e = unread_run(h, i);
+        size_t k = 0;
+        while (e && k < count && indexes[k] != e->deliver.batch_index)
+            k++;
+        if (!e || k < count || body_of(h, e))
+            continue;
+        indexes[count++] = e->deliver.batch_index;
+        bytes += e->deliver.batch_bytes;
+    }
+    h->reading = count > 0;
+    for (size_t i = 0; i < count; i++) {
+        if (i + 1 < count)
+            read_batch(h, indexes[i]);
+        else
+            rlog_read(h->partition->log, indexes[i], indexes[i], 0, on_last_read, shard_now(h->shard));
+    }
+}
+
 static void pop_run(struct hosted_partition *h) {
-    body_drop(h->runs[h->runs_head].effect.deliver.body);
+    if (h->runs[h->runs_head].effect.type == MAILBOX_DELIVER)
+        body_drop(h->runs[h->runs_head].effect.deliver.body);
     h->runs_head = (h->runs_head + 1) % h->runs_capacity;
     h->runs_count--;
 }
@@ -77,21 +127,26 @@ static void pop_run(struct hosted_partition *h) {
 /* A lease starts when the mailbox creates the delivery. If it expires while the run waits, the run is neither
  * read nor sent. Otherwise, a disk that is slower than the ack timeout would deliver every message too late,
  * again and again. */
-static void send_waiting(struct hosted_partition *h) {
+void deliver_waiting(struct hosted_partition *h) {
     while (h->runs_count > 0) {
         struct waiting_run *w = &h->runs[h->runs_head];
+        if (w->effect.type == MAILBOX_CREDIT_BACK) {
+            send_drained(h, &w->effect, w->subscription);
+            pop_run(h);
+            continue;
+        }
         w->effect.deliver.subscription = w->subscription;
         if (!mailbox_delivery_stands(h->partition->mailbox, &w->effect)) {
             return_credit(h, w);
             pop_run(h);
             continue;
         }
+        if (mailbox_delivery_waits(h->partition->mailbox, &w->effect))
+            return;
         struct body *batch = body_of(h, &w->effect);
         if (!batch) {
-            if (!h->reading) {
-                h->reading = true;
-                read_batch(h, w->effect.deliver.batch_index);
-            }
+            if (!h->reading)
+                read_runs(h);
             return;
         }
         send_run(h, &w->effect, batch);
@@ -100,7 +155,8 @@ static void send_waiting(struct hosted_partition *h) {
 }
 
 void deliver_run(struct hosted_partition *h, const struct mailbox_effect *e) {
-    struct body *batch = h->runs_count == 0 ? body_of(h, e) : NULL;
+    bool drained = e->type == MAILBOX_CREDIT_BACK;
+    struct body *batch = h->runs_count == 0 && !drained && !e->deliver.after ? body_of(h, e) : NULL;
     if (batch) {
         send_run(h, e, batch);
         return;
@@ -118,9 +174,10 @@ void deliver_run(struct hosted_partition *h, const struct mailbox_effect *e) {
     }
     struct waiting_run *w = &h->runs[(h->runs_head + h->runs_count++) % h->runs_capacity];
     w->effect = *e;
-    name_copy(w->subscription, e->deliver.subscription);
-    body_keep(e->deliver.body);
-    send_waiting(h);
+    name_copy(w->subscription, drained ? e->credit_back.subscription : e->deliver.subscription);
+    if (!drained)
+        body_keep(e->deliver.body);
+    deliver_waiting(h);
 }
 
 void deliver_want(struct hosted_partition *h, struct wanted_batch *wanted) {
@@ -136,11 +193,15 @@ void deliver_want(struct hosted_partition *h, struct wanted_batch *wanted) {
 
 /* index 0: all batches; nothing more is read for this partition. */
 static void finish_wanted(struct hosted_partition *h, uint64_t index, struct body *body) {
-    struct wanted_batch *w, *next;
+    struct wanted_batch *w, *next, *finished = NULL;
     DL_FOREACH_SAFE(h->shard->wanted, w, next) {
         if (w->partition != h->id || (index && w->index != index))
             continue;
         DL_DELETE(h->shard->wanted, w);
+        DL_APPEND(finished, w);
+    }
+    DL_FOREACH_SAFE(finished, w, next) { /* they may want further batches */
+        w->index = index;
         w->on_batch(w, h->shard, body);
     }
 }
@@ -178,25 +239,36 @@ static void on_read(struct rlog_read *job, usec_t now) {
         rlog_unreadable(p->log, index, now);
     }
     struct body *body = err == ERR_OK ? job->bodies[0] : NULL;
-    h->reading = false;
     if (body) {
         struct read_batch *slot = &h->cached[h->cached_next++ % SHARD_CACHED_READS];
         body_drop(slot->body);
         *slot = (struct read_batch){index, body_keep(body)};
+        for (size_t i = 0; i < h->runs_count && i < READ_AHEAD_RUNS; i++) {
+            struct mailbox_effect *e = unread_run(h, i);
+            if (e && e->deliver.batch_index == index)
+                e->deliver.body = body_keep(body);
+        }
     } else {
         /* Drop the runs of this batch. If it is needed but cannot be read, their leases expire, and
          * another replica delivers the messages, because this one is marked as damaged. */
-        while (h->runs_count > 0 && h->runs[h->runs_head].effect.deliver.batch_index == index) {
+        while (h->runs_count > 0 && unread_run(h, 0) && unread_run(h, 0)->deliver.batch_index == index) {
             if (!needed)
                 return_credit(h, &h->runs[h->runs_head]);
             pop_run(h);
         }
     }
-    dead_letters_read(h, index, body);
+    mailbox_read(p->mailbox, index, body, now, &p->mailbox_effects);
     finish_wanted(h, index, body);
-    send_waiting(h);
+    deliver_waiting(h);
     if (h->checking == index)
         deliver_check(h, index + 1);
+}
+
+static void on_last_read(struct rlog_read *job, usec_t now) {
+    const struct partition *p = job->log->owner;
+    struct hosted_partition *h = p->user;
+    h->reading = false;
+    on_read(job, now);
 }
 
 void read_batch(struct hosted_partition *h, uint64_t index) {

@@ -50,6 +50,13 @@ void controllers_report(struct hosted_partition *h, enum control_report_kind kin
         send_report(l, &r);
 }
 
+void controllers_report_disk_stalled(struct shard *s) {
+    Mr__Report r = report_of(s, 0, CONTROL_DISK_STALLED, 0);
+    LINKS_EACH(s, l)
+    if (l->kind == LINK_CONTROLLER)
+        send_report(l, &r);
+}
+
 /* ---- records ---- */
 
 static bool is_desired(const struct hosted_partition *h, const char *name) {
@@ -138,12 +145,14 @@ static void apply_record(struct hosted_partition *h, const Mr__PartitionRecord *
     h->record = *record;
     h->settings = *settings;
     h->dead_letter_partitions = m->dead_letter_partitions;
+    h->used = m->used;
     free(h->desired);
     h->desired = xcalloc(m->n_subscriptions, sizeof *h->desired);
     h->desired_count = m->n_subscriptions;
     for (size_t i = 0; i < m->n_subscriptions; i++) {
         const Mr__SubscriptionRecord *in = m->subscriptions[i];
-        h->desired[i] = (struct desired_subscription){.from = in->from, .value = in->value, .made = in->made};
+        h->desired[i] = (struct desired_subscription){
+            .from = in->from, .value = in->value, .made = in->made, .paused = in->paused};
         name_copy(h->desired[i].name, in->name);
     }
     h->desired_due = true;
@@ -183,20 +192,60 @@ static bool read_record(const Mr__PartitionRecord *m, struct replica_record *rec
            replication_read_set(m->learners, &record->learners) && settings_decode(&d, settings);
 }
 
+/* The position of the first range that does not end before the id. */
+static size_t removed_at(const struct shard_work *w, uint64_t id) {
+    size_t low = 0, high = w->removed_count;
+    while (low < high) {
+        size_t middle = (low + high) / 2;
+        if (w->removed[middle].last < id)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static bool is_removed(const struct shard_work *w, uint64_t id) {
+    size_t at = removed_at(w, id);
+    return at < w->removed_count && w->removed[at].first <= id;
+}
+
+/* The shard hears of all deletions in the cluster, so ranges join: only partitions that exist divide them. */
+static void note_removed(struct shard_work *w, uint64_t id) {
+    xgrow(&w->removed, &w->removed_capacity, w->removed_count + 1, sizeof *w->removed);
+    size_t from = removed_at(w, id), to = from;
+    struct id_range range = {id, id};
+    if (from > 0 && w->removed[from - 1].last + 1 == id)
+        range.first = w->removed[--from].first;
+    if (to < w->removed_count && w->removed[to].first == id + 1)
+        range.last = w->removed[to++].last;
+    memmove(w->removed + from + 1, w->removed + to, (w->removed_count - to) * sizeof range);
+    w->removed[from] = range;
+    w->removed_count += 1 - (to - from);
+}
+
+/* The mailbox is deleted. Only the id is kept, so that a late record does not open the partition again. */
+static void on_removed(struct shard *s, struct hosted_partition *h, const Mr__PartitionRecord *m) {
+    struct journal_partition jp;
+    note_removed(&s->work, m->partition);
+    if (!h)
+        return;
+    if (h->partition)
+        drop(h, (m->epoch > h->record.epoch ? m->epoch : h->record.epoch) + 1);
+    if (journal_get(s->journal, h->id, &jp) && jp.dropped)
+        journal_forget(s->journal, h->id);
+    shard_forget(h);
+}
+
 /* from_leader: the sender leads the metadata group. The metadata of other controllers may be old. */
 static void on_record(struct shard *s, const Mr__PartitionRecord *m, bool from_leader) {
     struct hosted_partition *h = shard_find(s, m->partition);
     struct replica_record record;
     struct mailbox_settings settings;
-    if (h && h->removed)
+    if (is_removed(&s->work, m->partition))
         return;
     if (m->removed) {
-        if (h && h->partition) {
-            drop(h, (m->epoch > h->record.epoch ? m->epoch : h->record.epoch) + 1);
-            journal_forget(s->journal, h->id);
-        }
-        if (h)
-            h->removed = true;
+        on_removed(s, h, m);
         return;
     }
     if (!read_record(m, &record, &settings)) {
@@ -240,6 +289,12 @@ static void on_records(struct shard_link *l, struct hosted_partition *none, cons
                        struct body *body) {
     const Mr__Records *m = message;
     struct shard *s = l->shard;
+    if (m->exchanges.len) {
+        struct decoder d = decoder_of(m->exchanges.data, m->exchanges.len);
+        s->exchanges_known = exchanges_decode(&d, &s->exchanges);
+    }
+    if (m->confirm)
+        SEND(shard_out(l), applied, .confirm = m->confirm);
     for (size_t i = 0; i < m->n_records; i++)
         on_record(s, m->records[i], m->term != 0);
     if (!m->complete)
@@ -316,6 +371,7 @@ static void send_seal_reply(struct shard_link *l, uint64_t partition, const stru
     reply.damaged = a->damaged;
     reply.tail_suspect = a->tail_suspect;
     reply.unknown = unknown;
+    reply.extension_us = a->extension;
     m.seal_replies = &list;
     m.n_seal_replies = 1;
     outbox_add(&l->replies, FRAME_SEAL_REPLIES, &m.base, NULL, 0);
@@ -326,6 +382,27 @@ void controllers_seal_reply(struct hosted_partition *h, const struct replica_sea
     LINKS_EACH(h->shard, l)
     if (l->id == h->seal_link && l->kind == LINK_CONTROLLER)
         send_seal_reply(l, h->id, a, false);
+}
+
+/* With durability none, a seal costs the leader's messages: report their number. False: refuse the seal. */
+static bool count_volatile(struct shard_link *l, struct hosted_partition *h, const Mr__Seal *m) {
+    struct mailbox_stats stats;
+    uint64_t epoch = replica_epoch(h->partition->replica);
+    if (h->settings.durability != DURABILITY_NONE || !mailbox_leading(h->partition->mailbox) ||
+        m->epoch <= epoch || link_level(l->link) < LEVEL_JOBS)
+        return true;
+    mailbox_stats(h->partition->mailbox, &stats);
+    bool retains = h->settings.retain_time || h->settings.retain_bytes;
+    uint64_t messages = stats.scheduled + (retains ? stats.next_offset - stats.first_offset : stats.messages);
+    bool seals = !m->if_empty || !messages;
+    outbox_add(
+        &l->replies, FRAME_SEAL_REPLIES,
+        &NEW(seal_replies, .n_seal_replies = 1,
+             .seal_replies = ONE(seal_reply, .partition = h->id, .from = h->shard->self, .counted = true,
+                                 .last_epoch = epoch, .messages = messages, .granted = seals))
+             ->base,
+        NULL, 0);
+    return seals;
 }
 
 static void on_seals(struct shard_link *l, struct hosted_partition *none, const void *message,
@@ -347,6 +424,8 @@ static void on_seals(struct shard_link *l, struct hosted_partition *none, const 
                     true);
             continue;
         }
+        if ((!m->accept_loss && !shard_may_promise(h)) || !count_volatile(l, h, m))
+            continue;
         struct replica_seal seal = {.token = m->token,
                                     .to = m->to,
                                     .epoch = m->epoch,

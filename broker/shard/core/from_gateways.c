@@ -5,6 +5,7 @@
  *
  * The handlers get the partition only if this shard leads it.
  */
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -36,6 +37,35 @@ static bool read_consumer(struct shard_link *l, const ProtobufCBinaryData *b, st
     return b->len == sizeof out->bytes;
 }
 
+void gateways_prepare(struct hosted_partition *h) {
+    struct partition *p = h->partition;
+    const char *paused[MAILBOX_SUBSCRIPTIONS_MAX];
+    size_t count = 0;
+    if (!mailbox_leading(p->mailbox))
+        return;
+    deliver_waiting(h);
+    p->pressure.disk_full = peers_disk_full(h);
+    p->pressure.memory_full = peers_memory_full(h);
+    p->exchanges = h->shard->exchanges_known ? &h->shard->exchanges : NULL;
+    if (!h->desired_due)
+        return;
+    for (size_t i = 0; i < h->desired_count && count < MAILBOX_SUBSCRIPTIONS_MAX; i++)
+        if (h->desired[i].paused)
+            paused[count++] = h->desired[i].name;
+    mailbox_pause(p->mailbox, paused, count, shard_now(h->shard), &p->mailbox_effects);
+    if (h->used)
+        mailbox_used(p->mailbox, shard_now(h->shard), &p->mailbox_effects);
+}
+
+/* A request can arrive in the turn in which the partition starts to lead or gets new settings. */
+static void catch_up(struct hosted_partition *h) {
+    mailbox_use_level(h->partition->mailbox, h->shard->cluster_level);
+    if (!h->desired_due)
+        return;
+    gateways_prepare(h);
+    reconcile_subscriptions(h);
+}
+
 /* ---- publish ---- */
 
 static void refuse(struct shard_link *l, uint64_t request, enum err code, const char *text, uint64_t last) {
@@ -55,6 +85,14 @@ static void on_publish(struct shard_link *l, struct hosted_partition *h, const v
     const Mr__ShardPublish *m = message;
     struct shard *s = l->shard;
     struct err_detail detail;
+    struct producer_id ended;
+    if (m->ended_producer.len == sizeof ended.bytes) {
+        memcpy(ended.bytes, m->ended_producer.data, sizeof ended.bytes);
+        if (h)
+            mailbox_producer_ended(h->partition->mailbox, &ended, shard_now(s),
+                                   &h->partition->mailbox_effects);
+        return;
+    }
     if (!body) {
         link_refuse(l->link, ERR_PROTOCOL, "SHARD_PUBLISH without a batch");
         return;
@@ -71,7 +109,8 @@ static void on_publish(struct shard_link *l, struct hosted_partition *h, const v
     usec_t now = shard_now(s);
     FAULT("publish", h->name);
     partition_time(h->partition, now, s->calls->wall(s->host));
-    h->partition->disk_full = peers_disk_full(h);
+    catch_up(h);
+    h->partition->refusal.code = budget_refusal(h, &h->partition->refusal.text);
     partition_publish(h->partition, (struct mailbox_origin){l->id, m->request}, body, now);
     if (!h->sample_index) { /* measure the commit time of this publish */
         h->sample_index = replica_last_index(h->partition->replica);
@@ -121,8 +160,12 @@ static void on_attach(struct shard_link *l, struct hosted_partition *h, const vo
     struct mailbox *box = h->partition->mailbox;
     struct mailbox_effects *fx = &h->partition->mailbox_effects;
     usec_t now = shard_now(l->shard);
-    enum err err = mailbox_attach(box, &id, (struct mailbox_place){l->id, m->connection}, m->subscription,
-                                  m->client, 0, now, fx);
+    struct consumer_role role = {.priority = m->priority, .sole = m->sole, .passive = m->passive};
+    if (m->owner.len == sizeof role.owner.bytes)
+        memcpy(role.owner.bytes, m->owner.data, sizeof role.owner.bytes);
+    catch_up(h);
+    enum err err = mailbox_attach_as(box, &id, (struct mailbox_place){l->id, m->connection}, m->subscription,
+                                     m->client, &role, now, fx);
     reply_attach(l, m, err);
     if (err != ERR_OK)
         return;
@@ -139,7 +182,7 @@ static void on_attach(struct shard_link *l, struct hosted_partition *h, const vo
     mailbox_still_held(box, &id, m->subscription, held, m->n_held, now, fx);
     mailbox_hold(box, &id, m->subscription, held, m->n_held, now, fx);
     free(held);
-    mailbox_consumer_host(box, &id, m->subscription, m->host);
+    mailbox_consumer_host(box, &id, m->subscription, m->host, m->user);
     if (m->total_credit)
         mailbox_total_credit(box, &id, m->subscription, m->total_credit);
 }
@@ -169,6 +212,10 @@ static void on_lend(struct shard_link *l, struct hosted_partition *h, const void
         return;
     if (m->total_credit)
         mailbox_total_credit(h->partition->mailbox, &id, m->subscription, m->total_credit);
+    unsigned terms = (m->drain ? LEND_DRAIN : 0) | (m->passive ? LEND_PASSIVE : 0);
+    terms |= m->keep ? LEND_KEEP : m->more ? LEND_RETURN : 0;
+    mailbox_lend_terms(h->partition->mailbox, &id, m->subscription, terms, shard_now(l->shard),
+                       &h->partition->mailbox_effects);
     if (m->more)
         mailbox_lend(h->partition->mailbox, &id, m->subscription, m->more,
                      m->message_bytes ? m->message_bytes : MAILBOX_MESSAGE_BYTES_ANY, shard_now(l->shard),
@@ -180,8 +227,9 @@ static void on_active_consumer(struct shard_link *l, struct hosted_partition *h,
     const Mr__ActiveConsumer *m = message;
     struct consumer_id id;
     if (attached_here(l, h, &m->consumer_id, m->subscription, &id))
-        mailbox_activate(h->partition->mailbox, &id, m->subscription, m->choice, shard_now(l->shard),
-                         &h->partition->mailbox_effects);
+        (m->stalled ? mailbox_stalled : mailbox_activate)(h->partition->mailbox, &id, m->subscription,
+                                                          m->choice, shard_now(l->shard),
+                                                          &h->partition->mailbox_effects);
 }
 
 static bool read_settlement(const struct hosted_partition *h, const Mr__Settlement *in,
@@ -237,8 +285,10 @@ static void on_attach_done(struct shard_link *l, struct hosted_partition *none, 
 
 /* ---- purge: answered when the partition has applied it, because it can be lost before that ---- */
 
-static void reply_purge(struct shard_link *l, uint64_t request, uint64_t partition, enum err code) {
+static void reply_purge(struct shard_link *l, uint64_t request, uint64_t partition, enum err code,
+                        uint64_t purged) {
     Mr__PurgePartitionReply m = MR__PURGE_PARTITION_REPLY__INIT;
+    m.purged = purged;
     m.request = request;
     m.partition = partition;
     m.code = code;
@@ -248,16 +298,22 @@ static void reply_purge(struct shard_link *l, uint64_t request, uint64_t partiti
 static void on_purge(struct shard_link *l, struct hosted_partition *h, const void *message,
                      struct body *body) {
     const Mr__PurgePartition *m = message;
-    if (!h || l->purges_count == PURGES_MAX) { /* the gateway retries */
-        reply_purge(l, m->request, m->partition, h ? ERR_BUSY : ERR_NOT_LEADER);
+    enum err code = !h ? ERR_NOT_LEADER : l->purges_count == PURGES_MAX ? ERR_BUSY : ERR_OK;
+    uint64_t purged = 0;
+    if (code == ERR_OK && *m->ready_of)
+        code = mailbox_purge_ready(h->partition->mailbox, m->ready_of, &purged, shard_now(l->shard),
+                                   &h->partition->mailbox_effects);
+    else if (code == ERR_OK)
+        mailbox_purge(h->partition->mailbox, &h->partition->mailbox_effects);
+    if (code != ERR_OK) { /* the gateway retries */
+        reply_purge(l, m->request, m->partition, code, 0);
         return;
     }
-    mailbox_purge(h->partition->mailbox, &h->partition->mailbox_effects);
     partition_run(h->partition, shard_now(l->shard));
     xgrow(&l->purges, &l->purges_capacity, l->purges_count + 1, sizeof *l->purges);
     l->purges[l->purges_count++] =
         (struct purge){m->request, m->partition, replica_epoch(h->partition->replica),
-                       replica_last_index(h->partition->replica)};
+                       replica_last_index(h->partition->replica), purged};
 }
 
 void gateways_reply_purges(struct shard_link *l) {
@@ -269,7 +325,7 @@ void gateways_reply_purges(struct shard_link *l) {
         if (leads && h->partition->log->applied < p->index)
             l->purges[left++] = *p;
         else
-            reply_purge(l, p->request, p->partition, leads ? ERR_OK : ERR_NOT_LEADER);
+            reply_purge(l, p->request, p->partition, leads ? ERR_OK : ERR_NOT_LEADER, p->purged);
     }
     l->purges_count = left;
 }
@@ -293,7 +349,10 @@ const struct shard_handler from_gateways[FRAME_TYPES] = {
 /* ---- effects of the mailbox for gateways ---- */
 
 static void report_limits(struct hosted_partition *h, const struct mailbox_effect *e) {
-    if (e->refused.code == ERR_FULL)
+    if (e->refused.text && strcmp(e->refused.text, MAILBOX_MANY_IDS) == 0)
+        shard_event(h->shard, LOG_WARN, EVENT_LIMIT_REACHED, h->name,
+                    "mailbox %s refuses new ids: " MAILBOX_MANY_IDS, h->name);
+    else if (e->refused.code == ERR_FULL)
         shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name,
                     "mailbox %s is full: publishes are refused until messages are settled", h->name);
     else if (e->refused.text && strcmp(e->refused.text, MAILBOX_MANY_PRODUCERS) == 0)
@@ -310,6 +369,10 @@ static void send_receipt(struct shard_link *l, const struct mailbox_effect *e) {
     receipt.request = e->receipt.origin.request;
     receipt.base_offset = e->receipt.base_offset;
     receipt.duplicate = e->receipt.duplicate;
+    receipt.known = e->receipt.known;
+    receipt.n_known = e->receipt.known_count;
+    if (receipt.n_known)
+        counters_add(COUNTER_duplicate_messages, receipt.n_known);
     m.receipts = &list;
     m.n_receipts = 1;
     outbox_add(&l->replies, FRAME_SHARD_RECEIPTS, &m.base, NULL, 0);
@@ -342,6 +405,48 @@ void gateways_return_credit(struct hosted_partition *h, uint64_t gateway, const 
         frame_send_credit_back(shard_out(l), &m, NULL, 0);
 }
 
+static void on_notice(struct hosted_partition *h, enum mailbox_notice kind, uint64_t messages) {
+    switch (kind) {
+    case NOTICE_USED:
+    case NOTICE_ENDED:
+        controllers_report(h, kind == NOTICE_USED ? CONTROL_USED : CONTROL_IDLE,
+                           replica_epoch(h->partition->replica), 0);
+        break;
+    case NOTICE_PROMOTED:
+        counters_add(COUNTER_promoted_messages, messages);
+        break;
+    case NOTICE_DEAD_LETTERED:
+        counters_add(COUNTER_dead_lettered_messages, messages);
+        break;
+    case NOTICE_UNROUTABLE:
+        counters_add(COUNTER_unroutable_dead_letters, messages);
+        shard_event(
+            h->shard, LOG_WARN, EVENT_DEAD_LETTER_DROPPED, h->name,
+            "mailbox %s drops dead letters: they match no binding, or would circle without a consumer",
+            h->name);
+        break;
+    case NOTICE_SCHEDULED_LOST:
+        shard_event(h->shard, LOG_ERROR, EVENT_DATA_LOSS, h->name,
+                    "%s/%u: %" PRIu64 " scheduled messages cannot be read and are lost", h->name, h->number,
+                    messages);
+        break;
+    case NOTICE_REPLACED:
+        shard_event(h->shard, LOG_WARN, EVENT_CONSUMER_REPLACED, h->name,
+                    "mailbox %s: the active consumer did not settle a message within the ack timeout; "
+                    "another one takes over",
+                    h->name);
+        break;
+    }
+}
+
+static void read_for_mailbox(struct hosted_partition *h, uint64_t index) {
+    struct body *body = deliver_body(h, index);
+    if (body)
+        mailbox_read(h->partition->mailbox, index, body, shard_now(h->shard), &h->partition->mailbox_effects);
+    else
+        read_batch(h, index);
+}
+
 void gateways_effect(struct hosted_partition *h, const struct mailbox_effect *e) {
     struct shard_link *l;
     switch (e->type) {
@@ -368,9 +473,18 @@ void gateways_effect(struct hosted_partition *h, const struct mailbox_effect *e)
             frame_send_ready(shard_out(l), &m, NULL, 0);
         break;
     }
+    case MAILBOX_NOTICE:
+        on_notice(h, e->notice.kind, e->notice.messages);
+        break;
+    case MAILBOX_READ:
+        read_for_mailbox(h, e->index);
+        break;
     case MAILBOX_CREDIT_BACK:
-        gateways_return_credit(h, e->credit_back.gateway, &e->credit_back.consumer,
-                               e->credit_back.subscription, e->credit_back.credit);
+        if (e->credit_back.drained)
+            deliver_run(h, e);
+        else
+            gateways_return_credit(h, e->credit_back.gateway, &e->credit_back.consumer,
+                                   e->credit_back.subscription, e->credit_back.credit);
         break;
     case MAILBOX_DETACHED: {
         Mr__Detached m = MR__DETACHED__INIT;
@@ -382,13 +496,16 @@ void gateways_effect(struct hosted_partition *h, const struct mailbox_effect *e)
             frame_send_detached(shard_out(l), &m, NULL, 0);
         break;
     }
+    case MAILBOX_STALLED:
     case MAILBOX_ACTIVE: {
         Mr__ActiveConsumer m = MR__ACTIVE_CONSUMER__INIT;
         m.partition = h->id;
         m.consumer_id = CONSUMER_BYTES(&e->active.consumer);
         m.subscription = (char *)(uintptr_t)e->active.subscription;
         m.choice = e->active.choice;
-        if ((l = gateways_find(h->shard, e->active.gateway)) && link_level(l->link) >= LEVEL_PARTITIONS)
+        m.stalled = e->type == MAILBOX_STALLED;
+        if ((l = gateways_find(h->shard, e->active.gateway)) &&
+            link_level(l->link) >= (m.stalled ? LEVEL_JOBS : LEVEL_PARTITIONS))
             frame_send_active_consumer(shard_out(l), &m, NULL, 0);
         break;
     }

@@ -41,7 +41,7 @@ static void send_append(struct shard_link *l, uint64_t partition, const struct r
 /* NULL: disconnected. When the link is up again, replication to this member starts again. */
 static struct shard_link *link_to(struct hosted_partition *h, member_t member) {
     const struct peer *p = peers_find(h->shard, member);
-    return p ? p->link : NULL;
+    return p && p->link && p->link->checked ? p->link : NULL;
 }
 
 void peers_effect(struct hosted_partition *h, const struct replica_effect *e) {
@@ -50,6 +50,8 @@ void peers_effect(struct hosted_partition *h, const struct replica_effect *e) {
     case REPLICA_SEND_APPEND:
         if ((l = link_to(h, e->append.to)))
             send_append(l, h->id, &e->append);
+        if (l && e->append.count)
+            budget_sent(h, l->peer);
         break;
     case REPLICA_SEND_APPEND_REPLY: {
         Mr__AppendReply reply, *list = &reply;
@@ -67,6 +69,8 @@ void peers_effect(struct hosted_partition *h, const struct replica_effect *e) {
         replication_chunk(h->id, &e->chunk, &m);
         if ((l = link_to(h, e->chunk.to)))
             frame_send_chunk(shard_out(l), &m, &body, 1);
+        if (l)
+            budget_sent(h, l->peer);
         break;
     }
     case REPLICA_SEND_CHUNK_REPLY: {
@@ -90,11 +94,14 @@ static struct hosted_partition *receiver(struct shard *s, uint64_t partition, me
     return h;
 }
 
-/* A learner copies nothing while its disk is nearly full. The leader tries again. */
+static bool in_sets(const struct hosted_partition *h, member_t m) {
+    return replica_set_has(&h->record.current, m) || replica_set_has(&h->record.previous, m);
+}
+
+/* A learner copies nothing while its disk or memory is full. The leader tries again. */
 static bool has_no_room(const struct hosted_partition *h) {
     const struct shard *s = h->shard;
-    return journal_full(s->journal) && !replica_set_has(&h->record.current, s->self) &&
-           !replica_set_has(&h->record.previous, s->self);
+    return budget_overrun(s) || ((journal_full(s->journal) || s->budget.full) && !in_sets(h, s->self));
 }
 
 static void on_appends(struct shard_link *l, struct hosted_partition *none, const void *message,
@@ -156,40 +163,14 @@ static void on_chunk_reply(struct shard_link *l, struct hosted_partition *h, con
     replica_on_chunk_reply(h->partition->replica, &a, shard_now(l->shard), &h->partition->replica_effects);
 }
 
-/* ---- full disks ---- */
-
-static void send_disk_state(struct peer *p, bool full) {
-    Mr__DiskState m = MR__DISK_STATE__INIT;
-    m.full = full;
-    if (p->link && link_level(p->link->link) >= LEVEL_PARTITIONS)
-        frame_send_disk_state(shard_out(p->link), &m, NULL, 0);
-}
-
-void peers_report_disk(struct shard *s) {
-    if (s->disk_full == journal_full(s->journal))
-        return;
-    s->disk_full = !s->disk_full;
-    for (struct peer *p = s->peers; p; p = p->hh.next)
-        send_disk_state(p, s->disk_full);
-}
-
-static void set_disk_full(struct shard *s, struct peer *p, bool full) {
-    s->full_peers += (unsigned)full - (unsigned)p->disk_full;
-    p->disk_full = full;
-}
-
 static void on_disk_state(struct shard_link *l, struct hosted_partition *none, const void *message,
                           struct body *body) {
     const Mr__DiskState *m = message;
-    set_disk_full(l->shard, l->peer, m->full);
-}
-
-bool peers_disk_full(const struct hosted_partition *h) {
-    const struct shard *s = h->shard;
-    for (const struct peer *p = s->full_peers ? s->peers : NULL; p; p = p->hh.next)
-        if (p->disk_full && replica_set_has(&h->record.current, p->member))
-            return true;
-    return journal_full(s->journal);
+    if (l != l->peer->link)
+        return;
+    budget_received(l->shard, l->peer, m);
+    if (m->receiving)
+        l->peer->progress.receiving_until = l->shard->progress.awake + 2 * PROGRESS_REPORT_US;
 }
 
 /* ---- leases: the link's confirmation ---- */
@@ -202,11 +183,17 @@ static void fences_clear(struct peer *p) {
     }
 }
 
-static bool in_sets(const struct hosted_partition *h, member_t m) {
-    return replica_set_has(&h->record.current, m) || replica_set_has(&h->record.previous, m);
+void peers_forget(struct shard *s, uint64_t partition) {
+    for (struct peer *p = s->peers; p; p = p->hh.next) {
+        struct fence *f;
+        HASH_FIND(hh, p->fences, &partition, sizeof partition, f);
+        if (f)
+            HASH_DEL(p->fences, f);
+        free(f);
+    }
 }
 
-static bool wants_lease(const struct hosted_partition *h) {
+bool wants_lease(const struct hosted_partition *h) {
     return h->partition && mailbox_consumers(h->partition->mailbox) > 0 &&
            mailbox_leading(h->partition->mailbox);
 }
@@ -220,25 +207,58 @@ void peers_confirm(struct shard *s) {
     for (size_t i = 0; i < s->active_count; i++)
         for (struct peer *p = wants_lease(s->active[i]) ? s->peers : NULL; p; p = p->hh.next)
             p->confirming |= in_sets(s->active[i], p->member);
-    for (struct peer *p = s->peers; p; p = p->hh.next)
+    for (struct peer *p = s->peers; p; p = p->hh.next) {
+        m.extension_us = p->extension_wanted;
         if (p->confirming && p->link)
             frame_send_confirm(shard_out(p->link), &m, NULL, 0);
+    }
 }
 
 /* The journal may have lost promises of partitions that it cannot name. Then they cannot be fenced, and this
  * shard confirms nothing. */
 static void on_confirm(struct shard_link *l, struct hosted_partition *none, const void *message,
                        struct body *body) {
+    struct shard *s = l->shard;
     Mr__ConfirmReply m = MR__CONFIRM_REPLY__INIT;
     m.sent_at = ((const Mr__Confirm *)message)->sent_at;
-    if (!journal_suspects(l->shard->journal))
-        frame_send_confirm_reply(shard_out(l), &m, NULL, 0); /* after all fences */
+    if (journal_suspects(s->journal) || (s->logs.history.set_back && !s->records_complete))
+        return;
+    usec_t wanted = ((const Mr__Confirm *)message)->extension_us;
+    wanted = wanted < SHARD_LEASE_US_MAX ? wanted : SHARD_LEASE_US_MAX;
+    if (s->cluster_level >= LEVEL_JOBS)
+        m.extension_us =
+            history_extension(&s->logs, wanted > s->lease_extension ? wanted : s->lease_extension);
+    if (l->peer->extended_until < shard_now(s) + m.extension_us)
+        l->peer->extended_until = shard_now(s) + m.extension_us;
+    frame_send_confirm_reply(shard_out(l), &m, NULL, 0); /* after all fences */
+}
+
+usec_t peers_extension(const struct hosted_partition *h) {
+    struct shard *s = h->shard;
+    member_t leader = replica_followed(h->partition->replica);
+    usec_t until = s->logs.history.extended_until;
+    for (const struct peer *p = s->logs.history.extension ? s->peers : NULL; p; p = p->hh.next)
+        if ((!leader || p->member == leader) && p->extended_until > until)
+            until = p->extended_until;
+    return until > shard_now(s) ? until - shard_now(s) : 0;
+}
+
+/* A longer lease can delay a failover, so one late reply is no reason for it. */
+static void time_confirmation(struct peer *p, usec_t took, usec_t now) {
+    if (took < REPLICA_LEASE_US - SHARD_CONFIRM_US)
+        p->slow_since = 0;
+    else if (!p->slow_since)
+        p->slow_since = now;
+    p->extension_wanted = p->slow_since && now - p->slow_since >= REPLICA_LEASE_US ? took + took / 2 : 0;
 }
 
 static void on_confirm_reply(struct shard_link *l, struct hosted_partition *none, const void *message,
                              struct body *body) {
     const Mr__ConfirmReply *m = message;
     struct shard *s = l->shard;
+    if (m->sent_at > shard_now(s) || m->extension_us < 0 || m->extension_us > SHARD_LEASE_US_MAX)
+        return;
+    time_confirmation(l->peer, shard_now(s) - m->sent_at, shard_now(s));
     for (size_t i = 0; i < s->active_count; i++) {
         struct hosted_partition *h = s->active[i];
         if (!wants_lease(h) || !in_sets(h, l->peer->member))
@@ -248,7 +268,9 @@ static void on_confirm_reply(struct shard_link *l, struct hosted_partition *none
         if (f && f->promise > replica_epoch(h->partition->replica) && !MUTATED(fences_ignored))
             continue;
         shard_touch(h);
-        replica_confirm(h->partition->replica, l->peer->member, m->sent_at);
+        /* the peer reports an extension only for the leader that it follows */
+        bool follows = replica_match(h->partition->replica, l->peer->member) > 0;
+        replica_confirm(h->partition->replica, l->peer->member, m->sent_at + (follows ? m->extension_us : 0));
         partition_run(h->partition, shard_now(s));
     }
 }
@@ -309,6 +331,20 @@ static void on_fenced(struct shard_link *l, struct hosted_partition *none, const
     }
 }
 
+static void report_link(struct shard *s, member_t member, bool up);
+
+static void link_checked(struct shard_link *l) {
+    l->checked = l->peer->met = true;
+    report_link(l->shard, l->peer->member, true);
+}
+
+static void on_history(struct shard_link *l, struct hosted_partition *none, const void *message,
+                       struct body *body) {
+    set_back_receive(l, message);
+    if (l->asked && !l->checked && l == l->peer->link)
+        link_checked(l);
+}
+
 const struct shard_handler from_peers[FRAME_TYPES] = {
     [FRAME_APPENDS] = {on_appends},
     [FRAME_APPEND_REPLIES] = {on_append_replies},
@@ -317,6 +353,7 @@ const struct shard_handler from_peers[FRAME_TYPES] = {
     [FRAME_CONFIRM] = {on_confirm},
     [FRAME_CONFIRM_REPLY] = {on_confirm_reply},
     [FRAME_FENCED] = {on_fenced},
+    [FRAME_HISTORY] = {on_history},
     [FRAME_DISK_STATE] = {on_disk_state},
 };
 
@@ -328,7 +365,6 @@ void peers_add(struct shard *s, struct peer *p) {
 
 void peers_remove(struct shard *s, struct peer *p) {
     HASH_DEL(s->peers, p);
-    set_disk_full(s, p, false);
     fences_clear(p);
 }
 
@@ -353,13 +389,17 @@ void peers_up(struct shard_link *l, struct peer *p) {
     l->kind = LINK_PEER;
     l->peer = p;
     p->link = l;
-    set_disk_full(s, p, false);
+    bool will_ask = marks_ask(l->link, &s->logs, p->member);
+    budget_received(s, p, NULL);
     fences_clear(p);
     if (!MUTATED(fences_not_repeated))
         journal_each(s->journal, fence_promised, l);
-    if (s->disk_full)
-        send_disk_state(p, true);
-    report_link(s, p->member, true);
+    budget_send(s, p, false);
+    for (const struct rlog *log = s->logs.history.set_back ? s->logs.open : NULL; log; log = log->hh.next)
+        if (replica_promise_lost(log->replica))
+            send_fence(l, log->id, ANY_EPOCH);
+    if (!will_ask)
+        link_checked(l);
 }
 
 /* Links that were up before this partition was opened. */
@@ -392,7 +432,7 @@ void peers_down(struct shard_link *l) {
     if (p->link != l)
         return; /* replaced already */
     p->link = NULL;
-    set_disk_full(s, p, false);
+    budget_received(s, p, NULL);
     report_link(s, p->member, false);
 }
 

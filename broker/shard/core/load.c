@@ -1,14 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The load of the partitions that this shard leads, for gateways; and the sum, for the node's controller. */
+/* The load of the partitions that this shard leads, for gateways and for the controllers. */
+#include "shard/core/load.h"
+
+#include <stdlib.h>
+
+#include "base/xalloc.h"
 #include "shard/core/core.h"
+
+enum {
+    IDLE_REPORTS = 5,     /* an idle shard reports so many times less often */
+    REPORTED_MAX = 65536, /* partitions in one frame */
+    LARGE_BYTES = 1 << 20
+};
+
+void shard_work_free(struct shard_work *w) {
+    free(w->busy);
+    free(w->removed);
+}
 
 /* Sends the partition's load to all gateways if it has changed. */
 static void update_load(struct hosted_partition *h, bool leads, uint64_t backlog, usec_t now) {
-    struct shard_load *all = &h->shard->load;
-    all->leaders += (uint32_t)leads - (uint32_t)h->load_leads;
-    all->backlog_messages += backlog - h->load_messages;
-    h->load_leads = leads;
-    h->load_messages = backlog;
     /* the waiting time of a new message: for its commit, and behind the backlog */
     usec_t commit = h->commit_us;
     if (h->sample_index && now - h->sample_at > commit)
@@ -31,6 +42,78 @@ static void update_load(struct hosted_partition *h, bool leads, uint64_t backlog
         outbox_add(&l->notices, FRAME_PARTITION_LOADS, &m.base, NULL, 0);
 }
 
+void shard_work_add(struct hosted_partition *h, uint64_t work) {
+    struct shard_work *all = &h->shard->work;
+    if (work && !h->work.unreported) {
+        xgrow(&all->busy, &all->busy_capacity, all->busy_count + 1, sizeof *all->busy);
+        all->busy[all->busy_count++] = h->id;
+    }
+    h->work.unreported += work;
+}
+
+static void measure_work(struct hosted_partition *h, const struct mailbox_stats *stats) {
+    struct partition_work *w = &h->work;
+    uint64_t epoch = replica_epoch(h->partition->replica);
+    uint64_t total = stats->next_offset + stats->delivered + stats->traffic_bytes / USAGE_BYTES_PER_WORK +
+                     replica_last_index(h->partition->replica) * USAGE_WORK_PER_ENTRY;
+    if (w->epoch == epoch && total > w->total)
+        shard_work_add(h, total - w->total);
+    w->epoch = epoch;
+    w->total = total;
+}
+
+/* Adds the partition if it has had work, or is large. m->work has room for it. */
+static void add_work(Mr__ShardLoad *m, Mr__PartitionWork *items, struct hosted_partition *h) {
+    struct mailbox_stats stats = {0};
+    if (h->partition && h->settings.durability != DURABILITY_NONE)
+        mailbox_stats(h->partition->mailbox, &stats);
+    if (m->n_work < REPORTED_MAX && (h->work.unreported || stats.stored_bytes >= LARGE_BYTES)) {
+        items[m->n_work] =
+            *NEW(partition_work, .partition = h->id, .work = h->work.unreported, .bytes = stats.stored_bytes);
+        m->work[m->n_work] = &items[m->n_work];
+        m->n_work++;
+    }
+    h->work.unreported = 0;
+}
+
+/* To all controllers. Idle partitions cost nothing, except while replicas may have to leave this disk: then
+ * the controller needs their sizes. */
+static void report_work(struct shard *s, usec_t now) {
+    struct shard_work *all = &s->work;
+    struct journal_statistics journal;
+    usec_t period = all->reported_at ? now - all->reported_at : USAGE_REPORT_US;
+    if (period < USAGE_REPORT_US)
+        return;
+    all->reported_at = now;
+    uint64_t space = journal_space(s->journal);
+    bool shrinks = space < all->space - all->space / 64;
+    all->quiet = all->busy_count || shrinks ? 0 : all->quiet + 1;
+    if (all->quiet > IDLE_REPORTS && all->quiet % IDLE_REPORTS)
+        return;
+    all->space = space;
+    journal_statistics(s->journal, &journal);
+    Mr__ShardLoad *m =
+        NEW(shard_load, .member = s->self, .period_us = period, .free_disk_bytes = space,
+            .reserved_disk_bytes = journal_reserve(s->journal), .journal_bytes = journal.total_bytes);
+    bool tight = space / 4 < m->reserved_disk_bytes + m->journal_bytes;
+    size_t room = 1 + (tight ? HASH_COUNT(s->partitions) : all->busy_count);
+    Mr__PartitionWork *items = xmalloc(room * sizeof *items);
+    m->work = xmalloc(room * sizeof *m->work);
+    for (struct hosted_partition *h = tight ? s->partitions : NULL; h; h = h->hh.next)
+        add_work(m, items, h);
+    for (size_t i = 0; !tight && i < all->busy_count; i++) {
+        struct hosted_partition *h = shard_find(s, all->busy[i]);
+        if (h)
+            add_work(m, items, h);
+    }
+    all->busy_count = 0;
+    LINKS_EACH(s, l)
+    if (l->kind == LINK_CONTROLLER)
+        frame_send_shard_load(shard_out(l), m, NULL, 0);
+    free(m->work);
+    free(items);
+}
+
 void shard_send_loads(struct shard *s) {
     usec_t now = shard_now(s);
     size_t kept = 0;
@@ -39,8 +122,10 @@ void shard_send_loads(struct shard *s) {
         struct mailbox_stats stats = {0};
         bool leads = h->partition && mailbox_leading(h->partition->mailbox);
         shard_working_on(s, h->id);
-        if (leads)
+        if (leads) {
             mailbox_stats(h->partition->mailbox, &stats);
+            measure_work(h, &stats);
+        }
         update_load(h, leads, stats.messages, now);
         h->active = leads && (h->sample_index || mailbox_consumers(h->partition->mailbox) > 0);
         if (h->active)
@@ -51,15 +136,5 @@ void shard_send_loads(struct shard *s) {
     LINKS_EACH(s, l)
     if (l->kind == LINK_GATEWAY)
         outbox_send(&l->notices); /* one frame with all changes */
-    if (s->load.leaders == s->load_sent.leaders && s->load.backlog_messages == s->load_sent.backlog_messages)
-        return;
-    s->load_sent = s->load;
-    Mr__ShardLoad m = MR__SHARD_LOAD__INIT;
-    m.member = s->self;
-    m.leaders = s->load.leaders;
-    m.backlog_messages = s->load.backlog_messages;
-    m.free_disk_bytes = journal_space(s->journal);
-    LINKS_EACH(s, l)
-    if (l->kind == LINK_CONTROLLER && l->own_node)
-        frame_send_shard_load(shard_out(l), &m, NULL, 0);
+    report_work(s, now);
 }

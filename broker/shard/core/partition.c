@@ -10,7 +10,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 
-enum { GATEWAYS_MAX = 1024 };
+enum { GATEWAYS_MAX = 1024, DEAD_PER_TURN = 65536, PUMPS_PER_TURN = 3 };
 
 static void on_applies(void *partition, const struct entry *entry) {
     struct partition *p = partition;
@@ -19,6 +19,7 @@ static void on_applies(void *partition, const struct entry *entry) {
 
 static struct mailbox *mailbox_of(const struct partition *p) {
     struct mailbox_options o = {.id = p->id, .partition = p->number};
+    name_copy(o.name, p->name);
     /* all others change with SETTINGS entries, at the same point of the log on every replica */
     settings_unchanging(&p->settings, &o.settings);
     if (p->host->applies) {
@@ -59,6 +60,11 @@ static bool is_moving(const struct partition *p, usec_t now) {
     return p->hold_target && now < p->hold_until;
 }
 
+static void pass_surroundings(struct partition *p, usec_t now) {
+    p->pressure.held = is_moving(p, now) || !replica_room(p->replica);
+    mailbox_surroundings(p->mailbox, p->pressure, p->wall_offset, p->exchanges);
+}
+
 void partition_publish(struct partition *p, struct mailbox_origin origin, struct body *body, usec_t now) {
     if (is_moving(p, now)) {
         refuse(p, origin, body, ERR_NOT_LEADER, "the partition is moving to another leader");
@@ -68,11 +74,37 @@ void partition_publish(struct partition *p, struct mailbox_origin origin, struct
         refuse(p, origin, body, ERR_BUSY, "too many bytes are waiting for a majority of the replicas");
         return;
     }
-    mailbox_publish(p->mailbox, origin, body, now, p->disk_full, &p->mailbox_effects);
+    pass_surroundings(p, now);
+    mailbox_publish(p->mailbox, origin, body, now, &p->refusal, &p->mailbox_effects);
     partition_run(p, now);
 }
 
 /* ---- effects ---- */
+
+static void tell_dead(struct partition *p, const uint64_t *indexes, size_t count) {
+    struct mailbox_effect e = {.type = MAILBOX_DEAD_BATCH};
+    for (size_t i = 0; i < count; i++) {
+        e.index = indexes[i];
+        p->host->mailbox_effect(p->host_context, p, &e);
+    }
+}
+
+static void forget_dead(struct partition *p) {
+    free(p->dead);
+    p->dead = NULL;
+    p->dead_told = p->dead_count = p->dead_capacity = 0;
+}
+
+/* A purge can end millions of batches: too many for one turn. */
+static void on_dead_batches(struct partition *p, const uint64_t *indexes, size_t count) {
+    if (count <= DEAD_PER_TURN) {
+        tell_dead(p, indexes, count);
+        return;
+    }
+    xgrow(&p->dead, &p->dead_capacity, p->dead_count + count, sizeof *p->dead);
+    memcpy(p->dead + p->dead_count, indexes, count * sizeof *indexes);
+    p->dead_count += count;
+}
 
 static bool run_mailbox(struct partition *p, usec_t now) {
     /* Detach the list before processing it: its effects can add new ones. */
@@ -81,6 +113,10 @@ static bool run_mailbox(struct partition *p, usec_t now) {
     p->mailbox_effects = (struct mailbox_effects){0};
     for (size_t i = 0; i < fx.count; i++) {
         const struct mailbox_effect *e = &fx.items[i];
+        if (e->type == MAILBOX_DEAD_BATCHES) {
+            on_dead_batches(p, e->dead_batches.indexes, e->dead_batches.count);
+            continue;
+        }
         if (e->type != MAILBOX_PROPOSE) {
             p->host->mailbox_effect(p->host_context, p, e);
             continue;
@@ -129,14 +165,27 @@ void partition_run(struct partition *p, usec_t now) {
 }
 
 void partition_pump(struct partition *p, usec_t now) {
-    if (mailbox_dirty(p->mailbox))
-        mailbox_pump(p->mailbox, now, &p->mailbox_effects);
-    partition_run(p, now);
+    size_t dead = p->dead_count - p->dead_told < DEAD_PER_TURN ? p->dead_count - p->dead_told : DEAD_PER_TURN;
+    int pumps = 0;
+    if (dead)
+        tell_dead(p, p->dead + p->dead_told, dead);
+    p->dead_told += dead;
+    if (p->dead_told == p->dead_count)
+        forget_dead(p);
+    p->pumped_at = now;
+    do {
+        pass_surroundings(p, now);
+        if (mailbox_dirty(p->mailbox))
+            mailbox_pump(p->mailbox, now, &p->mailbox_effects);
+        partition_run(p, now);
+    } while (++pumps < PUMPS_PER_TURN && mailbox_dirty(p->mailbox));
     rlog_pump(p->log, now);
 }
 
 usec_t partition_deadline(const struct partition *p) {
     usec_t a = replica_deadline(p->replica), b = mailbox_deadline(p->mailbox);
+    if (p->dead || mailbox_dirty(p->mailbox))
+        b = p->pumped_at + 1;
     return a < b ? a : b;
 }
 
@@ -175,6 +224,7 @@ static bool restore(void *owner, struct decoder *state) {
     }
     mailbox_free(p->mailbox);
     p->mailbox = fresh;
+    forget_dead(p);
     return true;
 }
 
@@ -251,6 +301,7 @@ void partition_free(struct partition *p) {
     if (!p)
         return;
     rlog_close(p->log);
+    forget_dead(p);
     mailbox_free(p->mailbox);
     replica_effects_free(&p->replica_effects);
     mailbox_effects_free(&p->mailbox_effects);

@@ -26,7 +26,7 @@
 struct partition;
 
 enum {
-    PARTITION_HOLD_US_MAX = 50000,       /* how long a planned move refuses publishes, at most */
+    PARTITION_HOLD_US_MAX = 2000000,     /* how long a planned move refuses publishes, at most */
     PARTITION_CHECKPOINT_ENTRIES = 65536 /* log entries from one checkpoint to the next */
 };
 
@@ -35,7 +35,7 @@ struct partition_host {
     /* Called before each effect is carried out. The host must handle LEADING (report peers whose links are
      * down with replica_peer_down), SEND_* and REPORT_*. */
     void (*replica_effect)(void *host, struct partition *p, const struct replica_effect *e);
-    /* RECEIPT, REFUSED, DELIVER, SETTLED, READY, CREDIT_BACK, DETACHED, DEAD_LETTER, DEAD_BATCH. */
+    /* All but PROPOSE and DEAD_BATCHES. */
     void (*mailbox_effect)(void *host, struct partition *p, const struct mailbox_effect *e);
     /* The partition leads, and its state is current: announce it to the gateways (LED). Fills in the
      * connected gateways, at most max, and returns how many. */
@@ -85,7 +85,13 @@ struct partition {
     member_t hold_target; /* target of a planned move; 0: none */
     usec_t hold_until;
     bool hold_reported;
-    bool disk_full; /* set by the host: refuse publishes */
+    /* set by the host: see mailbox_publish and mailbox_surroundings */
+    struct mailbox_refusal refusal;
+    struct mailbox_pressure pressure;
+    const struct exchanges *exchanges;
+    uint64_t *dead; /* batches that the host has not been told about: dead[dead_told .. dead_count) */
+    size_t dead_told, dead_count, dead_capacity;
+    usec_t pumped_at;
     bool waits;     /* set by the host: deliver nothing yet */
     bool running;   /* inside partition_run */
     void *user;     /* owned by the host */
@@ -111,5 +117,10 @@ void partition_tick(struct partition *p, usec_t now);
 void partition_publish(struct partition *p, struct mailbox_origin origin, struct body *body, usec_t now);
 /* Planned move: refuse publishes until `until`, and report when `target` has all entries. */
 void partition_hold(struct partition *p, member_t target, usec_t until, usec_t now);
+
+/* from_gateways.c: passes on what the shard knows about a partition. Call it before each pump. */
+struct hosted_partition;
+void gateways_prepare(struct hosted_partition *h);
+void deliver_waiting(struct hosted_partition *h); /* deliver.c: sends the runs that need not wait any longer */
 
 #endif

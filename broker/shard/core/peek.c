@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Shows the first messages of a subscription without delivering them. A reply has messages of one batch; for
- * more, the gateway asks again from the offset where the reply ended. Long values are truncated.
+ * Shows messages without delivering them. A reply has the first ones from some position on; for more, the
+ * gateway asks again from where the reply ended. Long values are truncated, unless they are wanted whole.
+ *
+ * Batches are read in log order. Scheduled messages can be in any of them, so later ones may still displace
+ * what was found. A message that a merge moves meanwhile is met again in a later batch.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -13,108 +16,212 @@
 #include "shard/core/core.h"
 
 enum {
-    PEEKS_MAX = 64, /* waiting for the disk; all others get ERR_BUSY */
-    PEEK_MESSAGES_MAX = 100,
+    PEEKS_MAX = 16, /* waiting for the disk; all others get ERR_BUSY */
+    PEEK_MESSAGES_MAX = 4096,
     PEEK_VALUE_BYTES_MAX = 65536,
     PEEK_HEADER_BYTES_MAX = 1024, /* of a name or value */
-    PEEK_REPLY_BYTES = 1048576    /* a reply ends after this size */
+    PEEK_REPLY_BYTES = 1048576,   /* a reply ends after this size */
+    PEEK_PART_BYTES = 64          /* counted for each message and header */
+};
+
+struct found {
+    Mr__PeekedMessage message; /* first */
+    size_t bytes;
 };
 
 struct peek {
     struct wanted_batch batch; /* first */
     uint64_t link, request, partition;
+    Mr__MailboxPeek what; /* without its strings */
+    char subscription[NAME_BYTES_MAX + 1];
     struct mailbox_peeked run;
-    uint32_t messages, bytes;
+    struct due from;           /* within the run; the time of a message with an offset is 0 */
+    Mr__PeekedMessage **found; /* in order; each is a struct found */
+    size_t count, capacity, bytes;
 };
 
-static ProtobufCBinaryData truncated(struct batch_string s, size_t most) {
-    return (ProtobufCBinaryData){s.size < most ? s.size : most, (uint8_t *)(uintptr_t)s.data};
+static ProtobufCBinaryData copy(struct found *f, struct batch_string s, size_t most) {
+    size_t size = s.size < most ? s.size : most;
+    f->bytes += size;
+    return (ProtobufCBinaryData){size, size ? memcpy(xmalloc(size), s.data, size) : NULL};
 }
 
-/* The values of *out point into the batch. Returns its approximate size. */
-static size_t fill(const struct peek *p, const struct batch_message *m, uint64_t offset,
-                   Mr__PeekedMessage *out) {
-    const uint8_t *at = m->headers_start;
-    struct batch_string name, value;
-    size_t size = m->key.size;
+static struct found *found_new(const struct peek *p, const struct batch_message *m, struct due at) {
+    struct found *f = xcalloc(1, sizeof *f);
+    Mr__PeekedMessage *out = &f->message;
+    const uint8_t *header = m->headers_start;
+    struct batch_string name, value, body = m->payload;
+    size_t header_bytes = p->what.whole ? SIZE_MAX : PEEK_HEADER_BYTES_MAX;
+    size_t body_bytes = p->what.bytes < PEEK_VALUE_BYTES_MAX ? p->what.bytes : PEEK_VALUE_BYTES_MAX;
+    if (at.number == p->what.from && p->what.body_from <= body.size)
+        body = (struct batch_string){body.data + p->what.body_from, body.size - p->what.body_from};
     mr__peeked_message__init(out);
-    out->offset = offset;
+    out->offset = at.number;
+    out->due = at.time;
     out->stamp = p->run.stamp;
     out->attempts = p->run.attempts;
     out->state = (char *)(uintptr_t)p->run.state;
-    out->key = truncated(m->key, BATCH_KEY_BYTES_MAX);
-    out->body = truncated(m->payload, p->bytes < PEEK_VALUE_BYTES_MAX ? p->bytes : PEEK_VALUE_BYTES_MAX);
+    out->key = copy(f, m->key, SIZE_MAX);
+    out->attributes = copy(f, m->attributes, SIZE_MAX);
+    out->body = copy(f, body, p->what.whole ? PEEK_REPLY_BYTES : body_bytes);
     out->body_size = m->payload.size;
-    out->headers = xcalloc(m->headers + 1u, sizeof *out->headers);
+    out->headers = xcalloc(m->headers + 1u, sizeof(Mr__PeekedHeader *));
     while (out->n_headers < m->headers) {
         Mr__PeekedHeader *h = out->headers[out->n_headers++] = xmalloc(sizeof *h);
-        batch_header_next(&at, &name, &value);
+        batch_header_next(&header, &name, &value);
         mr__peeked_header__init(h);
-        h->name = truncated(name, PEEK_HEADER_BYTES_MAX);
-        h->value = truncated(value, PEEK_HEADER_BYTES_MAX);
-        size += h->name.len + h->value.len;
+        h->name = copy(f, name, header_bytes);
+        h->value = copy(f, value, header_bytes);
     }
-    return size + out->body.len;
+    f->bytes += (out->n_headers + 1) * PEEK_PART_BYTES;
+    return f;
 }
 
-static void reply(struct shard *shard, const struct peek *p, enum err code, const struct body *batch) {
+static size_t last_bytes(const struct peek *p) {
+    return ((const struct found *)p->found[p->count - 1])->bytes;
+}
+
+static void drop_last(struct peek *p) {
+    p->bytes -= last_bytes(p);
+    Mr__PeekedMessage *m = p->found[--p->count];
+    for (size_t i = 0; i < m->n_headers; i++) {
+        free(m->headers[i]->name.data);
+        free(m->headers[i]->value.data);
+        free(m->headers[i]);
+    }
+    free(m->headers);
+    free(m->key.data);
+    free(m->attributes.data);
+    free(m->body.data);
+    free(m);
+}
+
+static struct due position(const struct peek *p, size_t i) {
+    return (struct due){p->found[i]->due, p->found[i]->offset};
+}
+
+static bool is_full(const struct peek *p) {
+    return p->count >= p->what.messages || p->count >= PEEK_MESSAGES_MAX || p->bytes >= PEEK_REPLY_BYTES;
+}
+
+static void add(struct peek *p, const struct batch_message *m, struct due at) {
+    size_t low = 0, high = p->count;
+    while (low < high) {
+        size_t middle = (low + high) / 2;
+        if (due_before(position(p, middle), at))
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    if (low == p->count ? is_full(p) : !due_before(at, position(p, low)))
+        return;
+    struct found *f = found_new(p, m, at);
+    xgrow(&p->found, &p->capacity, p->count + 1, sizeof(Mr__PeekedMessage *));
+    memmove(&p->found[low + 1], &p->found[low], (p->count++ - low) * sizeof(Mr__PeekedMessage *));
+    p->found[low] = &f->message;
+    p->bytes += f->bytes;
+    while (p->count > p->what.messages || p->count > PEEK_MESSAGES_MAX ||
+           p->bytes - last_bytes(p) >= PEEK_REPLY_BYTES)
+        drop_last(p);
+}
+
+static void collect(struct peek *p, const struct body *batch) {
+    struct batch_cursor cursor = batch_messages(batch->data, batch->size);
+    struct batch_header h;
+    struct batch_message m;
+    uint64_t end = p->run.first - p->run.base + p->run.count;
+    batch_read_header(batch->data, &h);
+    p->run.stamp = h.stamp;
+    for (uint32_t i = 0; i < end && batch_next(&cursor, &m); i++) {
+        struct due at = p->what.scheduled ? message_due(&h, i, &m) : (struct due){0, p->run.base + i};
+        if (!due_before(at, p->from))
+            add(p, &m, at);
+    }
+}
+
+/* Sets p->run; its count is 0 at the end. */
+static enum err next_run(struct peek *p, const struct mailbox *m) {
+    if (p->what.scheduled) {
+        struct due until = is_full(p) ? position(p, p->count - 1) : (struct due){INT64_MAX, UINT64_MAX};
+        p->from = (struct due){p->what.from_due, p->what.from};
+        p->run = mailbox_peek_scheduled(m, p->run.index + 1, &p->from, until);
+        return ERR_OK;
+    }
+    uint64_t from = p->run.count ? p->run.first + p->run.count : p->what.from;
+    p->run.count = 0;
+    enum err code =
+        is_full(p) ? ERR_OK : mailbox_peek(m, p->what.stored ? NULL : p->subscription, from, &p->run);
+    p->from = (struct due){0, p->run.first};
+    return code;
+}
+
+/* Frees p. */
+static void reply(struct shard *shard, struct peek *p, enum err code) {
     struct shard_link *l = gateways_find(shard, p->link);
-    Mr__PeekedMessage messages[PEEK_MESSAGES_MAX], *list[PEEK_MESSAGES_MAX];
     Mr__ShowPartitionReply m = MR__SHOW_PARTITION_REPLY__INIT;
-    struct batch_cursor cursor;
-    struct batch_message message;
-    size_t offset, size, total = 0;
+    const size_t most = FRAME_HEADER_BYTES_MAX - PEEK_VALUE_BYTES_MAX; /* only huge headers exceed it */
+    if (p->bytes > most && p->count > 1)
+        drop_last(p);
     m.request = p->request;
     m.partition = p->partition;
-    m.code = code;
-    m.peeked = list;
+    m.code = p->bytes > most ? ERR_TOO_LARGE : code;
     m.knows_peek = true;
-    if (batch && batch_slice(batch->data, batch->size, (uint32_t)(p->run.first - p->run.base), p->run.count,
-                             &offset, &size)) {
-        cursor = batch_run(batch->data + offset, size);
-        while (m.n_peeked < p->messages && m.n_peeked < PEEK_MESSAGES_MAX && total < PEEK_REPLY_BYTES &&
-               batch_next(&cursor, &message)) {
-            size_t i = m.n_peeked++;
-            total += fill(p, &message, p->run.first + i, list[i] = &messages[i]);
-        }
-        m.next = p->run.first + m.n_peeked;
-    }
+    m.peeked = p->found;
+    m.n_peeked = m.code == ERR_OK ? p->count : 0;
+    m.next = m.n_peeked ? p->found[p->count - 1]->offset + 1 : 0;
     if (l)
         frame_send_show_partition_reply(shard_out(l), &m, NULL, 0);
-    for (size_t i = 0; i < m.n_peeked; i++) {
-        for (size_t k = 0; k < list[i]->n_headers; k++)
-            free(list[i]->headers[k]);
-        free(list[i]->headers);
+    while (p->count)
+        drop_last(p);
+    free(p->found);
+    free(p);
+}
+
+static void proceed(struct hosted_partition *h, struct peek *p) {
+    enum err code;
+    while ((code = next_run(p, h->partition->mailbox)) == ERR_OK && p->run.count) {
+        const struct body *batch = p->run.body ? p->run.body : deliver_body(h, p->run.index);
+        if (!batch) {
+            p->batch.index = p->run.index;
+            deliver_want(h, &p->batch);
+            return;
+        }
+        collect(p, batch);
     }
+    reply(h->shard, p, code);
 }
 
 static void on_batch(struct wanted_batch *wanted, struct shard *shard, struct body *batch) {
     struct peek *p = (struct peek *)wanted;
-    reply(shard, p, batch ? ERR_OK : ERR_NOT_LEADER, batch);
-    free(p);
+    struct hosted_partition *h = wanted->index ? shard_leader(shard, p->partition) : NULL;
+    if (batch)
+        collect(p, batch);
+    if (h && (batch || !mailbox_batch_live(h->partition->mailbox, wanted->index)))
+        proceed(h, p);
+    else
+        reply(shard, p, ERR_NOT_LEADER);
 }
 
 void peek_partition(struct shard_link *l, struct hosted_partition *h, const Mr__ShowPartition *m) {
-    struct shard *s = l->shard;
     struct peek *p = xcalloc(1, sizeof *p);
+    struct consumer_id owner = {{0}};
     const struct wanted_batch *w;
     size_t waiting;
-    DL_COUNT(s->wanted, w, waiting);
+    DL_COUNT(l->shard->wanted, w, waiting);
     p->batch.on_batch = on_batch;
     p->link = l->id;
     p->request = m->request;
     p->partition = m->partition;
-    p->messages = m->peek->messages;
-    p->bytes = m->peek->bytes;
-    enum err code = h ? mailbox_peek(h->partition->mailbox, m->peek->subscription, m->peek->from, &p->run)
-                      : ERR_NOT_LEADER;
-    if (code == ERR_OK && p->run.count && waiting >= PEEKS_MAX)
-        code = ERR_BUSY;
-    if (code == ERR_OK && p->run.count && !p->run.body) {
-        p->batch.index = p->run.index;
-        deliver_want(h, &p->batch);
-        return;
-    }
-    reply(s, p, code, p->run.body);
-    free(p);
+    p->what = *m->peek;
+    name_copy(p->subscription, m->peek->subscription);
+    if (m->peek->owner.len == sizeof owner.bytes)
+        memcpy(owner.bytes, m->peek->owner.data, sizeof owner.bytes);
+    enum err code = !h                                               ? ERR_NOT_LEADER
+                    : !mailbox_admits(h->partition->mailbox, &owner) ? ERR_DENIED
+                    : waiting >= PEEKS_MAX                           ? ERR_BUSY
+                                                                     : ERR_OK;
+    if (code == ERR_OK && p->what.messages)
+        proceed(h, p);
+    else
+        reply(l->shard, p, code);
 }

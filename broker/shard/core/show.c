@@ -34,6 +34,7 @@ static Mr__SubscriptionShow *show_subscription(const struct mailbox *m, size_t i
     out->name = (char *)(uintptr_t)stats.name;
     out->reason = (char *)(uintptr_t)stats.reason;
     out->published = stats.published;
+    out->paused = stats.paused;
     out->ready = stats.ready;
     out->leased = stats.leased;
     out->delayed = stats.delayed;
@@ -65,6 +66,7 @@ static Mr__SubscriptionShow *show_subscription(const struct mailbox *m, size_t i
         c->leased = consumer.leased;
         c->delivered = consumer.delivered;
         c->host = (char *)(uintptr_t)consumer.host;
+        c->user = (char *)(uintptr_t)consumer.user;
         c->holds_since = consumer.holds_since;
     }
     return out;
@@ -110,12 +112,18 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
     show->partition = h->number;
     show->epoch = replica_epoch(h->partition->replica);
     show->state = (char *)(uintptr_t)state_of(h, leads);
+    const char *obstacle = shard_obstacle(h);
+    show->reason = (char *)(uintptr_t)(obstacle ? obstacle : ""); /* why publishes are refused */
     if (!leads)
         return;
     const struct mailbox *m = h->partition->mailbox;
     mailbox_stats(m, &stats);
-    const char *refused = peers_disk_full(h) ? "disk-full" : stats.full ? "mailbox-full" : "";
-    show->reason = (char *)(uintptr_t)refused; /* why publishes are refused */
+    if (!obstacle && (stats.full || stats.ids >= MAILBOX_IDS_MAX))
+        show->reason = (char *)(uintptr_t)(stats.full ? "mailbox-full" : "ids-full");
+    show->scheduled = stats.scheduled;
+    show->next_due = stats.next_due;
+    show->ids = stats.ids;
+    show->next_offset = stats.next_offset;
     show->messages = stats.messages;
     show->bytes = stats.bytes;
     show->subscriptions = xcalloc(stats.subscriptions, sizeof *show->subscriptions);
@@ -141,6 +149,8 @@ void on_show_partition(struct shard_link *l, struct hosted_partition *h, const v
     shown.request = m->request;
     shown.partition = m->partition;
     shown.code = h ? ERR_OK : ERR_NOT_LEADER;
+    if (h && m->touch && !mailbox_touch(h->partition->mailbox, shard_now(l->shard)))
+        shown.code = ERR_NOT_FOUND;
     if (known && known->partition) {
         shown.show = &details;
         show(known, h != NULL, true, &details);

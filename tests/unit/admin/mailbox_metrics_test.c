@@ -12,7 +12,7 @@ static mr_subscription_stats subscriptions[MANY];
 static const mr_subscription_stats *lists[MANY];
 static mr_mailbox_stats mailboxes[MANY];
 static const mr_mailbox_stats *all[MANY];
-static char names[MANY][16];
+static char names[MANY][24];
 
 static mr_stats stats_of(size_t count) {
     for (size_t i = 0; i < count; i++) {

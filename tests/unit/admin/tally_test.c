@@ -70,6 +70,17 @@ Test(tally, a_rate_needs_two_reports_and_an_increased_counter) {
     cr_assert_str_eq(order(&now, &before, (struct tally_query){.sort = "name"}), "a 5 b c ");
 }
 
+Test(tally, the_rate_of_deliveries_survives_a_change_of_the_leader) {
+    const mr_mailbox_stats old = {
+        .name = "a", .state = "ok", .reason = "", SUBSCRIPTION(.reason = "", .delivered = 900, .acked = 900)};
+    const mr_mailbox_stats moved = {
+        .name = "a", .state = "ok", .reason = "", SUBSCRIPTION(.reason = "", .delivered = 30, .acked = 1000)};
+    mr_stats now = STATS(&moved, &b, &c), before = STATS(&old, &b, &c);
+    struct tally t = tally_of(&now, &before, 2);
+    cr_assert_eq(t.mailboxes[0].delivered_per_s, 50);
+    tally_free(&t);
+}
+
 Test(history, a_value_is_valid_since_the_previous_report) {
     struct history h = {0};
     double one[HISTORY_SERIES_COUNT] = {1, 1, 1, 1}, two[HISTORY_SERIES_COUNT] = {2, 2, 2, NAN};

@@ -14,6 +14,13 @@
 
 static amqp_pool_t pool;
 
+static const char *parse(struct incoming *in, const char *exchange, const char *key, const char *properties,
+                         size_t size) {
+    struct content_source from = {exchange, key, "", {size, (void *)(uintptr_t)properties}};
+    amqp_bytes_t user_id;
+    return content_parse(in, &pool, &from, &user_id);
+}
+
 static bool is_text(amqp_bytes_t b, const char *text) {
     return b.len == strlen(text) && (b.len == 0 || memcmp(b.bytes, text, b.len) == 0);
 }
@@ -24,7 +31,8 @@ static void expect_content(const mr_publication *p, const char *exchange, const 
     struct encoder scratch = {0};
     struct content c;
     deliver(&d, p, 1);
-    content_of(&d.message, &pool, &scratch, &c);
+    content_of(&d.message, &(struct content_reader){.queue = "orders", .frame_max = 4096}, &pool, &scratch,
+               &c);
     cr_expect(is_text(c.exchange, exchange));
     cr_expect(is_text(c.key, key));
     cr_expect_eq(c.size, size);
@@ -43,10 +51,9 @@ static const mr_header *header(const struct incoming *in, const char *name) {
 Test(content, properties_become_headers_and_are_restored_exactly) {
     struct incoming in = {0};
     init_amqp_pool(&pool, 4096);
-    cr_assert_null(content_parse(&in, &pool, "news", "eu.de", "", PROPERTIES, sizeof PROPERTIES - 1));
+    cr_assert_null(parse(&in, "news", "eu.de", PROPERTIES, sizeof PROPERTIES - 1));
     cr_expect(memcmp(header(&in, "content-type")->value, "text", 4) == 0);
     cr_expect(memcmp(header(&in, "correlation-id")->value, "c1", 2) == 0);
-    cr_expect(memcmp(header(&in, "subject")->value, "eu.de", 5) == 0);
     cr_expect(header(&in, "n")->value_size == 1 && *(const char *)header(&in, "n")->value == '5');
     cr_expect(in.publication.key_size == 1 && *(const char *)in.publication.key == 'k');
     expect_content(&in.publication, "news", "eu.de", PROPERTIES, sizeof PROPERTIES - 1);
@@ -54,11 +61,27 @@ Test(content, properties_become_headers_and_are_restored_exactly) {
     empty_amqp_pool(&pool);
 }
 
-Test(content, without_properties_there_are_no_headers) {
+Test(content, no_properties_stay_none) {
     struct incoming in = {0};
     init_amqp_pool(&pool, 4096);
-    cr_assert_null(content_parse(&in, &pool, "", "orders", "", "\0", 2));
-    cr_expect_eq(in.publication.headers_count, 0);
+    cr_assert_null(parse(&in, "", "orders", "\0", 2));
+    expect_content(&in.publication, "", "orders", "\0", 2);
+    incoming_free(&in);
+    empty_amqp_pool(&pool);
+}
+
+Test(content, large_properties_span_several_headers) {
+    static char text[FRAMING_FRAME_BYTES_MAX], encoded[FRAMING_FRAME_BYTES_MAX + 100];
+    struct incoming in = {0};
+    init_amqp_pool(&pool, 4096);
+    for (size_t edge = MESSAGE_HEAD_BYTES_MAX; edge < sizeof text; edge += MESSAGE_HEAD_BYTES_MAX)
+        for (size_t length = edge - 24; length < edge - 10; length++) {
+            amqp_table_entry_t entry = {bytes_text("h"), field_of_text((amqp_bytes_t){length, text})};
+            amqp_basic_properties_t p = {._flags = AMQP_BASIC_HEADERS_FLAG, .headers = {1, &entry}};
+            int size = amqp_encode_properties(AMQP_BASIC_CLASS, &p, (amqp_bytes_t){sizeof encoded, encoded});
+            cr_assert_null(parse(&in, "x", "k", encoded, (size_t)size));
+            expect_content(&in.publication, "x", "k", encoded, (size_t)size);
+        }
     incoming_free(&in);
     empty_amqp_pool(&pool);
 }
@@ -79,7 +102,7 @@ Test(content, malformed_properties_are_refused) {
     struct incoming in = {0};
     init_amqp_pool(&pool, 4096);
     for (size_t cut = 0; cut < sizeof PROPERTIES - 1; cut++)
-        cr_expect_not_null(content_parse(&in, &pool, "", "orders", "", PROPERTIES, cut), "%zu", cut);
+        cr_expect_not_null(parse(&in, "", "orders", PROPERTIES, cut), "%zu", cut);
     incoming_free(&in);
     empty_amqp_pool(&pool);
 }

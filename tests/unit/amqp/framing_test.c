@@ -12,7 +12,7 @@ Test(framing, a_written_method_can_be_read) {
     amqp_pool_t pool;
     void *fields;
     amqp_basic_deliver_t m = {
-        .consumer_tag = framing_text("tag"), .delivery_tag = 7, .routing_key = framing_text("orders")};
+        .consumer_tag = bytes_text("tag"), .delivery_tag = 7, .routing_key = bytes_text("orders")};
     framing_method(&e, 3, AMQP_BASIC_DELIVER_METHOD, &m);
     for (size_t cut = 0; cut < e.size; cut++)
         cr_expect_eq(framing_read(e.data, cut, FRAME_MAX, &f), 0);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "amqp/message.h"
+#include "amqp/v10/terminus.h"
 #include "amqp/value.h"
 #include "unit/amqp/delivered.h"
 
@@ -13,6 +14,7 @@
 #define GROUP      "\0Ss\xc0\x0e\x0b@@@@@@@@@@\xa1\x01k"             /* group-id */
 #define MORE       "\0St\xc1\x0b\x04\xa1\x01n\x54\xfb\xa1\x02ok\x41" /* n = -5, ok = true */
 #define DATA       "\0Su\xa0\x03one"
+#define DURABLE    "\0Sp\xd0\0\0\0\x0d\0\0\0\x05\x41@@@\x70\0\0\0\0"
 
 static void expect_bytes(const mr_publication *p, uint32_t attempt, const char *expected, size_t size) {
     struct delivered d = {0};
@@ -47,7 +49,7 @@ Test(message, a_data_section_becomes_the_payload) {
     PARSE(&in, DATA);
     cr_expect_eq(in.publication.payload_size, 3);
     cr_expect_eq(in.publication.headers_count, 0);
-    RETURNS(&in, DATA);
+    RETURNS(&in, DURABLE DATA);
     incoming_free(&in);
 }
 
@@ -105,14 +107,14 @@ Test(message, native_headers_become_sections) {
                         .key_size = 1,
                         .headers = headers,
                         .headers_count = 2};
-    static const char expected[] = "\0Ss\xd0\0\0\0\x15\0\0\0\x0b@@@\xa1\x03tea@@@@@@\xa1\x01k"
+    static const char expected[] = DURABLE "\0Ss\xd0\0\0\0\x15\0\0\0\x0b@@@\xa1\x03tea@@@@@@\xa1\x01k"
                                    "\0St\xd1\0\0\0\x0d\0\0\0\x02\xa1\x04size\xa0\x01\xff" DATA;
     expect_bytes(&p, 1, expected, sizeof expected - 1);
     p.headers = &headers[2];
     p.headers_count = 1;
     p.key_size = 0;
     headers[2] = (mr_header){"amqp", "", 0}; /* valid header, but the payload has no sections */
-    static const char other[] = "\0St\xd1\0\0\0\x0c\0\0\0\x02\xa1\x04"
+    static const char other[] = DURABLE "\0St\xd1\0\0\0\x0c\0\0\0\x02\xa1\x04"
                                 "amqp\xa1\0" DATA;
     expect_bytes(&p, 1, other, sizeof other - 1);
 }
@@ -124,4 +126,42 @@ Test(message, malformed_messages_are_refused) {
     for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++)
         cr_expect(incoming_parse(&in, wrong[i], 1 + strlen(wrong[i] + 1)), "%zu", i);
     incoming_free(&in);
+}
+
+Test(message, descriptors_may_be_symbols_or_long_numbers) {
+    struct incoming in = {0};
+    PARSE(&in, "\0\xa3\020amqp:header:list\xc0\x04\x02\x41\x50\x07\0\xa3\020amqp:data:binary\xa0\x03one");
+    cr_expect_eq(in.publication.priority, 7);
+    cr_expect_eq(in.publication.payload_size, 3);
+    RETURNS(&in, HEADER DATA);
+    PARSE(&in, HEADER "\0\x80\0\0\0\0\0\0\0\x75\xa0\x03one");
+    RETURNS(&in, HEADER DATA);
+    incoming_free(&in);
+}
+
+Test(message, a_second_properties_section_cannot_hide_a_user_id) {
+    struct incoming in = {0};
+    static const char twice[] = "\0Ss\xc0\x05\x02@\xa0\x01x\0Ss\xc0\x05\x02@\xa0\x01y" DATA;
+    cr_expect(strstr(incoming_parse(&in, twice, sizeof twice - 1), "twice"));
+    incoming_free(&in);
+}
+
+Test(message, addresses) {
+    static const char *const cases[][4] = {/* prefix, address, name (NULL: invalid), part */
+                                           {"", "a_3ab/audit", "a_3ab", "audit"},
+                                           {"", "/queues/a%2Fb", ":a/b", ""},
+                                           {"", "vh.x.q", ":vh.x.q", ""},
+                                           {"vh.x.", "q", "vh.x.q", ""},
+                                           {"vh.x.", "/exchanges/e/a%20b/c", "vh.x.e", "a b/c"},
+                                           {"", "/queues/"},
+                                           {"", "/queues/a%00"},
+                                           {"", "/exchanges//k"},
+                                           {"", "/topic/k"},
+                                           {"", "q/"}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        const char *const *c = cases[i];
+        struct terminus t;
+        cr_assert_eq(terminus_parse(c[0], c[1], strlen(c[1]), &t), c[2] != NULL, "%s", c[1]);
+        cr_expect(!c[2] || (strcmp(t.name, c[2]) == 0 && strcmp(t.part, c[3]) == 0), "%s", c[1]);
+    }
 }

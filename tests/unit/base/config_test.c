@@ -2,9 +2,13 @@
 #include "config/config.h"
 
 #include <criterion/criterion.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
+
+#include "config/machine.h"
 
 static const char whole[] =
     "node: n1\n"
@@ -145,7 +149,7 @@ Test(config, all_errors_are_reported_at_once) {
                                "cluster:\n"
                                "  initial: {n1: nowhere, n 2: '127.0.0.1:1'}\n"
                                "failure: {heartbeat: 1ms, watchdog: 1ms}\n"
-                               "limits: {memory: 8MB}\n"
+                               "limits: {memory: 8Mbit}\n"
                                "listen: {client: 1, admin: 2}\n";
     static const char *const lines[] = {"m:1: unknown key", "m:2: shards",    "m:4: initial",
                                         "m:4: initial",     "m:6: memory",    "m:7: client",
@@ -185,7 +189,7 @@ static const struct {
     {"data: /d\ncluster: {name: c, initial: {n1: 127.0.0.1:1}}\n",
      "m:1: required key 'node' is missing, expected this node's name in the cluster"},
     {"data: /d\ncluster: {join: ['127.0.0.1:1']}\n", "m:1: required key 'node' is missing"},
-    {LEAST "log: loud\n", "m:4: log: 'loud' is not valid, expected debug, info, warn or error"},
+    {LEAST "log: loud\n", "m:4: level: 'loud' is not valid, expected debug, info, warn or error"},
     {LEAST "log: { format: xml }\n", "m:4: format: 'xml' is not valid, expected text or json"},
     {"node: n1\ndata: /d\ncluster:\n  name: c\n",
      "m:4: expected 'initial' to form a new cluster or 'join' to join a running one"},
@@ -195,12 +199,19 @@ static const struct {
      "m:5: this node, 'n1', is missing in 'initial'; add it with its cluster address"},
     {"node: n1\ndata: /d\ncluster:\n  name: c\n  initial: {n1: 127.0.0.1:1, n1: 127.0.0.1:2}\n",
      "m:5: initial: duplicate key 'n1'"},
-    {"node: n1\ndata: /d\ncluster:\n  name: c\n  join: 127.0.0.1:1\n",
-     "m:5: join: '127.0.0.1:1' is not valid, expected a list of addresses: [host:port"},
+    {"node: n1\ndata: /d\ncluster:\n  name: c\n  join: {a: b}\n",
+     "m:5: join: a mapping is not valid, expected a list of addresses: [host:port"},
     {"node: n1\ndata: /d\ncluster:\n  name: c\n  join: []\n", "m:5: join: 0 addresses, expected 1 to"},
     {"node: n 1\ndata: /d\n", "m:1: node: 'n 1' is not a valid name, expected 1 to 64 characters from A-Z"},
     {"node: {a: b}\n", "m:1: node: a mapping is not a valid name"},
     {"node:\n", "m:1: node: an empty value is not a valid name"},
+    {"log:\n\tlevel: warn\n",
+     "m:2: not valid YAML (found character that cannot start any token); indent with spaces"},
+    {"data: null\n", "m:1: data: 'null' is not a valid path"},
+    {"data: ~\n", "m:1: data: '~' is not a valid path"},
+    {"data: ~ann/mq\n", "m:1: data: '~ann/mq' is not a valid path"},
+    {"data: ${NOT_SET}/mq\n", "m:1: data: the environment variable NOT_SET is not set"},
+    {"data: ${HOME\n", "m:1: data: '${HOME' is not valid"},
     {"data: ''\n", "m:1: data: an empty value is not a valid path"},
     {LEAST "shards: 0\n", "m:4: shards: '0' is not a valid number of shards, expected auto or 1 to 64"},
     {LEAST "shards: 65\n", "m:4: shards: '65' is not a valid number"},
@@ -210,7 +221,7 @@ static const struct {
     {LEAST "tls: {folder: f, mode: on}\n", "m:4: mode: 'on' is not valid, expected allow, prefer or require"},
     {LEAST "tls: {folder: f, clients: {key: k}}\n",
      "m:4: 'clients' is incomplete, expected both 'certificate' and 'key'"},
-    {LEAST "insecure: yes\n", "m:4: insecure: 'yes' is not valid, expected true or false"},
+    {LEAST "insecure: maybe\n", "m:4: insecure: 'maybe' is not valid, expected true or false"},
     {LEAST "listen: {client: 127.0.0.1}\n",
      "m:4: client: '127.0.0.1' is not a valid address, expected host:port"},
     {LEAST "listen: {client: '127.0.0.1:0'}\n", "m:4: client: '127.0.0.1:0' is not a valid address"},
@@ -232,9 +243,9 @@ static const struct {
      "m:4: heartbeat: '5' is not a duration, expected a number with a unit (ms, s, m, h or d), like 500ms"},
     {LEAST "failure: {heartbeat: 1ms}\n", "m:4: heartbeat is 1ms, expected 10ms to 10s"},
     {LEAST "failure: {timeout: 150ms}\n", "m:4: timeout is 150ms, expected 200ms to"},
-    {LEAST "limits: {message: 8MB}\n",
-     "m:4: message: '8MB' is not a size, expected a number of bytes or one with KiB, MiB or GiB"},
-    {LEAST "limits: {message: 17MiB}\n", "m:4: message is 17MiB, expected 1KiB to 16MiB"},
+    {LEAST "limits: {message: 8Mbit}\n",
+     "m:4: message: '8Mbit' is not a size, expected a number of bytes or one with KiB, MiB or GiB"},
+    {LEAST "limits: {message: 18MiB}\n", "m:4: message is 18MiB, expected 1KiB to 17MiB"},
     {LEAST "limits: {segment: 256MiB, message: 25MiB}\n", "m:4: message is 25MiB, expected 1KiB to 24MiB"},
     {LEAST "limits: {memory: 1MiB}\n", "m:4: memory is 1MiB, expected 64MiB to"},
     {LEAST "listen: {admin: '127.0.0.1:7400'}\n",
@@ -310,6 +321,111 @@ Test(config, nodes_on_other_hosts_may_use_the_same_ports) {
     struct config_errors d;
     cr_assert_eq(config_parse("m", text, strlen(text), &c, &d), ERR_OK, "%s", d.text);
     config_free(&c);
+}
+
+static struct config_errors notes;
+
+static struct config parsed(const char *text) {
+    struct config c;
+    cr_assert_eq(config_parse("m", text, strlen(text), &c, &notes), ERR_OK, "%s", notes.text);
+    return c;
+}
+
+/* Apart from the log's level, which must differ. */
+static void expect_same(struct config a, struct config b) {
+    cr_expect(config_changes_log_only(&a, &b));
+    config_free(&a);
+    config_free(&b);
+}
+
+Test(config, values_as_people_type_them) {
+    expect_same(
+        parsed("data: /d\nsandbox: No\nshards: Auto\nlimits: { memory: 1.5GiB, message: 10MB }\n"
+               "failure: { replace_after: 1h30m }\nlog: WARNING\nlisten:\ntls: ~\ncluster:\n# name: x\n"),
+        parsed("data: /d\nsandbox: false\nlimits: { memory: 1536MiB, message: 10000000 }\n"
+               "failure: { replace_after: 90m }\n"));
+}
+
+Test(config, the_environment_can_replace_the_file) {
+    static const char *const members[] = {"n1=a:1,n2=[::1]:2", "{ n1: a:1, n2: '[::1]:2' }",
+                                          "{\"n1\":\"a:1\",\"n2\":\"[::1]:2\"}"};
+    static const char file[] = "node: n1\ndata: /d\nzone: east\nadvertise: {admin: ['a:80', b, 'c:1']}\n"
+                               "tls: {folder: /k, min_version: 1.2, clients: {key: /s, certificate: /c}}\n"
+                               "cluster: {initial: {n1: 'a:1', n2: '[::1]:2'}}\n";
+    struct config expected[] = {parsed(file), parsed(file), parsed(file)};
+    cr_assert_str_eq(expected[0].admin_names[1], "c");
+    cr_assert(expected[0].tls_allow_1_2);
+    static char set[][48] = {"MAILROOMD_NODE= n1\n",
+                             "MAILROOMD_DATA=/d",
+                             "MAILROOMD_ZONE=east",
+                             "MAILROOMD_RUN=",
+                             "MAILROOMD_ADVERTISE_ADMIN=a:80, b,c",
+                             "MAILROOMD_TLS_FOLDER=/k",
+                             "MAILROOMD_TLS_MIN_VERSION=1.2",
+                             "MAILROOMD_TLS_CLIENTS_KEY=/s",
+                             "MAILROOMD_TLS_CLIENTS_CERTIFICATE=/c",
+                             "MAILROOMD_LOG_LEVEL=debug"};
+    for (size_t i = 0; i < sizeof set / sizeof *set; i++)
+        putenv(set[i]);
+    for (size_t i = 0; i < 3; i++) {
+        setenv("MAILROOMD_CLUSTER_INITIAL", members[i], 1);
+        expect_same(expected[i], parsed(i ? "node: other\nlog: info\ntls:\n" : ""));
+    }
+}
+
+Test(config, a_wrong_variable_is_named) {
+    setenv("MAILROOMD_LIMIT_MEMORY", "1GiB", 1);
+    struct config c = parsed(LEAST);
+    cr_assert(strstr(notes.warnings, "MAILROOMD_LIMIT_MEMORY names no key"));
+    config_free(&c);
+    setenv("MAILROOMD_LIMITS_MEMORY", "1MiB", 1);
+    cr_assert_eq(config_parse("m", LEAST, strlen(LEAST), &c, &notes), ERR_INVALID);
+    cr_assert(strstr(notes.text, "MAILROOMD_LIMITS_MEMORY: memory is 1MiB, expected"), "%s", notes.text);
+}
+
+Test(config, values_can_refer_to_variables) {
+    setenv("HOME", "/h", 1);
+    setenv("POD", "p-0", 1);
+    expect_same(parsed("node: ${POD}\ndata: ~/mq\nrun: $HOME/run\nshards: ${NOT_SET:-3}\nlog: warn\n"
+                       "cluster: {initial: {'${POD}': 'localhost:${NOT_SET:-7410}'}}\n"),
+                parsed("node: p-0\ndata: /h/mq\nrun: /h/run\nshards: 3\n"
+                       "cluster: {initial: {p-0: 'localhost:7410'}}\n"));
+}
+
+Test(config, an_existing_folder_named_tilde_stays_in_use) {
+    char folder[] = "/tmp/mailroom-config-XXXXXX";
+    cr_assert(mkdtemp(folder) && chdir(folder) == 0 && mkdir("~", 0700) == 0 && mkdir("~/mq", 0700) == 0);
+    struct config c = parsed("data: ~/mq\n");
+    cr_expect_str_eq(c.data, "~/mq");
+    cr_expect(strstr(notes.warnings, "m:1: data: '~/mq' exists"));
+    config_free(&c);
+    cr_assert(rmdir("~/mq") == 0 && rmdir("~") == 0 && rmdir(folder) == 0);
+}
+
+static struct machine share_with(const char *groups, const char *files) {
+    char root[] = "/tmp/mailroom-config-XXXXXX", script[1024];
+    cr_assert(mkdtemp(root));
+    snprintf(script, sizeof script,
+             "set -e; cd %s; mkdir -p proc/self sys/fs/cgroup; echo '%s' > proc/self/cgroup; "
+             "cd sys/fs/cgroup; mkdir -p a/b memory cpu,cpuacct; %s",
+             root, groups, files);
+    cr_assert_eq(system(script), 0);
+    struct machine m = machine_share(root);
+    snprintf(script, sizeof script, "rm -r %s", root);
+    cr_assert_eq(system(script), 0);
+    return m;
+}
+
+Test(config, the_lowest_limit_of_the_cgroups_counts) {
+    struct machine m = share_with("0::/a/b", "echo max > a/b/memory.max; echo 5000 > a/memory.max; "
+                                             "echo 9000 > memory.max; echo 50000 100000 > a/b/cpu.max");
+    cr_assert(m.cores == 1 && m.memory_bytes == 5000);
+    m = share_with("4:memory:/not/visible\n2:cpu,cpuacct:/",
+                   "echo 7000 > memory/memory.limit_in_bytes; cd cpu,*; echo 9 > cpu.cfs_quota_us; "
+                   "echo 9 > cpu.cfs_period_us");
+    cr_assert(m.cores == 1 && m.memory_bytes == 7000);
+    m = share_with("0::/", "echo max 100000 > cpu.max; echo max > memory.max");
+    cr_assert(m.cores == machine_share("/nowhere").cores && m.memory_bytes == UINT64_MAX);
 }
 
 /* The parser must return an error or a complete configuration for any truncated file. */

@@ -5,6 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/level.h"
+#include "proto/frames.h"
+
 static enum err change(struct exchanges *x, enum exchange_action action, const char *exchange,
                        const char *key, const char *mailbox) {
     struct exchange_change c = {.action = action, .type = EXCHANGE_TOPIC}, copy;
@@ -24,10 +27,10 @@ static enum err change(struct exchanges *x, enum exchange_action action, const c
 static void expect_copy(const struct exchanges *x) {
     struct exchanges copy = {0};
     struct encoder e = {0}, again = {0};
-    exchanges_encode(x, &e);
+    exchanges_encode_at(x, LEVEL_JOBS, &e);
     struct decoder d = decoder_of(e.data, e.size);
     cr_assert(exchanges_decode(&d, &copy));
-    exchanges_encode(&copy, &again);
+    exchanges_encode_at(&copy, LEVEL_JOBS, &again);
     cr_expect(again.size == e.size && memcmp(again.data, e.data, e.size) == 0);
     cr_expect_eq(copy.bytes, x->bytes);
     for (size_t cut = 0; cut < e.size; cut++) {
@@ -96,8 +99,9 @@ Test(exchanges, the_size_of_the_table_is_limited) {
     }
     cr_expect_eq(e, ERR_FULL);
     struct encoder all = {0};
-    exchanges_encode(&x, &all);
-    cr_expect_leq(all.size, EXCHANGES_BYTES_MAX);
+    exchanges_encode_at(&x, LEVEL_JOBS, &all);
+    cr_expect_leq(x.bytes, EXCHANGES_BYTES_MAX);
+    cr_expect_leq(all.size, FRAME_HEADER_BYTES_MAX / 3, "a map also has users and mailboxes");
     encoder_free(&all);
     cr_expect_eq(change(&x, EXCHANGE_UNBIND, "news", key, "one"), ERR_OK);
     exchanges_free(&x);

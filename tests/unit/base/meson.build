@@ -1,9 +1,12 @@
 foreach name, uses : {
   'codec': [base],
+  'settings': [wire],
   'units': [base],
   'users': [base],
   'exchanges': [base],
+  'route': [base],
   'login': [login],
+  'credentials': [login],
   'err': [base],
   'certificate': [certificate],
   'body': [base],

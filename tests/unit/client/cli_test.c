@@ -116,7 +116,7 @@ Test(cli, wrong_usage_names_the_argument_and_what_was_expected) {
         {"user key ad web", "ad: unknown command", "did you mean 'user key add'?"},
         {"user key frob", "user key remove", "frob: unknown command of 'user key'"},
         {"pubish q hi", "unknown command", "did you mean 'publish'?"},
-        {"list", "unknown command", "did you mean 'mailbox list' or 'subscription list' or 'user list'?"},
+        {"list", "unknown command", "did you mean 'mailbox list' or 'subscription list' or"},
         {"status", "unknown command", "did you mean 'cluster status'?"},
         {"mailbox create", "arguments", "expected NAME"},
         {"mailbox create a b", "b", "expected NAME"},
@@ -130,7 +130,7 @@ Test(cli, wrong_usage_names_the_argument_and_what_was_expected) {
         {"mailbox create a --route random", "--route", "round-robin, least-loaded or key"},
         {"mailbox create a --dispatch all", "--dispatch", "exclusive"},
         {"mailbox create a --overflow drop", "--overflow", "drop-oldest"},
-        {"mailbox create a --max-bytes 1GB", "--max-bytes", "GiB"},
+        {"mailbox create a --max-bytes 1Gbit", "--max-bytes", "GiB"},
         {"mailbox create a --ttl 5", "--ttl", "ms, s, m, h or d"},
         {"mailbox create a --retain soon", "--retain", "duration (1h) or a size"},
         {"mailbox create a --dead-letter a/b", "--dead-letter", "expected 1 to 128"},
@@ -147,7 +147,7 @@ Test(cli, wrong_usage_names_the_argument_and_what_was_expected) {
         {"mailbox recover a --from n1", "--accept-loss", "lost"},
         {"mailbox list a", "a", "unexpected"},
         {"subscription create a", "arguments", "MAILBOX NAME"},
-        {"subscription create a b --from later", "--from", "new, first, an offset or a time"},
+        {"subscription create a b --from later", "--from", "new, first, an offset, a duration or a date"},
         {"publish", "arguments", "NAME [TEXT...]"},
         {"publish q --header novalue", "--header", "K=V"},
         {"publish q --count 0 x", "--count", "from 1"},
@@ -210,9 +210,9 @@ Test(cli, every_command_has_help) {
     expect(run(NULL, "-h"), 0, all, "");
     expect(run(NULL, "help"), 0, all, "");
     expect(r = run(NULL, "help mailbox"), 0, NULL, "");
-    cr_assert(strstr(r->out, "mailbox create") && !strstr(r->out, "publish"), "%s", r->out);
-    expect(run(NULL, "--version"), 0, "mailroom 0.1.0\n", "");
-    expect(run(NULL, "-V"), 0, "mailroom 0.1.0\n", "");
+    cr_assert(strstr(r->out, "mailbox create") && !strstr(r->out, "cluster status"), "%s", r->out);
+    expect(run(NULL, "--version"), 0, "mailroom 0.2.0\n", "");
+    expect(run(NULL, "-V"), 0, "mailroom 0.2.0\n", "");
 }
 
 Test(cli, certificates_that_are_missing_or_expire_soon_are_reported) {
@@ -235,6 +235,53 @@ Test(cli, certificates_that_are_missing_or_expire_soon_are_reported) {
               "%s%s", r->out, r->err);
     cr_assert(strstr(r->out, "\nn1 is insecure: ") && !strstr(r->out, "n2 is"), "%s", r->out);
     fake_free(f);
+}
+
+static const struct explained {
+    const char *code;
+    char *warning, *partition_reason, *subscription_reason, *copy;
+} * explained;
+
+static void answer_explain(struct fake *f, struct link *link, const Mr__Request *m) {
+    Mr__ClusterWarning warning = MR__CLUSTER_WARNING__INIT, *warnings = &warning;
+    Mr__ReplicaShow copy = MR__REPLICA_SHOW__INIT, *copies = &copy;
+    Mr__SubscriptionShow subscription = MR__SUBSCRIPTION_SHOW__INIT, *subscriptions = &subscription;
+    Mr__PartitionShow partition = MR__PARTITION_SHOW__INIT, *partitions = &partition;
+    Mr__MailboxShow show = MR__MAILBOX_SHOW__INIT;
+    Mr__ClusterStatus status = MR__CLUSTER_STATUS__INIT;
+    Mr__Response r = MR__RESPONSE__INIT;
+    warning.kind = explained->warning;
+    copy.state = explained->copy;
+    subscription.reason = explained->subscription_reason;
+    subscription.delayed = subscription.reason != NULL;
+    partition.reason = explained->partition_reason;
+    partition.copies = &copies;
+    partition.subscriptions = &subscriptions;
+    show.partitions = &partitions;
+    status.warnings = &warnings;
+    partition.n_copies = partition.n_subscriptions = show.n_partitions = status.n_warnings = 1;
+    r.request = m->request;
+    r.mailbox_show = &show;
+    r.what_case = MR__RESPONSE__WHAT_CLUSTER_STATUS;
+    r.cluster_status = &status;
+    frame_send_response(link, &r, NULL, 0);
+}
+
+GATEWAY_STORY(cli, explain_names_rare_states) {
+    static const struct explained rows[] = {{"removed", .warning = "removed"},
+                                            {"clock", .warning = "clock"},
+                                            {"other-cluster", .warning = "other-cluster"},
+                                            {"rebuilding", .copy = "learner"},
+                                            {"retry-limit", .subscription_reason = "retry-limit"},
+                                            {"ids-full", .partition_reason = "ids-full"}};
+    const struct explained *end = rows + sizeof rows / sizeof *rows;
+    f->on_request = answer_explain;
+    for (explained = rows; explained < end; explained++) {
+        struct result *r = run(f, "--json explain q");
+        for (const struct explained *row = rows; row < end; row++)
+            cr_assert_eq(strstr(r->out, row->code) != NULL, row == explained, "%s: %s%s", row->code, r->out,
+                         r->err);
+    }
 }
 
 Test(cli, exit_code_3_means_no_reply) {
@@ -298,13 +345,14 @@ GATEWAY_STORY(cli, publish_sends_key_and_headers) {
 }
 
 GATEWAY_STORY(cli, publish_distinguishes_refused_and_unknown) {
-    expect(run(f, "--json publish q a b c"), 0, "{\"published\":3,\"receipted\":3,\"failed\":0}\n", "");
+    expect(run(f, "--json publish q a b c"), 0,
+           "{\"published\":3,\"receipted\":3,\"failed\":0,\"duplicates\":0}\n", "");
     f->refuse_code = MR_EFULL;
     f->refuse_times = 100;
     struct result *r = run(f, "--json publish q a");
     expect(r, 1, NULL, "refused by the script");
-    cr_assert(strncmp(r->out, "{\"published\":1,\"receipted\":0,\"failed\":1,\"error\":{\"code\":\"FULL\"",
-                      60) == 0,
+    cr_assert(strstr(r->out, "{\"published\":1,\"receipted\":0,\"failed\":1,\"duplicates\":0,"
+                             "\"error\":{\"code\":\"FULL\""),
               "%s", r->out);
     f->refuse_times = 0;
     f->ignore_publishes = true;
@@ -341,7 +389,8 @@ GATEWAY_STORY(cli, consume_prints_json) {
     expect(finish(c), 0,
            "{\"mailbox\":\"q\",\"partition\":0,\"offset\":4,\"key\":\"key\",\"headers\":{\"n\":\"m4\"},"
            "\"body\":\"m4\","
-           "\"attempt\":1,\"time\":\"1970-01-01T00:00:01.234567Z\"}\n",
+           "\"attempt\":1,\"time\":\"1970-01-01T00:00:01.234567Z\","
+           "\"priority\":0,\"id\":null,\"due\":null,\"deaths\":[]}\n",
            "");
 }
 

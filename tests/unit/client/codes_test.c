@@ -19,6 +19,8 @@ enum {
     MR_EOUT_OF_ORDER = MR_EOUTOFORDER,
     MR_ETOO_LATE = MR_ETOOLATE,
     MR_EDISK_FULL = MR_EDISKFULL,
+    MR_ENO_ROUTE = MR_ENOROUTE,
+    MR_EIN_USE = MR_EINUSE,
     MR_ENO_MEMORY = MR_ENOMEMORY
 };
 
@@ -49,8 +51,8 @@ Test(codes, names_of_settings_settlements_and_subscriptions_match) {
     cr_assert((int)MR_SETTLE_TOO_LATE == (int)SETTLE_TOO_LATE && (int)SETTLE_UNKNOWN == 3);
     cr_assert((int)MR_FROM_NEW == (int)FROM_NEW && (int)MR_FROM_FIRST == (int)FROM_FIRST);
     cr_assert((int)MR_FROM_OFFSET == (int)FROM_OFFSET && (int)MR_FROM_TIME == (int)FROM_TIME);
-    cr_assert((int)MR_UPDATE_RETAIN == (int)MR__UPDATE_FIELD__UPDATE_RETAIN);
-    cr_assert((int)MR_UPDATE_DEAD_LETTER == (int)MR__UPDATE_FIELD__UPDATE_DEAD_LETTER);
+    cr_assert((int)MR_UPDATE_RETAIN == (int)SETTINGS_RETAIN);
+    cr_assert((int)MR_UPDATE_DEAD_LETTER == (int)SETTINGS_DEAD_LETTER);
     cr_assert((int)MR_KEY_BYTES_MAX == (int)BATCH_KEY_BYTES_MAX &&
               (int)MR_HEADERS_MAX == (int)BATCH_HEADERS_MAX);
     cr_assert((int)MR_NAME_BYTES_MAX == (int)NAME_BYTES_MAX);

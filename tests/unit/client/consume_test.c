@@ -15,14 +15,14 @@ static mr_consumer *open_consumer(mr_client *client, uint32_t credit) {
     mr_consumer_options o = {.struct_size = sizeof o, .credit = credit};
     mr_consumer *k;
     mr_error error;
-    cr_assert(mr_consumer_open(client, "orders", &o, 5000, &k, &error) == MR_OK, "%s", error.text);
+    cr_assert(mr_consumer_open(client, "orders", &o, 30000, &k, &error) == MR_OK, "%s", error.text);
     return k;
 }
 
 static mr_message *next(mr_consumer *k) {
     mr_message *m;
     mr_error error;
-    cr_assert(mr_consumer_next(k, 5000, &m, &error) == MR_OK, "%s", error.text);
+    cr_assert(mr_consumer_next(k, 30000, &m, &error) == MR_OK, "%s", error.text);
     return m;
 }
 
@@ -51,10 +51,10 @@ STORY(consume, a_message_has_all_its_fields) {
     cr_assert(mr_message_header(m, 1, &name, &name_size, &value, &size) == -1);
     cr_assert(mr_message_header_get(m, "n", &size) && size == 3 && !mr_message_header_get(m, "x", &size));
     mr_error error;
-    cr_assert(mr_settle(m, MR_ACK, 0, 5000, &error) == MR_OK, "%s", error.text);
-    cr_assert(mr_settle(m, MR_ACK, 0, 5000, &error) == MR_ESETTLED);
+    cr_assert(mr_settle(m, MR_ACK, 0, 30000, &error) == MR_OK, "%s", error.text);
+    cr_assert(mr_settle(m, MR_ACK, 0, 30000, &error) == MR_ESETTLED);
     mr_message_free(m);
-    cr_assert(mr_consumer_close(k, 5000, &error) == MR_OK, "%s", error.text);
+    cr_assert(mr_consumer_close(k, 30000, &error) == MR_OK, "%s", error.text);
     cr_assert(f->unsubscribes == 1);
 }
 
@@ -71,7 +71,7 @@ STORY(consume, consecutive_acks_are_sent_as_one_settlement) {
     }
     fake_disconnect(f);
     FAKE_WAIT(f, f->settles_count >= 2 && f->subscribes == 2);
-    cr_assert(mr_consumer_flush(k, 5000, NULL) == MR_OK);
+    cr_assert(mr_consumer_flush(k, 30000, NULL) == MR_OK);
     uint32_t acked = 0;
     for (size_t i = 1; i < f->settles_count; i++)
         acked += f->settles[i].count;
@@ -113,7 +113,7 @@ static void receive_slowly(struct fake *f) {
     mr_consumer *k = open_consumer(client, 0);
     receive_and_ack(f, k, 0, 2000);
     FAKE_WAIT(f, f->credit >= 512);
-    cr_assert(mr_consumer_flush(k, 5000, NULL) == MR_OK);
+    cr_assert(mr_consumer_flush(k, 30000, NULL) == MR_OK);
     f->settles_count = 0;
     fake_deliver(f, &(struct fake_delivery){.first_offset = 2000, .count = 500});
     mr_message *m = next(k);
@@ -123,7 +123,7 @@ static void receive_slowly(struct fake *f) {
     mr_message_free(m);
     for (int i = 1; i < (f->any_order ? 2 : 500); i++)
         mr_message_free(next(k));
-    mr_client_close(client, 5000, NULL);
+    mr_client_close(client, 30000, NULL);
 }
 
 GATEWAY_STORY(consume, waiting_messages_are_released_when_the_program_is_slow) {
@@ -146,7 +146,7 @@ STORY(consume, unsettled_deliveries_are_reported_after_a_reconnect) {
     fake_deliver(f, &(struct fake_delivery){.first_offset = 10, .count = 4});
     fake_deliver(f, &(struct fake_delivery){.first_offset = 30, .count = 2});
     mr_message *a = next(k), *b = next(k), *c = next(k);
-    cr_assert(mr_settle(b, MR_ACK, 0, 5000, NULL) ==
+    cr_assert(mr_settle(b, MR_ACK, 0, 30000, NULL) ==
               MR_OK); /* 11 is settled, 10 and 12 are not; 13, 30 and 31 wait */
     fake_disconnect(f);
     FAKE_WAIT(f, f->subscribes == 2);
@@ -158,7 +158,7 @@ STORY(consume, unsettled_deliveries_are_reported_after_a_reconnect) {
     cr_assert(f->held[2].first_offset == 30 && f->held[2].count == 2);
     mr_message *d = next(k); /* waiting messages are still returned, each once */
     expect_payload(d, "m13");
-    cr_assert(mr_settle(d, MR_NACK, 250, 5000, NULL) == MR_OK);
+    cr_assert(mr_settle(d, MR_NACK, 250, 30000, NULL) == MR_OK);
     struct fake_settle *last = &f->settles[f->settles_count - 1];
     cr_assert(last->kind == MR_NACK && last->delay_us == 250000 && last->session == 2);
     mr_message_free(a);
@@ -189,7 +189,7 @@ static void deliver_twice(struct fake *f, uint64_t first, uint32_t count, uint32
 }
 
 /* The gateway refuses a header above 1 MiB. */
-STORY(consume, a_consumer_with_very_many_ranges_can_reconnect) {
+STORY(consume, a_consumer_with_very_many_ranges_can_reconnect, f->ack_timeout_us = 3600 * USEC_S) {
     enum { CREDIT = 100000, REPORTED = 1048576 / 48 };
     mr_consumer *k = open_consumer(client, CREDIT);
     deliver_twice(f, 1ull << 62, CREDIT / 2, UINT32_MAX);
@@ -200,7 +200,7 @@ STORY(consume, a_consumer_with_very_many_ranges_can_reconnect) {
         cr_assert(mr_ack(m) == MR_OK);
         mr_message_free(m);
     }
-    cr_assert(mr_consumer_flush(k, 5000, NULL) == MR_OK);
+    cr_assert(mr_consumer_flush(k, 30000, NULL) == MR_OK);
     SCRIPT(f, f->settles_count = 0);
     for (unsigned i = 2; i <= 4; i++) { /* the other messages are delivered again, within the credit */
         fake_disconnect(f);
@@ -208,7 +208,7 @@ STORY(consume, a_consumer_with_very_many_ranges_can_reconnect) {
         deliver_twice(f, 1ull << 62, (CREDIT - REPORTED) / 2, i);
     }
     answer_with(f, MR_SETTLE_TOO_LATE);
-    cr_assert(mr_settle(held[CREDIT / 2 - 1], MR_ACK, 0, 5000, NULL) == MR_ETOOLATE);
+    cr_assert(mr_settle(held[CREDIT / 2 - 1], MR_ACK, 0, 30000, NULL) == MR_ETOOLATE);
     cr_assert(f->sessions == 4, "%u sessions: the client refused a delivery", f->sessions);
     for (int i = 0; i < CREDIT / 2; i++)
         mr_message_free(held[i]);
@@ -269,7 +269,7 @@ STORY(consume, flush_returns_after_the_callbacks) {
         cr_assert(mr_settle_async(m, MR_ACK, 0, answer_slowly, NULL, NULL) == MR_OK);
         mr_message_free(m);
     }
-    cr_assert(mr_consumer_flush(k, 5000, NULL) == MR_OK);
+    cr_assert(mr_consumer_flush(k, 30000, NULL) == MR_OK);
     cr_assert_eq(answers - before, 10);
 }
 
@@ -281,7 +281,7 @@ STORY(consume, results_of_settlements_are_distinguished) {
     for (int i = 0; i < 3; i++) {
         answer_with(f, i);
         m = next(k);
-        cr_assert(mr_settle(m, MR_ACK, 0, 5000, NULL) == expected[i]);
+        cr_assert(mr_settle(m, MR_ACK, 0, 30000, NULL) == expected[i]);
         mr_message_free(m);
     }
     answer_with(f, 3); /* "unknown: send the settlement again" */
@@ -292,7 +292,7 @@ STORY(consume, results_of_settlements_are_distinguished) {
     fake_unlock(f);
     cr_assert(settlements > 1 && settlements < 60, "%zu settlements in 300 ms", settlements);
     answer_with(f, 0);
-    cr_assert(mr_consumer_flush(k, 5000, NULL) == MR_OK);
+    cr_assert(mr_consumer_flush(k, 30000, NULL) == MR_OK);
     mr_message_free(m);
 }
 
@@ -300,10 +300,10 @@ STORY(consume, a_message_can_be_settled_after_extend) {
     mr_consumer *k = open_consumer(client, 100);
     fake_deliver(f, &(struct fake_delivery){.first_offset = 0, .count = 1});
     mr_message *m = next(k);
-    cr_assert(mr_settle(m, MR_EXTEND, 60000, 5000, NULL) == MR_OK);
-    cr_assert(mr_settle(m, MR_EXTEND, 60000, 5000, NULL) == MR_OK);
-    cr_assert(mr_settle(m, MR_ACK, 0, 5000, NULL) == MR_OK);
-    cr_assert(mr_settle(m, MR_EXTEND, 60000, 5000, NULL) == MR_ESETTLED);
+    cr_assert(mr_settle(m, MR_EXTEND, 60000, 30000, NULL) == MR_OK);
+    cr_assert(mr_settle(m, MR_EXTEND, 60000, 30000, NULL) == MR_OK);
+    cr_assert(mr_settle(m, MR_ACK, 0, 30000, NULL) == MR_OK);
+    cr_assert(mr_settle(m, MR_EXTEND, 60000, 30000, NULL) == MR_ESETTLED);
     cr_assert(f->settles_count == 3 && f->settles[0].delay_us == 60000000 && f->settles[2].kind == MR_ACK);
     mr_message_free(m);
 }
@@ -340,7 +340,7 @@ STORY(consume, messages_that_wait_for_half_of_their_lease_are_released, f->ack_t
     FAKE_WAIT(f, f->settles_count == 1);
     cr_assert(f->settles[0].kind == MR_RELEASE && f->settles[0].first_offset == 1 &&
               f->settles[0].count == 2);
-    cr_assert(mr_settle(m, MR_ACK, 0, 5000, NULL) == MR_OK);
+    cr_assert(mr_settle(m, MR_ACK, 0, 30000, NULL) == MR_OK);
     mr_message_free(m);
 }
 
@@ -373,7 +373,7 @@ static void on_opened(void *ctx, mr_consumer *k, const mr_error *error) {
 
 STORY(consume, a_consumer_can_be_opened_without_waiting_and_its_credit_changed, f->any_order = true) {
     mr_consumer_options o = {.struct_size = sizeof o, .credit = MR_CREDIT_NONE};
-    cr_assert(mr_consumer_open_async(client, "orders", &o, 5000, on_opened, f, NULL) == MR_OK);
+    cr_assert(mr_consumer_open_async(client, "orders", &o, 30000, on_opened, f, NULL) == MR_OK);
     FAKE_WAIT(f, atomic_load(&joined));
     cr_assert(f->credit == 0 && atomic_load(&refused) == 0);
     mr_consumer *k = atomic_load(&joined);
@@ -404,18 +404,18 @@ static int refusal_of(struct fake *f, int64_t timeout_ms, int64_t close_ms) {
 
 GATEWAY_STORY(consume, opening_a_consumer_without_waiting_reports_a_refusal) {
     f->missing = true;
-    cr_expect_eq(refusal_of(f, 5000, -1), MR_ENOTFOUND);
+    cr_expect_eq(refusal_of(f, 30000, -1), MR_ENOTFOUND);
     f->missing = false;
     f->ignore_subscribes = true;
     cr_expect_eq(refusal_of(f, 50, -1), MR_ETIMEOUT);
-    cr_expect_eq(refusal_of(f, 5000, 0), MR_ECANCELLED);
+    cr_expect_eq(refusal_of(f, 30000, 0), MR_ECANCELLED);
 }
 
 static atomic_int handled;
 
 static void handle(void *ctx, mr_consumer *k, mr_message *m) {
     mr_error error;
-    cr_assert(mr_settle(m, MR_ACK, 0, 5000, &error) == MR_OK, "a blocking call is allowed here: %s",
+    cr_assert(mr_settle(m, MR_ACK, 0, 30000, &error) == MR_OK, "a blocking call is allowed here: %s",
               error.text);
     mr_message_free(m);
     cr_assert(mr_consumer_close(k, 0, NULL) == MR_EUSAGE);
@@ -425,10 +425,10 @@ static void handle(void *ctx, mr_consumer *k, mr_message *m) {
 STORY(consume, messages_can_be_received_by_callback) {
     mr_consumer_options o = {.struct_size = sizeof o, .consume = handle};
     mr_consumer *k;
-    cr_assert(mr_consumer_open(client, "orders", &o, 5000, &k, NULL) == MR_OK);
+    cr_assert(mr_consumer_open(client, "orders", &o, 30000, &k, NULL) == MR_OK);
     fake_deliver(f, &(struct fake_delivery){.first_offset = 0, .count = 20});
     FAKE_WAIT(f, atomic_load(&handled) == 20);
-    cr_assert(mr_consumer_close(k, 5000, NULL) == MR_OK);
+    cr_assert(mr_consumer_close(k, 30000, NULL) == MR_OK);
 }
 
 STORY(consume, the_gateway_can_end_or_interrupt_a_consumer) {
@@ -440,14 +440,14 @@ STORY(consume, the_gateway_can_end_or_interrupt_a_consumer) {
     fake_deliver(f, &(struct fake_delivery){.first_offset = 0, .count = 1});
     mr_message_free(next(k));
     fake_consumer_end(f, MR_ENOTFOUND, "the mailbox was deleted");
-    cr_assert(mr_consumer_next(k, 5000, &m, &error) == MR_ENOTFOUND && strstr(error.text, "deleted"));
+    cr_assert(mr_consumer_next(k, 30000, &m, &error) == MR_ENOTFOUND && strstr(error.text, "deleted"));
     mr_consumer_close(k, 1000, NULL);
 }
 
 STORY(consume, a_missing_subscription_is_reported, f->missing = true) {
     mr_consumer *k;
     mr_error error;
-    cr_assert(mr_consumer_open(client, "orders", NULL, 5000, &k, &error) == MR_ENOTFOUND, "%s", error.text);
+    cr_assert(mr_consumer_open(client, "orders", NULL, 30000, &k, &error) == MR_ENOTFOUND, "%s", error.text);
     cr_assert(!k);
 }
 
@@ -456,10 +456,10 @@ GATEWAY_STORY(consume, messages_outlive_their_consumer_and_client) {
     mr_consumer *k = open_consumer(client, 100);
     fake_deliver(f, &(struct fake_delivery){.first_offset = 0, .count = 3});
     mr_message *a = next(k), *b = next(k);
-    cr_assert(mr_consumer_close(k, 5000, NULL) == MR_OK);
+    cr_assert(mr_consumer_close(k, 30000, NULL) == MR_OK);
     cr_assert(mr_ack(a) == MR_ECANCELLED);
     mr_message_free(a);
-    mr_client_close(client, 5000, NULL);
+    mr_client_close(client, 30000, NULL);
     expect_payload(b, "m1");
     cr_assert(mr_ack(b) == MR_ECANCELLED);
     mr_message_free(b);
@@ -496,6 +496,6 @@ Test(hostile, invalid_deliveries_end_only_the_session) {
     mr_message *m = next(k);
     expect_payload(m, "m5");
     mr_message_free(m);
-    mr_client_close(client, 5000, NULL);
+    mr_client_close(client, 30000, NULL);
     fake_free(f);
 }

@@ -75,7 +75,7 @@ static void on_lookup(void *ctx, struct link *link, const void *header, struct b
     bool other = strncmp(m->mailbox, "reply-", strlen("reply-")) == 0;
     uint64_t id = other ? FAKE_MAILBOX_ID * 1000 + f->lookups : f->mailbox_id;
     SEND(link, mailbox_info, .request = m->request, .mailbox_id = id, .name = m->mailbox,
-         .partitions = f->partitions, .route = f->route, .loads = f->loads, .n_loads = f->loads_count);
+         .partitions = f->partitions, .route = f->route, .level = f->level, .priorities = f->priorities, .loads = f->loads, .n_loads = f->loads_count);
 }
 
 static void refuse(struct link *link, uint64_t request, int code, uint64_t last) {
@@ -128,8 +128,16 @@ static void on_publish(void *ctx, struct link *link, const void *header, struct 
     struct fake *f = s->fake;
     const Mr__Publish *m = header;
     struct err_detail detail;
+    if (m->last_of.len) {
+        f->ended_producers++;
+        return;
+    }
+    if (m->mailbox_id != f->mailbox_id) {
+        refuse(link, m->request, ERR_NOT_FOUND, 0);
+        return;
+    }
     cr_assert(body && batch_check(body->data, body->size, &detail) == ERR_OK, "malformed batch");
-    cr_assert(m->partition < f->partitions && m->mailbox_id == f->mailbox_id);
+    cr_assert(m->partition < f->partitions);
     struct fake_publish p = {s->number, m->request, m->partition, {0}, body_keep(body), false};
     batch_read_header(body->data, &p.head);
     cr_assert(f->published_count < FAKE_SEEN_MAX);
@@ -367,8 +375,7 @@ void fake_goaway(struct fake *f) {
     fake_do(f, goaway, NULL);
 }
 
-static void deliver(struct fake *f, void *arg) {
-    const struct fake_delivery *d = arg;
+static struct body *run_of(const struct fake_delivery *d) {
     struct batch_builder b = {0};
     for (uint32_t i = 0; i < d->count; i++) {
         char payload[32];
@@ -377,16 +384,28 @@ static void deliver(struct fake *f, void *arg) {
         batch_add(&b, "key", 3, &h, 1, payload, (size_t)n);
     }
     struct body *run = body_copy(b.data + BATCH_HEADER_BYTES, b.size - BATCH_HEADER_BYTES - d->cut);
+    batch_builder_free(&b);
+    return run;
+}
+
+struct delivering {
+    const struct fake_delivery *what;
+    struct body *run;
+};
+
+static void deliver(struct fake *f, void *arg) {
+    const struct fake_delivery *d = ((struct delivering *)arg)->what;
+    struct body *run = ((struct delivering *)arg)->run;
     SEND_WITH(run, f->link, delivery, .consumer = f->consumer, .partition = d->partition,
               .first_offset = d->first_offset, .count = d->count + d->more_count, .epoch = 5,
               .delivery_number = d->number, .attempt = 1, .stamp = 1234567,
               .crc = crc32c(0, run->data, run->size) + d->wrong_crc);
     body_drop(run);
-    batch_builder_free(&b);
 }
 
 void fake_deliver(struct fake *f, const struct fake_delivery *d) {
-    fake_do(f, deliver, (void *)d);
+    /* built here, so that the gateway's thread goes on answering pings */
+    fake_do(f, deliver, &(struct delivering){d, run_of(d)});
 }
 
 struct ending {

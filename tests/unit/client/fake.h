@@ -59,6 +59,7 @@ struct fake {
 
     /* the script: how it differs from a correct gateway */
     uint32_t partitions, route;
+    uint32_t level, priorities; /* in MailboxInfo */
     uint64_t mailbox_id, window, message_max;
     bool missing;                    /* the mailbox does not exist */
     bool ignore_publishes;           /* neither stores nor answers batches */
@@ -83,7 +84,7 @@ struct fake {
     size_t loads_count;
 
     /* counters */
-    unsigned sessions, lookups, subscribes, unsubscribes, requests, pings;
+    unsigned sessions, lookups, subscribes, unsubscribes, requests, pings, ended_producers;
     struct link *link;     /* of the newest session; NULL: none */
     struct link *links[8]; /* by number of the session */
     struct fake_publish published[FAKE_SEEN_MAX];

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "base/rng.h"
 #include "fake.h"
 
@@ -504,4 +505,79 @@ STORY(route, least_loaded_avoids_busy_partitions, f->partitions = 4, f->route = 
     unsigned long long loaded = f->offset[1] + f->offset[2];
     cr_assert(loaded < 5, "%llu of 60 messages went to loaded partitions", loaded);
     cr_assert(f->offset[0] && f->offset[3]);
+}
+
+STORY(publish, messages_follow_a_mailbox_that_was_created_again) {
+    struct outcomes o = {0};
+    publish_numbered(client, &o, 0, 10, 30000);
+    cr_assert_eq(mr_client_flush(client, 30000, NULL), MR_OK);
+    fake_lock(f);
+    f->mailbox_id++;
+    f->last[0] = 0;
+    fake_unlock(f);
+    publish_numbered(client, &o, 10, 20000, 30000);
+    cr_assert_eq(mr_client_flush(client, 30000, NULL), MR_OK);
+    cr_assert_eq(o.failed, 0);
+    expect_in_order(f, 20010);
+}
+
+STORY(publish, a_leader_without_memory_ends_the_publish_with_that_reason, f->refuse_code = ERR_NO_MEMORY,
+      f->refuse_times = 10000) {
+    mr_publication p = text("a");
+    cr_assert_eq(mr_client_blocked(client), MR_OK);
+    cr_assert_eq(mr_publish(client, "orders", &p, 30000, NULL, NULL), MR_ENOMEMORY);
+    cr_assert_eq(mr_client_blocked(client), MR_ENOMEMORY);
+    size_t attempts = f->published_count;
+    cr_assert_eq(mr_publish(client, "orders", &p, 30000, NULL, NULL), MR_ENOMEMORY);
+    cr_assert_eq(f->published_count, attempts + 1, "only the first one is retried");
+}
+
+STORY(publish, a_client_that_closes_frees_its_producer) {
+    mr_client *brief = fake_client(f, 30000);
+    mr_publication p = text("a");
+    cr_assert_eq(mr_publish(brief, "orders", &p, 30000, NULL, NULL), MR_OK);
+    mr_client_close(brief, 30000, NULL);
+    FAKE_WAIT(f, f->ended_producers == 1);
+}
+
+STORY(publish, attributes_wait_for_the_end_of_an_upgrade, f->level = LEVEL_PARTITIONS) {
+    struct outcomes o = {0};
+    mr_publication p = text("1");
+    p.priority = 3;
+    publish_numbered(client, &o, 0, 1, 30000);
+    mr_publish_async(client, "orders", &p, 30000, 0, on_outcome, &o, NULL);
+    mr_publish_async(client, "orders", &p, 30000, MR_IF_SUPPORTED, on_outcome, &o, NULL);
+    cr_assert_eq(mr_client_flush(client, 30000, NULL), MR_OK);
+    cr_assert(o.ok == 2 && o.failed == 1 && o.code == MR_EVERSION);
+    expect_in_order(f, 2);
+    fake_lock(f);
+    cr_assert_eq(f->published[f->published_count - 1].head.version, BATCH_VERSION);
+    f->level = LEVEL_JOBS;
+    fake_unlock(f);
+    cr_assert_eq(mr_publish(client, "orders", &p, 30000, NULL, NULL), MR_OK);
+    cr_assert_eq(f->published[f->published_count - 1].head.version, BATCH_VERSION_ATTRIBUTES);
+}
+
+static void on_offset(void *ctx, const mr_receipt *receipt, const mr_error *error) {
+    *(uint64_t *)ctx = receipt ? receipt->offset : UINT64_MAX;
+}
+
+STORY(publish, a_batch_is_sorted_by_priority_with_its_receipts, f->level = LEVEL_JOBS, f->priorities = 2,
+      f->ignore_hello = true) {
+    uint64_t offsets[90];
+    char payload[8];
+    /* priority 2 is cut to 1, so two of each three go first, in their order */
+    for (unsigned i = 0; i < 90; i++) {
+        snprintf(payload, sizeof payload, "%u", i % 3 ? i - i / 3 - 1 : 60 + i / 3);
+        mr_publication p = text(payload);
+        p.priority = i % 3;
+        mr_publish_async(client, "orders", &p, 30000, 0, on_offset, &offsets[i], NULL);
+    }
+    fake_lock(f);
+    f->ignore_hello = false;
+    fake_unlock(f);
+    cr_assert_eq(mr_client_flush(client, 30000, NULL), MR_OK);
+    expect_in_order(f, 90);
+    for (unsigned i = 0; i < 90; i++)
+        cr_assert_eq(offsets[i], i % 3 ? i - i / 3 - 1 : 60 + i / 3);
 }

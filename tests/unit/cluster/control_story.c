@@ -71,6 +71,15 @@ void deliver_seal(struct story *s, struct host *h, const struct control_effect *
         world_later(s->world, WORLD_TRIP_US, 0, answer_arrives, &a, sizeof a);
         return;
     }
+    if (e->if_empty && replica_leading(c->r)) {
+        struct control_effects counted = {0};
+        uint64_t messages = s->in_memory[e->partition];
+        control_on_count(s->control, e->partition, replica_epoch(c->r), messages, !messages,
+                         world_now(s->world), &counted);
+        control_call_end(s, &counted);
+        if (messages)
+            return;
+    }
     replica_on_seal(c->r, &e->seal, world_now(s->world), &fx);
     world_handle(c, &fx);
     replica_effects_free(&fx);
@@ -168,6 +177,9 @@ static void handle_effects(struct story *s, struct control_effects *fx) {
         struct order o = {.effect = *e};
         const struct metadata_partition *p = metadata_partition(s->m, e->partition);
         if (e->type == CONTROL_SAY) {
+            size_t used = strlen(s->events);
+            if (e->note->event)
+                snprintf(s->events + used, sizeof s->events - used, "%s\n", e->note->text);
             if (getenv("SAY"))
                 printf("[%7.1f] %s\n", (double)world_now(s->world) / 1000, e->note->text);
         } else if (e->type == CONTROL_PROPOSE) {
@@ -291,6 +303,7 @@ static void on_tick(void *ctx) {
     struct control_effects fx = {0};
     if (now / WORLD_GRAIN_US % 50 == 0)
         send_heartbeats(s);
+    control_measure(s->control, now);
     if (control_deadline(s->control) <= now)
         control_tick(s->control, now, &fx);
     control_call_end(s, &fx);
@@ -311,13 +324,17 @@ void lead_metadata(struct story *s) {
 }
 
 struct story *story_new(unsigned nodes, uint64_t seed) {
+    return story_with_shards(nodes, 1, seed);
+}
+
+struct story *story_with_shards(unsigned nodes, unsigned shards, uint64_t seed) {
     struct story *s = xcalloc(1, sizeof *s);
     struct control_options options = {.rebuild_grace = MS(GRACE_MS), .seed = seed};
     s->world = world_new(&hooks, s, false, seed);
     s->m = metadata_new();
     s->d = detector_new(MS(600), MS(100), world_now(s->world));
     s->control = control_new(&options, s->m, s->d);
-    s->shards = 1;
+    s->shards = shards;
     fixture_form(s->m, nodes, s->shards);
     for (unsigned i = 0; i < nodes; i++)
         node_joins(s);

@@ -35,6 +35,8 @@ struct story {
     bool isolated;                /* all messages of the controller are lost */
     struct oracle oracle[PARTITIONS_MAX];
     bool turn_due;
+    uint64_t in_memory[PARTITIONS_MAX]; /* messages with durability none */
+    char events[4096];                  /* their texts, as far as they fit */
     member_t lacks_partitions; /* this shard reports every partition as unknown */
     unsigned record_proposals, seals;
     struct control_effect restored_promise; /* the last SEND_RESTORE_PROMISE */
@@ -47,6 +49,7 @@ void send_heartbeats(struct story *s);
 void node_joins(struct story *s);
 void lead_metadata(struct story *s);
 struct story *story_new(unsigned nodes, uint64_t seed);
+struct story *story_with_shards(unsigned nodes, unsigned shards, uint64_t seed);
 void story_free(struct story *s);
 #define STORY(suite, name, open) STORY_IN(struct story, s, story_free, suite, name, open)
 void propose_command(struct story *s, const struct command *c);

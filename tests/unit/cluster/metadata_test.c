@@ -85,7 +85,8 @@ STORY(metadata, names_and_limits_are_checked, formed(3)) {
     cr_expect_eq(metadata_partitions_count(m), 0);
 }
 
-STORY(metadata, dead_letter_mailboxes_cannot_form_a_cycle, formed(3)) {
+STORY(metadata, dead_letter_mailboxes_form_cycles_only_after_the_upgrade, metadata_new()) {
+    fixture_form_at(m, 3, 2, LEVEL_PARTITIONS);
     struct placing p = fixture_placing(3, three);
     struct mailbox_settings s;
     settings_default(&s);
@@ -101,6 +102,8 @@ STORY(metadata, dead_letter_mailboxes_cannot_form_a_cycle, formed(3)) {
     struct command update = {.type = COMMAND_MAILBOX_UPDATE,
                              .mailbox_update = {.name = "c", .fields = SETTINGS_DEAD_LETTER, .settings = s}};
     cr_expect_eq(fixture_apply(m, &update, NULL).code, ERR_INVALID);
+    fixture_apply(m, &(struct command){.type = COMMAND_LEVEL, .level = LEVEL_JOBS}, NULL);
+    cr_expect_eq(fixture_apply(m, &update, NULL).code, ERR_OK);
 }
 
 STORY(metadata, a_new_dead_letter_mailbox_changes_the_mailboxes_that_name_it, formed(3)) {
@@ -578,4 +581,49 @@ STORY(metadata, changes_list_only_changed_items, formed(3)) {
     cr_expect_eq(fixture_apply(m, &c, &changes).code, ERR_OK, "again");
     cr_expect_eq(changes.mailboxes_count + changes.partitions_count, 0);
     metadata_changes_free(&changes);
+}
+
+STORY(metadata, a_lifetime_ends_only_that_mailbox_in_that_epoch, formed(3)) {
+    struct placing p = fixture_placing(3, three);
+    struct mailbox_settings s;
+    settings_default(&s);
+    s.auto_delete = true;
+    struct command end = {.type = COMMAND_MAILBOX_END,
+                          .lifetime = {.mailbox = fixture_create(m, "a", &s, &p, 1).id, .epoch = 2}};
+    cr_expect_eq(fixture_apply(m, &end, NULL).code, ERR_STALE);
+    end.lifetime.epoch = 1;
+    strcpy(end.lifetime.name, "b");
+    cr_expect_eq(fixture_apply(m, &end, NULL).code, ERR_NOT_FOUND, "rights were checked for another name");
+    end.lifetime.name[0] = 0;
+    cr_expect_eq(fixture_apply(m, &end, NULL).code, ERR_OK);
+    fixture_create(m, "a", &s, &p, 1);
+    cr_expect_eq(fixture_apply(m, &end, NULL).code, ERR_NOT_FOUND);
+    cr_expect_eq(metadata_mailboxes_count(m), 1);
+}
+
+STORY(metadata, a_checkpoint_keeps_pauses_use_and_the_age_of_users, metadata_new()) {
+    struct placing p = fixture_placing(3, three);
+    const struct command commands[] = {
+        {.type = COMMAND_USER, .user = {.user.name = "old"}},
+        {.type = COMMAND_LEVEL, .level = LEVEL_JOBS},
+        {.type = COMMAND_USER, .user = {.version = 1, .user = {.name = "old", .observe = true}}},
+        {.type = COMMAND_USER, .user = {.version = 2, .user.name = "new"}},
+        {.type = COMMAND_BALANCING, .paused = true},
+        {.type = COMMAND_MAILBOX_USED, .lifetime.mailbox = 1},
+        {.type = COMMAND_SUBSCRIPTION_PAUSE,
+         .subscription = {.mailbox = "a", .name = "default", .value = 1}}};
+    struct metadata_changes changes = {0};
+    struct encoder e = {0};
+    fixture_form_at(m, 3, 2, LEVEL_PARTITIONS);
+    fixture_create(m, "a", NULL, &p, 1);
+    for (size_t i = 0; i < sizeof commands / sizeof *commands; i++)
+        cr_assert_eq(fixture_apply(m, &commands[i], NULL).code, ERR_OK);
+    metadata_encode(m, &e);
+    struct decoder d = decoder_of(e.data, e.size);
+    cr_assert(metadata_restore(m, &d, &changes));
+    cr_expect(metadata_balancing_paused(m));
+    cr_expect(metadata_mailbox(m, 1)->used && metadata_mailbox(m, 1)->subscriptions[0].paused);
+    cr_expect(users_find(metadata_users(m), "old")->before_jobs);
+    cr_expect_not(users_find(metadata_users(m), "new")->before_jobs);
+    encoder_free(&e);
 }

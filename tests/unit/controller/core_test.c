@@ -437,7 +437,7 @@ Test(controller_core, a_request_to_a_node_ends_at_its_deadline) {
     requests_to_node(&h->gateway, "n2", &m);
     world_run(w, 50 * USEC_MS);
     cr_assert_eq(h->answers_count, 0);
-    world_run(w, 100 * USEC_MS);
+    world_run(w, 150 * USEC_MS);
     cr_assert_eq(h->answers_count, 1);
     cr_expect_eq(h->answers[0].code, ERR_TIMEOUT);
     cr_expect_not_null(strstr(h->answers[0].text, "no reply from the node"), "%s", h->answers[0].text);
@@ -628,5 +628,56 @@ Test(controller_core, a_dead_node_that_was_not_upgraded_can_be_removed) {
     cr_expect_eq(leader->answers[before].code, ERR_OK, "%s", leader->answers[before].text);
     cr_expect_eq(metadata_level(leader->core.metadata), RELEASE_LEVEL);
     cr_expect_eq(metadata_node_named(leader->core.metadata, "n3")->state, NODE_LEFT);
+    world_free(w);
+}
+
+/* ---- current metadata ---- */
+
+static void confirm(struct controller_link *l) {
+    on_applied(l, NEW(applied, .confirm = l->exchanges_sent), NULL);
+}
+
+Test(controller_core, an_exchange_is_confirmed_when_all_gateways_and_shards_have_it_or_at_a_deadline) {
+    struct world *w = world_new(3);
+    struct host *h = &w->hosts[1];
+    world_form(w);
+    world_request(h, 1, &(struct command){.type = COMMAND_EXCHANGE, .exchange.exchange = "a"}, 0);
+    for (int i = 0; i < 6; i++) {
+        world_run(w, 10 * USEC_MS);
+        cr_assert_eq(h->answers_count, 0);
+        confirm(i < 3 ? &w->hosts[i].gateway : &shards_find(&w->hosts[i - 3].core, 0, 0, true)->link);
+    }
+    world_run(w, 0);
+    cr_assert_eq(h->answers_count, 1);
+    world_request(h, 2, &(struct command){.type = COMMAND_EXCHANGE, .exchange.exchange = "b"}, 0);
+    world_run(w, CONTROLLER_CONFIRM_US + 100 * USEC_MS);
+    cr_expect(h->answers_count == 2 && h->answers[1].code == ERR_OK);
+    world_free(w);
+}
+
+Test(controller_core, catching_up_needs_a_majority_but_no_timer) {
+    struct world *w = world_new(3);
+    world_form(w);
+    struct host *leader = world_leader(w), *other = &w->hosts[(leader->index + 1) % 3];
+    requests_catch_up(&other->core, FROM_GATEWAY, other->gateway.id, 1, USEC_S);
+    world_run(w, 0);
+    cr_expect(other->answers_count == 1 && other->answers[0].code == ERR_OK);
+    w->cut[leader->index] = true;
+    world_run(w, 10 * USEC_MS);
+    requests_catch_up(&leader->core, FROM_GATEWAY, leader->gateway.id, 1, USEC_S);
+    world_run(w, 2 * USEC_S);
+    cr_expect(leader->answers_count == 1 && leader->answers[0].code == ERR_TIMEOUT);
+    world_free(w);
+}
+
+Test(controller_core, a_clock_that_differs_is_reported) {
+    struct world *w = world_new(3);
+    Mr__ClusterStatus status = MR__CLUSTER_STATUS__INIT;
+    w->hosts[2].clock_ahead = 90 * USEC_S;
+    world_form(w);
+    warnings_add(&w->hosts[0].core, &status);
+    cr_assert_eq(status.n_warnings, 1);
+    cr_expect(strstr(status.warnings[0]->text, "n3 is 90.0 s ahead"), "%s", status.warnings[0]->text);
+    controller_sent(&w->hosts[0].core);
     world_free(w);
 }

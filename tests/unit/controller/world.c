@@ -90,6 +90,10 @@ static usec_t now(void *host) {
     return ((struct host *)host)->world->now;
 }
 
+static usec_t wall(void *host) {
+    return now(host) + ((struct host *)host)->clock_ahead;
+}
+
 static void say(void *host, const struct log_entry *e) {
 }
 
@@ -111,6 +115,7 @@ static void processes(void *host, Mr__Heartbeat *m) {
 }
 
 static const struct controller_calls calls = {.now = now,
+                                              .wall = wall,
                                               .say = say,
                                               .give_up = give_up,
                                               .level = level,

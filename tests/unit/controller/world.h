@@ -39,6 +39,7 @@ struct host {
     struct journal *journal;
     uint64_t ticket;
     usec_t beat_at, tick_at;
+    usec_t clock_ahead;
     struct link wires[HOSTS_MAX], sink;
     struct controller_link links[HOSTS_MAX], gateway;
     struct answer answers[ANSWERS_MAX];

@@ -311,3 +311,41 @@ STORY(consumers, credit_is_never_exceeded_and_delivery_never_stalls) {
             consumers_remove(&table, all[i]);
     }
 }
+
+static struct consumer *eager_consumer(uint64_t mailbox, uint32_t credit) {
+    struct consumer *c = consumers_add(&table, mailbox, "default", 1, id(1), "test", credit, &session_lent_bytes);
+    c->eager = true;
+    consumer_attaching(&table, c, 0, 1);
+    consumer_attached(&table, c, 0);
+    return c;
+}
+
+Test(lending_ahead, the_next_job_waits_neither_for_ready_nor_for_the_commit) {
+    struct unacked_range job = {.count = 1, .epoch = 1};
+    begin();
+    struct consumer *c = eager_consumer(BOX, 1);
+    cr_assert_str_eq(pump(), "c1 p0 +1, ");
+    cr_assert(c->parts[0].keeps && consumer_delivered(&table, c, 0, &job, SMALL));
+    cr_assert_str_eq(pump(), "");
+    consumer_acking(&table, c, 1);
+    cr_assert_str_eq(pump(), "c1 p0 +1, ");
+    consumer_acking(&table, c, -1);
+    consumer_settled(&table, c, 0, &job);
+    cr_assert_str_eq(pump(), "", "the credit is freed only once");
+    consumer_credit_back(&table, c, 0, 1);
+    cr_assert_str_eq(pump(), "", "returned credit does not go back and forth");
+    end();
+}
+
+Test(lending_ahead, idle_consumers_leave_bytes_for_a_busy_one) {
+    struct consumer *last = NULL;
+    begin();
+    for (uint64_t mailbox = 1; mailbox <= 2000; mailbox++) {
+        last = eager_consumer(mailbox, 100000);
+        pump();
+    }
+    consumers_ready(&table, last->group, 0, 10000, SMALL);
+    cr_assert_str_eq(pump(), "c1 p0 +10000, ");
+    cr_assert_not(last->parts[0].keeps);
+    end();
+}

@@ -4,6 +4,7 @@ foreach name, uses : {
   'inflight_publishes': [gateway_core],
   'pending_acks': [gateway_core],
   'map': [gateway_core],
+  'resolve': [gateway_core],
 }
   test('gateway_' + name, executable('gateway_' + name + '_test', name + '_test.c', include_directories: root,
     dependencies: [uses, dep_criterion]), suite: 'unit', timeout: 60)

@@ -13,13 +13,13 @@ static struct world *dying(uint32_t max_deliveries, const char *target, unsigned
 }
 
 static void dead_lettered(struct world *w, uint64_t intent, enum err code) {
-    mailbox_dead_lettered(w->leader, intent, code, w->now, &w->fx);
+    mailbox_dead_lettered(w->leader, intent, 0, code, w->now, &w->fx);
     world_turn(w);
 }
 
 STORY(deadletter, a_rejected_message_is_sent_to_the_target_and_is_then_dead, dying(0, "dlq", 2)) {
     world_settle(w, 'A', SETTLE_REJECT, 0, 1, 0);
-    EXPECT(w, "dead letter 0 to dlq, intent 2 after 0, attempts 1, rejected\nsettled done\n");
+    EXPECT(w, "settled done\ndead letter 0 to dlq, intent 2 after 0, attempts 1, rejected\n");
     cr_expect(eq(u64, world_stats(w).dying, 1));
     dead_lettered(w, 2, ERR_OK);
     cr_expect(eq(u64, world_stats(w).dead, 1));
@@ -32,10 +32,10 @@ STORY(deadletter, a_rejected_message_is_sent_to_the_target_and_is_then_dead, dyi
 STORY(deadletter, dead_letters_are_spread_over_the_targets_partitions, dying(0, "dlq", 3)) {
     mailbox_dead_letter_partitions(w->leader, 3);
     world_settle(w, 'A', SETTLE_REJECT, 0, 1, 0);
-    EXPECT(w, "dead letter 0 to dlq/2, intent 2 after 0, attempts 1, rejected\nsettled done\n");
+    EXPECT(w, "settled done\ndead letter 0 to dlq/2, intent 2 after 0, attempts 1, rejected\n");
     mailbox_dead_letter_partitions(w->leader, 4);
     world_settle(w, 'A', SETTLE_REJECT, 1, 1, 0);
-    EXPECT(w, "dead letter 1 to dlq/1, intent 3 after 0, attempts 1, rejected\nsettled done\n");
+    EXPECT(w, "settled done\ndead letter 1 to dlq/1, intent 3 after 0, attempts 1, rejected\n");
     dead_lettered(w, 2, ERR_UNAVAILABLE);
     world_clear_trace(w);
     world_wait(w, 200000);
@@ -68,8 +68,8 @@ STORY(deadletter, without_a_target_the_message_is_counted_as_dropped, dying(1, "
 
 STORY(deadletter, a_refused_dead_letter_is_retried_in_order, dying(0, "dlq", 2)) {
     world_settle(w, 'A', SETTLE_REJECT, 0, 2, 0);
-    EXPECT(w, "dead letter 0 to dlq, intent 2 after 0, attempts 1, rejected\n"
-              "dead letter 1 to dlq, intent 3 after 2, attempts 1, rejected\nsettled done\n");
+    EXPECT(w, "settled done\ndead letter 0 to dlq, intent 2 after 0, attempts 1, rejected\n"
+              "dead letter 1 to dlq, intent 3 after 2, attempts 1, rejected\n");
     dead_lettered(w, 2, ERR_NOT_FOUND);
     dead_lettered(w, 3, ERR_OUT_OF_ORDER);
     cr_expect(eq(str, (char *)world_stats(w).dying_reason, "NOT_FOUND"));

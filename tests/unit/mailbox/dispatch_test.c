@@ -103,7 +103,7 @@ STORY(dispatch, exclusive_partitions_follow_the_choice_of_partition_0,
     world_credit(w, 'A', 9);
     EXPECT(w, ""); /* not before B has settled its messages */
     world_ack(w, 'B', 0, 2);
-    EXPECT(w, "A gets 2-4\nsettled done\n");
+    EXPECT(w, "settled done\nA gets 2-4\n");
 }
 
 STORY(dispatch, exclusive_does_not_overtake_delayed_messages,

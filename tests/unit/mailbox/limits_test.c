@@ -87,7 +87,7 @@ STORY(limits, old_messages_expire_unless_a_consumer_has_them, WORLD(.settings = 
     world_wait(w, 0);
     cr_expect(eq(u64, world_stats(w).expired, 3));
     world_credit(w, 'A', 9);
-    EXPECT(w, "settled done\ndead batch 1\nready 1: 1\nA gets 3\n");
+    EXPECT(w, "settled done\ndead batch 1\nA gets 3\n");
 }
 
 STORY(limits, a_message_released_during_another_expiry_expires_too, WORLD(.settings = {.ttl = 5 * USEC_S})) {
@@ -100,7 +100,7 @@ STORY(limits, a_message_released_during_another_expiry_expires_too, WORLD(.setti
     world_wait(w, 6 * USEC_S); /* the message expires for "audit"; this entry is not committed yet */
     world_credit(w, 'A', 1);
     world_commit(w, 1); /* commits the release */
-    cr_expect(eq(u64, world_stats(w).ready, 1));
+    cr_expect(eq(u64, world_stats(w).expired, 0));
     w->manual_commit = false;
     world_run(w);
     world_wait(w, USEC_S);
@@ -214,7 +214,7 @@ STORY(limits, a_batch_is_live_until_every_subscription_has_settled_it, WORLD()) 
     EXPECT(w, "receipt p/1 at 0\nA gets 0-1\nB gets 0-1 of audit\nsettled done\n");
     mailbox_unsubscribe(w->leader, "audit", &w->fx);
     world_run(w);
-    EXPECT(w, "B detached from 1: NOT_FOUND\ndead batch 2\n");
+    EXPECT(w, "dead batch 2\nB detached from 1: NOT_FOUND\n");
 }
 
 STORY(limits, without_a_subscription_no_message_is_stored, WORLD(.settings = {.no_default = true})) {
@@ -247,8 +247,9 @@ STORY(limits, new_settings_apply_to_later_publishes_and_the_next_leader, WORLD()
     EXPECT(w, "refused p/1 FULL\n");
 }
 
+/* Ordered dispatch stops at an expired message. */
 STORY(limits, expired_messages_are_delivered_if_the_time_to_live_is_removed,
-      WORLD(.settings = {.ttl = 5 * USEC_S})) {
+      WORLD(.settings = {.dispatch = DISPATCH_EXCLUSIVE, .ttl = 5 * USEC_S})) {
     world_attach(w, 'A', 0);
     world_publish(w, 'p', 1, 0, 3);
     world_clear_trace(w);

@@ -257,8 +257,9 @@ void model_check_states(const struct mailbox *leader) {
             counts[state_of(&r)] += r.end - r.first;
             cr_assert(zero(u64, ranges_covered(&s->settled, r.first, r.end)),
                       "a settled message is in the queue");
-            cr_assert(eq(int, past.dead_letter != 0, state_of(&r) == MESSAGE_DYING));
-            cr_assert(state_of(&r) != MESSAGE_READY || r.first >= q->ready_from, "ready_from is too high");
+            cr_assert(eq(int, past.dead_letter != 0, state_of(&r) == MESSAGE_ROUTED));
+            cr_assert(state_of(&r) != MESSAGE_READY || r.first >= q->levels[0].from,
+                      "ready_from is too high");
         }
         for (const struct key *k = q->keys; k; k = k->hh.next)
             keys_blocked += k->blocked.count;
@@ -313,7 +314,8 @@ void model_deliver(struct model *m, const struct mailbox_effect *e, int consumer
         cr_assert(eq(u64, g->attempts + 1, e->deliver.attempt));
         cr_assert(eq(u64, b->index, e->deliver.batch_index));
         cr_assert(eq(u64, b->base, e->deliver.base_offset));
-        check_order(m, s, o, consumer);
+        if (!e->deliver.after) /* otherwise it is sent when entries in flight have removed earlier ones */
+            check_order(m, s, o, consumer);
         g->holder = consumer;
         g->holder_epoch = e->deliver.epoch;
     }

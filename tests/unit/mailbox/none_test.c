@@ -80,7 +80,7 @@ static void publish(struct none *n) {
     n->sequence++;
     batch_finish(&b, &id, n->sequence, 0, 0, 0);
     struct body *body = body_copy(b.data, b.size);
-    mailbox_publish(n->m, (struct mailbox_origin){0}, body, n->now, false, &n->fx);
+    mailbox_publish(n->m, (struct mailbox_origin){0}, body, n->now, NULL, &n->fx);
     body_drop(body);
     batch_builder_free(&b);
 }
@@ -111,8 +111,8 @@ static void attach(struct none *n, int i) {
 
 static void answer_letter(struct none *n, enum err code) {
     if (n->letters_count)
-        mailbox_dead_lettered(n->m, n->letters[rng_below(&n->rng, n->letters_count % HELD_MAX)], code, n->now,
-                              &n->fx);
+        mailbox_dead_lettered(n->m, n->letters[rng_below(&n->rng, n->letters_count % HELD_MAX)], 0, code,
+                              n->now, &n->fx);
 }
 
 static void step(struct none *n) {
@@ -156,7 +156,7 @@ static void drain(struct none *n) {
         settle(n, SETTLE_ACK);
         mailbox_pump(n->m, n->now, &n->fx);
         for (size_t i = 0; i < n->letters_count && i < HELD_MAX; i++)
-            mailbox_dead_lettered(n->m, n->letters[i], ERR_OK, n->now, &n->fx);
+            mailbox_dead_lettered(n->m, n->letters[i], 0, ERR_OK, n->now, &n->fx);
         mailbox_pump(n->m, n->now, &n->fx);
         n->now += 5000;
         mailbox_tick(n->m, n->now, &n->fx);

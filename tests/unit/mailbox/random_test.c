@@ -190,9 +190,11 @@ static void on_settled(struct sim *s, const struct mailbox_effect *e) {
 }
 
 static void on_dead_letter(struct sim *s, const struct mailbox_effect *e) {
+    struct batch_header h;
+    batch_read_header(e->dead_letter.body->data, &h);
     cr_assert(lt(sz, s->letters_count, 1024));
     s->letters[s->letters_count].intent = e->dead_letter.intent;
-    s->letters[s->letters_count++].after = e->dead_letter.after;
+    s->letters[s->letters_count++].after = h.after;
 }
 
 static void on_propose(struct sim *s, const struct mailbox_effect *e) {
@@ -232,10 +234,13 @@ static void on_effect(struct sim *s, const struct mailbox_effect *e) {
     case MAILBOX_DEAD_LETTER:
         on_dead_letter(s, e);
         break;
-    case MAILBOX_DEAD_BATCH:
+    case MAILBOX_READ:
+        mailbox_read(leader(s), e->index, s->log[e->index - 1].body, s->now, &s->fx);
+        break;
+    case MAILBOX_DEAD_BATCHES:
         for (size_t i = 0; i < s->model->batches_count; i++)
-            if (s->model->batches[i].index == e->index)
-                s->model->batches[i].dead = true;
+            for (size_t k = 0; k < e->dead_batches.count; k++)
+                s->model->batches[i].dead |= s->model->batches[i].index == e->dead_batches.indexes[k];
         break;
     default:
         break;
@@ -389,7 +394,7 @@ static struct body *batch(struct sim *s, char producer, uint64_t sequence, unsig
 
 static void send_batch(struct sim *s, struct body *body) {
     struct body *copy = body_copy(body->data, body->size); /* the leader receives a buffer of its own */
-    mailbox_publish(leader(s), (struct mailbox_origin){0}, copy, s->now, false, &s->fx);
+    mailbox_publish(leader(s), (struct mailbox_origin){0}, copy, s->now, NULL, &s->fx);
     body_drop(copy);
     handle_effects(s);
 }
@@ -520,7 +525,7 @@ static void answer_letter(struct sim *s) {
             s->target_stored[intent]++;
         }
     }
-    mailbox_dead_lettered(leader(s), intent, code, s->now, &s->fx);
+    mailbox_dead_lettered(leader(s), intent, 0, code, s->now, &s->fx);
     handle_effects(s);
 }
 

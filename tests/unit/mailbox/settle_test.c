@@ -287,6 +287,7 @@ STORY(settle, a_token_of_an_earlier_epoch_is_good_until_redelivery, leased(3)) {
 
 STORY(settle, messages_published_in_the_new_epoch_are_delivered_at_once, leased(3)) {
     world_fail_over(w, gateways, 2);
+    world_attach(w, 'C', 0);
     world_attach(w, 'B', 10);
     world_publish(w, 'p', 2, 1, 2);
     EXPECT(w, "receipt p/2 at 3\nB gets 3-4\n");

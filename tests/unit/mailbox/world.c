@@ -33,15 +33,65 @@ static void trace_deliver(struct world *w, const struct mailbox_effect *e) {
         trace(w, " of %s", e->deliver.subscription);
     if (e->deliver.delivery_number || e->deliver.attempt > 1)
         trace(w, " #%u attempt %u", e->deliver.delivery_number, e->deliver.attempt);
+    if (mailbox_delivery_waits(w->leader, e))
+        trace(w, " after a commit");
     trace(w, "\n");
 }
 
+struct batch_string world_header(const struct batch_message *m, const char *wanted) {
+    const uint8_t *at = m->headers_start;
+    struct batch_string name, value;
+    for (unsigned i = 0; i < m->headers; i++) {
+        batch_header_next(&at, &name, &value);
+        if (name.size == strlen(wanted) && memcmp(name.data, wanted, name.size) == 0)
+            return value;
+    }
+    return (struct batch_string){"", 0};
+}
+
+static void trace_header(struct world *w, const char *before, const struct batch_message *m,
+                         const char *name) {
+    struct batch_string value = world_header(m, name);
+    trace(w, "%s%.*s", before, (int)value.size, value.data);
+}
+
 static void trace_dead_letter(struct world *w, const struct mailbox_effect *e) {
-    trace(w, "dead letter %llu to %s", (unsigned long long)e->dead_letter.offset, e->dead_letter.target);
+    struct body *body = e->dead_letter.body;
+    struct batch_cursor cursor = batch_messages(body->data, body->size);
+    struct batch_header h;
+    struct batch_message m;
+    cr_assert(eq(int, batch_check(body->data, body->size, NULL), ERR_OK));
+    batch_read_header(body->data, &h);
+    body_drop(w->letter);
+    w->letter = body_keep(body);
+    w->intent = e->dead_letter.intent;
+    trace(w, "dead letter");
+    while (batch_next(&cursor, &m))
+        trace_header(w, " ", &m, "mailroom-dead-offset");
+    trace(w, " to %s", e->dead_letter.target);
     if (e->dead_letter.target_partition)
         trace(w, "/%u", e->dead_letter.target_partition);
-    trace(w, ", intent %llu after %llu, attempts %u, %s\n", (unsigned long long)e->dead_letter.intent,
-          (unsigned long long)e->dead_letter.after, e->dead_letter.attempts, e->dead_letter.reason);
+    if (!w->level)
+        trace(w, ", intent %llu after %llu", (unsigned long long)h.sequence, (unsigned long long)h.after);
+    trace_header(w, ", attempts ", &m, "mailroom-dead-attempts");
+    trace_header(w, ", ", &m, "mailroom-dead-reason");
+    trace(w, "\n");
+}
+
+static void trace_other(struct world *w, const struct mailbox_effect *e) {
+    static const char *const notices[] = {[NOTICE_USED] = "used",
+                                          [NOTICE_ENDED] = "ended",
+                                          [NOTICE_UNROUTABLE] = "unroutable",
+                                          [NOTICE_SCHEDULED_LOST] = "scheduled lost",
+                                          [NOTICE_REPLACED] = "replaced"};
+    if (e->type == MAILBOX_NOTICE && notices[e->notice.kind])
+        trace(w, "%s\n", notices[e->notice.kind]);
+    for (size_t i = 0; e->type == MAILBOX_DEAD_BATCHES && !w->level && i < e->dead_batches.count; i++)
+        trace(w, "dead batch %llu\n", (unsigned long long)e->dead_batches.indexes[i]);
+    if (e->type == MAILBOX_READ) {
+        w->reads++;
+        mailbox_read(w->leader, e->index, w->unreadable ? NULL : w->log[e->index - 1].body, w->now, &w->fx);
+    }
 }
 
 static void trace_effect(struct world *w, const struct mailbox_effect *e) {
@@ -58,6 +108,8 @@ static void trace_effect(struct world *w, const struct mailbox_effect *e) {
         trace(w, "receipt %c/%llu", e->receipt.producer.bytes[0], (unsigned long long)e->receipt.sequence);
         if (e->receipt.base_offset != UINT64_MAX)
             trace(w, " at %llu", (unsigned long long)e->receipt.base_offset);
+        for (uint32_t i = 0; i < e->receipt.known_count; i++)
+            trace(w, " -%u", e->receipt.known[i]);
         trace(w, "%s\n", e->receipt.duplicate ? " again" : "");
         break;
     case MAILBOX_REFUSED:
@@ -83,23 +135,26 @@ static void trace_effect(struct world *w, const struct mailbox_effect *e) {
         break;
     case MAILBOX_CREDIT_BACK:
         trace(w, "%c returns %u\n", e->credit_back.consumer.bytes[0], e->credit_back.credit);
+        if (e->credit_back.drained)
+            trace(w, "drained, %llu left\n", (unsigned long long)e->credit_back.ready);
         break;
     case MAILBOX_DETACHED:
         trace(w, "%c detached from %llu: %s\n", e->detached.consumer.bytes[0],
               (unsigned long long)e->detached.gateway, err_name(e->detached.reason));
         break;
+    case MAILBOX_STALLED:
     case MAILBOX_ACTIVE:
-        trace(w, "%c is active\n", e->active.consumer.bytes[0]);
+        trace(w, "%c is %s\n", e->active.consumer.bytes[0],
+              e->type == MAILBOX_STALLED ? "stalled" : "active");
         break;
     case MAILBOX_DEAD_LETTER:
         trace_dead_letter(w, e);
         break;
-    case MAILBOX_DEAD_BATCH:
-        trace(w, "dead batch %llu\n", (unsigned long long)e->index);
-        break;
     case MAILBOX_LOST:
         trace(w, "lost %llu-%llu\n", (unsigned long long)e->lost.first, (unsigned long long)e->lost.end - 1);
         break;
+    default:
+        trace_other(w, e);
     }
 }
 
@@ -142,8 +197,11 @@ void world_run(struct world *w) {
 
 void world_turn(struct world *w) {
     world_run(w);
-    mailbox_pump(w->leader, w->now, &w->fx);
-    world_run(w);
+    do {
+        mailbox_surroundings(w->leader, w->pressure, WORLD_STAMP + w->clock_step, w->exchanges);
+        mailbox_pump(w->leader, w->now, &w->fx);
+        world_run(w);
+    } while (mailbox_dirty(w->leader));
 }
 
 void world_wait(struct world *w, usec_t time) {
@@ -171,8 +229,10 @@ struct mailbox_settings world_settings(void) {
 }
 
 static struct mailbox *make(const struct world *w) {
-    return mailbox_new(
-        &(struct mailbox_options){.id = 7, .partition = w->partition, .settings = w->settings});
+    struct mailbox *m = mailbox_new(&(struct mailbox_options){
+        .id = 7, .name = "jobs", .partition = w->partition, .settings = w->settings});
+    mailbox_use_level(m, w->level);
+    return m;
 }
 
 struct world *world_open(const struct world *initial) {
@@ -224,6 +284,7 @@ void world_close(struct world *w) {
     mailbox_effects_free(&w->fx);
     for (size_t i = 0; i < w->log_count; i++)
         body_drop(w->log[i].body);
+    body_drop(w->letter);
     free(w->log);
     free(w->trace);
     free(w);
@@ -241,12 +302,32 @@ void world_publish_as(struct world *w, struct producer_id id, uint64_t sequence,
         batch_add(&b, key, (size_t)size, NULL, 0, payload, w->payload);
     }
     batch_finish(&b, &id, sequence, after, 0, flags);
-    struct body *body = body_copy(b.data, b.size);
-    mailbox_publish(w->leader, (struct mailbox_origin){1, sequence}, body, w->now, w->disk_full, &w->fx);
-    body_drop(body);
+    world_publish_bytes(w, b.data, b.size);
     batch_builder_free(&b);
     free(payload);
+}
+
+void world_publish_bytes(struct world *w, const void *data, size_t size) {
+    struct body *body = body_copy(data, size);
+    struct mailbox_refusal refusal = {w->disk_full              ? ERR_DISK_FULL
+                                      : w->pressure.memory_full ? ERR_NO_MEMORY
+                                                                : ERR_OK};
+    mailbox_publish(w->leader, (struct mailbox_origin){1, 1}, body, w->now, &refusal, &w->fx);
+    body_drop(body);
     world_run(w);
+}
+
+void world_publish_with(struct world *w, const struct batch_attributes *messages, size_t count) {
+    struct batch_builder b = {0};
+    uint8_t *payload = xcalloc(1, w->payload + 1);
+    for (size_t i = 0; i < count; i++)
+        cr_assert(eq(int, batch_add_with(&b, &messages[i], NULL, 0, NULL, 0, payload, w->payload), ERR_OK));
+    batch_finish(&b, &(struct producer_id){{'j'}}, ++w->sequence, 0, 0, 0);
+    cr_assert(eq(int, batch_check(b.data, b.size, NULL), ERR_OK));
+    world_publish_bytes(w, b.data, b.size);
+    batch_builder_free(&b);
+    free(payload);
+    world_turn(w);
 }
 
 void world_publish(struct world *w, char producer, uint64_t sequence, uint64_t after, unsigned count) {
@@ -308,6 +389,22 @@ void world_fail_over(struct world *w, const uint64_t *gateways, size_t count) {
     mailbox_lead(w->leader, w->epoch, gateways, count, 600000, w->now, w->now + WORLD_STAMP, &w->fx);
     mailbox_allow(w->leader, USEC_NEVER, w->now, &w->fx);
     world_turn(w);
+}
+
+void world_restart(struct world *w) {
+    struct encoder e = world_checkpoint(w->follower);
+    struct decoder d = decoder_of(e.data, e.size);
+    mailbox_free(w->follower);
+    w->follower = make(w);
+    cr_assert(mailbox_restore(w->follower, &d));
+    encoder_free(&e);
+    world_fail_over(w, NULL, 0);
+}
+
+struct mailbox_stats world_totals(struct world *w) {
+    struct mailbox_stats s;
+    mailbox_stats(w->leader, &s);
+    return s;
 }
 
 struct subscription_stats world_stats(struct world *w) {

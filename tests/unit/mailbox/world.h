@@ -8,7 +8,9 @@
 #define MAILROOM_TESTS_MAILBOX_WORLD_H
 
 #include "base/body.h"
+#include "base/level.h"
 #include "mailbox/mailbox.h"
+#include "proto/attributes.h"
 #include "tests/world/story.h"
 
 struct world {
@@ -25,6 +27,15 @@ struct world {
     size_t payload;       /* bytes of each message */
     uint32_t ready_bytes; /* message_bytes of the last READY */
     bool disk_full;
+    uint32_t level; /* of the cluster. If it is set, the trace has no log indexes */
+    struct mailbox_pressure pressure;
+    const struct exchanges *exchanges;
+    usec_t clock_step; /* by which the wall clock was corrected */
+    bool unreadable;
+    size_t reads;
+    uint64_t sequence;   /* of PUBLISH */
+    struct body *letter; /* the last batch of dead letters */
+    uint64_t intent;
     char *trace;
     size_t trace_size, trace_capacity;
 };
@@ -36,6 +47,7 @@ struct mailbox_settings world_settings(void); /* defaults */
  * that are 0 get their defaults. */
 struct world *world_open(const struct world *initial);
 #define WORLD(...) world_open(&(struct world){__VA_ARGS__})
+#define JOBS(...)  WORLD(.level = LEVEL_JOBS, __VA_ARGS__)
 /* The same, and messages 0 .. count-1 are delivered to consumer A. */
 struct world *world_leased(const struct world *initial, unsigned count);
 #define STORY(suite, name, open) STORY_IN(struct world, w, world_close, suite, name, open)
@@ -52,6 +64,14 @@ void world_publish(struct world *w, char producer, uint64_t sequence, uint64_t a
 void world_publish_as(struct world *w, struct producer_id id, uint64_t sequence, uint64_t after,
                       unsigned count, uint8_t flags);
 void world_publish_next(struct world *w, unsigned count); /* a new batch; ten producers take turns */
+void world_publish_bytes(struct world *w, const void *data, size_t size);
+/* The next batch of producer j, with one message for each set of attributes; then a turn. */
+void world_publish_with(struct world *w, const struct batch_attributes *messages, size_t count);
+#define PUBLISH(w, ...)                                                                                      \
+    world_publish_with(w, (struct batch_attributes[]){__VA_ARGS__},                                          \
+                       sizeof((struct batch_attributes[]){__VA_ARGS__}) / sizeof(struct batch_attributes))
+struct batch_string world_header(const struct batch_message *m,
+                                 const char *wanted); /* empty if it is missing */
 struct consumer_id world_consumer(char name);
 void world_attach(struct world *w, char consumer, uint32_t credit); /* through gateway 1, to "default" */
 void world_credit(struct world *w, char consumer, uint32_t credit);
@@ -61,6 +81,8 @@ void world_settle_with(struct world *w, char consumer, struct mailbox_settlement
 void world_ack(struct world *w, char consumer, uint64_t first, uint32_t count);
 /* The follower becomes the leader of the next epoch. */
 void world_fail_over(struct world *w, const uint64_t *gateways, size_t count);
+void world_restart(struct world *w); /* the same, from the follower's checkpoint */
+struct mailbox_stats world_totals(struct world *w);
 struct encoder world_checkpoint(const struct mailbox *m); /* the caller frees it */
 struct subscription_stats world_stats(struct world *w);   /* of "default" */
 /* Checks and clears the trace. */

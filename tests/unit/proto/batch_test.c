@@ -7,6 +7,7 @@
 
 #include "base/codec.h"
 #include "base/crc.h"
+#include "proto/attributes.h"
 
 static const struct producer_id producer = {.bytes = {1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16}};
 
@@ -99,7 +100,7 @@ Test(batch, violated_rules_are_named) {
         const char *text;
     } rows[] = {
         {32, 0, "batch: magic"},
-        {34, 2, "batch: version 2, expected 1"},
+        {34, 3, "batch: version 3, expected 1 or 2"},
         {36, 0, "batch: 0 messages, expected 1 to"},
         {36, 2, "batch: 3 messages found, header says 2"},
         {36, 4, "batch: 3 messages found, header says 4"},
@@ -176,4 +177,38 @@ Test(batch, the_size_of_a_message_can_be_computed_before) {
 Test(batch, key_hash_is_xxhash64_with_seed_0) {
     cr_assert_eq(batch_key_hash("", 0), 0xEF46DB3751D8E999u);
     cr_assert_eq(batch_key_hash("abc", 3), 0x44BC2CF5AD770999u);
+}
+
+Test(batch, attributes_are_a_hidden_first_header_of_version_2) {
+    static const char stored[] = "\x18\0\0\0\1\0\0\1\0\x08\0\6\0mailroom\x61\xe8\7\3\1ix";
+    struct batch_attributes a = {.delay = 1000, .priority = 3, .id = {"i", 1}};
+    struct batch_builder b = {0};
+    struct batch_header h;
+    struct batch_message m;
+    cr_assert_eq(batch_add_with(&b, &a, NULL, 0, NULL, 0, "x", 1), ERR_OK);
+    batch_finish(&b, &producer, 1, 0, 0, 0);
+    batch_read_header(b.data, &h);
+    cr_assert(h.version == 2 && h.flags == BATCH_FLAG_SCHEDULED);
+    cr_assert_eq(b.size, BATCH_HEADER_BYTES + sizeof stored - 1);
+    cr_assert_arr_eq(b.data + BATCH_HEADER_BYTES, stored, sizeof stored - 1);
+    struct batch_cursor cursor = batch_run(stored, sizeof stored - 1);
+    cr_assert(batch_next(&cursor, &m) && m.headers == 0 && attributes_read(m.attributes, &a));
+    cr_assert(a.delay == 1000 && a.priority == 3 && a.id.size == 1);
+    cr_assert_not(batch_takes(&b, NULL));
+    add(&b, "", "plain");
+    batch_finish(&b, &producer, 1, 0, 0, 0);
+    cr_assert_eq(batch_check(b.data, b.size, NULL), ERR_INVALID);
+    batch_builder_free(&b);
+}
+
+Test(batch, a_client_can_neither_copy_attributes_as_a_header_nor_move_messages) {
+    struct batch_builder b = {0};
+    struct batch_message m;
+    cr_assert_eq(batch_add(&b, NULL, 0, &(struct batch_field){"mailroom", 8, "\1\5", 2}, 1, "", 0), ERR_OK);
+    batch_finish(&b, &producer, 1, 0, 0, 0);
+    struct batch_cursor cursor = batch_messages(b.data, b.size);
+    cr_assert(batch_next(&cursor, &m) && m.headers == 1 && m.attributes.size == 0);
+    batch_finish(&b, &producer, 1, 0, 0, BATCH_FLAG_MOVED);
+    cr_assert_eq(batch_check(b.data, b.size, NULL), ERR_INVALID);
+    batch_builder_free(&b);
 }

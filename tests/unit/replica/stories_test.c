@@ -286,6 +286,8 @@ Test(replica, truncating_entries_does_not_lose_a_promise) {
     run_until_idle(h);
     cr_assert(reseal(h, &record, SET(2, 3)));
     isolate(h, 1, false);
+    struct replica_effects none = {0};
+    replica_peer_up(node_of(h, record.leader)->r, 1, h->now, &none); /* the next probe has entries */
     node_of(h, 1)->manual_sync = true;
     run_for(h, 3 * USEC_S); /* 1 truncates "lost" and writes the new epoch's first entry, but does not sync */
     struct node *n = node_of(h, 1);

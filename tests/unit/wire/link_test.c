@@ -264,3 +264,29 @@ ParameterizedTest(int *scheme, link, two_thousand_links_work_at_once) {
     cr_assert(loop_drain(loop, 10 * USEC_S));
     loop_free(loop);
 }
+
+static void on_costly_frame(void *ctx, struct link *link, const struct frame *frame) {
+    static uint64_t last_turn;
+    if (frame->type == FRAME_PING) {
+        cr_assert_neq(loop_stats(link_loop(link))->turns + 1, last_turn, "two costly frames in one turn");
+        last_turn = loop_stats(link_loop(link))->turns + 1;
+        usleep(80000);
+    }
+    side_handlers.frame(ctx, link, frame);
+}
+
+STORY(link, costly_frames_are_spread_over_turns, pair_new("tcp", NULL, NULL)) {
+    static struct link_handlers handlers;
+    handlers = side_handlers;
+    handlers.frame = on_costly_frame;
+    link_attach(p->server.link, &handlers, &p->server);
+    p->server.keep_bodies = true;
+    struct body *body = pattern_body(300 * KIB, 3);
+    for (int i = 0; i < 8; i++)
+        cr_assert_eq(link_send(p->client.link, i % 4 < 3 ? FRAME_PING : FRAME_PONG, NULL, &body, i % 4 == 3),
+                     ERR_OK);
+    body_drop(body);
+    UNTIL(p->loop, p->server.frames == 8);
+    for (int i = 3; i < 8; i += 4)
+        cr_assert(pattern_matches(p->server.received[i].body, 300 * KIB, 3));
+}

@@ -18,3 +18,7 @@ test('wire_security',
   executable('wire_security_test', 'security_test.c', pair, include_directories: root,
     dependencies: [security, dep_criterion]),
   suite: 'unit', timeout: 60)
+test('wire_nng',
+  executable('wire_nng_test', 'nng_test.c', pair, include_directories: root, dependencies: [wire, dep_criterion],
+    link_args: '-Wl,--wrap=nng_aio_abort,--wrap=nng_aio_result'),
+  suite: 'unit', timeout: 60)

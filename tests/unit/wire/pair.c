@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -96,6 +97,10 @@ const char *fresh_url(const char *scheme, char out[LINK_PEER_BYTES]) {
 }
 
 struct pair *pair_listen(const char *scheme, const struct link_options *server) {
+    struct rlimit files; /* some tests need more than the 1,024 of a login */
+    cr_assert_eq(getrlimit(RLIMIT_NOFILE, &files), 0);
+    files.rlim_cur = files.rlim_max < 8192 ? files.rlim_max : 8192;
+    cr_assert_eq(setrlimit(RLIMIT_NOFILE, &files), 0);
     struct pair *p = xcalloc(1, sizeof *p);
     p->loop = loop_new(NULL);
     struct listener_options options = {.handlers = &pair_listener, .ctx = p};

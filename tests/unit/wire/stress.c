@@ -216,6 +216,7 @@ int main(int argc, char **argv) {
             left |= !loop_drain(users[i].loop, 5 * USEC_MS);
     }
     CHECK(!left);
+    worker_free(in.worker);
     for (int i = 0; i < LOOPS; i++) {
         loop_turn(users[i].loop, 0);
         posts += users[i].posts;
@@ -225,7 +226,6 @@ int main(int argc, char **argv) {
     }
     printf("%llu frames over %llu links, %llu posts\n", (unsigned long long)frames, (unsigned long long)ups,
            (unsigned long long)posts);
-    worker_free(in.worker);
     tls_keys_drop(in.keys);
     CHECK(posts == 2 * POSTS && frames > 1000 && ups >= LOOPS);
     return 0;

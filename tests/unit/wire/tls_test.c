@@ -208,6 +208,77 @@ Test(tls, a_server_can_have_a_certificate_for_its_host_name) {
     tls_keys_drop(client);
 }
 
+Test(tls, a_client_gets_the_certificate_of_the_authority_that_it_trusts) {
+    struct certificate_pair root;
+    cr_assert_eq(certificate_authority("company", &root, NULL), ERR_OK);
+    struct tls_keys *server = tunnel_keys_for(&root, &(struct certificate_subject){.hosts = {"mq.example"}});
+    tls_keys_unnamed(server, tunnel_keys("n1", "cluster"));
+    const struct {
+        const char *authority, *host, *node; /* node NULL: refused */
+    } cases[] = {{tunnel_authority()->certificate, "mq.example", "n1"},
+                 {root.certificate, "mq.example", ""},
+                 {root.certificate, "other.example", NULL}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct tls_keys *client = tls_keys_new(&(struct tls_texts){cases[i].authority}, NULL);
+        struct tls_expect peer = {"demo", "cluster", cases[i].host, .either = true};
+        struct duo d = handshake(client, server, TLS_SERVER_FOR_ALL, &peer);
+        cr_assert_eq(d.client_step, cases[i].node ? TLS_DONE : TLS_FAILED, "%s", tls_failure(d.client)->text);
+        if (cases[i].node)
+            cr_assert_str_eq(tls_peer(d.client)->node, cases[i].node);
+        duo_free(&d);
+        tls_keys_drop(client);
+    }
+    tls_keys_drop(server);
+    certificate_pair_free(&root);
+}
+
+/* Send the session's output to the socket, and feed it with all that has arrived. */
+static void exchange(struct tls *t, int fd) {
+    static char arrived[65536];
+    struct tls_bytes *out = tls_out(t);
+    if (out->size)
+        cr_assert_eq(write(fd, out->data, out->size), (ssize_t)out->size);
+    out->size = 0;
+    ssize_t n = read(fd, arrived, sizeof arrived);
+    tls_feed(t, arrived, n > 0 ? (size_t)n : 0);
+}
+
+Test(tls, data_behind_a_key_update_is_read) {
+    struct tls_keys *keys = tunnel_keys("n1", "cluster");
+    struct tls *server = tls_new(keys, TLS_SERVER_OPEN, NULL);
+    gnutls_certificate_credentials_t none;
+    gnutls_session_t client;
+    int fds[2];
+    cr_assert_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
+    gnutls_certificate_allocate_credentials(&none);
+    gnutls_init(&client, GNUTLS_CLIENT | GNUTLS_NONBLOCK);
+    gnutls_priority_set_direct(client, TLS_PRIORITIES, NULL);
+    gnutls_credentials_set(client, GNUTLS_CRD_CERTIFICATE, none);
+    gnutls_transport_set_int(client, fds[0]);
+    do {
+        gnutls_handshake(client);
+        exchange(server, fds[1]);
+    } while (tls_handshake(server) == TLS_WANT);
+    for (unsigned both = 0; both < 2; both++) {
+        char text[8] = "";
+        size_t size = sizeof text;
+        cr_assert_eq(gnutls_session_key_update(client, both ? GNUTLS_KU_PEER : 0), 0);
+        cr_assert_eq(gnutls_record_send(client, "ping", 4), 4);
+        exchange(server, fds[1]);
+        cr_assert_eq(tls_read(server, text, &size), TLS_DONE);
+        cr_assert_str_eq(text, "ping");
+        cr_assert(tls_write(server, "pong", 4));
+        exchange(server, fds[1]);
+        if (gnutls_record_recv(client, text, 4) == GNUTLS_E_AGAIN)
+            gnutls_record_recv(client, text, 4);
+        cr_assert_str_eq(text, "pong");
+    }
+    gnutls_deinit(client);
+    gnutls_certificate_free_credentials(none);
+    tls_free(server);
+    tls_keys_drop(keys);
+}
+
 Test(tls, unusable_keys_are_refused_with_a_reason) {
     struct certificate_pair one, two;
     struct certificate_subject s = {.identity = {"demo", "n1", "cluster"}};
@@ -530,7 +601,8 @@ Test(tls, connections_may_end_during_a_handshake_on_another_thread) {
     body_drop(body);
     size_t before = p->server.bytes;
     UNTIL(p->loop, p->server.bytes == before + 200000);
+    worker_free(server.worker); /* first: it wakes the loop after its event is posted */
+    server.worker = NULL;
     pair_free(p);
-    worker_free(server.worker);
     tls_keys_drop(server.keys);
 }

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/actions.h"
+
+#include "admin/errors.h"
+#include "client/json/record.h"
+
+enum { ACTION_MS = 5000, REDRIVE_COUNT_MAX = 100000 };
+
+/* Unknown fields are refused, so that a misspelt limit is not ignored. */
+static bool unpack(json_t *input, mr_error *error, const char *format, ...) {
+    json_error_t why;
+    va_list args;
+    va_start(args, format);
+    bool valid = json_vunpack_ex(input, &why, JSON_STRICT, format, args) == 0;
+    va_end(args);
+    if (!valid)
+        error_of(error, MR_EINVALID, "wrong request: %s", why.text);
+    return valid;
+}
+
+json_t *action_publish(mr_client *client, const char *name, json_t *input, mr_error *error) {
+    struct record record;
+    mr_receipt receipt;
+    json_t *reply = NULL;
+    if (!record_read(input, &record))
+        error_of(error, MR_EINVALID, "%s", record.error);
+    else if (mr_publish(client, name, &record.message, ACTION_MS, &receipt, error) == MR_OK)
+        reply = json_pack("{s:i, s:i}", "published", 1, "duplicates", receipt.duplicate > 1);
+    record_free(&record);
+    return reply;
+}
+
+json_t *action_purge(mr_client *client, const char *name, json_t *input, mr_error *error) {
+    if (!unpack(input, error, "{}") || mr_mailbox_purge(client, name, ACTION_MS, error) != MR_OK)
+        return NULL;
+    return json_pack("{s:s}", "purged", name);
+}
+
+json_t *action_redrive(mr_client *client, const char *name, json_t *input, mr_error *error) {
+    const char *to = NULL;
+    json_int_t count = REDRIVE_COUNT_MAX;
+    uint64_t moved = 0;
+    if (!unpack(input, error, "{s?s, s?I}", "to", &to, "count", &count))
+        return NULL;
+    if (count < 1 || count > REDRIVE_COUNT_MAX) {
+        error_of(error, MR_EINVALID, "wrong count, expected 1 to %d", REDRIVE_COUNT_MAX);
+        return NULL;
+    }
+    int code = mr_mailbox_redrive(client, name, to, (uint64_t)count, ACTION_MS, &moved, error);
+    return json_pack("{s:I, s:o*}", "moved", (json_int_t)moved, "error", code ? json_error(error) : NULL);
+}
+
+static json_t *set_paused(mr_client *client, const char *name, json_t *input, bool paused, mr_error *error) {
+    const char *subscription = "default";
+    if (!unpack(input, error, "{s?s}", "subscription", &subscription) ||
+        mr_subscription_pause(client, name, subscription, paused, ACTION_MS, error) != MR_OK)
+        return NULL;
+    return json_pack("{s:s}", paused ? "paused" : "resumed", subscription);
+}
+
+json_t *action_pause(mr_client *client, const char *name, json_t *input, mr_error *error) {
+    return set_paused(client, name, input, true, error);
+}
+
+json_t *action_resume(mr_client *client, const char *name, json_t *input, mr_error *error) {
+    return set_paused(client, name, input, false, error);
+}
+
+json_t *action_close(mr_client *client, const char *name, json_t *input, mr_error *error) {
+    char node[MR_NAME_BYTES_MAX + 1];
+    const char *text;
+    uint64_t id;
+    if (!unpack(input, error, "{s:s}", "id", &text))
+        return NULL;
+    if (!connection_id_parse(text, node, &id))
+        error_of(error, MR_EINVALID, "wrong id, expected one like n1/42");
+    else if (mr_connection_close(client, node, id, ACTION_MS, error) == MR_OK)
+        return json_pack("{s:s}", "closed", text);
+    return NULL;
+}

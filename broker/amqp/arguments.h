@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+/* RabbitMQ's flags and arguments of queues, exchanges and bindings. docs/amqp.md lists them. Pure. */
+#ifndef MAILROOM_AMQP_ARGUMENTS_H
+#define MAILROOM_AMQP_ARGUMENTS_H
+
+#include "amqp/table.h"
+#include "client/include/mailroom.h"
+
+struct wrong_argument {
+    const char *name; /* NULL: all arguments are valid */
+    const char *expected;
+};
+
+/* prefix: of the virtual host. Unknown arguments are ignored, as in RabbitMQ. */
+struct wrong_argument arguments_read(const amqp_queue_declare_t *m, const char *prefix, mr_settings *out);
+
+/* Change the settings to those of release 0.1, for a cluster that still has such nodes. False: that release
+ * refuses the declaration. */
+bool arguments_downgrade(mr_settings *s);
+
+/* The flag or argument in which a declaration differs from an existing mailbox; NULL: none. */
+const char *arguments_mismatch(const mr_settings *declared, const mr_settings *existing);
+
+/* Sets all but the name. *out points into `pool`. */
+struct wrong_argument arguments_exchange(const amqp_exchange_declare_t *m, const char *prefix,
+                                         amqp_pool_t *pool, mr_exchange_options *out);
+/* Sets the headers and match_any, which only a headers exchange uses. *out points into `pool`. */
+struct wrong_argument arguments_binding(const amqp_table_t *arguments, amqp_pool_t *pool,
+                                        mr_binding_options *out);
+
+#endif

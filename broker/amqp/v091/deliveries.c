@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Messages to an AMQP 0-9-1 client. Its replies are settlements:
+ *
+ *   ack                                 ack
+ *   nack or reject, with requeue        nack
+ *   nack or reject, without requeue     reject
+ *   the channel or connection ends      nack what it holds, so that a message that kills its consumers
+ *                                       reaches max-deliveries
+ */
+#include <stdlib.h>
+
+#include <utlist.h>
+
+#include "amqp/v091/channel.h"
+#include "base/xalloc.h"
+
+void delivery_send(struct subscriber *k, mr_message *m, uint64_t left) {
+    struct channel *ch = k->channel;
+    struct channels *a = ch->all;
+    struct content_reader reader = {
+        .queue = k->queue, .counts_deliveries = k->quorum, .frame_max = a->frame_max};
+    struct content c;
+    size_t size;
+    const void *body = mr_message_payload(m, &size);
+    bool again = mr_message_attempt(m) > 1;
+    recycle_amqp_pool(&a->pool);
+    content_of(m, &reader, &a->pool, &a->scratch, &c);
+    ch->tag++;
+    if (k->gets) {
+        amqp_basic_get_ok_t ok = {.delivery_tag = ch->tag,
+                                  .redelivered = again,
+                                  .exchange = c.exchange,
+                                  .routing_key = c.key,
+                                  .message_count = framing_count(left)};
+        channel_send(ch, AMQP_BASIC_GET_OK_METHOD, &ok);
+    } else {
+        amqp_basic_deliver_t deliver = {.consumer_tag = bytes_text(k->tag),
+                                        .delivery_tag = ch->tag,
+                                        .redelivered = again,
+                                        .exchange = c.exchange,
+                                        .routing_key = c.key};
+        channel_send(ch, AMQP_BASIC_DELIVER_METHOD, &deliver);
+    }
+    framing_content(&a->out, ch->number, a->frame_max, c.properties, c.size, body, size);
+    size += c.size;
+    k->message_bytes = size > k->message_bytes ? size : (k->message_bytes * 63 + size) / 64;
+    if (k->no_ack) {
+        mr_ack(m);
+        mr_message_free(m);
+        return;
+    }
+    struct delivery *d = xcalloc(1, sizeof *d);
+    d->tag = ch->tag;
+    d->subscriber = k;
+    d->message = m;
+    HASH_ADD(hh, ch->deliveries, tag, sizeof d->tag, d);
+    k->unacked++;
+    ch->consumed += !k->gets;
+}
+
+/* No later method can see whether an ack has taken effect, so only a commit waits for it. */
+static void settle(struct channel *ch, struct delivery *d, int kind) {
+    struct subscriber *k = d->subscriber;
+    if (kind == MR_ACK && !d->uncommitted)
+        mr_ack(d->message);
+    else
+        step_settle(ch->all, d->message, kind);
+    mr_message_free(d->message);
+    HASH_DEL(ch->deliveries, d);
+    free(d);
+    ch->consumed -= !k->gets;
+    if (--k->unacked == 0 && k->cancelled)
+        subscriber_retire(k);
+}
+
+static void settle_or_keep(struct channel *ch, struct delivery *d, int kind) {
+    if (ch->mode != MODE_TX) {
+        settle(ch, d, kind);
+    } else if (!d->uncommitted) {
+        d->uncommitted = true;
+        d->kind = kind;
+        LL_PREPEND(ch->settlements, d);
+    }
+}
+
+void deliveries_settle(struct channel *ch, amqp_method_number_t method, uint64_t tag, bool multiple,
+                       int kind) {
+    struct delivery *d, *next;
+    HASH_FIND(hh, ch->deliveries, &tag, sizeof tag, d);
+    if (multiple ? tag > ch->tag : !d || d->uncommitted) {
+        channel_fail(ch, AMQP_PRECONDITION_FAILED, method, "unknown delivery tag %llu",
+                     (unsigned long long)tag);
+        return;
+    }
+    if (!multiple) {
+        settle_or_keep(ch, d, kind);
+        return;
+    }
+    HASH_ITER(hh, ch->deliveries, d, next) {
+        if (tag && d->tag > tag)
+            break;
+        settle_or_keep(ch, d, kind);
+    }
+}
+
+void deliveries_requeue(struct channel *ch) {
+    struct delivery *d, *next;
+    HASH_ITER(hh, ch->deliveries, d, next) {
+        if (!d->uncommitted)
+            settle(ch, d, MR_NACK);
+    }
+}
+
+void deliveries_commit(struct channel *ch) {
+    struct delivery *d, *next, *in_order = NULL;
+    LL_FOREACH_SAFE(ch->settlements, d, next) {
+        LL_PREPEND(in_order, d);
+    }
+    ch->settlements = NULL;
+    LL_FOREACH_SAFE(in_order, d, next) {
+        settle(ch, d, d->kind);
+    }
+}
+
+void deliveries_rollback(struct channel *ch) {
+    for (; ch->settlements; ch->settlements = ch->settlements->next)
+        ch->settlements->uncommitted = false;
+}

@@ -1,0 +1,17 @@
+v091_sources = files(
+  'basic_consume.c',
+  'basic_get.c',
+  'basic_publish.c',
+  'channel.c',
+  'content.c',
+  'deliveries.c',
+  'exchange.c',
+  'framing.c',
+  'handshake.c',
+  'mailboxes.c',
+  'queue.c',
+  'session.c',
+  'tx.c',
+  'waiting.c',
+  'x_death.c',
+)

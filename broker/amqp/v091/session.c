@@ -1,0 +1,260 @@
+// SPDX-License-Identifier: Apache-2.0
+/* AMQP 0-9-1 on one connection: its turns, bytes in and out, heartbeats, and its end. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "amqp/v091/mailboxes.h"
+#include "base/log.h"
+#include "base/xalloc.h"
+
+enum {
+    POOL_BYTES = 4096,
+    TURN_READS = 4 /* so that a fast publisher does not delay the consumers */
+};
+#define CLOSE_USEC (5 * USEC_S) /* time for the client to confirm the close, or to close its socket */
+
+/* ---- frames ---- */
+
+static amqp_method_number_t method_of(const struct framed *f) {
+    return f->type == AMQP_FRAME_METHOD && f->size >= 4 ? framing_u32(f->payload) : 0;
+}
+
+static void on_method(struct channels *a, const struct framed *f) {
+    void *fields;
+    amqp_method_number_t method = method_of(f);
+    amqp_bytes_t encoded = {f->size >= 4 ? f->size - 4 : 0, (void *)(uintptr_t)(f->payload + 4)};
+    recycle_amqp_pool(&a->pool);
+    int e = amqp_decode_method(method, &a->pool, encoded, &fields);
+    if (method == FRAMING_UPDATE_SECRET && f->channel == 0)
+        handshake_method(a, method, &encoded);
+    else if (e == AMQP_STATUS_UNKNOWN_METHOD)
+        channels_fail(a, AMQP_NOT_IMPLEMENTED, method, "unknown method %u.%u", method >> 16, method & 0xffff);
+    else if (e < 0)
+        channels_fail(a, AMQP_SYNTAX_ERROR, method, "malformed arguments of method %u.%u", method >> 16,
+                      method & 0xffff);
+    else if (f->channel == 0)
+        handshake_method(a, method, fields);
+    else if (a->phase == PHASE_OPENED)
+        channel_method(a, f->channel, method, fields);
+    else
+        channels_fail(a, AMQP_COMMAND_INVALID, method, "open the connection first");
+}
+
+static void on_content(struct channels *a, const struct framed *f) {
+    struct channel *ch = channel_find(a, f->channel);
+    if (!ch || (f->type != AMQP_FRAME_HEADER && f->type != AMQP_FRAME_BODY))
+        channels_fail(a, ch ? AMQP_FRAME_ERROR : AMQP_CHANNEL_ERROR, 0,
+                      "unexpected frame of type %u on channel %u", f->type, f->channel);
+    else if (ch->closing)
+        return;
+    else if (f->type == AMQP_FRAME_HEADER)
+        basic_header(ch, f);
+    else
+        basic_body(ch, f);
+}
+
+/* These methods must see the effects of the connection's earlier publishes and requeues. */
+static bool follows_messages(amqp_method_number_t method) {
+    return method >> 16 == AMQP_QUEUE_CLASS || method >> 16 == AMQP_EXCHANGE_CLASS ||
+           method == AMQP_BASIC_GET_METHOD || method == AMQP_BASIC_CONSUME_METHOD ||
+           method == AMQP_BASIC_CANCEL_METHOD || method == AMQP_CHANNEL_CLOSE_METHOD ||
+           method == AMQP_CONNECTION_CLOSE_METHOD;
+}
+
+/* ---- bytes ---- */
+
+static bool waits_for_cluster(const struct channels *a) {
+    return a->waits || a->calls || a->rest || a->unsent ||
+           a->connection->unstored >= CONNECTION_UNSTORED_BYTES;
+}
+
+/* Limits the memory for messages without a receipt, and for replies that the client does not read. */
+static bool is_paused(struct channels *a) {
+    bool full = a->out.size >= CHANNELS_OUT_BYTES;
+    a->congested |= full;
+    return full || a->finished || waits_for_cluster(a);
+}
+
+/* The frame that waited is still in `in`. */
+static void read_on(struct channels *a, struct channel *ch) {
+    (void)a;
+    (void)ch;
+}
+
+static void handle_frames(struct channels *a) {
+    const size_t most = FRAMING_FRAME_BYTES_MAX + FRAMING_BYTES; /* some clients count only the payload */
+    size_t at = 0;
+    struct framed f;
+    int n = 0;
+    while (at < a->in.size && !is_paused(a) &&
+           (n = framing_read(a->in.data + at, a->in.size - at, most, &f)) > 0) {
+        if (follows_messages(method_of(&f)) && !channels_settled(a)) {
+            channels_then(a, NULL, read_on);
+            break;
+        }
+        at += (size_t)n;
+        if (f.type == AMQP_FRAME_METHOD)
+            on_method(a, &f);
+        else if (a->phase != PHASE_CLOSED && f.type != AMQP_FRAME_HEARTBEAT)
+            on_content(a, &f);
+    }
+    a->in.size -= at;
+    if (at && a->in.size)
+        memmove(a->in.data, a->in.data + at, a->in.size);
+    if (n < 0) { /* unread input would reset the connection before the client has the reason */
+        a->in.size = 0;
+        channels_fail(a, AMQP_FRAME_ERROR, 0, "malformed frame, or one of more than %d bytes",
+                      FRAMING_FRAME_BYTES_MAX);
+    }
+}
+
+/* False: nothing has arrived. */
+static bool read_some(struct channels *a) {
+    encoder_reserve(&a->in, CONNECTION_FRAME_BYTES);
+    size_t n = stream_read(&a->connection->stream, a->in.data + a->in.size, CONNECTION_FRAME_BYTES);
+    a->in.size += n;
+    if (n)
+        a->alive_at = loop_now(a->connection->server->loop);
+    return n;
+}
+
+/* A paused connection reads a little ahead, to see the client's heartbeats and its end. */
+static bool wants_input(struct channels *a) {
+    return !is_paused(a) || a->in.size < CONNECTION_FRAME_BYTES;
+}
+
+static void read_all(struct channels *a) {
+    int reads = 0;
+    handle_frames(a);
+    for (; reads < TURN_READS && wants_input(a) && read_some(a); reads++)
+        handle_frames(a);
+    if (reads == TURN_READS &&
+        a->phase >= PHASE_OPENED) /* TLS may hold more, which the socket does not show */
+        connection_wake(a->connection, loop_now(a->connection->server->loop));
+    else if (reads == TURN_READS)
+        connection_dirty(a->connection);
+    if (a->in.size == 0)
+        encoder_free(&a->in);
+}
+
+/* True: the stream accepts no more now. */
+static bool write_all(struct channels *a) {
+    struct stream *s = &a->connection->stream;
+    while (a->sent < a->out.size) {
+        size_t n = stream_write(s, a->out.data + a->sent, a->out.size - a->sent);
+        a->sent += n;
+        if (s->failed || n == 0)
+            return !s->failed;
+        a->sent_at = loop_now(a->connection->server->loop);
+        if (a->out.size >= CHANNELS_OUT_BYTES)
+            a->alive_at = a->sent_at;
+    }
+    a->sent = 0;
+    encoder_free(&a->out);
+    return false;
+}
+
+/* ---- turns ---- */
+
+/* Send something at least every half interval. Close the connection after two intervals in which the client
+ * has neither sent anything nor taken any of a backlog of output. */
+static void beat(struct channels *a) {
+    usec_t now = loop_now(a->connection->server->loop), half = a->heartbeat / 2;
+    if (a->phase == PHASE_CLOSED) {
+        a->finished |= now >= a->closed_at + CLOSE_USEC;
+        connection_wake(a->connection, a->closed_at + CLOSE_USEC);
+    }
+    if ((a->phase != PHASE_OPENED && a->phase != PHASE_LEAVING) || !half)
+        return;
+    if (waits_for_cluster(a))
+        a->alive_at = now;
+    if (now >= a->alive_at + 4 * half) {
+        log_info("closing the AMQP connection of %s: no heartbeat", a->connection->stream.peer);
+        a->finished = true;
+    }
+    if (now >= a->sent_at + half && a->out.size == 0)
+        framing_heartbeat(&a->out);
+    connection_wake(a->connection, now + half / 2);
+}
+
+static void confirm_all(struct channels *a) {
+    for (struct channel *ch = a->channels; ch && a->phase == PHASE_OPENED; ch = ch->hh.next)
+        basic_publish_turn(ch);
+}
+
+static void deliver_all(struct channels *a) {
+    for (struct channel *ch = a->channels; ch && a->phase == PHASE_OPENED; ch = ch->hh.next) {
+        uint64_t tag = ch->tag;
+        basic_consume_turn(ch);
+        if (ch->tag != tag && a->congested) { /* the others go first next time */
+            HASH_DEL(a->channels, ch);
+            HASH_ADD(hh, a->channels, number, sizeof ch->number, ch);
+            return;
+        }
+    }
+}
+
+static void channels_turn(struct connection *c) {
+    struct channels *a = c->state;
+    a->congested = false;
+    basic_publish_unsent(a);
+    confirm_all(a);
+    channels_resume(a);
+    read_all(a);
+    confirm_all(a);
+    if (!c->stream.ended)
+        deliver_all(a);
+    handshake_turn(a);
+    beat(a);
+    bool full = write_all(a);
+    /* a client may publish and leave without waiting for anything */
+    bool drained = c->stream.ended && !a->unsent && (!a->in.size || !waits_for_cluster(a));
+    if (c->stream.failed || drained || a->finished) {
+        connection_end(c);
+        return;
+    }
+    if (a->congested && !full) /* there is room again */
+        connection_dirty(c);
+    stream_wait(&c->stream, wants_input(a), full);
+}
+
+static void *channels_open(struct connection *c) {
+    struct channels *a = xcalloc(1, sizeof *a);
+    a->connection = c;
+    a->frame_max = FRAMING_FRAME_BYTES_MAX;
+    init_amqp_pool(&a->pool, POOL_BYTES);
+    handshake_start(a);
+    return a;
+}
+
+void channels_free(struct channels *a) {
+    for (struct owned_queue *next; a->owned; a->owned = next) {
+        next = a->owned->next;
+        owned_queue_release(a->connection, a->owned);
+    }
+    empty_amqp_pool(&a->pool);
+    incoming_free(&a->incoming);
+    encoder_free(&a->in);
+    encoder_free(&a->out);
+    encoder_free(&a->scratch);
+    free(a);
+}
+
+static void channels_close(struct connection *c) {
+    struct channels *a = c->state;
+    channels_clear(a);
+    steps_abandon(a);
+    if (!a->calls) /* otherwise at the end of the call */
+        channels_free(a);
+}
+
+static void channels_shut(struct connection *c, const char *reason) {
+    channels_fail(c->state, AMQP_CONNECTION_FORCED, 0, "%s", reason);
+}
+
+const struct protocol protocol_091 = {.greeting = {'A', 'M', 'Q', 'P', 0, 0, 9, 1},
+                                      .compared = 8,
+                                      .open = channels_open,
+                                      .turn = channels_turn,
+                                      .close = channels_close,
+                                      .shut = channels_shut};

@@ -1,0 +1,173 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * How a method waits for the cluster without blocking the loop: it runs as a call on a worker thread, or its
+ * rest runs when the connection's earlier publishes, requeues and cancellations have taken effect.
+ */
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <utlist.h>
+
+#include "amqp/v091/channel.h"
+#include "base/xalloc.h"
+
+#define STEPS_USEC (15 * USEC_S) /* publishes and calls have the client library's deadline */
+
+/* ---- calls ---- */
+
+void call_fail(struct call *call, uint16_t code, const char *format, ...) {
+    va_list args;
+    call->code = code;
+    call->error.code = MR_EINVALID;
+    va_start(args, format);
+    vsnprintf(call->error.text, sizeof call->error.text, format, args);
+    va_end(args);
+}
+
+void call_not_found(struct call *call, const char *kind, const char *name) {
+    call_fail(call, AMQP_NOT_FOUND, "no %s '%s' in vhost '%s'", kind, name, call->all->connection->vhost);
+}
+
+static void run_call(struct job *job) {
+    struct call *call = (struct call *)job;
+    call->run(call);
+}
+
+static void on_called(struct loop_event *event) {
+    struct call *call = (struct call *)event;
+    struct channels *a = call->all;
+    struct connection *c = a->connection;
+    struct channel *ch = call->channel;
+    a->calls = false;
+    if (ch && !c->closing && a->phase == PHASE_OPENED && !ch->closing) {
+        if (!call->error.code)
+            call->reply(ch, call);
+        else if (call->code)
+            channel_fail(ch, call->code, call->method, "%s", call->error.text);
+        else
+            channel_refuse(ch, call->method, &call->error);
+    }
+    if (call->release)
+        call->release(call);
+    free(call);
+    if (c->closing)
+        channels_free(a);
+    connection_dirty(c);
+    connection_drop(c);
+}
+
+void call_start(struct channels *a, struct channel *ch, struct call *call) {
+    struct connection *c = a->connection;
+    call->job = (struct job){.event.fire = on_called, .run = run_call};
+    call->all = a;
+    call->channel = ch;
+    call->client = c->client;
+    a->calls = true;
+    connection_keep(c);
+    if (!jobs_add(c->server->jobs, &call->job)) {
+        call_fail(call, AMQP_RESOURCE_ERROR, "too many requests are in progress");
+        loop_post(c->server->loop, &call->job.event);
+    }
+}
+
+/* ---- steps ---- */
+
+static void on_step(struct loop_event *event) {
+    struct step *s = (struct step *)event;
+    struct channels *a = s->connection->state;
+    if (s->awaited) {
+        DL_DELETE(a->steps, s);
+        /* a message that has gone with its queue needs no settlement */
+        a->step_failed |= s->error.code && s->error.code != MR_ENOTFOUND && s->error.code != MR_ECANCELLED;
+    }
+    mr_consumer_close_async(s->orphan);
+    if (s->subscriber) {
+        s->subscriber->fetching = NULL;
+        if (s->fetched)
+            s->fetched(s->subscriber, s->ready, s->error.code ? &s->error : NULL);
+    }
+    connection_dirty(s->connection);
+    connection_drop(s->connection);
+    free(s);
+}
+
+static struct step *step_new(struct channels *a) {
+    struct step *s = xcalloc(1, sizeof *s);
+    s->event.fire = on_step;
+    s->connection = a->connection;
+    s->awaited = true;
+    DL_APPEND(a->steps, s);
+    connection_keep(a->connection);
+    return s;
+}
+
+/* On any thread. */
+static void post_fetched(void *step, uint64_t ready, const mr_error *error) {
+    struct step *s = step;
+    s->ready = ready;
+    if (error)
+        s->error = *error;
+    loop_post(s->connection->server->loop, &s->event);
+}
+
+static void post_settled(void *step, int result, const mr_error *error) {
+    static const mr_error late = {.code = MR_ETOOLATE};
+    post_fetched(step, 0, result == MR_SETTLE_TOO_LATE ? &late : error);
+}
+
+void step_settle(struct channels *a, mr_message *message, int kind) {
+    struct step *s = step_new(a);
+    mr_error error;
+    if (mr_settle_async(message, kind, 0, post_settled, s, &error) != MR_OK)
+        post_fetched(s, 0, &error);
+}
+
+void step_fetch(struct subscriber *k, uint32_t most,
+                void (*fetched)(struct subscriber *k, uint64_t ready, const mr_error *error)) {
+    struct step *s = k->fetching = step_new(k->channel->all);
+    mr_error error;
+    s->subscriber = k;
+    s->fetched = fetched;
+    if (mr_consumer_fetch_async(k->consumer, most, MR_TIMEOUT_DEFAULT, post_fetched, s, &error) != MR_OK)
+        post_fetched(s, 0, &error);
+}
+
+void steps_abandon(struct channels *a) {
+    for (; a->steps; a->steps = a->steps->next) {
+        a->steps->awaited = false;
+        a->step_failed = true;
+    }
+}
+
+/* ---- the rest of a method ---- */
+
+bool channels_settled(const struct channels *a) {
+    return !a->publishing && !a->unsent && !a->steps && !a->calls;
+}
+
+void channels_then(struct channels *a, struct channel *ch, channel_rest rest) {
+    if (channels_settled(a)) {
+        rest(a, ch);
+        return;
+    }
+    a->rest = rest;
+    a->rest_channel = ch;
+    a->rest_until = loop_now(a->connection->server->loop) + STEPS_USEC;
+    connection_wake(a->connection, a->rest_until);
+}
+
+void channels_resume(struct channels *a) {
+    channel_rest rest = a->rest;
+    if (!rest)
+        return;
+    if (loop_now(a->connection->server->loop) >= a->rest_until)
+        steps_abandon(a);
+    else
+        connection_wake(a->connection, a->rest_until);
+    if (!channels_settled(a))
+        return;
+    a->rest = NULL;
+    if (a->phase != PHASE_CLOSED && !(a->rest_channel && a->rest_channel->closing))
+        rest(a, a->rest_channel);
+}

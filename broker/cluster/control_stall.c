@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Leaders that are alive but make no progress: they get nothing committed, or their disk has stalled. If the
+ * other replicas are a majority by themselves, one of them takes over.
+ *
+ * Two rules prevent flapping. The shard is shunned: it gets no leaders for a time that doubles if it fails
+ * again. And a partition whose next leader does no better waits twice as long before each hand-over.
+ */
+#include "cluster/control_private.h"
+
+enum {
+    SHUN_COOLS = 12, /* the first time, in units of options.cool */
+    PAUSE_US = 1000000,
+    DOUBLINGS_MAX = 5
+};
+
+bool control_shunned(const struct control *c, member_t member) {
+    return c->now < usage_of_shard(&c->usage, member)->shunned_until;
+}
+
+/* Counts a failure. The count starts again if the last pause ended long ago. */
+static uint32_t next_strike(uint32_t strikes, usec_t pause_end, usec_t first_pause, usec_t now) {
+    if (!pause_end || now - pause_end > first_pause << DOUBLINGS_MAX)
+        return 0;
+    return strikes + (strikes < DOUBLINGS_MAX);
+}
+
+static void shun(struct control *c, member_t member, usec_t now) {
+    struct shard_usage *s = usage_shard(&c->usage, member);
+    usec_t first = SHUN_COOLS * c->options.cool;
+    if (now >= s->shunned_until)
+        s->strikes = next_strike(s->strikes, s->shunned_until, first, now);
+    s->shunned_until = now + (first << s->strikes);
+}
+
+static bool others_can(const struct control *c, const struct watch *w, const struct replica_set *set,
+                       member_t leader, usec_t now) {
+    uint32_t able = 0;
+    for (uint32_t i = 0; i < set->count; i++) {
+        member_t m = set->members[i];
+        able += m != leader && detector_member(c->d, m) == DETECTOR_UP && !replica_set_has(&w->damaged, m) &&
+                now >= usage_of_shard(&c->usage, m)->stalled_until;
+    }
+    return able * 2 > set->count;
+}
+
+/* If this does nothing, the next report tries again. */
+static void hand_over(struct control *c, struct watch *w, const char *why, usec_t now,
+                      struct control_effects *fx) {
+    const struct metadata_partition *p = control_partition(c, w);
+    const struct replica_record *r = &p->record;
+    if (now < w->hand_over_at || metadata_quarantined(p) || c->ops_count >= CONTROL_SEALS_MAX ||
+        !others_can(c, w, &r->current, r->leader, now) ||
+        (r->activating && !others_can(c, w, &r->previous, r->leader, now)))
+        return;
+    if (w->op && w->op->stage != STAGE_HOLD && w->op->stage != STAGE_LEARN)
+        return;
+    if (w->op)
+        op_end(c, w->op); /* the new record has no learners */
+    usec_t pause = control_wait(c, PAUSE_US);
+    w->hand_overs = next_strike(w->hand_overs, w->hand_over_at, pause, now);
+    w->hand_over_at = now + (pause << w->hand_overs);
+    shun(c, r->leader, now);
+    struct op *op = op_begin(c, w, OP_SEAL, why, now);
+    op->hand_over = true;
+    op->if_empty = control_volatile(c, p) && control_led(w, p);
+    if (op->if_empty)
+        op->cancel_at = now + control_wait(c, CONTROL_PLANNED_US);
+    seal_start(c, op, now, fx);
+}
+
+void stall_of_leader(struct control *c, struct watch *w, usec_t now, struct control_effects *fx) {
+    hand_over(c, w, "the old leader could not commit", now, fx);
+}
+
+void stall_of_disk(struct control *c, member_t member, usec_t now, struct control_effects *fx) {
+    uint32_t leaders, replicas;
+    usage_shard(&c->usage, member)->stalled_until = now + CONTROL_STALL_US;
+    shun(c, member, now);
+    metadata_member_load(c->m, member, &leaders, &replicas);
+    for (struct watch *w = leaders ? c->watches : NULL; w; w = w->hh.next) {
+        const struct metadata_partition *p = w->leader == member ? control_partition(c, w) : NULL;
+        /* with durability none, an active leader needs no disk */
+        if (p && p->record.leader == member && !(control_volatile(c, p) && control_led(w, p)))
+            hand_over(c, w, "the old leader's disk has stalled", now, fx);
+    }
+}

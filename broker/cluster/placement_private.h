@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Internals of the placement, for placement*.c. */
+#ifndef MAILROOM_CLUSTER_PLACEMENT_PRIVATE_H
+#define MAILROOM_CLUSTER_PLACEMENT_PRIVATE_H
+
+#include "cluster/placement.h"
+
+struct spread {
+    uint32_t least, most, slack;
+    bool even;
+};
+
+struct plan {
+    struct placement_view *v;
+    const struct metadata *m;
+    placement_may *may;
+    void *ctx; /* for may */
+    struct placement_step *out;
+    size_t count, max;
+    uint32_t replicas_most; /* possible number of replicas */
+    bool all_tight;         /* no disk has room, so none is preferred */
+    /* Cached until the next step. */
+    struct spread spread;
+    size_t spread_at;
+    bool spread_known, spread_leaders;
+};
+
+/* The member's node in this view; NULL: none. */
+struct placement_node *plan_host(const struct plan *plan, member_t member, int *shard);
+/* Whether the partition may be moved now, for another reason than a repair. */
+bool plan_may_balance(const struct plan *plan, const struct metadata_partition *p);
+/* The replicas of the set, except the one at position `except`, that are in the zone of n. */
+uint32_t plan_zone_mates(const struct plan *plan, const struct replica_set *set, uint32_t except,
+                         const struct placement_node *n);
+bool plan_fits(const struct plan *plan, const struct metadata_partition *p, const struct placement_node *n);
+/* Adds the step that replaces the replica at position `at`. */
+struct placement_step *plan_replace(struct plan *plan, const struct metadata_partition *p, uint32_t at,
+                                    member_t to);
+/* Adds the step that moves the leader to another replica. */
+struct placement_step *plan_leader(struct plan *plan, const struct metadata_partition *p, member_t to);
+
+/* placement_load.c */
+void plan_load(struct plan *plan);
+
+#endif

@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The share of the machine that this process may use: by CPU affinity and by cgroups, version 1 or 2. */
+#ifndef MAILROOM_CONFIG_MACHINE_H
+#define MAILROOM_CONFIG_MACHINE_H
+
+#include <stdint.h>
+
+struct machine {
+    unsigned cores;        /* at least 1; a quota is rounded up */
+    uint64_t memory_bytes; /* UINT64_MAX: no limit */
+};
+
+/* `root` is put before /proc and /sys: "" except in tests. */
+struct machine machine_share(const char *root);
+
+#endif

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Sends the table of exchanges to this node's gateway and shards, at most once a turn, and waits until they
+ * confirm it. Until then, this node's heartbeats do not report the change as applied, so the request that
+ * made it gets no reply (requests.c). A publish after that reply is therefore routed by the new table on all
+ * nodes. The gateway also confirms the deletion of a mailbox, so that no later publish goes into the deleted
+ * one.
+ */
+#include "controller/core/core.h"
+
+ProtobufCBinaryData exchanges_part(struct controller_link *l) {
+    struct encoder e = {0};
+    if (link_level(l->link) >= LEVEL_JOBS)
+        exchanges_encode_at(metadata_exchanges(l->controller->metadata), link_level(l->link), &e);
+    return controller_bytes(l->controller, &e);
+}
+
+static bool is_pending(const struct controller_link *l) {
+    return l->link && l->exchanges_used < l->exchanges_sent && controller_now(l->controller) < l->confirm_by;
+}
+
+static void send_table(struct controller_link *l) {
+    struct controller *c = l->controller;
+    if (link_level(l->link) < LEVEL_JOBS)
+        return;
+    if (!is_pending(l))
+        l->exchanges_used = c->exchanges_changed - 1;
+    l->exchanges_sent = metadata_index(c->metadata);
+    l->confirm_by = controller_now(c) + CONTROLLER_CONFIRM_US;
+    if (l->kind == LINK_GATEWAY)
+        status_map_exchanges(l, l->exchanges_sent);
+    else
+        SEND(l->link, records, .exchanges = exchanges_part(l), .confirm = l->exchanges_sent);
+    controller_sent(c);
+}
+
+void exchanges_turn(struct controller *c) {
+    if (!c->exchanges_changed)
+        return;
+    LINKS_EACH(c, l) {
+        if (l->kind == LINK_GATEWAY)
+            send_table(l);
+    }
+    SHARDS_EACH(c, s) {
+        if (s->own && s->link.link && c->exchanges_differ && c->caught_up) /* it may have a newer table */
+            send_table(&s->link);
+    }
+    c->exchanges_changed = 0;
+    c->exchanges_differ = false;
+}
+
+void on_applied(struct controller_link *from, const void *message, struct body *body) {
+    const Mr__Applied *m = message;
+    if (m->confirm > from->exchanges_used)
+        from->exchanges_used = m->confirm;
+}
+
+uint64_t exchanges_visible_index(struct controller *c) {
+    uint64_t index = c->exchanges_changed ? c->exchanges_changed - 1 : metadata_index(c->metadata);
+    LINKS_EACH(c, l) {
+        if (is_pending(l) && l->exchanges_used < index)
+            index = l->exchanges_used;
+    }
+    SHARDS_EACH(c, s) {
+        if (is_pending(&s->link) && s->link.exchanges_used < index)
+            index = s->link.exchanges_used;
+    }
+    return index;
+}

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Asks the other controllers whether this disk was set back (rlog/history.h). */
+#include "controller/core/core.h"
+#include "peering/replication.h"
+
+void on_history(struct controller_link *l, const void *message, struct body *body) {
+    const Mr__History *m = message;
+    struct controller *c = l->controller;
+    if (marks_receive(&c->logs, l->peer->member, m, controller_now(c))) {
+        controller_event(c, LOG_ERROR, EVENT_DISK_SET_BACK, c->config->node, TEXT_SET_BACK);
+        c->introduced = false; /* with a higher number of starts */
+    }
+    l->asked |= m->asks;
+    if (m->asks)
+        marks_tell(l->link, &c->logs, replica_tail_suspect(c->replica));
+    else
+        l->set_back = m->set_back;
+}
+
+/* All nodes were restored from copies of different times, so the complete voters are no majority. Then the
+ * others count again one by one, until there is just a majority: it has to include the newest log. */
+static bool is_needed(const struct controller *c) {
+    const struct replica_set *voters = replica_voters(c->replica);
+    uint32_t complete = 0;
+    for (uint32_t i = 0; i < voters->count; i++) {
+        const struct peer *p = controllers_member(c, voters->members[i]);
+        if (voters->members[i] == c->self)
+            continue;
+        if (!p || !p->link || (p->link->set_back && p->member < c->self))
+            return false;
+        complete += !p->link->set_back;
+    }
+    return complete * 2 <= voters->count && replica_set_has(voters, c->self);
+}
+
+void controller_history_turn(struct controller *c) {
+    if (replica_tail_suspect(c->replica) && is_needed(c)) {
+        controller_event(
+            c, LOG_WARN, EVENT_DISK_SET_BACK, c->config->node,
+            "the disks of most nodes were set back: continuing with the newest metadata that is left");
+        replica_accept_tail(c->replica, &c->replica_effects);
+        group_run(c);
+    }
+    bool set_back = replica_tail_suspect(c->replica);
+    if (!history_turn(&c->logs, controller_now(c)) && set_back == c->set_back)
+        return;
+    c->set_back = set_back;
+    for (struct controller_link *l = c->links; l; l = l->next)
+        if (l->asked)
+            marks_tell(l->link, &c->logs, set_back);
+}

@@ -1,0 +1,192 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Conditions that need an operator's attention, as this node sees them: for `cluster status`, and as metrics.
+ */
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/counters.h"
+#include "controller/core/core.h"
+
+enum { WARNINGS_MAX = 64, TEXT_BYTES = 400, SURVEY_US = 1000000, CLOCK_OFFSET_US_MAX = 1000000 };
+
+#define TEXT_REMOVED                                                                                         \
+    "node %s was removed from the cluster: stop it. It can join again with an empty data folder"
+#define TEXT_FOREIGN                                                                                         \
+    "the data folder of node %.64s belongs to another cluster than that of node %s, with the same name"
+#define TEXT_CLOCK                                                                                           \
+    "the clock of node %s is %.1f s %s that of node %s: delays and times to live may be off by as much"
+#define CLOCK_ARGUMENTS(c, p)                                                                                \
+    (p)->name, (double)llabs((p)->clock_offset) / USEC_S, (p)->clock_offset > 0 ? "ahead of" : "behind",     \
+        (c)->config->node
+
+struct survey {
+    uint64_t rebuilding, zone_bound;
+    const struct metadata_partition *first; /* that is bound to a zone */
+    const char *zone;
+};
+
+static struct survey survey_partitions(const struct metadata *m) {
+    struct survey s = {0};
+    const struct metadata_partition *p = NULL;
+    while ((p = metadata_partition_next(m, p ? p->id : 0))) {
+        const struct replica_record *r = &p->record;
+        const char *zone = placement_vital_zone(m, &r->current);
+        bool replaced = false;
+        for (uint32_t i = 0; i < r->current.count; i++)
+            replaced |= !metadata_node_of(m, r->current.members[i], NULL);
+        s.rebuilding += r->learners.count || r->activating || replaced;
+        if (zone && !s.zone_bound++) {
+            s.first = p;
+            s.zone = zone;
+        }
+    }
+    return s;
+}
+
+static bool is_removed(const struct controller *c) {
+    const struct metadata_node *own = metadata_node_named(c->metadata, c->config->node);
+    return own && own->state == NODE_LEFT && own->info.controller == c->self;
+}
+
+static bool is_lost(const struct controller *c, member_t controller) {
+    enum detector_health h = detector_member(c->detector, controller);
+    return controller != c->self && h != DETECTOR_UP && h != DETECTOR_UNKNOWN;
+}
+
+static bool is_cut_off(const struct controller *c) {
+    const struct replica_set *voters = replica_voters(c->replica);
+    member_t leader = election_leader(c->election);
+    uint32_t lost = 0;
+    for (uint32_t i = 0; i < voters->count; i++)
+        lost += is_lost(c, voters->members[i]);
+    return lost && lost * 2 >= voters->count && (!leader || leader == c->self || is_lost(c, leader));
+}
+
+static bool clock_differs(const struct peer *p) {
+    return p->link && llabs(p->clock_offset) >= CLOCK_OFFSET_US_MAX;
+}
+
+static bool is_foreign(const struct peer *p) {
+    return !p->link && controller_now(p->controller) < p->foreign_until;
+}
+
+/* ---- cluster status ---- */
+
+__attribute__((format(printf, 5, 6))) static void warn(struct controller *c, Mr__ClusterStatus *status,
+                                                       const char *kind, const char *subject,
+                                                       const char *format, ...) {
+    if (status->n_warnings == WARNINGS_MAX)
+        return;
+    char *text = controller_part(c, TEXT_BYTES);
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text, TEXT_BYTES, format, args);
+    va_end(args);
+    status->warnings[status->n_warnings++] =
+        PART(c, cluster_warning, .kind = (char *)kind, .subject = (char *)subject, .text = text);
+}
+
+static void add_disk(struct controller *c, Mr__ClusterStatus *status, const struct node_info *n) {
+    const struct usage *usage = control_usage(c->control);
+    struct disk_usage disk = usage_node_disk(usage, n);
+    bool stalled = false;
+    for (uint32_t i = 0; i < n->shards_count; i++)
+        stalled |= controller_now(c) < usage_of_shard(usage, n->shards[i])->stalled_until;
+    if (stalled)
+        warn(c, status, "disk-stalled", n->name, "the disk of node %s has stalled: it completes no writes",
+             n->name);
+    if (disk_filling(&disk))
+        warn(c, status, "disk-filling", n->name,
+             "the disk of node %s is filling: %" PRIu64
+             " MiB are free, and publishes are refused below %" PRIu64 " MiB",
+             n->name, disk.free >> 20, disk.reserve >> 20);
+}
+
+static void add_placement(struct controller *c, Mr__ClusterStatus *status) {
+    struct survey s = survey_partitions(c->metadata);
+    const char *zone = placement_vital_zone(c->metadata, replica_voters(c->replica));
+    status->rebuilding = s.rebuilding;
+    if (s.rebuilding)
+        warn(c, status, "rebuilding", "",
+             "replicas of %" PRIu64 " partition%s are being rebuilt or moved: wait before you stop a node",
+             s.rebuilding, s.rebuilding == 1 ? "" : "s");
+    if (s.first)
+        warn(c, status, "zone", s.zone,
+             "the loss of one zone would stop %" PRIu64 " partition%s, first %s/%u, which needs zone %s",
+             s.zone_bound, s.zone_bound == 1 ? "" : "s",
+             metadata_mailbox(c->metadata, s.first->mailbox)->name, s.first->number, s.zone);
+    if (zone)
+        warn(c, status, "zone", zone, "the loss of zone %s would leave the cluster without a controller",
+             zone);
+}
+
+void warnings_add(struct controller *c, Mr__ClusterStatus *status) {
+    const char *own = c->config->node;
+    status->warnings = controller_part(c, WARNINGS_MAX * sizeof *status->warnings);
+    status->cut_off = is_cut_off(c);
+    if (is_removed(c))
+        warn(c, status, "removed", own, TEXT_REMOVED, own);
+    if (status->cut_off)
+        warn(c, status, "cut-off", own,
+             "node %s is cut off: it reaches no majority of the nodes. They may still be working, so ask "
+             "another node",
+             own);
+    PEERS_EACH(c, p) {
+        if (is_foreign(p))
+            warn(c, status, "other-cluster", p->name, TEXT_FOREIGN, p->name, own);
+        if (clock_differs(p))
+            warn(c, status, "clock", p->name, TEXT_CLOCK, CLOCK_ARGUMENTS(c, p));
+    }
+    add_placement(c, status);
+    for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++) {
+        const struct metadata_node *n = metadata_node_at(c->metadata, i);
+        if (detector_usable(detector_node(c->detector, n->id)))
+            add_disk(c, status, &n->info);
+    }
+}
+
+/* ---- metrics and events ---- */
+
+void warnings_tick(struct controller *c) {
+    if (controller_now(c) < c->survey_at)
+        return;
+    const struct metadata_node *own = metadata_node_named(c->metadata, c->config->node);
+    uint64_t foreign = 0;
+    usec_t offset = 0;
+    c->survey_at = controller_now(c) + SURVEY_US;
+    PEERS_EACH(c, p) {
+        foreign += is_foreign(p);
+        if (p->link && llabs(p->clock_offset) > offset)
+            offset = llabs(p->clock_offset);
+        if (c->leads && clock_differs(p) && !p->clock_reported)
+            controller_event(c, LOG_WARN, EVENT_CLOCK, p->name, TEXT_CLOCK, CLOCK_ARGUMENTS(c, p));
+        p->clock_reported = c->leads && clock_differs(p);
+    }
+    if (is_removed(c) && !c->removal_reported)
+        controller_event(c, LOG_WARN, EVENT_NODE_REMOVED, c->config->node, TEXT_REMOVED, c->config->node);
+    c->removal_reported = is_removed(c);
+    counters_set(COUNTER_node_removed, is_removed(c));
+    counters_set(COUNTER_nodes_foreign, foreign);
+    counters_set(COUNTER_clock_offset_seconds, (uint64_t)offset);
+    counters_set(COUNTER_node_load, own ? usage_node_load(control_usage(c->control), &own->info) : 0);
+    counters_set(COUNTER_balancing_paused, metadata_balancing_paused(c->metadata));
+    if (c->survey_index == metadata_index(c->metadata))
+        return;
+    struct survey s = survey_partitions(c->metadata);
+    c->survey_index = metadata_index(c->metadata);
+    c->survey_at += (usec_t)metadata_partitions_count(c->metadata) * 100; /* at most about 1 % of a core */
+    counters_set(COUNTER_partitions_rebuilding, s.rebuilding);
+    counters_set(COUNTER_partitions_zone_bound, s.zone_bound);
+}
+
+/* A refused node dials again and again, so the warning ends by itself when it stops. */
+void warnings_foreign(struct controller *c, const char *node) {
+    struct peer *p = controllers_named(c, node);
+    if (!p || !is_foreign(p))
+        controller_event(c, LOG_ERROR, EVENT_OTHER_CLUSTER, p ? p->name : "", TEXT_FOREIGN, node,
+                         c->config->node);
+    if (p)
+        p->foreign_until = controller_now(c) + 10 * USEC_S;
+}

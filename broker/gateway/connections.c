@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The sessions, for `connection list` and `connection close`. A session's id is twice its number. */
+#include "gateway/gateway_private.h"
+#include "peering/roster.h"
+
+static void list_sessions(void *ctx, struct roster_page *page) {
+    const struct gateway *g = ctx;
+    for (struct session *s = g->sessions; s; s = s->hh.next) {
+        if (!s->greeted || !link_is_open(s->link))
+            continue;
+        roster_add(page, NEW(connection, .id = 2 * s->number, .protocol = (char *)"native",
+                             .address = (char *)link_peer(s->link), .name = s->name, .user = s->user,
+                             .since = loop_wall(g->loop) - (loop_now(g->loop) - s->opened),
+                             .consumers = HASH_CNT(hh_handle, s->consumers),
+                             .tls = g->config->tls_folder[0] && !s->without_tls));
+    }
+}
+
+static bool close_session(void *ctx, uint64_t id) {
+    struct session *s = sessions_find(ctx, id / 2);
+    if (!s || !link_is_open(s->link))
+        return false;
+    session_end(s, ERR_CLOSED, ROSTER_CLOSED);
+    return true;
+}
+
+void on_connections_request(void *ctx, struct link *link, const void *header, struct body *body) {
+    roster_answer(&(struct roster){list_sessions, close_session}, ctx, link, header);
+}

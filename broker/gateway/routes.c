@@ -1,0 +1,178 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The table of exchanges. It comes with the map, and goes on to the sessions that route, one frame at a time.
+ * The controller confirms a change when all of them have it. A session that is late is not waited for again
+ * until it answers.
+ *
+ * A user with limited rights gets its own copy. It has every binding, because routing needs them all, but it
+ * names only the mailboxes that the user can reach.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "base/xalloc.h"
+#include "gateway/gateway_private.h"
+
+#define ROUTES_WAIT_US (500 * USEC_MS) /* half of what the controller waits */
+#define HIDDEN_MAILBOX "-"
+
+/* ---- what a user gets ---- */
+
+static bool open_further(const struct exchanges *x, const char *name, bool *open) {
+    const struct exchange *e = exchanges_find(x, name);
+    bool further = e && !open[e - x->items];
+    if (further)
+        open[e - x->items] = true;
+    return further;
+}
+
+/* For each exchange: the user may publish to it, or to one that leads to it. The caller frees the result. */
+static bool *open_exchanges(const struct session *s, const struct exchanges *x) {
+    bool *open = xcalloc(x->count + 1, 2 * sizeof *open), *followed = open + x->count;
+    for (size_t i = 0; i < x->count; i++)
+        open[i] = !rights_lack(s, RIGHT_PUBLISH, x->items[i].name, NULL);
+    for (bool again = true; again;) {
+        again = false;
+        for (size_t i = 0; i < x->count; i++) {
+            const struct exchange *e = &x->items[i];
+            if (!open[i] || followed[i])
+                continue;
+            followed[i] = true;
+            again |= open_further(x, e->alternate, open);
+            for (size_t k = 0; k < e->count; k++)
+                again |= e->bindings[k].to_exchange && open_further(x, e->bindings[k].mailbox, open);
+        }
+    }
+    return open;
+}
+
+static void encode_for_user(const struct session *s, struct encoder *out) {
+    const struct exchanges *x = &s->gateway->exchanges;
+    struct exchanges copy = {.version = x->version};
+    bool *open = open_exchanges(s, x);
+    for (size_t i = 0; i < x->count; i++) {
+        struct exchange *e = exchanges_put(&copy, &x->items[i]);
+        e->foreign = rights_lack(s, RIGHT_PUBLISH, e->name, NULL);
+        for (size_t k = 0; k < x->items[i].count; k++) {
+            struct binding b = x->items[i].bindings[k];
+            b.foreign = !b.to_exchange && rights_lack(s, RIGHT_PUBLISH, b.mailbox, NULL);
+            if (b.foreign && !open[i])
+                name_copy(b.mailbox, HIDDEN_MAILBOX);
+            exchanges_put_binding(&copy, e, &b);
+        }
+    }
+    exchanges_encode_at(&copy, LEVEL_JOBS, out);
+    exchanges_free(&copy);
+    free(open);
+}
+
+/* Clients of release 0.1 route by the list, so they get all bindings of an exchange that they can use. */
+static bool sees_whole(const struct session *s, const struct exchange *e) {
+    bool whole = !rights_lack(s, RIGHTS_ALL, e->name, NULL);
+    for (size_t i = 0; !whole && link_level(s->link) < LEVEL_JOBS && i < e->count; i++)
+        whole = !rights_lack(s, RIGHT_PUBLISH, e->bindings[i].mailbox, NULL);
+    return whole;
+}
+
+void routes_filter(const struct session *s, Mr__Response *m, struct encoder *out) {
+    struct exchanges all = {0};
+    if (m->what_case != MR__RESPONSE__WHAT_EXCHANGES || !m->exchanges.len)
+        return;
+    if (s->routes && !s->routes_sent && s->gateway->map.level >= LEVEL_JOBS) {
+        m->code = ERR_UNAVAILABLE; /* it may still poll, and must not route by a filtered list */
+        m->text = (char *)TEXT_CATCHING_UP;
+    }
+    struct decoder d = decoder_of(m->exchanges.data, m->exchanges.len);
+    exchanges_decode(&d, &all);
+    struct exchanges seen = {.version = all.version};
+    for (size_t i = 0; i < all.count; i++) {
+        const struct exchange *e = &all.items[i];
+        /* the amqp process of release 0.1 routes for all users by the list of any one */
+        bool whole = s->gateway->map.level < LEVEL_JOBS || sees_whole(s, e);
+        if (whole)
+            exchanges_put(&seen, e);
+        for (size_t k = 0; k < e->count; k++)
+            if (whole || !rights_lack(s, RIGHTS_ALL, e->bindings[k].mailbox, NULL))
+                exchanges_put_binding(&seen, exchanges_put(&seen, e), &e->bindings[k]);
+    }
+    exchanges_encode_at(&seen, link_level(s->link), out);
+    m->exchanges = (ProtobufCBinaryData){out->size, out->data};
+    exchanges_free(&seen);
+    exchanges_free(&all);
+}
+
+/* ---- pushing ---- */
+
+/* `whole` keeps the encoded table for the next session. */
+static void push(struct session *s, struct encoder *whole) {
+    struct gateway *g = s->gateway;
+    struct encoder own = {0}, *table = s->rights.all ? whole : &own;
+    if (!s->routes || !g->routes_current || s->routes_sent == g->routes || s->routes_seen < s->routes_sent)
+        return;
+    if (!s->rights.all)
+        encode_for_user(s, &own);
+    else if (!whole->size)
+        exchanges_encode_at(&g->exchanges, LEVEL_JOBS, whole);
+    s->routes_sent = g->routes;
+    SEND(s->link, routes, .number = g->routes, .table = {table->size, table->data});
+    encoder_free(&own);
+}
+
+void routes_follow_map(struct gateway *g, const Mr__Map *m) {
+    struct decoder d = decoder_of(m->exchanges.data, m->exchanges.len);
+    struct exchanges table = {0};
+    struct encoder whole = {0};
+    bool first = !g->routes_current && g->map.confirmed && g->map.level >= LEVEL_JOBS;
+    if (d.size && exchanges_decode(&d, &table)) {
+        exchanges_free(&g->exchanges);
+        g->exchanges = table;
+    } else if (d.size) {
+        log_error("cluster map: the table of exchanges is malformed, the previous one stays in use");
+    }
+    if (!first && !d.size && !m->users.len)
+        return;
+    g->routes_current |= first;
+    g->routes++;
+    for (struct session *s = g->sessions; s; s = s->hh.next)
+        push(s, &whole);
+    encoder_free(&whole);
+}
+
+static bool all_have(struct gateway *g, const struct confirmation *change) {
+    for (struct session *s = g->sessions; s; s = s->hh.next) {
+        if (!s->routes_sent || s->routes_late || s->routes_seen >= change->routes)
+            continue;
+        if (loop_now(g->loop) < change->deadline)
+            return false;
+        s->routes_late = true;
+    }
+    return true;
+}
+
+void routes_confirm(struct gateway *g, uint64_t confirm) {
+    if (confirm)
+        *(g->oldest_change.confirm ? &g->newest_change : &g->oldest_change) =
+            (struct confirmation){confirm, g->routes, loop_now(g->loop) + ROUTES_WAIT_US};
+    while (g->oldest_change.confirm && all_have(g, &g->oldest_change)) {
+        SEND(g->controller_link, applied, .confirm = g->oldest_change.confirm);
+        g->oldest_change = g->newest_change;
+        g->newest_change.confirm = 0;
+    }
+}
+
+void on_routes_seen(void *ctx, struct link *link, const void *header, struct body *body) {
+    struct session *s = ctx;
+    const Mr__RoutesSeen *m = header;
+    struct encoder whole = {0};
+    if (!s->routes && s->gateway->map.level < LEVEL_JOBS)
+        SEND(link, routes, .number = 0); /* the client has to poll until the cluster is upgraded */
+    s->routes = true;
+    if (m->number == s->routes_sent) {
+        s->routes_seen = m->number;
+        s->routes_late = false;
+    }
+    push(s, &whole);
+    encoder_free(&whole);
+    routes_confirm(s->gateway, 0);
+}

@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "journal/live.h"
+
+#include <stdlib.h>
+
+#include "base/xalloc.h"
+
+static void settle(const struct live_list *l, struct live_cursor *c) {
+    c->slot = c->item < l->count ? &l->items[c->item] : NULL;
+    if (!c->slot)
+        return;
+    if (c->span + 1 < l->spans_count && l->spans[c->span + 1].first == c->item)
+        c->span++;
+    c->index = l->spans[c->span].index + c->slot->above;
+    c->epoch = l->spans[c->span].epoch;
+}
+
+struct live_cursor live_from(const struct live_list *l, uint64_t index) {
+    struct live_cursor c = {0};
+    size_t high = l->spans_count;
+    if (!l->count)
+        return c;
+    while (c.span + 1 < high) {
+        size_t middle = c.span + (high - c.span) / 2;
+        if (l->spans[middle].index <= index)
+            c.span = middle;
+        else
+            high = middle;
+    }
+    c.item = l->spans[c.span].first;
+    high = high < l->spans_count ? l->spans[high].first : l->count;
+    while (c.item < high) {
+        size_t middle = c.item + (high - c.item) / 2;
+        if (l->spans[c.span].index + l->items[middle].above < index)
+            c.item = middle + 1;
+        else
+            high = middle;
+    }
+    settle(l, &c);
+    return c;
+}
+
+void live_next(const struct live_list *l, struct live_cursor *c) {
+    c->item++;
+    settle(l, c);
+}
+
+struct slot *live_find(const struct live_list *l, uint64_t index, uint64_t *epoch) {
+    struct live_cursor c = live_from(l, index);
+    if (epoch)
+        *epoch = c.epoch;
+    return c.index == index ? c.slot : NULL;
+}
+
+void live_append(struct live_list *l, uint64_t index, uint64_t epoch, struct slot slot) {
+    struct live_span *span = l->spans_count ? &l->spans[l->spans_count - 1] : NULL;
+    if (!span || span->epoch != epoch || index - span->index > UINT16_MAX) {
+        xgrow(&l->spans, &l->spans_capacity, l->spans_count + 1, sizeof *l->spans);
+        span = &l->spans[l->spans_count++];
+        *span = (struct live_span){index, epoch, l->count};
+    }
+    slot.above = (uint16_t)(index - span->index);
+    if (l->count == l->capacity)
+        xgrow(&l->items, &l->capacity, l->count + 1, sizeof *l->items);
+    l->items[l->count++] = slot;
+}
+
+struct slot live_put(struct live_list *l, uint64_t index, uint64_t epoch, struct slot slot) {
+    struct live_list copy = {0};
+    struct slot old = {0};
+    struct live_cursor place = live_from(l, index);
+    if (!place.slot) {
+        live_append(l, index, epoch, slot);
+        return old;
+    }
+    for (struct live_cursor c = live_from(l, 0); c.slot; live_next(l, &c)) {
+        if (c.item == place.item)
+            live_append(&copy, index, epoch, slot);
+        if (c.index == index)
+            old = *c.slot;
+        else
+            live_append(&copy, c.index, c.epoch, *c.slot);
+    }
+    live_free(l);
+    *l = copy;
+    return old;
+}
+
+void live_shrink(struct live_list *l) {
+    if (!l->count) {
+        live_free(l);
+        return;
+    }
+    l->capacity = l->count;
+    l->items = xrealloc(l->items, l->count * sizeof *l->items);
+}
+
+size_t live_memory(const struct live_list *l) {
+    return l->count * sizeof *l->items + l->spans_count * sizeof *l->spans;
+}
+
+void live_free(struct live_list *l) {
+    free(l->items);
+    free(l->spans);
+    *l = (struct live_list){0};
+}

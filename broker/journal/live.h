@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The positions of a partition's live batches, ascending by index. A backlog of single messages has one for
+ * each, so they take only 16 bytes: neighbours share their epoch and most of their index in a span.
+ */
+#ifndef MAILROOM_JOURNAL_LIVE_H
+#define MAILROOM_JOURNAL_LIVE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+enum { SLOT_DEAD = 1 };
+
+struct slot {
+    uint32_t segment; /* 0: the bytes are lost */
+    uint32_t offset;
+    uint32_t bytes;
+    uint8_t type;
+    uint8_t flags;
+    uint16_t above; /* in a live_list: its index minus that of its span */
+};
+
+struct live_span {
+    uint64_t index, epoch;
+    size_t first; /* of its items */
+};
+
+struct live_list {
+    struct slot *items;
+    size_t count, capacity;
+    struct live_span *spans;
+    size_t spans_count, spans_capacity;
+};
+
+/* An item of a list; valid until the list changes. */
+struct live_cursor {
+    struct slot *slot; /* NULL: after the last one */
+    uint64_t index, epoch;
+    size_t item, span;
+};
+
+/* The first item with this index or a higher one. */
+struct live_cursor live_from(const struct live_list *l, uint64_t index);
+void live_next(const struct live_list *l, struct live_cursor *c);
+/* NULL: none. epoch may be NULL. */
+struct slot *live_find(const struct live_list *l, uint64_t index, uint64_t *epoch);
+/* The index must be above all others. */
+void live_append(struct live_list *l, uint64_t index, uint64_t epoch, struct slot slot);
+/* At any index; fast only at the end. Returns the slot that it replaces, or zeros. */
+struct slot live_put(struct live_list *l, uint64_t index, uint64_t epoch, struct slot slot);
+void live_shrink(struct live_list *l); /* frees unused capacity */
+size_t live_memory(const struct live_list *l);
+void live_free(struct live_list *l);
+
+#endif

@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Decides what is stored of a batch of version 2. Messages with a known id are left out. So are dead letters
+ * that were stored before, or for which there is no room yet.
+ */
+#include <stdlib.h>
+
+#include "mailbox/dispatcher.h"
+
+enum { IDS_LINGER_US = 10000000 /* an idle partition frees expired ids at most this often */ };
+
+void message_repack(struct batch_builder *b, const struct batch_message *m,
+                    const struct batch_attributes *a) {
+    struct batch_field headers[BATCH_HEADERS_MAX];
+    size_t count = batch_fields(m, headers);
+    CHECK(batch_add_with(b, a, m->key.data, m->key.size, headers, count, m->payload.data, m->payload.size) ==
+          ERR_OK);
+}
+
+static void replace(struct admitted *a, struct batch_builder *b, uint8_t flags) {
+    const struct batch_header *h = &a->header;
+    batch_finish(b, &h->producer, h->sequence, h->after, h->published,
+                 flags | (h->flags & ~BATCH_FLAG_SCHEDULED));
+    body_drop(a->body);
+    a->body = body_copy(b->data, b->size);
+    batch_read_header(a->body->data, &a->header);
+    batch_builder_free(b);
+}
+
+/* ---- due times ---- */
+
+/* A publisher means the wall clock. Log time is ahead of it if a clock was set back. */
+static enum err admit_times(struct dispatcher *d, struct admitted *a, const char **text) {
+    struct batch_cursor cursor = batch_messages(a->body->data, a->body->size);
+    struct batch_builder b = {0};
+    struct batch_attributes attributes;
+    clock_catch_up(d);
+    int64_t ahead = d->clock_offset - d->wall_offset;
+    for (struct batch_message m; batch_next(&cursor, &m);) {
+        attributes_read(m.attributes, &attributes);
+        if (attributes.due > log_time(d) + ATTRIBUTE_US_MAX) {
+            *text = "the time of delivery is more than 10 years from now";
+            batch_builder_free(&b);
+            return ERR_INVALID;
+        }
+        attributes.due += attributes.due ? ahead : 0;
+        if (ahead > CLOCK_TOLERANCE_US)
+            message_repack(&b, &m, &attributes);
+    }
+    if (b.count)
+        replace(a, &b, 0);
+    if (!scheduler_behind(d))
+        return ERR_OK;
+    *text = "too many delayed messages are waiting to be sorted";
+    return ERR_BUSY;
+}
+
+/* ---- ids ---- */
+
+static int64_t window_start(const struct dispatcher *d) {
+    return log_time(d) - d->latest_settings.dedup_window;
+}
+
+uint64_t ids_remembered(const struct dispatcher *d) {
+    return d->ledger->ids.count - ids_until(&d->ledger->ids, window_start(d)) + d->proposed_ids.count;
+}
+
+static enum err admit_ids(struct dispatcher *d, struct admitted *a, const char **text) {
+    struct batch_cursor cursor = batch_messages(a->body->data, a->body->size);
+    const uint8_t *start = cursor.at;
+    struct batch_builder b = {0};
+    struct batch_message m;
+    struct id_hash hash;
+    int64_t after = window_start(d);
+    for (uint32_t i = 0; batch_next(&cursor, &m); i++) {
+        bool has_id = message_id(&m, &hash);
+        bool known = has_id && (ids_has(&d->ledger->ids, hash, after) || ids_has(&a->ids, hash, after) ||
+                                (ids_has(&d->proposed_ids, hash, after) && !MUTATED(ids_in_flight_ignored)));
+        if (known && !a->known) {
+            a->known = xmalloc((a->header.count - i) * sizeof *a->known);
+            batch_append(&b, start, (size_t)(m.start - start), i);
+        }
+        if (known)
+            a->known[a->known_count++] = i;
+        else if (a->known)
+            batch_append(&b, m.start, m.bytes, 1);
+        if (has_id && !known)
+            ids_add(&a->ids, hash, log_time(d));
+    }
+    if (a->known)
+        replace(a, &b, BATCH_FLAG_FILTERED);
+    if (!a->ids.count || ids_remembered(d) + a->ids.count <= MAILBOX_IDS_MAX)
+        return ERR_OK;
+    *text = MAILBOX_MANY_IDS;
+    return ERR_FULL;
+}
+
+void ids_arm(struct dispatcher *d) {
+    const struct ledger *l = d->ledger;
+    if (l->ids.count)
+        heap_put(&d->timers, &d->ids_timer,
+                 time_after(ids_at(&l->ids, 0)->stamp, l->settings.dedup_window + IDS_LINGER_US) -
+                     d->clock_offset);
+    else
+        heap_remove(&d->timers, &d->ids_timer);
+}
+
+/* ---- dead letters ---- */
+
+/* The messages are numbered up to the batch's sequence; `last` is the number of the last one stored. */
+static void admit_dead_letters(struct dispatcher *d, struct admitted *a, uint64_t last) {
+    struct batch_cursor cursor = batch_messages(a->body->data, a->body->size);
+    struct batch_builder b = {0};
+    struct batch_message m;
+    uint64_t missing = a->header.sequence - last, bytes = BATCH_HEADER_BYTES;
+    bool bodies = ledger_counts_bodies(&d->latest_settings);
+    if (missing >= a->header.count &&
+        limits_fit(d, a->header.count, a->header.size, a->header.flags) == ERR_OK)
+        return;
+    for (uint32_t left = a->header.count; batch_next(&cursor, &m); left--) {
+        if (left > missing)
+            continue;
+        bytes += bodies ? m.payload.size : m.bytes;
+        a->partial = b.count && limits_fit(d, b.count + 1, bytes, a->header.flags) != ERR_OK;
+        if (a->partial) {
+            a->header.sequence -= left;
+            break;
+        }
+        batch_append(&b, m.start, m.bytes, 1);
+    }
+    replace(a, &b, BATCH_FLAG_FILTERED);
+}
+
+enum err admit(struct dispatcher *d, struct admitted *a, uint64_t last, const char **text) {
+    if (a->header.version == BATCH_VERSION)
+        return ERR_OK;
+    if (!has_level(d, LEVEL_JOBS)) {
+        *text = "delays, priorities, ids and a message's own ttl need release 0.2 on all nodes";
+        return d->mailbox->usable_level ? ERR_VERSION : ERR_UNAVAILABLE;
+    }
+    if (a->header.flags & BATCH_FLAG_DEAD_LETTER) {
+        admit_dead_letters(d, a, last);
+        return ERR_OK;
+    }
+    enum err err = a->header.flags & BATCH_FLAG_SCHEDULED ? admit_times(d, a, text) : ERR_OK;
+    return err == ERR_OK && d->latest_settings.dedup_window ? admit_ids(d, a, text) : err;
+}

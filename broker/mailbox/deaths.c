@@ -1,0 +1,197 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What a death does to a message: its history, its headers, and where it goes next. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "mailbox/dispatcher.h"
+
+#define DEAD_PREFIX "mailroom-dead-"
+/* The properties of an AMQP 0-9-1 message. If they start with a zero byte, `subject` is not its routing key.
+ */
+#define PROPERTIES_HEADER "amqp-0-9-1"
+#define EMPTY_KEY         "\"\"" /* in the setting, where "" means that there is none */
+
+enum { NUMBER_BYTES = 24, ADDED_HEADERS_MAX = 8 };
+
+static struct batch_string text(const char *s) {
+    return (struct batch_string){s, strlen(s)};
+}
+
+static bool equals(struct batch_string a, const char *b) {
+    return a.size == strlen(b) && (a.size == 0 || memcmp(a.data, b, a.size) == 0);
+}
+
+/* Cut to the size of a routing key; data NULL: there is no such header. */
+static struct batch_string header(const struct batch_message *m, const char *wanted) {
+    const uint8_t *at = m->headers_start;
+    struct batch_string name, value;
+    for (unsigned i = 0; i < m->headers; i++) {
+        batch_header_next(&at, &name, &value);
+        if (equals(name, wanted))
+            return (struct batch_string){value.data,
+                                         value.size < ROUTE_NAME_BYTES ? value.size : ROUTE_NAME_BYTES - 1};
+    }
+    return (struct batch_string){0};
+}
+
+static struct batch_string published_key(const struct mailbox *box, const struct batch_message *m) {
+    struct batch_string key = header(m, ROUTE_KEY_HEADER), properties = header(m, PROPERTIES_HEADER);
+    const char *declared = box->options.settings.declared_name;
+    if (key.data && (header(m, ROUTE_EXCHANGE_HEADER).data || !properties.size || properties.data[0]))
+        return key;
+    return text(*declared ? declared : box->options.name);
+}
+
+static struct batch_string routing_key(const struct mailbox *box, const struct entry_intent *plan,
+                                       const struct batch_message *m) {
+    return !plan->key[0] ? published_key(box, m) : text(strcmp(plan->key, EMPTY_KEY) == 0 ? "" : plan->key);
+}
+
+static bool unattended(enum dead_letter_reason reason) {
+    return reason == DEAD_LETTER_EXPIRED || reason == DEAD_LETTER_OVERFLOW;
+}
+
+/* ---- targets ---- */
+
+static bool names_mailbox(const char *target, struct batch_string mailbox, struct batch_string declared) {
+    struct queue_names names;
+    if (!route_candidates(target, &names))
+        return equals(mailbox, target);
+    if (declared.size && !equals(declared, names.declared))
+        return false;
+    return equals(mailbox, names.hashed) || equals(mailbox, names.escaped) || equals(mailbox, names.older);
+}
+
+/* A cycle in which no consumer takes part would never end. */
+static bool closes_cycle(const struct mailbox *box, const struct dying_message *m, const char *target) {
+    struct batch_attributes a;
+    if (!unattended(m->reason))
+        return false;
+    attributes_read(m->message.attributes, &a);
+    if (a.unattended >= ATTRIBUTE_DEATHS_MAX ||
+        names_mailbox(target, text(box->options.name), text(box->options.settings.declared_name)))
+        return true;
+    for (struct batch_death death; deaths_next(&a.deaths, &death) && unattended(death.reason);)
+        if (names_mailbox(target, death.mailbox, death.declared))
+            return true;
+    return false;
+}
+
+bool death_targets(const struct dispatcher *d, const struct entry_intent *plan, const struct dying_message *m,
+                   struct routes *out) {
+    const char *mailbox = d->latest_settings.dead_letter;
+    struct batch_field fields[BATCH_HEADERS_MAX];
+    struct route_header headers[BATCH_HEADERS_MAX];
+    char key[ROUTE_NAME_BYTES];
+    size_t kept = 0;
+    if (plan->exchange[0]) {
+        struct batch_string chosen = routing_key(d->mailbox, plan, &m->message);
+        struct route_message message = {key, NULL, 0, headers, batch_fields(&m->message, fields)};
+        memcpy(key, chosen.data, chosen.size);
+        key[chosen.size] = 0;
+        for (size_t i = 0; i < message.headers_count; i++)
+            headers[i] = (struct route_header){fields[i].name, fields[i].name_size, fields[i].value,
+                                               fields[i].value_size};
+        if (!d->exchanges || !route_targets(d->exchanges, plan->exchange, &message, out))
+            return false;
+    } else {
+        xgrow(&out->items, &out->capacity, 1, sizeof *out->items);
+        out->items[0] = (struct route_target){.mailbox = mailbox};
+        out->count = mailbox[0] != 0;
+    }
+    for (size_t i = 0; i < out->count; i++)
+        if (!closes_cycle(d->mailbox, m, out->items[i].mailbox))
+            out->items[kept++] = out->items[i];
+    out->count = kept;
+    return true;
+}
+
+/* ---- the dead letter ---- */
+
+static void write_history(const struct mailbox *box, const struct entry_intent *plan,
+                          const struct dying_message *m, const struct batch_attributes *a,
+                          struct encoder *out) {
+    struct batch_death death, latest = {.reason = m->reason,
+                                        .time = plan->time,
+                                        .ttl = a->ttl,
+                                        .mailbox = text(box->options.name),
+                                        .declared = text(box->options.settings.declared_name),
+                                        .exchange = header(&m->message, ROUTE_EXCHANGE_HEADER),
+                                        .key = published_key(box, &m->message)};
+    struct batch_string list = a->deaths;
+    while (deaths_next(&list, &death))
+        if (death.reason == m->reason && equals(death.mailbox, box->options.name) &&
+            death.declared.size + death.exchange.size + death.key.size < (size_t)3 * ROUTE_NAME_BYTES)
+            latest = death;
+    latest.count++;
+    deaths_append(out, &latest);
+    list = a->deaths;
+    for (size_t count = 1; count < ATTRIBUTE_DEATHS_MAX && deaths_next(&list, &death);) {
+        size_t before = out->size;
+        if (death.reason == m->reason && equals(death.mailbox, box->options.name))
+            continue;
+        deaths_append(out, &death);
+        count++;
+        if (out->size > ATTRIBUTE_DEATHS_BYTES_MAX) {
+            out->size = before;
+            return;
+        }
+    }
+}
+
+static struct batch_field field(const char *name, struct batch_string value) {
+    return (struct batch_field){name, strlen(name), value.data, value.size};
+}
+
+/* The message's headers without those of an earlier death: at most `room`. AMQP properties are cut last. */
+static size_t own_headers(const struct batch_message *m, bool routed, size_t room, struct batch_field *out) {
+    size_t count = batch_fields(m, out), kept = 0;
+    for (size_t i = 0; i < count; i++) {
+        struct batch_string name = {out[i].name, out[i].name_size};
+        bool dead =
+            name.size > strlen(DEAD_PREFIX) && memcmp(name.data, DEAD_PREFIX, strlen(DEAD_PREFIX)) == 0;
+        if (!dead && !(routed && (equals(name, ROUTE_KEY_HEADER) || equals(name, ROUTE_EXCHANGE_HEADER))))
+            out[kept++] = out[i];
+    }
+    for (size_t i = kept; kept > room && i-- > 0;)
+        if (!equals((struct batch_string){out[i].name, out[i].name_size}, PROPERTIES_HEADER))
+            memmove(&out[i], &out[i + 1], (--kept - i) * sizeof *out);
+    return kept < room ? kept : room;
+}
+
+void death_pack(const struct mailbox *box, const struct dead_letter *letter, const struct dying_message *m,
+                struct batch_builder *out) {
+    const struct entry_intent *plan = &letter->plan;
+    struct batch_field headers[BATCH_HEADERS_MAX], added[ADDED_HEADERS_MAX];
+    char partition[NUMBER_BYTES], offset[NUMBER_BYTES], attempts[NUMBER_BYTES];
+    struct batch_attributes before, after = {0};
+    struct encoder history = {0};
+    size_t n = 0;
+    snprintf(partition, sizeof partition, "%u", box->options.partition);
+    snprintf(offset, sizeof offset, "%" PRIu64, m->offset);
+    snprintf(attempts, sizeof attempts, "%u", m->attempts + !unattended(m->reason));
+    if (plan->exchange[0]) {
+        added[n++] = field(ROUTE_KEY_HEADER, routing_key(box, plan, &m->message));
+        added[n++] = field(ROUTE_EXCHANGE_HEADER, text(plan->exchange));
+    }
+    added[n++] = field(DEAD_PREFIX "reason", text(death_reason_name(m->reason)));
+    added[n++] = field(DEAD_PREFIX "mailbox", text(box->options.name));
+    added[n++] = field(DEAD_PREFIX "partition", text(partition));
+    added[n++] = field(DEAD_PREFIX "offset", text(offset));
+    added[n++] = field(DEAD_PREFIX "subscription", text(letter->subscription->name));
+    added[n++] = field(DEAD_PREFIX "attempts", text(attempts));
+    if (!plan->direct_reason) { /* otherwise the target may be of a release without attributes */
+        attributes_read(m->message.attributes, &before);
+        write_history(box, plan, m, &before, &history);
+        after.priority = before.priority;
+        after.unattended = unattended(m->reason) ? before.unattended + 1 : 0;
+        after.deaths = (struct batch_string){(const char *)history.data, history.size};
+    }
+    size_t own =
+        own_headers(&m->message, plan->exchange[0], BATCH_HEADERS_MAX - n - !plan->direct_reason, headers);
+    memcpy(headers + own, added, n * sizeof *added);
+    CHECK(batch_add_with(out, &after, m->message.key.data, m->message.key.size, headers, own + n,
+                         m->message.payload.data, m->message.payload.size) == ERR_OK);
+    encoder_free(&history);
+}

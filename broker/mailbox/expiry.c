@@ -1,0 +1,208 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Time to live. A watch covers a range of offsets and is due when the next of its messages expires. With only
+ * the mailbox's ttl, messages expire in order, and one watch covers them all. Otherwise a watch covers at
+ * most WATCH_MESSAGES. Delivered messages, those in an entry in flight, and dead letters do not expire.
+ */
+#include <stdlib.h>
+
+#include "mailbox/dispatcher.h"
+
+enum {
+    EXPIRE_PACE_US = 10000,
+    WATCH_MESSAGES = 256,
+    WATCHES_PER_TURN = 64,
+    WATCH_US_MAX = 60000000 /* then it is freed, if its messages were consumed */
+};
+
+struct watch {
+    struct heap_node node; /* by log time */
+    uint64_t first, end;
+    bool once; /* for returned messages, which another watch covers if they have not expired */
+};
+
+static bool in_order(const struct dispatcher *d) {
+    return !d->ledger->batches.with_ttl && !d->ledger->settings.ttl_zero;
+}
+
+static bool never(const struct dispatcher *d) {
+    return in_order(d) && !d->ledger->settings.ttl;
+}
+
+/* When a message expires; *end as for batch_trait. *zero: and as soon as it was offered to the consumers. */
+static int64_t expiry_of(const struct ledger *l, const struct stored_batch *b, uint64_t offset, uint64_t *end,
+                         bool *zero) {
+    int64_t ttl = batch_ttl(&l->batches, b, offset, end);
+    *zero = ttl == ATTRIBUTE_TTL_ZERO || l->settings.ttl_zero;
+    if (ttl <= 0 || (l->settings.ttl && l->settings.ttl < ttl))
+        ttl = l->settings.ttl;
+    return ttl ? time_after(b->stamp, ttl) : INT64_MAX;
+}
+
+static int64_t expiry_in(const struct queue *q, const struct stored_batch *b, uint64_t offset,
+                         uint64_t *end) {
+    bool zero;
+    int64_t at = expiry_of(q->dispatcher->ledger, b, offset, end, &zero);
+    return zero && offset < q->offered ? INT64_MIN : at;
+}
+
+bool expiry_reached(const struct queue *q, const struct stored_batch *b, struct range *r) {
+    if (never(q->dispatcher) || MUTATED(expired_delivered))
+        return false;
+    int64_t now = log_time(q->dispatcher);
+    if (r->end - r->first > MAILBOX_RUN_MESSAGES_MAX)
+        r->end = r->first + MAILBOX_RUN_MESSAGES_MAX;
+    uint64_t at = r->end;
+    bool expired = expiry_in(q, b, r->first, &at) <= now;
+    for (uint64_t end = r->end; at < r->end && (expiry_in(q, b, at, &end) <= now) == expired; end = r->end)
+        at = end;
+    r->end = at;
+    return expired;
+}
+
+/* Drops what has expired; returns when the next of the others does. */
+static int64_t expire(struct queue *q, uint64_t at, uint64_t end) {
+    int64_t next = INT64_MAX;
+    for (struct range r; messages_next(q, &at, end, &r); at = r.end) {
+        enum message_state state = state_of(&r);
+        int64_t expiry = expiry_in(q, batches_of(&q->dispatcher->ledger->batches, r.first), r.first, &r.end);
+        if (expiry > log_time(q->dispatcher))
+            next = expiry < next ? expiry : next;
+        else if ((state == MESSAGE_READY && !MUTATED(expired_delivered)) || state == MESSAGE_BLOCKED ||
+                 state == MESSAGE_DELAYED)
+            messages_drop(q, &r, DEAD_LETTER_EXPIRED);
+    }
+    return next;
+}
+
+void expiry_hurry(struct queue *q) {
+    if (q->eligible.count)
+        heap_put(&q->dispatcher->timers, &q->dispatcher->ttl_timer, q->dispatcher->now);
+}
+
+void expiry_offered(struct queue *q) {
+    const struct dispatcher *d = q->dispatcher;
+    uint64_t from = q->offered;
+    if (from < d->ttl_zero_below && q->reason == WAIT_CREDIT && credit_expected(q, INT64_MIN))
+        return;
+    q->offered = d->ledger->next_offset;
+    expire(q, from, d->ttl_zero_below);
+}
+
+/* ---- watches ---- */
+
+void expiry_arm(struct dispatcher *d) {
+    const struct heap_node *n = heap_first(&d->watches);
+    usec_t soonest = time_after(d->expired_at, EXPIRE_PACE_US);
+    if (n && !(d->ttl_timer.place && d->ttl_timer.key <= d->now + 1))
+        heap_put(&d->timers, &d->ttl_timer,
+                 n->key - d->clock_offset > soonest ? n->key - d->clock_offset : soonest);
+}
+
+static void watch_until(struct dispatcher *d, struct watch *w, int64_t at) {
+    w->node.tie = (int64_t)w->first;
+    heap_put(&d->watches, &w->node, at < log_time(d) + WATCH_US_MAX ? at : log_time(d) + WATCH_US_MAX);
+}
+
+static struct watch *watch_new(struct dispatcher *d, uint64_t first, uint64_t end, bool once, int64_t at) {
+    struct watch *w = xmalloc(sizeof *w);
+    *w = (struct watch){.first = first, .end = end, .once = once};
+    watch_until(d, w, at);
+    return w;
+}
+
+static void watch_free(struct dispatcher *d, struct watch *w) {
+    if (d->last_watch == w)
+        d->last_watch = NULL;
+    heap_remove(&d->watches, &w->node);
+    free(w);
+}
+
+void expiry_stored(struct dispatcher *d, uint64_t first, uint64_t end) {
+    if (never(d))
+        return;
+    const struct stored_batch *b = batches_of(&d->ledger->batches, first);
+    struct watch *w = d->last_watch;
+    int64_t next = INT64_MAX;
+    bool zero;
+    for (uint64_t at = first, stop = end; at < end; at = stop, stop = end) {
+        int64_t expiry = expiry_of(d->ledger, b, at, &stop, &zero);
+        next = expiry < next ? expiry : next;
+        d->ttl_zero_below = zero ? end : d->ttl_zero_below;
+    }
+    if (next == INT64_MAX)
+        return;
+    if (w && (in_order(d) || end - w->first <= WATCH_MESSAGES)) {
+        w->end = end;
+        watch_until(d, w, next < w->node.key ? next : w->node.key);
+    } else {
+        d->last_watch = watch_new(d, first, end, false, next);
+    }
+    expiry_arm(d);
+}
+
+void expiry_returned(struct dispatcher *d, uint64_t first, uint64_t end) {
+    if (never(d))
+        return;
+    watch_new(d, first, end, true, log_time(d));
+    expiry_arm(d);
+}
+
+void expiry_restart(struct dispatcher *d) {
+    expiry_free(d);
+    if (!never(d) && d->ledger->messages)
+        d->last_watch = watch_new(d, 0, d->ledger->next_offset, false, log_time(d));
+    expiry_arm(d);
+}
+
+/* Returns when the watch is due again; INT64_MAX: never. */
+static int64_t visit(struct dispatcher *d, struct watch *w) {
+    const struct stored_batch *b = batches_from(&d->ledger->batches, w->first);
+    int64_t next = INT64_MAX;
+    if (!b || b->base >= w->end || never(d))
+        return next;
+    w->first = b->base > w->first ? b->base : w->first;
+    if (in_order(d) && time_after(b->stamp, d->ledger->settings.ttl) > log_time(d))
+        return time_after(b->stamp, d->ledger->settings.ttl);
+    if (w->end - w->first > WATCH_MESSAGES) {
+        struct watch *rest = watch_new(d, w->first + WATCH_MESSAGES, w->end, w->once, w->node.key);
+        d->last_watch = d->last_watch == w ? rest : d->last_watch;
+        w->end = rest->first;
+    }
+    for (size_t i = 0; i < d->queues_count; i++) {
+        int64_t at = expire(d->queues[i], w->first, w->end);
+        next = at < next ? at : next;
+    }
+    return next;
+}
+
+void on_ttl(struct dispatcher *d) {
+    struct heap_node *n;
+    size_t visits = 0;
+    /* While recovering, consumers may hold messages that they have not claimed yet. */
+    while (!recovering(d) && (n = heap_first(&d->watches)) && n->key <= log_time(d)) {
+        struct watch *w = OWNER_OF(n, struct watch, node);
+        if (visits++ == WATCHES_PER_TURN) {
+            heap_put(&d->timers, &d->ttl_timer, d->now + 1);
+            return;
+        }
+        int64_t next = visit(d, w);
+        if (next == INT64_MAX || w->once)
+            watch_free(d, w);
+        else
+            watch_until(d, w, next);
+    }
+    d->expired_at = d->now;
+    expiry_arm(d);
+}
+
+size_t expiry_memory(const struct dispatcher *d) {
+    return d->watches.count * (sizeof(struct watch) + ALLOCATION_BYTES);
+}
+
+void expiry_free(struct dispatcher *d) {
+    for (size_t i = 0; i < d->watches.count; i++)
+        free(OWNER_OF(d->watches.items[i], struct watch, node));
+    heap_free(&d->watches);
+    d->last_watch = NULL;
+}

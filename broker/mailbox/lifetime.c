@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Mailboxes that end by themselves: temporary, auto-delete, expiring. The leader of partition 0 decides,
+ * refuses consumers from then on, and repeats its notice until the controller has deleted the mailbox.
+ *
+ * The owner of a temporary mailbox attaches like a consumer, but belongs to no queue.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "mailbox/dispatcher.h"
+
+enum { NOTICE_AGAIN_US = 1000000 };
+
+bool is_owner(const struct mailbox *m, const struct consumer_id *id) {
+    const char *owner = m->options.settings.owner;
+    char text[2 * sizeof id->bytes + 1];
+    for (size_t i = 0; *owner && i < sizeof id->bytes; i++)
+        snprintf(text + 2 * i, 3, "%02x", id->bytes[i]);
+    return *owner && strcmp(text, owner) == 0;
+}
+
+bool mailbox_admits(const struct mailbox *m, const struct consumer_id *owner) {
+    return !m->options.settings.owner[0] || is_owner(m, owner);
+}
+
+/* A lost consumer counts until it is removed. *present: one is connected. */
+static bool has_consumer(const struct dispatcher *d, bool *present) {
+    bool any = false;
+    for (size_t i = 0; i < d->queues_count; i++)
+        for (const struct consumer *c = d->queues[i]->attached; c && !*present; c = c->next) {
+            any |= !c->role.passive;
+            *present = !c->role.passive && !c->timer.place;
+        }
+    return any;
+}
+
+static usec_t ends_at(const struct dispatcher *d) {
+    const struct mailbox_settings *s = &d->latest_settings;
+    const struct lifetime *l = &d->lifetime;
+    usec_t at = s->owner[0] ? l->owner_until : USEC_NEVER;
+    if (l->in_use)
+        return at;
+    if (s->auto_delete && l->used && l->lost_until < at)
+        at = l->lost_until;
+    usec_t expires = time_after(l->unused_since, s->expires);
+    return s->expires && expires < at ? expires : at;
+}
+
+void lifetime_update(struct dispatcher *d) {
+    struct lifetime *l = &d->lifetime;
+    bool present = false;
+    if (d->mailbox->options.partition != 0 || !settings_have_lifetime(&d->latest_settings))
+        return;
+    bool in_use = has_consumer(d, &present) || d->gateways_count;
+    if (l->in_use)
+        l->unused_since = d->now;
+    l->in_use = in_use;
+    l->used |= present;
+    usec_t at = ends_at(d);
+    if (at <= d->now && !l->ended) {
+        l->ended = true;
+        l->notice_at = d->now;
+    }
+    if (l->ended || (d->latest_settings.auto_delete && l->used && !l->used_recorded)) {
+        if (l->notice_at <= d->now) {
+            effect_notice(d, l->ended ? NOTICE_ENDED : NOTICE_USED, 0);
+            l->notice_at = d->now + NOTICE_AGAIN_US;
+        }
+        at = l->ended || l->notice_at < at ? l->notice_at : at;
+    }
+    heap_put(&d->timers, &l->timer, at);
+}
+
+void lifetime_start(struct dispatcher *d) {
+    d->lifetime = (struct lifetime){.timer.kind = TIMER_LIFETIME,
+                                    .unused_since = d->now,
+                                    .owner_until = d->now + MAILBOX_OWNER_GRACE_US,
+                                    .lost_until = d->now + MAILBOX_OWNER_GRACE_US};
+}
+
+void lifetime_changed(struct dispatcher *d) {
+    d->lifetime.ended &= settings_have_lifetime(&d->latest_settings);
+    d->lifetime.unused_since = d->now;
+    lifetime_update(d);
+}
+
+void lifetime_consumer(struct dispatcher *d, const struct consumer *c, enum consumer_event event) {
+    struct lifetime *l = &d->lifetime;
+    if (c->role.passive)
+        return;
+    if (l->lost_until <= d->now)
+        l->lost = 0;
+    if (event == CONSUMER_LOST) {
+        l->lost++;
+        l->lost_until = d->now + MAILBOX_OWNER_GRACE_US;
+    } else if (event == CONSUMER_RETURNED && l->lost) {
+        l->lost--;
+    } else if (event == CONSUMER_CLOSED && !l->lost) {
+        l->lost_until = d->now;
+    }
+}
+
+/* ---- the owner ---- */
+
+enum err owner_attach(struct dispatcher *d, struct mailbox_place place) {
+    struct lifetime *l = &d->lifetime;
+    if (place_outdated(place, l->owner))
+        return ERR_EXISTS;
+    l->owner = place;
+    if (!MUTATED(owner_ignored))
+        l->owner_until = USEC_NEVER;
+    lifetime_update(d);
+    return ERR_OK;
+}
+
+void owner_detach(struct dispatcher *d, bool clean) {
+    struct lifetime *l = &d->lifetime;
+    if (clean || l->owner_until == USEC_NEVER)
+        l->owner_until = d->now + (clean ? 0 : MAILBOX_OWNER_GRACE_US);
+    lifetime_update(d);
+}
+
+/* ---- events ---- */
+
+void mailbox_used(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
+    struct dispatcher *d = dispatcher_at(m, now, fx);
+    if (!d)
+        return;
+    d->lifetime.used = d->lifetime.used_recorded = true;
+    lifetime_update(d);
+}
+
+bool mailbox_touch(struct mailbox *m, usec_t now) {
+    if (m->dispatcher)
+        m->dispatcher->lifetime.unused_since = now;
+    const struct lifetime *l = m->dispatcher ? &m->dispatcher->lifetime : NULL;
+    return !l || (!l->ended && (!m->options.settings.owner[0] || l->owner_until == USEC_NEVER));
+}

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * A new leader fills its queues from the ledger, waits for the consumers' reports, and returns what nobody
+ * holds. A backlog can have millions of runs, so each turn does only a part.
+ */
+#include "mailbox/dispatcher.h"
+
+enum {
+    RUNS_PER_TURN = 16384,
+    MIXED_RUN_MESSAGES = 32 /* with priorities, so many messages count as one run */
+};
+
+/* Returns where it has stopped, when *runs is used up. */
+static uint64_t fill(struct queue *q, uint64_t at, uint64_t end, enum message_state unsettled, size_t *runs) {
+    const struct subscription *s = q->subscription;
+    struct returned history;
+    for (uint64_t stop; *runs > 0; --*runs) {
+        if (!ranges_gap(&s->settled, &at, end, &stop))
+            return end;
+        struct range r = {.first = at, .end = returned_run(s, at, stop, &history)};
+        at = r.end;
+        if (history.dead_letter)
+            messages_move(q, &r, history.dead_letter == UNROUTED ? MESSAGE_DYING : MESSAGE_ROUTED, NULL);
+        else if (history.due > log_time(q->dispatcher))
+            messages_delay(q, &r, 0, history.due); /* an earlier leader's clock may have been ahead */
+        else
+            messages_move(q, &r, unsettled, NULL);
+    }
+    return at;
+}
+
+static void fill_some(struct queue *q, uint64_t first, uint64_t end, size_t *runs) {
+    for (const struct range *r;
+         *runs && first < end && (r = ranges_from(&q->unfilled, first)) && r->first < end;) {
+        uint64_t from = r->first > first ? r->first : first;
+        first = fill(q, from, r->end < end ? r->end : end, q->inherited, runs);
+        ranges_clear(&q->unfilled, from, first);
+    }
+}
+
+void recovery_fill(struct queue *q, uint64_t first, uint64_t end) {
+    size_t runs = SIZE_MAX;
+    fill_some(q, first, end, &runs);
+}
+
+bool recovering(const struct dispatcher *d) {
+    return d->filling || ((d->gateways_count || (d->awaited && !MUTATED(holders_not_awaited))) &&
+                          !MUTATED(inherited_at_once));
+}
+
+static void return_some(struct queue *q, size_t *runs) {
+    bool mixed = q->dispatcher->ledger->settings.priorities && q->dispatcher->ledger->batches.extras;
+    struct returned history;
+    for (uint64_t at = 0; *runs && q->counts[MESSAGE_MAYBE_DELIVERED]; --*runs) {
+        struct range r = *ranges_find(&q->messages, at, MESSAGE_MAYBE_DELIVERED);
+        if (mixed && r.end - r.first > MIXED_RUN_MESSAGES)
+            r.end = r.first + MIXED_RUN_MESSAGES;
+        at = r.end = returned_run(q->subscription, r.first, r.end, &history);
+        messages_requeue(q, r, false, 0, NULL);
+    }
+    q->dirty = true;
+}
+
+void recovery_check(struct dispatcher *d) {
+    size_t runs = RUNS_PER_TURN;
+    if (!d->recovery_step_timer.place) {
+        for (size_t i = 0; d->filling && i < d->queues_count; i++)
+            fill_some(d->queues[i], 0, UINT64_MAX, &runs);
+        d->filling &= runs == 0;
+        for (size_t i = 0; !recovering(d) && i < d->queues_count; i++)
+            return_some(d->queues[i], &runs);
+    }
+    if (runs == 0)
+        heap_put(&d->timers, &d->recovery_step_timer, d->now + 1);
+    if (!d->gateways_count)
+        heap_remove(&d->timers, &d->recovery_timer);
+    lifetime_update(d);
+}

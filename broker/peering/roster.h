@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * `connection list` and `connection close`. The controller of the node relays such a request to the process
+ * that has the connections, the gateway or amqp, which answers it with this file.
+ */
+#ifndef MAILROOM_PEERING_ROSTER_H
+#define MAILROOM_PEERING_ROSTER_H
+
+#include "wire/frames.h"
+
+#define ROSTER_CLOSED "closed by an administrator"
+
+struct roster_page;
+
+struct roster {
+    /* Calls roster_add for each connection, by rising id. */
+    void (*list)(void *ctx, struct roster_page *page);
+    /* False: not found. */
+    bool (*close)(void *ctx, uint64_t id);
+};
+
+/* Its texts must stay valid until roster_answer returns. */
+void roster_add(struct roster_page *page, const Mr__Connection *connection);
+void roster_answer(const struct roster *roster, void *ctx, struct link *link, const Mr__Request *m);
+
+#endif

@@ -1,0 +1,225 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "rlog/history.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/xalloc.h"
+#include "rlog/rlog.h"
+#include "testing/mutation.h"
+
+enum { HISTORY_VERSION = 1 }; /* later ones only append */
+
+struct history_peer {
+    member_t member;
+    struct history_mark mark;
+    UT_hash_handle hh;
+};
+
+static struct history_mark *current(struct disk_history *h) {
+    return &h->starts[h->starts_count - 1];
+}
+
+static void add_start(struct disk_history *h, struct history_mark mark) {
+    if (h->starts_count == HISTORY_STARTS_MAX) {
+        memmove(h->starts, h->starts + 1, --h->starts_count * sizeof *h->starts);
+        if (h->forgotten_below < h->starts[0].start)
+            h->forgotten_below = h->starts[0].start;
+    }
+    h->starts[h->starts_count++] = mark;
+}
+
+/* ---- the marks of peers ---- */
+
+struct history_mark history_of(const struct rlogs *s, member_t peer) {
+    struct history_peer *p;
+    HASH_FIND(hh, s->history.peers, &peer, sizeof peer, p);
+    return p ? p->mark : (struct history_mark){0};
+}
+
+void history_heard(struct rlogs *s, member_t peer, struct history_mark mark) {
+    struct disk_history *h = &s->history;
+    struct history_peer *p;
+    HASH_FIND(hh, h->peers, &peer, sizeof peer, p);
+    bool same_start = p && p->mark.random == mark.random && p->mark.start == mark.start;
+    if (!mark.start || (same_start && mark.step <= p->mark.step))
+        return;
+    if (!p && HASH_COUNT(h->peers) == HISTORY_PEERS_MAX)
+        p = h->peers;
+    if (p)
+        HASH_DEL(h->peers, p);
+    else
+        p = xmalloc(sizeof *p);
+    *p = (struct history_peer){.member = peer, .mark = mark};
+    HASH_ADD(hh, h->peers, member, sizeof p->member, p);
+    h->heard = true;
+    if (!same_start)
+        h->write_at = 0;
+}
+
+void history_free(struct disk_history *h) {
+    struct history_peer *p = h->peers;
+    HASH_CLEAR(hh, h->peers);
+    while (p) {
+        struct history_peer *next = p->hh.next;
+        free(p);
+        p = next;
+    }
+}
+
+/* ---- in the journal ---- */
+
+static void encode_mark(struct encoder *e, const struct history_mark *m) {
+    encode_varint(e, m->start);
+    encode_varint(e, m->random);
+    encode_varint(e, m->step);
+}
+
+static struct history_mark decode_mark(struct decoder *d) {
+    struct history_mark m;
+    m.start = decode_varint(d);
+    m.random = decode_varint(d);
+    m.step = decode_varint(d);
+    return m;
+}
+
+static void store(struct rlogs *s, usec_t now) {
+    struct disk_history *h = &s->history;
+    struct encoder e = {0};
+    usec_t earlier = h->extended_until - now;
+    current(h)->step += h->worked;
+    encode_varint(&e, HISTORY_VERSION);
+    encode_varint(&e, h->set_back);
+    encode_varint(&e, h->new_from);
+    encode_varint(&e, h->forgotten_below);
+    encode_varint(&e, (uint64_t)(earlier > h->extension ? earlier : h->extension));
+    encode_varint(&e, h->starts_count);
+    for (size_t i = 0; i < h->starts_count; i++)
+        encode_mark(&e, &h->starts[i]);
+    encode_varint(&e, HASH_COUNT(h->peers));
+    for (const struct history_peer *p = h->peers; p; p = p->hh.next) {
+        encode_varint(&e, p->member);
+        encode_mark(&e, &p->mark);
+    }
+    struct journal_checkpoint c = {.body = encoder_body(&e), .install = true};
+    CHECK(journal_write_checkpoint(s->journal, HISTORY_ID, &c) == ERR_OK);
+    body_drop(c.body);
+    h->worked = h->heard = false;
+    h->unflushed = true;
+    h->extension_written = h->extension;
+    h->write_at = now + HISTORY_STEP_US + (usec_t)HASH_COUNT(h->peers) * HISTORY_STEP_US_PER_PEER;
+}
+
+static bool load(struct rlogs *s, usec_t now) {
+    struct disk_history *h = &s->history;
+    struct body *body;
+    if (journal_read_checkpoint(s->journal, HISTORY_ID, &body) != ERR_OK)
+        return false;
+    struct decoder d = decoder_of(body->data, body->size);
+    decode_varint(&d);
+    h->set_back = (uint32_t)decode_varint(&d);
+    h->new_from = decode_varint(&d);
+    h->forgotten_below = decode_varint(&d);
+    h->extended_until = now + (uint32_t)decode_varint(&d);
+    for (uint64_t n = decode_varint(&d); n > 0 && !d.failed; n--)
+        add_start(h, decode_mark(&d));
+    for (uint64_t n = decode_varint(&d); n > 0 && !d.failed; n--) {
+        member_t peer = decode_varint(&d);
+        history_heard(s, peer, decode_mark(&d));
+    }
+    body_drop(body);
+    return !d.failed;
+}
+
+void history_open(struct rlogs *s, usec_t extension, usec_t now) {
+    struct disk_history *h = &s->history;
+    struct journal_partition jp = {0};
+    bool lost = journal_get(s->journal, HISTORY_ID, &jp) ? !load(s, now) || jp.damaged
+                                                         : journal_suspect(s->journal, HISTORY_ID);
+    if (h->starts_count && s->starts <= current(h)->start)
+        s->starts = current(h)->start + 1;
+    if (lost) { /* the journal has found that damage itself */
+        h->forgotten_below = s->starts;
+        h->extended_until = now + extension;
+    }
+    h->extension = extension;
+    add_start(h, (struct history_mark){.start = s->starts, .random = journal_random(s->journal)});
+    store(s, now);
+    if (jp.damaged)
+        journal_write_mended(s->journal, HISTORY_ID);
+}
+
+bool history_turn(struct rlogs *s, usec_t now) {
+    struct disk_history *h = &s->history;
+    if (h->unflushed || journal_synced(s->journal) < h->ticket)
+        return false;
+    if (h->ticket) {
+        h->ticket = 0;
+        h->extension_synced = h->extension_written;
+        return true;
+    }
+    if (h->new_from > journal_trusted(s->journal) && h->new_from == UINT64_MAX) {
+        h->new_from = journal_trusted(s->journal);
+        h->worked = true;
+    }
+    if ((h->worked || h->heard) && h->peers && now >= h->write_at)
+        store(s, now);
+    return false;
+}
+
+usec_t history_extension(struct rlogs *s, usec_t wanted) {
+    struct disk_history *h = &s->history;
+    if (wanted > h->extension) {
+        h->extension = wanted + wanted / 4;
+        h->heard = true;
+        h->write_at = 0;
+    }
+    return wanted < h->extension_synced ? wanted : h->extension_synced;
+}
+
+struct history_mark history_own(const struct rlogs *s) {
+    const struct disk_history *h = &s->history;
+    return h->unflushed || h->ticket ? (struct history_mark){0} : h->starts[h->starts_count - 1];
+}
+
+/* ---- a journal that was set back ---- */
+
+static bool knows(const struct disk_history *h, struct history_mark mark) {
+    for (size_t i = 0; i < h->starts_count; i++)
+        if (h->starts[i].random == mark.random && h->starts[i].step >= mark.step)
+            return true;
+    return !mark.start || mark.start < h->forgotten_below;
+}
+
+bool history_check(struct rlogs *s, struct history_mark mark, usec_t now) {
+    struct disk_history *h = &s->history;
+    if (knows(h, mark) || (h->found && mark.start < s->starts) || MUTATED(set_back_ignored))
+        return false;
+    /* Peers ignore numbers of damages and introductions that are lower than those of the forgotten starts. */
+    if (s->starts <= mark.start)
+        s->starts = current(h)->start = mark.start + 1;
+    h->found = true;
+    h->set_back = ((uint32_t)(current(h)->random >> 32) + (uint32_t)s->starts * 2) | 1;
+    h->new_from = UINT64_MAX;
+    store(s, now);
+    for (struct rlog *l = s->open; l; l = l->hh.next) {
+        rlog_working_on(s, l->owner);
+        replica_set_back(l->replica, s->starts << RLOG_DAMAGE_START_SHIFT, l->effects);
+        if (!replica_damaged(l->replica)) /* the only copy */
+            journal_write_boot(s->journal, l->id, history_boot(s, l->check_boot));
+        l->machine->run(l->owner, now);
+    }
+    rlog_working_on(s, NULL);
+    return true;
+}
+
+/* Once the journal has been set back, the lower half of a boot identifies that event. */
+uint64_t history_boot(const struct rlogs *s, bool check_boot) {
+    uint64_t boot = check_boot ? s->boot : 0;
+    return s->history.set_back ? (boot ^ boot << 32) >> 32 << 32 | s->history.set_back : boot;
+}
+
+bool history_suspects(const struct rlogs *s, uint64_t id, uint64_t boot) {
+    return id < s->history.new_from && (uint32_t)boot != s->history.set_back;
+}

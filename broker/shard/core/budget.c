@@ -1,0 +1,225 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "shard/core/budget.h"
+
+#include "base/level.h"
+#include "shard/core/core.h"
+#include "testing/mutation.h"
+
+enum {
+    IDLE_NODE_BYTES = 28 << 20, /* the processes themselves */
+    BACKLOG_PERCENT = 58,       /* of the rest; writing a checkpoint needs another third of it */
+    TRANSIT_PART = 8,
+    CACHE_PART = 16,
+    LINK_QUEUE_PART = 4, /* of the transit limit, for one peer */
+    LINK_QUEUE_BYTES_MAX = 64 << 20,
+    RESUME_PERCENT = 95,    /* a full backlog accepts batches again below this */
+    REPORT_STEPS = 64,      /* siblings know the use to this part of the limit */
+    DEAD_BATCH_BYTES = 256, /* if memory is short: a checkpoint is worth so many bytes for each dead batch */
+    RELIEVE_US = 500000
+};
+
+void budget_set(struct budget *b, uint64_t limit, unsigned shards) {
+    b->limit = limit;
+    b->shards = shards ? shards : 1;
+    b->backlog_limit =
+        (limit / 2 > IDLE_NODE_BYTES ? limit - IDLE_NODE_BYTES : limit / 2) / 100 * BACKLOG_PERCENT;
+    b->transit_limit = limit / TRANSIT_PART;
+    b->cache_limit = limit / CACHE_PART / b->shards;
+}
+
+/* ---- counting ---- */
+
+static uint64_t node_backlog(const struct budget *b) {
+    return b->backlog_bytes + b->siblings_backlog_bytes;
+}
+
+/* What the other shards leave, but at least an equal share. */
+static uint64_t transit_room(const struct budget *b) {
+    if (!b->limit || MUTATED(memory_not_limited))
+        return UINT64_MAX;
+    uint64_t share = b->transit_limit / b->shards;
+    return b->siblings_transit_bytes + share < b->transit_limit ? b->transit_limit - b->siblings_transit_bytes
+                                                                : share;
+}
+
+void budget_count(struct hosted_partition *h) {
+    struct shard *s = h->shard;
+    struct budget *b = &s->budget;
+    struct partition_memory now = {0};
+    if (h->partition) {
+        struct replica *r = h->partition->replica;
+        if (b->limit && b->cache_bytes > b->cache_limit)
+            replica_shrink_cache(r, b->cache_limit / (s->active_count + 1));
+        now.backlog_bytes = mailbox_memory(h->partition->mailbox) + journal_memory(s->journal, h->id);
+        now.uncommitted_bytes = replica_uncommitted_bytes(r);
+        now.cache_bytes = replica_cache_bytes(r) - now.uncommitted_bytes;
+    }
+    b->backlog_bytes = b->backlog_bytes - h->memory.backlog_bytes + now.backlog_bytes;
+    b->uncommitted_bytes = b->uncommitted_bytes - h->memory.uncommitted_bytes + now.uncommitted_bytes;
+    b->cache_bytes = b->cache_bytes - h->memory.cache_bytes + now.cache_bytes;
+    h->memory = now;
+}
+
+/* Idle partitions give up their caches. The journal forgets dead batches only with a checkpoint. */
+void budget_relieve(struct shard *s) {
+    struct budget *b = &s->budget;
+    bool caches = b->cache_bytes > b->cache_limit / 4 * 3,
+         backlog = node_backlog(b) > b->backlog_limit / 4 * 3;
+    if (!b->limit || !(caches || backlog) || shard_now(s) < b->relieve_at)
+        return;
+    b->relieve_at = shard_now(s) + RELIEVE_US;
+    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next) {
+        struct rlog *log = h->partition ? h->partition->log : NULL;
+        if (log && caches && !h->active && h->memory.cache_bytes) {
+            replica_shrink_cache(log->replica, 0);
+            budget_count(h);
+        }
+        if (log && backlog && log->dead * DEAD_BATCH_BYTES > log->checkpoint_bytes) {
+            log->checkpoint_due = log->applied;
+            shard_touch(h);
+        }
+    }
+    shard_working_on(s, 0);
+}
+
+/* ---- refusing ---- */
+
+static struct resources of_followers(const struct hosted_partition *h) {
+    const struct replica_set *set = &h->record.current;
+    struct resources any = {0};
+    for (uint32_t i = 0; h->shard->budget.full_peers && i < set->count; i++) {
+        const struct peer *p = peers_find(h->shard, set->members[i]);
+        any.disk_full |= p && p->resources.disk_full;
+        any.memory_full |= p && p->resources.memory_full;
+    }
+    return any;
+}
+
+bool peers_disk_full(const struct hosted_partition *h) {
+    return journal_full(h->shard->journal) || of_followers(h).disk_full;
+}
+
+bool peers_memory_full(const struct hosted_partition *h) {
+    return h->shard->budget.full || of_followers(h).memory_full;
+}
+
+enum err budget_refusal(const struct hosted_partition *h, const char **text) {
+    const struct budget *b = &h->shard->budget;
+    uint64_t own = replica_uncommitted_bytes(h->partition->replica);
+    *text = NULL;
+    if (peers_disk_full(h))
+        return ERR_DISK_FULL;
+    if (peers_memory_full(h)) {
+        *text = "stored messages have reached a node's memory limit: consume or purge some, or raise "
+                "limits.memory";
+        return ERR_NO_MEMORY;
+    }
+    if (h->settings.durability != DURABILITY_NONE && journal_unwritten(h->shard->journal) > transit_room(b))
+        *text = "too many bytes are waiting for the leader's disk";
+    else if (own && own + b->uncommitted_bytes > transit_room(b)) /* it leaves room for other partitions */
+        *text = "too many bytes are waiting for a majority of the replicas";
+    return *text ? ERR_BUSY : ERR_OK;
+}
+
+bool budget_overrun(const struct shard *s) {
+    return journal_unwritten(s->journal) / 2 > transit_room(&s->budget);
+}
+
+/* ---- peers that are behind ---- */
+
+static bool is_behind(const struct budget *b, const struct peer *p) {
+    size_t queued = p->link ? link_queued_bytes(p->link->link) : 0;
+    return p->resources.behind || queued > transit_room(b) / LINK_QUEUE_PART || queued > LINK_QUEUE_BYTES_MAX;
+}
+
+void budget_sent(struct hosted_partition *h, struct peer *p) {
+    if (is_behind(&h->shard->budget, p))
+        p->paused |= replica_peer_pause(h->partition->replica, p->member, true);
+}
+
+static void resume(struct shard *s, struct peer *p) {
+    p->paused = false;
+    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next)
+        if (h->partition && replica_peer_pause(h->partition->replica, p->member, false))
+            shard_touch(h);
+    shard_working_on(s, 0);
+}
+
+/* ---- reports ---- */
+
+static bool is_full(const struct resources *r) {
+    return r->disk_full || r->memory_full;
+}
+
+/* Scheduled messages may be waiting for room. */
+static void wake_leaders(struct shard *s, const struct resources *before, const struct resources *now) {
+    if (before->disk_full <= now->disk_full && before->memory_full <= now->memory_full)
+        return;
+    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next)
+        if (h->partition && replica_leading(h->partition->replica))
+            shard_touch(h);
+    shard_working_on(s, 0);
+}
+
+void budget_send(struct shard *s, struct peer *p, bool receiving) {
+    const struct resources *r = &s->budget.sent;
+    Mr__DiskState m = MR__DISK_STATE__INIT;
+    m.full = r->disk_full;
+    m.memory_full = r->memory_full;
+    m.behind = r->behind;
+    m.receiving = receiving;
+    m.backlog_bytes = p->sibling ? r->backlog_bytes : 0;
+    m.transit_bytes = p->sibling ? r->transit_bytes : 0;
+    if (p->link && link_level(p->link->link) >= LEVEL_PARTITIONS)
+        frame_send_disk_state(shard_out(p->link), &m, NULL, 0);
+}
+
+void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m) {
+    struct budget *b = &s->budget;
+    struct resources before = p->resources, now = {0};
+    if (m)
+        now = (struct resources){m->full, m->memory_full, m->behind, m->backlog_bytes, m->transit_bytes};
+    b->full_peers = b->full_peers - is_full(&before) + is_full(&now);
+    b->siblings_backlog_bytes = b->siblings_backlog_bytes - before.backlog_bytes + now.backlog_bytes;
+    b->siblings_transit_bytes = b->siblings_transit_bytes - before.transit_bytes + now.transit_bytes;
+    p->resources = now;
+    wake_leaders(s, &before, &now);
+}
+
+static void check_backlog(struct shard *s) {
+    struct budget *b = &s->budget;
+    uint64_t most = b->full ? b->backlog_limit / 100 * RESUME_PERCENT : b->backlog_limit;
+    b->full = b->limit && node_backlog(b) > most && !MUTATED(memory_not_limited);
+}
+
+static bool differs(uint64_t a, uint64_t b, uint64_t by) {
+    return (a > b ? a - b : b - a) > by;
+}
+
+void budget_turn(struct shard *s) {
+    struct budget *b = &s->budget;
+    const struct resources before = b->sent;
+    uint64_t unwritten = journal_unwritten(s->journal);
+    check_backlog(s);
+    struct resources now = {.disk_full = journal_full(s->journal),
+                            .memory_full = b->full,
+                            .behind = unwritten > transit_room(b) / (before.behind ? 2 : 1),
+                            .backlog_bytes = b->backlog_bytes,
+                            .transit_bytes =
+                                unwritten > b->uncommitted_bytes ? unwritten : b->uncommitted_bytes};
+    bool to_all = now.disk_full != before.disk_full || now.memory_full != before.memory_full ||
+                  now.behind != before.behind;
+    bool to_siblings =
+        b->shards > 1 &&
+        (differs(now.backlog_bytes, before.backlog_bytes, b->backlog_limit / REPORT_STEPS / b->shards) ||
+         differs(now.transit_bytes, before.transit_bytes, b->transit_limit / 2 / b->shards));
+    if (to_all || to_siblings)
+        b->sent = now;
+    wake_leaders(s, &before, &now);
+    for (struct peer *p = s->peers; p; p = p->hh.next) {
+        if (to_all || (to_siblings && p->sibling))
+            budget_send(s, p, false);
+        if (p->paused && !is_behind(b, p))
+            resume(s, p);
+    }
+}

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The shards' part of the node's memory (limits.memory), and their disk space.
+ *
+ *   part      contains                                  at its limit
+ *   backlog   mailboxes' state, the journal's index     clients' batches get NO_MEMORY
+ *   transit   bytes that wait for a disk or a majority  batches get BUSY; leaders pause sending here
+ *   cache     recent log entries                        entries are read from disk
+ *
+ * The shards of a node share the first two, so that one partition can use all of them: each reports its use
+ * to the others. A follower cannot refuse an entry. It reports a full backlog or disk to all shards, and the
+ * leaders refuse.
+ */
+#ifndef MAILROOM_SHARD_BUDGET_H
+#define MAILROOM_SHARD_BUDGET_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/err.h"
+#include "base/units.h"
+#include "wire/frames.h"
+
+struct hosted_partition;
+struct peer;
+struct shard;
+
+/* What a shard reports to others (DISK_STATE). */
+struct resources {
+    bool disk_full, memory_full;
+    bool behind; /* too many bytes wait for its disk */
+    uint64_t backlog_bytes, transit_bytes;
+};
+
+/* A partition's part of the sums in struct budget. */
+struct partition_memory {
+    size_t backlog_bytes, uncommitted_bytes, cache_bytes;
+};
+
+struct budget {
+    uint64_t limit;                        /* limits.memory; 0: nothing is limited */
+    uint64_t backlog_limit, transit_limit; /* of the node */
+    uint64_t cache_limit;                  /* of this shard */
+    unsigned shards;
+
+    uint64_t backlog_bytes, uncommitted_bytes, cache_bytes;
+    uint64_t siblings_backlog_bytes, siblings_transit_bytes; /* of the node's other shards */
+    bool full;                                               /* the node's backlog is at its limit */
+    struct resources sent;
+    unsigned full_peers; /* with a full disk or backlog */
+    usec_t relieve_at;
+};
+
+void budget_set(struct budget *b, uint64_t limit, unsigned shards);
+void budget_count(struct hosted_partition *h); /* after each pump, and when the partition is closed */
+void budget_turn(struct shard *s);             /* reports what has changed */
+void budget_relieve(struct shard *s);          /* periodically: frees memory if it is short */
+
+/* Why a client's batch cannot be stored now: DISK_FULL, NO_MEMORY or BUSY, with *text (NULL: that of the
+ * code). Otherwise ERR_OK. */
+enum err budget_refusal(const struct hosted_partition *h, const char **text);
+/* Here or at another replica, which would have to store a batch too. */
+bool peers_disk_full(const struct hosted_partition *h);
+bool peers_memory_full(const struct hosted_partition *h);
+
+/* So much waits for the disk that entries are dropped: their leader ignores `behind`. */
+bool budget_overrun(const struct shard *s);
+/* Entries of the partition were sent to p: pauses that if its link or its disk is behind. */
+void budget_sent(struct hosted_partition *h, struct peer *p);
+void budget_send(struct shard *s, struct peer *p, bool receiving);
+void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m); /* NULL: its link has ended */
+
+#endif

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What a shard keeps for the controllers: measured work (load.c), and deleted partitions. */
+#ifndef MAILROOM_SHARD_LOAD_H
+#define MAILROOM_SHARD_LOAD_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/units.h"
+
+struct partition_work {
+    uint64_t epoch, total; /* at the last measurement */
+    uint64_t unreported;
+};
+
+struct shard_work {
+    uint64_t *busy; /* partitions with unreported work */
+    size_t busy_count, busy_capacity;
+    usec_t reported_at;
+    uint64_t quiet; /* periods in a row without news */
+    uint64_t space; /* on the disk, as reported */
+    /* Partitions of deleted mailboxes, ascending (from_controllers.c). */
+    struct id_range {
+        uint64_t first, last;
+    } * removed;
+    size_t removed_count, removed_capacity;
+};
+
+struct hosted_partition;
+
+void shard_work_add(struct hosted_partition *h, uint64_t work);
+void shard_work_free(struct shard_work *w);
+
+#endif

@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "shard/core/progress.h"
+
+#include "base/xalloc.h"
+#include "shard/core/core.h"
+#include "testing/mutation.h"
+
+static bool is_overdue(const struct shard *s, usec_t since) {
+    return s->progress.awake - since >= PROGRESS_TIMEOUTS * s->failure_timeout;
+}
+
+/* A disk that is slow for every write stays stalled between them. */
+static void check_disk(struct shard *s) {
+    struct progress *g = &s->progress;
+    if (journal_synced(s->journal) >= g->ticket) {
+        g->ticket = s->logs.flushed;
+        g->ticket_at = g->awake;
+    }
+    if (is_overdue(s, g->ticket_at)) {
+        g->stalled = true;
+        g->overdue_at = g->awake;
+    } else if (is_overdue(s, g->overdue_at + PROGRESS_REPORT_US)) {
+        g->stalled = false;
+    }
+}
+
+/* The sender cannot see how far a large frame has come. */
+static void report_receiving(struct shard *s) {
+    for (struct peer *p = s->peers; p; p = p->hh.next) {
+        usec_t heard = p->link && link_partial_bytes(p->link->link) ? link_heard(p->link->link) : 0;
+        if (p->progress.heard && heard > p->progress.heard)
+            budget_send(s, p, true);
+        p->progress.heard = heard;
+    }
+}
+
+static bool majority_receives(const struct hosted_partition *h) {
+    struct shard *s = h->shard;
+    const struct replica_set *set = &h->record.current;
+    uint32_t slow = 0, complete = 0;
+    for (uint32_t i = 0; i < set->count; i++) {
+        const struct peer *p = peers_find(s, set->members[i]);
+        if (p && p->progress.receiving_until > s->progress.awake)
+            slow++;
+        else if (set->members[i] == s->self ||
+                 replica_match(h->partition->replica, set->members[i]) > h->progress.commit)
+            complete++;
+    }
+    return slow && (slow + complete) * 2 > set->count;
+}
+
+static bool has_work(const struct hosted_partition *h) {
+    const struct replica *r = h->partition ? h->partition->replica : NULL;
+    return r && replica_leading(r) && (replica_commit(r) < replica_last_index(r) || wants_lease(h));
+}
+
+void progress_watch(struct hosted_partition *h) {
+    struct progress *g = &h->shard->progress;
+    if (h->progress.watched || !has_work(h))
+        return;
+    h->progress = (struct partition_progress){.watched = true};
+    xgrow(&g->watched, &g->watched_capacity, g->watched_count + 1, sizeof *g->watched);
+    g->watched[g->watched_count++] = h->id;
+}
+
+static void check_leader(struct hosted_partition *h, bool report) {
+    struct shard *s = h->shard;
+    struct partition_progress *p = &h->progress;
+    const struct replica *r = h->partition->replica;
+    bool excused = p->epoch != replica_epoch(r) || majority_receives(h), was_stuck = p->stuck;
+    if (excused || p->commit != replica_commit(r) || p->commit == replica_last_index(r))
+        p->committed_at = s->progress.awake;
+    if (excused || p->commit != replica_commit(r) || !wants_lease(h) || replica_lease_until(r, shard_now(s)))
+        p->leased_at = s->progress.awake;
+    p->epoch = replica_epoch(r);
+    p->commit = replica_commit(r);
+    p->stuck = is_overdue(s, p->committed_at) || is_overdue(s, p->leased_at + REPLICA_LEASE_US);
+    if (p->stuck && (report || !was_stuck) && !MUTATED(stuck_not_reported))
+        controllers_report(h, CONTROL_NO_COMMIT, p->epoch, 0);
+}
+
+static void check_leaders(struct shard *s, bool report) {
+    struct progress *g = &s->progress;
+    const struct hosted_partition *example = NULL;
+    size_t kept = 0, before = g->stuck;
+    g->stuck = 0;
+    for (size_t i = 0; i < g->watched_count; i++) {
+        struct hosted_partition *h = shard_find(s, g->watched[i]);
+        if (h && has_work(h)) {
+            g->watched[kept++] = h->id;
+            check_leader(h, report);
+            g->stuck += h->progress.stuck;
+            example = h->progress.stuck ? h : example;
+        } else if (h) {
+            h->progress = (struct partition_progress){0};
+        }
+    }
+    g->watched_count = kept;
+    if (example && !before && !g->stalled)
+        shard_event(
+            s, LOG_WARN, EVENT_NO_PROGRESS, example->name,
+            "%s/%u%s: the leader on this node gets no timely reply from a majority of the replicas; check "
+            "the network between the nodes, and their disks",
+            example->name, example->number, g->stuck > 1 ? " and other partitions" : "");
+}
+
+void progress_check(struct shard *s) {
+    struct progress *g = &s->progress;
+    usec_t now = shard_now(s), passed = now - g->looked_at;
+    bool report = now >= g->report_at, was_stalled = g->stalled;
+    g->awake += passed < PROGRESS_REPORT_US ? passed : PROGRESS_REPORT_US;
+    g->looked_at = now;
+    if (report) {
+        g->report_at = now + PROGRESS_REPORT_US;
+        report_receiving(s);
+    }
+    check_disk(s);
+    if (g->stalled && (report || !was_stalled) && !MUTATED(stuck_not_reported))
+        controllers_report_disk_stalled(s);
+    check_leaders(s, report);
+}
+
+const char *shard_obstacle(const struct hosted_partition *h) {
+    if (peers_disk_full(h))
+        return "disk-full";
+    if (peers_memory_full(h))
+        return "memory-full";
+    if (h->shard->progress.stalled && h->settings.durability != DURABILITY_NONE)
+        return "disk-stalled";
+    return h->progress.stuck ? "no-progress" : NULL;
+}

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Notices that a shard is alive but achieves nothing, and reports it to the controller, which moves the
+ * leaders.
+ *
+ *   stalled   a write has waited for the disk for PROGRESS_TIMEOUTS failure timeouts
+ *   stuck     a leader has waited as long for a commit, or for the lease that its consumers need
+ *
+ * A leader is not stuck while its bytes reach a majority, however slowly. Time in which the process did not
+ * run does not count.
+ */
+#ifndef MAILROOM_SHARD_PROGRESS_H
+#define MAILROOM_SHARD_PROGRESS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/units.h"
+
+enum { PROGRESS_TIMEOUTS = 2, PROGRESS_REPORT_US = 200000 };
+
+struct hosted_partition;
+struct shard;
+
+/* Times are by progress.awake. */
+struct partition_progress {
+    bool watched, stuck;
+    uint64_t epoch, commit;
+    usec_t committed_at, leased_at; /* the last progress, or the last time that it needed none */
+};
+
+struct peer_progress {
+    usec_t receiving_until; /* it has reported that a frame of ours is arriving */
+    usec_t heard;           /* link_heard at the last look, if a frame was incomplete; else 0 */
+};
+
+struct progress {
+    usec_t awake, looked_at;
+    usec_t report_at;
+    uint64_t ticket; /* the flush that is being timed */
+    usec_t ticket_at, overdue_at;
+    bool stalled;
+    uint64_t *watched; /* ids of partitions that are led here, and have consumers or uncommitted entries */
+    size_t watched_count, watched_capacity;
+    size_t stuck;
+};
+
+void progress_watch(struct hosted_partition *h); /* after each pump */
+void progress_check(struct shard *s);            /* every SHARD_CONFIRM_US, unless the shard is idle */
+/* For `mailbox show`: "disk-full", "memory-full", "disk-stalled" or "no-progress"; NULL: none of them. */
+const char *shard_obstacle(const struct hosted_partition *h);
+
+#endif

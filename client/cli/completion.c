@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Shell completion. The scripts only call `mailroom completion words`, which reads the table of commands. */
+#include <stdio.h>
+#include <string.h>
+
+#include "client/cli/cli.h"
+
+enum { COMPLETION_WAIT_MS = 500, COMPLETION_WORDS_MAX = 8 };
+
+#define GLOBAL_USAGE "[--server HOST] [--credentials FILE] [--timeout DUR] [--json] [--help]"
+#define WORD_LETTERS "abcdefghijklmnopqrstuvwxyz0123456789-_"
+
+/* COMP_WORDS would split HOST:PORT. Exit code 1 of `words` asks for the names of files. */
+static const char bash_script[] =
+    "_mailroom() {\n"
+    "    local line=${COMP_LINE:0:COMP_POINT} typed found\n"
+    "    read -ra typed <<< \"$line\"\n"
+    "    [[ $line == *' ' ]] && typed+=('')\n"
+    "    [[ $line ]] || typed=(\"${COMP_WORDS[@]:0:COMP_CWORD+1}\")\n"
+    "    COMPREPLY=()\n"
+    "    found=$(\"${typed[0]}\" completion words -- \"${typed[@]:1}\" 2>/dev/null) ||\n"
+    "        compopt -o default 2>/dev/null\n"
+    "    [[ -z $found ]] || mapfile -t COMPREPLY <<< \"$found\"\n"
+    "}\n"
+    "complete -F _mailroom mailroom\n";
+
+static const char zsh_script[] =
+    "#compdef mailroom\n"
+    "_mailroom() {\n"
+    "    local found\n"
+    "    if found=$(\"$words[1]\" completion words -- \"${(@)words[2,CURRENT]}\" 2>/dev/null); then\n"
+    "        compadd -- ${(f)found}\n"
+    "    else\n"
+    "        _files\n"
+    "    fi\n"
+    "}\n"
+    "if [[ $funcstack[1] == _mailroom ]]; then _mailroom \"$@\"; else compdef _mailroom mailroom; fi\n";
+
+struct completion {
+    struct cli *cli;
+    const char *begun;                     /* the word to complete */
+    char *words[COMPLETION_WORDS_MAX + 1]; /* before it, without options */
+    size_t count;
+    const struct command *command; /* that they name; NULL: none yet */
+    size_t command_words;
+    json_t *offered; /* a set */
+};
+
+/* The command's usage, with the mailbox settings in place of OPTION. Valid until the next call. */
+static const char *command_usage(const struct command *command) {
+    static char usage[4096];
+    FILE *to = strstr(command->args, "OPTION") ? fmemopen(usage, sizeof usage, "w") : NULL;
+    if (!to)
+        return command->args;
+    fputs(command->args, to);
+    SETTINGS_FOREACH(row) {
+        if (!*row->help || (!row->update && command == &command_mailbox_update))
+            continue;
+        fprintf(to, " [%s%s", row->option, row->type == SETTING_FLAG || row->words ? "" : " VALUE");
+        for (size_t i = 0; row->words && row->words[i]; i++)
+            fprintf(to, "%c%s", i ? '|' : ' ', row->words[i]);
+        fputc(']', to);
+    }
+    fclose(to);
+    return usage;
+}
+
+static void offer(struct completion *c, const char *word, size_t size) {
+    if (size >= strlen(c->begun) && strncmp(word, c->begun, strlen(c->begun)) == 0) {
+        char text[MR_NAME_BYTES_MAX + 1];
+        snprintf(text, sizeof text, "%.*s", (int)size, word);
+        json_object_set_new(c->offered, text, json_null());
+    }
+}
+
+/* What a usage text has after the option: "raw|json] ...". NULL: it takes no value, or is not there. */
+static const char *value_of(const char *usage, const char *option) {
+    size_t size = strlen(option);
+    for (const char *at = usage; (at = strstr(at, option)); at += size)
+        if (at[size] == ' ' && !strchr("[|-", at[size + 1]))
+            return at + size + 1;
+    return NULL;
+}
+
+static void offer_options(struct completion *c, const char *usage) {
+    for (const char *at = usage; (at = strstr(at, "--")); at += 2)
+        offer(c, at, strspn(at, WORD_LETTERS));
+}
+
+static void offer_commands(struct completion *c) {
+    for (const struct command *const *command = commands; *command; command++) {
+        const char *rest = (*command)->name;
+        for (size_t i = 0; rest && i < c->count; i++) {
+            size_t size = strlen(c->words[i]);
+            rest = strncmp(rest, c->words[i], size) == 0 && rest[size] == ' ' ? rest + size + 1 : NULL;
+        }
+        if (rest)
+            offer(c, rest, strcspn(rest, " "));
+    }
+}
+
+static void offer_mailboxes(struct completion *c) {
+    const mr_mailbox_list *list;
+    if (cli_open(c->cli, 0, &c->cli->client) != EXIT_DONE ||
+        mr_mailboxes(c->cli->client, COMPLETION_WAIT_MS, &list, NULL) != MR_OK)
+        return;
+    for (size_t i = 0; i < list->count; i++)
+        offer(c, list->mailboxes[i]->name, strlen(list->mailboxes[i]->name));
+    mr_info_free(list);
+}
+
+/* False: the value is a file. */
+static bool offer_values(struct completion *c, const char *value) {
+    if (strncmp(value, "MAILBOX", strlen("MAILBOX")) == 0)
+        offer_mailboxes(c);
+    for (const char *at = value;; at++) {
+        size_t size = strcspn(at, "|,] \n");
+        if (size && strspn(at, WORD_LETTERS) == size)
+            offer(c, at, size);
+        at += size;
+        if (*at != '|' && *at != ',')
+            break;
+    }
+    return value[0] != 'F' && strncmp(value, "PATH", strlen("PATH")) != 0;
+}
+
+static const char *first_argument(const struct completion *c) {
+    static const char *const groups[] = {"mailbox", "publish", "consume", "request", NULL};
+    bool exists = choice_parse(c->words[0], groups) >= 0 && c->command != &command_mailbox_create;
+    return exists ? "MAILBOX" : command_usage(c->command);
+}
+
+static int print_words(struct cli *cli, char **typed, size_t count) {
+    struct completion c = {.cli = cli, .begun = count ? typed[count - 1] : "", .offered = json_object()};
+    const char *value = NULL, *usage = "", *word;
+    for (size_t i = 0; i + 1 < count; i++) {
+        if (value) {
+            cli->server = strcmp(typed[i - 1], "--server") == 0 ? typed[i] : cli->server;
+            cli->credentials = strcmp(typed[i - 1], "--credentials") == 0 ? typed[i] : cli->credentials;
+            value = NULL;
+        } else if (typed[i][0] == '-') {
+            value = value_of(usage, typed[i]) ? value_of(usage, typed[i]) : value_of(GLOBAL_USAGE, typed[i]);
+        } else if (c.count < COMPLETION_WORDS_MAX && (c.count || strcmp(typed[i], "help") != 0)) {
+            c.words[c.count++] = typed[i];
+            c.command = command_find(c.words, &c.command_words);
+            usage = c.command ? command_usage(c.command) : "";
+        }
+    }
+    bool known = true;
+    if (value) {
+        known = offer_values(&c, value);
+    } else if (c.begun[0] == '-') {
+        offer_options(&c, usage);
+        offer_options(&c, GLOBAL_USAGE);
+    } else if (!c.command) {
+        offer_commands(&c);
+    } else if (c.count == c.command_words) {
+        known = offer_values(&c, first_argument(&c));
+    }
+    json_t *unused;
+    json_object_foreach(c.offered, word, unused) {
+        puts(word);
+    }
+    json_decref(c.offered);
+    return known ? EXIT_DONE : EXIT_FAILED;
+}
+
+static int run(struct cli *cli, char **argv) {
+    struct positionals p;
+    int code = args_parse(cli, (const struct arg[]){{.kind = ARG_END}}, argv, &p);
+    if (code == EXIT_DONE && p.count && strcmp(p.items[0], "words") == 0)
+        return print_words(cli, p.items + 1, p.count - 1);
+    if (code == EXIT_DONE)
+        code = args_count(cli, &p, 1, 1, "bash or zsh");
+    if (code != EXIT_DONE)
+        return code;
+    if (!choice_equal(p.items[0], "bash") && !choice_equal(p.items[0], "zsh"))
+        return args_wrong(cli, p.items[0], "unknown shell, expected bash or zsh");
+    fputs(choice_equal(p.items[0], "bash") ? bash_script : zsh_script, stdout);
+    return EXIT_DONE;
+}
+
+const struct command command_completion = {
+    "completion", "bash|zsh",
+    "print a script that completes commands, options and names of mailboxes\n"
+    "An installation includes both scripts. Without one: source <(mailroom completion bash)\n",
+    run};

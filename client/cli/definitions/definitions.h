@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * definitions export and apply.
+ *
+ * Applying walks the document twice with the same code. The first pass only compares it with the cluster and
+ * collects errors. If there are none, the second pass makes the changes. A file from RabbitMQ is translated
+ * into a document first.
+ */
+#ifndef MAILROOM_CLI_DEFINITIONS_H
+#define MAILROOM_CLI_DEFINITIONS_H
+
+#include "base/exchanges.h"
+#include "client/cli/cli.h"
+#include "client/cli/definitions/document.h"
+
+struct apply {
+    struct cli *cli;
+    struct document *document;
+    const mr_mailbox_list *mailboxes; /* of the cluster, before any change */
+    json_t *defined;                  /* the mailboxes of the document, by name */
+    struct exchanges exchanges;       /* of the cluster, with the changes so far */
+    bool writes;                      /* the second pass */
+    json_t *changes;                  /* so far, as text */
+    json_t *skipped;                  /* what a file from RabbitMQ has and the document has not */
+    mr_error error;                   /* of a request; it ends the pass */
+};
+
+/* Call it after each change, or in its place if the pass does not write. */
+void apply_note(struct apply *a, const char *verb, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* NULL: it is not in the list. */
+const mr_settings *mailboxes_find(const mr_mailbox_list *list, const char *name);
+
+/* Each kind has a file. The exports return an empty or partial mapping after an error. */
+json_t *mailboxes_export(mr_client *client, const mr_mailbox_list *list, mr_error *error);
+json_t *settings_export(const struct mailbox_settings *s);
+void mailboxes_apply(struct apply *a);
+
+/* mailboxes: bindings to others are left out. */
+json_t *exchanges_export(mr_client *client, json_t *mailboxes, mr_error *error);
+void exchanges_apply(struct apply *a, json_t *exchanges);
+void bindings_apply(struct apply *a, json_t *exchanges);
+
+json_t *users_export(mr_client *client, mr_error *error);
+void users_apply(struct apply *a, json_t *users);
+
+bool rabbitmq_recognises(json_t *root);
+/* Replaces the root of the document. */
+void rabbitmq_translate(struct apply *a);
+
+#endif

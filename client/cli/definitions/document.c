@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/cli/definitions/document.h"
+
+#include <string.h>
+
+#include "client/cli/cli.h"
+
+static const char *address_text(const json_t *value, char out[32]) {
+    snprintf(out, 32, "%p", (const void *)value);
+    return out;
+}
+
+json_t *document_keep(struct document *d, json_t *value, size_t line) {
+    char address[32];
+    json_array_append_new(d->kept, value);
+    if (line && !json_is_null(value))
+        json_object_set_new(d->lines, address_text(value, address), json_integer((json_int_t)line));
+    return value;
+}
+
+void document_error(struct document *d, const json_t *value, const char *format, ...) {
+    char text[DOCUMENT_TEXT_BYTES], all[3 * DOCUMENT_TEXT_BYTES], address[32], at[32] = "";
+    if (d->errors_count++ >= DOCUMENT_ERRORS_MAX)
+        return;
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    json_t *line = json_object_get(d->lines, address_text(value, address));
+    if (line)
+        snprintf(at, sizeof at, ", line %" JSON_INTEGER_FORMAT, json_integer_value(line));
+    snprintf(all, sizeof all, "%.300s%s: %s%s%s", d->file, at, d->place, d->place[0] ? ": " : "", text);
+    json_array_append_new(d->errors, json_name(all));
+}
+
+void document_place(struct document *d, const char *kind, const char *name) {
+    snprintf(d->place, sizeof d->place, "%s %.400s", kind, name);
+}
+
+bool document_parse(struct document *d, const char *text, size_t size) {
+    json_error_t error;
+    d->lines = json_object();
+    d->kept = json_array();
+    d->errors = json_array();
+    d->root = json_loadb(text, size, JSON_REJECT_DUPLICATES, &error);
+    if (d->root)
+        document_keep(d, d->root, 0);
+    else
+#ifdef HAVE_YAML
+        d->root = yaml_read(d, text, size);
+#else
+        document_error(d, NULL, "line %d: %s; this build has no libyaml and reads only JSON", error.line,
+                       error.text);
+#endif
+    if (!d->errors_count && !json_is_object(d->root))
+        document_error(d, d->root, "no definitions, expected the keys mailboxes, exchanges or users");
+    return !d->errors_count;
+}
+
+void document_free(struct document *d) {
+    json_decref(d->lines);
+    json_decref(d->kept);
+    json_decref(d->errors);
+}
+
+json_t *document_get(json_t *object, const char *key) {
+    const char *name;
+    json_t *value;
+    json_object_foreach(object, name, value) {
+        if (choice_equal(name, key))
+            return json_is_null(value) ? NULL : value;
+    }
+    return NULL;
+}
+
+void document_keys(struct document *d, json_t *object, const char *const *keys) {
+    const char *name;
+    json_t *value, *seen = json_object();
+    if (object && !json_is_null(object) && !json_is_object(object))
+        document_error(d, object, "expected keys with values, like '%s: ...'", keys[0]);
+    json_object_foreach(object, name, value) {
+        int found = choice_parse(name, keys);
+        struct guess g = {0};
+        for (size_t i = 0; found < 0 && keys[i]; i++)
+            guess_try(&g, name, keys[i], keys[i]);
+        if (found < 0)
+            document_error(d, json_is_null(value) ? object : value,
+                           g.text[0] ? "unknown key '%s', did you mean %s?" : "unknown key '%s'%s", name,
+                           g.text);
+        else if (json_object_get(seen, keys[found]))
+            document_error(d, value, "'%s' is given twice", keys[found]);
+        else
+            json_object_set(seen, keys[found], value);
+    }
+    json_decref(seen);
+}
+
+const char *document_scalar(struct document *d, json_t *value, const char *key, const char *missing) {
+    if (json_is_boolean(value))
+        return json_is_true(value) ? "true" : "false";
+    if (json_is_integer(value))
+        value = document_keep(d, json_sprintf("%" JSON_INTEGER_FORMAT, json_integer_value(value)), 0);
+    else if (json_is_real(value))
+        value = document_keep(d, json_sprintf("%.17g", json_real_value(value)), 0);
+    if (json_is_string(value) && strlen(json_string_value(value)) == json_string_length(value))
+        return json_string_value(value);
+    if (value && !json_is_null(value))
+        document_error(d, value, "%s: expected %s", key,
+                       json_is_string(value) ? "no NUL character" : "a single value");
+    return missing;
+}
+
+const char *document_text(struct document *d, json_t *object, const char *key, const char *missing) {
+    return document_scalar(d, document_get(object, key), key, missing);
+}
+
+void document_invalid(struct document *d, json_t *object, const char *key, const char *expected) {
+    json_t *value = document_get(object, key);
+    if (!value)
+        document_error(d, object, "%s is missing, expected %s", key, expected);
+    else if (json_is_array(value) || json_is_object(value))
+        document_error(d, value, "%s is not valid, expected %s", key, expected);
+    else
+        document_error(d, value, "%s: '%.200s' is not valid, expected %s", key,
+                       document_scalar(d, value, key, ""), expected);
+}
+
+bool document_flag(struct document *d, json_t *object, const char *key, bool missing) {
+    const char *text = document_text(d, object, key, NULL);
+    bool flag = missing;
+    if (text && !flag_parse(text, &flag))
+        document_invalid(d, object, key, "true or false");
+    return flag;
+}
+
+json_t *document_list(struct document *d, json_t *object, const char *key) {
+    json_t *value = document_get(object, key);
+    return !value || json_is_array(value) ? value : document_keep(d, json_pack("[O]", value), 0);
+}
+
+json_t *document_named(struct document *d, json_t *object, const char *key) {
+    json_t *named = document_keep(d, json_object(), 0), *given = document_get(object, key), *item;
+    json_t *list = json_is_object(given) ? NULL : document_list(d, object, key);
+    const char *name;
+    void *next;
+    size_t i;
+    json_object_update(named, given);
+    json_array_foreach(list, i, item) {
+        name =
+            json_is_object(item) ? document_text(d, item, "name", NULL) : document_scalar(d, item, key, NULL);
+        if (!name)
+            document_error(d, item, "%s: an entry has no name", key);
+        else if (json_object_get(named, name))
+            document_error(d, item, "%s: '%s' is given twice", key, name);
+        else
+            json_object_set_nocheck(named, name, json_is_object(item) ? item : json_null());
+    }
+    json_object_foreach_safe(named, next, name, item) {
+        if (strcmp(document_text(d, item, "name", name), name) != 0)
+            document_invalid(d, item, "name", name);
+        if (name_valid(name))
+            continue;
+        document_error(d, json_is_null(item) ? given : item,
+                       "%s: '%.200s' is not a valid name, expected 1 to %d characters from A-Z a-z 0-9 . _ -",
+                       key, name, NAME_BYTES_MAX);
+        json_object_del(named, name);
+    }
+    return named;
+}

@@ -1,0 +1,250 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Mailboxes and subscriptions. The keys and values of settings are those of `mailbox create`. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/cli/definitions/definitions.h"
+#include "client/lib/settings_public.h"
+
+static int by_name(const void *name, const void *item) {
+    return strcmp(name, (*(const mr_mailbox_info *const *)item)->name);
+}
+
+const mr_settings *mailboxes_find(const mr_mailbox_list *list, const char *name) {
+    const mr_mailbox_info *const *found =
+        bsearch(name, list->mailboxes, list->count, sizeof(void *), by_name);
+    return found ? (*found)->settings : NULL;
+}
+
+static const char *key_of(const struct setting *row) {
+    return row->option + strlen("--");
+}
+
+static bool differs(const struct setting *row, const struct mailbox_settings *a,
+                    const struct mailbox_settings *b) {
+    if (setting_is_text(row))
+        return strcmp(setting_text(a, row->place), setting_text(b, row->place)) != 0;
+    uint64_t x = setting_get(a, row->place), y = setting_get(b, row->place);
+    return row->type == SETTING_DURATION ? duration_ms((usec_t)x) != duration_ms((usec_t)y) : x != y;
+}
+
+static const mr_subscription_info *subscription_find(const mr_subscription_list *list, const char *name) {
+    for (size_t i = 0; list && i < list->count; i++)
+        if (strcmp(list->subscriptions[i]->name, name) == 0)
+            return list->subscriptions[i];
+    return NULL;
+}
+
+/* ---- export ---- */
+
+static json_t *setting_export(const struct setting *row, const struct mailbox_settings *s) {
+    char first[SETTING_EXPECTED_BYTES], second[SETTING_EXPECTED_BYTES];
+    const char *text = setting_format(row, s, first);
+    uint64_t number;
+    if (row->starts_range)
+        return json_sprintf("%s..%s", text, setting_format(row + 1, s, second));
+    if (row->type == SETTING_FLAG)
+        return json_true();
+    if (setting_is_text(row) || !number_parse(text, &number) || number > INT64_MAX)
+        return json_string_nocheck(text);
+    return row->type == SETTING_SIZE ? json_sprintf("%sB", text) : json_integer((json_int_t)number);
+}
+
+json_t *settings_export(const struct mailbox_settings *s) {
+    json_t *all = json_object();
+    struct mailbox_settings defaults;
+    settings_default(&defaults);
+    SETTINGS_FOREACH(row) {
+        if (differs(row, s, &defaults)) {
+            json_t *value = setting_export(row, s), *other = json_object_get(all, key_of(row));
+            json_object_set_new(all, key_of(row), other ? json_pack("[O, o]", other, value) : value);
+        }
+        row += row->starts_range;
+    }
+    return all;
+}
+
+static json_t *subscription_export(const mr_subscription_info *s) {
+    char time[TIME_TEXT_BYTES];
+    json_t *from = NULL;
+    if (s->from == MR_FROM_FIRST)
+        from = json_string("first");
+    else if (s->from == MR_FROM_OFFSET)
+        from = json_sprintf("%llu", (unsigned long long)s->value);
+    else if (s->from == MR_FROM_TIME)
+        from = json_string(time_text((int64_t)s->value, 6, time));
+    return json_pack("{s:o*, s:o*}", "from", from, "paused", s->paused ? json_true() : NULL);
+}
+
+static json_t *mailbox_export(const mr_settings *settings, const mr_subscription_list *list) {
+    struct mailbox_settings s;
+    settings_from_public(settings, &s, NULL);
+    s.no_default |= !subscription_find(list, "default");
+    json_t *mailbox = settings_export(&s), *subscriptions = json_object();
+    for (size_t i = 0; i < list->count; i++) {
+        const mr_subscription_info *one = list->subscriptions[i];
+        if (s.no_default || one->paused || strcmp(one->name, "default") != 0)
+            json_object_set_new(subscriptions, one->name, subscription_export(one));
+    }
+    if (json_object_size(subscriptions))
+        json_object_set(mailbox, "subscriptions", subscriptions);
+    json_decref(subscriptions);
+    return mailbox;
+}
+
+json_t *mailboxes_export(mr_client *client, const mr_mailbox_list *list, mr_error *error) {
+    json_t *all = json_object();
+    for (size_t i = 0; i < list->count && !error->code; i++) {
+        const mr_mailbox_info *m = list->mailboxes[i];
+        const mr_subscription_list *subscriptions = NULL;
+        if (!m->settings->owner[0] &&
+            mr_subscriptions(client, m->name, MR_TIMEOUT_DEFAULT, &subscriptions, error) == MR_OK)
+            json_object_set_new(all, m->name, mailbox_export(m->settings, subscriptions));
+        if (error->code == MR_ENOTFOUND) /* deleted meanwhile */
+            error->code = MR_OK;
+        mr_info_free(subscriptions);
+    }
+    return all;
+}
+
+/* ---- apply ---- */
+
+/* A list is for several choices, or for an option that may be repeated. */
+static void setting_read(struct document *d, json_t *mailbox, const struct setting *row,
+                         struct mailbox_settings *s) {
+    json_t *values = document_list(d, mailbox, key_of(row));
+    char expected[SETTING_EXPECTED_BYTES];
+    uint64_t choices = 0;
+    if (!values)
+        return;
+    bool retain = row->update == SETTINGS_RETAIN;
+    bool valid = json_array_size(values) == 1 || row->type == SETTING_CHOICES || retain;
+    if (retain) {
+        s->retain_time = 0;
+        s->retain_bytes = 0;
+    }
+    for (size_t i = 0; valid && i < json_array_size(values); i++) {
+        valid = option_parse(row, document_scalar(d, json_array_get(values, i), key_of(row), ""), s);
+        choices |= row->type == SETTING_CHOICES ? setting_get(s, row->place) : 0;
+    }
+    if (row->type == SETTING_CHOICES)
+        setting_put(s, row->place, choices);
+    if (!valid)
+        document_invalid(d, mailbox, key_of(row), option_expected(row, expected));
+}
+
+static bool settings_read(struct document *d, json_t *mailbox, struct mailbox_settings *s) {
+    const char *keys[SETTINGS_COUNT + 3] = {"subscriptions", "name"};
+    size_t count = 2, errors = d->errors_count;
+    struct err_detail detail;
+    SETTINGS_FOREACH(row) {
+        if (row->type == SETTING_ID || strcmp(keys[count - 1], key_of(row)) == 0)
+            continue;
+        keys[count++] = key_of(row);
+        setting_read(d, mailbox, row, s);
+    }
+    document_keys(d, mailbox, keys);
+    if (d->errors_count == errors && settings_check(s, &detail) != ERR_OK)
+        document_error(d, mailbox, "%s", detail.text);
+    return d->errors_count == errors;
+}
+
+static void mailbox_update(struct apply *a, const char *name, json_t *mailbox,
+                           const struct mailbox_settings *has, const struct mailbox_settings *wanted) {
+    char changes[DOCUMENT_TEXT_BYTES] = "", from[SETTING_EXPECTED_BYTES], to[SETTING_EXPECTED_BYTES];
+    unsigned fields = 0;
+    SETTINGS_FOREACH(row) {
+        if (!differs(row, has, wanted))
+            continue;
+        if (!row->update)
+            document_error(a->document, document_get(mailbox, key_of(row)),
+                           "it exists with %s '%s', which is fixed when a mailbox is created", key_of(row),
+                           setting_format(row, has, from));
+        size_t size = strlen(changes);
+        snprintf(changes + size, sizeof changes - size, "%s %s '%s' to '%s'", size ? "," : ":", key_of(row),
+                 setting_format(row, has, from), setting_format(row, wanted, to));
+        fields |= row->update;
+    }
+    mr_settings settings;
+    settings_to_public(wanted, &settings);
+    if (fields && a->writes)
+        mr_mailbox_update(a->cli->client, name, fields, &settings, MR_TIMEOUT_DEFAULT, &a->error);
+    if (fields)
+        apply_note(a, "update", "%s", changes);
+}
+
+/* has: NULL if it does not exist. One that exists keeps its position. */
+static void subscription_apply(struct apply *a, const char *mailbox, const char *name, json_t *wanted,
+                               const mr_subscription_info *has) {
+    struct document *d = a->document;
+    struct from_arg from = {0};
+    snprintf(d->place, sizeof d->place, "subscription %s/%s", mailbox, name);
+    document_keys(d, wanted, (const char *const[]){"from", "paused", "name", NULL});
+    if (!from_parse(&from, document_text(d, wanted, "from", "new")))
+        document_invalid(d, wanted, "from", FROM_EXPECTED);
+    if (!has && a->writes)
+        mr_subscription_create(a->cli->client, mailbox, name, from.from, from.value, MR_TIMEOUT_DEFAULT,
+                               &a->error);
+    if (!has)
+        apply_note(a, "create", "%s", "");
+    bool was_paused = has && has->paused, paused = document_flag(d, wanted, "paused", was_paused);
+    if (paused == was_paused || a->error.code)
+        return;
+    if (a->writes)
+        mr_subscription_pause(a->cli->client, mailbox, name, paused, MR_TIMEOUT_DEFAULT, &a->error);
+    apply_note(a, paused ? "pause" : "resume", "%s", "");
+}
+
+static void subscriptions_apply(struct apply *a, const char *mailbox, json_t *all, bool gets_default) {
+    static const mr_subscription_info first = {.name = "default"};
+    const mr_subscription_list *list = NULL;
+    const char *name;
+    json_t *one;
+    if (json_object_size(all) && mailboxes_find(a->mailboxes, mailbox))
+        mr_subscriptions(a->cli->client, mailbox, MR_TIMEOUT_DEFAULT, &list, &a->error);
+    size_t count = list ? list->count : gets_default;
+    json_object_foreach(all, name, one) {
+        const mr_subscription_info *has =
+            gets_default && strcmp(name, first.name) == 0 ? &first : subscription_find(list, name);
+        if (!a->error.code)
+            subscription_apply(a, mailbox, name, one, has);
+        if (!has && count++ == MAILBOX_SUBSCRIPTIONS_MAX)
+            document_error(a->document, one, "a mailbox has at most %d", MAILBOX_SUBSCRIPTIONS_MAX);
+    }
+    mr_info_free(list);
+}
+
+static void mailbox_apply(struct apply *a, const char *name, json_t *mailbox) {
+    const mr_settings *existing = mailboxes_find(a->mailboxes, name);
+    struct mailbox_settings has, wanted;
+    settings_from_public(existing, &has, NULL);
+    wanted = has;
+    document_place(a->document, "mailbox", name);
+    if (!settings_read(a->document, mailbox, &wanted))
+        return;
+    if (!a->writes && wanted.dead_letter[0] && !json_object_get(a->defined, wanted.dead_letter) &&
+        !mailboxes_find(a->mailboxes, wanted.dead_letter))
+        cli_warn(a->cli, "mailbox %s: its dead-letter mailbox '%s' does not exist", name, wanted.dead_letter);
+    if (existing) {
+        wanted.no_default = has.no_default; /* it only acts at creation */
+        mailbox_update(a, name, mailbox, &has, &wanted);
+    } else {
+        mr_settings settings;
+        settings_to_public(&wanted, &settings);
+        if (a->writes)
+            mr_mailbox_create(a->cli->client, name, &settings, MR_TIMEOUT_DEFAULT, &a->error);
+        apply_note(a, "create", "%s", "");
+    }
+    if (!a->error.code)
+        subscriptions_apply(a, name, document_named(a->document, mailbox, "subscriptions"),
+                            !existing && !wanted.no_default);
+}
+
+void mailboxes_apply(struct apply *a) {
+    const char *name;
+    json_t *mailbox;
+    json_object_foreach(a->defined, name, mailbox) {
+        if (!a->error.code)
+            mailbox_apply(a, name, mailbox);
+    }
+}

@@ -1,0 +1,197 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Users. A user that exists keeps the keys, and the rules for patterns, that the file does not name. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/login.h"
+#include "base/users.h"
+#include "client/cli/definitions/definitions.h"
+
+static const char *const rights[] = {"publish", "consume", "manage", NULL}; /* by bit */
+
+/* ---- export ---- */
+
+static json_t *rule_export(const mr_user_rule *r) {
+    json_t *words = json_array();
+    char size[32];
+    for (size_t i = 0; rights[i]; i++)
+        if (r->rights >> i & 1)
+            json_array_append_new(words, json_string(rights[i]));
+    return json_pack("{s:s, s:o, s:o*, s:s*}", "pattern", r->pattern, "rights", words, "max-mailboxes",
+                     r->mailboxes_max ? json_integer(r->mailboxes_max) : NULL, "max-bytes",
+                     r->bytes_max ? size_format(r->bytes_max, size) : NULL);
+}
+
+static json_t *user_export(const mr_user *u) {
+    json_t *rules = json_array(), *keys = json_array();
+    for (size_t i = 0; i < u->rules_count; i++)
+        json_array_append_new(rules, rule_export(&u->rules[i]));
+    for (size_t i = 0; i < u->keys_count; i++) {
+        const mr_user_key *k = &u->keys[i];
+        json_array_append_new(keys, json_pack("{s:s, s:s*, s:o*}", "key", k->key, "label",
+                                              k->label[0] ? k->label : NULL, "expires",
+                                              k->expires ? json_time(k->expires * USEC_S) : NULL));
+    }
+    return json_pack("{s:b, s:b, s:o, s:o}", "admin", u->admin, "observe", u->observe, "rules", rules, "keys",
+                     keys);
+}
+
+json_t *users_export(mr_client *client, mr_error *error) {
+    const mr_user_list *list = NULL;
+    json_t *all = json_object();
+    mr_users(client, MR_TIMEOUT_DEFAULT, &list, error);
+    for (size_t i = 0; list && i < list->count; i++)
+        json_object_set_new(all, list->users[i]->name, user_export(list->users[i]));
+    mr_info_free(list);
+    return all;
+}
+
+/* ---- apply ---- */
+
+static mr_user_rule rule_read(struct document *d, json_t *rule) {
+    mr_user_rule r = {.pattern = document_text(d, rule, "pattern", "")};
+    json_t *words = document_list(d, rule, "rights");
+    uint64_t count = 0;
+    bool known = json_array_size(words);
+    document_keys(d, rule, (const char *const[]){"pattern", "rights", "max-mailboxes", "max-bytes", NULL});
+    for (size_t i = 0; known && i < json_array_size(words); i++) {
+        int bit = choice_parse(document_scalar(d, json_array_get(words, i), "rights", ""), rights);
+        known = bit >= 0;
+        r.rights |= known ? 1U << bit : 0;
+    }
+    if (!known)
+        document_invalid(d, rule, "rights", "some of [publish, consume, manage]");
+    if (!r.pattern[0] || strlen(r.pattern) > NAME_BYTES_MAX)
+        document_invalid(d, rule, "pattern", "a name in which * stands for any characters");
+    if (!number_parse(document_text(d, rule, "max-mailboxes", "0"), &count) || count > UINT32_MAX)
+        document_invalid(d, rule, "max-mailboxes", "a number");
+    if (!size_parse(document_text(d, rule, "max-bytes", "0"), &r.bytes_max))
+        document_invalid(d, rule, "max-bytes", SIZE_EXPECTED);
+    r.mailboxes_max = (uint32_t)count;
+    return r;
+}
+
+static mr_user_key key_read(struct document *d, json_t *key) {
+    mr_user_key k = {document_text(d, key, "key", ""), document_text(d, key, "label", "")};
+    uint8_t bytes[USER_KEY_BYTES];
+    usec_t expires = 0;
+    document_keys(d, key, (const char *const[]){"key", "label", "expires", NULL});
+    if (!login_key_parse(k.key, bytes)) /* not shown: it may be a secret */
+        document_error(d, key, "key: expected a public key, mrp1_...");
+    if (k.label[0] && !name_valid(k.label))
+        document_invalid(d, key, "label", "a name");
+    if (document_get(key, "expires") && !instant_parse(document_text(d, key, "expires", ""), &expires))
+        document_invalid(d, key, "expires", INSTANT_EXPECTED);
+    k.expires = expires / USEC_S;
+    return k;
+}
+
+struct wanted_user { /* with room for those of the file and of the cluster */
+    mr_user user;
+    mr_user_rule rules[2 * USER_RULES_MAX + 1];
+    mr_user_key keys[2 * USER_KEYS_MAX + 1];
+};
+
+static void keep_others(struct wanted_user *w, const mr_user *has) {
+    size_t rules = w->user.rules_count, keys = w->user.keys_count;
+    for (size_t i = 0; i < has->rules_count; i++) {
+        size_t k = 0;
+        while (k < rules && strcmp(w->rules[k].pattern, has->rules[i].pattern) != 0)
+            k++;
+        if (k == rules)
+            w->rules[w->user.rules_count++] = has->rules[i];
+    }
+    for (size_t i = 0; i < has->keys_count; i++) {
+        size_t k = 0;
+        while (k < keys && strcmp(w->keys[k].key, has->keys[i].key) != 0)
+            k++;
+        if (k == keys)
+            w->keys[w->user.keys_count++] = has->keys[i];
+    }
+}
+
+static void check_user(struct document *d, json_t *source, const mr_user *in) {
+    struct user_rule rules[USER_RULES_MAX];
+    struct user_key keys[USER_KEYS_MAX];
+    struct user u = {.admin = in->admin, .observe = in->observe, .keys = keys, .rules = rules};
+    struct err_detail detail;
+    if (in->rules_count > USER_RULES_MAX || in->keys_count > USER_KEYS_MAX) {
+        document_error(d, source, "expected at most %d rules and %d keys", USER_RULES_MAX, USER_KEYS_MAX);
+        return;
+    }
+    name_copy(u.name, in->name);
+    for (const mr_user_rule *r = in->rules; u.rules_count < in->rules_count; r++) {
+        rules[u.rules_count] = (struct user_rule){(uint8_t)r->rights, "", r->mailboxes_max, r->bytes_max};
+        name_copy(rules[u.rules_count++].pattern, r->pattern);
+    }
+    for (const mr_user_key *k = in->keys; u.keys_count < in->keys_count; k++) {
+        keys[u.keys_count].expires = k->expires;
+        login_key_parse(k->key, keys[u.keys_count].key);
+        name_copy(keys[u.keys_count++].label, k->label);
+    }
+    if (user_check(&u, &detail) != ERR_OK)
+        document_error(d, source, "%s", detail.text);
+}
+
+static bool users_equal(const mr_user *a, const mr_user *b) {
+    json_t *first = user_export(a), *second = user_export(b);
+    bool equal = json_equal(first, second);
+    json_decref(first);
+    json_decref(second);
+    return equal;
+}
+
+/* has: NULL if it does not exist. */
+static void user_apply(struct apply *a, const char *name, json_t *user, const mr_user *has) {
+    struct document *d = a->document;
+    size_t errors = d->errors_count;
+    document_place(d, "user", name);
+    document_keys(d, user, (const char *const[]){"rules", "keys", "admin", "observe", "name", NULL});
+    json_t *rules = document_list(d, user, "rules"), *keys = document_list(d, user, "keys");
+    struct wanted_user w = {.user = {.struct_size = sizeof w.user,
+                                     .name = name,
+                                     .admin = document_flag(d, user, "admin", has && has->admin),
+                                     .observe = document_flag(d, user, "observe", has && has->observe),
+                                     .keys = w.keys,
+                                     .rules = w.rules}};
+    for (size_t i = 0; i < json_array_size(rules) && i <= USER_RULES_MAX; i++)
+        w.rules[w.user.rules_count++] = rule_read(d, json_array_get(rules, i));
+    for (size_t i = 0; i < json_array_size(keys) && i <= USER_KEYS_MAX; i++)
+        w.keys[w.user.keys_count++] = key_read(d, json_array_get(keys, i));
+    for (size_t i = 0; i < w.user.rules_count && !a->writes; i++)
+        if (strcmp(w.rules[i].pattern, ".*") == 0)
+            cli_warn(a->cli, "user %s: '.*' is no regular expression; '*' matches all names", name);
+    if (has)
+        keep_others(&w, has);
+    if (d->errors_count == errors)
+        check_user(d, user, &w.user);
+    if (d->errors_count != errors || (has && users_equal(has, &w.user)))
+        return;
+    if (a->writes)
+        (has ? mr_user_update : mr_user_create)(a->cli->client, &w.user, MR_TIMEOUT_DEFAULT, &a->error);
+    else if (!cli_credentials(a->cli))
+        document_error(d, user,
+                       "only an administrator can change users: use a cluster with tls, and --credentials");
+    apply_note(a, has ? "update" : "create", "%s", "");
+}
+
+static int by_name(const void *name, const void *item) {
+    return strcmp(name, (*(const mr_user *const *)item)->name);
+}
+
+void users_apply(struct apply *a, json_t *users) {
+    const mr_user_list *list;
+    const char *name;
+    json_t *user;
+    if (a->error.code || !json_object_size(users))
+        return;
+    document_place(a->document, "the", "users");
+    if (mr_users(a->cli->client, MR_TIMEOUT_DEFAULT, &list, &a->error) != MR_OK)
+        return;
+    json_object_foreach(users, name, user) {
+        const mr_user *const *has = bsearch(name, list->users, list->count, sizeof(void *), by_name);
+        if (!a->error.code)
+            user_apply(a, name, user, has ? *has : NULL);
+    }
+    mr_info_free(list);
+}

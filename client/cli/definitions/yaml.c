@@ -1,0 +1,192 @@
+// SPDX-License-Identifier: Apache-2.0
+/* YAML to a JSON tree and back. Text that is not UTF-8 has the tag !!binary. */
+#include <sodium.h>
+#include <yaml.h>
+
+#include "base/units.h"
+#include "base/xalloc.h"
+#include "client/cli/definitions/document.h"
+
+enum { DEPTH_MAX = 16, BASE64 = sodium_base64_VARIANT_ORIGINAL };
+
+#define BINARY_TAG "tag:yaml.org,2002:binary"
+
+static bool means_null(const char *text) {
+    return choice_parse(text, (const char *const[]){"", "~", "null", NULL}) >= 0;
+}
+
+/* ---- reading ---- */
+
+struct reader {
+    struct document *document;
+    yaml_parser_t parser;
+    yaml_event_t event;
+    json_t *anchors; /* complete values only, so that there are no cycles */
+};
+
+static json_t *refuse(struct reader *r, size_t line, const char *why) {
+    document_error(r->document, document_keep(r->document, json_object(), line + 1), "%s", why);
+    return NULL;
+}
+
+static bool next_event(struct reader *r) {
+    yaml_event_delete(&r->event);
+    if (!r->document->errors_count && !yaml_parser_parse(&r->parser, &r->event)) {
+        const yaml_parser_t *p = &r->parser;
+        char why[DOCUMENT_TEXT_BYTES];
+        size_t line = p->problem_mark.line;
+        for (size_t i = 0; p->error == YAML_READER_ERROR && i < p->problem_offset; i++)
+            line += p->input.string.start[i] == '\n';
+        snprintf(why, sizeof why, "not valid YAML or JSON: %s%s", p->problem ? p->problem : "out of memory",
+                 p->error == YAML_READER_ERROR ? "; save the file as UTF-8"
+                 : p->error == YAML_SCANNER_ERROR
+                     ? "; indent with spaces, and put values with * or : in quotes"
+                     : "");
+        refuse(r, line, why);
+    }
+    return !r->document->errors_count;
+}
+
+static json_t *read_scalar(struct reader *r, bool is_key) {
+    const char *text = (const char *)r->event.data.scalar.value,
+               *tag = (const char *)r->event.data.scalar.tag;
+    size_t size = r->event.data.scalar.length;
+    if (!is_key && r->event.data.scalar.plain_implicit && means_null(text))
+        return json_null();
+    if (!tag || strcmp(tag, BINARY_TAG) != 0)
+        return json_stringn_nocheck(text, size);
+    unsigned char *bytes = xmalloc(size + 1);
+    bool valid = sodium_base642bin(bytes, size, text, size, " \r\n", &size, NULL, BASE64) == 0;
+    json_t *value = valid ? json_stringn_nocheck((char *)bytes, size)
+                          : refuse(r, r->event.start_mark.line, "expected base64");
+    free(bytes);
+    return value;
+}
+
+static json_t *read_value(struct reader *r, int depth, bool is_key, size_t line);
+
+static void read_mapping(struct reader *r, json_t *mapping, int depth) {
+    while (next_event(r) && r->event.type != YAML_MAPPING_END_EVENT) {
+        size_t line = r->event.start_mark.line;
+        json_t *key = read_value(r, depth, true, line);
+        const char *name = document_scalar(r->document, key, "a key", "");
+        json_t *value = next_event(r) ? read_value(r, depth, false, line) : NULL;
+        if (json_object_get(mapping, name))
+            document_error(r->document, key, "'%s' is given twice", name);
+        json_object_set_nocheck(mapping, name, value);
+    }
+    json_t *merged = json_object_get(mapping, "<<") ? document_list(r->document, mapping, "<<") : NULL;
+    json_object_del(mapping, "<<");
+    for (size_t i = 0; i < json_array_size(merged); i++)
+        if (json_object_update_missing(mapping, json_array_get(merged, i)) != 0)
+            document_error(r->document, mapping, "<<: expected a mapping");
+}
+
+/* The value that starts with the current event. */
+static json_t *read_value(struct reader *r, int depth, bool is_key, size_t line) {
+    const yaml_event_t *e = &r->event;
+    if (depth > DEPTH_MAX)
+        return refuse(r, line, "nested too deeply");
+    if (e->type == YAML_ALIAS_EVENT) {
+        json_t *known = json_object_get(r->anchors, (const char *)e->data.alias.anchor);
+        return known ? known : refuse(r, line, "unknown alias; put a value that starts with * in quotes");
+    }
+    bool scalar = e->type == YAML_SCALAR_EVENT, list = e->type == YAML_SEQUENCE_START_EVENT;
+    json_t *anchor = json_string((const char *)(scalar ? e->data.scalar.anchor
+                                                : list ? e->data.sequence_start.anchor
+                                                       : e->data.mapping_start.anchor));
+    json_t *value = document_keep(r->document,
+                                  scalar ? read_scalar(r, is_key)
+                                  : list ? json_array()
+                                         : json_object(),
+                                  line + 1);
+    while (list && next_event(r) && e->type != YAML_SEQUENCE_END_EVENT)
+        json_array_append(value, read_value(r, depth + 1, false, e->start_mark.line));
+    if (!scalar && !list)
+        read_mapping(r, value, depth + 1);
+    json_object_set(r->anchors, json_string_value(anchor), value);
+    json_decref(anchor);
+    return value;
+}
+
+json_t *yaml_read(struct document *d, const char *text, size_t size) {
+    struct reader r = {.document = d, .anchors = json_object()};
+    json_t *root = NULL;
+    yaml_parser_initialize(&r.parser);
+    yaml_parser_set_input_string(&r.parser, (const unsigned char *)text, size);
+    while (next_event(&r) && r.event.type != YAML_STREAM_END_EVENT) {
+        if (r.event.type != YAML_DOCUMENT_START_EVENT || !next_event(&r))
+            continue;
+        json_t *value = read_value(&r, 0, false, r.event.start_mark.line);
+        if (root && value && !json_is_null(value))
+            document_error(d, value, "a second document (---), expected one");
+        root = json_is_null(value) ? root : value;
+    }
+    yaml_event_delete(&r.event);
+    yaml_parser_delete(&r.parser);
+    json_decref(r.anchors);
+    return root;
+}
+
+/* ---- writing ---- */
+
+/* Other readers would take it for a number, a date or a flag. */
+static bool needs_quotes(const char *text) {
+    bool flag;
+    return means_null(text) || flag_parse(text, &flag) || !text[strspn(text, "0123456789+-._:eExoTZ<=")];
+}
+
+static int add_text(yaml_document_t *doc, const char *text, size_t size, bool quoted) {
+    json_t *valid = json_stringn(text, size);
+    size_t room = sodium_base64_encoded_len(size, BASE64);
+    char *encoded =
+        valid ? NULL : sodium_bin2base64(xmalloc(room), room, (const unsigned char *)text, size, BASE64);
+    int node =
+        valid ? yaml_document_add_scalar(doc, NULL, (yaml_char_t *)text, (int)size,
+                                         quoted ? YAML_SINGLE_QUOTED_SCALAR_STYLE : YAML_ANY_SCALAR_STYLE)
+              : yaml_document_add_scalar(doc, (yaml_char_t *)BINARY_TAG, (yaml_char_t *)encoded, -1,
+                                         YAML_ANY_SCALAR_STYLE);
+    json_decref(valid);
+    free(encoded);
+    return node;
+}
+
+static int add_value(yaml_document_t *doc, json_t *value) {
+    const char *key;
+    json_t *item;
+    char text[32];
+    int node;
+    if (json_is_object(value)) {
+        node = yaml_document_add_mapping(doc, NULL, YAML_ANY_MAPPING_STYLE);
+        json_object_foreach(value, key, item) {
+            int name = add_text(doc, key, strlen(key), needs_quotes(key));
+            yaml_document_append_mapping_pair(doc, node, name, add_value(doc, item));
+        }
+    } else if (json_is_array(value)) {
+        node = yaml_document_add_sequence(doc, NULL,
+                                          json_is_string(json_array_get(value, 0)) ? YAML_FLOW_SEQUENCE_STYLE
+                                                                                   : YAML_ANY_SEQUENCE_STYLE);
+        for (size_t i = 0; i < json_array_size(value); i++)
+            yaml_document_append_sequence_item(doc, node, add_value(doc, json_array_get(value, i)));
+    } else if (json_is_string(value)) {
+        node = add_text(doc, json_string_value(value), json_string_length(value),
+                        needs_quotes(json_string_value(value)));
+    } else {
+        node = add_text(doc, text, json_dumpb(value, text, sizeof text, JSON_ENCODE_ANY), false);
+    }
+    return node;
+}
+
+bool yaml_write(FILE *to, json_t *root) {
+    yaml_emitter_t emitter;
+    yaml_document_t doc;
+    yaml_document_initialize(&doc, NULL, NULL, NULL, 1, 1);
+    add_value(&doc, root);
+    yaml_emitter_initialize(&emitter);
+    yaml_emitter_set_output_file(&emitter, to);
+    yaml_emitter_set_unicode(&emitter, 1);
+    yaml_emitter_set_width(&emitter, -1);
+    bool written = yaml_emitter_dump(&emitter, &doc) && yaml_emitter_close(&emitter); /* frees doc */
+    yaml_emitter_delete(&emitter);
+    return written;
+}

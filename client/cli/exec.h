@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: Apache-2.0
+/* consume --exec: runs a shell command for each message, and settles the message by the exit code. */
+#ifndef MAILROOM_CLI_EXEC_H
+#define MAILROOM_CLI_EXEC_H
+
+#include "client/cli/cli.h"
+
+enum { EXEC_JOBS_MAX = 1024 };
+
+struct exec {
+    struct cli *cli;
+    mr_consumer *consumer; /* with a credit of `jobs` */
+    const char *command;
+    uint64_t jobs;     /* runs at a time */
+    uint64_t count;    /* runs in all; 0: no limit */
+    int64_t wait_ms;   /* end after this time without a run; -1: never */
+    int64_t extend_ms; /* how often leases are extended */
+    bool reply;        /* publish the output to the message's reply-to */
+    int signals;       /* a signalfd; after a signal, no run starts */
+
+    uint64_t started; /* results */
+    bool interrupted;
+    mr_error error;
+};
+
+/* Returns when no command runs any more. */
+void exec_run(struct exec *e);
+
+#endif

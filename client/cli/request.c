@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Request and reply. */
+#include <string.h>
+
+#include "client/cli/cli.h"
+#include "client/cli/input.h"
+
+static int ask(struct cli *cli, const char *exchange, const char *name, const mr_publication *request) {
+    mr_message *reply;
+    mr_error error;
+    if (mr_request(cli->client, exchange, name, request, MR_TIMEOUT_DEFAULT, &reply, &error) != MR_OK)
+        return cli_fail(cli, &error);
+    size_t size;
+    const void *body = mr_message_payload(reply, &size);
+    bool written = cli->json ? json_write(stdout, json_message(reply)) : print_body(body, size);
+    mr_message_free(reply);
+    return written ? EXIT_DONE : EXIT_FAILED;
+}
+
+static int run(struct cli *cli, char **argv) {
+    const char *exchange = NULL;
+    uint64_t priority = 0;
+    struct headers_arg headers = {0};
+    const struct arg args[] = {
+        {"--exchange", ARG_NAME, &exchange},
+        {"--priority", ARG_NUMBER, &priority, .expected = "0 to 255", .max = UINT8_MAX},
+        {"--header", ARG_HEADER, &headers},
+        {.kind = ARG_END}};
+    struct positionals p;
+    int code = args_parse(cli, args, argv, &p);
+    if (code == EXIT_DONE)
+        code = args_count(cli, &p, 1, 2, "NAME [TEXT]");
+    if (code == EXIT_DONE && !exchange)
+        code = args_name(cli, "NAME", p.items[0]);
+    if (code == EXIT_DONE)
+        code = cli_client(cli, 0);
+    if (code != EXIT_DONE)
+        return code;
+    struct input in = {.limit = cli_message_limit(cli)};
+    enum input_result result = p.count == 2 ? INPUT_READ : input_next(&in);
+    const mr_publication request = {.struct_size = sizeof request,
+                                    .payload = p.count == 2 ? p.items[1] : in.data,
+                                    .payload_size = p.count == 2 ? strlen(p.items[1]) : in.size,
+                                    .headers = headers.items,
+                                    .headers_count = headers.count,
+                                    .priority = (uint32_t)priority};
+    if (result == INPUT_READ)
+        code = ask(cli, exchange, p.items[0], &request);
+    else if (result == INPUT_TOO_LARGE)
+        code = cli_failed(cli, MR_ETOOLARGE, TOO_LARGE_FORMAT, cli_message_limit(cli));
+    else
+        code = cli_failed(cli, MR_EIO, "standard input: %s", input_error(&in));
+    input_close(&in);
+    return code;
+}
+
+const struct command command_request = {
+    "request", "NAME [TEXT] [--exchange X] [--priority N] [--header K=V]",
+    "publish a request and print the reply\n"
+    "Without TEXT, standard input is the request. It gets the headers reply-to and correlation-id,\n"
+    "and expires after --timeout; the exit code is then 3. A request may be processed twice.\n"
+    "'mailroom consume NAME --exec CMD --reply' answers requests.\n"
+    "  --exchange X  publish to this exchange, with NAME as the routing key\n"
+    "  --priority N  0 (default) to 255, for a mailbox with --priorities\n"
+    "  --header K=V  add a header; may be repeated\n",
+    run};

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * A record is a whole message as a JSON object, from which it can be published again byte for byte.
+ * docs/backup.md has the fields.
+ */
+#ifndef MAILROOM_JSON_RECORD_H
+#define MAILROOM_JSON_RECORD_H
+
+#include <stdbool.h>
+
+#include "client/json/json.h"
+
+enum { RECORD_DEATHS_MAX = 64 };
+
+json_t *record_write(const mr_peeked *message);
+
+struct record {
+    mr_publication message; /* points into the JSON object and into this struct */
+    bool changed;           /* it has a checksum that does not match */
+    char error[160];
+    mr_header headers[MR_HEADERS_MAX];
+    mr_dead deaths[RECORD_DEATHS_MAX];
+    json_t *decoded; /* owns what was base64 */
+};
+
+/* Also reads what json_message writes. False: see out->error. Call record_free in both cases. */
+bool record_read(json_t *object, struct record *out);
+void record_free(struct record *r);
+
+#endif

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The state of connect.c, which chooses the next address. */
+#ifndef MAILROOM_CLIENT_CONNECT_H
+#define MAILROOM_CLIENT_CONNECT_H
+
+#include "wire/resolver.h"
+
+struct connector_server {
+    char *address;
+    struct resolver *resolver; /* NULL: not tried yet */
+};
+
+struct connector {
+    struct connector_server *servers; /* configured ones, then those that the cluster named */
+    size_t count, configured;
+    size_t at;     /* the one that is being tried, or is connected */
+    bool begun;    /* its resolver is in a round */
+    size_t tried;  /* servers since the last pause */
+    bool indirect; /* the last session had an address that the cluster does not name */
+    size_t worked; /* the server of that session */
+    size_t detour; /* counts the tries of named servers while `indirect` */
+    usec_t dial_at, dialled_at, backoff;
+    usec_t handshake; /* from dial to WELCOME, for the last session */
+    usec_t patience;  /* for the dial of the current address */
+};
+
+#endif

@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The connections of the nodes. Each node sends its native and its AMQP connections page by page. */
+#include <stdlib.h>
+
+#include "base/xalloc.h"
+#include "client/lib/admin.h"
+
+enum { NODE_MS = 3000 }; /* for a page, when all nodes are asked */
+
+struct collected {
+    struct info *info;
+    const mr_connection **items;
+    size_t count, capacity;
+};
+
+static void collect(struct collected *all, const char *node, const Mr__Connection *m) {
+    struct info *info = all->info;
+    mr_connection *k = info_piece(info, sizeof *k);
+    *k = (mr_connection){.id = m->id,
+                         .node = node,
+                         .protocol = info_text(info, m->protocol),
+                         .address = info_text(info, m->address),
+                         .name = info_text(info, m->name),
+                         .user = info_text(info, m->user),
+                         .vhost = info_text(info, m->vhost),
+                         .blocked = info_text(info, m->blocked),
+                         .since_us = m->since,
+                         .consumers = m->consumers,
+                         .tls = m->tls};
+    xgrow(&all->items, &all->capacity, all->count + 1, sizeof(mr_connection *));
+    all->items[all->count++] = k;
+}
+
+static int read_node(mr_client *c, const char *name, usec_t deadline, int64_t page_ms, struct collected *all,
+                     mr_error *error) {
+    const char *node = info_text(all->info, name);
+    for (uint64_t kind = 0, from = 0; kind < 2;) {
+        Mr__Response *response;
+        int64_t left = (deadline - clock_now()) / USEC_MS;
+        int code = call_run(c, MR__REQUEST__WHAT_CONNECTION_LIST,
+                            NEW(connections_get, .node = (char *)node, .from = from),
+                            left < 0         ? 0
+                            : left < page_ms ? left
+                                             : page_ms,
+                            &response, error);
+        if (code != MR_OK)
+            return code;
+        const Mr__Connections *page =
+            response->what_case == MR__RESPONSE__WHAT_CONNECTIONS ? response->connections : NULL;
+        for (size_t i = 0; page && i < page->n_items; i++)
+            collect(all, node, page->items[i]);
+        from = page && page->next > from ? page->next : ++kind;
+        mr__response__free_unpacked(response, NULL);
+    }
+    return MR_OK;
+}
+
+static int read_cluster(mr_client *c, int64_t timeout_ms, usec_t deadline, struct collected *all,
+                        int *complete, mr_error *error) {
+    const mr_cluster_info *cluster;
+    int code = mr_cluster_status(c, timeout_ms, &cluster, error);
+    if (code != MR_OK)
+        return code;
+    for (size_t i = 0; i < cluster->nodes_count; i++) {
+        const mr_node_info *n = cluster->nodes[i];
+        if (strcmp(n->state, "left") != 0 &&
+            (strcmp(n->state, "dead") == 0 || read_node(c, n->name, deadline, NODE_MS, all, NULL) != MR_OK))
+            *complete = 0;
+    }
+    mr_info_free(cluster);
+    return MR_OK;
+}
+
+int mr_connections(mr_client *client, const char *node, int64_t timeout_ms, const mr_connection_list **list,
+                   mr_error *error) {
+    usec_t deadline = 0;
+    error_clear(error);
+    if (argument_check(list, "list", error) != MR_OK)
+        return MR_EINVALID;
+    *list = NULL;
+    int code = client_check(client, error);
+    if (code == MR_OK && node)
+        code = name_check("node", node, error);
+    if (code == MR_OK)
+        code = deadline_of(client, timeout_ms, &deadline, error);
+    if (code != MR_OK)
+        return code;
+    struct collected all = {.info = info_new(NULL, sizeof **list)};
+    mr_connection_list *out = info_public(all.info);
+    out->complete = 1;
+    code = node ? read_node(client, node, deadline, INT64_MAX, &all, error)
+                : read_cluster(client, timeout_ms, deadline, &all, &out->complete, error);
+    const mr_connection **items = info_piece(all.info, all.count * sizeof(mr_connection *));
+    for (out->count = 0; out->count < all.count; out->count++)
+        items[out->count] = all.items[out->count];
+    out->connections = items;
+    free(all.items);
+    if (code == MR_OK)
+        *list = out;
+    else
+        mr_info_free(out);
+    return code;
+}
+
+int mr_connection_close(mr_client *client, const char *node, uint64_t id, int64_t timeout_ms,
+                        mr_error *error) {
+    error_clear(error);
+    int code = client_check(client, error);
+    if (code == MR_OK)
+        code = name_check("node", node, error);
+    if (code == MR_OK)
+        code = call_run(client, MR__REQUEST__WHAT_CONNECTION_CLOSE,
+                        NEW(connection_close, .node = (char *)node, .id = id), timeout_ms, NULL, error);
+    return code;
+}

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Shared by the files that take a message from the program to the link. All need the lock, unless noted. */
+#ifndef MAILROOM_CLIENT_PUBLISH_H
+#define MAILROOM_CLIENT_PUBLISH_H
+
+#include "client/lib/client.h"
+
+/* Leaders short of memory forget producers that are idle for 10 min. After a pause of this length, the
+ * next batch has `after` = 0. Nothing is in flight then, so no message can be stored twice. */
+#define SENDER_REMEMBERED_USEC (300 * USEC_S)
+
+enum { OUTGOING_OWN_HEADERS = 4 }; /* that the library may add */
+
+/* A checked message. It points into the program's memory. */
+struct outgoing {
+    mr_publication given;
+    struct batch_attributes attributes;
+    struct encoder deaths;
+    struct entry entry;
+    unsigned flags;
+    size_t headers_count;
+    struct batch_field headers[MR_HEADERS_MAX + OUTGOING_OWN_HEADERS];
+};
+
+/* publish.c */
+/* Without the lock. Free out->deaths, also after an error. */
+int outgoing_read(mr_client *c, const mr_publication *message, int64_t timeout_ms, unsigned flags,
+                  struct outgoing *out, mr_error *error);
+/* Replaces all headers of that name. */
+void outgoing_header(struct outgoing *o, const char *name, const void *value, size_t size);
+size_t outgoing_bytes(const struct outgoing *o);
+/* MR_ETOOLARGE: too many bytes or headers. */
+int outgoing_fits(const mr_client *c, const struct outgoing *o, mr_error *error);
+/* Waits until the buffer has room for the copies. Meanwhile, the lock is released. */
+int outgoing_wait(mr_client *c, const struct outgoing *o, size_t copies, mr_error *error);
+void outgoing_encode(const struct outgoing *o, struct batch_builder *to);
+/* exchange: the one whose right is used, or "". */
+int outgoing_accept(mr_client *c, const char *exchange, const char *mailbox, const struct outgoing *o,
+                    const struct entry *e, mr_error *error);
+/* exchange NULL: `name` is a mailbox. Without the lock. */
+int publish_start(mr_client *c, const char *exchange, const char *name, const mr_publication *message,
+                  int64_t timeout_ms, unsigned flags, mr_published published, void *ctx, mr_error *error);
+/* Completes a message that is in no batch. */
+void entry_fail(mr_client *c, const struct entry *e, const mr_error *error);
+/* A blocking call passes publish_waited and a waiter to its _async variant, and that result to publish_wait.
+ * Without the lock. */
+void publish_waited(void *waiter, const mr_receipt *receipt, const mr_error *error);
+int publish_wait(struct waiter *w, int accepted, usec_t deadline, mr_receipt *receipt, mr_error *error);
+
+struct batch *batch_new(struct mailbox *m);
+void batch_complete(struct batch *b, const mr_receipt *receipt, int code, const char *text);
+/* Remove it from all lists and free it: its messages are in other batches now. */
+void batch_discard(struct batch *b);
+/* Copy a message from another batch, with its encoding. */
+void batch_copy(struct batch *b, const struct batch_message *m, const struct entry *e);
+/* The batch, new or being filled, for such a message. */
+struct batch *lane_room(struct mailbox *m, struct lane *lane, size_t bytes, const struct batch_attributes *a);
+
+/* attributes.c */
+int attributes_of_publication(struct outgoing *o, mr_error *error);
+/* For a cluster below LEVEL_JOBS: removes optional attributes, and fails the other messages that have some.
+ * The batch is the first of its lane, and is replaced. */
+void batch_without_attributes(struct batch *b);
+/* Puts messages of equal priority next to each other, because a delivery has only one priority. */
+void batch_sort(struct batch *b);
+
+/* mailboxes.c */
+struct mailbox *mailbox_find(mr_client *c, const char *exchange, const char *target, mr_error *error);
+void mailbox_stale(struct mailbox *m); /* look it up before the next batch */
+void mailbox_look_up(struct mailbox *m);
+/* True: it was not used for long, and is freed. */
+bool mailbox_expire(struct mailbox *m, usec_t now);
+
+/* find.c */
+void finds_done(struct mailbox *m, const mr_error *error); /* the reply to LOOKUP; NULL: it exists */
+void finds_fail_all(mr_client *c, int code, const char *text);
+void finds_tick(struct mailbox *m, usec_t now);
+
+/* sender.c */
+void lane_push(struct mailbox *m, struct lane *lane, struct batch *b, bool first);
+void lane_remove(struct batch *b);
+bool lane_ready(const struct mailbox *m, const struct lane *lane);
+void mailbox_dirty(struct mailbox *m);
+void partition_remove(struct batch *b); /* from its queue and the requests */
+/* Replace a batch by two at the front of the lane: its first `most` messages, and the others. Abandoned
+ * messages are dropped. */
+void batch_requeue(struct batch *b, struct lane *lane, uint32_t most);
+
+/* route.c */
+struct partition *route_choose(struct mailbox *m);
+/* The lane for messages with this key and id. */
+struct lane *lane_of(struct mailbox *m, const void *key, size_t key_size, struct batch_string id);
+/* Distribute the waiting batches by key and id, once the mailbox's partitions are known. */
+void route_by_key(struct mailbox *m);
+
+/* router.c */
+/* exchange NULL: `name` is a mailbox. A request waits until replies_open. */
+int router_publish(mr_client *c, const char *exchange, const char *name, struct outgoing *o, bool request,
+                   mr_error *error);
+void router_fail(mr_client *c, bool only_requests, int code, const char *text);
+/* MR_ENOTFOUND. Without the lock; it waits. */
+int router_check_exchange(mr_client *c, const char *exchange, int64_t timeout_ms, mr_error *error);
+
+/* reply.c */
+bool replies_open(const mr_client *c); /* the mailbox for replies exists */
+
+#endif

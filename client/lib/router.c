@@ -1,0 +1,420 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Publishing through exchanges. The client routes each message with its own copy of the table, and publishes
+ * one copy to each mailbox.
+ *
+ * After the first such message of a session, the gateway pushes each change of the table. Until the table is
+ * here, messages are held back, with all later ones, so that their order stays. While some node is below
+ * LEVEL_JOBS, nothing is pushed: the client asks for the table, and uses it for ROUTER_POLL_USEC.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/xalloc.h"
+#include "client/lib/admin.h"
+#include "client/lib/publish.h"
+
+#define ROUTER_POLL_USEC (40 * USEC_MS)
+#define DELAY_HEADER     "x-delay"
+
+enum { ROUTER_MORE_KEYS_MAX = 1024 };
+
+struct held {
+    struct held *prev, *next;
+    struct entry entry;
+    struct batch_builder message;
+    struct encoder names; /* exchange ("": none), key or mailbox, more keys; each with its NUL */
+    size_t more_keys_count;
+    size_t buffered;
+    usec_t since;
+    bool request;
+};
+
+struct router {
+    struct exchanges table;
+    struct routes routes;
+    usec_t valid_until; /* the table is for messages that were accepted before */
+    enum { ROUTER_NEW, ROUTER_WATCHING, ROUTER_POLLS } state; /* in this session */
+    usec_t polled_at;                                         /* 0: no request is in progress */
+    unsigned checking;                                        /* threads in router_check_exchange */
+    struct held *held;
+};
+
+static struct router *router_of(mr_client *c) {
+    if (!c->router)
+        c->router = xcalloc(1, sizeof *c->router);
+    return c->router;
+}
+
+/* --- the copies of one message --------------------------------------------------- */
+
+struct copies {
+    struct entry entry;
+    size_t waiting, stored;
+    int duplicate;  /* the lowest of the receipts */
+    mr_error error; /* the first */
+};
+
+static int no_route(mr_error *error, const char *exchange, const char *key) {
+    return error_set(error, MR_ENOROUTE,
+                     "no route: exchange '%.100s' has no binding that matches (key '%.80s')", exchange, key);
+}
+
+/* A bound mailbox that was deleted is skipped. */
+static void on_copy(void *ctx, const mr_receipt *receipt, const mr_error *error) {
+    struct copies *all = ctx;
+    if (receipt && (!all->stored++ || receipt->duplicate < all->duplicate))
+        all->duplicate = receipt->duplicate;
+    if (error && error->code != MR_ENOTFOUND && !all->error.code)
+        all->error = *error;
+    if (--all->waiting)
+        return;
+    if (error && !all->stored && !all->error.code)
+        error_set(&all->error, MR_ENOROUTE, "no route: %.200s", error->text);
+    if (all->error.code && all->stored)
+        all->error.advice = MR_MAYBE;
+    mr_receipt joined = {.offset = UINT64_MAX, .duplicate = all->duplicate};
+    if (all->entry.published)
+        all->entry.published(all->entry.ctx, all->error.code ? NULL : &joined,
+                             all->error.code ? &all->error : NULL);
+    free(all);
+}
+
+static void accept_copies(mr_client *c, const char *exchange, const struct outgoing *o) {
+    const struct routes *routes = &c->router->routes;
+    struct copies *all = xcalloc(1, sizeof *all);
+    struct entry each = o->entry;
+    mr_error error;
+    all->entry = o->entry;
+    all->waiting = routes->count;
+    each.published = on_copy;
+    each.ctx = all;
+    for (size_t i = 0; i < routes->count; i++) {
+        const struct route_target *t = &routes->items[i];
+        if (outgoing_accept(c, t->foreign ? exchange : "", t->mailbox, o, &each, &error) != MR_OK) {
+            entry_fail(c, &each, &error);
+            client_kick(c);
+        }
+    }
+}
+
+/* --- routing --------------------------------------------------------------------- */
+
+/* As in RabbitMQ's plugin, a value that is no positive number means no delay. */
+static int read_delay(struct outgoing *o, mr_error *error) {
+    for (size_t i = 0; i < o->headers_count && !attributes_timed(&o->attributes); i++) {
+        const struct batch_field *h = &o->headers[i];
+        char text[32] = "";
+        if (h->name_size != strlen(DELAY_HEADER) || memcmp(h->name, DELAY_HEADER, h->name_size) != 0 ||
+            !h->value_size || h->value_size >= sizeof text)
+            continue;
+        memcpy(text, h->value, h->value_size);
+        double usec = strtod(text, NULL) * (double)USEC_MS;
+        if (usec > (double)ATTRIBUTE_US_MAX)
+            return error_set(error, MR_EINVALID, DELAY_HEADER " is more than 10 years");
+        o->attributes.delay = usec > 0 ? (int64_t)usec : 0;
+    }
+    return MR_OK;
+}
+
+/* Sets the router's routes. */
+static int find_routes(mr_client *c, const char *exchange, const char *key, struct outgoing *o,
+                       mr_error *error) {
+    struct router *r = router_of(c);
+    struct route_header headers[sizeof o->headers / sizeof *o->headers];
+    struct route_message message = {key, o->given.more_keys, o->given.more_keys_count, headers,
+                                    o->headers_count};
+    const struct exchange *e = exchanges_find(&r->table, exchange);
+    for (size_t i = 0; i < o->headers_count; i++) {
+        const struct batch_field *h = &o->headers[i];
+        headers[i] = (struct route_header){h->name, h->name_size, h->value, h->value_size};
+    }
+    if (e && e->internal)
+        return error_set(error, MR_EDENIED, "cannot publish to internal exchange '%s'", exchange);
+    if (!route_targets(&r->table, exchange, &message, &r->routes))
+        return error_set(error, MR_ENOTFOUND, "exchange '%s' not found", exchange);
+    if (!r->routes.count)
+        return no_route(error, exchange, key);
+    /* If the gateway will deny one copy, send only that: nothing is stored, and the denial has its event. */
+    for (size_t i = 0; e && e->foreign && i < r->routes.count; i++) {
+        if (r->routes.items[i].foreign) {
+            r->routes.items[0] = r->routes.items[i];
+            r->routes.count = 1;
+        }
+    }
+    return e && e->delayed ? read_delay(o, error) : MR_OK;
+}
+
+/* After find_routes. */
+static int accept_routed(mr_client *c, const char *exchange, const char *key, struct outgoing *o,
+                         mr_error *error) {
+    if (!route_is_default(exchange)) {
+        outgoing_header(o, ROUTE_KEY_HEADER, key, strlen(key));
+        outgoing_header(o, ROUTE_EXCHANGE_HEADER, exchange, strlen(exchange));
+    }
+    int code = outgoing_fits(c, o, error);
+    if (code == MR_OK)
+        accept_copies(c, exchange, o);
+    return code;
+}
+
+/* --- messages that wait ---------------------------------------------------------- */
+
+/* since 0: now. */
+static bool lacks_table(const mr_client *c, const char *exchange, usec_t since) {
+    usec_t until = c->router ? c->router->valid_until : 0;
+    return exchange && until != USEC_NEVER && !route_is_default(exchange) &&
+           until <= (since ? since : clock_now());
+}
+
+static const char *held_exchange(const struct held *h) {
+    return h->names.data[0] ? (const char *)h->names.data : NULL;
+}
+
+static void hold(mr_client *c, const char *exchange, const char *name, const struct outgoing *o,
+                 bool request) {
+    struct router *r = router_of(c);
+    struct held *h = xmalloc(sizeof *h);
+    *h = (struct held){.entry = o->entry, .since = clock_now(), .request = request};
+    outgoing_encode(o, &h->message);
+    encode_raw(&h->names, exchange ? exchange : "", exchange ? strlen(exchange) + 1 : 1);
+    encode_raw(&h->names, name, strlen(name) + 1);
+    h->more_keys_count = exchange ? o->given.more_keys_count : 0;
+    for (size_t i = 0; i < h->more_keys_count; i++)
+        encode_raw(&h->names, o->given.more_keys[i], strlen(o->given.more_keys[i]) + 1);
+    h->buffered = sizeof *h + h->message.size + h->names.size;
+    c->buffered += h->buffered;
+    c->held_back++;
+    DL_APPEND(r->held, h);
+    client_wake(c, h->entry.deadline);
+    client_kick(c);
+}
+
+/* error NULL: the message is in its batches now. */
+static void held_end(mr_client *c, struct held *h, const mr_error *error) {
+    if (error)
+        entry_fail(c, &h->entry, error);
+    DL_DELETE(c->router->held, h);
+    c->buffered -= h->buffered;
+    c->held_back--;
+    batch_builder_free(&h->message);
+    encoder_free(&h->names);
+    free(h);
+    pthread_cond_broadcast(&c->changed);
+}
+
+static void held_accept(mr_client *c, struct held *h) {
+    const char *exchange = held_exchange(h), *names[1 + ROUTER_MORE_KEYS_MAX];
+    struct batch_cursor cursor = batch_messages(h->message.data, h->message.size);
+    struct outgoing o = {.entry = h->entry};
+    struct batch_message m;
+    mr_error error;
+    batch_next(&cursor, &m);
+    attributes_read(m.attributes, &o.attributes);
+    o.headers_count = batch_fields(&m, o.headers);
+    for (size_t i = 0; i <= h->more_keys_count; i++)
+        names[i] = strchr(i ? names[i - 1] : (const char *)h->names.data, 0) + 1;
+    o.given = (mr_publication){.payload = m.payload.data,
+                               .payload_size = m.payload.size,
+                               .key = m.key.data,
+                               .key_size = m.key.size,
+                               .more_keys = names + 1,
+                               .more_keys_count = h->more_keys_count};
+    int code = exchange ? find_routes(c, exchange, names[0], &o, &error)
+                        : outgoing_accept(c, "", names[0], &o, &o.entry, &error);
+    if (exchange && code == MR_OK)
+        code = accept_routed(c, exchange, names[0], &o, &error);
+    held_end(c, h, code == MR_OK ? NULL : &error);
+}
+
+void router_tick(mr_client *c, usec_t now) {
+    static const struct err_detail no_refusal;
+    struct held *h, *next;
+    mr_error error;
+    if (!c->held_back)
+        return;
+    error_set(&error, MR_ETIMEOUT, "publish timed out before the message was routed: %s",
+              waiting_for(c, &no_refusal));
+    DL_FOREACH_SAFE(c->router->held, h, next) {
+        if (h->entry.deadline <= now)
+            held_end(c, h, &error);
+        else
+            client_wake(c, h->entry.deadline);
+    }
+}
+
+void router_fail(mr_client *c, bool only_requests, int code, const char *text) {
+    struct held *h, *next;
+    mr_error error;
+    if (!c->held_back)
+        return;
+    error_set(&error, code, "%s", text);
+    DL_FOREACH_SAFE(c->router->held, h, next) {
+        if (h->request || !only_requests)
+            held_end(c, h, &error);
+    }
+}
+
+/* --- the table ------------------------------------------------------------------- */
+
+static bool table_read(mr_client *c, ProtobufCBinaryData bytes, usec_t valid_until) {
+    struct decoder d = decoder_of(bytes.data, bytes.len);
+    bool fine = !bytes.len || exchanges_decode(&d, &c->router->table);
+    c->router->valid_until = fine ? valid_until : 0;
+    pthread_cond_broadcast(&c->changed);
+    return fine;
+}
+
+void on_routes(struct session *s, const Mr__Routes *m) {
+    Mr__RoutesSeen seen = MR__ROUTES_SEEN__INIT;
+    seen.number = m->number;
+    router_of(s->client)->state = m->number ? ROUTER_WATCHING : ROUTER_POLLS;
+    if (!m->number)
+        return;
+    if (table_read(s->client, m->table, USEC_NEVER))
+        frame_send_routes_seen(s->link, &seen, NULL, 0);
+    else
+        session_refuse(s, "ROUTES: the table is malformed");
+}
+
+static void on_polled(mr_client *c, const struct waiter *result) {
+    struct router *r = c->router;
+    usec_t until = r->polled_at + ROUTER_POLL_USEC;
+    r->polled_at = 0;
+    if (r->state != ROUTER_POLLS)
+        return;
+    Mr__Response *m =
+        result->error.code ? NULL : mr__response__unpack(NULL, result->answer_size, result->answer);
+    if (result->error.code)
+        router_fail(c, false, result->error.code, result->error.text);
+    else if (!m || m->what_case != MR__RESPONSE__WHAT_EXCHANGES || !table_read(c, m->exchanges, until))
+        router_fail(c, false, MR_EPROTOCOL, "the list of exchanges is malformed");
+    mr__response__free_unpacked(m, NULL);
+}
+
+static void ask_for_table(mr_client *c) {
+    struct router *r = c->router;
+    Mr__RoutesSeen watch = MR__ROUTES_SEEN__INIT;
+    Mr__ExchangeList list = MR__EXCHANGE_LIST__INIT;
+    if (r->state == ROUTER_NEW) {
+        r->state = session_is_older(c) ? ROUTER_POLLS : ROUTER_WATCHING;
+        if (r->state == ROUTER_WATCHING)
+            frame_send_routes_seen(c->session->link, &watch, NULL, 0);
+    }
+    if (r->state != ROUTER_POLLS || r->polled_at)
+        return;
+    list.version = r->table.version;
+    r->polled_at = clock_now();
+    call_background(c, MR__REQUEST__WHAT_EXCHANGE_LIST, &list, on_polled);
+}
+
+void router_pump(mr_client *c, usec_t now) {
+    struct router *r = c->router;
+    if (r && r->checking && r->valid_until <= now)
+        ask_for_table(c);
+    /* the copies count against the buffer too */
+    while (c->held_back && (c->buffered <= c->buffer_max || !c->batches)) {
+        struct held *h = r->held;
+        bool lacks = lacks_table(c, held_exchange(h), h->since);
+        if (lacks)
+            ask_for_table(c);
+        if (lacks || (h->request && !replies_open(c)))
+            return;
+        held_accept(c, h);
+    }
+}
+
+void router_lost(mr_client *c) {
+    if (!c->router)
+        return;
+    c->router->state = ROUTER_NEW;
+    c->router->valid_until = 0;
+}
+
+void router_free(mr_client *c) {
+    if (!c->router)
+        return;
+    exchanges_free(&c->router->table);
+    routes_free(&c->router->routes);
+    free(c->router);
+}
+
+/* --- calls of the program -------------------------------------------------------- */
+
+int router_check_exchange(mr_client *c, const char *exchange, int64_t timeout_ms, mr_error *error) {
+    usec_t deadline, since = clock_now();
+    int code = client_wait_start(c, timeout_ms, &deadline, error);
+    if (code != MR_OK || exchange_is_built_in(exchange))
+        return code;
+    client_lock(c);
+    router_of(c)->checking++;
+    client_kick(c);
+    while (lacks_table(c, exchange, since) && steady_wait(&c->changed, &c->lock, deadline)) {
+    }
+    c->router->checking--;
+    if (lacks_table(c, exchange, since))
+        code = error_set(error, MR_ETIMEOUT, TEXT_TIMED_OUT, waiting_for(c, &c->refused));
+    else if (!exchanges_find(&c->router->table, exchange))
+        code = error_set(error, MR_ENOTFOUND, "exchange '%s' not found", exchange);
+    client_unlock(c);
+    return code;
+}
+
+static int keys_check(const char *exchange, const char *key, const mr_publication *p, mr_error *error) {
+    if (p->more_keys_count > ROUTER_MORE_KEYS_MAX || (p->more_keys_count && !p->more_keys))
+        return error_set(error, MR_EINVALID, "more_keys is NULL, or has more than %d keys",
+                         ROUTER_MORE_KEYS_MAX);
+    for (size_t i = 0; i <= p->more_keys_count; i++) {
+        const char *one = i ? p->more_keys[i - 1] : key;
+        if (!one)
+            return argument_check(one, "routing key", error);
+        if (strlen(one) > EXCHANGE_KEY_BYTES_MAX)
+            return error_set(error, MR_EINVALID, "routing key of %zu bytes, expected at most %d", strlen(one),
+                             EXCHANGE_KEY_BYTES_MAX);
+    }
+    return name_check("exchange", exchange, error);
+}
+
+int router_publish(mr_client *c, const char *exchange, const char *name, struct outgoing *o, bool request,
+                   mr_error *error) {
+    int code = exchange ? keys_check(exchange, name, &o->given, error) : MR_OK;
+    if (code == MR_OK)
+        code = outgoing_fits(c, o, error);
+    /* The table may change during a wait, so route again after it. */
+    for (size_t copies = 1; code == MR_OK; copies = c->router->routes.count) {
+        code = outgoing_wait(c, o, copies, error);
+        if (code != MR_OK)
+            break;
+        if (c->held_back || lacks_table(c, exchange, 0) || (request && !replies_open(c))) {
+            hold(c, exchange, name, o, request);
+            break;
+        }
+        if (!exchange)
+            return outgoing_accept(c, "", name, o, &o->entry, error);
+        code = find_routes(c, exchange, name, o, error);
+        size_t count = c->router->routes.count;
+        if (code == MR_OK && (count <= copies || c->buffered + count * outgoing_bytes(o) <= c->buffer_max))
+            return accept_routed(c, exchange, name, o, error);
+    }
+    return code;
+}
+
+int mr_exchange_publish_async(mr_client *client, const char *exchange, const char *key,
+                              const mr_publication *message, int64_t timeout_ms, unsigned flags,
+                              mr_published published, void *ctx, mr_error *error) {
+    error_clear(error);
+    if (argument_check(exchange, "exchange", error) != MR_OK)
+        return MR_EINVALID;
+    return publish_start(client, exchange, key, message, timeout_ms, flags, published, ctx, error);
+}
+
+int mr_exchange_publish(mr_client *client, const char *exchange, const char *key,
+                        const mr_publication *message, int64_t timeout_ms, mr_error *error) {
+    usec_t deadline;
+    int code = client_wait_start(client, timeout_ms, &deadline, error);
+    if (code != MR_OK)
+        return code;
+    struct waiter *w = waiter_new();
+    code = mr_exchange_publish_async(client, exchange, key, message, timeout_ms, 0, publish_waited, w, error);
+    return publish_wait(w, code, deadline, NULL, error);
+}

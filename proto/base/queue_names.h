@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * AMQP 0-9-1 names have up to 255 arbitrary bytes and belong to a virtual host. This file maps them to the
+ * names of mailboxes and exchanges. Pure.
+ *
+ * A virtual host is a prefix: "" for "/", otherwise "vh.HOST.". An exchange's name follows from prefix and
+ * name alone. A queue's mailbox also depends on which mailboxes exist, so clients use its address
+ * "PREFIX:NAME", and the gateway chooses among the candidates (gateway/core/resolve.c).
+ */
+#ifndef MAILROOM_BASE_QUEUE_NAMES_H
+#define MAILROOM_BASE_QUEUE_NAMES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "base/settings.h"
+
+enum {
+    ROUTE_NAME_BYTES = 256, /* these three include the NUL */
+    ROUTE_PREFIX_BYTES = 69,
+    ROUTE_ADDRESS_BYTES = ROUTE_PREFIX_BYTES + ROUTE_NAME_BYTES
+};
+
+void route_prefix(const char *vhost, char out[ROUTE_PREFIX_BYTES]);
+/* How many bytes of the name of a mailbox or exchange are its prefix. */
+size_t route_prefix_size(const char *name);
+
+/* "" is the default exchange. */
+void route_exchange_name(const char *prefix, const char *name, char out[NAME_BYTES_MAX + 1]);
+/* The reverse, without the prefix. A name that had to be shortened stays so. */
+void route_exchange_declared(const char *exchange, char out[ROUTE_NAME_BYTES]);
+bool route_is_default(const char *exchange);
+
+void route_address(const char *prefix, const char *name, char out[ROUTE_ADDRESS_BYTES]);
+bool route_is_address(const char *text);
+/* Where a default exchange routes a key to: a mailbox's name, or an address. False: the key is empty. */
+bool route_default_target(const char *exchange, const char *key, char out[ROUTE_ADDRESS_BYTES]);
+
+/* The name in "/queues/NAME", as AMQP 1.0 clients write it. False: the text has another form. */
+bool route_queue_of_path(const char *path, char out[ROUTE_NAME_BYTES]);
+
+/* The mailboxes that an address may stand for; "": there is no such candidate. */
+struct queue_names {
+    const char *declared;                  /* points into the address */
+    char escaped[NAME_BYTES_MAX + 1];      /* other bytes as _XX; several names share it */
+    char hashed[NAME_BYTES_MAX + 1];       /* only this name has it */
+    char older[NAME_BYTES_MAX + 1];        /* as release 0.1 read the name, */
+    char subscription[NAME_BYTES_MAX + 1]; /* with this subscription */
+};
+
+/* False: it is no address. */
+bool route_candidates(const char *address, struct queue_names *out);
+
+#endif

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Routes a message through exchanges to mailboxes, for the client library and for dead letters. Pure. */
+#ifndef MAILROOM_BASE_ROUTE_H
+#define MAILROOM_BASE_ROUTE_H
+
+#include "base/exchanges.h"
+#include "base/queue_names.h"
+
+/* These headers record how a message was routed. */
+#define ROUTE_KEY_HEADER      "subject"
+#define ROUTE_EXCHANGE_HEADER "mailroom-exchange"
+
+struct route_message {
+    const char *key;
+    const char *const *more_keys;
+    size_t more_keys_count;
+    const struct route_header *headers;
+    size_t headers_count;
+};
+
+struct route_target {
+    const char *mailbox; /* valid until the table changes or the routes are used again */
+    bool foreign;        /* see struct binding */
+};
+
+/* Initially zeroed; use it again for the next message. */
+struct routes {
+    struct route_target *items; /* by name, each once */
+    size_t count, capacity;
+    char (*addresses)[ROUTE_ADDRESS_BYTES]; /* the targets of a default exchange */
+    size_t addresses_capacity;
+};
+
+void routes_free(struct routes *r);
+/* The targets of a default exchange may be queue addresses, and may not exist. message NULL: every mailbox
+ * that some message could reach by bindings. False: there is no such exchange. */
+bool route_targets(const struct exchanges *x, const char *exchange, const struct route_message *message,
+                   struct routes *out);
+
+#endif

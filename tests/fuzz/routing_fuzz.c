@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The input as an AMQP name, as a table of exchanges, and as changes of that table. */
+#include <string.h>
+
+#include "base/level.h"
+#include "base/route.h"
+#include "fuzz.h"
+
+static void map_name(const char *name) {
+    char prefix[ROUTE_PREFIX_BYTES], exchange[NAME_BYTES_MAX + 1], text[ROUTE_ADDRESS_BYTES];
+    struct queue_names names;
+    route_prefix(name[0] & 1 ? name : "/", prefix);
+    route_exchange_name(prefix, name, exchange);
+    EXPECT(name_valid(exchange) && route_prefix_size(exchange) == strlen(prefix));
+    route_exchange_declared(exchange, text);
+    route_exchange_declared(name, text);
+    route_candidates(name, &names);
+    route_address(prefix, name, text);
+    if (route_candidates(text, &names))
+        EXPECT(name_valid(names.hashed) && route_prefix_size(names.hashed) == strlen(prefix));
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
+    char name[ROUTE_NAME_BYTES] = "";
+    struct exchanges table = {0}, copy = {0};
+    struct routes routes = {0};
+    struct decoder d = decoder_of(data, size);
+    if (size)
+        memcpy(name, data, size < sizeof name ? size : sizeof name - 1);
+    map_name(name);
+    exchanges_decode(&d, &table);
+    for (struct exchange_change change; exchange_change_decode(&d, &change);) {
+        struct route_header header = {change.exchange, strlen(change.exchange), "", 0};
+        exchanges_change(&table, &change, NULL);
+        route_targets(&table, change.exchange,
+                      &(struct route_message){change.binding.key, NULL, 0, &header, 1}, &routes);
+    }
+    for (unsigned level = LEVEL_PARTITIONS; level <= LEVEL_JOBS; level++) {
+        struct encoder e = {0};
+        exchanges_encode_at(&table, level, &e);
+        d = decoder_of(e.data, e.size);
+        EXPECT(exchanges_decode(&d, &copy));
+        encoder_free(&e);
+    }
+    EXPECT(copy.bytes == table.bytes);
+    routes_free(&routes);
+    exchanges_free(&copy);
+    exchanges_free(&table);
+    return 0;
+}

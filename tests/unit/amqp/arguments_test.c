@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The arguments of queue.declare as settings. */
+#include "amqp/arguments.h"
+
+#include <criterion/criterion.h>
+
+#define NUMBER(name, n)  ((amqp_table_entry_t){bytes_text(name), field_of_integer(n)})
+#define TEXT(name, text) ((amqp_table_entry_t){bytes_text(name), field_of_text(bytes_text(text))})
+#define DECLARE(...)     declare((amqp_table_entry_t[]){__VA_ARGS__, {.key = amqp_empty_bytes}})
+
+static mr_settings settings;
+
+/* Returns the name of the wrong argument, or "". */
+static const char *declare(amqp_table_entry_t *entries) {
+    amqp_queue_declare_t m = {.durable = 1, .arguments.entries = entries};
+    while (entries[m.arguments.num_entries].key.len)
+        m.arguments.num_entries++;
+    const char *wrong = arguments_read(&m, "", &settings).name;
+    return wrong ? wrong : "";
+}
+
+Test(arguments, only_transient_queues_that_end_by_themselves_have_durability_none) {
+    for (int flags = 0; flags < 8; flags++) {
+        amqp_queue_declare_t m = {.durable = flags & 1, .exclusive = flags & 2, .auto_delete = flags & 4};
+        arguments_read(&m, "", &settings);
+        cr_expect_eq(settings.durability, m.durable ? MR_SYNCED : flags ? MR_NONE : MR_WRITTEN);
+        cr_expect_eq(settings.replicas, 3);
+    }
+}
+
+Test(arguments, a_wrong_value_is_named) {
+    cr_expect_str_eq(DECLARE(NUMBER("x-message-ttl", -1)), "x-message-ttl");
+    cr_expect_str_eq(DECLARE(NUMBER("x-expires", 0)), "x-expires");
+    cr_expect_str_eq(DECLARE(TEXT("x-max-length", "5")), "x-max-length");
+    cr_expect_str_eq(DECLARE(NUMBER("x-max-priority", 256)), "x-max-priority");
+    cr_expect_str_eq(DECLARE(TEXT("x-overflow", "drop-tail")), "x-overflow");
+    cr_expect_str_eq(DECLARE(NUMBER("x-dead-letter-exchange", 1)), "x-dead-letter-exchange");
+    cr_expect_str_eq(DECLARE(NUMBER("x-delayed-retry-min", 9), NUMBER("x-delayed-retry-max", 8)),
+                     "x-delayed-retry-max");
+}
+
+Test(arguments, limits_of_values) {
+    amqp_table_entry_t ttl = NUMBER("x-message-ttl", INT64_C(1000) << 27);
+    ttl.value.kind = AMQP_FIELD_KIND_U64;
+    cr_assert_str_empty(DECLARE(ttl, NUMBER("x-max-priority", 255), NUMBER("x-delivery-limit", -1),
+                                TEXT("x-ha-policy", "all")));
+    cr_expect_eq(settings.ttl_ms, INT64_C(1000) << 27);
+    cr_expect_eq(settings.priorities, 32);
+    cr_expect_eq(settings.max_deliveries, 0);
+}
+
+Test(arguments, a_mixed_cluster_gets_what_the_earlier_release_accepted) {
+    DECLARE(TEXT("x-queue-type", "quorum"), TEXT("x-dead-letter-exchange", ""),
+            TEXT("x-dead-letter-routing-key", "failed"));
+    cr_assert(arguments_downgrade(&settings));
+    cr_expect_str_eq(settings.dead_letter, "failed");
+    DECLARE(TEXT("x-dead-letter-exchange", "retry"));
+    cr_expect_not(arguments_downgrade(&settings));
+    DECLARE(NUMBER("x-message-ttl", 5), TEXT("x-dead-letter-routing-key", "work"));
+    cr_expect_not(arguments_downgrade(&settings));
+    DECLARE(NUMBER("x-max-priority", 5));
+    cr_expect_not(arguments_downgrade(&settings));
+}

@@ -1,0 +1,265 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Moves for load, disks, zones and stalled leaders, and when nothing may move. */
+#include <criterion/criterion.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "cluster/election.h"
+#include "control_story.h"
+#include "fixture.h"
+
+#define GIGABYTES(n) ((uint64_t)(n) << 30)
+
+static uint64_t loads[PARTITIONS_MAX]; /* by partition; each test has its own process */
+
+static unsigned leader_node(const struct story *s, uint64_t partition) {
+    return metadata_node_of(s->m, record(s, partition)->leader, NULL)->id;
+}
+
+static uint64_t epochs(const struct story *s) {
+    uint64_t sum = 0;
+    for (uint64_t p = 1; p <= metadata_partitions_count(s->m); p++)
+        sum += record(s, p)->epoch;
+    return sum;
+}
+
+/* With 20 % of noise. */
+static void work(struct story *s, int seconds) {
+    for (int i = 0; i < seconds; i++) {
+        for (uint64_t p = 1; p < PARTITIONS_MAX; p++)
+            if (loads[p])
+                usage_add(control_usage(s->control), p,
+                          loads[p] * (80 + rng_below(world_rng(s->world), 41)) / 100, USEC_S, 0);
+        world_run(s->world, USEC_S);
+    }
+}
+
+/* Gives the load to so many idle partitions that the node leads. */
+static void heat(const struct story *s, unsigned node, unsigned count, uint64_t load) {
+    for (uint64_t p = 1; count; p++) {
+        if (leader_node(s, p) == node && !loads[p]) {
+            loads[p] = load;
+            count--;
+        }
+    }
+}
+
+static uint64_t load_on(const struct story *s, unsigned node) {
+    uint64_t sum = 0;
+    for (uint64_t p = 1; p <= metadata_partitions_count(s->m); p++)
+        sum += leader_node(s, p) == node ? loads[p] : 0;
+    return sum;
+}
+
+static void expect_calm(struct story *s, int seconds) {
+    uint64_t before = epochs(s);
+    work(s, seconds);
+    cr_expect_eq(epochs(s), before, "%s", s->events);
+}
+
+static void set_node(struct story *s, unsigned n, const char *zone) {
+    struct command c = {.type = COMMAND_NODE_SET, .node = fixture_node(n, s->shards)};
+    snprintf(c.node.zone, sizeof c.node.zone, "%s", zone);
+    propose_command(s, &c);
+}
+
+/* ---- load ---- */
+
+STORY(balance, busy_leaders_spread_and_then_stay, story_new(3, 1)) {
+    create_many(s, 12);
+    heat(s, 1, 4, 5000);
+    work(s, 30);
+    for (unsigned n = 1; n <= 3; n++) {
+        cr_expect_geq(load_on(s, n), 5000);
+        cr_expect_eq(leaders_on(s, n), 4);
+    }
+    cr_expect(strstr(s->events, "from n1 (load "), "%s", s->events);
+    expect_calm(s, 120);
+}
+
+STORY(balance, a_burst_moves_nothing, story_new(3, 2)) {
+    create_many(s, 9);
+    work(s, 3);
+    heat(s, 1, 3, 10000000);
+    expect_calm(s, 8);
+    memset(loads, 0, sizeof loads);
+    expect_calm(s, 40);
+}
+
+STORY(balance, a_dominant_partition_moves_nothing, story_new(3, 3)) {
+    create_many(s, 10);
+    heat(s, 2, 1, 100000);
+    heat(s, 2, 2, 1000);
+    expect_calm(s, 60);
+}
+
+STORY(balance, a_pause_stops_all_but_repairs, story_new(4, 4)) {
+    create_many(s, 12);
+    propose_command(s, &(struct command){.type = COMMAND_BALANCING, .paused = true});
+    heat(s, 1, 3, 5000);
+    expect_calm(s, 30);
+    kill_node(s, 4, true);
+    work(s, 10);
+    cr_expect_eq(replicas_on(s, 4), 0);
+    propose_command(s, &(struct command){.type = COMMAND_BALANCING, .paused = false});
+    work(s, 10);
+    cr_expect_eq(load_on(s, 1), 5000);
+}
+
+STORY(balance, a_new_node_gets_its_share_of_the_load, story_new(3, 5)) {
+    create_many(s, 4);
+    loads[1] = loads[2] = loads[3] = loads[4] = 5000;
+    expect_calm(s, 30);
+    node_joins(s);
+    set_node(s, 4, "");
+    work(s, 30);
+    for (unsigned n = 1; n <= 4; n++)
+        cr_expect_eq(load_on(s, n), 5000);
+    expect_calm(s, 40);
+}
+
+STORY(balance, a_busy_shard_shares_with_the_idle_one_beside_it, story_with_shards(3, 2, 6)) {
+    for (unsigned i = 0; i < 6; i++) {
+        struct placing on_first_shards =
+            fixture_placing(3, (unsigned[]){1 + i % 3, 1 + (i + 1) % 3, 1 + (i + 2) % 3});
+        struct command c = {
+            .type = COMMAND_MAILBOX_CREATE,
+            .mailbox_create = {.name = {(char)('a' + i)}, .count = 1, .placing = &on_first_shards}};
+        settings_default(&c.mailbox_create.settings);
+        propose_command(s, &c);
+        loads[i + 1] = 5000;
+    }
+    work(s, 40);
+    for (uint64_t a = 1; a <= 6; a++)
+        for (uint64_t b = 1; b < a; b++)
+            cr_expect_neq(record(s, a)->leader, record(s, b)->leader);
+    expect_calm(s, 40);
+}
+
+STORY(balance, busy_partitions_of_a_dead_node_go_to_different_nodes, story_new(3, 7)) {
+    create_many(s, 12);
+    heat(s, 1, 1, 5000);
+    heat(s, 1, 1, 1); /* by count alone, the first and the third would end on one node */
+    heat(s, 1, 1, 5000);
+    work(s, 9);
+    kill_node(s, 1, true);
+    world_run(s->world, MS(20));
+    cr_expect(load_on(s, 2) >= 5000 && load_on(s, 3) >= 5000);
+}
+
+STORY(balance, only_copies_stay, story_new(3, 8)) {
+    create(s, "single", 9, 1);
+    heat(s, 1, 3, 5000);
+    expect_calm(s, 40);
+}
+
+STORY(balance, with_durability_none_only_empty_partitions_move, story_new(3, 9)) {
+    struct command c = {.type = COMMAND_MAILBOX_CREATE, .mailbox_create.name = "fast"};
+    settings_default(&c.mailbox_create.settings);
+    c.mailbox_create.settings.durability = DURABILITY_NONE;
+    c.mailbox_create.settings.partitions = 8;
+    cr_assert_eq(control_prepare(s->control, &c, NULL), ERR_OK);
+    propose_command(s, &c);
+    command_free(&c);
+    for (uint64_t p = 1; p <= 5; p++)
+        s->in_memory[p] = 1;
+    node_joins(s);
+    set_node(s, 4, "");
+    work(s, 90);
+    for (uint64_t p = 1; p <= 5; p++)
+        cr_expect_eq(record(s, p)->epoch, 1);
+    cr_expect_gt(leaders_on(s, 4), 0);
+    cr_expect_null(strstr(s->events, "lost"), "%s", s->events);
+    propose_command(s, &(struct command){.type = COMMAND_NODE_STATE, .node_state = {"n1", NODE_DRAINING}});
+    work(s, 7);
+    cr_expect_eq(replicas_on(s, 1), 0, "a drain moves them all");
+    cr_expect(strstr(s->events, "lost"), "%s", s->events);
+}
+
+/* ---- disks and zones ---- */
+
+/* Each replica takes 10 GiB. Node 1 has a small disk. */
+static void report_disks(struct story *s, int seconds) {
+    for (int i = 0; i < seconds * 4; i++) {
+        for (uint64_t p = 1; p <= metadata_partitions_count(s->m); p++)
+            usage_add(control_usage(s->control), p, 0, USEC_S, GIGABYTES(10));
+        for (unsigned n = 1; n <= s->nodes; n++) {
+            uint64_t used = GIGABYTES(10) * replicas_on(s, n);
+            usage_add_shard(control_usage(s->control), member_on(s, n, 0), 0, USEC_S,
+                            (struct disk_usage){GIGABYTES(n == 1 ? 62 : 1000) - used, GIGABYTES(1), used});
+        }
+        control_node_changed(s->control);
+        world_run(s->world, MS(250));
+    }
+}
+
+STORY(balance, replicas_leave_a_filling_disk_and_do_not_return, story_new(4, 10)) {
+    create_many(s, 8);
+    report_disks(s, 1);
+    create(s, "later", 4, 3);
+    cr_expect_eq(replicas_on(s, 1), 6, "new replicas avoid it");
+    report_disks(s, 15);
+    cr_expect_eq(replicas_on(s, 1), 4, "%s", s->events);
+    uint64_t before = epochs(s);
+    report_disks(s, 30);
+    cr_expect_eq(epochs(s), before);
+}
+
+STORY(balance, replicas_spread_when_zones_are_added, story_new(6, 11)) {
+    create_many(s, 20);
+    for (unsigned n = 1; n <= 6; n++)
+        set_node(s, n, n == 1 ? "a" : n <= 3 ? "b" : "c");
+    work(s, 40);
+    for (uint64_t p = 1; p <= 20; p++)
+        cr_expect_null(placement_vital_zone(s->m, &record(s, p)->current));
+    cr_expect(replicas_on(s, 1) == 20 && replicas_on(s, 2) == 10 && replicas_on(s, 4) >= 6);
+    expect_calm(s, 20);
+}
+
+Test(balance, voters_spread_over_zones) {
+    static const char *const zones[] = {"a", "b", "c"};
+    struct election_candidate all[9];
+    struct replica_set voters = {.count = 5, .members = {1, 2, 3, 4, 5}}, next;
+    unsigned changes = 0, in_zone[3] = {0};
+    for (unsigned i = 0; i < 9; i++)
+        all[i] = (struct election_candidate){.member = i + 1, .alive = true, .zone = zones[i / 3]};
+    for (; election_next_voters(&voters, all, 9, &next); voters = next)
+        cr_assert_leq(++changes, 2);
+    for (uint32_t i = 0; i < voters.count; i++)
+        in_zone[(voters.members[i] - 1) / 3]++;
+    cr_expect(in_zone[0] == 2 && in_zone[1] == 2 && in_zone[2] == 1);
+    cr_expect(replica_set_has(&voters, 1), "the leader keeps its vote");
+}
+
+/* ---- leaders without progress ---- */
+
+static void report_leader(struct story *s, enum control_report_kind kind) {
+    const struct replica_record *r = record(s, 1);
+    report(s, (struct control_report){.partition = 1, .kind = kind, .from = r->leader, .epoch = r->epoch});
+    world_run(s->world, MS(250));
+}
+
+STORY(balance, a_stalled_disk_loses_its_leaders_for_a_while, story_new(3, 12)) {
+    create_many(s, 9);
+    unsigned node = leader_node(s, 1);
+    report_leader(s, CONTROL_DISK_STALLED);
+    cr_expect_eq(leaders_on(s, node), 0);
+    expect_all_led(s, "after the hand-over");
+    expect_calm(s, 50);
+    work(s, 20);
+    cr_expect_eq(leaders_on(s, node), 3);
+}
+
+STORY(balance, hand_overs_that_do_not_help_become_rare, story_new(3, 13)) {
+    create(s, "orders", 1, 3);
+    for (int i = 0; i < 4 * 60; i++)
+        report_leader(s, CONTROL_NO_COMMIT);
+    cr_expect(epochs(s) > 2 && epochs(s) <= 7, "%s", s->events);
+}
+
+STORY(balance, no_hand_over_unless_the_others_are_a_majority, story_new(3, 14)) {
+    create(s, "orders", 1, 3);
+    kill_node(s, leader_node(s, 1) % 3 + 1, true);
+    report_leader(s, CONTROL_NO_COMMIT);
+    cr_expect_eq(epochs(s), 1);
+}

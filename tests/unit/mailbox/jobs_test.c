@@ -1,0 +1,244 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Priorities, a message's own time to live, ids, back-off, pause, and long backlogs. */
+#include <criterion/criterion.h>
+#include <criterion/new/assert.h>
+#include <stdlib.h>
+
+#include "world.h"
+
+#define ID(text) .id = {text, sizeof(text) - 1}
+
+STORY(priority, the_highest_comes_first_also_after_a_restart, JOBS(.settings = {.priorities = 3})) {
+    PUBLISH(w, {0}, {.priority = 1}, {.priority = 2}, {0});
+    PUBLISH(w, {.priority = 255});
+    world_restart(w);
+    world_clear_trace(w);
+    world_attach(w, 'A', 5);
+    EXPECT(w, "A gets 2 #1 attempt 1\nA gets 4 #1 attempt 1\nA gets 1 #1 attempt 1\n"
+              "A gets 0 #1 attempt 1\nA gets 3 #1 attempt 1\n");
+}
+
+STORY(priority, it_does_nothing_without_the_setting, JOBS()) {
+    world_attach(w, 'A', 5);
+    PUBLISH(w, {ID("a")}, {ID("a"), .priority = 9});
+    EXPECT(w, "receipt j/1 at 0\nA gets 0-1\n");
+}
+
+STORY(ttl, a_message_expires_anywhere_in_the_queue, JOBS(.settings = {.ttl = 9 * USEC_S})) {
+    PUBLISH(w, {0}, {.ttl = 2 * USEC_S}, {.ttl = ATTRIBUTE_US_MAX});
+    PUBLISH(w, {.ttl = USEC_S});
+    world_wait(w, USEC_S);
+    cr_expect(eq(u64, world_stats(w).expired, 1));
+    world_restart(w);
+    world_wait(w, USEC_S);
+    cr_expect(eq(u64, world_stats(w).expired, 2));
+    world_wait(w, 7 * USEC_S);
+    cr_expect(eq(u64, world_stats(w).expired, 4));
+}
+
+STORY(ttl, dispatch_skips_what_has_just_expired, JOBS()) {
+    world_attach(w, 'A', 1);
+    PUBLISH(w, {0}, {0}, {.ttl = 5000}, {.ttl = 5001}, {0});
+    world_clear_trace(w);
+    w->now += 5000;
+    world_credit(w, 'A', 9);
+    EXPECT(w, "A gets 1\nA gets 3-4\n");
+}
+
+Test(ttl, ordered_delivery_goes_on_while_messages_keep_expiring) {
+    for (enum dispatch dispatch = DISPATCH_KEY; dispatch <= DISPATCH_EXCLUSIVE; dispatch++) {
+        struct world *w = JOBS(.settings = {.dispatch = dispatch});
+        world_attach(w, 'A', 1);
+        PUBLISH(w, {0}, {.ttl = 1000}, {.ttl = 2000}, {.ttl = 3000});
+        w->manual_commit = true;
+        world_wait(w, 2000);
+        world_clear_trace(w);
+        world_credit(w, 'A', 1);
+        world_wait(w, 0);
+        EXPECT(w, "A gets 3 after a commit\n");
+        world_close(w);
+    }
+}
+
+STORY(ttl, it_starts_when_a_delayed_message_is_due, JOBS()) {
+    PUBLISH(w, {.delay = 5 * USEC_S, .ttl = 100 * USEC_S});
+    world_wait(w, 105 * USEC_S - 1);
+    cr_expect(eq(u64, world_stats(w).ready, 1));
+    world_wait(w, 1);
+    cr_expect(eq(u64, world_stats(w).expired, 1));
+}
+
+STORY(ttl, it_ends_a_back_off, JOBS(.settings = {.retry_min = 60 * USEC_S, .retry_max = 60 * USEC_S})) {
+    world_attach(w, 'A', 2);
+    PUBLISH(w, {.ttl = USEC_S}, {.ttl = USEC_S});
+    world_settle(w, 'A', SETTLE_NACK, 0, 1, 0);
+    world_wait(w, 2 * USEC_S);
+    cr_expect(eq(u64, world_stats(w).expired, 1));
+    world_settle(w, 'A', SETTLE_NACK, 1, 1, 0);
+    world_wait(w, 0);
+    cr_expect(eq(u64, world_stats(w).expired, 2));
+}
+
+STORY(ttl, zero_reaches_only_a_waiting_consumer, JOBS(.settings = {.ttl_zero = true})) {
+    struct consumer_id a = world_consumer('A');
+    PUBLISH(w, {0});
+    cr_expect(eq(u64, world_stats(w).expired, 1));
+    world_attach(w, 'A', 0);
+    mailbox_total_credit(w->leader, &a, "default", 1);
+    PUBLISH(w, {0}, {0});
+    world_wait(w, 20000); /* its gateway lends the credit */
+    world_credit(w, 'A', 1);
+    world_turn(w);
+    cr_expect(eq(u64, world_stats(w).leased, 1));
+    cr_expect(eq(u64, world_stats(w).expired, 2));
+}
+
+STORY(ids, an_id_is_stored_once_in_its_window, JOBS(.settings = {.dedup_window = 10 * USEC_S})) {
+    PUBLISH(w, {ID("a")}, {ID("a")}, {0}, {ID("b")});
+    mailbox_purge(w->leader, &w->fx);
+    world_wait(w, 9 * USEC_S);
+    world_restart(w);
+    PUBLISH(w, {ID("a"), .delay = 5});
+    PUBLISH(w, {ID("b")}, {ID("c")});
+    w->sequence--; /* a retry */
+    PUBLISH(w, {ID("b")}, {ID("c")});
+    world_wait(w, USEC_S);
+    PUBLISH(w, {ID("a")}, {ID("c")});
+    EXPECT(w, "receipt j/1 at 0 -1\nreceipt j/2 at 3 -0\nreceipt j/3 at 3 -0\nreceipt j/3 again\nreceipt j/4 "
+              "at 4 -1\n");
+}
+
+STORY(ids, a_duplicate_waits_for_the_commit_of_the_original,
+      JOBS(.manual_commit = true, .settings = {.dedup_window = USEC_S})) {
+    PUBLISH(w, {ID("a")});
+    PUBLISH(w, {ID("a")});
+    EXPECT(w, "");
+    world_commit(w, 9);
+    EXPECT(w, "receipt j/1 at 0\nreceipt j/2 at 1 -0\n");
+}
+
+STORY(ids, a_refused_id_is_not_remembered, JOBS(.settings = {.dedup_window = USEC_S, .max_messages = 1})) {
+    PUBLISH(w, {ID("a")}, {ID("b")});
+    PUBLISH(w, {ID("a")});
+    PUBLISH(w, {ID("a")});
+    EXPECT(w, "refused j/1 FULL\nreceipt j/2 at 0\nreceipt j/3 at 1 -0\n");
+}
+
+STORY(ids, a_full_table_refuses_new_ones_until_they_expire, JOBS(.settings = {.dedup_window = USEC_S})) {
+    enum { COUNT = 1000 };
+    static struct batch_attributes messages[COUNT];
+    static uint32_t ids[COUNT];
+    for (uint32_t i = 0; i < MAILBOX_IDS_MAX; i++) {
+        ids[i % COUNT] = i;
+        messages[i % COUNT].id = (struct batch_string){(const char *)&ids[i % COUNT], sizeof *ids};
+        if (i % COUNT == COUNT - 1)
+            world_publish_with(w, messages, COUNT);
+    }
+    world_clear_trace(w);
+    PUBLISH(w, {ID("new")});
+    PUBLISH(w, {ID("\0\0\0\0")});
+    EXPECT(w, "refused j/1001 FULL\nreceipt j/1002 at 1000000 -0\n");
+    cr_expect(gt(sz, mailbox_memory(w->follower), 32 * MIB));
+    world_wait(w, 12 * USEC_S);
+    cr_expect(lt(sz, mailbox_memory(w->follower), MIB));
+}
+
+STORY(retries, the_wait_doubles_up_to_its_maximum,
+      JOBS(.settings = {.retry_min = USEC_S, .retry_max = 3 * USEC_S})) {
+    const usec_t waits[] = {USEC_S, 2 * USEC_S, 3 * USEC_S, 3 * USEC_S};
+    PUBLISH(w, {0});
+    world_attach(w, 'A', 1);
+    for (uint32_t i = 0; i < 4; i++) {
+        world_settle(w, 'A', SETTLE_NACK, 0, 1, i);
+        world_wait(w, waits[i] - 1);
+        cr_expect(eq(u64, world_stats(w).delayed, 1));
+        world_wait(w, waits[i] / 10 + 1);
+        cr_expect(eq(u64, world_stats(w).ready, 1));
+        world_credit(w, 'A', 1);
+    }
+    world_settle(w, 'A', SETTLE_RELEASE, 0, 1, 4);
+    cr_expect(eq(u64, world_stats(w).ready, 1));
+}
+
+STORY(retries, many_delays_stop_first_deliveries_and_take_a_new_leader_several_turns,
+      JOBS(.settings = {.retry_min = 60 * USEC_S, .retry_max = 60 * USEC_S})) {
+    const uint32_t count = MAILBOX_RETRY_RUNS_MAX + 100;
+    struct mailbox_settlement *nacks = calloc(count, sizeof *nacks);
+    struct consumer_id a = world_consumer('A');
+    world_publish_next(w, count / 2);
+    world_publish_next(w, count / 2 + 2);
+    world_attach(w, 'A', count + 1);
+    for (uint32_t i = 0; i < count; i++)
+        nacks[i] =
+            (struct mailbox_settlement){.kind = SETTLE_NACK, .first_offset = i, .count = 1, .epoch = 1};
+    mailbox_settle(w->leader, (struct mailbox_origin){0}, &a, "default", nacks, count, w->now, &w->fx);
+    free(nacks);
+    world_turn(w);
+    world_credit(w, 'A', 1);
+    cr_expect(eq(str, (char *)world_stats(w).reason, "retry-limit"));
+    size_t memory = mailbox_memory(w->leader);
+    world_restart(w);
+    cr_expect(lt(sz, mailbox_memory(w->leader), memory / 2));
+    world_clear_trace(w);
+    world_settle_with(w, 'A', (struct mailbox_settlement){.first_offset = count, .count = 1, .epoch = 1});
+    EXPECT(w, "settled done\n");
+    world_wait(w, 2 * USEC_S);
+    cr_expect(eq(u64, world_stats(w).delayed, count));
+    cr_expect(eq(u64, world_stats(w).ready, 1));
+}
+
+STORY(pause, only_deliveries_stop, JOBS()) {
+    mailbox_pause(w->leader, (const char *[]){"default"}, 1, w->now, &w->fx);
+    world_attach(w, 'A', 9);
+    PUBLISH(w, {.ttl = 1000}, {0});
+    world_wait(w, 1000);
+    cr_expect(eq(str, (char *)world_stats(w).reason, "paused"));
+    cr_expect(eq(u64, world_stats(w).expired, 1));
+    EXPECT(w, "receipt j/1 at 0\n");
+    mailbox_pause(w->leader, NULL, 0, w->now, &w->fx);
+    world_run(w);
+    EXPECT(w, "A gets 1\n");
+}
+
+STORY(ready, limits_count_only_waiting_bodies,
+      JOBS(.payload = 100,
+           .settings = {.limit_ready = true, .max_bytes = 200, .overflow = OVERFLOW_DROP_OLDEST})) {
+    uint64_t purged;
+    world_attach(w, 'A', 1);
+    PUBLISH(w, {0}, {0}, {0}, {0}, {0});
+    cr_expect(eq(u64, world_stats(w).dropped, 2));
+    cr_expect(eq(int, mailbox_purge_ready(w->leader, "default", &purged, w->now, &w->fx), ERR_OK));
+    cr_expect(eq(u64, purged, 2));
+    world_settle(w, 'A', SETTLE_NACK, 0, 1, 0);
+    cr_expect(eq(u64, world_stats(w).ready, 1));
+}
+
+STORY(ready, a_held_message_leaves_room, JOBS(.settings = {.limit_ready = true, .max_messages = 1})) {
+    world_attach(w, 'A', 1);
+    for (int i = 0; i < 3; i++)
+        PUBLISH(w, {0});
+    EXPECT(w, "receipt j/1 at 0\nA gets 0\nreceipt j/2 at 1\nready 1: 1\nrefused j/3 FULL\n");
+}
+
+STORY(memory, it_falls_with_the_entry_that_settles_a_backlog, JOBS()) {
+    for (int i = 0; i < 10000; i++)
+        world_publish_next(w, 1);
+    cr_expect(ge(sz, mailbox_memory(w->follower), 320000));
+    cr_expect(lt(sz, mailbox_memory(w->follower), 330000));
+    mailbox_purge(w->leader, &w->fx);
+    world_run(w);
+    cr_expect(lt(sz, mailbox_memory(w->follower), 10000));
+}
+
+STORY(memory, closed_producers_make_room_for_new_ones, JOBS()) {
+    for (uint32_t i = 0; i < MAILBOX_PRODUCERS_MAX + 2000; i++) {
+        struct producer_id id = {{'p'}};
+        put_u32(id.bytes + 1, i);
+        world_publish_as(w, id, 1, 0, 1, 0);
+        mailbox_producer_ended(w->leader, &id, w->now, &w->fx);
+        world_publish_as(w, id, 1, 0, 1, 0); /* a late copy */
+    }
+    cr_expect(eq(u64, world_stats(w).published, MAILBOX_PRODUCERS_MAX + 2000));
+    world_wait(w, 62 * USEC_S);
+    cr_expect(lt(sz, mailbox_memory(w->leader), 3 * MIB));
+}

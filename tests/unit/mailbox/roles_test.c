@@ -1,0 +1,188 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Passive, sole, preferred and hung consumers; owners and the lifetime of a mailbox. */
+#include <criterion/criterion.h>
+#include <criterion/new/assert.h>
+
+#include "world.h"
+
+#define OWNER_O "4f000000000000000000000000000000"
+
+static enum err attach(struct world *w, char name, struct consumer_role role) {
+    struct consumer_id id = world_consumer(name);
+    enum err err =
+        mailbox_attach_as(w->leader, &id, (struct mailbox_place){1}, "default", "", &role, w->now, &w->fx);
+    world_turn(w);
+    return err;
+}
+#define ATTACH(name, ...) attach(w, name, (struct consumer_role){__VA_ARGS__})
+
+static void detach(struct world *w, char name, bool clean) {
+    struct consumer_id id = world_consumer(name);
+    mailbox_detach(w->leader, &id, "default", clean, w->now, &w->fx);
+    world_turn(w);
+}
+
+static void lend(struct world *w, char name, uint32_t more, unsigned terms) {
+    struct consumer_id id = world_consumer(name);
+    mailbox_lend_terms(w->leader, &id, "default", terms, w->now, &w->fx);
+    mailbox_lend(w->leader, &id, "default", more, MAILBOX_MESSAGE_BYTES_ANY, w->now, &w->fx);
+    world_turn(w);
+}
+
+STORY(roles, a_get_is_answered_at_once_and_is_no_consumer,
+      JOBS(.settings = {.dispatch = DISPATCH_EXCLUSIVE})) {
+    ATTACH('G', .passive = true);
+    lend(w, 'G', 1, LEND_DRAIN);
+    EXPECT(w, "G returns 1\ndrained, 0 left\n");
+    PUBLISH(w, {0}, {0}, {0});
+    lend(w, 'G', 1, LEND_DRAIN);
+    EXPECT(w, "receipt j/1 at 0\nG gets 0\nG returns 0\ndrained, 2 left\n");
+    cr_expect(eq(sz, world_stats(w).consumers, 0));
+    world_attach(w, 'A', 1);
+    world_attach(w, 'B', 0);
+    lend(w, 'A', 0, LEND_PASSIVE);
+    lend(w, 'B', 1, 0);
+    cr_expect(eq(u64, world_stats(w).leased, 3));
+}
+
+STORY(roles, a_get_waits_for_what_was_just_returned, JOBS()) {
+    ATTACH('G', .passive = true);
+    PUBLISH(w, {0}, {0});
+    lend(w, 'G', 1, LEND_DRAIN);
+    world_clear_trace(w);
+    w->manual_commit = true;
+    world_settle(w, 'G', SETTLE_NACK, 0, 1, 0);
+    lend(w, 'G', 1, LEND_DRAIN);
+    world_commit(w, 9);
+    EXPECT(w, "settled done\nG gets 0 #1 attempt 2\nG returns 0\ndrained, 1 left\n");
+}
+
+STORY(roles, a_sole_consumer_shares_with_nobody, JOBS()) {
+    cr_expect(eq(int, ATTACH('A', .sole = true), ERR_OK));
+    cr_expect(eq(int, ATTACH('B', 0), ERR_IN_USE));
+    detach(w, 'A', false);
+    cr_expect(eq(int, ATTACH('B', 0), ERR_BUSY));
+    world_wait(w, MAILBOX_LOST_GRACE_US);
+    cr_expect(eq(int, ATTACH('B', 0), ERR_OK));
+    cr_expect(eq(int, ATTACH('A', .sole = true), ERR_IN_USE));
+}
+
+STORY(roles, a_higher_priority_is_served_while_it_has_room, JOBS()) {
+    struct consumer_id h = world_consumer('H');
+    ATTACH('L', 0);
+    ATTACH('H', .priority = 5);
+    mailbox_total_credit(w->leader, &h, "default", 1);
+    lend(w, 'L', 9, LEND_KEEP);
+    world_wait(w, USEC_S);
+    PUBLISH(w, {0}, {0});
+    world_clear_trace(w);
+    lend(w, 'H', 1, 0);
+    EXPECT(w, "H gets 0\nL gets 1\n");
+    world_ack(w, 'H', 0, 1);
+    PUBLISH(w, {0});
+    world_clear_trace(w);
+    world_wait(w, 200000); /* its gateway does not lend */
+    EXPECT(w, "ready 1: 1\nL gets 2\n");
+}
+
+STORY(roles, a_burst_is_shared_evenly_after_many_messages, JOBS()) {
+    world_attach(w, 'A', 2000);
+    world_attach(w, 'B', 2000);
+    world_publish_next(w, 4000);
+    world_credit(w, 'A', 99);
+    world_credit(w, 'B', 99);
+    world_publish_next(w, 10);
+    const struct consumer *at = NULL;
+    for (struct consumer_stats c; mailbox_consumer_stats(w->leader, 0, &at, &c);)
+        cr_expect(eq(u64, c.delivered, 2005));
+}
+
+STORY(roles, the_standby_replaces_a_hung_consumer_in_order,
+      JOBS(.settings = {.dispatch = DISPATCH_EXCLUSIVE})) {
+    world_attach(w, 'A', 1);
+    world_attach(w, 'B', 0);
+    PUBLISH(w, {0}, {0});
+    world_wait(w, 10 * USEC_S);
+    world_credit(w, 'A', 1);
+    world_clear_trace(w);
+    world_wait(w, 20 * USEC_S);
+    lend(w, 'B', 9, LEND_KEEP);
+    EXPECT(w, "replaced\nB is active\n");
+    world_wait(w, 10 * USEC_S);
+    EXPECT(w, "B gets 0-1 #1 attempt 2\n");
+}
+
+STORY(roles, a_lone_consumer_keeps_its_order_through_a_failover, JOBS()) {
+    PUBLISH(w, {0});
+    world_fail_over(w, (uint64_t[]){2}, 1);
+    world_attach(w, 'A', 9);
+    PUBLISH(w, {0});
+    mailbox_presented(w->leader, 2, w->now, &w->fx);
+    world_turn(w);
+    EXPECT(w, "receipt j/1 at 0\nreceipt j/2 at 1\nA gets 0 #1 attempt 1\nA gets 1\n");
+}
+
+STORY(lifetime, only_the_owner_reads_a_temporary_mailbox, JOBS(.settings = {.owner = OWNER_O})) {
+    cr_expect(eq(int, ATTACH('O', 0), ERR_OK));
+    cr_expect(eq(int, ATTACH('A', 0), ERR_DENIED));
+    cr_expect(eq(int, ATTACH('A', .owner = {{'O'}}), ERR_OK));
+    cr_expect(eq(sz, world_stats(w).consumers, 1));
+    world_wait(w, 100 * USEC_S);
+    EXPECT(w, "");
+    detach(w, 'O', true);
+    EXPECT(w, "ended\n");
+    cr_expect(eq(int, ATTACH('O', 0), ERR_NOT_FOUND));
+}
+
+STORY(lifetime, a_lost_owner_has_ten_seconds_with_each_leader, JOBS(.settings = {.owner = OWNER_O})) {
+    ATTACH('O', 0);
+    mailbox_gateway_lost(w->leader, 1, w->now, &w->fx);
+    world_wait(w, 9 * USEC_S);
+    world_restart(w);
+    world_wait(w, 9 * USEC_S);
+    ATTACH('O', 0);
+    detach(w, 'O', false);
+    world_wait(w, 10 * USEC_S - 1);
+    EXPECT(w, "");
+    world_wait(w, USEC_S + 1);
+    EXPECT(w, "ended\nended\n");
+}
+
+STORY(lifetime, auto_delete_ends_with_the_last_consumer, JOBS(.settings = {.auto_delete = true})) {
+    ATTACH('G', .passive = true);
+    detach(w, 'G', true);
+    world_wait(w, 100 * USEC_S);
+    EXPECT(w, "");
+    ATTACH('A', 0);
+    ATTACH('B', 0);
+    detach(w, 'A', true);
+    EXPECT(w, "used\n");
+    lend(w, 'B', 0, LEND_PASSIVE);
+    EXPECT(w, "ended\n");
+}
+
+STORY(lifetime, auto_delete_waits_for_a_lost_consumer, JOBS(.settings = {.auto_delete = true})) {
+    mailbox_used(w->leader, w->now, &w->fx);
+    ATTACH('A', 0);
+    ATTACH('B', 0);
+    world_wait(w, 100 * USEC_S);
+    detach(w, 'A', false);
+    detach(w, 'B', true);
+    world_wait(w, 10 * USEC_S - 1);
+    EXPECT(w, "");
+    world_wait(w, 1);
+    EXPECT(w, "ended\n");
+}
+
+STORY(lifetime, an_unused_mailbox_expires, JOBS(.settings = {.expires = 5 * USEC_S})) {
+    ATTACH('A', 0);
+    world_wait(w, 100 * USEC_S);
+    detach(w, 'A', true);
+    world_wait(w, 4 * USEC_S);
+    cr_expect(mailbox_touch(w->leader, w->now));
+    world_wait(w, 5 * USEC_S - 1);
+    EXPECT(w, "");
+    world_wait(w, 1);
+    EXPECT(w, "ended\n");
+    cr_expect_not(mailbox_touch(w->leader, w->now));
+}
