@@ -1,0 +1,146 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""Small applications on Celery, NestJS and Symfony Messenger, written for RabbitMQ, with three nodes of which one dies.
+
+    tests/long/applications_test.py [Celery | Nest | Symfony]
+
+Celery 5.6 comes from conda-forge (micromamba) into .cache/, NestJS from npm, Symfony from Debian.
+"""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import time
+import unittest
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'system'))
+
+import harness  # noqa: E402
+
+HERE = Path(__file__).resolve().parent / 'applications'
+INSTALL_S = 900
+
+
+def reports(text):
+    return [json.loads(line) for line in text.splitlines() if line.startswith('{') and line.endswith('}')]
+
+
+class Application:
+    """Subclasses set `queue`, the commands `worker` and `sender`, and `env`."""
+    delays = replies = reconnects = True
+
+    def setUp(self):
+        self.cluster = self.start(3)
+        self.nodes, self.output = self.cluster.nodes, self.cluster.folder / 'worker'
+
+    def environment(self):
+        return dict(self.env, BROKERS=' '.join(node.amqp_url() for node in self.nodes if node.running()))
+
+    def send(self, *jobs):
+        return reports(harness.run(self.sender, input=''.join(json.dumps(job) + '\n' for job in jobs),
+                                   env={**self.cluster.environment(), **self.environment()}).stdout)
+
+    def work(self):
+        with self.output.open('a') as output:
+            self.process = self.cluster.spawn(self.worker, env=self.environment(), stdout=output,
+                                              stderr=subprocess.STDOUT)
+
+    def done(self, *names):
+        """The worker's reports by name, in their order, once these are among them."""
+        def read():
+            text = self.output.read_text()
+            self.assertIsNone(self.process.poll(), text[-3000:])
+            found = {report['done']: report for report in reports(text)}
+            if not found.keys() >= set(names):
+                raise harness.Failed(text[-3000:])
+            return found
+        return harness.until(read, f'the jobs {names}')
+
+    def expect_features(self, tag):
+        began = time.time()
+        self.send(dict(name=f'{tag} delayed', delay=3), dict(name=f'{tag} retried', failures=2))
+        done = self.done(f'{tag} delayed', f'{tag} retried')
+        self.assertEqual(done[f'{tag} retried']['retries'], 2)
+        if self.delays:
+            self.assertGreaterEqual(done[f'{tag} delayed']['at'] - began, 3)
+        if self.replies:
+            self.assertEqual(self.send(dict(name=tag, wait=True))[0]['result'], tag.upper())
+
+    def test_jobs_through_the_death_of_a_node(self):
+        self.send(dict(name='low', priority=1), dict(name='high', priority=9))
+        victim = self.cluster.leader(self.queue)
+        # A framework that can connect to another node loses its connection too.
+        self.nodes = sorted(self.nodes, key=lambda node: (node is victim) != self.reconnects)
+        self.work()
+        self.assertEqual(list(self.done('low', 'high')), ['high', 'low'])
+        self.expect_features('before')
+        names = [f'job {i}' for i in range(40)]
+        self.send(*(dict(name=name, delay=i % 5, failures=i % 2) for i, name in enumerate(names)))
+        victim.kill()
+        self.done(*names)
+        self.expect_features('after')
+
+
+class Celery(Application, harness.Case):
+    queue = 'celery'
+    python = harness.ROOT / '.cache/applications/celery/bin/python'
+    worker = [python, '-m', 'celery', '-A', 'celery_app', 'worker', '--concurrency', '1']
+    sender = [python, HERE / 'celery_app.py']
+    env = {'PYTHONPATH': str(HERE), 'PYTHONDONTWRITEBYTECODE': '1'}
+
+    @classmethod
+    def setUpClass(cls):
+        if cls.python.with_name('celery').exists():
+            return
+        if not shutil.which('micromamba'):
+            raise unittest.SkipTest('Celery 5.6 comes from conda-forge, which needs micromamba')
+        harness.run(['micromamba', 'create', '-qy', '-p', cls.python.parents[1], '-c', 'conda-forge', 'celery=5.6',
+                     'python=3.12'], timeout=INSTALL_S)
+
+
+class CeleryWithExclusiveQueues(Celery):
+    env = dict(Celery.env, EXCLUSIVE='1')
+
+
+class Nest(Application, harness.Case):
+    queue, delays = 'nest', False
+    worker, sender = (['node', HERE / 'nest_app.cjs', role] for role in ('work', 'send'))
+
+    @classmethod
+    def setUpClass(cls):
+        installed = harness.run([harness.ROOT / 'tests/run_node', harness.BUILD, 'long/applications', 'install'],
+                                timeout=INSTALL_S)
+        cls.env = {'NODE_PATH': installed.stdout.splitlines()[-1]}
+
+    def test_the_server_outlives_a_caller_that_has_gone(self):
+        caller = self.cluster.spawn(self.sender, env=self.environment(), stdin=subprocess.PIPE)
+        print(json.dumps(dict(name='orphan', wait=True)), file=caller.stdin, flush=True)
+        harness.until(lambda: self.cluster.json('mailbox show nest')['partitions'][0]['messages'], 'the request')
+        harness.end(caller)
+        harness.until(lambda: len(self.cluster.json('mailbox list')['mailboxes']) == 1, 'the end of its reply queue')
+        self.work()
+        self.done('orphan')
+        self.expect_features('later')
+
+
+class Symfony(Application, harness.Case):
+    queue, env, replies, reconnects = 'messages', {}, False, False
+    worker, sender = (['php', HERE / 'symfony_app.php', role] for role in ('work', 'send'))
+
+    @classmethod
+    def setUpClass(cls):
+        packages = ['php-cli', 'php-amqp', 'php-symfony-amqp-messenger', 'php-symfony-event-dispatcher',
+                    'php-symfony-dependency-injection']
+        if harness.run(['dpkg', '-s', *packages], check=False).returncode == 0:
+            return
+        if os.getuid():
+            raise unittest.SkipTest('install the packages ' + ' '.join(packages))
+        for words in (['update'], ['install', '-y', '--no-install-recommends', *packages]):
+            harness.run(['env', 'DEBIAN_FRONTEND=noninteractive', 'apt-get', '-qq', *words], timeout=INSTALL_S)
+
+
+if __name__ == '__main__':
+    harness.main()

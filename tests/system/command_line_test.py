@@ -1,0 +1,207 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The command line as people use it: typed values, files from other systems, terminals, shell workers."""
+
+import contextlib
+import datetime
+import json
+import os
+import pty
+import subprocess
+import termios
+
+import harness
+
+
+class CommandLine(harness.Case):
+    shared = dict(config={'limits': {'message': '1MiB'}})
+
+    def cli(self, line, *words, **options):
+        """Q stands for the mailbox of the test."""
+        return self.cluster.cli(line.replace('Q', self.name), *words, **options)
+
+    def json(self, line, *words, **options):
+        return json.loads(self.cli('--json ' + line, *words, **options).stdout)
+
+    def fails(self, code, text, line, *words, **options):
+        result = self.cli(line, *words, check=False, **options)
+        self.assertEqual(result.returncode, code, result.stderr)
+        self.assertIn(text, result.stderr)
+        return result
+
+    def peek(self, field='body', line='Q'):
+        return [json.loads(one)[field] for one in self.cli('--json mailbox peek ' + line).stdout.splitlines()]
+
+    def counters(self):
+        return self.json('mailbox show Q')['partitions'][0]['subscriptions'][0]
+
+    def on_terminal(self, line):
+        ours, theirs = pty.openpty()
+        termios.tcsetwinsize(ours, (24, 80))
+        process = self.cluster.background(line.replace('Q', self.name), stdout=theirs, stderr=theirs)
+        os.close(theirs)
+        seen = b''
+        with open(ours, 'rb', 0) as screen, contextlib.suppress(OSError):
+            while part := screen.read(4096):
+                seen += part
+        self.assertEqual(process.wait(), 0, seen)
+        return seen.decode()
+
+    def test_huge_line_is_reported_and_not_buffered(self):
+        self.cli('mailbox create Q')
+        process = self.cluster.background('--json publish --lines', self.name, stdin=subprocess.PIPE)
+        process.stdin.writelines(['a\n', *['x' * 2 ** 20] * 300, '\nb\n'])
+        with open(f'/proc/{process.pid}/status') as status:
+            self.assertLess(int(status.read().split('VmHWM:')[1].split()[0]), 150 * 1024)
+        result = json.loads(process.communicate()[0])
+        self.assertEqual((process.returncode, result['receipted'], result['failed']), (1, 2, 1))
+        self.assertRegex(result['error']['text'], 'line 2: .*1048576')
+        self.assertEqual(self.peek(), ['a', 'b'])
+
+    def test_input_that_is_not_stored_is_a_failure(self):
+        self.cli('mailbox create Q')
+        for file, cause in ('/dev/zero', 'too large'), ('.', 'directory'), ('missing', 'No such file'):
+            self.assertEqual(json.loads(self.fails(1, cause, '--json publish Q --file', file).stdout)['failed'], 1)
+        self.cli('publish Q', input='x' * 2 ** 20)
+        self.assertEqual(self.peek('body_size'), [2 ** 20])
+
+    def test_lines_from_windows(self):
+        self.cli('mailbox create Q')
+        lines = ['grün', '', 'a' + '😀' * 9000]
+        for encoding in 'utf-8', 'utf-16-le', 'utf-16-be':
+            data = ('\ufeff' + '\r\n'.join(lines) + '\r\n').encode(encoding)
+            self.assertIn('--strip', self.cli('publish Q --lines', input=data).stderr)
+            self.cli('mailbox purge Q')
+            self.assertEqual(self.cli('publish Q --lines --strip', input=data).stderr, '')
+            self.assertEqual(self.peek(), lines)
+        self.assertIn('line 2', self.cli('publish Q --lines', input='a\nb\r\n').stderr)
+        self.assertEqual(self.peek()[-1], 'b\r')
+        self.fails(1, 'UTF-16', 'publish Q --lines --strip', input=b'\xff\xfea')
+
+    def test_typed_settings(self):
+        self.cli('mailbox create Q --max-bytes "1.5 gib" --ack-timeout 1h30m --ttl 500us --overflow Drop_Oldest '
+                 '--retain 7d --retain 10MB')
+        expected = dict(max_bytes=3 * 2 ** 29, ack_timeout_ms=5400000, ttl_ms=1, overflow='drop-oldest',
+                        retain_ms=7 * 86400000, retain_bytes=10 ** 7)
+        shown = self.json('mailbox show Q')
+        self.assertEqual({key: shown[key] for key in expected}, expected)
+        self.assertIn('means bytes', self.cli('mailbox update Q --ttl 0 --retain 3600').stderr)
+        self.fails(2, '--ttl', 'mailbox update Q --ttl 30')
+
+    def test_typed_times(self):
+        self.cli('mailbox create Q')
+        self.cli('publish Q old')
+        self.cli('publish Q new')
+        printed = self.peek('time')[1]
+        east = datetime.datetime.fromisoformat(printed).astimezone(datetime.timezone(datetime.timedelta(hours=1)))
+        for name, start, bodies in ('a', printed, ['new']), ('b', str(east), ['new']), ('c', '1h', ['old', 'new']):
+            self.cli(f'subscription create Q {name} --from', start)
+            self.assertEqual(harness.until(lambda: self.peek(line=f'Q --subscription {name}')), bodies)
+        self.assertIn(printed, self.cli('subscription list Q').stdout)
+        self.fails(2, 'date that exists', 'subscription create Q d --from 2026-02-31')
+        self.assertIn('2026-12-24', self.cli('subscription create Q d --from 20261224').stderr)
+
+    def test_text_of_clients_is_escaped(self):
+        body = 'x\x1b[31m\x9b'
+        self.cli('mailbox create Q')
+        self.cli('publish Q', body, '--header', os.fsdecode(b'gr\xfcn=1'))
+        self.assertEqual(self.cli('mailbox peek Q').stdout, body + '\n')
+        self.assertEqual(self.peek('headers'), [{'gr\\xfcn': '1'}])
+        self.assertEqual(self.on_terminal('mailbox peek Q'), 'x\\x1b[31m\\xc2\\x9b\r\n')
+        self.assertIn('\\u009b', self.on_terminal('--json mailbox peek Q'))
+        program = self.cluster.folder / os.fsdecode(b'x\x1b[31m\nFORGED\xfc')  # a client is named after its program
+        program.symlink_to(harness.MAILROOM)
+        holder = self.cluster.background('consume --no-ack', self.name, program=program)
+        self.addCleanup(harness.end, holder)
+        holder.stdout.readline()
+        for line in 'mailbox show Q', 'explain Q', 'connection list':
+            self.assertIn('x\\x1b[31m\\x0aFORGED\\xfc', self.cli(line).stdout)
+        self.assertIn('FORGED', self.json('explain Q')['findings'][0]['text'])
+
+    def test_small_terminal(self):
+        self.cli('mailbox create Q')
+        self.cli('publish Q a b')
+        table = self.on_terminal('top --once --every 500ms').split('MAILBOX')[1].splitlines()
+        self.assertLessEqual(max(map(len, table)), 80)
+        self.assertRegex('\n'.join(table), f'TROUBLE(.|\n)*{self.name} .* no-consumer')
+        self.assertIn('exported 2 messages', self.on_terminal('mailbox export Q --file Q'))
+        self.assertIn('read 2 messages', self.on_terminal('mailbox import Q Q'))
+
+    def test_attributes(self):
+        self.cli('mailbox create Q --priorities 4 --dedup-window 1h')
+        self.cli('publish Q a b --id job --priority 2')
+        self.assertEqual(self.json('publish Q --lines --id job', input='a\nb\nc\n')['duplicates'], 2)
+        self.assertEqual((self.peek('id'), self.peek('priority')), (['job.1', 'job.2', 'job.3'], [2, 2, 0]))
+        due = f'{datetime.date.today().year + 2}-01-31T12:00:00.000000Z'
+        self.cli('publish Q later --at', due)
+        self.assertEqual(self.peek('due', 'Q --scheduled'), [due])
+        self.cli('subscription pause Q default')
+        harness.until(lambda: [f['code'] for f in self.json('explain Q')['findings']] == ['paused', 'scheduled'])
+        for options in '--delay 4000d', '--ttl 0', '--priority 256', '--id ""', '--at now --delay 1s':
+            self.fails(2, options.split()[0], 'publish Q x ' + options)
+        self.cli('mailbox create Q.plain')
+        self.assertEqual(self.cli('publish Q.plain x --id a --priority 1').stderr.count('no effect'), 2)
+
+    def test_exit_codes_settle(self):
+        self.cli('mailbox create Q.dead')
+        self.cli('mailbox create Q --max-deliveries 2 --dead-letter Q.dead')
+        self.cli('publish Q 0 65 1 --id job --key', '$(exit 9)')
+        script = 'echo "$MAILROOM_MAILBOX $MAILROOM_KEY $MAILROOM_ID $MAILROOM_ATTEMPT"; exit $(cat)'
+        self.assertEqual(self.cli('consume Q --count 4 --exec', script).stdout.splitlines(),
+                         [f'{self.name} $(exit 9) job.{run}' for run in ('1 1', '2 1', '3 1', '3 2')])
+        harness.until(lambda: [d[0]['reason'] for d in self.peek('deaths', 'Q.dead')] == ['rejected', 'max-deliveries'])
+        self.fails(1, 'misspelt', 'mailbox redrive Q.dead --to misspelt')
+        self.assertEqual(self.json('mailbox redrive Q.dead'), {'moved': 2})
+        self.fails(1, '127', 'consume Q --exec ./missing')
+        self.fails(2, 'empty', 'consume Q --exec ""')
+        self.assertEqual((self.peek(), self.peek('attempt')), (['65', '1'], [1, 1]))
+
+    def test_long_jobs_keep_their_leases_and_finish(self):
+        self.cli('mailbox create Q --ack-timeout 4s')
+        self.cli('publish Q a b c')
+        script = 'echo started; sleep 5; until [ -e go ]; do sleep 0.1; done'
+        worker = self.cluster.background('consume --jobs 2 --wait 30s --exec', script, self.name)
+        self.assertEqual([worker.stdout.readline() for _ in range(2)], ['started\n'] * 2)
+        worker.terminate()
+        (self.cluster.folder / 'go').touch()
+        self.assertEqual((worker.stdout.read(), worker.wait()), ('', 0))
+        self.assertEqual((self.counters()['acked'], self.peek(), self.peek('attempt')), (2, ['c'], [1]))
+
+    def test_request_and_reply(self):
+        self.cli('mailbox create Q')
+        self.cli('exchange create Q --type Topic')
+        self.cli('exchange bind Q Q --key upper.*')
+        self.fails(1, 'lower.case', 'publish lower.case x --exchange Q')
+        worker = self.cluster.background('consume --count 3 --reply --exec', 'tr a-z A-Z', self.name)
+        self.cli('publish Q', 'wants no reply')
+        self.assertEqual(self.cli('request Q hello').stdout, 'HELLO\n')
+        self.assertEqual(self.json('request upper.case --exchange Q', input='x' * 500000)['body'], 'X' * 500000)
+        self.assertEqual((worker.wait(), self.counters()['acked']), (0, 3))
+        self.fails(3, '', 'request Q hello --timeout 500ms')
+        self.cli('exchange unbind Q Q --key upper.*')
+        self.assertIn((self.name, []), [(x['name'], x['bindings']) for x in self.json('exchange list')['exchanges']])
+
+    def test_ignored_parts_of_a_binding(self):
+        self.cli('mailbox create Q')
+        self.assertIn('ignores --key', self.cli('exchange bind amq.fanout Q --key a').stderr)
+        self.assertIn('ignores --header', self.cli('exchange bind amq.topic Q --header a=b').stderr)
+
+    def test_completion(self):
+        self.cli('mailbox create completed')
+        script = 'source <(mailroom completion bash); COMP_LINE=$0 COMP_POINT=${#0}; _mailroom; echo "${COMPREPLY[@]}"'
+        for typed, offered in [('mailb', 'mailbox'), ('--timeout 5s user key ', 'add remove'),
+                               ('publish q --de', '--delay'), ('consume compl', 'completed'),
+                               ('mailbox create q --durability ', 'synced written none'),
+                               ('mailbox update q --du', ''), ('publish q --file ', '')]:
+            harness.until(lambda: harness.run(['bash', '-c', script, 'mailroom ' + typed],
+                                              env=self.cluster.environment()).stdout.strip() == offered, typed)
+
+    def test_no_changes_over_http_without_logins(self):
+        self.cli('mailbox create Q')
+        status, text = self.cluster['n1'].http(f'/api/v1/mailboxes/{self.name}/publish', data=b'{"body": "x"}',
+                                               headers={'Content-Type': 'application/json'})
+        self.assertEqual((status, self.peek()), (403, []))
+        self.assertIn('login', text)
+
+
+if __name__ == '__main__':
+    harness.main()

@@ -1,0 +1,144 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Connections as an operator sees them, and AMQP connections when descriptors or memory run out."""
+
+import os
+import resource
+import socket
+import types
+
+import pika
+import proton
+import proton.utils
+
+import harness
+
+
+def ignore(*_):
+    pass
+
+
+class Listing(harness.Case):
+    shared = dict(count=3)
+
+    def listed(self, **wanted):
+        """Through n1; the clients are on other nodes."""
+        return [c for c in self.cluster['n1'].json('connection list')['connections'] if wanted.items() <= c.items()]
+
+    def one(self, **wanted):
+        found, = harness.until(lambda: self.listed(**wanted), f'a connection with {wanted}')
+        return found
+
+    def close(self, entry):
+        self.cluster['n1'].cli('connection close', entry['id'])
+
+    def test_a_client_of_0_9_1_is_named_and_closed(self):
+        connection = self.cluster['n2'].pika(credentials=pika.PlainCredentials('ann', 'x'),
+                                             client_properties={'connection_name': 'billing'})
+        channel = connection.channel()
+        channel.queue_declare(self.name)
+        channel.basic_qos(prefetch_count=1)
+        channel.basic_consume(self.name, ignore)
+        self.cluster.cli(f'publish {self.name} x --count 2')
+        entry = self.one(name='billing', user='ann', node='n2', protocol='amqp-0-9-1', consumers=1)
+        self.assertIn(entry['address'], harness.run(['ss', '-Htn', f'dport = {self.cluster["n2"].amqp_port}']).stdout)
+        for command in ('mailbox show', 'explain'):
+            def names_it():
+                text = self.cluster.cli(command, self.name, check=False).stdout
+                return all(word in text for word in ('billing', 'ann', entry['address']))
+            harness.until(names_it, f'the client in {command}')
+        self.close(entry)
+        with self.assertRaisesRegex(pika.exceptions.ConnectionClosedByBroker, '320.*administrator'):
+            connection.sleep(harness.PATIENCE)
+        self.assertEqual(len(self.cluster.consume(self.name, 2)), 2)
+
+    def test_a_client_of_1_0_is_closed_even_if_it_does_not_answer(self):
+        self.cluster.cli('mailbox create', self.name)
+        connection = self.cluster['n3'].proton(types.SimpleNamespace(name='bob', secret='x'))
+        receiver = connection.create_receiver(self.name)
+        entry = self.one(name=connection.container.container_id, user='bob', protocol='amqp-1.0', consumers=1)
+        self.cluster['n3'].kill('controller')
+        self.close(self.one(address=entry['address']))
+        harness.until(lambda: not self.listed(address=entry['address']), 'its end')
+        with self.assertRaisesRegex(proton.ProtonException, 'administrator'):
+            receiver.receive()
+        with self.assertRaisesRegex(harness.Failed, 'not found'):
+            self.close(entry)
+
+    def test_a_native_client_connects_again(self):
+        self.cluster.cli('mailbox create', self.name)
+        consumer = self.cluster['n2'].background('consume --count 1', self.name)
+        entry = self.one(name=f'mailroom-{consumer.pid}', protocol='native', consumers=1)
+        self.close(entry)
+        self.assertNotEqual(self.one(name=entry['name'], consumers=1)['address'], entry['address'])
+        self.cluster.cli('publish', self.name, 'still there')
+        self.assertEqual(consumer.communicate(timeout=harness.PATIENCE)[0], 'still there\n')
+
+    def test_long_lists_and_dead_nodes(self):
+        node = self.cluster['n2']
+        init = b'\x00SA\xc0\x0c\x01\xa3\x09ANONYMOUS'
+        for _ in range(300):
+            client = self.enterContext(socket.create_connection((node.address, node.amqp_port)))
+            client.sendall(b'AMQP\3\1\0\0\0\0\0%c\2\1\0\0' % (8 + len(init)) + init +
+                           b'AMQP\0\1\0\0\0\0\0\x14\2\0\0\0\0S\x10\xc0\x07\x01\xa1\x04many')
+        self.cluster['n3'].kill()
+        harness.until(lambda: len({c['id'] for c in self.listed(name='many')}) == 300, 'all connections')
+        self.assertGreaterEqual(node.metric('mailroom_amqp_connections'), 300)
+        self.assertFalse(node.json('connection list')['complete'])
+
+
+class Limits(harness.Case):
+    def test_listing_and_closing_need_rights(self):
+        cluster = self.start(tls=True)
+        plain, observer = cluster.user('plain', '--consume *'), cluster.user('observer', '--observe')
+        self.assertIn('observe', cluster.cli('connection list', user=plain, check=False).stderr)
+        self.assertIn('observer', cluster.cli('connection list', user=observer).stdout)
+        self.assertIn('admin', cluster.cli('connection close n1/2', user=observer, check=False).stderr)
+
+    def test_a_lack_of_descriptors_refuses_one_request(self):
+        node = self.start()['n1']
+        first, other = node.pika(), node.proton()
+        channel = first.channel()
+        channel.queue_declare('q')
+        pid, = node.pids('amqp')
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, (64, 64))
+        with self.assertRaisesRegex(proton.utils.LinkDetached, 'resource-limit-exceeded.*descriptor'):
+            receivers = []
+            for i in range(64):
+                receivers.append(other.create_receiver('q', name=str(i)))
+        with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, 'descriptor'):
+            first.channel().basic_consume('q', ignore)
+        with socket.create_connection((node.address, node.amqp_port), harness.PATIENCE) as refused:
+            self.assertEqual(refused.recv(1), b'')
+        channel.basic_publish('', 'q', 'served')
+        self.assertEqual(bytes(receivers[0].receive().body), b'served')
+        other.close()
+        node.pika().close()
+        self.assertEqual(node.pids('amqp'), [pid])
+        self.assertEqual(node.log().count('warn refused an AMQP'), 1)
+
+    def test_idle_connections_are_probed(self):
+        node = self.start()['n1']
+        with node.pika(heartbeat=0):
+            harness.until(lambda: 'keepalive' in harness.run(['ss', '-Htno', f'sport = {node.amqp_port}']).stdout,
+                          'a keep-alive timer')
+
+    def test_publishers_are_blocked_while_memory_is_short(self):
+        node = self.start(config={'limits': {'memory': '64MiB', 'message': '1MiB'}})['n1']
+        node.cli('mailbox create q --durability none')
+        connection, notices = node.pika(), []
+        connection.add_on_connection_blocked_callback(lambda _, frame: notices.append(frame.method.reason))
+        connection.add_on_connection_unblocked_callback(lambda *_: notices.append('unblocked'))
+        channel = connection.channel()
+        channel.confirm_delivery()
+        with self.assertRaises(pika.exceptions.NackError):
+            for _ in range(200):
+                channel.basic_publish('', 'q', os.urandom(500000))
+        connection.sleep(4)  # longer than a refusal is remembered
+        self.assertEqual(notices[-1:], ['low on memory'])
+        node.cli('mailbox purge q')
+        harness.until(lambda: connection.process_data_events() or notices[-1] == 'unblocked', 'connection.unblocked')
+        channel.basic_publish('', 'q', 'accepted again')
+
+
+if __name__ == '__main__':
+    harness.main()

@@ -1,0 +1,42 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Leaders that the controller can reach, but that get nothing committed."""
+
+import time
+
+import harness
+import network
+
+
+class HandOver(harness.Case):
+    def publish(self, through, name):
+        began = time.monotonic()
+        through.cli(f'publish {name}', 'x' * 5000)
+        print(f'stored after {time.monotonic() - began:.1f} s')
+        self.assertEqual(len(through.consume(name, 1)[0]['body']), 5000)
+
+    def test_leader_is_cut_from_its_followers(self):
+        net = self.enterContext(network.Network())
+        cluster = self.start(4, network=net)
+        for name in (f'q{i}' for i in range(20)):
+            cluster.cli('mailbox create', name)
+            controller, leader = cluster.controller(), cluster.leader(name)
+            if controller.name not in cluster.json('mailbox show', name)['partitions'][0]['replicas']:
+                break
+        net.cut(leader, *(node for node in cluster.nodes if node not in (controller, leader)))
+        self.publish(controller, name)
+        self.assertNotEqual(controller.json('mailbox show', name)['partitions'][0]['leader'], leader.name)
+
+    def test_large_packets_of_the_leader_are_lost(self):
+        net = self.enterContext(network.Network())
+        cluster = self.start(3, network=net)
+        for name in 'abc':
+            cluster.cli('mailbox create', name)
+        leader = cluster.controller()
+        name = next((name for name in 'abc' if cluster.leader(name) is leader), 'a')
+        leader = cluster.leader(name)
+        net.lose_larger(leader, 1000)
+        self.publish(next(node for node in cluster.nodes if node is not leader), name)
+
+
+if __name__ == '__main__':
+    network.main()

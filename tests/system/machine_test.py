@@ -1,0 +1,53 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A node that gets only a part of its machine, and the check of its folder."""
+
+import os
+import signal
+import socket
+import time
+
+import harness
+
+
+class Machine(harness.Case):
+    def test_shards_follow_the_cpu_affinity(self):
+        node = self.start(1, config={'shards': 'auto'}, start=False)['n1']
+        node.prefix = ['taskset', '--cpu-list', min(os.sched_getaffinity(0))]
+        node.start()
+        self.assertEqual(len(node.pids('shard')), 1)
+
+    def test_node_that_is_stopped_most_of_the_time_loses_no_process(self):
+        node = self.start(1, config={'failure': {'watchdog': '4s'}})['n1']
+        before = node.pids()
+        for _ in range(70):
+            node.signal(signal.SIGSTOP)
+            time.sleep(0.09)
+            node.signal(signal.SIGCONT)
+            time.sleep(0.01)
+        self.assertEqual(node.pids(), before)
+
+    def test_gateway_without_descriptors_refuses_clients_and_recovers(self):
+        node = self.start(1, start=False)['n1']
+        node.prefix = ['prlimit', '--nofile=256']
+        node.cluster.start()
+        before = node.pids()
+        held = [self.enterContext(socket.create_connection((node.address, node.client_port))) for _ in range(300)]
+        harness.until(lambda: 'which is its limit' in node.log() or 'cannot accept' in node.log(), 'the warning')
+        for one in held:
+            one.close()
+        node.cli('mailbox create q')
+        self.assertEqual(node.pids(), before)
+
+    def test_check_names_the_absolute_folder_and_refuses_one_from_before_the_first_release(self):
+        node = self.start(1, start=False)['n1']
+        check = [harness.MAILROOMD, '--data', 'old', '--check-config', node.config_file]
+        self.assertIn(f'data in {node.folder.resolve()}/old\n', harness.run(check, cwd=node.folder).stdout)
+        (node.folder / 'old').mkdir()
+        (node.folder / 'old/shards').write_text('1\n')
+        result = harness.run(check, cwd=node.folder, check=False)
+        self.assertEqual(result.returncode, 2)
+        self.assertIn('before release 0.1.0', result.stderr)
+
+
+if __name__ == '__main__':
+    harness.main()

@@ -1,0 +1,93 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The admin port: its manual is complete, its values are true, and changes need a user with the right."""
+
+import json
+import re
+import signal
+
+import harness
+
+MANUAL = (harness.ROOT / 'docs/monitoring.md').read_text()
+
+
+def documented(heading):
+    """The code in the first column of the tables in a section."""
+    section = MANUAL.split(f'\n## {heading}\n')[1].split('\n## ')[0]
+    return {word for cell in re.findall(r'^\| (`.*?) \|', section, re.M) for word in re.findall('`(.*?)`', cell)}
+
+
+class Monitoring(harness.Case):
+    shared = dict(count=3, tls=True,
+                  config=lambda node: {'advertise': {'admin': [f'first.test:{node.admin_port}', 'second.test']}})
+
+    def post(self, action, body, user=None, **headers):
+        headers = {'Content-Type': 'application/json', **{k.replace('_', '-'): v for k, v in headers.items()}}
+        return self.cluster['n1'].http(f'/api/v1/mailboxes/{self.name}/{action}', user, headers, data=body.encode())[0]
+
+    def test_every_metric_is_documented(self):
+        self.cluster.cli('mailbox create', self.name)
+        self.cluster.cli('publish --delay 1h', self.name, 'a', 'b')
+        self.cluster.cli('subscription pause', self.name, 'default')
+
+        def complete_page():
+            page = self.cluster.controller().http('/metrics')[1]
+            return (f'scheduled_messages{{mailbox="{self.name}"}} 2' in page and
+                    f'paused{{mailbox="{self.name}",subscription="default"}} 1' in page and page)
+        page = harness.until(complete_page)
+        self.assertEqual(set(re.findall(r'^# TYPE mailroom_(\w+)', page, re.M)), documented('Metrics'))
+        alerts = (harness.ROOT / 'deploy/monitoring/alerts.yaml').read_text()
+        self.assertLessEqual(set(re.findall(r'mailroom_(\w+)', alerts)), documented('Metrics'))
+
+    def test_every_event_and_route_is_documented(self):
+        events = (harness.ROOT / 'proto/base/events.h').read_text()
+        self.assertEqual(set(re.findall(r'X\(\w+, "(.*?)"', events)), documented('Events'))
+        table = (harness.ROOT / 'broker/admin/api.c').read_text().split('routes[] = {')[1].split('};')[0]
+        rows = re.findall(r'\{"(.*?)", (?:NULL|"(.*?)"), (\w+)', table)
+        routes = {f'{"POST" if get == "NULL" else "GET"} {re.sub("/$", "/NAME", start)}{end}'
+                  for start, end, get in rows}
+        self.assertEqual(routes | {'GET node'}, documented('JSON API'))
+        self.cluster.cli('mailbox create n1')
+        for method, path in map(str.split, routes):
+            status = 200 if method == 'GET' else 405
+            harness.until(lambda: self.cluster['n1'].http('/api/v1/' + path.replace('NAME', 'n1'))[0] == status, path)
+
+    def test_certificate_expiry_is_in_seconds(self):
+        left = self.cluster['n1'].metric('mailroom_certificate_expires_seconds', role='gateway')
+        self.assertAlmostEqual(left, 365 * 86400, delta=86400)
+
+    def test_admin_port_has_several_names(self):
+        self.assertEqual([self.cluster['n1'].http('/metrics', headers={'Host': f'{name}.test'})[0]
+                          for name in ('first', 'second', 'third')], [200, 200, 421])
+
+    def test_changes_need_the_right_and_our_page(self):
+        self.cluster.cli('mailbox create', self.name)
+        user = self.cluster.user('publisher', f'--observe --publish {self.name}')
+        self.assertEqual([self.post('publish', '{"body": "kept"}', user) for _ in range(2)], [200, 200])
+        for action in 'purge', 'pause', 'resume', 'redrive':
+            self.assertEqual(self.post(action, '{}', user), 403, action)
+        self.assertEqual(self.post('purge', '{}', Authorization=''), 401)
+        self.assertEqual(self.post('purge', '{}', Origin='https://other.test'), 403)
+        self.assertEqual(self.post('purge', '{}', Sec_Fetch_Site='same-site'), 403)
+        self.assertEqual(self.post('purge', '{}', Content_Type='text/plain'), 415)
+        self.assertEqual(self.post('purge', '{"count": 1}'), 400)
+        self.assertEqual(self.post('publish', json.dumps({'body': 'x' * 300000})), 413)
+        self.assertEqual(self.cluster.cli('mailbox peek', self.name).stdout, 'kept\nkept\n')
+
+    def test_node_that_is_cut_off_suggests_no_loss(self):
+        self.cluster.cli('mailbox create', self.name)
+        alone, *others = self.cluster.nodes
+        users = None, self.cluster.user('consumer', f'--consume {self.name}')
+        self.addCleanup(self.cluster.wait)
+        for node in others:
+            node.signal(signal.SIGSTOP)
+            self.addCleanup(node.signal, signal.SIGCONT)
+        harness.until(lambda: alone.json('cluster status')['cut_off'] and alone.http('/readyz')[0] == 503)
+        for user in users:
+            text = alone.cli('explain', self.name, user=user).stdout
+            self.assertRegex(text, '(?s)(?=.*cut off).*another node')
+            self.assertNotRegex(text, 'accept-loss|nothing is stuck')
+        self.assertNotIn("user 'consumer' may not", alone.log())
+
+
+if __name__ == '__main__':
+    harness.main()

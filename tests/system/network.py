@@ -1,0 +1,164 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Hosts in network namespaces, with the test as the router between them.
+
+    net = self.enterContext(network.Network())      # skips the test where namespaces cannot be made
+    cluster = self.start(3, network=net)
+    net.cut(cluster['n1'], cluster['n2'])
+
+The file must end with network.main() instead of harness.main(). That runs it as root of private network and mount
+namespaces, so it may also mount file systems, after require(). Faults take nodes or hosts.
+"""
+
+import collections
+import contextlib
+import fcntl
+import itertools
+import os
+import select
+import struct
+import subprocess
+import sys
+import threading
+import time
+import unittest
+
+import harness
+
+OUTSIDE = 'HARNESS_OUTER_NETWORK'
+TUNSETIFF, IFF_TUN_NO_PI = 0x400454CA, 0x1001
+_numbers = itertools.count(1)
+
+
+def _isolated():
+    own = os.readlink('/proc/self/ns/net')
+    return os.environ.get(OUTSIDE, own) != own
+
+
+def require():
+    if not _isolated():
+        raise unittest.SkipTest('network namespaces cannot be made here')
+
+
+def sh(script, prefix=()):
+    """Run commands on the router; returns their output."""
+    require()
+    return harness.run([*prefix, 'sh', '-ec', script]).stdout
+
+
+class Host:
+    """`prefix` runs a program on it. Its eth0 has `address`; the other end is `link`, with the address `router`."""
+
+    def __init__(self):
+        number = next(_numbers)
+        self.host, self.link = self, f'v{number}'
+        self.address, self.router = f'10.9.{number}.2', f'10.9.{number}.1'
+        self.holder = harness.spawn(['unshare', '--net', 'sh', '-c', 'echo; exec sleep infinity'],
+                                    stdout=subprocess.PIPE)
+        assert self.holder.stdout.readline()
+        self.prefix = ['nsenter', f'--net=/proc/{self.holder.pid}/ns/net']
+        sh(f'ip link add {self.link} up type veth peer name eth0 netns {self.holder.pid}\n'
+           f'ip addr add {self.router}/24 dev {self.link}')
+        self.sh(f'ip addr add {self.address}/24 dev eth0; ip link set lo up; ip link set eth0 up\n'
+                f'ip route add default via {self.router}')
+
+    def sh(self, script):
+        return sh(script, self.prefix)
+
+    def sent_bytes(self):
+        return int(self.sh('cat /proc/net/dev').split('eth0:')[1].split()[8])
+
+
+class Network:
+    """Each fault lasts until heal(). The test itself still reaches a host that is cut or delayed."""
+
+    def __init__(self):
+        require()
+        self.hosts, self.faults = [], contextlib.ExitStack()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.heal()
+        for host in self.hosts:
+            harness.end(host.holder)
+
+    def host(self):
+        self.hosts.append(Host())
+        return self.hosts[-1]
+
+    def heal(self):
+        self.faults.close()
+
+    def _rule(self, rule):
+        sh(f'ip rule add {rule}')
+        self.faults.callback(sh, f'ip rule del {rule}')
+
+    def cut(self, one, *others, both_ways=True):
+        """Drop the packets from `one` to the others (default: all other hosts), and back."""
+        for other in others or [host for host in self.hosts if host is not one.host]:
+            self._rule(f'blackhole iif {one.host.link} to {other.address}')
+            if both_ways:
+                self._rule(f'blackhole iif {other.host.link} to {one.address}')
+
+    def rate(self, one, rate):
+        """Limit what it sends, for example to '20mbit'."""
+        one.host.sh(f'tc qdisc add dev eth0 root tbf rate {rate} burst 64k latency 50ms')
+        self.faults.callback(one.host.sh, 'tc qdisc del dev eth0 root')
+
+    def delay(self, round_trip_ms):
+        """Between all hosts."""
+        self._detour(self.hosts, round_trip_ms / 2000, 1 << 16)
+
+    def lose_larger(self, one, size):
+        """Drop its packets of more than `size` bytes, as a wrong MTU does."""
+        self._detour([one.host], 0, size)
+
+    def _detour(self, hosts, seconds, size_max):
+        """Pass the hosts' packets through a thread, because not every kernel has netem."""
+        try:
+            tun = os.open('/dev/net/tun', os.O_RDWR)
+        except OSError as error:
+            raise unittest.SkipTest(f'no tun device: {error}')
+        self.faults.callback(os.close, tun)
+        table, done = 1000 + next(_numbers), threading.Event()
+        fcntl.ioctl(tun, TUNSETIFF, struct.pack('16sH22x', b'wan%d' % table, IFF_TUN_NO_PI))
+        sh(f'ip link set wan{table} up txqueuelen 10000; ip route add default dev wan{table} table {table}')
+        thread = threading.Thread(target=_forward, args=(tun, seconds, size_max, done), daemon=True)
+        thread.start()
+        self.faults.callback(thread.join)
+        self.faults.callback(done.set)
+        for host in hosts:
+            self._rule(f'priority 40000 iif {host.link} table {table}')
+
+
+def _forward(tun, seconds, size_max, done):
+    waiting = collections.deque()
+    while waiting or not done.is_set():
+        if select.select([tun], [], [], max(0, waiting[0][0] - time.monotonic()) if waiting else 0.1)[0]:
+            packet = os.read(tun, 1 << 16)
+            if len(packet) <= size_max:
+                waiting.append((time.monotonic() + seconds, packet))
+        while waiting and waiting[0][0] <= time.monotonic():
+            os.write(tun, waiting.popleft()[1])
+
+
+def enter():
+    """Run this program again in namespaces of its own, if the system allows it."""
+    os.environ['PATH'] += ':/usr/sbin:/sbin'
+    router = 'cd /proc/sys/net/ipv4; echo 1 > ip_forward; for i in all default; do echo 0 > conf/$i/rp_filter; done'
+    if _isolated():
+        # The order of rules: cuts (below 30000, where new rules go), detours, ordinary routes.
+        sh(f'{router}; ip link set lo up; ip rule add priority 30000 table default\n'
+           'ip rule add priority 50000 table main; ip rule del priority 32766')
+        return
+    unshare = ['unshare', '--net', '--mount', *(['--map-root-user'] if os.getuid() else [])]
+    probe = f'{router}; ip link add v0 type veth peer name eth0'
+    if harness.run([*unshare, 'sh', '-ec', probe], check=False).returncode == 0:
+        os.environ[OUTSIDE] = os.readlink('/proc/self/ns/net')
+        os.execvp('unshare', [*unshare, sys.executable, *sys.argv])
+
+
+def main():
+    enter()
+    harness.main()

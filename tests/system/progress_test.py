@@ -1,0 +1,88 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Replication with disks that stall or fill up, and over slow and long links."""
+import contextlib
+import os
+import unittest
+
+import harness
+import network
+from harness import until
+
+MIB = 1 << 20
+
+
+class Disks(harness.Case):
+    def mount(self, node, script):
+        node.data.mkdir()
+        try:
+            network.sh(f'cd {node.folder}; {script}')
+        except harness.Failed as error:
+            raise unittest.SkipTest(f'cannot mount a file system: {error}')
+        node.cluster.cleanup.callback(network.sh, f'umount -l {node.data}')
+
+    def test_leader_with_a_stalled_disk_hands_over(self):
+        cluster = self.start(3, {'limits': {'memory': '64MiB'}}, start=False)
+        stalled, other = cluster['n1'], cluster['n2']
+        self.mount(stalled, 'truncate -s 512M image; mkfs.ext4 -q image; mount -o loop image data; rmdir data/lost*')
+        cluster.start()
+        name = next(q for q in 'abcdefghi' if cluster.cli('mailbox create', q) and cluster.leader(q) is stalled)
+        network.sh(f'fsfreeze -f {stalled.data}')
+        try:
+            other.cli(f'bench publish {name} --size 65536 --count 1000 --window 16')
+            until(lambda: cluster.leader(name) is not stalled, 'another leader')
+            until(lambda: stalled.metric('mailroom_disk_stalled'), 'the metric')
+            self.assertLess(stalled.metric('mailroom_unwritten_bytes'), 20 * MIB)
+            self.assertIn(f'the disk of {stalled.data} has not completed a write', stalled.log())
+        finally:
+            network.sh(f'fsfreeze -u {stalled.data}')
+        until(lambda: all(c['lag'] == 0 for c in other.json('mailbox show', name)['partitions'][0]['copies']),
+              'the disk to catch up')
+        until(lambda: not stalled.metric('mailroom_disk_stalled'), 'the end of the stall')
+
+    def test_start_on_a_completely_full_disk(self):
+        cluster = self.start(1, start=False)
+        node = cluster['n1']
+        self.mount(node, 'mount -t tmpfs -o size=48m,mode=700 none data')
+        cluster.start()
+        cluster.cli('mailbox create q')
+        cluster.cli('publish q x --count 100')
+        for _ in range(2):
+            until(lambda: len(list(node.data.glob('*/spare'))) == 2, 'the spare files')
+            node.stop()
+            with contextlib.suppress(OSError), open(node.data / 'filler', 'ab', buffering=0) as filler:
+                while filler.write(bytes(MIB)):
+                    pass
+            cluster.start()
+            self.assertIn('disk', cluster.cli('publish q y', check=False).stderr)
+            self.assertEqual(len(cluster.consume('q', 50)), 50)
+        (node.data / 'filler').unlink()
+        until(lambda: cluster.cli('publish q z'), 'space')
+        self.assertEqual(cluster.consume('q', 1)[0]['body'], 'z')
+        self.assertNotIn('cannot start', node.log())
+
+
+class Links(harness.Case):
+    def setUp(self):
+        self.net = self.enterContext(network.Network())
+        self.cluster = self.start(3, {'failure': {'heartbeat': '500ms', 'timeout': '3s'}}, network=self.net)
+        self.cluster.cli('mailbox create q')
+        self.cluster.cli('publish q first')
+
+    def test_slow_entry_is_sent_once(self):
+        leader, size = self.cluster.leader('q'), 3 * MIB
+        (self.cluster.folder / 'large').write_bytes(os.urandom(size))
+        before = leader.host.sent_bytes()
+        self.net.rate(leader, '12mbit')
+        leader.cli('publish q --file large')
+        leader.cli('publish q small')
+        until(lambda: all(c['lag'] == 0 for c in leader.json('mailbox show q')['partitions'][0]['copies']), 'copies')
+        self.assertLess(leader.host.sent_bytes() - before, 2.9 * size)
+
+    def test_lease_follows_the_failure_timeout(self):
+        self.net.delay(350)
+        self.cluster.cli('publish q x --count 9')
+        self.assertEqual(len(self.cluster.consume('q', 10)), 10)
+
+
+if __name__ == '__main__':
+    network.main()

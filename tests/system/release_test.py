@@ -1,0 +1,210 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Release 0.1.0 keeps working: its data, its clusters during an upgrade, its programs and its command line."""
+
+import json
+import re
+import shutil
+import signal
+
+import pika
+import proton
+
+import earlier
+import harness
+
+OLD = dict(program=earlier.MAILROOM)
+NEW_LIBRARY = harness.BUILD / 'client/lib'
+NUMBERS = [str(i) for i in range(300)]
+PROPERTIES = dict(delivery_mode=2, priority=5, expiration='86400000', headers={'n': 7, 'list': [1, 'two']})
+
+
+def setUpModule():
+    earlier.build()
+
+
+def with_new_library():
+    """The environment for that. A sanitizer's runtime must come first."""
+    needed = harness.run(['ldd', NEW_LIBRARY / 'libmailroom.so.0']).stdout
+    return {'LD_LIBRARY_PATH': str(NEW_LIBRARY), 'LD_PRELOAD': ' '.join(re.findall(r'=> (\S*[at]san\S*)', needed))}
+
+
+def fields(value, path=''):
+    """The paths of all fields of a JSON value."""
+    if isinstance(value, list):
+        return {field for item in value for field in fields(item, path + '[]')}
+    if isinstance(value, dict):
+        return {path} | {field for key, item in value.items() for field in fields(item, f'{path}.{key}')}
+    return {path}
+
+
+def bodies(messages):
+    return [message['body'] for message in messages]
+
+
+class Release(harness.Case):
+    def old_cluster(self, count):
+        cluster = self.start(count, tls=True, program=earlier.MAILROOMD, start=False,
+                             config=lambda node: {'upgrade_from': node.cluster.folder, 'failure': {'timeout': '3s'}})
+        shutil.copy(harness.MAILROOMD, cluster.folder / 'next')
+        cluster.start()
+        return cluster
+
+    def store(self, cluster):
+        for line in ('mailbox create dead',
+                     'mailbox create orders --max-deliveries 5 --dead-letter dead --ttl 7d --max-bytes 1GiB',
+                     'subscription create orders audit',
+                     'mailbox create keyed --partitions 3 --route key --durability written --retain 1h',
+                     'publish keyed --key k --header colour=red text'):
+            cluster.cli(line, **OLD)
+        cluster.cli('publish orders --lines', input='\n'.join(NUMBERS), **OLD)
+        self.assertEqual(bodies(cluster.consume('orders', 100, **OLD)), NUMBERS[:100])
+        self.shop = cluster.user('shop', '--publish shop* --consume shop* --manage shop*', **OLD)
+        with cluster.nodes[0].pika(self.shop) as connection:
+            channel = connection.channel()
+            channel.exchange_declare('shop.events', 'topic', durable=True)
+            channel.queue_declare('shop:eu', durable=True)
+            channel.queue_bind('shop:eu', 'shop.events', 'order.#')
+        self.publish(cluster.nodes[0], 'before')
+        with cluster.nodes[0].pika() as connection:
+            channel = connection.channel()
+            channel.basic_reject(next(channel.consume('orders'))[0].delivery_tag, requeue=False)
+        harness.until(lambda: cluster.json('mailbox show dead')['partitions'][0]['messages'] == 1, 'a dead letter')
+        self.definitions = self.describe(cluster)
+
+    def describe(self, cluster):
+        return [[m for m in cluster.json('mailbox list', **OLD)['mailboxes'] if m['name'] in ('orders', 'keyed')],
+                cluster.json('subscription list orders', **OLD), cluster.json('user list', **OLD)]
+
+    def publish(self, node, body):
+        with node.pika(self.shop) as connection:
+            channel = connection.channel()
+            channel.confirm_delivery()
+            channel.basic_publish('shop.events', 'order.new', body, pika.BasicProperties(**PROPERTIES), mandatory=True)
+
+    def use_amqp_1_0(self, node):
+        connection = node.proton()
+        replies = connection.create_receiver(None, dynamic=True)
+        connection.create_sender(replies.remote_source.address).send(proton.Message('x', priority=7, ttl=3600))
+        replies.drain(5)
+        connection.wait(lambda: not replies.credit)
+        self.assertEqual(replies.receive().priority, 7)
+        connection.close()
+        harness.until(lambda: 'reply.' not in node.cli('mailbox list').stdout, 'the end of the dynamic node')
+
+    def read_back(self, cluster, routed):
+        self.assertEqual(self.describe(cluster), self.definitions)
+        self.assertEqual(bodies(cluster.consume('dead', 1)), ['100'])
+        self.assertEqual(sorted(bodies(cluster.consume('orders', 199))), NUMBERS[101:])
+        self.assertEqual(bodies(cluster.consume('orders', 300, '--subscription', 'audit', **OLD)), NUMBERS)
+        keyed, = cluster.consume('keyed', 1)
+        self.assertEqual((keyed['key'], keyed['headers'], keyed['body']), ('k', {'colour': 'red'}, 'text'))
+        self.assertIn('may not', cluster.cli('publish orders x', user=self.shop, check=False).stderr)
+        self.publish(cluster.nodes[-1], 'after')
+        with cluster.nodes[0].pika(self.shop) as connection:
+            channel = connection.channel()
+            channel.queue_declare('shop:eu', durable=True)
+            channel.queue_bind('shop:eu', 'amq.topic', 'still.allowed')
+            for body in [*routed, 'after']:
+                method, properties, got = next(channel.consume('shop:eu', True, inactivity_timeout=harness.PATIENCE))
+                self.assertEqual((got, method.exchange, method.routing_key),
+                                 (body.encode(), 'shop.events', 'order.new'))
+                self.assertEqual({name: getattr(properties, name) for name in PROPERTIES}, PROPERTIES)
+
+    def wait_for_new_features(self, cluster):
+        harness.until(lambda: cluster.cli('mailbox create urgent --priorities 3'), 'the new release level')
+
+    def test_three_nodes_upgrade_under_load(self):
+        cluster = self.old_cluster(3)
+        self.store(cluster)
+        loads = {name: cluster.background(f'bench both {name} --partitions 3 --rate 40 --verify', program=program)
+                 for name, program in (('old', earlier.MAILROOM), ('new', harness.MAILROOM))}
+
+        def acked(name):
+            return sum(s['acked'] for p in cluster.json('mailbox show', name)['partitions'] for s in p['subscriptions'])
+        for node in cluster.nodes:
+            for name in loads:
+                before = harness.until(lambda: acked(name), 'the load')
+                harness.until(lambda: acked(name) > before, 'more load')
+            for through in (cluster['n1'], cluster['n3']):
+                for line in ('mailbox create urgent --priorities 3', 'publish orders --delay 1ms early'):
+                    self.assertRegex(through.cli(line, check=False).stderr, 'release|upgrade', f'{through}: {line}')
+            cluster.cli('node upgrade --binary next', node.name, **OLD)
+            node.program = harness.MAILROOMD
+            self.publish(node, node.name)
+            self.use_amqp_1_0(node)
+        self.wait_for_new_features(cluster)
+        for load in loads.values():
+            load.send_signal(signal.SIGINT)
+            result = json.loads(load.communicate(timeout=harness.PATIENCE)[0])
+            self.assertEqual((result['failed'], result['lost'], result['duplicates']), (0, 0, 0))
+            self.assertEqual(result['delivered'], result['receipted'])
+        cluster.restart()
+        self.read_back(cluster, ['before', 'n1', 'n2', 'n3'])
+
+    def test_a_node_can_go_back_until_all_are_upgraded(self):
+        cluster = self.old_cluster(3)
+        for node in cluster.nodes[:2]:
+            node.program = harness.MAILROOMD
+        cluster.restart()
+        self.store(cluster)
+        for node in cluster.nodes:
+            node.stop()
+            node.program = earlier.MAILROOMD
+        cluster.start()
+        self.read_back(cluster, ['before'])
+
+    def test_data_of_a_killed_node_opens(self):
+        cluster = self.old_cluster(1)
+        node = cluster['n1']
+        self.store(cluster)
+
+        def metrics():
+            return set(re.findall(r'^# TYPE (\S+)', node.http('/metrics')[1], re.M))
+        known = metrics()
+        node.program = harness.MAILROOMD
+        cluster.restart()
+        self.wait_for_new_features(cluster)
+        self.read_back(cluster, ['before'])
+        harness.until(lambda: known <= metrics(), f'the metrics {known - metrics()}')
+        node.stop()
+        node.program = earlier.MAILROOMD
+        node.start(wait=False)
+        self.assertNotEqual(node.process.wait(harness.PATIENCE), 0)
+        self.assertIn('too old for data folder', node.log())
+
+
+class Programs(harness.Case):
+    shared = dict(tls=True)
+
+    def test_the_library_keeps_its_symbols(self):
+        old, new = (set(harness.run(['nm', '-Dj', '--defined-only', folder / 'libmailroom.so.0']).stdout.split())
+                    for folder in (earlier.BUILD / 'client/lib', NEW_LIBRARY))
+        self.assertIn('mr_publish', old)
+        self.assertEqual(old - new, set())
+
+    def test_old_programs_run_with_both_libraries(self):
+        self.assertIn(str(NEW_LIBRARY),
+                      harness.run(['ldd', earlier.MAILROOM], env={'LD_LIBRARY_PATH': NEW_LIBRARY}).stdout)
+        for name, env in (('old', {}), ('new', with_new_library())):
+            old = dict(OLD, env=env)
+            self.cluster.cli(f'mailbox create {name} --max-messages 500', **old)
+            self.cluster.cli(f'mailbox update {name} --dedup-window 1h')
+            self.cluster.cli(f'mailbox update {name} --ack-timeout 2m', **old)
+            self.cluster.user(name, f'--consume {name}', **old)
+            for _ in range(2):
+                self.cluster.cli(f'publish {name} --id once --priority 3 --ttl 1h --header a=b first')
+            harness.run([earlier.BUILD / 'client/examples/example-publish', name, 50],
+                        env={**self.cluster.environment(), **env})
+            self.assertEqual(self.cluster.json('mailbox show', name, **old)['partitions'][0]['messages'], 51)
+            for line in ('cluster status', 'mailbox list', f'mailbox show {name}', f'subscription list {name}',
+                         f'explain {name}', 'user list', f'user show {name}', 'node deaths n1',
+                         f'consume {name} --peek --count 1', f'publish {name} x'):
+                then, now = (fields(self.cluster.json(line, check=False, **how)) for how in (old, {}))
+                self.assertEqual(then - now, set(), line)
+                self.assertNotIn('.error', then, line)
+            first, *others = self.cluster.consume(name, 53, **old)
+            self.assertEqual((first['body'], first['headers']['a'], len(others)), ('first', 'b', 52))
+
+
+if __name__ == '__main__':
+    harness.main()

@@ -1,0 +1,110 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The way back: the last node of a cluster, and damaged metadata on a single node."""
+
+import shutil
+
+import harness
+
+
+def recover(node, *words):
+    return harness.run([node.program, '--config', node.config_file, '--recover-cluster', *words], check=False)
+
+
+def warnings(node):
+    return {warning['kind'] for warning in node.json('cluster status')['warnings']}
+
+
+def flip(folder, text):
+    """Changes one byte wherever the text occurs; without a text, in the head of each file."""
+    flipped = 0
+    for path in filter(lambda p: p.is_file(), folder.iterdir()):
+        with path.open('r+b') as file:
+            data = file.read(1 << 20)
+            at = data.find(text) if text else min(20, len(data) - 1)
+            if at >= 0:
+                file.seek(at)
+                flipped += file.write(bytes([data[at] ^ 0x10]))
+    assert flipped, text
+
+
+class Rescue(harness.Case):
+    def test_last_node_becomes_a_cluster(self):
+        cluster = self.start(3)
+        *others, last = cluster.nodes
+        cluster.cli('mailbox create orders --partitions 3')
+        cluster.cli('mailbox create single --partitions 3 --replicas 1')
+        others[1].kill()  # so that every receipt needs the last node
+        cluster.cli('publish orders x --count 60')
+        others[0].kill()
+        harness.until(lambda: 'cut-off' in warnings(last), 'the warning')
+        last.kill()
+
+        refused = recover(last)
+        self.assertEqual(refused.returncode, 1, refused.stderr)
+        self.assertIn('--accept-loss', refused.stderr)
+        self.assertIn('start empty: 2', refused.stdout)
+        self.assertEqual(recover(last, '--accept-loss').returncode, 0)
+        last.start()
+        cluster.wait()
+        last.cli('publish orders y --count 30')
+        last.cli('publish single z --count 3')
+
+        for node in others:  # they were not lost after all, and go on as the old cluster
+            node.start()
+        others[0].cli('publish orders old --count 30')
+        others[0].cli('mailbox delete orders')
+        harness.until(lambda: 'other-cluster' in warnings(others[0]), 'the warning')
+        for node in others:
+            node.kill()
+            shutil.rmtree(node.data)
+        cluster.start()
+
+        def rebuilt():
+            status = last.json('cluster status')
+            return not status['partitions']['under_replicated'] and not status['warnings']
+        harness.until(rebuilt, 'three replicas')
+        self.assertFalse((last.data / 'metadata.spare').exists())
+        last.kill()
+        self.assertEqual(sorted(m['body'][0] for m in cluster.consume('orders', 90)), ['x'] * 60 + ['y'] * 30)
+
+    def test_bad_byte_in_a_single_nodes_metadata(self):
+        cluster = self.start(1)
+        node = cluster['n1']
+        places = [b'box-0', b'box-0', b'box-2', None]  # an entry, the checkpoint, the last entry, a file's head
+        for number, place in enumerate(places):
+            node.cli(f'mailbox create box-{number}')
+            node.cli(f'publish box-{number} kept')
+            node.kill() if number else node.stop()
+            flip(node.data / 'controller', place)
+            cluster.start()
+        for number in range(len(places)):
+            self.assertEqual(node.consume(f'box-{number}', 1)[0]['body'], 'kept')
+        self.assertIn('repaired it from the spare copy', node.cli('events').stdout)
+
+    def test_second_node_follows_repaired_metadata(self):
+        cluster = self.start(2)
+        cluster.cli('mailbox create precious --partitions 2')
+        cluster.cli('publish precious kept --count 4')
+        voter = cluster.controller()
+        voter.kill()
+        flip(voter.data / 'controller', b'precious')
+        cluster.start()
+        cluster.cli('mailbox create later --partitions 2')
+        for node in cluster.nodes:
+            node.cli('publish later x --count 2')
+        self.assertEqual(len(cluster.consume('precious', 4)), 4)
+
+    def test_bad_byte_in_the_spare_copy(self):
+        cluster = self.start(1)
+        node = cluster['n1']
+        node.cli('mailbox create precious')
+        node.cli('publish precious kept')
+        for folder in node.data, node.data / 'controller':
+            node.kill()
+            flip(folder, b'precious')
+            cluster.start()
+        self.assertEqual(node.consume('precious', 1)[0]['body'], 'kept')
+
+
+if __name__ == '__main__':
+    harness.main()

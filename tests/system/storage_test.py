@@ -1,0 +1,142 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Disks that were set back, and the limits of memory and descriptors."""
+import shutil
+
+import harness
+from harness import until
+
+MIB = 1 << 20
+
+
+def partition(client, mailbox):
+    return client.json('mailbox show', mailbox)['partitions'][0]
+
+
+def back_up(node):
+    shutil.copytree(node.data, node.folder / 'copy')
+
+
+def restore(node):
+    shutil.rmtree(node.data)
+    (node.folder / 'copy').rename(node.data)
+
+
+class SetBack(harness.Case):
+    def setUp(self):
+        self.cluster = self.start(3, {'limits': {'segment': '1MiB'}})
+        self.cluster.cli('mailbox create q')
+        self.cluster.cli('publish q early --count 100')
+
+    def use_every_replica(self):
+        """Afterwards, all nodes have heard of each other's latest start, and have stored that."""
+        for _ in range(3):
+            self.cluster.cli('mailbox create other')
+            self.cluster.cli('publish other x')
+            until(lambda: all(c['lag'] == 0 for c in partition(self.cluster, 'other')['copies']), 'all replicas')
+
+    def test_old_disk_forms_no_majority_with_a_lagging_node(self):
+        old, current, lagging = self.cluster.nodes
+        old.stop()
+        back_up(old)
+        self.cluster.start()
+        self.use_every_replica()
+        lagging.stop()
+        self.cluster.cli('publish q late --count 100')
+        self.cluster.cli('mailbox create new')
+        self.cluster.cli('publish new x')
+        self.cluster.kill()
+        restore(old)
+        old.start()
+        lagging.start()
+        until(lambda: old.log().count('the disk was set back') >= 2, 'controller and shard to notice')
+        self.assertNotEqual(self.cluster.cli('--timeout 2s publish other x', check=False).returncode, 0)
+        old.restart()  # it must not forget
+        self.assertNotEqual(self.cluster.cli('--timeout 2s publish other x', check=False).returncode, 0)
+        self.cluster.start()
+        for mailbox in 'q', 'new':
+            until(lambda: all(c['state'] in ('leader', 'follower') and c['lag'] == 0
+                              for c in partition(self.cluster, mailbox)['copies']), 'the old disk to catch up')
+        current.stop()  # now it counts
+        self.assertEqual([m['body'] for m in self.cluster.consume('q', 200)], ['early'] * 100 + ['late'] * 100)
+        self.assertEqual(len(self.cluster.consume('new', 1)), 1)
+
+    def test_all_nodes_restored_together(self):
+        self.cluster.kill()
+        for node in self.cluster.nodes:
+            back_up(node)
+        self.cluster.start()
+        self.cluster.consume('q', 100)
+        self.restore_all()
+        self.assertNotIn('set back', ''.join(node.log() for node in self.cluster.nodes))
+
+    def test_all_nodes_restored_from_different_times(self):
+        for node in self.cluster.nodes:
+            node.stop()
+            back_up(node)
+            self.cluster.start()
+            self.use_every_replica()
+        self.restore_all()
+
+    def restore_all(self):
+        self.cluster.kill()
+        for node in self.cluster.nodes:
+            restore(node)
+        self.cluster.start()
+        self.assertEqual(len(self.cluster.consume('q', 100)), 100)
+
+
+class Memory(harness.Case):
+    def fill(self, client, mailbox):
+        for _ in range(64):
+            result = client.cli(f'--timeout 5s bench publish {mailbox} --size 65536 --count 32 --window 32',
+                                check=False)
+            if result.returncode:
+                return result
+        self.fail('128 MiB were accepted')
+
+    def test_shards_share_one_limit(self):
+        cluster = self.start(1, {'shards': 2, 'limits': {'memory': '64MiB'}})
+        node = cluster['n1']
+        cluster.cli('mailbox create q --durability none --partitions 2')
+        cluster.cli('mailbox create other')
+        self.assertIn('limits.memory', self.fill(cluster, 'q').stderr)
+        shown = cluster.json('mailbox show q')['partitions']
+        self.assertLess(sum(p['bytes'] for p in shown), 26 * MIB)
+        until(lambda: partition(cluster, 'other')['reason'] == 'memory-full', 'the reason')
+        until(lambda: node.metric('mailroom_memory_full'), 'the metric')
+        cluster.cli('consume q --count 100', binary=True)
+        until(lambda: cluster.cli('publish other x'), 'room')
+
+    def test_full_follower_stops_publishes(self):
+        cluster = self.start(3, lambda node: {'limits': {'memory': '64MiB' if node.name == 'n3' else '1GiB'}})
+        for i in range(3):
+            cluster.cli(f'mailbox create q{i}')
+        replicated = next(f'q{i}' for i in range(3) if cluster.leader(f'q{i}').name != 'n3')
+        for i in range(9):
+            cluster.cli(f'mailbox create local{i} --durability none')
+            if cluster.leader(f'local{i}').name == 'n3':
+                break
+        self.fill(cluster, f'local{i}')
+        until(lambda: partition(cluster, replicated)['reason'] == 'memory-full', 'the reason')
+        self.assertIn('limits.memory', cluster.cli('--timeout 5s publish', replicated, 'x', check=False).stderr)
+        cluster.cli(f'mailbox delete local{i}')
+        until(lambda: cluster.cli('publish', replicated, 'x'), 'room')
+
+
+class Descriptors(harness.Case):
+    def test_more_segments_than_descriptors(self):
+        cluster = self.start(1, {'limits': {'segment': '256KiB', 'message': '64KiB'}}, start=False)
+        node = cluster['n1']
+        node.prefix = ['prlimit', '--nofile=160:160']
+        cluster.start()
+        cluster.cli('mailbox create q --durability written')
+        cluster.cli('bench publish q --size 60000 --count 800 --window 8')
+        self.assertGreater(len(list(node.data.glob('shard-0/*.seg'))), 160)
+        cluster.restart()
+        shard = node.pids('shard')
+        self.assertGreaterEqual(len(cluster.cli('consume q --count 800', binary=True).stdout), 800 * 60000)
+        self.assertEqual(node.pids('shard'), shard)
+
+
+if __name__ == '__main__':
+    harness.main()
