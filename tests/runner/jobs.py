@@ -1,0 +1,135 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs builds and tests side by side, and counts their results.
+
+Tests with real processes mostly wait, but need a core at once when they wake. Compilers and the
+simulator only compute. So there are two lanes, and the second gets the time that the first leaves.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import signal
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable
+from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
+from dataclasses import dataclass, field
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+LOGS = ROOT / 'build-logs'
+CORES = len(os.sched_getaffinity(0))
+LANE_WIDTHS = {'waits': min(CORES + 1, 8), 'computes': 2}
+DEADLINE_S = 80 * 60
+EXIT_SKIPPED = 77
+REASON_LINES = 50
+# A skipped case, as criterion, unittest and our scripts print it.
+SKIP = re.compile(r'^(?:\[SKIP\] .*|.*\bskipped [\'"].*|skipped: .*)$', re.M)
+
+
+@dataclass
+class Job:
+    name: str
+    command: list[str]
+    lane: str = 'waits'
+    timeout_s: float = DEADLINE_S
+    environment: dict[str, str] = field(default_factory=dict)
+    folder: Path = ROOT
+    rank: int = 0  # within a lane, the highest starts first
+    then: Callable[[], list[Job]] | None = None  # a build: the jobs that its success makes possible
+    process: subprocess.Popen[bytes] | None = None
+
+    def signal(self, number: int) -> None:
+        if self.process:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(self.process.pid, number)
+
+
+@dataclass
+class Result:
+    name: str
+    state: str  # ok, skipped or FAILED
+    output: str
+    seconds: float
+
+
+def environment_of(job: Job, home: str) -> dict[str, str]:
+    """A test sees neither the user's home folder nor the user's cluster. Only installers keep their settings."""
+    inherited = {k: v for k, v in os.environ.items() if not k.startswith(('MAILROOM', 'XDG_'))}
+    if job.then:
+        return {**inherited, **job.environment}
+    return {'npm_config_userconfig': str(Path.home() / '.npmrc'), **inherited, 'HOME': home,
+            'PYTHONDONTWRITEBYTECODE': '1', 'CRITERION_VERBOSITY_LEVEL': '1', 'MALLOC_PERTURB_': '165',
+            **job.environment}
+
+
+def run(job: Job, deadline: float) -> Result:
+    started = time.monotonic()
+    log = LOGS / (re.sub(r'\W', '_', job.name) + '.log')
+    nice = ['nice', '-n', '10'] if job.lane == 'computes' else []
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as home, log.open('wb', buffering=0) as output:
+        job.process = subprocess.Popen([*nice, *job.command], cwd=job.folder, env=environment_of(job, home),
+                                       stdin=subprocess.DEVNULL, stdout=output, stderr=output, process_group=0)
+        try:
+            code = job.process.wait(min(job.timeout_s, deadline - started))
+        except subprocess.TimeoutExpired:
+            code = 1
+            job.signal(signal.SIGTERM)
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                job.process.wait(10)
+            output.write(b'\n[FAIL] out of time\n')
+        job.signal(signal.SIGKILL)
+        job.process.wait()
+    state = {0: 'ok', EXIT_SKIPPED: 'skipped'}.get(code, 'FAILED')
+    return Result(job.name, state, log.read_text(errors='replace'), time.monotonic() - started)
+
+
+def run_all(waiting: list[Job]) -> list[Result]:
+    LOGS.mkdir(exist_ok=True)
+    for number in signal.SIGTERM, signal.SIGINT:  # in the background, tests would inherit an ignored SIGINT
+        signal.signal(number, signal.default_int_handler)
+    started = time.monotonic()
+    running: dict[Future[Result], Job] = {}
+    results = []
+    with ThreadPoolExecutor(sum(LANE_WIDTHS.values())) as threads:
+        try:
+            while waiting or running:
+                for job in sorted(waiting, key=lambda j: -j.rank):
+                    if sum(other.lane == job.lane for other in running.values()) < LANE_WIDTHS[job.lane]:
+                        waiting.remove(job)
+                        running[threads.submit(run, job, started + DEADLINE_S)] = job
+                for future in wait(running, return_when=FIRST_COMPLETED).done:
+                    job, result = running.pop(future), future.result()
+                    results.append(result)
+                    minutes, seconds = divmod(int(time.monotonic() - started), 60)
+                    print(f'{minutes:2}:{seconds:02}  {result.state:8}{job.name} ({result.seconds:.0f} s)', flush=True)
+                    if job.then and result.state == 'ok':
+                        waiting += job.then()
+        finally:
+            for job in running.values():
+                job.signal(signal.SIGTERM)
+    return results
+
+
+def reason_of(output: str) -> str:
+    """The lines of criterion with the failures, or else the end of the output."""
+    lines = output.splitlines()
+    told = [line for line in lines if line.startswith(('[----]', '[FAIL]', '[CRASH]'))]
+    return '\n'.join((told if len(told) > 1 else lines)[-REASON_LINES:])
+
+
+def summary(results: list[Result]) -> int:
+    """Print why tests failed or were skipped, and the totals. Returns the exit code."""
+    failed = [r for r in results if r.state == 'FAILED']
+    for result in failed:
+        print(f'\n== why {result.name} failed (all output is in {LOGS.name}/)\n{reason_of(result.output)}')
+    skips = [f'{r.name}: {why}' for r in results
+             for why in SKIP.findall(r.output) or (['the whole test'] if r.state == 'skipped' else [])]
+    for skip in skips:
+        print(f'SKIPPED: {skip}')
+    passed = sum(r.state == 'ok' for r in results)
+    print(f'{passed} passed, {len(failed)} failed, {len(skips)} skipped')
+    return 1 if failed or not results else 0

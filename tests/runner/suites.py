@@ -1,0 +1,125 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The builds and suites of tests/run, as jobs."""
+
+import json
+import shlex
+import sys
+from collections.abc import Callable
+from typing import Any
+
+from .jobs import CORES, ROOT, Job
+
+IN_MAIN_BUILD = ['unit', 'sim', 'cluster', 'system', 'manual', 'torture']
+ALL = [*IN_MAIN_BUILD, 'lint', 'clang', 'asan', 'tsan', 'fuzz']
+# The other builds compile quickly: little optimisation, and line numbers as the only debug information.
+LIGHT = ['-Ddebug=false', '-Dc_args=-g1', '-Db_lundef=false']
+SANITIZERS = {
+    'asan': ('address,undefined', {'ASAN_OPTIONS': 'detect_stack_use_after_return=1',
+                                   'UBSAN_OPTIONS': 'halt_on_error=1:print_stacktrace=1'}),
+    'tsan': ('thread', {'TSAN_OPTIONS': f'suppressions={ROOT}/tests/tsan.supp:halt_on_error=1'}),
+}
+THREADED = ('tests/unit/wire/', 'journal_thread', 'journal_stress', 'tests/unit/client/')
+ELSEWHERE = ('client_cli',)  # drives the command line tool, a process of its own
+SLOWER = 5  # multiplies the timeouts of meson.build: they only end a test that hangs
+BUILDS_FIRST = 10_000
+
+Test = dict[str, Any]  # as `meson introspect --tests` describes it
+
+
+def tests_of(folder: str) -> list[Test]:
+    tests: list[Test] = json.loads((ROOT / folder / 'meson-info/intro-tests.json').read_text())
+    return [{**test, 'suite': test['suite'][0].split(':')[-1]} for test in tests]
+
+
+def test_job(folder: str, test: Test, prefix: str, environment: dict[str, str]) -> Job:
+    """Tests that may take longest start first."""
+    return Job(f'{prefix}:{test["name"]}', test['cmd'], 'computes' if test['suite'] == 'sim' else 'waits',
+               test['timeout'] * SLOWER, {**test['env'], **environment}, ROOT / (test['workdir'] or folder),
+               test['timeout'])
+
+
+def build(folder: str, options: list[str], then: Callable[[], list[Job]], compiler: str = 'cc',
+          targets: Callable[[], list[str]] = list, rank: int = BUILDS_FIRST) -> Job:
+    """Configure, then compile `targets` (none: everything)."""
+    def compile_job() -> list[Job]:
+        return [Job(f'compile {folder}', ['ninja', '-C', folder, '--quiet', f'-j{CORES}', '-k', '10', *targets()],
+                    'computes', rank=rank + 1, then=then)]
+
+    again = ['--reconfigure'] if (ROOT / folder / 'build.ninja').exists() else []
+    return Job(f'configure {folder}', ['meson', 'setup', *again, folder, '-Dwerror=true', '-Dtests=enabled', *options],
+               'computes', environment={'CC': compiler}, rank=rank, then=compile_job)
+
+
+def unknown(name: str) -> Job:
+    text = f'there is no suite or test "{name}"; the suites are {", ".join(ALL)}'
+    return Job(name, ['sh', '-c', f'echo {shlex.quote(text)}; exit 2'])
+
+
+def main_tests(names: list[str]) -> list[Job]:
+    jobs = [test_job('build', test, test['suite'], {}) for test in tests_of('build')]
+    jobs += [Job(f'system:{path.name.removesuffix("_test.py")}', ['/usr/bin/python3', str(path)],
+                 timeout_s=900, rank=300)
+             for path in sorted(ROOT.glob('tests/system/*_test.py'))]
+    jobs += [Job(f'manual:{page.name}', ['tests/cluster/readme', 'build', str(page)], timeout_s=600, rank=150)
+             for page in [ROOT / 'README.md', *sorted(ROOT.glob('docs/*.md'))] if '<!-- run -->' in page.read_text()]
+    chosen = []
+    if '--quick' in names:
+        chosen.append(Job('sim:short', ['build/tests/sim/sim', '--seeds', '200'], 'computes'))
+        names = [*(name for name in names if name != '--quick'), 'unit', 'cluster:story']
+    for name in names:
+        named = [job for job in jobs if name in (job.name, *job.name.split(':'))] or [unknown(name)]
+        chosen += [job for job in named if job not in chosen]
+    return chosen
+
+
+def sanitized(kind: str, names: list[str]) -> Job:
+    folder = f'build-{kind}'
+    sanitizer, environment = SANITIZERS[kind]
+
+    def wanted(test: Test) -> bool:
+        program = test['cmd'][0]
+        if f'{kind}:{test["name"]}' in names:
+            return True
+        if kind not in names or not program.startswith(str(ROOT / folder)):
+            return False
+        if kind == 'tsan':
+            return any(part in program for part in THREADED) and test['name'] not in ELSEWHERE
+        return test['suite'] in ('unit', 'sim')
+
+    def targets() -> list[str]:
+        needed = {target for test in filter(wanted, tests_of(folder)) for target in test['depends']}
+        known = json.loads((ROOT / folder / 'meson-info/intro-targets.json').read_text())
+        return [target['filename'][0].removeprefix(f'{ROOT / folder}/') for target in known if target['id'] in needed]
+
+    def jobs() -> list[Job]:
+        found = [test_job(folder, test, kind, environment) for test in filter(wanted, tests_of(folder))]
+        return found + [unknown(name) for name in names if name not in (kind, *(job.name for job in found))]
+
+    # At -Og, gcc does not know the ranges of numbers, and sees truncations where the main build proves none.
+    options = ['-Doptimization=g', '-Dc_args=-g1 -Wno-format-truncation', f'-Db_sanitize={sanitizer}']
+    return build(folder, [*LIGHT, *options], jobs, targets=targets)
+
+
+def fuzz() -> Job:
+    """The targets run for a fixed time, so they do not get the lower priority."""
+    names = sorted(path.name.removesuffix('_fuzz.c') for path in ROOT.glob('tests/fuzz/*_fuzz.c'))
+    return build('build-fuzz', [*LIGHT, '-Doptimization=1', '-Dfuzz=true', '-Db_sanitize=address,undefined'],
+                 lambda: [Job(f'fuzz:{name}', ['tests/fuzz/run', '--built', name], timeout_s=600) for name in names],
+                 'clang', lambda: [f'tests/fuzz/{name}_fuzz' for name in names])
+
+
+def plan(names: list[str]) -> list[Job]:
+    """The first jobs for these suites and tests. The main build runs alone, because most tests wait for it."""
+    others = [sanitized(kind, named) for kind in SANITIZERS
+              if (named := [name for name in names if name.split(':')[0] == kind])]
+    if 'fuzz' in names:
+        others.append(fuzz())
+    if 'clang' in names:
+        others.append(build('build-clang', ['-Ddebug=false', '-Doptimization=0'], list, 'clang', rank=0))
+    if 'lint' in names:
+        others.append(Job('lint', [sys.executable, 'tests/lint'], 'computes'))
+        others.append(Job('lint:planted', [sys.executable, 'tests/linters/planted_test.py'], 'computes'))
+    main = [name for name in names if name not in ('fuzz', 'clang', 'lint') and name.split(':')[0] not in SANITIZERS]
+    if not main and 'lint' not in names:
+        return others
+    return [build('build', [], lambda: main_tests(main) + others)]
