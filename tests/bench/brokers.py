@@ -1,0 +1,141 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Installs and starts the brokers that `compare` measures: on loopback, with default settings but for those here."""
+
+import contextlib
+import os
+import re
+import shutil
+import socket
+import sys
+import time
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import harness
+
+PEERS = harness.ROOT / '.cache/peers'
+HOST = '127.0.0.1'
+
+
+def install() -> None:
+    """Into .cache/, so that no service starts. RabbitMQ and Redis come from conda-forge, NATS from Debian."""
+    if not (PEERS / 'bin/redis-server').exists():
+        if not shutil.which('micromamba'):
+            sys.exit('micromamba is needed to install RabbitMQ and Redis; --brokers mailroom needs neither')
+        harness.run(['micromamba', 'create', '-y', '-p', PEERS, '--override-channels', '-c', 'conda-forge',
+                     'rabbitmq-server=4.2', 'redis-server'], timeout=1800)
+    if not (PEERS / 'usr/sbin/nats-server').exists():
+        harness.run(['sh', '-ec', 'apt-get download nats-server; dpkg-deb -x nats-server_*.deb .'], cwd=PEERS)
+
+
+def answer(port: int, question: bytes) -> str:
+    with socket.create_connection((HOST, port), 5) as connection:
+        connection.sendall(question)
+        return connection.recv(65536).decode('latin-1')
+
+
+def wait_for(port: int, question: bytes, pattern: str) -> str:
+    return harness.until(lambda: re.findall(pattern, answer(port, question), re.S), f'{pattern} on {port}', 180)[0]
+
+
+class Broker:
+    """`ports` has the nodes' ports for each driver of load/. One node of Redis keeps nothing on disk."""
+    durability = ''
+
+    def __init__(self, count: int, cleanup: contextlib.ExitStack) -> None:
+        self.place = cleanup.enter_context(harness.Cluster(0, start=False))
+        self.count, self.free, self.version = count, self.place.free_ports(), ''
+        self.pids: list[int] = []
+        self.ports: dict[str, Sequence[int]] = {}
+        self.start()
+
+    def start(self) -> None:
+        raise NotImplementedError
+
+    def spawn(self, *command: object, **environment: str) -> None:
+        with (self.place.folder / 'log').open('a') as log:
+            self.pids.append(self.place.spawn(command, env=environment, stdout=log, stderr=log).pid)
+
+    def total(self, figure: Callable[[int], float]) -> float:
+        """Of its processes and their children."""
+        pids, total = list(self.pids), 0.0
+        for pid in pids:
+            with contextlib.suppress(OSError):
+                total += figure(pid)
+                pids += map(int, Path(f'/proc/{pid}/task/{pid}/children').read_text().split())
+        return total
+
+    def cpu_seconds(self) -> float:
+        return self.total(lambda pid: time.clock_gettime(~pid << 3 | 2))  # the clock of clock_getcpuclockid(3)
+
+    def megabytes(self, file: str, field: str) -> float:
+        """For each node. Only root can read the smaps_rollup of a sandboxed process."""
+        def read(pid: int) -> float:
+            return sum(map(int, re.findall(rf'^{field}:\s+(\d+)', Path(f'/proc/{pid}/{file}').read_text(), re.M)))
+        return self.total(read) * 1024 / 1e6 / self.count
+
+
+class Mailroom(Broker):
+    durability = 'synced to the disks of a majority'
+
+    def start(self) -> None:
+        defaults = {'shards': None, 'limits': None, 'failure': None}
+        self.cluster = self.place.cleanup.enter_context(harness.Cluster(self.count, config=defaults))
+        nodes = self.cluster.nodes
+        self.pids = [node.process.pid for node in nodes]
+        self.ports = {'native': [node.client_port for node in nodes], 'amqp': [node.amqp_port for node in nodes]}
+        self.version = harness.run([harness.MAILROOMD, '--version']).stdout.split()[1]
+
+
+class RabbitMQ(Broker):
+    durability = 'quorum queue: synced to the disks of a majority'
+
+    def start(self) -> None:
+        folder, self.ports['amqp'] = self.place.folder, self.free[:self.count]
+        (folder / 'plugins').write_text('[].\n')
+        (folder / 'rabbit.conf').write_text(
+            f'log.file.level = warning\ndistribution.listener.interface = {HOST}\n' +
+            ''.join(f'cluster_formation.classic_config.nodes.{i} = n{i}@localhost\n' for i in range(self.count)))
+        self.spawn(PEERS / 'bin/epmd', '-address', HOST, '-port', self.free[-1])
+        for i, port in enumerate(self.ports['amqp']):
+            settings = dict(
+                NODENAME=f'n{i}@localhost', NODE_IP_ADDRESS=HOST, NODE_PORT=port, DIST_PORT=port + 10,
+                MNESIA_BASE=folder, LOG_BASE=folder, CONFIG_FILE=folder / 'rabbit.conf', CONF_ENV_FILE=os.devnull,
+                ENABLED_PLUGINS_FILE=folder / 'plugins',
+                SERVER_ADDITIONAL_ERL_ARGS='+sbwt none +sbwtdcpu none +sbwtdio none')  # no spinning on shared cores
+            self.spawn(PEERS / 'lib/rabbitmq/sbin/rabbitmq-server', PATH=f'{PEERS}/bin:{os.environ["PATH"]}',
+                       ERL_EPMD_PORT=str(self.free[-1]), RUNNING_UNDER_SYSTEMD='1',
+                       **{f'RABBITMQ_{key}': str(value) for key, value in settings.items()})
+            self.version = wait_for(port, b'AMQP\0\0\x09\x01', r'versionS....([\d.]+)')
+
+
+class Redis(Broker):
+    durability = 'stream, AOF always: synced on the primary, received by both replicas (WAIT)'
+
+    def start(self) -> None:
+        self.ports['redis'] = self.free[:self.count]
+        for i, port in enumerate(self.ports['redis']):
+            (self.place.folder / str(i)).mkdir()
+            options = (f'--bind {HOST} --port {port} --dir {i} --appendonly {"yes" if self.count > 1 else "no"} '
+                       '--appendfsync always --auto-aof-rewrite-percentage 0 --repl-diskless-sync-delay 0 '
+                       '--client-output-buffer-limit pubsub 0 0 0 replica 0 0 0 --repl-backlog-size 64mb')
+            self.spawn(PEERS / 'bin/redis-server', '--save', '', *options.split(),
+                       *(['--replicaof', HOST, self.free[0]] if i else []))
+            wait_for(port, b'INFO replication\r\n', 'master_link_status:up' if i else 'role:master')
+        self.version = wait_for(self.free[0], b'INFO server\r\n', r'redis_version:(\S+)')
+
+
+class NATS(Broker):
+    durability = 'JetStream: written by a majority, not synced'
+
+    def start(self) -> None:
+        self.ports['nats'] = self.free[:self.count]
+        routes = [f'nats://{HOST}:{port + 10}' for port in self.ports['nats']]
+        for i, port in enumerate(self.ports['nats']):
+            cluster = f'-js -sd {i} --cluster_name c --cluster {routes[i]} --routes {",".join(routes)}'
+            self.spawn(PEERS / 'usr/sbin/nats-server', '-a', HOST, '-p', port, '-n', f'n{i + 1}',
+                       *(cluster.split() if self.count > 1 else []))
+            self.version = wait_for(port, b'', '"version":"([^"]+)')
+
+
+ALL = {'mailroom': Mailroom, 'RabbitMQ': RabbitMQ, 'Redis': Redis, 'NATS': NATS}

@@ -1,0 +1,84 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The tables and the chart of `compare`."""
+
+import math
+import statistics
+from collections.abc import Iterable, Sequence
+from html import escape
+
+# part -> workload -> contender -> the figures of each round
+Runs = dict[str, dict[str, dict[str, list[dict[str, float]]]]]
+OVER_AMQP = 'mailroom over AMQP'
+
+
+def median(runs: list[dict[str, float]], figure: str) -> float:
+    return statistics.median(run.get(figure, 0) for run in runs) if runs else 0
+
+
+def number(value: float) -> str:
+    return '' if not value else f'{value:,.0f}' if value >= 100 else f'{value:.3g}'
+
+
+def table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    return ''.join(f'| {" | ".join(row)} |\n' for row in [heads, ['---'] * len(heads), *rows])
+
+
+def advantage(contenders: dict[str, list[dict[str, float]]], peer: str) -> float:
+    """How many times better mailroom is; against RabbitMQ, with the same client if that was run. 0: unknown."""
+    ours = contenders.get(OVER_AMQP if peer == 'RabbitMQ' and OVER_AMQP in contenders else 'mailroom')
+    if not ours or peer not in contenders or peer.startswith('mailroom'):
+        return 0
+    return median(ours, 'score') / median(contenders[peer], 'score')
+
+
+def part_table(part: str, workloads: dict[str, dict[str, list[dict[str, float]]]]) -> str:
+    if part.startswith('Everyday'):
+        return table(['per second', 'mailroom', 'RabbitMQ', 'ratio'],
+                     ([title, *(number(median(row.get(name, []), 'score')) for name in ('mailroom', 'RabbitMQ')),
+                       number(advantage(row, 'RabbitMQ'))] for title, row in workloads.items()))
+    if part == 'Stalls':
+        return table(['longest wait for a receipt, ms', 'median', 'worst'],
+                     ([title, number(median(row['mailroom'], 'ms')), number(max(run['ms'] for run in row['mailroom']))]
+                      for title, row in workloads.items()))
+    columns = ({'percent': '% of a core, per node', 'rss': 'sum of RSS, MB', 'pss': 'PSS, MB',
+                'anonymous': 'anonymous, MB'} if part == 'Idle' else
+               {'rate': 'per second', 'cpu': 'server CPU, us each', 'p50': 'median ms', 'p99': 'p99 ms'})
+    return table(['workload', 'broker', *columns.values(), 'ratio'],
+                 ([title if i == 0 else '', name, *(number(median(row[name], figure)) for figure in columns),
+                   number(advantage(row, name))] for title, row in workloads.items() for i, name in enumerate(row)))
+
+
+def ratios(runs: Runs) -> list[tuple[str, str, float]]:
+    return [(part, f'{title}: {peer}', advantage(row, peer)) for part, workloads in runs.items()
+            for title, row in workloads.items() for peer in row if advantage(row, peer)]
+
+
+def markdown(runs: Runs) -> str:
+    lost = ''.join(f'- {part}; {what} ({ratio:.2f})\n' for part, what, ratio in ratios(runs) if ratio < 1)
+    text = ''.join(f'\n### {part}\n\n{part_table(part, workloads)}' for part, workloads in runs.items())
+    return text + ('\n### Where mailroom loses\n\n' + (lost or 'In none of these.\n') if ratios(runs) else '')
+
+
+def chart(runs: Runs) -> str:
+    """One bar for each ratio, on a logarithmic scale."""
+    def x(ratio: float) -> int:
+        return round(590 + 50 * math.log2(min(max(ratio, 1 / 8), 40)))
+
+    def text(left: int, top: int, words: str, anchor: str = 'start', weight: str = 'normal') -> str:
+        return f'<text x="{left}" y="{top}" text-anchor="{anchor}" font-weight="{weight}">{escape(words)}</text>'
+
+    shapes, y, heading = [text(x(1), 18, 'How many times better mailroom is', 'middle', 'bold')], 36, ''
+    for part, what, ratio in ratios(runs):
+        if part != heading:
+            heading, y = part, y + 26
+            shapes.append(text(430, y, part, 'end', 'bold'))
+        y += 17
+        left, right = sorted((x(1), x(ratio)))
+        shapes += [text(430, y, what, 'end'), text(right + 5, y, number(ratio)),
+                   f'<rect x="{left}" y="{y - 10}" width="{right - left}" height="12" '
+                   f'fill="{"#2b6cb0" if ratio >= 1 else "#dd6b20"}"/>']
+    grid = [f'<path d="M{x(tick)} 44V{y + 8}" stroke="{"#333" if tick == 1 else "#e4e4e4"}"/>' +
+            text(x(tick), 38, f'{tick:g}', 'middle') for tick in (0.25, 0.5, 1, 2, 4, 8, 16, 32)]
+    return '\n'.join([f'<svg xmlns="http://www.w3.org/2000/svg" width="900" viewBox="0 0 900 {y + 16}" '
+                      'font-family="sans-serif" font-size="12">', '<rect width="100%" height="100%" fill="#fff"/>',
+                      *grid, *shapes, '</svg>\n'])

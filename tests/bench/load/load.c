@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: Apache-2.0
+/* usage: PROGRAM FIELD=NUMBER...  (the fields of struct load). Prints "start", then the result as JSON. */
+#include "load.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { BUCKET_US = 10, BUCKETS = 1000000, PAUSE_US = 100, PATIENCE_S = 120 };
+
+struct load load = {.durable = 1, .size = 256, .window = 1000, .batch = 100, .prefetch = 1000};
+
+static pthread_barrier_t ready;
+static int64_t began;
+static _Alignas(64) atomic_long sent;
+static _Alignas(64) atomic_long confirmed;
+static _Alignas(64) atomic_long delivered;
+static _Alignas(64) atomic_bool all_sent, over;
+static uint32_t latencies[BUCKETS];
+
+void require(bool holds, const char *what) {
+    if (holds)
+        return;
+    fprintf(stderr, "load failed: %s\n", what);
+    _exit(1);
+}
+
+static int64_t now_us(void) {
+    struct timespec t;
+    clock_gettime(CLOCK_MONOTONIC, &t);
+    return (int64_t)t.tv_sec * 1000000 + t.tv_nsec / 1000;
+}
+
+void load_start(void) {
+    if (pthread_barrier_wait(&ready)) {
+        puts("start");
+        began = now_us();
+    }
+    pthread_barrier_wait(&ready);
+}
+
+bool load_over(void) {
+    return over;
+}
+
+long load_unconfirmed(void) {
+    return sent - confirmed;
+}
+
+static int64_t next_due(int64_t now) {
+    return load.rate ? began + sent * INT64_C(1000000) / load.rate : now;
+}
+
+/* With a rate, a message carries its scheduled time, so that a stall counts in full. */
+bool load_next(void *body) {
+    int64_t now = now_us(), due = next_due(now);
+    if (due - began >= load.milliseconds * INT64_C(1000))
+        all_sent = true;
+    if (all_sent || due > now || sent - (load.durable ? confirmed : delivered) >= load.window)
+        return false;
+    memcpy(body, &due, sizeof due);
+    sent++;
+    return true;
+}
+
+void load_pause(void) {
+    int64_t now = now_us(), left = next_due(now) - now;
+    usleep(left > 0 ? (useconds_t)left : PAUSE_US);
+}
+
+void load_confirmed(long count) {
+    confirmed += count;
+}
+
+void load_delivered(const void *body) {
+    int64_t due;
+    memcpy(&due, body, sizeof due);
+    int64_t bucket = (now_us() - due) / BUCKET_US;
+    latencies[bucket < BUCKETS ? bucket : BUCKETS - 1]++;
+    delivered++;
+}
+
+static double percentile_ms(long percent) {
+    long bucket = 0;
+    for (long seen = 0; seen * 100 < delivered * percent; bucket++)
+        seen += latencies[bucket];
+    return (double)(bucket * BUCKET_US) / 1000;
+}
+
+static void report(void) {
+    printf("{\"count\": %ld, \"rate\": %f, \"p50\": %f, \"p99\": %f}\n", (long)sent,
+           (double)sent * 1e6 / (double)(now_us() - began), percentile_ms(50), percentile_ms(99));
+}
+
+static void create_queues(void) {
+    char name[32];
+    puts("start");
+    for (began = now_us(); sent < load.create; sent++) {
+        int64_t before = now_us();
+        snprintf(name, sizeof name, "q%ld", (long)sent);
+        driver_create(name);
+        load_delivered(&before);
+    }
+    report();
+    for (int i = 0; i < load.create; i++) {
+        snprintf(name, sizeof name, "q%d", i);
+        driver_delete(name);
+    }
+}
+
+static void *work(void *consumer) {
+    (consumer ? driver_consume : driver_publish)();
+    return NULL;
+}
+
+/* The time includes what is still on its way when publishing ends. */
+static void move_messages(void) {
+    pthread_t threads[2];
+    int count = load.consume ? 2 : 1;
+    pthread_barrier_init(&ready, NULL, count + 1);
+    for (int i = 0; i < count; i++)
+        require(pthread_create(&threads[i], NULL, work, i ? &load : NULL) == 0, "a thread");
+    load_start();
+    usleep(load.milliseconds * 1000);
+    while (!all_sent || load_unconfirmed() > 0 || (load.consume && delivered < sent))
+        usleep(5 * PAUSE_US);
+    report();
+    over = true;
+    for (int i = 0; i < count; i++)
+        pthread_join(threads[i], NULL);
+}
+
+int main(int count, char **arguments) {
+#define FIELD(name) (sscanf(arguments[i], #name "=%d", &load.name) == 1)
+    for (int i = 1; i < count; i++)
+        require(FIELD(ports[0]) || FIELD(ports[1]) || FIELD(ports[2]) || FIELD(replicas) || FIELD(durable) ||
+                    FIELD(consume) || FIELD(size) || FIELD(window) || FIELD(batch) || FIELD(prefetch) ||
+                    FIELD(rate) || FIELD(milliseconds) || FIELD(create),
+                arguments[i]);
+    require(load.ports[0] && load.size >= 8, "expected ports[0]=PORT and a size of at least 8");
+    setlinebuf(stdout);
+    alarm(PATIENCE_S + load.milliseconds / 1000);
+    driver_create(QUEUE);
+    (load.create ? create_queues : move_messages)();
+    driver_delete(QUEUE);
+    return 0;
+}

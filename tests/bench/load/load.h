@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+/* A load generator: load.c paces and measures, and one driver for each protocol talks to the broker. One
+ * thread publishes, another consumes. Any error ends the program, so a figure never hides a loss. */
+#ifndef MAILROOM_TESTS_BENCH_LOAD_H
+#define MAILROOM_TESTS_BENCH_LOAD_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define HOST  "127.0.0.1"
+#define QUEUE "load"
+
+extern struct load {
+    int ports[3];
+    int replicas; /* and nodes */
+    int durable;  /* 0: in memory; peers send no confirms or acks then */
+    int consume;
+    int size;
+    int window;   /* messages without a confirm; if not durable, also undelivered ones */
+    int batch;    /* messages in one write */
+    int prefetch; /* deliveries without an ack */
+    int rate;     /* per second; 0: as many as possible */
+    int milliseconds;
+    int create; /* instead of messages: create this many queues */
+} load;
+
+/* ---- a driver ---- */
+void driver_create(const char *queue);
+void driver_delete(const char *queue);
+/* Both connect, call load_start and then work until load_over. */
+void driver_publish(void);
+void driver_consume(void);
+
+/* ---- load.c ---- */
+void load_start(void);
+bool load_over(void);
+/* True: a message is due and the window has room. Its first 8 bytes are written to `body`. */
+bool load_next(void *body);
+/* Sleep until load_next may succeed. */
+void load_pause(void);
+long load_unconfirmed(void);
+void load_confirmed(long count);
+void load_delivered(const void *body);
+void require(bool holds, const char *what);
+
+#endif
