@@ -3,125 +3,29 @@
 
 #include <string.h>
 
-#include "base/queue_names.h"
+#include "client/lib/settings_public.h"
 
-/* RabbitMQ's default. AMQP clients cannot extend a lease. */
-enum { ACK_TIMEOUT_MS = 30 * 60 * 1000 };
-#define SPAN_MAX_MS (SETTINGS_SPAN_MAX_US / USEC_MS)
-
-static const char EMPTY_KEY[] = "\"\""; /* as dead_letter_key, where "" keeps the message's own key */
-
-/* Its functions return true if the argument is present and valid. */
-struct reader {
-    const amqp_table_t *table;
-    struct wrong_argument wrong;
-};
-
-static bool check(struct reader *r, const char *name, bool valid, const char *expected) {
-    if (!valid && table_get(r->table, name) && !r->wrong.name)
-        r->wrong = (struct wrong_argument){name, expected};
-    return valid;
-}
-
-static bool read_number(struct reader *r, const char *name, int64_t *n) {
-    return check(r, name, field_integer(table_get(r->table, name), n) && *n >= 0, "an integer, 0 or more");
-}
-
-/* A longer time counts as the longest. */
-static bool read_span(struct reader *r, const char *name, int64_t *ms) {
-    bool found = read_number(r, name, ms);
-    if (found && *ms > SPAN_MAX_MS)
-        *ms = SPAN_MAX_MS;
-    return found;
-}
-
-static bool read_text(struct reader *r, const char *name, char out[ROUTE_NAME_BYTES]) {
-    const amqp_field_value_t *v = table_get(r->table, name);
-    return check(r, name, field_is_text(v) && bytes_copy(v->value.bytes, out, ROUTE_NAME_BYTES),
-                 "a string of at most 255 bytes");
+static bool argument_get(const void *table, const char *name, struct queue_argument *out) {
+    const amqp_field_value_t *v = table_get(table, name);
+    out->is_true = field_is_true(v);
+    out->is_integer = field_integer(v, &out->integer);
+    out->is_text = field_is_text(v) && bytes_copy(v->value.bytes, out->text, sizeof out->text);
+    return v;
 }
 
 /* ---- queues ---- */
 
-static void read_limits(struct reader *r, mr_settings *s) {
-    char overflow[ROUTE_NAME_BYTES] = "drop-head";
-    int64_t n;
-    if (read_span(r, "x-message-ttl", &s->ttl_ms))
-        s->ttl_zero = s->ttl_ms == 0;
-    bool limited = read_number(r, "x-max-length", &n);
-    if (limited)
-        s->max_messages = (uint64_t)n;
-    if (read_number(r, "x-max-length-bytes", &n))
-        s->max_bytes = (uint64_t)n;
-    read_text(r, "x-overflow", overflow);
-    bool drops = strcmp(overflow, "drop-head") == 0;
-    check(r, "x-overflow",
-          drops || strcmp(overflow, "reject-publish") == 0 || strcmp(overflow, "reject-publish-dlx") == 0,
-          "drop-head, reject-publish or reject-publish-dlx");
-    s->overflow = drops && (s->max_messages || s->max_bytes) ? MR_OVERFLOW_DROP_OLDEST : MR_OVERFLOW_REJECT;
-    s->ttl_zero |= drops && limited && !s->max_messages; /* no message may wait */
-    s->limit_ready = 1;
-    if (read_span(r, "x-expires", &s->expires_ms))
-        check(r, "x-expires", s->expires_ms > 0, "more than 0 milliseconds");
-    read_span(r, "x-cache-ttl", &s->dedup_window_ms);
-}
-
-static void read_dispatch(struct reader *r, mr_settings *s) {
-    const amqp_field_value_t *single = table_get(r->table, "x-single-active-consumer");
-    char type[ROUTE_NAME_BYTES] = "classic";
-    int64_t n = 0;
-    if (field_is_true(single) || field_equals(single, "true") || (field_integer(single, &n) && n))
-        s->dispatch = MR_DISPATCH_EXCLUSIVE;
-    read_text(r, "x-queue-type", type);
-    s->quorum = strcmp(type, "quorum") == 0;
-    check(r, "x-queue-type", s->quorum || strcmp(type, "classic") == 0, "classic or quorum");
-    if (s->quorum)
-        s->priorities = MAILBOX_PRIORITIES_MAX;
-    if (read_number(r, "x-max-priority", &n) && check(r, "x-max-priority", n <= UINT8_MAX, "0 to 255") && n)
-        s->priorities = n < MAILBOX_PRIORITIES_MAX ? (uint32_t)n + 1 : MAILBOX_PRIORITIES_MAX;
-    s->ack_timeout_ms = ACK_TIMEOUT_MS;
-    if (read_span(r, "x-consumer-timeout", &n))
-        s->ack_timeout_ms = n ? n : 1;
-}
-
-static void read_retries(struct reader *r, mr_settings *s) {
-    int64_t n = 0;
-    bool limited = field_integer(table_get(r->table, "x-delivery-limit"), &n);
-    if (check(r, "x-delivery-limit", limited, "an integer") && n >= 0 && n < UINT32_MAX)
-        s->max_deliveries = (uint32_t)n + 1; /* RabbitMQ counts redeliveries */
-    if (field_equals(table_get(r->table, "x-delayed-retry-type"), "disabled") ||
-        !read_span(r, "x-delayed-retry-min", &s->retry_min_ms) || !s->retry_min_ms)
-        return;
-    s->retry_max_ms = s->retry_min_ms;
-    if (read_span(r, "x-delayed-retry-max", &s->retry_max_ms))
-        check(r, "x-delayed-retry-max", s->retry_max_ms >= s->retry_min_ms, "at least x-delayed-retry-min");
-}
-
-/* A key without an exchange names a queue. */
-static void read_dead_letters(struct reader *r, const char *prefix, mr_settings *s) {
-    char exchange[ROUTE_NAME_BYTES] = "";
-    bool has_key = read_text(r, "x-dead-letter-routing-key", s->dead_letter_key);
-    if (!read_text(r, "x-dead-letter-exchange", exchange) && !has_key)
-        return;
-    if (has_key && !s->dead_letter_key[0] && !exchange[0]) /* no queue has this name */
-        return;
-    if (has_key && !s->dead_letter_key[0])
-        memcpy(s->dead_letter_key, EMPTY_KEY, sizeof EMPTY_KEY);
-    route_exchange_name(prefix, exchange, s->dead_letter_exchange);
-    s->dead_letter_on = MR_DEAD_LETTER_ON_EXPIRED | MR_DEAD_LETTER_ON_OVERFLOW;
-}
-
 struct wrong_argument arguments_read(const amqp_queue_declare_t *m, const char *prefix, mr_settings *out) {
-    struct reader r = {.table = &m->arguments};
-    mr_settings_init(out);
-    if (!m->durable)
-        out->durability = m->exclusive || m->auto_delete ? MR_NONE : MR_WRITTEN;
-    out->auto_delete = m->auto_delete != 0;
-    read_limits(&r, out);
-    read_dispatch(&r, out);
-    read_retries(&r, out);
-    read_dead_letters(&r, prefix, out);
-    return r.wrong;
+    const struct queue_declaration q = {.prefix = prefix,
+                                        .durable = m->durable,
+                                        .exclusive = m->exclusive,
+                                        .auto_delete = m->auto_delete,
+                                        .get = argument_get,
+                                        .arguments = &m->arguments};
+    struct mailbox_settings s;
+    struct wrong_argument wrong = queue_settings(&q, &s);
+    settings_to_public(&s, out);
+    return wrong;
 }
 
 bool arguments_downgrade(mr_settings *s) {
@@ -186,25 +90,27 @@ static int type_of(amqp_bytes_t name) {
 
 struct wrong_argument arguments_exchange(const amqp_exchange_declare_t *m, const char *prefix,
                                          amqp_pool_t *pool, mr_exchange_options *out) {
-    struct reader r = {.table = &m->arguments};
-    char text[ROUTE_NAME_BYTES];
+    struct queue_argument type = {0}, other = {0};
     *out = (mr_exchange_options){.struct_size = sizeof *out,
                                  .auto_delete = m->auto_delete,
                                  .internal = m->internal,
                                  .delayed = bytes_equal(m->type, "x-delayed-message"),
                                  .passive = m->passive};
     if (m->passive)
-        return r.wrong;
-    out->type = type_of(out->delayed && read_text(&r, "x-delayed-type", text) ? bytes_text(text) : m->type);
+        return (struct wrong_argument){0};
+    argument_get(&m->arguments, "x-delayed-type", &type);
+    out->type = type_of(out->delayed ? bytes_text(type.text) : m->type);
     if (out->type < 0)
         return (struct wrong_argument){out->delayed ? "x-delayed-type" : "type",
                                        "direct, fanout, topic or headers"};
-    if (read_text(&r, "alternate-exchange", text) && text[0]) {
+    if (argument_get(&m->arguments, "alternate-exchange", &other) && !other.is_text)
+        return (struct wrong_argument){"alternate-exchange", ARGUMENT_TEXT_EXPECTED};
+    if (other.text[0]) {
         char *alternate = pool_alloc(pool, NAME_BYTES_MAX + 1);
-        route_exchange_name(prefix, text, alternate);
+        route_exchange_name(prefix, other.text, alternate);
         out->alternate = alternate;
     }
-    return r.wrong;
+    return (struct wrong_argument){0};
 }
 
 struct wrong_argument arguments_binding(const amqp_table_t *arguments, amqp_pool_t *pool,

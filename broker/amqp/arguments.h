@@ -4,12 +4,8 @@
 #define MAILROOM_AMQP_ARGUMENTS_H
 
 #include "amqp/table.h"
+#include "base/queue_arguments.h"
 #include "client/include/mailroom.h"
-
-struct wrong_argument {
-    const char *name; /* NULL: all arguments are valid */
-    const char *expected;
-};
 
 /* prefix: of the virtual host. Unknown arguments are ignored, as in RabbitMQ. */
 struct wrong_argument arguments_read(const amqp_queue_declare_t *m, const char *prefix, mr_settings *out);

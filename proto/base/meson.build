@@ -11,6 +11,7 @@ base = declare_dependency(
     'identity.c',
     'level.c',
     'log.c',
+    'queue_arguments.c',
     'queue_names.c',
     'route.c',
     'settings.c',

@@ -1,17 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Translates RabbitMQ's definitions.json. A queue becomes the mailbox that an AMQP client would get by
- * declaring it (broker/amqp/v091/arguments.c), with its policy added to its arguments.
+ * declaring it (base/queue_arguments.h), with its policy added to its arguments.
  */
 #include <regex.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/queue_names.h"
+#include "base/queue_arguments.h"
 #include "base/xalloc.h"
 #include "client/cli/definitions/definitions.h"
-
-#define CONSUMER_TIMEOUT_US (USEC_S * 60 * 30)
 
 struct policy {
     json_t *source;
@@ -30,13 +28,16 @@ struct translation {
     json_t *left_out;              /* exchanges, as a set */
 };
 
+/* Only mailroom's own files have mailboxes, and mappings from names. */
 bool rabbitmq_recognises(json_t *root) {
     static const char *const signs[] = {"queues", "rabbit_version", "rabbitmq_version",
                                         "vhosts", "policies",       "bindings"};
-    bool found = json_object_get(json_array_get(json_object_get(root, "exchanges"), 0), "durable");
+    json_t *exchanges = json_object_get(root, "exchanges");
+    bool found = json_object_get(json_array_get(exchanges, 0), "durable");
     for (size_t i = 0; i < sizeof signs / sizeof *signs; i++)
         found = found || json_object_get(root, signs[i]);
-    return found && !document_get(root, "mailboxes");
+    return found && !document_get(root, "mailboxes") && !json_is_object(exchanges) &&
+           !json_is_object(json_object_get(root, "queues"));
 }
 
 static void skip(struct translation *t, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -50,6 +51,16 @@ static void skip(struct translation *t, const char *format, ...) {
     json_array_append_new(t->apply->skipped, json_name(text));
 }
 
+/* keys: all that RabbitMQ writes, up to NULL. */
+static void skip_other_keys(struct translation *t, json_t *object, const char *const *keys) {
+    const char *key;
+    json_t *value;
+    json_object_foreach(object, key, value) {
+        if (choice_parse(key, keys) < 0)
+            skip(t, "%s, which is no key of RabbitMQ's definitions", key);
+    }
+}
+
 /* Start with an object: returns its name, and sets the prefix of its virtual host. */
 static const char *begin(struct translation *t, const char *kind, json_t *object, const char *key,
                          char prefix[ROUTE_PREFIX_BYTES]) {
@@ -60,19 +71,25 @@ static const char *begin(struct translation *t, const char *kind, json_t *object
              name ? name : "without a name", vhost);
     bool valid = name && strlen(name) < ROUTE_NAME_BYTES && strlen(vhost) < ROUTE_NAME_BYTES;
     if (!valid)
-        document_invalid(t->d, object, key, "at most 255 bytes for it and its vhost");
+        document_invalid(t->d, object, key, "a name as in RabbitMQ's definitions, of at most 255 bytes");
     route_prefix(valid ? vhost : "/", prefix);
     return valid ? name : "";
 }
 
+static bool integer_parse(const char *text, int64_t *out) {
+    uint64_t n;
+    if (!text || !number_parse(text + (*text == '-'), &n) || n > INT64_MAX)
+        return false;
+    *out = *text == '-' ? -(int64_t)n : (int64_t)n;
+    return true;
+}
+
 static int64_t integer_of(struct translation *t, json_t *object, const char *key, int64_t missing) {
     const char *text = document_text(t->d, object, key, NULL);
-    uint64_t n;
-    if (text && number_parse(text + (*text == '-'), &n) && n <= INT64_MAX)
-        return *text == '-' ? -(int64_t)n : (int64_t)n;
-    if (text)
+    int64_t n = missing;
+    if (text && !integer_parse(text, &n))
         document_invalid(t->d, object, key, "a whole number");
-    return missing;
+    return n;
 }
 
 /* ---- policies ---- */
@@ -204,25 +221,6 @@ static const char *take_text(struct translation *t, json_t *arguments, const cha
     return text;
 }
 
-/* Negative: missing. */
-static int64_t take_number(struct translation *t, json_t *arguments, const char *key) {
-    int64_t n = integer_of(t, arguments, key, -1);
-    json_object_del(arguments, key);
-    return n;
-}
-
-static usec_t take_span(struct translation *t, json_t *arguments, const char *key, usec_t missing) {
-    int64_t ms = take_number(t, arguments, key);
-    return ms < 0 ? missing : ms < SETTINGS_SPAN_MAX_US / USEC_MS ? ms * USEC_MS : SETTINGS_SPAN_MAX_US;
-}
-
-static uint64_t take_limit(struct translation *t, json_t *arguments, const char *key) {
-    int64_t n = take_number(t, arguments, key);
-    if (n == 0)
-        skip(t, "%s of 0", key);
-    return n > 0 ? (uint64_t)n : 0;
-}
-
 static void skip_rest(struct translation *t, json_t *arguments) {
     const char *key;
     json_t *value;
@@ -233,53 +231,58 @@ static void skip_rest(struct translation *t, json_t *arguments) {
 
 /* ---- queues ---- */
 
-static void read_limits(struct translation *t, json_t *arguments, struct mailbox_settings *s) {
-    usec_t ttl = take_span(t, arguments, "x-message-ttl", -1);
-    s->ttl = ttl > 0 ? ttl : 0;
-    s->ttl_zero = ttl == 0;
-    const char *overflow = take_text(t, arguments, "x-overflow", "drop-head");
-    if (strcmp(overflow, "drop-head") == 0 && integer_of(t, arguments, "x-max-length", -1) == 0) {
-        s->ttl_zero = true; /* no message may wait */
-        json_object_del(arguments, "x-max-length");
-    }
-    s->max_messages = take_limit(t, arguments, "x-max-length");
-    s->max_bytes = take_limit(t, arguments, "x-max-length-bytes");
-    s->limit_ready = true;
-    if (strcmp(overflow, "drop-head") == 0 && (s->max_messages || s->max_bytes))
-        s->overflow = OVERFLOW_DROP_OLDEST;
-    if (strcmp(overflow, "reject-publish-dlx") == 0)
-        skip(t, "x-overflow %s acts as reject-publish", overflow);
-    s->expires = take_span(t, arguments, "x-expires", 0);
-    s->dedup_window = take_span(t, arguments, "x-cache-ttl", 0);
+struct queue_arguments {
+    struct document *d;
+    json_t *all, *rest;
+};
+
+static bool argument_get(const void *arguments, const char *name, struct queue_argument *out) {
+    const struct queue_arguments *a = arguments;
+    const char *text = document_text(a->d, a->all, name, NULL);
+    json_object_del(a->rest, name);
+    flag_parse(text, &out->is_true);
+    out->is_integer = integer_parse(text, &out->integer);
+    out->is_text = text && snprintf(out->text, sizeof out->text, "%s", text) < (int)sizeof out->text;
+    return text;
 }
 
-static void read_delivery(struct translation *t, json_t *arguments, const char *prefix,
+static void read_settings(struct translation *t, json_t *queue, const char *prefix, json_t *arguments,
                           struct mailbox_settings *s) {
-    if (document_flag(t->d, arguments, "x-single-active-consumer", false))
-        s->dispatch = DISPATCH_EXCLUSIVE;
-    json_object_del(arguments, "x-single-active-consumer");
-    int64_t n = take_number(t, arguments, "x-max-priority");
-    if (n > 0 || s->quorum)
-        s->priorities = n > 0 && n < MAILBOX_PRIORITIES_MAX ? (uint32_t)n + 1 : MAILBOX_PRIORITIES_MAX;
-    if (n >= MAILBOX_PRIORITIES_MAX)
-        skip(t, "x-max-priority: priorities from %d on are equal", MAILBOX_PRIORITIES_MAX - 1);
-    s->ack_timeout = take_span(t, arguments, "x-consumer-timeout", CONSUMER_TIMEOUT_US);
-    n = take_number(t, arguments, "x-delivery-limit");
-    s->max_deliveries = n >= 0 && n < UINT32_MAX ? (uint32_t)n + 1 : 0;
-    s->retry_min = take_span(t, arguments, "x-delayed-retry-min", 0);
-    s->retry_max = take_span(t, arguments, "x-delayed-retry-max", s->retry_min);
-    if (strcmp(take_text(t, arguments, "x-delayed-retry-type", ""), "disabled") == 0 || !s->retry_min)
-        s->retry_min = s->retry_max = 0;
-
-    const char *exchange = take_text(t, arguments, "x-dead-letter-exchange", NULL);
-    const char *key = exchange ? take_text(t, arguments, "x-dead-letter-routing-key", NULL) : NULL;
-    json_object_del(arguments, "x-dead-letter-strategy"); /* always at least once */
-    if (!exchange || (key && !key[0] && !exchange[0]))
+    const struct queue_arguments a = {t->d, arguments, document_keep(t->d, json_copy(arguments), 0)};
+    const struct queue_declaration q = {.prefix = prefix,
+                                        .durable = document_flag(t->d, queue, "durable", true),
+                                        .auto_delete = document_flag(t->d, queue, "auto_delete", false),
+                                        .get = argument_get,
+                                        .arguments = &a};
+    struct wrong_argument wrong = queue_settings(&q, s);
+    if (wrong.name) {
+        document_invalid(t->d, arguments, wrong.name, wrong.expected);
         return;
-    if (key) /* an empty setting would keep the message's own key */
-        snprintf(s->dead_letter_key, sizeof s->dead_letter_key, "%s", key[0] ? key : "\"\"");
-    route_exchange_name(prefix, exchange, s->dead_letter_exchange);
-    s->dead_letter_on = DEAD_LETTER_ON_EXPIRED | DEAD_LETTER_ON_OVERFLOW;
+    }
+    if (integer_of(t, arguments, "x-max-length", -1) == 0 && !s->ttl_zero)
+        skip(t, "x-max-length of 0");
+    if (integer_of(t, arguments, "x-max-length-bytes", -1) == 0)
+        skip(t, "x-max-length-bytes of 0");
+    if (strcmp(document_text(t->d, arguments, "x-overflow", ""), "reject-publish-dlx") == 0)
+        skip(t, "x-overflow reject-publish-dlx acts as reject-publish");
+    if (integer_of(t, arguments, "x-max-priority", 0) >= MAILBOX_PRIORITIES_MAX)
+        skip(t, "x-max-priority: priorities from %d on are equal", MAILBOX_PRIORITIES_MAX - 1);
+    json_object_del(a.rest, "x-dead-letter-strategy"); /* always at least once */
+    json_object_del(a.rest, "x-delayed-retry-min");    /* these two are not read if retries are disabled */
+    json_object_del(a.rest, "x-delayed-retry-max");
+    skip_rest(t, a.rest);
+}
+
+static const char *default_type(struct translation *t, json_t *queue) {
+    const char *vhost = document_text(t->d, queue, "vhost", t->vhost), *type = "classic";
+    json_t *vhosts = document_list(t->d, t->d->root, "vhosts");
+    for (size_t i = 0; i < json_array_size(vhosts); i++) {
+        json_t *v = json_array_get(vhosts, i);
+        if (strcmp(document_text(t->d, v, "name", ""), vhost) == 0)
+            type = document_text(t->d, document_get(v, "metadata"), "default_queue_type",
+                                 document_text(t->d, v, "default_queue_type", type));
+    }
+    return strcmp(type, "undefined") == 0 ? "classic" : type;
 }
 
 /* The gateway names the mailbox, but does not know the earlier queues of this file. NULL: left out. */
@@ -304,25 +307,26 @@ static void read_queue(struct translation *t, json_t *queue) {
     char prefix[ROUTE_PREFIX_BYTES];
     const char *name = begin(t, "queue", queue, "name", prefix);
     json_t *arguments = arguments_of(t, queue);
-    const char *type = take_text(t, arguments, "x-queue-type", document_text(t->d, queue, "type", "classic"));
-    struct mailbox_settings s;
-    settings_default(&s);
-    s.quorum = strstr(type, "quorum"); /* also "rabbit_quorum_queue" */
-    const char *mailbox = mailbox_of(t, prefix, name, !s.quorum && !strstr(type, "classic"));
-    if (!mailbox) {
+    const char *type = document_text(t->d, queue, "type", default_type(t, queue));
+    type = take_text(t, arguments, "x-queue-type", type);
+    bool quorum = strstr(type, "quorum"); /* also "rabbit_quorum_queue" */
+    const char *mailbox = mailbox_of(t, prefix, name, !quorum && !strstr(type, "classic"));
+    if (!name[0])
+        skip(t, "it has no name");
+    else if (!mailbox)
         skip(t, "queues of type %s are not supported; see 'mailroom mailbox create --retain'", type);
+    if (!mailbox)
         return;
-    }
+    skip_other_keys(
+        t, queue,
+        (const char *const[]){"name", "vhost", "type", "durable", "auto_delete", "arguments", NULL});
+    json_object_set_new(arguments, "x-queue-type", json_string(quorum ? "quorum" : "classic"));
     for (int of_operator = 0; of_operator < 2; of_operator++)
         add_policy_arguments(arguments,
-                             policy_of(t, queue, s.quorum ? "quorum_queues" : "classic_queues", of_operator));
-    s.auto_delete = document_flag(t->d, queue, "auto_delete", false);
-    if (!document_flag(t->d, queue, "durable", true))
-        s.durability = s.auto_delete ? DURABILITY_NONE : DURABILITY_WRITTEN;
+                             policy_of(t, queue, quorum ? "quorum_queues" : "classic_queues", of_operator));
+    struct mailbox_settings s;
+    read_settings(t, queue, prefix, arguments, &s);
     snprintf(s.declared_name, sizeof s.declared_name, "%s", name);
-    read_limits(t, arguments, &s);
-    read_delivery(t, arguments, prefix, &s);
-    skip_rest(t, arguments);
     if (mailboxes_find(t->apply->mailboxes, mailbox)) { /* it may be one that no AMQP client declared */
         s.declared_name[0] = 0;
         s.limit_ready = false;
@@ -362,6 +366,9 @@ static void read_exchange(struct translation *t, json_t *exchange) {
     if (other)
         route_exchange_name(prefix, other, alternate);
     skip_rest(t, arguments);
+    skip_other_keys(t, exchange,
+                    (const char *const[]){"name", "vhost", "type", "durable", "auto_delete", "internal",
+                                          "arguments", NULL});
     json_object_set_new(t->exchanges, name,
                         json_pack("{s:s, s:s, s:b, s:b, s:b, s:[]}", "type", type, "alternate", alternate,
                                   "auto-delete", document_flag(t->d, exchange, "auto_delete", false),
@@ -401,6 +408,9 @@ static void read_binding(struct translation *t, json_t *binding) {
         skip(t, "to %s, because one of them is not carried over", destination);
         return;
     }
+    skip_other_keys(t, binding,
+                    (const char *const[]){"source", "vhost", "destination", "destination_type", "routing_key",
+                                          "arguments", "properties_key", NULL});
     if (!json_object_get(t->exchanges, source))
         json_object_set_new(t->exchanges, source, json_pack("{s:[]}", "bindings"));
     json_t *out = json_pack("{s:s, s:s}", to_exchange ? "exchange" : "mailbox", target, "key",
