@@ -15,6 +15,7 @@
 #include "config/address.h"
 #include "base/settings.h"
 #include "base/xalloc.h"
+#include "base/yaml_hint.h"
 
 enum { CONFIG_ERROR_BYTES_MAX = 320 };
 
@@ -433,16 +434,7 @@ static void config_defaults(struct config *out) {
 
 static enum err yaml_error(struct reader *r, const yaml_parser_t *parser) {
     const unsigned char *text = parser->input.string.start;
-    static const char *const hints[][2] = {
-        {"\n\t", "; indent with spaces, not tabs"},
-        {"\xc2\xa0", "; the file has a no-break space, as text from a web page often does"},
-        {"```", "; remove the lines with ```"},
-        {"${", "; between { } or [ ], a value with ${NAME} needs quotes"},
-        {": [::", "; an IPv6 address needs quotes"}};
-    const char *hint = "";
-    for (size_t i = 0; i < sizeof hints / sizeof *hints && !hint[0]; i++)
-        if (memmem(text, (size_t)(parser->input.string.end - text), hints[i][0], strlen(hints[i][0])))
-            hint = hints[i][1];
+    const char *hint = yaml_hint(text, (size_t)(parser->input.string.end - text));
     return config_refuse(r, parser->problem_mark.line + 1, "not valid YAML (%s)%s",
                          parser->problem ? parser->problem : "unreadable", hint);
 }

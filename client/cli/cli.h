@@ -123,6 +123,8 @@ struct from_arg {
     uint64_t value;
 };
 bool from_parse(void *from_arg, const char *value);
+/* Warn of an offset that looks like a date. what: "--from". */
+void from_warn(const struct cli *cli, const char *what, const struct from_arg *from);
 #define FROM_EXPECTED "new, first, an offset, a duration or " INSTANT_EXPECTED
 /* Check the name of a mailbox, subscription, node or user. */
 int args_name(const struct cli *cli, const char *what, const char *name);
@@ -223,6 +225,8 @@ const char *setting_format(const struct setting *row, const struct mailbox_setti
                            char out[SETTING_EXPECTED_BYTES]);
 /* The same for a whole option, which may stand for two settings: "1s..5m". */
 bool option_parse(const struct setting *row, const char *text, struct mailbox_settings *s);
+/* Warn if the value may not mean what it seems to. place: "mailbox orders", or "". */
+void option_warn(const struct setting *row, const char *text, const char *place);
 const char *option_expected(const struct setting *row, char out[SETTING_EXPECTED_BYTES]);
 void print_settings(const mr_settings *s);
 

@@ -56,7 +56,8 @@ bool setting_parse(const struct setting *row, const char *text, struct mailbox_s
 static bool range_parse(const struct setting *row, const char *text, struct mailbox_settings *s) {
     const char *dots = strstr(text, "..");
     char first[64];
-    int size = snprintf(first, sizeof first, "%.*s", (int)(dots ? (size_t)(dots - text) : strlen(text)), text);
+    int size =
+        snprintf(first, sizeof first, "%.*s", (int)(dots ? (size_t)(dots - text) : strlen(text)), text);
     return size < (int)sizeof first && setting_parse(row, first, s) &&
            setting_parse(row + 1, dots ? dots + 2 : text, s) &&
            setting_get(s, row[0].place) <= setting_get(s, row[1].place) &&
@@ -69,17 +70,21 @@ static bool is_pair(const struct setting *row) {
 }
 
 bool option_parse(const struct setting *row, const char *text, struct mailbox_settings *s) {
-    uint64_t number;
     if (row->starts_range)
         return range_parse(row, text, s);
     if (!is_pair(row))
         return setting_parse(row, text, s);
-    if (number_parse(text, &number) && number)
-        fprintf(stderr, "mailroom: warning: %s %" PRIu64 " means bytes; for seconds, write %" PRIu64 "s\n",
-                row->option, number, number);
     if (*text && text[strlen(text) - 1] == 'M')
         return false; /* minutes, months or megabytes */
     return setting_parse(row, text, s) || setting_parse(row + 1, text, s);
+}
+
+void option_warn(const struct setting *row, const char *text, const char *place) {
+    uint64_t number;
+    if (is_pair(row) && !row->starts_range && number_parse(text, &number) && number)
+        print_line(stderr,
+                   "mailroom: warning: %s%s%s %" PRIu64 " means bytes; for seconds, write %" PRIu64 "s",
+                   place, *place ? ": " : "", row->option, number, number);
 }
 
 const char *option_expected(const struct setting *row, char out[SETTING_EXPECTED_BYTES]) {
@@ -90,6 +95,7 @@ const char *option_expected(const struct setting *row, char out[SETTING_EXPECTED
 
 static bool on_option(void *out, const char *text) {
     const struct settings_option *o = out;
+    option_warn(o->row, text, "");
     return option_parse(o->row, text, &o->all->parsed);
 }
 

@@ -25,14 +25,15 @@ bool from_parse(void *from_arg, const char *value) {
     return true;
 }
 
-static void warn_if_date(const struct cli *cli, uint64_t offset) {
+void from_warn(const struct cli *cli, const char *what, const struct from_arg *from) {
+    uint64_t offset = from->from == MR_FROM_OFFSET ? from->value : 0;
     char date[32];
     usec_t t;
     snprintf(date, sizeof date, "%" PRIu64 "-%02d-%02d", offset / 10000, (int)(offset / 100 % 100),
              (int)(offset % 100));
     bool is_date = offset < 21000000 && instant_parse(date, &t);
     if (is_date || offset >= 1000000000) /* seconds since 1970 */
-        cli_warn(cli, "--from %" PRIu64 " is an offset; write a date like %s", offset,
+        cli_warn(cli, "%s %" PRIu64 " is an offset; write a date like %s", what, offset,
                  is_date ? date : "2026-01-31T12:00:00Z");
 }
 
@@ -45,8 +46,7 @@ static int create(struct cli *cli, char **argv) {
     int code = cli_begin(cli, args, argv, &p, "MAILBOX NAME");
     if (code != EXIT_DONE)
         return code;
-    if (from.from == MR_FROM_OFFSET)
-        warn_if_date(cli, from.value);
+    from_warn(cli, "--from", &from);
     mr_error error;
     if (mr_subscription_create(cli->client, p.items[0], p.items[1], from.from, from.value, MR_TIMEOUT_DEFAULT,
                                &error) != MR_OK)

@@ -73,6 +73,19 @@ json_t *document_get(json_t *object, const char *key) {
     return NULL;
 }
 
+static void unknown_key(struct document *d, const json_t *at, const char *name, const char *const *keys) {
+    struct guess g = {0};
+    char all[DOCUMENT_TEXT_BYTES] = "";
+    for (size_t i = 0; keys[i]; i++) {
+        guess_try(&g, name, keys[i], keys[i]);
+        snprintf(all + strlen(all), sizeof all - strlen(all), "%s%s", i ? ", " : "", keys[i]);
+    }
+    if (g.text[0])
+        document_error(d, at, "unknown key '%s', did you mean %s?", name, g.text);
+    else
+        document_error(d, at, "unknown key '%.60s', expected one of %s", name, all);
+}
+
 void document_keys(struct document *d, json_t *object, const char *const *keys) {
     const char *name;
     json_t *value, *seen = json_object();
@@ -80,13 +93,8 @@ void document_keys(struct document *d, json_t *object, const char *const *keys) 
         document_error(d, object, "expected keys with values, like '%s: ...'", keys[0]);
     json_object_foreach(object, name, value) {
         int found = choice_parse(name, keys);
-        struct guess g = {0};
-        for (size_t i = 0; found < 0 && keys[i]; i++)
-            guess_try(&g, name, keys[i], keys[i]);
         if (found < 0)
-            document_error(d, json_is_null(value) ? object : value,
-                           g.text[0] ? "unknown key '%s', did you mean %s?" : "unknown key '%s'%s", name,
-                           g.text);
+            unknown_key(d, json_is_null(value) ? object : value, name, keys);
         else if (json_object_get(seen, keys[found]))
             document_error(d, value, "'%s' is given twice", keys[found]);
         else

@@ -109,8 +109,12 @@ static void exchange_apply(struct apply *a, const char *name, json_t *exchange) 
     const struct exchange *found = exchanges_find(&a->exchanges, name), *has = found ? found : &none;
     document_place(d, "exchange", name);
     document_keys(d, exchange, keys);
-    if (exchange_is_built_in(name))
+    if (exchange_is_built_in(name)) {
+        if (document_text(d, exchange, "alternate", "")[0] || document_flag(d, exchange, "internal", false) ||
+            document_flag(d, exchange, "delayed", false) || document_flag(d, exchange, "auto-delete", false))
+            document_error(d, exchange, "it is built in, so only its bindings can be set");
         return;
+    }
     mr_exchange_options o = {
         .struct_size = sizeof o,
         .name = name,

@@ -110,8 +110,9 @@ json_t *mailboxes_export(mr_client *client, const mr_mailbox_list *list, mr_erro
 /* ---- apply ---- */
 
 /* A list is for several choices, or for an option that may be repeated. */
-static void setting_read(struct document *d, json_t *mailbox, const struct setting *row,
+static void setting_read(struct apply *a, json_t *mailbox, const struct setting *row,
                          struct mailbox_settings *s) {
+    struct document *d = a->document;
     json_t *values = document_list(d, mailbox, key_of(row));
     char expected[SETTING_EXPECTED_BYTES];
     uint64_t choices = 0;
@@ -124,7 +125,10 @@ static void setting_read(struct document *d, json_t *mailbox, const struct setti
         s->retain_bytes = 0;
     }
     for (size_t i = 0; valid && i < json_array_size(values); i++) {
-        valid = option_parse(row, document_scalar(d, json_array_get(values, i), key_of(row), ""), s);
+        const char *text = document_scalar(d, json_array_get(values, i), key_of(row), "");
+        valid = option_parse(row, text, s);
+        if (!a->writes)
+            option_warn(row, text, d->place);
         choices |= row->type == SETTING_CHOICES ? setting_get(s, row->place) : 0;
     }
     if (row->type == SETTING_CHOICES)
@@ -133,7 +137,8 @@ static void setting_read(struct document *d, json_t *mailbox, const struct setti
         document_invalid(d, mailbox, key_of(row), option_expected(row, expected));
 }
 
-static bool settings_read(struct document *d, json_t *mailbox, struct mailbox_settings *s) {
+static bool settings_read(struct apply *a, json_t *mailbox, struct mailbox_settings *s) {
+    struct document *d = a->document;
     const char *keys[SETTINGS_COUNT + 3] = {"subscriptions", "name"};
     size_t count = 2, errors = d->errors_count;
     struct err_detail detail;
@@ -141,7 +146,7 @@ static bool settings_read(struct document *d, json_t *mailbox, struct mailbox_se
         if (row->type == SETTING_ID || strcmp(keys[count - 1], key_of(row)) == 0)
             continue;
         keys[count++] = key_of(row);
-        setting_read(d, mailbox, row, s);
+        setting_read(a, mailbox, row, s);
     }
     document_keys(d, mailbox, keys);
     if (d->errors_count == errors && settings_check(s, &detail) != ERR_OK)
@@ -182,6 +187,11 @@ static void subscription_apply(struct apply *a, const char *mailbox, const char 
     document_keys(d, wanted, (const char *const[]){"from", "paused", "name", NULL});
     if (!from_parse(&from, document_text(d, wanted, "from", "new")))
         document_invalid(d, wanted, "from", FROM_EXPECTED);
+    if (!has && !a->writes) {
+        char what[DOCUMENT_TEXT_BYTES + sizeof ": from"];
+        snprintf(what, sizeof what, "%s: from", d->place);
+        from_warn(a->cli, what, &from);
+    }
     if (!has && a->writes)
         mr_subscription_create(a->cli->client, mailbox, name, from.from, from.value, MR_TIMEOUT_DEFAULT,
                                &a->error);
@@ -220,11 +230,15 @@ static void mailbox_apply(struct apply *a, const char *name, json_t *mailbox) {
     settings_from_public(existing, &has, NULL);
     wanted = has;
     document_place(a->document, "mailbox", name);
-    if (!settings_read(a->document, mailbox, &wanted))
+    if (!settings_read(a, mailbox, &wanted))
         return;
     if (!a->writes && wanted.dead_letter[0] && !json_object_get(a->defined, wanted.dead_letter) &&
         !mailboxes_find(a->mailboxes, wanted.dead_letter))
         cli_warn(a->cli, "mailbox %s: its dead-letter mailbox '%s' does not exist", name, wanted.dead_letter);
+    if (!a->writes && wanted.dead_letter_exchange[0] && !exchange_is_built_in(wanted.dead_letter_exchange) &&
+        !exchanges_find(&a->exchanges, wanted.dead_letter_exchange))
+        cli_warn(a->cli, "mailbox %s: its dead-letter exchange '%s' does not exist", name,
+                 wanted.dead_letter_exchange);
     if (existing) {
         wanted.no_default = has.no_default; /* it only acts at creation */
         mailbox_update(a, name, mailbox, &has, &wanted);

@@ -5,6 +5,7 @@
 
 #include "base/units.h"
 #include "base/xalloc.h"
+#include "base/yaml_hint.h"
 #include "client/cli/definitions/document.h"
 
 enum { DEPTH_MAX = 16, BASE64 = sodium_base64_VARIANT_ORIGINAL };
@@ -37,11 +38,14 @@ static bool next_event(struct reader *r) {
         size_t line = p->problem_mark.line;
         for (size_t i = 0; p->error == YAML_READER_ERROR && i < p->problem_offset; i++)
             line += p->input.string.start[i] == '\n';
+        const char *hint =
+            yaml_hint(p->input.string.start, (size_t)(p->input.string.end - p->input.string.start));
+        if (p->error == YAML_READER_ERROR)
+            hint = "; save the file as UTF-8";
+        else if (p->error == YAML_SCANNER_ERROR && !hint[0])
+            hint = "; indent with spaces, and put values with * or : in quotes";
         snprintf(why, sizeof why, "not valid YAML or JSON: %s%s", p->problem ? p->problem : "out of memory",
-                 p->error == YAML_READER_ERROR ? "; save the file as UTF-8"
-                 : p->error == YAML_SCANNER_ERROR
-                     ? "; indent with spaces, and put values with * or : in quotes"
-                     : "");
+                 hint);
         refuse(r, line, why);
     }
     return !r->document->errors_count;
