@@ -24,6 +24,8 @@ json_t *action_publish(mr_client *client, const char *name, json_t *input, mr_er
     json_t *reply = NULL;
     if (!record_read(input, &record))
         error_of(error, MR_EINVALID, "%s", record.error);
+    else if (record.unknown)
+        error_of(error, MR_EINVALID, "wrong request: unknown field \"%.60s\"", record.unknown);
     else if (mr_publish(client, name, &record.message, ACTION_MS, &receipt, error) == MR_OK)
         reply = json_pack("{s:i, s:i}", "published", 1, "duplicates", receipt.duplicate > 1);
     record_free(&record);

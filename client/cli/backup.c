@@ -81,8 +81,8 @@ static void mark_end(struct writer *w) {
     json_object_set_new(w->held, "last", json_true());
 }
 
-/* A regular file is replaced only by a complete export. This is the name until then; "": there is none. */
-static char temporary[PATH_MAX + sizeof ".XXXXXX"];
+/* A regular file is replaced only by a complete export. `temporary` is its name until then; "": none. */
+static char target[PATH_MAX], temporary[PATH_MAX + sizeof ".XXXXXX"];
 
 static void on_interrupt(int number) {
     unlink(temporary);
@@ -93,26 +93,29 @@ static void on_interrupt(int number) {
 static FILE *output_open(const char *file) {
     static const int interrupts[] = {SIGINT, SIGTERM, SIGHUP};
     struct stat status;
-    if (lstat(file, &status) == 0 && !S_ISREG(status.st_mode))
+    bool exists = lstat(file, &status) == 0;
+    if (!exists)
+        snprintf(target, sizeof target, "%s", file);
+    else if (!realpath(file, target) || stat(target, &status) != 0 || !S_ISREG(status.st_mode))
         return fopen(file, "we");
     for (size_t i = 0; i < sizeof interrupts / sizeof *interrupts; i++)
         if (signal(interrupts[i], on_interrupt) == SIG_IGN)
             signal(interrupts[i], SIG_IGN);
-    snprintf(temporary, sizeof temporary, "%.*s.XXXXXX", PATH_MAX, file);
+    snprintf(temporary, sizeof temporary, "%s.XXXXXX", target);
     int fd = mkstemp(temporary);
+    if (fd >= 0 && exists && status.st_gid == getegid())
+        fchmod(fd, status.st_mode & ACCESSPERMS);
     return fd < 0 ? NULL : fdopen(fd, "w");
 }
 
 /* Give the synced temporary file its name, durably. Returns an errno value. */
-static int output_replace(const char *file) {
-    if (rename(temporary, file) != 0)
+static int output_replace(void) {
+    if (rename(temporary, target) != 0)
         return errno;
-    char *path = xstrdup(file);
-    int folder = open(dirname(path), O_RDONLY | O_CLOEXEC); /* may be only writable */
+    int folder = open(dirname(target), O_RDONLY | O_CLOEXEC); /* may be only writable */
     int error = folder >= 0 && fsync(folder) != 0 && errno != EINVAL ? errno : 0;
     if (folder >= 0)
         close(folder);
-    free(path);
     return error;
 }
 
@@ -140,7 +143,7 @@ static int run_export(struct cli *cli, char **argv) {
     if (!standard && fclose(w.to) != 0)
         w.error = errno;
     if (temporary[0] && !w.error && !error.code)
-        w.error = output_replace(file);
+        w.error = output_replace();
     if (temporary[0] && (w.error || error.code))
         unlink(temporary);
     clearerr(stdout); /* reported here */
@@ -160,7 +163,7 @@ static int run_export(struct cli *cli, char **argv) {
 struct importer {
     struct cli *cli;
     const char *mailbox;
-    bool edited;
+    bool edited, warned;
     uint64_t skip;
     struct input input;
     json_int_t previous; /* the number in the previous line; 0: it had none, or was the last of its export */
@@ -221,6 +224,10 @@ static void import_record(struct importer *im, json_t *object) {
     } else {
         struct sent *sent = xmalloc(sizeof *sent);
         mr_error error;
+        if (record.unknown && !im->warned)
+            cli_warn(im->cli, "line %" PRIu64 ": the field \"%.60s\" is unknown and is ignored", line,
+                     record.unknown);
+        im->warned = im->warned || record.unknown;
         *sent = (struct sent){im, line};
         if (mr_publish_async(im->cli->client, im->mailbox, &record.message, MR_TIMEOUT_DEFAULT, 0,
                              on_published, sent, &error) != MR_OK)
@@ -287,12 +294,24 @@ static int import_report(const struct importer *im) {
     return exit_code_of(im->error.code);
 }
 
-static int import_all(struct importer *im) {
+/* Without subscriptions and retention, a mailbox confirms messages and forgets them. */
+static int check_mailbox(const struct importer *im) {
     const mr_mailbox_info *mailbox;
+    const mr_subscription_list *list = NULL;
     mr_error error;
     if (mr_mailbox_show(im->cli->client, im->mailbox, MR_TIMEOUT_DEFAULT, &mailbox, &error) != MR_OK)
         return cli_fail(im->cli, &error);
+    if (!mailbox->settings->retain_ms && !mailbox->settings->retain_bytes &&
+        mr_subscriptions(im->cli->client, im->mailbox, MR_TIMEOUT_DEFAULT, &list, NULL) == MR_OK &&
+        !list->count)
+        cli_warn(im->cli, "mailbox '%s' has no subscription and no --retain, so it keeps no message",
+                 im->mailbox);
+    mr_info_free(list);
     mr_info_free(mailbox);
+    return EXIT_DONE;
+}
+
+static int import_all(struct importer *im) {
     im->input.limit = JSON_BYTES_PER_BYTE * cli_message_limit(im->cli) + HEADERS_BYTES_MAX;
     import_lines(im);
     cli_await_receipts(im->cli);
@@ -323,6 +342,8 @@ static int run_import(struct cli *cli, char **argv) {
         return cli_failed(cli, MR_EIO, "%.150s: %s", file, input_error(&im.input));
     im.mailbox = p.items[0];
     code = cli_client(cli, IMPORT_WINDOW_BYTES);
+    if (code == EXIT_DONE)
+        code = check_mailbox(&im);
     if (code == EXIT_DONE)
         code = import_all(&im);
     input_close(&im.input);

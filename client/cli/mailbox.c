@@ -111,8 +111,9 @@ static int list(struct cli *cli, char **argv) {
                "DISPATCH");
         for (size_t i = 0; i < all->count; i++) {
             const mr_settings *s = all->mailboxes[i]->settings;
-            printf("%-24s %10u %8u %-10s %-12s %s\n", all->mailboxes[i]->name, s->partitions, s->replicas,
-                   mr_durability_name(s->durability), mr_route_name(s->route), mr_dispatch_name(s->dispatch));
+            printf("%-24s %10u %8u %-10s %-12s %s%s\n", all->mailboxes[i]->name, s->partitions, s->replicas,
+                   mr_durability_name(s->durability), mr_route_name(s->route), mr_dispatch_name(s->dispatch),
+                   s->owner[0] ? " (temporary)" : "");
         }
     }
     mr_info_free(all);

@@ -189,11 +189,29 @@ static void read_deaths(struct record *r, json_t *deaths) {
     }
 }
 
+static const char *unknown_field(json_t *object) {
+    static const char *const fields[] = {
+        "body",  "body_base64", "key",    "key_base64", "id",        "id_base64", "priority", "ttl_ms",
+        "due",   "headers",     "deaths", "mailbox",    "partition", "offset",    "time",     "attempt",
+        "state", "body_size",   "n",      "last",       "crc",       NULL};
+    const char *name;
+    json_t *value;
+    json_object_foreach(object, name, value) {
+        const char *const *known = fields;
+        while (*known && strcmp(*known, name) != 0)
+            known++;
+        if (!*known)
+            return name;
+    }
+    return NULL;
+}
+
 bool record_read(json_t *object, struct record *out) {
     mr_publication *m = &out->message;
     *m = (mr_publication){.struct_size = sizeof *m, .headers = out->headers, .deaths = out->deaths};
     out->decoded = json_array();
     out->error[0] = 0;
+    out->unknown = unknown_field(object);
     m->payload = get_bytes(out, object, "body", &m->payload_size);
     if (!m->payload)
         wrong(out, "body", "an object with \"body\" or \"body_base64\"");

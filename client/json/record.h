@@ -17,6 +17,7 @@ json_t *record_write(const mr_peeked *message);
 struct record {
     mr_publication message; /* points into the JSON object and into this struct */
     bool changed;           /* it has a checksum that does not match */
+    const char *unknown;    /* the first field that no record has; NULL: none */
     char error[160];
     mr_header headers[MR_HEADERS_MAX];
     mr_dead deaths[RECORD_DEATHS_MAX];

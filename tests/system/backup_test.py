@@ -141,16 +141,41 @@ class Files(harness.Case):
         lines = self.exported('one')
         self.cluster.cli('mailbox export --file kept', self.name)
         self.assertEqual(self.cluster.cli('mailbox export missing --file kept', check=False).returncode, 1)
+        (self.cluster.folder / 'link').symlink_to('kept')
+        self.assertEqual(self.cluster.cli('mailbox export missing --file link', check=False).returncode, 1)
         nowhere = f'127.0.0.1:{self.cluster.free_ports()[0]}'
         waiting = self.cluster.background(f'mailbox export {self.name} --file kept --server {nowhere}')
         harness.until(lambda: list(self.cluster.folder.glob('kept.*')))
         waiting.terminate()
         waiting.wait()
         self.assertEqual([file.read_text() for file in self.cluster.folder.glob('kept*')], lines)
+        self.cluster.cli('publish', self.name, 'two')
+        self.cluster.cli('mailbox export --file link', self.name)
+        self.assertEqual(len(content((self.cluster.folder / 'kept').read_text())), 2)
         with open('/dev/full', 'w') as full:
             export = self.cluster.background('mailbox export', self.name, stdout=full, stderr=subprocess.PIPE)
         self.assertIn('No space', export.stderr.read())
         self.assertEqual(export.wait(), 1)
+
+    def test_import_warns_of_what_it_cannot_keep(self):
+        export = ''.join(self.exported('one'))
+        consumed = self.cluster.cli('--json mailbox peek', self.name).stdout
+        self.assertEqual(self.cluster.cli('mailbox import', self.name, input=export + consumed).stderr, '')
+        misspelt = self.cluster.cli('mailbox import', self.name, input='{"body": "", "prority": 1}\n' * 2)
+        self.assertEqual(misspelt.stderr.count('"prority" is unknown'), 1)
+        self.cluster.cli('subscription delete', self.name, 'default')
+        self.assertIn('keeps no message', self.cluster.cli('mailbox import', self.name, input=export).stderr)
+
+    def test_list_marks_mailboxes_that_cannot_be_exported(self):
+        with self.cluster['n1'].pika() as connection:
+            connection.channel().queue_declare('private', exclusive=True)
+            self.assertRegex(self.cluster.cli('mailbox list').stdout, r'\nprivate .*\(temporary\)\n')
+
+    def test_doubtful_definitions_get_one_warning(self):
+        text = 'mailboxes: {doubt: {retain: 3600, dead-letter-exchange: typo, subscriptions: {s: {from: 20261224}}}}'
+        warnings = self.cluster.cli('definitions apply -', input=text).stderr
+        for warning in 'doubt: --retain 3600 means bytes', "'typo' does not exist", 'like 2026-12-24':
+            self.assertEqual(warnings.count(warning), 1, warnings)
 
     def test_wrong_file_changes_nothing(self):
         self.apply('mailboxes: [existing]\nexchanges: {existing: {type: topic}}')
@@ -162,10 +187,16 @@ class Files(harness.Case):
                              ('  b: ' + '[' * 100000, 'deeply'), ('  b: {subscriptions: {s: {from: x}}}', 'from'),
                              ('exchanges: {existing: {type: direct}}', 'existing'), ('exchanges: {x: {}}', 'type'),
                              ('exchanges: {existing: {bindings: [{mailbox: none}]}}', 'neither'),
+                             ('exchanges: {amq.topic: {alternate: existing}}', 'built in'), ('```', 'remove the lines'),
+                             ('  b: {queue: x}', 'expected one of .*max-messages'),
                              ('exchanges: {existing: {bindings: [{mailbox: good, key: #\n}]}}', 'quotes')]:
             result = self.cluster.cli('definitions apply -', input=f'mailboxes:\n  good: {{}}\n{wrong}\n', check=False)
             self.assertEqual(result.returncode, 1, wrong)
             self.assertRegex(result.stderr, f'line 3: .*{cause}')
+        for wrong, cause in [('queues: {good: {ttl: 1h}}', 'expected one of mailboxes'),
+                             ('queues: [{name: good, arguments: {x-overflow: drop}}]', 'drop-head'),
+                             ('queues: [{name: good, arguments: {x-message-ttl: -5}}]', '0 or more')]:
+            self.assertIn(cause, self.apply(wrong, check=False)['error']['text'])
         self.assertIn('error', self.apply('mailboxes: [good]\nusers: [needs-tls]', check=False))
         self.assertEqual(self.apply('mailboxes: [good]', '--dry-run')['changes'], ['create mailbox good'])
         self.assertEqual(self.cluster.cli('definitions export').stdout, before)
@@ -181,6 +212,7 @@ class Files(harness.Case):
                   'a_3ab': {'x-queue-type': 'quorum', 'x-delivery-limit': 3, 'x-single-active-consumer': True},
                   'a/eu': {'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': 'a:b', 'x-cache-ttl': 5},
                   'plain': {}, 'empty': {'x-max-length': 0}, 'quorum': {'x-queue-type': 'quorum'},
+                  'key': {'x-dead-letter-routing-key': '7', 'x-consumer-timeout': 0},
                   'retry': {'x-delayed-retry-min': 5, 'x-dead-letter-exchange': 'x:y', 'x-consumer-timeout': 70000,
                             'x-dead-letter-routing-key': '', 'x-max-length-bytes': 9, 'x-overflow': 'reject-publish'}}
         with self.cluster['n1'].pika(virtual_host='same') as connection:
@@ -209,14 +241,17 @@ class Files(harness.Case):
                          policy(r'^(?:r|s)[\.\-]\d+$', 5, {'max-length': 10, 'message-ttl': 60000}),
                          policy('(?<=x)y', 9, {}), policy('', 9, {'max-length': 1}, vhost='other')],
             'queues': [{'name': 'r.1', 'arguments': {'x-max-length': 50}}, {'name': 'r.a'}, {'name': 'r.free'},
-                       {'name': 'r.log', 'arguments': {'x-queue-type': 'stream'}}],
+                       {'name': 'r.log', 'arguments': {'x-queue-type': 'stream'}},
+                       {'name': 'q', 'vhost': 'safe', 'misplaced': 1}],
+            'vhosts': [{'name': 'safe', 'metadata': {'default_queue_type': 'quorum'}}],
             'exchanges': [{'name': 'r:x', 'type': 'headers'}, {'name': 'r.hash', 'type': 'x-consistent-hash'}],
             'bindings': [binding('r:x', 'r.1', n=1, **{'x-match': 'any'}), binding('r:x', 'r.log'),
                          binding('r.hash', 'r.a')]}))
         self.assertEqual({m['name']: (m['ttl_ms'], m['max_messages'])
                           for m in self.cluster.json('mailbox list')['mailboxes'] if m['name'].startswith('r.')},
                          {'r.1': (60000, 10), 'r.a': (1000, 0), 'r.free': (0, 0)})
-        for word in 'guest', 'mover', 'ha-mode', '(?<=x)y', 'stream', 'x-consistent-hash', 'to r.log':
+        self.assertTrue(self.cluster.json('mailbox show vh.safe.q')['quorum'])
+        for word in 'guest', 'mover', 'ha-mode', '(?<=x)y', 'stream', 'x-consistent-hash', 'to r.log', 'misplaced':
             self.assertIn(word, '\n'.join(result['not_carried_over']))
         with self.cluster['n1'].pika() as connection:
             channel = connection.channel()

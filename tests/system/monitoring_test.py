@@ -70,6 +70,7 @@ class Monitoring(harness.Case):
         self.assertEqual(self.post('purge', '{}', Sec_Fetch_Site='same-site'), 403)
         self.assertEqual(self.post('purge', '{}', Content_Type='text/plain'), 415)
         self.assertEqual(self.post('purge', '{"count": 1}'), 400)
+        self.assertEqual(self.post('publish', '{"body": "x", "delay": "1h"}'), 400)
         self.assertEqual(self.post('publish', json.dumps({'body': 'x' * 300000})), 413)
         self.assertEqual(self.cluster.cli('mailbox peek', self.name).stdout, 'kept\nkept\n')
 
