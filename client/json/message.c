@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "client/json/json.h"
+#include "client/json/printable.h"
 
 /* The headers "amqp" and "amqp-0-9-1" repeat the others as AMQP clients sent them (broker/amqp/message.h). */
 static void add_header(json_t *all, const char *name, size_t name_size, const void *value, size_t size) {
@@ -82,6 +83,17 @@ json_t *json_message(const mr_message *m) {
     return all;
 }
 
+/* A body that was cut inside a character is shown without that character, so that it stays text. */
+static size_t shown_size(const mr_peeked *m) {
+    const char *body = m->payload;
+    size_t at = 0, count;
+    if (m->payload_shown == m->payload_size)
+        return m->payload_shown;
+    while (at < m->payload_shown && (count = utf8_character(body + at, m->payload_shown - at)))
+        at += count;
+    return at && m->payload_shown - at < 4 ? at : m->payload_shown;
+}
+
 json_t *json_peeked(const char *mailbox, const mr_peeked *m) {
     json_t *headers = json_object();
     for (size_t i = 0; i < m->headers_count; i++)
@@ -89,7 +101,7 @@ json_t *json_peeked(const char *mailbox, const mr_peeked *m) {
                    m->headers[i].value_size);
     uint64_t offset = strcmp(m->state, "scheduled") == 0 ? UINT64_MAX : m->offset;
     json_t *all = message_json(mailbox, m->partition, offset, m->key, m->key_size, headers);
-    json_set_bytes(all, "body", m->payload, m->payload_shown);
+    json_set_bytes(all, "body", m->payload, shown_size(m));
     json_object_set_new(all, "body_size", json_integer((json_int_t)m->payload_size));
     json_object_set_new(all, "attempt", json_integer((json_int_t)m->attempts + 1));
     json_object_set_new(all, "state", json_string(m->state));

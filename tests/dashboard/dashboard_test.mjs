@@ -115,6 +115,16 @@ async function aMailboxCanBeChanged(page) {
     assert.equal(await ready('emails'), 0);
 }
 
+// The API cuts this body inside a character.
+async function longTextOfAnotherSubscriptionIsShown(page) {
+    await mailroom('mailbox', 'create', 'letters', '--no-default');
+    await mailroom('subscription', 'create', 'letters', 'archive');
+    await mailroom('publish', 'letters', `x${'😀'.repeat(300)}`);
+    await page.evaluate(() => { location.hash = 'mailbox=letters'; });
+    await page.getByText(`x${'😀'.repeat(199)}…`, { exact: true }).waitFor();
+    await mailroom('mailbox', 'delete', 'letters');
+}
+
 // The browser knows the login, and would send it with the form of any page.
 async function otherPagesChangeNothing(page) {
     const dashboard = page.url(), target = `${new URL(dashboard).origin}/api/v1/mailboxes/orders/purge`;
@@ -183,8 +193,8 @@ async function test() {
         args: ['--disable-gpu', '--disable-quic', '--disable-background-networking', '--disable-component-update', '--disable-sync'] });
     const page = await open(url);
     for (const check of [valuesMatchTheCommandLine, textIsNeverMarkup, keyboardIsEnough, aMailboxIsExplained,
-        aMailboxCanBeChanged, otherPagesChangeNothing, exchangesAndConnectionsAreListed,
-        looksGoodEverywhere, aNodeDies, theNodeOfThePageDies]) {
+        aMailboxCanBeChanged, longTextOfAnotherSubscriptionIsShown, otherPagesChangeNothing,
+        exchangesAndConnectionsAreListed, looksGoodEverywhere, aNodeDies, theNodeOfThePageDies]) {
         await check(page);
         step(check.name);
     }

@@ -97,12 +97,13 @@ const partitionColumns = [
 // ---- the first messages that wait; looking at them does not consume them ----
 
 const TEXT_MAX = 200;
+const cut = text => ([...text].length > TEXT_MAX ? `${[...text].slice(0, TEXT_MAX).join('')}…` : text);
 const bodyText = m => m.body ?? (m.body_base64 ? 'Not text' : '');
 
 const properties = m => [
-    ...['key', 'key_base64', 'id', 'priority', 'due'].filter(name => m[name]).map(name => [name, m[name]]),
+    ...['key', 'key_base64', 'id', 'priority', 'due'].filter(name => m[name]).map(name => [name, cut(String(m[name]))]),
     ...m.deaths.map(d => ['died', `in ${d.mailbox}: ${d.reason}${d.count > 1 ? `, ${d.count} times` : ''}`]),
-    ...Object.entries(m.headers).map(([name, value]) => [name, value.slice(0, TEXT_MAX)]),
+    ...Object.entries(m.headers).map(([name, value]) => [name, cut(value)]),
 ];
 
 const messageColumns = [
@@ -111,10 +112,16 @@ const messageColumns = [
     ['Age', m => since(m.time), 'number'],
     ['Size', m => size(m.body_size), 'number'],
     ['Key and headers', m => html`<${Pairs} pairs=${properties(m)} />`],
-    ['Beginning', m => bodyText(m).slice(0, TEXT_MAX)],
+    ['Beginning', m => cut(bodyText(m))],
 ];
 
-const Which = ({ place: { mailbox, scheduled, subscription = 'default' }, subscriptions }) => html`
+// The subscription whose messages are shown. mailbox: undefined until it has arrived.
+export function shownSubscription(place, mailbox) {
+    const names = mailbox ? subscriptionsOf(mailbox).map(s => s.name) : [];
+    return place.subscription ?? (names.length === 0 || names.includes('default') ? 'default' : names[0]);
+}
+
+const Which = ({ place: { mailbox, scheduled }, subscription, subscriptions }) => html`
     <select aria-label="Which messages" value=${scheduled ? '' : subscription}
         onChange=${e => go(e.target.value ? { mailbox, subscription: e.target.value } : { mailbox, scheduled: 1 })}>
         ${subscriptions.map(s => html`<option value=${s.name}>Subscription ${s.name}</option>`)}
@@ -182,7 +189,8 @@ export const Mailbox = ({ feeds, place }) => {
                 ? html`<p class="empty">There is no subscription, or no leader that could list them.</p>`
                 : subscriptions.map(s => html`<${Subscription} key=${s.name} subscription=${s} path=${path} />`)} />
             <${Section} title="First messages" feed=${feeds.messages}
-                aside=${html`<${Which} place=${place} subscriptions=${subscriptions} />`}
+                aside=${html`<${Which} place=${place} subscription=${shownSubscription(place, feeds.mailbox.value)}
+                    subscriptions=${subscriptions} />`}
                 body=${() => html`<${Table} caption="First messages" columns=${messageColumns}
                     rows=${feeds.messages.value.messages} empty="No message waits." />`} />
             <${Section} title="Settings" feed=${feeds.mailbox}

@@ -6,7 +6,7 @@ import { connected, Feed, repliedAt } from './feed.js';
 import { clock, duration } from './format.js';
 import { health } from './health.js';
 import { html, render } from './html.js';
-import { Mailbox } from './mailbox.js';
+import { Mailbox, shownSubscription } from './mailbox.js';
 import { mailboxesPath, Overview } from './overview.js';
 import { link, place } from './place.js';
 
@@ -45,7 +45,8 @@ function follow() {
     if (own && feeds.mailbox?.path !== own)
         Object.assign(feeds, { mailbox: new Feed(own), explain: new Feed(`${own}/explain`, 4000),
             rates: new Feed(mailboxesPath({ search: at.mailbox, sort: 'name', limit: 1000 }), 4000) });
-    const which = at.scheduled ? 'scheduled=1' : new URLSearchParams({ subscription: at.subscription ?? 'default' });
+    const which = at.scheduled ? 'scheduled=1'
+        : new URLSearchParams({ subscription: shownSubscription(at, feeds.mailbox?.value) });
     const messages = `${own}/messages?count=5&${which}`;
     if (own && feeds.messages?.path !== messages)
         feeds.messages = new Feed(messages, 4000);
@@ -62,10 +63,11 @@ async function round() {
     }
     if (release && feeds.node.value.version !== release)
         location.reload(); // the node was upgraded, and this page with it
-    for (const feed of shown.map(name => feeds[name]).filter(f => f.due)) {
+    for (const name of shown.filter(name => feeds[name].due)) {
         if (signal.aborted)
             return;
-        await feed.fetch(signal);
+        await feeds[name].fetch(signal);
+        follow();
         draw();
     }
 }
