@@ -18,7 +18,7 @@ static const char bash_script[] =
     "    [[ $line == *' ' ]] && typed+=('')\n"
     "    [[ $line ]] || typed=(\"${COMP_WORDS[@]:0:COMP_CWORD+1}\")\n"
     "    COMPREPLY=()\n"
-    "    found=$(\"${typed[0]}\" completion words -- \"${typed[@]:1}\" 2>/dev/null) ||\n"
+    "    found=$(\"${typed[0]/#\\~/$HOME}\" completion words -- \"${typed[@]:1}\" 2>/dev/null) ||\n"
     "        compopt -o default 2>/dev/null\n"
     "    [[ -z $found ]] || mapfile -t COMPREPLY <<< \"$found\"\n"
     "}\n"
@@ -28,7 +28,8 @@ static const char zsh_script[] =
     "#compdef mailroom\n"
     "_mailroom() {\n"
     "    local found\n"
-    "    if found=$(\"$words[1]\" completion words -- \"${(@)words[2,CURRENT]}\" 2>/dev/null); then\n"
+    "    compset -P '--*='\n"
+    "    if found=$(${~words[1]} completion words -- \"${(@)words[2,CURRENT]}\" 2>/dev/null); then\n"
     "        compadd -- ${(f)found}\n"
     "    else\n"
     "        _files\n"
@@ -56,7 +57,10 @@ static const char *command_usage(const struct command *command) {
     SETTINGS_FOREACH(row) {
         if (!*row->help || (!row->update && command == &command_mailbox_update))
             continue;
-        fprintf(to, " [%s%s", row->option, row->type == SETTING_FLAG || row->words ? "" : " VALUE");
+        const char *value = row->update == SETTINGS_DEAD_LETTER            ? " MAILBOX"
+                            : row->update == SETTINGS_DEAD_LETTER_EXCHANGE ? " EXCHANGE"
+                                                                           : " VALUE";
+        fprintf(to, " [%s%s", row->option, row->type == SETTING_FLAG || row->words ? "" : value);
         for (size_t i = 0; row->words && row->words[i]; i++)
             fprintf(to, "%c%s", i ? '|' : ' ', row->words[i]);
         fputc(']', to);
@@ -109,10 +113,29 @@ static void offer_mailboxes(struct completion *c) {
     mr_info_free(list);
 }
 
+static void offer_exchanges(struct completion *c) {
+    const mr_exchange_list *list;
+    if (cli_open(c->cli, 0, &c->cli->client) != EXIT_DONE ||
+        mr_exchanges(c->cli->client, 0, COMPLETION_WAIT_MS, &list, NULL) != MR_OK)
+        return;
+    for (size_t i = 0; i < list->count; i++)
+        offer(c, list->exchanges[i]->name, strlen(list->exchanges[i]->name));
+    mr_info_free(list);
+}
+
+/* The placeholder at the start of `value` is one of these. */
+static bool is_one_of(const char *value, const char *const *placeholders) {
+    char word[32];
+    snprintf(word, sizeof word, "%.*s", (int)strcspn(value, "|] \n"), value);
+    return choice_parse(word, placeholders) >= 0;
+}
+
 /* False: the value is a file. */
 static bool offer_values(struct completion *c, const char *value) {
-    if (strncmp(value, "MAILBOX", strlen("MAILBOX")) == 0)
+    if (is_one_of(value, (const char *const[]){"MAILBOX", "TARGET", NULL}))
         offer_mailboxes(c);
+    if (is_one_of(value, (const char *const[]){"EXCHANGE", "X", NULL}))
+        offer_exchanges(c);
     for (const char *at = value;; at++) {
         size_t size = strcspn(at, "|,] \n");
         if (size && strspn(at, WORD_LETTERS) == size)
@@ -121,13 +144,28 @@ static bool offer_values(struct completion *c, const char *value) {
         if (*at != '|' && *at != ',')
             break;
     }
-    return value[0] != 'F' && strncmp(value, "PATH", strlen("PATH")) != 0;
+    return !is_one_of(value, (const char *const[]){"F", "FILE", "DIR", "PATH", NULL});
 }
 
-static const char *first_argument(const struct completion *c) {
-    static const char *const groups[] = {"mailbox", "publish", "consume", "request", NULL};
-    bool exists = choice_parse(c->words[0], groups) >= 0 && c->command != &command_mailbox_create;
-    return exists ? "MAILBOX" : command_usage(c->command);
+/* What the usage text has for the next argument that is no option; "": there is none. */
+static const char *next_argument(const struct completion *c) {
+    static const char *const groups[] = {"mailbox", "publish", "consume", "request", "bench", NULL};
+    const char *at = c->command->args;
+    for (size_t i = c->command_words;; i++) {
+        at += strspn(at, " [");
+        if (*at == '-')
+            return "";
+        if (i == c->count)
+            break;
+        at += strcspn(at, " ");
+    }
+    bool of_mailbox = choice_parse(c->words[0], groups) >= 0 && c->command != &command_mailbox_create;
+    return of_mailbox && is_one_of(at, (const char *const[]){"NAME", NULL}) ? "MAILBOX" : at;
+}
+
+static const char *option_value(const char *usage, const char *option) {
+    const char *own = value_of(usage, option);
+    return own ? own : value_of(GLOBAL_USAGE, option);
 }
 
 static int print_words(struct cli *cli, char **typed, size_t count) {
@@ -139,12 +177,18 @@ static int print_words(struct cli *cli, char **typed, size_t count) {
             cli->credentials = strcmp(typed[i - 1], "--credentials") == 0 ? typed[i] : cli->credentials;
             value = NULL;
         } else if (typed[i][0] == '-') {
-            value = value_of(usage, typed[i]) ? value_of(usage, typed[i]) : value_of(GLOBAL_USAGE, typed[i]);
+            value = option_value(usage, typed[i]);
         } else if (c.count < COMPLETION_WORDS_MAX && (c.count || strcmp(typed[i], "help") != 0)) {
             c.words[c.count++] = typed[i];
             c.command = command_find(c.words, &c.command_words);
             usage = c.command ? command_usage(c.command) : "";
         }
+    }
+    char *equals = c.begun[0] == '-' ? strchr(typed[count - 1], '=') : NULL;
+    if (equals && !value) { /* both shells replace only what follows it */
+        *equals = 0;
+        value = option_value(usage, c.begun);
+        c.begun = equals + 1;
     }
     bool known = true;
     if (value) {
@@ -154,8 +198,8 @@ static int print_words(struct cli *cli, char **typed, size_t count) {
         offer_options(&c, GLOBAL_USAGE);
     } else if (!c.command) {
         offer_commands(&c);
-    } else if (c.count == c.command_words) {
-        known = offer_values(&c, first_argument(&c));
+    } else {
+        known = offer_values(&c, next_argument(&c));
     }
     json_t *unused;
     json_object_foreach(c.offered, word, unused) {
@@ -182,6 +226,6 @@ static int run(struct cli *cli, char **argv) {
 
 const struct command command_completion = {
     "completion", "bash|zsh",
-    "print a script that completes commands, options and names of mailboxes\n"
+    "print a script that completes commands, options, and names of mailboxes and exchanges\n"
     "An installation includes both scripts. Without one: source <(mailroom completion bash)\n",
     run};
