@@ -134,6 +134,12 @@ static bool manage_lacks(const struct session *s, const char *mailbox, char text
            deny(s, text, "change mailbox '%s': it belongs to another connection", box->name);
 }
 
+static bool create_lacks(const struct session *s, const char *mailbox, char text[ERR_DETAIL_BYTES]) {
+    return rights_lack(s, RIGHT_MANAGE, mailbox, text) ||
+           (!s->rights.all && route_name_is_foreign(mailbox, s->user) &&
+            deny(s, text, "create mailbox '%.128s': the name was generated for another user", mailbox));
+}
+
 /* ---- exchanges ---- */
 
 static bool exchange_lacks(const struct session *s, unsigned right, const char *name, char text[ERR_DETAIL_BYTES]) {
@@ -282,7 +288,7 @@ static bool request_lacks(const struct session *s, const Mr__Request *m, char te
     const struct rights *r = &s->rights;
     switch (m->what_case) {
     case MR__REQUEST__WHAT_MAILBOX_CREATE:
-        return rights_lack(s, RIGHT_MANAGE, m->mailbox_create->name, text) ||
+        return create_lacks(s, m->mailbox_create->name, text) ||
                dead_letter_lacks(s, m->mailbox_create->settings, DEAD_LETTER_FIELDS, text);
     case MR__REQUEST__WHAT_MAILBOX_UPDATE:
         return manage_lacks(s, m->mailbox_update->name, text) ||

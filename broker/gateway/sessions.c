@@ -61,9 +61,10 @@ void on_lookup(void *ctx, struct link *link, const void *header, struct body *bo
     char text[ERR_DETAIL_BYTES];
     struct map_resolved name;
     struct map_mailbox *box = map_resolve(&s->gateway->map, m->mailbox, &name);
-    enum err code = m->exchange[0]                                   ? rights_publish(s, m->exchange, name.mailbox, text)
-                    : rights_lack(s, RIGHTS_ALL, name.mailbox, text) ? ERR_DENIED /* also if it does not exist */
-                                                                     : ERR_OK;
+    enum err code = ERR_OK;
+    /* Any right is enough. The denial names the one that a publisher lacks, also if the mailbox is missing. */
+    if (m->exchange[0] || rights_lack(s, RIGHTS_ALL, name.mailbox, NULL))
+        code = rights_publish(s, m->exchange, name.mailbox, text);
     if (!code)
         code = map_missing(&s->gateway->map, name.mailbox, NULL, text);
     if (code) {

@@ -4,6 +4,7 @@
  * are in flight together; a new target gets a single one first, so that little passes a message that cannot
  * move.
  */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -45,6 +46,13 @@ static uint64_t fetch(struct redrive *r, uint32_t most) {
     return result.offset;
 }
 
+/* An error like "the mailbox is full" does not tell which one. */
+static void name_target(struct redrive *r, const mr_message *m) {
+    mr_error cause = r->error;
+    snprintf(r->error.text, sizeof r->error.text, "cannot move message %u/%llu to '%.60s': %.130s",
+             mr_message_partition(m), (unsigned long long)mr_message_offset(m), r->target, cause.text);
+}
+
 /* A message that is freed without an ack stays where it is. */
 static void await_receipts(struct redrive *r) {
     for (size_t i = 0; i < r->count; i++) {
@@ -52,6 +60,8 @@ static void await_receipts(struct redrive *r) {
         if (publish_wait(r->flying[i].waiter, MR_OK, r->flying[i].deadline, NULL, error) == MR_OK) {
             mr_ack(r->flying[i].message);
             r->moved++;
+        } else if (error) {
+            name_target(r, r->flying[i].message);
         }
         mr_message_free(r->flying[i].message);
     }

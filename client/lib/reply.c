@@ -112,6 +112,7 @@ static int replies_create(mr_client *c, mr_error *error) {
     if (temporary_draw(all->owner_id, &settings, all->mailbox, error) != MR_OK ||
         consumer_draw_id(all->consumer_id, error) != MR_OK)
         return MR_EIO;
+    route_name_tag(all->mailbox, sizeof all->mailbox, c->credentials.user);
     settings_fill_message(&settings, &wire);
     what.name = all->mailbox;
     what.settings = &wire;

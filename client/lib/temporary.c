@@ -6,6 +6,7 @@
 #include <sodium.h>
 #include <string.h>
 
+#include "base/queue_names.h"
 #include "client/lib/admin.h"
 #include "client/lib/settings_public.h"
 
@@ -72,9 +73,13 @@ int mr_temporary_open(mr_client *client, const char *name, const mr_settings *se
     int code = client_wait_start(client, timeout_ms, &deadline, error);
     if (code == MR_OK)
         code = temporary_draw(id, &wanted, drawn, error);
+    if (code != MR_OK)
+        return code;
+    client_lock(client);
+    route_name_tag(drawn, sizeof drawn, client->credentials.user);
+    client_unlock(client);
     settings_to_public(&wanted, &owned);
-    if (code == MR_OK)
-        code = mr_mailbox_create(client, name ? name : drawn, &owned, timeout_ms, error);
+    code = mr_mailbox_create(client, name ? name : drawn, &owned, timeout_ms, error);
     if (code != MR_OK)
         return code;
     client_lock(client);

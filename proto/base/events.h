@@ -43,7 +43,7 @@ enum { LOG_LINES = 10, LOG_PERIOD_S = 10 };
     X(MEMORY_FULL, "memory-full", LOG_LINES, LOG_PERIOD_S)                                                   \
     X(MEMORY_FREE, "memory-free", LOG_LINES, LOG_PERIOD_S)                                                   \
     X(NO_PROGRESS, "no-progress", LOG_LINES, LOG_PERIOD_S)                                                   \
-    X(DENIED, "denied", 10, 60)                                                                              \
+    X(DENIED, "denied", 100, 60)                                                                             \
     X(DECLARE_MISMATCH, "declare-mismatch", 1, 600)                                                          \
     X(DEAD_LETTER_DROPPED, "dead-letter-dropped", 1, 600)                                                    \
     X(CONSUMER_REPLACED, "consumer-replaced", 2, 60)                                                         \

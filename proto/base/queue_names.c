@@ -7,13 +7,19 @@
 #define XXH_INLINE_ALL /* so that base/ needs no further library */
 #include <xxhash.h>
 
+#include "base/check.h"
+#include "base/users.h"
+
 #define DEFAULT_EXCHANGE "amq.default"
 #define MARK             "_-"   /* ends the name of an exchange that is escaped */
 #define HASH_MARK        "_7f-" /* precedes a hash; no escape looks like it */
+#define TAG_MARK         "-u"   /* precedes the hash of a user */
 
 enum {
     WIDE = 0x7f, /* _7fXX stands for a byte that is not printable ASCII */
     HASH_BYTES = 4 + 24,
+    RANDOM_DIGITS = 32,
+    TAG_BYTES = 2 + 8,
     ESCAPED_BYTES = ROUTE_PREFIX_BYTES + 5 * ROUTE_NAME_BYTES
 };
 
@@ -152,6 +158,34 @@ bool route_default_target(const char *exchange, const char *key, char out[ROUTE_
     memcpy(out + prefix, key, size);
     out[prefix + size] = 0;
     return size > 0;
+}
+
+static void tag_of(const char *random, const char *user, char out[TAG_BYTES + 1]) {
+    user = user[0] ? user : USER_ANONYMOUS;
+    snprintf(out, TAG_BYTES + 1, TAG_MARK "%08x",
+             (unsigned)XXH64(user, strlen(user), XXH64(random, RANDOM_DIGITS, 0)));
+}
+
+void route_name_tag(char *name, size_t size, const char *user) {
+    size_t used = strlen(name);
+    CHECK(used >= RANDOM_DIGITS && used + TAG_BYTES < size);
+    tag_of(name + used - RANDOM_DIGITS, user, name + used);
+}
+
+/* The tag may be anywhere, because the hashed name of a queue starts with the queue's name. */
+bool route_name_is_foreign(const char *name, const char *user) {
+    static const char digits[] = "0123456789abcdef";
+    char own[TAG_BYTES + 1];
+    for (const char *dot = strchr(name, '.'); dot; dot = strchr(dot + 1, '.')) {
+        const char *tag = dot + 1 + strspn(dot + 1, digits);
+        if (tag - dot != RANDOM_DIGITS + 1 || strncmp(tag, TAG_MARK, strlen(TAG_MARK)) != 0 ||
+            strspn(tag + strlen(TAG_MARK), digits) != TAG_BYTES - strlen(TAG_MARK))
+            continue;
+        tag_of(dot + 1, user, own);
+        if (memcmp(tag, own, TAG_BYTES) != 0)
+            return true;
+    }
+    return false;
 }
 
 /* Appends to `out`, up to `most` bytes. False: the text is empty or too long, or has a zero byte. */

@@ -39,6 +39,14 @@ bool route_default_target(const char *exchange, const char *key, char out[ROUTE_
 /* The name in "/queues/NAME", as AMQP 1.0 clients write it. False: the text has another form. */
 bool route_queue_of_path(const char *path, char out[ROUTE_NAME_BYTES]);
 
+/*
+ * A generated name ends with 32 random hexadecimal digits and a tag of its user. Users share the rights on
+ * such names, but only that user may create the mailbox. Otherwise another one could create it again after
+ * its end, and get the late replies. The user "" is the anonymous one.
+ */
+void route_name_tag(char *name, size_t size, const char *user);
+bool route_name_is_foreign(const char *name, const char *user);
+
 /* The mailboxes that an address may stand for; "": there is no such candidate. */
 struct queue_names {
     const char *declared;                  /* points into the address */

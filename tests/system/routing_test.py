@@ -94,7 +94,7 @@ class Routing(Case):
                 'publish jobs a b c --key k --header h=v --priority 2', 'consume jobs --count 3 --exec "exit 65"')
         harness.until(lambda: ready(self.cluster, 'dead') == 3)
         self.do('publish dead stray')
-        self.fails('mailbox redrive dead --to misspelt', 'not found')
+        self.fails('mailbox redrive dead --to misspelt', "cannot move message 0/0 to 'misspelt'")
         self.assertEqual(self.cluster.json('mailbox redrive dead --count 1')['moved'], 1)
         self.fails('mailbox redrive dead', 'mailroom-dead-mailbox')
         self.assertEqual([(m['body'], m['key'], m['headers'], m['priority'], m.get('deaths') or None)
@@ -161,6 +161,17 @@ class Rights(Case):
         self.do(f'publish {headers["reply-to"]} answer --header correlation-id={headers["correlation-id"]}')
         self.assertEqual(asking.communicate(timeout=harness.PATIENCE)[0], 'answer\n')
         self.assertNotIn(headers['reply-to'], self.cluster.cli('mailbox list').stdout)
+        self.fails(f'mailbox create {headers["reply-to"]}', 'another user', user=self.a)
+
+    def test_nobody_inherits_the_late_replies_of_an_amqp_client(self):
+        channel = self.channel('n1', self.b)
+        channel.basic_consume('amq.rabbitmq.reply-to', print, auto_ack=True)
+        channel.queue_declare('', exclusive=True)
+        names = [m['name'] for m in self.cluster.json('mailbox list')['mailboxes'] if m['name'].startswith('amq.gen.')]
+        self.assertGreaterEqual(len(names), 2)
+        for name in names:
+            self.fails(f'mailbox create {name}', 'another user', user=self.a)
+        self.do('mailbox create amq.gen.mine', 'mailbox delete amq.gen.mine', user=self.a)
 
     def test_an_owner_manages_its_exclusive_queue(self):
         channel = self.channel('n1', self.b)
@@ -179,8 +190,10 @@ class Rights(Case):
 
     def test_a_denial_leaves_an_event(self):
         self.fails('mailbox delete a.q', 'may not', user=self.b)
-        harness.until(lambda: any('mailbox delete a.q' in line and "user 'b'" in line
-                                  for line in self.cluster.cli('events').stdout.splitlines()), 'the event')
+        self.fails('publish a.unknown x', 'may not', user=self.b)
+        for action in 'mailbox delete a.q', "publish to mailbox 'a.unknown'":
+            harness.until(lambda: any(action in line and "user 'b'" in line
+                                      for line in self.cluster.cli('events').stdout.splitlines()), action)
 
 
 if __name__ == '__main__':

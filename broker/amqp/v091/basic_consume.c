@@ -315,7 +315,7 @@ void basic_consume(struct channel *ch, const amqp_basic_consume_t *m) {
     if (!tag[0])
         queue_random_name("amq.ctag-", tag);
     if (for_replies)
-        queue_random_name(QUEUE_REPLY_TO, queue);
+        queue_generate_name(ch, QUEUE_REPLY_TO, queue);
     struct opening *o = opening_new(ch, method, queue, m->no_ack);
     memcpy(o->subscriber.tag, tag, sizeof tag);
     o->nowait = m->nowait;

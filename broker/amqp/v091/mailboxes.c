@@ -20,6 +20,11 @@ void queue_random_name(const char *prefix, char out[CHANNEL_TEXT_BYTES]) {
     snprintf(out, CHANNEL_TEXT_BYTES, "%s%016" PRIx64 "%016" PRIx64, prefix, random[0], random[1]);
 }
 
+void queue_generate_name(const struct channel *ch, const char *prefix, char out[CHANNEL_TEXT_BYTES]) {
+    queue_random_name(prefix, out);
+    route_name_tag(out, CHANNEL_TEXT_BYTES, ch->all->connection->user);
+}
+
 /* ---- finding ---- */
 
 static void owned_forget(struct channels *a, struct owned_queue *owned) {

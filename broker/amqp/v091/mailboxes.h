@@ -28,6 +28,8 @@ struct queue_counts {
 };
 
 void queue_random_name(const char *prefix, char out[CHANNEL_TEXT_BYTES]);
+/* The same for a queue: only the channel's user can create it. */
+void queue_generate_name(const struct channel *ch, const char *prefix, char out[CHANNEL_TEXT_BYTES]);
 
 bool queue_resolve(struct call *call, struct queue_mailbox *q);
 /* Fails if it is the exclusive queue of another connection. */

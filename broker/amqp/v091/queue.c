@@ -178,7 +178,7 @@ void queue_declare(struct channel *ch, const amqp_queue_declare_t *m) {
                         .server_named = !m->queue.len && !m->passive,
                         .nowait = m->nowait};
     if (r.server_named)
-        queue_random_name(QUEUE_NAMED, r.queue.name);
+        queue_generate_name(ch, QUEUE_NAMED, r.queue.name);
     else if (!channel_queue(ch, r.call.method, m->queue, r.queue.name))
         return;
     memcpy(ch->queue, r.queue.name, sizeof ch->queue);

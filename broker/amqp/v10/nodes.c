@@ -74,6 +74,7 @@ void node_create(struct reply *r, pn_link_t *link, struct terminus *out) {
     CHECK(getrandom(random, sizeof random, 0) == sizeof random);
     snprintf(o->mailbox, sizeof o->mailbox, "%sreply.%016" PRIx64 "%016" PRIx64, e->prefix, random[0],
              random[1]);
+    route_name_tag(o->mailbox, sizeof o->mailbox, r->connection->user);
     o->link = link;
     *out = (struct terminus){.kind = TERMINUS_MAILBOX};
     name_copy(out->name, o->mailbox);

@@ -15,10 +15,10 @@
 
 static const char *choose(const struct map *m, const struct queue_names *names) {
     const struct map_mailbox *escaped = map_find(m, names->escaped), *older = map_find(m, names->older);
+    if (escaped && strcmp(escaped->settings.declared_name, names->declared) == 0)
+        return names->escaped; /* first, so that nobody can divert it by creating the hashed name */
     if (map_find(m, names->hashed))
         return names->hashed;
-    if (escaped && strcmp(escaped->settings.declared_name, names->declared) == 0)
-        return names->escaped;
     bool same_host = route_prefix_size(names->older) == route_prefix_size(names->hashed);
     if (older && (!older->settings.declared_name[0] ||
                   (same_host && map_has_subscription(older, names->subscription))))

@@ -211,9 +211,9 @@ STORY_BETWEEN(begin, end, rights, unknown_and_forbidden_mailboxes_get_the_same_e
     user("ann", 0, false);
     struct end *e = user_client(0, "ann");
     look_up(e, "orders");
-    expect_fail(e, ERR_DENIED, "user 'ann' may not see mailbox 'orders'");
+    expect_fail(e, ERR_DENIED, "user 'ann' may not publish to mailbox 'orders'");
     look_up(e, "nowhere");
-    expect_fail(e, ERR_DENIED, "user 'ann' may not see mailbox 'nowhere'");
+    expect_fail(e, ERR_DENIED, "user 'ann' may not publish to mailbox 'nowhere'");
     subscribe(e);
     expect_fail(e, ERR_DENIED, "user 'ann' may not consume from mailbox 'orders'");
 }
