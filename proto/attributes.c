@@ -21,6 +21,13 @@ size_t attributes_bytes(const struct batch_attributes *a) {
     return attributes_any(a) ? FIXED_BYTES_MAX + a->id.size + a->deaths.size : 0;
 }
 
+/* JSON, exports and AMQP must be able to express these. */
+static bool death_in_range(const struct batch_death *d) {
+    const int64_t year_10000 = INT64_C(253402300800000000);
+    return d->count <= ATTRIBUTE_DEATH_COUNT_MAX && d->time >= 0 && d->time < year_10000 &&
+           d->ttl >= ATTRIBUTE_TTL_ZERO && d->ttl <= ATTRIBUTE_US_MAX;
+}
+
 enum err attributes_check(const struct batch_attributes *a, struct err_detail *detail) {
     struct batch_string list = a->deaths;
     size_t deaths = 0;
@@ -35,8 +42,9 @@ enum err attributes_check(const struct batch_attributes *a, struct err_detail *d
     if (a->id.size > ATTRIBUTE_ID_BYTES_MAX)
         return err_set(detail, ERR_INVALID, "the id has %zu bytes, expected at most %d", a->id.size,
                        ATTRIBUTE_ID_BYTES_MAX);
-    for (struct batch_death death; deaths_next(&list, &death);)
-        deaths++;
+    for (struct batch_death death; deaths_next(&list, &death); deaths++)
+        if (!death_in_range(&death))
+            return err_set(detail, ERR_INVALID, "death %zu: its count, time or ttl is out of range", deaths);
     if (list.size || deaths > ATTRIBUTE_DEATHS_MAX || a->deaths.size > ATTRIBUTE_DEATHS_BYTES_MAX)
         return err_set(detail, ERR_INVALID, "the history of deaths is malformed or too long");
     return ERR_OK;

@@ -20,7 +20,8 @@ enum {
     ATTRIBUTE_DEATHS_BYTES_MAX = 64000, /* so that all attributes fit into one header */
     ATTRIBUTE_TTL_ZERO = -1             /* only for a consumer that is waiting with credit */
 };
-#define ATTRIBUTE_US_MAX ((int64_t)3653 * 86400 * 1000000) /* delay and ttl: 10 years */
+#define ATTRIBUTE_US_MAX          ((int64_t)3653 * 86400 * 1000000) /* delay and ttl: 10 years */
+#define ATTRIBUTE_DEATH_COUNT_MAX INT32_MAX                         /* later deaths are not counted */
 
 struct batch_attributes { /* 0 or empty: none */
     int64_t delay;        /* usec from when the leader stores the message */

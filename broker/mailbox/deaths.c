@@ -124,7 +124,7 @@ static void write_history(const struct mailbox *box, const struct entry_intent *
         if (death.reason == m->reason && equals(death.mailbox, box->options.name) &&
             death.declared.size + death.exchange.size + death.key.size < (size_t)3 * ROUTE_NAME_BYTES)
             latest = death;
-    latest.count++;
+    latest.count += latest.count < ATTRIBUTE_DEATH_COUNT_MAX;
     deaths_append(out, &latest);
     list = a->deaths;
     for (size_t count = 1; count < ATTRIBUTE_DEATHS_MAX && deaths_next(&list, &death);) {

@@ -212,3 +212,18 @@ Test(batch, a_client_can_neither_copy_attributes_as_a_header_nor_move_messages) 
     cr_assert_eq(batch_check(b.data, b.size, NULL), ERR_INVALID);
     batch_builder_free(&b);
 }
+
+Test(batch, a_history_has_only_values_that_can_be_exported) {
+    const struct batch_death deaths[] = {{.reason = DEAD_LETTER_EXPIRED, .count = INT32_MAX, .time = 1},
+                                         {.reason = DEAD_LETTER_EXPIRED, .count = UINT64_MAX},
+                                         {.reason = DEAD_LETTER_EXPIRED, .time = -1},
+                                         {.reason = DEAD_LETTER_EXPIRED, .time = INT64_MAX},
+                                         {.reason = DEAD_LETTER_EXPIRED, .ttl = -5}};
+    for (size_t i = 0; i < sizeof deaths / sizeof *deaths; i++) {
+        struct encoder list = {0};
+        deaths_append(&list, &deaths[i]);
+        struct batch_attributes a = {.deaths = {(const char *)list.data, list.size}};
+        cr_assert_eq(attributes_check(&a, NULL), i ? ERR_INVALID : ERR_OK, "death %zu", i);
+        encoder_free(&list);
+    }
+}
