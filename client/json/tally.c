@@ -11,7 +11,7 @@
 /* ---- counters and rates ---- */
 
 struct sums {
-    uint64_t published, delivered, acked, leased;
+    uint64_t published, delivered, acked, leased, dying, dead;
 };
 
 static struct sums sums_of(const mr_mailbox_stats *m) {
@@ -24,6 +24,8 @@ static struct sums sums_of(const mr_mailbox_stats *m) {
         s.delivered += k->delivered;
         s.acked += k->acked;
         s.leased += k->leased;
+        s.dying += k->dying;
+        s.dead += k->dead;
     }
     return s;
 }
@@ -38,11 +40,13 @@ static double rate(uint64_t now, uint64_t before, double seconds) {
 }
 
 /* Busy consumers are not a problem while messages move. */
-static const char *trouble_of(const struct tally_mailbox *m) {
+static const char *trouble_of(const struct tally_mailbox *m, bool dying_stuck) {
     const mr_mailbox_stats *s = m->stats;
     bool moves = m->delivered_per_s > 0 || m->acked_per_s > 0;
     if (strcmp(s->state, "ok") != 0)
         return s->state;
+    if (dying_stuck && !s->reason[0])
+        return "dead-letter";
     for (size_t i = 0; !s->reason[0] && !moves && i < s->subscriptions_count; i++)
         if (s->subscriptions[i]->reason[0])
             return s->subscriptions[i]->reason;
@@ -63,6 +67,7 @@ static struct tally_mailbox mailbox_of(const mr_mailbox_stats *stats, const mr_s
         before && before->count
             ? bsearch(stats->name, before->mailboxes, before->count, sizeof *before->mailboxes, by_name)
             : NULL;
+    bool dying_stuck = false;
     if (found && seconds > 0 && (*found)->without_leader == stats->without_leader) {
         struct sums now = sums_of(stats), then = sums_of(*found);
         m.published_per_s = rate(now.published, then.published, seconds);
@@ -72,8 +77,9 @@ static struct tally_mailbox mailbox_of(const mr_mailbox_stats *stats, const mr_s
         double least = rate(now.acked + now.leased, then.acked + then.leased, seconds);
         if (isnan(m.delivered_per_s) || least > m.delivered_per_s)
             m.delivered_per_s = least;
+        dying_stuck = then.dying && now.dying >= then.dying && now.dead == then.dead;
     }
-    m.trouble = trouble_of(&m);
+    m.trouble = trouble_of(&m, dying_stuck);
     return m;
 }
 

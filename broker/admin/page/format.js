@@ -54,6 +54,7 @@ const reasons = {
     'ids-full': 'Too many ids',
     'no-progress': 'Cannot commit',
     'retry-limit': 'Too many retries',
+    'dead-letter': 'Dead letters are stuck',
     paused: 'Paused',
     quarantined: 'Quarantined after crashes',
     damaged: 'Damaged copy',

@@ -81,6 +81,19 @@ Test(tally, the_rate_of_deliveries_survives_a_change_of_the_leader) {
     tally_free(&t);
 }
 
+Test(tally, dead_letters_that_do_not_move_are_trouble) {
+    const mr_mailbox_stats waiting = {
+        .name = "a", .state = "ok", .reason = "", SUBSCRIPTION(.reason = "", .dying = 3)};
+    const mr_mailbox_stats moving = {
+        .name = "a", .state = "ok", .reason = "", SUBSCRIPTION(.reason = "", .dying = 3, .dead = 9)};
+    mr_stats before = STATS(&waiting, &b, &c), now = STATS(&moving, &b, &c);
+    struct tally stuck = tally_of(&before, &before, 2), fine = tally_of(&now, &before, 2);
+    cr_assert_str_eq(stuck.mailboxes[0].trouble, "dead-letter");
+    cr_assert_str_eq(fine.mailboxes[0].trouble, "");
+    tally_free(&stuck);
+    tally_free(&fine);
+}
+
 Test(history, a_value_is_valid_since_the_previous_report) {
     struct history h = {0};
     double one[HISTORY_SERIES_COUNT] = {1, 1, 1, 1}, two[HISTORY_SERIES_COUNT] = {2, 2, 2, NAN};
