@@ -34,7 +34,8 @@ struct run {
     const struct exec *exec;
     mr_message *message;
     pthread_t thread;
-    int wake; /* an eventfd of the main thread */
+    int wake;     /* an eventfd of the main thread */
+    bool replies; /* the output is the reply */
     _Atomic pid_t pid;
     atomic_bool done;
     int settlement; /* MR_RELEASE: the command cannot run at all */
@@ -102,7 +103,7 @@ static int start_command(struct run *r, int *output) {
         return errno;
     errno = ENOSPC; /* for a short write */
     bool ready = (!size || pwrite(input, body, size, 0) == (ssize_t)size) &&
-                 (!r->exec->reply || pipe2(ends, O_CLOEXEC) == 0);
+                 (!r->replies || pipe2(ends, O_CLOEXEC) == 0);
     int error = ready ? spawn(r, input, ends[1]) : errno;
     close(input);
     if (ends[1] >= 0)
@@ -124,14 +125,10 @@ static void await_command(struct run *r) {
              code < 0 ? WTERMSIG(status) : code);
 }
 
-/* A message without reply-to, or one whose sender is gone, needs no reply. */
 static void send_reply(struct run *r, const struct input *output) {
     mr_publication reply = {
         .struct_size = sizeof reply, .payload = output->data, .payload_size = output->size};
     mr_error error;
-    size_t size;
-    if (!mr_message_header_get(r->message, "reply-to", &size))
-        return;
     int code = mr_reply(r->exec->cli->client, r->message, &reply, MR_TIMEOUT_DEFAULT, &error);
     if (code == MR_OK || code == MR_ENOTFOUND)
         return;
@@ -142,11 +139,13 @@ static void send_reply(struct run *r, const struct input *output) {
 static void *run_main(void *arg) {
     struct run *r = arg;
     struct input output = {.fd = -1, .limit = cli_message_limit(r->exec->cli)};
+    size_t size;
+    r->replies = r->exec->reply && mr_message_header_get(r->message, "reply-to", &size) && size;
     int error = start_command(r, &output.fd);
     if (error) {
         r->settlement = MR_RELEASE;
         snprintf(r->why, sizeof r->why, "%s", strerror(error));
-    } else if (r->exec->reply && input_next(&output) != INPUT_READ) {
+    } else if (r->replies && input_next(&output) != INPUT_READ) {
         close(output.fd);
         output.fd = -1;
         await_command(r);
@@ -154,7 +153,7 @@ static void *run_main(void *arg) {
         snprintf(r->why, sizeof r->why, "the reply is larger than the limit of %zu bytes", output.limit);
     } else {
         await_command(r);
-        if (r->exec->reply && r->settlement == MR_ACK)
+        if (r->replies && r->settlement == MR_ACK)
             send_reply(r, &output);
     }
     input_close(&output);
@@ -206,6 +205,11 @@ static void start_runs(struct exec *e, struct runs *runs) {
     }
 }
 
+/* Then every command that prints would fail, and use up the attempts of its message. */
+static bool output_is_closed(void) {
+    return poll(&(struct pollfd){.fd = STDOUT_FILENO}, 1, 0) > 0;
+}
+
 static void end_runs(struct exec *e, struct runs *runs) {
     for (struct run **link = &runs->list; *link;) {
         struct run *r = *link;
@@ -220,6 +224,8 @@ static void end_runs(struct exec *e, struct runs *runs) {
             cli_warn(e->cli, "message %u/%" PRIu64 ", attempt %u: %s: %s", mr_message_partition(r->message),
                      mr_message_offset(r->message), mr_message_attempt(r->message),
                      r->settlement == MR_REJECT ? "rejected" : "failed", r->why);
+        if (r->settlement == MR_NACK && !r->replies && output_is_closed())
+            cannot_run(e, "nobody reads its standard output any more");
         mr_settle_async(r->message, r->settlement, 0, NULL, NULL, NULL);
         mr_message_free(r->message);
         *link = r->next;

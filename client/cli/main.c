@@ -4,9 +4,11 @@
  *
  * Exit codes: 0 done, 1 refused or failed, 2 wrong usage, 3 no reply in time.
  */
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client/cli/cli.h"
 
@@ -242,8 +244,16 @@ static int dispatch(struct cli *cli, char **argv) {
     return code;
 }
 
+/* A socket of the library must not become standard input or output. Using the substitute fails with EBADF. */
+static void occupy_closed_descriptors(void) {
+    for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
+        if (fcntl(fd, F_GETFD) < 0)
+            open("/dev/null", fd == STDIN_FILENO ? O_WRONLY : O_RDONLY);
+}
+
 int main(int argc, char **argv) {
     struct cli cli = {.timeout_ms = CLI_TIMEOUT_MS_DEFAULT};
+    occupy_closed_descriptors();
     setvbuf(stderr, NULL, _IOLBF, 0);
     signal(SIGPIPE, SIG_IGN); /* a closed pipe is reported by the write */
     return cli_flush(dispatch(&cli, argv + (argc > 0)));

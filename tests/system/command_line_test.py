@@ -64,6 +64,13 @@ class CommandLine(harness.Case):
         self.cli('publish Q', input='x' * 2 ** 20)
         self.assertEqual(self.peek('body_size'), [2 ** 20])
 
+    def test_closed_descriptors_lose_nothing(self):
+        self.cli('mailbox create Q')
+        self.cli('publish Q kept')
+        self.fails(1, 'standard input', 'publish Q', prefix=['sh', '-c', '"$@" <&-', 'sh'])
+        self.fails(1, 'standard output', 'consume Q --count 1', prefix=['sh', '-c', '"$@" >&-', 'sh'])
+        self.assertEqual(self.peek(), ['kept'])
+
     def test_lines_from_windows(self):
         self.cli('mailbox create Q')
         lines = ['grün', '', 'a' + '😀' * 9000]
@@ -155,6 +162,13 @@ class CommandLine(harness.Case):
         self.fails(2, 'empty', 'consume Q --exec ""')
         self.assertEqual((self.peek(), self.peek('attempt')), (['65', '1'], [1, 1]))
 
+    def test_a_worker_ends_when_its_output_is_closed(self):
+        self.cli('mailbox create Q')
+        worker = self.cluster.background('consume --exec cat', self.name)
+        worker.stdout.close()
+        self.cli('publish Q a b')
+        self.assertEqual((worker.wait(harness.PATIENCE), self.peek('attempt')), (1, [2, 1]))
+
     def test_long_jobs_keep_their_leases_and_finish(self):
         self.cli('mailbox create Q --ack-timeout 4s')
         self.cli('publish Q a b c')
@@ -175,7 +189,7 @@ class CommandLine(harness.Case):
         self.cli('publish Q', 'wants no reply')
         self.assertEqual(self.cli('request Q hello').stdout, 'HELLO\n')
         self.assertEqual(self.json('request upper.case --exchange Q', input='x' * 500000)['body'], 'X' * 500000)
-        self.assertEqual((worker.wait(), self.counters()['acked']), (0, 3))
+        self.assertEqual((worker.stdout.read(), worker.wait(), self.counters()['acked']), ('WANTS NO REPLY', 0, 3))
         self.fails(3, '', 'request Q hello --timeout 500ms')
         self.cli('exchange unbind Q Q --key upper.*')
         self.assertIn((self.name, []), [(x['name'], x['bindings']) for x in self.json('exchange list')['exchanges']])
