@@ -64,6 +64,10 @@ static void on_ping(void *ctx, struct link *link, const void *header, struct bod
     SEND(link, pong);
 }
 
+/* The client sends one while a long frame arrives. */
+static void on_pong(void *ctx, struct link *link, const void *header, struct body *body) {
+}
+
 static void on_lookup(void *ctx, struct link *link, const void *header, struct body *body) {
     struct fake *f = ((struct session *)ctx)->fake;
     const Mr__Lookup *m = header;
@@ -243,6 +247,7 @@ static void on_request(void *ctx, struct link *link, const void *header, struct 
 static const frame_handler table[FRAME_TYPES] = {
     [FRAME_HELLO] = on_hello,
     [FRAME_PING] = on_ping,
+    [FRAME_PONG] = on_pong,
     [FRAME_LOOKUP] = on_lookup,
     [FRAME_PUBLISH] = on_publish,
     [FRAME_SUBSCRIBE] = on_subscribe,

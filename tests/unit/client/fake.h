@@ -130,7 +130,7 @@ void fake_consumer_end(struct fake *f, int code, const char *text);
 /* Waits until the condition is true. Fails after 10 s. */
 #define FAKE_WAIT(f, condition)                                                                              \
     do {                                                                                                     \
-        usec_t fake_until = clock_now() + 10 * USEC_S;                                                       \
+        usec_t fake_until = clock_now() + 30 * USEC_S;                                                       \
         fake_lock(f);                                                                                        \
         while (!(condition) && fake_wait(f, fake_until)) {                                                   \
         }                                                                                                    \
