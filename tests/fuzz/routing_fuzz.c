@@ -48,3 +48,27 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     exchanges_free(&table);
     return 0;
 }
+
+void fuzz_seeds(void) {
+    static const char *const names[] = {"orders/audit", "celery@host", "vh.shop.a_3ab_-"};
+    static const struct exchange_change changes[] = {
+        {.action = EXCHANGE_CREATE, .exchange = "events", .type = EXCHANGE_TOPIC, .alternate = "amq.fanout"},
+        {.action = EXCHANGE_BIND, .exchange = "events", .binding = {.key = "a.*.#", .mailbox = "orders"}},
+        {.action = EXCHANGE_BIND,
+         .exchange = "amq.fanout",
+         .binding = {.mailbox = "events", .to_exchange = true}},
+        {.action = EXCHANGE_DELETE, .exchange = "events"}};
+    const size_t count = sizeof changes / sizeof *changes;
+    struct exchanges table = {0};
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        fuzz_seed(names[i], strlen(names[i]));
+    for (size_t applied = 0; applied < count; applied++) { /* the table so far, then the other changes */
+        struct encoder e = {0};
+        exchanges_encode_at(&table, LEVEL_JOBS, &e);
+        for (size_t i = applied; i < count; i++)
+            exchange_change_encode(&changes[i], &e);
+        fuzz_finish(&e);
+        EXPECT(exchanges_change(&table, &changes[applied], NULL) == ERR_OK);
+    }
+    exchanges_free(&table);
+}
