@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/utf8.h"
+
 enum { DEPTH_MAX = 4 /* described values inside each other */ };
 
 static uint64_t big_endian(const uint8_t *p, size_t size) {
@@ -239,31 +241,8 @@ void amqp_end(struct encoder *e, size_t begun, uint32_t count) {
     put_u32(e->data + begun + 4, __builtin_bswap32(count));
 }
 
-/* The size of the UTF-8 character at p; 0: not UTF-8. */
-static size_t utf8_size(const uint8_t *p, size_t left) {
-    static const uint32_t least[] = {0, 0, 0x80, 0x800, 0x10000};
-    size_t size = p[0] < 0x80 ? 1 : (p[0] & 0xe0) == 0xc0 ? 2 : (p[0] & 0xf0) == 0xe0 ? 3 : 4;
-    if (size == 1)
-        return 1;
-    if (size > left || p[0] >= 0xf8 || p[0] < 0xc0)
-        return 0;
-    uint32_t character = p[0] & (0x7fu >> size);
-    for (size_t i = 1; i < size; i++) {
-        if ((p[i] & 0xc0) != 0x80)
-            return 0;
-        character = character << 6 | (p[i] & 0x3f);
-    }
-    bool valid =
-        character >= least[size] && character <= 0x10ffff && (character < 0xd800 || character > 0xdfff);
-    return valid ? size : 0;
-}
-
 size_t amqp_utf8_part(const void *data, size_t size) {
-    const uint8_t *p = data;
-    size_t at = 0, step;
-    while (at < size && (step = utf8_size(p + at, size - at)))
-        at += step;
-    return at;
+    return utf8_part(data, size);
 }
 
 bool amqp_is_utf8(const void *data, size_t size) {

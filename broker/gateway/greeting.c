@@ -18,6 +18,7 @@
 #include "base/log.h"
 #include "base/login.h"
 #include "base/password.h"
+#include "base/utf8.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
 #include "wire/refusal.h"
@@ -96,7 +97,7 @@ static void send_welcome(struct session *s, const Mr__Hello *hello) {
             addresses[m.n_addresses++] = n->client_address;
     if (hello_answer(s->link, &ours, hello, &m, &agreed) != ERR_OK)
         return;
-    snprintf(s->name, sizeof s->name, "%s", hello->name);
+    utf8_copy(s->name, sizeof s->name, hello->name);
     s->greeted = true;
     s->without_tls = g->config->tls_folder[0] && !link_binding(s->link, binding);
     counters_add(COUNTER_sessions_plain, s->without_tls);

@@ -6,8 +6,8 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/utf8.h"
 #include "base/xalloc.h"
-#include "client/json/printable.h"
 
 char *json_line(json_t *value) {
     char *line =
@@ -52,7 +52,8 @@ static char *base64(const uint8_t *p, size_t size) {
 json_t *json_text(const char *text, size_t size) {
     char *valid = xmalloc(4 * size + 1), *end = valid;
     for (size_t at = 0; at < size;) {
-        size_t count = text[at] ? utf8_character(text + at, size - at) : 0;
+        uint32_t code;
+        size_t count = text[at] ? utf8_decode(text + at, size - at, &code) : 0;
         end = count ? mempcpy(end, text + at, count) : end + sprintf(end, "\\x%02x", (uint8_t)text[at]);
         at += count ? count : 1;
     }

@@ -2,8 +2,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/utf8.h"
 #include "client/json/json.h"
-#include "client/json/printable.h"
 
 /* The headers "amqp" and "amqp-0-9-1" repeat the others as AMQP clients sent them (broker/amqp/message.h). */
 static void add_header(json_t *all, const char *name, size_t name_size, const void *value, size_t size) {
@@ -85,13 +85,8 @@ json_t *json_message(const mr_message *m) {
 
 /* A body that was cut inside a character is shown without that character, so that it stays text. */
 static size_t shown_size(const mr_peeked *m) {
-    const char *body = m->payload;
-    size_t at = 0, count;
-    if (m->payload_shown == m->payload_size)
-        return m->payload_shown;
-    while (at < m->payload_shown && (count = utf8_character(body + at, m->payload_shown - at)))
-        at += count;
-    return at && m->payload_shown - at < 4 ? at : m->payload_shown;
+    size_t text = m->payload_shown < m->payload_size ? utf8_part(m->payload, m->payload_shown) : 0;
+    return text && m->payload_shown - text < UTF8_CHARACTER_BYTES_MAX ? text : m->payload_shown;
 }
 
 json_t *json_peeked(const char *mailbox, const mr_peeked *m) {

@@ -6,8 +6,6 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-/* The bytes of the UTF-8 character at the start of the text; 0: it is not valid. */
-size_t utf8_character(const char *text, size_t size);
 /* Write control characters and bytes that are not UTF-8 as \xNN, except those in `kept`. False: write
  * error. */
 bool print_escaped(FILE *to, const char *text, size_t size, const char *kept);

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/utf8.h"
 #include "base/xalloc.h"
 
 /* time after the deadline for links to close and the thread to end */
@@ -270,7 +271,7 @@ static int client_set(mr_client *c, const mr_client_options *o, mr_error *error)
     c->timeout = (o->timeout_ms ? o->timeout_ms : CLIENT_TIMEOUT_MS_DEFAULT) * USEC_MS;
     c->buffer_max = o->buffer_bytes ? o->buffer_bytes : CLIENT_BUFFER_BYTES_DEFAULT;
     if (o->name)
-        snprintf(c->name, sizeof c->name, "%s", o->name);
+        utf8_copy(c->name, sizeof c->name, o->name);
     else
         snprintf(c->name, sizeof c->name, "%s-%d", program_invocation_short_name, (int)getpid());
     const char *servers = o->servers ? o->servers : getenv("MAILROOM_SERVER");

@@ -12,6 +12,7 @@
 #include "base/counters.h"
 
 #include "base/units.h"
+#include "base/utf8.h"
 
 enum {
     LOG_LINE_BYTES_MAX = 4096, /* a pipe accepts this much at once */
@@ -301,15 +302,9 @@ void log_tick(bool all) {
 
 /* Size of the UTF-8 character at p; 0: not UTF-8, or a control character. */
 static size_t character_size(const unsigned char *p) {
-    size_t size = p[0] < 0x80 ? 1 : p[0] < 0xe0 ? 2 : p[0] < 0xf0 ? 3 : 4;
-    if (p[0] < 0x20 || p[0] == 0x7f || (p[0] >= 0x80 && p[0] < 0xc2) || p[0] > 0xf4)
-        return 0;
-    for (size_t i = 1; i < size; i++)
-        if ((p[i] & 0xc0) != 0x80)
-            return 0;
-    bool overlong = (p[0] == 0xe0 && p[1] < 0xa0) || (p[0] == 0xf0 && p[1] < 0x90);
-    bool outside = (p[0] == 0xed && p[1] >= 0xa0) || (p[0] == 0xf4 && p[1] >= 0x90);
-    return overlong || outside || (p[0] == 0xc2 && p[1] < 0xa0) ? 0 : size;
+    uint32_t code;
+    size_t size = utf8_decode(p, UTF8_CHARACTER_BYTES_MAX, &code);
+    return code < 0x20 || (code >= 0x7f && code < 0xa0) ? 0 : size;
 }
 
 /* Escape everything that could start a new line or control a terminal as \xNN. The result is UTF-8,

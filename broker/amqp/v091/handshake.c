@@ -7,6 +7,7 @@
 #include "amqp/v091/mailboxes.h"
 #include "base/log.h"
 #include "base/password.h"
+#include "base/utf8.h"
 
 enum { HEARTBEAT_S = 60 };
 
@@ -142,8 +143,7 @@ static void on_start_ok(struct channels *a, const amqp_connection_start_ok_t *m)
     if (!field_is_text(name))
         name = table_get(&m->client_properties, "product");
     if (field_is_text(name))
-        snprintf(a->connection->name, sizeof a->connection->name, "%s",
-                 pool_text(&a->pool, name->value.bytes));
+        utf8_copy(a->connection->name, sizeof a->connection->name, pool_text(&a->pool, name->value.bytes));
     a->waits = true;
     if (bytes_copy(m->mechanism, mechanism, sizeof mechanism) &&
         (strcmp(mechanism, "AMQPLAIN") == 0
