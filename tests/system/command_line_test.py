@@ -201,12 +201,20 @@ class CommandLine(harness.Case):
 
     def test_completion(self):
         self.cli('mailbox create completed')
+        self.cli('exchange create cogs --type fanout')
         script = 'source <(mailroom completion bash); COMP_LINE=$0 COMP_POINT=${#0}; _mailroom; echo "${COMPREPLY[@]}"'
         for typed, offered in [('mailb', 'mailbox'), ('--timeout 5s user key ', 'add remove'),
                                ('publish q --de', '--delay'), ('consume compl', 'completed'),
                                ('mailbox create q --durability ', 'synced written none'),
-                               ('mailbox update q --du', ''), ('publish q --file ', '')]:
+                               ('mailbox update q --du', ''), ('publish q --file ', ''),
+                               ('exchange bind amq.topic compl', 'completed'), ('publish k --exchange=co', 'cogs'),
+                               ('mailbox create q --dead-letter compl', 'completed')]:
             harness.until(lambda: harness.run(['bash', '-c', script, 'mailroom ' + typed],
+                                              env=self.cluster.environment()).stdout.strip() == offered, typed)
+        zsh = ('compdef() {}; compset() {}; compadd() { shift; echo $@ }; _files() { echo files }\n'
+               'source <(mailroom completion zsh); words=(${=1}); CURRENT=$#words; _mailroom')
+        for typed, offered in ('consume compl', 'completed'), ('mailbox import q back', 'files'):
+            harness.until(lambda: harness.run(['zsh', '-fc', zsh, 'zsh', 'mailroom ' + typed],
                                               env=self.cluster.environment()).stdout.strip() == offered, typed)
 
     def test_no_changes_over_http_without_logins(self):
