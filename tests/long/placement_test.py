@@ -1,3 +1,4 @@
+#!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
 """The controller's decisions with real zones, disks, shards and distances."""
 
