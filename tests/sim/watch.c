@@ -51,10 +51,6 @@ static void on_chunk_reply(struct process *from, const Mr__ChunkReply *m) {
         kept_installed(from, m->partition, m->base_index);
 }
 
-static const char *const report_names[] = {"activated", "superseded", "cannot", "caught up", "damaged",
-                                           "mended",    "led",        "held",   "dropped",   "crashed",
-                                           "forgot",    "leaving",    "copying"};
-
 static void on_reports(struct process *from, const Mr__Reports *m) {
     static const int counted[] = {[MR__REPORT_KIND__REPORT_ACTIVATED] = RARE_activated,
                                   [MR__REPORT_KIND__REPORT_SUPERSEDED] = RARE_superseded,
@@ -66,7 +62,8 @@ static void on_reports(struct process *from, const Mr__Reports *m) {
     for (size_t i = 0; i < m->n_reports; i++) {
         const Mr__Report *r = m->reports[i];
         sim_trace(from->sim, "%s p%d reports %s, epoch %llu", from->name, (int)r->partition,
-                  report_names[r->kind], (unsigned long long)r->epoch);
+                  protobuf_c_enum_descriptor_get_value(&mr__report_kind__descriptor, r->kind)->name,
+                  (unsigned long long)r->epoch);
         if (r->kind == MR__REPORT_KIND__REPORT_DROPPED)
             kept_dropped(from, r->partition);
         if ((size_t)r->kind < sizeof counted / sizeof *counted && counted[r->kind])
