@@ -31,6 +31,16 @@ void connection_drop(struct connection *c) {
     free(c);
 }
 
+static void set_incomplete(struct connection *c, size_t bytes) {
+    struct server *s = c->server;
+    if (c->admitted && bytes < c->incomplete) {
+        c->admitted = false;
+        s->admitted--;
+    }
+    s->incomplete = s->incomplete - c->incomplete + bytes;
+    c->incomplete = bytes;
+}
+
 void connection_end(struct connection *c) {
     struct server *s = c->server;
     if (c->closing)
@@ -41,6 +51,7 @@ void connection_end(struct connection *c) {
     if (c->state)
         c->protocol->close(c);
     c->state = NULL;
+    set_incomplete(c, 0);
     stream_close(&c->stream);
     DL_DELETE(s->connections, c);
     counters_set(COUNTER_amqp_connections, --s->connections_count);
@@ -154,6 +165,40 @@ const char *connection_blocked(const struct connection *c) {
     return c->blocked;
 }
 
+static size_t memory_share(const struct server *s) {
+    return s->config->memory_bytes_max / SERVER_MEMORY_PART;
+}
+
+/* While memory is short, each connection may publish a little, and large messages arrive one at a time. A
+ * slow client or a stuck mailbox must not stop the others, so the next one starts after ADMIT_USEC anyway. */
+bool connection_lacks_memory(struct connection *c, size_t incomplete) {
+    enum { ADMIT_USEC = 250000 };
+    struct server *s = c->server;
+    usec_t now = loop_now(s->loop);
+    set_incomplete(c, incomplete > CONNECTION_FRAME_BYTES ? incomplete : 0);
+    bool waits = c->unstored >= CONNECTION_UNSTORED_BYTES;
+    if (waits || c->admitted || s->unstored + s->incomplete < memory_share(s))
+        return waits;
+    if (c->unstored < CONNECTION_FRAME_BYTES && !c->incomplete)
+        return false;
+    bool turn = now >= s->admit_at || (!s->admitted && s->unstored < memory_share(s));
+    if (c->unstored >= CONNECTION_FRAME_BYTES || !turn) {
+        connection_wake(c, now + (c->unstored ? ADMIT_USEC : CONNECTION_RETRY_USEC));
+        return true;
+    }
+    c->admitted = true;
+    s->admitted++;
+    s->admit_at = now + ADMIT_USEC;
+    return false;
+}
+
+/* The more consumers there are, the less a new one gets. */
+static size_t consumer_buffer(const struct connection *c) {
+    enum { LEAST = 16 << 10, MOST = 4 << 20 };
+    size_t bytes = memory_share(c->server) / 4 / (1 + c->server->connections_count + c->consumers);
+    return bytes < LEAST ? LEAST : bytes < MOST ? bytes : MOST;
+}
+
 void connection_identify(const struct connection *c, mr_consumer_options *options) {
     static char name[sizeof c->name + sizeof c->user + 16];
     bool unchecked = c->user[0] && !c->server->logins; /* the gateway adds only the user of a login */
@@ -161,6 +206,7 @@ void connection_identify(const struct connection *c, mr_consumer_options *option
              c->user);
     options->name = name;
     options->host = c->stream.peer;
+    options->buffer_bytes = consumer_buffer(c);
 }
 
 bool connection_is_user(const struct connection *c, const void *id, size_t size, mr_error *error) {
@@ -209,6 +255,7 @@ static void on_decided(struct loop_event *event) {
     struct transit *t = (struct transit *)event;
     struct connection *c = t->connection;
     c->unstored -= t->bytes;
+    c->server->unstored -= t->bytes;
     if (t->error)
         blocked_note(c, t->error->code);
     t->decided(t);
@@ -236,6 +283,7 @@ void transit_begin(struct connection *c, struct transit *t, size_t bytes) {
     connection_keep(c);
     t->bytes = bytes;
     c->unstored += bytes;
+    c->server->unstored += bytes;
     blocked_note(c, MR_OK);
 }
 

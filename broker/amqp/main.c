@@ -15,6 +15,7 @@
 
 #include "amqp/server.h"
 #include "config/address.h"
+#include "config/memory.h"
 #include "base/log.h"
 #include "front/keyfile.h"
 #include "peering/security.h"
@@ -126,6 +127,7 @@ mr_client *server_anonymous(struct server *s) {
 static void on_beat(struct loop_timer *timer) {
     struct amqp *a = AMQP_OF(timer, beat_timer);
     child_beat(a->child);
+    memory_tick();
     loop_timer_start(a->server.loop, timer, loop_now(a->server.loop) + child_beat_interval(a->child));
 }
 

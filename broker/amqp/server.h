@@ -18,6 +18,7 @@
 enum {
     SERVER_CONNECTIONS_MAX = 4096,
     SERVER_USERS_MAX = 1024,       /* concurrent ones */
+    SERVER_MEMORY_PART = 16,       /* of limits.memory: for publishes, and again for deliveries */
     CONNECTION_FRAME_BYTES = 65536 /* largest frame of both protocols */
 };
 #define CONNECTION_LOGIN_USEC     (10 * USEC_S)
@@ -80,6 +81,9 @@ struct server {
     struct loop_deferred turn;
     struct connection *connections, *dirty;
     size_t connections_count;
+    size_t unstored, incomplete; /* of all connections */
+    size_t admitted;             /* connections, see connection_lacks_memory */
+    usec_t admit_at;
 };
 
 struct connection {
@@ -98,6 +102,8 @@ struct connection {
     mr_client *client;               /* NULL: not logged in */
     bool own_client;                 /* from server.logins */
     size_t unstored;                 /* bytes published without a receipt */
+    size_t incomplete;               /* bytes of large messages that are arriving */
+    bool admitted;                   /* it may complete one, although memory is short */
     uint64_t id;                     /* for `connection close` */
     usec_t since;                    /* wall clock */
     const char *blocked;             /* see connection_blocked */
@@ -142,7 +148,10 @@ void connection_cut_soon(struct connection *c);
 void connection_shut(struct connection *c, const char *reason);
 /* Why the client should stop publishing; NULL: it need not. The connection has a turn after each change. */
 const char *connection_blocked(const struct connection *c);
-/* Set the name and address under which a consumer is shown. The name lasts until the next call. */
+/* True: do not read it now; it gets another turn. incomplete: the bytes of its arriving messages. */
+bool connection_lacks_memory(struct connection *c, size_t incomplete);
+/* Set the name and address under which a consumer is shown, and its buffer. The name lasts until the next
+ * call. */
 void connection_identify(const struct connection *c, mr_consumer_options *options);
 /* May the client publish a message with this user id? If not, an event is logged, and *error is set. */
 bool connection_is_user(const struct connection *c, const void *id, size_t size, mr_error *error);

@@ -330,6 +330,7 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
     c->sole = m->flags & SUBSCRIBE_SOLE;
     c->passive = m->flags & SUBSCRIBE_PASSIVE && g->map.level >= LEVEL_JOBS;
     c->priority = m->priority;
+    consumer_bytes_until(&g->consumers, c, m->bytes_until);
     c->any_order = box->settings.dispatch != DISPATCH_EXCLUSIVE && box->settings.dispatch != DISPATCH_KEY;
     c->eager = box->partition_count == 1 && g->map.level >= LEVEL_JOBS;
     c->unanswered = m->request;
@@ -392,7 +393,9 @@ void on_credit(void *ctx, struct link *link, const void *header, struct body *bo
         return; /* it has ended, and ConsumerEnd was sent */
     uint32_t before = c->credit;
     uint64_t credit = m->credit || !m->more ? m->credit : (uint64_t)c->credit + m->more;
-    consumer_credit(&s->gateway->consumers, c, credit < UINT32_MAX ? (uint32_t)credit : UINT32_MAX);
+    consumer_bytes_until(&s->gateway->consumers, c, m->bytes_until);
+    if (credit != before)
+        consumer_credit(&s->gateway->consumers, c, credit < UINT32_MAX ? (uint32_t)credit : UINT32_MAX);
     if (m->passive && !c->passive && s->gateway->map.level >= LEVEL_JOBS) {
         c->passive = true;
         c->sole = false;

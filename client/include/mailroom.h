@@ -356,6 +356,7 @@ typedef struct mr_consumer_options {
     const char *host;    /* for proxies: the address shown with the name; NULL: the client's */
     unsigned flags;      /* MR_CONSUMER_* */
     int32_t priority;    /* consumers with a lower one get messages only while this one has no credit */
+    size_t buffer_bytes; /* deliveries pause while about so many bytes wait inside the library; 0: no limit */
 } mr_consumer_options;
 
 /* Join a subscription as a consumer. Waits until the cluster has accepted it.
@@ -452,6 +453,10 @@ MR_API int mr_message_header(const mr_message *message, size_t i, const char **n
                              const void **value, size_t *value_size);
 /* The value of the first header with that name, or NULL. */
 MR_API const void *mr_message_header_get(const mr_message *message, const char *name, size_t *value_size);
+
+/* For proxies that have passed the message on: free its content. Afterwards, you may only
+ * settle, extend and free it. */
+MR_API void mr_message_trim(mr_message *message);
 
 /* Free a message, on any thread. If it was not settled, it is released and delivered
  * again at once, to this or another consumer. NULL is allowed. */

@@ -230,6 +230,7 @@ struct mr_message {
     uint32_t index;
     uint8_t state;
     bool freed; /* the program has freed the message, or never received it */
+    bool trimmed; /* it does not need run.body any more */
     struct batch_message view;
     struct details *details; /* NULL: not asked for yet */
 };
@@ -238,7 +239,8 @@ struct run {                             /* one DELIVERY; lives until each messa
     struct run *prev, *next;             /* in consumer.runs */
     struct run *queue_prev, *queue_next; /* in consumer.queue while next_index < count */
     mr_consumer *consumer;               /* holds a reference */
-    struct body *body;
+    struct body *body;                   /* NULL: all messages are trimmed */
+    uint32_t bytes, trimmed;
     uint32_t partition, count, delivery_number, attempt;
     uint64_t first_offset, epoch;
     int64_t stamp;
@@ -325,6 +327,10 @@ struct mr_consumer {
     struct run *queue;          /* those with messages to hand out */
     uint32_t held;              /* messages queued or handed out; without those being settled */
     uint32_t queued;            /* of these: not handed out */
+    size_t queued_bytes;        /* of the runs in `queue` */
+    size_t buffer_bytes;        /* their limit; 0: none */
+    uint64_t received_bytes;    /* since the last Subscribe */
+    uint64_t bytes_until_sent;  /* see consumer_bytes_until */
     uint32_t unsettled;         /* held or being settled; limited by the credit */
     struct settlement *pending; /* not sent yet */
     size_t pending_count, pending_capacity;
@@ -626,6 +632,8 @@ void runs_release(mr_consumer *k, uint32_t keep);
 /* Release the waiting messages that arrived until then. */
 void runs_release_old(mr_consumer *k, usec_t since);
 void run_free(struct run *r);
+uint64_t consumer_bytes_until(const mr_consumer *k); /* Credit.bytes_until */
+bool consumer_bytes_due(const mr_consumer *k);       /* it has risen enough to be sent */
 void runs_detach(mr_consumer *k); /* the consumer has ended, so nothing can be settled */
 /* The unsettled messages, for Subscribe; the oldest ones if there are too many ranges. Free the result with
  * one free(). */

@@ -195,6 +195,8 @@ static void subscribe(mr_consumer *k) {
     k->passive_sent = k->flags & MR_CONSUMER_PASSIVE;
     k->fetch_sent = false;
     m.credit = k->credit_sent = k->credit_sent_max = k->credit;
+    k->received_bytes = 0;
+    m.bytes_until = k->bytes_until_sent = consumer_bytes_until(k);
     m.client = k->name;
     m.held = runs_held(k, &m.n_held);
     m.connection = ++k->connection;
@@ -218,6 +220,7 @@ void consumer_send_credit(mr_consumer *k, uint32_t fetch) {
     m.passive = k->passive_sent = k->flags & MR_CONSUMER_PASSIVE;
     m.consumer = k->handle;
     m.credit = k->credit_sent = k->credit;
+    m.bytes_until = k->bytes_until_sent = consumer_bytes_until(k);
     if (k->credit > k->credit_sent_max) {
         m.more = k->credit - k->credit_sent_max;
         k->credit_sent_max = k->credit;
@@ -234,7 +237,8 @@ static void consumer_pump(mr_consumer *k, usec_t now) {
     } else if (k->state == CONSUMER_STALE && !k->retry_at) {
         subscribe(k);
     } else if (k->state == CONSUMER_READY) {
-        if (k->credit != k->credit_sent || (k->flags & MR_CONSUMER_PASSIVE && !k->passive_sent))
+        if (k->credit != k->credit_sent || consumer_bytes_due(k) ||
+            (k->flags & MR_CONSUMER_PASSIVE && !k->passive_sent))
             consumer_send_credit(k, 0);
         settle_pump(k, now);
         fetch_pump(k);
@@ -375,6 +379,7 @@ mr_consumer *consumer_new(mr_client *c, const char *mailbox, const mr_consumer_o
     k->host = xstrdup(o->host ? o->host : "");
     k->flags = o->flags;
     k->priority = o->priority;
+    k->buffer_bytes = o->buffer_bytes;
     k->has_owner = o->owner != NULL;
     if (o->owner)
         memcpy(k->owner, o->owner->consumer.id, sizeof k->owner);

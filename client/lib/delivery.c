@@ -28,6 +28,7 @@ static struct run *run_new(mr_consumer *k, const Mr__Delivery *m, struct body *b
     struct run *r = xcalloc(1, sizeof *r + m->count * sizeof r->messages[0]);
     r->consumer = k;
     r->body = body_keep(body);
+    r->bytes = (uint32_t)body->size;
     r->partition = m->partition;
     r->count = r->end = r->busy = m->count;
     r->delivery_number = m->delivery_number;
@@ -91,6 +92,8 @@ void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body) {
     DL_APPEND2(k->queue, r, queue_prev, queue_next);
     k->held += r->count;
     k->queued += r->count;
+    k->queued_bytes += r->bytes;
+    k->received_bytes += r->bytes;
     k->unsettled += r->count;
     credit_delivered(k, r->count, body->size);
     if (k->role == ROLE_REPLIES)
@@ -100,18 +103,47 @@ void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body) {
     consumer_notify(k);
 }
 
+uint64_t consumer_bytes_until(const mr_consumer *k) {
+    uint64_t most = k->received_bytes + (k->buffer_bytes < INT64_MAX ? k->buffer_bytes : INT64_MAX);
+    return !k->buffer_bytes ? 0 : most > k->queued_bytes ? most - k->queued_bytes : 1;
+}
+
+bool consumer_bytes_due(const mr_consumer *k) {
+    return consumer_bytes_until(k) > k->bytes_until_sent + k->buffer_bytes / 4;
+}
+
+static void run_dequeue(mr_consumer *k, struct run *r) {
+    DL_DELETE2(k->queue, r, queue_prev, queue_next);
+    k->queued_bytes -= r->bytes;
+    if (!consumer_bytes_due(k))
+        return;
+    consumer_dirty(k);
+    client_kick(k->client);
+}
+
+static void message_trim(mr_message *m) {
+    struct run *r = m->run;
+    r->trimmed += !m->trimmed;
+    m->trimmed = true;
+    if (r->trimmed < r->count)
+        return;
+    body_drop(r->body);
+    r->body = NULL;
+}
+
 /* Release the messages from `first` on instead of handing them out. */
 static void run_release_from(mr_consumer *k, struct run *r, uint32_t first) {
     for (uint32_t i = first; i < r->end; i++) {
         mr_message *m = &r->messages[i];
         m->state = MESSAGE_HANDED;
         m->freed = true;
+        message_trim(m);
         settle_add(m, MR_RELEASE, 0, NULL, NULL, NULL);
     }
     k->queued -= r->end - first;
     r->end = first;
     if (r->next_index == r->end)
-        DL_DELETE2(k->queue, r, queue_prev, queue_next);
+        run_dequeue(k, r);
 }
 
 void runs_release(mr_consumer *k, uint32_t keep) {
@@ -138,7 +170,7 @@ mr_message *run_pop(mr_consumer *k, usec_t now) {
     mr_message *m = &r->messages[r->next_index++];
     m->state = MESSAGE_HANDED;
     if (r->next_index == r->end)
-        DL_DELETE2(k->queue, r, queue_prev, queue_next);
+        run_dequeue(k, r);
     k->queued--;
     credit_taken(k, now);
     return m;
@@ -184,6 +216,7 @@ void runs_detach(mr_consumer *k) {
     DL_FOREACH_SAFE(k->runs, r, next)
     run_detach(r);
     k->held = k->queued = k->unsettled = 0;
+    k->queued_bytes = 0;
 }
 
 /* Does the message follow the range directly, with the same token? */
@@ -290,6 +323,15 @@ const void *mr_message_header_get(const mr_message *m, const char *name, size_t 
         }
     }
     return NULL;
+}
+
+void mr_message_trim(mr_message *m) {
+    mr_client *c = m ? m->run->consumer->client : NULL;
+    if (!c || client_check(c, NULL) != MR_OK)
+        return;
+    client_lock(c);
+    message_trim(m);
+    client_unlock(c);
 }
 
 void mr_message_free(mr_message *m) {

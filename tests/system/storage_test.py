@@ -107,6 +107,13 @@ class Memory(harness.Case):
         cluster.cli('consume q --count 100', binary=True)
         until(lambda: cluster.cli('publish other x'), 'room')
 
+    def test_empty_partitions_count_too(self):
+        cluster = self.start(1, {'limits': {'memory': '64MiB'}})
+        for name in 'abb':
+            cluster.cli(f'mailbox create {name} --partitions 1000')
+        self.assertIn('limits.memory', cluster.cli('mailbox create c --partitions 1000', check=False).stderr)
+        cluster.cli('mailbox create c')
+
     def test_full_follower_stops_publishes(self):
         cluster = self.start(3, lambda node: {'limits': {'memory': '64MiB' if node.name == 'n3' else '1GiB'}})
         for i in range(3):
@@ -121,6 +128,43 @@ class Memory(harness.Case):
         self.assertIn('limits.memory', cluster.cli('--timeout 5s publish', replicated, 'x', check=False).stderr)
         cluster.cli(f'mailbox delete local{i}')
         until(lambda: cluster.cli('publish', replicated, 'x'), 'room')
+
+
+class Traffic(harness.Case):
+    """Each test passes 100 MB through a node with 64 MiB."""
+    COUNT, SIZE = 200, 500000
+
+    def setUp(self):
+        self.node = self.start(1, {'limits': {'memory': '64MiB', 'message': '1MiB'}})['n1']
+
+    def store(self, options=''):
+        self.node.cli(f'bench publish q --durability written --ack-timeout 1h {options} '
+                      f'--size {self.SIZE} --count {self.COUNT} --window 4')
+
+    def test_reads_of_many_partitions(self):
+        self.store('--partitions 50')
+        self.node.cli(f'bench consume q --count {self.COUNT}')
+        until(lambda: self.node.memory() < 64 * MIB, 'little memory')
+
+    def test_amqp_consumers_that_do_not_ack_or_do_not_read(self):
+        self.store()
+        frozen = [self.node.pika(), self.node.proton()]
+        frozen[0].channel().basic_consume('q', print)
+        frozen.append(frozen[1].create_receiver('q', credit=1000))
+        until(lambda: partition(self.node, 'q')['subscriptions'][0]['ready'] < self.COUNT, 'deliveries')
+        messages = self.node.pika().channel().consume('q', inactivity_timeout=harness.PATIENCE)
+        for _ in range(self.COUNT // 2):
+            self.assertTrue(next(messages)[0])
+        self.assertLess(self.node.memory('amqp'), 30 * MIB)
+
+    def test_idle_amqp_publishers_keep_no_message(self):
+        self.node.cli('mailbox create q --durability written')
+        connection = self.node.pika()
+        for _ in range(self.COUNT):
+            channel = connection.channel()
+            channel.confirm_delivery()
+            channel.basic_publish('', 'q', bytes(self.SIZE))
+        self.assertLess(self.node.memory('amqp'), 30 * MIB)
 
 
 class Descriptors(harness.Case):

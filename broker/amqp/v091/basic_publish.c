@@ -333,10 +333,12 @@ void basic_body(struct channel *ch, const struct framed *f) {
     }
     encode_raw(&ch->arrival.body, f->payload, f->size);
     ch->all->arriving_bytes += f->size;
-    if (ch->arrival.body.size == ch->body_size)
+    if (ch->arrival.body.size == ch->body_size) {
         on_complete(ch);
-    else if (ch->all->arriving_bytes >
-             ARRIVING_MESSAGES_MAX * ch->all->connection->server->config->message_bytes_max)
+        if (ch->body_size > CONNECTION_FRAME_BYTES)
+            encoder_free(&ch->arrival.body);
+    } else if (ch->all->arriving_bytes >
+               ARRIVING_MESSAGES_MAX * ch->all->connection->server->config->message_bytes_max)
         channel_fail(ch, AMQP_RESOURCE_ERROR, AMQP_BASIC_PUBLISH_METHOD,
                      "the incomplete messages of this connection exceed %d times limits.message",
                      ARRIVING_MESSAGES_MAX);

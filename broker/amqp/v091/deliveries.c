@@ -54,6 +54,7 @@ void delivery_send(struct subscriber *k, mr_message *m, uint64_t left) {
     d->tag = ch->tag;
     d->subscriber = k;
     d->message = m;
+    mr_message_trim(m);
     HASH_ADD(hh, ch->deliveries, tag, sizeof d->tag, d);
     k->unacked++;
     ch->consumed += !k->gets;

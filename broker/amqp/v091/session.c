@@ -65,7 +65,7 @@ static bool follows_messages(amqp_method_number_t method) {
 
 static bool waits_for_cluster(const struct channels *a) {
     return a->waits || a->calls || a->rest || a->unsent ||
-           a->connection->unstored >= CONNECTION_UNSTORED_BYTES;
+           connection_lacks_memory(a->connection, a->arriving_bytes);
 }
 
 /* Limits the memory for messages without a receipt, and for replies that the client does not read. */

@@ -161,6 +161,7 @@ static void send_message(struct consumer *k, mr_message *m) {
     } else {
         struct outgoing *o = xcalloc(1, sizeof *o);
         o->message = m;
+        mr_message_trim(m);
         o->delivery = d;
         pn_delivery_set_context(d, o);
     }
@@ -168,7 +169,7 @@ static void send_message(struct consumer *k, mr_message *m) {
 }
 
 static bool has_room(const struct consumer *k) {
-    return pn_link_credit(k->link) > 0 &&
+    return pn_link_credit(k->link) > 0 && !k->engine->congested &&
            pn_session_outgoing_bytes(pn_link_session(k->link)) < OUTGOING_BYTES_MAX;
 }
 

@@ -282,7 +282,7 @@ static bool is_paused(const struct engine *e) {
     for (const struct publisher *p = e->publishers; p; p = p->next)
         if (p->stuck)
             return true;
-    return e->connection->unstored >= CONNECTION_UNSTORED_BYTES;
+    return connection_lacks_memory(e->connection, e->incomplete);
 }
 
 static void read_all(struct engine *e) {
@@ -338,7 +338,7 @@ static void engine_turn(struct connection *c) {
     struct consumer *k, *next_consumer;
     DL_FOREACH_SAFE(e->consumers, k, next_consumer)
     consumer_turn(k);
-    bool blocked = write_all(e);
+    bool blocked = e->congested = write_all(e);
     DL_FOREACH(e->consumers, k)
     consumer_wait(k);
     if (paused && !is_paused(e)) /* TLS may hold input that the socket no longer shows */

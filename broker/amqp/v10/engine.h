@@ -73,6 +73,7 @@ struct engine {
     char prefix[ROUTE_PREFIX_BYTES]; /* of its virtual host */
     struct owned *owned;
     size_t incomplete; /* bytes of the messages that are arriving */
+    bool congested; /* the stream accepts no more; libqpid-proton would buffer without a limit */
     bool managing; /* a request to /management is in progress */
     uint64_t responses;
     struct publisher *publishers;

@@ -115,6 +115,35 @@ static uint32_t origin_of(struct controller *c, const struct request *r) {
     return n ? n->id : 0;
 }
 
+/* Partitions take memory even while they are empty. They may have half of it. */
+static enum err check_memory(struct controller *c, const struct command *create, struct err_detail *detail) {
+    enum { REPLICA_BYTES = 13 << 10 };
+    uint32_t *added = xcalloc(metadata_nodes_count(c->metadata) + 1, sizeof *added); /* by node id */
+    enum err err = ERR_OK;
+    for (uint32_t i = 0; !err && i < create->mailbox_create.count; i++) {
+        const struct replica_set *set = &create->mailbox_create.placing[i].set;
+        for (uint32_t k = 0; k < set->count; k++) {
+            const struct metadata_node *n = metadata_node_of(c->metadata, set->members[k], NULL);
+            const struct peer *p = controllers_named(c, n->info.name);
+            uint64_t limit = n->info.controller == c->self ? c->config->memory_bytes_max
+                             : p && p->heartbeat           ? p->heartbeat->memory_limit_bytes
+                                                          : 0;
+            uint32_t replicas = ++added[n->id], leaders, there;
+            for (uint32_t s = 0; s < n->info.shards_count; s++) {
+                metadata_member_load(c->metadata, n->info.shards[s], &leaders, &there);
+                replicas += there;
+            }
+            if (limit && replicas > limit / 2 / REPLICA_BYTES)
+                err = err_set(detail, ERR_FULL,
+                              "node %s has memory for %u partitions: delete mailboxes, add nodes, or raise "
+                              "limits.memory",
+                              n->info.name, (unsigned)(limit / 2 / REPLICA_BYTES));
+        }
+    }
+    free(added);
+    return err;
+}
+
 static void propose_here(struct controller *c, struct request *r) {
     struct command command;
     struct err_detail detail = {0};
@@ -145,6 +174,9 @@ static void propose_here(struct controller *c, struct request *r) {
         err = controllers_replaceable(c, &command.node, &detail);
     if (err == ERR_OK)
         err = control_prepare(c->control, &command, &detail);
+    if (err == ERR_OK && command.type == COMMAND_MAILBOX_CREATE &&
+        !metadata_mailbox_named(c->metadata, command.mailbox_create.name))
+        err = check_memory(c, &command, &detail);
     if (err == ERR_OK) /* last: a removal that is impossible must not raise the level */
         err = check_level(c, &command, &wait, &detail);
     if (wait) {

@@ -133,6 +133,7 @@ static void set_lent(struct consumers *t, struct part *p, uint32_t lent) {
     uint64_t before = (uint64_t)p->lent * p->lent_message_bytes;
     uint64_t after = (uint64_t)lent * p->lent_message_bytes;
     c->lent = c->lent - p->lent + lent;
+    c->lent_bytes = c->lent_bytes - before + after;
     *c->session_lent_bytes = *c->session_lent_bytes - before + after;
     t->lent_bytes = t->lent_bytes - before + after;
     p->lent = lent;
@@ -194,6 +195,11 @@ void consumer_present(struct consumers *t, struct consumer *c, uint32_t partitio
 void consumer_credit(struct consumers *t, struct consumer *c, uint32_t credit) {
     c->credit = credit < CONSUMER_CREDIT_MAX ? credit : CONSUMER_CREDIT_MAX;
     c->credit_changed = true;
+    pending_add(t, c);
+}
+
+void consumer_bytes_until(struct consumers *t, struct consumer *c, uint64_t bytes) {
+    c->bytes_until = bytes;
     pending_add(t, c);
 }
 
@@ -268,6 +274,7 @@ bool consumer_delivered(struct consumers *t, struct consumer *c, uint32_t partit
     if (p->state != PART_ATTACHED || run->epoch != p->epoch)
         return false;
     update_message_bytes(c, run->count, bytes);
+    c->delivered_bytes += bytes;
     p->declines = false;
     p->next_message_bytes /= 2; /* those after it may be large, too */
     set_lent(t, p, p->lent > run->count ? p->lent - run->count : 0);
@@ -326,9 +333,19 @@ static uint32_t expected_bytes(const struct part *p) {
     return bytes > CONSUMER_MESSAGE_BYTES_MIN ? bytes : CONSUMER_MESSAGE_BYTES_MIN;
 }
 
+/* How many more messages the consumer accepts from a partition. */
+static uint64_t accepted(const struct part *p) {
+    const struct consumer *c = p->consumer;
+    uint64_t by_credit = credit_free(c), used = c->delivered_bytes + c->lent_bytes;
+    if (!c->bytes_until)
+        return by_credit;
+    uint64_t by_bytes = used < c->bytes_until ? (c->bytes_until - used - 1) / expected_bytes(p) + 1 : 0;
+    return by_credit < by_bytes ? by_credit : by_bytes;
+}
+
 /* How many more messages may be lent to a partition. */
 static uint64_t lendable(const struct consumers *t, const struct part *p) {
-    uint64_t by_credit = credit_free(p->consumer), each = expected_bytes(p);
+    uint64_t by_credit = accepted(p), each = expected_bytes(p);
     uint64_t by_bytes = (bytes_free(t, p->consumer) + each - 1) / each;
     return by_credit < by_bytes ? by_credit : by_bytes;
 }
@@ -354,7 +371,7 @@ static void add_lent(struct consumers *t, struct part *p, uint32_t more) {
 static uint32_t ahead(const struct consumers *t, const struct part *p) {
     if (p->state != PART_ATTACHED || p->want || p->declines || p->drains)
         return 0;
-    uint64_t most = p->lent + credit_free(p->consumer), kept = keepable(t, p);
+    uint64_t most = p->lent + accepted(p), kept = keepable(t, p);
     most = most < kept ? most : kept;
     return p->lent <= most / 2 ? (uint32_t)(most - p->lent) : 0;
 }

@@ -30,6 +30,8 @@
  * ones is used. Twice as many bytes may arrive: leaders accept credit for messages up to twice that size on
  * average, and return it if the next message is larger.
  *
+ * A proxy also limits the bytes that wait in its process, for each consumer: see consumer_bytes_until.
+ *
  * A partition gets credit only while it is attached: its leader has accepted Attach, in this epoch and on
  * this connection.
  *
@@ -133,6 +135,7 @@ struct consumer {
     uint64_t acking; /* of these: their credit is free already */
     bool eager;      /* lend ahead */
     uint64_t lent;
+    uint64_t lent_bytes, delivered_bytes, bytes_until;
     uint64_t *session_lent_bytes; /* of all consumers of its session */
     uint32_t message_bytes;       /* mean size of recent messages */
     bool paused;                  /* its session has too much to send */
@@ -189,6 +192,9 @@ void consumer_present(struct consumers *t, struct consumer *c, uint32_t partitio
 /* Sets the credit (at most CONSUMER_CREDIT_MAX). If less than before, nothing is lent until enough is
  * settled. */
 void consumer_credit(struct consumers *t, struct consumer *c, uint32_t credit);
+/* No more is lent than the deliveries need to reach so many bytes in all, rounded up to a message. 0: no
+ * limit. */
+void consumer_bytes_until(struct consumers *t, struct consumer *c, uint64_t bytes);
 void consumer_pause(struct consumers *t, struct consumer *c, bool paused);
 
 /* Attach was sent. The leader starts without credit, so lent is reset. */

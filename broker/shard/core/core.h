@@ -139,6 +139,7 @@ struct waiting_run {
 };
 
 struct read_batch {
+    struct read_batch *prev, *next; /* in shard.reads, if it has a body */
     uint64_t index;
     struct body *body;
 };
@@ -235,6 +236,8 @@ struct shard {
     uint64_t next_request;    /* to gateways (dead letters) */
     struct forward *forwards; /* dead letters without a reply yet */
     struct wanted_batch *wanted;
+    struct read_batch *reads; /* cached by all partitions, oldest first */
+    size_t reads_bytes;
     struct shard_work work;
     struct exchanges exchanges; /* from this node's controller */
     bool exchanges_known;

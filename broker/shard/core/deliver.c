@@ -28,6 +28,26 @@ struct body *deliver_body(struct hosted_partition *h, uint64_t index) {
     return body;
 }
 
+static void uncache(struct shard *s, struct read_batch *slot) {
+    if (!slot->body)
+        return;
+    DL_DELETE(s->reads, slot);
+    s->reads_bytes -= slot->body->size;
+    body_drop(slot->body);
+    *slot = (struct read_batch){0};
+}
+
+static void cache_read(struct hosted_partition *h, uint64_t index, struct body *body) {
+    struct shard *s = h->shard;
+    struct read_batch *slot = &h->cached[h->cached_next++ % SHARD_CACHED_READS];
+    uncache(s, slot);
+    while (s->budget.limit && s->reads && s->reads_bytes + body->size > s->budget.cache_limit)
+        uncache(s, s->reads);
+    *slot = (struct read_batch){.index = index, .body = body_keep(body)};
+    DL_APPEND(s->reads, slot);
+    s->reads_bytes += body->size;
+}
+
 static void send_run(struct hosted_partition *h, const struct mailbox_effect *e, struct body *batch) {
     struct shard_link *l = gateways_find(h->shard, e->deliver.gateway);
     Mr__Delivery d = MR__DELIVERY__INIT;
@@ -240,9 +260,7 @@ static void on_read(struct rlog_read *job, usec_t now) {
     }
     struct body *body = err == ERR_OK ? job->bodies[0] : NULL;
     if (body) {
-        struct read_batch *slot = &h->cached[h->cached_next++ % SHARD_CACHED_READS];
-        body_drop(slot->body);
-        *slot = (struct read_batch){index, body_keep(body)};
+        cache_read(h, index, body);
         for (size_t i = 0; i < h->runs_count && i < READ_AHEAD_RUNS; i++) {
             struct mailbox_effect *e = unread_run(h, i);
             if (e && e->deliver.batch_index == index)
@@ -284,6 +302,5 @@ void deliver_forget(struct hosted_partition *h) {
     h->runs_head = h->runs_capacity = 0;
     h->checking = 0;
     for (unsigned i = 0; i < SHARD_CACHED_READS; i++)
-        body_drop(h->cached[i].body);
-    memset(h->cached, 0, sizeof h->cached);
+        uncache(h->shard, &h->cached[i]);
 }

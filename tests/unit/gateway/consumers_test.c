@@ -73,6 +73,19 @@ STORY(consumers, credit_is_lent_only_for_announced_messages) {
     cr_assert_str_eq(pump(), "");
 }
 
+STORY(consumers, lending_pauses_at_the_consumers_limit_in_bytes) {
+    struct consumer *c = consumer(1, 100);
+    struct unacked_range three = run(0, 3);
+    consumer_bytes_until(&table, c, 2500);
+    consumers_ready(&table, group(), 2, 50, 1000);
+    cr_assert_str_eq(pump(), "c1 p2 +3, ");
+    cr_assert(consumer_delivered(&table, c, 2, &three, 2997));
+    cr_assert_str_eq(pump(), "");
+    cr_assert_null(table.pending);
+    consumer_bytes_until(&table, c, 4000);
+    cr_assert_str_eq(pump(), "c1 p2 +2, ");
+}
+
 STORY(consumers, credit_is_divided_among_partitions_with_messages) {
     consumer(1, 100);
     consumers_ready(&table, group(), 0, 1000, SMALL);
