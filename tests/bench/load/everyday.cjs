@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Workloads of ordinary applications over AMQP 0-9-1. Prints operations per second as one JSON object.
-// usage: node everyday.cjs PORT SECONDS    (needs amqplib)
+// usage: node everyday.cjs PORT SECONDS [PATTERN]    (needs amqplib)
 const amqp = require('amqplib');
 const connect = () => amqp.connect(`amqp://127.0.0.1:${process.argv[2]}`, { noDelay: true });
 const body = Buffer.alloc(256, 'x');
@@ -98,6 +98,7 @@ const workloads = {
 (async () => {
     const out = {};
     for (const [title, run] of Object.entries(workloads)) {
+        if (!title.match(process.argv[4])) continue;
         const c = await connect();
         out[title] = Math.round(await run(await c.createConfirmChannel(), c));
         const ch = await c.createChannel();
