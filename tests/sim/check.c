@@ -232,6 +232,8 @@ void check_commit(struct sim *s, uint64_t partition, const struct entry *e) {
         commit_batch(s, l, partition, e);
     if (e->type == ENTRY_SUBSCRIBE)
         commit_subscribe(s, partition, e);
+    if (e->type == ENTRY_SETTINGS)
+        jobs_settings(&l->jobs, e);
     if (e->type != ENTRY_DROP || e->body->data[0] != DROP_REASON_PURGED)
         return;
     sim_count(s, RARE_purged);

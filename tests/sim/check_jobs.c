@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The invariants scheduled, unique and fresh, from the committed batches alone. */
+#include "base/body.h"
+#include "base/level.h"
 #include "base/xalloc.h"
 #include "check.h"
 
@@ -45,7 +47,7 @@ void jobs_committed(struct sim *s, uint64_t partition, const struct batch_header
     struct batch_attributes a;
     if (!attributes_read(m->attributes, &a))
         sim_violation(s, "honest", "p%d: a stored message has malformed attributes", (int)partition);
-    if (b && a.id.size && !moved)
+    if (b && b->settings.dedup_window && a.id.size && !moved)
         check_id(s, partition, b, h->stamp, a.id.data[0]);
     if (scheduled && moved) {
         sim_count(s, RARE_merged);
@@ -63,6 +65,12 @@ void jobs_committed(struct sim *s, uint64_t partition, const struct batch_header
         if (moved)
             check_promotion(s, partition, h->stamp, stamp);
     }
+}
+
+void jobs_settings(struct job_log *l, const struct entry *e) {
+    struct decoder d = decoder_of(e->body->data, e->body->size);
+    struct mailbox_settings settings;
+    l->upgraded |= settings_decode(&d, &settings) && settings_level(&settings) == LEVEL_JOBS;
 }
 
 void jobs_purged(struct job_log *l) {

@@ -46,6 +46,7 @@ void session_break(struct session *c, usec_t notices);
 struct box {
     char name[SIM_NAME_BYTES];
     struct mailbox_settings settings;
+    struct mailbox_settings upgraded; /* jobs.c: what it gets once all nodes have the new release */
     usec_t ack_timeout_min; /* shortest ack timeout of its life, requested ones included */
     int first_partition;    /* id of its partition 0; 0: it does not exist */
     uint64_t id;

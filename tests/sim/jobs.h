@@ -18,6 +18,7 @@ struct job_log {                 /* of one partition */
     struct scheduled *scheduled; /* in the order of the log */
     size_t scheduled_count, scheduled_capacity;
     int64_t id_stamps[JOB_IDS]; /* when each was last stored */
+    bool upgraded;              /* a setting for job queues is committed */
 };
 
 /* ---- jobs.c: the workload ---- */
@@ -32,6 +33,7 @@ struct batch_attributes jobs_draw_message(struct sim *s, const struct box *b, en
 /* A message of a committed batch. If it has got an offset, its origin is recorded already. */
 void jobs_committed(struct sim *s, uint64_t partition, const struct batch_header *h, uint32_t number,
                     const struct batch_message *m, const struct stamp *stamp);
+void jobs_settings(struct job_log *l, const struct entry *e);
 void jobs_purged(struct job_log *l);
 void jobs_delivery(struct process *p, uint64_t partition, int subscription, uint64_t offset, uint64_t epoch);
 size_t jobs_waiting(const struct job_log *l);
