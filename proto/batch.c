@@ -240,11 +240,12 @@ static uint8_t *put_bytes(uint8_t *p, const void *data, size_t size) {
 
 /* Room for `bytes` more at the end. */
 static uint8_t *reserve(struct batch_builder *b, size_t bytes) {
+    xgrow(&b->data, &b->capacity, (b->size ? b->size : BATCH_HEADER_BYTES) + bytes, 1);
     if (b->size == 0) {
+        memset(b->data, 0, BATCH_HEADER_BYTES); /* batch_messages reads it, also before batch_finish */
         b->size = BATCH_HEADER_BYTES;
         b->attributes = b->timed = false;
     }
-    xgrow(&b->data, &b->capacity, b->size + bytes, 1);
     return b->data + b->size;
 }
 

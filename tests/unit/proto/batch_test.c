@@ -227,3 +227,15 @@ Test(batch, a_history_has_only_values_that_can_be_exported) {
         encoder_free(&list);
     }
 }
+
+Test(batch, an_unfinished_batch_has_all_its_messages_whatever_its_memory_held) {
+    struct batch_builder b = {0};
+    struct batch_message m;
+    add(&b, "", "earlier content");
+    batch_finish(&b, &producer, 0, 5, 0, BATCH_FLAG_MOVED);
+    b.size = b.count = 0;
+    add(&b, "", "kept");
+    struct batch_cursor cursor = batch_messages(b.data, b.size);
+    cr_assert(batch_next(&cursor, &m) && m.payload.size == 4);
+    batch_builder_free(&b);
+}
