@@ -202,6 +202,7 @@ struct mailbox {
     bool unsure; /* a copy of some batch may still be on its way */
     usec_t used_at;
     uint32_t level, priorities; /* see MailboxInfo */
+    uint32_t part_messages;     /* half of the last batch that was too large for the mailbox */
     enum mailbox_state state; /* in this session */
     uint64_t request;         /* of the LOOKUP */
     usec_t retry_at;

@@ -216,7 +216,8 @@ static void partition_requeue(struct partition *p, struct batch *b) {
             return;
     while (p->queue->prev != b)
         batch_requeue(p->queue->prev, p->queue->prev->home, UINT32_MAX);
-    batch_requeue(b, b->home, (b->open + 1) / 2);
+    p->mailbox->part_messages = (b->open + 1) / 2;
+    batch_requeue(b, b->home, p->mailbox->part_messages);
 }
 
 /* No room for a single message: refuse also the other parts of the batch that it came from. */
@@ -240,7 +241,9 @@ static bool lane_pump(struct mailbox *m, struct lane *lane, usec_t now) {
                 mailbox_stale(m); /* the upgrade may have ended meanwhile */
             continue;
         }
-        if (b->built.count > 1 && b->built.size > session->batch_bytes) {
+        /* Larger parts would be refused too, and each refusal returns all batches behind it. */
+        bool large = b->built.size > session->batch_bytes || (b->part && b->built.count > m->part_messages);
+        if (b->built.count > 1 && large) {
             batch_requeue(b, lane, b->built.count / 2);
             continue;
         }

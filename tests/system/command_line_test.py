@@ -64,6 +64,12 @@ class CommandLine(harness.Case):
         self.cli('publish Q', input='x' * 2 ** 20)
         self.assertEqual(self.peek('body_size'), [2 ** 20])
 
+    def test_a_burst_passes_a_small_mailbox_that_drops_the_oldest(self):
+        self.cli('mailbox create Q --max-messages 20 --overflow drop-oldest --durability none')
+        lines = [str(n) for n in range(40000)]
+        self.assertEqual(self.json('publish Q --lines', input='\n'.join(lines))['receipted'], len(lines))
+        self.assertEqual((self.counters()['published'], self.peek()), (len(lines), lines[-20:]))
+
     def test_closed_descriptors_lose_nothing(self):
         self.cli('mailbox create Q')
         self.cli('publish Q kept')
