@@ -210,14 +210,14 @@ void amqp_write_symbol(struct encoder *e, const char *text) {
 }
 
 void amqp_write_string(struct encoder *e, const char *text) {
-    amqp_write_bytes(e, AMQP_STRING8, text, amqp_utf8_part(text, strlen(text)));
+    amqp_write_bytes(e, AMQP_STRING8, text, utf8_part(text, strlen(text)));
 }
 
 void amqp_write_strings(struct encoder *e, const char *const *texts, size_t count) {
     size_t array = amqp_begin(e, AMQP_ARRAY32);
     encode_u8(e, AMQP_STRING32);
     for (size_t i = 0; i < count; i++) {
-        size_t size = amqp_utf8_part(texts[i], strlen(texts[i]));
+        size_t size = utf8_part(texts[i], strlen(texts[i]));
         write_u32(e, (uint32_t)size);
         encode_raw(e, texts[i], size);
     }
@@ -241,12 +241,8 @@ void amqp_end(struct encoder *e, size_t begun, uint32_t count) {
     put_u32(e->data + begun + 4, __builtin_bswap32(count));
 }
 
-size_t amqp_utf8_part(const void *data, size_t size) {
-    return utf8_part(data, size);
-}
-
 bool amqp_is_utf8(const void *data, size_t size) {
-    return amqp_utf8_part(data, size) == size;
+    return utf8_part(data, size) == size;
 }
 
 bool amqp_text_equals(const void *data, size_t size, const char *expected) {

@@ -34,11 +34,6 @@ int args_name(const struct cli *cli, const char *what, const char *name) {
                       name, NAME_BYTES_MAX);
 }
 
-int64_t time_parse(const char *text) {
-    usec_t t;
-    return instant_parse(text, &t) ? t / USEC_S : -1;
-}
-
 bool moment_parse(const char *text, int64_t *us) {
     usec_t ago = 0, now = wall_us();
     if (!choice_equal(text, "now") && !duration_parse(text, &ago))

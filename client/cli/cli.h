@@ -115,8 +115,6 @@ int args_wrong(const struct cli *cli, const char *name, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Microseconds since 1970 for a time, "now", or a duration, which means that long ago. */
 bool moment_parse(const char *text, int64_t *us);
-/* Seconds since 1970 for a time in UTC: "2026-01-31" or "2026-01-31T12:00:00Z". -1: invalid. */
-int64_t time_parse(const char *text);
 /* Where a subscription starts (subscription.c). */
 struct from_arg {
     int from; /* MR_FROM_* */

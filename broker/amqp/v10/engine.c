@@ -20,6 +20,7 @@
 #include <utlist.h>
 
 #include "base/log.h"
+#include "base/utf8.h"
 #include "base/xalloc.h"
 
 enum {
@@ -53,7 +54,7 @@ const char *engine_condition(int code) {
 }
 
 void engine_explain(pn_condition_t *c, const char *condition, const char *text) {
-    pn_condition_format(c, condition, "%.*s", (int)amqp_utf8_part(text, strlen(text)), text);
+    pn_condition_format(c, condition, "%.*s", (int)utf8_part(text, strlen(text)), text);
 }
 
 struct amqp_value engine_map(pn_data_t *data) {
@@ -129,10 +130,12 @@ static bool identify(struct engine *e) {
     const char *container = pn_connection_remote_container(c), *host = pn_connection_remote_hostname(c);
     const char *vhost = host && strncmp(host, "vhost:", 6) == 0 ? host + 6 : "/";
     struct amqp_value properties = engine_map(pn_connection_remote_properties(c)), name;
+    char given[sizeof own->name + 1]; /* utf8_copy looks at the byte after its cut */
     if (amqp_find(&properties, "connection_name", &name) && amqp_is_text(&name))
-        snprintf(own->name, sizeof own->name, "%.*s", (int)name.size, (const char *)name.data);
+        snprintf(given, sizeof given, "%.*s", (int)name.size, (const char *)name.data);
     else
-        snprintf(own->name, sizeof own->name, "%s", container ? container : "");
+        snprintf(given, sizeof given, "%s", container ? container : "");
+    utf8_copy(own->name, sizeof own->name, given);
     snprintf(own->vhost, sizeof own->vhost, "%s", vhost);
     route_prefix(own->vhost, e->prefix);
     return strlen(vhost) < sizeof own->vhost;

@@ -10,6 +10,7 @@
 #include "amqp/arguments.h"
 #include "base/crc.h"
 #include "base/log.h"
+#include "base/utf8.h"
 
 enum { WAIT = MR_TIMEOUT_DEFAULT, BODY_BYTES_MAX = 65536, HASH_BYTES = 9, DECLARE_TRIES = 3 };
 enum { RESOLVE_MS = 30000 }; /* outlasts an exclusive queue whose owner is lost */
@@ -327,8 +328,7 @@ static void describe_binding(struct topology_request *r, const mr_binding *b, mr
     for (size_t i = 0; i < b->headers_count; i++) {
         const mr_header *h = &b->headers[i];
         if (h->value)
-            amqp_write_bytes(field(r, h->name), AMQP_STRING8, h->value,
-                             amqp_utf8_part(h->value, h->value_size));
+            amqp_write_bytes(field(r, h->name), AMQP_STRING8, h->value, utf8_part(h->value, h->value_size));
         else
             amqp_write_null(field(r, h->name));
     }

@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "testing/mutation.h"
+#include "base/utf8.h"
 #include "base/xalloc.h"
 
 /* Lend at least this part (1/8) of a consumer's credit at once, so that many small settlements do not
@@ -105,7 +106,7 @@ struct consumer *consumers_add(struct consumers *t, uint64_t mailbox, const char
     c->key = key_of(g, id);
     c->number = ++t->last_number;
     c->group = g;
-    strncpy(c->client, client, CONSUMER_CLIENT_BYTES);
+    utf8_copy(c->client, sizeof c->client, client);
     c->credit = credit < CONSUMER_CREDIT_MAX ? credit : CONSUMER_CREDIT_MAX;
     c->session_lent_bytes = session_lent_bytes;
     c->parts = xcalloc(partitions, sizeof *c->parts);

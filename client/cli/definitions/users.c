@@ -159,7 +159,7 @@ static void user_apply(struct apply *a, const char *name, json_t *user, const mr
     for (size_t i = 0; i < json_array_size(keys) && i <= USER_KEYS_MAX; i++)
         w.keys[w.user.keys_count++] = key_read(d, json_array_get(keys, i));
     for (size_t i = 0; i < w.user.rules_count && !a->writes; i++)
-        if (strcmp(w.rules[i].pattern, ".*") == 0)
+        if (strncmp(w.rules[i].pattern, ".*", 2) == 0)
             cli_warn(a->cli, "user %s: '.*' is no regular expression; '*' matches all names", name);
     if (has)
         keep_others(&w, has);
