@@ -60,7 +60,7 @@ const char *arguments_mismatch(const mr_settings *declared, const mr_settings *e
         {a->auto_delete != b->auto_delete, "auto_delete"},
         {a->ttl_ms != b->ttl_ms || a->ttl_zero != b->ttl_zero, "x-message-ttl"},
         {a->expires_ms != b->expires_ms, "x-expires"},
-        {a->max_messages != b->max_messages, "x-max-length"},
+        {a->max_messages != b->max_messages || a->limit_zero != b->limit_zero, "x-max-length"},
         {a->max_bytes != b->max_bytes, "x-max-length-bytes"},
         {a->overflow != b->overflow, "x-overflow"},
         {!same_dead_letters(a, b), "x-dead-letter-exchange"},

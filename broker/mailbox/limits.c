@@ -129,13 +129,19 @@ static struct amount used(const struct dispatcher *d, bool of_queues) {
     return sum;
 }
 
+static bool holds_none(const struct mailbox_settings *s) {
+    return s->limit_zero && s->limit_ready && !s->max_messages && !s->max_bytes;
+}
+
 static struct amount over(const struct dispatcher *d, struct amount sum, uint64_t messages, uint64_t bytes) {
+    if (holds_none(&d->latest_settings))
+        return (struct amount){sum.messages + messages, 0};
     return (struct amount){excess(sum.messages, messages, share(d, d->latest_settings.max_messages)),
                            excess(sum.bytes, bytes, share(d, d->latest_settings.max_bytes))};
 }
 
 static bool limited(const struct dispatcher *d) {
-    return d->latest_settings.max_messages || d->latest_settings.max_bytes;
+    return d->latest_settings.max_messages || d->latest_settings.max_bytes || holds_none(&d->latest_settings);
 }
 
 static uint64_t most_dying(const struct dispatcher *d) {
@@ -156,7 +162,7 @@ enum err limits_fit(const struct dispatcher *d, uint64_t messages, uint64_t byte
         return ERR_BUSY;
     if (s->limit_ready && (drops || flags & BATCH_FLAG_SCHEDULED))
         return ERR_OK;
-    if (messages == 1 && excess(0, bytes, share(d, s->max_bytes)))
+    if (messages == 1 && !s->limit_ready && excess(0, bytes, share(d, s->max_bytes)))
         return ERR_TOO_LARGE;
     /* Dying messages take no room from arriving dead letters: a full cycle would never move again. */
     struct amount sum = drops ? scheduled(d) : used(d, by_queue(d) || (dead_letters && most_dying(d)));

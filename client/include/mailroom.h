@@ -556,6 +556,7 @@ typedef struct mr_settings {
     int limit_ready;         /* 1: limits count and drop only ready messages, and only their bodies */
     int ttl_zero;            /* 1: a message expires unless a consumer is waiting for it with credit */
     int quorum;              /* 1: declared as a quorum queue */
+    int limit_zero;          /* 1: with limit_ready, no message may wait unless another limit is set */
 } mr_settings;
 
 /* Set the defaults and struct_size: 1 partition, 3 replicas, synced, round-robin for

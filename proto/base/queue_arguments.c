@@ -54,14 +54,16 @@ static void read_limits(struct reader *r, struct mailbox_settings *s) {
     char overflow[ROUTE_NAME_BYTES] = "drop-head";
     if (read_span(r, "x-message-ttl", &s->ttl))
         s->ttl_zero = s->ttl == 0;
-    bool limited = read_number(r, "x-max-length", &s->max_messages);
-    read_number(r, "x-max-length-bytes", &s->max_bytes);
+    s->limit_zero = read_number(r, "x-max-length", &s->max_messages) && !s->max_messages;
+    s->limit_zero |= read_number(r, "x-max-length-bytes", &s->max_bytes) && !s->max_bytes;
+    if (s->limit_zero)
+        s->max_messages = s->max_bytes = 0;
     read_text(r, "x-overflow", overflow);
     bool drops = strcmp(overflow, "drop-head") == 0;
     check(r, drops || strcmp(overflow, "reject-publish") == 0 || strcmp(overflow, "reject-publish-dlx") == 0,
           "drop-head, reject-publish or reject-publish-dlx");
-    s->overflow = drops && (s->max_messages || s->max_bytes) ? OVERFLOW_DROP_OLDEST : OVERFLOW_REJECT;
-    s->ttl_zero |= drops && limited && !s->max_messages; /* no message may wait */
+    bool limited = s->max_messages || s->max_bytes || s->limit_zero;
+    s->overflow = drops && limited ? OVERFLOW_DROP_OLDEST : OVERFLOW_REJECT;
     s->limit_ready = true;
     if (read_span(r, "x-expires", &s->expires))
         check(r, s->expires > 0, "more than 0 milliseconds");
@@ -76,7 +78,9 @@ static void read_dispatch(struct reader *r, struct mailbox_settings *s) {
         s->dispatch = DISPATCH_EXCLUSIVE;
     read_text(r, "x-queue-type", type);
     s->quorum = strcmp(type, "quorum") == 0;
-    check(r, s->quorum || strcmp(type, "classic") == 0, "classic or quorum");
+    /* RabbitMQ takes "undefined" for its default */
+    check(r, s->quorum || strcmp(type, "classic") == 0 || strcmp(type, "undefined") == 0,
+          "classic or quorum");
     if (s->quorum)
         s->priorities = MAILBOX_PRIORITIES_MAX;
     if (read_number(r, "x-max-priority", &n) && check(r, n <= UINT8_MAX, "0 to 255") && n)

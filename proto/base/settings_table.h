@@ -143,7 +143,10 @@ enum settings_field {
         .option = "--ttl-zero", .level = LEVEL_JOBS)                                                         \
     /* declared as a quorum queue */                                                                         \
     FIXED(FLAG, quorum, quorum, "",                                                                          \
-        .option = "--quorum", .level = LEVEL_JOBS)
+        .option = "--quorum", .level = LEVEL_JOBS)                                                           \
+    /* with limit_ready: no message may wait, unless another limit is set */                                 \
+    FIXED(FLAG, limit_zero, limit_zero, "",                                                                  \
+        .option = "--limit-zero", .level = LEVEL_JOBS)
 /* clang-format on */
 
 #endif

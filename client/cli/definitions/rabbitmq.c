@@ -259,10 +259,6 @@ static void read_settings(struct translation *t, json_t *queue, const char *pref
         document_invalid(t->d, arguments, wrong.name, wrong.expected);
         return;
     }
-    if (integer_of(t, arguments, "x-max-length", -1) == 0 && !s->ttl_zero)
-        skip(t, "x-max-length of 0");
-    if (integer_of(t, arguments, "x-max-length-bytes", -1) == 0)
-        skip(t, "x-max-length-bytes of 0");
     if (strcmp(document_text(t->d, arguments, "x-overflow", ""), "reject-publish-dlx") == 0)
         skip(t, "x-overflow reject-publish-dlx acts as reject-publish");
     if (integer_of(t, arguments, "x-max-priority", 0) >= MAILBOX_PRIORITIES_MAX)
