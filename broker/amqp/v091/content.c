@@ -71,19 +71,22 @@ static void write_properties(struct encoder *e, amqp_basic_properties_t *p) {
 
 /* ---- from AMQP ---- */
 
-static void read_headers(struct incoming *in, const amqp_table_t *headers, size_t most) {
+/* routed: a headers exchange may match the key by its name. */
+static void read_headers(struct incoming *in, const amqp_table_t *headers, size_t most, bool routed) {
     char buffer[AMQP_TEXT_BYTES];
     amqp_bytes_t text;
     for (int i = 0; i < headers->num_entries; i++) {
         const amqp_table_entry_t *e = &headers->entries[i];
         if (!field_as_text(&e->value, buffer, &text) || bytes_equal(e->key, ROUTE_EXCHANGE_HEADER))
             continue;
-        if (field_is_text(&e->value) && text.len <= MR_KEY_BYTES_MAX && bytes_equal(e->key, KEY_HEADER)) {
+        bool key =
+            field_is_text(&e->value) && text.len <= MR_KEY_BYTES_MAX && bytes_equal(e->key, KEY_HEADER);
+        if (key) {
             in->publication.key = text.bytes;
             in->publication.key_size = text.len;
-        } else if (in->publication.headers_count < most) {
-            incoming_header(in, e->key.bytes, e->key.len, text.bytes, text.len);
         }
+        if ((!key || routed) && in->publication.headers_count < most)
+            incoming_header(in, e->key.bytes, e->key.len, text.bytes, text.len);
     }
 }
 
@@ -154,7 +157,7 @@ static void write_short(struct encoder *e, const char *text) {
     encode_raw(e, text, strlen(text));
 }
 
-static void add_headers(struct incoming *in, amqp_basic_properties_t *p) {
+static void add_headers(struct incoming *in, amqp_basic_properties_t *p, bool routed) {
     size_t parts = (in->head.size + MESSAGE_HEAD_BYTES_MAX - 1) / MESSAGE_HEAD_BYTES_MAX;
     CHECK(parts + TEXTS + LIBRARY_HEADERS <= MR_HEADERS_MAX); /* the properties came in one frame */
     for (int i = 0; i < TEXTS; i++) {
@@ -162,7 +165,7 @@ static void add_headers(struct incoming *in, amqp_basic_properties_t *p) {
         if (p->_flags & texts[i].flag)
             incoming_header(in, texts[i].name, strlen(texts[i].name), text->bytes, text->len);
     }
-    read_headers(in, &p->headers, MR_HEADERS_MAX - parts);
+    read_headers(in, &p->headers, MR_HEADERS_MAX - parts, routed);
     incoming_end(in, NULL);
     for (size_t at = 0; at < in->head.size; at += MESSAGE_HEAD_BYTES_MAX) {
         size_t left = in->head.size - at;
@@ -193,7 +196,7 @@ const char *content_parse(struct incoming *in, amqp_pool_t *pool, const struct c
         write_properties(&in->head, p);
     else
         encode_raw(&in->head, from->properties.bytes, from->properties.len);
-    add_headers(in, p);
+    add_headers(in, p, from->exchange[0]);
     const char *wrong = read_attributes(&in->publication, pool, p);
     incoming_fit(in, from->exchange[0]);
     return wrong;
