@@ -41,11 +41,17 @@ static void set_incomplete(struct connection *c, size_t bytes) {
     c->incomplete = bytes;
 }
 
+static void end_stranger(struct connection *c) {
+    c->server->strangers -= c->stranger;
+    c->stranger = false;
+}
+
 void connection_end(struct connection *c) {
     struct server *s = c->server;
     if (c->closing)
         return;
     c->closing = true;
+    end_stranger(c);
     loop_timer_stop(s->loop, &c->timer);
     loop_timer_stop(s->loop, &c->cut);
     if (c->state)
@@ -78,6 +84,16 @@ void connection_shut(struct connection *c, const char *reason) {
     }
 }
 
+void connection_dismiss(struct connection *c, const char *reason) {
+    connection_keep(c);
+    if (c->client) {
+        c->protocol->shut(c, reason);
+        c->protocol->turn(c);
+    }
+    connection_end(c);
+    connection_drop(c);
+}
+
 static void on_login_late(struct loop_timer *timer) {
     struct connection *c = (struct connection *)((char *)timer - offsetof(struct connection, timer));
     log_info("closing the AMQP connection of %s: no login within %lld s", c->stream.peer,
@@ -90,15 +106,18 @@ static void on_stream(struct polled *polled) {
 }
 
 void connection_accept(struct server *s, int fd) {
-    if (s->connections_count == SERVER_CONNECTIONS_MAX) {
-        log_event(LOG_WARN, EVENT_LIMIT_REACHED, "amqp", "refused an AMQP connection: there are %d already",
-                  SERVER_CONNECTIONS_MAX);
+    if (s->connections_count == SERVER_CONNECTIONS_MAX || s->strangers == SERVER_STRANGERS_MAX) {
+        log_event(LOG_WARN, EVENT_LIMIT_REACHED, "amqp",
+                  "refused an AMQP connection: there are %zu already, %zu of them without a login",
+                  s->connections_count, s->strangers);
         close(fd);
         return;
     }
     struct connection *c = xcalloc(1, sizeof *c);
     c->server = s;
     c->refs = 1;
+    c->stranger = true;
+    s->strangers++;
     c->id = 2 * s->accepted++ + 1;
     c->since = loop_wall(s->loop);
     c->stream.polled.fire = on_stream;
@@ -137,6 +156,8 @@ static void turn(struct connection *c) {
         c->state = c->protocol->open(c);
     }
     c->protocol->turn(c);
+    if (c->client)
+        end_stranger(c);
 }
 
 void connection_dirty(struct connection *c) {

@@ -10,7 +10,7 @@
 
 enum {
     JOBS_THREADS_MAX = 64, /* started when needed, so that a call that hangs does not delay other clients */
-    JOBS_WAITING_MAX = 4096 /* enough for more than one per connection */
+    JOBS_WAITING_MAX = 32768 /* enough for more than one per connection */
 };
 
 struct jobs;

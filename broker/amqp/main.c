@@ -206,7 +206,7 @@ int amqp_main(struct child *child) {
     child_settled(child);
     loop_run(a.server.loop);
     while (a.server.connections)
-        connection_end(a.server.connections);
+        connection_dismiss(a.server.connections, "the node is stopping or restarting");
     jobs_finish(a.server.jobs, STOP_USEC); /* temporary mailboxes are deleted */
     mr_client_close(a.server.anonymous, 1000, NULL);
     if (a.server.logins)

@@ -16,7 +16,8 @@
 #include "supervisor/child.h"
 
 enum {
-    SERVER_CONNECTIONS_MAX = 4096,
+    SERVER_CONNECTIONS_MAX = 20000,
+    SERVER_STRANGERS_MAX = 4096,   /* connections without a login */
     SERVER_USERS_MAX = 1024,       /* concurrent ones */
     SERVER_MEMORY_PART = 16,       /* of limits.memory: for publishes, and again for deliveries */
     CONNECTION_FRAME_BYTES = 65536 /* largest frame of both protocols */
@@ -80,7 +81,7 @@ struct server {
     unsigned blocked_probes;
     struct loop_deferred turn;
     struct connection *connections, *dirty;
-    size_t connections_count;
+    size_t connections_count, strangers;
     size_t unstored, incomplete; /* of all connections */
     size_t admitted;             /* connections, see connection_lacks_memory */
     usec_t admit_at;
@@ -90,6 +91,7 @@ struct connection {
     struct connection *prev, *next; /* in server.connections */
     struct connection *next_dirty;
     bool dirty, closing;
+    bool stranger; /* it counts in server.strangers */
     unsigned refs; /* one per pending callback, plus 1 while it is open */
     struct server *server;
     struct stream stream;
@@ -146,6 +148,8 @@ void connection_wake(struct connection *c, usec_t at);
 void connection_cut_soon(struct connection *c);
 /* Close it in the way of its protocol. A client that does not follow is cut off. */
 void connection_shut(struct connection *c, const char *reason);
+/* The same without waiting for the client: it has ended when this returns. */
+void connection_dismiss(struct connection *c, const char *reason);
 /* Why the client should stop publishing; NULL: it need not. The connection has a turn after each change. */
 const char *connection_blocked(const struct connection *c);
 /* True: do not read it now; it gets another turn. incomplete: the bytes of its arriving messages. */
