@@ -3,13 +3,14 @@
 
 import contextlib
 import random
+import resource
 import socket
 import struct
 import time
 
 import pika
 from pika import spec
-from pika.exceptions import AMQPError, ChannelClosedByBroker, NackError, UnroutableError
+from pika.exceptions import AMQPError, ChannelClosedByBroker, ConnectionClosedByBroker, NackError, UnroutableError
 
 import earlier
 import harness
@@ -296,6 +297,13 @@ class Behaviour(Clients):
         for queue in queues:
             self.assertEqual(self.holds(queue, 'm')[0][1].headers, {'CC': queues[:2]})
 
+    def test_a_headers_exchange_sees_the_group_id(self):
+        exchange = self.exchange('headers')
+        queue = self.bound(exchange, arguments={'group-id': 'a'})
+        for group in 'ab':
+            self.send('', group, to=exchange, headers={'group-id': group})
+        self.holds(queue, 'a')
+
     def test_exchanges_route_to_each_other(self):
         rest, inner = self.exchange('fanout', '/rest'), self.exchange('headers', internal=True)
         outer = self.exchange('topic', ':Order', arguments={'alternate-exchange': rest})
@@ -328,6 +336,26 @@ class Behaviour(Clients):
         self.assertEqual(self.holds(dead, 'aa')[0][1].headers['x-first-death-reason'], 'maxlen')
         self.holds(small, 'bb', 'cc')
 
+    def test_a_message_above_the_byte_limit_is_nacked(self):
+        queue = self.queue({'x-max-length-bytes': 4, 'x-overflow': 'reject-publish'})
+        self.assertRaises(NackError, self.send, queue, 'too long')
+        self.send(queue, 'fits')
+        self.holds(queue, 'fits')
+
+    def test_a_limit_of_zero_lets_no_message_wait(self):
+        for limit in 'x-max-length', 'x-max-length-bytes':
+            strict, dead = self.queue({limit: 0, 'x-overflow': 'reject-publish'}), self.queue()
+            self.assertRaises(NackError, self.send, strict, 'refused')
+            self.cluster.cli('mailbox update --max-messages 1', strict)
+            self.send(strict, 'kept')
+            self.holds(strict, 'kept')
+            queue = self.queue({limit: 0, DLX: '', DLK: dead})
+            self.send(queue, 'dropped')
+            self.assertEqual(self.holds(dead, 'dropped')[0][1].headers['x-first-death-reason'], 'maxlen')
+            got = self.listen(queue, auto_ack=True)
+            self.send(queue, *'abcdefghij')
+            self.until(lambda: bodies(got) == list('abcdefghij'))
+
     def test_a_burst_fills_a_queue_exactly(self):
         queue, wire = self.queue({'x-max-length': 3, 'x-overflow': 'reject-publish'}), self.wire()
         wire.send(1, spec.Confirm.Select())
@@ -348,6 +376,16 @@ class Behaviour(Clients):
         self.send(queue, bytes(16 << 20), on=self.ch, headers=headers)
         _, properties, body = self.get(queue, self.ch.connection.channel(2047), auto_ack=True)
         self.assertTrue(properties.headers == headers and body == bytes(16 << 20))
+
+    def test_thousands_of_connections(self):
+        most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+        if most < 5000:
+            self.skipTest('the limit of descriptors is too low')
+        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+        queue, wires = self.queue(), [self.wire() for _ in range(4200)]
+        wires[-1].publish(queue, 'last')
+        self.holds(queue, 'last')
+        self.assertGreater(len(self.cluster.json('connection list')['connections']), len(wires))
 
     def test_transactions(self):
         source, target, ch = self.queue(), self.queue(), self.plain()
@@ -582,6 +620,8 @@ class WithUsers(Clients):
             self.listen(queue)
             self.send(queue, 'job')
         self.cluster.cli('node reload n1')
+        with self.assertRaisesRegex(ConnectionClosedByBroker, '320'):  # amqplib takes a mere end for an error
+            self.ch.connection.sleep(harness.PATIENCE)
         self.connections.clear()
         self.ch = self.connect()
         for queue in queues:
