@@ -157,6 +157,7 @@ struct shard_link {
     struct link *link; /* NULL: no WELCOME yet */
     usec_t hello_at;   /* when HELLO was sent; 0: not connected */
     usec_t down_since; /* since when `link` is NULL */
+    unsigned silences; /* links in a row that have ended by silence, all but the first after a short time */
     uint64_t member;
     uint64_t owner;        /* number of this connection, for the publishes of its dead letters */
     uint64_t show_request; /* the ShowLed that the shard is replying to; 0: none */

@@ -94,6 +94,8 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
     l->owner = gateway_next_number(g);
     HASH_ADD(hh, g->by_member, member, sizeof l->member, l);
     counters_add(COUNTER_links, 1);
+    if (l->silences) /* see shard/core/progress.h */
+        SEND(link, attach_done, .after_silence = true);
     /* next, the shard sends Led with the partitions that it leads */
 }
 
@@ -169,11 +171,40 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
     frame_dispatch(l->link ? from_shard : before_welcome, l, link, frame);
 }
 
+/* Other gateways may reach the shard. Clients connect to them, or to this one again if they have no choice. */
+static void redirect_clients(const struct shard_link *l) {
+    struct gateway *g = l->gateway;
+    char why[ERR_DETAIL_BYTES];
+    g->next_redirect = loop_now(g->loop) + GATEWAY_REDIRECT_US;
+    snprintf(why, sizeof why, "this node cannot reach node %s, shard/%u", l->node, l->index);
+    log_warn("%s: sending clients to other nodes", why);
+    sessions_goaway(g, why);
+}
+
+static bool may_redirect(const struct gateway *g) {
+    return !g->stopping && g->sessions && loop_now(g->loop) >= g->next_redirect;
+}
+
+static void count_silence(struct shard_link *l, const struct link_end *end) {
+    struct gateway *g = l->gateway;
+    bool soon = loop_now(g->loop) - l->down_since < 3 * dialer_silent_for(g->config->timeout);
+    l->silences = end->cause != LINK_END_TIMEOUT ? 0 : soon ? l->silences + 1 : 1;
+    if (l->silences < 2)
+        return;
+    log_event(LOG_WARN, EVENT_CONNECTION_FAILED, l->node,
+              "connections to node %s fall silent again and again: large packets may be lost; check the MTU",
+              l->node);
+    if (may_redirect(g))
+        redirect_clients(l);
+}
+
 static void on_down(void *ctx, struct dialer *dialer, const struct link_end *end, bool was_up) {
     struct shard_link *l = ctx;
     refusal_report_dial(dialer_url(dialer), end, was_up);
     if (was_up && end->cause == LINK_END_PROTOCOL)
         log_warn("link to node %s, shard/%u closed: %s", l->node, l->index, end->text);
+    if (l->link)
+        count_silence(l, end);
     mark_down(l);
 }
 
@@ -294,19 +325,9 @@ void shards_scan(struct gateway *g) {
         if (link && !l->link && l->hello_at && now - l->hello_at > HELLO_TIMEOUT_USEC)
             link_close(link, ERR_TIMEOUT, TEXT_NO_WELCOME);
     }
-    /* Other gateways may reach the leader. Clients connect to them, or to this one again if they have no
-     * choice. */
-    if (g->stopping || !g->sessions || now < g->next_redirect)
-        return;
-    const struct shard_link *unreachable = unreachable_leader(g, now);
-    if (!unreachable)
-        return;
-    char why[ERR_DETAIL_BYTES];
-    g->next_redirect = now + GATEWAY_REDIRECT_US;
-    snprintf(why, sizeof why, "this node cannot reach node %s, shard/%u", unreachable->node,
-             unreachable->index);
-    log_warn("%s: sending clients to other nodes", why);
-    sessions_goaway(g, why);
+    const struct shard_link *unreachable = may_redirect(g) ? unreachable_leader(g, now) : NULL;
+    if (unreachable)
+        redirect_clients(unreachable);
 }
 
 void shards_close(struct gateway *g) {

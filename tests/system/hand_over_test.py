@@ -37,6 +37,25 @@ class HandOver(harness.Case):
         net.lose_larger(leader, 1000)
         self.publish(next(node for node in cluster.nodes if node is not leader), name)
 
+    def test_large_packets_are_lost_while_nothing_waits_for_a_commit(self):
+        net = self.enterContext(network.Network())
+        cluster = self.start(3, network=net)
+        for name in 'in', 'out':
+            cluster.cli('mailbox create', name)
+        cluster.cli('publish out', 'x' * 5000)
+        for name in 'in', 'out':
+            leader = cluster.leader(name)
+            other = next(node for node in cluster.nodes if node is not leader)
+            net.lose_larger(leader, 1000, arriving=name == 'in')
+            if name == 'in':
+                with other.pika() as connection:  # unlike a native client, it cannot move to the leader's node
+                    channel = connection.channel()
+                    channel.confirm_delivery()
+                    channel.basic_publish('', name, 'x' * 5000)
+            self.assertEqual(len(other.consume(name, 1)[0]['body']), 5000)
+            net.heal()
+        self.assertIn('check the MTU', cluster.cli('events').stdout)
+
 
 if __name__ == '__main__':
     network.main()

@@ -110,11 +110,14 @@ class Network:
         """Between all hosts."""
         self._detour(self.hosts, round_trip_ms / 2000, 1 << 16)
 
-    def lose_larger(self, one, size):
-        """Drop its packets of more than `size` bytes, as a wrong MTU does."""
-        self._detour([one.host], 0, size)
+    def lose_larger(self, one, size, arriving=False):
+        """Drop the packets of more than `size` bytes that it sends, or that hosts send to it, as a wrong MTU does."""
+        if arriving:
+            self._detour([host for host in self.hosts if host is not one.host], 0, size, f'to {one.address}')
+        else:
+            self._detour([one.host], 0, size)
 
-    def _detour(self, hosts, seconds, size_max):
+    def _detour(self, hosts, seconds, size_max, selector=''):
         """Pass the hosts' packets through a thread, because not every kernel has netem."""
         try:
             tun = os.open('/dev/net/tun', os.O_RDWR)
@@ -129,7 +132,7 @@ class Network:
         self.faults.callback(thread.join)
         self.faults.callback(done.set)
         for host in hosts:
-            self._rule(f'priority 40000 iif {host.link} table {table}')
+            self._rule(f'priority 40000 iif {host.link} {selector} table {table}')
 
 
 def _forward(tun, seconds, size_max, done):

@@ -33,6 +33,7 @@ class Disks(harness.Case):
             until(lambda: stalled.metric('mailroom_disk_stalled'), 'the metric')
             self.assertLess(stalled.metric('mailroom_unwritten_bytes'), 20 * MIB)
             self.assertIn(f'the disk of {stalled.data} has not completed a write', stalled.log())
+            until(lambda: 'the disk of node n1 has stalled' in other.cli('events').stdout, 'the event')
         finally:
             network.sh(f'fsfreeze -u {stalled.data}')
         until(lambda: all(c['lag'] == 0 for c in other.json('mailbox show', name)['partitions'][0]['copies']),

@@ -90,7 +90,7 @@ struct peer {
     usec_t round_trip;            /* smoothed */
     usec_t replied_at;            /* when this node last replied to its heartbeat */
     usec_t clock_offset;          /* its wall clock is ahead by at least this; negative: behind */
-    bool clock_reported;
+    bool clock_reported, stall_reported;
     usec_t foreign_until; /* it has just introduced itself with the id of another cluster */
     bool introduced;
     struct introduction introduction;

@@ -15,6 +15,7 @@ enum { WARNINGS_MAX = 64, TEXT_BYTES = 400, SURVEY_US = 1000000, CLOCK_OFFSET_US
     "node %s was removed from the cluster: stop it. It can join again with an empty data folder"
 #define TEXT_FOREIGN                                                                                         \
     "the data folder of node %.64s belongs to another cluster than that of node %s, with the same name"
+#define TEXT_STALLED "the disk of node %s has stalled: it completes no writes"
 #define TEXT_CLOCK                                                                                           \
     "the clock of node %s is %.1f s %s that of node %s: delays and times to live may be off by as much"
 #define CLOCK_ARGUMENTS(c, p)                                                                                \
@@ -88,15 +89,17 @@ __attribute__((format(printf, 5, 6))) static void warn(struct controller *c, Mr_
         PART(c, cluster_warning, .kind = (char *)kind, .subject = (char *)subject, .text = text);
 }
 
-static void add_disk(struct controller *c, Mr__ClusterStatus *status, const struct node_info *n) {
-    const struct usage *usage = control_usage(c->control);
-    struct disk_usage disk = usage_node_disk(usage, n);
-    bool stalled = false;
+static bool is_stalled(struct controller *c, const struct node_info *n) {
     for (uint32_t i = 0; i < n->shards_count; i++)
-        stalled |= controller_now(c) < usage_of_shard(usage, n->shards[i])->stalled_until;
-    if (stalled)
-        warn(c, status, "disk-stalled", n->name, "the disk of node %s has stalled: it completes no writes",
-             n->name);
+        if (controller_now(c) < usage_of_shard(control_usage(c->control), n->shards[i])->stalled_until)
+            return true;
+    return false;
+}
+
+static void add_disk(struct controller *c, Mr__ClusterStatus *status, const struct node_info *n) {
+    struct disk_usage disk = usage_node_disk(control_usage(c->control), n);
+    if (is_stalled(c, n))
+        warn(c, status, "disk-stalled", n->name, TEXT_STALLED, n->name);
     if (disk_filling(&disk))
         warn(c, status, "disk-filling", n->name,
              "the disk of node %s is filling: %" PRIu64
@@ -149,6 +152,23 @@ void warnings_add(struct controller *c, Mr__ClusterStatus *status) {
 
 /* ---- metrics and events ---- */
 
+/* A node's own events wait for its disk, so the first node that is well reports a stall. */
+static void report_stalls(struct controller *c, const struct metadata_node *own) {
+    const struct metadata_node *first = NULL;
+    for (size_t i = 0; !first && i < metadata_nodes_count(c->metadata); i++) {
+        const struct metadata_node *n = metadata_node_at(c->metadata, i);
+        if (n->state != NODE_LEFT && !is_lost(c, n->info.controller) && !is_stalled(c, &n->info))
+            first = n;
+    }
+    PEERS_EACH(c, p) {
+        const struct metadata_node *n = metadata_node_named(c->metadata, p->name);
+        bool stalled = n && first == own && is_stalled(c, &n->info);
+        if (stalled && !p->stall_reported)
+            controller_event(c, LOG_ERROR, EVENT_DISK_STALLED, p->name, TEXT_STALLED, p->name);
+        p->stall_reported = stalled;
+    }
+}
+
 void warnings_tick(struct controller *c) {
     if (controller_now(c) < c->survey_at)
         return;
@@ -164,6 +184,7 @@ void warnings_tick(struct controller *c) {
             controller_event(c, LOG_WARN, EVENT_CLOCK, p->name, TEXT_CLOCK, CLOCK_ARGUMENTS(c, p));
         p->clock_reported = c->leads && clock_differs(p);
     }
+    report_stalls(c, own);
     if (is_removed(c) && !c->removal_reported)
         controller_event(c, LOG_WARN, EVENT_NODE_REMOVED, c->config->node, TEXT_REMOVED, c->config->node);
     c->removal_reported = is_removed(c);

@@ -463,7 +463,7 @@ bool shard_idle(const struct shard *s) {
     for (const struct peer *p = s->peers; p; p = p->hh.next)
         if (p->paused || (p->link && link_partial_bytes(p->link->link)))
             return false;
-    return !s->active_count && !s->progress.watched_count && !s->progress.stalled &&
+    return !s->active_count && !s->progress.watched_count && !s->progress.stalled && !s->progress.probing &&
            !journal_unwritten(s->journal) && !journal_full(s->journal);
 }
 

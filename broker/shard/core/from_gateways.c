@@ -273,6 +273,8 @@ static void on_settle(struct shard_link *l, struct hosted_partition *h, const vo
 static void on_attach_done(struct shard_link *l, struct hosted_partition *none, const void *message,
                            struct body *body) {
     const Mr__AttachDone *m = message;
+    if (m->after_silence)
+        progress_probe(l->shard);
     for (size_t i = 0; i < m->n_leading; i++) {
         struct hosted_partition *h = shard_leader(l->shard, m->leading[i]->partition);
         if (!h || replica_epoch(h->partition->replica) != m->leading[i]->epoch)

@@ -230,7 +230,7 @@ static void on_confirm(struct shard_link *l, struct hosted_partition *none, cons
             history_extension(&s->logs, wanted > s->lease_extension ? wanted : s->lease_extension);
     if (l->peer->extended_until < shard_now(s) + m.extension_us)
         l->peer->extended_until = shard_now(s) + m.extension_us;
-    frame_send_confirm_reply(shard_out(l), &m, NULL, 0); /* after all fences */
+    frame_send_confirm_reply(shard_out(l), &m, &body, body != NULL); /* after all fences */
 }
 
 usec_t peers_extension(const struct hosted_partition *h) {
@@ -258,6 +258,7 @@ static void on_confirm_reply(struct shard_link *l, struct hosted_partition *none
     struct shard *s = l->shard;
     if (m->sent_at > shard_now(s) || m->extension_us < 0 || m->extension_us > SHARD_LEASE_US_MAX)
         return;
+    l->peer->progress.probed &= !body;
     time_confirmation(l->peer, shard_now(s) - m->sent_at, shard_now(s));
     for (size_t i = 0; i < s->active_count; i++) {
         struct hosted_partition *h = s->active[i];

@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "shard/core/progress.h"
 
+#include <string.h>
+
+#include "base/body.h"
+#include "base/level.h"
 #include "base/xalloc.h"
 #include "shard/core/core.h"
 #include "testing/mutation.h"
@@ -104,6 +108,50 @@ static void check_leaders(struct shard *s, bool report) {
             example->name, example->number, g->stuck > 1 ? " and other partitions" : "");
 }
 
+void progress_probe(struct shard *s) {
+    enum { PROBE_BYTES = 10000 }; /* more than a jumbo frame */
+    if (s->progress.probing)
+        return;
+    struct body *body = body_new(PROBE_BYTES);
+    memset(body->data, 0, body->size);
+    s->progress.probing = true;
+    s->progress.probed_at = s->progress.awake;
+    for (struct peer *p = s->peers; p; p = p->hh.next) {
+        p->progress.probed = !p->sibling && p->link && link_level(p->link->link) >= LEVEL_JOBS;
+        if (p->progress.probed)
+            frame_send_confirm(shard_out(p->link), NEW(confirm, .sent_at = shard_now(s)), &body, 1);
+    }
+    body_drop(body);
+}
+
+static bool probe_failed(const struct hosted_partition *h) {
+    const struct replica_set *set = &h->record.current;
+    uint32_t silent = 0;
+    for (uint32_t i = 0; i < set->count; i++) {
+        const struct peer *p = peers_find(h->shard, set->members[i]);
+        silent += p && p->progress.probed && p->progress.receiving_until <= h->shard->progress.awake;
+    }
+    return silent * 2 >= set->count;
+}
+
+static void check_probe(struct shard *s) {
+    const struct hosted_partition *example = NULL;
+    if (!s->progress.probing || !is_overdue(s, s->progress.probed_at))
+        return;
+    s->progress.probing = false;
+    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next) {
+        if (!h->partition || !replica_leading(h->partition->replica) || !probe_failed(h))
+            continue;
+        controllers_report(h, CONTROL_NO_COMMIT, replica_epoch(h->partition->replica), 0);
+        example = h;
+    }
+    if (example)
+        shard_event(s, LOG_WARN, EVENT_NO_PROGRESS, example->name,
+                    "%s/%u: large packets between the leader on this node and its followers are lost; check "
+                    "the MTU",
+                    example->name, example->number);
+}
+
 void progress_check(struct shard *s) {
     struct progress *g = &s->progress;
     usec_t now = shard_now(s), passed = now - g->looked_at;
@@ -118,6 +166,7 @@ void progress_check(struct shard *s) {
     if (g->stalled && (report || !was_stalled) && !MUTATED(stuck_not_reported))
         controllers_report_disk_stalled(s);
     check_leaders(s, report);
+    check_probe(s);
 }
 
 const char *shard_obstacle(const struct hosted_partition *h) {

@@ -6,6 +6,10 @@
  *   stalled   a write has waited for the disk for PROGRESS_TIMEOUTS failure timeouts
  *   stuck     a leader has waited as long for a commit, or for the lease that its consumers need
  *
+ * A path that loses large packets can keep publishes from a leader, which then has nothing to wait for. Only
+ * a gateway notices that: its link falls silent. So the shard then exchanges a large frame with its peers,
+ * and is stuck where no majority answers.
+ *
  * A leader is not stuck while its bytes reach a majority, however slowly. Time in which the process did not
  * run does not count.
  */
@@ -33,6 +37,7 @@ struct partition_progress {
 struct peer_progress {
     usec_t receiving_until; /* it has reported that a frame of ours is arriving */
     usec_t heard;           /* link_heard at the last look, if a frame was incomplete; else 0 */
+    bool probed;            /* it has not returned the large frame yet */
 };
 
 struct progress {
@@ -40,13 +45,15 @@ struct progress {
     usec_t report_at;
     uint64_t ticket; /* the flush that is being timed */
     usec_t ticket_at, overdue_at;
-    bool stalled;
+    bool stalled, probing;
+    usec_t probed_at;
     uint64_t *watched; /* ids of partitions that are led here, and have consumers or uncommitted entries */
     size_t watched_count, watched_capacity;
     size_t stuck;
 };
 
 void progress_watch(struct hosted_partition *h); /* after each pump */
+void progress_probe(struct shard *s);            /* a gateway's link has fallen silent */
 void progress_check(struct shard *s);            /* every SHARD_CONFIRM_US, unless the shard is idle */
 /* For `mailbox show`: "disk-full", "memory-full", "disk-stalled" or "no-progress"; NULL: none of them. */
 const char *shard_obstacle(const struct hosted_partition *h);
