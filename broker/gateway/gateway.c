@@ -122,9 +122,10 @@ static void on_tick(struct loop_timer *timer) {
         g->next_retry = now + GATEWAY_RETRY_US;
         consume_retry(g);
     }
+    if (now >= g->next_scan || g->pacing)
+        sessions_scan(g);
     if (now >= g->next_scan) {
         g->next_scan = now + GATEWAY_SCAN_US;
-        sessions_scan(g);
         shards_scan(g);
         controller_scan(g);
         loop_count(g->loop);

@@ -108,6 +108,7 @@ struct session {
     struct link *link;
     uint64_t number; /* never reused */
     bool greeted;
+    bool held;        /* its large frame waits for memory */
     bool without_tls; /* although the node has certificates; counted */
     /* the user: rights.c */
     char user[NAME_BYTES_MAX + 1]; /* "": no login is required */
@@ -227,6 +228,7 @@ struct gateway {
     size_t queue_bytes;   /* frames to be sent to clients */
     size_t partial_bytes; /* incomplete frames */
     size_t queued;        /* sum over all sessions */
+    bool pacing;          /* incomplete frames are above their limit */
     size_t parked_bytes;
 
     struct map map;

@@ -314,9 +314,34 @@ void session_end(struct session *s, enum err code, const char *text) {
     link_close(s->link, code, text);
 }
 
-/* Incomplete frames use memory. If all together use too much, end the sessions with the largest ones. */
+static bool arrives_slowly(const struct session *s, usec_t now) {
+    return link_is_open(s->link) && link_partial_since(s->link) < now - GATEWAY_SCAN_US / 2 &&
+           (s->held || now - link_heard(s->link) < GATEWAY_SCAN_US);
+}
+
+/* Incomplete frames use memory. If all together use too much, the slow ones are completed one by one, the
+ * largest first. The others get a PONG, because their clients' PING waits behind the frame. */
+static void pace_partial(struct gateway *g, size_t total, usec_t now) {
+    struct session *s, *tmp, *largest = NULL;
+    if (!g->pacing && total <= g->partial_bytes)
+        return;
+    g->pacing = total > g->partial_bytes;
+    HASH_ITER(hh, g->sessions, s, tmp) {
+        if (arrives_slowly(s, now) &&
+            (!largest || link_partial_bytes(s->link) > link_partial_bytes(largest->link)))
+            largest = s;
+    }
+    HASH_ITER(hh, g->sessions, s, tmp) {
+        if (s->held)
+            link_send(s->link, FRAME_PONG, NULL, NULL, 0);
+        s->held = g->pacing && s->greeted && s != largest && arrives_slowly(s, now);
+        link_hold(s->link, s->held);
+    }
+}
+
+/* If that is not enough, end the sessions with the largest ones. */
 static void limit_partial(struct gateway *g, size_t total) {
-    while (total > g->partial_bytes) {
+    while (total > 3 * g->partial_bytes) {
         struct session *s, *tmp, *largest = NULL;
         HASH_ITER(hh, g->sessions, s, tmp) {
             if (link_is_open(s->link) &&
@@ -360,6 +385,7 @@ void sessions_scan(struct gateway *g) {
             partial += link_partial_bytes(s->link);
     }
     limit_partial(g, partial);
+    pace_partial(g, partial, now);
 }
 
 void sessions_goaway(struct gateway *g, const char *why) {

@@ -202,7 +202,9 @@ static int posix_space(struct disk *d, const char *folder, uint64_t *free_bytes,
     struct statvfs s;
     if (statvfs(folder, &s) != 0)
         return errno;
-    *free_bytes = (uint64_t)s.f_bavail * s.f_frsize;
+    enum { SPARE_FILES = 8 };
+    bool no_inodes = s.f_files && s.f_favail < SPARE_FILES; /* the last ones are for acks */
+    *free_bytes = no_inodes ? 0 : (uint64_t)s.f_bavail * s.f_frsize;
     *total = (uint64_t)s.f_blocks * s.f_frsize;
     return 0;
 }

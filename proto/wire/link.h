@@ -147,6 +147,10 @@ enum err link_send_raw(struct link *link, uint16_t type, const void *header, siz
 size_t link_queued_bytes(const struct link *link);
 /* Bytes received of incomplete frames. */
 size_t link_partial_bytes(const struct link *link);
+/* When the large frame that is arriving began, by loop_now. USEC_NEVER: there is none. */
+usec_t link_partial_since(const struct link *link);
+/* Stop receiving, or go on. The end of the peer is noticed only by sending meanwhile. */
+void link_hold(struct link *link, bool held);
 /* When it was dialled or accepted, by loop_now. */
 usec_t link_since(const struct link *link);
 /* When the last bytes arrived, by loop_now. */

@@ -42,6 +42,8 @@ struct link_rx {
     size_t end;
     struct body *body; /* a body that is received directly; the frame's prefix and header are at start */
     size_t body_have;
+    usec_t body_since;
+    bool held, parked; /* see link_hold; nothing is being received for that reason */
     size_t posted; /* space offered to the current receive */
     nng_iov iov[2];
     unsigned iovs;

@@ -129,6 +129,11 @@ static void post_next(struct link *link, size_t received) {
         loop_post(link->loop, &link->received); /* through the inbox, so not in this turn */
         return;
     }
+    rx->parked = rx->held && rx->body && link->state == LINK_OPEN && !rx->ending;
+    if (rx->parked) {
+        loop_watch_stop(link->loop, &rx->watch);
+        return;
+    }
     if (rx->cipher) {
         iov[0] =
             (nng_iov){.iov_buf = rx->cipher + rx->cipher_size, .iov_len = RX_IDLE_BYTES - rx->cipher_size};
@@ -168,6 +173,16 @@ void link_rx_free(struct link *link) {
 
 size_t link_partial_bytes(const struct link *link) {
     return link->rx.end - link->rx.start + link->rx.body_have;
+}
+
+usec_t link_partial_since(const struct link *link) {
+    return link->rx.body ? link->rx.body_since : USEC_NEVER;
+}
+
+void link_hold(struct link *link, bool held) {
+    link->rx.held = held;
+    if (link->rx.parked && !held && link->state != LINK_DEAD)
+        post_next(link, 0);
 }
 
 /* --- frames --------------------------------------------------------------- */
@@ -236,6 +251,7 @@ static bool handle_frame(struct link *link) {
     buffer_fit(link, prefix + RX_TAIL_BYTES_MIN);
     rx->body = body_new(whole - prefix);
     rx->body_have = have - prefix;
+    rx->body_since = loop_now(link->loop);
     memcpy(rx->body->data, rx->data + rx->start + prefix, rx->body_have);
     rx->end = rx->start + prefix;
     return false;

@@ -361,6 +361,13 @@ size_t link_queued_bytes(const struct link *link) {
 size_t link_partial_bytes(const struct link *link) {
     return link->partial;
 }
+/* Simulated clients send no frames that are large enough to be held. */
+usec_t link_partial_since(const struct link *link) {
+    return USEC_NEVER;
+}
+void link_hold(struct link *link, bool held) {
+    CHECK(!held);
+}
 usec_t link_since(const struct link *link) {
     return link->since;
 }

@@ -130,6 +130,16 @@ class Addresses(harness.Case):
         for sender in client, gateway:
             self.assertLess(sender.host.sent_bytes(), 1.5 * size)
 
+    def test_many_slow_clients_send_their_messages_once(self):
+        cluster = self.start(1, {'limits': {'memory': '64MiB', 'message': '2MiB'}}, tls=True, network=self.net)
+        client, size, count = self.net.host(), 2000000, 6
+        cluster.cli('mailbox create q')
+        (cluster.folder / 'message').write_bytes(bytes(size))
+        self.net.rate(client, '24mbit')
+        runs = [cluster.background('publish q --file message', prefix=client.prefix) for _ in range(count)]
+        self.assertEqual([run.wait(harness.PATIENCE) for run in runs], [0] * count)
+        self.assertNotIn('incomplete frames', cluster['n1'].log())
+
 
 if __name__ == '__main__':
     network.main()

@@ -61,6 +61,14 @@ class Disks(harness.Case):
         self.assertEqual(cluster.consume('q', 1)[0]['body'], 'z')
         self.assertNotIn('cannot start', node.log())
 
+    def test_consuming_goes_on_without_inodes(self):
+        cluster = self.start(1, {'limits': {'segment': '1MiB', 'message': '128KiB'}}, start=False)
+        self.mount(cluster['n1'], 'mount -t tmpfs -o size=400m,nr_inodes=40,mode=700 none data')
+        cluster.start()
+        self.assertIn('disk', cluster.cli('bench publish q --size 50000 --count 1000 --window 2', check=False).stderr)
+        cluster.cli('bench consume q --count', str(cluster.json('mailbox show q')['partitions'][0]['messages']))
+        until(lambda: cluster.cli('publish q x'), 'room')
+
 
 class Links(harness.Case):
     def setUp(self):
