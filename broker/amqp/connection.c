@@ -12,6 +12,7 @@
 #include "base/counters.h"
 #include "base/log.h"
 #include "base/password.h"
+#include "base/utf8.h"
 #include "base/xalloc.h"
 
 static const struct protocol *const protocols[] = {&protocol_1, &protocol_1_sasl, &protocol_091};
@@ -221,10 +222,13 @@ static size_t consumer_buffer(const struct connection *c) {
 }
 
 void connection_identify(const struct connection *c, mr_consumer_options *options) {
+    enum { NAME_BEFORE_USER_BYTES = 40 };
     static char name[sizeof c->name + sizeof c->user + 16];
     bool unchecked = c->user[0] && !c->server->logins; /* the gateway adds only the user of a login */
-    snprintf(name, sizeof name, unchecked ? "%.40s (user %s)" : "%s", c->name[0] ? c->name : "AMQP client",
-             c->user);
+    utf8_copy(name, unchecked ? NAME_BEFORE_USER_BYTES + 1 : sizeof name,
+              c->name[0] ? c->name : "AMQP client");
+    if (unchecked)
+        snprintf(name + strlen(name), sizeof name - strlen(name), " (user %s)", c->user);
     options->name = name;
     options->host = c->stream.peer;
     options->buffer_bytes = consumer_buffer(c);

@@ -41,7 +41,7 @@ static inline size_t utf8_part(const void *text, size_t size) {
 
 /* Copy a name. If it is too long, it is cut between characters. */
 static inline void utf8_copy(char *out, size_t capacity, const char *text) {
-    size_t size = strnlen(text, capacity - 1);
+    size_t length = strlen(text), size = length < capacity ? length : capacity - 1;
     for (int i = 1; i < UTF8_CHARACTER_BYTES_MAX && size && (text[size] & 0xc0) == 0x80; i++)
         size--;
     memcpy(out, text, size);

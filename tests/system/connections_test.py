@@ -51,6 +51,18 @@ class Listing(harness.Case):
             connection.sleep(harness.PATIENCE)
         self.assertEqual(len(self.cluster.consume(self.name, 2)), 2)
 
+    def test_a_long_name_is_cut_between_characters(self):
+        for name in 'x' + 'ü' * 150, 'ü' * 150:
+            with self.cluster['n1'].pika(client_properties={'connection_name': name}) as connection:
+                channel = connection.channel()
+                channel.queue_declare(self.name)
+                channel.basic_qos(prefetch_count=1)
+                channel.basic_consume(self.name, ignore)
+                self.cluster.cli(f'publish {self.name} x --count 2')
+                harness.until(lambda: name[:15] in self.cluster.json('explain', self.name)['findings'][0]['text'])
+                for command in f'explain {self.name}', f'mailbox show {self.name}', 'connection list':
+                    self.assertNotIn('\\x', self.cluster.cli(command).stdout)
+
     def test_a_client_of_1_0_is_closed_even_if_it_does_not_answer(self):
         self.cluster.cli('mailbox create', self.name)
         connection = self.cluster['n3'].proton(types.SimpleNamespace(name='bob', secret='x'))
