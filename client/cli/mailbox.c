@@ -25,6 +25,10 @@ static int create(struct cli *cli, char **argv) {
     mr_error error;
     if (mr_mailbox_create(cli->client, p.items[0], &s.settings, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
         return cli_fail(cli, &error);
+    if (s.settings.dead_letter_on && !s.settings.dead_letter[0] && !s.settings.dead_letter_exchange[0])
+        cli_warn(cli, "--dead-letter-on has no effect without --dead-letter or --dead-letter-exchange");
+    if (s.settings.dead_letter_key[0] && !s.settings.dead_letter_exchange[0])
+        cli_warn(cli, "--dead-letter-key has no effect without --dead-letter-exchange");
     return cli_done(cli, "created", p.items[0]);
 }
 

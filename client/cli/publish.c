@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/check.h"
 #include "base/units.h"
 #include "client/cli/cli.h"
 #include "client/cli/input.h"
@@ -165,6 +166,7 @@ static void warn_of_settings(const struct publish *p) {
 
 static int report(struct publish *p) {
     uint64_t bad = p->refused + p->unknown;
+    CHECK(p->receipted + bad == p->published);
     if (p->cli->json) {
         json_t *all = json_pack("{s:I, s:I, s:I, s:I}", "published", (json_int_t)p->published, "receipted",
                                 (json_int_t)p->receipted, "failed", (json_int_t)bad, "duplicates",

@@ -151,7 +151,8 @@ class CommandLine(harness.Case):
         harness.until(lambda: [f['code'] for f in self.json('explain Q')['findings']] == ['paused', 'scheduled'])
         for options in '--delay 4000d', '--ttl 0', '--priority 256', '--id ""', '--at now --delay 1s':
             self.fails(2, options.split()[0], 'publish Q x ' + options)
-        self.cli('mailbox create Q.plain')
+        created = self.cli('mailbox create Q.plain --dead-letter-on expired --dead-letter-key k')
+        self.assertEqual(created.stderr.count('no effect'), 2)
         self.assertEqual(self.cli('publish Q.plain x --id a --priority 1').stderr.count('no effect'), 2)
 
     def test_exit_codes_settle(self):
