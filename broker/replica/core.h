@@ -88,6 +88,9 @@ struct peer {
     uint64_t commit_sent, commit_confirmed;
     usec_t commit_sent_at;
     usec_t matched_at; /* when a reply last raised `match` */
+    usec_t takes;      /* recent time from an append to such a reply */
+    usec_t streamed_at; /* when it was last sent entries */
+    bool trails;        /* it has unsent entries, which wait until REPLICA_TRAIL_US after that */
     usec_t probe_at;   /* when the latest probe was sent */
     usec_t retry_at;   /* something is in flight: send a probe then */
     usec_t notice_at;  /* when to send a commit index that no append has carried */
@@ -127,7 +130,7 @@ struct pending_seal {
 
 struct replica {
     member_t self;
-    bool synced, config_in_log;
+    bool synced, config_in_log, trailing;
     size_t cache_limit;
     size_t append_entries;
     struct log log;

@@ -234,6 +234,7 @@ static void on_stored(struct replica *r, struct peer *p, const struct replica_ap
     if (more) {
         p->match = m->verified;
         p->matched_at = now;
+        p->takes = p->takes ? (3 * p->takes + now - m->sent_at) / 4 : now - m->sent_at;
     }
     if (p->mode == PEER_PROBE) {
         p->mode = PEER_STREAM;

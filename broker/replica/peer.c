@@ -88,6 +88,7 @@ static void send(struct replica *r, struct peer *p, const struct entry *entries,
         p->probe_at = now;
     } else if (count) {
         p->next += count;
+        p->streamed_at = now;
         peer_sent(p, p->next - 1, bytes);
     }
 }
@@ -150,7 +151,33 @@ static bool can_feed(const struct log *log, uint64_t next) {
     return prev_known && (next > log->base_index || next >= log->cache_from);
 }
 
+/* `other` gets entries at once, is not behind `p`, and is not clearly slower. */
+static bool stands_in(const struct peer *other, const struct peer *p) {
+    return other && other != p && other->up && !other->paused && !other->damaged && !other->trails &&
+           other->mode == PEER_STREAM && other->match >= p->match && other->takes <= p->takes + p->takes / 4;
+}
+
+/* True: the unsent entries are few, and the leader and other followers will commit them as quickly. One of
+ * those that stalls falls behind `p` with its next append, and then `p` gets everything at once. */
+static bool may_trail(const struct replica *r, const struct peer *p, usec_t now) {
+    if (!r->trailing || r->record.activating || p->next > r->log.last_index ||
+        now >= p->streamed_at + REPLICA_TRAIL_US || r->log.stored < p->match)
+        return false;
+    size_t bytes = 0;
+    for (uint64_t index = p->next; index <= r->log.last_index; index++) {
+        const struct slot *slot = log_slot(&r->log, index);
+        if (!slot || (bytes += body_cost(slot->body)) >= REPLICA_TRAIL_BYTES_MAX)
+            return false;
+    }
+    const struct replica_set *voters = replica_voters(r);
+    uint32_t others = 0;
+    for (uint32_t i = 0; i < voters->count; i++)
+        others += stands_in(lead_peer(r, voters->members[i]), p);
+    return others >= voters->count / 2 && replica_set_has(voters, p->id);
+}
+
 void peer_pump(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
+    p->trails = false;
     if (!p->up || p->paused || (p->mode == PEER_PROBE && p->waiting))
         return;
     if (p->mode != PEER_SNAPSHOT && !can_feed(&r->log, p->next))
@@ -166,6 +193,9 @@ void peer_pump(struct replica *r, struct peer *p, usec_t now, struct replica_eff
             send(r, p, NULL, 0, 0, now, fx);
         return;
     }
+    p->trails = may_trail(r, p, now);
+    if (p->trails)
+        return;
     while (p->next <= r->log.last_index && p->sent_bytes < REPLICA_WINDOW_BYTES_MAX && !p->fetch_from) {
         if (log_slot(&r->log, p->next)) {
             send_cached(r, p, now, fx);
@@ -211,7 +241,9 @@ usec_t peer_deadline(const struct peer *p) {
     usec_t at = p->report_at;
     if (p->up && p->retry_at < at)
         at = p->retry_at;
-    if (p->up && !p->paused && p->notice_at < at)
+    if (p->trails && p->streamed_at + REPLICA_TRAIL_US < at)
+        at = p->streamed_at + REPLICA_TRAIL_US;
+    if (p->up && !p->paused && !p->trails && p->notice_at < at)
         at = p->notice_at;
     return at;
 }

@@ -26,6 +26,7 @@ struct replica *replica_new(const struct replica_options *options, const struct 
     struct replica *r = xcalloc(1, sizeof *r);
     r->self = options->self;
     r->synced = options->synced;
+    r->trailing = options->trailing;
     r->config_in_log = options->config_in_log;
     r->cache_limit = options->cache_bytes ? options->cache_bytes : REPLICA_CACHE_BYTES_DEFAULT;
     r->append_entries = options->append_entries ? options->append_entries : REPLICA_APPEND_CACHED_MAX;

@@ -46,6 +46,8 @@ enum {
     REPLICA_COPYING_US = 60000000,     /* interval of REPORT_COPYING */
     REPLICA_CHUNK_BYTES_MAX = 1048576, /* state in one chunk of a snapshot */
     REPLICA_IDLE_US = 10000,           /* a commit index that no append has carried is sent after this time */
+    REPLICA_TRAIL_US = 5000,           /* see replica_options.trailing */
+    REPLICA_TRAIL_BYTES_MAX = 16384,   /* so much is worth an append of its own */
     REPLICA_UNCOMMITTED_BYTES_MAX = 67108864, /* proposed but not committed; beyond it, ERR_BUSY */
     REPLICA_STATE_BYTES_MAX = 503316480,      /* state of a snapshot; fits into a record of the journal */
     REPLICA_ENTRY_COST_BYTES = 64,            /* added for each entry in the limits above */
@@ -112,6 +114,8 @@ struct replica_options {
     bool synced; /* durability synced: entries count when they are synced; else when they are written. */
                  /* Promises and EPOCH entries always wait for the sync. */
     bool config_in_log;    /* metadata group: the voters come from CONFIG entries, not from a record */
+    bool trailing;         /* a follower that the majority can spare gets small appends only every
+                              REPLICA_TRAIL_US, and so syncs once for several */
     size_t cache_bytes;    /* 0: REPLICA_CACHE_BYTES_DEFAULT */
     size_t append_entries; /* limit per append; 0: REPLICA_APPEND_CACHED_MAX */
 };

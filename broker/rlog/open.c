@@ -111,6 +111,7 @@ static bool recover(struct rlog *l, const struct rlog_options *o) {
         l->replica = replica_new(&(struct replica_options){.self = s->self,
                                                            .synced = o->synced,
                                                            .config_in_log = o->config_in_log,
+                                                           .trailing = !o->config_in_log,
                                                            .append_entries = o->append_entries},
                                  &state);
     l->checkpoint_base = l->applied = state.base_index;

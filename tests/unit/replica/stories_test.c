@@ -542,3 +542,41 @@ STORY(replica, a_voter_that_lost_its_votes_only_follows_a_leader_of_a_much_highe
     crash(h, 3, 0);
     cr_assert_eq(node_of(h, 3)->disk.promise, 1 + REPLICA_OUTBID_EPOCHS, "it must be on the disk");
 }
+
+/* ---- a follower that the majority can spare ---- */
+
+static struct harness *trailing(void) {
+    struct harness *h = harness_new(3, &(struct replica_options){.synced = true, .trailing = true});
+    first_epoch(h, SET(1, 2, 3));
+    run_for(h, USEC_S);
+    propose_some(h, 1, 1); /* after a pause, both get it at once */
+    cr_assert(last_of(h, 2) == 2 && last_of(h, 3) == 2);
+    return h;
+}
+
+STORY(replica, a_spare_follower_gets_small_entries_together, trailing()) {
+    propose_some(h, 1, 10);
+    cr_assert_eq(commit_of(h, 1), 12, "no commit waits for it");
+    cr_assert_eq(last_of(h, 2) + last_of(h, 3), 2 + 12);
+    run_for(h, REPLICA_TRAIL_US);
+    cr_assert(last_of(h, 2) == 12 && last_of(h, 3) == 12);
+}
+
+STORY(replica, a_spare_follower_takes_over_from_one_that_stalls, trailing()) {
+    propose_some(h, 1, 1);
+    node_of(h, last_of(h, 2) == 3 ? 2 : 3)->manual_sync = true;
+    propose_some(h, 1, 1);
+    cr_assert_eq(commit_of(h, 1), 3);
+    run_for(h, REPLICA_TRAIL_US);
+    cr_assert_eq(commit_of(h, 1), 4);
+    propose_some(h, 1, 5);
+    cr_assert_eq(commit_of(h, 1), 9, "only one entry has waited");
+}
+
+STORY(replica, no_follower_is_spare_while_the_leaders_disk_stalls, trailing()) {
+    node_of(h, 1)->manual_sync = true;
+    propose_some(h, 1, 1);
+    run_for(h, REPLICA_TRAIL_US);
+    propose_some(h, 1, 5);
+    cr_assert_eq(commit_of(h, 1), 8);
+}
