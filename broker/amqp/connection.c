@@ -7,6 +7,7 @@
 
 #include <utlist.h>
 
+#include "amqp/clients.h"
 #include "amqp/server.h"
 #include "base/check.h"
 #include "base/counters.h"
@@ -27,8 +28,10 @@ void connection_keep(struct connection *c) {
 void connection_drop(struct connection *c) {
     if (--c->refs)
         return;
-    if (c->own_client)
+    if (c->own_client) {
+        clients_release(c->server, c->client);
         logins_release(c->server->logins, c->client, MR_OK);
+    }
     free(c);
 }
 
@@ -341,6 +344,8 @@ static void on_checked(struct loop_event *event) {
     if (!c->closing && l->error.code == MR_OK) {
         c->client = logins_acquire(c->server->logins, l->user, l->secret, &l->error);
         c->own_client = c->client;
+        if (c->client)
+            clients_use(c->server, c->client);
     }
     if (!c->closing)
         l->checked(c, c->client ? NULL : &l->error);

@@ -13,6 +13,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "amqp/clients.h"
 #include "amqp/server.h"
 #include "config/address.h"
 #include "config/memory.h"
@@ -117,7 +118,11 @@ static bool load_keys(struct amqp *a, struct err_detail *detail) {
 /* If the cluster does not know the user "anonymous", each request fails with the reason. */
 mr_client *server_anonymous(struct server *s) {
     mr_error error;
-    if (!s->anonymous && mr_client_open(&s->options, &s->anonymous, &error) != MR_OK)
+    if (s->anonymous)
+        return s->anonymous;
+    if (mr_client_open(&s->options, &s->anonymous, &error) == MR_OK)
+        clients_use(s, s->anonymous);
+    else
         log_error("cannot connect to the gateway: %s", error.text);
     return s->anonymous;
 }
@@ -205,6 +210,7 @@ int amqp_main(struct child *child) {
     child_ready(child);
     child_settled(child);
     loop_run(a.server.loop);
+    clients_return_all(&a.server);
     while (a.server.connections)
         connection_dismiss(a.server.connections, "the node is stopping or restarting");
     jobs_finish(a.server.jobs, STOP_USEC); /* temporary mailboxes are deleted */

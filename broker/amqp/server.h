@@ -71,6 +71,7 @@ struct server {
     struct logins *logins;     /* NULL: nobody has to log in */
     mr_client *anonymous;      /* for clients without a login; NULL: there was none yet */
     mr_client_options options; /* of `anonymous` */
+    struct used_client *clients; /* clients.c */
     struct polled listener;
     int spare; /* a descriptor that is given up to refuse a connection when there is no other */
     struct loop_timer accept_timer; /* ends a pause in accepting */

@@ -231,6 +231,22 @@ MR_API size_t mr_client_message_limit(mr_client *client);
  * reason within the last 2 s, otherwise MR_OK. */
 MR_API int mr_client_blocked(mr_client *client);
 
+/* A program with an event loop can do the work of the client's thread itself. That
+ * saves a switch of threads for each message and each reply.
+ *
+ * After mr_client_borrow_loop, call mr_client_turn once, then whenever *fd is readable,
+ * and at the latest after the milliseconds that it has returned (-1: no limit). It never
+ * waits, and it runs the completion callbacks. Only other threads may use calls that
+ * wait meanwhile: nothing happens between turns.
+ *
+ * Stop watching *fd before mr_client_return_loop or mr_client_close. The four
+ * functions must not run at the same time, nor in a callback.
+ *   MR_EUSAGE    the loop is borrowed already
+ *   MR_ETIMEOUT  a callback blocks the client's thread, which keeps the loop */
+MR_API int mr_client_borrow_loop(mr_client *client, int *fd, mr_error *error);
+MR_API int mr_client_turn(mr_client *client);
+MR_API void mr_client_return_loop(mr_client *client);
+
 /* ----------------------------------------------------------------- publish */
 
 /* A dead letter's history has one entry for each mailbox and reason. */

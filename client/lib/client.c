@@ -48,7 +48,7 @@ int client_check(mr_client *c, mr_error *error) {
 
 int client_check_wait(mr_client *c, mr_error *error) {
     int code = client_check(c, error);
-    if (code == MR_OK && pthread_equal(pthread_self(), c->thread))
+    if (code == MR_OK && client_in_turn(c))
         return error_set(error, MR_EUSAGE, "blocking call inside a callback on the client's thread");
     return code;
 }
@@ -86,6 +86,7 @@ void client_drop(mr_client *c) {
     connector_free(&c->connector);
     credentials_free(&c->credentials);
     pthread_cond_destroy(&c->changed);
+    pthread_cond_destroy(&c->returned);
     pthread_mutex_destroy(&c->lock);
     free(c);
 }
@@ -101,7 +102,7 @@ void client_wake(mr_client *c, usec_t at) {
     if (at >= c->wake_at)
         return;
     c->wake_at = at;
-    if (!pthread_equal(pthread_self(), c->thread))
+    if (!client_in_turn(c))
         client_kick(c);
 }
 
@@ -217,7 +218,7 @@ static void client_turn(void *ctx, struct loop *loop) {
 
 static void *client_thread(void *arg) {
     mr_client *c = arg;
-    loop_run(c->loop);
+    turns_run(c);
     client_lock(c);
     c->ended = true;
     mailboxes_leave(c);
@@ -295,6 +296,7 @@ static mr_client *client_new(void) {
     atomic_init(&c->refs, 1);
     CHECK(pthread_mutex_init(&c->lock, NULL) == 0);
     steady_cond_init(&c->changed);
+    steady_cond_init(&c->returned);
     c->kick.fire = on_kick;
     c->timer.fire = on_timer;
     c->wake_at = USEC_NEVER;
@@ -391,6 +393,7 @@ int mr_client_close(mr_client *c, int64_t timeout_ms, mr_error *error) {
         return code;
     if (deadline_of(c, timeout_ms, &deadline, NULL) != MR_OK)
         deadline = clock_now();
+    mr_client_return_loop(c);
     client_lock(c);
     c->stopping = true;
     consumers_leave(c);
@@ -402,6 +405,7 @@ int mr_client_close(mr_client *c, int64_t timeout_ms, mr_error *error) {
     calls_fail_all(c, MR_ECANCELLED, TEXT_CLOSED);
     consumers_abort(c, MR_ECANCELLED, TEXT_CLOSED);
     consumers_close(c);
+    c->closed = true;
     loop_stop(c->loop);
     deadline = clock_now() + CLIENT_GRACE_USEC;
     while (!c->stopped && steady_wait(&c->changed, &c->lock, deadline)) {

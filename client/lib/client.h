@@ -449,6 +449,10 @@ struct mr_client {
     bool stopping;          /* closing: accepts nothing new */
     bool stopped;           /* the thread has ended */
     bool ever_open;
+    bool closed;            /* the thread is to end */
+    bool borrowed;          /* the program runs the turns: see turns.c */
+    bool parked;            /* the thread waits for `returned` */
+    pthread_cond_t returned;
 
     struct loop_event kick;
     bool kicked;
@@ -655,5 +659,9 @@ void calls_tick(mr_client *c, usec_t now);
 void calls_lost(mr_client *c);
 void calls_fail_all(mr_client *c, int code, const char *text);
 void on_response(struct session *s, const Mr__Response *m);
+
+/* turns.c; without the lock */
+void turns_run(mr_client *c);            /* on the client's thread, until the client is closed */
+bool client_in_turn(const mr_client *c); /* the caller is a handler or a callback */
 
 #endif

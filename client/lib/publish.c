@@ -71,7 +71,7 @@ static void done_push(mr_client *c, struct batch *b) {
     b->state = BATCH_DONE;
     c->completing++;
     DL_APPEND(c->done, b);
-    if (!pthread_equal(pthread_self(), c->thread))
+    if (!client_in_turn(c))
         client_kick(c);
 }
 
@@ -293,7 +293,7 @@ int outgoing_fits(const mr_client *c, const struct outgoing *o, mr_error *error)
 int outgoing_wait(mr_client *c, const struct outgoing *o, size_t copies, mr_error *error) {
     size_t bytes = copies * (o->given.payload_size + PUBLISH_ENTRY_BYTES);
     usec_t deadline = o->entry.deadline;
-    bool wait = !(o->flags & MR_NO_WAIT) && !pthread_equal(pthread_self(), c->thread);
+    bool wait = !(o->flags & MR_NO_WAIT) && !client_in_turn(c);
     while (c->buffered && c->buffered + bytes > c->buffer_max && !c->stopping) {
         if (!wait)
             return error_set(error, MR_EBUSY,

@@ -243,14 +243,22 @@ static void deferred_fire(struct loop *loop) {
 
 /* --- turns ---------------------------------------------------------------- */
 
+int loop_descriptor(const struct loop *loop) {
+    return loop->epoll_fd;
+}
+
+usec_t loop_due(const struct loop *loop) {
+    return loop->first || loop->deferred_first ? loop->now : timers_next(loop); /* something is left over */
+}
+
 /* Wait for an event, a watched descriptor or the next timer. Returns how many descriptors are ready.
  *
  * ppoll is only for short waits: after the process was stopped, it waits for the rest of its timeout, as if
  * no time had passed. epoll_wait returns instead. */
 static int wait_for_event(struct loop *loop, usec_t wait, struct epoll_event ready[READY_MAX]) {
-    usec_t next = timers_next(loop);
-    if (loop->first || loop->deferred_first || atomic_load(&loop->stopped)) {
-        wait = 0; /* something is left over */
+    usec_t next = loop_due(loop);
+    if (atomic_load(&loop->stopped)) {
+        wait = 0;
     } else if (next != USEC_NEVER) {
         usec_t left = next - clock_now();
         if (left < wait)

@@ -111,6 +111,9 @@ void loop_run(struct loop *loop);
 void loop_stop(struct loop *loop);
 /* One turn that waits at most `wait` usec. For owners with their own event loop, and for tests. */
 void loop_turn(struct loop *loop, usec_t wait);
+/* For owners with their own event loop: a turn is needed when this descriptor is readable, and at this time. */
+int loop_descriptor(const struct loop *loop);
+usec_t loop_due(const struct loop *loop);
 /* Run turns until no link and no listener is left, for at most `timeout` usec. True: none is left.
  * Close them first. */
 bool loop_drain(struct loop *loop, usec_t timeout);

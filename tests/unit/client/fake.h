@@ -127,7 +127,7 @@ struct fake_delivery {
 void fake_deliver(struct fake *f, const struct fake_delivery *d);
 void fake_consumer_end(struct fake *f, int code, const char *text);
 
-/* Waits until the condition is true. Fails after 10 s. */
+/* Waits until the condition is true. Fails after 30 s. */
 #define FAKE_WAIT(f, condition)                                                                              \
     do {                                                                                                     \
         usec_t fake_until = clock_now() + 30 * USEC_S;                                                       \

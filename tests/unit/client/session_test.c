@@ -2,6 +2,7 @@
 /* Connecting, reconnecting and closing; requests; and gateways that send invalid frames. */
 #include <arpa/inet.h>
 #include <criterion/criterion.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -578,4 +579,58 @@ Test(session, missing_arguments_are_named) {
     cr_expect_eq(mr_ack(NULL), MR_EINVALID);
     cr_expect_eq(mr_route_parse(NULL), -1);
     mr_client_close(c, 0, NULL);
+}
+
+/* --- the program's own event loop ------------------------------------------------- */
+
+struct outcome {
+    atomic_bool done;
+    int code;
+    pthread_t thread;
+};
+
+static void on_outcome(void *ctx, const mr_receipt *receipt, const mr_error *error) {
+    struct outcome *o = ctx;
+    o->code = error ? error->code : MR_OK;
+    o->thread = pthread_self();
+    o->done = true;
+}
+
+static int publish_in_own_loop(mr_client *client, int fd, int64_t timeout_ms) {
+    struct outcome o = {0};
+    mr_publication m = text("one");
+    cr_assert(mr_publish_async(client, "orders", &m, timeout_ms, 0, on_outcome, &o, NULL) == MR_OK);
+    for (int ms; ms = mr_client_turn(client), !o.done;)
+        poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, ms);
+    cr_assert(pthread_equal(o.thread, pthread_self()));
+    return o.code;
+}
+
+STORY(session, a_program_can_borrow_the_loop_and_return_it) {
+    mr_publication m = text("two");
+    int fd, again;
+    for (int i = 0; i < 20; i++) {
+        cr_assert(mr_client_borrow_loop(client, &fd, NULL) == MR_OK);
+        cr_assert(mr_client_borrow_loop(client, &again, NULL) == MR_EUSAGE);
+        cr_assert(publish_in_own_loop(client, fd, 30000) == MR_OK);
+        mr_client_return_loop(client);
+        cr_assert(mr_client_turn(client) == -1);
+        if (i % 2)
+            cr_assert(mr_publish(client, "orders", &m, 30000, NULL, NULL) == MR_OK);
+    }
+    FAKE_WAIT(f, f->stored == 30);
+}
+
+GATEWAY_STORY(session, deadlines_pass_in_a_borrowed_loop_and_closing_takes_it_back) {
+    mr_client *client = fake_client(f, 30000);
+    mr_publication m = text("two");
+    int fd;
+    cr_assert(mr_client_borrow_loop(client, &fd, NULL) == MR_OK);
+    cr_assert(publish_in_own_loop(client, fd, 30000) == MR_OK);
+    SCRIPT(f, f->ignore_publishes = true);
+    cr_assert(publish_in_own_loop(client, fd, 50) != MR_OK);
+    SCRIPT(f, f->ignore_publishes = false);
+    cr_assert(mr_publish_async(client, "orders", &m, 30000, 0, NULL, NULL, NULL) == MR_OK);
+    cr_assert(mr_client_close(client, 30000, NULL) == MR_OK);
+    FAKE_WAIT(f, f->stored == 2);
 }

@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "amqp/clients.h"
+
+#include <poll.h>
+#include <stdlib.h>
+
+#include <utlist.h>
+
+#include "base/xalloc.h"
+
+struct used_client {
+    struct loop_watch watch; /* first; not active: the client's thread has kept the loop */
+    struct loop_timer timer;
+    struct loop *loop;
+    mr_client *client;
+    size_t uses;
+    struct used_client *next;
+};
+
+static void turn(struct used_client *u) {
+    int ms = mr_client_turn(u->client);
+    if (ms < 0)
+        loop_timer_stop(u->loop, &u->timer);
+    else
+        loop_timer_start(u->loop, &u->timer, clock_now() + ms * USEC_MS);
+}
+
+static void on_readable(struct loop_watch *watch, short ready) {
+    turn((struct used_client *)watch);
+}
+
+static void on_timer(struct loop_timer *timer) {
+    turn((struct used_client *)((char *)timer - offsetof(struct used_client, timer)));
+}
+
+void clients_use(struct server *s, mr_client *client) {
+    struct used_client *u;
+    LL_SEARCH_SCALAR(s->clients, u, client, client);
+    if (u) {
+        u->uses++;
+        return;
+    }
+    u = xmalloc(sizeof *u);
+    *u = (struct used_client){.watch = {.events = POLLIN, .fire = on_readable},
+                              .timer.fire = on_timer,
+                              .loop = s->loop,
+                              .client = client,
+                              .uses = 1};
+    LL_PREPEND(s->clients, u);
+    if (mr_client_borrow_loop(client, &u->watch.fd, NULL) != MR_OK)
+        return;
+    loop_watch_start(s->loop, &u->watch);
+    loop_timer_start(s->loop, &u->timer, loop_now(s->loop));
+}
+
+static void give_back(struct used_client *u) {
+    loop_watch_stop(u->loop, &u->watch);
+    loop_timer_stop(u->loop, &u->timer);
+    mr_client_return_loop(u->client);
+}
+
+void clients_release(struct server *s, mr_client *client) {
+    struct used_client *u;
+    LL_SEARCH_SCALAR(s->clients, u, client, client);
+    if (--u->uses)
+        return;
+    give_back(u);
+    LL_DELETE(s->clients, u);
+    free(u);
+}
+
+void clients_return_all(struct server *s) {
+    for (struct used_client *u = s->clients; u; u = u->next)
+        give_back(u);
+}
