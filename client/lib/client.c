@@ -209,8 +209,9 @@ static void client_turn(void *ctx, struct loop *loop) {
         calls_pump(c, now); /* a request sees what consumers did before it */
         session_turn(c, now);
     }
-    if (c->timer.at != c->wake_at || !loop_timer_started(&c->timer))
-        loop_timer_start(loop, &c->timer, c->wake_at);
+    usec_t next = c->consumers_dirty && now < c->acks_at && c->acks_at < c->wake_at ? c->acks_at : c->wake_at;
+    if (c->timer.at != next || !loop_timer_started(&c->timer))
+        loop_timer_start(loop, &c->timer, next);
     client_unlock(c);
     batch_free_done(c);
     callbacks_run(c);

@@ -338,6 +338,8 @@ struct mr_consumer {
     uint32_t pending_messages; /* that the program has settled since the last frame */
     usec_t settle_at; /* pause before a retry; 0: none */
     usec_t settle_backoff;
+    bool settle_urgent;    /* something pending is no plain ack, or the program waits for it */
+    bool settle_gathering; /* acks wait for client.acks_at; the consumer stays dirty meanwhile */
     struct settle_frame *frames; /* in flight, oldest first */
     uint32_t frames_count;
     bool dirty;
@@ -484,6 +486,7 @@ struct mr_client {
     mr_consumer *consumers;
     mr_consumer *consumers_dirty;
     struct settle_frame *settles;
+    usec_t acks_at; /* acks that are not urgent gather until then */
     uint32_t handles;
     struct callback *callbacks, *callbacks_last;
     uint64_t callbacks_pushed, callbacks_done; /* since the start */
@@ -646,6 +649,7 @@ Mr__Held **runs_held(mr_consumer *k, size_t *count);
 
 /* settle.c */
 int settle_add(mr_message *m, int kind, usec_t delay, mr_settled settled, void *ctx, mr_error *error);
+void settle_hurry(mr_consumer *k); /* the program waits for the pending settlements */
 void settle_pump(mr_consumer *k, usec_t now);
 void settle_lost(mr_consumer *k);
 bool settle_idle(const mr_consumer *k);

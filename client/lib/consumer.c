@@ -254,7 +254,7 @@ void consumers_pump(mr_client *c, usec_t now) {
     c->consumers_dirty = NULL;
     for (; k; k = next) {
         next = k->dirty_next;
-        k->dirty = false;
+        k->dirty = k->settle_gathering = false;
         consumer_pump(k, now);
         consumer_drop(k);
     }
@@ -591,6 +591,7 @@ int mr_consumer_flush(mr_consumer *k, int64_t timeout_ms, mr_error *error) {
     if (code != MR_OK)
         return code;
     client_lock(c);
+    settle_hurry(k);
     while (!settle_idle(k) && steady_wait(&k->changed, &c->lock, deadline)) {
     }
     uint64_t callbacks = c->callbacks_pushed;

@@ -2,6 +2,9 @@
 /*
  * Settlements are collected while earlier ones are in flight, and resent until they are confirmed,
  * also after a reconnection.
+ *
+ * Each frame of acks costs the cluster a replicated sync. So acks for which nothing waits are sent at most
+ * every SETTLE_GATHER_USEC; after a longer pause, the first one leaves at once.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +12,7 @@
 #include "base/xalloc.h"
 #include "client/lib/client.h"
 
+#define SETTLE_GATHER_USEC    (5 * USEC_MS)
 #define SETTLE_PAUSE_MIN_USEC (5 * USEC_MS)
 #define SETTLE_PAUSE_MAX_USEC (200 * USEC_MS)
 
@@ -39,6 +43,18 @@ static bool settle_ready(const mr_consumer *k) {
             k->pending_messages > k->credit / SETTLE_CREDIT_SHARE);
 }
 
+/* Neither the program, nor a request, nor the next delivery depends on the pending settlements. */
+static bool settle_may_gather(const mr_consumer *k) {
+    return !k->settle_urgent && k->any_order && k->unsettled <= k->credit / 2 && !k->leaving && !k->fetch &&
+           !k->client->calls;
+}
+
+void settle_hurry(mr_consumer *k) {
+    k->settle_urgent = k->pending_count > 0;
+    if (k->settle_gathering)
+        client_kick(k->client);
+}
+
 int settle_add(mr_message *m, int kind, usec_t delay, mr_settled settled, void *ctx, mr_error *error) {
     struct run *r = m->run;
     mr_consumer *k = r->consumer;
@@ -63,6 +79,8 @@ int settle_add(mr_message *m, int kind, usec_t delay, mr_settled settled, void *
         last->count++;
     else
         settle_push(k, &(struct settlement){r, m->index, 1, kind, delay, false, settled, ctx});
+    if (settled || kind != MR_ACK)
+        settle_hurry(k);
     if (!k->dirty && settle_ready(k)) {
         consumer_dirty(k);
         client_kick(k->client);
@@ -173,8 +191,10 @@ static void settle_send(mr_consumer *k) {
     f->count = n;
     memcpy(f->items, k->pending, n * sizeof f->items[0]);
     k->pending_count -= n;
-    if (!k->pending_count)
+    if (!k->pending_count) {
         k->pending_messages = 0;
+        k->settle_urgent = false;
+    }
     memmove(k->pending, k->pending + n, k->pending_count * sizeof *k->pending);
     DL_APPEND(k->frames, f);
     k->frames_count++;
@@ -209,6 +229,16 @@ void settle_pump(mr_consumer *k, usec_t now) {
         return;
     }
     k->settle_at = 0;
+    mr_client *c = k->client;
+    if (settle_ready(k) && settle_may_gather(k)) {
+        if (now >= c->acks_at)
+            c->acks_at = now + SETTLE_GATHER_USEC;
+        k->settle_gathering = now > c->acks_at - SETTLE_GATHER_USEC; /* all consumers send in one turn */
+    }
+    if (k->settle_gathering) {
+        consumer_dirty(k);
+        return;
+    }
     while (settle_ready(k) || (k->pending_count && k->fetch && !k->fetch_sent)) /* a fetch sees them all */
         settle_send(k);
 }

@@ -78,6 +78,22 @@ STORY(consume, consecutive_acks_are_sent_as_one_settlement) {
     cr_assert(acked == 500 && f->settles_count <= 4, "%u in %zu items", acked, f->settles_count);
 }
 
+STORY(consume, acks_that_nobody_waits_for_share_a_frame, f->any_order = true) {
+    mr_consumer *k = open_consumer(client, 1000);
+    usec_t began = clock_now();
+    for (uint32_t i = 0; i < 400; i++) {
+        fake_deliver(f, &(struct fake_delivery){.first_offset = i, .count = 1});
+        mr_message *m = next(k);
+        cr_assert(mr_ack(m) == MR_OK);
+        mr_message_free(m);
+    }
+    FAKE_WAIT(f, f->settles_count == 400); /* the last ones too, without a flush */
+    usec_t frames = 1, allowed = 1 + (clock_now() - began) / (5 * USEC_MS);
+    for (size_t i = 1; i < 400; i++)
+        frames += f->settles[i].request != f->settles[i - 1].request;
+    cr_assert(frames <= allowed, "%d frames, expected at most %d", (int)frames, (int)allowed);
+}
+
 /* --- adaptive credit ------------------------------------------------------------ */
 
 static void receive_and_ack(struct fake *f, mr_consumer *k, uint64_t first, uint32_t count) {
