@@ -306,6 +306,7 @@ static void reply_show(struct gateway *g, struct partition_query *q, const struc
     m.request = q->client_request;
     m.mailbox_show = &show;
     show.name = (char *)(uintptr_t)box->name;
+    show.mailbox_id = box->id;
     show.settings = &settings;
     show.no_observe = s && !s->rights.all && !s->rights.observe;
     show.partitions = xcalloc(q->count, sizeof *show.partitions);

@@ -181,6 +181,17 @@ static int read_stored(struct peek *p, mr_error *error) {
     return code;
 }
 
+/* Pages are asked for by name, so they end early if the name has passed to a new mailbox. */
+static int check_same_mailbox(const struct peek *p, const mr_mailbox_info *before, mr_error *error) {
+    const mr_mailbox_info *now = NULL;
+    int code = mr_mailbox_show(p->client, p->what.name, p->timeout_ms, &now, error);
+    if (code == MR_OK &&
+        info_response(now)->mailbox_show->mailbox_id != info_response(before)->mailbox_show->mailbox_id)
+        code = error_set(error, MR_ENOTFOUND, "mailbox '%s' was deleted while it was being read", p->what.name);
+    mr_info_free(now);
+    return code;
+}
+
 /* Scheduled messages come first: one that becomes due meanwhile is then read twice, rather than never. */
 int mr_mailbox_read(mr_client *c, const char *mailbox, const char *subscription, mr_visit visit, void *ctx,
                     int64_t timeout_ms, mr_error *error) {
@@ -193,8 +204,12 @@ int mr_mailbox_read(mr_client *c, const char *mailbox, const char *subscription,
     p.what.whole = p.what.scheduled = true;
     for (uint32_t i = 0; code == MR_OK && i < info->partitions_count; i++)
         code = peek_partition(&p, i, error);
-    mr_info_free(info);
     p.what.scheduled = false;
     p.what.stored = !subscription;
-    return code == MR_OK ? read_stored(&p, error) : code;
+    if (code == MR_OK)
+        code = read_stored(&p, error);
+    if (code == MR_OK)
+        code = check_same_mailbox(&p, info, error);
+    mr_info_free(info);
+    return code;
 }

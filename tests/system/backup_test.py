@@ -157,6 +157,17 @@ class Files(harness.Case):
         self.assertIn('No space', export.stderr.read())
         self.assertEqual(export.wait(), 1)
 
+    def test_export_fails_if_its_mailbox_is_replaced(self):
+        self.cluster.cli('mailbox create', self.name)
+        self.cluster.cli('publish --lines', self.name, input='message\n' * 10000)
+        export = self.cluster.background('mailbox export', self.name, stderr=subprocess.PIPE)
+        export.stdout.readline()  # the pipe holds only a part of the rest
+        self.cluster.cli('mailbox delete', self.name)
+        self.cluster.cli('mailbox create', self.name)
+        self.assertNotIn('"last"', export.stdout.read())
+        self.assertIn('was deleted', export.stderr.read())
+        self.assertEqual(export.wait(), 1)
+
     def test_import_warns_of_what_it_cannot_keep(self):
         export = ''.join(self.exported('one'))
         consumed = self.cluster.cli('--json mailbox peek', self.name).stdout
