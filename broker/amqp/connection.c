@@ -217,10 +217,17 @@ bool connection_lacks_memory(struct connection *c, size_t incomplete) {
     return false;
 }
 
-/* The more consumers there are, the less a new one gets. */
+/* A consumer with few unacked messages always gets more, so that no other can stop it. */
+bool connection_may_deliver(const struct connection *c, size_t unacked) {
+    enum { FEW = 1024 };
+    return unacked < FEW || c->server->unacked_bytes < c->server->config->memory_bytes_max / 4;
+}
+
+/* The more consumers there are, the less a new one gets. A small buffer slows a fast one. */
 static size_t consumer_buffer(const struct connection *c) {
     enum { LEAST = 16 << 10, MOST = 4 << 20 };
-    size_t bytes = memory_share(c->server) / 4 / (1 + c->server->connections_count + c->consumers);
+    size_t sharers = c->server->connections_count < 16 ? c->server->connections_count : 16;
+    size_t bytes = memory_share(c->server) / 4 / (1 + sharers + c->consumers);
     return bytes < LEAST ? LEAST : bytes < MOST ? bytes : MOST;
 }
 

@@ -86,6 +86,7 @@ struct server {
     size_t unstored, incomplete; /* of all connections */
     size_t admitted;             /* connections, see connection_lacks_memory */
     usec_t admit_at;
+    size_t unacked_bytes; /* of the records of deliveries */
 };
 
 struct connection {
@@ -155,6 +156,8 @@ void connection_dismiss(struct connection *c, const char *reason);
 const char *connection_blocked(const struct connection *c);
 /* True: do not read it now; it gets another turn. incomplete: the bytes of its arriving messages. */
 bool connection_lacks_memory(struct connection *c, size_t incomplete);
+/* Is there memory for another delivery to a consumer that holds so many? */
+bool connection_may_deliver(const struct connection *c, size_t unacked);
 /* Set the name and address under which a consumer is shown, and its buffer. The name lasts until the next
  * call. */
 void connection_identify(const struct connection *c, mr_consumer_options *options);

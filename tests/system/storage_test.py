@@ -131,7 +131,7 @@ class Memory(harness.Case):
 
 
 class Traffic(harness.Case):
-    """Each test passes 100 MB through a node with 64 MiB."""
+    """More passes through a node than its 64 MiB can hold."""
     COUNT, SIZE = 200, 500000
 
     def setUp(self):
@@ -156,6 +156,17 @@ class Traffic(harness.Case):
         for _ in range(self.COUNT // 2):
             self.assertTrue(next(messages)[0])
         self.assertLess(self.node.memory('amqp'), 30 * MIB)
+
+    def test_amqp_consumer_of_many_small_messages_waits_for_its_acks(self):
+        self.node.cli('bench publish q --durability written --ack-timeout 1h --size 1 --count 70000')
+        channel = self.node.pika().channel()
+        messages = channel.consume('q', inactivity_timeout=0.5)
+        count = 0
+        while next(messages)[0]:
+            count += 1
+        self.assertLessEqual(count, 65536)
+        channel.basic_ack(0, multiple=True)
+        until(lambda: next(messages)[0], 'more messages')
 
     def test_idle_amqp_publishers_keep_no_message(self):
         self.node.cli('mailbox create q --durability written')

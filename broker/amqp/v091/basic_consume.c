@@ -58,6 +58,8 @@ static bool may_send(const struct subscriber *k) {
         ch->all->congested = true;
         return false;
     }
+    if (!connection_may_deliver(ch->all->connection, k->unacked))
+        return false;
     return k->no_ack || ((!ch->prefetch || k->unacked < ch->prefetch) &&
                          (!ch->prefetch_channel || ch->consumed < ch->prefetch_channel));
 }

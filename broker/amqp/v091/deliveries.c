@@ -15,6 +15,8 @@
 #include "amqp/v091/channel.h"
 #include "base/xalloc.h"
 
+enum { DELIVERY_BYTES = 256 }; /* with the library's part */
+
 void delivery_send(struct subscriber *k, mr_message *m, uint64_t left) {
     struct channel *ch = k->channel;
     struct channels *a = ch->all;
@@ -55,6 +57,7 @@ void delivery_send(struct subscriber *k, mr_message *m, uint64_t left) {
     d->subscriber = k;
     d->message = m;
     mr_message_trim(m);
+    a->connection->server->unacked_bytes += DELIVERY_BYTES;
     HASH_ADD(hh, ch->deliveries, tag, sizeof d->tag, d);
     k->unacked++;
     ch->consumed += !k->gets;
@@ -70,6 +73,7 @@ static void settle(struct channel *ch, struct delivery *d, int kind) {
     mr_message_free(d->message);
     HASH_DEL(ch->deliveries, d);
     free(d);
+    ch->all->connection->server->unacked_bytes -= DELIVERY_BYTES;
     ch->consumed -= !k->gets;
     if (--k->unacked == 0 && k->cancelled)
         subscriber_retire(k);

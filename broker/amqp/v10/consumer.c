@@ -29,11 +29,12 @@
 #define OUTGOING_BYTES_MAX ((size_t)MIB)  /* limit of a session's bytes that the client has not read */
 #define DRAIN_USEC         (50 * USEC_MS) /* release 0.1 cannot tell that there are no more messages */
 
-enum { FETCH_MESSAGES = 1024 };
+enum { FETCH_MESSAGES = 1024, DELIVERY_BYTES = 2048 /* mostly libqpid-proton's */ };
 
 /* A message that the client has not settled: the context of its delivery. */
 struct outgoing {
     struct outgoing *next; /* in consumer.decided */
+    struct server *server;
     mr_message *message;
     pn_delivery_t *delivery; /* NULL: the client does not wait for the confirmation */
     bool decided;            /* the client has sent an outcome: */
@@ -47,6 +48,7 @@ struct outgoing {
 
 static void outgoing_free(struct outgoing *o) {
     mr_message_free(o->message);
+    o->server->unacked_bytes -= DELIVERY_BYTES;
     free(o);
 }
 
@@ -162,6 +164,8 @@ static void send_message(struct consumer *k, mr_message *m) {
         struct outgoing *o = xcalloc(1, sizeof *o);
         o->message = m;
         mr_message_trim(m);
+        o->server = k->engine->connection->server;
+        o->server->unacked_bytes += DELIVERY_BYTES;
         o->delivery = d;
         pn_delivery_set_context(d, o);
     }
@@ -170,6 +174,7 @@ static void send_message(struct consumer *k, mr_message *m) {
 
 static bool has_room(const struct consumer *k) {
     return pn_link_credit(k->link) > 0 && !k->engine->congested &&
+           connection_may_deliver(k->engine->connection, (size_t)pn_link_unsettled(k->link)) &&
            pn_session_outgoing_bytes(pn_link_session(k->link)) < OUTGOING_BYTES_MAX;
 }
 
