@@ -9,7 +9,8 @@
 #include "wire/loop.h"
 
 enum {
-    JOBS_THREADS_MAX = 64, /* started when needed, so that a call that hangs does not delay other clients */
+    JOBS_THREADS_KEPT = 64, /* started when needed, so that a call that hangs does not delay other clients */
+    JOBS_THREADS_MAX = 1000, /* while all others hang; below the calls that one client may have in progress */
     JOBS_WAITING_MAX = 32768 /* enough for more than one per connection */
 };
 
@@ -23,7 +24,7 @@ struct job {
 };
 
 struct jobs *jobs_new(struct loop *loop);
-/* False: too many jobs wait; nothing is called. */
+/* On the loop. False: too many jobs wait; nothing is called. */
 bool jobs_add(struct jobs *jobs, struct job *job);
 /* Wait until no job is left, for at most `timeout`. */
 void jobs_finish(struct jobs *jobs, usec_t timeout);
