@@ -105,7 +105,7 @@ size_t amqp_text(const struct amqp_value *v, char out[AMQP_TEXT_BYTES]) {
     case AMQP_FALSE:
         size = snprintf(out, AMQP_TEXT_BYTES, "%s", v->code == AMQP_TRUE ? "true" : "false");
         break;
-    case 0x56:
+    case AMQP_BOOLEAN:
         size = snprintf(out, AMQP_TEXT_BYTES, "%s", u ? "true" : "false");
         break;
     case 0x43: /* unsigned: uint0, ulong0, ubyte, smalluint, smallulong, ushort, uint, ulong */
@@ -149,7 +149,7 @@ bool amqp_integer(const struct amqp_value *v, int64_t *out) {
 }
 
 bool amqp_is_true(const struct amqp_value *v) {
-    return v->code == AMQP_TRUE || (v->code == 0x56 && v->data[0]);
+    return v->code == AMQP_TRUE || (v->code == AMQP_BOOLEAN && v->data[0]);
 }
 
 bool amqp_find(const struct amqp_value *map, const char *key, struct amqp_value *out) {
@@ -196,8 +196,10 @@ void amqp_write_bytes(struct encoder *e, uint8_t kind, const void *data, size_t 
     encode_raw(e, data, size);
 }
 
+/* In the long form, as RabbitMQ does: its JavaScript client compares the byte with 1. */
 void amqp_write_bool(struct encoder *e, bool v) {
-    encode_u8(e, v ? AMQP_TRUE : AMQP_FALSE);
+    encode_u8(e, AMQP_BOOLEAN);
+    encode_u8(e, v);
 }
 
 void amqp_write_wide(struct encoder *e, uint8_t kind, uint64_t v) {

@@ -23,6 +23,7 @@ enum {
     AMQP_LIST0 = 0x45,
     AMQP_UBYTE = 0x50,
     AMQP_SMALL_ULONG = 0x53,
+    AMQP_BOOLEAN = 0x56,
     AMQP_ULONG = 0x80,
     AMQP_LONG = 0x81,
     AMQP_TIMESTAMP = 0x83,

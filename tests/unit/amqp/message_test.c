@@ -165,3 +165,12 @@ Test(message, addresses) {
         cr_expect(!c[2] || (strcmp(t.name, c[2]) == 0 && strcmp(t.part, c[3]) == 0), "%s", c[1]);
     }
 }
+
+Test(value, a_boolean_has_the_form_that_rabbitmqs_clients_expect) {
+    struct encoder e = {0};
+    amqp_write_bool(&e, true);
+    amqp_write_bool(&e, false);
+    cr_assert_eq(e.size, 4);
+    cr_expect_arr_eq(e.data, "\x56\1\x56\0", 4);
+    encoder_free(&e);
+}
