@@ -264,7 +264,9 @@ static int wait_for_event(struct loop *loop, usec_t wait, struct epoll_event rea
         if (left < wait)
             wait = left > 0 ? left : 0;
     }
-    if (wait > 0 && wait <= PRECISE_USEC_MAX) {
+    if (wait >= USEC_MS && wait <= PRECISE_USEC_MAX) {
+        wait -= wait % USEC_MS; /* an event usually comes first, and then one system call is enough */
+    } else if (wait > 0 && wait < USEC_MS) {
         struct pollfd all = {.fd = loop->epoll_fd, .events = POLLIN};
         if (ppoll(&all, 1, &(struct timespec){.tv_nsec = wait * 1000}, NULL) == 0)
             return 0;
