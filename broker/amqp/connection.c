@@ -106,7 +106,9 @@ static void on_login_late(struct loop_timer *timer) {
 }
 
 static void on_stream(struct polled *polled) {
-    connection_dirty((struct connection *)((char *)polled - offsetof(struct connection, stream.polled)));
+    struct connection *c = (struct connection *)((char *)polled - offsetof(struct connection, stream.polled));
+    c->stream.emptied = false;
+    connection_dirty(c);
 }
 
 void connection_accept(struct server *s, int fd) {

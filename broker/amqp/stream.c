@@ -68,9 +68,10 @@ void stream_close(struct stream *s) {
 /* ---- the socket ---- */
 
 static size_t receive(struct stream *s, void *to, size_t size) {
-    if (s->ended)
+    if (s->ended || s->emptied)
         return 0;
     ssize_t n = recv(s->polled.fd, to, size, MSG_DONTWAIT);
+    s->emptied = n < (ssize_t)size;
     if (n > 0)
         return (size_t)n;
     if (n == 0 || (errno != EAGAIN && errno != EINTR))

@@ -19,6 +19,7 @@ struct stream {
     size_t sent;          /* bytes of tls_out */
     struct tls_bytes in;  /* ciphertext */
     char peer[CONFIG_HOST_BYTES_MAX + 9]; /* "host:port" */
+    bool emptied; /* the socket had no more bytes; its owner clears this when `polled` fires */
 };
 
 /* keys NULL: without TLS. Takes ownership of fd. */
