@@ -57,7 +57,7 @@ struct batch_death {
 /* In these three, `a` may be NULL. */
 bool attributes_any(const struct batch_attributes *a);
 bool attributes_timed(const struct batch_attributes *a); /* it has a delay or a due time */
-/* What they add to batch_message_bytes, at most. */
+/* The bytes that they add to batch_message_bytes, at most. */
 size_t attributes_bytes(const struct batch_attributes *a);
 /* ERR_INVALID: *detail names the value that is out of range. */
 enum err attributes_check(const struct batch_attributes *a, struct err_detail *detail);

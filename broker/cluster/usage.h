@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * What the shards have measured: the work and size of partitions, and the space on disks. Every controller
+ * The shards' measurements: the work and size of partitions, and the space on disks. Every controller
  * collects it, so that a new leader has it at once.
  *
  * A partition's load is its work per second: the median of the last USAGE_WINDOWS windows. Unlike an average,

@@ -169,7 +169,7 @@ enum err rights_publish(const struct session *s, const char *exchange, const cha
     return bound ? ERR_OK : map_lacks(&s->gateway->map);
 }
 
-/* Release 0.1 asked for no right on the exchange. What its users have set up goes on working. */
+/* Release 0.1 asked for no right on the exchange. The bindings of its users go on working. */
 static bool binding_is_inherited(const struct session *s, const struct exchange_change *c) {
     const struct user *u = s->rights.user;
     return !s->gateway->map.level || (c->action == EXCHANGE_BIND && exchanges_bound(&s->gateway->exchanges, c)) ||

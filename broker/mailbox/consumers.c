@@ -260,7 +260,7 @@ static void set_role(struct consumer *c, const struct consumer_role *role) {
     c->role = *role;
 }
 
-/* What its gateway has asked for ends with the connection. */
+/* The requests of its gateway end with the connection. */
 static void forget_terms(struct consumer *c) {
     if (c->drains)
         DL_DELETE2(c->queue->draining, c, drain_prev, drain_next);

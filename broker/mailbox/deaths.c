@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What a death does to a message: its history, its headers, and where it goes next. */
+/* The effects of a death on a message: its history, its headers, and where it goes next. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

@@ -222,7 +222,7 @@ const struct batch_extra *batch_extra(const struct batches *all, const struct st
 uint32_t batch_trait(const struct batches *all, const struct stored_batch *b, enum trait trait,
                      uint64_t offset, uint64_t *end);
 int64_t batch_ttl(const struct batches *all, const struct stored_batch *b, uint64_t offset, uint64_t *end);
-/* What these of its messages count against max-bytes. */
+/* The bytes that these of its messages count against max-bytes. */
 uint64_t batch_weight(const struct batches *all, const struct stored_batch *b, uint64_t first, uint64_t end);
 bool ledger_counts_bodies(const struct mailbox_settings *s);
 

@@ -314,7 +314,7 @@ struct mailbox_pressure {
     bool disk_full, memory_full; /* of any replica */
     bool held;                   /* the log should not grow now: scheduled messages wait */
 };
-/* What the leader needs from outside; call it before mailbox_pump and mailbox_publish. wall_offset: the wall
+/* The leader's inputs from outside; call it before mailbox_pump and mailbox_publish. wall_offset: the wall
  * clock minus `now`. exchanges: stays valid; NULL: not known yet. */
 void mailbox_surroundings(struct mailbox *m, struct mailbox_pressure pressure, usec_t wall_offset,
                           const struct exchanges *exchanges);

@@ -241,7 +241,7 @@ uint64_t propose_batch(struct dispatcher *d, struct proposal p, struct body *bod
     return propose(d, p, body);
 }
 
-/* What the batch counts against max-bytes. */
+/* The bytes that the batch counts against max-bytes. */
 static uint64_t weight(const struct dispatcher *d, const struct body *body) {
     if (!ledger_counts_bodies(&d->latest_settings))
         return body->size;

@@ -65,7 +65,7 @@ void history_heard(struct rlogs *s, member_t peer, struct history_mark mark);
 /* A peer remembers this mark. True: that reveals a set-back journal, and all open logs were informed. */
 bool history_check(struct rlogs *s, struct history_mark mark, usec_t now);
 
-/* For the files of this folder. What a complete log stores with journal_write_boot (0: nothing), and whether
+/* For the files of this folder. The value of a complete log for journal_write_boot (0: nothing), and whether
  * a log that has stored `boot` has yet to catch up after the journal was set back. */
 uint64_t history_boot(const struct rlogs *s, bool check_boot);
 bool history_suspects(const struct rlogs *s, uint64_t id, uint64_t boot);

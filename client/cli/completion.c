@@ -77,7 +77,7 @@ static void offer(struct completion *c, const char *word, size_t size) {
     }
 }
 
-/* What a usage text has after the option: "raw|json] ...". NULL: it takes no value, or is not there. */
+/* The usage text after the option: "raw|json] ...". NULL: it takes no value, or is not there. */
 static const char *value_of(const char *usage, const char *option) {
     size_t size = strlen(option);
     for (const char *at = usage; (at = strstr(at, option)); at += size)
@@ -147,7 +147,7 @@ static bool offer_values(struct completion *c, const char *value) {
     return !is_one_of(value, (const char *const[]){"F", "FILE", "DIR", "PATH", NULL});
 }
 
-/* What the usage text has for the next argument that is no option; "": there is none. */
+/* The usage text of the next argument that is no option; "": there is none. */
 static const char *next_argument(const struct completion *c) {
     static const char *const groups[] = {"mailbox", "publish", "consume", "request", "bench", NULL};
     const char *at = c->command->args;

@@ -19,7 +19,7 @@ struct input {
     bool text; /* drop a byte order mark and the CR of CR LF; convert UTF-16 to UTF-8 */
     size_t limit;
 
-    /* What was read last: a line without its newline, or the file. NUL-terminated. */
+    /* The latest input: a line without its newline, or the file. NUL-terminated. */
     char *data;
     size_t size, capacity;
     uint64_t line;    /* its number, from 1 */

@@ -396,7 +396,7 @@ static bool explain_all_partitions(struct explain *x) {
     return stuck;
 }
 
-/* What is worth knowing, although nothing is stuck because of it. */
+/* Notes about conditions that hold up no message. */
 static void explain_notes(struct explain *x) {
     struct sum scheduled = {.name = "", .delayed_until = INT64_MAX}, rebuilt = {.name = ""};
     const char *learner = NULL;

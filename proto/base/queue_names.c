@@ -204,7 +204,7 @@ static bool name_decode(const char *text, size_t size, char out[NAME_BYTES_MAX +
     return percent_decode(text, size, out, NAME_BYTES_MAX) && name_valid(out);
 }
 
-/* What follows "/queues/"; NULL: the text starts otherwise. */
+/* The text after "/queues/"; NULL: the text starts otherwise. */
 static const char *after_queues(const char *text) {
     static const char queues[] = "/queues/";
     return strncmp(text, queues, strlen(queues)) == 0 ? text + strlen(queues) : NULL;

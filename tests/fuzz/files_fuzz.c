@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What the command line reads from files: lines in any encoding, exported messages, and YAML. */
+/* The command line's input files: lines in any encoding, exported messages, and YAML. */
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What a link needs before it is granted: its exchange must exist, and a dynamic node must be created.
+/* The steps before a link is granted: its exchange must exist, and a dynamic node must be created.
  * Dynamic nodes and exclusive queues are temporary mailboxes, which their connection owns. */
 #include <inttypes.h>
 #include <stdio.h>

@@ -33,7 +33,7 @@ static uint64_t node_backlog(const struct budget *b) {
     return b->backlog_bytes + b->siblings_backlog_bytes;
 }
 
-/* What the other shards leave, but at least an equal share. */
+/* The memory that the other shards leave, but at least an equal share. */
 static uint64_t transit_room(const struct budget *b) {
     if (!b->limit || MUTATED(memory_not_limited))
         return UINT64_MAX;

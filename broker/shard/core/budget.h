@@ -27,7 +27,7 @@ struct hosted_partition;
 struct peer;
 struct shard;
 
-/* What a shard reports to others (DISK_STATE). */
+/* A shard's report to the others (DISK_STATE). */
 struct resources {
     bool disk_full, memory_full;
     bool behind; /* too many bytes wait for its disk */

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What a shard keeps for the controllers: measured work (load.c), and deleted partitions. */
+/* A shard's records for the controllers: measured work (load.c), and deleted partitions. */
 #ifndef MAILROOM_SHARD_LOAD_H
 #define MAILROOM_SHARD_LOAD_H
 

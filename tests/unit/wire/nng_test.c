@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What links need from nng. Here every version behaves like 1.12: an abort replaces the result of an
+/* The links' use of nng. Here every version behaves like 1.12: an abort replaces the result of an
  * operation that has already finished. */
 #include <criterion/criterion.h>
 
