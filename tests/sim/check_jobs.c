@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The invariants scheduled, unique and fresh, from the committed batches alone. */
 #include "base/body.h"
+#include "base/check.h"
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "check.h"
@@ -30,9 +31,10 @@ static void check_promotion(struct sim *s, uint64_t partition, int64_t now, cons
     sim_count(s, RARE_promoted);
 }
 
-static void check_id(struct sim *s, uint64_t partition, const struct box *b, int64_t now, char id) {
-    int64_t *stored = &check_log(s, partition)->jobs.id_stamps[id - 'A'];
-    if (*stored && now - *stored < b->settings.dedup_window)
+static void check_id(struct sim *s, uint64_t partition, int64_t now, char id) {
+    struct job_log *l = &check_log(s, partition)->jobs;
+    int64_t *stored = &l->id_stamps[id - 'A'];
+    if (*stored && now - *stored < l->dedup_window)
         sim_violation(s, "unique", "p%d: id %d is stored again after %lld ms", (int)partition, id,
                       (long long)((now - *stored) / USEC_MS));
     *stored = now;
@@ -47,8 +49,8 @@ void jobs_committed(struct sim *s, uint64_t partition, const struct batch_header
     struct batch_attributes a;
     if (!attributes_read(m->attributes, &a))
         sim_violation(s, "honest", "p%d: a stored message has malformed attributes", (int)partition);
-    if (b && b->settings.dedup_window && a.id.size && !moved)
-        check_id(s, partition, b, h->stamp, a.id.data[0]);
+    if (l->dedup_window && a.id.size && !moved)
+        check_id(s, partition, h->stamp, a.id.data[0]);
     if (scheduled && moved) {
         sim_count(s, RARE_merged);
     } else if (scheduled) {
@@ -70,7 +72,9 @@ void jobs_committed(struct sim *s, uint64_t partition, const struct batch_header
 void jobs_settings(struct job_log *l, const struct entry *e) {
     struct decoder d = decoder_of(e->body->data, e->body->size);
     struct mailbox_settings settings;
-    l->upgraded |= settings_decode(&d, &settings) && settings_level(&settings) == LEVEL_JOBS;
+    CHECK(settings_decode(&d, &settings));
+    l->upgraded |= settings_level(&settings) == LEVEL_JOBS;
+    l->dedup_window = settings.dedup_window;
 }
 
 void jobs_purged(struct job_log *l) {

@@ -19,6 +19,7 @@ struct job_log {                 /* of one partition */
     size_t scheduled_count, scheduled_capacity;
     int64_t id_stamps[JOB_IDS]; /* when each was last stored */
     bool upgraded;              /* a setting for job queues is committed */
+    usec_t dedup_window;        /* as committed here; the metadata has a change earlier */
 };
 
 /* ---- jobs.c: the workload ---- */
