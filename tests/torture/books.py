@@ -21,9 +21,10 @@ WORDS = {NACK: 'nack', RELEASE: 'release', REJECT: 'reject', FREED: 'freed', ACK
 
 
 class Faults:
-    """The times of all faults, and of blackouts: [(begin us, end us)]."""
+    """The times of all faults, of blackouts, and of slow links: [(begin us, end us)]."""
 
-    def __init__(self, spans=(), blackouts=()):
+    def __init__(self, spans=(), blackouts=(), slow=()):
+        self.slow = slow
         self.spans = sorted((a - BEFORE_US, b + AFTER_US) for a, b in spans)
         self.latest = []
         for _, b in self.spans:
@@ -33,6 +34,11 @@ class Faults:
     def between(self, a, b):
         i = bisect.bisect_right(self.spans, (b, float('inf')))
         return i > 0 and self.latest[i - 1] >= a
+
+    def lease_ended(self, delivered, now):
+        """A lease begins at the leader. On a slow link, the delivery may have been under way since the link's fault."""
+        sent = min([delivered] + [begin for begin, end in self.slow if begin <= delivered <= end + AFTER_US])
+        return now - sent >= LEASE_US
 
     def blackout_after(self, t, within=WRITTEN_US):
         i = bisect.bisect_left(self.blackouts, t - BEFORE_US)
@@ -134,7 +140,7 @@ class Reader:
         """The reason for delivery b after delivery a, or None."""
         if a.kind in (NACK, RELEASE, FREED) and a.until <= b.time:
             return WORDS[a.kind]
-        if b.time - a.time >= LEASE_US:
+        if self.books.faults.lease_ended(a.time, b.time):
             return 'timeout'
         if a.kind is None and a.until is not None and a.until <= b.time:
             return 'consumer gone'
@@ -178,7 +184,7 @@ class Reader:
             holder = None
             for d, key in sorted(all_of, key=lambda x: x[0].time):
                 if holder and holder.consumer != d.consumer and (holder.until is None or holder.until > d.time):
-                    why = ('timeout' if d.time - holder.time >= LEASE_US else
+                    why = ('timeout' if self.books.faults.lease_ended(holder.time, d.time) else
                            'fault' if self.books.faults.between(holder.time, d.time) else None)
                     self.shared[why or 'unexplained'] += 1
                     if why is None:

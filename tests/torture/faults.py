@@ -58,7 +58,7 @@ class Tormentor:
         self.kinds = {k: w for k, w in WEIGHTS.items()
                       if (not kinds or k in kinds) and (namespaces or k not in NEED_NAMESPACES)}
         self.active = []
-        self.spans, self.blackouts = [], []  # in us, for books.py
+        self.spans, self.blackouts, self.slow = [], [], []  # in us, for books.py
         self.busy = set()  # nodes with a longer fault
         self.hurt_disk = None  # the last node that lost power or its disk; None: the cluster has recovered
 
@@ -115,6 +115,8 @@ class Tormentor:
         self.active.remove(fault)
         if fault.kind not in EXPLAIN_NOTHING:
             self.spans.append((fault.begin_us, time.monotonic_ns() // 1000))
+        elif fault.kind == 'delay':
+            self.slow.append((fault.begin_us, time.monotonic_ns() // 1000))
         self.run.say(f'end {fault.text}')
 
     def whole(self):
