@@ -31,7 +31,7 @@ static void check_promotion(struct sim *s, uint64_t partition, int64_t now, cons
     sim_count(s, RARE_promoted);
 }
 
-static void check_id(struct sim *s, uint64_t partition, int64_t now, char id) {
+static void check_id(struct sim *s, uint64_t partition, int64_t now, uint8_t id) {
     struct job_log *l = &check_log(s, partition)->jobs;
     int64_t *stored = &l->id_stamps[id - 'A'];
     if (*stored && now - *stored < l->dedup_window)
@@ -50,7 +50,7 @@ void jobs_committed(struct sim *s, uint64_t partition, const struct batch_header
     if (!attributes_read(m->attributes, &a))
         sim_violation(s, "honest", "p%d: a stored message has malformed attributes", (int)partition);
     if (l->dedup_window && a.id.size && !moved)
-        check_id(s, partition, h->stamp, a.id.data[0]);
+        check_id(s, partition, h->stamp, (uint8_t)a.id.data[0]);
     if (scheduled && moved) {
         sim_count(s, RARE_merged);
     } else if (scheduled) {
