@@ -138,7 +138,7 @@ static void on_begin(struct sim *s, struct event *e) {
 void lasting_start(struct sim *s) {
     for (int i = 0; i < s->clients->consumers_count; i++)
         s->clients->consumers[i].lazy = 0;
-    clients_box(s, 0)->settings.ttl = 0; /* on a slow path, all messages could expire */
+    clients_box(s, 0)->settings.ttl = 0;          /* on a slow path, all messages could expire */
     clients_box(s, 0)->settings.max_messages = 0; /* only a publish reveals that large frames are lost */
     sim_at(s, s->now + BEGIN_US, on_begin);
 }
