@@ -7,10 +7,7 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 
-enum {
-    POOL_BYTES = 4096,
-    TURN_READS = 4 /* so that a fast publisher does not delay the consumers */
-};
+enum { POOL_BYTES = 4096 };
 #define CLOSE_USEC (5 * USEC_S) /* time for the client to confirm the close, or to close its socket */
 
 /* ---- frames ---- */
@@ -123,15 +120,16 @@ static bool wants_input(struct channels *a) {
     return !is_paused(a) || a->in.size < CONNECTION_FRAME_BYTES;
 }
 
-static void read_all(struct channels *a) {
-    int reads = 0;
+/* One read in a turn, so that a fast publisher does not delay the consumers. */
+static void read_turn(struct channels *a) {
     handle_frames(a);
-    for (; reads < TURN_READS && wants_input(a) && read_some(a); reads++)
+    bool got = wants_input(a) && read_some(a);
+    if (got)
         handle_frames(a);
-    if (reads == TURN_READS &&
-        a->phase >= PHASE_OPENED) /* TLS may hold more, which the socket does not show */
+    bool more = got && a->connection->stream.tls; /* the socket does not show what TLS still holds */
+    if (more && a->phase >= PHASE_OPENED)
         connection_wake(a->connection, loop_now(a->connection->server->loop));
-    else if (reads == TURN_READS)
+    else if (more)
         connection_dirty(a->connection);
     if (a->in.size == 0)
         encoder_free(&a->in);
@@ -200,7 +198,7 @@ static void channels_turn(struct connection *c) {
     basic_publish_unsent(a);
     confirm_all(a);
     channels_resume(a);
-    read_all(a);
+    read_turn(a);
     confirm_all(a);
     if (!c->stream.ended)
         deliver_all(a);
