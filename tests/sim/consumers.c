@@ -210,16 +210,29 @@ static uint64_t paths_of(struct sim *s, const struct consumer *c) {
     return paths;
 }
 
+/* Since when frames between this consumer and the leaders take the seed's usual time. Needs paths_of(). */
+static usec_t punctual_since(struct sim *s, const struct consumer *c) {
+    uint64_t first = (uint64_t)c->first_partition;
+    usec_t since = c->paths_since > s->resumed_at ? c->paths_since : s->resumed_at;
+    for (uint64_t p = first; p < first + clients_box(s, c->box)->settings.partitions; p++) {
+        const struct process *leader = checker_leader(s, p, check_log(s, p)->active_epoch);
+        usec_t late = wire_late_until(&s->processes[c->session.gateway], leader);
+        since = late > since ? late : since;
+    }
+    return since;
+}
+
 /* Exclusive: true if partition 0 has chosen this consumer, and all partitions know that: it has been
  * connected to all of them since. */
 static bool surely_active(struct sim *s, const struct consumer *c, usec_t sent_at) {
     struct consumer_id active;
-    usec_t since = checker_active_since(s, (uint64_t)c->first_partition, c->subscription, &active);
-    since = since > c->paths_since ? since : c->paths_since;
+    usec_t chosen = checker_active_since(s, (uint64_t)c->first_partition, c->subscription, &active);
+    if (memcmp(&active, &c->id, sizeof active) != 0 || !c->paths || c->paths != paths_of(s, c) ||
+        is_deleted(clients_box(s, c->box), c->subscription))
+        return false;
+    usec_t punctual = punctual_since(s, c);
     usec_t trip = s->swarm.delay_max + (s->swarm.slow_percent ? s->swarm.slow_max : 0);
-    usec_t known = (since > s->resumed_at ? since : s->resumed_at) + CHOICE_TRIPS * trip + CHOICE_TURNS_US;
-    return memcmp(&active, &c->id, sizeof active) == 0 && known < sent_at && c->paths &&
-           c->paths == paths_of(s, c) && !is_deleted(clients_box(s, c->box), c->subscription);
+    return (chosen > punctual ? chosen : punctual) + CHOICE_TRIPS * trip + CHOICE_TURNS_US < sent_at;
 }
 
 void clients_chosen(struct sim *s, const struct consumer_id *id, uint64_t partition) {

@@ -310,6 +310,8 @@ void wire_vanish(struct link *link, usec_t after);
 uint64_t wire_between(const struct process *a, const struct process *b);
 /* True if nothing arrives on it for now, in at least one direction. */
 bool wire_is_cut(const struct process *a, const struct process *b);
+/* When the last frame arrives that a cut or a slow path has held up on it, in either direction. */
+usec_t wire_late_until(const struct process *a, const struct process *b);
 void network_reset(struct sim *s, struct process *a, struct process *b);
 void network_back(struct sim *s, int node);
 void network_cut(struct sim *s, enum sim_cut kind, int from, int to, bool cut);

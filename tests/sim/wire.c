@@ -60,6 +60,7 @@ struct stream {
     struct arrival *waiting[2];
     bool blocked[2];    /* a frame for this end is too large for the path */
     usec_t progress[2]; /* of the last ARRIVAL_PROGRESS */
+    usec_t late_until;  /* arrival of the last frame that a cut or a slow path has held up */
 };
 
 enum { CLIENT = -1, NOBODY = -2 };
@@ -539,6 +540,11 @@ static void transmit_slowly(struct stream *st, int to, struct packet *p, usec_t 
     }
 }
 
+static void note_late(struct stream *st, int to) {
+    if (st->last[to] > st->late_until)
+        st->late_until = st->last[to];
+}
+
 static void transmit(struct stream *st, int to, struct packet *packets) {
     struct sim *s = st->sim;
     if (st->broken) {
@@ -560,11 +566,13 @@ static void transmit(struct stream *st, int to, struct packet *packets) {
         return;
     if (path->bytes_per_s) {
         transmit_slowly(st, to, packets, at - s->now);
-        return;
+    } else {
+        struct arrival *a = arrival_new(st, to, ARRIVAL_FRAMES);
+        a->packets = packets;
+        schedule_in_order(a, at);
     }
-    struct arrival *a = arrival_new(st, to, ARRIVAL_FRAMES);
-    a->packets = packets;
-    schedule_in_order(a, at);
+    if (path->bytes_per_s || path->latency)
+        note_late(st, to);
 }
 
 /* At the end of a turn: send queued frames, and report a closed connection to its owner. */
@@ -836,6 +844,11 @@ bool wire_is_cut(const struct process *a, const struct process *b) {
     return !st || is_cut(st, 0) || is_cut(st, 1);
 }
 
+usec_t wire_late_until(const struct process *a, const struct process *b) {
+    const struct stream *st = stream_between(a, b);
+    return st ? st->late_until : 0;
+}
+
 /* ---- faults ---- */
 
 void network_reset(struct sim *s, struct process *a, struct process *b) {
@@ -880,6 +893,7 @@ static void send_waiting(struct stream *st) {
             struct packet *packets = a->packets;
             a->packets = NULL;
             transmit(st, side, packets);
+            note_late(st, side);
             arrival_free(a);
         }
     }
