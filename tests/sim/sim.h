@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * The deterministic simulator: a whole cluster in one thread and in virtual time. The gateways, shards and
- * controllers run the broker's own code. Their environment is simulated: network (wire.c), disks
+ * controllers run the broker's own code. Their environment is simulated: network (network.c), disks
  * (mem_disk.h), clocks (world.c), supervisor (roles.c) and clients.
  *
  * The seed determines the whole run: events are ordered by (time, number), and all random numbers come from
@@ -297,7 +297,7 @@ struct process *sim_shard(struct sim *s, int node, int index);
 struct process *sim_gateway(struct sim *s, int node);
 struct process *sim_leading_controller(struct sim *s);
 
-/* ---- wire.c: the network ---- */
+/* ---- wire.c, network.c: links, and the network under them ---- */
 void wire_schedule_turn(struct loop *loop);
 void wire_update_clock(struct loop *loop);
 /* The process has ended: its frames are no longer sent, and its peers learn that the connections are closed.
