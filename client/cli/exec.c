@@ -7,6 +7,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <pthread.h>
@@ -235,6 +236,40 @@ static void end_runs(struct exec *e, struct runs *runs) {
     }
 }
 
+static void add_children(pid_t parent, pid_t **all, size_t *count, size_t *capacity) {
+    char pattern[64], *word = NULL;
+    size_t size = 0;
+    glob_t threads;
+    snprintf(pattern, sizeof pattern, "/proc/%d/task/*/children", (int)parent);
+    if (glob(pattern, GLOB_NOSORT, NULL, &threads) != 0)
+        return;
+    for (size_t i = 0; i < threads.gl_pathc; i++) {
+        FILE *children = fopen(threads.gl_pathv[i], "re");
+        while (children && getdelim(&word, &size, ' ', children) > 0) {
+            xgrow(all, capacity, *count + 1, sizeof **all);
+            (*all)[*count] = (pid_t)strtol(word, NULL, 10);
+            *count += (*all)[*count] > 0;
+        }
+        if (children)
+            fclose(children);
+    }
+    free(word);
+    globfree(&threads);
+}
+
+/* The shell does not pass signals on, so its programs would go on with a message that is delivered again.
+ * They have no process group of their own, because that would take the terminal from them. */
+static void signal_command(pid_t shell, int number) {
+    size_t count = 1, capacity = 1;
+    pid_t *all = xmalloc(sizeof *all);
+    all[0] = shell;
+    for (size_t i = 0; i < count; i++)
+        add_children(all[i], &all, &count, &capacity);
+    for (size_t i = 0; i < count; i++)
+        kill(all[i], number);
+    free(all);
+}
+
 /* The first signal lets the commands finish; later ones are passed on to them. */
 static void on_signal(struct exec *e, const struct runs *runs) {
     struct signalfd_siginfo info;
@@ -242,7 +277,7 @@ static void on_signal(struct exec *e, const struct runs *runs) {
         for (const struct run *r = runs->list; r && e->interrupted; r = r->next) {
             pid_t pid = r->pid;
             if (pid)
-                kill(pid, (int)info.ssi_signo);
+                signal_command(pid, (int)info.ssi_signo);
         }
         e->interrupted = true;
     }

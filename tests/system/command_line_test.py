@@ -6,6 +6,7 @@ import datetime
 import json
 import os
 import pty
+import select
 import subprocess
 import termios
 
@@ -186,6 +187,15 @@ class CommandLine(harness.Case):
         (self.cluster.folder / 'go').touch()
         self.assertEqual((worker.stdout.read(), worker.wait()), ('', 0))
         self.assertEqual((self.counters()['acked'], self.peek(), self.peek('attempt')), (2, ['c'], [1]))
+
+    def test_a_second_signal_ends_the_programs_of_a_job(self):
+        self.cli('mailbox create Q')
+        self.cli('publish Q a')
+        worker = self.cluster.background('consume --exec', '(echo started; sleep 999; true) | cat; true', self.name)
+        self.assertEqual(worker.stdout.readline(), 'started\n')
+        harness.until(lambda: worker.terminate() or worker.poll() is not None)
+        self.assertTrue(select.select([worker.stdout], [], [], harness.PATIENCE)[0], 'a program still has the pipe')
+        self.assertEqual((worker.stdout.read(), worker.returncode, self.peek('attempt')), ('', 0, [2]))
 
     def test_request_and_reply(self):
         self.cli('mailbox create Q')
