@@ -6,7 +6,6 @@
 
 #include "mailbox/dispatcher.h"
 
-#define DEAD_PREFIX "mailroom-dead-"
 /* The properties of an AMQP 0-9-1 message. If they start with a zero byte, `subject` is not its routing key.
  */
 #define PROPERTIES_HEADER "amqp-0-9-1"

@@ -10,8 +10,6 @@
 
 #include "client/lib/publish.h"
 
-#define DEAD_PREFIX "mailroom-dead-"
-
 enum { REDRIVE_STEP = 256, REDRIVE_STEP_BYTES = 8 << 20 };
 
 struct redrive {

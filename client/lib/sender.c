@@ -229,6 +229,30 @@ static void refuse_other_parts(struct batch *b, const char *text) {
 
 /* --- pump ------------------------------------------------------------------------ */
 
+static bool is_added(const struct batch_field *h) {
+    static const char *const routing[] = {ROUTE_KEY_HEADER, ROUTE_EXCHANGE_HEADER};
+    for (size_t i = 0; i < sizeof routing / sizeof *routing; i++)
+        if (h->name_size == strlen(routing[i]) && memcmp(h->name, routing[i], h->name_size) == 0)
+            return true;
+    return h->name_size > strlen(DEAD_PREFIX) && memcmp(h->name, DEAD_PREFIX, strlen(DEAD_PREFIX)) == 0;
+}
+
+/* For a batch of one message. Attributes, route and reason of death do not count, so that every stored
+ * message can be published again. Gateways leave room for them. */
+static bool is_too_large(const struct batch_builder *b, size_t limit) {
+    enum { ADDED_BYTES_MAX = ATTRIBUTE_DEATHS_BYTES_MAX + 4096 };
+    size_t bytes = b->size - BATCH_HEADER_BYTES - BATCH_MESSAGE_OVERHEAD_BYTES, own = 0;
+    struct batch_field headers[BATCH_HEADERS_MAX];
+    struct batch_cursor cursor = batch_run(b->data + BATCH_HEADER_BYTES, b->size - BATCH_HEADER_BYTES);
+    struct batch_message m;
+    if (bytes <= limit || bytes - limit > ADDED_BYTES_MAX || !batch_next(&cursor, &m))
+        return bytes > limit;
+    for (size_t i = 0, count = batch_fields(&m, headers); i < count; i++)
+        if (!is_added(&headers[i]))
+            headers[own++] = headers[i];
+    return batch_message_bytes(m.key.size, headers, own, m.payload.size) - BATCH_MESSAGE_OVERHEAD_BYTES > limit;
+}
+
 /* False: the session's window is full. */
 static bool lane_pump(struct mailbox *m, struct lane *lane, usec_t now) {
     while (m->state == MAILBOX_KNOWN && lane_ready(m, lane)) {
@@ -247,8 +271,7 @@ static bool lane_pump(struct mailbox *m, struct lane *lane, usec_t now) {
             batch_requeue(b, lane, b->built.count / 2);
             continue;
         }
-        if (b->built.count == 1 &&
-            b->built.size - BATCH_HEADER_BYTES - BATCH_MESSAGE_OVERHEAD_BYTES > session->message_bytes) {
+        if (b->built.count == 1 && is_too_large(&b->built, session->message_bytes)) {
             batch_complete(b, NULL, MR_ETOOLARGE, "the message is larger than the cluster accepts");
             continue;
         }

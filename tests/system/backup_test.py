@@ -98,6 +98,23 @@ class Restore(harness.Case):
                          [['update user shop'], []])
         self.assertEqual([len(new.json('user show shop')[field]) for field in ('rules', 'keys')], [3, 1])
 
+    def test_messages_of_the_largest_size_are_restored(self):
+        cluster = self.start(1, config={'limits': {'message': '4KiB'}})
+        cluster.cli('definitions apply -', input="""
+            mailboxes: {jobs: {dead-letter-exchange: amq.fanout}, dead: , copy: }
+            exchanges: {amq.fanout: {bindings: [{mailbox: dead}]}}""")
+        body = 'x' * 4096
+        cluster.cli('publish jobs --delay 1ms', body)
+        for too_large in ['--delay', '1ms', body + 'x'], ['--header', 'a=b', body], ['--key', 'k', body]:
+            self.assertEqual(cluster.cli('publish jobs', *too_large, check=False).returncode, 1)
+        cluster.cli('consume jobs --count 1 --exec "exit 65"')
+        harness.until(lambda: cluster.cli('mailbox peek dead').stdout)
+        export = cluster.cli('mailbox export dead').stdout
+        cluster.cli('mailbox import copy', input=export)
+        self.assertEqual(content(cluster.cli('mailbox export copy').stdout), content(export))
+        self.assertEqual(cluster.json('mailbox redrive copy'), {'moved': 1})
+        self.assertEqual(cluster.consume('jobs', 1)[0]['body'], body)
+
 
 class Files(harness.Case):
     shared = {}
