@@ -296,6 +296,15 @@ class Behaviour(Clients):
         self.send(queues[0], 'm', headers={'CC': queues[:2], 'BCC': [queues[2], 'nil']})
         for queue in queues:
             self.assertEqual(self.holds(queue, 'm')[0][1].headers, {'CC': queues[:2]})
+        alone = self.queue()
+        self.send(alone, 'm', headers={'BCC': [], 'other': 1})
+        self.assertEqual(self.holds(alone, 'm')[0][1].headers, {'other': 1})
+
+    def test_an_expiration_may_have_a_sign(self):
+        queue = self.queue()
+        self.send(queue, 'at once', expiration='-0')
+        self.send(queue, 'kept', expiration='+600000')
+        self.assertEqual(self.holds(queue, 'kept')[0][1].expiration, '+600000')
 
     def test_a_headers_exchange_sees_the_group_id(self):
         exchange = self.exchange('headers')

@@ -8,6 +8,7 @@
 #include "amqp/v091/x_death.h"
 #include "base/check.h"
 #include "base/route.h"
+#include "proto/attributes.h"
 
 enum {
     SHORT_BYTES_MAX = 255,   /* of a short string */
@@ -18,7 +19,6 @@ enum {
     PERSISTENT = 2           /* delivery mode */
 };
 
-#define DEAD "mailroom-dead-" /* headers of a dead letter */
 static const char KEY_HEADER[] = "group-id";
 
 /* Properties that are short strings. */
@@ -90,16 +90,18 @@ static void read_headers(struct incoming *in, const amqp_table_t *headers, size_
     }
 }
 
+/* Like in RabbitMQ, the number may have a sign. */
 static bool read_expiration(amqp_bytes_t text, int64_t *ttl_ms) {
     const char *digits = text.bytes;
+    size_t sign = text.len && (digits[0] == '+' || digits[0] == '-');
     int64_t ms = 0;
-    for (size_t i = 0; i < text.len; i++) {
+    for (size_t i = sign; i < text.len; i++) {
         ms = ms * 10 + (digits[i] - '0');
         if (digits[i] < '0' || digits[i] > '9' || ms > SETTINGS_SPAN_MAX_US / USEC_MS)
             return false;
     }
     *ttl_ms = ms ? ms : MR_TTL_ZERO;
-    return text.len > 0;
+    return text.len > sign && (digits[0] != '-' || !ms);
 }
 
 /* A number counts milliseconds, a timestamp seconds. */
@@ -139,17 +141,16 @@ static const char *read_attributes(mr_publication *out, amqp_pool_t *pool, const
 static bool read_more_keys(mr_publication *out, amqp_pool_t *pool, amqp_table_t *headers) {
     amqp_array_t lists[] = {table_array(headers, "CC"), table_array(headers, "BCC")};
     size_t most = (size_t)lists[0].num_entries + (size_t)lists[1].num_entries;
-    if (!most)
-        return false;
-    const char **keys = pool_alloc(pool, most * sizeof *keys);
-    for (int l = 0; l < 2; l++)
+    const char **keys = most ? pool_alloc(pool, most * sizeof *keys) : NULL;
+    for (int l = 0; keys && l < 2; l++)
         for (int i = 0; i < lists[l].num_entries; i++) {
             const amqp_field_value_t *key = &lists[l].entries[i];
             if (field_is_text(key) && key->value.bytes.len <= SHORT_BYTES_MAX)
                 keys[out->more_keys_count++] = pool_text(pool, key->value.bytes);
         }
     out->more_keys = keys;
-    return lists[1].num_entries && table_remove(headers, "BCC");
+    const amqp_field_value_t *blind = table_get(headers, "BCC");
+    return blind && blind->kind == AMQP_FIELD_KIND_ARRAY && table_remove(headers, "BCC");
 }
 
 static void write_short(struct encoder *e, const char *text) {
@@ -312,7 +313,8 @@ static void add_reason(const mr_message *m, amqp_table_t *headers, amqp_pool_t *
     table_reserve(headers, pool, mr_message_headers(m));
     for (size_t i = 0; header_at(m, i, &name, &value); i++) {
         size_t more = FIELD_BYTES + name.len + value.len;
-        if (!bytes_start_with(name, DEAD) || name.len > SHORT_BYTES_MAX || bytes + more > DEAD_BYTES_MAX)
+        if (!bytes_start_with(name, DEAD_PREFIX) || name.len > SHORT_BYTES_MAX ||
+            bytes + more > DEAD_BYTES_MAX)
             continue;
         bytes += more;
         table_set(headers, name, field_of_header(value));
@@ -328,7 +330,7 @@ void content_of(const mr_message *m, const struct content_reader *reader, amqp_p
     if (!p) {
         *out = (struct content){.key = bytes_text(reader->queue)};
         p = build_properties(m, pool, read_route(m, pool, out));
-    } else if (mr_message_death(m, 0) || header_named(m, DEAD "reason").bytes) {
+    } else if (mr_message_death(m, 0) || header_named(m, DEAD_PREFIX "reason").bytes) {
         read_route(m, pool, out);
         add_reason(m, &p->headers, pool);
     } else if (!counted) {
