@@ -165,7 +165,7 @@ const struct command command_definitions_export = {
 const struct command command_definitions_apply = {
     "definitions apply", "FILE [--dry-run]",
     "create and update what a definitions file describes\n"
-    "Checks the whole file first, and can be repeated. What the file does not name stays as it is.\n"
+    "Checks the whole file first, and can be repeated. Anything that it does not name stays as it is.\n"
     "FILE is YAML or JSON as 'definitions export' prints it, or the definitions.json of RabbitMQ;\n"
     "- is standard input.\n"
     "  --dry-run  only print what would change\n",
