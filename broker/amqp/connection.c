@@ -105,8 +105,8 @@ static void on_login_late(struct loop_timer *timer) {
     connection_end(c);
 }
 
-static void on_stream(struct polled *polled) {
-    struct connection *c = (struct connection *)((char *)polled - offsetof(struct connection, stream.polled));
+static void on_stream(struct loop_watch *watch, short ready) {
+    struct connection *c = (struct connection *)((char *)watch - offsetof(struct connection, stream.watch));
     c->stream.emptied = false;
     connection_dirty(c);
 }
@@ -126,8 +126,8 @@ void connection_accept(struct server *s, int fd) {
     s->strangers++;
     c->id = 2 * s->accepted++ + 1;
     c->since = loop_wall(s->loop);
-    c->stream.polled.fire = on_stream;
-    stream_open(&c->stream, s->poller, fd, s->keys);
+    c->stream.watch.fire = on_stream;
+    stream_open(&c->stream, s->loop, fd, s->keys);
     c->timer.fire = on_login_late;
     loop_timer_start(s->loop, &c->timer, loop_now(s->loop) + CONNECTION_LOGIN_USEC);
     DL_APPEND(s->connections, c);
@@ -256,10 +256,11 @@ bool connection_is_user(const struct connection *c, const void *id, size_t size,
     return false;
 }
 
-bool connection_watch(struct connection *c, mr_consumer *consumer, struct polled *polled, mr_error *error) {
-    polled->fd = mr_consumer_fd(consumer);
-    if (polled->fd >= 0) {
-        poller_add(c->server->poller, polled);
+bool connection_watch(struct connection *c, mr_consumer *consumer, struct loop_watch *watch,
+                      mr_error *error) {
+    watch->fd = mr_consumer_fd(consumer);
+    if (watch->fd >= 0) {
+        loop_watch_start(c->server->loop, watch);
         return true;
     }
     *error = (mr_error){.code = MR_EBUSY, .advice = MR_RETRYABLE, .text = SERVER_NO_DESCRIPTOR};

@@ -39,7 +39,8 @@ struct amqp {
 /* ---- the port ---- */
 
 static void on_accept_again(struct loop_timer *timer) {
-    poller_change(&AMQP_OF(timer, server.accept_timer)->server.listener, EPOLLIN);
+    struct server *s = &AMQP_OF(timer, server.accept_timer)->server;
+    loop_watch_change(s->loop, &s->listener, EPOLLIN);
 }
 
 /* Close the waiting connections, so that their clients try another node. */
@@ -52,15 +53,15 @@ static void refuse_waiting(struct server *s) {
         close(fd);
     }
     s->spare = eventfd(0, EFD_CLOEXEC);
-    poller_change(&s->listener, 0);
+    loop_watch_change(s->loop, &s->listener, 0);
     s->accept_timer.fire = on_accept_again;
     loop_timer_start(s->loop, &s->accept_timer, loop_now(s->loop) + PAUSE_USEC);
 }
 
-static void on_accept(struct polled *polled) {
-    struct server *s = (struct server *)((char *)polled - offsetof(struct server, listener));
+static void on_accept(struct loop_watch *watch, short ready) {
+    struct server *s = (struct server *)((char *)watch - offsetof(struct server, listener));
     for (int i = 0; i < ACCEPTS; i++) {
-        int fd = accept4(polled->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+        int fd = accept4(watch->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
         if (fd < 0 && (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM))
             refuse_waiting(s);
         if (fd < 0)
@@ -88,9 +89,9 @@ static bool listen_at(struct server *s, const struct config_address *address, st
                 strerror(errno));
         return false;
     }
-    s->listener = (struct polled){.fd = fd, .events = EPOLLIN, .fire = on_accept};
+    s->listener = (struct loop_watch){.fd = fd, .events = EPOLLIN, .fire = on_accept};
     s->spare = eventfd(0, EFD_CLOEXEC);
-    poller_add(s->poller, &s->listener);
+    loop_watch_start(s->loop, &s->listener);
     return true;
 }
 
@@ -194,7 +195,6 @@ int amqp_main(struct child *child) {
     a.child = child;
     a.server.config = child_config(child);
     a.server.loop = loop_new(NULL);
-    a.server.poller = poller_new(a.server.loop);
     a.server.jobs = jobs_new(a.server.loop);
     a.server.turn.fire = connections_turn;
     if (!open_all(&a, &detail)) {

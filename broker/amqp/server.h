@@ -64,7 +64,6 @@ extern const struct protocol protocol_1, protocol_1_sasl, protocol_091;
 
 struct server {
     struct loop *loop;
-    struct poller *poller;
     struct jobs *jobs;
     const struct config *config;
     struct tls_keys *keys;     /* NULL: without TLS */
@@ -72,7 +71,7 @@ struct server {
     mr_client *anonymous;      /* for clients without a login; NULL: there was none yet */
     mr_client_options options; /* of `anonymous` */
     struct used_client *clients; /* clients.c */
-    struct polled listener;
+    struct loop_watch listener;
     int spare; /* a descriptor that is given up to refuse a connection when there is no other */
     struct loop_timer accept_timer; /* ends a pause in accepting */
     uint64_t accepted;
@@ -163,8 +162,8 @@ bool connection_may_deliver(const struct connection *c, size_t unacked);
 void connection_identify(const struct connection *c, mr_consumer_options *options);
 /* May the client publish a message with this user id? If not, an event is logged, and *error is set. */
 bool connection_is_user(const struct connection *c, const void *id, size_t size, mr_error *error);
-/* Watch the consumer's descriptor; polled->fire is set. False: the process has none left, see *error. */
-bool connection_watch(struct connection *c, mr_consumer *consumer, struct polled *polled, mr_error *error);
+/* Watch the consumer's descriptor; watch->fire is set. False: the process has none left, see *error. */
+bool connection_watch(struct connection *c, mr_consumer *consumer, struct loop_watch *watch, mr_error *error);
 
 /* A new reply, with a reference to the connection; `fire` runs on the loop. */
 struct reply *reply_new(struct connection *c, void *owner, void (*fire)(struct loop_event *event));

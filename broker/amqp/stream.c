@@ -31,11 +31,11 @@ bool stream_vanished(const struct stream *s) {
     enum { SILENT_MS = 60000, TRIES = 3 };
     struct tcp_info info;
     socklen_t size = sizeof info;
-    return getsockopt(s->polled.fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 &&
+    return getsockopt(s->watch.fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 &&
            info.tcpi_last_ack_recv > SILENT_MS && (info.tcpi_retransmits >= TRIES || info.tcpi_probes >= TRIES);
 }
 
-void stream_open(struct stream *s, struct poller *poller, int fd, struct tls_keys *keys) {
+void stream_open(struct stream *s, struct loop *loop, int fd, struct tls_keys *keys) {
     int on = 1;
     struct sockaddr_storage a;
     socklen_t size = sizeof a;
@@ -44,8 +44,9 @@ void stream_open(struct stream *s, struct poller *poller, int fd, struct tls_key
     const struct sockaddr_in6 *six = (const void *)&a;
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     keep_alive(fd);
-    s->polled.fd = fd;
-    s->polled.events = EPOLLIN;
+    s->loop = loop;
+    s->watch.fd = fd;
+    s->watch.events = EPOLLIN;
     s->tls = keys ? tls_new(keys, TLS_SERVER_OPEN, NULL) : NULL;
     s->secured = !keys;
     if (getpeername(fd, (struct sockaddr *)&a, &size) == 0) {
@@ -55,12 +56,12 @@ void stream_open(struct stream *s, struct poller *poller, int fd, struct tls_key
         snprintf(s->peer, sizeof s->peer, v4 ? "%s:%u" : "[%s]:%u", host,
                  ntohs(v4 ? four->sin_port : six->sin6_port));
     }
-    poller_add(poller, &s->polled);
+    loop_watch_start(loop, &s->watch);
 }
 
 void stream_close(struct stream *s) {
-    poller_remove(&s->polled);
-    close(s->polled.fd);
+    loop_watch_stop(s->loop, &s->watch);
+    close(s->watch.fd);
     tls_free(s->tls);
     free(s->in.data);
 }
@@ -70,7 +71,7 @@ void stream_close(struct stream *s) {
 static size_t receive(struct stream *s, void *to, size_t size) {
     if (s->ended || s->emptied)
         return 0;
-    ssize_t n = recv(s->polled.fd, to, size, MSG_DONTWAIT);
+    ssize_t n = recv(s->watch.fd, to, size, MSG_DONTWAIT);
     s->emptied = n < (ssize_t)size;
     if (n > 0)
         return (size_t)n;
@@ -81,7 +82,7 @@ static size_t receive(struct stream *s, void *to, size_t size) {
 }
 
 static size_t transmit(struct stream *s, const void *from, size_t size) {
-    ssize_t n = s->failed ? -1 : send(s->polled.fd, from, size, MSG_DONTWAIT | MSG_NOSIGNAL);
+    ssize_t n = s->failed ? -1 : send(s->watch.fd, from, size, MSG_DONTWAIT | MSG_NOSIGNAL);
     if (n >= 0)
         return (size_t)n;
     if (s->failed || (errno != EAGAIN && errno != EINTR))
@@ -161,5 +162,6 @@ size_t stream_write(struct stream *s, const void *from, size_t size) {
 
 void stream_wait(struct stream *s, bool reads, bool writes) {
     bool sending = s->tls && !flush(s);
-    poller_change(&s->polled, (reads && !s->ended ? EPOLLIN : 0) | (writes || sending ? EPOLLOUT : 0));
+    loop_watch_change(s->loop, &s->watch,
+                      (reads && !s->ended ? EPOLLIN : 0) | (writes || sending ? EPOLLOUT : 0));
 }

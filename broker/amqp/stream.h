@@ -6,12 +6,13 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-#include "amqp/poller.h"
 #include "config/config.h"
+#include "wire/loop.h"
 #include "wire/tls.h"
 
 struct stream {
-    struct polled polled; /* its owner sets `fire`: reading or writing may be possible again */
+    struct loop_watch watch; /* its owner sets `fire`: reading or writing may be possible again */
+    struct loop *loop;
     struct tls *tls;      /* NULL: none */
     bool secured;         /* the handshake is done */
     bool ended;           /* no more bytes from the peer */
@@ -19,11 +20,11 @@ struct stream {
     size_t sent;          /* bytes of tls_out */
     struct tls_bytes in;  /* ciphertext */
     char peer[CONFIG_HOST_BYTES_MAX + 9]; /* "host:port" */
-    bool emptied; /* the socket had no more bytes; its owner clears this when `polled` fires */
+    bool emptied; /* the socket had no more bytes; its owner clears this when `watch` fires */
 };
 
 /* keys NULL: without TLS. Takes ownership of fd. */
-void stream_open(struct stream *s, struct poller *poller, int fd, struct tls_keys *keys);
+void stream_open(struct stream *s, struct loop *loop, int fd, struct tls_keys *keys);
 void stream_close(struct stream *s);
 /* The peer's host has answered nothing for a minute. TCP sends no keep-alive probes while it has data for the
  * peer, and would go on for a quarter of an hour. */

@@ -174,7 +174,7 @@ static void inbox_fire(struct loop *loop) {
 /* --- watched descriptors -------------------------------------------------- */
 
 bool loop_watch_try(struct loop *loop, struct loop_watch *watch) {
-    struct epoll_event event = {.events = (uint32_t)watch->events, .data.fd = watch->fd};
+    struct epoll_event event = {.events = watch->events, .data.fd = watch->fd};
     size_t before = loop->watch_capacity;
     CHECK(!watch->active);
     if (epoll_ctl(loop->epoll_fd, EPOLL_CTL_ADD, watch->fd, &event) != 0)
@@ -188,6 +188,14 @@ bool loop_watch_try(struct loop *loop, struct loop_watch *watch) {
 
 void loop_watch_start(struct loop *loop, struct loop_watch *watch) {
     CHECK(loop_watch_try(loop, watch));
+}
+
+void loop_watch_change(struct loop *loop, struct loop_watch *watch, uint32_t events) {
+    struct epoll_event event = {.events = events, .data.fd = watch->fd};
+    if (watch->events == events)
+        return;
+    watch->events = events;
+    CHECK(epoll_ctl(loop->epoll_fd, EPOLL_CTL_MOD, watch->fd, &event) == 0);
 }
 
 void loop_watch_stop(struct loop *loop, struct loop_watch *watch) {

@@ -57,11 +57,11 @@ struct loop_timer {
     void (*fire)(struct loop_timer *timer);
 };
 
-/* A descriptor to watch. `events` and `ready` are as for poll(2). Stop the watch before you close the
- * descriptor or change `events`. */
+/* A descriptor to watch. `events` and `ready` are as for poll(2); `events` may also have EPOLLET. Stop the
+ * watch before you close the descriptor. It may fire although nothing is ready. */
 struct loop_watch {
     int fd;
-    short events;
+    uint32_t events;
     bool active; /* used by the loop */
     void (*fire)(struct loop_watch *watch, short ready);
 };
@@ -129,6 +129,7 @@ static inline bool loop_timer_started(const struct loop_timer *timer) {
 }
 
 void loop_watch_start(struct loop *loop, struct loop_watch *watch);
+void loop_watch_change(struct loop *loop, struct loop_watch *watch, uint32_t events); /* of an active watch */
 void loop_watch_stop(struct loop *loop, struct loop_watch *watch);
 
 /* Run `deferred` at the end of this turn. No effect if it is queued already. */

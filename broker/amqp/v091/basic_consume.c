@@ -90,7 +90,7 @@ void subscriber_retire(struct subscriber *k) {
         ch->all->waits = false;
     c->consumers -= !k->gets && !k->cancelled;
     k->cancelled = true;
-    poller_remove(&k->polled);
+    loop_watch_stop(c->server->loop, &k->watch);
     if (k->unacked)
         return;
     if (k->fetching) {
@@ -184,8 +184,8 @@ void basic_consume_turn(struct channel *ch) {
     }
 }
 
-static void on_readable(struct polled *polled) {
-    struct subscriber *k = (struct subscriber *)((char *)polled - offsetof(struct subscriber, polled));
+static void on_readable(struct loop_watch *watch, short ready) {
+    struct subscriber *k = (struct subscriber *)((char *)watch - offsetof(struct subscriber, watch));
     k->readable = true;
     connection_dirty(k->channel->all->connection);
 }
@@ -254,9 +254,9 @@ static void on_opened(struct channel *ch, struct call *call) {
     }
     ch->all->connection->consumers++;
     /* edge-triggered: `readable` stays set until the consumer has no more messages */
-    k->polled = (struct polled){.events = EPOLLIN | EPOLLET, .fire = on_readable};
+    k->watch = (struct loop_watch){.events = EPOLLIN | EPOLLET, .fire = on_readable};
     k->readable = true;
-    if (!connection_watch(ch->all->connection, k->consumer, &k->polled, &call->error))
+    if (!connection_watch(ch->all->connection, k->consumer, &k->watch, &call->error))
         channel_refuse(ch, call->method, &call->error);
     else if (!o->nowait)
         channel_send(ch, AMQP_BASIC_CONSUME_OK_METHOD, &ok);

@@ -39,7 +39,7 @@ struct subscriber {
     struct channel *channel;
     char queue[CHANNEL_TEXT_BYTES], tag[CHANNEL_TEXT_BYTES];
     mr_consumer *consumer;
-    struct polled polled;  /* mr_consumer_fd */
+    struct loop_watch watch;  /* mr_consumer_fd */
     struct step *fetching; /* NULL: no fetch is in progress */
     uint32_t credit;
     uint32_t window;      /* credit for a client without a prefetch limit */

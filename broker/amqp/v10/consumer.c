@@ -240,7 +240,7 @@ void consumer_turn(struct consumer *k) {
         send_message(k, m);
     if (code != MR_OK && code != MR_ETIMEOUT) {
         engine_refuse(k->link, engine_condition(code), error.text);
-        poller_remove(&k->polled);
+        loop_watch_stop(k->engine->connection->server->loop, &k->watch);
         return;
     }
     drain(k);
@@ -255,9 +255,9 @@ void consumer_turn(struct consumer *k) {
 }
 
 void consumer_wait(struct consumer *k) {
-    if (!k->polled.poller)
+    if (!k->watch.active)
         return;
-    poller_change(&k->polled, has_room(k) ? EPOLLIN : 0);
+    loop_watch_change(k->engine->connection->server->loop, &k->watch, has_room(k) ? EPOLLIN : 0);
     if (has_room(k) && pn_link_get_drain(k->link) && !k->fetch &&
         k->drained_at <= loop_now(k->engine->connection->server->loop))
         connection_dirty(k->engine->connection);
@@ -265,15 +265,15 @@ void consumer_wait(struct consumer *k) {
 
 /* ---- the link ---- */
 
-static void on_ready(struct polled *polled) {
-    struct consumer *k = (struct consumer *)((char *)polled - offsetof(struct consumer, polled));
+static void on_ready(struct loop_watch *watch, short ready) {
+    struct consumer *k = (struct consumer *)((char *)watch - offsetof(struct consumer, watch));
     connection_dirty(k->engine->connection);
 }
 
 static void on_joined(struct loop_event *event) {
     struct reply *r = (struct reply *)event;
     struct consumer *k = r->owner;
-    if (k && !r->error.code && connection_watch(r->connection, r->consumer, &k->polled, &r->error)) {
+    if (k && !r->error.code && connection_watch(r->connection, r->consumer, &k->watch, &r->error)) {
         k->consumer = r->consumer;
         r->connection->consumers++;
         engine_grant(k->engine, k->link, &k->address);
@@ -359,7 +359,7 @@ void consumer_open(struct engine *e, pn_link_t *link) {
     struct consumer *k = xcalloc(1, sizeof *k);
     k->engine = e;
     k->link = link;
-    k->polled.fire = on_ready;
+    k->watch.fire = on_ready;
     k->settled = pn_link_remote_snd_settle_mode(link) == PN_SND_SETTLED;
     k->confirms = pn_link_remote_rcv_settle_mode(link) == PN_RCV_SECOND;
     pn_link_set_context(link, k);
@@ -393,7 +393,7 @@ void consumer_close(struct consumer *k, bool clean) {
     if (k->fetch)
         k->fetch->owner = NULL;
     k->engine->connection->consumers -= k->consumer != NULL;
-    poller_remove(&k->polled);
+    loop_watch_stop(k->engine->connection->server->loop, &k->watch);
     mr_consumer_close_async(k->consumer);
     DL_DELETE(k->engine->consumers, k);
     encoder_free(&k->head);
