@@ -26,6 +26,22 @@ void jobs_draw_clients(struct sim *s) {
     s->swarm.interval[FAULT_mailbox_delete] = 0; /* that would end a binding */
 }
 
+/* The limits of AMQP queues. With a generator of its own, so that other seeds do not change. */
+static void draw_ready_limit(const struct sim *s, struct box *b) {
+    struct mailbox_settings *to = &b->settings;
+    struct rng dice = {~(s->seed * SIM_MAILBOXES_MAX + (uint64_t)(b - s->clients->boxes))};
+    if (!sim_chance(&dice, 3000))
+        return;
+    uint64_t kind = rng_below(&dice, 3), least = (uint64_t)to->partitions * BATCH_MESSAGES_SIM_MAX;
+    to->limit_ready = true;
+    to->max_messages = kind == 0 ? least + rng_below(&dice, 40) : 0;
+    to->max_bytes = kind == 1 ? 100 + rng_below(&dice, 4000) : 0;
+    to->limit_zero = kind == 2;
+    /* publishers repeat a refused batch forever, so only a limit that admits each batch may refuse */
+    to->overflow = kind == 0 && sim_chance(&dice, 5000) ? OVERFLOW_REJECT : OVERFLOW_DROP_OLDEST;
+    b->exact &= to->overflow == OVERFLOW_REJECT;
+}
+
 void jobs_draw_box(struct sim *s, struct box *b) {
     struct mailbox_settings *to = &b->settings;
     if (s->swarm.theme != THEME_jobs)
@@ -53,7 +69,9 @@ void jobs_draw_box(struct sim *s, struct box *b) {
     }
     if ((to->dead_letter[0] || to->dead_letter_exchange[0]) && sim_chance(&s->work, 5000))
         to->dead_letter_on = DEAD_LETTER_ON_EXPIRED | DEAD_LETTER_ON_OVERFLOW;
-    if (s->swarm.older_level) {
+    if (!s->swarm.older_level) {
+        draw_ready_limit(s, b);
+    } else {
         b->upgraded = *to;
         settings_merge(to, &(struct mailbox_settings){0}, AFTER_UPGRADE);
         s->swarm.interval[FAULT_mailbox_delete] = 0;

@@ -209,6 +209,8 @@ static void draw_update(struct sim *s, struct box *b, struct command *c) {
         c->mailbox_update.fields = SETTINGS_MAX_MESSAGES | SETTINGS_OVERFLOW;
         to->max_messages = off ? 0 : 20 + rng_below(&s->rng, 200);
         to->overflow = (enum overflow)rng_below(&s->rng, 2);
+        if (to->max_bytes || to->limit_zero) /* these might refuse a batch forever */
+            to->overflow = OVERFLOW_DROP_OLDEST;
         off |= to->overflow == OVERFLOW_REJECT;
         break;
     case 3:
