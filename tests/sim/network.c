@@ -147,9 +147,10 @@ void stream_reset(struct stream *st) {
     if (st->broken)
         return;
     st->broken = true;
-    stream_free_waiting(st);
+    stream_free_waiting(stream_keep(st)); /* waiting frames may have had the last references */
     for (int side = 0; side < 2; side++)
         stream_notify_closed(st, side, (usec_t)rng_below(&st->sim->rng, DOWN_US_MAX), LINK_END_PEER);
+    stream_drop(st);
 }
 
 /* ---- sending ---- */
@@ -345,6 +346,7 @@ static void on_cut_timeout(struct sim *s, struct event *e) {
 }
 
 static void send_waiting(struct stream *st) {
+    stream_keep(st); /* waiting frames may have the last references */
     for (int side = 0; side < 2; side++) {
         struct arrival *all = st->waiting[side], *a, *next;
         if (stream_is_cut(st, side))
@@ -358,6 +360,7 @@ static void send_waiting(struct stream *st) {
             arrival_free(a);
         }
     }
+    stream_drop(st);
 }
 
 void network_cut(struct sim *s, enum sim_cut kind, int from, int to, bool cut) {
@@ -391,8 +394,7 @@ void network_shape(struct sim *s, int from, int to, struct sim_path path) {
         if (!st->blocked[side] || path_to(st, side) != &s->paths[from][to])
             continue;
         st->blocked[side] = false;
-        send_waiting(stream_keep(st));
-        stream_drop(st);
+        send_waiting(st);
     }
 }
 

@@ -451,8 +451,8 @@ void wire_down(struct loop *loop, bool host_gone) {
         stream_free_waiting(st);
         link_unbind(link);
     }
-    struct stream *st;
-    DL_FOREACH(s->streams, st) { /* connections that the process has not accepted yet */
+    struct stream *st, *next;
+    DL_FOREACH_SAFE(s->streams, st, next) { /* connections that the process has not accepted yet */
         if (st->process[1] == l->process->id && !st->end[1])
             stream_reset(st);
     }
