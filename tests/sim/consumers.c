@@ -195,15 +195,17 @@ static void check_redelivery(struct sim *s, const struct consumer *c, const stru
 }
 
 /* Identifies the connections between this consumer and the leaders of all partitions; 0 if one is missing,
- * cut or suspended. */
+ * cut or suspended, or if partition 0 cannot tell its choice. */
 static uint64_t paths_of(struct sim *s, const struct consumer *c) {
+    const struct box *b = clients_box(s, c->box);
     uint64_t first = (uint64_t)c->first_partition, paths = 1;
-    for (uint64_t p = first; p < first + clients_box(s, c->box)->settings.partitions; p++) {
+    for (uint64_t p = first; p < first + b->settings.partitions; p++) {
         uint64_t epoch = check_log(s, p)->active_epoch, path = path_of(s, c, p, epoch);
         if (!path)
             return 0;
-        const struct process *leader = checker_leader(s, p, epoch);
-        if (leader->frozen_until > s->now || wire_is_cut(&s->processes[c->session.gateway], leader))
+        struct process *leader = checker_leader(s, p, epoch);
+        if (leader->frozen_until > s->now || wire_is_cut(&s->processes[c->session.gateway], leader) ||
+            (p == first && choice_awaits_majority(leader, p, b->subscriptions[c->subscription], &c->id)))
             return 0;
         paths = paths * 31 + path;
     }
@@ -380,7 +382,7 @@ void consumer_tick(struct sim *s, struct event *e) {
     if (!c->alive)
         return;
     session_tick(&c->session);
-    uint64_t paths = c->first_partition ? paths_of(s, c) : 0;
+    uint64_t paths = c->first_partition && b->settings.dispatch == DISPATCH_EXCLUSIVE ? paths_of(s, c) : 0;
     if (paths != c->paths)
         c->paths_since = s->now;
     c->paths = paths;

@@ -397,6 +397,11 @@ void checker_dead_letters(struct sim *s);
 struct partition *checker_leading_copy(struct sim *s, uint64_t partition); /* NULL: it has no leader */
 void checker_subscription_deleted(struct sim *s, uint64_t partition, int subscription);
 
+/* ---- choice.c ---- */
+/* Partition 0 tells its choice again after each attach. True: it waits for a majority to do that. */
+bool choice_awaits_majority(struct process *leader, uint64_t partition, const char *subscription,
+                            const struct consumer_id *id);
+
 /* ---- records.c: each record must follow from the previous one ---- */
 void records_changed(struct process *p, const struct metadata *m, const struct metadata_changes *changes);
 
