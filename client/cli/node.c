@@ -111,11 +111,10 @@ static int reload(struct cli *cli, char **argv) {
 const struct command command_node_reload = {
     "node reload", "NAME",
     "reload the configuration of a node\n"
-    "\n"
-    "Its processes are replaced one by one and hand over their work; clients notice\n"
-    "nothing. If the configuration is wrong, or a process does not start with it, the\n"
-    "command prints the reason and the node keeps its old configuration. Node name,\n"
-    "folders, cluster name and number of shards change only with a restart.\n"
+    "Its processes are replaced one by one and hand over their work; only AMQP clients\n"
+    "must connect again. If the configuration is wrong, or a process does not start with\n"
+    "it, the command prints the reason and the node keeps its old configuration. Node\n"
+    "name, folders, cluster name and number of shards change only with a restart.\n"
     "If only the log's settings have changed, no process is replaced.\n",
     reload};
 
@@ -137,7 +136,6 @@ static int upgrade(struct cli *cli, char **argv) {
 const struct command command_node_upgrade = {
     "node upgrade", "NAME [--binary PATH]",
     "run another release of mailroomd on a node, without downtime\n"
-    "\n"
     "  --binary PATH  a path on the node, below the folder of its setting upgrade_from\n"
     "                 (default: the path of the running binary, where packages install\n"
     "                 new releases)\n"
