@@ -68,6 +68,13 @@ class Broker:
     def cpu_seconds(self) -> float:
         return self.total(lambda pid: time.clock_gettime(~pid << 3 | 2))  # the clock of clock_getcpuclockid(3)
 
+    def wakeups(self) -> float:
+        """How often the threads have gone to sleep."""
+        def read(pid: int) -> float:
+            return sum(int(count) for status in Path(f'/proc/{pid}/task').glob('*/status')
+                       for count in re.findall(r'^voluntary_ctxt_switches:\s+(\d+)', status.read_text(), re.M))
+        return self.total(read)
+
     def megabytes(self, file: str, field: str) -> float:
         """For each node. Only root can read the smaps_rollup of a sandboxed process."""
         def read(pid: int) -> float:

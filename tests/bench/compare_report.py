@@ -40,8 +40,8 @@ def part_table(part: str, workloads: dict[str, dict[str, list[dict[str, float]]]
         return table(['longest wait for a receipt, ms', 'median', 'worst'],
                      ([title, number(median(row['mailroom'], 'ms')), number(max(run['ms'] for run in row['mailroom']))]
                       for title, row in workloads.items()))
-    columns = ({'percent': '% of a core, per node', 'rss': 'sum of RSS, MB', 'pss': 'PSS, MB',
-                'anonymous': 'anonymous, MB'} if part == 'Idle' else
+    columns = ({'percent': '% of a core, per node', 'wakeups': 'wake-ups a second', 'rss': 'sum of RSS, MB',
+                'pss': 'PSS, MB', 'anonymous': 'anonymous, MB'} if part == 'Idle' else
                {'rate': 'per second', 'cpu': 'server CPU, us each', 'p50': 'median ms', 'p99': 'p99 ms'})
     return table(['workload', 'broker', *columns.values(), 'ratio'],
                  ([title if i == 0 else '', name, *(number(median(row[name], figure)) for figure in columns),
