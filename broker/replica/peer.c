@@ -57,6 +57,16 @@ void peer_arrived(struct peer *p, uint64_t upto) {
 
 /* ---- sending ---- */
 
+/* A new partition's first append can overtake the record that creates it on a follower, and is dropped then.
+ * So it is repeated early, with a pause that doubles. */
+static usec_t retry_pause(const struct replica *r, const struct peer *p, usec_t now) {
+    usec_t led = now - r->led_since;
+    bool is_new = !r->config_in_log && r->epoch_index == 1 && !r->commit;
+    if (!is_new || p->mode != PEER_PROBE || led > REPLICA_RETRY_US)
+        return REPLICA_RETRY_US;
+    return led > REPLICA_FIRST_RETRY_US ? led : REPLICA_FIRST_RETRY_US;
+}
+
 /* Send entries from p->next on (without any: a probe, or a commit index). */
 static void send(struct replica *r, struct peer *p, const struct entry *entries, size_t count, size_t bytes,
                  usec_t now, struct replica_effects *fx) {
@@ -81,7 +91,7 @@ static void send(struct replica *r, struct peer *p, const struct entry *entries,
         p->commit_sent = r->commit;
         p->commit_sent_at = now;
     }
-    p->retry_at = now + REPLICA_RETRY_US;
+    p->retry_at = now + retry_pause(r, p, now);
     p->notice_at = USEC_NEVER;
     if (p->mode == PEER_PROBE) {
         p->waiting = p->probed = true;

@@ -42,6 +42,7 @@ enum {
     REPLICA_CACHE_BYTES_DEFAULT = 4194304, /* bodies of recent entries kept in memory */
     REPLICA_LEASE_US = 200000,             /* the leader lease: see replica_lease_until */
     REPLICA_RETRY_US = 1000000,        /* an append without a reply is followed by a probe after this time */
+    REPLICA_FIRST_RETRY_US = 20000,    /* the same for the first append of a new log */
     REPLICA_PROBE_BYTES_MAX = 65536,   /* bodies in a probe, which may have to be sent again */
     REPLICA_COPYING_US = 60000000,     /* interval of REPORT_COPYING */
     REPLICA_CHUNK_BYTES_MAX = 1048576, /* state in one chunk of a snapshot */

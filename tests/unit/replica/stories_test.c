@@ -26,6 +26,17 @@ STORY(replica, a_single_replica_commits_after_its_own_sync, harness_new(1, &sync
     cr_assert_eq(replica_lease_until(node_of(h, 1)->r, h->now), USEC_NEVER);
 }
 
+/* Followers drop it if they have not heard of the partition yet. */
+STORY(replica, the_first_append_of_a_new_log_is_repeated_early, harness_new(3, &synced)) {
+    isolate(h, 1, true);
+    first_epoch(h, SET(1, 2, 3));
+    run_for(h, 5 * REPLICA_FIRST_RETRY_US);
+    cr_assert_eq(commit_of(h, 1), 0);
+    isolate(h, 1, false);
+    run_for(h, 4 * REPLICA_FIRST_RETRY_US);
+    cr_assert_eq(commit_of(h, 1), 1);
+}
+
 STORY(replica, two_of_three_replicas_are_enough_to_commit, three()) {
     isolate(h, 3, true);
     propose(h, 1, "a");
