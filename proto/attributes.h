@@ -34,8 +34,6 @@ struct batch_attributes { /* 0 or empty: none */
     struct batch_string deaths; /* read them with deaths_next */
 };
 
-#define DEAD_PREFIX "mailroom-dead-" /* of the headers that describe a dead letter's last death */
-
 /* Stored in messages and log entries: never renumber. */
 enum dead_letter_reason {
     DEAD_LETTER_REJECTED = 1,

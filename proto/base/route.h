@@ -9,6 +9,8 @@
 /* These headers record how a message was routed. */
 #define ROUTE_KEY_HEADER      "subject"
 #define ROUTE_EXCHANGE_HEADER "mailroom-exchange"
+/* Headers with this prefix describe the last death of a dead letter. */
+#define DEAD_PREFIX "mailroom-dead-"
 
 struct route_message {
     const char *key;

@@ -8,7 +8,6 @@
 #include "amqp/v091/x_death.h"
 #include "base/check.h"
 #include "base/route.h"
-#include "proto/attributes.h"
 
 enum {
     SHORT_BYTES_MAX = 255,   /* of a short string */
