@@ -77,6 +77,8 @@ void checker_write(struct process *p, uint64_t partition, const struct entry *e)
     uint32_t crc = crc_of(e);
     if (partition)
         releases_entry(p, e);
+    if (!partition && e->type == ENTRY_COMMAND && controller_leads(p))
+        releases_proposed(p, e);
     if (!partition && e->type == ENTRY_CONFIG && p->sim->faults_started && controller_leads(p))
         check_voters(p, e);
     for (size_t i = 0; i < slot->written_count; i++) {

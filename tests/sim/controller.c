@@ -31,6 +31,11 @@ bool controller_all_applied(const struct process *p) {
     return replica_last_index(r) == replica_applied(r);
 }
 
+bool controller_reaches(struct process *p, int node) {
+    const struct peer *peer = controllers_named(&p->controller->controller, p->sim->nodes[node].name);
+    return node == p->node || (peer && peer->link);
+}
+
 const struct metadata *controller_metadata(const struct process *p) {
     return p->controller->controller.metadata;
 }

@@ -175,15 +175,12 @@ void releases_too_old(struct process *p, const char *reason) {
 static void check_node(struct sim *s, int node) {
     const struct node *n = &s->nodes[node];
     uint32_t lowest = n->level;
-    bool dead = true;
     for (int i = 0; i < s->processes_count; i++) {
         const struct process *p = &s->processes[i];
-        dead &= p->node != node || p->kind != PROCESS_CONTROLLER || !p->up;
         if (p->node == node && p->kind != PROCESS_GATEWAY && p->up && p->level < lowest)
             lowest = p->level;
     }
-    /* A node that is down may be removed with its old level. */
-    if (lowest < s->level && !n->downgraded && !(dead && n->being_removed))
+    if (lowest < s->level && !n->downgraded && !(n->left_behind && n->being_removed))
         sim_violation(s, "agreement", "the cluster has release level %u, but %s has %u", s->level, n->name,
                       lowest);
 }
@@ -213,6 +210,18 @@ static void on_level_committed(struct process *p, uint32_t level) {
     for (int i = 0; i < s->nodes_count; i++)
         if (is_member(p, i))
             check_node(s, i);
+}
+
+/* A node that is down may be removed with its old level. To a controller, a cut-off one looks the same. */
+void releases_proposed(struct process *p, const struct entry *e) {
+    struct sim *s = p->sim;
+    struct command c;
+    if (!s->swarm.older_level)
+        return;
+    CHECK(command_decode(e->body->data, e->body->size, &c));
+    for (int i = 0; c.type == COMMAND_LEVEL && i < s->nodes_count; i++)
+        s->nodes[i].left_behind |= s->nodes[i].being_removed && !controller_reaches(p, i);
+    command_free(&c);
 }
 
 void releases_command(struct process *p, const struct entry *e) {

@@ -129,6 +129,7 @@ struct node {
     char name[SIM_NAME_BYTES];
     bool on;
     bool being_removed;      /* by an operator; false again when it returns as a new node */
+    bool left_behind;        /* it was being removed, and unreachable, when a new level was proposed */
     bool joins, joined;      /* it is not in `initial`: it starts later and joins; it has joined */
     bool removed;            /* at any time before */
     uint32_t level;          /* installed release; its processes start with it */
@@ -340,6 +341,7 @@ bool controller_leads(const struct process *p);
 bool controller_voter(const struct process *p, member_t m);
 uint32_t controller_voters(const struct process *p);
 bool controller_all_applied(const struct process *p); /* it has applied its whole log */
+bool controller_reaches(struct process *p, int node); /* it has a link to that node's controller */
 const struct metadata *controller_metadata(const struct process *p);
 /* Sends an administration request to a random controller; to p, if that one is not available. */
 void controller_request(struct process *p, struct command *command);
@@ -429,6 +431,7 @@ void releases_start(struct sim *s); /* before the processes start */
 void releases_upgrade(struct sim *s);
 void releases_downgrade(struct sim *s);
 void releases_too_old(struct process *p, const char *reason);
+void releases_proposed(struct process *p, const struct entry *e); /* a command, by the leading controller */
 void releases_command(struct process *p, const struct entry *e); /* committed */
 void releases_entry(struct process *p, const struct entry *e);   /* written by a partition */
 bool releases_settled(struct sim *s, char *reason, size_t size);
