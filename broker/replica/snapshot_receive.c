@@ -48,6 +48,10 @@ static bool is_same_snapshot(const struct snapshot_receive *t, const struct repl
            t->base_epoch == m->base_epoch;
 }
 
+static bool log_has(const struct replica *r, uint64_t index, uint64_t epoch) {
+    return index && index <= r->log.stored && replica_epoch_at(r, index) == epoch;
+}
+
 /* ---- chunks ---- */
 
 static bool add_batch(struct replica *r, const struct replica_chunk *m, struct replica_effects *fx) {
@@ -127,8 +131,7 @@ void replica_on_chunk(struct replica *r, const struct replica_chunk *m, usec_t n
     }
     if (follow(r, m->epoch, m->from, fx))
         promise_write(r, fx);
-    if (m->base_index && m->base_index <= r->log.stored &&
-        replica_epoch_at(r, m->base_index) == m->base_epoch) {
+    if (log_has(r, m->base_index, m->base_epoch)) {
         new_chunk_reply(r, m, fx)->done = true;
         return;
     }
@@ -168,6 +171,10 @@ void snapshot_receive_stored(struct replica *r, struct replica_effects *fx) {
     }
     if (!t->open || t->installing)
         return;
+    if (log_has(r, t->base_index, t->base_epoch)) { /* the leader has sent entries instead of the rest */
+        snapshot_receive_abandon(r, fx);
+        return;
+    }
     if (t->ack && t->ack_mark <= r->written_mark) {
         reply_progress(r, t->confirmed = t->ack, fx);
         t->ack = 0;

@@ -42,6 +42,24 @@ STORY(transfer, a_replica_behind_the_first_index_gets_a_snapshot, lagging()) {
     expect_agreement(h);
 }
 
+/* An open snapshot would keep the replica from voting and from writing checkpoints. */
+STORY(transfer, a_snapshot_is_abandoned_when_the_log_has_caught_up, harness_new(3, &small)) {
+    struct node *n = node_of(h, 3);
+    struct replica_effect chunk = {.type = REPLICA_SEND_CHUNK};
+    first_epoch(h, SET(1, 2, 3));
+    chunk.chunk = (struct replica_chunk){
+        .from = 1, .to = 3, .epoch = 1, .base_index = 3, .base_epoch = 1, .state = body_new(1)};
+    chunk.chunk.state->data[0] = 0;
+    xgrow(&h->messages, &h->messages_capacity, h->messages_count + 1, sizeof chunk);
+    h->messages[h->messages_count++] = chunk;
+    run_until_idle(h);
+    propose_some(h, 1, 1);
+    cr_assert_not(replica_counts(n->r));
+    propose_some(h, 1, 1);
+    cr_assert(replica_counts(n->r));
+    cr_assert_eq(n->effects_seen[REPLICA_UNSTAGE], 1);
+}
+
 /* The controller abandons a learner that receives nothing. */
 STORY(transfer, progress_of_a_learner_is_reported, harness_new(2, &small)) {
     struct replica_record record = first_epoch(h, SET(1));
