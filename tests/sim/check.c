@@ -408,12 +408,18 @@ struct history *check_history(struct log *l, int subscription, uint64_t offset) 
                    sizeof(struct history));
 }
 
-/* First deliveries must be in order: all of them if exclusive, those of the same key if by key. */
-static void check_order(struct process *p, uint64_t partition, const struct box *b, int k, uint64_t offset) {
+static uint64_t *sent_below(struct log *l, const struct box *b, int k, uint64_t offset) {
+    bool by_key = b->settings.dispatch == DISPATCH_KEY;
+    return &l->sent_below[k][by_key ? origin_of(l, offset)->key : origin_of(l, offset)->priority];
+}
+
+/* First deliveries must be in order: all of them if exclusive, those of the same key if by key. One that is
+ * held back until earlier messages are dropped may never leave, so it counts when it arrives. */
+static void check_order(struct process *p, uint64_t partition, const struct box *b, int k, uint64_t offset,
+                        bool held_back) {
     struct log *l = check_log(p->sim, partition);
     struct history *h = check_history(l, k, offset);
-    bool by_key = b->settings.dispatch == DISPATCH_KEY;
-    uint64_t *below = &l->sent_below[k][by_key ? origin_of(l, offset)->key : origin_of(l, offset)->priority];
+    uint64_t *below = sent_below(l, b, k, offset);
     if (h->sent || offset < l->unseen_below)
         return;
     h->sent = true;
@@ -421,7 +427,19 @@ static void check_order(struct process *p, uint64_t partition, const struct box 
         sim_violation(p->sim, "order", "p%d %s: %s sends offset %llu for the first time after %llu",
                       (int)partition, b->subscriptions[k], p->name, (unsigned long long)offset,
                       (unsigned long long)(*below - 1));
-    *below = offset + 1;
+    h->held_back = held_back;
+    if (!held_back)
+        *below = offset + 1;
+}
+
+static void order_arrived(struct sim *s, int k, const struct delivery *d, uint64_t offset) {
+    struct log *l = check_log(s, d->partition);
+    const struct box *b = clients_box_of(s, d->partition);
+    if (!b || l->recreated[k] || losses_offset(l, offset, d->epoch) ||
+        !check_history(l, k, offset)->held_back)
+        return;
+    uint64_t *below = sent_below(l, b, k, offset);
+    *below = *below > offset ? *below : offset + 1;
 }
 
 static void record_sent(struct process *p, uint64_t partition, const struct mailbox_effect *e) {
@@ -443,9 +461,10 @@ static void record_sent(struct process *p, uint64_t partition, const struct mail
     }
     if (k < 0 || (b->settings.dispatch != DISPATCH_EXCLUSIVE && b->settings.dispatch != DISPATCH_KEY))
         return;
+    bool held_back = mailbox_delivery_waits(shard_partition(p, partition)->mailbox, e);
     for (uint32_t i = 0; i < e->deliver.count; i++)
         if (!losses_offset(check_log(p->sim, partition), e->deliver.first_offset + i, e->deliver.epoch))
-            check_order(p, partition, b, k, e->deliver.first_offset + i);
+            check_order(p, partition, b, k, e->deliver.first_offset + i, held_back);
 }
 
 void checker_deliver(struct process *p, uint64_t partition, const struct mailbox_effect *e) {
@@ -569,8 +588,10 @@ void checker_received(struct sim *s, int subscription, int consumer, const struc
     struct batch_cursor cursor = batch_run(d->run->data, d->run->size);
     struct batch_message in;
     uint32_t i = 0;
-    for (; i < d->count && batch_next(&cursor, &in); i++)
+    for (; i < d->count && batch_next(&cursor, &in); i++) {
         check_delivered(s, subscription, consumer, d->first_offset + i, d, &in);
+        order_arrived(s, subscription, d, d->first_offset + i);
+    }
     if (i != d->count)
         sim_violation(s, "honest", "p%d: a delivery of %u messages contains %u", (int)d->partition, d->count,
                       i);

@@ -33,6 +33,7 @@ struct origin { /* where the message at an offset comes from */
 
 struct history { /* of one message in one subscription */
     bool sent, delivered, acked;
+    bool held_back; /* its first delivery had to wait for a commit */
     usec_t sent_at; /* when its leader last sent it */
     uint64_t sent_epoch;
     uint32_t sent_number;
