@@ -91,7 +91,7 @@ bool clients_done(struct sim *s, char *reason, size_t size) {
     }
     for (int i = 0; i < s->clients->consumers_count; i++) {
         const struct consumer *c = &s->clients->consumers[i];
-        const struct held *h = &c->held[0];
+        const struct held *h = c->held;
         if (!c->held_count)
             continue;
         snprintf(reason, size, "consumer %d (%s, %s at %s) still holds p%d offset %llu: %s%s", i,
@@ -108,6 +108,8 @@ void clients_free(struct sim *s) {
         for (int k = 0; k < SIM_PARTITIONS_MAX; k++)
             while (s->clients->publishers[i].lanes[k].count)
                 publisher_remove_batch(&s->clients->publishers[i].lanes[k], 0);
+    for (int i = 0; i < s->clients->consumers_count; i++)
+        free(s->clients->consumers[i].held);
     free(s->clients->owner);
     free(s->clients);
 }

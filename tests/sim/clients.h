@@ -133,7 +133,8 @@ struct consumer {
     uint64_t chosen_by;  /* exclusive: id of partition 0 when that last chose this consumer; 0: never */
     uint64_t paths;      /* its connections to all leaders; 0: one is missing */
     usec_t paths_since;
-    struct held held[SIM_HELD_MAX];
+    struct held *held; /* also acks without a reply, which use no credit */
+    size_t held_capacity;
     int held_count;
     usec_t think_max;
     usec_t subscribe_at, moved_at;

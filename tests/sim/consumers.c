@@ -4,10 +4,12 @@
 #include "clients.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/body.h"
 #include "base/check.h"
+#include "base/xalloc.h"
 #include "check.h"
 
 enum {
@@ -28,7 +30,8 @@ static uint32_t credit_of(const struct sim *s, const struct consumer *c) {
 /* Reports all messages that it holds, including those whose settlement has no reply yet. */
 static void subscribe(struct sim *s, struct consumer *c) {
     Mr__Subscribe m = MR__SUBSCRIBE__INIT;
-    Mr__Held all[SIM_HELD_MAX], *held[SIM_HELD_MAX];
+    Mr__Held *all = xcalloc((size_t)c->held_count + 1, sizeof *all);
+    Mr__Held **held = xcalloc((size_t)c->held_count + 1, sizeof *held);
     for (int i = 0; i < c->held_count; i++) {
         struct held *h = &c->held[i];
         held[i] = &all[i];
@@ -52,6 +55,8 @@ static void subscribe(struct sim *s, struct consumer *c) {
     m.connection = ++c->connection;
     c->first_partition = 0;
     frame_send_subscribe(c->session.link, &m, NULL, 0);
+    free(held);
+    free(all);
 }
 
 static void set_unsubscribed(struct sim *s, struct consumer *c) {
@@ -281,7 +286,7 @@ static void hold_message(struct sim *s, struct consumer *c, const struct deliver
         if (h->partition == d->partition && h->offset == offset && h->state == HELD)
             settle(s, h, SETTLE_ACK);
     }
-    CHECK(c->held_count < SIM_HELD_MAX);
+    xgrow(&c->held, &c->held_capacity, (size_t)c->held_count + 1, sizeof *c->held);
     struct held *h = &c->held[c->held_count++];
     usec_t think = sim_between(&s->work, 100, s->publishers_stopped ? USEC_MS : c->think_max);
     if (!s->faults_over && sim_chance(&s->work, c->lazy))
@@ -423,13 +428,14 @@ void clients_move_consumer(struct sim *s) {
         return;
     sim_count(s, FAULT_consumer_moves);
     sim_trace(s, "consumer %d loses its gateway %s", c->index, s->processes[c->session.gateway].name);
-    bool moves[SIM_HELD_MAX];
+    bool *moves = xcalloc((size_t)c->held_count + 1, sizeof *moves);
     for (int i = 0; i < c->held_count; i++)
         moves[i] =
             c->held[i].path && c->held[i].path == path_of(s, c, c->held[i].partition, c->held[i].epoch);
     session_break(&c->session, sim_between(&s->rng, 0, 100 * USEC_MS));
     for (int i = 0; i < c->held_count; i++)
         c->held[i].moves = moves[i];
+    free(moves);
     c->moved_at = s->now;
     session_choose(&c->session);
     c->session.connect_at = 0; /* at once: the new gateway may be the old one, which still has the consumer */

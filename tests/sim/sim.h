@@ -34,7 +34,6 @@ enum {
     SIM_SUBSCRIPTIONS_MAX = 3,
     SIM_PUBLISHERS_MAX = 8,
     SIM_CONSUMERS_MAX = 24,
-    SIM_HELD_MAX = 2048, /* credit of a consumer, and acks without a reply, which use no credit */
     SIM_NAME_BYTES = 24
 };
 
