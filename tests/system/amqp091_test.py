@@ -302,6 +302,8 @@ class Behaviour(Clients):
 
     def test_an_expiration_may_have_a_sign(self):
         queue = self.queue()
+        for wrong in '-5', '+', '-':
+            self.refused(406, self.send, queue, 'm', on=self.connect(), expiration=wrong)
         self.send(queue, 'at once', expiration='-0')
         self.send(queue, 'kept', expiration='+600000')
         self.assertEqual(self.holds(queue, 'kept')[0][1].expiration, '+600000')
