@@ -250,7 +250,8 @@ static bool is_too_large(const struct batch_builder *b, size_t limit) {
     for (size_t i = 0, count = batch_fields(&m, headers); i < count; i++)
         if (!is_added(&headers[i]))
             headers[own++] = headers[i];
-    return batch_message_bytes(m.key.size, headers, own, m.payload.size) - BATCH_MESSAGE_OVERHEAD_BYTES > limit;
+    bytes = batch_message_bytes(m.key.size, headers, own, m.payload.size) - BATCH_MESSAGE_OVERHEAD_BYTES;
+    return bytes > limit;
 }
 
 /* False: the session's window is full. */

@@ -44,7 +44,7 @@ struct consumer {
     pn_link_t *link;
     mr_consumer *consumer; /* NULL: it has not joined yet */
     struct reply *opening;
-    struct loop_watch watch;                  /* mr_consumer_fd */
+    struct loop_watch watch;               /* mr_consumer_fd */
     uint32_t credit;                       /* maximum number of unsettled messages */
     bool settled;                          /* messages count as acknowledged when they are sent */
     bool confirms;                         /* the client waits until its outcomes are stored */
