@@ -130,10 +130,17 @@ void node_start(struct cluster *c, int i) {
     const char *program = getenv(c->program);
     cr_assert(program, "%s is not set: run this by `meson test`", c->program);
     cr_assert_eq(n->pid, 0, "%s is already running", n->name);
+    /* A test may stop the node before the program is loaded. The signal then waits for the supervisor. */
+    sigset_t term, before;
+    sigemptyset(&term);
+    sigaddset(&term, SIGTERM);
+    pthread_sigmask(SIG_BLOCK, &term, &before);
     n->pid = fork();
-    cr_assert(n->pid >= 0);
-    if (n->pid)
+    if (n->pid) {
+        pthread_sigmask(SIG_SETMASK, &before, NULL);
+        cr_assert(n->pid > 0);
         return;
+    }
     int fd = open(n->log_path, O_WRONLY | O_CREAT | O_APPEND, 0600);
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     dup2(fd, STDERR_FILENO);

@@ -42,3 +42,13 @@ STORY(cold, joined_nodes_can_restart_without_the_first_node, .nodes = 1, .extra 
     node_start(c, 0);
     cluster_wait_alive(c);
 }
+
+/* node_kill expects exit code 0. */
+STORY(cold, a_node_that_is_stopped_as_it_starts_ends_cleanly) {
+    node_kill(c, 0, SIGKILL);
+    node_start(c, 0);
+    node_kill(c, 0, SIGTERM);
+    nodes_kill(c, SIGTERM);
+    node_start(c, 0);
+    node_kill(c, 0, SIGTERM);
+}
