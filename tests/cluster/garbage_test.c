@@ -255,6 +255,15 @@ STORY_WITH_CLIENT(garbage, a_shard_that_sends_malformed_frames_is_disconnected) 
     publish_text(client, "a", "the shard has its peer back");
 }
 
+/* false: errno has the cause. A send() that fails after a part of the bytes returns their count and leaves
+ * the error to the next call. */
+static bool send_all(int fd, const uint8_t *bytes, size_t size) {
+    for (ssize_t sent; size; bytes += sent, size -= (size_t)sent)
+        if ((sent = send(fd, bytes, size, MSG_NOSIGNAL)) < 0)
+            return false;
+    return true;
+}
+
 /* The gateway buffers replies only up to a limit. */
 STORY_WITH_CLIENT(garbage, a_client_that_never_reads_its_replies_is_disconnected) {
     create_mailbox(client, "a");
@@ -269,7 +278,7 @@ STORY_WITH_CLIENT(garbage, a_client_that_never_reads_its_replies_is_disconnected
     int fd = dial(c->nodes[0].client_port);
     setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &wait, sizeof wait);
     size_t size = frame(bytes, 8 + sizeof hello, HELLO, hello, sizeof hello);
-    while (send(fd, bytes, size, MSG_NOSIGNAL) == (ssize_t)size)
+    while (send_all(fd, bytes, size))
         size = frame(bytes, 8 + sizeof peek - 1, REQUEST, peek, sizeof peek - 1);
     cr_assert(errno == ECONNRESET || errno == EPIPE, "%s", strerror(errno));
     close(fd);
