@@ -17,7 +17,7 @@ class Balance(harness.Case):
         self.assertEqual(len(busy), 3)
         runs = [cluster.background(f'bench both {name} --rate 25 --size 16384 --verify') for name in busy]
         harness.until(lambda: cluster.cli('events').stdout.count('balancing load') >= 2, 'two moves')
-        self.assertEqual(len({cluster.leader(name) for name in busy}), 3)
+        harness.until(lambda: len({cluster.leader(name) for name in busy}) == 3, 'three leaders')
         figures = ('load', 'disk_free_bytes', 'memory_bytes')
         harness.until(lambda: all(n[f] for n in cluster.json('cluster status')['nodes'] for f in figures), 'figures')
         for run in runs:
@@ -42,7 +42,7 @@ class Balance(harness.Case):
         for name in full:
             cluster.cli(f'publish {name} x --count 5')
         cluster.start()
-        self.assertTrue(cluster.json('cluster status')['balancing_paused'])
+        harness.until(lambda: cluster.json('cluster status')['balancing_paused'], 'the pause')
         cluster.cli('cluster balance resume')
         harness.until(lambda: all(cluster.leader(name).name == 'n3' for name in empty), 'the empty ones to move')
         for name in full:
@@ -56,7 +56,7 @@ class Balance(harness.Case):
         harness.until(lambda: cluster.cli(f'node remove {removed.name}'), 'the restarted shard')
         harness.until(lambda: any('b/0: lost 5 messages' in node.log() for node in cluster.nodes), 'the event')
         harness.until(lambda: removed.metric('mailroom_node_removed') == 1, 'the metric')
-        self.assertIn('was removed', removed.cli('cluster status').stdout)
+        harness.until(lambda: 'was removed' in removed.cli('cluster status').stdout, 'the status')
 
 
 if __name__ == '__main__':

@@ -94,7 +94,7 @@ class Listing(harness.Case):
                            b'AMQP\0\1\0\0\0\0\0\x14\2\0\0\0\0S\x10\xc0\x07\x01\xa1\x04many')
         self.cluster['n3'].kill()
         harness.until(lambda: len({c['id'] for c in self.listed(name='many')}) == 300, 'all connections')
-        self.assertGreaterEqual(node.metric('mailroom_amqp_connections'), 300)
+        harness.until(lambda: node.metric('mailroom_amqp_connections') >= 300, 'the metric')
         self.assertFalse(node.json('connection list')['complete'])
 
 

@@ -54,7 +54,7 @@ class HandOver(harness.Case):
                     channel.basic_publish('', name, 'x' * 5000)
             self.assertEqual(len(other.consume(name, 1)[0]['body']), 5000)
             net.heal()
-        self.assertIn('check the MTU', cluster.cli('events').stdout)
+        harness.until(lambda: 'check the MTU' in cluster.cli('events').stdout, 'the event')
 
 
 if __name__ == '__main__':

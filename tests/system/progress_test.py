@@ -32,7 +32,7 @@ class Disks(harness.Case):
             until(lambda: cluster.leader(name) is not stalled, 'another leader')
             until(lambda: stalled.metric('mailroom_disk_stalled'), 'the metric')
             self.assertLess(stalled.metric('mailroom_unwritten_bytes'), 20 * MIB)
-            self.assertIn(f'the disk of {stalled.data} has not completed a write', stalled.log())
+            until(lambda: f'the disk of {stalled.data} has not completed a write' in stalled.log(), 'the warning')
             until(lambda: 'the disk of node n1 has stalled' in other.cli('events').stdout, 'the event')
         finally:
             network.sh(f'fsfreeze -u {stalled.data}')

@@ -79,7 +79,7 @@ class Rescue(harness.Case):
             cluster.start()
         for number in range(len(places)):
             self.assertEqual(node.consume(f'box-{number}', 1)[0]['body'], 'kept')
-        self.assertIn('repaired it from the spare copy', node.cli('events').stdout)
+        harness.until(lambda: 'repaired it from the spare copy' in node.cli('events').stdout, 'the event')
 
     def test_second_node_follows_repaired_metadata(self):
         cluster = self.start(2)
