@@ -56,7 +56,7 @@ class Balance(harness.Case):
         harness.until(lambda: cluster.cli(f'node remove {removed.name}'), 'the restarted shard')
         harness.until(lambda: any('b/0: lost 5 messages' in node.log() for node in cluster.nodes), 'the event')
         harness.until(lambda: removed.metric('mailroom_node_removed') == 1, 'the metric')
-        harness.until(lambda: 'was removed' in removed.cli('cluster status').stdout, 'the status')
+        self.assertIn('was removed', removed.cli('cluster status').stdout)
 
 
 if __name__ == '__main__':
