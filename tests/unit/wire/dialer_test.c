@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A dialer connects its link, reconnects after failures, and closes cleanly. */
 #include <criterion/criterion.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -200,12 +201,13 @@ Test(dialer, a_link_that_answers_pings_stays_open) {
     peer_end(&p, dialer);
 }
 
-/* Replaces the system's connect(), which nng uses. `own_port` binds the socket to the port it connects to.
- * The system may do the same if that port is in the ephemeral range. */
-static bool own_port;
+/* Replaces the system's connect(), which nng calls on its own threads. `own_port` binds the next socket to
+ * the port it connects to, as the system may do if that port is in the ephemeral range. Only one socket: it
+ * keeps a bound port until nng closes it, which may be after the next attempt. */
+static atomic_bool own_port, got_own_port;
 __attribute__((visibility("default"))) int connect(int fd, const struct sockaddr *address, socklen_t size) {
-    if (own_port && address->sa_family == AF_INET)
-        cr_assert_eq(bind(fd, address, size), 0);
+    if (address->sa_family == AF_INET && atomic_exchange(&own_port, false))
+        got_own_port = bind(fd, address, size) == 0;
     return (int)syscall(SYS_connect, fd, address, size);
 }
 
@@ -214,7 +216,8 @@ Test(dialer, a_connection_to_itself_counts_as_refused_and_releases_the_port) {
     struct err_detail detail = {0};
     struct loop *loop = loop_new(NULL);
     struct listener_options plain = {.link.security = pair_security()};
-    struct listener *listener = listener_open(loop, "tcp://127.0.0.1:0", &plain, &detail);
+    /* On 127.0.0.1, a socket of another test could take the port while it is free. */
+    struct listener *listener = listener_open(loop, "tcp://127.0.0.2:0", &plain, &detail);
     strcpy(url, listener_url(listener));
     listener_close(listener);
     cr_assert(loop_drain(loop, 5 * USEC_S));
@@ -223,8 +226,8 @@ Test(dialer, a_connection_to_itself_counts_as_refused_and_releases_the_port) {
     struct events k = {.settles = true};
     struct dialer *dialer = start_dialer(loop, &k, url);
     UNTIL(loop, k.up || k.refused == 3);
+    cr_assert(got_own_port);
     cr_assert_eq(k.up, 0);
-    own_port = false;
     UNTIL(loop,
           (listener = listener_open(loop, url, &plain,
                                     &detail))); /* a socket in TIME_WAIT would block the port for a minute */
