@@ -2,6 +2,7 @@
 /* A dialer connects its link, reconnects after failures, and closes cleanly. */
 #include <criterion/criterion.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -216,8 +217,9 @@ Test(dialer, a_connection_to_itself_counts_as_refused_and_releases_the_port) {
     struct err_detail detail = {0};
     struct loop *loop = loop_new(NULL);
     struct listener_options plain = {.link.security = pair_security()};
-    /* On 127.0.0.1, a socket of another test could take the port while it is free. */
-    struct listener *listener = listener_open(loop, "tcp://127.0.0.2:0", &plain, &detail);
+    /* On a shared address, a socket of another test could take the port while it is free. */
+    snprintf(url, sizeof url, "tcp://127.1.%d.%d:0", getpid() / 256 % 256, getpid() % 256);
+    struct listener *listener = listener_open(loop, url, &plain, &detail);
     strcpy(url, listener_url(listener));
     listener_close(listener);
     cr_assert(loop_drain(loop, 5 * USEC_S));
