@@ -7,7 +7,7 @@
 #include "base/units.h"
 #include "client/cli/cli.h"
 
-enum { STATUS_POLL_MS = 50, CERTIFICATE_WARN_DAYS = 30 };
+enum { STATUS_POLL_MS = 50, STATUS_REPLY_MS = 1000, CERTIFICATE_WARN_DAYS = 30 };
 
 /* "waiting for n2, n3 (its data folder is not empty)" */
 static void waiting_text(const mr_cluster_info *c, char *out, size_t size) {
@@ -97,23 +97,27 @@ static bool is_formed(const mr_cluster_info *c) {
     return formed;
 }
 
-/* With `wait`, repeat until the cluster has formed or --timeout has passed. */
+/* With `wait`, repeat until the cluster has formed or --timeout has passed. The last request may have too
+ * little time for a reply; then the one before it tells what is missing. */
 static int cluster_status(struct cli *cli, bool wait, const mr_cluster_info **info, mr_error *error) {
     int64_t end = now_ms() + cli->timeout_ms, left = cli->timeout_ms;
+    char waiting[MR_ERROR_TEXT_BYTES - 64] = "";
     int code;
     while ((code = mr_cluster_status(cli->client, left, info, error)) == MR_OK && wait && !is_formed(*info)) {
-        left = end - now_ms();
-        if (left <= 0) {
-            char waiting[MR_ERROR_TEXT_BYTES - 64] = "waiting for a controller, or for a node to start";
-            if ((*info)->waiting_count)
-                waiting_text(*info, waiting, sizeof waiting);
-            *error = (mr_error){.code = code = MR_ETIMEOUT, .advice = MR_RETRYABLE};
-            snprintf(error->text, sizeof error->text, "the cluster was not ready in time: %s", waiting);
-            mr_info_free(*info);
-            return code;
-        }
+        if ((*info)->waiting_count)
+            waiting_text(*info, waiting, sizeof waiting);
+        else
+            strcpy(waiting, "waiting for a controller, or for a node to start");
         mr_info_free(*info);
         poll(NULL, 0, STATUS_POLL_MS);
+        if ((left = end - now_ms()) <= 0) {
+            code = MR_ETIMEOUT;
+            break;
+        }
+    }
+    if (code == MR_ETIMEOUT && waiting[0] && left < STATUS_REPLY_MS) {
+        *error = (mr_error){.code = code, .advice = MR_RETRYABLE};
+        snprintf(error->text, sizeof error->text, "the cluster was not ready in time: %s", waiting);
     }
     return code;
 }
