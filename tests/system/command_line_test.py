@@ -9,6 +9,7 @@ import pty
 import select
 import subprocess
 import termios
+from pathlib import Path
 
 import harness
 
@@ -193,7 +194,11 @@ class CommandLine(harness.Case):
         self.cli('publish Q a')
         worker = self.cluster.background('consume --exec', '(echo started; sleep 999; true) | cat; true', self.name)
         self.assertEqual(worker.stdout.readline(), 'started\n')
-        harness.until(lambda: worker.terminate() or worker.poll() is not None)
+        worker.terminate()
+        status = Path(f'/proc/{worker.pid}/status')
+        harness.until(lambda: 'ShdPnd:\t0000000000000000' in status.read_text())  # two pending signals count as one
+        worker.terminate()
+        worker.wait(harness.PATIENCE)
         self.assertTrue(select.select([worker.stdout], [], [], harness.PATIENCE)[0], 'a program still has the pipe')
         self.assertEqual((worker.stdout.read(), worker.returncode, self.peek('attempt')), ('', 0, [2]))
 
