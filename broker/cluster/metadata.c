@@ -72,7 +72,7 @@ void metadata_free(struct metadata *m) {
 /* ---- changes ---- */
 
 void metadata_changes_clear(struct metadata_changes *c) {
-    c->everything = c->users = c->exchanges = c->balancing = false;
+    c->everything = c->users = c->exchanges = c->balancing = c->settings = false;
     c->nodes_count = c->mailboxes_count = c->partitions_count = c->drops_count = 0;
 }
 

@@ -74,6 +74,7 @@ struct metadata_drop {
 struct metadata_changes {
     bool everything; /* restored from a checkpoint */
     bool users, exchanges, balancing;
+    bool settings; /* or subscriptions, of a mailbox that existed before */
     uint32_t *nodes;
     size_t nodes_count, nodes_capacity;
     uint64_t *mailboxes; /* including deleted ones, which are no longer found */

@@ -178,6 +178,7 @@ static void apply_node_state(struct apply *a, const struct command *c) {
 /* Partition records contain the settings, the subscriptions, and the number of partitions of the
  * dead-letter mailbox. So any change of these gives the record a new version. */
 static void touch_mailbox(struct apply *a, const struct metadata_mailbox *b) {
+    a->changes->settings = true;
     metadata_changed_mailbox(a->changes, b->id);
     for (uint32_t i = 0; i < b->partitions_count; i++) {
         metadata_partition_mutable(a->m, b->partitions[i])->record.version++;

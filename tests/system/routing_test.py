@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Exchanges, their rights, mailboxes that are created again, and redrive."""
+"""Exchanges, their rights, new subscriptions, mailboxes that are created again, and redrive."""
 
 import signal
 import subprocess
@@ -28,6 +28,24 @@ class Case(harness.Case):
         channel = self.enterContext(self.cluster[node].pika(user)).channel()
         channel.confirm_delivery()
         return channel
+
+
+class Subscriptions(Case):
+    def test_a_new_subscription_gets_the_next_message_while_the_last_one_is_not_stored_yet(self):
+        self.cluster = self.start(3, {'failure': {'timeout': '30s'}})
+        self.do('mailbox create q', 'publish q before', 'consume q --count 1')
+        leader = self.cluster.leader('q')
+        followers = [node for node in self.cluster.nodes if node is not leader]
+        for node in followers:
+            node.signal(signal.SIGSTOP, 'shard')
+        for name in 'ab':
+            leader.cli('subscription create q', name)
+        self.assertEqual(leader.cli('--timeout 1s publish q unconfirmed', check=False).returncode, 3)
+        for node in followers:
+            node.signal(signal.SIGCONT, 'shard')
+        self.do('publish q last')
+        counts = {s['name']: s['ready'] for s in self.cluster.json('mailbox show q')['partitions'][0]['subscriptions']}
+        self.assertEqual(counts, dict.fromkeys(['default', 'a', 'b'], counts['default']))
 
 
 class Routing(Case):

@@ -30,7 +30,7 @@
 enum {
     GROUP_PARTITION = 0,            /* the metadata group in the journal */
     CONTROLLER_VISIBLE_US = 300000, /* reply to a change when all live nodes have applied it, or after this */
-    CONTROLLER_CONFIRM_US = 1000000,  /* the same for exchanges, which gateways and shards confirm */
+    CONTROLLER_CONFIRM_US = 1000000,  /* the same for changes that gateways and shards confirm */
     CONTROLLER_REQUESTS_MAX = 4096,   /* administration requests in progress */
     CONTROLLER_RECORDS_MAX = 256,     /* per frame */
     CONTROLLER_FRAME_BYTES = 1048576, /* lists that are longer than this continue in the next frame */
@@ -240,7 +240,8 @@ struct controller {
     bool map_changed;   /* the state of a node or shard, or a shard's address */
     bool map_confirmed; /* last value sent to the gateway */
     uint64_t exchanges_changed; /* metadata index of the first change that is not sent yet; 0: none */
-    bool exchanges_differ;      /* false: these changes have only deleted mailboxes without bindings */
+    bool exchanges_differ;      /* these changes include exchanges or bindings */
+    bool settings_differ;       /* they include settings or subscriptions of a mailbox */
 
     /* warnings.c */
     usec_t survey_at;
@@ -475,7 +476,7 @@ void status_map(struct controller_link *l);
 /* for the files of this folder */
 void status_map_changed(struct controller *c, const struct metadata_changes *changes);
 void status_map_turn(struct controller *c);
-void status_map_exchanges(struct controller_link *l, uint64_t confirm);
+void status_map_exchanges(struct controller_link *l, bool with_table, uint64_t confirm);
 request_handler status_cluster, status_operation, status_mailboxes, status_subscriptions, status_users,
     status_exchanges;
 

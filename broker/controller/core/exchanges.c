@@ -4,7 +4,8 @@
  * confirm it. Until then, this node's heartbeats do not report the change as applied, so the request that
  * made it gets no reply (requests.c). A publish after that reply is therefore routed by the new table on all
  * nodes. The gateway also confirms the deletion of a mailbox, so that no later publish goes into the deleted
- * one.
+ * one. Shards also confirm changed settings and subscriptions, whose records were sent earlier in the turn,
+ * so that no later publish misses a new subscription.
  */
 #include "controller/core/core.h"
 
@@ -19,7 +20,7 @@ static bool is_pending(const struct controller_link *l) {
     return l->link && l->exchanges_used < l->exchanges_sent && controller_now(l->controller) < l->confirm_by;
 }
 
-static void send_table(struct controller_link *l) {
+static void ask_to_confirm(struct controller_link *l, bool with_table) {
     struct controller *c = l->controller;
     if (link_level(l->link) < LEVEL_JOBS)
         return;
@@ -28,9 +29,10 @@ static void send_table(struct controller_link *l) {
     l->exchanges_sent = metadata_index(c->metadata);
     l->confirm_by = controller_now(c) + CONTROLLER_CONFIRM_US;
     if (l->kind == LINK_GATEWAY)
-        status_map_exchanges(l, l->exchanges_sent);
+        status_map_exchanges(l, with_table, l->exchanges_sent);
     else
-        SEND(l->link, records, .exchanges = exchanges_part(l), .confirm = l->exchanges_sent);
+        SEND(l->link, records, .exchanges = with_table ? exchanges_part(l) : (ProtobufCBinaryData){0},
+             .confirm = l->exchanges_sent);
     controller_sent(c);
 }
 
@@ -39,14 +41,15 @@ void exchanges_turn(struct controller *c) {
         return;
     LINKS_EACH(c, l) {
         if (l->kind == LINK_GATEWAY)
-            send_table(l);
+            ask_to_confirm(l, c->exchanges_differ);
     }
+    bool with_table = c->exchanges_differ && c->caught_up; /* a shard may have a newer one */
     SHARDS_EACH(c, s) {
-        if (s->own && s->link.link && c->exchanges_differ && c->caught_up) /* it may have a newer table */
-            send_table(&s->link);
+        if (s->own && s->link.link && (with_table || c->settings_differ))
+            ask_to_confirm(&s->link, with_table);
     }
     c->exchanges_changed = 0;
-    c->exchanges_differ = false;
+    c->exchanges_differ = c->settings_differ = false;
 }
 
 void on_applied(struct controller_link *from, const void *message, struct body *body) {

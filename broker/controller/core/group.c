@@ -62,7 +62,8 @@ static void metadata_changed(struct controller *c) {
     for (size_t i = 0; i < m->mailboxes_count; i++)
         deleted |= !metadata_mailbox(c->metadata, m->mailboxes[i]);
     c->exchanges_differ |= m->exchanges || m->everything;
-    if ((c->exchanges_differ || deleted) && !c->exchanges_changed)
+    c->settings_differ |= m->settings;
+    if ((c->exchanges_differ || c->settings_differ || deleted) && !c->exchanges_changed)
         c->exchanges_changed = metadata_index(c->metadata);
     shards_changed(c, m);
     node_events_changed(c, m);

@@ -355,13 +355,19 @@ static bool visible(struct controller *c, const struct request *r, uint64_t own)
     return true;
 }
 
+/* Whether gateways and shards confirm it (exchanges.c). */
+static bool needs_confirmation(enum command_type type) {
+    return type == COMMAND_EXCHANGE || type == COMMAND_MAILBOX_UPDATE || type == COMMAND_MAILBOX_DELETE ||
+           type == COMMAND_MAILBOX_END || type == COMMAND_SUBSCRIPTION_CREATE ||
+           type == COMMAND_SUBSCRIPTION_DELETE || type == COMMAND_SUBSCRIPTION_PAUSE;
+}
+
 static usec_t visible_by(const struct controller *c, const struct request *r) {
     if (r->catch_up)
         return USEC_NEVER;
-    int type = r->command && r->proposed ? r->command->data[0] : 0;
-    bool routes = type == COMMAND_EXCHANGE || type == COMMAND_MAILBOX_DELETE || type == COMMAND_MAILBOX_END;
+    bool confirmed = r->command && r->proposed && needs_confirmation(r->command->data[0]);
     usec_t at =
-        controller_now(c) + (routes ? CONTROLLER_CONFIRM_US : CONTROLLER_VISIBLE_US) + 2 * c->round_trip;
+        controller_now(c) + (confirmed ? CONTROLLER_CONFIRM_US : CONTROLLER_VISIBLE_US) + 2 * c->round_trip;
     return at < r->deadline ? at : r->deadline;
 }
 

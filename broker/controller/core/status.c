@@ -91,9 +91,9 @@ static Mr__Map *map_new(struct controller_link *l, unsigned flags) {
     return m;
 }
 
-void status_map_exchanges(struct controller_link *l, uint64_t confirm) {
+void status_map_exchanges(struct controller_link *l, bool with_table, uint64_t confirm) {
     Mr__Map *m = map_new(l, 0);
-    if (l->controller->exchanges_differ)
+    if (with_table)
         m->exchanges = exchanges_part(l);
     m->confirm = confirm;
     frame_send_map(l->link, m, NULL, 0);

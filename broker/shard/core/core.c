@@ -223,7 +223,7 @@ static size_t on_led(void *host, struct partition *p, uint64_t epoch, uint64_t *
     controllers_report(h, CONTROL_LED, epoch, 0);
     /* at the end of the turn, update the mailbox to the subscriptions and settings in the metadata */
     h->desired_due = true;
-    h->desired_proposed = 0;
+    h->desired_proposed = h->desired_made = 0;
     deliver_check(h, 1);
     return gateways_led(h, epoch, gateways, max);
 }

@@ -201,6 +201,7 @@ struct hosted_partition {
     bool active;               /* in shard.active */
     bool desired_due;          /* reconcile subscriptions and settings at the end of the turn */
     uint64_t desired_proposed; /* the end of the log after the last reconciliation */
+    uint64_t desired_made;     /* the highest `made` of the subscriptions at that time */
     UT_hash_handle hh;
 };
 

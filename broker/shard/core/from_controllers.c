@@ -66,29 +66,49 @@ static bool is_desired(const struct hosted_partition *h, const char *name) {
     return false;
 }
 
-/* The leader updates its mailbox to the subscriptions and settings in the metadata. Earlier proposals must be
- * applied first: a subscription that is deleted before its creation is committed would stay forever. */
-void reconcile_subscriptions(struct hosted_partition *h) {
-    if (!h->desired_due || !h->partition || !mailbox_leading(h->partition->mailbox))
-        return;
+/* Proposes the subscriptions that were made at this metadata index or later. False: one has to wait. */
+static bool subscribe_from(struct hosted_partition *h, uint64_t made) {
+    bool done = true;
+    for (size_t i = 0; i < h->desired_count; i++) {
+        const struct desired_subscription *d = &h->desired[i];
+        if (d->made >= made)
+            done &= mailbox_subscribe(h->partition->mailbox, d->name, d->from, d->value, d->made,
+                                      &h->partition->mailbox_effects);
+        if (d->made > h->desired_made)
+            h->desired_made = d->made;
+    }
+    return done;
+}
+
+static void unsubscribe_others(struct hosted_partition *h) {
     struct mailbox *m = h->partition->mailbox;
-    struct mailbox_effects *fx = &h->partition->mailbox_effects;
-    if (h->partition->log->applied < h->desired_proposed)
-        return; /* called again when they are applied */
-    h->desired_due = false;
-    mailbox_settings(m, &h->settings, fx);
-    mailbox_dead_letter_partitions(m, h->dead_letter_partitions);
-    for (size_t i = 0; i < h->desired_count; i++)
-        h->desired_due |= !mailbox_subscribe(m, h->desired[i].name, h->desired[i].from, h->desired[i].value,
-                                             h->desired[i].made, fx);
     struct mailbox_stats all;
     struct subscription_stats stats;
     mailbox_stats(m, &all);
     for (size_t i = all.subscriptions; i-- > 0;) /* backwards: with durability none, it is removed at once */
         if (mailbox_subscription_stats(m, i, &stats) && !is_desired(h, stats.name))
-            mailbox_unsubscribe(m, stats.name, fx);
-    partition_run(h->partition, shard_now(h->shard));
-    h->desired_proposed = replica_last_index(h->partition->replica);
+            mailbox_unsubscribe(m, stats.name, &h->partition->mailbox_effects);
+}
+
+/* The leader updates its mailbox to the subscriptions and settings in the metadata. Settings and new
+ * subscriptions are proposed at once, to precede the next publish. The rest waits until earlier proposals are
+ * applied: a subscription that is deleted before its creation is committed would stay forever. */
+void reconcile_subscriptions(struct hosted_partition *h) {
+    if (!h->desired_due || !h->partition || !mailbox_leading(h->partition->mailbox))
+        return;
+    struct partition *p = h->partition;
+    bool waits = p->log->applied < h->desired_proposed;
+    size_t effects = p->mailbox_effects.count;
+    h->desired_due = waits; /* called again when they are applied */
+    mailbox_settings(p->mailbox, &h->settings, &p->mailbox_effects);
+    mailbox_dead_letter_partitions(p->mailbox, h->dead_letter_partitions);
+    h->desired_due |= !subscribe_from(h, waits ? h->desired_made + 1 : 0);
+    if (!waits)
+        unsubscribe_others(h);
+    else if (p->mailbox_effects.count == effects)
+        return;
+    partition_run(p, shard_now(h->shard));
+    h->desired_proposed = replica_last_index(p->replica);
 }
 
 /* Only to the leading controller, which counts each new crash once. */

@@ -655,6 +655,33 @@ Test(controller_core, an_exchange_is_confirmed_when_all_gateways_and_shards_have
     world_free(w);
 }
 
+/* Otherwise a message that is published after the reply could miss a new subscription, or a new limit. */
+Test(controller_core, a_change_of_a_mailbox_is_confirmed_when_all_shards_have_it) {
+    struct world *w = world_new(3);
+    struct host *h = &w->hosts[1];
+    struct command create = mailbox("q");
+    const struct command changes[] = {
+        {.type = COMMAND_SUBSCRIPTION_CREATE, .subscription = {.mailbox = "q", .name = "s"}},
+        {.type = COMMAND_SUBSCRIPTION_PAUSE, .subscription = {.mailbox = "q", .name = "s", .value = 1}},
+        {.type = COMMAND_SUBSCRIPTION_DELETE, .subscription = {.mailbox = "q", .name = "s"}},
+        {.type = COMMAND_MAILBOX_UPDATE,
+         .mailbox_update = {.name = "q", .fields = SETTINGS_MAX_MESSAGES, .settings.max_messages = 1}}};
+    world_form(w);
+    world_request(h, 1, &create, 0);
+    world_run(w, 10 * USEC_MS);
+    for (unsigned k = 0; k < sizeof changes / sizeof *changes; k++) {
+        world_request(h, k + 2, &changes[k], 0);
+        for (int i = 0; i < 6; i++) {
+            world_run(w, CONTROLLER_CONFIRM_US / 8);
+            cr_assert_eq(h->answers_count, k + 1, "change %u", k);
+            confirm(i < 3 ? &w->hosts[i].gateway : &shards_find(&w->hosts[i - 3].core, 0, 0, true)->link);
+        }
+        world_run(w, 0);
+        cr_assert(h->answers_count == k + 2 && h->answers[k + 1].code == ERR_OK, "change %u", k);
+    }
+    world_free(w);
+}
+
 Test(controller_core, catching_up_needs_a_majority_but_no_timer) {
     struct world *w = world_new(3);
     world_form(w);
