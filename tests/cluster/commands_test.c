@@ -92,7 +92,7 @@ STORY(commands, a_recreated_mailbox_has_no_old_messages, .nodes = 1) {
     SHELL(c, 0, "mailroom mailbox create a --retain 1h && mailroom publish a old1 old2");
     SHELL(c, 0, "mailroom subscription create a s --from first");
     SHELL(c, 0, "mailroom mailbox delete a && mailroom mailbox create a && mailroom publish a new");
-    SHELL(c, 0, "mailroom --json consume a --wait 500ms");
+    SHELL(c, 0, "mailroom --json consume a --count 1 --wait 30s");
     cr_assert_str_eq(output_text("body"), "new");
     cr_assert_eq(output_number("offset"), 0);
     SHELL(c, 1, "mailroom consume a --subscription s --wait 500ms");
@@ -159,11 +159,11 @@ STORY(commands, consume_prints_json, .nodes = 1) {
 
 STORY(commands, consume_ends_under_each_condition, .nodes = 1) {
     SHELL(c, 0, "mailroom mailbox create a && mailroom publish a 1 2 3 4 5");
-    SHELL(c, 0, "mailroom consume a --no-ack --wait 300ms");
+    SHELL(c, 0, "mailroom consume a --no-ack --count 5 --wait 30s");
     EXPECT_OUTPUT("1\n2\n3\n4\n5\n");
     SHELL(c, 0, "mailroom consume a --count 2");
     EXPECT_OUTPUT("1\n2\n");
-    SHELL(c, 3, "mailroom --json consume a --count 9 --wait 300ms > all; code=$?; tail -n 1 all; exit $code");
+    SHELL(c, 3, "mailroom --json consume a --count 9 --wait 3s > all; code=$?; tail -n 1 all; exit $code");
     cr_assert_str_eq(output_text("error.code"), "TIMEOUT");
     SHELL(c, 0, "mailroom consume a --wait 100ms");
     EXPECT_OUTPUT("");

@@ -89,11 +89,11 @@ STORY(first_steps, a_forming_cluster_shows_which_nodes_are_missing, .no_nodes = 
     EXPECT_OUTPUT("cluster mailroom is not ready yet: waiting for n2\n");
     SHELL(c, 0, "mailroom --json cluster status");
     cr_assert_str_eq(output_text("waiting_for.0.name"), "n2");
-    SHELL(c, 3, "mailroom --timeout 300ms cluster status --wait");
+    SHELL(c, 3, "mailroom --timeout 2s cluster status --wait");
     EXPECT_ERROR("was not ready in time: waiting for n2");
-    SHELL(c, 3, "mailroom --timeout 300ms mailbox create q");
+    SHELL(c, 3, "mailroom --timeout 2s mailbox create q");
     EXPECT_ERROR("waiting for n2");
-    SHELL(c, 3, "mailroom --timeout 300ms mailbox list");
+    SHELL(c, 3, "mailroom --timeout 2s mailbox list");
     EXPECT_ERROR("waiting for n2");
     SHELL(c, 3, "mailroom --timeout 2s publish q hi");
     EXPECT_ERROR("see 'mailroom cluster status'");

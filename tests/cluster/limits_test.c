@@ -29,17 +29,27 @@ STORY(limits, a_full_mailbox_refuses_messages_until_there_is_space, .nodes = 1) 
     expect_event(c, "mailbox-full");
 }
 
+/* Consumes these lines from a subscription of mailbox `a`, which must have no others. */
+static void expect_messages(const char *subscription, const char *lines) {
+    int count = 0;
+    for (const char *at = lines; *at; at++)
+        count += *at == '\n';
+    SHELL(c, 0,
+          "mailroom consume a --subscription %s --count %d --wait 30s && "
+          "mailroom mailbox peek a --subscription %s",
+          subscription, count, subscription);
+    EXPECT_OUTPUT(lines);
+}
+
 STORY(limits, drop_oldest_deletes_and_counts_the_oldest_messages, .nodes = 1) {
     SHELL(c, 0, "mailroom mailbox create a --max-messages 5 --overflow drop-oldest");
     SHELL(c, 0, "for i in 1 2 3 4 5 6 7 8; do mailroom publish a $i || exit 1; done");
     cr_assert_eq(subscription_number(c, "a", "dropped"), 3);
-    SHELL(c, 0, "mailroom consume a --wait 500ms");
-    EXPECT_OUTPUT("4\n5\n6\n7\n8\n");
+    expect_messages("default", "4\n5\n6\n7\n8\n");
     /* The client splits a batch that is above the limit. The messages stay in order. */
     SHELL(c, 0, "seq 1 500 | mailroom --json publish a --lines");
     cr_assert_eq(output_number("receipted"), 500);
-    SHELL(c, 0, "mailroom consume a --wait 500ms");
-    EXPECT_OUTPUT("496\n497\n498\n499\n500\n");
+    expect_messages("default", "496\n497\n498\n499\n500\n");
     SHELL(c, 0, "mailroom mailbox create b --max-bytes 20KiB --overflow drop-oldest");
     SHELL(c, 0, "for i in 1 2 3 4; do head -c 9000 /dev/zero | mailroom publish b || exit 1; done");
     cr_assert_eq(subscription_number(c, "b", "ready"), 2);
@@ -63,22 +73,14 @@ STORY(limits, retained_messages_can_be_replayed, .nodes = 1) {
         c, 0,
         "mailroom consume a --count 3 && sleep 1.1 && date -u +%%Y-%%m-%%dT%%H:%%M:%%SZ > now && sleep 0.1");
     SHELL(c, 0, "mailroom publish a 3 4 && mailroom consume a --count 2");
-    SHELL(c, 0,
-          "mailroom subscription create a first --from first && "
-          "mailroom consume a --subscription first --wait 500ms");
-    EXPECT_OUTPUT("0\n1\n2\n3\n4\n");
-    SHELL(c, 0,
-          "mailroom subscription create a two --from 2 && "
-          "mailroom consume a --subscription two --wait 500ms");
-    EXPECT_OUTPUT("2\n3\n4\n");
-    SHELL(c, 0,
-          "mailroom subscription create a time --from $(cat now) && "
-          "mailroom consume a --subscription time --wait 500ms");
-    EXPECT_OUTPUT("3\n4\n");
-    SHELL(c, 0,
-          "mailroom subscription create a new && mailroom publish a 5 && "
-          "mailroom consume a --subscription new --wait 500ms");
-    EXPECT_OUTPUT("5\n");
+    SHELL(c, 0, "mailroom subscription create a first --from first");
+    expect_messages("first", "0\n1\n2\n3\n4\n");
+    SHELL(c, 0, "mailroom subscription create a two --from 2");
+    expect_messages("two", "2\n3\n4\n");
+    SHELL(c, 0, "mailroom subscription create a time --from $(cat now)");
+    expect_messages("time", "3\n4\n");
+    SHELL(c, 0, "mailroom subscription create a new && mailroom publish a 5");
+    expect_messages("new", "5\n");
     SHELL(c, 0, "mailroom --json subscription list a");
     cr_assert(output_has("subscriptions.4") && !output_has("subscriptions.5"), "%s", shell_output());
     output_members("subscriptions.0", "name from value paused");
@@ -89,16 +91,15 @@ STORY(limits, retained_messages_can_be_replayed, .nodes = 1) {
     SHELL(c, 0, "mailroom subscription delete a first");
     SHELL(c, 1, "mailroom consume a --subscription first --wait 500ms");
     SHELL(c, 1, "mailroom subscription delete a first");
-    SHELL(c, 0,
-          "mailroom subscription create a first --from first && "
-          "mailroom consume a --subscription first --wait 500ms");
-    EXPECT_OUTPUT("0\n1\n2\n3\n4\n5\n6\n");
+    SHELL(c, 0, "mailroom subscription create a first --from first");
+    expect_messages("first", "0\n1\n2\n3\n4\n5\n6\n");
 }
 
 /* Retained messages are counted by a new subscription. */
 static int count_retained(void) {
     shell(c, "mailroom subscription create a probe --from first >/dev/null && "
-             "mailroom consume a --subscription probe --wait 300ms | wc -l; "
+             "mailroom consume a --subscription probe --count 1 --wait 30s --no-ack >/dev/null && "
+             "mailroom mailbox peek a --subscription probe | wc -l; "
              "mailroom subscription delete a probe");
     return atoi(shell_output());
 }
@@ -118,7 +119,7 @@ STORY(limits, each_subscription_gets_every_message, .nodes = 1) {
     SHELL(c, 0, "for s in s1 s2 s3; do mailroom subscription create a $s || exit 1; done");
     SHELL(c, 0, "mailroom publish a --count 50 x");
     for (int i = 1; i <= 3; i++) {
-        SHELL(c, 0, "mailroom consume a --subscription s%d --wait 500ms | wc -l", i);
+        SHELL(c, 0, "mailroom consume a --subscription s%d --count 50 --wait 30s | wc -l", i);
         EXPECT_OUTPUT("50\n");
         SHELL(c, 0, "mailroom --json mailbox show a");
         cr_assert_eq(output_number("partitions.0.subscriptions.%d.acked", i - 1), 50);

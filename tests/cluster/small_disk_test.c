@@ -56,6 +56,11 @@ static bool is_reclaimed(void) {
     return is_full(false) && statvfs(DISK, &s) == 0 && s.f_bavail * s.f_frsize > 270u << 20;
 }
 
+static void consume_all(void) {
+    UNTIL(c, shell(c, "mailroom consume a --wait 1s > /dev/null") == 0 &&
+                 subscription_number(c, "a", "ready") == 0);
+}
+
 Test(small_disk, a_full_disk_accepts_messages_again_after_consumption) {
     begin();
     SHELL(c, 0, "mailroom mailbox create a && mailroom publish a first");
@@ -65,7 +70,7 @@ Test(small_disk, a_full_disk_accepts_messages_again_after_consumption) {
     UNTIL(c, is_full(true));
     SHELL(c, 1, "mailroom --timeout 2s --json publish a more");
     cr_assert_str_eq(output_text("error.code"), "DISK_FULL");
-    SHELL(c, 0, "mailroom consume a --wait 1s > /dev/null");
+    consume_all();
     UNTIL(c, is_reclaimed());
     for (int i = 0; i < 3; i++) {
         SHELL(c, 0, "mailroom bench publish a --size 65536 --count 2500 --window 100");
@@ -128,7 +133,7 @@ Test(small_disk, a_follower_does_not_fill_its_disk) {
     cr_expect_eq(publish_much(), 1);
     UNTIL(c, shell(c, "mailroom explain a | grep 'one of the nodes .*n2.* is nearly full'") == 0);
     cr_expect_gt(free_bytes(data), 4u << 20);
-    SHELL(c, 0, "mailroom consume a --wait 1s > /dev/null");
+    consume_all();
     UNTIL(c, free_bytes(data) > 100u << 20);
     UNTIL(c, shell(c, "mailroom --timeout 1s publish a more") == 0);
     mr_client_close(client, CLUSTER_WAIT_MS, NULL);
