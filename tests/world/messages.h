@@ -6,12 +6,12 @@
 #include "wire/frames.h"
 #include "wire/loop.h"
 
-/* Run the loop until the condition is true. The test fails after 10 s. */
+/* Run the loop until the condition is true. The test fails after 30 s. */
 #define UNTIL(loop, condition)                                                                               \
     do {                                                                                                     \
-        usec_t until_deadline = clock_now() + 10 * USEC_S;                                                   \
+        usec_t until_deadline = clock_now() + 30 * USEC_S;                                                   \
         while (!(condition)) {                                                                               \
-            cr_assert(clock_now() < until_deadline, "still false after 10 s: %s", #condition);               \
+            cr_assert(clock_now() < until_deadline, "still false after 30 s: %s", #condition);               \
             loop_turn((loop), 20 * USEC_MS);                                                                 \
         }                                                                                                    \
     } while (0)

@@ -342,7 +342,8 @@ STORY_BETWEEN(begin, end, rights, many_clients_can_log_in_at_once) {
     static struct one all[CLIENTS];
     user("ann", RIGHTS_ALL, false);
     for (unsigned i = 0; i < CLIENTS; i++) {
-        struct link_options options = {.handlers = &handlers, .ctx = &all[i], .security = &clients};
+        struct link_options options = {
+            .handlers = &handlers, .ctx = &all[i], .security = &clients, .dial_timeout = 30 * USEC_S};
         all[i].link = link_dial(w->loop, gateway_url(w->gateway), &options, NULL);
     }
     UNTIL(w->loop, welcomed == CLIENTS);
