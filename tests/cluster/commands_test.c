@@ -196,14 +196,14 @@ STORY(commands, an_interrupted_consumer_releases_unprinted_messages, .nodes = 1)
 }
 
 STORY(commands, a_closed_pipe_releases_unread_messages, .nodes = 1) {
-    SHELL(c, 0, "mailroom mailbox create a && mailroom publish a --count 10 x");
+    SHELL(c, 0, "mailroom mailbox create a && mailroom publish a --count 3 x");
+    /* Too large for the pipe, so they cannot be written, however late `head` ends. */
+    SHELL(c, 0, "for i in 1 2; do head -c 300000 /dev/zero | tr '\\0' y | mailroom publish a; done");
     SHELL(c, 0, "mailroom consume a --credit 1 | head -n 3");
     EXPECT_OUTPUT("x\nx\nx\n");
-    int64_t acked = subscription_number(c, "a", "acked");
-    cr_assert(acked >= 3 && acked <= 5, "%lld messages acked, but 3 were read from the pipe",
-              (long long)acked);
+    cr_assert_eq(subscription_number(c, "a", "acked"), 3);
     cr_assert_eq(subscription_number(c, "a", "leased"), 0);
-    expect_all_first_attempts((int)(10 - acked));
+    expect_all_first_attempts(2);
 }
 
 STORY(commands, bench_prints_one_json_object, .nodes = 1) {

@@ -173,6 +173,8 @@ class Behaviour(Clients):
     def test_queues_end_on_time(self):
         unused, cancelled = self.queue({'x-expires': 200}), self.queue(auto_delete=True)
         self.listen(cancelled, consumer_tag='only')
+        for node in range(3):  # a new leader ends no queue until it has heard from each gateway
+            self.connect(node).queue_declare(cancelled, passive=True)
         self.ch.basic_cancel('only')
         self.refused(404, self.far.queue_declare, cancelled, passive=True)
         self.gone(unused)
