@@ -79,7 +79,8 @@ struct batch {
     struct body *body;
 };
 
-enum { GENERATIONS_MAX = 256, ROUTED_TARGETS = 2 };
+/* While memory is full, a lane uses up a generation with each retry: about 20 a second. */
+enum { GENERATIONS_MAX = 1024, ROUTED_TARGETS = 2 };
 
 struct lane { /* a publisher's state for one partition */
     unsigned generation;

@@ -74,7 +74,8 @@ static void send_lane(struct sim *s, struct publisher *p, int lane) {
         if (!unsent_found)
             continue;
         Mr__Publish m = MR__PUBLISH__INIT;
-        m.request = (uint64_t)p->index << 56 | (uint64_t)l->generation << 48 | (uint64_t)lane << 40 |
+        m.request = (uint64_t)(l->generation >> 8) << 60 | (uint64_t)p->index << 56 |
+                    (uint64_t)(l->generation & 0xff) << 48 | (uint64_t)lane << 40 |
                     b->sequence; /* see on_reply */
         m.mailbox_id = clients_box(s, p->box)->id;
         m.partition = (uint32_t)lane;
@@ -220,7 +221,7 @@ struct reply {
 static void on_reply(struct sim *s, struct publisher *p, const struct reply *a) {
     uint64_t sequence = a->request & (((uint64_t)1 << 40) - 1);
     int lane = (int)(a->request >> 40 & 0xff);
-    unsigned generation = (unsigned)(a->request >> 48 & 0xff);
+    unsigned generation = (unsigned)(a->request >> 60 << 8 | (a->request >> 48 & 0xff));
     struct lane *l = &p->lanes[lane];
     uint64_t partition = l->partitions[generation];
     l->pending_publishes--;
