@@ -44,7 +44,8 @@ enum {
     LEVEL_PARTITIONS = 3, /* partitions have a level; statistics of all partitions led; users; exchanges;
                              new nodes replace removed ones */
     LEVEL_JOBS = 4,       /* release 0.2.0: attributes of messages, the schedule, lifetimes, pushed exchanges */
-    RELEASE_LEVEL = LEVEL_JOBS
+    LEVEL_SAFETY = 5,     /* release 0.3.0 */
+    RELEASE_LEVEL = LEVEL_SAFETY
 };
 
 /* The level of this process: RELEASE_LEVEL, unless a test simulates an earlier release. */
