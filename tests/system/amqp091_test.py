@@ -646,8 +646,8 @@ class MixedReleases(Clients):
 
     @classmethod
     def setUpClass(cls):
-        earlier.build()
-        cls.cluster = cls.enterClassContext(harness.Cluster(3, CONFIG, program=earlier.MAILROOMD, start=False))
+        earlier.V0_1.build()
+        cls.cluster = cls.enterClassContext(harness.Cluster(3, CONFIG, program=earlier.V0_1.mailroomd, start=False))
         cls.cluster.nodes[0].program = harness.MAILROOMD
         cls.cluster.start()
 

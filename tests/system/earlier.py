@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Release 0.1.0, built once from the repository's history into .cache/. Run this file to build it in advance."""
+"""The earlier releases, each built once from the repository's history into .cache/.
+
+Run this file to build them in advance.
+"""
 
 import fcntl
 import os
@@ -8,34 +11,40 @@ import unittest
 
 import harness
 
-COMMIT = '8c52574'
-FOLDER = harness.ROOT / '.cache/release-0.1.0'
-BUILD = FOLDER / 'build'
-MAILROOMD, MAILROOM = BUILD / 'broker/mailroomd', BUILD / 'client/cli/mailroom'
+
+class Release:
+    def __init__(self, version, commit):
+        self.version, self.commit = version, commit
+        self.folder = harness.ROOT / f'.cache/release-{version}'
+        self.built = self.folder / 'build'
+        self.mailroomd, self.mailroom = self.built / 'broker/mailroomd', self.built / 'client/cli/mailroom'
+
+    def build(self):
+        """Skips the test in a copy of the sources that lacks the history."""
+        self.folder.parent.mkdir(exist_ok=True)
+        with open(f'{self.folder}.lock', 'w') as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            if (self.folder / 'complete').exists():
+                return
+            sources = harness.run(['git', '-C', harness.ROOT, 'archive', self.commit], check=False, binary=True)
+            if sources.returncode:
+                raise unittest.SkipTest(f'release {self.version} is not in the history: {sources.stderr.strip()}')
+            shutil.rmtree(self.folder, ignore_errors=True)
+            self.folder.mkdir()
+            harness.run(['tar', '-xC', self.folder], input=sources.stdout)
+            plain = {k: v for k, v in os.environ.items() if k not in ('CC', 'CFLAGS', 'LDFLAGS', 'LD_LIBRARY_PATH')}
+            harness.run(['meson', 'setup', self.built, self.folder, '--buildtype=plain', '-Dtests=disabled',
+                         '-Dwerror=false'], env=plain)
+            harness.run(['ninja', '-C', self.built], env=plain, timeout=1200)
+            (self.folder / 'complete').touch()
 
 
-def build():
-    """Skips the test in a copy of the sources that lacks the history."""
-    FOLDER.parent.mkdir(exist_ok=True)
-    with open(f'{FOLDER}.lock', 'w') as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if (FOLDER / 'complete').exists():
-            return
-        sources = harness.run(['git', '-C', harness.ROOT, 'archive', COMMIT], check=False, binary=True)
-        if sources.returncode:
-            raise unittest.SkipTest(f'release 0.1.0 is not in the history: {sources.stderr.strip()}')
-        shutil.rmtree(FOLDER, ignore_errors=True)
-        FOLDER.mkdir()
-        harness.run(['tar', '-xC', FOLDER], input=sources.stdout)
-        plain = {k: v for k, v in os.environ.items() if k not in ('CC', 'CFLAGS', 'LDFLAGS', 'LD_LIBRARY_PATH')}
-        harness.run(['meson', 'setup', BUILD, FOLDER, '--buildtype=plain', '-Dtests=disabled', '-Dwerror=false'],
-                    env=plain)
-        harness.run(['ninja', '-C', BUILD], env=plain, timeout=1200)
-        (FOLDER / 'complete').touch()
-
+V0_1 = Release('0.1.0', '8c52574')
+V0_2 = Release('0.2.0', '245fcf9')
 
 if __name__ == '__main__':
     try:
-        build()
+        V0_1.build()
+        V0_2.build()
     except unittest.SkipTest as reason:
         print(reason)

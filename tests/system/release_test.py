@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Release 0.1.0 keeps working: its data, its clusters during an upgrade, its programs and its command line."""
+"""Release 0.1.0 keeps working: its data, its clusters during an upgrade, its programs and its command line.
+
+release_0_2_test.py runs the same tests for 0.2.0.
+"""
 
 import json
 import re
@@ -12,14 +15,10 @@ import proton
 import earlier
 import harness
 
-OLD = dict(program=earlier.MAILROOM)
 NEW_LIBRARY = harness.BUILD / 'client/lib'
+LEVEL = '5'
 NUMBERS = [str(i) for i in range(300)]
 PROPERTIES = dict(delivery_mode=2, priority=5, expiration='86400000', headers={'n': 7, 'list': [1, 'two']})
-
-
-def setUpModule():
-    earlier.build()
 
 
 def with_new_library():
@@ -41,9 +40,19 @@ def bodies(messages):
     return [message['body'] for message in messages]
 
 
-class Release(harness.Case):
+class Case(harness.Case):
+    release = earlier.V0_1
+
+    @classmethod
+    def setUpClass(cls):
+        cls.release.build()
+        cls.old = dict(program=cls.release.mailroom)
+        super().setUpClass()
+
+
+class Release(Case):
     def old_cluster(self, count):
-        cluster = self.start(count, tls=True, program=earlier.MAILROOMD, start=False,
+        cluster = self.start(count, tls=True, program=self.release.mailroomd, start=False,
                              config=lambda node: {'upgrade_from': node.cluster.folder, 'failure': {'timeout': '3s'}})
         shutil.copy(harness.MAILROOMD, cluster.folder / 'next')
         cluster.start()
@@ -55,10 +64,10 @@ class Release(harness.Case):
                      'subscription create orders audit',
                      'mailbox create keyed --partitions 3 --route key --durability written --retain 1h',
                      'publish keyed --key k --header colour=red text'):
-            cluster.cli(line, **OLD)
-        cluster.cli('publish orders --lines', input='\n'.join(NUMBERS), **OLD)
-        self.assertEqual(bodies(cluster.consume('orders', 100, **OLD)), NUMBERS[:100])
-        self.shop = cluster.user('shop', '--publish shop* --consume shop* --manage shop*', **OLD)
+            cluster.cli(line, **self.old)
+        cluster.cli('publish orders --lines', input='\n'.join(NUMBERS), **self.old)
+        self.assertEqual(bodies(cluster.consume('orders', 100, **self.old)), NUMBERS[:100])
+        self.shop = cluster.user('shop', '--publish shop* --consume shop* --manage shop*', **self.old)
         with cluster.nodes[0].pika(self.shop) as connection:
             channel = connection.channel()
             channel.exchange_declare('shop.events', 'topic', durable=True)
@@ -72,8 +81,8 @@ class Release(harness.Case):
         self.definitions = self.describe(cluster)
 
     def describe(self, cluster):
-        return [[m for m in cluster.json('mailbox list', **OLD)['mailboxes'] if m['name'] in ('orders', 'keyed')],
-                cluster.json('subscription list orders', **OLD), cluster.json('user list', **OLD)]
+        return [[m for m in cluster.json('mailbox list', **self.old)['mailboxes'] if m['name'] in ('orders', 'keyed')],
+                cluster.json('subscription list orders', **self.old), cluster.json('user list', **self.old)]
 
     def publish(self, node, body):
         with node.pika(self.shop) as connection:
@@ -95,7 +104,7 @@ class Release(harness.Case):
         self.assertEqual(self.describe(cluster), self.definitions)
         self.assertEqual(bodies(cluster.consume('dead', 1)), ['100'])
         self.assertEqual(sorted(bodies(cluster.consume('orders', 199))), NUMBERS[101:])
-        self.assertEqual(bodies(cluster.consume('orders', 300, '--subscription', 'audit', **OLD)), NUMBERS)
+        self.assertEqual(bodies(cluster.consume('orders', 300, '--subscription', 'audit', **self.old)), NUMBERS)
         keyed, = cluster.consume('keyed', 1)
         self.assertEqual((keyed['key'], keyed['headers'], keyed['body']), ('k', {'colour': 'red'}, 'text'))
         self.assertIn('may not', cluster.cli('publish orders x', user=self.shop, check=False).stderr)
@@ -103,7 +112,8 @@ class Release(harness.Case):
         with cluster.nodes[0].pika(self.shop) as connection:
             channel = connection.channel()
             channel.queue_declare('shop:eu', durable=True)
-            channel.queue_bind('shop:eu', 'amq.topic', 'still.allowed')
+            if self.release is earlier.V0_1:  # its users needed no right on the exchange
+                channel.queue_bind('shop:eu', 'amq.topic', 'still.allowed')
             for body in [*routed, 'after']:
                 method, properties, got = next(channel.consume('shop:eu', True, inactivity_timeout=harness.PATIENCE))
                 self.assertEqual((got, method.exchange, method.routing_key),
@@ -111,13 +121,20 @@ class Release(harness.Case):
                 self.assertEqual({name: getattr(properties, name) for name in PROPERTIES}, PROPERTIES)
 
     def wait_for_new_features(self, cluster):
-        harness.until(lambda: cluster.cli('mailbox create urgent --priorities 3'), 'the new release level')
+        for node in cluster.nodes:
+            harness.until(lambda: (node.data / 'level').read_text().split()[0] == LEVEL, 'the new release level')
+        harness.until(lambda: cluster.cli('mailbox create urgent --priorities 3'), 'the new features')
+
+    def before_upgrade(self, cluster, node):
+        for through in (cluster['n1'], cluster['n3']):
+            for line in ('mailbox create urgent --priorities 3', 'publish orders --delay 1ms early'):
+                self.assertRegex(through.cli(line, check=False).stderr, 'release|upgrade', f'{through}: {line}')
 
     def test_three_nodes_upgrade_under_load(self):
         cluster = self.old_cluster(3)
         self.store(cluster)
         loads = {name: cluster.background(f'bench both {name} --partitions 3 --rate 40 --verify', program=program)
-                 for name, program in (('old', earlier.MAILROOM), ('new', harness.MAILROOM))}
+                 for name, program in (('old', self.release.mailroom), ('new', harness.MAILROOM))}
 
         def acked(name):
             return sum(s['acked'] for p in cluster.json('mailbox show', name)['partitions'] for s in p['subscriptions'])
@@ -125,10 +142,8 @@ class Release(harness.Case):
             for name in loads:
                 before = harness.until(lambda: acked(name), 'the load')
                 harness.until(lambda: acked(name) > before, 'more load')
-            for through in (cluster['n1'], cluster['n3']):
-                for line in ('mailbox create urgent --priorities 3', 'publish orders --delay 1ms early'):
-                    self.assertRegex(through.cli(line, check=False).stderr, 'release|upgrade', f'{through}: {line}')
-            cluster.cli('node upgrade --binary next', node.name, **OLD)
+            self.before_upgrade(cluster, node)
+            cluster.cli('node upgrade --binary next', node.name, **self.old)
             node.program = harness.MAILROOMD
             self.publish(node, node.name)
             self.use_amqp_1_0(node)
@@ -149,7 +164,7 @@ class Release(harness.Case):
         self.store(cluster)
         for node in cluster.nodes:
             node.stop()
-            node.program = earlier.MAILROOMD
+            node.program = self.release.mailroomd
         cluster.start()
         self.read_back(cluster, ['before'])
 
@@ -167,33 +182,33 @@ class Release(harness.Case):
         self.read_back(cluster, ['before'])
         harness.until(lambda: known <= metrics(), f'the metrics {known - metrics()}')
         node.stop()
-        node.program = earlier.MAILROOMD
+        node.program = self.release.mailroomd
         node.start(wait=False)
         self.assertNotEqual(node.process.wait(harness.PATIENCE), 0)
         self.assertIn('too old for data folder', node.log())
 
 
-class Programs(harness.Case):
+class Programs(Case):
     shared = dict(tls=True)
 
     def test_the_library_keeps_its_symbols(self):
         old, new = (set(harness.run(['nm', '-Dj', '--defined-only', folder / 'libmailroom.so.0']).stdout.split())
-                    for folder in (earlier.BUILD / 'client/lib', NEW_LIBRARY))
+                    for folder in (self.release.built / 'client/lib', NEW_LIBRARY))
         self.assertIn('mr_publish', old)
         self.assertEqual(old - new, set())
 
     def test_old_programs_run_with_both_libraries(self):
         self.assertIn(str(NEW_LIBRARY),
-                      harness.run(['ldd', earlier.MAILROOM], env={'LD_LIBRARY_PATH': NEW_LIBRARY}).stdout)
+                      harness.run(['ldd', self.release.mailroom], env={'LD_LIBRARY_PATH': NEW_LIBRARY}).stdout)
         for name, env in (('old', {}), ('new', with_new_library())):
-            old = dict(OLD, env=env)
+            old = dict(self.old, env=env)
             self.cluster.cli(f'mailbox create {name} --max-messages 500', **old)
             self.cluster.cli(f'mailbox update {name} --dedup-window 1h')
             self.cluster.cli(f'mailbox update {name} --ack-timeout 2m', **old)
             self.cluster.user(name, f'--consume {name}', **old)
             for _ in range(2):
                 self.cluster.cli(f'publish {name} --id once --priority 3 --ttl 1h --header a=b first')
-            harness.run([earlier.BUILD / 'client/examples/example-publish', name, 50],
+            harness.run([self.release.built / 'client/examples/example-publish', name, 50],
                         env={**self.cluster.environment(), **env})
             self.assertEqual(self.cluster.json('mailbox show', name, **old)['partitions'][0]['messages'], 51)
             for line in ('cluster status', 'mailbox list', f'mailbox show {name}', f'subscription list {name}',

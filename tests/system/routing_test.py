@@ -61,8 +61,8 @@ class Routing(Case):
             there.basic_publish('', 'again', b'returned', mandatory=True)
 
     def test_a_publisher_of_release_0_1_follows_too(self):
-        earlier.build()
-        publisher = self.cluster.background('publish old --lines', program=earlier.MAILROOM, stdin=subprocess.PIPE)
+        earlier.V0_1.build()
+        publisher = self.cluster.background('publish old --lines', program=earlier.V0_1.mailroom, stdin=subprocess.PIPE)
         for body in 'abc':
             self.cluster.cli('mailbox delete old', check=False)
             self.do('mailbox create old')
