@@ -24,6 +24,7 @@
 /* In an Attach, so that it fits into a frame: an encoded Mr__Held has at most 48 bytes. The leader delivers
  * the other messages again. */
 enum { ATTACH_RANGES_MAX = FRAME_HEADER_BYTES_MAX / 48 };
+enum { SUBSCRIBE_RANGES_MAX = SESSION_HEADER_BYTES_MAX / 48 }; /* the same for the client library */
 
 #define TEXT_RECONNECTED "the consumer reconnected in another session"
 #define SUBSCRIBE_WAIT_US (1 * USEC_S) /* for the leader, which may refuse a consumer */
@@ -100,6 +101,8 @@ static void attach(struct gateway *g, struct consumer *c, const struct map_parti
     m.sole = c->sole;
     m.passive = c->passive;
     m.priority = c->priority;
+    m.newcomer = c->newcomer;
+    m.partial = c->partial || n < part->unacked.count;
     m.connection = c->connection;
     m.total_credit = c->credit;
     m.epoch = p->epoch;
@@ -118,6 +121,8 @@ static void detach(struct gateway *g, struct consumer *c, bool clean) {
     m.consumer_id = id_bytes(c->key.id);
     m.subscription = c->group->subscription;
     m.clean = clean;
+    m.planned = g->stopping;
+    m.unseen = c->unseen;
     for (size_t i = 0; box && i < box->partition_count; i++) {
         struct map_partition *p = box->partitions[i];
         struct shard_link *l = p ? shards_leader(g, p) : NULL;
@@ -163,8 +168,10 @@ void on_attach_reply(void *ctx, struct link *link, const void *header, struct bo
         return;
     if (m->code == ERR_OK) {
         consumer_attached(&g->consumers, c, p->number);
-        if (p->number == 0)
+        if (p->number == 0) {
+            c->newcomer = false;
             answer_subscribe(g, c, p->mailbox);
+        }
         fetch_continue(g, c);
     } else if (m->code == ERR_DENIED || (m->code == ERR_IN_USE && p->number == 0)) {
         end_consumer(g, c, true, (enum err)m->code, m->text[0] ? m->text : err_text((int)m->code));
@@ -233,8 +240,10 @@ void on_unsubscribe(void *ctx, struct link *link, const void *header, struct bod
     struct session *s = ctx;
     const Mr__Unsubscribe *m = header;
     struct consumer *c = session_consumer(s, m->consumer);
-    if (c)
-        end_consumer(s->gateway, c, !m->lost, ERR_OK, "");
+    if (!c)
+        return;
+    c->unseen = m->unseen;
+    end_consumer(s->gateway, c, !m->lost, ERR_OK, "");
 }
 
 void on_detached(void *ctx, struct link *link, const void *header, struct body *body) {
@@ -330,13 +339,21 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
     c->sole = m->flags & SUBSCRIBE_SOLE;
     c->passive = m->flags & SUBSCRIBE_PASSIVE && g->map.level >= LEVEL_JOBS;
     c->priority = m->priority;
+    c->newcomer = !m->mailbox_id;
+    c->partial = m->n_held >= SUBSCRIBE_RANGES_MAX;
     consumer_bytes_until(&g->consumers, c, m->bytes_until);
     c->any_order = box->settings.dispatch != DISPATCH_EXCLUSIVE && box->settings.dispatch != DISPATCH_KEY;
     c->eager = box->partition_count == 1 && g->map.level >= LEVEL_JOBS;
     c->unanswered = m->request;
     c->answer_at = loop_now(g->loop) + SUBSCRIBE_WAIT_US;
+    /* "The consumer that came first is the active one": none overtakes another on its way to the leader. */
+    bool in_line = box->settings.dispatch == DISPATCH_EXCLUSIVE;
+    if (in_line && c->prev->parts[0].state == PART_IDLE && box->partitions[0] &&
+        shards_leader(g, box->partitions[0]))
+        for (struct consumer *earlier = c->group->consumers; earlier != c; earlier = earlier->next)
+            attach_everywhere(g, earlier, box);
     attach_everywhere(g, c, box);
-    bool waits = c->parts[0].state != PART_IDLE || c->sole || box->settings.auto_delete;
+    bool waits = c->parts[0].state != PART_IDLE || in_line || c->sole || box->settings.auto_delete;
     if (!waits || c->passive || m->mailbox_id || m->n_held || g->map.level < LEVEL_JOBS)
         answer_subscribe(g, c, box);
 }
@@ -487,6 +504,7 @@ static void release(struct shard_link *l, const Mr__ShardDelivery *from) {
     Mr__ShardSettle m = MR__SHARD_SETTLE__INIT;
     Mr__Settlement item = MR__SETTLEMENT__INIT, *items[] = {&item};
     item.kind = SETTLEMENT_RELEASE;
+    item.unseen = true;
     item.first_offset = d->first_offset;
     item.count = d->count;
     item.epoch = d->epoch;

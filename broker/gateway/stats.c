@@ -102,6 +102,8 @@ static void add_subscription(Mr__SubscriptionShow *to, const Mr__SubscriptionSho
     to->paused |= s->paused;
     to->delivered += s->delivered;
     to->redelivered += s->redelivered;
+    to->timed_out += s->timed_out;
+    to->overdue += s->overdue;
     if (s->oldest && (!to->oldest || s->oldest < to->oldest))
         to->oldest = s->oldest;
     if (s->consumer_count > to->consumer_count)

@@ -1,10 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * The consumers of a queue: attachment, credit, loss, and what they report to a new leader.
- *
- * Holders are the consumers that may hold messages. They are in the ledger, so that a new leader can wait for
- * them even if their gateway failed with the old leader. A consumer gets messages when its HOLDER entry is
- * committed. Another entry follows when it has detached.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -41,7 +37,7 @@ static bool in_partition_0(const struct queue *q) {
     return q->dispatcher->mailbox->options.partition == 0;
 }
 
-/* Earlier releases do not know HOLDER entries, and do not forward the choice of the active consumer. */
+/* Earlier releases do not forward the choice of the active consumer. */
 static bool level_reached(const struct dispatcher *d) {
     return has_level(d, LEVEL_PARTITIONS);
 }
@@ -75,35 +71,6 @@ void consumer_update_speed(struct consumer *c, uint64_t messages) {
     consumer_reorder(c);
 }
 
-/* ---- holders ---- */
-
-static void propose_holder(struct consumer *c, bool holds) {
-    struct dispatcher *d = c->queue->dispatcher;
-    struct entry_holder h = {holds, c->queue->id, c->id, c->place.connection};
-    c->holder = holds;
-    c->holder_connection = h.connection;
-    c->eligible_after = propose(d, (struct proposal){.type = ENTRY_HOLDER}, entry_encode_holder(&h)) + 1;
-}
-
-/* Also after the consumer has reconnected: otherwise, its previous gateway could report to the next leader
- * what the consumer held before. Without replicas, there is no other leader to inform. */
-static void become_holder(struct consumer *c) {
-    const struct dispatcher *d = c->queue->dispatcher;
-    bool known = c->holder && c->holder_connection == c->place.connection;
-    if (!known && d->ledger->settings.durability != DURABILITY_NONE && level_reached(d))
-        propose_holder(c, true);
-}
-
-void holder_committed(struct dispatcher *d, const struct entry *e) {
-    struct entry_holder h = entry_read_holder(e);
-    const struct subscription *s = ledger_subscription_by_id(d->ledger, h.subscription);
-    struct consumer *c = s ? consumer_at(d, &h.consumer, s->name) : NULL;
-    if (!c)
-        return;
-    consumer_reorder(c);
-    c->queue->dirty = true;
-}
-
 /* ---- exclusive: the active consumer ---- */
 
 static struct mailbox_effect *credit_return(struct consumer *c) {
@@ -130,6 +97,7 @@ static void make_active(struct consumer *c) {
     DL_DELETE(q->attached, c);
     DL_PREPEND(q->attached, c);
     first->choice = 0;
+    first->holder_roles &= (uint8_t)~HOLDER_ACTIVE; /* the next entry with this role takes it away */
     if (first->credit && !first->role.passive)
         credit_back(first);
     consumer_reorder(first);
@@ -149,11 +117,10 @@ static void effect_active(const struct consumer *c, enum mailbox_effect_type typ
 void choose_active(struct queue *q) {
     struct dispatcher *d = q->dispatcher;
     struct consumer *c = q->attached;
-    if (!exclusive(q) || !in_partition_0(q) || !c || c->choice || is_lost(c) || c->role.passive ||
-        recovering(d))
+    if (!exclusive(q) || !in_partition_0(q) || !c || is_lost(c) || c->role.passive || recovering(d))
         return;
-    become_holder(c);
-    if (c->eligible_after > d->proposals.committed)
+    holder_record(c);
+    if (c->choice || c->eligible_after > d->proposals.committed)
         return;
     q->choice = q->choice ? q->choice + 1 : d->epoch << CHOICE_BITS;
     c->choice = q->choice;
@@ -195,7 +162,7 @@ static void stalled(struct consumer *c) {
 
 void on_lease_timer(struct lease *l) {
     struct consumer *c = l->consumer;
-    lease_end(l, true);
+    lease_time_out(l);
     stalled(c);
 }
 
@@ -251,7 +218,6 @@ static void set_keeping(struct consumer *c, bool keeps) {
 static void set_role(struct consumer *c, const struct consumer_role *role) {
     struct queue *q = c->queue;
     q->passive = q->passive - c->role.passive + role->passive;
-    q->passive_held = q->passive_held - c->role.passive * c->unsettled + role->passive * c->unsettled;
     q->ranked = q->ranked - (c->role.priority != 0) + (role->priority != 0);
     if (role->sole && !role->passive)
         q->sole = c;
@@ -295,13 +261,12 @@ void consumer_free(struct consumer *c) {
     free(c);
 }
 
-void consumer_remove(struct consumer *c, bool attempt) {
+void consumer_remove(struct consumer *c, enum return_kind kind) {
     struct queue *q = c->queue;
     q->handover |= q->attached == c || c->leases;
     while (c->leases)
-        lease_end(c->leases, attempt);
-    if (c->holder)
-        propose_holder(c, false);
+        lease_end(c->leases, kind);
+    holder_end(c);
     if (exclusive(q) && q->ranked && q->attached == c)
         pass_on(q);
     consumer_free(c);
@@ -327,9 +292,14 @@ static void consumer_lost(struct consumer *c) {
 }
 
 void consumers_await(struct queue *q) {
+    q->unreported = !holders_complete(q->dispatcher->mailbox);
     for (const struct holder *h = q->subscription->holders; h; h = h->hh.next) {
         struct consumer *c = consumer_new(q, &h->id);
-        c->holder = c->awaited = true;
+        c->holder = c->awaited = c->inherited = true;
+        c->holder_roles = holder_roles(q->subscription, h);
+        set_role(c, &(struct consumer_role){.sole = c->holder_roles & HOLDER_SOLE});
+        if (c->holder_roles & HOLDER_ACTIVE)
+            make_active(c);
         c->holder_connection = c->place.connection = h->connection; /* an earlier one is refused */
         q->dispatcher->awaited++;
         consumer_lost(c);
@@ -356,7 +326,7 @@ static void credit_add(struct consumer *c, uint32_t more, uint32_t message_bytes
     if (c->credit && !is_served(c))
         credit_back(c);
     else if (more)
-        become_holder(c);
+        holder_record(c);
     consumer_reorder(c);
     c->queue->dirty |= !c->credit || consumer_eligible(c);
 }
@@ -444,6 +414,17 @@ static bool in_use(const struct queue *q, const struct consumer *c, const struct
     return q->sole && q->sole != c;
 }
 
+/* "A consumer that stays connected keeps its place": whether a newcomer could take it from one that has not
+ * attached to this leader yet. With durability none, the ledger does not say who was there. */
+static bool too_early(const struct dispatcher *d, const struct consumer_role *role) {
+    const struct mailbox_settings *s = &d->ledger->settings;
+    if (!role->newcomer || role->passive)
+        return false;
+    if (s->durability == DURABILITY_NONE)
+        return d->epoch > 1 && !s->owner[0] && d->now < d->led_at + MAILBOX_LOST_GRACE_US;
+    return role->sole && recovering(d);
+}
+
 static enum err attach(struct dispatcher *d, const struct consumer_id *consumer, struct mailbox_place place,
                        const char *subscription, const char *client, const struct consumer_role *role,
                        uint32_t credit) {
@@ -463,6 +444,8 @@ static enum err attach(struct dispatcher *d, const struct consumer_id *consumer,
         return ERR_EXISTS; /* it has reconnected since it sent this Attach, and the newer one arrived first */
     if (in_use(q, c, role))
         return q->sole && is_lost(q->sole) ? ERR_BUSY : ERR_IN_USE; /* the gateway tries again */
+    if (!c && too_early(d, role))
+        return ERR_BUSY;
     if (c && c->place.gateway != place.gateway && !is_lost(c))
         consumer_detached(c, ERR_EXISTS);
     if (!c)
@@ -473,6 +456,9 @@ static enum err attach(struct dispatcher *d, const struct consumer_id *consumer,
     set_role(c, role);
     forget_terms(c);
     c->place = place;
+    c->sent_away = false;
+    q->unreported |= c->awaited && role->partial;
+    q->dirty |= role->sole;
     c->credit = 0; /* credit of its previous session is invalid */
     c->choice = 0; /* partition 0 sends it again to the gateway, which informs the other partitions */
     text_set(&c->client, client ? client : "");
@@ -500,17 +486,21 @@ enum err mailbox_attach_as(struct mailbox *m, const struct consumer_id *consumer
 }
 
 void mailbox_detach(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
-                    bool clean, usec_t now, struct mailbox_effects *fx) {
+                    unsigned how, usec_t now, struct mailbox_effects *fx) {
+    bool clean = how & DETACH_CLEAN;
     struct dispatcher *d = dispatcher_at(m, now, fx);
     struct consumer *c = consumer_at(d, consumer, subscription);
     if (d && is_owner(m, consumer))
         owner_detach(d, clean);
     if (!c)
         return;
+    while (how & DETACH_UNSEEN && c->leases)
+        lease_end(c->leases, RETURN_UNSEEN);
     if (clean) {
         lifetime_consumer(d, c, CONSUMER_CLOSED);
-        consumer_remove(c, false);
+        consumer_remove(c, RETURN_RELEASED);
     } else {
+        c->sent_away |= (how & DETACH_PLANNED) != 0;
         consumer_lost(c);
     }
     dispatch_all(d);
@@ -531,6 +521,9 @@ void mailbox_lend_terms(struct mailbox *m, const struct consumer_id *consumer, c
         if (c->credit)
             credit_back(c);
         c->choice = 0;
+        q->handover = true;
+        if (c->holder)
+            holder_record(c); /* without its roles */
         skip_passive(q);
         lifetime_update(d);
         d->work = q->dirty = true;
@@ -616,9 +609,10 @@ void mailbox_hold(struct mailbox *m, const struct consumer_id *consumer, const c
     for (size_t i = 0; i < count; i++)
         claim(c, &held[i]);
     if (c->unsettled)
-        become_holder(c); /* a leader of an earlier release did not propose it */
+        holder_record(c); /* a leader of an earlier release did not propose it */
     const struct consumer *first = c->queue->attached;
-    if (exclusive(c->queue) && c->unsettled && !first->unsettled && !first->choice)
+    if (exclusive(c->queue) && c->unsettled && !first->unsettled && !first->choice &&
+        !(first->holder_roles & HOLDER_ACTIVE))
         make_active(c); /* it holds messages, so it was active before */
     d->awaited -= c->awaited;
     c->awaited = false;
@@ -635,6 +629,7 @@ void mailbox_still_held(struct mailbox *m, const struct consumer_id *consumer, c
     struct ranges kept = {0};
     if (!c)
         return;
+    enum return_kind kind = c->role.partial ? RETURN_RELEASED : RETURN_UNSEEN;
     for (size_t i = 0; i < count; i++) {
         uint64_t at = held[i].first_offset, end = at + held[i].count;
         for (struct range r; messages_next(c->queue, &at, end, &r);) {
@@ -651,7 +646,7 @@ void mailbox_still_held(struct mailbox *m, const struct consumer_id *consumer, c
             left -= r.end - r.first;
             uint64_t stop;
             for (uint64_t lost = r.first; ranges_gap(&kept, &lost, r.end, &stop); lost = stop)
-                messages_requeue(c->queue, (struct range){lost, stop, r.value}, false, 0, NULL);
+                messages_requeue(c->queue, (struct range){lost, stop, r.value}, kind, 0, NULL);
         }
     }
     ranges_free(&kept);

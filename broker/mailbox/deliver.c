@@ -114,6 +114,7 @@ void deliver(struct consumer *c, const struct stored_batch *b, const struct rang
     e->deliver.epoch = d->epoch;
     e->deliver.delivery_number = history->number;
     e->deliver.attempt = history->attempts + 1;
+    e->deliver.redelivered = history->seen;
     e->deliver.stamp = b->stamp;
     e->deliver.body = body_keep(batch_extra(&d->ledger->batches, b)->body);
     if (!e->deliver.body && d->new_batch && d->new_batch->index == b->index)
@@ -227,15 +228,20 @@ static bool is_paused_for_order(struct queue *q) {
     if (dispatch != DISPATCH_EXCLUSIVE)
         return inherited && (HASH_COUNT(q->consumers) == 1 ||
                              (q->dispatcher->ledger->settings.priorities && !recovering(q->dispatcher)));
-    bool others_hold = q->attached && n[MESSAGE_DELIVERED] - q->passive_held > q->attached->unsettled;
+    /* A consumer that has cancelled is a predecessor like any other. Messages that were fetched are not. */
+    bool active = q->attached && !q->attached->role.passive;
+    bool others_hold = n[MESSAGE_DELIVERED] - q->passive_held > (active ? q->attached->unsettled : 0);
     q->handover |= others_hold;
+    bool waits = q->handover && (active || !others_hold) && !(q->passive && MUTATED(cancel_overtaken));
     return recovering(q->dispatcher) ||
-           (!MUTATED(return_overtaken) && (n[MESSAGE_REQUEUEING] || inherited || q->handover));
+           (!MUTATED(return_overtaken) && (n[MESSAGE_REQUEUEING] || inherited || waits));
 }
 
 static void dispatch(struct queue *q) {
     struct dispatcher *d = q->dispatcher;
     choose_active(q);
+    if (q->sole && has_level(d, LEVEL_SAFETY))
+        holder_record(q->sole); /* even without credit, so that the next leader keeps its place */
     for (struct consumer *c = q->draining; c; c = c->drain_next)
         consumer_reorder(c);
     q->refused_bytes = 0;

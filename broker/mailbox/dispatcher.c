@@ -90,6 +90,8 @@ static void queue_free(struct queue *q) {
     keys_free(q);
     ranges_free(&q->messages);
     ranges_free(&q->unfilled);
+    ranges_free(&q->late);
+    ranges_free(&q->overdue);
     free(q->levels);
     free(q);
 }
@@ -184,6 +186,7 @@ void mailbox_lead(struct mailbox *m, uint64_t epoch, const uint64_t *gateways, s
                              .ledger = &m->ledger,
                              .epoch = epoch,
                              .now = now,
+                             .led_at = now,
                              .fx = fx,
                              .clock_offset = stamp - now,
                              .allowed_until = INT64_MIN,
@@ -391,9 +394,11 @@ void mailbox_tick(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
         case TIMER_CREDIT:
             on_credit_timer(OWNER_OF(n, struct queue, credit_timer));
             break;
-        case TIMER_CONSUMER:
-            consumer_remove(OWNER_OF(n, struct consumer, timer), true);
+        case TIMER_CONSUMER: {
+            struct consumer *c = OWNER_OF(n, struct consumer, timer);
+            consumer_remove(c, c->sent_away ? RETURN_RELEASED : RETURN_FAILED);
             break;
+        }
         case TIMER_RECOVERY:
             d->gateways_count = 0;
             recovery_check(d);

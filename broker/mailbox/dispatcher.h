@@ -131,6 +131,7 @@ struct lease { /* for consecutive messages, delivered or delayed */
     uint64_t first, end;
     uint64_t live; /* messages in the map that have this lease; the last one frees it */
     usec_t since;
+    bool fetched; /* by a passive consumer; not one that has cancelled since */
 };
 
 struct offsets { /* ascending */
@@ -160,8 +161,11 @@ struct consumer {
     struct heap_node timer;     /* runs if the consumer is lost */
     bool awaited;               /* may hold messages of an earlier epoch, and has not reported them yet */
     bool announced;             /* by key: READY was sent because it lacks credit */
+    bool inherited;             /* an earlier leader made it a holder */
+    bool sent_away;             /* it is lost because its node stops, so it uses up no attempt */
     bool holder;                /* its HOLDER entry is committed or in flight .. */
-    uint64_t holder_connection; /* .. and names this connection */
+    uint64_t holder_connection; /* .. and names this connection .. */
+    uint8_t holder_roles;       /* .. and these roles */
     uint64_t eligible_after;    /* committed proposals before it gets messages */
     uint64_t choice; /* exclusive: the choice that made it the active consumer; 0: it is not active */
     struct mailbox_place place;
@@ -200,13 +204,15 @@ struct queue {
     struct ready_level *levels;      /* one for each priority */
     struct ranges unfilled;          /* offsets that are not in the map yet (recovery.c) */
     enum message_state inherited;    /* their state, unless they are delayed or dying */
+    bool unreported;                 /* a consumer that has not reported may have seen the inherited messages */
+    struct ranges late, overdue;     /* unsettled messages whose lease has run out; more than once */
     uint64_t offered;                /* below this offset, a ttl of zero has ended */
     uint64_t limited_bytes;          /* of the messages that count against max-bytes, if that is set */
     uint64_t deliver_after;          /* in this dispatch: see mailbox_delivery_waits */
     bool paused;
     struct consumer *sole, *draining;
     size_t passive, ranked, keepers; /* consumers that are passive; have a priority; keep their credit */
-    uint64_t passive_held;           /* DELIVERED to passive consumers */
+    uint64_t passive_held;           /* DELIVERED with a lease that is `fetched` */
     struct heap delayed;             /* leases without a consumer, by due time */
     struct heap_node delay_timer, credit_timer, expected_timer;
     struct consumer *consumers; /* hash */
@@ -215,7 +221,7 @@ struct queue {
     struct heap eligible;       /* consumers with credit */
     int64_t served;             /* round-robin: `served` of the last consumer that got messages */
     int64_t served_total;       /* messages since a consumer attached or left */
-    uint64_t delivered, redelivered;
+    uint64_t delivered, redelivered, timed_out;
     usec_t delivered_at;
     bool dirty;              /* needs dispatch */
     bool handover;           /* exclusive: settlements of the previous consumer are in flight */
@@ -275,6 +281,7 @@ struct dispatcher {
     uint64_t *gateways; /* that have not reported their consumers' messages */
     size_t gateways_count;
     size_t awaited; /* consumers */
+    usec_t led_at;
     bool filling;   /* queues lack some of the ledger's messages */
     /* entries in flight */
     struct proposals proposals;
@@ -317,6 +324,7 @@ struct mailbox {
     struct dispatcher *dispatcher; /* NULL: does not lead */
     struct ledger_changes changes; /* reused for each entry */
     uint32_t usable_level;         /* release level that all nodes have */
+    bool log_in_doubt;             /* see mailbox_doubt_log */
     uint64_t delivered, traffic_bytes; /* see mailbox_stats */
     char *old_names[MAILBOX_OLD_NAMES];
     size_t old_names_next;
@@ -375,11 +383,12 @@ void messages_delay(struct queue *q, const struct range *r, uint64_t epoch, int6
 /* An earlier leader may have delivered them. */
 bool maybe_delivered(const struct dispatcher *d, const struct range *r);
 /* Proposes a RETURN entry; or dead letters, if that was the last attempt. */
-void messages_requeue(struct queue *q, struct range r, bool attempt, int64_t due,
+void messages_requeue(struct queue *q, struct range r, enum return_kind kind, int64_t due,
                       const struct reply_to *reply_to);
 /* They have expired or overflowed. */
 void messages_drop(struct queue *q, const struct range *r, enum dead_letter_reason reason);
-void lease_end(struct lease *l, bool attempt);
+void lease_end(struct lease *l, enum return_kind kind);
+void lease_time_out(struct lease *l); /* ends it as a failed attempt, and reports that */
 void on_delay_timer(struct queue *q);
 
 /* consumers.c */
@@ -387,10 +396,8 @@ struct consumer *consumer_find(const struct queue *q, const struct consumer_id *
 void consumer_free(struct consumer *c);
 void consumers_await(struct queue *q); /* the holders: lost until they attach */
 /* Returns its messages and frees it. */
-void consumer_remove(struct consumer *c, bool attempt);
+void consumer_remove(struct consumer *c, enum return_kind kind);
 void consumer_detached(const struct consumer *c, enum err reason);
-/* Its HOLDER entry is committed. */
-void holder_committed(struct dispatcher *d, const struct entry *e);
 bool consumer_eligible(const struct consumer *c);
 void credit_back(struct consumer *c); /* returns all of it to its gateway */
 /* Updates its position among the eligible consumers, after its credit or load has changed. */
@@ -403,6 +410,14 @@ bool place_outdated(struct mailbox_place place, struct mailbox_place known);
 /* A consumer with a priority above this has room for messages, and its gateway is about to lend credit. */
 bool credit_expected(struct queue *q, int64_t above);
 void drains_answer(struct queue *q); /* after a dispatch */
+
+/* holders.c */
+void holder_record(struct consumer *c); /* proposes its HOLDER entry, unless the log is up to date */
+void holder_committed(struct dispatcher *d, const struct entry *e);
+void holder_end(struct consumer *c); /* after its leases have ended */
+void holders_sweep(struct queue *q); /* after all inherited messages have returned */
+/* Whether the ledger names every consumer that may have seen a message since its last RETURN entry. */
+bool holders_complete(const struct mailbox *m);
 
 /* deliver.c */
 void dispatch_all(struct dispatcher *d);

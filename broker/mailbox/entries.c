@@ -96,7 +96,7 @@ bool entry_ranges_next(struct entry_ranges *r) {
     uint64_t skip = decode_varint(&r->d), length = decode_varint(&r->d);
     CHECK(!r->d.failed && skip <= UINT64_MAX - out->end && length <= UINT64_MAX - out->end - skip);
     CHECK(r->type == ENTRY_DYING ? out->kind >= DEAD_LETTER_REJECTED && out->kind <= DEAD_LETTER_REASON_MAX
-                                 : r->type == ENTRY_DROP || out->kind <= 1);
+                                 : r->type == ENTRY_DROP || out->kind <= (r->type == ENTRY_RETURN ? RETURN_UNSEEN : SETTLED_DROPPED));
     out->first = out->end + skip;
     out->end = out->first + length;
     return true;
@@ -251,7 +251,7 @@ bool entry_moves_next(struct entry_moves *m) {
 
 struct body *entry_encode_holder(const struct entry_holder *h) {
     struct encoder e = {0};
-    encode_u8(&e, h->holds);
+    encode_u8(&e, h->holds ? 1 | h->roles : 0);
     encode_varint(&e, h->subscription);
     encode_raw(&e, h->consumer.bytes, sizeof h->consumer.bytes);
     encode_varint(&e, h->connection);
@@ -260,7 +260,8 @@ struct body *entry_encode_holder(const struct entry_holder *h) {
 
 struct entry_holder entry_read_holder(const struct entry *entry) {
     struct decoder d = decoder_of_entry(entry);
-    struct entry_holder h = {.holds = decode_u8(&d)};
+    uint8_t head = decode_u8(&d);
+    struct entry_holder h = {.holds = head, .roles = head & (HOLDER_SOLE | HOLDER_ACTIVE)};
     h.subscription = decode_varint(&d);
     const uint8_t *id = decode_raw(&d, sizeof h.consumer.bytes);
     h.connection = decode_varint(&d);

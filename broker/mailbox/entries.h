@@ -20,8 +20,8 @@
  *   DEAD_LETTER_DONE     varint indexes of the STARTED or ROUTED entries; DEAD_LETTER_CANCELLED alike
  *   SETTINGS             base/settings.h
  *   LEVEL                varint release level
- *   HOLDER               u8 1 (may hold messages from now on) or 0, varint subscription, consumer id,
- *                        varint connection
+ *   HOLDER               u8 1 (may hold messages from now on) | enum holder_roles, or 0; varint subscription,
+ *                        consumer id, varint connection
  *
  * A range of SETTLE and RETURN: u8 kind, varint subscription, in a RETURN varint due time, varint first,
  * varint length. If subscription, kind and due time are those of the previous range, the kind is | 0x80,
@@ -37,6 +37,12 @@
 
 enum settle_how { SETTLED_ACK, SETTLED_DROPPED };
 
+enum return_kind {
+    RETURN_RELEASED, /* a consumer may have seen the messages; it does not count as an attempt */
+    RETURN_FAILED,   /* it counts as an attempt */
+    RETURN_UNSEEN    /* no consumer has seen them since their last RETURN. From LEVEL_SAFETY on */
+};
+
 enum drop_reason {
     DROP_EXPIRED = 1,
     DROP_OVERFLOW,
@@ -48,7 +54,7 @@ enum drop_reason {
 struct entry_range {
     uint64_t subscription; /* id */
     uint64_t first, end;
-    uint8_t kind; /* SETTLE: enum settle_how; RETURN: 1 if it counts as an attempt; DROP, DYING: reason */
+    uint8_t kind; /* SETTLE: enum settle_how; RETURN: enum return_kind; DROP, DYING: reason */
     int64_t due;  /* RETURN: log time of the next delivery, at the earliest; 0: at once */
 };
 
@@ -124,11 +130,16 @@ struct entry_moves { /* read like struct entry_ranges */
 struct entry_moves entry_moves(const struct body *batch);
 bool entry_moves_next(struct entry_moves *m);
 
+enum holder_roles {   /* from LEVEL_SAFETY on. One holder of a subscription has each: the last that took it */
+    HOLDER_SOLE = 2,  /* no other consumer may use the subscription */
+    HOLDER_ACTIVE = 4 /* exclusive dispatch, partition 0: it gets the messages */
+};
 struct entry_holder {
     bool holds;
     uint64_t subscription;
     struct consumer_id consumer;
     uint64_t connection; /* as in struct mailbox_place */
+    uint8_t roles;
 };
 struct body *entry_encode_holder(const struct entry_holder *h);
 struct entry_holder entry_read_holder(const struct entry *entry);

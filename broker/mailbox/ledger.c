@@ -78,11 +78,15 @@ static void apply_producer_drop(struct ledger *l, const struct entry *e) {
 
 /* ---- returned messages ---- */
 
+/* Beside number and attempts: all its RETURN entries were RETURN_UNSEEN. Checkpoints contain this bit. */
+#define UNSEEN_BIT ((uint64_t)1 << 63)
+
 uint64_t returned_run(const struct subscription *s, uint64_t offset, uint64_t end, struct returned *out) {
     const struct range *r = ranges_from(&s->returned, offset);
     if (r && r->first <= offset) {
         *out = (struct returned){.number = (uint32_t)r->value.a,
-                                 .attempts = (uint32_t)(r->value.a >> 32),
+                                 .attempts = (uint32_t)((r->value.a & ~UNSEEN_BIT) >> 32),
+                                 .seen = (uint32_t)r->value.a && !(r->value.a & UNSEEN_BIT),
                                  .due = r->value.c ? 0 : (int64_t)r->value.b,
                                  .reason = r->value.c ? (uint8_t)r->value.b : 0,
                                  .dead_letter = r->value.c};
@@ -93,7 +97,7 @@ uint64_t returned_run(const struct subscription *s, uint64_t offset, uint64_t en
 }
 
 void returned_set(struct subscription *s, uint64_t first, uint64_t end, struct returned r) {
-    struct range_value value = {r.number | (uint64_t)r.attempts << 32,
+    struct range_value value = {r.number | (uint64_t)r.attempts << 32 | (r.number && !r.seen ? UNSEEN_BIT : 0),
                                 r.dead_letter ? r.reason : (uint64_t)r.due, r.dead_letter};
     ranges_set(&s->returned, first, end, value);
 }
@@ -113,7 +117,8 @@ static void apply_return(struct ledger *l, const struct entry *e, struct ledger_
                 if (history.dead_letter)
                     continue;
                 history.number++;
-                history.attempts += r->kind;
+                history.attempts += r->kind == RETURN_FAILED;
+                history.seen |= r->kind != RETURN_UNSEEN;
                 history.due = r->due;
                 returned_set(s, at, run, history);
             }
@@ -277,30 +282,41 @@ static void apply_subscribe(struct ledger *l, const struct entry *e, struct ledg
 
 /* ---- holders ---- */
 
-bool holder_set(struct subscription *s, const struct consumer_id *id, uint64_t connection, bool holds) {
+static void role_set(const struct holder **role, const struct holder *h, bool has) {
+    if (has || *role == h)
+        *role = has ? h : NULL;
+}
+
+bool holder_set(struct subscription *s, const struct entry_holder *in) {
     struct holder *h;
-    HASH_FIND(hh, s->holders, id->bytes, sizeof id->bytes, h);
-    if (h)
-        h->connection = connection;
-    if ((h != NULL) == holds)
-        return false;
-    if (holds) {
+    HASH_FIND(hh, s->holders, in->consumer.bytes, sizeof in->consumer.bytes, h);
+    bool changes = (h != NULL) != in->holds;
+    if (changes && in->holds) {
         h = xcalloc(1, sizeof *h);
-        h->id = *id;
-        h->connection = connection;
+        h->id = in->consumer;
         HASH_ADD(hh, s->holders, id, sizeof h->id, h);
-    } else {
+    }
+    if (!h)
+        return false;
+    h->connection = in->connection;
+    role_set(&s->sole, h, in->holds && in->roles & HOLDER_SOLE);
+    role_set(&s->active, h, in->holds && in->roles & HOLDER_ACTIVE);
+    if (!in->holds) {
         HASH_DEL(s->holders, h);
         free(h);
     }
-    return true;
+    return changes;
+}
+
+uint8_t holder_roles(const struct subscription *s, const struct holder *h) {
+    return (s->sole == h ? HOLDER_SOLE : 0) | (s->active == h ? HOLDER_ACTIVE : 0);
 }
 
 static void apply_holder(struct ledger *l, const struct entry *e) {
     struct entry_holder in = entry_read_holder(e);
     struct subscription *s = ledger_subscription_by_id(l, in.subscription);
     if (s)
-        holder_set(s, &in.consumer, in.connection, in.holds);
+        holder_set(s, &in);
 }
 
 /* ---- the whole ledger ---- */

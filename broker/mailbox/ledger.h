@@ -109,6 +109,7 @@ struct returned {
     int64_t due;          /* log time of the next delivery, at the earliest */
     uint64_t dead_letter; /* its intent, or UNROUTED; 0: it is not dying */
     uint8_t reason;       /* of its DYING entry */
+    bool seen;            /* a consumer may have seen it */
 };
 #define UNROUTED UINT64_MAX
 
@@ -128,7 +129,8 @@ struct subscription {
     struct ranges settled; /* includes [0, start) and absent messages */
     struct ranges returned; /* value: struct returned, see returned_run */
     uint64_t acked, dead, expired, dropped, purged;
-    struct holder *holders; /* hash, in the order of their entries */
+    struct holder *holders;             /* hash, in the order of their entries */
+    const struct holder *sole, *active; /* those with a role (enum holder_roles), or NULL */
 };
 
 struct dead_letter { /* messages on their way to the same dead-letter mailboxes */
@@ -208,6 +210,8 @@ uint64_t subscription_settled(const struct subscription *s);                    
 /* *out: the history of the message at `offset`. Returns the end of the messages up to `end` that share it. */
 uint64_t returned_run(const struct subscription *s, uint64_t offset, uint64_t end, struct returned *out);
 
+uint8_t holder_roles(const struct subscription *s, const struct holder *h);
+
 uint64_t batch_end(const struct stored_batch *b);
 struct stored_batch *batches_at(const struct batches *b, uint64_t offset); /* contains the offset; or NULL */
 struct stored_batch *batches_from(const struct batches *b, uint64_t offset); /* the first that ends above */
@@ -246,8 +250,8 @@ struct dead_letter *dead_letter_find(const struct ledger *l, uint64_t intent);
 
 struct subscription *subscription_new(struct ledger *l, const char *name, uint64_t id);
 void returned_set(struct subscription *s, uint64_t first, uint64_t end, struct returned r);
-/* Adds or removes a holder, or updates its connection. False: the number of holders is the same. */
-bool holder_set(struct subscription *s, const struct consumer_id *id, uint64_t connection, bool holds);
+/* Adds or removes a holder, or updates its connection and roles. False: the number of holders is the same. */
+bool holder_set(struct subscription *s, const struct entry_holder *in);
 struct producer *producer_new(struct ledger *l, const struct producer_id *id, bool pinned);
 void producer_published(struct ledger *l, const struct batch_header *h);
 void ledger_change(struct ledger_changes *changes, struct ledger_change change);

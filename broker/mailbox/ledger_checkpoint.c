@@ -10,7 +10,7 @@
  * To change the format, add a version number, which format_of() uses from a new release level on
  * (base/level.h). Keep the reader and the writer of the old version. Version 1 had no `made` of
  * subscriptions, version 2 no release level and no holders. Version 3 had only the trait KEY, only dead
- * letters of DEAD_LETTER_STARTED entries, no schedule and no ids.
+ * letters of DEAD_LETTER_STARTED entries, no schedule and no ids. Version 4 had no roles of holders.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -22,10 +22,12 @@
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
 
-enum { CHECKPOINT_VERSION = 4, KEYS_NONE = 0, KEYS_ONE = 1, KEYS_EACH = 2 };
+enum { CHECKPOINT_VERSION = 5, KEYS_NONE = 0, KEYS_ONE = 1, KEYS_EACH = 2 };
 
 static uint8_t format_of(const struct ledger *l) {
-    return l->level >= LEVEL_JOBS ? CHECKPOINT_VERSION : l->level >= LEVEL_PARTITIONS ? 3 : 2;
+    if (l->level >= LEVEL_SAFETY)
+        return CHECKPOINT_VERSION;
+    return l->level >= LEVEL_JOBS ? 4 : l->level >= LEVEL_PARTITIONS ? 3 : 2;
 }
 
 /* ---- writing ---- */
@@ -206,6 +208,8 @@ void ledger_write(const struct ledger *l, struct encoder *e) {
         for (; h; h = h->hh.next) {
             encode_raw(e, h->id.bytes, sizeof h->id.bytes);
             encode_varint(e, h->connection);
+            if (version > 4)
+                encode_u8(e, holder_roles(l->subscriptions[i], h));
         }
     }
     if (version > 3) {
@@ -415,14 +419,16 @@ static bool read_ids(struct ledger *l, struct decoder *d) {
     return !d->failed;
 }
 
-static bool read_holders(struct subscription *s, struct decoder *d) {
+static bool read_holders(struct subscription *s, uint8_t version, struct decoder *d) {
     for (uint64_t n = decode_varint(d); n > 0; n--) {
-        struct consumer_id id;
-        const uint8_t *bytes = decode_raw(d, sizeof id.bytes);
+        struct entry_holder h = {.holds = true};
+        const uint8_t *bytes = decode_raw(d, sizeof h.consumer.bytes);
+        h.connection = decode_varint(d);
+        h.roles = version > 4 ? decode_u8(d) : 0;
         if (d->failed)
             return false;
-        memcpy(id.bytes, bytes, sizeof id.bytes);
-        if (!holder_set(s, &id, decode_varint(d), true))
+        memcpy(h.consumer.bytes, bytes, sizeof h.consumer.bytes);
+        if (!holder_set(s, &h))
             return false;
     }
     return !d->failed;
@@ -434,7 +440,7 @@ static bool read_all(struct ledger *l, struct decoder *d) {
     if (version < 1 || version > CHECKPOINT_VERSION)
         return false;
     l->level = version > 2 ? (uint32_t)decode_varint(d) : LEVEL_FIRST;
-    if ((version > 3) != (format_of(l) > 3) || !settings_decode(d, &l->settings))
+    if (((version > 3 || format_of(l) > 3) && version != format_of(l)) || !settings_decode(d, &l->settings))
         return false;
     l->applied = decode_varint(d);
     l->next_offset = decode_varint(d);
@@ -454,7 +460,7 @@ static bool read_all(struct ledger *l, struct decoder *d) {
         if (!read_dead_letter(l, d, &dying))
             return false;
     for (size_t i = 0; version > 2 && i < l->subscriptions_count; i++)
-        if (!read_holders(l->subscriptions[i], d))
+        if (!read_holders(l->subscriptions[i], version, d))
             return false;
     return !d->failed && dying == 0 && (version < 4 || (read_schedule(l, d) && read_ids(l, d)));
 }

@@ -113,11 +113,19 @@ bool mailbox_restore(struct mailbox *m, struct decoder *d) {
 
 /* Settings of a level prove that the cluster has it, even if this shard has not heard of it yet. */
 void mailbox_use_level(struct mailbox *m, uint32_t level) {
+    struct dispatcher *d = m->dispatcher;
+    if (d && m->usable_level < LEVEL_SAFETY && level >= LEVEL_SAFETY)
+        for (size_t i = 0; i < d->queues_count; i++) /* the roles of holders can be recorded now */
+            d->work = d->queues[i]->dirty = true;
     if (level > m->usable_level)
         m->usable_level = level;
     if (m->usable_level < LEVEL_JOBS && m->dispatcher &&
         settings_level(&m->dispatcher->latest_settings) >= LEVEL_JOBS)
         m->usable_level = LEVEL_JOBS;
+}
+
+void mailbox_doubt_log(struct mailbox *m, bool doubts) {
+    m->log_in_doubt = doubts;
 }
 
 /* ---- effects ---- */
@@ -229,6 +237,7 @@ static size_t dispatcher_memory(const struct dispatcher *d) {
     for (size_t i = 0; i < d->queues_count; i++) {
         const struct queue *q = d->queues[i];
         leases += q->delayed.count;
+        sum += ranges_memory(&q->late) + ranges_memory(&q->overdue);
         sum += ranges_memory(&q->messages) + HASH_COUNT(q->keys) * (sizeof(struct key) + ALLOCATION_BYTES);
     }
     return sum + leases * (sizeof(struct lease) + sizeof(struct heap_node *) + ALLOCATION_BYTES);
@@ -305,6 +314,8 @@ static void queue_stats(const struct queue *q, struct subscription_stats *out) {
     out->reason = q->paused ? "paused" : out->ready ? reasons[q->reason] : "";
     out->delivered = q->delivered;
     out->redelivered = q->redelivered;
+    out->timed_out = q->timed_out;
+    out->overdue = q->overdue.total;
     out->delayed_until = delay ? delay->key : 0;
     out->consumers = HASH_COUNT(q->consumers) - q->passive;
     if (out->dying && d->letters.error != ERR_OK)

@@ -82,6 +82,7 @@ struct mailbox_settlement {
     uint64_t epoch; /* the token */
     uint32_t delivery_number;
     usec_t delay; /* NACK: before the next delivery; EXTEND: length of the new lease */
+    bool unseen;  /* RELEASE: the delivery has not reached the program */
 };
 
 struct mailbox_place {   /* a consumer's connection */
@@ -94,6 +95,8 @@ struct consumer_role {
     bool sole;                /* no other consumer may use the subscription */
     bool passive;             /* gets messages only by a drain, and does not count as a consumer */
     struct consumer_id owner; /* of a temporary mailbox */
+    bool newcomer;            /* no leader has admitted it before */
+    bool partial;             /* it holds more deliveries than it can report */
 };
 
 struct due { /* scheduled messages are ordered by this */
@@ -144,7 +147,8 @@ enum mailbox_notice {
     NOTICE_DEAD_LETTERED,
     NOTICE_UNROUTABLE,     /* dead letters without a target are dropped */
     NOTICE_SCHEDULED_LOST, /* they could not be read */
-    NOTICE_REPLACED        /* exclusive: the active consumer let a lease run out */
+    NOTICE_REPLACED,       /* exclusive: the active consumer let a lease run out */
+    NOTICE_TIMED_OUT       /* their lease has run out */
 };
 
 struct mailbox_effect {
@@ -185,6 +189,7 @@ struct mailbox_effect {
             uint64_t epoch; /* the token */
             uint32_t delivery_number;
             uint32_t attempt;  /* from 1; released deliveries do not count */
+            bool redelivered;  /* a consumer may have seen them before */
             int64_t stamp;     /* of the batch */
             struct body *body; /* the batch (a reference, owned by the effects). NULL: read */
                                /* batch_index from the cache or journal; not with durability none */
@@ -304,6 +309,9 @@ int64_t mailbox_last_stamp(const struct mailbox *m); /* latest log time of the a
  * holders have attached, or MAILBOX_LOST_GRACE_US has passed. Nothing is delivered before mailbox_allow. */
 void mailbox_lead(struct mailbox *m, uint64_t epoch, const uint64_t *gateways, size_t gateways_count,
                   usec_t failure_timeout, usec_t now, int64_t stamp, struct mailbox_effects *fx);
+/* Whether committed entries may be missing from the log, because an operator has accepted a loss. Call it
+ * before mailbox_lead, which then cannot tell which messages consumers have seen. */
+void mailbox_doubt_log(struct mailbox *m, bool doubts);
 /* Stop leading: publishes in flight are REFUSED with NOT_LEADER, settlements in flight get UNKNOWN, and the
  * dispatcher with all consumers is freed. */
 void mailbox_unlead(struct mailbox *m, struct mailbox_effects *fx);
@@ -349,16 +357,22 @@ enum err mailbox_attach(struct mailbox *m, const struct consumer_id *consumer, s
                         const char *subscription, const char *client, uint32_t credit, usec_t now,
                         struct mailbox_effects *fx);
 /* The same with a role, and without credit. ERR_DENIED: the mailbox has another owner; ERR_IN_USE: a sole
- * consumer and another one; ERR_NOT_FOUND also if the mailbox's lifetime has ended. */
+ * consumer and another one; ERR_BUSY also if such a one may come back; ERR_NOT_FOUND also if the mailbox's
+ * lifetime has ended. */
 enum err mailbox_attach_as(struct mailbox *m, const struct consumer_id *consumer, struct mailbox_place place,
                            const char *subscription, const char *client, const struct consumer_role *role,
                            usec_t now, struct mailbox_effects *fx);
 /* May a client that presents this owner read the messages? */
 bool mailbox_admits(const struct mailbox *m, const struct consumer_id *owner);
-/* clean: its unsettled messages return at once, which does not count as an attempt. Otherwise, they return
- * after MAILBOX_LOST_GRACE_US and count, unless it attaches again. */
+enum {
+    DETACH_CLEAN = 1,   /* it does not come back; its messages return at once and use up no attempt */
+    DETACH_PLANNED = 2, /* its node has sent it away; its messages use up no attempt */
+    DETACH_UNSEEN = 4   /* the program has seen none of them: they return at once and use up no attempt */
+};
+/* how 0: the consumer is lost. Unless it attaches again, its unsettled messages return after
+ * MAILBOX_LOST_GRACE_US, which counts as an attempt. */
 void mailbox_detach(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
-                    bool clean, usec_t now, struct mailbox_effects *fx);
+                    unsigned how, usec_t now, struct mailbox_effects *fx);
 /* The connection to a gateway was lost: its consumers are detached (not clean). */
 void mailbox_gateway_lost(struct mailbox *m, uint64_t gateway, usec_t now, struct mailbox_effects *fx);
 void mailbox_credit(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
@@ -469,6 +483,8 @@ struct subscription_stats {
     uint64_t ready, leased, delayed, dying;
     uint64_t acked, dead, expired, dropped, purged;
     uint64_t delivered, redelivered; /* since this replica leads */
+    uint64_t timed_out;              /* likewise: messages whose lease has run out, each time */
+    uint64_t overdue;                /* unsettled messages to which that has happened more than once */
     int64_t oldest;                  /* log time of the oldest unsettled message; 0: there is none */
     int64_t delayed_until;           /* log time when the next delayed message is due; 0: there is none */
     size_t consumers;

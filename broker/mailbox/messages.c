@@ -82,16 +82,20 @@ void messages_move(struct queue *q, const struct range *r, enum message_state to
         set_ready(q, r->first, r->end);
     else
         ranges_set(&q->messages, r->first, r->end, (struct range_value){to, (uintptr_t)lease, 0});
+    if (q->late.total && (to == MESSAGE_SETTLED || to == MESSAGE_DYING || to == MESSAGE_ROUTED)) {
+        ranges_clear(&q->late, r->first, r->end);
+        ranges_clear(&q->overdue, r->first, r->end);
+    }
     q->counts[from] -= n;
     q->counts[to] += n;
     q->dirty = true;
     q->dispatcher->letters.due |= to == MESSAGE_DYING || to == MESSAGE_ROUTED || from == MESSAGE_DYING;
     if (to == MESSAGE_DELIVERED) {
         lease->consumer->unsettled += n;
-        q->passive_held += lease->consumer->role.passive ? n : 0;
+        q->passive_held += lease->fetched ? n : 0;
     }
     if (from == MESSAGE_DELIVERED) {
-        q->passive_held -= before->consumer->role.passive ? n : 0;
+        q->passive_held -= before->fetched ? n : 0;
         before->consumer->unsettled -= n;
         consumer_reorder(before->consumer);
     }
@@ -124,6 +128,10 @@ struct lease *messages_lease(struct consumer *c, const struct range *r, uint64_t
     struct dispatcher *d = c->queue->dispatcher;
     struct lease *l = lease_new(c->queue, c, r, epoch);
     l->number = number;
+    if (state_of(r) == MESSAGE_DELIVERED)
+        l->fetched = lease_of(r)->fetched;
+    else /* who has fetched a message from an earlier leader is not known */
+        l->fetched = c->role.passive && epoch == d->epoch;
     heap_put(&d->timers, &l->timer, time_after(d->now, d->ledger->settings.ack_timeout));
     if (c->unsettled == 0)
         c->service_since = d->now;
@@ -164,27 +172,29 @@ void messages_drop(struct queue *q, const struct range *r, enum dead_letter_reas
         turn_add(expired ? &d->expired : &d->overflowed, q, r, expired ? DROP_EXPIRED : DROP_OVERFLOW, 0);
 }
 
-void messages_requeue(struct queue *q, struct range r, bool attempt, int64_t due,
+void messages_requeue(struct queue *q, struct range r, enum return_kind kind, int64_t due,
                       const struct reply_to *reply_to) {
     struct dispatcher *d = q->dispatcher;
     uint32_t most = d->ledger->settings.max_deliveries;
     struct returned history;
+    bool attempt = kind == RETURN_FAILED, unclaimed = state_of(&r) == MESSAGE_MAYBE_DELIVERED;
+    if (kind == RETURN_UNSEEN && (!has_level(d, LEVEL_SAFETY) || (unclaimed && q->unreported)))
+        kind = RETURN_RELEASED;
     for (uint64_t end = r.end; r.first < end; r.first = r.end) {
         r.end = returned_run(q->subscription, r.first, end, &history);
         if (attempt && most && history.attempts + 1 >= most) {
             dead_letters_start(q, &r, DEAD_LETTER_MAX_DELIVERIES, reply_to);
             continue;
         }
-        bool unclaimed = state_of(&r) == MESSAGE_MAYBE_DELIVERED;
         messages_move(q, &r, unclaimed ? MESSAGE_UNCLAIMED : MESSAGE_REQUEUEING, NULL);
-        turn_add(&d->returns, q, &r, attempt, attempt && !due ? back_off(d, history.attempts, r.first) : due);
+        turn_add(&d->returns, q, &r, (uint8_t)kind, attempt && !due ? back_off(d, history.attempts, r.first) : due);
         wait_settle(d, &d->returns.waiters, reply_to, SETTLE_DONE);
     }
 }
 
 /* ---- time ---- */
 
-void lease_end(struct lease *l, bool attempt) {
+void lease_end(struct lease *l, enum return_kind kind) {
     struct queue *q = l->queue;
     uint64_t at = l->first, end = l->end, left = l->live;
     /* Each message changes its state, and the last one frees the lease. */
@@ -193,21 +203,38 @@ void lease_end(struct lease *l, bool attempt) {
             continue;
         left -= r.end - r.first;
         if (state_of(&r) == MESSAGE_DELIVERED)
-            messages_requeue(q, r, attempt, 0, NULL);
+            messages_requeue(q, r, kind, 0, NULL);
         else if (!maybe_delivered(q->dispatcher, &r))
             messages_move(q, &r, MESSAGE_READY, NULL);
         else if (recovering(q->dispatcher)) /* its consumer may still claim it */
             messages_move(q, &r, MESSAGE_MAYBE_DELIVERED, NULL);
         else /* a new delivery number, so that the token of an earlier leader becomes invalid */
-            messages_requeue(q, r, false, 0, NULL);
+            messages_requeue(q, r, RETURN_RELEASED, 0, NULL);
     }
+}
+
+void lease_time_out(struct lease *l) {
+    struct queue *q = l->queue;
+    uint64_t at = l->first;
+    for (struct range r; messages_next(q, &at, l->end, &r);) {
+        if (lease_of(&r) != l)
+            continue;
+        for (const struct range *late = ranges_from(&q->late, r.first); late && late->first < r.end;
+             late = ranges_from(&q->late, late->end))
+            ranges_add(&q->overdue, late->first > r.first ? late->first : r.first,
+                       late->end < r.end ? late->end : r.end);
+        ranges_add(&q->late, r.first, r.end);
+    }
+    q->timed_out += l->live;
+    effect_notice(q->dispatcher, NOTICE_TIMED_OUT, l->live);
+    lease_end(l, RETURN_FAILED);
 }
 
 void on_delay_timer(struct queue *q) {
     struct dispatcher *d = q->dispatcher;
     struct heap_node *n;
     for (size_t i = 0; (n = heap_first(&q->delayed)) && n->key <= log_time(d) && i < DELAYS_PER_TURN; i++)
-        lease_end(OWNER_OF(n, struct lease, timer), false);
+        lease_end(OWNER_OF(n, struct lease, timer), RETURN_RELEASED);
     if (n)
         heap_put(&d->timers, &q->delay_timer, n->key > log_time(d) ? n->key - d->clock_offset : d->now + 1);
 }

@@ -56,8 +56,10 @@ static void return_some(struct queue *q, size_t *runs) {
         if (mixed && r.end - r.first > MIXED_RUN_MESSAGES)
             r.end = r.first + MIXED_RUN_MESSAGES;
         at = r.end = returned_run(q->subscription, r.first, r.end, &history);
-        messages_requeue(q, r, false, 0, NULL);
+        messages_requeue(q, r, RETURN_UNSEEN, 0, NULL); /* unless q->unreported */
     }
+    if (!q->counts[MESSAGE_MAYBE_DELIVERED])
+        holders_sweep(q);
     q->dirty = true;
 }
 

@@ -55,13 +55,13 @@ static void settle_run(const struct settling *g, struct range r) {
         wait_settle(d, &d->settles.waiters, &g->reply_to, SETTLE_DONE);
         break;
     case SETTLE_NACK:
-        messages_requeue(q, r, true, delay > 0 ? time_after(log_time(d), delay) : 0, &g->reply_to);
+        messages_requeue(q, r, RETURN_FAILED, delay > 0 ? time_after(log_time(d), delay) : 0, &g->reply_to);
         break;
     case SETTLE_REJECT:
         dead_letters_start(q, &r, DEAD_LETTER_REJECTED, &g->reply_to);
         break;
     case SETTLE_RELEASE:
-        messages_requeue(q, r, false, 0, &g->reply_to);
+        messages_requeue(q, r, item->unseen ? RETURN_UNSEEN : RETURN_RELEASED, 0, &g->reply_to);
         break;
     case SETTLE_EXTEND:
         if (!l && !g->c) {

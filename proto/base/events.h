@@ -47,6 +47,7 @@ enum { LOG_LINES = 10, LOG_PERIOD_S = 10 };
     X(DECLARE_MISMATCH, "declare-mismatch", 1, 600)                                                          \
     X(DEAD_LETTER_DROPPED, "dead-letter-dropped", 1, 600)                                                    \
     X(CONSUMER_REPLACED, "consumer-replaced", 2, 60)                                                         \
+    X(ACK_TIMEOUT, "ack-timeout", 2, 600)                                                                    \
     X(UPGRADE, "upgrade", 100, 10)                                                                           \
     X(RELOAD, "reload", 100, 10)
 

@@ -68,6 +68,7 @@ static void send_run(struct hosted_partition *h, const struct mailbox_effect *e,
     d.epoch = e->deliver.epoch;
     d.delivery_number = e->deliver.delivery_number;
     d.attempt = e->deliver.attempt;
+    d.unseen = d.delivery_number && !e->deliver.redelivered;
     d.stamp = e->deliver.stamp;
     d.crc = crc32c(0, run->data, run->size);
     frame_send_shard_delivery(shard_out(l), &m, &run, 1);

@@ -160,7 +160,11 @@ static void on_attach(struct shard_link *l, struct hosted_partition *h, const vo
     struct mailbox *box = h->partition->mailbox;
     struct mailbox_effects *fx = &h->partition->mailbox_effects;
     usec_t now = shard_now(l->shard);
-    struct consumer_role role = {.priority = m->priority, .sole = m->sole, .passive = m->passive};
+    struct consumer_role role = {.priority = m->priority,
+                                 .sole = m->sole,
+                                 .passive = m->passive,
+                                 .newcomer = m->newcomer,
+                                 .partial = m->partial};
     if (m->owner.len == sizeof role.owner.bytes)
         memcpy(role.owner.bytes, m->owner.data, sizeof role.owner.bytes);
     catch_up(h);
@@ -199,8 +203,10 @@ static void on_detach(struct shard_link *l, struct hosted_partition *h, const vo
                       struct body *body) {
     const Mr__Detach *m = message;
     struct consumer_id id;
+    unsigned how =
+        (m->clean ? DETACH_CLEAN : 0) | (m->planned ? DETACH_PLANNED : 0) | (m->unseen ? DETACH_UNSEEN : 0);
     if (attached_here(l, h, &m->consumer_id, m->subscription, &id))
-        mailbox_detach(h->partition->mailbox, &id, m->subscription, m->clean, shard_now(l->shard),
+        mailbox_detach(h->partition->mailbox, &id, m->subscription, how, shard_now(l->shard),
                        &h->partition->mailbox_effects);
 }
 
@@ -239,7 +245,8 @@ static bool read_settlement(const struct hosted_partition *h, const Mr__Settleme
                                        .count = in->count,
                                        .epoch = in->epoch,
                                        .delivery_number = in->delivery_number,
-                                       .delay = in->delay_us};
+                                       .delay = in->delay_us,
+                                       .unseen = in->unseen};
     if (in->kind > SETTLE_RELEASE || in->count == 0 || in->delay_us < 0 ||
         in->first_offset > UINT64_MAX - in->count)
         return false;
@@ -432,6 +439,15 @@ static void on_notice(struct hosted_partition *h, enum mailbox_notice kind, uint
                     "%s/%u: %" PRIu64 " scheduled messages cannot be read and are lost", h->name, h->number,
                     messages);
         break;
+    case NOTICE_TIMED_OUT: {
+        char timeout[32];
+        shard_event(h->shard, LOG_WARN, EVENT_ACK_TIMEOUT, h->name,
+                    "mailbox %s: a consumer did not settle %" PRIu64 " message%s within the ack timeout of %s, "
+                    "which counts as a failed attempt; a later ack has no effect",
+                    h->name, messages, messages == 1 ? "" : "s",
+                    duration_about(h->settings.ack_timeout, timeout));
+        break;
+    }
     case NOTICE_REPLACED:
         shard_event(h->shard, LOG_WARN, EVENT_CONSUMER_REPLACED, h->name,
                     "mailbox %s: the active consumer did not settle a message within the ack timeout; "

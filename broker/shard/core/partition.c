@@ -238,6 +238,7 @@ static void on_replica_effect(void *owner, const struct replica_effect *e, usec_
         int64_t stamp = wall > last ? wall : last;
         size_t count = p->host->led(p->host_context, p, e->epoch, gateways, GATEWAYS_MAX);
         p->allowed_until = 0;
+        mailbox_doubt_log(p->mailbox, replica_accepts_loss(p->replica, 1));
         mailbox_lead(p->mailbox, e->epoch, gateways, count, p->failure_timeout, now, stamp,
                      &p->mailbox_effects);
     } else if (e->type == REPLICA_STOPPED) {

@@ -46,6 +46,8 @@ static Mr__SubscriptionShow *show_subscription(const struct mailbox *m, size_t i
     out->purged = stats.purged;
     out->delivered = stats.delivered;
     out->redelivered = stats.redelivered;
+    out->timed_out = stats.timed_out;
+    out->overdue = stats.overdue;
     out->oldest = stats.oldest;
     out->delayed_until = stats.delayed_until;
     out->dying_reason = (char *)(uintptr_t)stats.dying_reason;

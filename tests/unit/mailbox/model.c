@@ -134,7 +134,7 @@ static void read_return(struct model *m, const struct entry *e) {
             if (o < s->start || g->state != M_OPEN || g->dying)
                 continue;
             g->number++;
-            g->attempts += in.range.kind;
+            g->attempts += in.range.kind == RETURN_FAILED;
             g->due = in.range.due;
             g->holder = -1;
         }

@@ -166,6 +166,20 @@ static void check_answer(struct sim *s, const struct settlement_request *a, cons
         cr_assert(over || newer, "result DONE, but the message was not returned");
 }
 
+/* An extension that is too late for some of its messages may have leased the others. */
+static bool is_extended(struct sim *s, const struct settlement_request *a, uint64_t offset,
+                        enum settle_result result) {
+    const struct client *c = &s->clients[a->client];
+    struct mailbox_effect e = {.deliver = {.consumer = c->id,
+                                           .subscription = c->subscription,
+                                           .first_offset = offset,
+                                           .count = 1,
+                                           .epoch = a->item.epoch,
+                                           .delivery_number = a->item.delivery_number}};
+    return a->item.kind == SETTLE_EXTEND &&
+           (result == SETTLE_DONE || (a->item.count > 1 && mailbox_delivery_stands(leader(s), &e)));
+}
+
 static void on_settled(struct sim *s, const struct mailbox_effect *e) {
     if (e->settled.origin.link == LINK_INVALID)
         return;
@@ -180,7 +194,7 @@ static void on_settled(struct sim *s, const struct mailbox_effect *e) {
     for (uint64_t o = a->item.first_offset; o < a->item.first_offset + a->item.count; o++) {
         if (u && o >= u->start)
             check_answer(s, a, &u->messages[o], result);
-        if (u && a->item.kind == SETTLE_EXTEND && result == SETTLE_DONE && u->messages[o].holder == -1) {
+        if (u && is_extended(s, a, o, result) && u->messages[o].holder == -1) {
             u->messages[o].holder = a->client; /* leased again, as if a gateway had presented it */
             u->messages[o].holder_epoch = a->item.epoch;
         }

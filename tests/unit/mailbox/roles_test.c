@@ -42,7 +42,8 @@ STORY(roles, a_get_is_answered_at_once_and_is_no_consumer,
     world_attach(w, 'B', 0);
     lend(w, 'A', 0, LEND_PASSIVE);
     lend(w, 'B', 1, 0);
-    cr_expect(eq(u64, world_stats(w).leased, 3));
+    world_ack(w, 'A', 1, 1);
+    cr_expect(eq(u64, world_stats(w).leased, 2));
 }
 
 STORY(roles, a_get_waits_for_what_was_just_returned, JOBS()) {

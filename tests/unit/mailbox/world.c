@@ -79,7 +79,7 @@ static void trace_dead_letter(struct world *w, const struct mailbox_effect *e) {
 }
 
 static void trace_other(struct world *w, const struct mailbox_effect *e) {
-    static const char *const notices[] = {[NOTICE_USED] = "used",
+    static const char *const notices[NOTICE_TIMED_OUT + 1] = {[NOTICE_USED] = "used",
                                           [NOTICE_ENDED] = "ended",
                                           [NOTICE_UNROUTABLE] = "unroutable",
                                           [NOTICE_SCHEDULED_LOST] = "scheduled lost",
