@@ -125,6 +125,7 @@ enum { SUBSCRIBE_SOLE = 1, SUBSCRIBE_PASSIVE = 2 }; /* Subscribe.flags: MR_CONSU
     X(SHOW_LED, 102, ShowLed, show_led)                                                                      \
     /* gateway and shard -> controller */                                                                    \
     X(APPLIED, 111, Applied, applied)                                                                        \
+    X(BEHIND, 118, Behind, behind)                                                                           \
     /* controller -> gateway */                                                                              \
     X(MAP, 110, Map, map)
 

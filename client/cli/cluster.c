@@ -55,6 +55,7 @@ static int status_text(const mr_cluster_info *c) {
         const mr_node_info *n = c->nodes[i];
         printf("%-12s %-9s %-21s leads %u, holds %u%s%s\n", n->name, n->state, n->address, n->leaders,
                n->replicas, n->zone[0] ? ", zone " : "", n->zone);
+        print_line(stdout, n->may_go ? "  may go" : "  may not go: %s", n->why_not);
         char usage[NODE_USAGE_BYTES];
         if (*node_usage_text(n, usage))
             printf("  %s, journals %.1f GiB\n", usage, gib(n->disk_used_bytes));
@@ -160,5 +161,6 @@ const struct command command_cluster_status = {
     "cluster status", "[--wait]",
     "show the nodes, their processes and the partitions\n"
     "While a cluster forms, shows which nodes are missing.\n"
+    "A node 'may go' if the controller and all partitions keep a majority without it.\n"
     "  --wait  wait until the cluster has formed and its processes have started, for at most --timeout\n",
     status};

@@ -1016,7 +1016,7 @@ typedef struct mr_process_info {
 
 typedef struct mr_node_info {
     const char *name;
-    const char *state; /* "alive", "suspect", "dead", "draining", "left" */
+    const char *state; /* "alive", "suspect", "dead", "draining", "drained", "left" */
     const char *address;
     uint32_t leaders, replicas;
     size_t processes_count;
@@ -1028,6 +1028,8 @@ typedef struct mr_node_info {
     uint64_t disk_free_bytes, disk_used_bytes; /* free on its disk; used by its journals */
     uint64_t memory_bytes, memory_limit_bytes; /* a limit of 0: not known */
     int64_t clock_offset_us;                   /* how far its clock is ahead of the node that answers */
+    int may_go;          /* 1: it may stop now, because the voters and all partitions keep a majority */
+    const char *why_not; /* for people; "": it may go */
 } mr_node_info;
 
 typedef struct mr_waiting_info {

@@ -24,6 +24,8 @@ static json_t *node_json(const mr_node_info *n) {
     json_object_set_new(node, "memory_bytes", json_integer((json_int_t)n->memory_bytes));
     json_object_set_new(node, "memory_limit_bytes", json_integer((json_int_t)n->memory_limit_bytes));
     json_object_set_new(node, "clock_offset_us", json_integer((json_int_t)n->clock_offset_us));
+    json_object_set_new(node, "may_go", json_boolean(n->may_go));
+    json_object_set_new(node, "why_not", json_name(n->why_not));
     return node;
 }
 

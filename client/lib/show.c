@@ -256,7 +256,13 @@ static void node_read(struct info *info, const Mr__NodeStatus *in, mr_node_info 
                         .disk_used_bytes = in->disk_used_bytes,
                         .memory_bytes = in->memory_bytes,
                         .memory_limit_bytes = in->memory_limit_bytes,
-                        .clock_offset_us = in->clock_offset_us};
+                        .clock_offset_us = in->clock_offset_us,
+                        .may_go = in->may_go,
+                        .why_not = in->why_not};
+    if (in->drained)
+        n->state = "drained";
+    if (!in->may_go && !in->why_not[0])
+        n->why_not = "the node that answers runs an earlier release and cannot tell";
     mr_process_info **list = info_list(info, in->n_processes, sizeof **list);
     for (size_t i = 0; i < in->n_processes; i++) {
         const Mr__ProcessStatus *p = in->processes[i];

@@ -247,7 +247,8 @@ STORY(commands, the_cluster_shows_its_nodes) {
         "cluster controller nodes partitions operations waiting_for node cut_off balancing_paused warnings");
     output_members("nodes.0",
                    "name state address leaders replicas processes certificate_s insecure zone load "
-                   "disk_free_bytes disk_used_bytes memory_bytes memory_limit_bytes clock_offset_us");
+                   "disk_free_bytes disk_used_bytes memory_bytes memory_limit_bytes clock_offset_us "
+                   "may_go why_not");
     output_members("nodes.0.processes.0", "role pid state restarts version");
     output_members("partitions", "total without_leader under_replicated quarantined rebuilding");
     cr_assert_str_eq(output_text("cluster"), "test");

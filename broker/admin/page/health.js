@@ -20,7 +20,7 @@ function nodes(cluster) {
 }
 
 function processes(cluster) {
-    const late = cluster.nodes.filter(n => n.state === 'alive' || n.state === 'draining')
+    const late = cluster.nodes.filter(n => ['alive', 'draining', 'drained'].includes(n.state))
         .flatMap(n => n.processes.filter(p => p.state !== 'ready').map(p => `${p.role} of ${n.name} is ${p.state}`));
     if (!late.length)
         return ['ok', ''];

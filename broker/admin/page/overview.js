@@ -42,8 +42,9 @@ function Charts({ feed, events }) {
 
 // ---- nodes ----
 
-const nodeStates = { alive: 'Up', suspect: 'Not answering', dead: 'Down', draining: 'Being emptied', left: 'Removed' };
-const nodeLevels = { alive: 'ok', suspect: 'warn', dead: 'bad', draining: 'warn', left: 'quiet' };
+const nodeStates = { alive: 'Up', suspect: 'Not answering', dead: 'Down', draining: 'Being emptied',
+    drained: 'Emptied', left: 'Removed' };
+const nodeLevels = { alive: 'ok', suspect: 'warn', dead: 'bad', draining: 'warn', drained: 'warn', left: 'quiet' };
 
 const Process = ({ process: p, version }) => html`
     <li class=${p.state === 'ready' ? 'ok' : 'warn'}>${p.role}
