@@ -9,6 +9,7 @@ another consumer, a receipt with durability `written` that was lost in a blackou
 import bisect
 import collections
 import os
+from typing import NamedTuple
 
 GAP_US = 1_000_000  # a longer time between two receipts counts as unavailable, since the load is constant
 ACK, NACK, REJECT, RELEASE, FREED, DONE = 0, 1, 2, 4, 9, 0
@@ -16,12 +17,29 @@ OFFSET_UNKNOWN = (1 << 64) - 1
 SHOWN_MAX = 20
 BEFORE_US, AFTER_US = 1_000_000, 4_000_000  # a fault explains events so long before and after it
 LEASE_US = 5_000_000 - 1_000_000  # the ack timeout, minus the time until the application gets a message
+FLUSH_US = 500_000  # after a delay has ended, until its last packets have reached the consumer
 WRITTEN_US = 3_000_000  # with `written`, a blackout may undo receipts of this time before it
 WORDS = {NACK: 'nack', RELEASE: 'release', REJECT: 'reject', FREED: 'freed', ACK: 'ack'}
 
 
+class Slow(NamedTuple):
+    """One direction between two nodes was slow. Nodes are named by their address."""
+    begin: int
+    end: int
+    source: str
+    target: str
+    largest: int  # delay, in us
+    leaders: dict[tuple[str, int], str]  # of the partitions that had one leader all the time
+
+    def delays(self, mailbox: str, d: 'Delivery', leader: str) -> bool:
+        """Both directions count, because TCP sends no faster than its acknowledgements return."""
+        return (self.begin <= d.time <= self.end + FLUSH_US and
+                self.leaders.get((mailbox, d.partition), leader) == leader and
+                any({self.source, self.target} == {leader, gateway} for gateway in d.gateways))
+
+
 class Faults:
-    """The times of all faults, of blackouts, and of slow links: [(begin us, end us)]."""
+    """The times of all faults: [(begin us, end us)]; of blackouts; and the slow paths: [Slow]."""
 
     def __init__(self, spans=(), blackouts=(), slow=()):
         self.slow = slow
@@ -35,9 +53,14 @@ class Faults:
         i = bisect.bisect_right(self.spans, (b, float('inf')))
         return i > 0 and self.latest[i - 1] >= a
 
-    def lease_ended(self, delivered, now):
-        """A lease begins at the leader. On a slow link, the delivery may have been under way since the link's fault."""
-        sent = min([delivered] + [begin for begin, end in self.slow if begin <= delivered <= end + AFTER_US])
+    def lease_ended(self, mailbox: str, d: 'Delivery', now: int) -> bool:
+        """A lease begins at the leader, so a slow path from there to the consumer's gateway uses up a part of it."""
+        sent = d.time
+        for leader in {node for line in self.slow for node in (line.source, line.target)}:
+            lines = [line for line in self.slow if line.delays(mailbox, d, leader)]
+            if lines:
+                begin = min(line.begin for line in lines)
+                sent = min(sent, max(begin, d.time - sum(line.largest for line in lines)))
         return now - sent >= LEASE_US
 
     def blackout_after(self, t, within=WRITTEN_US):
@@ -46,9 +69,10 @@ class Faults:
 
 
 class Delivery:
-    __slots__ = ('time', 'partition', 'offset', 'attempt', 'consumer', 'key', 'kind', 'until')
+    __slots__ = ('time', 'partition', 'offset', 'attempt', 'consumer', 'key', 'gateways', 'kind', 'until')
 
-    def __init__(self, time, partition, offset, attempt, consumer, key):
+    def __init__(self, time, partition, offset, attempt, consumer, key, gateways):
+        self.gateways = gateways
         self.time, self.partition, self.offset, self.attempt = time, partition, offset, attempt
         self.consumer, self.key, self.kind, self.until = consumer, key, None, None
 
@@ -80,7 +104,7 @@ class Reader:
             kind = words[0]
             if kind == 'D':
                 d = Delivery(int(words[6]), int(words[3]), int(words[4]), int(words[5]), name,
-                             words[7] if len(words) > 7 else '-')
+                             words[7] if len(words) > 7 else '-', words[8:])
                 mine[(words[1], words[2], words[6])] = d
                 last = max(last, d.time)
                 self.deliveries[(int(words[1]), int(words[2]))].append(d)
@@ -140,7 +164,7 @@ class Reader:
         """The reason for delivery b after delivery a, or None."""
         if a.kind in (NACK, RELEASE, FREED) and a.until <= b.time:
             return WORDS[a.kind]
-        if self.books.faults.lease_ended(a.time, b.time):
+        if self.books.faults.lease_ended(self.books.mailbox, a, b.time):
             return 'timeout'
         if a.kind is None and a.until is not None and a.until <= b.time:
             return 'consumer gone'
@@ -184,7 +208,7 @@ class Reader:
             holder = None
             for d, key in sorted(all_of, key=lambda x: x[0].time):
                 if holder and holder.consumer != d.consumer and (holder.until is None or holder.until > d.time):
-                    why = ('timeout' if self.books.faults.lease_ended(holder.time, d.time) else
+                    why = ('timeout' if self.books.faults.lease_ended(self.books.mailbox, holder, d.time) else
                            'fault' if self.books.faults.between(holder.time, d.time) else None)
                     self.shared[why or 'unexplained'] += 1
                     if why is None:

@@ -7,6 +7,8 @@ import random as random_module
 import signal
 import time
 
+import books
+
 WHOLE_S = 40  # until the replicas of one node are rebuilt
 JOIN_S = 30
 QUIET = ('rolling',)  # no other fault at the same time
@@ -51,7 +53,7 @@ class Active:
 
 class Tormentor:
     """Chooses faults by the seed and injects them into the nodes of a run (uses its `say`,
-    `error`, `mind`, `status`, `all_well`, `add_consumer`, `consumers`)."""
+    `error`, `mind`, `status`, `all_well`, `leaders`, `add_consumer`, `consumers`)."""
 
     def __init__(self, run, random: random_module.Random, kinds, namespaces):
         self.run, self.lab, self.random = run, run.lab, random
@@ -115,8 +117,6 @@ class Tormentor:
         self.active.remove(fault)
         if fault.kind not in EXPLAIN_NOTHING:
             self.spans.append((fault.begin_us, time.monotonic_ns() // 1000))
-        elif fault.kind == 'delay':
-            self.slow.append((fault.begin_us, time.monotonic_ns() // 1000))
         self.run.say(f'end {fault.text}')
 
     def whole(self):
@@ -269,15 +269,20 @@ class Tormentor:
         back = [n for n in others if n.delayer is None]
         if self.random.random() < 0.5:
             lines += [(n, [a]) for n in back]
-        texts = []
-        for node, to in lines:
-            how = self.line()
+        texts, hows = [], [self.line() for _ in lines]
+        before, begin = self.run.leaders(), time.monotonic_ns() // 1000
+        for (node, to), how in zip(lines, hows):
             node.delay(to, *how)
             texts.append(f'{node.name} -> {",".join(n.name for n in to)} {how[0] // 1000} + {how[1] // 1000} ms'
                          f'{f" {how[2] >> 10} KiB/s" if how[2] else ""}')
         yield f'delay {"; ".join(texts)}', self.random.choice([1, 3, 6])
         for node, to in lines:
             node.undelay(to)
+        end, after = time.monotonic_ns() // 1000, self.run.leaders()
+        leaders = {partition: address for partition, (address, _) in before.items() & after.items()}
+        for (node, to), (delay, jitter, rate) in zip(lines, hows):
+            largest = end - begin if rate else delay + jitter  # behind a narrow line, bytes queue without a limit
+            self.slow += [books.Slow(begin, end, node.address, n.address, largest, leaders) for n in to]
 
     def line(self):
         """(us, jitter us, bytes a second)"""

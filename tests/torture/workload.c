@@ -7,7 +7,8 @@
  *              U SEQ CODE SUBMITTED ANSWERED   unknown: may be stored
  *              F SEQ CODE SUBMITTED ANSWERED   failed: is not stored
  *              E SUBMITTED COMPLETED           numbers of messages; last line of a regular end
- *   consumer   D PUBLISHER SEQ PARTITION OFFSET ATTEMPT TIME KEY   delivered (KEY -: none)
+ *   consumer   D PUBLISHER SEQ PARTITION OFFSET ATTEMPT TIME KEY GATEWAY...   delivered (KEY -: none),
+ *                                              while it was connected to these addresses
  *              S PUBLISHER SEQ KIND DELIVERED TIME   settled, or freed without a settlement (KIND 9);
  *                                              DELIVERED is the TIME of its D line
  *              A PUBLISHER SEQ PARTITION OFFSET KIND RESULT TIME DELIVERED   settlement's result (-1: none)
@@ -23,6 +24,7 @@
  * KEYS: number of different keys (0: messages have none). ORIGIN: the mailbox to which the messages were
  * published (another one for dead letters). REJECTS: share of messages to reject, in percent.
  */
+#include <arpa/inet.h>
 #include <fcntl.h>
 #include <mailroom.h>
 #include <signal.h>
@@ -291,6 +293,21 @@ static bool has_key(const mr_message *m, const char *key) {
     return strcmp(key, "-") == 0 ? size == 0 : size == strlen(key) && memcmp(is, key, size) == 0;
 }
 
+/* The peers of this process, each after a space. There are two while the library changes its gateway. */
+static const char *gateways(void) {
+    enum { DESCRIPTORS = 32 };
+    static char text[4 * INET_ADDRSTRLEN];
+    size_t size = 0;
+    text[0] = 0;
+    for (int fd = 3; fd < DESCRIPTORS && size + INET_ADDRSTRLEN + 1 < sizeof text; fd++) {
+        struct sockaddr_in peer = {0};
+        socklen_t length = sizeof peer;
+        if (getpeername(fd, (struct sockaddr *)&peer, &length) == 0 && peer.sin_family == AF_INET)
+            size += (size_t)sprintf(text + size, " %s", inet_ntoa(peer.sin_addr));
+    }
+    return text;
+}
+
 static void on_message(struct consuming *c, mr_message *m) {
     unsigned long long id, seq;
     char name[129], key[KEY_BYTES_MAX], head[200];
@@ -307,8 +324,8 @@ static void on_message(struct consuming *c, mr_message *m) {
         return;
     }
     struct settled s = {id, seq, mr_message_offset(m), mr_message_partition(m), 0, now_us()};
-    log_line("D %llu %llu %u %llu %u %lld %s\n", id, seq, s.partition, (unsigned long long)s.offset,
-             mr_message_attempt(m), (long long)s.delivered, key);
+    log_line("D %llu %llu %u %llu %u %lld %s%s\n", id, seq, s.partition, (unsigned long long)s.offset,
+             mr_message_attempt(m), (long long)s.delivered, key, gateways());
     hold(c, m, s);
 }
 
