@@ -440,6 +440,7 @@ static void order_arrived(struct sim *s, int k, const struct delivery *d, uint64
         return;
     uint64_t *below = sent_below(l, b, k, offset);
     *below = *below > offset ? *below : offset + 1;
+    check_history(l, k, offset)->held_back = false;
 }
 
 static void record_sent(struct process *p, uint64_t partition, const struct mailbox_effect *e) {
@@ -455,6 +456,9 @@ static void record_sent(struct process *p, uint64_t partition, const struct mail
         kept_delivery(p, partition, k, e->deliver.first_offset + i, e->deliver.epoch,
                       e->deliver.delivery_number);
         struct history *h = check_history(check_log(p->sim, partition), k, e->deliver.first_offset + i);
+        if (h->held_back && h->sent_epoch != e->deliver.epoch) /* it may never have left the earlier leader */
+            h->sent = h->held_back = false;
+        h->sends++;
         h->sent_at = p->sim->now;
         h->sent_epoch = e->deliver.epoch;
         h->sent_number = e->deliver.delivery_number;

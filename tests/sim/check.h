@@ -33,7 +33,10 @@ struct origin { /* where the message at an offset comes from */
 
 struct history { /* of one message in one subscription */
     bool sent, delivered, acked;
-    bool held_back; /* its first delivery had to wait for a commit */
+    bool held_back; /* its first delivery had to wait for a commit, and has not arrived */
+    bool seen;      /* by the program of a consumer, */
+    uint32_t seen_number; /* first with this delivery number */
+    uint32_t sends;       /* how often leaders have sent it */
     usec_t sent_at; /* when its leader last sent it */
     uint64_t sent_epoch;
     uint32_t sent_number;
@@ -97,6 +100,7 @@ struct log {
     struct consumer_id active[SIM_SUBSCRIPTIONS_MAX]; /* active consumer, if exclusive */
     usec_t active_since[SIM_SUBSCRIPTIONS_MAX];
     struct replica_record record; /* newest one that a controller has applied */
+    bool deleted;                 /* a controller has applied the deletion of its mailbox */
     struct dead_letter *dead_letters;
     size_t dead_letters_count, dead_letters_capacity;
     uint64_t dead_messages; /* in these batches */

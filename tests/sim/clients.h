@@ -111,6 +111,7 @@ struct held {
     enum settle_kind kind;
     bool extended; /* EXTEND was used: it determines the length of the lease */
     bool sent;     /* the settlement was sent in this session */
+    bool unseen;   /* it arrived after the cancel */
     bool released; /* its gateway ended the consumer: others may get the message */
     usec_t delay, act_at;
     uint64_t request;
@@ -125,6 +126,7 @@ struct consumer {
     int index, box, subscription;
     struct session session;
     bool alive;
+    bool cancelled; /* it takes no more messages, and leaves when it has settled those that it holds */
     struct consumer_id id;
     uint64_t connection; /* number of its SUBSCRIBE requests */
     uint32_t credit, credit_sent;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Consumers that behave like the client library: they ack, nack, release, reject, extend or hold messages,
- * crash and reconnect. */
+ * cancel, crash and reconnect. */
 #include "clients.h"
 
 #include <stdio.h>
@@ -17,6 +17,7 @@ enum {
     STOPPING_CREDIT = 56,
     CREDIT_STEP = 4,
     MOVE_US_MAX = 300000,
+    CANCEL_WORK_US_MAX = 600000, /* for which a consumer keeps its messages after a cancel */
     CHOICE_TRIPS = 5,       /* messages until a new connection has reported the active consumer */
     CHOICE_TURNS_US = 20000 /* and the time in which the processes handle them */
 };
@@ -24,7 +25,7 @@ enum {
 /* ---- subscribing ---- */
 
 static uint32_t credit_of(const struct sim *s, const struct consumer *c) {
-    return s->publishers_stopped ? STOPPING_CREDIT : c->credit;
+    return c->cancelled ? 0 : s->publishers_stopped ? STOPPING_CREDIT : c->credit;
 }
 
 /* Reports all messages that it holds, including those whose settlement has no reply yet. */
@@ -49,6 +50,7 @@ static void subscribe(struct sim *s, struct consumer *c) {
     m.mailbox = clients_box(s, c->box)->name;
     m.subscription = clients_box(s, c->box)->subscriptions[c->subscription];
     m.credit = c->credit_sent = credit_of(s, c);
+    m.flags = c->cancelled ? SUBSCRIBE_PASSIVE : 0;
     m.client = (char *)"sim";
     m.held = held;
     m.n_held = (size_t)c->held_count;
@@ -135,6 +137,7 @@ static void send_settle(struct consumer *c, struct held *h) {
     item.epoch = h->epoch;
     item.delivery_number = h->number;
     item.delay_us = h->delay;
+    item.unseen = h->unseen;
     m.request = h->request;
     m.consumer = c->handle;
     m.items = &items;
@@ -234,7 +237,7 @@ static usec_t punctual_since(struct sim *s, const struct consumer *c) {
 static bool surely_active(struct sim *s, const struct consumer *c, usec_t sent_at) {
     struct consumer_id active;
     usec_t chosen = checker_active_since(s, (uint64_t)c->first_partition, c->subscription, &active);
-    if (memcmp(&active, &c->id, sizeof active) != 0 || !c->paths || c->paths != paths_of(s, c) ||
+    if (c->cancelled || memcmp(&active, &c->id, sizeof active) != 0 || !c->paths || c->paths != paths_of(s, c) ||
         is_deleted(clients_box(s, c->box), c->subscription))
         return false;
     usec_t punctual = punctual_since(s, c);
@@ -248,7 +251,8 @@ void clients_chosen(struct sim *s, const struct consumer_id *id, uint64_t partit
             s->clients->consumers[i].chosen_by = partition;
 }
 
-/* Exclusive: one consumer holds messages. By key: one for each key. Checked only if a lease is certain. */
+/* Exclusive: one consumer holds messages, even if it has cancelled. By key: one for each key. Checked only if a
+ * lease is certain. */
 static void check_sharing(struct sim *s, const struct consumer *c, const struct delivery *d, usec_t sent_at,
                           char key) {
     const struct box *b = clients_box(s, c->box);
@@ -279,6 +283,25 @@ static void check_sharing(struct sim *s, const struct consumer *c, const struct 
     }
 }
 
+/* The flag `redelivered` is set if a program has seen the message, and not if its leader knows that it is new. */
+static void check_flag(struct sim *s, const struct consumer *c, const struct delivery *d, uint64_t offset,
+                       bool redelivered) {
+    struct log *l = check_log(s, d->partition);
+    if (l->recreated[c->subscription] || losses_offset(l, offset, d->epoch))
+        return;
+    struct history *h = check_history(l, c->subscription, offset);
+    if (!redelivered && h->seen && h->seen_number < d->number)
+        sim_violation(s, "told", "p%d: consumer %d gets offset %llu as new, but delivery %u was seen",
+                      (int)d->partition, c->index, (unsigned long long)offset, h->seen_number);
+    if (redelivered && h->sends == 1 && !l->losses_count && offset >= l->unseen_below &&
+        l->slots[l->offsets[offset].index].epoch == d->epoch)
+        sim_violation(s, "told", "p%d: consumer %d gets offset %llu as redelivered, but it is new",
+                      (int)d->partition, c->index, (unsigned long long)offset);
+    if (!h->seen || d->number < h->seen_number)
+        h->seen_number = d->number;
+    h->seen = true;
+}
+
 static void hold_message(struct sim *s, struct consumer *c, const struct delivery *d, uint64_t offset,
                          usec_t sent_at, char key) {
     for (int i = 0; i < c->held_count; i++) { /* a redelivery: the ack for the earlier delivery is too late */
@@ -299,7 +322,10 @@ static void hold_message(struct sim *s, struct consumer *c, const struct deliver
                        .key = key,
                        .leased_at = sent_at,
                        .leased_until = sent_at + clients_box(s, c->box)->ack_timeout_min / 2,
-                       .path = path_of(s, c, d->partition, d->epoch)};
+                       .path = path_of(s, c, d->partition, d->epoch),
+                       .unseen = c->cancelled};
+    if (h->unseen)
+        settle(s, h, SETTLE_RELEASE);
 }
 
 static void on_delivery(struct sim *s, struct consumer *c, const Mr__Delivery *m, const struct body *run) {
@@ -319,13 +345,15 @@ static void on_delivery(struct sim *s, struct consumer *c, const Mr__Delivery *m
         usec_t sent_at = checker_sent_at(s, c->subscription, &d, d.first_offset + i);
         check_redelivery(s, c, &d, d.first_offset + i, sent_at);
         check_sharing(s, c, &d, sent_at, key);
+        if (!c->cancelled)
+            check_flag(s, c, &d, d.first_offset + i, m->delivery_number && !m->unseen);
         hold_message(s, c, &d, d.first_offset + i, sent_at, key);
     }
     s->result.delivered += d.count;
     uint32_t leased = 0; /* without settled messages: their leader may reuse the credit before it replies */
     for (int i = 0; i < c->held_count; i++)
         leased += c->held[i].state == HELD && c->held[i].leased_until > s->now;
-    if (leased > c->credit_sent)
+    if (leased > c->credit_sent && !c->cancelled)
         sim_violation(s, "bounded", "consumer %d has %u messages and asked for %u at most", c->index, leased,
                       c->credit_sent);
 }
@@ -379,6 +407,36 @@ const struct session_calls consumer_calls = {.open = on_open, .frame = on_frame,
 
 /* ---- actions ---- */
 
+static void on_consumer_restart(struct sim *s, struct event *e) {
+    struct consumer *c = &s->clients->consumers[e->a];
+    c->alive = true;
+    c->cancelled = false;
+    for (size_t i = 0; i < sizeof c->id.bytes; i++)
+        c->id.bytes[i] = (uint8_t)rng_next(&s->work);
+    consumer_reset(c);
+    if (s->swarm.theme != THEME_late_fence) /* in this theme, each gateway keeps its own consumers */
+        session_choose(&c->session);
+}
+
+static void end_consumer(struct sim *s, struct consumer *c, bool clean) {
+    sim_trace(s, "consumer %d %s", c->index, clean ? "leaves" : "dies");
+    if (clean && c->handle) {
+        Mr__Unsubscribe m = MR__UNSUBSCRIBE__INIT;
+        m.consumer = c->handle;
+        m.unseen = c->held_count == 0;
+        frame_send_unsubscribe(c->session.link, &m, NULL, 0);
+    }
+    if (clean)
+        session_close(&c->session);
+    else
+        session_break(&c->session, 0);
+    c->alive = false;
+    usec_t longest =
+        s->swarm.theme == THEME_leases || s->swarm.theme == THEME_late_fence ? 200 * USEC_MS : 2 * USEC_S;
+    struct event *e = sim_at(s, s->now + sim_between(&s->rng, 10 * USEC_MS, longest), on_consumer_restart);
+    e->a = (uint64_t)c->index;
+}
+
 void consumer_tick(struct sim *s, struct event *e) {
     struct consumer *c = &s->clients->consumers[e->a];
     struct box *b = clients_box(s, c->box);
@@ -398,6 +456,10 @@ void consumer_tick(struct sim *s, struct event *e) {
     }
     if (!c->session.open)
         return;
+    if (c->cancelled && c->held_count == 0) {
+        end_consumer(s, c, true);
+        return;
+    }
     if (!c->handle) {
         if (b->created && b->subscription_exists[c->subscription] && s->now >= c->subscribe_at)
             subscribe(s, c);
@@ -409,6 +471,7 @@ void consumer_tick(struct sim *s, struct event *e) {
         Mr__Credit m = MR__CREDIT__INIT;
         m.consumer = c->handle;
         m.credit = c->credit_sent = credit_of(s, c);
+        m.passive = c->cancelled;
         frame_send_credit(c->session.link, &m, NULL, 0);
     }
     for (int i = 0; i < c->held_count; i++)
@@ -441,41 +504,28 @@ void clients_move_consumer(struct sim *s) {
     c->session.connect_at = 0; /* at once: the new gateway may be the old one, which still has the consumer */
 }
 
-static void on_consumer_restart(struct sim *s, struct event *e) {
-    struct consumer *c = &s->clients->consumers[e->a];
-    c->alive = true;
-    for (size_t i = 0; i < sizeof c->id.bytes; i++)
-        c->id.bytes[i] = (uint8_t)rng_next(&s->work);
-    consumer_reset(c);
-    if (s->swarm.theme != THEME_late_fence) /* in this theme, each gateway keeps its own consumers */
-        session_choose(&c->session);
-}
-
 void clients_raise_credit(struct sim *s) {
     struct consumer *c = some_consumer(s);
     if (c->alive && c->credit + CREDIT_STEP <= STOPPING_CREDIT)
         c->credit += CREDIT_STEP;
 }
 
+/* Like a worker that shuts down: it finishes its work first. */
+static void cancel(struct sim *s, struct consumer *c) {
+    sim_trace(s, "consumer %d cancels", c->index);
+    c->cancelled = true;
+    for (int i = 0; i < c->held_count; i++)
+        c->held[i].act_at = s->now + sim_between(&s->rng, 0, CANCEL_WORK_US_MAX);
+}
+
 void clients_kill_consumer(struct sim *s) {
     struct consumer *c = some_consumer(s);
-    bool clean = sim_chance(&s->rng, 3000);
+    bool clean = sim_chance(&s->rng, 5000);
     if (!c->alive || !c->session.open)
         return;
     sim_count(s, FAULT_consumer_death);
-    sim_trace(s, "consumer %d %s", c->index, clean ? "leaves" : "dies");
-    if (clean && c->handle) {
-        Mr__Unsubscribe m = MR__UNSUBSCRIBE__INIT;
-        m.consumer = c->handle;
-        frame_send_unsubscribe(c->session.link, &m, NULL, 0);
-    }
-    if (clean)
-        session_close(&c->session);
+    if (clean && !c->cancelled && s->swarm.theme != THEME_late_fence && sim_chance(&s->rng, 6000))
+        cancel(s, c);
     else
-        session_break(&c->session, 0);
-    c->alive = false;
-    usec_t longest =
-        s->swarm.theme == THEME_leases || s->swarm.theme == THEME_late_fence ? 200 * USEC_MS : 2 * USEC_S;
-    struct event *e = sim_at(s, s->now + sim_between(&s->rng, 10 * USEC_MS, longest), on_consumer_restart);
-    e->a = (uint64_t)c->index;
+        end_consumer(s, c, clean);
 }

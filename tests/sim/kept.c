@@ -75,18 +75,12 @@ void kept_installed(struct process *p, uint64_t partition, uint64_t base_index) 
     kept_stored(p, partition, base_index);
 }
 
-/* The promises of a deleted mailbox are deleted, too. After a restart, a controller with old metadata can
- * make its partition known again for a while. */
-static bool deleted(struct sim *s, uint64_t partition, bool known) {
-    const struct box *b = clients_box_of(s, partition);
-    return !b || !b->wanted || (!known && !b->as_configured);
-}
-
 static void check_partition(struct process *p, uint64_t partition) {
     struct journal_partition jp = {0};
     struct confirmed *a = confirmed(p, partition);
     bool known = journal_get(p->journal, partition, &jp);
-    if (jp.damaged || (!known && journal_suspect(p->journal, partition)) || deleted(p->sim, partition, known))
+    bool deleted = check_log(p->sim, partition)->deleted; /* and its promises with it */
+    if (jp.damaged || (!known && journal_suspect(p->journal, partition)) || deleted)
         return;
     if (jp.promise < a->promise)
         sim_violation(p->sim, "fenced", "p%d: %s promised epoch %llu, but its promise is %llu",

@@ -39,6 +39,7 @@ static void cut_offsets(struct log *l, uint64_t index) {
         for (size_t i = 0; i < l->histories_capacity[k]; i++)
             h[i] = (struct history){.sent = i < l->next_offset,
                                     .delivered = h[i].delivered && i < l->next_offset,
+                                    .seen = h[i].seen && i < l->next_offset,
                                     .consumer = -1};
         for (int key = 0; key <= UINT8_MAX; key++)
             if (l->sent_below[k][key] > l->next_offset)

@@ -32,8 +32,10 @@ static bool follows(const struct replica_record *old, const struct replica_recor
 void records_changed(struct process *p, const struct metadata *m, const struct metadata_changes *changes) {
     for (size_t i = 0; i < changes->partitions_count; i++) {
         const struct metadata_partition *at = metadata_partition(m, changes->partitions[i]);
-        if (!at)
+        if (!at) {
+            check_log(p->sim, changes->partitions[i])->deleted = true;
             continue;
+        }
         struct replica_record *old = &check_log(p->sim, at->id)->record;
         const struct replica_record *new = &at->record;
         if (new->version == old->version + 1 && old->version && !follows(old, new))
