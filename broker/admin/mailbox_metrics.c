@@ -18,6 +18,7 @@
     X(leased_messages, "messages that consumers hold", s->leased)                                            \
     X(delayed_messages, "messages that wait for their next attempt", s->delayed)                             \
     X(dying_messages, "dead letters that their target has not stored yet", s->dying)                         \
+    X(overdue_messages, "unsettled messages that have outlasted the ack timeout more than once", s->overdue) \
     X(paused, "1 while deliveries are paused", s->paused != 0)                                               \
     X(consumers, "connected consumers", s->consumers)                                                        \
     X(oldest_message_age_seconds, "age of the oldest unsettled message; 0: there is none", age(s, now_us))
@@ -29,7 +30,8 @@
     X(dropped, "messages removed by a limit, or rejected without a dead-letter mailbox")                     \
     X(purged, "messages removed by a purge")                                                                 \
     X(delivered, "messages sent to consumers")                                                               \
-    X(redelivered, "messages sent to consumers again")
+    X(redelivered, "messages sent to consumers again")                                                       \
+    X(timed_out, "deliveries that were not settled within the ack timeout")
 
 enum {
 #define X(name, help, value) GAUGE_##name,
@@ -110,10 +112,14 @@ static struct row row_of(struct mailbox_metrics *m, const mr_mailbox_stats *box,
     return r;
 }
 
+static bool is_stuck(const struct row *r) {
+    return r->reason[0] || r->gauges[GAUGE_overdue_messages];
+}
+
 static int by_rank(const void *a, const void *b) {
     const struct row *x = a, *y = b;
-    if (!x->reason[0] != !y->reason[0])
-        return x->reason[0] ? -1 : 1;
+    if (is_stuck(x) != is_stuck(y))
+        return is_stuck(x) ? -1 : 1;
     if (x->unsettled != y->unsettled)
         return x->unsettled > y->unsettled ? -1 : 1;
     if (x->traffic != y->traffic)

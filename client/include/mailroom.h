@@ -694,6 +694,8 @@ typedef struct mr_subscription_state {
     int64_t delayed_until_us;        /* when the next delayed message is due; 0: there is none */
     const char *dying_reason;        /* why dead letters are not stored: "NOT_FOUND", ...; "": they are */
     int paused;
+    uint64_t timed_out; /* messages whose lease has run out, each time; since the leader took over */
+    uint64_t overdue;   /* unsettled messages to which that has happened more than once */
 } mr_subscription_state;
 
 typedef struct mr_replica_info {
@@ -827,6 +829,7 @@ typedef struct mr_subscription_stats {
     uint32_t consumers;
     int64_t oldest_us; /* when the oldest unsettled message was stored; 0: there is none */
     int paused;
+    uint64_t timed_out, overdue; /* as in mr_subscription_state */
 } mr_subscription_stats;
 
 typedef struct mr_mailbox_stats {

@@ -21,7 +21,7 @@ enum { LOOK_MS = 1000, LOOK_EVERY_MS = 100, HOLDERS_NAMED = 3, TEXT_BYTES = 1024
 /* one subscription, over all partitions */
 struct sum {
     const char *name, *reason, *dying_reason;
-    uint64_t ready, leased, delayed, dying, progress;
+    uint64_t ready, leased, delayed, dying, overdue, progress;
     int64_t delayed_until;
     bool paused;
     uint32_t partition, partitions; /* with messages: the first, and how many */
@@ -60,6 +60,7 @@ static void read_state(struct explain *x, const mr_mailbox_info *m) {
             s->leased += in->leased;
             s->delayed += in->delayed;
             s->dying += in->dying;
+            s->overdue += in->overdue;
             s->paused |= in->paused;
             s->progress += in->delivered + in->acked + in->dead + in->expired + in->dropped + in->purged;
             if (in->reason[0])
@@ -149,7 +150,8 @@ static void add_holder(struct holder **all, const mr_consumer_info *c) {
 }
 
 /* "worker-7 at 10.0.0.5:4711 holds 2 messages, the oldest for 25s; ..." */
-static void append_holders(const struct explain *x, const char *subscription, char text[TEXT_BYTES]) {
+static void append_holders(const struct explain *x, const struct sum *sum, char text[TEXT_BYTES]) {
+    const char *subscription = sum->name;
     struct holder *all = NULL, *h, *tmp;
     char number[40], age[32];
     for (size_t i = 0; i < x->mailbox->partitions_count; i++) {
@@ -173,6 +175,8 @@ static void append_holders(const struct explain *x, const char *subscription, ch
         HASH_DEL(all, h);
         free(h);
     }
+    if (!count && sum->leased)
+        append(text, "consumers that have cancelled, or that fetch, hold %s", messages(sum->leased, "", number));
     if (count > HOLDERS_NAMED)
         append(text, "; and %zu more consumers", count - HOLDERS_NAMED);
 }
@@ -225,8 +229,23 @@ static void explain_held(struct explain *x, const struct sum *s, const char *cod
         append(text, "every message is being processed: ");
         advice = "If that takes too long, check these programs";
     }
-    append_holders(x, s->name, text);
+    append_holders(x, s, text);
     add_finding(x, code, info_text(x->info, text), advice, s);
+}
+
+/* Such messages are delivered all the time, so the counters look like progress. */
+static void explain_overdue(struct explain *x, const struct sum *s) {
+    char text[TEXT_BYTES] = "", number[40], timeout[32];
+    append(text, "%s outlasting the ack timeout of %s: each time, the ack comes too late and the work is repeated%s",
+           messages(s->overdue, " keep", number),
+           duration_about(x->mailbox->settings->ack_timeout_ms * USEC_MS, timeout), s->leased ? "; " : "");
+    append_holders(x, s, text);
+    add_finding(x, "ack-timeout", info_text(x->info, text),
+                fmt(x,
+                    "Allow more time with 'mailroom mailbox update %s --ack-timeout DURATION', extend the lease "
+                    "while a job runs, or lower the consumers' credit (prefetch)",
+                    x->mailbox->name),
+                s);
 }
 
 /* For a subscription without deliveries or settlements for LOOK_MS. */
@@ -493,6 +512,9 @@ static const mr_explanation *explain(struct explain *x, const struct explain *be
         left += unsettled(s);
         if (s->dying && s->dying_reason[0])
             explain_dying(x, s);
+        if (s->overdue)
+            explain_overdue(x, s);
+        stuck |= s->overdue > 0;
         if (s->paused) {
             add_finding(
                 x, "paused", fmt(x, "deliveries are paused; %s", messages(s->ready, " wait", number)),

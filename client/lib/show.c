@@ -91,7 +91,7 @@ static char *hex(struct info *info, const ProtobufCBinaryData *data) {
     .leased = (in)->leased, .delayed = (in)->delayed, .dying = (in)->dying, .acked = (in)->acked,            \
     .dead = (in)->dead, .expired = (in)->expired, .dropped = (in)->dropped, .purged = (in)->purged,          \
     .delivered = (in)->delivered, .redelivered = (in)->redelivered, .oldest_us = (in)->oldest,               \
-    .paused = (in)->paused
+    .paused = (in)->paused, .timed_out = (in)->timed_out, .overdue = (in)->overdue
 
 static void subscription_read(struct info *info, const Mr__SubscriptionShow *in, mr_subscription_state *s) {
     *s = (mr_subscription_state){SUBSCRIPTION_FIELDS(in), .consumers_count = in->n_consumers,

@@ -131,6 +131,13 @@ groups:
         annotations:
           summary: "Messages wait in {{ $labels.mailbox }}, and nobody consumes {{ $labels.subscription }}"
           action: "Start a consumer, or delete the subscription if it is no longer needed."
+      - alert: MailroomJobsOutlastLease
+        expr: mailroom_mailbox_overdue_messages > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Messages of {{ $labels.mailbox }} keep outlasting the ack timeout, so their work is repeated"
+          action: "Run 'mailroom explain {{ $labels.mailbox }}'. Raise --ack-timeout, or extend the leases."
       - alert: MailroomDeadLetters
         expr: increase(mailroom_mailbox_dead_messages_total[15m]) > 0
         labels: {severity: warning}

@@ -17,6 +17,7 @@ tests:
       - {series: 'mailroom_mailbox_waiting_messages{mailbox="orders",subscription="default"}', values: '500x60'}
       - {series: 'mailroom_mailbox_oldest_message_age_seconds{mailbox="orders",subscription="default"}', values: '3x60'}
       - {series: 'mailroom_mailbox_dead_messages_total{mailbox="orders",subscription="default"}', values: '7x60'}
+      - {series: 'mailroom_mailbox_overdue_messages{mailbox="orders",subscription="default"}', values: '0x60'}
       - {series: 'mailroom_refused_messages_total{reason="full"}', values: '0x60'}
     alert_rule_test:
       - {eval_time: 25m, alertname: MailroomNodeDown}
@@ -29,8 +30,22 @@ tests:
       - {eval_time: 25m, alertname: MailroomBacklog}
       - {eval_time: 25m, alertname: MailroomOldMessages}
       - {eval_time: 25m, alertname: MailroomNoConsumer}
+      - {eval_time: 25m, alertname: MailroomJobsOutlastLease}
       - {eval_time: 25m, alertname: MailroomDeadLetters}
       - {eval_time: 25m, alertname: MailroomRefusedMessages}
+
+  - name: a job keeps outlasting its lease
+    interval: 30s
+    input_series:
+      - {series: 'mailroom_mailbox_overdue_messages{mailbox="jobs",subscription="default"}', values: '1x10'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: MailroomJobsOutlastLease
+        exp_alerts:
+          - exp_labels: {severity: warning, mailbox: jobs, subscription: default}
+            exp_annotations:
+              summary: "Messages of jobs keep outlasting the ack timeout, so their work is repeated"
+              action: "Run 'mailroom explain jobs'. Raise --ack-timeout, or extend the leases."
 
   - name: mailboxes
     interval: 30s

@@ -25,7 +25,7 @@ STORY(commands, mailboxes_can_be_created_shown_and_deleted) {
     output_members(
         "partitions.1.subscriptions.0",
         "name reason published ready leased delayed dying acked dead expired dropped purged delivered "
-        "redelivered oldest paused delayed_until dying_reason consumers");
+        "redelivered timed_out overdue oldest paused delayed_until dying_reason consumers");
     cr_assert_eq(output_number("replicas"), 3);
     cr_assert_str_eq(output_text("durability"), "written");
     cr_assert_str_eq(output_text("route"), "key");
