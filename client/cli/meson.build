@@ -4,7 +4,7 @@ cli_sources = files(
   'node.c', 'operation.c', 'output.c', 'publish.c', 'redrive.c', 'request.c', 'settings.c', 'subscription.c', 'top.c',
   'user.c',
   'definitions/commands.c', 'definitions/document.c', 'definitions/exchanges.c', 'definitions/mailboxes.c',
-  'definitions/rabbitmq.c', 'definitions/users.c')
+  'definitions/policies.c', 'definitions/rabbitmq.c', 'definitions/users.c')
 
 # Without libyaml, definitions files are JSON.
 cli_yaml = dependency('yaml-0.1', required: false)
@@ -12,6 +12,9 @@ if cli_yaml.found()
   cli_yaml = declare_dependency(sources: files('definitions/yaml.c'), compile_args: '-DHAVE_YAML', dependencies: cli_yaml)
 endif
 
+# for the patterns of RabbitMQ's policies
+cli_pcre = dependency('libpcre2-8', version: '>= 10.30')
+
 mailroom_cli = executable('mailroom', 'main.c', cli_sources, include_directories: root,
-  dependencies: [client_json, mailroom, base, certificate, login, cli_yaml, dep_curses, dep_threads],
+  dependencies: [client_json, mailroom, base, certificate, login, cli_yaml, cli_pcre, dep_curses, dep_threads],
   install: true, install_rpath: '$ORIGIN' / relative['bin to lib'])

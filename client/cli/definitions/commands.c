@@ -57,6 +57,16 @@ void apply_note(struct apply *a, const char *verb, const char *format, ...) {
         print_line(stdout, "%s", text);
 }
 
+void apply_skip(struct apply *a, const char *format, ...) {
+    char text[3 * DOCUMENT_TEXT_BYTES];
+    size_t size = (size_t)snprintf(text, sizeof text, "%s: ", a->document->place);
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text + size, sizeof text - size, format, args);
+    va_end(args);
+    json_array_append_new(a->skipped, json_name(text));
+}
+
 static bool is_good(const struct apply *a) {
     return !a->error.code && !a->document->errors_count;
 }

@@ -28,6 +28,8 @@ struct apply {
 /* Call it after each change, or in its place if the pass does not write. */
 void apply_note(struct apply *a, const char *verb, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* Notes something at the document's place that is not carried over. */
+void apply_skip(struct apply *a, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* NULL: it is not in the list. */
 const mr_settings *mailboxes_find(const mr_mailbox_list *list, const char *name);
 
@@ -45,6 +47,7 @@ json_t *users_export(mr_client *client, mr_error *error);
 void users_apply(struct apply *a, json_t *users);
 
 bool rabbitmq_recognises(json_t *root);
+void rabbitmq_place(struct document *d, const char *kind, const char *name, const char *vhost);
 /* Replaces the root of the document. */
 void rabbitmq_translate(struct apply *a);
 

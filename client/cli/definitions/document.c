@@ -175,3 +175,19 @@ json_t *document_named(struct document *d, json_t *object, const char *key) {
     }
     return named;
 }
+
+bool integer_parse(const char *text, int64_t *out) {
+    uint64_t n;
+    if (!text || !number_parse(text + (*text == '-'), &n) || n > INT64_MAX)
+        return false;
+    *out = *text == '-' ? -(int64_t)n : (int64_t)n;
+    return true;
+}
+
+int64_t document_integer(struct document *d, json_t *object, const char *key, int64_t missing) {
+    const char *text = document_text(d, object, key, NULL);
+    int64_t n = missing;
+    if (text && !integer_parse(text, &n))
+        document_invalid(d, object, key, "a whole number");
+    return n;
+}

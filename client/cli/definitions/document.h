@@ -39,6 +39,8 @@ void document_keys(struct document *d, json_t *object, const char *const *keys);
 const char *document_scalar(struct document *d, json_t *value, const char *key, const char *missing);
 const char *document_text(struct document *d, json_t *object, const char *key, const char *missing);
 bool document_flag(struct document *d, json_t *object, const char *key, bool missing);
+int64_t document_integer(struct document *d, json_t *object, const char *key, int64_t missing);
+bool integer_parse(const char *text, int64_t *out); /* text may be NULL */
 /* "KEY: 'VALUE' is not valid, expected ..." */
 void document_invalid(struct document *d, json_t *object, const char *key, const char *expected);
 /* A list; a single value counts as a list of one. */

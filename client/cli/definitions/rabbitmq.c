@@ -3,26 +3,18 @@
  * Translates RabbitMQ's definitions.json. A queue becomes the mailbox that an AMQP client would get by
  * declaring it (base/queue_arguments.h), with its policy added to its arguments.
  */
-#include <regex.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/queue_arguments.h"
-#include "base/xalloc.h"
-#include "client/cli/definitions/definitions.h"
-
-struct policy {
-    json_t *source;
-    bool of_operator, excludes;
-    regex_t pattern, excluded;
-};
+#include "client/cli/definitions/policies.h"
 
 struct translation {
     struct apply *apply;
     struct document *d;
-    const char *vhost; /* of an export of one virtual host */
-    struct policy *policies;
-    size_t policies_count, policies_capacity;
+    const char *vhost;      /* of an export of one virtual host */
+    bool limits_deliveries; /* from RabbitMQ 4 on, quorum queues have a default limit */
+    struct policies policies;
     json_t *mailboxes, *exchanges; /* of the new document */
     json_t *queues;                /* their mailboxes, by address; null: left out */
     json_t *left_out;              /* exchanges, as a set */
@@ -40,16 +32,7 @@ bool rabbitmq_recognises(json_t *root) {
            !json_is_object(json_object_get(root, "queues"));
 }
 
-static void skip(struct translation *t, const char *format, ...) __attribute__((format(printf, 2, 3)));
-static void skip(struct translation *t, const char *format, ...) {
-    char text[3 * DOCUMENT_TEXT_BYTES];
-    size_t size = (size_t)snprintf(text, sizeof text, "%s: ", t->d->place);
-    va_list args;
-    va_start(args, format);
-    vsnprintf(text + size, sizeof text - size, format, args);
-    va_end(args);
-    json_array_append_new(t->apply->skipped, json_name(text));
-}
+#define skip(t, ...) apply_skip((t)->apply, __VA_ARGS__)
 
 /* keys: all that RabbitMQ writes, up to NULL. */
 static void skip_other_keys(struct translation *t, json_t *object, const char *const *keys) {
@@ -61,14 +44,20 @@ static void skip_other_keys(struct translation *t, json_t *object, const char *c
     }
 }
 
+void rabbitmq_place(struct document *d, const char *kind, const char *name, const char *vhost) {
+    snprintf(d->place, sizeof d->place, strcmp(vhost, "/") == 0 ? "%s %.255s" : "%s %.255s in vhost %.200s",
+             kind, name, vhost);
+}
+
+static const char *vhost_of(struct translation *t, json_t *object) {
+    return document_text(t->d, object, "vhost", t->vhost);
+}
+
 /* Start with an object: returns its name, and sets the prefix of its virtual host. */
 static const char *begin(struct translation *t, const char *kind, json_t *object, const char *key,
                          char prefix[ROUTE_PREFIX_BYTES]) {
-    const char *name = document_text(t->d, object, key, NULL),
-               *vhost = document_text(t->d, object, "vhost", t->vhost);
-    snprintf(t->d->place, sizeof t->d->place,
-             strcmp(vhost, "/") == 0 ? "%s %.255s" : "%s %.255s in vhost %.200s", kind,
-             name ? name : "without a name", vhost);
+    const char *name = document_text(t->d, object, key, NULL), *vhost = vhost_of(t, object);
+    rabbitmq_place(t->d, kind, name ? name : "without a name", vhost);
     bool valid = name && strlen(name) < ROUTE_NAME_BYTES && strlen(vhost) < ROUTE_NAME_BYTES;
     if (!valid)
         document_invalid(t->d, object, key, "a name as in RabbitMQ's definitions, of at most 255 bytes");
@@ -76,116 +65,24 @@ static const char *begin(struct translation *t, const char *kind, json_t *object
     return valid ? name : "";
 }
 
-static bool integer_parse(const char *text, int64_t *out) {
-    uint64_t n;
-    if (!text || !number_parse(text + (*text == '-'), &n) || n > INT64_MAX)
-        return false;
-    *out = *text == '-' ? -(int64_t)n : (int64_t)n;
-    return true;
-}
-
-static int64_t integer_of(struct translation *t, json_t *object, const char *key, int64_t missing) {
-    const char *text = document_text(t->d, object, key, NULL);
-    int64_t n = missing;
-    if (text && !integer_parse(text, &n))
-        document_invalid(t->d, object, key, "a whole number");
-    return n;
-}
-
 /* ---- policies ---- */
-
-/* RabbitMQ has Perl's regular expressions. False: this one has no POSIX form. */
-static bool compile(regex_t *out, const char *before, const char *perl, size_t size, const char *after) {
-    char *posix = xmalloc(8 * size + 16), *end = stpcpy(posix, before);
-    bool in_class = false, known = true;
-    for (size_t i = 0; i < size; i++) {
-        if (perl[i] == '\\' && i + 1 < size) {
-            char c = perl[++i];
-            const char *class = c == 'd' ? "0-9" : c == 'w' ? "[:alnum:]_" : c == 's' ? "[:space:]" : NULL;
-            known = known && (class || strchr("\\.-_/:@#^$*+?()[]{}| ", c));
-            end += class ? sprintf(end, in_class ? "%s" : "[%s]", class)
-                         : sprintf(end, in_class ? "[.%c.]" : "\\%c", c);
-            continue;
-        }
-        *end++ = perl[i];
-        in_class = perl[i] == '[' || (in_class && perl[i] != ']');
-        if (!in_class && strncmp(perl + i, "(?", 2) == 0) {
-            known = known && perl[i + 2] == ':';
-            i += 2;
-        } else if (!in_class && strchr("*+}", perl[i]) && perl[i + 1] == '?') {
-            i++; /* a lazy repetition matches the same names */
-        }
-    }
-    memcpy(end, after, strlen(after) + 1);
-    known = known && regcomp(out, posix, REG_EXTENDED | REG_NOSUB) == 0;
-    free(posix);
-    return known;
-}
-
-/* Also reads the common ^(?!EXCLUDED)REST. */
-static bool policy_compile(struct policy *p, const char *pattern) {
-    static const char start[] = "^(?!";
-    p->excludes = strncmp(pattern, start, strlen(start)) == 0;
-    if (!p->excludes)
-        return compile(&p->pattern, "", pattern, strlen(pattern), "");
-    const char *excluded = pattern + strlen(start), *rest = excluded + strcspn(excluded, "()");
-    if (*rest != ')' || strchr(rest, '|') ||
-        !compile(&p->excluded, "^(", excluded, (size_t)(rest - excluded), ")"))
-        return false;
-    if (compile(&p->pattern, "^", rest + 1, strlen(rest + 1), ""))
-        return true;
-    regfree(&p->excluded);
-    return false;
-}
-
-static void add_policy(struct translation *t, json_t *source, bool of_operator) {
-    xgrow(&t->policies, &t->policies_capacity, t->policies_count + 1, sizeof *t->policies);
-    struct policy *p = &t->policies[t->policies_count];
-    const char *pattern = document_text(t->d, source, "pattern", "");
-    *p = (struct policy){.source = source, .of_operator = of_operator};
-    if (policy_compile(p, pattern)) {
-        t->policies_count++;
-        skip(t, "it applies to the queues and exchanges of this file, but not to later ones");
-    } else {
-        skip(t, "its pattern %s is not supported", pattern);
-    }
-}
 
 static void read_policy(struct translation *t, json_t *policy) {
     char prefix[ROUTE_PREFIX_BYTES];
-    begin(t, "policy", policy, "name", prefix);
-    add_policy(t, policy, false);
+    const char *name = begin(t, "policy", policy, "name", prefix);
+    policies_add(&t->policies, policy, name, vhost_of(t, policy), false);
 }
 
 static void read_parameter(struct translation *t, json_t *parameter) {
     char prefix[ROUTE_PREFIX_BYTES];
     const char *component = document_text(t->d, parameter, "component", "parameter");
     json_t *value = json_object_get(parameter, "value");
-    begin(t, component, parameter, "name", prefix);
-    if (strcmp(component, "operator_policy") == 0 && json_is_object(value)) {
-        json_object_set(value, "vhost", json_object_get(parameter, "vhost"));
-        add_policy(t, value, true);
-    } else {
+    const char *name = begin(t, component, parameter, "name", prefix);
+    bool of_operator = strcmp(component, "operator_policy") == 0;
+    if (of_operator || strcmp(component, "policy") == 0) /* early releases export policies as parameters */
+        policies_add(&t->policies, value, name, vhost_of(t, parameter), of_operator);
+    else
         skip(t, "mailroom has no such parameter");
-    }
-}
-
-/* The definition of the matching policy with the highest priority. kind: "exchanges", "quorum_queues", ... */
-static json_t *policy_of(struct translation *t, json_t *object, const char *kind, bool of_operator) {
-    const char *name = document_text(t->d, object, "name", "");
-    json_t *best = NULL;
-    for (size_t i = 0; i < t->policies_count; i++) {
-        const struct policy *p = &t->policies[i];
-        const char *to = document_text(t->d, p->source, "apply-to", "all");
-        if (p->of_operator == of_operator && (strcmp(to, "all") == 0 || strstr(kind, to)) &&
-            strcmp(document_text(t->d, p->source, "vhost", t->vhost),
-                   document_text(t->d, object, "vhost", t->vhost)) == 0 &&
-            regexec(&p->pattern, name, 0, NULL, 0) == 0 &&
-            !(p->excludes && regexec(&p->excluded, name, 0, NULL, 0) == 0) &&
-            (!best || integer_of(t, p->source, "priority", 0) > integer_of(t, best, "priority", 0)))
-            best = p->source;
-    }
-    return json_object_get(best, "definition");
 }
 
 /* ---- arguments: each is removed when it is read, so the rest is what is not carried over ---- */
@@ -194,21 +91,6 @@ static json_t *arguments_of(struct translation *t, json_t *object) {
     json_t *copy = document_keep(t->d, json_object(), 0);
     json_object_update(copy, json_object_get(object, "arguments"));
     return copy;
-}
-
-/* Of two limits, the lower one counts. Otherwise the argument wins. */
-static void add_policy_arguments(json_t *arguments, json_t *definition) {
-    const char *key;
-    json_t *value;
-    json_object_foreach(definition, key, value) {
-        char name[ROUTE_NAME_BYTES];
-        snprintf(name, sizeof name, "x-%s", key);
-        json_t *own = json_object_get(arguments, name);
-        bool lower = json_is_integer(value) && json_integer_value(value) >= 0 &&
-                     json_integer_value(value) < json_integer_value(own);
-        if ((!own || lower) && strcmp(key, "alternate-exchange") != 0)
-            json_object_set(arguments, name, value);
-    }
 }
 
 static const char *take_text(struct translation *t, json_t *arguments, const char *key, const char *missing) {
@@ -261,7 +143,7 @@ static void read_settings(struct translation *t, json_t *queue, const char *pref
     }
     if (strcmp(document_text(t->d, arguments, "x-overflow", ""), "reject-publish-dlx") == 0)
         skip(t, "x-overflow reject-publish-dlx acts as reject-publish");
-    if (integer_of(t, arguments, "x-max-priority", 0) >= MAILBOX_PRIORITIES_MAX)
+    if (document_integer(t->d, arguments, "x-max-priority", 0) >= MAILBOX_PRIORITIES_MAX)
         skip(t, "x-max-priority: priorities from %d on are equal", MAILBOX_PRIORITIES_MAX - 1);
     json_object_del(a.rest, "x-dead-letter-strategy"); /* always at least once */
     json_object_del(a.rest, "x-delayed-retry-min");    /* these two are not read if retries are disabled */
@@ -270,7 +152,7 @@ static void read_settings(struct translation *t, json_t *queue, const char *pref
 }
 
 static const char *default_type(struct translation *t, json_t *queue) {
-    const char *vhost = document_text(t->d, queue, "vhost", t->vhost), *type = "classic";
+    const char *vhost = vhost_of(t, queue), *type = "classic";
     json_t *vhosts = document_list(t->d, t->d->root, "vhosts");
     for (size_t i = 0; i < json_array_size(vhosts); i++) {
         json_t *v = json_array_get(vhosts, i);
@@ -317,9 +199,9 @@ static void read_queue(struct translation *t, json_t *queue) {
         t, queue,
         (const char *const[]){"name", "vhost", "type", "durable", "auto_delete", "arguments", NULL});
     json_object_set_new(arguments, "x-queue-type", json_string(quorum ? "quorum" : "classic"));
-    for (int of_operator = 0; of_operator < 2; of_operator++)
-        add_policy_arguments(arguments,
-                             policy_of(t, queue, quorum ? "quorum_queues" : "classic_queues", of_operator));
+    policies_merge(&t->policies, vhost_of(t, queue), name, quorum, arguments);
+    if (quorum && t->limits_deliveries && !document_get(arguments, "x-delivery-limit"))
+        skip(t, "RabbitMQ's default delivery-limit of 20; see 'mailroom mailbox update --max-deliveries'");
     struct mailbox_settings s;
     read_settings(t, queue, prefix, arguments, &s);
     snprintf(s.declared_name, sizeof s.declared_name, "%s", name);
@@ -336,7 +218,7 @@ static void read_exchange(struct translation *t, json_t *exchange) {
     char prefix[ROUTE_PREFIX_BYTES], name[NAME_BYTES_MAX + 1], alternate[NAME_BYTES_MAX + 1] = "";
     const char *declared = begin(t, "exchange", exchange, "name", prefix);
     const char *type = document_text(t->d, exchange, "type", "direct");
-    json_t *arguments = arguments_of(t, exchange), *policy = policy_of(t, exchange, "exchanges", false);
+    json_t *arguments = arguments_of(t, exchange);
     bool delayed = strcmp(type, "x-delayed-message") == 0;
     route_exchange_name(prefix, declared, name);
     if (exchange_is_built_in(name))
@@ -353,7 +235,7 @@ static void read_exchange(struct translation *t, json_t *exchange) {
     }
     const char *other = take_text(t, arguments, "alternate-exchange", NULL);
     const char *key;
-    json_t *value;
+    json_t *policy = policies_of_exchange(&t->policies, vhost_of(t, exchange), declared), *value;
     json_object_foreach(policy, key, value) {
         if (strstr(key, "federation") || (!other && strcmp(key, "alternate-exchange") == 0))
             json_object_set(arguments, key, value);
@@ -431,6 +313,12 @@ static void read_permission(struct translation *t, json_t *permission) {
     skip(t, "give rights on names like '%s*' with 'mailroom user create'", prefix);
 }
 
+/* 0: the file does not say. */
+static long major_version(struct document *d) {
+    const char *later = document_text(d, d->root, "rabbitmq_version", "");
+    return strtol(document_text(d, d->root, "rabbit_version", later), NULL, 10);
+}
+
 void rabbitmq_translate(struct apply *a) {
     static const struct {
         const char *key;
@@ -443,6 +331,8 @@ void rabbitmq_translate(struct apply *a) {
     struct translation t = {.apply = a,
                             .d = d,
                             .vhost = document_text(d, d->root, "original_vhost_name", "/"),
+                            .limits_deliveries = major_version(d) >= 4,
+                            .policies = {.apply = a},
                             .mailboxes = json_object(),
                             .exchanges = json_object(),
                             .queues = document_keep(d, json_object(), 0),
@@ -452,12 +342,8 @@ void rabbitmq_translate(struct apply *a) {
         for (size_t k = 0; k < json_array_size(items) && !a->error.code; k++)
             sections[i].read(&t, json_array_get(items, k));
     }
-    for (size_t i = 0; i < t.policies_count; i++) {
-        regfree(&t.policies[i].pattern);
-        if (t.policies[i].excludes)
-            regfree(&t.policies[i].excluded);
-    }
-    free(t.policies);
+    policies_note_built_in(&t.policies);
+    policies_free(&t.policies);
     d->root =
         document_keep(d, json_pack("{s:o, s:o}", "mailboxes", t.mailboxes, "exchanges", t.exchanges), 0);
 }
