@@ -51,11 +51,9 @@ void holder_committed(struct dispatcher *d, const struct entry *e) {
 
 static void propose_end(struct queue *q, const struct consumer_id *id, uint64_t connection) {
     struct dispatcher *d = q->dispatcher;
-    if (!MUTATED(holder_ends_early)) {
-        turn_propose_drops(d);
-        turn_propose(d, &d->settles, ENTRY_SETTLE);
-        turn_propose(d, &d->returns, ENTRY_RETURN);
-    }
+    turn_propose_drops(d);
+    turn_propose(d, &d->settles, ENTRY_SETTLE);
+    turn_propose(d, &d->returns, ENTRY_RETURN);
     propose_holder(d, (struct entry_holder){.subscription = q->id, .consumer = *id, .connection = connection});
 }
 

@@ -18,6 +18,7 @@ enum {
     CREDIT_STEP = 4,
     MOVE_US_MAX = 300000,
     CANCEL_WORK_US_MAX = 600000, /* for which a consumer keeps its messages after a cancel */
+    CANCELS_OF_10000 = 100,      /* ticks */
     CHOICE_TRIPS = 5,       /* messages until a new connection has reported the active consumer */
     CHOICE_TURNS_US = 20000 /* and the time in which the processes handle them */
 };
@@ -437,6 +438,22 @@ static void end_consumer(struct sim *s, struct consumer *c, bool clean) {
     e->a = (uint64_t)c->index;
 }
 
+/* Like a worker that shuts down: it finishes its work first. */
+static void cancel(struct sim *s, struct consumer *c) {
+    sim_trace(s, "consumer %d cancels", c->index);
+    c->cancelled = true;
+    for (int i = 0; i < c->held_count; i++)
+        c->held[i].act_at = s->now + sim_between(&s->rng, 0, CANCEL_WORK_US_MAX);
+}
+
+/* Mostly where order is promised, and while it holds messages: then others have to wait for it. */
+static bool wants_to_cancel(struct sim *s, const struct consumer *c) {
+    enum dispatch dispatch = clients_box(s, c->box)->settings.dispatch;
+    return !c->cancelled && c->held_count && (dispatch == DISPATCH_EXCLUSIVE || dispatch == DISPATCH_KEY) &&
+           s->swarm.theme == THEME_clients && s->faults_started && !s->faults_over &&
+           sim_chance(&s->work, CANCELS_OF_10000);
+}
+
 void consumer_tick(struct sim *s, struct event *e) {
     struct consumer *c = &s->clients->consumers[e->a];
     struct box *b = clients_box(s, c->box);
@@ -456,6 +473,8 @@ void consumer_tick(struct sim *s, struct event *e) {
     }
     if (!c->session.open)
         return;
+    if (wants_to_cancel(s, c))
+        cancel(s, c);
     if (c->cancelled && c->held_count == 0) {
         end_consumer(s, c, true);
         return;
@@ -508,14 +527,6 @@ void clients_raise_credit(struct sim *s) {
     struct consumer *c = some_consumer(s);
     if (c->alive && c->credit + CREDIT_STEP <= STOPPING_CREDIT)
         c->credit += CREDIT_STEP;
-}
-
-/* Like a worker that shuts down: it finishes its work first. */
-static void cancel(struct sim *s, struct consumer *c) {
-    sim_trace(s, "consumer %d cancels", c->index);
-    c->cancelled = true;
-    for (int i = 0; i < c->held_count; i++)
-        c->held[i].act_at = s->now + sim_between(&s->rng, 0, CANCEL_WORK_US_MAX);
 }
 
 void clients_kill_consumer(struct sim *s) {

@@ -7,20 +7,9 @@
 
 #define OWNER_O "4f000000000000000000000000000000"
 
-static enum err attach(struct world *w, char name, struct consumer_role role) {
-    struct consumer_id id = world_consumer(name);
-    enum err err =
-        mailbox_attach_as(w->leader, &id, (struct mailbox_place){1}, "default", "", &role, w->now, &w->fx);
-    world_turn(w);
-    return err;
-}
-#define ATTACH(name, ...) attach(w, name, (struct consumer_role){__VA_ARGS__})
-
-static void detach(struct world *w, char name, bool clean) {
-    struct consumer_id id = world_consumer(name);
-    mailbox_detach(w->leader, &id, "default", clean, w->now, &w->fx);
-    world_turn(w);
-}
+#define ATTACH(name, ...) world_attach_as(w, name, (struct consumer_role){__VA_ARGS__})
+#define REPORT(name, ...) world_report(w, name, (struct consumer_role){__VA_ARGS__}, (struct mailbox_hold){0})
+#define SAFETY(...)       WORLD(.level = LEVEL_SAFETY, __VA_ARGS__)
 
 static void lend(struct world *w, char name, uint32_t more, unsigned terms) {
     struct consumer_id id = world_consumer(name);
@@ -46,6 +35,88 @@ STORY(roles, a_get_is_answered_at_once_and_is_no_consumer,
     cr_expect(eq(u64, world_stats(w).leased, 2));
 }
 
+STORY(roles, the_standby_waits_for_a_consumer_that_has_cancelled,
+      JOBS(.settings = {.dispatch = DISPATCH_EXCLUSIVE})) {
+    world_attach(w, 'A', 1);
+    world_attach(w, 'B', 0);
+    PUBLISH(w, {0}, {0});
+    world_clear_trace(w);
+    lend(w, 'A', 0, LEND_PASSIVE);
+    lend(w, 'B', 9, LEND_KEEP);
+    EXPECT(w, "B is active\n");
+    world_fail_over(w, NULL, 0);
+    REPORT('B', 0);
+    world_report(w, 'A', (struct consumer_role){.passive = true}, (struct mailbox_hold){0, 1, 1, 0});
+    lend(w, 'B', 9, LEND_KEEP);
+    EXPECT(w, "B is active\n");
+    world_detach(w, 'A', DETACH_CLEAN);
+    EXPECT(w, "B gets 0-1 #1 attempt 1\n");
+}
+
+STORY(roles, the_active_consumer_stays_active_through_a_failover,
+      SAFETY(.settings = {.dispatch = DISPATCH_EXCLUSIVE})) {
+    world_attach(w, 'A', 1);
+    world_attach(w, 'B', 0);
+    PUBLISH(w, {0});
+    world_wait(w, 30 * USEC_S); /* A hangs, and is a holder before B */
+    world_restart(w);
+    world_clear_trace(w);
+    REPORT('A', 0);
+    REPORT('B', 0);
+    EXPECT(w, "B is active\nready 1: 1\n");
+}
+
+STORY(roles, a_sole_consumer_keeps_its_place_through_a_failover, SAFETY()) {
+    ATTACH('A', .sole = true, .newcomer = true);
+    world_restart(w);
+    cr_expect(eq(int, ATTACH('B', .newcomer = true), ERR_BUSY));
+    cr_expect(eq(int, REPORT('A', .sole = true), ERR_OK));
+    cr_expect(eq(int, ATTACH('B', .sole = true, .newcomer = true), ERR_IN_USE));
+    lend(w, 'A', 0, LEND_PASSIVE);
+    world_restart(w);
+    cr_expect(eq(int, ATTACH('B', .newcomer = true), ERR_OK));
+}
+
+STORY(roles, the_place_of_a_sole_consumer_is_recorded_after_an_upgrade, JOBS()) {
+    ATTACH('A', .sole = true);
+    mailbox_use_level(w->leader, w->level = LEVEL_SAFETY);
+    world_turn(w);
+    world_restart(w);
+    cr_expect(eq(int, ATTACH('B', 0), ERR_BUSY));
+    world_wait(w, MAILBOX_LOST_GRACE_US);
+    cr_expect(eq(int, ATTACH('B', 0), ERR_OK));
+}
+
+STORY(roles, a_failover_lets_no_sole_consumer_displace_others, JOBS()) {
+    world_attach(w, 'A', 1);
+    world_fail_over(w, NULL, 0);
+    cr_expect(eq(int, ATTACH('B', .sole = true, .newcomer = true), ERR_BUSY));
+    cr_expect(eq(int, REPORT('A', 0), ERR_OK));
+    cr_expect(eq(int, ATTACH('B', .sole = true, .newcomer = true), ERR_IN_USE));
+}
+
+STORY(roles, without_a_log_newcomers_wait_for_earlier_consumers,
+      SAFETY(.settings = {.durability = DURABILITY_NONE})) {
+    cr_expect(eq(int, ATTACH('A', .sole = true, .newcomer = true), ERR_OK));
+    world_fail_over(w, NULL, 0);
+    cr_expect(eq(int, ATTACH('B', .newcomer = true), ERR_BUSY));
+    cr_expect(eq(int, REPORT('A', .sole = true), ERR_OK));
+    cr_expect(eq(int, ATTACH('B', .newcomer = true), ERR_IN_USE));
+}
+
+STORY(roles, a_message_is_overdue_when_its_lease_runs_out_again, JOBS()) {
+    world_attach(w, 'A', 0);
+    lend(w, 'A', 9, LEND_KEEP);
+    PUBLISH(w, {0}, {0});
+    world_wait(w, 30 * USEC_S);
+    cr_expect(world_stats(w).timed_out == 2 && world_stats(w).overdue == 0);
+    world_settle(w, 'A', SETTLE_ACK, 0, 1, 1);
+    world_wait(w, 30 * USEC_S);
+    cr_expect(world_stats(w).timed_out == 3 && world_stats(w).overdue == 1);
+    world_settle(w, 'A', SETTLE_ACK, 1, 1, 2);
+    cr_expect(eq(u64, world_stats(w).overdue, 0));
+}
+
 STORY(roles, a_get_waits_for_what_was_just_returned, JOBS()) {
     ATTACH('G', .passive = true);
     PUBLISH(w, {0}, {0});
@@ -61,7 +132,7 @@ STORY(roles, a_get_waits_for_what_was_just_returned, JOBS()) {
 STORY(roles, a_sole_consumer_shares_with_nobody, JOBS()) {
     cr_expect(eq(int, ATTACH('A', .sole = true), ERR_OK));
     cr_expect(eq(int, ATTACH('B', 0), ERR_IN_USE));
-    detach(w, 'A', false);
+    world_detach(w, 'A', 0);
     cr_expect(eq(int, ATTACH('B', 0), ERR_BUSY));
     world_wait(w, MAILBOX_LOST_GRACE_US);
     cr_expect(eq(int, ATTACH('B', 0), ERR_OK));
@@ -130,7 +201,7 @@ STORY(lifetime, only_the_owner_reads_a_temporary_mailbox, JOBS(.settings = {.own
     cr_expect(eq(sz, world_stats(w).consumers, 1));
     world_wait(w, 100 * USEC_S);
     EXPECT(w, "");
-    detach(w, 'O', true);
+    world_detach(w, 'O', DETACH_CLEAN);
     EXPECT(w, "ended\n");
     cr_expect(eq(int, ATTACH('O', 0), ERR_NOT_FOUND));
 }
@@ -142,7 +213,7 @@ STORY(lifetime, a_lost_owner_has_ten_seconds_with_each_leader, JOBS(.settings = 
     world_restart(w);
     world_wait(w, 9 * USEC_S);
     ATTACH('O', 0);
-    detach(w, 'O', false);
+    world_detach(w, 'O', 0);
     world_wait(w, 10 * USEC_S - 1);
     EXPECT(w, "");
     world_wait(w, USEC_S + 1);
@@ -151,12 +222,12 @@ STORY(lifetime, a_lost_owner_has_ten_seconds_with_each_leader, JOBS(.settings = 
 
 STORY(lifetime, auto_delete_ends_with_the_last_consumer, JOBS(.settings = {.auto_delete = true})) {
     ATTACH('G', .passive = true);
-    detach(w, 'G', true);
+    world_detach(w, 'G', DETACH_CLEAN);
     world_wait(w, 100 * USEC_S);
     EXPECT(w, "");
     ATTACH('A', 0);
     ATTACH('B', 0);
-    detach(w, 'A', true);
+    world_detach(w, 'A', DETACH_CLEAN);
     EXPECT(w, "used\n");
     lend(w, 'B', 0, LEND_PASSIVE);
     EXPECT(w, "ended\n");
@@ -167,8 +238,8 @@ STORY(lifetime, auto_delete_waits_for_a_lost_consumer, JOBS(.settings = {.auto_d
     ATTACH('A', 0);
     ATTACH('B', 0);
     world_wait(w, 100 * USEC_S);
-    detach(w, 'A', false);
-    detach(w, 'B', true);
+    world_detach(w, 'A', 0);
+    world_detach(w, 'B', DETACH_CLEAN);
     world_wait(w, 10 * USEC_S - 1);
     EXPECT(w, "");
     world_wait(w, 1);
@@ -178,7 +249,7 @@ STORY(lifetime, auto_delete_waits_for_a_lost_consumer, JOBS(.settings = {.auto_d
 STORY(lifetime, an_unused_mailbox_expires, JOBS(.settings = {.expires = 5 * USEC_S})) {
     ATTACH('A', 0);
     world_wait(w, 100 * USEC_S);
-    detach(w, 'A', true);
+    world_detach(w, 'A', DETACH_CLEAN);
     world_wait(w, 4 * USEC_S);
     cr_expect(mailbox_touch(w->leader, w->now));
     world_wait(w, 5 * USEC_S - 1);

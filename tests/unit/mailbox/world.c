@@ -31,7 +31,9 @@ static void trace_deliver(struct world *w, const struct mailbox_effect *e) {
         trace(w, "-%llu", (unsigned long long)(e->deliver.first_offset + e->deliver.count - 1));
     if (strcmp(e->deliver.subscription, "default") != 0)
         trace(w, " of %s", e->deliver.subscription);
-    if (e->deliver.delivery_number || e->deliver.attempt > 1)
+    if (w->flags)
+        trace(w, "%s%s", e->deliver.redelivered ? " again" : "", e->deliver.attempt > 1 ? " after a failure" : "");
+    else if (e->deliver.delivery_number || e->deliver.attempt > 1)
         trace(w, " #%u attempt %u", e->deliver.delivery_number, e->deliver.attempt);
     if (mailbox_delivery_waits(w->leader, e))
         trace(w, " after a commit");
@@ -349,6 +351,29 @@ void world_attach(struct world *w, char consumer, uint32_t credit) {
     cr_assert(zero(int, mailbox_attach(w->leader, &id, (struct mailbox_place){1}, "default", "client", credit,
                                        w->now, &w->fx)));
     world_run(w);
+}
+
+enum err world_attach_as(struct world *w, char consumer, struct consumer_role role) {
+    struct consumer_id id = world_consumer(consumer);
+    enum err err =
+        mailbox_attach_as(w->leader, &id, (struct mailbox_place){1}, "default", "", &role, w->now, &w->fx);
+    world_turn(w);
+    return err;
+}
+
+enum err world_report(struct world *w, char consumer, struct consumer_role role, struct mailbox_hold held) {
+    struct consumer_id id = world_consumer(consumer);
+    enum err err = world_attach_as(w, consumer, role);
+    mailbox_still_held(w->leader, &id, "default", &held, held.count > 0, w->now, &w->fx);
+    mailbox_hold(w->leader, &id, "default", &held, held.count > 0, w->now, &w->fx);
+    world_turn(w);
+    return err;
+}
+
+void world_detach(struct world *w, char consumer, unsigned how) {
+    struct consumer_id id = world_consumer(consumer);
+    mailbox_detach(w->leader, &id, "default", how, w->now, &w->fx);
+    world_turn(w);
 }
 
 void world_credit(struct world *w, char consumer, uint32_t credit) {

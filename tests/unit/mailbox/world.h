@@ -26,6 +26,7 @@ struct world {
     bool keys;            /* messages get the keys k0, k1, k2, k0 .. */
     size_t payload;       /* bytes of each message */
     uint32_t ready_bytes; /* message_bytes of the last READY */
+    bool flags;           /* the trace shows the flag `redelivered` instead of the delivery number */
     bool disk_full;
     uint32_t level; /* of the cluster. If it is set, the trace has no log indexes */
     struct mailbox_pressure pressure;
@@ -74,6 +75,10 @@ struct batch_string world_header(const struct batch_message *m,
                                  const char *wanted); /* empty if it is missing */
 struct consumer_id world_consumer(char name);
 void world_attach(struct world *w, char consumer, uint32_t credit); /* through gateway 1, to "default" */
+enum err world_attach_as(struct world *w, char consumer, struct consumer_role role); /* without credit */
+/* The same, and the consumer reports that it holds this delivery; count 0: nothing. */
+enum err world_report(struct world *w, char consumer, struct consumer_role role, struct mailbox_hold held);
+void world_detach(struct world *w, char consumer, unsigned how);
 void world_credit(struct world *w, char consumer, uint32_t credit);
 void world_settle(struct world *w, char consumer, enum settle_kind kind, uint64_t first, uint32_t count,
                   uint32_t number);
