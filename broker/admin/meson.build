@@ -16,5 +16,5 @@ admin = declare_dependency(
   link_with: [
     static_library('admin', 'actions.c', 'api.c', 'errors.c', 'history.c', 'http.c', 'http_tls.c', 'mailbox_metrics.c', 'main.c', 'metrics.c', 'page.c', 'processes.c', page_files,
       include_directories: root, dependencies: admin_dependencies),
-    libmailroom_static],
+    libmailroom_proxy],
   include_directories: root, dependencies: [admin_dependencies, dep_nng, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_gnutls])

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Connections, for both protocols: the first bytes, the login, publishing, and the end. */
+/* Connections, for both protocols: the first bytes, the login, and the end. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -35,16 +35,6 @@ void connection_drop(struct connection *c) {
     free(c);
 }
 
-static void set_incomplete(struct connection *c, size_t bytes) {
-    struct server *s = c->server;
-    if (c->admitted && bytes < c->incomplete) {
-        c->admitted = false;
-        s->admitted--;
-    }
-    s->incomplete = s->incomplete - c->incomplete + bytes;
-    c->incomplete = bytes;
-}
-
 static void end_stranger(struct connection *c) {
     c->server->strangers -= c->stranger;
     c->stranger = false;
@@ -61,7 +51,7 @@ void connection_end(struct connection *c) {
     if (c->state)
         c->protocol->close(c);
     c->state = NULL;
-    set_incomplete(c, 0);
+    connection_incomplete(c, 0);
     stream_close(&c->stream);
     DL_DELETE(s->connections, c);
     counters_set(COUNTER_amqp_connections, --s->connections_count);
@@ -107,7 +97,7 @@ static void on_login_late(struct loop_timer *timer) {
 
 static void on_stream(struct loop_watch *watch, short ready) {
     struct connection *c = (struct connection *)((char *)watch - offsetof(struct connection, stream.watch));
-    c->stream.emptied = false;
+    stream_fired(&c->stream, ready);
     connection_dirty(c);
 }
 
@@ -188,37 +178,6 @@ void connection_wake(struct connection *c, usec_t at) {
         loop_timer_start(c->server->loop, &c->timer, at);
 }
 
-const char *connection_blocked(const struct connection *c) {
-    return c->blocked;
-}
-
-static size_t memory_share(const struct server *s) {
-    return s->config->memory_bytes_max / SERVER_MEMORY_PART;
-}
-
-/* While memory is short, each connection may publish a little, and large messages arrive one at a time. A
- * slow client or a stuck mailbox must not stop the others, so the next one starts after ADMIT_USEC anyway. */
-bool connection_lacks_memory(struct connection *c, size_t incomplete) {
-    enum { ADMIT_USEC = 250000 };
-    struct server *s = c->server;
-    usec_t now = loop_now(s->loop);
-    set_incomplete(c, incomplete > CONNECTION_FRAME_BYTES ? incomplete : 0);
-    bool waits = c->unstored >= CONNECTION_UNSTORED_BYTES;
-    if (waits || c->admitted || s->unstored + s->incomplete < memory_share(s))
-        return waits;
-    if (c->unstored < CONNECTION_FRAME_BYTES && !c->incomplete)
-        return false;
-    bool turn = now >= s->admit_at || (!s->admitted && s->unstored < memory_share(s));
-    if (c->unstored >= CONNECTION_FRAME_BYTES || !turn) {
-        connection_wake(c, now + (c->unstored ? ADMIT_USEC : CONNECTION_RETRY_USEC));
-        return true;
-    }
-    c->admitted = true;
-    s->admitted++;
-    s->admit_at = now + ADMIT_USEC;
-    return false;
-}
-
 /* A consumer with few unacked messages always gets more, so that no other can stop it. */
 bool connection_may_deliver(const struct connection *c, size_t unacked) {
     enum { FEW = 1024 };
@@ -229,7 +188,7 @@ bool connection_may_deliver(const struct connection *c, size_t unacked) {
 static size_t consumer_buffer(const struct connection *c) {
     enum { LEAST = 16 << 10, MOST = 4 << 20 };
     size_t sharers = c->server->connections_count < 16 ? c->server->connections_count : 16;
-    size_t bytes = memory_share(c->server) / 4 / (1 + sharers + c->consumers);
+    size_t bytes = server_memory_share(c->server) / 4 / (1 + sharers + c->consumers);
     return bytes < LEAST ? LEAST : bytes < MOST ? bytes : MOST;
 }
 
@@ -287,42 +246,6 @@ void reply_free(struct reply *r) {
     connection_dirty(r->connection);
     connection_drop(r->connection);
     free(r);
-}
-
-static void on_decided(struct loop_event *event) {
-    struct transit *t = (struct transit *)event;
-    struct connection *c = t->connection;
-    c->unstored -= t->bytes;
-    c->server->unstored -= t->bytes;
-    if (t->error)
-        blocked_note(c, t->error->code);
-    t->decided(t);
-    connection_dirty(c);
-    connection_drop(c);
-}
-
-/* On the client library's thread. */
-void transit_published(void *ctx, const mr_receipt *receipt, const mr_error *error) {
-    struct transit *t = ctx;
-    (void)receipt;
-    if (error) {
-        t->error = xmalloc(sizeof *error);
-        *t->error = *error;
-    }
-    loop_post(t->connection->server->loop, &t->event);
-}
-
-void transit_init(struct connection *c, struct transit *t) {
-    t->event.fire = on_decided;
-    t->connection = c;
-}
-
-void transit_begin(struct connection *c, struct transit *t, size_t bytes) {
-    connection_keep(c);
-    t->bytes = bytes;
-    c->unstored += bytes;
-    c->server->unstored += bytes;
-    blocked_note(c, MR_OK);
 }
 
 void connections_turn(struct loop_deferred *deferred) {

@@ -4,11 +4,11 @@ subdir('v10')
 amqp_dependencies = [wire, config, front, security, supervisor, dep_proton, dep_rabbitmq, dep_threads]
 amqp = declare_dependency(
   link_with: [
-    static_library('amqp', 'arguments.c', 'blocked.c', 'clients.c', 'connection.c', 'jobs.c', 'listing.c', 'main.c',
+    static_library('amqp', 'arguments.c', 'clients.c', 'connection.c', 'holding.c', 'jobs.c', 'listing.c', 'main.c',
       'message.c', 'stream.c', 'table.c', 'value.c', v091_sources, v10_sources,
       include_directories: root, dependencies: amqp_dependencies,
       # <amqp.h> is librabbitmq's, not the one in this folder
       implicit_include_directories: false),
-    libmailroom_static],
+    libmailroom_proxy],
   include_directories: root,
   dependencies: [amqp_dependencies, dep_nng, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_gnutls])

@@ -11,7 +11,7 @@
 #include "amqp/jobs.h"
 #include "amqp/stream.h"
 #include "base/login.h"
-#include "client/include/mailroom.h"
+#include "client/lib/proxy.h"
 #include "front/logins.h"
 #include "supervisor/child.h"
 
@@ -19,7 +19,7 @@ enum {
     SERVER_CONNECTIONS_MAX = 20000,
     SERVER_STRANGERS_MAX = 4096,   /* connections without a login */
     SERVER_USERS_MAX = 1024,       /* concurrent ones */
-    SERVER_MEMORY_PART = 16,       /* of limits.memory: for publishes, and again for deliveries */
+    SERVER_MEMORY_PART = 16,       /* of limits.memory: for publishes, again for held ones, and for deliveries */
     CONNECTION_FRAME_BYTES = 65536 /* largest frame of both protocols */
 };
 #define CONNECTION_LOGIN_USEC     (10 * USEC_S)
@@ -43,9 +43,32 @@ struct reply {
 struct transit {
     struct loop_event event;
     struct connection *connection;
+    struct transit *prev, *next;        /* in holding.flowing */
     void (*decided)(struct transit *t); /* called on the loop when it is stored or refused */
+    bool unconfirmed;                   /* the client cannot be told of a refusal */
+    bool held;
     size_t bytes;
+    usec_t since;
     mr_error *error; /* NULL: it is stored. Free it. */
+};
+
+struct destination {
+    const char *exchange; /* NULL: none */
+    const char *name;     /* the routing key, or without an exchange the mailbox */
+};
+
+/* The messages that a connection is publishing: holding.c */
+struct holding {
+    struct proxy_account account;
+    struct transit *flowing;      /* oldest first */
+    size_t unstored, held;        /* bytes without a receipt; of these, the held ones */
+    size_t counted, counted_held; /* the same with all copies, as the server's sums have them */
+    size_t incomplete;            /* bytes of large messages that are arriving */
+    bool admitted;                /* it may complete one, although memory is short */
+    bool parked;                  /* connection_must_wait has returned true in this turn */
+    struct loop_timer timer;      /* runs while it has messages without a receipt */
+    usec_t unread_since;          /* 0: it is read */
+    usec_t probed_at;
 };
 
 /* One of the versions of AMQP. */
@@ -77,13 +100,11 @@ struct server {
     uint64_t accepted;
     struct dialer *controller; /* listing.c; NULL: not dialled */
     char controller_url[CHILD_PATH_BYTES + 8];
-    struct loop_timer blocked_timer; /* blocked.c */
-    unsigned blocked_probes;
     struct loop_deferred turn;
     struct connection *connections, *dirty;
     size_t connections_count, strangers;
-    size_t unstored, incomplete; /* of all connections */
-    size_t admitted;             /* connections, see connection_lacks_memory */
+    size_t unstored, held, incomplete; /* of all connections */
+    size_t admitted;                   /* connections, see connection_lacks_memory */
     usec_t admit_at;
     size_t unacked_bytes; /* of the records of deliveries */
 };
@@ -104,13 +125,10 @@ struct connection {
     void *state;                     /* of the protocol */
     mr_client *client;               /* NULL: not logged in */
     bool own_client;                 /* from server.logins */
-    size_t unstored;                 /* bytes published without a receipt */
-    size_t incomplete;               /* bytes of large messages that are arriving */
-    bool admitted;                   /* it may complete one, although memory is short */
+    struct holding holding;
     uint64_t id;                     /* for `connection close` */
     usec_t since;                    /* wall clock */
-    const char *blocked;             /* see connection_blocked */
-    bool published;                  /* since blocked.c last looked */
+    const char *blocked;             /* why its messages are held; NULL: none is */
     char user[256];                  /* of the login; without logins, the name given in SASL; "": none */
     /* set by the protocol: */
     char name[256], vhost[256]; /* as the client gave them */
@@ -124,8 +142,27 @@ mr_client *server_anonymous(struct server *s);
 void listing_dial(struct server *s);
 void listing_peer_up(struct server *s, const struct child_peer *peer);
 
-/* blocked.c: the connection has published a message (code MR_OK), or got this error for one */
-void blocked_note(struct connection *c, int code);
+/* holding.c */
+size_t server_memory_share(const struct server *s);
+/* Set t->decided and t->unconfirmed first. After an error, t->decided is not called. */
+int transit_publish(struct connection *c, struct transit *t, struct destination to,
+                    const mr_publication *message, size_t bytes, mr_error *error);
+/* True: its mailbox was full, and that was reported to the operator instead of the client. */
+bool transit_dropped(const struct transit *t);
+/* May a request follow the connection's messages? It overtakes only held ones that are routed already. */
+bool connection_published(const struct connection *c);
+/* True: do not read this message now, because it would be held and there is no room. Ask in each turn. */
+bool connection_must_wait(struct connection *c, struct destination to, size_t bytes);
+/* True: do not read it now; it gets another turn. incomplete: the bytes of its arriving messages. */
+bool connection_lacks_memory(struct connection *c, size_t incomplete);
+void connection_incomplete(struct connection *c, size_t bytes);
+/* What the protocol has to do for a client that is not read. */
+struct unread {
+    bool extend; /* the leases of its deliveries, because its acks cannot arrive */
+    bool probe;  /* send an empty frame: if the client has closed its socket, that causes a reset */
+};
+/* Call it once in each turn, after reading. It updates c->blocked. */
+struct unread connection_unread(struct connection *c, bool unread);
 
 /* connection.c */
 void connection_accept(struct server *s, int fd);
@@ -151,10 +188,6 @@ void connection_cut_soon(struct connection *c);
 void connection_shut(struct connection *c, const char *reason);
 /* The same without waiting for the client: it has ended when this returns. */
 void connection_dismiss(struct connection *c, const char *reason);
-/* Why the client should stop publishing; NULL: it need not. The connection has a turn after each change. */
-const char *connection_blocked(const struct connection *c);
-/* True: do not read it now; it gets another turn. incomplete: the bytes of its arriving messages. */
-bool connection_lacks_memory(struct connection *c, size_t incomplete);
 /* Is there memory for another delivery to a consumer that holds so many? */
 bool connection_may_deliver(const struct connection *c, size_t unacked);
 /* Set the name and address under which a consumer is shown, and its buffer. The name lasts until the next
@@ -170,12 +203,6 @@ struct reply *reply_new(struct connection *c, void *owner, void (*fire)(struct l
 /* For a callback, on any thread: post the reply to the loop. */
 void reply_post(struct reply *r, const mr_error *error);
 void reply_free(struct reply *r);
-
-/* To publish: set t->decided, call transit_init, then the library with transit_published and `t`, and after
- * MR_OK transit_begin. After MR_EBUSY, try again in CONNECTION_RETRY_USEC. */
-void transit_init(struct connection *c, struct transit *t);
-void transit_published(void *t, const mr_receipt *receipt, const mr_error *error);
-void transit_begin(struct connection *c, struct transit *t, size_t bytes);
 
 void connections_turn(struct loop_deferred *turn);
 

@@ -68,6 +68,11 @@ void stream_close(struct stream *s) {
 
 /* ---- the socket ---- */
 
+void stream_fired(struct stream *s, short ready) {
+    s->emptied = false;
+    s->left |= (ready & (EPOLLRDHUP | EPOLLHUP | EPOLLERR)) != 0;
+}
+
 static size_t receive(struct stream *s, void *to, size_t size) {
     if (s->ended || s->emptied)
         return 0;
@@ -163,5 +168,6 @@ size_t stream_write(struct stream *s, const void *from, size_t size) {
 void stream_wait(struct stream *s, bool reads, bool writes) {
     bool sending = s->tls && !flush(s);
     loop_watch_change(s->loop, &s->watch,
-                      (reads && !s->ended ? EPOLLIN : 0) | (writes || sending ? EPOLLOUT : 0));
+                      (reads && !s->ended ? EPOLLIN : 0) | (writes || sending ? EPOLLOUT : 0) |
+                          (s->left ? 0 : EPOLLRDHUP));
 }

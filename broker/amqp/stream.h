@@ -20,7 +20,8 @@ struct stream {
     size_t sent;          /* bytes of tls_out */
     struct tls_bytes in;  /* ciphertext */
     char peer[CONFIG_HOST_BYTES_MAX + 9]; /* "host:port" */
-    bool emptied; /* the socket had no more bytes; its owner clears this when `watch` fires */
+    bool emptied; /* the socket had no more bytes */
+    bool left;    /* the peer sends no more, but some of its bytes may be unread */
 };
 
 /* keys NULL: without TLS. Takes ownership of fd. */
@@ -30,6 +31,8 @@ void stream_close(struct stream *s);
  * peer, and would go on for a quarter of an hour. */
 bool stream_vanished(const struct stream *s);
 
+/* Call it when `watch` fires. */
+void stream_fired(struct stream *s, short ready);
 /* Read into `to`. Returns the number of bytes; 0: there are none now, or the connection has ended. */
 size_t stream_read(struct stream *s, void *to, size_t size);
 /* Returns how many bytes were accepted. Less than `size`: call it again when the stream fires. */

@@ -117,6 +117,7 @@ int address_check(const char *mailbox, mr_error *error); /* a mailbox's name, or
 struct entry { /* the outcome of one message of a batch */
     mr_published published;
     void *ctx;
+    struct proxy_account *account; /* not NULL: the message is patient (proxy.h) */
     usec_t deadline; /* 0: completed */
     bool optional;   /* MR_IF_SUPPORTED */
     bool known;      /* it was left out, because its id is known */
@@ -179,6 +180,8 @@ struct partition {
     usec_t receipted_at;     /* time of the last receipt */
     enum err full;           /* why there was no room: FULL, DISK_FULL or NO_MEMORY */
     uint64_t full_until;     /* last sequence that was sent before the client knew that */
+    size_t full_bytes;       /* size of the batch that had no room */
+    bool stalled;            /* its patient messages have waited for long: only the first batch is sent */
     usec_t retry_at;         /* 0: not waiting */
     usec_t backoff;
     uint64_t load; /* expected wait in usec, as reported by the gateway */
@@ -219,6 +222,8 @@ struct mailbox {
     struct batch *fresh; /* see batch.fresh; oldest first */
     uint32_t fresh_count;
     uint32_t resend;        /* batches to be resent */
+    uint32_t stalled;       /* partitions */
+    size_t unreceipted;     /* its part of client.unreceipted */
     struct callback *finds; /* of mr_mailbox_find_async */
 };
 
@@ -324,6 +329,7 @@ struct mr_consumer {
     usec_t backoff;
     struct err_detail refusal;
     usec_t lease;               /* the mailbox's ack timeout; 0: unknown */
+    usec_t extend_at;           /* proxy_extend does nothing before */
     struct run *runs;           /* those with messages that are not both settled and freed */
     struct run *queue;          /* those with messages to hand out */
     uint32_t held;              /* messages queued or handed out; without those being settled */
@@ -498,6 +504,9 @@ struct mr_client {
     uint32_t held_back;      /* messages that wait in the router */
     int blocked;             /* for mr_client_blocked, */
     usec_t blocked_until;    /* until then */
+    usec_t probe_at;         /* the next time that is free for a batch of a stalled partition */
+    usec_t stalled_until;    /* for proxy_is_stalled */
+    bool joined_stalled;     /* set when a message is accepted for a stalled partition */
 };
 
 /* client.c */

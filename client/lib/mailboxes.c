@@ -63,12 +63,27 @@ static bool make_room(mr_client *c) {
     return false;
 }
 
+enum { JOINED_BYTES = NAME_BYTES_MAX + 1 + ROUTE_ADDRESS_BYTES };
+
+static const char *name_of(const char *exchange, const char *target, char joined[JOINED_BYTES]) {
+    if (!exchange[0])
+        return target;
+    snprintf(joined, JOINED_BYTES, "%s>%s", exchange, target);
+    return joined;
+}
+
+bool mailbox_waits(const mr_client *c, const char *exchange, const char *target) {
+    char joined[JOINED_BYTES];
+    const char *name = name_of(exchange, target, joined);
+    const struct mailbox *m;
+    HASH_FIND_STR(c->mailboxes, name, m);
+    return m && m->batches && (m->stalled || m->refusal.code);
+}
+
 struct mailbox *mailbox_find(mr_client *c, const char *exchange, const char *target, mr_error *error) {
-    char joined[NAME_BYTES_MAX + 1 + ROUTE_ADDRESS_BYTES];
-    const char *name = exchange[0] ? joined : target;
+    char joined[JOINED_BYTES];
+    const char *name = name_of(exchange, target, joined);
     struct mailbox *m;
-    if (exchange[0])
-        snprintf(joined, sizeof joined, "%s>%s", exchange, target);
     HASH_FIND_STR(c->mailboxes, name, m);
     if (m && m->exchange[0] == exchange[0])
         return m;
@@ -242,8 +257,9 @@ void on_loads(struct session *s, const Mr__Loads *loads) {
 /* Later messages need another lookup: the mailbox may have been created before they were published. */
 static void fail_asked(struct batch *b) {
     const struct mailbox *m = b->mailbox;
+    bool gone = m->gone || (batch_is_patient(b) && m->refusal.code == ERR_NOT_FOUND);
     if (b->asked)
-        batch_complete(b, NULL, b->body && !m->gone ? MR_EUNKNOWN : (int)m->refusal.code, m->refusal.text);
+        batch_complete(b, NULL, b->body && !gone ? MR_EUNKNOWN : (int)m->refusal.code, m->refusal.text);
 }
 
 bool lookup_failed(mr_client *c, uint64_t request, int code, const char *text) {
@@ -258,6 +274,7 @@ bool lookup_failed(mr_client *c, uint64_t request, int code, const char *text) {
         m->retry_at =
             loop_now(c->loop) + backoff_next(c, &m->backoff, LOOKUP_PAUSE_MIN_USEC, LOOKUP_PAUSE_MAX_USEC);
         client_wake(c, m->retry_at);
+        c->stalled_until = m->retry_at + LOOKUP_PAUSE_MAX_USEC;
         return true;
     }
     error_set(&error, code, "%s", text);

@@ -3,7 +3,7 @@ mailroom_sources = files(
   'attributes.c', 'fetch.c', 'mailboxes.c', 'redrive.c', 'reply.c', 'router.c', 'temporary.c', 'turns.c',
   'admin.c', 'client.c', 'connect.c', 'consumer.c', 'credentials.c', 'credit.c', 'delivery.c', 'error.c', 'find.c',
   'exchanges.c', 'explain.c', 'peek.c', 'publish.c', 'requests.c',
-  'route.c', 'sender.c', 'session.c', 'settle.c', 'show.c', 'users.c', 'waiter.c')
+  'route.c', 'sender.c', 'session.c', 'settle.c', 'show.c', 'stalled.c', 'users.c', 'waiter.c')
 
 # Everything is compiled hidden but what mailroom.h marks MR_API; the map hides what the linker adds.
 libmailroom = shared_library('mailroom', mailroom_sources,
@@ -15,14 +15,21 @@ mailroom = declare_dependency(link_with: libmailroom, include_directories: root)
 
 # The static library is one object whose hidden symbols are made local, so that
 # names like loop_new do not meet those of the program it is linked into.
-libmailroom_static = custom_target('libmailroom.a',
+one_object = [find_program('one-object'), '@OUTPUT@', '@PRIVATE_DIR@', '@INPUT@',
+  meson.project_build_root() / 'proto/wire/libwire.a', meson.project_build_root() / 'proto/libprotocol.a',
+  meson.project_build_root() / 'proto/libbatch.a', meson.project_build_root() / 'proto/base/liblogin.a',
+  meson.project_build_root() / 'proto/base/libcertificate.a',
+  meson.project_build_root() / 'proto/base/libbase.a']
+libmailroom_static = custom_target('libmailroom.a', command: one_object,
   input: libmailroom.extract_all_objects(recursive: false), output: 'libmailroom.a', depends: libmailroom,
-  command: [find_program('one-object'), '@OUTPUT@', '@PRIVATE_DIR@', '@INPUT@',
-    meson.project_build_root() / 'proto/wire/libwire.a', meson.project_build_root() / 'proto/libprotocol.a',
-    meson.project_build_root() / 'proto/libbatch.a', meson.project_build_root() / 'proto/base/liblogin.a',
-    meson.project_build_root() / 'proto/base/libcertificate.a',
-    meson.project_build_root() / 'proto/base/libbase.a'],
   install: true, install_dir: get_option('libdir'), build_by_default: true)
+
+# The same with the calls of proxy.h, for the broker's own processes.
+proxy_calls = static_library('proxy', 'proxy.c',
+  include_directories: [root, include_directories('../include')], dependencies: [base, batch, login, wire])
+libmailroom_proxy = custom_target('libmailroom-proxy.a', command: one_object,
+  input: [libmailroom.extract_all_objects(recursive: false), proxy_calls.extract_all_objects(recursive: false)],
+  output: 'libmailroom-proxy.a', depends: [libmailroom, proxy_calls])
 
 install_headers('../include/mailroom.h')
 import('pkgconfig').generate(libmailroom,

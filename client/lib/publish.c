@@ -338,6 +338,7 @@ int outgoing_accept(mr_client *c, const char *exchange, const char *mailbox, con
     size_t before = b->buffered;
     batch_entry(b, e, bytes);
     c->buffered += b->buffered - before;
+    c->joined_stalled |= lane_stalled(m, lane);
     if (!m->dirty && lane_ready(m, lane)) {
         mailbox_dirty(m);
         client_kick(c);

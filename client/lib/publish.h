@@ -4,6 +4,7 @@
 #define MAILROOM_CLIENT_PUBLISH_H
 
 #include "client/lib/client.h"
+#include "client/lib/proxy.h"
 
 /* Leaders short of memory forget producers that are idle for 10 min. After a pause of this length, the
  * next batch has `after` = 0. Nothing is in flight then, so no message can be stored twice. */
@@ -66,6 +67,8 @@ void batch_sort(struct batch *b);
 
 /* mailboxes.c */
 struct mailbox *mailbox_find(mr_client *c, const char *exchange, const char *target, mr_error *error);
+/* True: the client knows that its messages for this mailbox wait for long. */
+bool mailbox_waits(const mr_client *c, const char *exchange, const char *target);
 void mailbox_stale(struct mailbox *m); /* look it up before the next batch */
 void mailbox_look_up(struct mailbox *m);
 /* True: it was not used for long, and is freed. */
@@ -86,6 +89,15 @@ void partition_remove(struct batch *b); /* from its queue and the requests */
  * messages are dropped. */
 void batch_requeue(struct batch *b, struct lane *lane, uint32_t most);
 
+/* stalled.c */
+bool batch_is_patient(const struct batch *b);
+/* Publish.return_after_ms */
+uint32_t batch_return_after_ms(const struct batch *b);
+bool lane_stalled(const struct mailbox *m, const struct lane *lane);
+void partition_set_stalled(struct partition *p, bool stalled);
+/* The batch was refused for a reason that may pass. True: its partition is stalled, and pauses. */
+bool partition_stalls(struct batch *b);
+
 /* route.c */
 struct partition *route_choose(struct mailbox *m);
 /* The lane for messages with this key and id. */
@@ -97,6 +109,7 @@ void route_by_key(struct mailbox *m);
 /* exchange NULL: `name` is a mailbox. A request waits until replies_open. */
 int router_publish(mr_client *c, const char *exchange, const char *name, struct outgoing *o, bool request,
                    mr_error *error);
+bool router_would_wait(mr_client *c, const char *exchange, const char *name); /* see proxy_would_wait */
 void router_fail(mr_client *c, bool only_requests, int code, const char *text);
 /* MR_ENOTFOUND. Without the lock; it waits. */
 int router_check_exchange(mr_client *c, const char *exchange, int64_t timeout_ms, mr_error *error);

@@ -15,11 +15,11 @@ enum {
 };
 
 static bool usable(const struct partition *p) {
-    return !p->retry_at && !p->resend && !p->slow && p->queued < ROUTE_PARTITION_MAX;
+    return !p->retry_at && !p->resend && !p->slow && !p->stalled && p->queued < ROUTE_PARTITION_MAX;
 }
 
 static bool usable_if_needed(const struct partition *p) {
-    return !p->retry_at && !p->resend && p->queued < ROUTE_SLOW_MAX;
+    return !p->retry_at && !p->resend && !p->stalled && p->queued < ROUTE_SLOW_MAX;
 }
 
 static struct partition *next_in_turn(struct mailbox *m, bool (*good)(const struct partition *)) {

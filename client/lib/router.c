@@ -17,6 +17,8 @@
 #define ROUTER_POLL_USEC (40 * USEC_MS)
 #define DELAY_HEADER     "x-delay"
 
+#define ROUTER_PASS_USEC (20 * USEC_MS) /* between two looks at patient messages whose copies did not fit */
+
 enum { ROUTER_MORE_KEYS_MAX = 1024 };
 
 struct held {
@@ -38,6 +40,8 @@ struct router {
     usec_t polled_at;                                         /* 0: no request is in progress */
     unsigned checking;                                        /* threads in router_check_exchange */
     struct held *held;
+    uint64_t passes; /* over `held` */
+    usec_t next_pass;
 };
 
 static struct router *router_of(mr_client *c) {
@@ -50,7 +54,7 @@ static struct router *router_of(mr_client *c) {
 
 struct copies {
     struct entry entry;
-    size_t waiting, stored;
+    size_t waiting, stored, bytes;
     int duplicate;  /* the lowest of the receipts */
     mr_error error; /* the first */
 };
@@ -67,6 +71,8 @@ static void on_copy(void *ctx, const mr_receipt *receipt, const mr_error *error)
         all->duplicate = receipt->duplicate;
     if (error && error->code != MR_ENOTFOUND && !all->error.code)
         all->error = *error;
+    if (all->waiting > 1 && all->entry.account)
+        all->entry.account->copied -= all->bytes;
     if (--all->waiting)
         return;
     if (error && !all->stored && !all->error.code)
@@ -87,6 +93,9 @@ static void accept_copies(mr_client *c, const char *exchange, const struct outgo
     mr_error error;
     all->entry = o->entry;
     all->waiting = routes->count;
+    all->bytes = outgoing_bytes(o) + sizeof each;
+    if (each.account)
+        each.account->copied += (routes->count - 1) * all->bytes;
     each.published = on_copy;
     each.ctx = all;
     for (size_t i = 0; i < routes->count; i++) {
@@ -160,6 +169,24 @@ static int accept_routed(mr_client *c, const char *exchange, const char *key, st
 
 /* --- messages that wait ---------------------------------------------------------- */
 
+static bool routes_wait(const mr_client *c, const char *exchange) {
+    for (size_t i = 0; i < c->router->routes.count; i++) {
+        const struct route_target *t = &c->router->routes.items[i];
+        if (mailbox_waits(c, t->foreign ? exchange : "", t->mailbox))
+            return true;
+    }
+    return false;
+}
+
+/* After find_routes, for a patient message. Waiting messages may have filled the buffer. Then each account
+ * may still have one message copied at a time, for mailboxes that work. */
+static bool copies_fit(const mr_client *c, const char *exchange, const struct outgoing *o) {
+    size_t count = c->router->routes.count;
+    if (count == 1 || !c->batches || c->buffered + count * outgoing_bytes(o) <= c->buffer_max)
+        return true;
+    return !o->entry.account->copied && c->buffered <= 4 * c->buffer_max && !routes_wait(c, exchange);
+}
+
 /* since 0: now. */
 static bool lacks_table(const mr_client *c, const char *exchange, usec_t since) {
     usec_t until = c->router ? c->router->valid_until : 0;
@@ -185,6 +212,8 @@ static void hold(mr_client *c, const char *exchange, const char *name, const str
     h->buffered = sizeof *h + h->message.size + h->names.size;
     c->buffered += h->buffered;
     c->held_back++;
+    if (h->entry.account)
+        h->entry.account->unrouted++;
     DL_APPEND(r->held, h);
     client_wake(c, h->entry.deadline);
     client_kick(c);
@@ -192,6 +221,8 @@ static void hold(mr_client *c, const char *exchange, const char *name, const str
 
 /* error NULL: the message is in its batches now. */
 static void held_end(mr_client *c, struct held *h, const mr_error *error) {
+    if (h->entry.account)
+        h->entry.account->unrouted--;
     if (error)
         entry_fail(c, &h->entry, error);
     DL_DELETE(c->router->held, h);
@@ -203,7 +234,8 @@ static void held_end(mr_client *c, struct held *h, const mr_error *error) {
     pthread_cond_broadcast(&c->changed);
 }
 
-static void held_accept(mr_client *c, struct held *h) {
+/* False: the message is patient, and its copies do not fit yet. */
+static bool held_accept(mr_client *c, struct held *h) {
     const char *exchange = held_exchange(h), *names[1 + ROUTER_MORE_KEYS_MAX];
     struct batch_cursor cursor = batch_messages(h->message.data, h->message.size);
     struct outgoing o = {.entry = h->entry};
@@ -222,9 +254,12 @@ static void held_accept(mr_client *c, struct held *h) {
                                .more_keys_count = h->more_keys_count};
     int code = exchange ? find_routes(c, exchange, names[0], &o, &error)
                         : outgoing_accept(c, "", names[0], &o, &o.entry, &error);
+    if (exchange && code == MR_OK && o.entry.account && !copies_fit(c, exchange, &o))
+        return false;
     if (exchange && code == MR_OK)
         code = accept_routed(c, exchange, names[0], &o, &error);
     held_end(c, h, code == MR_OK ? NULL : &error);
+    return true;
 }
 
 void router_tick(mr_client *c, usec_t now) {
@@ -312,15 +347,30 @@ void router_pump(mr_client *c, usec_t now) {
     struct router *r = c->router;
     if (r && r->checking && r->valid_until <= now)
         ask_for_table(c);
-    /* the copies count against the buffer too */
-    while (c->held_back && (c->buffered <= c->buffer_max || !c->batches)) {
-        struct held *h = r->held;
+    if (!c->held_back)
+        return;
+    if (now < r->next_pass) {
+        client_wake(c, r->next_pass);
+        return;
+    }
+    r->passes++;
+    for (struct held *h = r->held, *next; h; h = next) {
+        struct proxy_account *account = h->entry.account;
+        next = h->next;
+        if (!account && c->buffered > c->buffer_max && c->batches) /* the copies count against it too */
+            return;
         bool lacks = lacks_table(c, held_exchange(h), h->since);
         if (lacks)
             ask_for_table(c);
         if (lacks || (h->request && !replies_open(c)))
             return;
-        held_accept(c, h);
+        if (!account) {
+            held_accept(c, h);
+        } else if (account->skipped_in != r->passes && !held_accept(c, h)) {
+            account->skipped_in = r->passes;
+            r->next_pass = now + ROUTER_PASS_USEC;
+            client_wake(c, r->next_pass);
+        }
     }
 }
 
@@ -375,11 +425,41 @@ static int keys_check(const char *exchange, const char *key, const mr_publicatio
     return name_check("exchange", exchange, error);
 }
 
+bool router_would_wait(mr_client *c, const char *exchange, const char *name) {
+    struct route_message message = {.key = name};
+    if (!exchange)
+        return mailbox_waits(c, "", name);
+    struct router *r = router_of(c);
+    if (lacks_table(c, exchange, 0))
+        return c->held_back; /* otherwise nobody asks for the table */
+    return route_targets(&r->table, exchange, &message, &r->routes) && routes_wait(c, exchange);
+}
+
+/* A patient message waits only behind those of its own account. */
+static int publish_patient(mr_client *c, const char *exchange, const char *name, struct outgoing *o,
+                           mr_error *error) {
+    if (c->stopping)
+        return error_set(error, MR_ECANCELLED, TEXT_CLOSING);
+    if (!o->entry.account->unrouted && !lacks_table(c, exchange, 0)) {
+        if (!exchange)
+            return outgoing_accept(c, "", name, o, &o->entry, error);
+        int code = find_routes(c, exchange, name, o, error);
+        if (code != MR_OK)
+            return code;
+        if (copies_fit(c, exchange, o))
+            return accept_routed(c, exchange, name, o, error);
+    }
+    hold(c, exchange, name, o, false);
+    return MR_OK;
+}
+
 int router_publish(mr_client *c, const char *exchange, const char *name, struct outgoing *o, bool request,
                    mr_error *error) {
     int code = exchange ? keys_check(exchange, name, &o->given, error) : MR_OK;
     if (code == MR_OK)
         code = outgoing_fits(c, o, error);
+    if (code == MR_OK && o->entry.account)
+        return publish_patient(c, exchange, name, o, error);
     /* The table may change during a wait, so route again after it. */
     for (size_t copies = 1; code == MR_OK; copies = c->router->routes.count) {
         code = outgoing_wait(c, o, copies, error);

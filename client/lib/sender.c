@@ -56,7 +56,7 @@ bool lane_ready(const struct mailbox *m, const struct lane *lane) {
     if (!lane->batches)
         return false;
     const struct partition *p = lane->partition;
-    if (p && (p->retry_at || p->resend))
+    if (p && (p->retry_at || p->resend || p->stalled))
         return false;
     uint32_t in_flight = p ? p->queued : m->fresh_count;
     if (in_flight >= (p ? SENDER_PARTITION_IN_FLIGHT_MAX : SENDER_MAILBOX_IN_FLIGHT_MAX))
@@ -99,6 +99,7 @@ static void batch_leave_flight(struct batch *b) {
     if (b->state != BATCH_IN_FLIGHT)
         return;
     b->mailbox->client->unreceipted -= b->body->size;
+    b->mailbox->unreceipted -= b->body->size;
     if (b->fresh)
         batch_unmark_fresh(b);
     else
@@ -130,6 +131,8 @@ void partition_remove(struct batch *b) {
     HASH_DEL(b->mailbox->client->requests, b);
     p->queued--;
     p->bytes -= b->body->size;
+    if (!p->queue)
+        partition_set_stalled(p, false);
     mailbox_dirty(b->mailbox);
 }
 
@@ -154,10 +157,16 @@ static void batch_send(struct batch *b, usec_t now) {
     DL_APPEND2(b->mailbox->fresh, b, fresh_prev, fresh_next);
     b->mailbox->fresh_count++;
     c->unreceipted += b->body->size;
+    b->mailbox->unreceipted += b->body->size;
 }
 
-static bool window_has_room(const mr_client *c, size_t bytes) {
-    return c->unreceipted == 0 || c->unreceipted + bytes <= c->session->window;
+/* Patient messages come from many connections, so one mailbox gets only half of the window. */
+static bool window_has_room(const struct batch *b) {
+    const struct mailbox *m = b->mailbox;
+    const mr_client *c = m->client;
+    if (batch_is_patient(b) && m->unreceipted && m->unreceipted + b->built.size > c->session->window / 2)
+        return false;
+    return c->unreceipted == 0 || c->unreceipted + b->built.size <= c->session->window;
 }
 
 static void batch_place(struct batch *b, struct partition *p, usec_t now) {
@@ -220,10 +229,21 @@ static void partition_requeue(struct partition *p, struct batch *b) {
     batch_requeue(b, b->home, p->mailbox->part_messages);
 }
 
+/* A patient message is not refused with a larger one, because it may fit. */
+static bool may_fit(const struct batch *b, const struct partition *p) {
+    struct batch_cursor cursor = batch_messages(b->built.data, b->built.size);
+    if (!batch_is_patient(b))
+        return false;
+    for (struct batch_message m; batch_next(&cursor, &m);)
+        if (BATCH_HEADER_BYTES + m.bytes < p->full_bytes)
+            return true;
+    return false;
+}
+
 /* No room for a single message: refuse also the other parts of the batch that it came from. */
 static void refuse_other_parts(struct batch *b, const char *text) {
     struct lane *lane = b->home;
-    while (lane->batches && lane->batches->part)
+    while (lane->batches && lane->batches->part && !may_fit(lane->batches, b->partition))
         batch_complete(lane->batches, NULL, MR_EFULL, text);
 }
 
@@ -276,7 +296,7 @@ static bool lane_pump(struct mailbox *m, struct lane *lane, usec_t now) {
             batch_complete(b, NULL, MR_ETOOLARGE, "the message is larger than the cluster accepts");
             continue;
         }
-        if (!window_has_room(m->client, b->built.size))
+        if (!window_has_room(b))
             return false;
         struct partition *p = lane->partition ? lane->partition : route_choose(m);
         if (!p)
@@ -289,13 +309,15 @@ static bool lane_pump(struct mailbox *m, struct lane *lane, usec_t now) {
 static bool partition_resend(struct partition *p, usec_t now) {
     struct batch *b, *next;
     DL_FOREACH_SAFE(p->queue, b, next) {
+        if (p->stalled && b != p->queue)
+            break;
         if (b->state != BATCH_RESEND)
             continue;
         if (is_oversized(b)) {
             partition_requeue(p, b);
             return true;
         }
-        if (!window_has_room(p->mailbox->client, b->body->size))
+        if (!window_has_room(b))
             return false;
         batch_send(b, now);
     }
@@ -410,6 +432,7 @@ static void on_receipt(mr_client *c, const Mr__Receipt *r) {
         p->last_receipted = b->sequence;
     p->receipted_at = loop_now(c->loop);
     p->backoff = 0;
+    partition_set_stalled(p, false);
     if (p->retry_at) { /* the partition has a leader again: resend the others at once */
         p->retry_at = p->receipted_at;
         client_wake(c, p->receipted_at);
@@ -455,10 +478,17 @@ static bool is_full(mr_client *c, const struct batch *b, uint32_t code) {
         c->blocked = (int)code;
         c->blocked_until = now + SENDER_BLOCKED_USEC;
     }
+    if (batch_is_patient(b))
+        return code == ERR_FULL;
     if (code == ERR_NO_MEMORY) /* an older gateway also says this of a batch that is stored already */
         return !session_is_older(c) &&
                (still || age > SENDER_MEMORY_USEC || age > b->earliest - now);
     return code == ERR_FULL || code == ERR_DISK_FULL;
+}
+
+static bool may_pass(const struct batch *b, uint32_t code) {
+    return code_is_temporary((int)code) || code == ERR_UNKNOWN ||
+           (batch_is_patient(b) && (code == ERR_DISK_FULL || code == ERR_QUARANTINED));
 }
 
 static void on_refused(mr_client *c, const Mr__Refused *r) {
@@ -470,16 +500,20 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
     usec_t age = loop_now(c->loop) - b->first_sent;
     err_set(&b->refusal, (enum err)r->code, "%s", r->text);
     bool full = is_full(c, b, r->code);
-    if (full)
-        p->backoff = 0; /* the leader works */
-    if ((r->code == ERR_OUT_OF_ORDER || r->code == ERR_FORGOTTEN) && b->sequence <= p->full_until) {
+    if (full) { /* the leader works */
+        p->backoff = 0;
+        partition_set_stalled(p, false);
+    }
+    if ((r->code == ERR_OUT_OF_ORDER || r->code == ERR_FORGOTTEN) && b->sequence <= p->full_until &&
+        !may_fit(b, p)) {
         /* it was sent behind one that had no room */
         batch_complete(b, NULL, (int)p->full, err_text((int)p->full));
     } else if (r->code == ERR_OUT_OF_ORDER) {
         partition_relink(p, r->last, b->sequence);
         partition_pause(p);
-    } else if (r->code == ERR_FORGOTTEN && age < SENDER_REMEMBERED_USEC) {
-        /* The batch was first sent recently, so the leader cannot have stored and then forgotten it. */
+    } else if (r->code == ERR_FORGOTTEN && (age < SENDER_REMEMBERED_USEC || batch_is_patient(b))) {
+        /* The leader cannot have stored and then forgotten a batch that was first sent recently. For an old
+         * patient one, a second copy is better than none. */
         p->last_receipted = 0;
         partition_relink(p, 0, b->sequence);
         partition_pause(p);
@@ -492,13 +526,15 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
         b->mailbox->gone = true;
         if (b->mailbox->state == MAILBOX_KNOWN)
             mailbox_stale(b->mailbox);
-    } else if (!full && (code_is_temporary((int)r->code) || r->code == ERR_UNKNOWN)) {
+    } else if (!full && may_pass(b, r->code)) {
         batch_mark_resend(b);
-        partition_pause(p);
+        if (!partition_stalls(b))
+            partition_pause(p);
     } else {
         if (full) {
             p->full = (enum err)r->code;
             p->full_until = p->queue->prev->sequence;
+            p->full_bytes = b->built.size;
         }
         if (r->code == ERR_FULL && b->part)
             refuse_other_parts(b, r->text);

@@ -81,6 +81,7 @@
     X(duplicate_messages, COUNTER, "shard", "messages not stored because their id was known")                \
     X(unroutable_dead_letters, COUNTER, "shard", "dead letters dropped because they had no target")          \
     X(amqp_unroutable, COUNTER, "amqp", "published messages that reached no queue")                          \
+    X(amqp_dropped, COUNTER, "amqp", "messages without confirms that a full queue has refused")              \
     X(certificate_expires_seconds, GAUGE, "controller gateway",                                              \
       "time until the certificate of the process expires; 0 without TLS")                                    \
     X(nodes_alive, GAUGE, "controller", "nodes that this node can reach")                                    \

@@ -134,23 +134,6 @@ class Limits(harness.Case):
             harness.until(lambda: 'keepalive' in harness.run(['ss', '-Htno', f'sport = {node.amqp_port}']).stdout,
                           'a keep-alive timer')
 
-    def test_publishers_are_blocked_while_memory_is_short(self):
-        node = self.start(config={'limits': {'memory': '64MiB', 'message': '1MiB'}})['n1']
-        node.cli('mailbox create q --durability none')
-        connection, notices = node.pika(), []
-        connection.add_on_connection_blocked_callback(lambda _, frame: notices.append(frame.method.reason))
-        connection.add_on_connection_unblocked_callback(lambda *_: notices.append('unblocked'))
-        channel = connection.channel()
-        channel.confirm_delivery()
-        with self.assertRaises(pika.exceptions.NackError):
-            for _ in range(200):
-                channel.basic_publish('', 'q', os.urandom(500000))
-        connection.sleep(4)  # longer than a refusal is remembered
-        self.assertEqual(notices[-1:], ['low on memory'])
-        node.cli('mailbox purge q')
-        harness.until(lambda: connection.process_data_events() or notices[-1] == 'unblocked', 'connection.unblocked')
-        channel.basic_publish('', 'q', 'accepted again')
-
 
 if __name__ == '__main__':
     harness.main()

@@ -5,10 +5,11 @@
  *
  *   stored                                    ack
  *   no queue, or no binding matches           ack; with `mandatory`, after a return with 312
- *   refused, or not stored in time            nack
+ *   a mailbox is full by its own limit        nack
  *   no exchange, not allowed, or invalid      the channel is closed with the reason
  *
- * Without confirms, the channel is closed instead of a nack.
+ * Without confirms, a message for a full mailbox is dropped. While the cluster cannot store a message, it is
+ * held: see ../holding.c.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -30,7 +31,11 @@ struct arrived {
     amqp_bytes_t properties, body;
 };
 
-/* It is in one list: channel.uncommitted, channels.unsent or channel.publications. */
+struct stored_names {
+    char exchange[NAME_BYTES_MAX + 1], mailbox[ROUTE_ADDRESS_BYTES];
+};
+
+/* It is in one list: channel.uncommitted or channel.publications. */
 struct publication {
     struct transit transit;
     struct publication *prev, *next;
@@ -87,9 +92,6 @@ static void decide(struct publication *m) {
 }
 
 static void on_decided(struct transit *t) {
-    struct channels *a = t->connection->state;
-    if (a)
-        a->publishing--;
     decide((struct publication *)t);
 }
 
@@ -131,11 +133,21 @@ static void send_ack(struct channel *ch, uint64_t last, unsigned count) {
         channel_send(ch, AMQP_BASIC_ACK_METHOD, &m);
 }
 
+/* Many held messages may precede it. */
+static struct publication *first_decided(const struct channel *ch) {
+    struct publication *m = ch->publications;
+    if (!ch->decided || m->done)
+        return m;
+    for (unsigned left = ch->decided; left; left -= m->done)
+        m = m->prev;
+    return m;
+}
+
 /* One ack can confirm several messages if no older one waits. */
 void basic_publish_turn(struct channel *ch) {
     uint64_t last = 0;
     unsigned count = 0;
-    for (struct publication *m = ch->publications, *next; ch->decided; m = next) {
+    for (struct publication *m = first_decided(ch), *next; ch->decided; m = next) {
         next = m->next;
         if (!m->done)
             continue;
@@ -152,7 +164,7 @@ void basic_publish_turn(struct channel *ch) {
             count = 0;
             if (accepted)
                 send_ack(ch, m->number, 1);
-            else
+            else if (!transit_dropped(&m->transit))
                 send_refusal(ch, m);
         }
         publication_free(m);
@@ -186,55 +198,34 @@ static bool parse(struct channel *ch, const struct arrived *m) {
     return !ch->closing;
 }
 
-static int pass_on(struct channels *a, const struct arrived *m, struct transit *t, mr_error *error) {
-    const unsigned flags = MR_NO_WAIT | MR_IF_SUPPORTED;
-    const mr_publication *message = &a->incoming.publication;
-    mr_client *client = a->connection->client;
-    char exchange[NAME_BYTES_MAX + 1], target[ROUTE_ADDRESS_BYTES];
-    route_exchange_name(a->prefix, m->exchange, exchange);
-    if (!m->exchange[0] && !message->more_keys_count && route_default_target(exchange, m->key, target))
-        return mr_publish_async(client, target, message, MR_TIMEOUT_DEFAULT, flags, transit_published, t,
-                                error);
-    return mr_exchange_publish_async(client, exchange, m->key, message, MR_TIMEOUT_DEFAULT, flags,
-                                     transit_published, t, error);
+/* The result points into `names` or `key`. */
+static struct destination destination_of(const struct channels *a, const char *exchange, const char *key,
+                                         bool more_keys, struct stored_names *names) {
+    route_exchange_name(a->prefix, exchange, names->exchange);
+    if (!exchange[0] && !more_keys && route_default_target(names->exchange, key, names->mailbox))
+        return (struct destination){NULL, names->mailbox};
+    return (struct destination){names->exchange, key};
 }
 
-/* Send the parsed message, which is in no list. False: the client library has no space now. */
-static bool publish(struct publication *m, const struct arrived *arrival) {
+/* Send the parsed message, which is in no list. */
+static void publish(struct publication *m, const struct arrived *arrival) {
     struct channel *ch = m->channel;
-    struct channels *a = ch->all;
+    struct connection *c = ch->all->connection;
+    const mr_publication *message = &ch->all->incoming.publication;
+    struct stored_names names;
+    struct destination to =
+        destination_of(ch->all, arrival->exchange, arrival->key, message->more_keys_count, &names);
     mr_error error;
-    int code = pass_on(a, arrival, &m->transit, &error);
-    if (code == MR_EBUSY || arrival->mandatory)
+    if (arrival->mandatory)
         keep(m, arrival);
-    if (code == MR_EBUSY) {
-        DL_PREPEND(a->unsent, m);
-        connection_wake(a->connection, loop_now(a->connection->server->loop) + CONNECTION_RETRY_USEC);
-        return false;
-    }
     DL_APPEND(ch->publications, m);
-    if (code == MR_OK) {
-        transit_begin(a->connection, &m->transit, bytes_of(arrival));
-        a->publishing++;
-        return true;
-    }
+    if (transit_publish(c, &m->transit, to, message, bytes_of(arrival) * (m->kept ? 2 : 1), &error) == MR_OK)
+        return;
     m->transit.error = xmalloc(sizeof error);
     *m->transit.error = error;
     decide(m);
-    if (!is_unroutable(m) || !a->publishing) /* before the next method */
+    if (!is_unroutable(m) || !c->holding.unstored) /* before the next method */
         basic_publish_turn(ch);
-    return true;
-}
-
-void basic_publish_unsent(struct channels *a) {
-    while (a->unsent) {
-        struct publication *m = a->unsent;
-        DL_DELETE(a->unsent, m);
-        if (!parse(m->channel, m->kept))
-            publication_free(m);
-        else if (!publish(m, m->kept))
-            return;
-    }
 }
 
 static void end_arrival(struct channel *ch) {
@@ -260,7 +251,7 @@ static void on_complete(struct channel *ch) {
     if (ch->closing || !parse(ch, &arrived))
         return;
     struct publication *m = xcalloc(1, sizeof *m + name_size);
-    transit_init(a->connection, &m->transit);
+    m->transit.unconfirmed = ch->mode == MODE_PLAIN;
     m->transit.decided = on_decided;
     m->channel = ch;
     m->number = ch->mode == MODE_CONFIRM ? ++ch->published : 0;
@@ -275,11 +266,15 @@ static void on_complete(struct channel *ch) {
 }
 
 void basic_publish_commit(struct channel *ch) {
-    for (const struct publication *m = ch->uncommitted; m; m = m->next)
+    while (ch->uncommitted) {
+        struct publication *m = ch->uncommitted;
+        DL_DELETE(ch->uncommitted, m);
         ch->all->uncommitted_bytes -= bytes_of(m->kept);
-    DL_CONCAT(ch->all->unsent, ch->uncommitted);
-    ch->uncommitted = NULL;
-    basic_publish_unsent(ch->all);
+        if (parse(ch, m->kept))
+            publish(m, m->kept);
+        else
+            publication_free(m);
+    }
 }
 
 void basic_publish_rollback(struct channel *ch) {
@@ -303,6 +298,15 @@ void basic_publish(struct channel *ch, const amqp_basic_publish_t *m) {
         return;
     ch->arrival.mandatory = m->mandatory;
     ch->arriving = ARRIVING_HEADER;
+}
+
+bool basic_header_waits(struct channel *ch, const struct framed *f) {
+    struct connection *c = ch->all->connection;
+    struct stored_names names;
+    if (!c->server->held || ch->arriving != ARRIVING_HEADER || f->size < FRAMING_CONTENT_BYTES)
+        return false;
+    struct destination to = destination_of(ch->all, ch->arrival.exchange, ch->arrival.key, false, &names);
+    return connection_must_wait(c, to, f->size + (uint32_t)framing_u64(f->payload + 4));
 }
 
 void basic_header(struct channel *ch, const struct framed *f) {
@@ -347,12 +351,6 @@ void basic_body(struct channel *ch, const struct framed *f) {
 void basic_publish_close(struct channel *ch) {
     struct publication *m, *next;
     basic_publish_rollback(ch);
-    DL_FOREACH_SAFE(ch->all->unsent, m, next) {
-        if (m->channel != ch)
-            continue;
-        DL_DELETE(ch->all->unsent, m);
-        publication_free(m);
-    }
     DL_FOREACH_SAFE(ch->publications, m, next) {
         m->channel = NULL;
         if (m->done)

@@ -126,6 +126,20 @@ static void on_closed(struct channels *a, struct channel *ch) {
     channel_free(ch);
 }
 
+/* Both sides have closed it; each confirms the other's close. */
+static void on_crossed(struct channel *ch) {
+    ch->crossed = true;
+    channel_ok(ch, AMQP_CHANNEL_CLOSE_OK_METHOD);
+}
+
+/* The reply to a close also says that the channel's messages are stored. */
+static void on_published(struct channels *a, struct channel *ch) {
+    if (ch->closing)
+        on_crossed(ch);
+    else
+        channels_then(a, ch, on_closed);
+}
+
 static void on_flow(struct channel *ch, const amqp_channel_flow_t *m) {
     amqp_channel_flow_ok_t ok = {.active = 1};
     if (m->active)
@@ -207,8 +221,8 @@ static void dispatch_basic(struct channel *ch, amqp_method_number_t method, void
 static void dispatch(struct channel *ch, amqp_method_number_t method, void *fields) {
     switch (method) {
     case AMQP_CHANNEL_CLOSE_METHOD:
-        close_all(ch);
-        channels_then(ch->all, ch, on_closed);
+        basic_consume_close(ch);
+        channel_then(ch, on_published);
         break;
     case AMQP_CHANNEL_FLOW_METHOD:
         on_flow(ch, fields);
@@ -264,9 +278,7 @@ void channel_method(struct channels *a, uint16_t number, amqp_method_number_t me
                       "a method on channel %u, expected the rest of a message", number);
     } else if (!ch->closing) {
         dispatch(ch, method, fields);
-    } else if (method ==
-               AMQP_CHANNEL_CLOSE_METHOD) { /* both sides closed it; each confirms the other's close */
-        ch->crossed = true;
-        channel_ok(ch, AMQP_CHANNEL_CLOSE_OK_METHOD);
+    } else if (method == AMQP_CHANNEL_CLOSE_METHOD) {
+        on_crossed(ch);
     }
 }

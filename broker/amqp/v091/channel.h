@@ -3,7 +3,8 @@
  * Types shared by the files that speak AMQP 0-9-1; ../README.md lists them.
  *
  * While a method waits for the cluster, its connection is not read. So a client's requests are handled in
- * order, and a channel outlives its method unless the connection ends.
+ * order, and a channel outlives its method unless the connection ends. Only a commit or a close that waits for
+ * the messages of its own channel lets the other channels go on.
  */
 #ifndef MAILROOM_AMQP_CHANNEL_H
 #define MAILROOM_AMQP_CHANNEL_H
@@ -60,6 +61,11 @@ struct arrival {
     struct encoder properties, body;
 };
 
+struct channels;
+
+/* The rest of a method. ch: NULL for a method of the connection. */
+typedef void (*channel_rest)(struct channels *a, struct channel *ch);
+
 struct channel {
     struct channels *all;
     uint16_t number;
@@ -78,6 +84,7 @@ struct channel {
     unsigned decided;                 /* of these, messages that now have a result */
     struct publication *uncommitted;  /* of the open transaction */
     struct delivery *settlements;     /* likewise */
+    channel_rest rest;                /* runs when `publications` is empty; NULL: nothing waits */
 
     struct subscriber *subscribers;
     unsigned subscribers_count;
@@ -96,9 +103,6 @@ struct owned_queue {
     bool shared;             /* in that case: only if it has no consumers */
     char name[CHANNEL_TEXT_BYTES], mailbox[MR_NAME_BYTES_MAX + 1];
 };
-
-/* The rest of a method. ch: NULL for a method of the connection. */
-typedef void (*channel_rest)(struct channels *a, struct channel *ch);
 
 /* The state of a connection. */
 struct channels {
@@ -129,8 +133,7 @@ struct channels {
     struct encoder scratch;
     struct owned_queue *owned;
 
-    struct publication *unsent; /* wait for space in the client library, oldest first */
-    size_t publishing;          /* messages in the client library */
+    bool frame_waits;           /* the next frame cannot be handled yet */
     size_t arriving_bytes;      /* of the incomplete messages of all channels */
     size_t uncommitted_bytes;   /* of all open transactions */
     struct step *steps;         /* settlements and cancellations that later methods wait for */
@@ -214,17 +217,22 @@ void step_fetch(struct subscriber *k, uint32_t most,
                 void (*fetched)(struct subscriber *k, uint64_t ready, const mr_error *error));
 /* Stop waiting for the steps that are on their way. */
 void steps_abandon(struct channels *a);
-/* Have all publishes and steps of the connection taken effect? */
+/* Have all steps of the connection taken effect, and all publishes that are not held? */
 bool channels_settled(const struct channels *a);
 /* Read nothing until they have. Then run `rest`, unless the channel or connection has failed. */
 void channels_then(struct channels *a, struct channel *ch, channel_rest rest);
+/* The same without a deadline for the steps. */
+void channels_await(struct channels *a, struct channel *ch, channel_rest rest);
+/* Run `rest` when all messages of the channel have their results, or it has failed. */
+void channel_then(struct channel *ch, channel_rest rest);
 void channels_resume(struct channels *a);
 
 /* basic_publish.c */
 void basic_publish(struct channel *ch, const amqp_basic_publish_t *m);
 void basic_header(struct channel *ch, const struct framed *f);
 void basic_body(struct channel *ch, const struct framed *f);
-void basic_publish_unsent(struct channels *a);
+/* For a content header: true if its message must not be read now. */
+bool basic_header_waits(struct channel *ch, const struct framed *f);
 void basic_publish_turn(struct channel *ch); /* confirms */
 void basic_publish_commit(struct channel *ch);
 void basic_publish_rollback(struct channel *ch);

@@ -202,7 +202,7 @@ void handshake_method(struct channels *a, amqp_method_number_t method, void *fie
 }
 
 void handshake_turn(struct channels *a) {
-    const char *reason = connection_blocked(a->connection);
+    const char *reason = a->connection->blocked;
     if (a->phase != PHASE_OPENED || !a->blocked_notify || a->blocked == (reason != NULL))
         return;
     a->blocked = reason;

@@ -58,10 +58,20 @@ static bool follows_messages(amqp_method_number_t method) {
            method == AMQP_CONNECTION_CLOSE_METHOD;
 }
 
+/* The reply to connection.close says that all messages are stored, also the held ones. */
+static bool frame_must_wait(struct channels *a, const struct framed *f) {
+    struct channel *ch = channel_find(a, f->channel);
+    if (a->phase != PHASE_OPENED)
+        return false;
+    if (method_of(f) == AMQP_CONNECTION_CLOSE_METHOD)
+        return a->connection->holding.unstored;
+    return ch && (ch->rest || (f->type == AMQP_FRAME_HEADER && basic_header_waits(ch, f)));
+}
+
 /* ---- bytes ---- */
 
 static bool waits_for_cluster(const struct channels *a) {
-    return a->waits || a->calls || a->rest || a->unsent ||
+    return a->waits || a->calls || a->rest || a->frame_waits ||
            connection_lacks_memory(a->connection, a->arriving_bytes);
 }
 
@@ -83,8 +93,12 @@ static void handle_frames(struct channels *a) {
     size_t at = 0;
     struct framed f;
     int n = 0;
+    a->frame_waits = false;
     while (at < a->in.size && !is_paused(a) &&
            (n = framing_read(a->in.data + at, a->in.size - at, most, &f)) > 0) {
+        a->frame_waits = frame_must_wait(a, &f);
+        if (a->frame_waits)
+            break;
         if (follows_messages(method_of(&f)) && !channels_settled(a)) {
             channels_then(a, NULL, read_on);
             break;
@@ -164,8 +178,6 @@ static void beat(struct channels *a) {
     }
     if ((a->phase != PHASE_OPENED && a->phase != PHASE_LEAVING) || !half)
         return;
-    if (waits_for_cluster(a))
-        a->alive_at = now;
     if (now >= a->alive_at + 4 * half) {
         log_info("closing the AMQP connection of %s: no heartbeat", a->connection->stream.peer);
         a->finished = true;
@@ -173,6 +185,30 @@ static void beat(struct channels *a) {
     if (now >= a->sent_at + half && a->out.size == 0)
         framing_heartbeat(&a->out);
     connection_wake(a->connection, now + half / 2);
+}
+
+/* The acks of a commit that waits for its messages are as good as unread. */
+static void serve_unread(struct channels *a) {
+    if (a->phase != PHASE_OPENED && a->phase != PHASE_LEAVING)
+        return;
+    bool unread = waits_for_cluster(a), commits = false;
+    for (const struct channel *ch = a->channels; ch && !commits; ch = ch->hh.next)
+        commits = ch->rest;
+    struct unread duties = connection_unread(a->connection, unread || commits);
+    if (unread || commits)
+        a->alive_at = loop_now(a->connection->server->loop);
+    if (duties.probe && a->out.size == 0)
+        framing_heartbeat(&a->out);
+    for (const struct channel *ch = a->channels; ch && duties.extend; ch = ch->hh.next)
+        for (const struct subscriber *k = ch->subscribers; k && (unread || ch->rest); k = k->next)
+            proxy_extend(k->consumer);
+}
+
+/* The client has gone, and the rest of its frames could wait for any time. */
+static bool is_abandoned(struct channels *a) {
+    const struct connection *c = a->connection;
+    bool endless = c->blocked || (a->rest && a->rest_until == USEC_NEVER);
+    return c->stream.left && endless && !a->calls && !a->waits && waits_for_cluster(a);
 }
 
 static void confirm_all(struct channels *a) {
@@ -195,19 +231,19 @@ static void deliver_all(struct channels *a) {
 static void channels_turn(struct connection *c) {
     struct channels *a = c->state;
     a->congested = false;
-    basic_publish_unsent(a);
     confirm_all(a);
     channels_resume(a);
     read_turn(a);
     confirm_all(a);
     if (!c->stream.ended)
         deliver_all(a);
+    serve_unread(a);
     handshake_turn(a);
     beat(a);
     bool full = write_all(a);
     /* a client may publish and leave without waiting for anything */
-    bool drained = c->stream.ended && !a->unsent && (!a->in.size || !waits_for_cluster(a));
-    if (c->stream.failed || drained || a->finished) {
+    bool drained = c->stream.ended && (!a->in.size || !waits_for_cluster(a));
+    if (c->stream.failed || drained || a->finished || is_abandoned(a)) {
         connection_end(c);
         return;
     }

@@ -17,9 +17,11 @@ static void on_settled(struct channels *a, struct channel *ch) {
 }
 
 static void on_stored(struct channels *a, struct channel *ch) {
+    if (ch->closing)
+        return;
     a->step_failed = false;
     deliveries_commit(ch);
-    channels_then(a, ch, on_settled);
+    channels_await(a, ch, on_settled);
 }
 
 void tx_method(struct channel *ch, amqp_method_number_t method) {
@@ -36,7 +38,6 @@ void tx_method(struct channel *ch, amqp_method_number_t method) {
         channel_ok(ch, AMQP_TX_ROLLBACK_OK_METHOD);
     } else {
         basic_publish_commit(ch);
-        if (!ch->closing)
-            channels_then(ch->all, ch, on_stored);
+        channel_then(ch, on_stored);
     }
 }

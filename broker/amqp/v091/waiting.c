@@ -12,7 +12,7 @@
 #include "amqp/v091/channel.h"
 #include "base/xalloc.h"
 
-#define STEPS_USEC (15 * USEC_S) /* publishes and calls have the client library's deadline */
+#define STEPS_USEC (15 * USEC_S) /* calls have the client library's deadline, and publishes have none */
 
 /* ---- calls ---- */
 
@@ -143,7 +143,7 @@ void steps_abandon(struct channels *a) {
 /* ---- the rest of a method ---- */
 
 bool channels_settled(const struct channels *a) {
-    return !a->publishing && !a->unsent && !a->steps && !a->calls;
+    return connection_published(a->connection) && !a->steps && !a->calls;
 }
 
 void channels_then(struct channels *a, struct channel *ch, channel_rest rest) {
@@ -157,17 +157,44 @@ void channels_then(struct channels *a, struct channel *ch, channel_rest rest) {
     connection_wake(a->connection, a->rest_until);
 }
 
-void channels_resume(struct channels *a) {
+void channels_await(struct channels *a, struct channel *ch, channel_rest rest) {
+    channels_then(a, ch, rest);
+    a->rest_until = USEC_NEVER;
+}
+
+void channel_then(struct channel *ch, channel_rest rest) {
+    basic_publish_turn(ch);
+    if (ch->publications)
+        ch->rest = rest;
+    else
+        rest(ch->all, ch);
+}
+
+static void resume_connection(struct channels *a) {
     channel_rest rest = a->rest;
     if (!rest)
         return;
     if (loop_now(a->connection->server->loop) >= a->rest_until)
         steps_abandon(a);
-    else
+    else if (a->rest_until != USEC_NEVER)
         connection_wake(a->connection, a->rest_until);
     if (!channels_settled(a))
         return;
     a->rest = NULL;
     if (a->phase != PHASE_CLOSED && !(a->rest_channel && a->rest_channel->closing))
         rest(a, a->rest_channel);
+}
+
+void channels_resume(struct channels *a) {
+    struct channel *ch, *next;
+    resume_connection(a);
+    HASH_ITER(hh, a->channels, ch, next) {
+        channel_rest rest = ch->rest;
+        if (a->rest || a->calls || a->waits || a->phase != PHASE_OPENED)
+            return;
+        if (rest && !ch->publications) {
+            ch->rest = NULL;
+            rest(a, ch);
+        }
+    }
 }

@@ -25,6 +25,7 @@
 
 enum {
     FRAME_BYTES_AT_FIRST = 4096, /* the engine decodes property maps into 70 times their size */
+    EMPTY_FRAME_BYTES = 8,
     IDLE_MS = 120000             /* the client receives half of this value */
 };
 
@@ -244,7 +245,7 @@ static void on_delivery(pn_delivery_t *d) {
 
 static void handle_events(struct engine *e) {
     pn_event_t *event;
-    while ((event = pn_connection_driver_next_event(&e->driver))) {
+    while (!e->parked && (event = pn_connection_driver_next_event(&e->driver))) {
         pn_event_type_t type = pn_event_type(event);
         if (type == PN_CONNECTION_REMOTE_OPEN)
             on_open(e);
@@ -307,7 +308,12 @@ static void read_all(struct engine *e) {
 
 /* True: the stream accepts no more now. */
 static bool write_all(struct engine *e) {
+    static const char empty_frame[EMPTY_FRAME_BYTES] = {0, 0, 0, EMPTY_FRAME_BYTES, 2};
     struct stream *s = &e->connection->stream;
+    if (e->probe_left)
+        e->probe_left -= stream_write(s, empty_frame + sizeof empty_frame - e->probe_left, e->probe_left);
+    if (e->probe_left && !s->failed)
+        return true;
     for (;;) {
         handle_events(e);
         pn_bytes_t from = pn_connection_driver_write_buffer(&e->driver);
@@ -325,10 +331,21 @@ static bool write_all(struct engine *e) {
     }
 }
 
+static void serve_unread(struct engine *e) {
+    struct unread duties = connection_unread(e->connection, is_paused(e));
+    /* the engine cannot be asked for an empty frame; after complete output, one fits in between */
+    if (duties.probe && !e->congested && !(pn_connection_state(e->driver.connection) & PN_LOCAL_CLOSED))
+        e->probe_left = EMPTY_FRAME_BYTES;
+    for (const struct consumer *k = e->consumers; k && duties.extend; k = k->next)
+        if (k->consumer)
+            proxy_extend(k->consumer);
+}
+
 static void engine_turn(struct connection *c) {
     struct engine *e = c->state;
     read_all(e);
     bool paused = is_paused(e);
+    pn_transport_set_idle_timeout(e->driver.transport, paused && e->opened && c->blocked ? 0 : IDLE_MS);
     /* The engine sends heartbeats and ends connections that are silent. Until the login, the timer is the
      * login's deadline. */
     int64_t next =
@@ -336,19 +353,24 @@ static void engine_turn(struct connection *c) {
     if (next)
         connection_wake(c, next * USEC_MS);
     struct publisher *p, *next_publisher;
+    e->parked = false;
     DL_FOREACH_SAFE(e->publishers, p, next_publisher)
     publisher_turn(p);
     struct consumer *k, *next_consumer;
     DL_FOREACH_SAFE(e->consumers, k, next_consumer)
     consumer_turn(k);
+    if (e->opened)
+        serve_unread(e);
     bool blocked = e->congested = write_all(e);
     DL_FOREACH(e->consumers, k)
     consumer_wait(k);
-    if (paused && !is_paused(e)) /* TLS may hold input that the socket no longer shows */
+    /* TLS may hold input that the socket no longer shows; writing may have handled events that were parked */
+    if ((paused && !is_paused(e)) || c->holding.parked)
         connection_dirty(c);
     if (e->broken || c->stream.ended) /* a frozen client never reads the last frames */
         connection_cut_soon(c);
-    if (pn_connection_driver_finished(&e->driver) || c->stream.failed || (e->broken && !blocked))
+    bool abandoned = c->stream.left && c->blocked && is_paused(e);
+    if (pn_connection_driver_finished(&e->driver) || c->stream.failed || abandoned || (e->broken && !blocked))
         connection_end(c);
     else
         stream_wait(&c->stream, !is_paused(e), blocked);

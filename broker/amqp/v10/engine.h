@@ -34,7 +34,7 @@ struct publisher {
     unsigned waiting, decided;        /* number of these messages; of those with a result */
     uint8_t *message;                 /* the one that is arriving */
     size_t size, capacity;
-    bool stuck; /* the message is complete, but the client library has no space for it now */
+    bool stuck; /* its current message has to wait before it is read or published */
 };
 
 /* A link on which the client receives messages. */
@@ -75,6 +75,8 @@ struct engine {
     size_t incomplete; /* bytes of the messages that are arriving */
     bool congested; /* the stream accepts no more; libqpid-proton would buffer without a limit */
     bool managing; /* a request to /management is in progress */
+    bool parked;   /* a message has to wait, and with it all later events */
+    size_t probe_left; /* bytes of an empty frame that were not written yet */
     uint64_t responses;
     struct publisher *publishers;
     struct consumer *consumers;

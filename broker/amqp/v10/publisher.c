@@ -2,11 +2,11 @@
 /*
  * Messages from an AMQP 1.0 client. A message gets its outcome when the cluster has stored it:
  *
- *   stored                                 accepted
- *   no leader, or busy, until the deadline released: send it again
- *   no binding matches                     released
- *   it may have been stored                modified, delivery-failed
- *   refused                                rejected, with the reason
+ *   stored               accepted
+ *   no binding matches   released
+ *   refused              rejected, with the reason
+ *
+ * While the cluster cannot store a message, it is held: see ../holding.c.
  */
 #include <proton/condition.h>
 #include <proton/disposition.h>
@@ -37,7 +37,7 @@ static void send_outcome(struct publisher *p, const struct publication *m) {
     pn_delivery_t *d = m->delivery;
     const mr_error *e = m->transit.error;
     if (!d) {
-        if (e && e->code != MR_ENOROUTE) /* the only way to report the reason */
+        if (e && e->code != MR_ENOROUTE && !transit_dropped(&m->transit)) /* the only way to report the reason */
             engine_refuse(p->link, engine_condition(e->code), e->text);
         return;
     }
@@ -84,9 +84,20 @@ static bool is_target(const struct terminus *t) {
     return t->kind == TERMINUS_EXCHANGE || (t->kind == TERMINUS_MAILBOX && !t->part[0]);
 }
 
-/* Give the message to the client library. */
+static struct destination destination_of(const struct terminus *to) {
+    if (to->kind == TERMINUS_EXCHANGE)
+        return (struct destination){to->name, to->part};
+    return (struct destination){NULL, to->name};
+}
+
+static bool park(struct publisher *p, const struct terminus *to, size_t bytes) {
+    bool waits = connection_must_wait(p->engine->connection, destination_of(to), bytes);
+    p->engine->parked |= waits;
+    return waits;
+}
+
+/* Give the message to the client library. MR_EBUSY: not now. */
 static int hand_over(struct publisher *p, struct transit *t, mr_error *error) {
-    enum { FLAGS = MR_NO_WAIT | MR_IF_SUPPORTED };
     struct connection *c = p->engine->connection;
     struct incoming *in = &p->engine->incoming;
     struct terminus own;
@@ -100,25 +111,20 @@ static int hand_over(struct publisher *p, struct transit *t, mr_error *error) {
         return error->code;
     if (to->kind == TERMINUS_MANAGEMENT)
         return management_request(p->engine, p->link, error);
+    if (to == &own && park(p, to, p->size))
+        return MR_EBUSY;
     incoming_fit(in, to->kind == TERMINUS_EXCHANGE);
-    transit_init(c, t);
-    int code = to->kind == TERMINUS_EXCHANGE
-                   ? mr_exchange_publish_async(c->client, to->name, to->part, &in->publication,
-                                               MR_TIMEOUT_DEFAULT, FLAGS, transit_published, t, error)
-                   : mr_publish_async(c->client, to->name, &in->publication, MR_TIMEOUT_DEFAULT, FLAGS,
-                                      transit_published, t, error);
-    if (code == MR_OK)
-        transit_begin(c, t, p->size);
-    return code;
+    return transit_publish(c, t, destination_of(to), &in->publication, p->size, error);
 }
 
-/* False: the client library has no space now. */
+/* False: it has to wait. */
 static bool publish(struct publisher *p, pn_delivery_t *d) {
     struct publication *m = xcalloc(1, sizeof *m);
     mr_error error;
     m->transit.decided = on_decided;
     m->publisher = p;
     m->delivery = pn_delivery_settled(d) ? NULL : d;
+    m->transit.unconfirmed = !m->delivery;
     int code = hand_over(p, &m->transit, &error);
     if (code == MR_EBUSY) {
         publication_free(m);
@@ -170,16 +176,20 @@ static bool receive(struct publisher *p, pn_delivery_t *d) {
 /* Publish the complete message. False: the link is stuck. */
 static bool publish_complete(struct publisher *p, pn_delivery_t *d) {
     p->stuck = !publish(p, d);
-    if (p->stuck) {
-        connection_wake(p->engine->connection,
-                        loop_now(p->engine->connection->server->loop) + CONNECTION_RETRY_USEC);
+    if (p->stuck)
         return false;
-    }
     forget_message(p);
     pn_link_advance(p->link);
     if (pn_delivery_settled(d))
         pn_delivery_settle(d);
     return true;
+}
+
+/* At the start of a message. Its size is not known before its last frame. */
+static bool must_wait(struct publisher *p, pn_delivery_t *d) {
+    size_t bytes = pn_delivery_partial(d) ? CONNECTION_FRAME_BYTES : pn_delivery_pending(d);
+    p->stuck = !p->size && is_target(&p->address) && park(p, &p->address, bytes);
+    return p->stuck;
 }
 
 void publisher_read(struct publisher *p) {
@@ -192,7 +202,7 @@ void publisher_read(struct publisher *p) {
         } else if (pn_delivery_aborted(d)) {
             forget_message(p);
             pn_delivery_settle(d);
-        } else if (!receive(p, d) || !publish_complete(p, d)) {
+        } else if (must_wait(p, d) || !receive(p, d) || !publish_complete(p, d)) {
             return;
         }
     }
@@ -202,10 +212,10 @@ void publisher_read(struct publisher *p) {
 
 void publisher_turn(struct publisher *p) {
     struct publication *m, *next;
-    if (pn_link_state(p->link) & PN_LOCAL_CLOSED)
+    if (p->stuck) {
         p->stuck = false;
-    if (p->stuck && publish_complete(p, pn_link_current(p->link)))
         publisher_read(p);
+    }
     /* Send the outcomes in the order of arrival, so that the engine can merge them. */
     DL_FOREACH_SAFE(p->first, m, next) {
         if (p->decided == 0)

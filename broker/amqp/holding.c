@@ -1,0 +1,239 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Publishing, for both protocols, and holding publishers back. A message stays in the client library until it
+ * is stored or refused for good. It is FLOWING at first, and HELD once the cluster keeps it waiting. A
+ * connection with held messages is blocked.
+ *
+ * Flowing and held messages each have a share of the memory, so held ones slow down nobody else. A connection
+ * is not read any more
+ *
+ *   - when it has CONNECTION_UNSTORED_BYTES without a receipt;
+ *   - at a message that would be held, when the share for those is used up;
+ *   - for a moment, when the share for flowing messages is used up.
+ */
+#include <stdlib.h>
+
+#include <utlist.h>
+
+#include "amqp/server.h"
+#include "base/counters.h"
+#include "base/log.h"
+#include "base/xalloc.h"
+
+#define LOOK_USEC  (250 * USEC_MS)
+#define PROBE_USEC (1 * USEC_S) /* between two frames to a client that is not read */
+
+enum {
+    TRANSIT_BYTES = 256, /* what this process and the library keep about a message */
+    HELD_SHARES_MAX = 3  /* with the little that each connection may add to a full share */
+};
+
+size_t server_memory_share(const struct server *s) {
+    return s->config->memory_bytes_max / SERVER_MEMORY_PART;
+}
+
+static size_t held_bytes_max(const struct server *s) {
+    return HELD_SHARES_MAX * server_memory_share(s);
+}
+
+/* ---- flowing and held ---- */
+
+/* Bring the server's sums up to date. Messages keep their connection's struct after its end. */
+static void recount(struct connection *c) {
+    struct holding *h = &c->holding;
+    struct server *s = c->server;
+    size_t more = h->account.copied + (c->closing && h->unstored ? sizeof *c : 0);
+    size_t all = h->unstored + more, held = h->held ? h->held + more : 0;
+    s->unstored = s->unstored - h->counted + all;
+    s->held = s->held - h->counted_held + held;
+    h->counted = all;
+    h->counted_held = held;
+}
+
+static void set_blocked(struct connection *c) {
+    const char *before = c->blocked;
+    int cause = c->holding.held || c->holding.parked ? mr_client_blocked(c->client) : -1;
+    if (cause < 0)
+        c->blocked = NULL;
+    else if (cause != MR_OK)
+        c->blocked = cause == MR_ENOMEMORY ? "low on memory" : "low on disk";
+    else if (!before)
+        c->blocked = "waiting for the cluster";
+    if (c->blocked != before)
+        connection_dirty(c);
+}
+
+/* The age at which a message counts as held. A failover or a busy cluster should block nobody. */
+static usec_t patience(const struct connection *c) {
+    if (mr_client_blocked(c->client) != MR_OK)
+        return USEC_S;
+    return c->holding.account.unrouted || proxy_is_stalled(c->client) ? 2 * USEC_S : 10 * USEC_S;
+}
+
+static void on_look(struct loop_timer *timer) {
+    struct connection *c = (struct connection *)((char *)timer - offsetof(struct connection, holding.timer));
+    struct holding *h = &c->holding;
+    usec_t now = loop_now(c->server->loop), before = now - patience(c);
+    while (h->flowing && h->flowing->since <= before) {
+        struct transit *t = h->flowing;
+        DL_DELETE(h->flowing, t);
+        t->held = true;
+        h->held += t->bytes;
+    }
+    recount(c);
+    set_blocked(c);
+    loop_timer_start(c->server->loop, timer, now + LOOK_USEC);
+}
+
+bool connection_published(const struct connection *c) {
+    return !c->holding.flowing && !c->holding.account.unrouted;
+}
+
+/* ---- a message ---- */
+
+static void report_drop(const struct connection *c, const mr_error *error) {
+    counters_add(COUNTER_amqp_dropped, 1);
+    log_event(LOG_WARN, EVENT_MESSAGE_DROPPED, c->user,
+              "dropped a message of user '%s' from %s, who publishes without confirms: %s", c->user,
+              c->stream.peer, error->text);
+}
+
+static void on_decided(struct loop_event *event) {
+    struct transit *t = (struct transit *)event;
+    struct connection *c = t->connection;
+    struct holding *h = &c->holding;
+    h->unstored -= t->bytes;
+    if (t->held)
+        h->held -= t->bytes;
+    else
+        DL_DELETE(h->flowing, t);
+    if (!h->unstored)
+        loop_timer_stop(c->server->loop, &h->timer);
+    recount(c);
+    if (t->held && !h->held)
+        set_blocked(c);
+    if (transit_dropped(t))
+        report_drop(c, t->error);
+    t->decided(t);
+    connection_dirty(c);
+    connection_drop(c);
+}
+
+/* On any thread. */
+static void post_decided(void *ctx, const mr_receipt *receipt, const mr_error *error) {
+    struct transit *t = ctx;
+    (void)receipt;
+    if (error) {
+        t->error = xmalloc(sizeof *error);
+        *t->error = *error;
+    }
+    loop_post(t->connection->server->loop, &t->event);
+}
+
+bool transit_dropped(const struct transit *t) {
+    return t->unconfirmed && t->error && t->error->code == MR_EFULL;
+}
+
+int transit_publish(struct connection *c, struct transit *t, struct destination to,
+                    const mr_publication *message, size_t bytes, mr_error *error) {
+    struct holding *h = &c->holding;
+    struct loop *loop = c->server->loop;
+    t->event.fire = on_decided;
+    t->connection = c;
+    int code =
+        proxy_publish(c->client, &h->account, to.exchange, to.name, message, post_decided, t, &t->held, error);
+    if (code != MR_OK)
+        return code;
+    connection_keep(c);
+    t->bytes = bytes + TRANSIT_BYTES;
+    t->since = loop_now(loop);
+    h->unstored += t->bytes;
+    if (t->held)
+        h->held += t->bytes;
+    else
+        DL_APPEND(h->flowing, t);
+    recount(c);
+    if (t->held && !c->blocked)
+        set_blocked(c);
+    h->timer.fire = on_look;
+    if (!loop_timer_started(&h->timer))
+        loop_timer_start(loop, &h->timer, t->since + LOOK_USEC);
+    return MR_OK;
+}
+
+/* ---- when a connection is not read ---- */
+
+/* What a client has left behind is no more than its socket holds. */
+static bool takes_the_rest(const struct connection *c) {
+    return c->stream.left && c->blocked && c->server->held < held_bytes_max(c->server);
+}
+
+bool connection_must_wait(struct connection *c, struct destination to, size_t bytes) {
+    const struct server *s = c->server;
+    struct holding *h = &c->holding;
+    bool little = h->counted_held + bytes < CONNECTION_FRAME_BYTES;
+    bool room = s->held < (little ? held_bytes_max(s) : server_memory_share(s)) || takes_the_rest(c);
+    bool waits = !room && (h->account.unrouted ? h->held : proxy_would_wait(c->client, to.exchange, to.name));
+    h->parked |= waits;
+    return waits;
+}
+
+void connection_incomplete(struct connection *c, size_t bytes) {
+    struct holding *h = &c->holding;
+    struct server *s = c->server;
+    if (h->admitted && bytes < h->incomplete) {
+        h->admitted = false;
+        s->admitted--;
+    }
+    s->incomplete = s->incomplete - h->incomplete + bytes;
+    h->incomplete = bytes;
+    recount(c);
+}
+
+/* While memory is short, each connection may publish a little, and large messages arrive one at a time. A
+ * slow client must not stop the others, so the next one starts after ADMIT_USEC anyway, up to a last limit. */
+bool connection_lacks_memory(struct connection *c, size_t incomplete) {
+    enum { ADMIT_USEC = 250000 };
+    struct server *s = c->server;
+    struct holding *h = &c->holding;
+    usec_t now = loop_now(s->loop);
+    connection_incomplete(c, incomplete > CONNECTION_FRAME_BYTES ? incomplete : 0);
+    if (takes_the_rest(c))
+        return false;
+    size_t share = server_memory_share(s), own = h->counted - h->counted_held;
+    size_t flowing = s->unstored - (s->held < held_bytes_max(s) ? s->held : held_bytes_max(s));
+    bool waits = h->counted >= CONNECTION_UNSTORED_BYTES;
+    if (waits || h->admitted || flowing + s->incomplete < share)
+        return waits;
+    if (own < CONNECTION_FRAME_BYTES && !h->incomplete)
+        return false;
+    bool turn = now >= s->admit_at || (!s->admitted && flowing < share);
+    if (own >= CONNECTION_FRAME_BYTES || !turn || s->unstored >= s->config->memory_bytes_max / 2) {
+        connection_wake(c, now + (own ? ADMIT_USEC : CONNECTION_RETRY_USEC));
+        return true;
+    }
+    h->admitted = true;
+    s->admitted++;
+    s->admit_at = now + ADMIT_USEC;
+    return false;
+}
+
+struct unread connection_unread(struct connection *c, bool unread) {
+    struct holding *h = &c->holding;
+    usec_t now = loop_now(c->server->loop);
+    if (h->parked || c->blocked)
+        set_blocked(c);
+    h->parked = false;
+    if (!unread) {
+        h->unread_since = 0;
+        return (struct unread){0};
+    }
+    if (!h->unread_since)
+        h->unread_since = h->probed_at = now;
+    connection_wake(c, now + LOOK_USEC);
+    struct unread duties = {.extend = c->blocked || now - h->unread_since >= LOOK_USEC,
+                            .probe = c->blocked && !c->stream.left && now - h->probed_at >= PROBE_USEC};
+    if (duties.probe)
+        h->probed_at = now;
+    return duties;
+}

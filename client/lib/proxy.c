@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/lib/proxy.h"
+
+#include "client/lib/publish.h"
+
+int proxy_publish(mr_client *client, struct proxy_account *account, const char *exchange, const char *name,
+                  const mr_publication *message, mr_published published, void *ctx, bool *stalled,
+                  mr_error *error) {
+    struct outgoing o;
+    int code = outgoing_read(client, message, MR_TIMEOUT_DEFAULT, MR_IF_SUPPORTED, &o, error);
+    *stalled = false;
+    if (code == MR_OK) {
+        o.entry.published = published;
+        o.entry.ctx = ctx;
+        o.entry.account = account;
+        o.entry.deadline = USEC_NEVER;
+        client_lock(client);
+        client->joined_stalled = false;
+        code = router_publish(client, exchange, name, &o, false, error);
+        *stalled = client->joined_stalled;
+        client_unlock(client);
+    }
+    encoder_free(&o.deaths);
+    return code;
+}
+
+bool proxy_would_wait(mr_client *client, const char *exchange, const char *name) {
+    client_lock(client);
+    bool waits = !session_is_open(client) || router_would_wait(client, exchange, name);
+    client_unlock(client);
+    return waits;
+}
+
+bool proxy_is_stalled(mr_client *client) {
+    client_lock(client);
+    bool stalled = !session_is_open(client) || clock_now() < client->stalled_until;
+    client_unlock(client);
+    return stalled;
+}
+
+void proxy_extend(mr_consumer *consumer) {
+    usec_t now = clock_now();
+    client_lock(consumer->client);
+    if (now >= consumer->extend_at && consumer->pending_count <= consumer->held) {
+        consumer->extend_at = now + consumer->lease / 4;
+        for (struct run *r = consumer->runs; r; r = r->next)
+            for (uint32_t i = 0; i < r->count; i++)
+                if (r->messages[i].state == MESSAGE_HANDED && !r->messages[i].freed)
+                    settle_add(&r->messages[i], MR_EXTEND, 0, NULL, NULL, NULL);
+    }
+    client_unlock(consumer->client);
+}

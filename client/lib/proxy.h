@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Calls for the amqp process, which serves many connections with one client. They are not part of the
+ * installed library. README.md describes patient messages.
+ */
+#ifndef MAILROOM_CLIENT_PROXY_H
+#define MAILROOM_CLIENT_PROXY_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+
+#include "client/include/mailroom.h"
+
+/* The messages of one connection, which keep their order. It starts zeroed, and must outlive them. */
+struct proxy_account {
+    atomic_size_t unrouted; /* messages whose mailboxes are not chosen yet */
+    atomic_size_t copied;   /* bytes of the second and further copies that exchanges have made */
+    uint64_t skipped_in;    /* the router's last pass in which one of them had to stay */
+};
+
+/* Like mr_exchange_publish_async, or mr_publish_async if `exchange` is NULL, for a patient message: it has no
+ * deadline, and waits while a disk or memory is full. The caller limits the bytes that wait, so this never
+ * returns MR_EBUSY. *stalled: a copy has joined messages that have been waiting for long. */
+MR_API int proxy_publish(mr_client *client, struct proxy_account *account, const char *exchange,
+                         const char *name, const mr_publication *message, mr_published published, void *ctx,
+                         bool *stalled, mr_error *error);
+
+/* True if such a message would probably wait for long. It is routed without its headers. */
+MR_API bool proxy_would_wait(mr_client *client, const char *exchange, const char *name);
+
+/* True while the client has no gateway, or has just found that some mailbox does not take its messages. */
+MR_API bool proxy_is_stalled(mr_client *client);
+
+/* Extends the leases of all messages that the program has taken and not settled, unless that was done
+ * recently. Call it at least four times per ack timeout. */
+MR_API void proxy_extend(mr_consumer *consumer);
+
+#endif
