@@ -152,7 +152,8 @@ enum err batch_check(const void *data, size_t size, struct err_detail *detail) {
     if (h.sequence <= h.after)
         return err_set(detail, ERR_INVALID, "batch: sequence %llu not above after %llu",
                        (unsigned long long)h.sequence, (unsigned long long)h.after);
-    if (h.flags & ~(BATCH_FLAG_DEAD_LETTER | BATCH_FLAG_SCHEDULED))
+    unsigned origin = h.flags & BATCH_FLAG_DEAD_LETTER ? BATCH_FLAG_ORIGIN : 0;
+    if (h.flags & ~(BATCH_FLAG_DEAD_LETTER | BATCH_FLAG_SCHEDULED | origin))
         return err_set(detail, ERR_INVALID, "batch: flags %02x are not allowed in a publish", h.flags);
     return check_messages(data, &h, detail);
 }
@@ -244,7 +245,7 @@ static uint8_t *reserve(struct batch_builder *b, size_t bytes) {
     if (b->size == 0) {
         memset(b->data, 0, BATCH_HEADER_BYTES); /* batch_messages reads it, also before batch_finish */
         b->size = BATCH_HEADER_BYTES;
-        b->attributes = b->timed = false;
+        b->attributes = b->timed = b->absolute = false;
     }
     return b->data + b->size;
 }
@@ -295,11 +296,13 @@ enum err batch_add_with(struct batch_builder *b, const struct batch_attributes *
     b->data[start + 4] = MESSAGE_FLAG_ATTRIBUTES;
     b->attributes = true;
     b->timed |= b->count == 1 && attributes_timed(attributes);
+    b->absolute |= b->count == 1 && attributes->due;
     return ERR_OK;
 }
 
 bool batch_takes(const struct batch_builder *b, const struct batch_attributes *attributes) {
-    return b->count == 0 || b->timed == attributes_timed(attributes);
+    return b->count == 0 ||
+           (b->timed == attributes_timed(attributes) && b->absolute == (attributes && attributes->due));
 }
 
 size_t batch_fields(const struct batch_message *m, struct batch_field out[BATCH_HEADERS_MAX]) {

@@ -61,7 +61,10 @@ enum {
     BATCH_FLAG_DEAD_LETTER = 1,
     BATCH_FLAG_SCHEDULED = 2, /* its messages have no offsets yet; base_offset is the number of the first */
     BATCH_FLAG_MOVED = 4,     /* the leader took its messages from SCHEDULED batches; it has no producer */
-    BATCH_FLAG_FILTERED = 8   /* the leader has left out some of the published messages */
+    BATCH_FLAG_FILTERED = 8,  /* the leader has left out some of the published messages */
+    /* From LEVEL_SAFETY on: */
+    BATCH_FLAG_WALL_TIME = 16, /* due times follow the wall clock, and none is before `published` */
+    BATCH_FLAG_ORIGIN = 32     /* dead letters: a broker has written the headers that say where they died */
 };
 
 struct batch_attributes;
@@ -132,6 +135,7 @@ struct batch_builder {
     size_t capacity;
     uint32_t count;
     bool attributes, timed; /* some message has attributes; the first has a delay or a due time */
+    bool absolute;          /* the first that batch_add_with has added has a due time */
 };
 struct batch_field {
     const char *name;
@@ -151,7 +155,8 @@ enum err batch_add(struct batch_builder *b, const void *key, size_t key_size,
 enum err batch_add_with(struct batch_builder *b, const struct batch_attributes *attributes, const void *key,
                         size_t key_size, const struct batch_field *headers, size_t headers_count,
                         const void *payload, size_t payload_size);
-/* False: the message needs another batch, because delayed messages do not share one with others. */
+/* False: the message needs another batch, because those with a delay, with a due time and with neither do
+ * not share one. */
 bool batch_takes(const struct batch_builder *b, const struct batch_attributes *attributes);
 /* The headers of a message, for batch_add. Returns their number. */
 size_t batch_fields(const struct batch_message *m, struct batch_field out[BATCH_HEADERS_MAX]);

@@ -29,26 +29,35 @@ static void replace(struct admitted *a, struct batch_builder *b, uint8_t flags) 
 
 /* ---- due times ---- */
 
-/* A publisher means the wall clock. Log time is ahead of it if a clock was set back. */
+/* Times of delivery mean the wall clock. A batch that has only such times follows that clock. In any other,
+ * they are converted to log time now. */
 static enum err admit_times(struct dispatcher *d, struct admitted *a, const char **text) {
-    struct batch_cursor cursor = batch_messages(a->body->data, a->body->size);
+    struct batch_cursor all = batch_messages(a->body->data, a->body->size), cursor = all;
     struct batch_builder b = {0};
     struct batch_attributes attributes;
-    clock_catch_up(d);
-    int64_t ahead = d->clock_offset - d->wall_offset;
-    for (struct batch_message m; batch_next(&cursor, &m);) {
+    struct batch_message m;
+    int64_t wall = log_time(d) + d->skew;
+    uint32_t absolute = 0;
+    while (batch_next(&cursor, &m)) {
         attributes_read(m.attributes, &attributes);
-        if (attributes.due > log_time(d) + ATTRIBUTE_US_MAX) {
+        absolute += attributes.due != 0;
+        if (attributes.due > wall + ATTRIBUTE_US_MAX) {
             *text = "the time of delivery is more than 10 years from now";
-            batch_builder_free(&b);
             return ERR_INVALID;
         }
-        attributes.due += attributes.due ? ahead : 0;
-        if (ahead > CLOCK_TOLERANCE_US)
-            message_repack(&b, &m, &attributes);
     }
-    if (b.count)
+    if (absolute == a->header.count && has_level(d, LEVEL_SAFETY)) {
+        batch_append(&b, all.at, (size_t)(all.end - all.at), absolute);
+        a->header.published = wall;
+        replace(a, &b, BATCH_FLAG_WALL_TIME);
+    } else if (absolute && d->skew) {
+        for (cursor = all; batch_next(&cursor, &m);) {
+            attributes_read(m.attributes, &attributes);
+            attributes.due = attributes.due ? time_shifted(attributes.due, -d->skew) : 0;
+            message_repack(&b, &m, &attributes);
+        }
         replace(a, &b, 0);
+    }
     if (!scheduler_behind(d))
         return ERR_OK;
     *text = "too many delayed messages are waiting to be sorted";

@@ -211,7 +211,7 @@ static bool route(struct queue *q) {
     size_t count = choose(q, offsets), at = 0;
     struct entry_intent plan = {.subscription = q->id,
                                 .target_partition = d->mailbox->options.partition,
-                                .time = log_time(d),
+                                .time = time_shifted(log_time(d), d->skew),
                                 .offsets = offsets,
                                 .count = count};
     if (!gather(d, q->subscription, &plan, messages))

@@ -20,20 +20,6 @@ struct dispatcher *dispatcher_at(const struct mailbox *m, usec_t now, struct mai
     return d;
 }
 
-int64_t log_time(const struct dispatcher *d) {
-    return d->now + d->clock_offset;
-}
-
-void clock_catch_up(struct dispatcher *d) {
-    if (d->wall_offset - d->clock_offset <= CLOCK_TOLERANCE_US)
-        return;
-    d->clock_offset = d->wall_offset;
-    for (size_t i = 0; i < d->queues_count; i++)
-        heap_put(&d->timers, &d->queues[i]->delay_timer, d->now);
-    heap_put(&d->timers, &d->retention_timer, d->now);
-    expiry_arm(d);
-}
-
 bool has_level(const struct dispatcher *d, uint32_t level) {
     return d->ledger->level >= level || d->mailbox->usable_level >= level;
 }
@@ -205,10 +191,10 @@ void mailbox_lead(struct mailbox *m, uint64_t epoch, const uint64_t *gateways, s
                              .schedule_timer.kind = TIMER_SCHEDULE,
                              .ids_timer.kind = TIMER_IDS,
                              .letters.timer.kind = TIMER_DEAD_LETTERS,
-                             .wall_offset = stamp - now,
                              .proposed_number = m->ledger.schedule.numbered,
                              .filling = true};
     mailbox_use_level(m, 0);
+    clocks_copy(&d->clocks, m->ledger.clocks);
     lifetime_start(d);
     d->gateways = xmalloc((gateways_count + 1) * sizeof *gateways);
     for (size_t i = 0; i < gateways_count; i++)
@@ -249,6 +235,7 @@ void mailbox_unlead(struct mailbox *m, struct mailbox_effects *fx) {
     free(d->expired.items);
     free(d->overflowed.items);
     free(d->paused);
+    free(d->clocks.items);
     free(d);
     m->dispatcher = NULL;
     if (m->ledger.settings.durability == DURABILITY_NONE) { /* only this leader had the messages */
@@ -276,7 +263,7 @@ void mailbox_surroundings(struct mailbox *m, struct mailbox_pressure pressure, u
         d->work = d->queues[i]->dirty = true;
     d->work |= d->scheduler && memcmp(&pressure, &d->pressure, sizeof pressure) != 0;
     d->pressure = pressure;
-    d->wall_offset = wall_offset;
+    clock_follow_wall(d, wall_offset);
     d->exchanges = exchanges;
 }
 
@@ -363,8 +350,7 @@ void mailbox_pump(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
     turn_propose_drops(d);
     turn_propose(d, &d->settles, ENTRY_SETTLE);
     turn_propose(d, &d->returns, ENTRY_RETURN);
-    if (d->ledger->schedule.messages)
-        clock_catch_up(d);
+    clocks_turn(d);
     scheduler_turn(d);
     dead_letters_turn(d);
     dispatch_all(d);
@@ -454,6 +440,8 @@ bool mailbox_subscribe(struct mailbox *m, const char *subscription, enum subscri
         return true;
     if (!s && m->ledger.subscriptions_count + d->subscribing >= MAILBOX_SUBSCRIPTIONS_MAX)
         return false;
+    if (from == FROM_TIME && d->skew && (int64_t)value > 0)
+        value = (uint64_t)time_shifted((int64_t)value, -d->skew);
     struct entry_subscribe in = {.begins = true, .from = from, .value = value, .made = made};
     name_copy(in.name, subscription);
     propose_subscribe(d, &in, fx);

@@ -22,10 +22,7 @@
 #include "mailbox/ledger.h"
 #include "mailbox/ranges.h"
 
-enum {
-    LOCAL_INDEX_BITS = 40,     /* durability none: counter of a leader's entries */
-    CLOCK_TOLERANCE_US = 20000 /* log time and wall clock count as equal */
-};
+enum { LOCAL_INDEX_BITS = 40 }; /* durability none: counter of a leader's entries */
 
 enum message_state {
     MESSAGE_SETTLED,    /* not in the map */
@@ -266,6 +263,8 @@ struct dispatcher {
     const struct entry *new_batch; /* the batch that is being applied, or NULL */
 
     int64_t clock_offset; /* log time minus now */
+    struct replica_clocks clocks; /* of the latest CLOCK entry, */
+    bool clocks_due;              /* which has yet to be proposed */
     usec_t allowed_until; /* see mailbox_allow */
     struct queue **queues;
     size_t queues_count, queues_capacity;
@@ -273,7 +272,7 @@ struct dispatcher {
     bool work; /* for the next mailbox_pump */
     /* see mailbox_surroundings */
     struct mailbox_pressure pressure;
-    usec_t wall_offset;
+    usec_t skew; /* wall clock minus log time */
     const struct exchanges *exchanges;
     char (*paused)[NAME_BYTES_MAX + 1];
     size_t paused_count;
@@ -340,6 +339,10 @@ static inline int64_t time_after(int64_t at, int64_t duration) {
 static inline int64_t time_before(int64_t now, int64_t age) {
     return now < INT64_MIN + age ? INT64_MIN : now - age;
 }
+/* Between log time and wall time. The result is above 0, which stands for no time. */
+static inline int64_t time_shifted(int64_t at, usec_t by) {
+    return by >= 0 ? time_after(at, by) : at > -by ? at + by : 1;
+}
 
 /* mailbox.c */
 struct mailbox_effect *effect_add(struct mailbox_effects *fx, enum mailbox_effect_type type);
@@ -354,14 +357,17 @@ struct dispatcher *dispatcher_at(const struct mailbox *m, usec_t now, struct mai
 void dispatcher_change(struct dispatcher *d, const struct ledger_change *c); /* updates the queues */
 void dispatcher_committed(struct dispatcher *d, const struct entry *e);      /* after its changes */
 struct queue *queue_find(const struct dispatcher *d, const char *subscription);
-int64_t log_time(const struct dispatcher *d);
-/* If the wall clock was set forward, log time follows. Only scheduled messages need that. */
-void clock_catch_up(struct dispatcher *d);
 bool has_level(const struct dispatcher *d, uint32_t level); /* all nodes can read its formats */
 void turn_propose_drops(struct dispatcher *d);
 void turn_propose(struct dispatcher *d, struct turn_list *t, uint8_t type);
 /* Adds messages to an entry of this turn. */
 void turn_add(struct turn_list *t, const struct queue *q, const struct range *r, uint8_t kind, int64_t due);
+
+/* clock.c */
+int64_t log_time(const struct dispatcher *d);
+void clocks_propose(struct dispatcher *d); /* before each batch */
+void clocks_turn(struct dispatcher *d);
+void clock_follow_wall(struct dispatcher *d, usec_t wall_offset);
 
 /* recovery.c */
 /* Messages may be held by consumers that have not reported them to this leader yet. */
@@ -494,6 +500,7 @@ uint64_t scheduler_proposed(struct dispatcher *d, struct body *body);           
 void scheduler_committed(struct dispatcher *d, uint64_t serial, uint64_t index); /* after every entry */
 void scheduler_read(struct dispatcher *d, uint64_t index, struct body *body);
 void scheduler_lose(struct dispatcher *d, uint64_t index);
+void scheduler_wall_changed(struct dispatcher *d);
 bool scheduler_behind(const struct dispatcher *d); /* publishers have to wait for merging */
 int64_t scheduler_next(const struct dispatcher *d);
 size_t scheduler_memory(const struct dispatcher *d);

@@ -338,6 +338,12 @@ static void apply_settings(struct ledger *l, const struct entry *e, struct ledge
     batches_release(l, changes);
 }
 
+static void apply_clock(struct ledger *l, const struct entry *e) {
+    CHECK(e->body);
+    struct decoder d = decoder_of(e->body->data, e->body->size);
+    CHECK(clocks_read(&l->clocks, &d));
+}
+
 /* The entry may have created a subscription. So later ones get other numbers than before the loss:
  * otherwise settlements of one subscription could count for another. */
 static void apply_lost(struct ledger *l) {
@@ -388,6 +394,9 @@ void ledger_apply(struct ledger *l, const struct entry *e, struct ledger_changes
     case ENTRY_HOLDER:
         apply_holder(l, e);
         break;
+    case ENTRY_CLOCK:
+        apply_clock(l, e);
+        break;
     case ENTRY_LOST:
         apply_lost(l);
         break;
@@ -417,6 +426,7 @@ void ledger_free(struct ledger *l) {
         subscription_free(s);
     }
     free(l->subscriptions);
+    free(l->clocks.items);
     batches_free(&l->batches);
     schedule_free(&l->schedule);
     ids_free(&l->ids);

@@ -11,6 +11,7 @@
 
 #include <uthash.h>
 
+#include "mailbox/clock.h"
 #include "mailbox/entries.h"
 #include "mailbox/mailbox.h"
 #include "mailbox/ranges.h"
@@ -63,6 +64,7 @@ struct scheduled_batch {
     uint32_t count, taken; /* messages are taken in the order of struct due. Equal: the batch is dead */
     uint32_t bytes;
     uint8_t generation; /* how often its messages were merged */
+    bool wall_time;     /* its due times are wall time, not log time */
     struct body *body;  /* as in struct batch_extra */
 };
 
@@ -147,6 +149,7 @@ struct ledger {
     uint64_t applied; /* index of the last committed entry */
     uint64_t next_offset;
     int64_t last_stamp;
+    struct replica_clocks clocks; /* of the last CLOCK entry */
     uint64_t release_below; /* retention has ended for batches below this offset */
     struct batches batches;
     struct schedule schedule;

@@ -5,12 +5,13 @@
  *
  * u8 version, varint release level, settings, position (applied, next offset, last stamp, release
  * below, next subscription), batches, producers (idle, then pinned), subscriptions (with settled and
- * returned ranges), dead letters, holders of each subscription, scheduled batches, ids.
+ * returned ranges), dead letters, holders of each subscription, scheduled batches, ids, clocks.
  *
  * To change the format, add a version number, which format_of() uses from a new release level on
  * (base/level.h). Keep the reader and the writer of the old version. Version 1 had no `made` of
  * subscriptions, version 2 no release level and no holders. Version 3 had only the trait KEY, only dead
- * letters of DEAD_LETTER_STARTED entries, no schedule and no ids. Version 4 had no roles of holders.
+ * letters of DEAD_LETTER_STARTED entries, no schedule and no ids. Version 4 had no roles of holders and no
+ * clocks.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -23,6 +24,7 @@
 #include "mailbox/ledger.h"
 
 enum { CHECKPOINT_VERSION = 5, KEYS_NONE = 0, KEYS_ONE = 1, KEYS_EACH = 2 };
+enum { WALL_TIME_BIT = 0x80 }; /* in the generation of a scheduled batch */
 
 static uint8_t format_of(const struct ledger *l) {
     if (l->level >= LEVEL_SAFETY)
@@ -165,7 +167,7 @@ static void write_schedule(const struct schedule *s, struct encoder *e) {
         encode_varint(e, b->count);
         encode_varint(e, MUTATED(taken_not_in_checkpoint) ? 0 : b->taken);
         encode_varint(e, b->bytes);
-        encode_u8(e, b->generation);
+        encode_u8(e, (uint8_t)(b->generation | (b->wall_time ? WALL_TIME_BIT : 0)));
     }
 }
 
@@ -216,6 +218,8 @@ void ledger_write(const struct ledger *l, struct encoder *e) {
         write_schedule(&l->schedule, e);
         write_ids(MUTATED(ids_not_in_checkpoint) ? &(struct ids){0} : &l->ids, e);
     }
+    if (version > 4)
+        clocks_write(l->clocks, e);
 }
 
 /* ---- reading: false if a value is invalid ---- */
@@ -396,6 +400,8 @@ static bool read_schedule(struct ledger *l, struct decoder *d) {
         b.taken = (uint32_t)decode_varint(d);
         b.bytes = (uint32_t)decode_varint(d);
         b.generation = decode_u8(d);
+        b.wall_time = b.generation & WALL_TIME_BIT;
+        b.generation &= WALL_TIME_BIT - 1;
         if (d->failed || b.index <= index || b.index > l->applied || b.taken >= b.count ||
             b.count > BATCH_MESSAGES_MAX || b.next.time < 0)
             return false;
@@ -462,7 +468,8 @@ static bool read_all(struct ledger *l, struct decoder *d) {
     for (size_t i = 0; version > 2 && i < l->subscriptions_count; i++)
         if (!read_holders(l->subscriptions[i], version, d))
             return false;
-    return !d->failed && dying == 0 && (version < 4 || (read_schedule(l, d) && read_ids(l, d)));
+    return !d->failed && dying == 0 && (version < 4 || (read_schedule(l, d) && read_ids(l, d))) &&
+           (version < 5 || clocks_read(&l->clocks, d));
 }
 
 bool ledger_read(struct ledger *l, struct decoder *d) {

@@ -19,6 +19,8 @@ struct due message_due(const struct batch_header *h, uint32_t position, const st
     attributes_read(m->attributes, &a);
     if (h->flags & BATCH_FLAG_MOVED)
         return (struct due){a.due, a.number};
+    if (h->flags & BATCH_FLAG_WALL_TIME)
+        return (struct due){a.due > h->published ? a.due : h->published, h->base_offset + position};
     return (struct due){a.due > h->stamp ? a.due : h->stamp + a.delay, h->base_offset + position};
 }
 
@@ -27,6 +29,7 @@ struct scheduled_batch schedule_describe(const struct body *body) {
     struct batch_message m;
     batch_read_header(body->data, &h);
     struct scheduled_batch b = {.count = h.count, .bytes = h.size, .chain = h.base_offset};
+    b.wall_time = h.flags & BATCH_FLAG_WALL_TIME;
     struct batch_cursor cursor = batch_messages(body->data, body->size);
     for (uint32_t i = 0; batch_next(&cursor, &m); i++) {
         struct due due = message_due(&h, i, &m);

@@ -397,12 +397,15 @@ struct mailbox_peeked mailbox_peek_scheduled(const struct mailbox *m, uint64_t i
                                              struct due until) {
     const struct schedule *all = &m->ledger.schedule;
     for (const struct scheduled_batch *b = schedule_from(all, index); b && b < all->items + all->count; b++) {
-        if (b->taken == b->count || due_before(b->last, *from) || due_before(until, b->next))
+        usec_t to_wall = b->wall_time ? 0 : mailbox_skew(m);
+        struct due next = {b->next.time + to_wall, b->next.number},
+                   last = {b->last.time + to_wall, b->last.number};
+        if (b->taken == b->count || due_before(last, *from) || due_before(until, next))
             continue;
-        if (due_before(*from, b->next))
-            *from = b->next;
+        if (due_before(*from, next))
+            *from = next;
         return (struct mailbox_peeked){
-            .index = b->index, .count = b->count, .state = "scheduled", .body = b->body};
+            .index = b->index, .count = b->count, .to_wall = to_wall, .state = "scheduled", .body = b->body};
     }
     return (struct mailbox_peeked){0};
 }

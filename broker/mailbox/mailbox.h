@@ -5,7 +5,7 @@
  * replicas have and the dispatcher of the leader, and the life of a message.
  *
  * Pure: each call handles one event and appends effects in order. `now` is CLOCK_BOOTTIME. Stamps are log
- * time: a wall clock that never goes back. One thread.
+ * time (clock.h). One thread.
  *
  * Offsets count the messages of the partition from 0. The delivery number of a message is the count of its
  * committed RETURN entries. A token is (epoch, delivery number).
@@ -519,6 +519,7 @@ struct mailbox_peeked {
     uint32_t count; /* 0: there are none */
     uint32_t attempts;
     int64_t stamp;
+    usec_t to_wall;    /* scheduled: add it to message_due */
     const char *state; /* "ready", "leased", "delayed", "dying" */
     struct body *body; /* durability none: the batch, without a reference; else NULL */
 };
@@ -526,8 +527,9 @@ struct mailbox_peeked {
  * all that are unsettled in any, or retained; their state is "stored". */
 enum err mailbox_peek(const struct mailbox *m, const char *subscription, uint64_t from,
                       struct mailbox_peeked *out);
-/* The first scheduled batch from log index `index` on that may have messages in [*from, until]; count 0:
- * none. Raises *from to the first of its messages that is still there. Moved messages get a higher index. */
+/* The first scheduled batch from log index `index` on that may have messages in [*from, until], in wall time;
+ * count 0: none. Raises *from to the first of its messages that is still there. Moved messages get a higher
+ * index. */
 struct mailbox_peeked mailbox_peek_scheduled(const struct mailbox *m, uint64_t index, struct due *from,
                                              struct due until);
 void mailbox_stats(const struct mailbox *m, struct mailbox_stats *out);

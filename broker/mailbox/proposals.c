@@ -42,6 +42,8 @@ uint64_t propose(struct dispatcher *d, struct proposal p, struct body *body) {
         encode_varint(&e, level);
         propose(d, (struct proposal){.type = ENTRY_LEVEL}, encoder_body(&e));
     }
+    if (p.type == ENTRY_BATCH)
+        clocks_propose(d);
     if (q->count == q->capacity)
         ring_grow(d);
     uint64_t number = q->committed + q->count++;

@@ -9,6 +9,9 @@
  * Merging keeps the records few, and lets promotion read each batch once. Every move leaves a valid state, so
  * a new leader just starts new chains. Messages that are on their way into a scheduled batch have a place in
  * the heap too, so that promotion never overtakes them.
+ *
+ * Delays are due in log time, times of delivery in wall time. A step of the wall clock changes the order of
+ * the two kinds, so each has its own generations. Only the heap of due times has both, in log time.
  */
 #include <stdlib.h>
 
@@ -23,6 +26,7 @@ enum {
     MERGE_CHAINS = 64,
     MERGE_BYTES_MAX = 8 << 20, /* of the published batches in one merge */
     GENERATIONS = 5,           /* later ones are not merged */
+    ALL_GENERATIONS = 2 * GENERATIONS,
     PUBLISHED_CHAINS_MAX = 4096,
     CACHE_BYTES_MAX = 32 << 20,
     SMALL_BATCH_BYTES = 4096, /* stays in memory from its publish until it is merged */
@@ -71,7 +75,8 @@ struct scheduler {
     struct heap due;
     struct source *by_index, *proposed, *cached;
     size_t cached_bytes, reading_bytes;
-    struct generation generations[GENERATIONS];
+    struct generation generations[ALL_GENERATIONS]; /* those in log time, then those in wall time */
+    usec_t skew;                                    /* with which `due` was ordered */
     usec_t promote_at, read_at;
 };
 
@@ -80,6 +85,15 @@ struct scheduler {
 static void place(struct heap *h, struct heap_node *n, struct due due) {
     n->tie = (int64_t)due.number;
     heap_put(h, n, due.time);
+}
+
+static void place_due(struct scheduler *t, struct source *s, struct due due) {
+    due.time -= s->batch.wall_time ? t->skew : 0;
+    place(&t->due, &s->due, due);
+}
+
+static struct generation *generation_of(struct scheduler *t, const struct source *s) {
+    return &t->generations[s->batch.wall_time * GENERATIONS + s->batch.generation];
 }
 
 static bool alone_in_chain(const struct generation *g, const struct source *s) {
@@ -98,10 +112,12 @@ static void stop_waiting(struct generation *g, struct source *s) {
 
 static struct source *source_new(struct dispatcher *d, const struct scheduled_batch *batch) {
     struct source *s = xcalloc(1, sizeof *s);
-    if (!d->scheduler)
+    if (!d->scheduler) {
         d->scheduler = xcalloc(1, sizeof *d->scheduler);
+        d->scheduler->skew = d->skew;
+    }
     s->batch = *batch;
-    place(&d->scheduler->due, &s->due, batch->next);
+    place_due(d->scheduler, s, batch->next);
     return s;
 }
 
@@ -112,7 +128,7 @@ static void source_committed(struct dispatcher *d, struct source *s) {
     if (d->ledger->settings.durability == DURABILITY_NONE || s->batch.generation >= GENERATIONS ||
         (s->batch.count == 1 && s->batch.bytes > MOVE_BYTES / 2))
         return;
-    struct generation *g = &d->scheduler->generations[s->batch.generation];
+    struct generation *g = generation_of(d->scheduler, s);
     DL_APPEND(g->waiting, s);
     s->waiting = true;
     g->chains += alone_in_chain(g, s);
@@ -146,9 +162,9 @@ static void source_free(struct scheduler *t, struct source *s) {
     unload(t, s);
     heap_remove(&t->due, &s->due);
     if (s->merging.place)
-        heap_remove(&t->generations[s->batch.generation].merging, &s->merging);
+        heap_remove(&generation_of(t, s)->merging, &s->merging);
     if (s->waiting)
-        stop_waiting(&t->generations[s->batch.generation], s);
+        stop_waiting(generation_of(t, s), s);
     if (s->batch.index)
         HASH_DEL(t->by_index, s);
     else
@@ -238,13 +254,13 @@ static void advance(struct scheduler *t, struct move *m, struct source *s, uint3
         source_free(t, s);
         return;
     }
-    place(&t->due, &s->due, s->batch.next);
+    place_due(t, s, s->batch.next);
     if (s->merging.place)
-        place(&t->generations[s->batch.generation].merging, &s->merging, s->batch.next);
+        place(&generation_of(t, s)->merging, &s->merging, s->batch.next);
 }
 
-/* Adds the next message of a loaded source. False: the move is full. */
-static bool take(struct scheduler *t, struct move *m, struct source *s) {
+/* Adds the next message of a loaded source, with `shift` added to its due time. False: the move is full. */
+static bool take(struct scheduler *t, struct move *m, struct source *s, usec_t shift) {
     const struct item *item = &s->items[s->batch.taken];
     struct batch_cursor cursor = batch_run(s->body->data + item->at, s->body->size - item->at);
     struct batch_message message;
@@ -252,12 +268,12 @@ static bool take(struct scheduler *t, struct move *m, struct source *s) {
     CHECK(batch_next(&cursor, &message));
     if (m->built.count && m->built.size + message.bytes > MOVE_BYTES)
         return false;
-    if (s->batch.generation) {
+    if (s->batch.generation && !shift) {
         batch_append(&m->built, message.start, message.bytes, 1);
     } else {
         attributes_read(message.attributes, &a);
         a.delay = 0;
-        a.due = item->due.time;
+        a.due = time_shifted(item->due.time, shift);
         a.number = item->due.number;
         message_repack(&m->built, &message, &a);
     }
@@ -271,15 +287,18 @@ static void move_free(struct move *m) {
     *m = (struct move){0};
 }
 
-/* generation 0: the messages get offsets. */
-static void move_propose(struct dispatcher *d, struct move *m, uint8_t generation, uint64_t chain) {
+/* from: the generation that is merged. NULL: the messages get offsets. */
+static void move_propose(struct dispatcher *d, struct move *m, const struct generation *from) {
     struct encoder list = {0};
-    entry_encode_moves(&list, generation, chain);
+    size_t at = from ? (size_t)(from - d->scheduler->generations) : 0;
+    uint8_t generation = from ? (uint8_t)(at % GENERATIONS + 1) : 0;
+    entry_encode_moves(&list, generation, from ? from->chain : 0);
     for (size_t i = 0; i < m->count; i++)
         entry_encode_move(&list, &m->sources[i]);
     batch_append(&m->built, list.data, list.size, 0);
     batch_finish(&m->built, &(struct producer_id){{0}}, 0, list.size, log_time(d),
-                 BATCH_FLAG_MOVED | (generation ? BATCH_FLAG_SCHEDULED : 0));
+                 BATCH_FLAG_MOVED | (generation ? BATCH_FLAG_SCHEDULED : 0) |
+                     (at >= GENERATIONS ? BATCH_FLAG_WALL_TIME : 0));
     struct body *body = body_copy(m->built.data, m->built.size);
     struct proposal p = {.messages = generation ? 0 : m->built.count, .bytes = body->size};
     encoder_free(&list);
@@ -289,7 +308,7 @@ static void move_propose(struct dispatcher *d, struct move *m, uint8_t generatio
 }
 
 void propose_empty_batch(struct dispatcher *d) {
-    move_propose(d, &(struct move){0}, 0, 0);
+    move_propose(d, &(struct move){0}, NULL);
 }
 
 /* ---- merging ---- */
@@ -298,7 +317,7 @@ static void merge_propose(struct dispatcher *d, struct generation *g) {
     if (g->move.count == 0)
         return;
     heap_remove(&d->scheduler->due, &g->unproposed.due);
-    move_propose(d, &g->move, (uint8_t)(g - d->scheduler->generations + 1), g->chain);
+    move_propose(d, &g->move, g);
 }
 
 /* The newest chain is left out: it may still grow. */
@@ -319,16 +338,17 @@ static void merge_start(struct generation *g, bool published) {
 static bool merge_step(struct dispatcher *d, struct generation *g) {
     struct scheduler *t = d->scheduler;
     if (!g->merging.count && !g->move.count)
-        merge_start(g, g == t->generations);
+        merge_start(g, (g - t->generations) % GENERATIONS == 0);
     for (struct heap_node *n; (n = heap_first(&g->merging));) {
         struct source *s = OWNER_OF(n, struct source, merging);
         if (!s->body) {
             read_ahead(d, &g->merging, INT64_MAX);
             return false;
         }
+        g->unproposed.batch.wall_time = s->batch.wall_time;
         if (g->move.count == 0)
-            place(&t->due, &g->unproposed.due, s->batch.next);
-        if (!take(t, &g->move, s))
+            place_due(t, &g->unproposed, s->batch.next);
+        if (!take(t, &g->move, s, 0))
             break;
     }
     bool any = g->move.count > 0;
@@ -337,11 +357,11 @@ static bool merge_step(struct dispatcher *d, struct generation *g) {
 }
 
 bool scheduler_behind(const struct dispatcher *d) {
-    for (size_t i = 0; d->scheduler && i < GENERATIONS; i++) {
+    for (size_t i = 0; d->scheduler && i < ALL_GENERATIONS; i++) {
         const struct generation *g = &d->scheduler->generations[i];
-        if (i ? g->chains >= (uint64_t)4 * MERGE_CHAINS
-              : g->chains >= PUBLISHED_CHAINS_MAX ||
-                    (g->chains > MERGE_CHAINS && g->bytes > CACHE_BYTES_MAX / 2))
+        if (i % GENERATIONS ? g->chains >= (uint64_t)4 * MERGE_CHAINS
+                            : g->chains >= PUBLISHED_CHAINS_MAX ||
+                                  (g->chains > MERGE_CHAINS && g->bytes > CACHE_BYTES_MAX / 2))
             return true;
     }
     return false;
@@ -371,12 +391,12 @@ static bool promote_step(struct dispatcher *d) {
         request(d, s);
         if (!s->body || !s->batch.index)
             break;
-        full = !take(t, &move, s);
+        full = !take(t, &move, s, s->batch.wall_time ? 0 : t->skew); /* consumers see wall time */
     }
     if (move.count && (!n || n->key > promoted_until(d)))
         t->promote_at = d->now + PROMOTE_PACE_US;
     if (move.count)
-        move_propose(d, &move, 0, 0);
+        move_propose(d, &move, NULL);
     return full;
 }
 
@@ -401,7 +421,7 @@ void scheduler_turn(struct dispatcher *d) {
         return;
     for (int i = 0; i < MOVES_PER_TURN && may_move(d) && promote_step(d); i++)
         d->work = true;
-    for (struct generation *g = t->generations; g < t->generations + GENERATIONS; g++) {
+    for (struct generation *g = t->generations; g < t->generations + ALL_GENERATIONS; g++) {
         for (int i = 0; i < MOVES_PER_TURN && may_move(d) && !d->pressure.disk_full && merge_step(d, g); i++)
             d->work = true;
         if (may_move(d) && g->unproposed.due.key <= log_time(d) + READ_AHEAD_US)
@@ -452,10 +472,26 @@ void scheduler_lose(struct dispatcher *d, uint64_t index) {
     if (!s)
         return;
     if (s->merging.place)
-        merge_propose(d, &d->scheduler->generations[s->batch.generation]);
+        merge_propose(d, generation_of(d->scheduler, s));
     effect_notice(d, NOTICE_SCHEDULED_LOST, s->batch.count - s->batch.taken);
     advance(d->scheduler, &move, s, s->batch.count);
-    move_propose(d, &move, 0, 0);
+    move_propose(d, &move, NULL);
+}
+
+void scheduler_wall_changed(struct dispatcher *d) {
+    struct scheduler *t = d->scheduler;
+    if (!t)
+        return;
+    size_t count = 0;
+    struct heap_node **moved = xmalloc((t->due.count + 1) * sizeof(struct heap_node *));
+    for (size_t i = 0; i < t->due.count; i++)
+        if (OWNER_OF(t->due.items[i], struct source, due)->batch.wall_time)
+            moved[count++] = t->due.items[i];
+    for (size_t i = 0; i < count; i++)
+        heap_put(&t->due, moved[i], moved[i]->key + t->skew - d->skew);
+    free(moved);
+    t->skew = d->skew;
+    d->work |= count > 0;
 }
 
 int64_t scheduler_next(const struct dispatcher *d) {
@@ -472,11 +508,11 @@ void scheduler_free(struct dispatcher *d) {
     struct scheduler *t = d->scheduler;
     if (!t)
         return;
-    for (size_t i = 0; i < GENERATIONS; i++)
+    for (size_t i = 0; i < ALL_GENERATIONS; i++)
         heap_remove(&t->due, &t->generations[i].unproposed.due);
     while (t->due.count)
         source_free(t, OWNER_OF(t->due.items[t->due.count - 1], struct source, due));
-    for (size_t i = 0; i < GENERATIONS; i++) {
+    for (size_t i = 0; i < ALL_GENERATIONS; i++) {
         heap_free(&t->generations[i].merging);
         move_free(&t->generations[i].move);
     }

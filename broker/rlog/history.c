@@ -102,6 +102,7 @@ static void store(struct rlogs *s, usec_t now) {
         encode_varint(&e, p->member);
         encode_mark(&e, &p->mark);
     }
+    encode_varint(&e, (uint64_t)h->wall_steps);
     struct journal_checkpoint c = {.body = encoder_body(&e), .install = true};
     CHECK(journal_write_checkpoint(s->journal, HISTORY_ID, &c) == ERR_OK);
     body_drop(c.body);
@@ -128,6 +129,8 @@ static bool load(struct rlogs *s, usec_t now) {
         member_t peer = decode_varint(&d);
         history_heard(s, peer, decode_mark(&d));
     }
+    if (!d.failed && decoder_left(&d))
+        h->wall_steps = (usec_t)decode_varint(&d);
     body_drop(body);
     return !d.failed;
 }
@@ -176,6 +179,11 @@ usec_t history_extension(struct rlogs *s, usec_t wanted) {
         h->write_at = 0;
     }
     return wanted < h->extension_synced ? wanted : h->extension_synced;
+}
+
+void history_wall_steps(struct rlogs *s, usec_t steps, usec_t now) {
+    s->history.wall_steps = steps;
+    store(s, now);
 }
 
 struct history_mark history_own(const struct rlogs *s) {

@@ -12,6 +12,7 @@
  *
  *   version, set_back, new_from, forgotten_below, lease extension,
  *   count of starts, each a mark; count of peers, each its member and a mark     mark: start, random, step
+ *   sum of the wall clock's steps (missing before LEVEL_SAFETY)
  */
 #ifndef MAILROOM_RLOG_HISTORY_H
 #define MAILROOM_RLOG_HISTORY_H
@@ -45,6 +46,7 @@ struct disk_history {
     usec_t extension;  /* the longest one of a lease that this process may confirm, */
     usec_t extension_written, extension_synced; /* once the next start would know of it */
     usec_t extended_until;                      /* those of earlier processes have ended then */
+    usec_t wall_steps; /* by how much the wall clock was set forward while the owner ran, in all its starts */
     bool worked, heard; /* since the last write: a log has written; a peer's mark has changed */
     bool unflushed;
     uint64_t ticket; /* of the last write, until it is synced */
@@ -58,6 +60,8 @@ void history_free(struct disk_history *h);
 bool history_turn(struct rlogs *s, usec_t now);
 /* As much of this extension of a lease as may be confirmed now. All of it may soon. */
 usec_t history_extension(struct rlogs *s, usec_t wanted);
+/* Stores a new value of wall_steps with this turn. */
+void history_wall_steps(struct rlogs *s, usec_t steps, usec_t now);
 /* This journal's mark; none while it is being written. */
 struct history_mark history_own(const struct rlogs *s);
 struct history_mark history_of(const struct rlogs *s, member_t peer);

@@ -33,7 +33,8 @@ struct body;
                                   operator has accepted the loss */                                          \
     X(DYING, 22)               /* messages become dead letters; their targets are not chosen yet */          \
     X(DEAD_LETTER_ROUTED, 23)  /* dying messages have to be sent to these targets */                         \
-    X(DEAD_LETTER_CANCELLED, 24) /* their targets are chosen again */
+    X(DEAD_LETTER_CANCELLED, 24) /* their targets are chosen again */                                        \
+    X(CLOCK, 25)                 /* how log time relates to the clocks of the replicas */
 
 enum entry_type {
 #define X(name, number) ENTRY_##name = (number),

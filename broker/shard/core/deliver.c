@@ -69,14 +69,14 @@ static void send_run(struct hosted_partition *h, const struct mailbox_effect *e,
     d.delivery_number = e->deliver.delivery_number;
     d.attempt = e->deliver.attempt;
     d.unseen = d.delivery_number && !e->deliver.redelivered;
-    d.stamp = e->deliver.stamp;
+    d.stamp = mailbox_wall_time(h->partition->mailbox, e->deliver.stamp);
     d.crc = crc32c(0, run->data, run->size);
     frame_send_shard_delivery(shard_out(l), &m, &run, 1);
     body_drop(run);
     if (e->deliver.attempt > 1)
         counters_add(COUNTER_redelivered_messages, e->deliver.count);
     else
-        counters_time(HISTOGRAM_delivery_seconds, h->shard->calls->wall(h->shard->host) - e->deliver.stamp,
+        counters_time(HISTOGRAM_delivery_seconds, h->shard->calls->wall(h->shard->host) - d.stamp,
                       e->deliver.count);
 }
 

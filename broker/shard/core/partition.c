@@ -29,8 +29,8 @@ static struct mailbox *mailbox_of(const struct partition *p) {
     return mailbox_new(&o);
 }
 
-void partition_time(struct partition *p, usec_t now, usec_t wall) {
-    p->wall_offset = wall - now;
+static struct replica_clocks steady_clocks(struct partition *p, struct replica_clock items[CLOCKS_MAX]) {
+    return (struct replica_clocks){items, p->host->clocks ? p->host->clocks(p->host_context, p, items) : 0};
 }
 
 /* ---- publish, planned moves ---- */
@@ -63,6 +63,17 @@ static bool is_moving(const struct partition *p, usec_t now) {
 static void pass_surroundings(struct partition *p, usec_t now) {
     p->pressure.held = is_moving(p, now) || !replica_room(p->replica);
     mailbox_surroundings(p->mailbox, p->pressure, p->wall_offset, p->exchanges);
+}
+
+void partition_time(struct partition *p, usec_t now, usec_t wall) {
+    p->wall_offset = wall - now;
+    mailbox_surroundings(p->mailbox, p->pressure, p->wall_offset, p->exchanges);
+}
+
+static void pass_clocks(struct partition *p) {
+    struct replica_clock items[CLOCKS_MAX];
+    if (mailbox_leading(p->mailbox))
+        mailbox_clocks(p->mailbox, steady_clocks(p, items));
 }
 
 void partition_publish(struct partition *p, struct mailbox_origin origin, struct body *body, usec_t now) {
@@ -173,6 +184,7 @@ void partition_pump(struct partition *p, usec_t now) {
     if (p->dead_told == p->dead_count)
         forget_dead(p);
     p->pumped_at = now;
+    pass_clocks(p);
     do {
         pass_surroundings(p, now);
         if (mailbox_dirty(p->mailbox))
@@ -233,14 +245,15 @@ static void on_replica_effect(void *owner, const struct replica_effect *e, usec_
     p->host->replica_effect(p->host_context, p, e);
     if (e->type == REPLICA_ACTIVE) {
         uint64_t gateways[GATEWAYS_MAX];
-        /* log time continues from the wall clock, or from the last stamp if that is later */
-        int64_t last = mailbox_last_stamp(p->mailbox), wall = now + p->wall_offset;
-        int64_t stamp = wall > last ? wall : last;
+        struct replica_clock clocks[CLOCKS_MAX];
+        int64_t stamp = mailbox_log_time(p->mailbox, steady_clocks(p, clocks), now, now + p->wall_offset);
         size_t count = p->host->led(p->host_context, p, e->epoch, gateways, GATEWAYS_MAX);
         p->allowed_until = 0;
         mailbox_doubt_log(p->mailbox, replica_accepts_loss(p->replica, 1));
         mailbox_lead(p->mailbox, e->epoch, gateways, count, p->failure_timeout, now, stamp,
                      &p->mailbox_effects);
+        pass_surroundings(p, now);
+        pass_clocks(p);
     } else if (e->type == REPLICA_STOPPED) {
         mailbox_unlead(p->mailbox, &p->mailbox_effects);
         p->hold_target = 0;

@@ -20,6 +20,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "mailbox/clock.h"
 #include "mailbox/mailbox.h"
 #include "rlog/rlog.h"
 
@@ -47,6 +48,8 @@ struct partition_host {
     void (*problem)(void *host, struct partition *p, enum rlog_problem problem, uint64_t index);
     /* The target of a planned move has all entries (see partition_hold). */
     void (*held)(void *host, struct partition *p);
+    /* Fills in the steady clock of each replica, and returns how many. NULL: the wall clock is all there is. */
+    size_t (*clocks)(void *host, struct partition *p, struct replica_clock out[CLOCKS_MAX]);
     /* For tests, otherwise NULL: see mailbox_options. */
     void (*applies)(void *host, struct partition *p, const struct entry *entry);
 };
@@ -101,7 +104,7 @@ struct partition {
 struct partition *partition_new(const struct partition_options *options);
 void partition_free(struct partition *p);
 
-/* Sets the wall clock time; the leader's log time starts from it. */
+/* Sets the wall clock time. */
 void partition_time(struct partition *p, usec_t now, usec_t wall);
 
 /* Carry out the effects of the last event. */

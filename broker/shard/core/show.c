@@ -48,8 +48,8 @@ static Mr__SubscriptionShow *show_subscription(const struct mailbox *m, size_t i
     out->redelivered = stats.redelivered;
     out->timed_out = stats.timed_out;
     out->overdue = stats.overdue;
-    out->oldest = stats.oldest;
-    out->delayed_until = stats.delayed_until;
+    out->oldest = mailbox_wall_time(m, stats.oldest);
+    out->delayed_until = mailbox_wall_time(m, stats.delayed_until);
     out->dying_reason = (char *)(uintptr_t)stats.dying_reason;
     out->consumer_count = (uint32_t)stats.consumers;
     if (!consumers)
@@ -69,7 +69,7 @@ static Mr__SubscriptionShow *show_subscription(const struct mailbox *m, size_t i
         c->delivered = consumer.delivered;
         c->host = (char *)(uintptr_t)consumer.host;
         c->user = (char *)(uintptr_t)consumer.user;
-        c->holds_since = consumer.holds_since;
+        c->holds_since = mailbox_wall_time(m, consumer.holds_since);
     }
     return out;
 }
@@ -123,7 +123,7 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
     if (!obstacle && (stats.full || stats.ids >= MAILBOX_IDS_MAX))
         show->reason = (char *)(uintptr_t)(stats.full ? "mailbox-full" : "ids-full");
     show->scheduled = stats.scheduled;
-    show->next_due = stats.next_due;
+    show->next_due = mailbox_wall_time(m, stats.next_due);
     show->ids = stats.ids;
     show->next_offset = stats.next_offset;
     show->messages = stats.messages;
