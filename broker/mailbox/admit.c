@@ -140,6 +140,18 @@ static void admit_dead_letters(struct dispatcher *d, struct admitted *a, uint64_
     replace(a, &b, BATCH_FLAG_FILTERED);
 }
 
+/* Then none of them is stored: the source gives them new numbers, so that the others can pass. */
+static bool some_too_large(const struct dispatcher *d, const struct admitted *a, uint64_t last) {
+    struct batch_cursor cursor = batch_messages(a->body->data, a->body->size);
+    struct batch_message m;
+    if (!d->latest_settings.max_bytes || !has_level(d, LEVEL_SAFETY))
+        return false;
+    for (uint32_t left = a->header.count; batch_next(&cursor, &m); left--)
+        if (left <= a->header.sequence - last && limits_too_large(d, &m))
+            return true;
+    return false;
+}
+
 enum err admit(struct dispatcher *d, struct admitted *a, uint64_t last, const char **text) {
     if (a->header.version == BATCH_VERSION)
         return ERR_OK;
@@ -148,6 +160,8 @@ enum err admit(struct dispatcher *d, struct admitted *a, uint64_t last, const ch
         return d->mailbox->usable_level ? ERR_VERSION : ERR_UNAVAILABLE;
     }
     if (a->header.flags & BATCH_FLAG_DEAD_LETTER) {
+        if (some_too_large(d, a, last))
+            return ERR_TOO_LARGE;
         admit_dead_letters(d, a, last);
         return ERR_OK;
     }

@@ -414,7 +414,7 @@ void mailbox_tick(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
             on_producers_timer(d);
             break;
         case TIMER_DEAD_LETTERS:
-            dead_letters_retry(d);
+            d->letters.due = true;
             break;
         }
     }

@@ -229,18 +229,23 @@ struct queue {
     struct key *blocked;     /* the same for keys without an owner */
 };
 
-struct letters {             /* dead_letters.c */
-    struct letter *open;     /* hash */
+struct letters { /* dead_letters.c */
     struct fetched *fetched; /* hash */
-    size_t fetched_bytes, packed_bytes;
+    size_t fetched_bytes;
     size_t proposed; /* intents in flight */
     size_t next_queue;
-    struct encoder done, cancelled; /* intents for the next entries */
-    bool due;                       /* something has changed */
-    uint32_t partitions;            /* of the dead-letter mailbox */
+    bool due;            /* something has changed */
+    uint32_t partitions; /* of the dead-letter mailbox */
     struct heap_node timer;
-    usec_t backoff;
-    enum err error;
+    usec_t pause, retry_at;
+    enum err error; /* of reading or routing */
+    /* lanes.c */
+    struct letter *open; /* hash */
+    struct lane *lanes;  /* hash */
+    size_t copies, packed_bytes;
+    struct encoder done, cancelled, splitting; /* intents for the next entries */
+    enum err refusal;                          /* of some target */
+    bool overtaking;                           /* later intents could pass some that wait */
 };
 
 struct lifetime {
@@ -509,6 +514,7 @@ void propose_empty_batch(struct dispatcher *d); /* its stamp expires ids */
 
 /* limits.c */
 bool limits_full(const struct dispatcher *d); /* no room for one more small message */
+bool limits_too_large(const struct dispatcher *d, const struct batch_message *m); /* even for an empty one */
 /* Whether a batch with these flags fits, if need be after the oldest messages are dropped. */
 enum err limits_fit(const struct dispatcher *d, uint64_t messages, uint64_t bytes, uint8_t flags);
 void limits_make_room(struct dispatcher *d, uint64_t messages, uint64_t bytes); /* before it is proposed */
@@ -538,10 +544,13 @@ bool dead_letters_wanted(const struct mailbox_settings *s);
 void dead_letters_start(struct queue *q, const struct range *r, enum dead_letter_reason reason,
                         const struct reply_to *reply_to);
 void dead_letters_turn(struct dispatcher *d);
-void dead_letters_retry(struct dispatcher *d);
+void dead_letters_retry(struct dispatcher *d); /* the settings have changed */
 void dead_letters_read(struct dispatcher *d, uint64_t index, struct body *body);
-void dead_letter_forget(struct dispatcher *d, uint64_t intent);
 void dead_letters_free(struct dispatcher *d);
+
+/* lanes.c */
+void dead_letter_forget(struct dispatcher *d, uint64_t intent);
+size_t lanes_memory(const struct dispatcher *d);
 
 /* deaths.c */
 struct dying_message {

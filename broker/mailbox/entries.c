@@ -10,7 +10,7 @@
 #include "base/queue_names.h"
 #include "base/xalloc.h"
 
-enum { SAME_GROUP = 0x80 };
+enum { SAME_GROUP = 0x80, INTENT_HAS_EPOCH = 0x80 };
 
 static struct decoder decoder_of_entry(const struct entry *entry) {
     CHECK(entry->body);
@@ -140,7 +140,13 @@ struct body *entry_encode_dead_letter(const struct entry_dead_letter *l) {
 
 void entry_write_intent(const struct entry_intent *in, struct encoder *e) {
     encode_varint(e, in->subscription);
-    encode_u8(e, in->direct_reason);
+    encode_u8(e, (uint8_t)(in->direct_reason | (in->epoch ? INTENT_HAS_EPOCH : 0)));
+    if (in->epoch) {
+        encode_varint(e, in->epoch);
+        encode_varint(e, in->routes);
+        encode_varint(e, in->replaces);
+        encode_u8(e, in->flags);
+    }
     encode_varint(e, in->target_partition);
     encode_varint(e, (uint64_t)in->time);
     encode_string(e, in->exchange);
@@ -155,7 +161,14 @@ void entry_write_intent(const struct entry_intent *in, struct encoder *e) {
 
 bool entry_decode_intent(struct decoder *d, struct entry_intent *out) {
     *out = (struct entry_intent){.subscription = decode_varint(d)};
-    out->direct_reason = decode_u8(d);
+    uint8_t head = decode_u8(d);
+    out->direct_reason = head & (INTENT_HAS_EPOCH - 1);
+    if (head & INTENT_HAS_EPOCH) {
+        out->epoch = decode_varint(d);
+        out->routes = decode_varint(d);
+        out->replaces = decode_varint(d);
+        out->flags = decode_u8(d);
+    }
     out->target_partition = (uint32_t)decode_varint(d);
     out->time = (int64_t)decode_varint(d);
     decode_string(d, out->exchange, sizeof out->exchange);

@@ -96,6 +96,11 @@ struct entry_dead_letter {
 };
 struct body *entry_encode_dead_letter(const struct entry_dead_letter *l);
 
+enum {
+    INTENT_ASIDE = 1,        /* a target has refused its message as too large */
+    INTENT_STORED_BEFORE = 2 /* other targets have stored it under the intent that it replaces */
+};
+
 /* Dying messages of a subscription, and where they go. */
 struct entry_intent {
     uint64_t subscription;
@@ -108,6 +113,11 @@ struct entry_intent {
     size_t count;
     char **targets; /* names of mailboxes, or queue addresses */
     size_t targets_count;
+    /* from LEVEL_SAFETY on; before, all are 0 */
+    uint64_t epoch;    /* of its entry */
+    uint64_t routes;   /* the version of the exchanges that chose the targets */
+    uint64_t replaces; /* it takes its messages from this intent */
+    uint8_t flags;
 };
 void entry_write_intent(const struct entry_intent *in, struct encoder *e);
 bool entry_decode_intent(struct decoder *d, struct entry_intent *out); /* false: malformed; nothing to free */

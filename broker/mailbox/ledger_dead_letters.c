@@ -79,14 +79,15 @@ void dead_letters_apply_dying(struct ledger *l, const struct entry *e, struct le
 void dead_letters_apply_intent(struct ledger *l, const struct entry *e, struct ledger_changes *changes) {
     struct entry_intent plan = entry_read_intent(e);
     struct subscription *s = ledger_subscription_by_id(l, plan.subscription);
+    uint64_t before = plan.replaces ? plan.replaces : plan.direct_reason ? 0 : UNROUTED;
     size_t kept = 0;
     for (size_t i = 0; s && i < plan.count; i++) {
         uint64_t offset = plan.offsets[i];
         struct returned history;
         returned_run(s, offset, offset + 1, &history);
-        if (offset >= l->next_offset || ranges_has(&s->settled, offset) ||
-            history.dead_letter != (plan.direct_reason ? 0 : UNROUTED))
+        if (offset >= l->next_offset || ranges_has(&s->settled, offset) || history.dead_letter != before)
             continue;
+        dead_letter_settled(l, plan.replaces, offset, offset + 1, changes);
         mark(s, offset, offset + 1, e->index, 0, changes);
         plan.offsets[kept++] = offset;
     }

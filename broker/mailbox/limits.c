@@ -153,6 +153,12 @@ static uint64_t most_dying(const struct dispatcher *d) {
     return most;
 }
 
+bool limits_too_large(const struct dispatcher *d, const struct batch_message *m) {
+    const struct mailbox_settings *s = &d->latest_settings;
+    uint64_t bytes = s->limit_ready ? m->payload.size : BATCH_HEADER_BYTES + m->bytes;
+    return !(s->limit_ready && s->overflow == OVERFLOW_DROP_OLDEST) && excess(0, bytes, share(d, s->max_bytes));
+}
+
 enum err limits_fit(const struct dispatcher *d, uint64_t messages, uint64_t bytes, uint8_t flags) {
     const struct mailbox_settings *s = &d->latest_settings;
     bool dead_letters = flags & BATCH_FLAG_DEAD_LETTER, drops = s->overflow == OVERFLOW_DROP_OLDEST;

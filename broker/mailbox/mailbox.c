@@ -231,7 +231,7 @@ uint64_t mailbox_batch_index(const struct mailbox *m, uint64_t offset) {
 }
 
 static size_t dispatcher_memory(const struct dispatcher *d) {
-    size_t sum = scheduler_memory(d) + expiry_memory(d) + d->letters.fetched_bytes + d->letters.packed_bytes +
+    size_t sum = scheduler_memory(d) + expiry_memory(d) + d->letters.fetched_bytes + lanes_memory(d) +
                  HASH_COUNT(d->publishers) * (sizeof(struct publisher) + ALLOCATION_BYTES);
     size_t leases = d->timers.count;
     for (size_t i = 0; i < d->queues_count; i++) {
@@ -318,8 +318,9 @@ static void queue_stats(const struct queue *q, struct subscription_stats *out) {
     out->overdue = q->overdue.total;
     out->delayed_until = delay ? delay->key : 0;
     out->consumers = HASH_COUNT(q->consumers) - q->passive;
-    if (out->dying && d->letters.error != ERR_OK)
-        out->dying_reason = err_name(d->letters.error);
+    enum err obstacle = d->letters.error != ERR_OK ? d->letters.error : d->letters.refusal;
+    if (out->dying && obstacle != ERR_OK)
+        out->dying_reason = err_name(obstacle);
 }
 
 /* On a replica that does not lead. */

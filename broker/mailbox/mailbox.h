@@ -37,6 +37,7 @@ enum {
     MAILBOX_WAITERS_MAX = 65536,   /* retries that wait for a commit; further ones get BUSY or UNKNOWN */
     MAILBOX_BLOCKED_MAX = 65536,   /* by key: BLOCKED messages of a subscription */
     MAILBOX_DEAD_LETTERS_MAX = 64, /* open intents: groups of dead letters in flight */
+    MAILBOX_DEAD_COPIES_MAX = 16384, /* or so many pairs of intent and target, while some targets refuse */
     MAILBOX_INTENT_MESSAGES_MAX = 256,
     MAILBOX_DYING_MAX = 65536,         /* drop-oldest: further publishes of clients get BUSY */
     MAILBOX_IDS_MAX = 1000000,         /* per partition; further ones get FULL */

@@ -1,0 +1,442 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Sends dead letters. Each target of an intent gets one batch, a copy. The copies of a subscription for one
+ * target form a lane. They share a producer, and their sequences follow from the intents' places in the log.
+ * `after` keeps them in order, so that none is mistaken for a duplicate of a later one. After a refusal, the
+ * lane waits for some time and then starts again with its oldest copy. Other lanes go on.
+ *
+ * A copy that will not be stored must leave its lane by a log entry before a later one is sent. Otherwise,
+ * the next leader would send it again, and take the answer "duplicate" for success.
+ *
+ *   the target is gone, or no longer bound   the copy is skipped. If all are, the intent is cancelled
+ *   a message is too large for the target    the intent is replaced by one for each message. A single one is
+ *                                            set aside: it has its own producer, and is tried in turn with
+ *                                            the others that wait for a higher limit
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include <utlist.h>
+
+#include "base/exchanges.h"
+#include "mailbox/dead_letters.h"
+
+enum {
+    PARTIAL_PAUSE_US = 5000,
+    LANE_BYTES = 4 << 20,       /* in flight; the last copy may exceed it, like the next two */
+    LETTER_BYTES = 4 << 20,     /* of the copies of one intent in flight */
+    PACKED_BYTES_MAX = 8 << 20
+};
+
+enum copy_state { COPY_UNSENT, COPY_SENT, COPY_STORED, COPY_SKIPPED, COPY_TO_SPLIT, COPY_STATES };
+
+struct copy {
+    struct letter *letter;
+    struct lane *lane; /* NULL: it has left */
+    struct copy *prev, *next;
+    enum copy_state state;
+    uint64_t routes_checked; /* a version of the exchanges by which it still has this target */
+};
+
+struct letter { /* what this leader has done for an intent */
+    uint64_t intent, sequence;
+    UT_hash_handle hh;
+    struct batch_builder packed;
+    bool ended; /* the entry that ends it is due or proposed */
+    size_t count, in_state[COPY_STATES];
+    struct copy copies[]; /* one for each target */
+};
+
+struct lane_key {
+    uint64_t subscription, target;
+    uint32_t partition;
+    uint16_t direct, aside;
+};
+
+struct lane {
+    struct lane_key key;
+    UT_hash_handle hh;
+    struct copy *copies; /* oldest first */
+    enum err error;      /* why the target has refused; until it stores a copy */
+    usec_t pause, retry_at;
+};
+
+static struct letter *letter_find(const struct dispatcher *d, uint64_t intent) {
+    struct letter *l;
+    HASH_FIND(hh, d->letters.open, &intent, sizeof intent, l);
+    return l;
+}
+
+static const struct dead_letter *intent_of(const struct dispatcher *d, const struct copy *c) {
+    return dead_letter_find(d->ledger, c->letter->intent);
+}
+
+static uint32_t number_of(const struct copy *c) {
+    return (uint32_t)(c - c->letter->copies);
+}
+
+static void copy_set(struct copy *c, enum copy_state state) {
+    c->letter->in_state[c->state]--;
+    c->letter->in_state[c->state = state]++;
+}
+
+/* ---- intents enter and leave their lanes ---- */
+
+/* Each message of an intent has a number, so that a target with little room can store some of them. The batch
+ * has that of its last. The epoch keeps them rising when a log has gone back and uses its indexes again. */
+static uint64_t sequence_of(const struct dead_letter *l) {
+    uint64_t counter = l->intent & ((UINT64_C(1) << LOCAL_INDEX_BITS) - 1);
+    if (l->plan.epoch)
+        return (l->plan.epoch << LOCAL_INDEX_BITS) + counter * MAILBOX_INTENT_MESSAGES_MAX;
+    return l->plan.direct_reason ? l->intent : l->intent - counter + counter * MAILBOX_INTENT_MESSAGES_MAX;
+}
+
+static struct lane *lane_for(struct dispatcher *d, const struct entry_intent *plan, const char *target) {
+    struct lane_key key = {plan->subscription, batch_key_hash(target, strlen(target)), plan->target_partition,
+                           plan->direct_reason != 0, (plan->flags & INTENT_ASIDE) != 0};
+    struct lane *lane;
+    HASH_FIND(hh, d->letters.lanes, &key, sizeof key, lane);
+    if (!lane) {
+        lane = xcalloc(1, sizeof *lane);
+        lane->key = key;
+        HASH_ADD(hh, d->letters.lanes, key, sizeof key, lane);
+    }
+    return lane;
+}
+
+static void letter_new(struct dispatcher *d, const struct dead_letter *l) {
+    size_t count = l->plan.targets_count;
+    struct letter *sent = xcalloc(1, sizeof *sent + count * sizeof *sent->copies);
+    sent->intent = l->intent;
+    sent->sequence = sequence_of(l);
+    sent->in_state[COPY_UNSENT] = sent->count = count;
+    HASH_ADD(hh, d->letters.open, intent, sizeof sent->intent, sent);
+    d->letters.copies += count;
+    for (size_t i = 0; i < count; i++) {
+        struct copy *c = &sent->copies[i];
+        c->letter = sent;
+        c->lane = lane_for(d, &l->plan, l->plan.targets[i]);
+        c->routes_checked = l->plan.routes;
+        DL_APPEND(c->lane->copies, c);
+    }
+}
+
+static void add_new_intents(struct dispatcher *d) {
+    const struct dead_letter *oldest = d->ledger->dead_letters, *from = NULL;
+    for (const struct dead_letter *l = oldest ? oldest->prev : NULL;
+         from != oldest && !letter_find(d, l->intent); l = l->prev)
+        from = l;
+    for (; from; from = from->next)
+        letter_new(d, from);
+}
+
+static void copy_leave(struct copy *c) {
+    if (!c->lane)
+        return;
+    if (c == c->lane->copies)
+        c->lane->pause = c->lane->retry_at = 0;
+    DL_DELETE(c->lane->copies, c);
+    c->lane = NULL;
+}
+
+static void unpack(struct dispatcher *d, struct letter *l) {
+    d->letters.packed_bytes -= l->packed.capacity;
+    batch_builder_free(&l->packed);
+}
+
+void dead_letter_forget(struct dispatcher *d, uint64_t intent) {
+    struct letter *l = letter_find(d, intent);
+    d->letters.due = true;
+    if (!l)
+        return;
+    for (size_t i = 0; i < l->count; i++)
+        copy_leave(&l->copies[i]);
+    unpack(d, l);
+    d->letters.copies -= l->count;
+    HASH_DEL(d->letters.open, l);
+    free(l);
+}
+
+size_t lanes_memory(const struct dispatcher *d) {
+    return HASH_COUNT(d->letters.open) * sizeof(struct letter) + d->letters.copies * sizeof(struct copy) +
+           HASH_COUNT(d->letters.lanes) * sizeof(struct lane) + d->letters.packed_bytes;
+}
+
+/* ---- the end of an intent ---- */
+
+static void letter_end(struct dispatcher *d, struct letter *l, struct encoder *list) {
+    encode_varint(list, l->intent);
+    l->ended = d->letters.due = true;
+    unpack(d, l);
+}
+
+/* An intent is done when its targets have stored it, and cancelled if it has skipped them all. */
+static void end_if_complete(struct dispatcher *d, const struct dead_letter *l, struct letter *sent) {
+    bool stored = sent->in_state[COPY_STORED] || l->plan.flags & INTENT_STORED_BEFORE;
+    bool all = sent->in_state[COPY_STORED] + sent->in_state[COPY_SKIPPED] == sent->count;
+    for (size_t i = 0; stored && sent->in_state[COPY_SKIPPED] && i < sent->count; i++)
+        if (sent->copies[i].state == COPY_SKIPPED) /* a false "duplicate" can no longer lose it */
+            copy_leave(&sent->copies[i]);
+    if (stored && (all || MUTATED(done_after_one_target))) {
+        letter_end(d, sent, &d->letters.done);
+        effect_notice(d, NOTICE_DEAD_LETTERED, l->plan.count);
+    } else if (all) {
+        letter_end(d, sent, &d->letters.cancelled);
+    }
+}
+
+static bool outdated(const struct dispatcher *d, const struct entry_intent *plan) {
+    const struct mailbox_settings *s = &d->latest_settings;
+    if (!plan->exchange[0])
+        return strcmp(plan->targets[0], s->dead_letter) != 0;
+    return strcmp(plan->exchange, s->dead_letter_exchange) != 0 || strcmp(plan->key, s->dead_letter_key) != 0;
+}
+
+/* The target refuses, and the setting was corrected since. */
+static void cancel_outdated(struct dispatcher *d, const struct lane *lane) {
+    for (struct copy *c = lane->copies; c && outdated(d, &intent_of(d, c)->plan); c = c->next)
+        if (!c->letter->ended && !c->letter->in_state[COPY_SENT])
+            letter_end(d, c->letter, &d->letters.cancelled);
+}
+
+/* First, the other targets store it or refuse: they would take the new intents for new messages. */
+static void split_if_possible(struct dispatcher *d, struct letter *l) {
+    for (const struct copy *c = l->copies; c < l->copies + l->count; c++)
+        if (c->state == COPY_SENT || (c->state == COPY_UNSENT && c->lane->error == ERR_OK))
+            return;
+    letter_end(d, l, &d->letters.splitting);
+}
+
+/* With durability none, the last of the new entries frees the intent before propose() returns. */
+static void split(struct dispatcher *d, const struct dead_letter *l) {
+    const struct letter *sent = letter_find(d, l->intent);
+    struct entry_intent plan = l->plan;
+    uint64_t offsets[MAILBOX_INTENT_MESSAGES_MAX];
+    size_t count = plan.count;
+    memcpy(offsets, plan.offsets, count * sizeof *offsets);
+    plan.targets = xmalloc(sent->count * sizeof *plan.targets);
+    plan.targets_count = 0;
+    for (size_t i = 0; i < sent->count; i++)
+        if (sent->copies[i].state != COPY_STORED && sent->copies[i].state != COPY_SKIPPED)
+            plan.targets[plan.targets_count++] = l->plan.targets[i];
+    plan.flags |= (count == 1 ? INTENT_ASIDE : 0) | (sent->in_state[COPY_STORED] ? INTENT_STORED_BEFORE : 0);
+    plan.replaces = l->intent;
+    plan.count = 1;
+    for (plan.offsets = offsets; plan.offsets < offsets + count; plan.offsets++)
+        intent_propose(d, plan);
+    free(plan.targets);
+}
+
+void lanes_propose(struct dispatcher *d) {
+    struct letters *all = &d->letters;
+    if (all->done.size)
+        propose(d, (struct proposal){.type = ENTRY_DEAD_LETTER_DONE}, encoder_body(&all->done));
+    if (all->cancelled.size)
+        propose(d, (struct proposal){.type = ENTRY_DEAD_LETTER_CANCELLED}, encoder_body(&all->cancelled));
+    for (struct decoder list = decoder_of(all->splitting.data, all->splitting.size); decoder_left(&list);) {
+        const struct dead_letter *l = dead_letter_find(d->ledger, decode_varint(&list));
+        if (l)
+            split(d, l);
+    }
+    encoder_free(&all->splitting);
+}
+
+/* ---- bindings that have changed ---- */
+
+static bool routes_have(const struct routes *routes, const char *target) {
+    for (size_t i = 0; i < routes->count; i++)
+        if (strcmp(routes->items[i].mailbox, target) == 0)
+            return true;
+    return false;
+}
+
+/* A mailbox that was deleted has lost its bindings. While it has them, the gateway's map may be behind. */
+static bool deleted(const struct dispatcher *d, const struct entry_intent *plan, const char *target) {
+    struct routes all = {0};
+    if (!plan->exchange[0] || route_is_default(plan->exchange) || !d->exchanges)
+        return false;
+    route_targets(d->exchanges, plan->exchange, NULL, &all);
+    bool bound = routes_have(&all, target);
+    routes_free(&all);
+    return !bound;
+}
+
+/* Its target refuses: have the messages other targets now? Without any, this one is their only way to arrive.
+ * False: they have to be read first. */
+static bool check_routes(struct dispatcher *d, struct copy *c) {
+    const struct dead_letter *l = intent_of(d, c);
+    struct dying_message messages[MAILBOX_INTENT_MESSAGES_MAX];
+    struct routes now = {0};
+    size_t elsewhere = 0;
+    if (!l->plan.exchange[0] || !d->exchanges || d->exchanges->version <= c->routes_checked)
+        return true;
+    if (!dying_gather(d, l->subscription, &l->plan, messages))
+        return false;
+    bool stored = c->letter->in_state[COPY_STORED] || l->plan.flags & INTENT_STORED_BEFORE;
+    for (size_t i = 0; i < l->plan.count; i++)
+        elsewhere += death_targets(d, &l->plan, &messages[i], &now) && (now.count || stored) &&
+                     !routes_have(&now, l->plan.targets[number_of(c)]);
+    routes_free(&now);
+    c->routes_checked = d->exchanges->version;
+    if (elsewhere == l->plan.count) {
+        copy_set(c, COPY_SKIPPED);
+        end_if_complete(d, l, c->letter);
+    } else if (elsewhere && has_level(d, LEVEL_SAFETY)) {
+        copy_set(c, COPY_TO_SPLIT);
+    }
+    d->letters.due |= c->state != COPY_UNSENT;
+    return true;
+}
+
+/* ---- sending ---- */
+
+static bool pack(struct dispatcher *d, const struct dead_letter *l, struct letter *sent) {
+    struct dying_message messages[MAILBOX_INTENT_MESSAGES_MAX];
+    if (sent->packed.count)
+        return true;
+    if (d->letters.packed_bytes > PACKED_BYTES_MAX || !dying_gather(d, l->subscription, &l->plan, messages))
+        return false;
+    for (size_t i = 0; i < l->plan.count; i++)
+        death_pack(d->mailbox, l, &messages[i], &sent->packed);
+    d->letters.packed_bytes += sent->packed.capacity;
+    return true;
+}
+
+/* All leaders must use the same producer id. Two names of one mailbox must not share it. */
+static struct producer_id producer_of(const struct dispatcher *d, const struct copy *c) {
+    const struct lane_key *key = &c->lane->key;
+    struct producer_id id;
+    uint8_t sequence[sizeof(uint64_t)];
+    put_u64(sequence, c->letter->sequence);
+    put_u64(id.bytes, d->mailbox->options.id);
+    put_u64(id.bytes + 8, key->subscription ^ (key->direct && !key->aside ? 0 : key->target) ^
+                              (key->aside ? batch_key_hash(sequence, sizeof sequence) : 0));
+    return id;
+}
+
+static void send_copy(struct dispatcher *d, const struct dead_letter *l, struct copy *c) {
+    struct letter *sent = c->letter;
+    struct producer_id producer = producer_of(d, c);
+    uint64_t after = c == c->lane->copies ? 0 : c->prev->letter->sequence;
+    batch_finish(&sent->packed, &producer, sent->sequence, after, log_time(d),
+                 BATCH_FLAG_DEAD_LETTER | (l->plan.epoch ? BATCH_FLAG_ORIGIN : 0));
+    struct mailbox_effect *e = effect_add(d->fx, MAILBOX_DEAD_LETTER);
+    e->dead_letter.intent = l->intent;
+    e->dead_letter.copy = number_of(c);
+    e->dead_letter.target = xstrdup(l->plan.targets[number_of(c)]);
+    e->dead_letter.target_partition = l->plan.target_partition;
+    e->dead_letter.body = body_copy(sent->packed.data, sent->packed.size);
+    copy_set(c, COPY_SENT);
+}
+
+/* False: a batch is being read, or too much is packed. */
+static bool lane_send(struct dispatcher *d, struct lane *lane) {
+    struct copy *c = lane->copies;
+    size_t most = lane->key.aside ? 1 : MAILBOX_DEAD_LETTERS_MAX, bytes = 0;
+    if (lane->error != ERR_OK && has_level(d, LEVEL_JOBS))
+        cancel_outdated(d, lane);
+    if (lane->error != ERR_OK && c->state == COPY_UNSENT && !c->letter->ended && !check_routes(d, c))
+        return false;
+    if (c->state == COPY_TO_SPLIT && !c->letter->ended)
+        split_if_possible(d, c->letter);
+    if (lane->retry_at > d->now)
+        return true;
+    for (; c && most-- && bytes < LANE_BYTES && c->state <= COPY_SENT && !c->letter->ended; c = c->next) {
+        struct letter *sent = c->letter;
+        if (c->state == COPY_UNSENT) {
+            const struct dead_letter *l = intent_of(d, c);
+            if (sent->in_state[COPY_SENT] * sent->packed.size > LETTER_BYTES)
+                return true;
+            if (!pack(d, l, sent))
+                return false;
+            send_copy(d, l, c);
+        }
+        bytes += sent->packed.size;
+    }
+    return true;
+}
+
+void lanes_send(struct dispatcher *d) {
+    struct letters *all = &d->letters;
+    struct lane *lane, *next;
+    bool may_send = true;
+    add_new_intents(d);
+    all->refusal = ERR_OK;
+    all->overtaking = false;
+    HASH_ITER(hh, all->lanes, lane, next) {
+        if (!lane->copies) {
+            HASH_DEL(all->lanes, lane);
+            free(lane);
+            continue;
+        }
+        may_send = may_send && lane_send(d, lane);
+        if (lane->retry_at > d->now)
+            dead_letters_wake(d, lane->retry_at);
+        if (all->refusal == ERR_OK)
+            all->refusal = lane->error;
+        all->overtaking |=
+            lane->key.aside || (lane->error != ERR_OK && d->latest_settings.dead_letter_exchange[0]);
+    }
+}
+
+/* ---- replies ---- */
+
+static void refused(struct dispatcher *d, struct copy *c, enum err code) {
+    struct lane *lane = c->lane;
+    copy_set(c, COPY_UNSENT);
+    if (code == ERR_STALE) { /* the target has stored a part, so it may soon have room again */
+        lane->pause = PARTIAL_PAUSE_US;
+        code = ERR_FULL;
+    }
+    if ((code != ERR_OUT_OF_ORDER && code != ERR_FORGOTTEN) || lane->error == ERR_OK)
+        lane->error = code;
+    if (lane->retry_at <= d->now)
+        lane->retry_at = dead_letters_pause(d, &lane->pause);
+    if (lane->key.aside) {
+        DL_DELETE(lane->copies, c);
+        DL_APPEND(lane->copies, c);
+    }
+}
+
+void mailbox_dead_lettered(struct mailbox *m, uint64_t intent, uint32_t copy, enum err code, usec_t now,
+                           struct mailbox_effects *fx) {
+    struct dispatcher *d = dispatcher_at(m, now, fx);
+    struct letter *sent = d ? letter_find(d, intent) : NULL;
+    if (!sent || sent->ended || sent->copies[copy].state != COPY_SENT)
+        return;
+    struct copy *c = &sent->copies[copy];
+    const struct dead_letter *l = intent_of(d, c);
+    if (code == ERR_OK) {
+        c->lane->error = ERR_OK;
+        copy_set(c, COPY_STORED);
+        copy_leave(c);
+    } else if (code == ERR_NOT_FOUND && deleted(d, &l->plan, l->plan.targets[copy])) {
+        copy_set(c, COPY_SKIPPED);
+    } else if (code == ERR_TOO_LARGE && !c->lane->key.aside && has_level(d, LEVEL_SAFETY)) {
+        copy_set(c, COPY_TO_SPLIT);
+    } else {
+        refused(d, c, code);
+    }
+    end_if_complete(d, l, sent);
+    if (!sent->in_state[COPY_SENT] && d->letters.packed_bytes > PACKED_BYTES_MAX / 2)
+        unpack(d, sent);
+    d->letters.due = true;
+}
+
+void lanes_retry(struct dispatcher *d) {
+    for (struct lane *lane = d->letters.lanes; lane; lane = lane->hh.next)
+        lane->retry_at = 0;
+}
+
+void lanes_free(struct dispatcher *d) {
+    struct lane *lane, *next;
+    while (d->letters.open)
+        dead_letter_forget(d, d->letters.open->intent);
+    HASH_ITER(hh, d->letters.lanes, lane, next) {
+        HASH_DEL(d->letters.lanes, lane);
+        free(lane);
+    }
+    encoder_free(&d->letters.done);
+    encoder_free(&d->letters.cancelled);
+    encoder_free(&d->letters.splitting);
+}

@@ -1,0 +1,202 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Dead letters between a source and real targets: each arrives once, and none blocks another. */
+#include <criterion/criterion.h>
+#include <criterion/new/assert.h>
+#include <string.h>
+
+#include "base/exchanges.h"
+#include "world.h"
+
+#define SAFE(...) WORLD(.level = LEVEL_SAFETY, __VA_ARGS__)
+
+enum { LIMIT = 4096, LARGE = 2 * LIMIT };
+
+/* The source's effects are taken before its world sees them. Targets are named a, b, ... */
+struct post {
+    struct world *source, *targets[2];
+    struct exchanges exchanges;
+    bool deaf; /* the source gets no replies */
+};
+
+static enum err store(struct world *target, const struct body *batch) {
+    struct body *copy = body_copy(batch->data, batch->size);
+    enum err code = ERR_OK;
+    cr_assert(eq(int, batch_check(copy->data, copy->size, NULL), ERR_OK));
+    mailbox_publish(target->leader, (struct mailbox_origin){1, 1}, copy, target->now, NULL, &target->fx);
+    body_drop(copy);
+    for (size_t i = 0; i < target->fx.count; i++)
+        if (target->fx.items[i].type == MAILBOX_REFUSED)
+            code = target->fx.items[i].refused.code;
+    world_clear_trace(target);
+    world_turn(target);
+    return target->trace && strstr(target->trace, err_name(ERR_STALE)) ? ERR_STALE : code;
+}
+
+static void turn(struct post *p) {
+    struct world *w = p->source;
+    do {
+        world_run(w);
+        mailbox_surroundings(w->leader, w->pressure, WORLD_STAMP, &p->exchanges);
+        mailbox_pump(w->leader, w->now, &w->fx);
+        for (size_t i = 0; i < w->fx.count; i++) {
+            struct mailbox_effect e = w->fx.items[i];
+            if (e.type != MAILBOX_DEAD_LETTER)
+                continue;
+            enum err code = store(p->targets[e.dead_letter.target[0] - 'a'], e.dead_letter.body);
+            if (!p->deaf)
+                mailbox_dead_lettered(w->leader, e.dead_letter.intent, e.dead_letter.copy, code, w->now, &w->fx);
+        }
+        world_run(w);
+        world_clear_trace(w);
+    } while (mailbox_dirty(w->leader));
+}
+
+static void run_for(struct post *p, usec_t time) {
+    struct world *w = p->source;
+    for (usec_t until = w->now + time; turn(p), w->now < until;) {
+        w->now += 100 * USEC_MS;
+        mailbox_tick(w->leader, w->now, &w->fx);
+    }
+}
+
+/* Messages of these sizes are published and rejected together. */
+static void die(struct post *p, const char *key, const size_t *sizes, uint32_t count) {
+    static const char zeros[LARGE];
+    struct world *w = p->source;
+    struct batch_builder b = {0};
+    struct batch_field subject = {"subject", strlen("subject"), key, strlen(key)};
+    uint64_t first = mailbox_next_offset(w->leader);
+    for (uint32_t i = 0; i < count; i++)
+        batch_add(&b, NULL, 0, &subject, 1, zeros, sizes[i]);
+    batch_finish(&b, &(struct producer_id){{'p'}}, first + 1, 0, 0, 0);
+    struct body *body = body_copy(b.data, b.size);
+    mailbox_publish(w->leader, (struct mailbox_origin){1, 1}, body, w->now, NULL, &w->fx);
+    body_drop(body);
+    batch_builder_free(&b);
+    turn(p);
+    struct consumer_id id = world_consumer('A');
+    mailbox_attach(w->leader, &id, (struct mailbox_place){1, 0}, "default", "", count, w->now, &w->fx);
+    mailbox_hold(w->leader, &id, "default", NULL, 0, w->now, &w->fx);
+    world_run(w);
+    struct mailbox_settlement reject = {SETTLE_REJECT, first, count, w->epoch};
+    mailbox_settle(w->leader, (struct mailbox_origin){1, 2}, &id, "default", &reject, 1, w->now, &w->fx);
+    turn(p);
+}
+#define DIE(p, key, ...) die(p, key, (size_t[]){__VA_ARGS__}, sizeof((size_t[]){__VA_ARGS__}) / sizeof(size_t))
+
+static void change_binding(struct post *p, enum exchange_action action, const char *mailbox, const char *key) {
+    struct exchange_change c = {.action = action, .exchange = "amq.direct"};
+    name_copy(c.binding.mailbox, mailbox);
+    name_copy(c.binding.key, key);
+    cr_assert(eq(int, exchanges_change(&p->exchanges, &c, NULL), ERR_OK));
+}
+
+static void set_limit(struct world *target, uint64_t bytes) {
+    target->settings.max_bytes = bytes;
+    mailbox_settings(target->leader, &target->settings, &target->fx);
+    world_turn(target);
+}
+
+#define EXPECT_COUNTS(p, left, in_a, in_b)                                                                   \
+    do {                                                                                                     \
+        cr_expect(eq(u64, world_stats((p)->source).dying, left));                                            \
+        cr_expect(eq(u64, world_stats((p)->targets[0]).published, in_a));                                    \
+        cr_expect(eq(u64, world_stats((p)->targets[1]).published, in_b));                                    \
+    } while (0)
+
+static void post_close(struct post *p) {
+    cr_expect(zero(u64, world_stats(p->source).dropped));
+    world_close(p->source);
+    world_close(p->targets[0]);
+    world_close(p->targets[1]);
+    exchanges_free(&p->exchanges);
+}
+
+#define DIRECT(...) SAFE(.settings = {.dead_letter = "a", __VA_ARGS__})
+#define ROUTED()    SAFE(.settings = {.dead_letter_exchange = "amq.direct"})
+
+Test(lanes, a_log_that_went_back_makes_no_false_duplicates) {
+    struct post p = {DIRECT(), {SAFE(), SAFE()}};
+    for (int i = 0; i < 5; i++)
+        DIE(&p, "k", 1);
+    world_close(p.source);
+    p.source = DIRECT();
+    world_restart(p.source);
+    DIE(&p, "k", 1);
+    EXPECT_COUNTS(&p, 0, 6, 0);
+    post_close(&p);
+}
+
+Test(lanes, a_new_leader_repeats_without_duplicates) {
+    struct post p = {DIRECT(), {SAFE(), SAFE()}, .deaf = true};
+    DIE(&p, "k", 1, 1);
+    DIE(&p, "k", 1);
+    world_restart(p.source);
+    p.deaf = false;
+    /* once more: the world has taken the copies of that leader */
+    mailbox_lead(p.source->leader, ++p.source->epoch, NULL, 0, 0, p.source->now, p.source->now + WORLD_STAMP,
+                 &p.source->fx);
+    run_for(&p, USEC_S);
+    EXPECT_COUNTS(&p, 0, 3, 0);
+    post_close(&p);
+}
+
+Test(lanes, large_ones_wait_aside_until_the_limit_is_raised) {
+    for (int i = 0; i < 4; i++) {
+        struct post p = {DIRECT(.durability = i == 3 ? DURABILITY_NONE : DURABILITY_SYNCED),
+                         {SAFE(.settings = {.max_bytes = LIMIT,
+                                            .overflow = i == 1 ? OVERFLOW_DROP_OLDEST : OVERFLOW_REJECT,
+                                            .limit_ready = i == 2}),
+                          SAFE()}};
+        DIE(&p, "k", 1, LARGE, 1, LARGE - 1000);
+        DIE(&p, "k", 1);
+        run_for(&p, 5 * USEC_S);
+        EXPECT_COUNTS(&p, 2, 3, 0);
+        cr_expect_str_eq(world_stats(p.source).dying_reason, "TOO_LARGE");
+        set_limit(p.targets[0], i == 1 ? LARGE : 10 * LARGE); /* 1: enough for the second of them only */
+        run_for(&p, 5 * USEC_S);
+        EXPECT_COUNTS(&p, i == 1, 5 - (i == 1), 0);
+        post_close(&p);
+    }
+}
+
+Test(lanes, a_split_does_not_repeat_what_other_targets_have) {
+    struct post p = {ROUTED(), {SAFE(.settings = {.max_bytes = LIMIT}), SAFE()}};
+    change_binding(&p, EXCHANGE_BIND, "a", "k");
+    change_binding(&p, EXCHANGE_BIND, "b", "k");
+    DIE(&p, "k", 1, LARGE, 1);
+    run_for(&p, USEC_S);
+    EXPECT_COUNTS(&p, 1, 2, 3);
+    change_binding(&p, EXCHANGE_UNBIND, "a", "k");
+    run_for(&p, 5 * USEC_S);
+    EXPECT_COUNTS(&p, 0, 2, 3);
+    post_close(&p);
+}
+
+Test(lanes, a_full_target_does_not_hold_up_another) {
+    struct post p = {ROUTED(), {SAFE(.settings = {.max_messages = 1}), SAFE()}};
+    change_binding(&p, EXCHANGE_BIND, "a", "k");
+    change_binding(&p, EXCHANGE_BIND, "a", "other");
+    change_binding(&p, EXCHANGE_BIND, "b", "k");
+    for (int i = 0; i < 200; i++)
+        DIE(&p, "k", 1);
+    EXPECT_COUNTS(&p, 199, 1, 200);
+    change_binding(&p, EXCHANGE_UNBIND, "a", "k");
+    run_for(&p, 3 * USEC_S);
+    EXPECT_COUNTS(&p, 0, 1, 200);
+    post_close(&p);
+}
+
+Test(lanes, an_unbound_target_keeps_its_dead_letters_until_there_is_another) {
+    struct post p = {ROUTED(), {SAFE(.settings = {.max_messages = 1}), SAFE()}};
+    change_binding(&p, EXCHANGE_BIND, "a", "k");
+    DIE(&p, "k", 1);
+    DIE(&p, "k", 1, 1);
+    change_binding(&p, EXCHANGE_UNBIND, "a", "k");
+    run_for(&p, 5 * USEC_S);
+    EXPECT_COUNTS(&p, 2, 1, 0);
+    change_binding(&p, EXCHANGE_BIND, "b", "k");
+    run_for(&p, 5 * USEC_S);
+    EXPECT_COUNTS(&p, 0, 1, 2);
+    post_close(&p);
+}
