@@ -296,6 +296,18 @@ static void plan_shrink(struct plan *plan, const struct metadata_partition *p, u
     s->reason = PLACEMENT_REPAIR;
 }
 
+/* There are too few nodes for all lost replicas. The others stay in the set: first those of dead nodes, which
+ * may return, then those of replaced disks. */
+static void keep_lost(const struct plan *plan, const struct replica_set *old, struct replica_set *set) {
+    for (int replaced = 0; replaced < 2; replaced++) {
+        for (uint32_t i = 0; i < old->count && set->count < old->count; i++) {
+            const struct placement_node *n = plan_host(plan, old->members[i], NULL);
+            if (replaced ? !n : n && n->lost && n->stays)
+                set->members[set->count++] = old->members[i];
+        }
+    }
+}
+
 /* Rebuild lost replicas elsewhere, and add replicas to sets that are too small. A set never shrinks
  * because a node died. */
 static void plan_repair(struct plan *plan, const struct metadata_partition *p) {
@@ -318,6 +330,9 @@ static void plan_repair(struct plan *plan, const struct metadata_partition *p) {
     if (lost == 0 && kept >= wanted)
         return;
     set_fill(plan->v, &c, &set, wanted > kept ? wanted : kept, false);
+    uint32_t filled = set.count;
+    if (filled > kept && filled < wanted)
+        keep_lost(plan, &p->record.current, &set);
     bool better = lost ? set.count >= p->record.current.count : set.count > kept;
     if (better || (lost && set.count >= wanted)) {
         struct placement_step *s = step_add(plan, PLACEMENT_SET, p->id);
@@ -329,7 +344,7 @@ static void plan_repair(struct plan *plan, const struct metadata_partition *p) {
         }
         return;
     }
-    for (uint32_t i = kept; i < set.count; i++)
+    for (uint32_t i = kept; i < filled; i++)
         placement_count_replica(plan->v, plan->m, set.members[i], -1);
 }
 

@@ -490,6 +490,17 @@ Test(control, a_leader_whose_disk_is_replaced_is_replaced_at_once) {
     story_free(s);
 }
 
+STORY(control, a_replaced_disk_is_rebuilt_although_a_dead_node_cannot_be, story_new(5, 31)) {
+    create(s, "orders", 1, 5);
+    publish_all(s);
+    kill_node(s, 5, true);
+    world_run(s->world, 2 * MS(GRACE_MS));
+    wipe_node(s, 1);
+    world_run(s->world, 20 * USEC_S);
+    cr_expect(replica_set_has(&record(s, 1)->current, member_on(s, 1, 0)));
+    cr_expect(replica_set_has(&record(s, 1)->current, member_on(s, 5, 0)), "the dead node may return");
+}
+
 Test(control, a_learner_whose_disk_is_replaced_is_removed) {
     unsigned n[4];
     struct story *s = with_slow_learner(22, n);
