@@ -30,7 +30,8 @@ spec:
   serviceName: mailroom-nodes
   replicas: 3
   podManagementPolicy: Parallel # a new cluster forms when all three run
-  minReadySeconds: 10
+  # A rolling update would ignore the disruption budget, and pods that are not ready. Evict the pods instead.
+  updateStrategy: { type: OnDelete }
   selector: { matchLabels: { app: mailroom } }
   template:
     metadata: { labels: { app: mailroom } }
@@ -55,6 +56,7 @@ spec:
           env:
             - { name: MAILROOMD_NODE, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
             - { name: NODES, value: "mailroom-nodes.$(NAMESPACE).svc" }
             - name: MAILROOMD_CLUSTER_INITIAL
               value: >-
@@ -62,7 +64,8 @@ spec:
                 mailroom-1=mailroom-1.$(NODES):7410
                 mailroom-2=mailroom-2.$(NODES):7410
             - { name: MAILROOMD_ADVERTISE_CLIENT, value: "$(MAILROOMD_NODE).$(NODES):7400" }
-            - { name: MAILROOMD_ADVERTISE_CLUSTER, value: "$(MAILROOMD_NODE).$(NODES):7410" }
+            # not the name: caches keep its old address for up to 30 s
+            - { name: MAILROOMD_ADVERTISE_CLUSTER, value: "$(POD_IP):7410" }
             - name: MAILROOMD_ADVERTISE_ADMIN
               value: $(MAILROOMD_NODE).$(NODES):7480, mailroom, mailroom.$(NAMESPACE).svc
             - { name: MAILROOMD_LISTEN_AMQP, value: "0.0.0.0:5671" }
@@ -73,6 +76,10 @@ spec:
             - { name: admin, containerPort: 7480 }
             - { name: amqps, containerPort: 5671 }
           # No liveness probe: the supervisor replaces processes that hang.
+          startupProbe: # a new pod counts for the disruption budget only when it has its copies back
+            httpGet: { path: /readyz/started, port: 7480, scheme: HTTPS }
+            periodSeconds: 5
+            failureThreshold: 1000000 # copying takes as long as there is data
           readinessProbe:
             httpGet: { path: /readyz/serving, port: 7480, scheme: HTTPS }
             periodSeconds: 5

@@ -4,7 +4,8 @@
  *
  *   GET /          the dashboard (page/)
  *   GET /healthz   200 "ok": the node is supervised and this process responds
- *   GET /readyz    200 "ready", or 503 and a line for each reason
+ *   GET /readyz    200 "ready", or 503 and a line for each reason; /readyz/started and /readyz/serving
+ *                  ask for less
  *   GET /metrics   the counters of all processes, Prometheus text format 0.0.4
  *   GET /api/v1/   JSON about this node (node) and the cluster (admin/api.h)
  *

@@ -25,6 +25,7 @@
 #include "client/json/json.h"
 #include "front/keyfile.h"
 #include "supervisor/child.h"
+#include "supervisor/process_block.h"
 #include "wire/loop.h"
 
 enum { ADMIN_USERS_MAX = 32 /* concurrent ones */, ADMIN_CLOCK_NOTE_US = 1000000 };
@@ -53,7 +54,8 @@ static const struct {
                 {"memory_full", "refuses publishes: the node has reached limits.memory", true},
                 {"partitions_stuck", "leads partitions that cannot commit", true},
                 {"disk_stalled", "waits for a disk that has stalled", false},
-                {"node_removed", "belongs to a node that was removed from the cluster", false}};
+                {"node_removed", "belongs to a node that was removed from the cluster", false},
+                {"node_superseded", "belongs to a node that has founded a second cluster", false}};
 
 /* Gauges that are only reported: clients would be no better off at another node. */
 static const char *const notes[][2] = {{"partitions_rebuilding", "replicas are still being rebuilt"},
@@ -68,21 +70,33 @@ static void add_notes(const struct admin *a, struct text *out) {
         text_add(out, "note: the clocks of the nodes differ\n");
 }
 
-/* Lists the reasons not to send clients here. */
-static void ready_page(struct admin *a, bool strict, struct http_answer *out) {
+enum probe {
+    PROBE_SERVING = 0,
+    PROBE_RESTORED = 1, /* and the node has caught up and has its copies, so that the next one may stop */
+    PROBE_UNHINDERED = 2 /* and it has none of the troubles with which it still serves */
+};
+
+/* Lists the reasons why the probe fails. */
+static void ready_page(struct admin *a, unsigned probe, struct http_answer *out) {
     struct metrics_process processes[TREE_CHILDREN_MAX];
+    char reason[PROCESS_REASON_BYTES];
     size_t count = processes_list(&a->processes, processes);
+    enum node_readiness node = process_readiness(child_counters_of(a->child, "controller", 0), reason);
+    if (probe & PROBE_RESTORED && node != READINESS_READY && node != READINESS_UNKNOWN)
+        text_add(&out->body, "%s\n", reason);
     for (size_t i = 0; i < count; i++) {
         const struct metrics_process *p = &processes[i];
+        /* only the controller knows which partitions have no majority to catch up with */
+        bool settled = p->settled || (node == READINESS_READY && strcmp(p->role, "shard") == 0);
         if (!p->ready)
             text_add(&out->body, "%s/%u is %s\n", p->role, p->index, p->state);
-        else if (!p->settled)
+        else if (!settled)
             text_add(&out->body, "%s/%u is still catching up\n", p->role, p->index);
         else if (strcmp(p->role, "controller") == 0 && !counters_find(p->segment, "reaches_cluster"))
             text_add(&out->body,
                      "cut off: this node has no contact with a majority of the cluster's controllers\n");
         for (size_t k = 0; k < sizeof troubles / sizeof *troubles; k++)
-            if ((strict || !troubles[k].serves) && counters_find(p->segment, troubles[k].gauge))
+            if ((probe & PROBE_UNHINDERED || !troubles[k].serves) && counters_find(p->segment, troubles[k].gauge))
                 text_add(&out->body, "%s/%u %s\n", p->role, p->index, troubles[k].text);
     }
     out->status = out->body.size ? 503 : 200;
@@ -130,9 +144,11 @@ static bool on_open_page(void *ctx, const char *path, struct http_answer *out) {
     if (strcmp(path, "/healthz") == 0)
         text_add(&out->body, "ok\n");
     else if (strcmp(path, "/readyz") == 0)
-        ready_page(ctx, true, out);
+        ready_page(ctx, PROBE_RESTORED | PROBE_UNHINDERED, out);
+    else if (strcmp(path, "/readyz/started") == 0)
+        ready_page(ctx, PROBE_RESTORED, out);
     else if (strcmp(path, "/readyz/serving") == 0)
-        ready_page(ctx, false, out);
+        ready_page(ctx, PROBE_SERVING, out);
     else
         return false;
     return true;

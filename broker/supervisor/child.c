@@ -290,6 +290,12 @@ void child_settled(struct child *child) {
     __atomic_store_n(&child->block->settled, 1, __ATOMIC_RELAXED);
 }
 
+void child_readiness(struct child *child, unsigned readiness, const char *reason) {
+    if (strcmp(child->block->reason, reason) != 0)
+        snprintf(child->block->reason, sizeof child->block->reason, "%s", reason);
+    __atomic_store_n(&child->block->readiness, readiness, __ATOMIC_RELAXED);
+}
+
 void child_released(struct child *child) {
     struct control_message m = {0};
     send_to_supervisor(&m, CONTROL_RELEASED, 0);

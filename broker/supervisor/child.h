@@ -104,6 +104,8 @@ void child_ready(struct child *child);
 /* This process has caught up and does everything that its predecessor did, so the next process of the
  * node may be replaced. May be called again. */
 void child_settled(struct child *child);
+/* Controller: whether the node is ready (enum node_readiness), and what it waits for. */
+void child_readiness(struct child *child, unsigned readiness, const char *reason);
 /* After CHILD_EVENT_STOP: the ports are free, but the remaining work takes a while. A successor may
  * start beside this process. */
 void child_released(struct child *child);

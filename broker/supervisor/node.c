@@ -233,6 +233,24 @@ unsigned node_level(const struct config *config) {
     return read_level(config, &level, release, &detail) == ERR_OK ? level : 0;
 }
 
+/* ---- a second cluster ---- */
+
+enum err node_note_superseded(const struct config *config, const char *peer, struct err_detail *detail) {
+    return write_file(config->data, "second-cluster", peer, detail);
+}
+
+void node_superseded(const struct config *config, char *peer, size_t size) {
+    char path[CONFIG_PATH_BYTES_MAX + 16];
+    snprintf(path, sizeof path, "%s/second-cluster", config->data);
+    FILE *f = fopen(path, "re");
+    peer[0] = 0;
+    if (!f)
+        return;
+    if (!fgets(peer, (int)size, f) || !peer[0])
+        snprintf(peer, size, "?");
+    fclose(f);
+}
+
 /* ---- opening ---- */
 
 static bool has_file(const struct config *config, const char *name) {

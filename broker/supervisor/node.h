@@ -41,6 +41,10 @@ enum err node_check_level(const struct config *config, struct err_detail *detail
 enum err node_note_level(const struct config *config, unsigned level, struct err_detail *detail);
 /* The release level recorded by node_note_level. 0: none, or the file cannot be read. */
 unsigned node_level(const struct config *config);
+/* For the controller: this node has founded a second cluster, and `peer` belongs to the first. */
+enum err node_note_superseded(const struct config *config, const char *peer, struct err_detail *detail);
+/* That peer; "": none was noted. */
+void node_superseded(const struct config *config, char *peer, size_t size);
 
 /* Fill out[TREE_CHILDREN_MAX] with the node's children; returns their number. */
 unsigned node_children(const struct config *config, struct child_spec *out);

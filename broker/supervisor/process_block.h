@@ -6,11 +6,20 @@
 #define MAILROOM_SUPERVISOR_PROCESS_BLOCK_H
 
 #include <stdint.h>
+#include <stdio.h>
 
 #include "base/counters.h"
 #include "supervisor/stack.h"
 
-enum { PROCESS_WORDS_BYTES = 256, PROCESS_VERSION_BYTES = 32 };
+enum { PROCESS_WORDS_BYTES = 256, PROCESS_VERSION_BYTES = 32, PROCESS_REASON_BYTES = 384 };
+
+/* The controller's verdict on its node: see controller/core/readiness.c. */
+enum node_readiness {
+    READINESS_UNKNOWN, /* none yet, or an earlier release */
+    READINESS_WAITING,
+    READINESS_EARLY, /* it waits, but so many nodes are stopped that there is no cluster to catch up with */
+    READINESS_READY
+};
 
 struct process_block {
     uint64_t turns;                       /* child_beat */
@@ -19,13 +28,21 @@ struct process_block {
     char version[PROCESS_VERSION_BYTES];  /* of its binary */
     struct stack_block stack;             /* written when it crashes */
     uint32_t settled;                     /* child_settled */
-    uint32_t reserved;
+    uint32_t readiness;                   /* child_readiness */
+    char reason[PROCESS_REASON_BYTES];    /* the same; may be half written */
 };
 
 _Static_assert(sizeof(struct process_block) <= COUNTERS_BLOCK_BYTES, "the block fits its place");
 
 static inline struct process_block *process_block_of(void *segment) {
     return (struct process_block *)(void *)((char *)segment + COUNTERS_BLOCK_AT);
+}
+
+/* segment: the controller's; may be NULL. */
+static inline enum node_readiness process_readiness(const void *segment, char reason[PROCESS_REASON_BYTES]) {
+    const struct process_block *b = segment ? process_block_of((void *)(uintptr_t)segment) : NULL;
+    snprintf(reason, PROCESS_REASON_BYTES, "%.*s", PROCESS_REASON_BYTES - 1, b ? b->reason : "");
+    return b ? __atomic_load_n(&b->readiness, __ATOMIC_RELAXED) : READINESS_UNKNOWN;
 }
 
 #endif

@@ -434,19 +434,41 @@ bool supervisor_settled(const struct supervisor *s, unsigned i) {
            __atomic_load_n(&process_block_of(s->processes[i].segment)->settled, __ATOMIC_RELAXED);
 }
 
-/* A rolling restart waits for this: the next node may stop only when this one's replicas count again. */
-static void record_settled(struct supervisor *s) {
-    bool all = true;
-    for (unsigned i = 0; i < s->o->children_count; i++)
-        all = all && supervisor_settled(s, i);
-    if (!all && supervisor_now() - s->ready_at < SUPERVISOR_SETTLE_US)
+/* For `systemctl status` and the log, when the wait has become long. */
+static void report_wait(struct supervisor *s, const char *reason) {
+    char status[PROCESS_REASON_BYTES + 32];
+    if (!reason[0] || supervisor_now() < s->wait_report_at)
         return;
-    s->settled = true;
-    if (all)
+    if (!s->wait_report_at)
+        log_warn("the node is still catching up with the cluster: %s", reason);
+    s->wait_report_at = supervisor_now() + SUPERVISOR_SETTLE_US;
+    snprintf(status, sizeof status, "STATUS=not ready: %s", reason);
+    notify_init_system(status);
+}
+
+/* A rolling restart waits for READY: the next node may stop only when this one counts again. In a cold start,
+ * the next node may be waiting for it to start at all. */
+static void record_settled(struct supervisor *s) {
+    char reason[PROCESS_REASON_BYTES] = "";
+    enum node_readiness node = READINESS_UNKNOWN;
+    bool all = true, late = supervisor_now() - s->ready_at >= SUPERVISOR_SETTLE_US;
+    for (unsigned i = 0; i < s->o->children_count; i++) {
+        /* the controller answers for the shards; read its verdict after its `settled` */
+        all = all && (supervisor_settled(s, i) || strcmp(spec_of(s, i)->role, "shard") == 0);
+        if (strcmp(spec_of(s, i)->role, "controller") == 0)
+            node = process_readiness(s->processes[i].segment, reason);
+    }
+    s->settled = all && (node == READINESS_READY || node == READINESS_UNKNOWN);
+    if (!s->notified && (s->settled || (late && node == READINESS_EARLY))) {
+        s->notified = true;
+        notify_init_system("READY=1");
+    }
+    if (s->settled)
         log_info("caught up with the cluster");
-    else
-        log_warn("the node is still catching up with the cluster");
-    notify_init_system("READY=1");
+    if (s->settled && s->wait_report_at)
+        notify_init_system("STATUS=");
+    else if (!s->settled && late)
+        report_wait(s, reason);
 }
 
 static void turn(struct supervisor *s) {

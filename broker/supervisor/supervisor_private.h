@@ -77,8 +77,10 @@ struct supervisor {
     int signals;
     usec_t tick;
     bool ready;   /* all children were ready at some time */
-    bool settled; /* and have caught up, or had enough time for it */
+    bool settled; /* and the node has caught up */
+    bool notified; /* the init system has got READY */
     usec_t ready_at;
+    usec_t wait_report_at; /* when to report again what the node waits for; 0: not reported yet */
     bool ended;
     int exit_code;
 };

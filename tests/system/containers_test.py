@@ -37,9 +37,9 @@ class Containers(harness.Case):
         network.sh(f'mount --bind {self.folder}/hosts /etc/hosts')
         self.addCleanup(network.sh, 'umount /etc/hosts')
 
-    def run_container(self, name, environment, aliases='', mounts=()):
+    def run_container(self, name, environment, aliases='', mounts=(), host=None):
         """Each start gets a new address."""
-        host, data = self.net.host(), self.folder / name
+        host, data = host or self.net.host(), self.folder / name
         self.hosts[name] = f'{host.address} {name} {aliases}\n'
         Path('/etc/hosts').write_text(''.join(self.hosts.values()))
         data.mkdir(exist_ok=True)
@@ -103,15 +103,18 @@ class Containers(harness.Case):
             mounts.append((folder, paths[volume['name']]))
 
         def start(name):
-            fields, environment = {'metadata.name': name, 'metadata.namespace': 'shop'}, {}
+            host, environment = self.net.host(), {}
+            fields = {'metadata.name': name, 'metadata.namespace': 'shop', 'status.podIP': host.address}
             for item in container['env']:
                 text = item.get('value') or fields[item['valueFrom']['fieldRef']['fieldPath']]
                 environment[item['name']] = re.sub(r'\$\((\w+)\)', lambda found: environment[found[1]], text)
-            return self.run_container(name, environment, f'{name}.{spec["serviceName"]}.shop.svc mailroom', mounts)
-        probe, curl = container['readinessProbe']['httpGet'], ['curl', '-sSf', '--noproxy', '*']
+            aliases = f'{name}.{spec["serviceName"]}.shop.svc mailroom'
+            return self.run_container(name, environment, aliases, mounts, host)
+        curl = ['curl', '-sSf', '--noproxy', '*']
         for host in [start(name) for name in names]:
-            url = f'{probe["scheme"]}://{host.address}:{probe["port"]}{probe["path"]}'
-            harness.until(lambda: harness.run([*curl, '--insecure', url]), 'the readiness probe')
+            for probe in container['startupProbe']['httpGet'], container['readinessProbe']['httpGet']:
+                url = f'{probe["scheme"]}://{host.address}:{probe["port"]}{probe["path"]}'
+                harness.until(lambda: harness.run([*curl, '--insecure', url]), url)
         metrics = harness.run([*curl, '--cacert', secure / 'ca.crt', '--user', f'admin:{self.place.admin.secret}',
                                'https://mailroom:7480/metrics'])
         self.assertIn('mailroom_process_up', metrics.stdout)
