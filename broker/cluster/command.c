@@ -6,6 +6,8 @@
 
 #include "base/xalloc.h"
 
+enum { TYPE_WITH_ID = 0x80 }; /* in the first byte: the id follows it */
+
 const char *command_name(enum command_type type) {
     switch (type) {
 #define X(name, number)                                                                                      \
@@ -18,6 +20,8 @@ const char *command_name(enum command_type type) {
 }
 
 uint32_t command_level(const struct command *c) {
+    if (c->id)
+        return LEVEL_SAFETY;
     if (c->type >= COMMAND_SUBSCRIPTION_PAUSE)
         return LEVEL_JOBS;
     if (c->type == COMMAND_EXCHANGE)
@@ -374,7 +378,9 @@ static const struct {
 };
 
 void command_encode(const struct command *c, struct encoder *e) {
-    encode_u8(e, (uint8_t)c->type);
+    encode_u8(e, (uint8_t)(c->type | (c->id ? TYPE_WITH_ID : 0)));
+    if (c->id)
+        encode_u64(e, c->id);
     codecs[c->type].encode(c, e);
 }
 
@@ -382,6 +388,8 @@ bool command_decode(const void *data, size_t size, struct command *out) {
     struct decoder d = decoder_of(data, size);
     memset(out, 0, sizeof *out);
     uint8_t type = decode_u8(&d);
+    if (type & TYPE_WITH_ID && (out->id = decode_u64(&d)))
+        type -= TYPE_WITH_ID;
     if (type < sizeof codecs / sizeof *codecs && codecs[type].decode) {
         out->type = type;
         if (codecs[type].decode(&d, out) && !d.failed && decoder_left(&d) == 0)

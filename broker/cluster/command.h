@@ -99,6 +99,7 @@ struct drop_done {
 
 struct command {
     enum command_type type;
+    uint64_t id; /* of a client's request, which is applied only once; 0: none */
     union {
         struct {
             char cluster[NODE_NAME_BYTES_MAX + 1];

@@ -13,6 +13,7 @@ cluster_sources = files(
   'metadata.c',
   'metadata_apply.c',
   'metadata_codec.c',
+  'metadata_requests.c',
   'metadata_rescue.c',
   'operation.c',
   'placement.c',

@@ -59,6 +59,7 @@ void metadata_clear(struct metadata *m) {
     free(m->drops);
     users_free(&m->users);
     exchanges_free(&m->exchanges);
+    metadata_requests_clear(m);
     *m = (struct metadata){.level = LEVEL_FIRST, .next_node = 1, .next_mailbox = 1, .next_partition = 1};
 }
 

@@ -18,6 +18,7 @@
 enum {
     METADATA_MAILBOXES_MAX = 200000,
     METADATA_PARTITIONS_MAX = 400000,
+    METADATA_REQUESTS_MAX = 16384,   /* ids of commands whose results are remembered */
     METADATA_CRASHES_MAX = 3,        /* with so many crashes, a partition is quarantined */
     METADATA_RECORD_EPOCH_FIRST = 1, /* of a partition's first record */
     METADATA_DEAD_LETTER_DEPTH_MAX = 64
@@ -111,10 +112,12 @@ void metadata_free(struct metadata *m);
  *   ERR_UNSAFE     would lose data or a majority
  *
  * RECORDS applies the changes that are current and counts the others in `stale`. ERR_STALE: none was
- * current.
+ * current. A command whose id is remembered only gets the earlier result.
  */
 void metadata_apply(struct metadata *m, uint64_t index, const void *command, size_t size,
                     struct metadata_result *result, struct metadata_changes *changes);
+/* False: no command with this id is remembered. */
+bool metadata_request_result(const struct metadata *m, uint64_t id, struct metadata_result *out);
 /* For entries without a command (EPOCH, CONFIG): only set the index. */
 void metadata_skip(struct metadata *m, uint64_t index);
 uint64_t metadata_next_partition(const struct metadata *m); /* the next new partition gets this id */

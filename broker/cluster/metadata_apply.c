@@ -675,7 +675,12 @@ void metadata_apply(struct metadata *m, uint64_t index, const void *command, siz
         return;
     }
     uint64_t exchanges = m->exchanges.version;
-    appliers[c.type](&a, &c);
+    if (!metadata_request_result(m, c.id, result)) {
+        appliers[c.type](&a, &c);
+        /* after ERR_STALE, the client may try again with the same id */
+        if (c.id && result->code != ERR_STALE && !MUTATED(request_ids_forgotten))
+            metadata_request_add(m, c.id, result->code, result->operation);
+    }
     changes->exchanges |= m->exchanges.version != exchanges;
     command_free(&c);
 }

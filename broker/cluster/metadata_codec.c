@@ -8,7 +8,8 @@
  * format_of() chooses the format that all nodes can read.
  *
  * Format 1 had no `made` of subscriptions, format 2 no `operation` of nodes and mailboxes, format 3 no
- * release level, format 4 no users, format 5 no exchanges, format 6 no `paused` and `used`.
+ * release level, format 4 no users, format 5 no exchanges, format 6 no `paused` and `used`, format 7 no
+ * results of requests.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -18,7 +19,7 @@
 
 static uint8_t format_of(const struct metadata *m) {
     if (m->level >= LEVEL_JOBS)
-        return METADATA_FORMAT;
+        return m->level >= LEVEL_SAFETY ? METADATA_FORMAT : 7;
     return m->level >= LEVEL_PARTITIONS ? 6 : m->level >= LEVEL_REMOVAL ? 4 : 2;
 }
 
@@ -87,6 +88,8 @@ void metadata_encode(const struct metadata *m, struct encoder *e) {
         users_encode_at(&m->users, m->level, e);
     if (format > 5)
         exchanges_encode_at(&m->exchanges, m->level, e);
+    if (format > 7)
+        metadata_requests_encode(m, e);
 }
 
 /* Format 3 has no release level: it was the first one, which has no operations. */
@@ -209,7 +212,8 @@ static bool restore_all(struct metadata *m, struct decoder *d) {
     m->balancing_paused = format > 6 && decode_u8(d);
     return !d->failed && restore_nodes(m, format, d) && restore_partitions(m, d) &&
            restore_mailboxes(m, format, d) && restore_drops(m, d) &&
-           (format < 5 || users_decode(d, &m->users)) && (format < 6 || exchanges_decode(d, &m->exchanges));
+           (format < 5 || users_decode(d, &m->users)) && (format < 6 || exchanges_decode(d, &m->exchanges)) &&
+           (format < 8 || metadata_requests_restore(m, d));
 }
 
 bool metadata_restore(struct metadata *m, struct decoder *d, struct metadata_changes *changes) {

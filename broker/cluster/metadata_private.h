@@ -7,7 +7,7 @@
 
 #include "cluster/metadata.h"
 
-enum { METADATA_FORMAT = 7, METADATA_NODES_MAX = 1024 /* including LEFT ones */ };
+enum { METADATA_FORMAT = 8, METADATA_NODES_MAX = 1024 /* including LEFT ones */ };
 
 struct mailbox_slot {
     struct metadata_mailbox mailbox;
@@ -32,6 +32,14 @@ struct member_load {
 struct dead_letter_slot {
     char name[NAME_BYTES_MAX + 1];
     uint32_t users;
+    UT_hash_handle hh;
+};
+
+/* The result of a command with an id. */
+struct request_slot {
+    uint64_t id;
+    enum err code;
+    uint64_t operation;
     UT_hash_handle hh;
 };
 
@@ -63,6 +71,7 @@ struct metadata {
 
     struct users users;
     struct exchanges exchanges;
+    struct request_slot *requests; /* by id, oldest first */
 };
 
 void metadata_clear(struct metadata *m);
@@ -81,6 +90,11 @@ void metadata_drop_insert(struct metadata *m, const struct metadata_drop *d);
 /* The first drop of this partition, or of a later one. */
 size_t metadata_drop_first(const struct metadata *m, uint64_t partition);
 bool metadata_drop_remove(struct metadata *m, uint64_t partition, member_t member);
+
+void metadata_request_add(struct metadata *m, uint64_t id, enum err code, uint64_t operation);
+void metadata_requests_clear(struct metadata *m);
+void metadata_requests_encode(const struct metadata *m, struct encoder *e);
+bool metadata_requests_restore(struct metadata *m, struct decoder *d);
 
 void metadata_changed_node(struct metadata_changes *c, uint32_t id);
 void metadata_changed_mailbox(struct metadata_changes *c, uint64_t id);

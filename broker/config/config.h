@@ -132,6 +132,11 @@ struct config_errors {
 enum err config_parse(const char *file_name, const void *text, size_t size, struct config *out,
                       struct config_errors *errors);
 void config_free(struct config *config);
+/* How long a node may route by its table of exchanges after it has caught up (controller/core/leases.c). Longer
+ * than it takes to notice a silent controller, elect another one, and renew the lease there. */
+static inline usec_t config_routes_lease(const struct config *config) {
+    return 2 * config->timeout + 1500 * USEC_MS;
+}
 /* Whether a variable MAILROOMD_... is set. */
 bool config_in_environment(void);
 /* Whether programs on other hosts can connect without TLS. */

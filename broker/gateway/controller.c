@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <xxhash.h>
+
 #include "base/counters.h"
 #include "base/log.h"
 #include "base/xalloc.h"
@@ -25,11 +27,18 @@ static void request_free(struct gateway *g, struct request *r) {
 }
 
 static void request_send(struct gateway *g, struct request *r) {
-    if (r->sent || !g->controller_link || !link_is_open(g->controller_link))
+    if (r->sent || !r->permit.until || !g->controller_link || !link_is_open(g->controller_link))
         return;
     r->message->request = r->number;
     r->message->deadline_us = r->deadline - loop_now(g->loop);
+    r->message->expires = r->permit.until;
     r->sent = frame_send_request(g->controller_link, r->message, NULL, 0) == ERR_OK;
+}
+
+/* For a client that gives none. Controllers repeat requests too. */
+static uint64_t new_id(const struct gateway *g, uint64_t number) {
+    uint64_t unique[] = {g->options.instance, number, (uint64_t)loop_now(g->loop)};
+    return XXH64(g->config->node, strlen(g->config->node), XXH64(unique, sizeof unique, 0));
 }
 
 void controller_forward(struct session *s, const Mr__Request *message, usec_t deadline) {
@@ -41,10 +50,22 @@ void controller_forward(struct session *s, const Mr__Request *message, usec_t de
     r->session = s->number;
     r->client_request = message->request;
     r->deadline = deadline;
+    r->permit = permit_begin(s, message);
+    if (!forwarded.id && r->permit.kind == REQUEST_CHANGES)
+        forwarded.id = new_id(g, r->number);
     r->message = message_copy(&forwarded);
     s->requests++;
     HASH_ADD(hh, g->requests, number, sizeof r->number, r);
     request_send(g, r);
+}
+
+void controller_ponged(const struct session *s, usec_t sent_at) {
+    for (struct request *r = s->gateway->requests; r; r = r->hh.next) {
+        if (r->session != s->number)
+            continue;
+        permit_ponged(&r->permit, sent_at);
+        request_send(s->gateway, r);
+    }
 }
 
 /* Lists the mailboxes of the map. The controller sends the map before its response, which only says that the
@@ -97,6 +118,7 @@ static void on_response(void *ctx, struct link *link, const void *header, struct
         m->text = (char *)"";
     }
     m->request = r->client_request;
+    m->clock = loop_now(g->loop);
     /* publishers that poll the table do not have the change yet */
     m->incomplete |= what == MR__REQUEST__WHAT_EXCHANGE_CHANGE && g->map.level < LEVEL_JOBS;
     if (s) {

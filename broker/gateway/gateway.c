@@ -181,6 +181,7 @@ struct gateway *gateway_new(const struct gateway_options *options, struct err_de
     g->tick_timer.fire = on_tick;
     g->retry_timer.fire = on_publish_retry;
     g->stop_timer.fire = on_stopped;
+    g->lease_timer.fire = on_lease_end;
     loop_timer_start(g->loop, &g->tick_timer, loop_now(g->loop) + GATEWAY_TICK_US);
     return g;
 }
@@ -189,6 +190,7 @@ void gateway_free(struct gateway *g) {
     loop_timer_stop(g->loop, &g->tick_timer);
     loop_timer_stop(g->loop, &g->retry_timer);
     loop_timer_stop(g->loop, &g->stop_timer);
+    loop_timer_stop(g->loop, &g->lease_timer);
     sessions_close(g);
     shards_close(g);
     controller_close(g);

@@ -6,6 +6,7 @@
 #include <uthash.h>
 
 #include "base/level.h"
+#include "base/remote_clock.h"
 #include "base/route.h"
 #include "base/users.h"
 #include "gateway/core/consumers.h"
@@ -19,6 +20,7 @@
 #include "wire/link.h"
 #include "wire/listener.h"
 #include "wire/loop.h"
+#include "wire/request_kind.h"
 #include "peering/security.h"
 #include "wire/settings_message.h"
 
@@ -126,7 +128,9 @@ struct session {
     struct loop_timer refusal; /* delays the refusal of a wrong login */
     struct parked *again;      /* the parked frame that is being handled again; NULL: none */
     bool routes;               /* it gets the table of exchanges */
-    bool routes_late;          /* changes no longer wait for it */
+    bool knows_leases;         /* it has asked for a lease on that table at some time */
+    bool wants_lease;          /* it has no answer yet */
+    usec_t routes_until;       /* it may route by its table until then */
     uint64_t routes_sent, routes_seen;
     const struct frame *frame; /* being handled */
     char name[CONSUMER_CLIENT_BYTES + 1];
@@ -163,8 +167,16 @@ struct shard_link {
     uint64_t owner;        /* number of this connection, for the publishes of its dead letters */
     uint64_t show_request; /* the ShowLed that the shard is replying to; 0: none */
     unsigned peeks;        /* without a reply */
+    struct remote_clock clock;
     UT_hash_handle hh;     /* by member, while `link` is set */
     struct shard_link *next, *prev;
+};
+
+/* The time until which a change may begin (wire/request_kind.h). */
+struct permit {
+    enum request_kind kind;
+    usec_t until;  /* 0: not known yet */
+    usec_t pinged; /* when a client that names no such time was asked whether it is still there */
 };
 
 /* A request that the controller handles. */
@@ -173,6 +185,7 @@ struct request {
     uint64_t session; /* its number */
     uint64_t client_request;
     usec_t deadline;
+    struct permit permit;
     Mr__Request *message; /* owned */
     bool sent;
     bool sent_before; /* on an earlier connection: it may have been applied */
@@ -186,6 +199,8 @@ enum query_state { QUERY_WAITING, QUERY_SENT, QUERY_DONE };
 struct query_part {
     enum query_state state;
     Mr__PartitionShow *show; /* owned */
+    uint64_t epoch;          /* purge: a copy without a reply went to the leader of this epoch, */
+    usec_t expires;          /* and may begin until then */
 };
 
 struct partition_query {
@@ -195,6 +210,7 @@ struct partition_query {
     uint64_t client_request;
     uint64_t mailbox;
     usec_t deadline;
+    struct permit permit;
     size_t count, left;
     struct query_part *parts;
     char subscription[NAME_BYTES_MAX + 1];
@@ -239,6 +255,8 @@ struct gateway {
     struct exchanges exchanges; /* from the map */
     uint64_t routes;            /* rises when the table or the users change */
     bool routes_current;        /* the map was confirmed at least once */
+    usec_t lease_until;         /* of the table */
+    struct loop_timer lease_timer; /* runs while the lease lasts */
     struct confirmation oldest_change, newest_change;
     uint64_t rounds_started, rounds_done; /* of catching up with the metadata */
     uint64_t catch_up;                    /* the request of the current round; 0: none */
@@ -308,6 +326,11 @@ void gateway_leader_lost(struct gateway *g, struct map_partition *p);
 void gateway_leader_found(struct gateway *g, struct map_partition *p);
 /* The map no longer has the mailbox. */
 void gateway_mailbox_removed(struct gateway *g, struct map_mailbox *box);
+
+/* ---- permit.c ---- */
+struct permit permit_begin(const struct session *s, const Mr__Request *m);
+/* The client has answered the ping that was sent at this time. */
+void permit_ponged(struct permit *p, usec_t sent_at);
 
 /* ---- sessions.c ---- */
 bool sessions_open(struct gateway *g, const char *url, struct err_detail *detail);
@@ -386,6 +409,9 @@ void rights_scan(struct session *s);
 /* ---- routes.c: the table of exchanges ---- */
 void routes_follow_map(struct gateway *g, const Mr__Map *m);
 void routes_confirm(struct gateway *g, uint64_t confirm); /* Map.confirm; 0: only check the waiting ones */
+/* The time until which the table may be used. */
+usec_t routes_lease(const struct gateway *g);
+void on_lease_end(struct loop_timer *timer);
 /* Replaces the table in a response by what the session may see. The new bytes belong to `out`. */
 void routes_filter(const struct session *s, Mr__Response *m, struct encoder *out);
 
@@ -444,12 +470,14 @@ void controller_scan(struct gateway *g);
 void controller_close(struct gateway *g);
 /* Copies the message. */
 void controller_forward(struct session *s, const Mr__Request *message, usec_t deadline);
+void controller_ponged(const struct session *s, usec_t sent_at);
 void controller_tick(struct gateway *g);
 void controller_forget_session(struct gateway *g, const struct session *s);
 
 /* ---- partition_queries.c: show, purge and peek ---- */
 void partition_queries_leader_found(struct gateway *g, const struct map_partition *p);
 void partition_queries_leader_lost(struct gateway *g, const struct map_partition *p);
+void partition_queries_ponged(const struct session *s, usec_t sent_at);
 void partition_queries_tick(struct gateway *g);
 void partition_queries_forget_session(struct gateway *g, const struct session *s);
 /* Whether the map's state is more accurate than the state that the leader has reported. */

@@ -22,6 +22,7 @@ void request_reply(struct gateway *g, uint64_t session, uint64_t request, enum e
     m.request = request;
     m.code = code;
     m.text = (char *)(uintptr_t)text;
+    m.clock = loop_now(g->loop);
     frame_send_response(s->link, &m, NULL, 0);
 }
 
@@ -63,6 +64,21 @@ static struct shard_link *query_target(const struct gateway *g, const struct par
     return l || q->kind != QUERY_SHOW ? l : shards_connected(g, knows);
 }
 
+/* A copy that has no reply may still arrive at the same leader, also after the purge is done. So the next one
+ * waits until it has expired. */
+static enum err send_purge(struct partition_query *q, const struct map_partition *p, struct shard_link *l) {
+    struct query_part *part = &q->parts[p->number];
+    usec_t now = loop_now(l->gateway->loop);
+    if (now >= q->permit.until || (part->epoch == p->epoch && now < part->expires))
+        return ERR_BUSY;
+    part->epoch = p->epoch;
+    part->expires = now + REQUEST_COPY_US < q->permit.until ? now + REQUEST_COPY_US : q->permit.until;
+    usec_t expires = remote_clock_at(&l->clock, part->expires);
+    /* without the shard's clock, a copy that has expired long ago asks for it */
+    return SEND(l->link, purge_partition, .request = q->number, .partition = p->id, .ready_of = q->subscription,
+                .expires = expires ? expires : 1);
+}
+
 static void send_query(struct gateway *g, struct partition_query *q, const struct map_partition *p) {
     struct query_part *part = &q->parts[p->number];
     struct shard_link *l = part->state == QUERY_WAITING ? query_target(g, q, p) : NULL;
@@ -78,11 +94,7 @@ static void send_query(struct gateway *g, struct partition_query *q, const struc
         e = frame_send_show_partition(l->link, &m, NULL, 0);
         l->peeks += e == ERR_OK && m.peek && link_level(l->link) >= LEVEL_PARTITIONS;
     } else {
-        Mr__PurgePartition m = MR__PURGE_PARTITION__INIT;
-        m.request = q->number;
-        m.partition = p->id;
-        m.ready_of = q->subscription;
-        e = frame_send_purge_partition(l->link, &m, NULL, 0);
+        e = send_purge(q, p, l);
     }
     if (e == ERR_OK)
         part->state = QUERY_SENT;
@@ -104,6 +116,9 @@ static void begin_query(struct session *s, const Mr__Request *m, enum query_kind
     q->client_request = m->request;
     q->mailbox = box->id;
     q->deadline = kind != QUERY_PURGE && kind != QUERY_PEEK && show_deadline < deadline ? show_deadline : deadline;
+    q->permit = permit_begin(s, m);
+    if (q->permit.until && q->permit.until < q->deadline)
+        q->deadline = q->permit.until;
     q->count = q->left = box->partition_count;
     q->parts = xcalloc(q->count, sizeof *q->parts);
     name_copy(q->subscription, subscription);
@@ -179,6 +194,24 @@ static bool needs_jobs(const Mr__Request *m) {
            (given && settings_read_message(given, &settings) && settings_level(&settings) >= LEVEL_JOBS);
 }
 
+/* A list cannot say that it may be outdated, so it waits until this node has caught up. For an export or a
+ * declaration, the lease shows that the mailbox has not been deleted. */
+static bool needs_catch_up(const struct gateway *g, const Mr__Request *m) {
+    switch (m->what_case) {
+    case MR__REQUEST__WHAT_MAILBOX_LIST:
+    case MR__REQUEST__WHAT_SUBSCRIPTION_LIST:
+    case MR__REQUEST__WHAT_EXCHANGE_LIST:
+    case MR__REQUEST__WHAT_USER_LIST:
+        return g->map.level >= LEVEL_JOBS;
+    case MR__REQUEST__WHAT_MAILBOX_PEEK:
+        return m->mailbox_peek->whole && routes_lease(g) <= loop_now(g->loop);
+    case MR__REQUEST__WHAT_MAILBOX_RESOLVE:
+        return routes_lease(g) <= loop_now(g->loop);
+    default:
+        return false;
+    }
+}
+
 void on_request(void *ctx, struct link *link, const void *header, struct body *body) {
     struct session *s = ctx;
     const Mr__Request *m = header;
@@ -187,6 +220,15 @@ void on_request(void *ctx, struct link *link, const void *header, struct body *b
         loop_now(s->gateway->loop) + (left < REQUEST_DEADLINE_MAX_US ? left : REQUEST_DEADLINE_MAX_US);
     char text[ERR_DETAIL_BYTES];
     enum err code = needs_jobs(m) ? gateway_has_jobs(s->gateway, "this request or one of its settings", text) : ERR_OK;
+    if (!code && m->expires && m->expires <= loop_now(s->gateway->loop)) {
+        code = ERR_UNAVAILABLE;
+        snprintf(text, sizeof text, TEXT_REQUEST_EXPIRED);
+    }
+    if (!code && needs_catch_up(s->gateway, m)) {
+        snprintf(text, sizeof text, TEXT_CATCHING_UP);
+        if (session_park(s, NULL, &code, text))
+            return;
+    }
     if (!code && !rights_complete(s, m)) {
         code = map_missing(&s->gateway->map, m->mailbox_update->name, NULL, text);
         if (session_park(s, NULL, &code, text))
@@ -346,7 +388,7 @@ static void finish_query(struct gateway *g, struct partition_query *q) {
     else if (q->kind == QUERY_SHOW)
         reply_show(g, q, box);
     else if (q->kind == QUERY_PEEK)
-        request_reply(g, q->session, q->client_request, ERR_TIMEOUT, "the partition's leader does not reply");
+        request_reply(g, q->session, q->client_request, ERR_TIMEOUT, "the partition has no leader that a majority confirms");
     else
         reply_purge(g, q);
     query_free(g, q);
@@ -389,6 +431,7 @@ static void reply_peek(struct gateway *g, struct partition_query *q, const Mr__S
     m.peeked = reply->peeked;
     m.n_peeked = reply->n_peeked;
     m.next = reply->next;
+    m.end = reply->end;
     for (size_t i = 0; i < m.n_peeked; i++)
         m.peeked[i]->partition = q->peek.partition;
     if (s && frame_send_response(s->link, &m, NULL, 0) == ERR_TOO_LARGE)
@@ -426,8 +469,10 @@ void on_show_partition_reply(void *ctx, struct link *link, const void *header, s
 }
 
 void on_purge_partition_reply(void *ctx, struct link *link, const void *header, struct body *body) {
-    struct gateway *g = ((struct shard_link *)ctx)->gateway;
+    struct shard_link *l = ctx;
+    struct gateway *g = l->gateway;
     const Mr__PurgePartitionReply *m = header;
+    remote_clock_set(&l->clock, m->clock, loop_now(g->loop));
     struct partition_query *q;
     struct query_part *part = find_part(g, m->request, m->partition, &q);
     if (!part)
@@ -437,6 +482,7 @@ void on_purge_partition_reply(void *ctx, struct link *link, const void *header, 
         part_done(g, q, part);
     } else if (err_advice((int)m->code) == ERR_ADVICE_RETRY) {
         part->state = QUERY_WAITING;
+        part->expires = 0;
     } else {
         request_reply(g, q->session, q->client_request, (enum err)m->code, m->text);
         query_free(g, q);
@@ -459,6 +505,12 @@ void partition_queries_leader_lost(struct gateway *g, const struct map_partition
         if (p->mailbox && q->mailbox == p->mailbox->id && q->parts[p->number].state == QUERY_SENT)
             q->parts[p->number].state = QUERY_WAITING;
     }
+}
+
+void partition_queries_ponged(const struct session *s, usec_t sent_at) {
+    for (struct partition_query *q = s->gateway->queries; q; q = q->hh.next)
+        if (q->session == s->number)
+            permit_ponged(&q->permit, sent_at); /* the next tick sends it */
 }
 
 void partition_queries_tick(struct gateway *g) {

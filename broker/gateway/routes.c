@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * The table of exchanges. It comes with the map, and goes on to the sessions that route, one frame at a time.
- * The controller confirms a change when all of them have it. A session that is late is not waited for again
- * until it answers.
+ * Each routes only while it has a lease, which is at most this node's (controller/core/leases.c). The
+ * controller confirms a change when each of them has it, or its lease has ended.
+ *
+ * Libraries of release 0.2 know no lease, but forget their table with their session. So the gateway ends that
+ * session when the lease would end.
  *
  * A user with limited rights gets its own copy. It has every binding, because routing needs them all, but it
  * names only the mailboxes that the user can reach.
@@ -14,7 +17,6 @@
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
 
-#define ROUTES_WAIT_US (500 * USEC_MS) /* half of what the controller waits */
 #define HIDDEN_MAILBOX "-"
 
 /* ---- what a user gets ---- */
@@ -104,19 +106,62 @@ void routes_filter(const struct session *s, Mr__Response *m, struct encoder *out
 
 /* ---- pushing ---- */
 
-/* `whole` keeps the encoded table for the next session. */
+usec_t routes_lease(const struct gateway *g) {
+    if (g->map.level >= LEVEL_SAFETY)
+        return g->lease_until;
+    return loop_now(g->loop) + config_routes_lease(g->config); /* earlier releases give none */
+}
+
+/* Sends the table if the session lacks it, and a lease if it wants one. `whole` keeps the encoded table for the
+ * next session. */
 static void push(struct session *s, struct encoder *whole) {
     struct gateway *g = s->gateway;
     struct encoder own = {0}, *table = s->rights.all ? whole : &own;
-    if (!s->routes || !g->routes_current || s->routes_sent == g->routes || s->routes_seen < s->routes_sent)
+    Mr__Routes m = MR__ROUTES__INIT;
+    usec_t left = routes_lease(g) - loop_now(g->loop);
+    bool lacks = s->routes_sent != g->routes;
+    if (!s->routes || !g->routes_current || (!s->knows_leases && !s->routes_sent && left <= 0) ||
+        (lacks && s->routes_seen < s->routes_sent))
         return;
-    if (!s->rights.all)
+    if (lacks && !s->rights.all)
         encode_for_user(s, &own);
-    else if (!whole->size)
+    else if (lacks && !whole->size)
         exchanges_encode_at(&g->exchanges, LEVEL_JOBS, whole);
-    s->routes_sent = g->routes;
-    SEND(s->link, routes, .number = g->routes, .table = {table->size, table->data});
+    if (lacks)
+        m.table = (ProtobufCBinaryData){table->size, table->data};
+    if (s->wants_lease && left > 0) {
+        s->wants_lease = false;
+        s->routes_until = routes_lease(g);
+        m.lease_us = left;
+    }
+    m.number = s->routes_sent = g->routes;
+    if (lacks || m.lease_us)
+        frame_send_routes(s->link, &m, NULL, 0);
     encoder_free(&own);
+}
+
+static void end_older(struct session *s) {
+    if (s->routes_sent && !s->knows_leases && s->gateway->map.level >= LEVEL_SAFETY && link_is_open(s->link))
+        session_end(s, ERR_UNAVAILABLE, "the table of exchanges may be outdated");
+}
+
+void on_lease_end(struct loop_timer *timer) {
+    struct gateway *g = (struct gateway *)((char *)timer - offsetof(struct gateway, lease_timer));
+    for (struct session *s = g->sessions; s; s = s->hh.next)
+        end_older(s);
+}
+
+/* True: there was no lease, so sessions may wait for this one. */
+static bool renew(struct gateway *g, usec_t until) {
+    bool had_none = g->lease_until <= loop_now(g->loop);
+    if (until > g->lease_until && !g->map.receiving)
+        g->lease_until = until;
+    /* when leases begin with an upgrade, the first one is on its way */
+    if (g->lease_until)
+        loop_timer_start(g->loop, &g->lease_timer, g->lease_until);
+    else if (g->map.level >= LEVEL_SAFETY && !loop_timer_started(&g->lease_timer))
+        loop_timer_start(g->loop, &g->lease_timer, loop_now(g->loop) + config_routes_lease(g->config));
+    return had_none && g->lease_until > loop_now(g->loop);
 }
 
 void routes_follow_map(struct gateway *g, const Mr__Map *m) {
@@ -130,22 +175,22 @@ void routes_follow_map(struct gateway *g, const Mr__Map *m) {
     } else if (d.size) {
         log_error("cluster map: the table of exchanges is malformed, the previous one stays in use");
     }
-    if (!first && !d.size && !m->users.len)
-        return;
+    bool changed = first || d.size || m->users.len, resumed = renew(g, m->lease_until);
     g->routes_current |= first;
-    g->routes++;
-    for (struct session *s = g->sessions; s; s = s->hh.next)
+    g->routes += changed;
+    for (struct session *s = changed || resumed ? g->sessions : NULL; s; s = s->hh.next)
         push(s, &whole);
     encoder_free(&whole);
 }
 
 static bool all_have(struct gateway *g, const struct confirmation *change) {
+    usec_t now = loop_now(g->loop);
     for (struct session *s = g->sessions; s; s = s->hh.next) {
-        if (!s->routes_sent || s->routes_late || s->routes_seen >= change->routes)
+        if (!s->routes_sent || s->routes_seen >= change->routes || !link_is_open(s->link))
             continue;
-        if (loop_now(g->loop) < change->deadline)
+        if (now < change->deadline && (now < s->routes_until || !s->knows_leases))
             return false;
-        s->routes_late = true;
+        end_older(s);
     }
     return true;
 }
@@ -153,7 +198,7 @@ static bool all_have(struct gateway *g, const struct confirmation *change) {
 void routes_confirm(struct gateway *g, uint64_t confirm) {
     if (confirm)
         *(g->oldest_change.confirm ? &g->newest_change : &g->oldest_change) =
-            (struct confirmation){confirm, g->routes, loop_now(g->loop) + ROUTES_WAIT_US};
+            (struct confirmation){confirm, g->routes, routes_lease(g)};
     while (g->oldest_change.confirm && all_have(g, &g->oldest_change)) {
         SEND(g->controller_link, applied, .confirm = g->oldest_change.confirm);
         g->oldest_change = g->newest_change;
@@ -168,11 +213,13 @@ void on_routes_seen(void *ctx, struct link *link, const void *header, struct bod
     if (!s->routes && s->gateway->map.level < LEVEL_JOBS)
         SEND(link, routes, .number = 0); /* the client has to poll until the cluster is upgraded */
     s->routes = true;
-    if (m->number == s->routes_sent) {
+    s->wants_lease |= m->wants_lease;
+    s->knows_leases |= m->wants_lease;
+    bool answers = m->number == s->routes_sent && s->routes_seen != m->number;
+    if (answers)
         s->routes_seen = m->number;
-        s->routes_late = false;
-    }
     push(s, &whole);
     encoder_free(&whole);
-    routes_confirm(s->gateway, 0);
+    if (answers)
+        routes_confirm(s->gateway, 0);
 }

@@ -29,7 +29,12 @@ void sessions_map_known(struct gateway *g) {
 }
 
 static void on_pong(void *ctx, struct link *link, const void *header, struct body *body) {
-    /* nothing to do: link_heard has the time */
+    const struct session *s = ctx;
+    const Mr__Pong *m = header;
+    if (!s->requests)
+        return; /* link_heard has the time */
+    controller_ponged(s, m->sent_at);
+    partition_queries_ponged(s, m->sent_at);
 }
 
 /* ---- lookups ---- */

@@ -161,6 +161,7 @@ static const frame_handler from_shard[FRAME_TYPES] = {
 static void on_up(void *ctx, struct dialer *dialer, struct link *link) {
     struct shard_link *l = ctx;
     l->hello_at = loop_now(l->gateway->loop);
+    l->clock = (struct remote_clock){0};
     gateway_send_hello(l->gateway, link);
 }
 

@@ -7,10 +7,21 @@
  */
 #include "replica/core.h"
 
-void replica_confirm(struct replica *r, member_t peer, usec_t sent_at) {
+void replica_confirm(struct replica *r, member_t peer, usec_t sent_at, usec_t extension) {
     struct peer *p = r->leading ? lead_peer(r, peer) : NULL;
-    if (p && sent_at > p->confirmed)
-        p->confirmed = sent_at;
+    if (p && sent_at + extension > p->confirmed)
+        p->confirmed = sent_at + extension;
+    if (p && sent_at > p->answered)
+        p->answered = sent_at;
+}
+
+/* Damage resets `confirmed`. */
+static uint64_t answered_of(const struct peer *p) {
+    return (uint64_t)(p->answered < p->confirmed ? p->answered : p->confirmed);
+}
+
+bool replica_led_at(const struct replica *r, usec_t at) {
+    return r->leading && sets_majority(r, answered_of, (uint64_t)USEC_NEVER) >= (uint64_t)at;
 }
 
 static uint64_t confirmed_of(const struct peer *p) {

@@ -98,6 +98,7 @@ struct peer {
     usec_t copying_at; /* no COPYING before */
     uint64_t copied;   /* most chunks stored there of any snapshot since the last complete one */
     usec_t confirmed;  /* latest sent_at that it has replied to, for the lease */
+    usec_t answered;   /* the same without an extension of the lease */
     struct sent *sent; /* in flight, oldest first */
     size_t sent_count, sent_capacity, sent_bytes;
     struct snapshot_send snapshot_send;

@@ -394,7 +394,7 @@ void replica_peer_down(struct replica *r, member_t peer, usec_t now, struct repl
 bool replica_peer_pause(struct replica *r, member_t peer, bool paused);
 /* The peer has replied to a Confirm that was sent at sent_at. Do not call this for a partition for
  * which the peer has promised a newer epoch. */
-void replica_confirm(struct replica *r, member_t peer, usec_t sent_at);
+void replica_confirm(struct replica *r, member_t peer, usec_t sent_at, usec_t extension);
 /* The owner has a durable checkpoint at base_index (<= applied). Entries up to there are no longer
  * fetched, but may still be read from the cache. */
 void replica_checkpointed(struct replica *r, uint64_t base_index);
@@ -450,6 +450,9 @@ member_t replica_followed(const struct replica *r);
 /* Until when the leader may deliver, by a majority's confirmations. USEC_NEVER: it is a majority by
  * itself. 0: it may not, also while it waits for the old leader's lease to end. */
 usec_t replica_lease_until(const struct replica *r, usec_t now);
+/* A majority has confirmed this leader at that time or later, so no other one had committed anything. The lease
+ * does not show this: a new leader accepts publishes at once. */
+bool replica_led_at(const struct replica *r, usec_t at);
 /* Leader: how far a peer has stored the log (0: unknown), for status and planned moves. */
 uint64_t replica_match(const struct replica *r, member_t peer);
 /* Leader: the state of a peer, for status. False: unknown peer. */

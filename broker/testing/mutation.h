@@ -99,6 +99,10 @@
     X(lost_as_new, "a replica that the journal may have lost completely is damaged, not new: messages with a receipt are lost") \
     X(forgotten_promise, "a replica that may have lost a promise waits until it is restored: a replaced leader finds a majority") \
     X(gap_ignored, "unreadable bytes before the synced position are damage: entries or promises disappear unnoticed") \
+    /* administration */ \
+    X(requests_never_expire, "a copy of a request expires: one that arrives late undoes later changes") \
+    X(request_ids_forgotten, "a request is applied once: its second copy undoes what others did in between") \
+    X(route_leases_not_waited, "a change of exchanges waits for older leases: a cut-off node routes by its old table") \
     /* releases */ \
     X(level_of_one, "the cluster has the lowest release level of its nodes: an earlier release stops at newer data") \
     X(level_of_controllers, "a node has the lowest release level of its processes: its shards stop during an upgrade") \

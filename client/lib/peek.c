@@ -83,6 +83,8 @@ static int peek_partition(struct peek *p, uint32_t partition, mr_error *error) {
         code = call_run(p->client, MR__REQUEST__WHAT_MAILBOX_PEEK, &p->what, p->timeout_ms, &response, error);
         if (code != MR_OK)
             return code;
+        if (!p->what.from && response->end > p->end) /* the end came from a leader that had been replaced */
+            p->end = response->end;
         p->what.from = response->next;
         if (response->n_peeked)
             p->what.from_due = response->peeked[response->n_peeked - 1]->due;

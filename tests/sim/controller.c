@@ -51,7 +51,8 @@ void controller_request(struct process *p, struct command *command) {
     struct encoder e = {0};
     command_encode(command, &e);
     struct body *body = encoder_body(&e);
-    requests_change(&receiver->controller->controller, FROM_GATEWAY, 0, ++s->next_request, body, REQUEST_US);
+    struct request_terms terms = {.from = FROM_GATEWAY, .number = ++s->next_request, .timeout = REQUEST_US};
+    requests_change(&receiver->controller->controller, &terms, body);
     body_drop(body);
     process_schedule_turn(receiver);
     process_enter(before);

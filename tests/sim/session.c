@@ -72,8 +72,7 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
         session_close(c);
         session_choose(c);
     } else if (frame->type == FRAME_PING) {
-        Mr__Pong pong = MR__PONG__INIT;
-        frame_send_pong(link, &pong, NULL, 0);
+        SEND(link, pong, .sent_at = frame_read_ping(link, frame)->sent_at);
     } else if (frame->type != FRAME_PONG && frame->type != FRAME_LOADS && c->open) {
         c->calls->frame(c, frame);
     }

@@ -190,6 +190,8 @@ void controllers_up(struct controller_link *l, const Mr__Identity *who) {
     l->peer = p;
     marks_ask(l->link, &c->logs, who->member);
     p->link = l;
+    if (p->instance != who->instance) /* its machine may have started again */
+        p->clock = (struct remote_clock){0};
     p->instance = who->instance;
     p->introduced =
         p->introduced && p->member == who->member; /* with a new disk, it sends a new introduction */
@@ -251,6 +253,7 @@ void controllers_free(struct controller *c) {
 Mr__Heartbeat *heartbeat_new(struct controller *c) {
     Mr__Heartbeat *m = PART(c, heartbeat, .node = (char *)c->config->node, .sequence = ++c->heartbeats,
                             .sent_at = controller_now(c), .applied = exchanges_visible_index(c),
+                            .leases_index = leases_index(c), .lease_us = config_routes_lease(c->config),
                             .client_address = (char *)c->config->advertise_client.text,
                             .admin_address = (char *)c->config->advertise_admin.text,
                             .term = election_leading(c->election) ? replica_epoch(c->replica) : 0,
@@ -299,6 +302,7 @@ void on_heartbeat(struct controller_link *l, const void *message, struct body *b
              .wall = c->calls->wall(c->host));
     }
     p->applied = m->applied;
+    remote_clock_set(&p->clock, m->sent_at, controller_now(c));
     if (m->term)
         election_heard(c->election, p->member, m->term, controller_now(c));
     requests_go(c);

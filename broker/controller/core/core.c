@@ -144,6 +144,8 @@ void controller_link_remove(struct controller_link *l) {
         l->controller->links = l->next;
     if (l->next)
         l->next->previous = l->previous;
+    if (l->kind == LINK_GATEWAY)
+        l->controller->orphaned_until = l->controller->lease_until;
     controllers_down(l);
     requests_link_gone(l->controller, l->id);
 }
@@ -221,6 +223,7 @@ void controller_turn(struct controller *c) {
     group_turn(c);
     shards_turn(c);
     exchanges_turn(c);
+    leases_turn(c);
     if (c->beat_wanted)
         heartbeat_send(c);
     else if (exchanges_visible_index(c) != c->applied_sent)
@@ -238,6 +241,8 @@ void controller_open(struct controller *c, struct journal *journal, member_t sel
     c->next_request = 1;
     c->leader_heard_at = controller_now(c);
     group_open(c);
+    c->inherited_until = controller_now(c) + config_routes_lease(c->config);
+    c->routes_index = metadata_index(c->metadata);
     forming_start(c);
     controllers_refresh(c);
     shards_refresh(c);

@@ -20,12 +20,14 @@
 #include "config/config.h"
 #include "base/events.h"
 #include "config/key_texts.h"
+#include "base/remote_clock.h"
 #include "base/rng.h"
 #include "cluster/control.h"
 #include "cluster/election.h"
 #include "rlog/rlog.h"
 #include "wire/frames.h"
 #include "wire/outbox.h"
+#include "wire/request_kind.h"
 
 enum {
     GROUP_PARTITION = 0,            /* the metadata group in the journal */
@@ -90,6 +92,8 @@ struct peer {
     usec_t round_trip;            /* smoothed */
     usec_t replied_at;            /* when this node last replied to its heartbeat */
     usec_t clock_offset;          /* its wall clock is ahead by at least this; negative: behind */
+    struct remote_clock clock;    /* from its heartbeats */
+    usec_t caught_up_at;          /* when it last asked to catch up, which renews its lease (leases.c) */
     bool clock_reported, stall_reported;
     usec_t foreign_until; /* it has just introduced itself with the id of another cluster */
     bool introduced;
@@ -120,12 +124,22 @@ struct shard_peer {
 
 /* ---- administration ---- */
 
-/* A request without a reply yet. */
 enum request_from { FROM_GATEWAY, FROM_CONTROLLER, FROM_SELF };
-struct request {
+
+/* The requester, and how long its request may take. */
+struct request_terms {
     enum request_from from;
-    uint64_t link;        /* id of the link that it came from */
-    uint64_t number;      /* the requester's */
+    uint64_t link;   /* id of the link that it came from */
+    uint64_t number; /* the requester's */
+    usec_t timeout;  /* for the reply, from now; <= 0: ten seconds */
+    usec_t expires;  /* it must not begin later (wire/request_kind.h); 0: until the timeout */
+    uint64_t id;     /* the same in all copies; 0: none */
+    bool renews;     /* it catches up to renew a lease, and nobody waits for it */
+};
+
+/* A request without a reply yet. */
+struct request {
+    struct request_terms terms;
     struct body *command; /* encoded; NULL: a recovery, a request to a node, or one to catch up */
     bool catch_up;        /* reply when this node has all that was committed at started_at */
     usec_t started_at;
@@ -134,9 +148,13 @@ struct request {
     bool to_node;          /* forwarded to the controller of the node that it names */
     uint64_t own_number;   /* number of the forwarded request */
     uint64_t forwarded_to; /* id of the link; 0: not forwarded */
+    member_t leader;       /* to which it was forwarded */
     uint64_t index;        /* its log index, if it was proposed here */
     bool proposed;
-    bool applied; /* reply when all live nodes have applied it */
+    bool passed_on; /* it was proposed or forwarded at some time, so it may have been applied */
+    bool applied;   /* reply when all live nodes have applied it */
+    usec_t applied_at;
+    uint64_t leases_index; /* also wait until no lease is older than this (leases.c); 0: do not */
     uint64_t visible_index;
     usec_t visible_by;
     struct metadata_result result;
@@ -242,6 +260,14 @@ struct controller {
     uint64_t exchanges_changed; /* metadata index of the first change that is not sent yet; 0: none */
     bool exchanges_differ;      /* these changes include exchanges or bindings */
     bool settings_differ;       /* they include settings or subscriptions of a mailbox */
+
+    /* leases.c */
+    usec_t lease_until, lease_renew_at; /* of this node's table of exchanges */
+    usec_t inherited_until;             /* leases from an earlier process may last so long; 0: they have ended */
+    usec_t orphaned_until;              /* the same for the clients of a gateway that has gone */
+    uint64_t leases_index;              /* see leases_index() */
+    uint64_t routes_index;              /* of the latest change of exchanges, or deletion of a mailbox */
+    usec_t led_since;
 
     /* warnings.c */
     usec_t survey_at;
@@ -426,15 +452,15 @@ void controller_respond(struct controller_link *l, uint64_t number, Mr__Response
 #define RESPOND(l, number, CASE, ...)                                                                        \
     controller_respond((l), (number), NEW(response, .what_case = MR__RESPONSE__WHAT_##CASE, __VA_ARGS__))
 void controller_refuse(struct controller_link *l, uint64_t number, enum err code, const char *text);
-/* Starts a request to commit an encoded command; takes a reference. deadline: from now; <= 0: ten seconds. */
-void requests_change(struct controller *c, enum request_from from, uint64_t link, uint64_t number,
-                     struct body *command, usec_t deadline);
+/* Starts a request to commit an encoded command; takes a reference. */
+void requests_change(struct controller *c, const struct request_terms *terms, struct body *command);
 /* for the files of this folder */
-void requests_recover(struct controller *c, enum request_from from, uint64_t link, uint64_t number,
-                      const char *mailbox, const char *node, usec_t deadline);
-void requests_catch_up(struct controller *c, enum request_from from, uint64_t link, uint64_t number,
-                       usec_t deadline);
-void requests_to_node(struct controller_link *l, const char *node, const Mr__Request *m);
+void requests_recover(struct controller *c, const struct request_terms *terms, const char *mailbox,
+                      const char *node);
+void requests_catch_up(struct controller *c, const struct request_terms *terms);
+/* Serves a request to this node, or forwards it to the node that it names. */
+void requests_to_node(struct controller_link *l, const struct request_terms *terms, const char *node,
+                      const Mr__Request *m);
 /* A link was closed: forward its requests again. */
 void requests_link_gone(struct controller *c, uint64_t link);
 /* Process the waiting requests: there may be a leader now. */
@@ -455,6 +481,14 @@ ProtobufCBinaryData exchanges_part(struct controller_link *l); /* the table, as 
 void exchanges_turn(struct controller *c);
 /* The metadata index up to which all changes have taken effect on this node. */
 uint64_t exchanges_visible_index(struct controller *c);
+
+/* ---- leases.c; for the files of this folder ---- */
+void leases_turn(struct controller *c);
+void leases_renewed(struct controller *c, usec_t asked_at); /* this node has caught up */
+/* The metadata index up to which the tables of all who hold this node's lease have every change. */
+uint64_t leases_index(struct controller *c);
+/* No node can route by a table that lacks this applied request. */
+bool leases_follow(struct controller *c, const struct request *r);
 
 /* ---- warnings.c ---- */
 void warnings_foreign(struct controller *c, const char *node); /* it has the id of another cluster */

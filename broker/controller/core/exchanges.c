@@ -28,6 +28,8 @@ static void ask_to_confirm(struct controller_link *l, bool with_table) {
         l->exchanges_used = c->exchanges_changed - 1;
     l->exchanges_sent = metadata_index(c->metadata);
     l->confirm_by = controller_now(c) + CONTROLLER_CONFIRM_US;
+    if (l->confirm_by < c->lease_until) /* it may use its table until then */
+        l->confirm_by = c->lease_until;
     if (l->kind == LINK_GATEWAY)
         status_map_exchanges(l, with_table, l->exchanges_sent);
     else

@@ -150,6 +150,10 @@ static bool user_of(const struct controller *c, const Mr__UserChange *m, struct 
     return true;
 }
 
+static struct request_terms terms_of(const struct controller_link *l, const Mr__Request *m) {
+    return (struct request_terms){FROM_GATEWAY, l->id, m->request, m->deadline_us, m->expires, m->id};
+}
+
 static void on_change(struct controller_link *l, const Mr__Request *m) {
     struct command command;
     struct err_detail detail;
@@ -165,75 +169,70 @@ static void on_change(struct controller_link *l, const Mr__Request *m) {
     command_encode(&command, &e);
     command_free(&command);
     struct body *body = encoder_body(&e);
-    requests_change(l->controller, FROM_GATEWAY, l->id, m->request, body, m->deadline_us);
+    struct request_terms terms = terms_of(l, m);
+    requests_change(l->controller, &terms, body);
     body_drop(body);
 }
 
 /* ---- all requests ---- */
 
 static void on_catch_up(struct controller_link *l, const Mr__Request *m) {
-    requests_catch_up(l->controller, FROM_GATEWAY, l->id, m->request, m->deadline_us);
+    struct request_terms terms = terms_of(l, m);
+    requests_catch_up(l->controller, &terms);
 }
 
 static void on_node_request(struct controller_link *l, const Mr__Request *m) {
-    struct controller *c = l->controller;
-    const char *node = audit_subject(m);
-    if (strcmp(node, c->config->node) == 0)
-        c->calls->serve(c->host, l, m->request, m);
-    else
-        requests_to_node(l, node, m);
+    struct request_terms terms = terms_of(l, m);
+    requests_to_node(l, &terms, audit_subject(m), m);
 }
 
 static void on_recover(struct controller_link *l, const Mr__Request *m) {
-    requests_recover(l->controller, FROM_GATEWAY, l->id, m->request, m->mailbox_recover->name,
-                     m->mailbox_recover->node, m->deadline_us);
+    struct request_terms terms = terms_of(l, m);
+    requests_recover(l->controller, &terms, m->mailbox_recover->name, m->mailbox_recover->node);
 }
 
-static const struct {
-    request_handler *call;
-    bool reads; /* changes nothing */
-} requests[] = {
-    [MR__REQUEST__WHAT_MAILBOX_CREATE] = {on_change},
-    [MR__REQUEST__WHAT_MAILBOX_UPDATE] = {on_change},
-    [MR__REQUEST__WHAT_MAILBOX_DELETE] = {on_change},
-    [MR__REQUEST__WHAT_MAILBOX_RELEASE] = {on_change},
-    [MR__REQUEST__WHAT_MAILBOX_RECOVER] = {on_recover},
-    [MR__REQUEST__WHAT_SUBSCRIPTION_CREATE] = {on_change},
-    [MR__REQUEST__WHAT_SUBSCRIPTION_DELETE] = {on_change},
-    [MR__REQUEST__WHAT_EXCHANGE_CHANGE] = {on_change},
-    [MR__REQUEST__WHAT_USER_CHANGE] = {on_change},
-    [MR__REQUEST__WHAT_SUBSCRIPTION_PAUSE] = {on_change},
-    [MR__REQUEST__WHAT_BALANCING_PAUSE] = {on_change},
-    [MR__REQUEST__WHAT_CATCH_UP] = {on_catch_up, .reads = true},
-    [MR__REQUEST__WHAT_CONNECTION_CLOSE] = {on_node_request},
-    [MR__REQUEST__WHAT_CONNECTION_LIST] = {on_node_request, .reads = true},
-    [MR__REQUEST__WHAT_NODE_DRAIN] = {on_change},
-    [MR__REQUEST__WHAT_NODE_RESUME] = {on_change},
-    [MR__REQUEST__WHAT_NODE_REMOVE] = {on_change},
-    [MR__REQUEST__WHAT_NODE_RELOAD] = {on_node_request},
-    [MR__REQUEST__WHAT_NODE_UPGRADE] = {on_node_request},
-    [MR__REQUEST__WHAT_NODE_DEATHS] = {on_node_request, .reads = true},
-    [MR__REQUEST__WHAT_NODE_EVENTS] = {on_node_request, .reads = true},
-    [MR__REQUEST__WHAT_NODE_OPERATION] = {on_node_request, .reads = true},
-    [MR__REQUEST__WHAT_CLUSTER_STATUS] = {status_cluster, .reads = true},
-    [MR__REQUEST__WHAT_OPERATION_SHOW] = {status_operation, .reads = true},
-    [MR__REQUEST__WHAT_MAILBOX_LIST] = {status_mailboxes, .reads = true},
-    [MR__REQUEST__WHAT_SUBSCRIPTION_LIST] = {status_subscriptions, .reads = true},
-    [MR__REQUEST__WHAT_USER_LIST] = {status_users, .reads = true},
-    [MR__REQUEST__WHAT_EXCHANGE_LIST] = {status_exchanges, .reads = true},
+static request_handler *const requests[] = {
+    [MR__REQUEST__WHAT_MAILBOX_CREATE] = on_change,
+    [MR__REQUEST__WHAT_MAILBOX_UPDATE] = on_change,
+    [MR__REQUEST__WHAT_MAILBOX_DELETE] = on_change,
+    [MR__REQUEST__WHAT_MAILBOX_RELEASE] = on_change,
+    [MR__REQUEST__WHAT_MAILBOX_RECOVER] = on_recover,
+    [MR__REQUEST__WHAT_SUBSCRIPTION_CREATE] = on_change,
+    [MR__REQUEST__WHAT_SUBSCRIPTION_DELETE] = on_change,
+    [MR__REQUEST__WHAT_EXCHANGE_CHANGE] = on_change,
+    [MR__REQUEST__WHAT_USER_CHANGE] = on_change,
+    [MR__REQUEST__WHAT_SUBSCRIPTION_PAUSE] = on_change,
+    [MR__REQUEST__WHAT_BALANCING_PAUSE] = on_change,
+    [MR__REQUEST__WHAT_CATCH_UP] = on_catch_up,
+    [MR__REQUEST__WHAT_CONNECTION_CLOSE] = on_node_request,
+    [MR__REQUEST__WHAT_CONNECTION_LIST] = on_node_request,
+    [MR__REQUEST__WHAT_NODE_DRAIN] = on_change,
+    [MR__REQUEST__WHAT_NODE_RESUME] = on_change,
+    [MR__REQUEST__WHAT_NODE_REMOVE] = on_change,
+    [MR__REQUEST__WHAT_NODE_RELOAD] = on_node_request,
+    [MR__REQUEST__WHAT_NODE_UPGRADE] = on_node_request,
+    [MR__REQUEST__WHAT_NODE_DEATHS] = on_node_request,
+    [MR__REQUEST__WHAT_NODE_EVENTS] = on_node_request,
+    [MR__REQUEST__WHAT_NODE_OPERATION] = on_node_request,
+    [MR__REQUEST__WHAT_CLUSTER_STATUS] = status_cluster,
+    [MR__REQUEST__WHAT_OPERATION_SHOW] = status_operation,
+    [MR__REQUEST__WHAT_MAILBOX_LIST] = status_mailboxes,
+    [MR__REQUEST__WHAT_SUBSCRIPTION_LIST] = status_subscriptions,
+    [MR__REQUEST__WHAT_USER_LIST] = status_users,
+    [MR__REQUEST__WHAT_EXCHANGE_LIST] = status_exchanges,
 };
 
 void on_gateway_request(struct controller_link *l, const void *message, struct body *body) {
     const Mr__Request *m = message;
     size_t what = m->what_case;
-    if (what >= sizeof requests / sizeof *requests || !requests[what].call) {
+    if (what >= sizeof requests / sizeof *requests || !requests[what]) {
         controller_refuse(l, m->request, ERR_INVALID, TEXT_NEWER_REQUEST);
         return;
     }
-    if (m->by[0] && !requests[what].reads)
+    if (m->by[0] && request_kind(m->what_case) != REQUEST_READS)
         audit_request(l->controller, m);
     if (requests_have_room(l->controller))
-        requests[what].call(l, m);
+        requests[what](l, m);
     else
         controller_refuse(l, m->request, ERR_BUSY, "too many administration requests in progress; try again");
 }

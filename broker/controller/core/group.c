@@ -63,6 +63,8 @@ static void metadata_changed(struct controller *c) {
         deleted |= !metadata_mailbox(c->metadata, m->mailboxes[i]);
     c->exchanges_differ |= m->exchanges || m->everything;
     c->settings_differ |= m->settings;
+    if (m->exchanges || m->everything || deleted)
+        c->routes_index = metadata_index(c->metadata);
     if ((c->exchanges_differ || c->settings_differ || deleted) && !c->exchanges_changed)
         c->exchanges_changed = metadata_index(c->metadata);
     shards_changed(c, m);
@@ -139,6 +141,7 @@ static void problem(void *owner, enum rlog_problem problem, uint64_t index) {
 
 static void start_leading(struct controller *c, uint64_t epoch) {
     c->leads = true;
+    c->led_since = controller_now(c);
     c->form_proposed = false;
     if (c->applied)
         c->applied(c->host, NULL);

@@ -3,8 +3,8 @@
  * Administration requests: those of this node's gateway, and proposals that other controllers forward.
  *
  * A request waits until the metadata group has a leader. Then it is proposed here or forwarded to the leader,
- * and retried if the leader fails. This is safe because changes are idempotent: a mailbox that is created
- * twice exists once. The leading controller replies to a change when every live node has applied it (or after
+ * and retried if the leader fails, until it expires (wire/request_kind.h). The metadata apply each id only once.
+ * The leading controller replies to a change when every live node has applied it (or after
  * CONTROLLER_VISIBLE_US), so that a new mailbox can be used on every node.
  *
  * A request to one node, such as `node deaths`, is forwarded once, to that node's controller, which answers
@@ -17,8 +17,10 @@
 #include "base/body.h"
 #include "base/xalloc.h"
 #include "controller/core/core.h"
+#include "testing/mutation.h"
 
 #define REQUEST_TIMEOUT_DEFAULT_US (10 * USEC_S)
+#define TEXT_NO_CONTROLLER "the cluster has no controller: a majority of its nodes must be up and connected"
 
 static void unlink_request(struct controller *c, struct request *r) {
     for (struct request **at = &c->requests; *at; at = &(*at)->next) {
@@ -53,22 +55,37 @@ void controller_refuse(struct controller_link *l, uint64_t number, enum err code
 }
 
 static void answer(struct controller *c, struct request *r, enum err code, const char *text) {
-    struct controller_link *l = controller_link_by_id(c, r->link); /* NULL: closed */
-    if (l && r->from == FROM_GATEWAY) {
+    struct controller_link *l = controller_link_by_id(c, r->terms.link); /* NULL: closed */
+    if (l && r->terms.from == FROM_GATEWAY) {
         controller_respond(
-            l, r->number,
+            l, r->terms.number,
             NEW(response, .code = code, .text = (char *)text, .operation = r->result.operation));
-    } else if (l && r->from == FROM_CONTROLLER) {
-        SEND(l->link, propose_reply, .request = r->number, .code = code, .text = (char *)text,
+    } else if (l && r->terms.from == FROM_CONTROLLER) {
+        SEND(l->link, propose_reply, .request = r->terms.number, .code = code, .text = (char *)text,
              .index = r->visible_index, .operation = r->result.operation);
-    } else if (r->from == FROM_SELF && code != ERR_OK) {
+    } else if (r->terms.from == FROM_SELF && r->catch_up) {
+        if (code == ERR_OK)
+            leases_renewed(c, r->started_at);
+    } else if (r->terms.from == FROM_SELF && code != ERR_OK) {
         controller_say(c, LOG_WARN, "the controller refused to update this node in the metadata: %s",
                        text[0] ? text : err_text(code));
     }
     unlink_request(c, r);
 }
 
+static bool has_expired(const struct controller *c, const struct request_terms *terms) {
+    return terms->expires && controller_now(c) >= terms->expires && !MUTATED(requests_never_expire);
+}
+
+/* False: the time cannot be expressed in that node's clock before its first heartbeat. */
+static bool expiry_at(const struct peer *p, const struct request_terms *terms, usec_t *out) {
+    *out = terms->expires ? remote_clock_at(&p->clock, terms->expires) : 0;
+    return !terms->expires || *out;
+}
+
 /* ---- proposing, at the leading controller ---- */
+
+static void mark_applied(struct controller *c, struct request *r, uint64_t index);
 
 bool requests_removing(const struct controller *c, const char *node) {
     bool found = false;
@@ -103,13 +120,13 @@ static enum err check_level(struct controller *c, const struct command *command,
 /* Another controller proposes a node that has restarted, but the metadata has a later introduction. */
 static bool is_outdated(const struct controller *c, const struct request *r, const struct node_info *info) {
     const struct metadata_node *n = metadata_node_named(c->metadata, info->name);
-    return r->from == FROM_CONTROLLER && n && n->state != NODE_LEFT &&
+    return r->terms.from == FROM_CONTROLLER && n && n->state != NODE_LEFT &&
            n->info.controller == info->controller && n->info.starts >= info->starts;
 }
 
 /* The id of the node whose gateway got the request; 0: not known. */
 static uint32_t origin_of(struct controller *c, const struct request *r) {
-    const struct controller_link *l = controller_link_by_id(c, r->link);
+    const struct controller_link *l = controller_link_by_id(c, r->terms.link);
     const struct metadata_node *n =
         metadata_node_named(c->metadata, l && l->peer ? l->peer->name : c->config->node);
     return n ? n->id : 0;
@@ -149,7 +166,13 @@ static void propose_here(struct controller *c, struct request *r) {
     struct err_detail detail = {0};
     enum err err = ERR_OK;
     if (r->catch_up) {
-        r->proposed = c->beat_wanted = true;
+        r->proposed = true;
+        c->beat_wanted |= !r->terms.renews; /* a renewal can wait for the next heartbeats */
+        return;
+    }
+    if (metadata_request_result(c->metadata, r->terms.id, &r->result)) {
+        r->proposed = true;
+        mark_applied(c, r, metadata_index(c->metadata));
         return;
     }
     if (!r->command) {
@@ -184,6 +207,7 @@ static void propose_here(struct controller *c, struct request *r) {
         return; /* a later tick proposes it */
     }
     struct encoder e = {0};
+    command.id = metadata_level(c->metadata) >= LEVEL_SAFETY ? r->terms.id : 0;
     if (err == ERR_OK)
         command_encode(&command, &e);
     command_free(&command);
@@ -195,32 +219,42 @@ static void propose_here(struct controller *c, struct request *r) {
     err = group_propose(c, body, &r->index);
     body_drop(body);
     r->proposed = err == ERR_OK;
+    r->passed_on |= r->proposed;
 }
 
 /* ---- all waiting requests ---- */
 
 static void process_request(struct controller *c, struct request *r) {
+    member_t leading = election_leader(c->election);
+    if (leading && leading != r->leader && !r->applied && (r->catch_up || r->command))
+        r->forwarded_to = 0; /* a replaced leader may be silent for long */
     if (r->proposed || r->applied || r->forwarded_to || controller_now(c) >= r->deadline)
         return; /* the deadline can be over if the process was suspended; requests_tick() replies */
+    if (has_expired(c, &r->terms)) { /* the client sends a new copy */
+        answer(c, r, r->passed_on || r->terms.from != FROM_GATEWAY ? ERR_TIMEOUT : ERR_UNAVAILABLE,
+               controller_confirmed(c) ? TEXT_REQUEST_EXPIRED : TEXT_NO_CONTROLLER);
+        return;
+    }
     if (c->leads && election_proposable(c->election)) {
         propose_here(c, r);
         return;
     }
     /* forward a proposal only once: the controller that sent it retries with the next leader */
-    if (r->from == FROM_CONTROLLER) {
+    if (r->terms.from == FROM_CONTROLLER) {
         answer(c, r, ERR_NOT_LEADER, TEXT_NOT_CONTROLLER);
         return;
     }
     /* The client retries until its deadline, and can then report which nodes are missing. (It sends `mailbox
      * recover` only once, so that request waits here.) */
-    if (r->from == FROM_GATEWAY && r->command && !metadata_cluster_id(c->metadata)) {
+    if (r->terms.from == FROM_GATEWAY && r->command && !metadata_cluster_id(c->metadata)) {
         char text[ERR_DETAIL_BYTES];
         forming_refusal(c, text);
         answer(c, r, ERR_UNAVAILABLE, text);
         return;
     }
-    const struct peer *leader = controllers_member(c, election_leader(c->election));
-    if (!leader || !leader->link)
+    const struct peer *leader = controllers_member(c, leading);
+    usec_t expires;
+    if (!leader || !leader->link || !expiry_at(leader, &r->terms, &expires))
         return;
     ProtobufCBinaryData command = {0};
     if (r->command)
@@ -228,8 +262,12 @@ static void process_request(struct controller *c, struct request *r) {
     r->own_number = c->next_request++;
     if (SEND(leader->link->link, propose, .request = r->own_number,
              .deadline_us = r->deadline - controller_now(c), .command = command,
-             .recover_mailbox = r->recover_mailbox, .recover_node = r->recover_node) == ERR_OK)
+             .recover_mailbox = r->recover_mailbox, .recover_node = r->recover_node, .expires = expires,
+             .id = r->terms.id, .renews = r->terms.renews) == ERR_OK) {
         r->forwarded_to = leader->link->id;
+        r->leader = leading;
+        r->passed_on = true;
+    }
 }
 
 void requests_go(struct controller *c) {
@@ -240,13 +278,10 @@ void requests_go(struct controller *c) {
     group_run(c);
 }
 
-static struct request *add(struct controller *c, enum request_from from, uint64_t link, uint64_t number,
-                           int64_t deadline) {
+static struct request *add(struct controller *c, const struct request_terms *terms) {
     struct request *r = xcalloc(1, sizeof *r);
-    if (deadline <= 0)
-        deadline = REQUEST_TIMEOUT_DEFAULT_US;
-    *r = (struct request){
-        .from = from, .link = link, .number = number, .deadline = controller_now(c) + deadline};
+    r->terms = *terms;
+    r->deadline = controller_now(c) + (terms->timeout > 0 ? terms->timeout : REQUEST_TIMEOUT_DEFAULT_US);
     struct request **at = &c->requests;
     while (*at)
         at = &(*at)->next;
@@ -261,26 +296,24 @@ bool requests_have_room(const struct controller *c) {
     return n < CONTROLLER_REQUESTS_MAX;
 }
 
-void requests_change(struct controller *c, enum request_from from, uint64_t link, uint64_t number,
-                     struct body *command, usec_t deadline) {
-    struct request *r = add(c, from, link, number, deadline);
+void requests_change(struct controller *c, const struct request_terms *terms, struct body *command) {
+    struct request *r = add(c, terms);
     r->command = body_keep(command);
     process_request(c, r);
     group_run(c);
 }
 
-void requests_recover(struct controller *c, enum request_from from, uint64_t link, uint64_t number,
-                      const char *mailbox, const char *node, usec_t deadline) {
-    struct request *r = add(c, from, link, number, deadline);
+void requests_recover(struct controller *c, const struct request_terms *terms, const char *mailbox,
+                      const char *node) {
+    struct request *r = add(c, terms);
     snprintf(r->recover_mailbox, sizeof r->recover_mailbox, "%s", mailbox);
     snprintf(r->recover_node, sizeof r->recover_node, "%s", node);
     process_request(c, r);
     group_run(c);
 }
 
-void requests_catch_up(struct controller *c, enum request_from from, uint64_t link, uint64_t number,
-                       usec_t deadline) {
-    struct request *r = add(c, from, link, number, deadline);
+void requests_catch_up(struct controller *c, const struct request_terms *terms) {
+    struct request *r = add(c, terms);
     r->catch_up = true;
     r->started_at = controller_now(c);
     process_request(c, r);
@@ -289,34 +322,44 @@ void requests_catch_up(struct controller *c, enum request_from from, uint64_t li
 void on_propose(struct controller_link *l, const void *message, struct body *none) {
     const Mr__Propose *m = message;
     struct controller *c = l->controller;
+    struct request_terms terms = {FROM_CONTROLLER, l->id, m->request, m->deadline_us, m->expires, m->id, m->renews};
     if (m->node_request.len) {
         Mr__Request *r = mr__request__unpack(NULL, m->node_request.len, m->node_request.data);
         if (!r) {
             controller_refuse(l, m->request, ERR_INVALID, "malformed request");
             return;
         }
-        c->calls->serve(c->host, l, m->request, r);
+        requests_to_node(l, &terms, c->config->node, r);
         mr__request__free_unpacked(r, NULL);
     } else if (m->command.len) {
         struct body *command = body_copy(m->command.data, m->command.len);
-        requests_change(c, FROM_CONTROLLER, l->id, m->request, command, m->deadline_us);
+        requests_change(c, &terms, command);
         body_drop(command);
     } else if (!m->recover_mailbox[0] && !m->recover_node[0]) {
-        requests_catch_up(c, FROM_CONTROLLER, l->id, m->request, m->deadline_us);
+        l->peer->caught_up_at = controller_now(c);
+        requests_catch_up(c, &terms);
     } else {
-        requests_recover(c, FROM_CONTROLLER, l->id, m->request, m->recover_mailbox, m->recover_node,
-                         m->deadline_us);
+        requests_recover(c, &terms, m->recover_mailbox, m->recover_node);
     }
 }
 
 /* ---- requests to one node ---- */
 
 /* The client retries after ERR_UNAVAILABLE, so do not wait here for an unreachable node. */
-void requests_to_node(struct controller_link *l, const char *node, const Mr__Request *m) {
+void requests_to_node(struct controller_link *l, const struct request_terms *terms, const char *node,
+                      const Mr__Request *m) {
     struct controller *c = l->controller;
     const struct metadata_node *n = metadata_node_named(c->metadata, node);
     struct peer *p = controllers_named(c, node);
     char text[ERR_DETAIL_BYTES];
+    if (has_expired(c, terms)) {
+        controller_refuse(l, terms->number, ERR_UNAVAILABLE, TEXT_REQUEST_EXPIRED);
+        return;
+    }
+    if (strcmp(node, c->config->node) == 0) {
+        c->calls->serve(c->host, l, terms->number, m);
+        return;
+    }
     if (!n || n->state == NODE_LEFT) {
         snprintf(text, sizeof text, TEXT_NO_NODE, node);
         controller_refuse(l, m->request, ERR_NOT_FOUND, text);
@@ -325,11 +368,12 @@ void requests_to_node(struct controller_link *l, const char *node, const Mr__Req
     size_t size = mr__request__get_packed_size(m);
     uint8_t *packed = controller_part(c, size);
     uint64_t own_number = c->next_request++;
+    usec_t expires;
     mr__request__pack(m, packed);
-    if (p && p->link &&
+    if (p && p->link && expiry_at(p, terms, &expires) &&
         SEND(p->link->link, propose, .request = own_number, .deadline_us = m->deadline_us,
-             .node_request = {size, packed}) == ERR_OK) {
-        struct request *r = add(c, FROM_GATEWAY, l->id, m->request, m->deadline_us);
+             .node_request = {size, packed}, .expires = expires) == ERR_OK) {
+        struct request *r = add(c, terms);
         r->to_node = true;
         r->own_number = own_number;
         r->forwarded_to = p->link->id;
@@ -382,19 +426,30 @@ void requests_answer_visible(struct controller *c) {
             r->visible_index = replica_commit(c->replica);
             r->visible_by = USEC_NEVER;
         }
-        if (r->applied && (r->result.code != ERR_OK || now >= r->visible_by || visible(c, r, own)))
+        if (r->applied && (r->result.code != ERR_OK || ((now >= r->visible_by || visible(c, r, own)) &&
+                                                        (!r->leases_index || leases_follow(c, r)))))
             answer(c, r, r->result.code, r->result.text);
     }
+}
+
+/* At the controller that has proposed it. Even a change without an effect waits for the latest one: it may be
+ * the second copy of that. */
+static void mark_applied(struct controller *c, struct request *r, uint64_t index) {
+    enum command_type type = r->command ? r->command->data[0] : 0;
+    bool routes = type == COMMAND_EXCHANGE || type == COMMAND_MAILBOX_DELETE || type == COMMAND_MAILBOX_END;
+    r->applied = true;
+    r->applied_at = controller_now(c);
+    r->visible_index = index;
+    r->visible_by = visible_by(c, r);
+    r->leases_index = routes && metadata_level(c->metadata) >= LEVEL_SAFETY ? c->routes_index : 0;
 }
 
 void requests_applied(struct controller *c, uint64_t index, const struct metadata_result *result) {
     for (struct request *r = c->requests; r; r = r->next) {
         if (!r->proposed || r->applied || r->index != index)
             continue;
-        r->applied = true;
         r->result = *result;
-        r->visible_index = index;
-        r->visible_by = visible_by(c, r);
+        mark_applied(c, r, index);
     }
     requests_answer_visible(c);
 }
@@ -411,9 +466,9 @@ void requests_tick(struct controller *c) {
         next = r->next;
         if (now >= r->deadline)
             answer(c, r, ERR_TIMEOUT,
-                   r->to_node
-                       ? "no reply from the node in time: the request may have been carried out"
-                       : "the cluster has no controller: a majority of its nodes must be up and connected");
+                   r->to_node        ? "no reply from the node in time: the request may have been carried out"
+                   : r->leases_index ? "the change is made, but a node that does not answer may not use it yet"
+                                     : TEXT_NO_CONTROLLER);
     }
     requests_go(c);
 }
@@ -421,7 +476,7 @@ void requests_tick(struct controller *c) {
 void requests_link_gone(struct controller *c, uint64_t link) {
     for (struct request *r = c->requests, *next; r; r = next) {
         next = r->next;
-        if (r->to_node && (r->link == link || r->forwarded_to == link))
+        if (r->to_node && (r->terms.link == link || r->forwarded_to == link))
             answer(c, r, ERR_UNAVAILABLE, "the connection to the node was lost");
         else if (r->forwarded_to == link)
             r->forwarded_to = 0; /* the next tick forwards it again */
@@ -437,7 +492,7 @@ void on_propose_reply(struct controller_link *l, const void *message, struct bod
     if (!r)
         return;
     if (r->to_node) {
-        struct controller_link *requester = controller_link_by_id(c, r->link); /* NULL: closed */
+        struct controller_link *requester = controller_link_by_id(c, r->terms.link); /* NULL: closed */
         Mr__Response *response =
             m->result.len ? mr__response__unpack(NULL, m->result.len, m->result.data) : NULL;
         if (!response) {
@@ -445,7 +500,7 @@ void on_propose_reply(struct controller_link *l, const void *message, struct bod
             return;
         }
         if (requester)
-            controller_respond(requester, r->number, response);
+            controller_respond(requester, r->terms.number, response);
         mr__response__free_unpacked(response, NULL);
         unlink_request(c, r);
     } else if (m->code == ERR_NOT_LEADER) {
@@ -471,10 +526,10 @@ bool requests_own_change(struct controller *c, const struct command *command) {
     struct body *body = encoder_body(&e);
     bool pending = false;
     for (const struct request *r = c->requests; r; r = r->next)
-        pending |= r->from == FROM_SELF && r->command && r->command->size == body->size &&
+        pending |= r->terms.from == FROM_SELF && r->command && r->command->size == body->size &&
                    memcmp(r->command->data, body->data, body->size) == 0;
     if (!pending)
-        requests_change(c, FROM_SELF, 0, 0, body, 0);
+        requests_change(c, &(struct request_terms){.from = FROM_SELF}, body);
     body_drop(body);
     return !pending;
 }

@@ -94,8 +94,10 @@ static void send_records(struct controller *c, struct shard_peer *s, const uint6
             bytes += mr__partition_record__get_packed_size(record);
         }
         m.complete = complete && at == count;
-        if (m.complete)
+        if (m.complete) {
             m.exchanges = exchanges_part(&s->link);
+            m.lease_until = c->lease_until;
+        }
         frame_send_records(s->link.link, &m, NULL, 0);
         controller_sent(c);
     } while (at < count);

@@ -77,7 +77,7 @@ static Mr__Map *map_new(struct controller_link *l, unsigned flags) {
     Mr__Map *m = PART(c, map, .complete = flags & MAP_COMPLETE, .unconfirmed = !controller_confirmed(c),
                       .cluster = (char *)c->config->cluster, .cluster_id = metadata_cluster_id(c->metadata),
                       .node = (char *)c->config->node, .version = metadata_index(c->metadata),
-                      .level = metadata_level(c->metadata));
+                      .level = metadata_level(c->metadata), .lease_until = c->lease_until);
     m->nodes = controller_part(c, nodes * sizeof *m->nodes);
     for (; m->n_nodes < nodes; m->n_nodes++)
         m->nodes[m->n_nodes] = map_node(c, metadata_node_at(c->metadata, m->n_nodes));

@@ -421,6 +421,7 @@ static void free_forgotten(struct shard *s) {
 void shard_turn(struct shard *s) {
     usec_t now = shard_now(s);
     budget_turn(s);
+    peeks_turn(s);
     pump_partitions(s, now);
     set_back_turn(s);
     rlogs_flush(&s->logs);
@@ -479,6 +480,7 @@ void shard_free(struct shard *s) {
     free(s->progress.watched);
     shard_work_free(&s->work);
     exchanges_free(&s->exchanges);
+    peeks_free(s);
     free(s->pumped);
     free(s->active);
     rlogs_free(&s->logs);

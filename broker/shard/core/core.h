@@ -37,6 +37,7 @@ enum {
 struct shard;
 struct hosted_partition;
 struct forward;
+struct peek;
 
 /* ---- connections ---- */
 
@@ -242,6 +243,8 @@ struct shard {
     struct shard_work work;
     struct exchanges exchanges; /* from this node's controller */
     bool exchanges_known;
+    usec_t exchanges_until; /* their lease, from LEVEL_SAFETY on: controller/core/leases.c */
+    struct peek *peeks;     /* that wait for the confirmation of their leader */
     struct hosted_partition **forgotten; /* freed as soon as no list has them */
     size_t forgotten_count, forgotten_capacity;
     bool lease_wanted;     /* a partition has its first consumer: request lease confirmations at once */
@@ -302,7 +305,7 @@ void peers_forget(struct shard *s, uint64_t partition); /* its mailbox is delete
  * while confirmations wait behind other frames. But a new leader waits only for
  * REPLICA_LEASE_US. This is what remains of the difference: the controller waits for it during a seal. */
 usec_t peers_extension(const struct hosted_partition *h);
-bool wants_lease(const struct hosted_partition *h); /* it is led here and has consumers */
+bool wants_lease(const struct hosted_partition *h); /* it is led here, and has consumers or waiting peeks */
 
 /* ---- set_back.c; for the files of this folder ---- */
 
@@ -346,6 +349,9 @@ void shard_send_loads(struct shard *s); /* call every SHARD_LOAD_US; sends the l
 /* ---- show.c, peek.c ---- */
 shard_handler_call on_show_partition, on_show_led;
 void peek_partition(struct shard_link *l, struct hosted_partition *h, const Mr__ShowPartition *m);
+bool peeks_wait(const struct hosted_partition *h);
+void peeks_turn(struct shard *s);
+void peeks_free(struct shard *s);
 void show_turn(struct shard_link *l); /* sends the next partitions for on_show_led */
 void show_free(struct shard_link *l);
 

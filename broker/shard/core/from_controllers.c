@@ -313,6 +313,8 @@ static void on_records(struct shard_link *l, struct hosted_partition *none, cons
         struct decoder d = decoder_of(m->exchanges.data, m->exchanges.len);
         s->exchanges_known = exchanges_decode(&d, &s->exchanges);
     }
+    if (m->lease_until > s->exchanges_until)
+        s->exchanges_until = m->lease_until;
     if (m->confirm)
         SEND(shard_out(l), applied, .confirm = m->confirm);
     for (size_t i = 0; i < m->n_records; i++)

@@ -46,7 +46,8 @@ void gateways_prepare(struct hosted_partition *h) {
     deliver_waiting(h);
     p->pressure.disk_full = peers_disk_full(h);
     p->pressure.memory_full = peers_memory_full(h);
-    p->exchanges = h->shard->exchanges_known ? &h->shard->exchanges : NULL;
+    bool leased = h->shard->cluster_level < LEVEL_SAFETY || shard_now(h->shard) < h->shard->exchanges_until;
+    p->exchanges = h->shard->exchanges_known && leased ? &h->shard->exchanges : NULL;
     if (!h->desired_due)
         return;
     for (size_t i = 0; i < h->desired_count && count < MAILBOX_SUBSCRIPTIONS_MAX; i++)
@@ -301,6 +302,7 @@ static void reply_purge(struct shard_link *l, uint64_t request, uint64_t partiti
     m.request = request;
     m.partition = partition;
     m.code = code;
+    m.clock = shard_now(l->shard);
     frame_send_purge_partition_reply(shard_out(l), &m, NULL, 0);
 }
 
@@ -309,6 +311,8 @@ static void on_purge(struct shard_link *l, struct hosted_partition *h, const voi
     const Mr__PurgePartition *m = message;
     enum err code = !h ? ERR_NOT_LEADER : l->purges_count == PURGES_MAX ? ERR_BUSY : ERR_OK;
     uint64_t purged = 0;
+    if (m->expires && m->expires <= shard_now(l->shard))
+        code = ERR_UNAVAILABLE;
     if (code == ERR_OK && *m->ready_of)
         code = mailbox_purge_ready(h->partition->mailbox, m->ready_of, &purged, shard_now(l->shard),
                                    &h->partition->mailbox_effects);

@@ -194,7 +194,7 @@ void peers_forget(struct shard *s, uint64_t partition) {
 }
 
 bool wants_lease(const struct hosted_partition *h) {
-    return h->partition && mailbox_consumers(h->partition->mailbox) > 0 &&
+    return h->partition && (mailbox_consumers(h->partition->mailbox) > 0 || peeks_wait(h)) &&
            mailbox_leading(h->partition->mailbox);
 }
 
@@ -271,7 +271,7 @@ static void on_confirm_reply(struct shard_link *l, struct hosted_partition *none
         shard_touch(h);
         /* the peer reports an extension only for the leader that it follows */
         bool follows = replica_match(h->partition->replica, l->peer->member) > 0;
-        replica_confirm(h->partition->replica, l->peer->member, m->sent_at + (follows ? m->extension_us : 0));
+        replica_confirm(h->partition->replica, l->peer->member, m->sent_at, follows ? m->extension_us : 0);
         partition_run(h->partition, shard_now(s));
     }
 }

@@ -3,6 +3,9 @@
  * Shows messages without delivering them. A reply has the first ones from some position on; for more, the
  * gateway asks again from where the reply ended. Long values are truncated, unless they are wanted whole.
  *
+ * A leader that is cut off does not know what its successor has stored. So a peek begins only when a majority has
+ * confirmed the leader after the request arrived.
+ *
  * Batches are read in log order. Scheduled messages can be in any of them, so later ones may still displace
  * what was found. A message that a merge moves meanwhile is met again in a later batch.
  */
@@ -16,7 +19,8 @@
 #include "shard/core/core.h"
 
 enum {
-    PEEKS_MAX = 16, /* waiting for the disk; all others get ERR_BUSY */
+    PEEKS_MAX = 16, /* waiting for the disk, or for a confirmation; all others get ERR_BUSY */
+    PEEK_CONFIRM_US = 1000000, /* then the gateway asks again */
     PEEK_MESSAGES_MAX = 4096,
     PEEK_VALUE_BYTES_MAX = 65536,
     PEEK_HEADER_BYTES_MAX = 1024, /* of a name or value */
@@ -31,7 +35,10 @@ struct found {
 
 struct peek {
     struct wanted_batch batch; /* first */
+    struct peek *prev, *next;  /* in shard.peeks */
+    usec_t arrived;
     uint64_t link, request, partition;
+    uint64_t end; /* the partition's next offset when the peek began */
     Mr__MailboxPeek what; /* without its strings */
     char subscription[NAME_BYTES_MAX + 1];
     struct mailbox_peeked run;
@@ -166,6 +173,7 @@ static void reply(struct shard *shard, struct peek *p, enum err code) {
     m.partition = p->partition;
     m.code = p->bytes > most ? ERR_TOO_LARGE : code;
     m.knows_peek = true;
+    m.end = p->end;
     m.peeked = p->found;
     m.n_peeked = m.code == ERR_OK ? p->count : 0;
     m.next = m.n_peeked ? p->found[p->count - 1]->offset + 1 : 0;
@@ -202,12 +210,50 @@ static void on_batch(struct wanted_batch *wanted, struct shard *shard, struct bo
         reply(shard, p, ERR_NOT_LEADER);
 }
 
+bool peeks_wait(const struct hosted_partition *h) {
+    for (const struct peek *p = h->shard->peeks; p; p = p->next)
+        if (p->partition == h->id)
+            return true;
+    return false;
+}
+
+void peeks_turn(struct shard *s) {
+    struct peek *p, *next;
+    DL_FOREACH_SAFE(s->peeks, p, next) {
+        struct hosted_partition *h = shard_leader(s, p->partition);
+        bool confirmed = h && replica_led_at(h->partition->replica, p->arrived);
+        struct mailbox_stats stats;
+        if (h)
+            shard_touch(h); /* only active partitions are confirmed */
+        if (h && !confirmed && shard_now(s) - p->arrived < PEEK_CONFIRM_US)
+            continue;
+        DL_DELETE(s->peeks, p);
+        if (!confirmed) {
+            reply(s, p, ERR_NOT_LEADER);
+            continue;
+        }
+        mailbox_stats(h->partition->mailbox, &stats);
+        p->end = stats.next_offset;
+        proceed(h, p);
+    }
+}
+
+void peeks_free(struct shard *s) {
+    struct peek *p, *next;
+    DL_FOREACH_SAFE(s->peeks, p, next) {
+        free(p);
+    }
+}
+
 void peek_partition(struct shard_link *l, struct hosted_partition *h, const Mr__ShowPartition *m) {
     struct peek *p = xcalloc(1, sizeof *p);
     struct consumer_id owner = {{0}};
     const struct wanted_batch *w;
-    size_t waiting;
-    DL_COUNT(l->shard->wanted, w, waiting);
+    const struct peek *other;
+    size_t reading, unconfirmed;
+    DL_COUNT(l->shard->wanted, w, reading);
+    DL_COUNT(l->shard->peeks, other, unconfirmed);
+    p->arrived = shard_now(l->shard);
     p->batch.on_batch = on_batch;
     p->link = l->id;
     p->request = m->request;
@@ -218,10 +264,12 @@ void peek_partition(struct shard_link *l, struct hosted_partition *h, const Mr__
         memcpy(owner.bytes, m->peek->owner.data, sizeof owner.bytes);
     enum err code = !h                                               ? ERR_NOT_LEADER
                     : !mailbox_admits(h->partition->mailbox, &owner) ? ERR_DENIED
-                    : waiting >= PEEKS_MAX                           ? ERR_BUSY
+                    : reading + unconfirmed >= PEEKS_MAX             ? ERR_BUSY
                                                                      : ERR_OK;
-    if (code == ERR_OK && p->what.messages)
-        proceed(h, p);
-    else
+    if (code != ERR_OK || !p->what.messages) {
         reply(l->shard, p, code);
+        return;
+    }
+    DL_APPEND(l->shard->peeks, p);
+    l->shard->lease_wanted = true;
 }

@@ -356,12 +356,14 @@ Test(controller_core, a_request_is_forwarded_to_the_leading_controller) {
     struct host *leader = world_leader(w);
     struct host *follower = &w->hosts[(leader->index + 1) % 3];
     struct command create = mailbox("m");
+    unsigned renewals = follower->sent[FRAME_PROPOSE];
+    follower->core.lease_renew_at = USEC_NEVER;
     world_request(follower, 5, &create, 0);
     world_run(w, USEC_S);
     cr_assert_eq(follower->answers_count, 1);
     cr_expect_eq(follower->answers[0].number, 5);
     cr_expect_eq(follower->answers[0].code, ERR_OK, "%s", follower->answers[0].text);
-    cr_expect_eq(follower->sent[FRAME_PROPOSE], 1);
+    cr_expect_eq(follower->sent[FRAME_PROPOSE], renewals + 1);
     for (int i = 0; i < 3; i++)
         cr_expect_not_null(metadata_mailbox_named(w->hosts[i].core.metadata, "m"), "n%d", i + 1);
     world_free(w);
@@ -434,7 +436,8 @@ Test(controller_core, a_request_to_a_node_ends_at_its_deadline) {
     m.what_case = MR__REQUEST__WHAT_NODE_DEATHS;
     m.node_deaths = &name;
     w->cut[1] = true;
-    requests_to_node(&h->gateway, "n2", &m);
+    struct request_terms terms = {FROM_GATEWAY, h->gateway.id, m.request, m.deadline_us};
+    requests_to_node(&h->gateway, &terms, "n2", &m);
     world_run(w, 50 * USEC_MS);
     cr_assert_eq(h->answers_count, 0);
     world_run(w, 150 * USEC_MS);
@@ -453,7 +456,7 @@ Test(controller_core, a_controller_that_does_not_lead_refuses_forwarded_requests
     struct encoder e = {0};
     command_encode(&create, &e);
     struct body *body = encoder_body(&e);
-    requests_change(&follower->core, FROM_CONTROLLER, follower->links[leader->index].id, 1, body, 0);
+    requests_change(&follower->core, &(struct request_terms){FROM_CONTROLLER, follower->links[leader->index].id, 1, 0}, body);
     cr_expect_null(follower->core.requests, "it must be answered at once");
     uint64_t index;
     cr_expect_eq(group_propose(&follower->core, body, &index), ERR_NOT_LEADER);
@@ -637,7 +640,7 @@ static void confirm(struct controller_link *l) {
     on_applied(l, NEW(applied, .confirm = l->exchanges_sent), NULL);
 }
 
-Test(controller_core, an_exchange_is_confirmed_when_all_gateways_and_shards_have_it_or_at_a_deadline) {
+Test(controller_core, an_exchange_is_confirmed_when_all_gateways_and_shards_have_it_or_no_lease) {
     struct world *w = world_new(3);
     struct host *h = &w->hosts[1];
     world_form(w);
@@ -650,7 +653,9 @@ Test(controller_core, an_exchange_is_confirmed_when_all_gateways_and_shards_have
     world_run(w, 0);
     cr_assert_eq(h->answers_count, 1);
     world_request(h, 2, &(struct command){.type = COMMAND_EXCHANGE, .exchange.exchange = "b"}, 0);
-    world_run(w, CONTROLLER_CONFIRM_US + 100 * USEC_MS);
+    world_run(w, h->core.lease_until - w->now - WORLD_STEP_US);
+    cr_assert_eq(h->answers_count, 1, "its gateway may still route by the old table");
+    world_run(w, config_routes_lease(h->core.config));
     cr_expect(h->answers_count == 2 && h->answers[1].code == ERR_OK);
     world_free(w);
 }
@@ -686,12 +691,12 @@ Test(controller_core, catching_up_needs_a_majority_but_no_timer) {
     struct world *w = world_new(3);
     world_form(w);
     struct host *leader = world_leader(w), *other = &w->hosts[(leader->index + 1) % 3];
-    requests_catch_up(&other->core, FROM_GATEWAY, other->gateway.id, 1, USEC_S);
+    requests_catch_up(&other->core, &(struct request_terms){FROM_GATEWAY, other->gateway.id, 1, USEC_S});
     world_run(w, 0);
     cr_expect(other->answers_count == 1 && other->answers[0].code == ERR_OK);
     w->cut[leader->index] = true;
     world_run(w, 10 * USEC_MS);
-    requests_catch_up(&leader->core, FROM_GATEWAY, leader->gateway.id, 1, USEC_S);
+    requests_catch_up(&leader->core, &(struct request_terms){FROM_GATEWAY, leader->gateway.id, 1, USEC_S});
     world_run(w, 2 * USEC_S);
     cr_expect(leader->answers_count == 1 && leader->answers[0].code == ERR_TIMEOUT);
     world_free(w);

@@ -352,7 +352,7 @@ void world_request(struct host *h, uint64_t number, const struct command *comman
     struct encoder e = {0};
     command_encode(command, &e);
     struct body *body = encoder_body(&e);
-    requests_change(&h->core, FROM_GATEWAY, h->gateway.id, number, body, deadline);
+    requests_change(&h->core, &(struct request_terms){FROM_GATEWAY, h->gateway.id, number, deadline}, body);
     body_drop(body);
     settle(h->world);
 }

@@ -63,7 +63,7 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
     if (frame->type == FRAME_LOADS)
         return;
     if (frame->type == FRAME_PING) {
-        SEND(link, pong);
+        SEND(link, pong, .sent_at = frame_read_ping(link, frame)->sent_at);
         return;
     }
     struct arrived *a = xcalloc(1, sizeof *a);

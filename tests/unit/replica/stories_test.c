@@ -410,7 +410,7 @@ STORY(replica, the_leader_lease_needs_a_majority_and_starts_when_the_request_was
     cr_assert_leq(until, h->now + REPLICA_LEASE_US);
     h->now += REPLICA_LEASE_US;
     cr_assert_eq(replica_lease_until(n->r, h->now), 0);
-    replica_confirm(n->r, 2, h->now - 1000);
+    replica_confirm(n->r, 2, h->now - 1000, 0);
     cr_assert_eq(replica_lease_until(n->r, h->now), h->now - 1000 + REPLICA_LEASE_US);
 }
 

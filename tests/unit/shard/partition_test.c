@@ -339,7 +339,7 @@ static void confirm(struct world *w, member_t leader) {
     struct partition *p = at(w, leader)->p;
     for (member_t m = 1; m <= HOSTS; m++)
         if (m != leader && !w->cut[m])
-            replica_confirm(p->replica, m, w->now);
+            replica_confirm(p->replica, m, w->now, 0);
     partition_run(p, w->now);
 }
 

@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The lease on this node's table of exchanges. Its gateway, their clients and its shards route messages only
+ * while it lasts.
+ *
+ * A node renews its lease by catching up: if it asked at time t, its table has every change that was
+ * committed before t, and it may use that table until t plus the length of the lease. The leading controller
+ * confirms a change only when each node uses it or cannot have an older lease any more. So no message that is
+ * published after the confirmation is routed by an older table.
+ *
+ * A lease is longer than an election, so publishers do not notice a change of the controller. A node that
+ * fails delays the confirmation of changes until its lease has ended.
+ */
+#include "controller/core/core.h"
+#include "testing/mutation.h"
+
+enum {
+    LEASE_RENEWALS = 5, /* in the length of one lease */
+    LEASE_MARGIN = 16   /* its holder gives up this part of it, for clocks of different speed */
+};
+
+/* ---- the own lease ---- */
+
+void leases_turn(struct controller *c) {
+    usec_t now = controller_now(c), length = config_routes_lease(c->config);
+    if (now < c->lease_renew_at || metadata_level(c->metadata) < LEVEL_SAFETY || c->stopping)
+        return;
+    c->lease_renew_at = now + length / LEASE_RENEWALS;
+    requests_catch_up(c, &(struct request_terms){.from = FROM_SELF, .timeout = length, .renews = true});
+}
+
+void leases_renewed(struct controller *c, usec_t asked_at) {
+    usec_t length = config_routes_lease(c->config), until = asked_at + length - length / LEASE_MARGIN;
+    if (until <= c->lease_until || !c->caught_up)
+        return;
+    c->lease_until = until;
+    LINKS_EACH(c, l) {
+        if (l->kind == LINK_GATEWAY)
+            status_map_exchanges(l, false, 0);
+    }
+    SHARDS_EACH(c, s) {
+        if (s->own && s->link.link)
+            SEND(s->link.link, records, .lease_until = until);
+    }
+    controller_sent(c);
+}
+
+/* An earlier controller process may have given leases to processes that have not connected to this one. */
+static bool all_connected(struct controller *c) {
+    bool gateway = false;
+    LINKS_EACH(c, l) {
+        gateway |= l->kind == LINK_GATEWAY;
+    }
+    SHARDS_EACH(c, s) {
+        if (s->own && !s->link.link)
+            return false;
+    }
+    return gateway;
+}
+
+uint64_t leases_index(struct controller *c) {
+    usec_t now = controller_now(c);
+    if (c->inherited_until && (now >= c->inherited_until || all_connected(c)))
+        c->inherited_until = 0;
+    if (!c->inherited_until && now >= c->orphaned_until)
+        c->leases_index = exchanges_visible_index(c);
+    return c->leases_index;
+}
+
+/* ---- the leases of all nodes, at the leading controller ---- */
+
+static bool may_have_older(struct controller *c, const struct peer *p, const struct request *r) {
+    const struct metadata_node *n = metadata_node_named(c->metadata, p->name);
+    if (!n || (n->state == NODE_LEFT && !p->caught_up_at) ||
+        (p->heartbeat && p->heartbeat->leases_index >= r->leases_index))
+        return false;
+    usec_t length = config_routes_lease(c->config);
+    if (p->heartbeat && p->heartbeat->lease_us > length)
+        length = p->heartbeat->lease_us;
+    usec_t renewed = p->caught_up_at > c->led_since ? p->caught_up_at : c->led_since;
+    return controller_now(c) - (renewed < r->applied_at ? renewed : r->applied_at) < length;
+}
+
+bool leases_follow(struct controller *c, const struct request *r) {
+    if (MUTATED(route_leases_not_waited))
+        return true;
+    if (leases_index(c) < r->leases_index &&
+        controller_now(c) - r->applied_at < config_routes_lease(c->config))
+        return false;
+    PEERS_EACH(c, p) {
+        if (may_have_older(c, p, r))
+            return false;
+    }
+    return true;
+}
