@@ -115,7 +115,8 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
         refuse(s, m->request, body, ERR_QUARANTINED, "", 0);
         return;
     }
-    inflight_add(&g->inflight, s->number, m->request, p->id, body, loop_now(g->loop));
+    inflight_add(&g->inflight, s->number, m->request, p->id, body, loop_now(g->loop))->return_after =
+        m->return_after_ms * USEC_MS;
     counters_add(COUNTER_published_messages, messages_in(body));
 }
 
@@ -173,6 +174,7 @@ static void handle_receipt(struct gateway *g, const Mr__Receipt *r) {
         send_forward_reply(g, p->owner, p->request, ERR_OK, "");
     }
     map_measure(&g->map, p->queue->partition, age);
+    p->queue->receipt_at = loop_now(g->loop);
     inflight_receipted(&g->inflight, p);
 }
 
@@ -216,21 +218,40 @@ void on_publish_retry(struct loop_timer *timer) {
         loop_timer_start(g->loop, timer, next);
 }
 
+static void give_up(struct gateway *g, struct publish *p) {
+    bool sent = p->was_sent;
+    fail_publish(g, p, sent ? ERR_UNKNOWN : ERR_TIMEOUT,
+                 sent ? "no receipt in time: the message may have been stored"
+                      : "timed out: the partition has no leader",
+                 0);
+}
+
+/* Frees the window and this gateway's memory for partitions that work. While a slow link still has bytes to
+ * send, the client's next copy would only add to them. */
+static void return_stalled(struct gateway *g, const struct publish_queue *q, usec_t now) {
+    struct publish *p = inflight_stalled(q->first, now), *next;
+    const struct map_partition *partition = p ? map_find_partition(&g->map, q->partition) : NULL;
+    const struct shard_link *l = partition ? shards_leader(g, partition) : NULL;
+    for (; p; p = next) {
+        next = inflight_stalled(p->next, now);
+        if (p->held || !l || link_queued_bytes(l->link) < p->body->size)
+            give_up(g, p);
+    }
+}
+
 void publish_tick(struct gateway *g) {
     struct publish *p;
+    struct publish_queue *q, *next;
     usec_t now = loop_now(g->loop);
     /* measure how long the oldest publish of each partition has waited */
     map_cool(&g->map);
-    for (const struct publish_queue *q = g->inflight.queues; q; q = q->hh.next)
+    HASH_ITER(hh, g->inflight.queues, q, next) {
         if (q->first)
             map_measure(&g->map, q->partition, inflight_age(q->first, now));
-    while ((p = inflight_expired(&g->inflight, now))) {
-        bool sent = p->was_sent;
-        fail_publish(g, p, sent ? ERR_UNKNOWN : ERR_TIMEOUT,
-                     sent ? "no receipt in time: the message may have been stored"
-                          : "timed out: the partition has no leader",
-                     0);
+        return_stalled(g, q, now);
     }
+    while ((p = inflight_expired(&g->inflight, now)))
+        give_up(g, p);
 }
 
 void publish_refuse_all(struct gateway *g, const struct map_partition *p, enum err code, const char *text) {

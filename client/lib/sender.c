@@ -143,6 +143,7 @@ static void batch_send(struct batch *b, usec_t now) {
     m.mailbox_id = b->mailbox->id;
     m.partition = b->partition->number;
     m.exchange = b->mailbox->exchange;
+    m.return_after_ms = batch_return_after_ms(b);
     enum err e = frame_send_publish(c->session->link, &m, &b->body, 1);
     if (e == ERR_TOO_LARGE) {
         batch_complete(b, NULL, MR_ETOOLARGE, TEXT_LARGE_BATCH);

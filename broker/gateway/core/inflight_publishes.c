@@ -228,6 +228,14 @@ usec_t inflight_age(const struct publish *p, usec_t now) {
     return now - (p->deadline - INFLIGHT_DEADLINE_US);
 }
 
+struct publish *inflight_stalled(struct publish *p, usec_t now) {
+    for (; p; p = p->next)
+        if (p->return_after && inflight_age(p, now) >= p->return_after &&
+            now - p->queue->receipt_at >= p->return_after)
+            return p;
+    return NULL;
+}
+
 struct publish *inflight_expired(const struct inflight_publishes *t, usec_t now) {
     return t->oldest && t->oldest->deadline <= now ? t->oldest : NULL;
 }

@@ -41,6 +41,7 @@ struct publish {
     struct publish_queue *queue;
     struct body *body; /* a reference */
     usec_t deadline;
+    usec_t return_after;         /* see inflight_stalled; 0: never */
     bool held;                   /* to be sent (again) */
     bool was_sent;               /* without a reply, its outcome is unknown */
     struct publish *next, *prev; /* in the queue, by number */
@@ -54,6 +55,7 @@ struct publish_queue {
     struct publish *first;
     struct publish *first_held; /* NULL: none is held */
     size_t count;
+    usec_t receipt_at; /* of the last receipt; 0: there was none */
     usec_t retry_at;   /* when to send the held ones again; 0: as soon as there is a leader */
     usec_t retry_next; /* delay of the next retry; 0: the minimum */
     bool pending;      /* in inflight_publishes.pending */
@@ -112,6 +114,9 @@ void inflight_leader(struct inflight_publishes *t, uint64_t partition);
 usec_t inflight_tick(struct inflight_publishes *t, usec_t now);
 /* The time since inflight_add. */
 usec_t inflight_age(const struct publish *p, usec_t now);
+/* The first publish from `p` on in its queue that its owner wants back, because neither it nor any other of
+ * the queue has had a receipt for `return_after`. NULL: none. */
+struct publish *inflight_stalled(struct publish *p, usec_t now);
 /* The oldest publish, if its deadline has passed; otherwise NULL. */
 struct publish *inflight_expired(const struct inflight_publishes *t, usec_t now);
 

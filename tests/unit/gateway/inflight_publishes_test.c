@@ -131,3 +131,14 @@ Test(inflight_publishes, the_oldest_expires_first) {
     cr_assert_eq(inflight_expired(&table, INFLIGHT_DEADLINE_US), a);
     inflight_free(&table);
 }
+
+Test(inflight_publishes, only_a_queue_without_receipts_returns_what_is_wanted_back) {
+    struct publish *kept = publish(ALICE, 1, P1), *wanted = publish(BOB, 1, P1);
+    wanted->return_after = USEC_S;
+    cr_assert_null(inflight_stalled(kept, USEC_S - 1));
+    cr_assert_eq(inflight_stalled(kept, USEC_S), wanted);
+    kept->queue->receipt_at = USEC_S;
+    cr_assert_null(inflight_stalled(kept, 2 * USEC_S - 1));
+    cr_assert_eq(inflight_stalled(kept, 2 * USEC_S), wanted);
+    inflight_free(&table);
+}
