@@ -80,6 +80,7 @@ void connection_shut(struct connection *c, const char *reason) {
 
 void connection_dismiss(struct connection *c, const char *reason) {
     connection_keep(c);
+    c->planned |= !loop_timer_started(&c->cut);
     if (c->client) {
         c->protocol->shut(c, reason);
         c->protocol->turn(c);

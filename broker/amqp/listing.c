@@ -25,6 +25,7 @@ static bool close_connection(void *ctx, uint64_t id) {
     const struct server *s = ctx;
     for (struct connection *c = s->connections; c; c = c->next)
         if (c->id == id) {
+            c->planned = true;
             connection_shut(c, ROSTER_CLOSED);
             return true;
         }

@@ -294,19 +294,24 @@ struct stored {
 };
 
 /* Keeps the first `kept` fields of `old`, whose code may be 0. */
-static void write_header(struct encoder *e, const struct amqp_value *old, uint32_t kept, uint32_t deliveries) {
+static void write_header(struct encoder *e, const struct amqp_value *old, uint32_t kept, const mr_message *m) {
     struct amqp_cursor c = old->code ? amqp_elements(old) : (struct amqp_cursor){0};
     struct amqp_value v;
     amqp_write_descriptor(e, HEADER);
     size_t list = amqp_begin(e, AMQP_LIST32);
-    for (uint32_t i = 0; i < DELIVERY_COUNT; i++) {
+    for (uint32_t i = 0; i < HEADER_FIELDS; i++) {
         const uint8_t *from = c.at;
-        if (i < kept && i < old->count && amqp_read(&c, &v))
+        bool given = i < old->count && amqp_read(&c, &v);
+        bool counted = given && v.code != AMQP_NULL && mr_message_attempt(m) == 1 && !mr_message_death(m, 0);
+        if (i == DELIVERY_COUNT ? counted : i < kept && given)
             encode_raw(e, from, (size_t)(c.at - from));
+        else if (i == DELIVERY_COUNT)
+            amqp_write_uint(e, mr_message_attempt(m) - 1);
+        else if (i == FIRST_ACQUIRER)
+            encode_u8(e, mr_message_redelivered(m) ? AMQP_FALSE : AMQP_TRUE);
         else
             amqp_write_null(e);
     }
-    amqp_write_uint(e, deliveries);
     amqp_end(e, list, HEADER_FIELDS);
 }
 
@@ -332,11 +337,10 @@ static bool is_durable(const mr_message *m) {
 }
 
 /* For a message of another protocol. */
-static void write_new_header(const mr_message *m, struct encoder *e, uint32_t deliveries) {
+static void write_new_header(const mr_message *m, struct encoder *e) {
     uint8_t fields[] = {is_durable(m) ? AMQP_TRUE : AMQP_FALSE, AMQP_UBYTE,
                         (uint8_t)mr_message_priority(m)};
-    write_header(e, &(struct amqp_value){AMQP_LIST8, fields, sizeof fields, 2}, fields[2] ? TTL : PRIORITY,
-                 deliveries);
+    write_header(e, &(struct amqp_value){AMQP_LIST8, fields, sizeof fields, 2}, fields[2] ? TTL : PRIORITY, m);
 }
 
 /* With the names that RabbitMQ uses. */
@@ -516,20 +520,16 @@ void outgoing_head(const mr_message *m, struct encoder *e) {
     size_t size, payload_size;
     struct stored s;
     const uint8_t *head = mr_message_header_get(m, MESSAGE_AMQP_HEADER, &size);
-    uint32_t failed = mr_message_attempt(m) - 1;
     const void *payload = mr_message_payload(m, &payload_size);
     e->size = 0;
     if (head && is_message(head, size, payload, payload_size, &s)) {
         bool dead = mr_message_death(m, 0); /* a dead letter has lost its ttl */
-        if (failed || dead)
-            write_header(e, &s.header, dead ? TTL : FIRST_ACQUIRER, failed);
-        else
-            encode_raw(e, head, (size_t)(s.behind_header - head));
+        write_header(e, &s.header, dead ? TTL : FIRST_ACQUIRER, m);
         const uint8_t *rest = write_annotations(m, &s.annotations, e) ? s.behind_annotations : s.behind_header;
         encode_raw(e, rest, size - (size_t)(rest - head));
         return;
     }
-    write_new_header(m, e, failed);
+    write_new_header(m, e);
     write_annotations(m, &(struct amqp_value){0}, e);
     write_properties(m, e);
     write_application_properties(m, e);

@@ -13,7 +13,8 @@
  *   all bytes before the payload                          header "amqp"; none for a bare data section
  *
  * To another AMQP client, the header "amqp" and the payload are sent as they are, so it receives the
- * message bit for bit. Only header section and annotations change, for redeliveries, exchanges and deaths.
+ * message bit for bit. Only the header section changes, for first-acquirer and delivery-count, and the
+ * annotations, for exchanges and deaths.
  * For messages of native clients, the sections are built from key and headers.
  *
  * Pure.

@@ -113,6 +113,7 @@ struct connection {
     struct connection *prev, *next; /* in server.connections */
     struct connection *next_dirty;
     bool dirty, closing;
+    bool planned;  /* the node or an operator closes it: what the client holds uses up no attempt */
     bool stranger; /* it counts in server.strangers */
     unsigned refs; /* one per pending callback, plus 1 while it is open */
     struct server *server;
@@ -186,7 +187,7 @@ void connection_wake(struct connection *c, usec_t at);
 void connection_cut_soon(struct connection *c);
 /* Close it in the way of its protocol. A client that does not follow is cut off. */
 void connection_shut(struct connection *c, const char *reason);
-/* The same without waiting for the client: it has ended when this returns. */
+/* The same as a planned close, without waiting for the client: it has ended when this returns. */
 void connection_dismiss(struct connection *c, const char *reason);
 /* Is there memory for another delivery to a consumer that holds so many? */
 bool connection_may_deliver(const struct connection *c, size_t unacked);

@@ -494,11 +494,9 @@ void mailbox_detach(struct mailbox *m, const struct consumer_id *consumer, const
         owner_detach(d, clean);
     if (!c)
         return;
-    while (how & DETACH_UNSEEN && c->leases)
-        lease_end(c->leases, RETURN_UNSEEN);
-    if (clean) {
-        lifetime_consumer(d, c, CONSUMER_CLOSED);
-        consumer_remove(c, RETURN_RELEASED);
+    if (clean || how & DETACH_UNSEEN) {
+        lifetime_consumer(d, c, clean ? CONSUMER_CLOSED : CONSUMER_LOST);
+        consumer_remove(c, how & DETACH_UNSEEN ? RETURN_UNSEEN : RETURN_RELEASED);
     } else {
         c->sent_away |= (how & DETACH_PLANNED) != 0;
         consumer_lost(c);

@@ -368,7 +368,7 @@ bool mailbox_admits(const struct mailbox *m, const struct consumer_id *owner);
 enum {
     DETACH_CLEAN = 1,   /* it does not come back; its messages return at once and use up no attempt */
     DETACH_PLANNED = 2, /* its node has sent it away; its messages use up no attempt */
-    DETACH_UNSEEN = 4   /* the program has seen none of them: they return at once and use up no attempt */
+    DETACH_UNSEEN = 4   /* like CLEAN, and the program has seen none of them. Alone: lost for `auto_delete` */
 };
 /* how 0: the consumer is lost. Unless it attaches again, its unsettled messages return after
  * MAILBOX_LOST_GRACE_US, which counts as an attempt. */

@@ -61,7 +61,8 @@ static void settle_run(const struct settling *g, struct range r) {
         dead_letters_start(q, &r, DEAD_LETTER_REJECTED, &g->reply_to);
         break;
     case SETTLE_RELEASE:
-        messages_requeue(q, r, item->unseen ? RETURN_UNSEEN : RETURN_RELEASED, 0, &g->reply_to);
+        messages_requeue(q, r, item->unseen || MUTATED(release_forgotten) ? RETURN_UNSEEN : RETURN_RELEASED,
+                         0, &g->reply_to);
         break;
     case SETTLE_EXTEND:
         if (!l && !g->c) {

@@ -460,6 +460,8 @@ MR_API const void *mr_message_key(const mr_message *message, size_t *size);
 MR_API const void *mr_message_payload(const mr_message *message, size_t *size);
 /* Which attempt this is, from 1. Released deliveries do not count. */
 MR_API uint32_t mr_message_attempt(const mr_message *message);
+/* Not 0 if a consumer may have seen the message before, even if that did not count as an attempt. */
+MR_API int mr_message_redelivered(const mr_message *message);
 /* When it was stored, by the cluster's clock, in microseconds since 1970. */
 MR_API int64_t mr_message_time_us(const mr_message *message);
 MR_API size_t mr_message_headers(const mr_message *message);

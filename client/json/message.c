@@ -74,6 +74,7 @@ json_t *json_message(const mr_message *m) {
     const void *body = mr_message_payload(m, &size);
     json_set_bytes(all, "body", body, size);
     json_object_set_new(all, "attempt", json_integer((json_int_t)mr_message_attempt(m)));
+    json_object_set_new(all, "redelivered", json_boolean(mr_message_redelivered(m)));
     char time[TIME_TEXT_BYTES];
     json_object_set_new(all, "time", json_string(time_text(mr_message_time_us(m), 6, time)));
     set_attributes(all, mr_message_priority(m), mr_message_id(m), mr_message_due_us(m));

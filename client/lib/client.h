@@ -248,6 +248,7 @@ struct run {                             /* one DELIVERY; lives until each messa
     struct body *body;                   /* NULL: all messages are trimmed */
     uint32_t bytes, trimmed;
     uint32_t partition, count, delivery_number, attempt;
+    bool redelivered;
     uint64_t first_offset, epoch;
     int64_t stamp;
     usec_t received;
@@ -311,6 +312,7 @@ struct mr_consumer {
     unsigned flags; /* MR_CONSUMER_* */
     bool passive_sent;
     bool lost; /* see mr_consumer_abandon */
+    bool gave_up; /* it was closed before its settlements were confirmed */
     int32_t priority;
     struct callback *fetch; /* of mr_consumer_fetch_async */
     uint32_t fetch_most;
@@ -651,6 +653,7 @@ void runs_release_old(mr_consumer *k, usec_t since);
 void run_free(struct run *r);
 uint64_t consumer_bytes_until(const mr_consumer *k); /* Credit.bytes_until */
 bool consumer_bytes_due(const mr_consumer *k);       /* it has risen enough to be sent */
+bool runs_handed(const mr_consumer *k); /* the program has a message that it has not settled */
 void runs_detach(mr_consumer *k); /* the consumer has ended, so nothing can be settled */
 /* The unsettled messages, for Subscribe; the oldest ones if there are too many ranges. Free the result with
  * one free(). */

@@ -209,6 +209,7 @@ static void unsubscribe(mr_consumer *k) {
     Mr__Unsubscribe m = MR__UNSUBSCRIBE__INIT;
     m.consumer = k->handle;
     m.lost = k->lost;
+    m.unseen = !k->gave_up && !runs_handed(k);
     k->state = CONSUMER_UNSUBSCRIBING;
     frame_send_unsubscribe(k->client->session->link, &m, NULL, 0);
 }
@@ -249,9 +250,14 @@ static void consumer_pump(mr_consumer *k, usec_t now) {
     }
 }
 
+/* In the order in which they became dirty, because the consumer that subscribes first becomes the active one. */
 void consumers_pump(mr_client *c, usec_t now) {
-    mr_consumer *k = c->consumers_dirty, *next;
-    c->consumers_dirty = NULL;
+    mr_consumer *k = NULL, *next;
+    for (; c->consumers_dirty; c->consumers_dirty = next) {
+        next = c->consumers_dirty->dirty_next;
+        c->consumers_dirty->dirty_next = k;
+        k = c->consumers_dirty;
+    }
     for (; k; k = next) {
         next = k->dirty_next;
         k->dirty = k->settle_gathering = false;
@@ -627,6 +633,7 @@ int mr_consumer_close(mr_consumer *k, int64_t timeout_ms, mr_error *error) {
     if (!settle_idle(k)) {
         code = error_set(error, MR_EUNKNOWN,
                          "closed before all settlements were confirmed: messages may be delivered again");
+        k->gave_up = true;
         settle_cancel(k, MR_EUNKNOWN, "the consumer was closed before the reply");
     }
     consumer_abandon(k);

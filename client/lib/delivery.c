@@ -33,6 +33,7 @@ static struct run *run_new(mr_consumer *k, const Mr__Delivery *m, struct body *b
     r->count = r->end = r->busy = m->count;
     r->delivery_number = m->delivery_number;
     r->attempt = m->attempt;
+    r->redelivered = m->delivery_number && !m->unseen;
     r->first_offset = m->first_offset;
     r->epoch = m->epoch;
     r->stamp = m->stamp;
@@ -211,6 +212,14 @@ static void run_detach(struct run *r) {
     run_free(r);
 }
 
+bool runs_handed(const mr_consumer *k) {
+    for (const struct run *r = k->runs; r; r = r->next)
+        for (uint32_t i = 0; i < r->next_index; i++)
+            if (r->messages[i].state == MESSAGE_HANDED)
+                return true;
+    return false;
+}
+
 void runs_detach(mr_consumer *k) {
     struct run *r, *next;
     DL_FOREACH_SAFE(k->runs, r, next)
@@ -285,6 +294,10 @@ const void *mr_message_payload(const mr_message *m, size_t *size) {
 
 uint32_t mr_message_attempt(const mr_message *m) {
     return m->run->attempt;
+}
+
+int mr_message_redelivered(const mr_message *m) {
+    return m->run->redelivered;
 }
 
 int64_t mr_message_time_us(const mr_message *m) {

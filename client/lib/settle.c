@@ -212,6 +212,7 @@ static void settle_send(mr_consumer *k) {
         out->epoch = item->run->epoch;
         out->delivery_number = item->run->delivery_number;
         out->delay_us = item->delay;
+        out->unseen = item->first >= item->run->end;
     }
     Mr__Settle m = MR__SETTLE__INIT;
     m.request = f->request;

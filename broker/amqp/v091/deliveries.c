@@ -7,6 +7,7 @@
  *   nack or reject, without requeue     reject
  *   the channel or connection ends      nack what it holds, so that a message that kills its consumers
  *                                       reaches max-deliveries
+ *   the node closes it on purpose       release what it holds
  */
 #include <stdlib.h>
 
@@ -25,7 +26,7 @@ void delivery_send(struct subscriber *k, mr_message *m, uint64_t left) {
     struct content c;
     size_t size;
     const void *body = mr_message_payload(m, &size);
-    bool again = mr_message_attempt(m) > 1;
+    bool again = mr_message_redelivered(m);
     recycle_amqp_pool(&a->pool);
     content_of(m, &reader, &a->pool, &a->scratch, &c);
     ch->tag++;
@@ -113,7 +114,7 @@ void deliveries_requeue(struct channel *ch) {
     struct delivery *d, *next;
     HASH_ITER(hh, ch->deliveries, d, next) {
         if (!d->uncommitted)
-            settle(ch, d, MR_NACK);
+            settle(ch, d, ch->all->connection->planned ? MR_RELEASE : MR_NACK);
     }
 }
 

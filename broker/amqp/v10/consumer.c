@@ -7,7 +7,7 @@
  *   modified, delivery-failed                       nack
  *   modified, x-opt-delivery-time or -delay         nack with that delay
  *   modified, undeliverable-here; rejected          reject
- *   the link is detached                            release what it holds
+ *   the link is detached; a planned close           release what it holds
  *   the connection is lost                          nack what it holds, so that a message that kills its
  *                                                   consumers reaches max-deliveries
  *
@@ -374,6 +374,7 @@ void consumer_open(struct engine *e, pn_link_t *link) {
 }
 
 void consumer_close(struct consumer *k, bool clean) {
+    bool failed = !clean && !k->engine->connection->planned;
     if (!clean)
         mr_consumer_abandon(k->consumer);
     for (pn_delivery_t *d = pn_unsettled_head(k->link); d; d = pn_unsettled_next(d)) {
@@ -384,7 +385,7 @@ void consumer_close(struct consumer *k, bool clean) {
         o->delivery = NULL;
         if (o->decided) /* settle_decided or on_confirmed frees it */
             continue;
-        mr_settle_async(o->message, clean ? MR_RELEASE : MR_NACK, 0, NULL, NULL, NULL);
+        mr_settle_async(o->message, failed ? MR_NACK : MR_RELEASE, 0, NULL, NULL, NULL);
         outgoing_free(o);
     }
     settle_decided(k);

@@ -29,6 +29,7 @@ static inline void deliver(struct delivered *d, const mr_publication *p, uint32_
     d->consumer.mailbox = "orders";
     d->run.consumer = &d->consumer;
     d->run.attempt = attempt;
+    d->run.redelivered = attempt > 1;
     d->message.run = &d->run;
 }
 

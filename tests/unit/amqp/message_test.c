@@ -14,7 +14,10 @@
 #define GROUP      "\0Ss\xc0\x0e\x0b@@@@@@@@@@\xa1\x01k"             /* group-id */
 #define MORE       "\0St\xc1\x0b\x04\xa1\x01n\x54\xfb\xa1\x02ok\x41" /* n = -5, ok = true */
 #define DATA       "\0Su\xa0\x03one"
-#define DURABLE    "\0Sp\xd0\0\0\0\x0d\0\0\0\x05\x41@@@\x70\0\0\0\0"
+/* headers of a first delivery */
+#define DURABLE    "\0Sp\xd0\0\0\0\x0d\0\0\0\x05\x41@@\x41\x70\0\0\0\0"
+#define PLAIN      "\0Sp\xd0\0\0\0\x0d\0\0\0\x05@@@\x41\x70\0\0\0\0"
+#define URGENT     "\0Sp\xd0\0\0\0\x0e\0\0\0\x05\x41\x50\x07@\x41\x70\0\0\0\0"
 
 static void expect_bytes(const mr_publication *p, uint32_t attempt, const char *expected, size_t size) {
     struct delivered d = {0};
@@ -60,10 +63,10 @@ Test(message, properties_become_headers_and_are_restored_exactly) {
     expect_header(&in.publication, "subject", "order");
     expect_header(&in.publication, "n", "-5");
     expect_header(&in.publication, "ok", "true");
-    RETURNS(&in, HEADER PROPERTIES MORE DATA);
+    RETURNS(&in, URGENT PROPERTIES MORE DATA);
     PARSE(&in, GROUP DATA);
     cr_expect(in.publication.key_size == 1 && *(const char *)in.publication.key == 'k');
-    RETURNS(&in, GROUP DATA);
+    RETURNS(&in, PLAIN GROUP DATA);
     incoming_free(&in);
 }
 
@@ -86,7 +89,9 @@ Test(message, each_kind_of_body_is_restored_exactly) {
     for (size_t i = 0; i < sizeof bodies / sizeof *bodies; i++) {
         cr_assert_null(incoming_parse(&in, bodies[i].bytes, bodies[i].size));
         cr_expect_eq(in.publication.payload_size, bodies[i].payload);
-        expect_bytes(&in.publication, 1, bodies[i].bytes, bodies[i].size);
+        char expected[64] = PLAIN;
+        memcpy(expected + sizeof PLAIN - 1, bodies[i].bytes, bodies[i].size);
+        expect_bytes(&in.publication, 1, expected, sizeof PLAIN - 1 + bodies[i].size);
     }
     incoming_free(&in);
 }
@@ -94,7 +99,7 @@ Test(message, each_kind_of_body_is_restored_exactly) {
 Test(message, a_redelivery_shows_its_delivery_count) {
     struct incoming in = {0};
     PARSE(&in, HEADER PROPERTIES DATA);
-    static const char counted[] = "\0Sp\xd0\0\0\0\x0e\0\0\0\x05\x41\x50\x07@@\x70\0\0\0\x02" PROPERTIES DATA;
+    static const char counted[] = "\0Sp\xd0\0\0\0\x0e\0\0\0\x05\x41\x50\x07@\x42\x70\0\0\0\x02" PROPERTIES DATA;
     expect_bytes(&in.publication, 3, counted, sizeof counted - 1);
     incoming_free(&in);
 }
@@ -133,9 +138,9 @@ Test(message, descriptors_may_be_symbols_or_long_numbers) {
     PARSE(&in, "\0\xa3\020amqp:header:list\xc0\x04\x02\x41\x50\x07\0\xa3\020amqp:data:binary\xa0\x03one");
     cr_expect_eq(in.publication.priority, 7);
     cr_expect_eq(in.publication.payload_size, 3);
-    RETURNS(&in, HEADER DATA);
+    RETURNS(&in, URGENT DATA);
     PARSE(&in, HEADER "\0\x80\0\0\0\0\0\0\0\x75\xa0\x03one");
-    RETURNS(&in, HEADER DATA);
+    RETURNS(&in, URGENT DATA);
     incoming_free(&in);
 }
 

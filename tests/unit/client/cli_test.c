@@ -389,7 +389,7 @@ GATEWAY_STORY(cli, consume_prints_json) {
     expect(finish(c), 0,
            "{\"mailbox\":\"q\",\"partition\":0,\"offset\":4,\"key\":\"key\",\"headers\":{\"n\":\"m4\"},"
            "\"body\":\"m4\","
-           "\"attempt\":1,\"time\":\"1970-01-01T00:00:01.234567Z\","
+           "\"attempt\":1,\"redelivered\":false,\"time\":\"1970-01-01T00:00:01.234567Z\","
            "\"priority\":0,\"id\":null,\"due\":null,\"deaths\":[]}\n",
            "");
 }
