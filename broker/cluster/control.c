@@ -97,7 +97,7 @@ bool control_led(const struct watch *w, const struct metadata_partition *p) {
 }
 
 bool control_volatile(const struct control *c, const struct metadata_partition *p) {
-    return metadata_mailbox(c->m, p->mailbox)->settings.durability == DURABILITY_NONE;
+    return metadata_volatile(c->m, p);
 }
 
 usec_t control_wait(const struct control *c, usec_t usual) {
@@ -176,7 +176,7 @@ static const char *seal_reason(const struct control *c, const struct watch *w,
 void control_review(struct control *c, struct watch *w, usec_t now, struct control_effects *fx) {
     const struct metadata_partition *p = control_partition(c, w);
     watch_activate(c, w);
-    if (w->op || metadata_quarantined(p))
+    if (w->op || metadata_quarantined(p) || volatile_restart(c, w, now))
         return;
     const struct replica_record *r = &p->record;
     const char *why = seal_reason(c, w, p);

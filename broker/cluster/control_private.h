@@ -225,6 +225,9 @@ void stall_of_disk(struct control *c, member_t member, usec_t now, struct contro
 void stall_of_leader(struct control *c, struct watch *w, usec_t now, struct control_effects *fx);
 bool control_shunned(const struct control *c, member_t member);
 
+/* ---- control_volatile.c ---- */
+bool volatile_restart(struct control *c, struct watch *w, usec_t now); /* true: an operation has started */
+
 /* ---- control_leave.c ---- */
 void leave_requested(struct control *c, member_t member, usec_t now, struct control_effects *fx);
 void leave_pump(struct control *c, usec_t now, struct control_effects *fx); /* once per turn */

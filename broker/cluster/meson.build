@@ -8,6 +8,7 @@ cluster_sources = files(
   'control_report.c',
   'control_seal.c',
   'control_stall.c',
+  'control_volatile.c',
   'detector.c',
   'election.c',
   'metadata.c',

@@ -432,6 +432,17 @@ const struct metadata_drop *metadata_drop_find(const struct metadata *m, uint64_
     return at < m->drops_count && drop_compare(&m->drops[at], partition, member) == 0 ? &m->drops[at] : NULL;
 }
 
+bool metadata_volatile(const struct metadata *m, const struct metadata_partition *p) {
+    return metadata_mailbox(m, p->mailbox)->settings.durability == DURABILITY_NONE;
+}
+
+uint32_t metadata_survivors(const struct metadata *m, const struct replica_set *set) {
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < set->count; i++)
+        count += metadata_node_of(m, set->members[i], NULL) != NULL;
+    return count;
+}
+
 uint32_t metadata_replicas(const struct metadata *m, const struct mailbox_settings *s) {
     size_t usable = metadata_nodes_usable(m);
     if (metadata_nodes_in(m) < 3 || usable == 0)

@@ -173,6 +173,9 @@ size_t metadata_partitions_count(const struct metadata *m);
 const struct metadata_partition *metadata_partition(const struct metadata *m, uint64_t id);
 const struct metadata_partition *metadata_partition_next(const struct metadata *m, uint64_t after);
 bool metadata_quarantined(const struct metadata_partition *p);
+bool metadata_volatile(const struct metadata *m, const struct metadata_partition *p); /* durability none */
+/* The members of the set whose disks were not replaced. */
+uint32_t metadata_survivors(const struct metadata *m, const struct replica_set *set);
 /* Whether the member is in one of the record's sets (current, previous, learners). */
 bool metadata_holds(const struct replica_record *r, member_t member);
 /* How many partitions the member leads, and of how many it has a replica. A set that is being changed counts

@@ -49,6 +49,12 @@ static void level(void *host, uint32_t level) {
         log_error("%s", detail.text); /* an earlier release then detects this in the metadata */
 }
 
+static void superseded(void *host, const char *peer) {
+    struct err_detail detail;
+    if (node_note_superseded(((struct controller_process *)host)->config, peer, &detail) != ERR_OK)
+        log_error("%s", detail.text); /* the next process learns it again from the first cluster */
+}
+
 /* Resident memory without mapped files, which the processes share. */
 static uint64_t private_bytes(int pid) {
     char path[32];
@@ -90,6 +96,7 @@ static const struct controller_calls calls = {.now = now,
                                               .say = say,
                                               .give_up = give_up,
                                               .level = level,
+                                              .superseded = superseded,
                                               .dial = links_dial,
                                               .dial_shard = links_dial_shard,
                                               .processes = processes,
@@ -108,6 +115,7 @@ static void on_turn(void *ctx, struct loop *loop) {
     (void)loop;
     child_beat(p->child);
     controller_turn(&p->controller);
+    child_readiness(p->child, p->controller.readiness.state, p->controller.readiness.reason);
     if (controller_settled(&p->controller))
         child_settled(p->child);
     /* This turn may need an earlier tick. */
@@ -193,6 +201,7 @@ struct controller_process *controller_process_open(struct child *child, int *exi
     c->keys = child_keys(child);
     c->instance = (uint64_t)loop_wall(p->loop);
     c->level = mailroom_level;
+    node_superseded(p->config, c->superseded, sizeof c->superseded);
     c->checkpoint_entries = PROCESS_CHECKPOINT_ENTRIES;
     if (security_load(&p->security, p->config, "cluster", c->keys, &detail) != ERR_OK ||
         !controller_disk_open(p, &detail) || !links_listen(p, &detail)) {

@@ -45,12 +45,15 @@ static Mr__Identity identity_of(const struct controller *c) {
     return *NEW(identity, .cluster = (char *)c->config->cluster,
                 .cluster_id = metadata_cluster_id(c->metadata), .node = (char *)c->config->node,
                 .role = (char *)"controller", .instance = c->instance, .member = c->self,
-                .starts = c->logs.starts);
+                .starts = c->logs.starts, .nodes = (uint32_t)metadata_nodes_in(c->metadata));
 }
 
-static void send_hello(const struct controller *c, struct link *link) {
+/* peer: NULL for a shard. */
+static void send_hello(const struct controller *c, struct link *link, struct peer *peer) {
     struct hello offer = hello_ours();
     Mr__Identity identity = identity_of(c);
+    if (peer && metadata_node_named(c->metadata, peer->name))
+        identity.dials = peer->name;
     hello_send(link, &offer, NEW(hello, .identity = &identity, .name = (char *)c->config->node));
 }
 
@@ -84,8 +87,17 @@ static bool cluster_fits(struct process_link *l, const Mr__Identity *who) {
         return false;
     }
     if (own && who->cluster_id && who->cluster_id != own) {
+        if (!security_vouches(l->link.link, who))
+            return false;
+        if (!l->dialled && strcmp(who->role, "controller") == 0)
+            second_cluster_called(l->link.controller, who);
         warnings_foreign(l->link.controller, who->node);
         link_refuse(l->link.link, ERR_DENIED, "node %s " TEXT_SAME_NAME, who->node);
+        return false;
+    }
+    if (!own && who->cluster_id && c->config->initial_count == 1 && election_voter(c->election) &&
+        replica_voters(c->replica)->count == 1 && strcmp(who->role, "controller") == 0) {
+        link_refuse(l->link.link, ERR_BUSY, "node %s does not know the id of its cluster yet", c->config->node);
         return false;
     }
     return true;
@@ -187,8 +199,10 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
         Mr__Fail *m = frame_read_fail(link, frame);
         if (m && m->code == ERR_EXISTS && l->dialled && l->link.kind == LINK_NEW)
             controllers_name_taken(l->link.controller, m->text);
-        if (m && l->dialled && m->code == ERR_DENIED && strstr(m->text, TEXT_SAME_NAME))
+        if (m && l->dialled && m->code == ERR_DENIED && strstr(m->text, TEXT_SAME_NAME)) {
+            second_cluster_refused(l->link.controller, l->dialled);
             warnings_foreign(l->link.controller, l->dialled->name);
+        }
         if (m && l->dialled)
             link_close(link, ERR_CLOSED, m->text); /* on_outage reports it */
     } else if (frame->type == FRAME_RESPONSE && l->local) {
@@ -261,7 +275,7 @@ static void on_dialer_up(void *ctx, struct dialer *dialer, struct link *link) {
     struct process_link *l = add(process_of(peer->controller), link);
     l->dialled = peer;
     peer->dialled = &l->link;
-    send_hello(peer->controller, link);
+    send_hello(peer->controller, link, peer);
 }
 
 static void on_dialer_frame(void *ctx, struct link *link, const struct frame *frame) {
@@ -306,7 +320,7 @@ void links_dial(void *host, struct peer *peer) {
 /* ---- shards ---- */
 
 static void on_shard_up(void *ctx, struct dialer *dialer, struct link *link) {
-    send_hello(((struct shard_peer *)ctx)->link.controller, link);
+    send_hello(((struct shard_peer *)ctx)->link.controller, link, NULL);
 }
 
 static void on_shard_frame(void *ctx, struct link *link, const struct frame *frame) {

@@ -281,6 +281,7 @@ struct gateway {
     struct dialer *controller;
     struct link *controller_link; /* NULL: no WELCOME yet */
     usec_t controller_hello_at;
+    bool superseded; /* this node has founded a second cluster, so nobody may publish */
     uint64_t cluster_id; /* 0: unknown */
     struct request *requests;
     struct partition_query *queries;

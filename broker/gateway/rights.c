@@ -148,6 +148,11 @@ static bool exchange_lacks(const struct session *s, unsigned right, const char *
 
 enum err rights_publish(const struct session *s, const char *exchange, const char *mailbox,
                         char text[ERR_DETAIL_BYTES]) {
+    if (s->gateway->superseded) {
+        if (text)
+            snprintf(text, ERR_DETAIL_BYTES, TEXT_SUPERSEDED);
+        return ERR_DENIED;
+    }
     if (!exchange[0])
         return rights_lack(s, RIGHT_PUBLISH, mailbox, text) ? ERR_DENIED : ERR_OK;
     if (exchange_lacks(s, RIGHT_PUBLISH, exchange, text))

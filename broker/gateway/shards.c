@@ -79,6 +79,11 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
         link_close(link, ERR_PROTOCOL, "the peer is not a shard");
         return;
     }
+    /* It has a new disk, which may belong to another cluster: the ids of its partitions would mean others. */
+    if (strcmp(l->node, g->config->node) != 0 && !map_find_shard(&g->map, m->identity->member)) {
+        link_close(link, ERR_STALE, TEXT_OTHER_SHARD);
+        return;
+    }
     dialer_settled(l->dialer);
     l->show_request = 0;
     l->peeks = 0;

@@ -148,7 +148,7 @@ struct replica {
     size_t seals_count;
 
     uint64_t commit, applied;
-    bool current;        /* since the start, it has at some time had everything committed */
+    bool current;        /* see replica_current */
     uint64_t fetch_from; /* to apply: start of the FETCH in progress; 0: none */
     bool fetch_void;     /* the log was truncated below it */
 

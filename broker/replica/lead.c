@@ -333,6 +333,7 @@ bool replica_peer_pause(struct replica *r, member_t peer, bool paused) {
 
 void replica_peer_down(struct replica *r, member_t peer, usec_t now, struct replica_effects *fx) {
     struct peer *p = r->leading ? lead_peer(r, peer) : NULL;
+    r->current &= peer != r->follow_leader;
     if (!p)
         return;
     p->up = false;

@@ -423,8 +423,8 @@ bool replica_damaged(const struct replica *r);                      /* or tail_s
 bool replica_tail_suspect(const struct replica *r);
 bool replica_promise_lost(const struct replica *r); /* waits until it is restored */
 uint64_t replica_damage(const struct replica *r);   /* number of the last damage */
-/* Since its start, it has at some time had everything that was committed: as the leader reported, or
- * as the leader itself. */
+/* Since its start, and since it last lost its leader, it has at some time had everything that was committed:
+ * as the leader reported, or as the leader itself. */
 bool replica_current(const struct replica *r);
 bool replica_counts(const struct replica *r); /* neither damaged nor installing a snapshot */
 member_t replica_self(const struct replica *r);

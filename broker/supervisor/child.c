@@ -290,7 +290,7 @@ void child_settled(struct child *child) {
     __atomic_store_n(&child->block->settled, 1, __ATOMIC_RELAXED);
 }
 
-void child_readiness(struct child *child, unsigned readiness, const char *reason) {
+void child_readiness(struct child *child, enum node_readiness readiness, const char *reason) {
     if (strcmp(child->block->reason, reason) != 0)
         snprintf(child->block->reason, sizeof child->block->reason, "%s", reason);
     __atomic_store_n(&child->block->readiness, readiness, __ATOMIC_RELAXED);

@@ -104,8 +104,16 @@ void child_ready(struct child *child);
 /* This process has caught up and does everything that its predecessor did, so the next process of the
  * node may be replaced. May be called again. */
 void child_settled(struct child *child);
-/* Controller: whether the node is ready (enum node_readiness), and what it waits for. */
-void child_readiness(struct child *child, unsigned readiness, const char *reason);
+/* The controller's verdict on its node: see controller/core/readiness.c. */
+enum node_readiness {
+    READINESS_UNKNOWN, /* none yet, or an earlier release */
+    READINESS_WAITING,
+    READINESS_EARLY, /* it waits, but so many nodes are stopped that there is no cluster to catch up with */
+    READINESS_READY
+};
+enum { PROCESS_REASON_BYTES = 384 };
+/* Controller: whether the node is ready, and what it waits for. */
+void child_readiness(struct child *child, enum node_readiness readiness, const char *reason);
 /* After CHILD_EVENT_STOP: the ports are free, but the remaining work takes a while. A successor may
  * start beside this process. */
 void child_released(struct child *child);

@@ -9,17 +9,10 @@
 #include <stdio.h>
 
 #include "base/counters.h"
+#include "supervisor/child.h"
 #include "supervisor/stack.h"
 
-enum { PROCESS_WORDS_BYTES = 256, PROCESS_VERSION_BYTES = 32, PROCESS_REASON_BYTES = 384 };
-
-/* The controller's verdict on its node: see controller/core/readiness.c. */
-enum node_readiness {
-    READINESS_UNKNOWN, /* none yet, or an earlier release */
-    READINESS_WAITING,
-    READINESS_EARLY, /* it waits, but so many nodes are stopped that there is no cluster to catch up with */
-    READINESS_READY
-};
+enum { PROCESS_WORDS_BYTES = 256, PROCESS_VERSION_BYTES = 32 };
 
 struct process_block {
     uint64_t turns;                       /* child_beat */

@@ -466,7 +466,8 @@ static bool explain_warning(struct explain *x, const char *kind, const char *adv
 
 /* True: the node that answers is not part of the working cluster. */
 static bool explain_isolation(struct explain *x, const struct sum *where) {
-    return explain_warning(x, "removed", "Ask another node, with --server", where) ||
+    return explain_warning(x, "second-cluster", "Ask another node, with --server", where) ||
+           explain_warning(x, "removed", "Ask another node, with --server", where) ||
            explain_warning(x, "cut-off", "Choose the node with --server. If the others are down, start them",
                            where);
 }

@@ -88,6 +88,7 @@
     X(nodes, GAUGE, "controller", "nodes of the cluster")                                                    \
     X(node_load, GAUGE, "controller", "work per second of the partitions that this node leads")              \
     X(node_removed, GAUGE, "controller", "1 if this node was removed from the cluster")                      \
+    X(node_superseded, GAUGE, "controller", "1 if this node has founded a second cluster")                   \
     X(nodes_foreign, GAUGE, "controller", "nodes whose data folder belongs to another cluster")              \
     X(clock_offset_seconds, GAUGE, "controller", "largest difference to the clock of another node")          \
     X(partitions_rebuilding, GAUGE, "controller", "partitions with a replica that is being copied")          \

@@ -193,6 +193,9 @@ void child_ready(struct child *child) {
 void child_settled(struct child *child) {
     (void)child;
 }
+void child_readiness(struct child *child, enum node_readiness readiness, const char *reason) {
+    (void)child, (void)readiness, (void)reason;
+}
 void child_released(struct child *child) {
     (void)child;
 }
@@ -251,6 +254,14 @@ bool child_board(const struct child *child, struct board_view *out) {
 bool config_insecure(const struct config *config) {
     (void)config;
     return true;
+}
+
+/* The simulator has one cluster. */
+enum err node_note_superseded(const struct config *config, const char *peer, struct err_detail *detail) {
+    CHECK(!"a node has given way to another cluster");
+}
+void node_superseded(const struct config *config, char *peer, size_t size) {
+    peer[0] = 0;
 }
 
 enum err node_note_level(const struct config *config, uint32_t level, struct err_detail *detail) {

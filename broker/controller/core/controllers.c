@@ -190,6 +190,11 @@ void controllers_up(struct controller_link *l, const Mr__Identity *who) {
     l->peer = p;
     marks_ask(l->link, &c->logs, who->member);
     p->link = l;
+    c->claimed |= who->cluster_id && (!who->nodes || who->dials[0]);
+    if (p->instance != who->instance) {
+        p->reaches_us = false;
+        p->behind = true;
+    }
     if (p->instance != who->instance) /* its machine may have started again */
         p->clock = (struct remote_clock){0};
     p->instance = who->instance;
@@ -229,6 +234,7 @@ void controllers_down(struct controller_link *closed) {
 void controllers_refused(struct peer *p) {
     struct controller *c = p->controller;
     const struct metadata_node *n = metadata_node_named(c->metadata, p->name);
+    p->refused_at = controller_now(c);
     if (p->link && (!n || n->info.controller == p->member))
         return;
     if (n) {
@@ -258,6 +264,8 @@ Mr__Heartbeat *heartbeat_new(struct controller *c) {
                             .admin_address = (char *)c->config->advertise_admin.text,
                             .term = election_leading(c->election) ? replica_epoch(c->replica) : 0,
                             .certificate_s = counters_get(COUNTER_certificate_expires_seconds));
+    m->behind = !c->readiness.counts;
+    m->initial = (uint32_t)c->config->initial_count;
     c->calls->processes(c->host, m);
     return m;
 }
@@ -295,13 +303,14 @@ void on_heartbeat(struct controller_link *l, const void *message, struct body *b
     mr__heartbeat__free_unpacked(p->heartbeat, NULL);
     p->heartbeat = mr__heartbeat__unpack(NULL, size, packed); /* for `cluster status` */
     free(packed);
-    /* a leader needs replies to know its majority; others only measure round trip and clock */
-    if (m->term || controller_now(c) - p->replied_at >= USEC_S) {
+    /* a leader needs replies to know its majority; others measure round trip and clock, or wait to be reached */
+    if (m->term || m->behind || controller_now(c) - p->replied_at >= USEC_S) {
         p->replied_at = controller_now(c);
         SEND(l->link, heartbeat_reply, .sequence = m->sequence, .sent_at = m->sent_at,
-             .wall = c->calls->wall(c->host));
+             .wall = c->calls->wall(c->host), .reached = readiness_reaches(c, p));
     }
     p->applied = m->applied;
+    p->behind = m->behind;
     remote_clock_set(&p->clock, m->sent_at, controller_now(c));
     if (m->term)
         election_heard(c->election, p->member, m->term, controller_now(c));
@@ -334,6 +343,7 @@ void on_heartbeat_reply(struct controller_link *l, const void *message, struct b
         return;
     usec_t took = controller_now(c) - m->sent_at;
     counters_time(HISTOGRAM_heartbeat_seconds, took, 1);
+    l->peer->reaches_us = m->reached;
     note_round_trip(c, l->peer, took);
     if (m->wall > 0)
         note_clock(c, l->peer, m->wall, took);

@@ -61,6 +61,7 @@ static const struct {
     [FRAME_SEAL_REPLIES] = {LINK_SHARD, on_seal_replies},
     [FRAME_REPORTS] = {LINK_SHARD, on_reports},
     [FRAME_SHARD_LOAD] = {LINK_SHARD, on_shard_load},
+    [FRAME_BEHIND] = {LINK_SHARD, on_behind},
     [FRAME_PONG] = {LINK_SHARD, on_pong},
 };
 
@@ -166,7 +167,7 @@ bool controller_confirmed(const struct controller *c) {
 }
 
 bool controller_settled(const struct controller *c) {
-    return c->caught_up && (c->leads || election_leader(c->election));
+    return c->caught_up && c->readiness.reached && (c->leads || election_leader(c->election));
 }
 
 usec_t controller_deadline(const struct controller *c) {
@@ -194,6 +195,7 @@ void controller_on_timer(struct controller *c) {
     requests_tick(c);
     node_events_tick(c);
     warnings_tick(c);
+    readiness_tick(c);
     rlogs_reclaim(&c->logs);
 }
 

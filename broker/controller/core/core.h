@@ -24,6 +24,7 @@
 #include "base/rng.h"
 #include "cluster/control.h"
 #include "cluster/election.h"
+#include "controller/core/readiness.h"
 #include "rlog/rlog.h"
 #include "wire/frames.h"
 #include "wire/outbox.h"
@@ -43,6 +44,10 @@ enum {
 /* A node whose name is refused exits after this time plus three failure timeouts. By then, all nodes know
  * whether the previous node with this name is dead. */
 #define CONTROLLER_NAME_TAKEN_US (2 * USEC_S)
+
+#define TEXT_SECOND_CLUSTER                                                                                  \
+    "node %.64s has founded a second cluster; the first one has node %.64s. It confirms no more messages. "     \
+    "To rejoin: export its mailboxes, stop it, set 'cluster.join', empty its data folder, start it, and import"
 
 struct controller;
 
@@ -96,6 +101,9 @@ struct peer {
     usec_t caught_up_at;          /* when it last asked to catch up, which renews its lease (leases.c) */
     bool clock_reported, stall_reported;
     usec_t foreign_until; /* it has just introduced itself with the id of another cluster */
+    usec_t refused_at;    /* when its port last refused a connection; 0: never */
+    bool reaches_us;      /* it is connected to this node's shards */
+    bool behind;          /* see Heartbeat */
     bool introduced;
     struct introduction introduction;
     uint64_t applied;         /* index of the metadata that it has applied */
@@ -118,6 +126,9 @@ struct shard_peer {
     struct outbox seals;                   /* sent at the end of the turn */
     uint64_t *records;                     /* partitions whose records are sent at the end of the turn */
     size_t records_count, records_capacity;
+    uint64_t *behind; /* own shards: partitions whose replicas have not caught up */
+    size_t behind_count;
+    bool behind_known; /* the list has arrived on this link */
     struct dialer *dialer; /* owned by the host */
     struct shard_peer *next;
 };
@@ -173,6 +184,8 @@ struct controller_calls {
     void (*give_up)(void *host, const char *why);
     /* Record the cluster's release level, so that earlier releases do not start on this data folder. */
     void (*level)(void *host, uint32_t level);
+    /* Record controller.superseded for the next start. */
+    void (*superseded)(void *host, const char *peer);
     /* Dial p->address or s->url from now on, but keep an open link. "": close the link and stop dialling. */
     void (*dial)(void *host, struct peer *p);
     void (*dial_shard)(void *host, struct shard_peer *s);
@@ -206,6 +219,8 @@ struct controller {
     usec_t cool, settle;          /* for placement; 0: the defaults of cluster/control.h */
     uint64_t control_seed;
     struct rng rng;
+    /* This node has founded a second cluster, and that is a node of the first; "": it has not. */
+    char superseded[NODE_NAME_BYTES_MAX + 1];
     /* May be NULL. Called after each entry, with its command if it has one, and when this node starts to
      * lead. */
     void (*applied)(void *host, const struct body *command);
@@ -269,6 +284,13 @@ struct controller {
     uint64_t routes_index;              /* of the latest change of exchanges, or deletion of a mailbox */
     usec_t led_since;
 
+    struct readiness readiness;
+
+    /* second_cluster.c */
+    bool claimed;            /* a cluster has dialled this node as its member, so it founds none */
+    uint64_t caller_cluster; /* the last controller of another cluster that runs an earlier release */
+    member_t caller;
+
     /* warnings.c */
     usec_t survey_at;
     uint64_t survey_index;
@@ -311,7 +333,8 @@ void controller_beat(struct controller *c);
 /* The metadata has caught up with the leader since startup, and the leader is connected: a mailbox that is
  * not in the metadata does not exist. */
 bool controller_confirmed(const struct controller *c);
-/* The metadata has caught up with the leader since startup, and the group has a leader. */
+/* The metadata has caught up with the leader since startup, the group has a leader, and a leader has reached
+ * this node's shards. */
 bool controller_settled(const struct controller *c);
 void controller_link_add(struct controller *c, struct controller_link *l);
 void controller_link_remove(struct controller_link *l);
@@ -438,6 +461,12 @@ void forming_check_folder(struct controller *c); /* ends the process if the fold
  * with an earlier release, so it counts as LEVEL_FIRST unless it is being removed. */
 uint32_t forming_level(struct controller *c, const char **lowest);
 const char *forming_founder(const struct controller *c); /* the lowest name of `initial`; "": joins */
+
+/* ---- second_cluster.c ---- */
+/* A controller of another cluster with the same name has dialled this one. */
+void second_cluster_called(struct controller *c, const Mr__Identity *who);
+/* A controller that this one has dialled says that it belongs to such a cluster. */
+void second_cluster_refused(struct controller *c, const struct peer *seed);
 
 /* ---- node_events.c; for the files of this folder ---- */
 void node_events_changed(struct controller *c, const struct metadata_changes *m);

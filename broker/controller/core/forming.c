@@ -98,7 +98,7 @@ static void propose_node(struct controller *c, const struct introduction *in) {
     const struct node_info *info = &in->node;
     const struct metadata_node *known = metadata_node_named(c->metadata, info->name);
     bool member = known && known->state != NODE_LEFT;
-    if (!metadata_cluster_id(c->metadata) || !valid_node(info) || too_old(c, in))
+    if (!metadata_cluster_id(c->metadata) || !valid_node(info) || too_old(c, in) || c->superseded[0])
         return;
     bool restarted = known && known->info.controller == info->controller && info->starts > known->info.starts;
     if (!c->leads && (member ? !restarted : !in->empty))
@@ -319,6 +319,7 @@ void forming_check(struct controller *c) {
         if (c->leads)
             propose_form(c);
         else if (c->empty && c->config->initial_count && !c->stopping &&
+                 !(c->claimed && c->config->initial_count == 1) &&
                  strcmp(forming_founder(c), c->config->node) == 0 && all_empty(c))
             group_form(c);
         return;

@@ -158,6 +158,10 @@ static void on_change(struct controller_link *l, const Mr__Request *m) {
     struct command command;
     struct err_detail detail;
     memset(&command, 0, sizeof command); /* all members of its union */
+    if (l->controller->superseded[0]) {
+        controller_refuse(l, m->request, ERR_DENIED, TEXT_SUPERSEDED);
+        return;
+    }
     bool fits = m->what_case == MR__REQUEST__WHAT_USER_CHANGE
                     ? user_of(l->controller, m->user_change, &command, &detail)
                     : command_of(l->controller, m, &command, &detail);

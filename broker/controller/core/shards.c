@@ -437,6 +437,7 @@ bool shards_up(struct shard_peer *s, struct link *link, member_t member, uint32_
 void shards_down(struct shard_peer *s) {
     s->link.link = NULL;
     s->link.confirm_by = 0;
+    s->behind_known = false;
     outbox_free(&s->seals);
     s->seals = (struct outbox){0};
 }
@@ -483,6 +484,7 @@ void shards_free(struct controller *c) {
         c->shards = s->next;
         outbox_free(&s->seals);
         free(s->records);
+        free(s->behind);
         free(s);
     }
 }

@@ -78,6 +78,7 @@ static Mr__Map *map_new(struct controller_link *l, unsigned flags) {
                       .cluster = (char *)c->config->cluster, .cluster_id = metadata_cluster_id(c->metadata),
                       .node = (char *)c->config->node, .version = metadata_index(c->metadata),
                       .level = metadata_level(c->metadata), .lease_until = c->lease_until);
+    m->superseded = c->superseded[0];
     m->nodes = controller_part(c, nodes * sizeof *m->nodes);
     for (; m->n_nodes < nodes; m->n_nodes++)
         m->nodes[m->n_nodes] = map_node(c, metadata_node_at(c->metadata, m->n_nodes));
@@ -191,7 +192,10 @@ static void count_partitions(struct controller *c, Mr__ClusterStatus *out, Mr__N
             for (size_t k = 0; n && k < out->n_nodes; k++)
                 nodes[k]->replicas += strcmp(nodes[k]->name, n->info.name) == 0;
         }
-        out->under_replicated += !b || alive < metadata_replicas(c->metadata, &b->settings);
+        /* with durability none, a lost replica may never come back: warnings.c names these partitions */
+        out->under_replicated += alive < (metadata_volatile(c->metadata, p)
+                                              ? metadata_survivors(c->metadata, &p->record.current)
+                                              : metadata_replicas(c->metadata, &b->settings));
         const struct metadata_node *n = metadata_node_of(c->metadata, p->record.leader, &shard);
         for (size_t k = 0; led && n && k < out->n_nodes; k++)
             nodes[k]->leaders += strcmp(nodes[k]->name, n->info.name) == 0;
@@ -286,6 +290,7 @@ void status_cluster(struct controller_link *l, const Mr__Request *m) {
         if (!group_left(c, metadata_node_at(c->metadata, i)))
             status->nodes[status->n_nodes++] = node_status(c, metadata_node_at(c->metadata, i), own);
     count_partitions(c, status, status->nodes);
+    may_go_add(c, status);
     status->node = (char *)c->config->node;
     status->balancing_paused = metadata_balancing_paused(c->metadata);
     warnings_add(c, status);

@@ -22,26 +22,40 @@ enum { WARNINGS_MAX = 64, TEXT_BYTES = 400, SURVEY_US = 1000000, CLOCK_OFFSET_US
     (p)->name, (double)llabs((p)->clock_offset) / USEC_S, (p)->clock_offset > 0 ? "ahead of" : "behind",     \
         (c)->config->node
 
-struct survey {
-    uint64_t rebuilding, zone_bound;
-    const struct metadata_partition *first; /* that is bound to a zone */
-    const char *zone;
+struct tally {
+    uint64_t count;
+    const struct metadata_partition *first;
 };
+#define TALLY_ARGUMENTS(c, t)                                                                                \
+    (t).count, (t).count == 1 ? "" : "s", metadata_mailbox((c)->metadata, (t).first->mailbox)->name,         \
+        (t).first->number
+
+struct survey {
+    struct tally rebuilding, not_rebuilt, no_margin, zone_bound;
+    const char *zone; /* of the first one that is bound to a zone */
+};
+
+static void tally(struct tally *t, const struct metadata_partition *p, bool counts) {
+    if (counts && !t->count++)
+        t->first = p;
+}
 
 static struct survey survey_partitions(const struct metadata *m) {
     struct survey s = {0};
     const struct metadata_partition *p = NULL;
+    bool drained = metadata_nodes_in(m) >= 3 && metadata_nodes_usable(m) < 3;
     while ((p = metadata_partition_next(m, p ? p->id : 0))) {
         const struct replica_record *r = &p->record;
+        const struct mailbox_settings *settings = &metadata_mailbox(m, p->mailbox)->settings;
         const char *zone = placement_vital_zone(m, &r->current);
-        bool replaced = false;
-        for (uint32_t i = 0; i < r->current.count; i++)
-            replaced |= !metadata_node_of(m, r->current.members[i], NULL);
-        s.rebuilding += r->learners.count || r->activating || replaced;
-        if (zone && !s.zone_bound++) {
-            s.first = p;
-            s.zone = zone;
-        }
+        uint32_t survivors = metadata_survivors(m, &r->current);
+        if (metadata_volatile(m, p))
+            tally(&s.not_rebuilt, p, survivors < metadata_replicas(m, settings));
+        else
+            tally(&s.rebuilding, p, r->learners.count || r->activating || survivors < r->current.count);
+        tally(&s.no_margin, p, drained && r->current.count < 3 && settings->replicas >= 3);
+        tally(&s.zone_bound, p, zone);
+        s.zone = s.zone ? s.zone : zone;
     }
     return s;
 }
@@ -110,25 +124,49 @@ static void add_disk(struct controller *c, Mr__ClusterStatus *status, const stru
 static void add_placement(struct controller *c, Mr__ClusterStatus *status) {
     struct survey s = survey_partitions(c->metadata);
     const char *zone = placement_vital_zone(c->metadata, replica_voters(c->replica));
-    status->rebuilding = s.rebuilding;
-    if (s.rebuilding)
+    status->rebuilding = s.rebuilding.count;
+    if (s.rebuilding.count)
         warn(c, status, "rebuilding", "",
-             "replicas of %" PRIu64 " partition%s are being rebuilt or moved: wait before you stop a node",
-             s.rebuilding, s.rebuilding == 1 ? "" : "s");
-    if (s.first)
+             "replicas of %" PRIu64
+             " partition%s are being rebuilt or moved, first %s/%u: wait before you stop a node",
+             TALLY_ARGUMENTS(c, s.rebuilding));
+    if (s.not_rebuilt.count)
+        warn(c, status, "not-rebuilt", "",
+             "a replica is missing in %" PRIu64 " partition%s with durability none, first %s/%u: it is added "
+             "when the partition is empty",
+             TALLY_ARGUMENTS(c, s.not_rebuilt));
+    if (s.no_margin.count)
+        warn(c, status, "no-margin", "",
+             "after the drain, the next failure of a node stops %" PRIu64 " partition%s, first %s/%u",
+             TALLY_ARGUMENTS(c, s.no_margin));
+    if (s.zone)
         warn(c, status, "zone", s.zone,
              "the loss of one zone would stop %" PRIu64 " partition%s, first %s/%u, which needs zone %s",
-             s.zone_bound, s.zone_bound == 1 ? "" : "s",
-             metadata_mailbox(c->metadata, s.first->mailbox)->name, s.first->number, s.zone);
+             TALLY_ARGUMENTS(c, s.zone_bound), s.zone);
     if (zone)
         warn(c, status, "zone", zone, "the loss of zone %s would leave the cluster without a controller",
              zone);
+}
+
+/* If the nodes of its `initial` are no majority, the cluster outlives their disks. */
+static void add_founder(struct controller *c, Mr__ClusterStatus *status, const struct metadata_node *n) {
+    const struct peer *p = controllers_named(c, n->info.name);
+    size_t initial = n->info.controller == c->self ? c->config->initial_count
+                     : p && p->heartbeat           ? p->heartbeat->initial
+                                                   : 0;
+    if (initial && initial * 2 <= metadata_nodes_in(c->metadata) && n->state != NODE_LEFT)
+        warn(c, status, "may-found", n->info.name,
+             "node %s would found a second cluster if %s replaced: set 'cluster.join' in its configuration, "
+             "instead of 'cluster.initial'",
+             n->info.name, initial == 1 ? "its disk were" : "the disks of its initial nodes were");
 }
 
 void warnings_add(struct controller *c, Mr__ClusterStatus *status) {
     const char *own = c->config->node;
     status->warnings = controller_part(c, WARNINGS_MAX * sizeof *status->warnings);
     status->cut_off = is_cut_off(c);
+    if (c->superseded[0])
+        warn(c, status, "second-cluster", own, TEXT_SECOND_CLUSTER, own, c->superseded);
     if (is_removed(c))
         warn(c, status, "removed", own, TEXT_REMOVED, own);
     if (status->cut_off)
@@ -147,6 +185,7 @@ void warnings_add(struct controller *c, Mr__ClusterStatus *status) {
         const struct metadata_node *n = metadata_node_at(c->metadata, i);
         if (detector_usable(detector_node(c->detector, n->id)))
             add_disk(c, status, &n->info);
+        add_founder(c, status, n);
     }
 }
 
@@ -189,6 +228,7 @@ void warnings_tick(struct controller *c) {
         controller_event(c, LOG_WARN, EVENT_NODE_REMOVED, c->config->node, TEXT_REMOVED, c->config->node);
     c->removal_reported = is_removed(c);
     counters_set(COUNTER_node_removed, is_removed(c));
+    counters_set(COUNTER_node_superseded, c->superseded[0] != 0);
     counters_set(COUNTER_nodes_foreign, foreign);
     counters_set(COUNTER_clock_offset_seconds, (uint64_t)offset);
     counters_set(COUNTER_node_load, own ? usage_node_load(control_usage(c->control), &own->info) : 0);
@@ -198,8 +238,8 @@ void warnings_tick(struct controller *c) {
     struct survey s = survey_partitions(c->metadata);
     c->survey_index = metadata_index(c->metadata);
     c->survey_at += (usec_t)metadata_partitions_count(c->metadata) * 100; /* at most about 1 % of a core */
-    counters_set(COUNTER_partitions_rebuilding, s.rebuilding);
-    counters_set(COUNTER_partitions_zone_bound, s.zone_bound);
+    counters_set(COUNTER_partitions_rebuilding, s.rebuilding.count);
+    counters_set(COUNTER_partitions_zone_bound, s.zone_bound.count);
 }
 
 /* A refused node dials again and again, so the warning ends by itself when it stops. */

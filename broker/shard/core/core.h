@@ -19,6 +19,7 @@
 #include "cluster/control.h"
 #include "journal/journal.h"
 #include "proto/batch.h"
+#include "shard/core/behind.h"
 #include "shard/core/budget.h"
 #include "shard/core/load.h"
 #include "shard/core/partition.h"
@@ -198,6 +199,7 @@ struct hosted_partition {
     struct partition_work work;
     struct partition_memory memory;
     struct partition_progress progress;
+    struct partition_behind behind;
     bool used;                 /* auto-delete: the metadata says that the mailbox has had a consumer */
     bool active;               /* in shard.active */
     bool desired_due;          /* reconcile subscriptions and settings at the end of the turn */
@@ -241,6 +243,7 @@ struct shard {
     struct read_batch *reads; /* cached by all partitions, oldest first */
     size_t reads_bytes;
     struct shard_work work;
+    struct shard_behind behind;
     struct exchanges exchanges; /* from this node's controller */
     bool exchanges_known;
     usec_t exchanges_until; /* their lease, from LEVEL_SAFETY on: controller/core/leases.c */

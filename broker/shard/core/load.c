@@ -128,6 +128,7 @@ void shard_send_loads(struct shard *s) {
         }
         update_load(h, leads, stats.messages, now);
         h->active = leads && (h->sample_index || mailbox_consumers(h->partition->mailbox) > 0);
+        h->active |= behind_check(h, now);
         if (h->active)
             s->active[kept++] = h;
     }
@@ -137,4 +138,5 @@ void shard_send_loads(struct shard *s) {
     if (l->kind == LINK_GATEWAY)
         outbox_send(&l->notices); /* one frame with all changes */
     report_work(s, now);
+    behind_send(s, now);
 }

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * A partition with durability none gets a lost replica back only while it is empty. So it can lose most of
+ * its replicas although the disks are replaced one at a time. Then it starts again on one replica, without an
+ * operator: any new epoch would lose its messages anyway.
+ */
+#include "base/xalloc.h"
+#include "cluster/control_private.h"
+
+static bool is_lost(const struct control *c, const struct metadata_partition *p) {
+    const struct replica_set *set = p->record.activating ? &p->record.previous : &p->record.current;
+    return metadata_survivors(c->m, set) * 2 < set->count && control_volatile(c, p);
+}
+
+/* The leader if it is left, else any shard without old data of the partition; 0: none. */
+static member_t heir_of(const struct control *c, const struct metadata_partition *p) {
+    size_t count = metadata_nodes_count(c->m);
+    if (metadata_node_of(c->m, p->record.leader, NULL) && control_usable(c, p->record.leader))
+        return p->record.leader;
+    for (size_t i = 0; i < count; i++) {
+        const struct metadata_node *n = metadata_node_at(c->m, (p->id + i) % count);
+        member_t shard = n->state == NODE_ALIVE ? n->info.shards[p->id % n->info.shards_count] : 0;
+        if (shard && control_usable(c, shard) && !metadata_drop_find(c->m, p->id, shard))
+            return shard;
+    }
+    return 0;
+}
+
+bool volatile_restart(struct control *c, struct watch *w, usec_t now) {
+    const struct metadata_partition *p = control_partition(c, w);
+    member_t heir = is_lost(c, p) ? heir_of(c, p) : 0;
+    if (!heir)
+        return false;
+    struct op *op = op_begin(c, w, OP_SEAL, "most of its disks were replaced", now);
+    op->stage = STAGE_COMMIT;
+    op->base_version = p->record.version;
+    op->deadline = now + control_wait(c, CONTROL_PROPOSE_US);
+    /* No log ends where this record says, so the shard asks for a new epoch, which is sealed as usual. */
+    xgrow(&c->ready, &c->ready_capacity, c->ready_count + 1, sizeof *c->ready);
+    c->ready[c->ready_count++] = (struct record_change){.partition = p->id,
+                                                        .base_version = p->record.version,
+                                                        .record = {.epoch = p->record.epoch + 1,
+                                                                   .leader = heir,
+                                                                   .current = {.count = 1, .members = {heir}},
+                                                                   .last_index = UINT64_MAX,
+                                                                   .wait_lease = true},
+                                                        .lossy = true};
+    return true;
+}

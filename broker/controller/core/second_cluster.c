@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Two clusters with the same name. A node whose `initial` names only itself founds a cluster whenever its
+ * folder is empty, also if it was a member of a larger one and has only got a new disk. When it learns of
+ * that cluster, it is superseded: its gateway confirms no more messages, and keeps the rest for an export.
+ *
+ * The rules are asymmetric, so that the first cluster goes on. A cluster never gives way to a node that it
+ * knows, such as an old disk after --recover-cluster; nor to a node that only wants to join it.
+ */
+#include <stdio.h>
+
+#include "controller/core/core.h"
+
+static void supersede(struct controller *c, const char *node) {
+    snprintf(c->superseded, sizeof c->superseded, "%s", node);
+    c->map_changed = true;
+    controller_event(c, LOG_ERROR, EVENT_OTHER_CLUSTER, c->config->node, TEXT_SECOND_CLUSTER, c->config->node,
+                     c->superseded);
+}
+
+/* Earlier releases do not say why they dial. But a node dials the addresses of `join` only while it has no
+ * other node, so two callers of one cluster dial a member. */
+static uint32_t size_of_earlier(struct controller *c, const Mr__Identity *who) {
+    bool second = c->caller_cluster == who->cluster_id && c->caller != who->member;
+    c->caller_cluster = who->cluster_id;
+    c->caller = who->member;
+    return second ? 3 : 0;
+}
+
+void second_cluster_called(struct controller *c, const Mr__Identity *who) {
+    if (c->superseded[0] || !c->config->initial_count || metadata_node_named(c->metadata, who->node))
+        return;
+    uint32_t size = !who->nodes                                ? size_of_earlier(c, who)
+                    : strcmp(who->dials, c->config->node) == 0 ? who->nodes
+                                                               : 0;
+    if (size <= metadata_nodes_count(c->metadata))
+        return;
+    supersede(c, who->node);
+    c->calls->superseded(c->host, c->superseded);
+}
+
+/* Not recorded: it follows from the configuration, which may be the mistake. */
+void second_cluster_refused(struct controller *c, const struct peer *seed) {
+    if (!c->superseded[0] && c->config->join_count && metadata_nodes_count(c->metadata) == 1)
+        supersede(c, seed->name);
+}
