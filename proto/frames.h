@@ -80,6 +80,7 @@ enum { SUBSCRIBE_SOLE = 1, SUBSCRIBE_PASSIVE = 2 }; /* Subscribe.flags: MR_CONSU
     X(FETCHED, 25, Fetched, fetched)                                                                         \
     X(ROUTES, 26, Routes, routes)                                                                            \
     /* replica <-> replica, controller <-> shard */                                                          \
+    X(CLOCK, 39, Clock, clock)                                                                               \
     X(APPENDS, 40, Appends, appends)                                                                         \
     X(APPEND_REPLIES, 41, AppendReplies, append_replies)                                                     \
     X(SEALS, 42, Seals, seals)                                                                               \

@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
+#include "wire/shown_times.h"
 
 void request_reply(struct gateway *g, uint64_t session, uint64_t request, enum err code, const char *text) {
     struct session *s = sessions_find(g, session);
@@ -354,6 +355,7 @@ static void reply_show(struct gateway *g, struct partition_query *q, const struc
     show.partitions = xcalloc(q->count, sizeof *show.partitions);
     for (size_t i = 0; i < q->count; i++) {
         merge(g, box->partitions[i], &q->parts[i], &parts[i]);
+        parts[i].wall = loop_wall(g->loop);
         if (s && response_split(s, &m, &bytes, mr__partition_show__get_packed_size(&parts[i])))
             show.n_partitions = 0;
         show.partitions[show.n_partitions++] = &parts[i];
@@ -461,6 +463,7 @@ void on_show_partition_reply(void *ctx, struct link *link, const void *header, s
         if (part->show)
             mr__partition_show__free_unpacked(part->show, NULL);
         part->show = partition_show_copy(m->show);
+        shown_partition_move(part->show, loop_wall(g->loop));
     }
     if (m->code == ERR_OK && m->show)
         part_done(g, q, part);

@@ -13,6 +13,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
+#include "wire/shown_times.h"
 
 enum {
     STATS_REQUESTS_MAX = 8, /* at once; others get ERR_BUSY */
@@ -184,6 +185,7 @@ static bool fill_mailbox(const struct gateway *g, const struct stats_request *r,
     out->state = (char *)(uintptr_t)state;
     if (sum) {
         out->reason = sum->show->reason;
+        out->wall = loop_wall(g->loop);
         out->messages = sum->show->messages;
         out->bytes = sum->show->bytes;
         out->scheduled = sum->show->scheduled;
@@ -328,8 +330,10 @@ void on_show_led_reply(void *ctx, struct link *link, const void *header, struct 
             continue;
         for (size_t i = 0; i < m->n_shown; i++) {
             const struct map_partition *p = map_find_partition(&g->map, m->shown[i]->partition);
-            if (p && p->mailbox && m->shown[i]->show)
-                add_partition(r, p, m->shown[i]->show);
+            if (!p || !p->mailbox || !m->shown[i]->show)
+                continue;
+            shown_partition_move(m->shown[i]->show, loop_wall(g->loop));
+            add_partition(r, p, m->shown[i]->show);
         }
         if (!m->last)
             continue;
