@@ -4,6 +4,8 @@
 
 #include "mailbox/dispatcher.h"
 
+enum { AGREEMENT_US_MAX = 100000 }; /* a new leader never gains more time than this on the old one */
+
 static bool differ(usec_t a, usec_t b) {
     return llabs(a - b) > CLOCK_TOLERANCE_US;
 }
@@ -25,7 +27,7 @@ int64_t log_time(const struct dispatcher *d) {
 int64_t mailbox_log_time(const struct mailbox *m, struct replica_clocks steady, usec_t now, usec_t wall) {
     int64_t earliest = wall, latest = INT64_MAX;
     bool ran = false; /* these bounds are of a replica that has not restarted */
-    for (size_t i = 0; i < steady.count; i++) {
+    for (size_t i = 0; i < steady.count && !MUTATED(log_time_from_wall); i++) {
         const struct replica_clock *c = &steady.items[i], *recorded = clock_of(m->ledger.clocks, c->member);
         if (!c->start || !recorded)
             continue;
@@ -38,7 +40,8 @@ int64_t mailbox_log_time(const struct mailbox *m, struct replica_clocks steady, 
         }
     }
     /* Otherwise, errors of measurement would move log time away from correct clocks. */
-    bool agrees = wall >= earliest - CLOCK_TOLERANCE_US && wall - CLOCK_TOLERANCE_US <= latest;
+    bool agrees = wall >= earliest - CLOCK_TOLERANCE_US && wall - CLOCK_TOLERANCE_US <= latest &&
+                  wall <= earliest + AGREEMENT_US_MAX;
     int64_t time = agrees ? wall : earliest;
     return time > m->ledger.last_stamp ? time : m->ledger.last_stamp;
 }

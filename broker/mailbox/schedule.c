@@ -34,7 +34,6 @@ enum {
     READ_AHEAD_US = 1000000,
     PROMOTE_PACE_US = 10000,
     RETRY_US = 100000,
-    CLOCK_CHECK_US = 5000000,       /* the wall clock may have been corrected */
     PRESSED_BACKLOG_BYTES = 1 << 20 /* without memory or disk, promotion only keeps consumers busy */
 };
 
@@ -409,7 +408,7 @@ static void arm(struct dispatcher *d) {
     }
     usec_t wait = n->key - promoted_until(d);
     if (wait > READ_AHEAD_US)
-        wait = wait - READ_AHEAD_US < CLOCK_CHECK_US ? wait - READ_AHEAD_US : CLOCK_CHECK_US;
+        wait -= READ_AHEAD_US;
     if (d->now + wait < t->promote_at)
         wait = t->promote_at - d->now;
     heap_put(&d->timers, &d->schedule_timer, d->now + (wait > 0 ? wait : RETRY_US));

@@ -89,6 +89,7 @@
     X(ids_in_flight_ignored, "an id counts from its proposal on: a repeated publish is stored twice") \
     X(ids_not_in_checkpoint, "checkpoints contain the ids: a repeated publish is stored twice") \
     X(done_after_one_target, "a dead letter ends when all its targets have stored it: the others never get it") \
+    X(log_time_from_wall, "a new leader continues the log time: after a step of a clock, messages expire early") \
     X(owner_ignored, "a temporary mailbox stays while its owner is attached: it is deleted while in use") \
     X(memory_ignored, "publishes are refused at the memory limit: a node grows without bound") \
     /* damage */ \
