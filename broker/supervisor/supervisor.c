@@ -437,11 +437,11 @@ bool supervisor_settled(const struct supervisor *s, unsigned i) {
 /* For `systemctl status` and the log, when the wait has become long. */
 static void report_wait(struct supervisor *s, const char *reason) {
     char status[PROCESS_REASON_BYTES + 32];
-    if (!reason[0] || supervisor_now() < s->wait_report_at)
+    if (!reason[0] || strcmp(reason, s->waits_for) == 0)
         return;
-    if (!s->wait_report_at)
+    if (!s->waits_for[0])
         log_warn("the node is still catching up with the cluster: %s", reason);
-    s->wait_report_at = supervisor_now() + SUPERVISOR_SETTLE_US;
+    snprintf(s->waits_for, sizeof s->waits_for, "%s", reason);
     snprintf(status, sizeof status, "STATUS=not ready: %s", reason);
     notify_init_system(status);
 }
@@ -465,7 +465,7 @@ static void record_settled(struct supervisor *s) {
     }
     if (s->settled)
         log_info("caught up with the cluster");
-    if (s->settled && s->wait_report_at)
+    if (s->settled && s->waits_for[0])
         notify_init_system("STATUS=");
     else if (!s->settled && late)
         report_wait(s, reason);

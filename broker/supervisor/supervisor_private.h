@@ -80,7 +80,7 @@ struct supervisor {
     bool settled; /* and the node has caught up */
     bool notified; /* the init system has got READY */
     usec_t ready_at;
-    usec_t wait_report_at; /* when to report again what the node waits for; 0: not reported yet */
+    char waits_for[PROCESS_REASON_BYTES]; /* as last reported; "": never */
     bool ended;
     int exit_code;
 };
