@@ -1,0 +1,241 @@
+# SPDX-License-Identifier: Apache-2.0
+"""AMQP publishers are held back while the cluster cannot store their messages."""
+
+import concurrent.futures
+import contextlib
+import os
+import signal
+import socket
+
+import pika
+from pika import spec
+from proton import Delivery, Message
+from proton.reactor import AtMostOnce
+
+import harness
+import network
+from amqp091_test import Wire
+from harness import until
+
+MIB = 1 << 20
+SMALL = {'limits': {'memory': '128MiB', 'message': '1MiB'}, 'failure': {'timeout': '3s'}}
+TEXTS = [str(i) for i in range(20)]
+
+
+def frames(queue, body, channel=1, exchange=''):
+    parts = [pika.frame.Body(channel, body[at:at + 100000]) for at in range(0, len(body), 100000)]
+    return b''.join(frame.marshal() for frame in (
+        pika.frame.Method(channel, spec.Basic.Publish(exchange=exchange, routing_key=queue)),
+        pika.frame.Header(channel, len(body), pika.BasicProperties()), *parts))
+
+
+def blocked(node):
+    """The reasons of the node's blocked connections."""
+    return [c['blocked'] for c in node.json('connection list')['connections'] if c['blocked']]
+
+
+def stored(node, mailbox):
+    return node.json('mailbox show', mailbox)['partitions'][0]['messages']
+
+
+class Publishers(harness.Case):
+    def wire(self, node, *methods, **options):
+        wire = self.enterContext(contextlib.closing(Wire(node, **options)))
+        wire.send(1, *methods)
+        wire.methods(len(methods))
+        return wire
+
+    def proton(self, node):
+        connection = node.proton()
+        self.addCleanup(lambda: connection.conn and connection.conn.transport.close_tail())
+        return connection
+
+    def expect_held(self, node, begin, end, reason):
+        """Publishes in every way between begin() and end(). All messages arrive once and in order."""
+        queues = ['plain', 'confirmed', 'committed', 'left', 'right', 'one', 'settled']
+        connection, notices = node.pika(), []
+        connection.add_on_connection_blocked_callback(lambda _, frame: notices.append(frame.method.reason))
+        connection.add_on_connection_unblocked_callback(lambda *_: notices.append('unblocked'))
+        channel = connection.channel()
+        for queue in queues:
+            channel.queue_declare(queue, durable=True)
+        for queue in ('left', 'right'):
+            channel.queue_bind(queue, 'amq.fanout')
+        confirmed, committed = self.wire(node, spec.Confirm.Select()), self.wire(node, spec.Tx.Select())
+        one = self.proton(node)
+        sender, settled = one.create_sender('one'), one.create_sender('settled', options=AtMostOnce())
+        begin()
+        deliveries = []
+        for text in TEXTS:
+            channel.basic_publish('', 'plain', text)
+            channel.basic_publish('amq.fanout', '', text)
+            confirmed.publish('confirmed', text)
+            committed.publish('committed', text)
+            deliveries.append(sender.link.send(Message(text.encode(), inferred=True)))
+            settled.send(Message(text.encode(), inferred=True))
+        committed.send(1, spec.Tx.Commit())
+        one.wait(lambda: not sender.link.queued and not settled.link.queued and not one.conn.transport.pending())
+        until(lambda: connection.process_data_events() or notices, 'connection.blocked')
+        self.assertEqual(notices, [reason])
+        end()
+        until(lambda: connection.process_data_events() or notices[-1] == 'unblocked', 'connection.unblocked')
+        self.assertEqual(committed.methods(1), ['Tx.CommitOk'])
+        confirmed.send(1, spec.Channel.Close(200, '', 0, 0))
+        self.assertEqual(set(iter(lambda: confirmed.methods(1)[0], 'Channel.CloseOk')), {'Basic.Ack'})
+        one.wait(lambda: all(d.remote_state for d in deliveries))
+        self.assertEqual({d.remote_state for d in deliveries}, {Delivery.ACCEPTED})
+        for queue in queues:
+            until(lambda: stored(node, queue) >= len(TEXTS), f'the messages of {queue}')
+            channel.basic_publish('', queue, 'end')
+            self.assertEqual([m['body'] for m in node.consume(queue, len(TEXTS) + 1)], [*TEXTS, 'end'], queue)
+
+
+class Shortages(Publishers):
+    def test_full_disk(self):
+        cluster = self.start(start=False)
+        node = cluster['n1']
+        network.sh(f'mkdir {node.data}; mount -t tmpfs -o size=400m,mode=700 none {node.data}')
+        cluster.cleanup.callback(network.sh, f'umount -l {node.data}')
+        cluster.start()
+        node.cli('mailbox create probe')
+
+        def fill():
+            space = os.statvfs(node.data)
+            with open(node.data / 'filler', 'wb') as filler:
+                os.posix_fallocate(filler.fileno(), 0, space.f_bavail * space.f_frsize - 8 * MIB)
+            until(lambda: 'disk' in node.cli('publish probe x', check=False).stderr, 'a full disk')
+        self.expect_held(node, fill, (node.data / 'filler').unlink, 'low on disk')
+
+    def test_full_memory(self):
+        node = self.start(config={'limits': {'memory': '64MiB', 'message': '1MiB'}})['n1']
+        node.cli('mailbox create ballast --durability none')
+
+        def fill():
+            until(lambda: 'memory' in node.cli('publish ballast --count 200', 'x' * 100000, check=False).stderr)
+        self.expect_held(node, fill, lambda: node.cli('mailbox purge ballast'), 'low on memory')
+
+    def test_missing_majority(self):
+        node, *others = self.start(3, SMALL).nodes
+        self.expect_held(node, lambda: [other.signal(signal.SIGSTOP) for other in others],
+                         lambda: [other.signal(signal.SIGCONT) for other in others], 'waiting for the cluster')
+
+    def test_frozen_gateway(self):
+        node = self.start()['n1']
+        self.expect_held(node, lambda: node.signal(signal.SIGSTOP, 'gateway'), lambda: node.kill('gateway'),
+                         'waiting for the cluster')
+
+    def test_a_full_queue_drops_only_what_does_not_fit(self):
+        node = self.start()['n1']
+        node.pika().channel().queue_declare('q', arguments={'x-max-length-bytes': 9, 'x-overflow': 'reject-publish'})
+        wire = self.wire(node)
+        wire.publish('q', 'a', 'far too long', 'b', 'also too long', 'c')
+        wire.send(1, spec.Queue.Declare(queue='q', passive=True))
+        self.assertEqual(wire.methods(1), ['Queue.DeclareOk'])
+        one = self.proton(node)
+        sender = one.create_sender('q', options=AtMostOnce())
+        for body in (b'this is long too', b'd'):
+            sender.send(Message(body, inferred=True))
+        one.create_sender('q', name='flushes')
+        until(lambda: node.metric('mailroom_amqp_dropped_total') == 3, 'the count')
+        self.assertEqual([m['body'] for m in node.consume('q', 4)], list('abcd'))
+        until(lambda: 'message-dropped' in node.cli('--json events').stdout, 'the event')
+
+
+class WithoutLeader(Publishers):
+    """The only replica of the mailboxes in self.stuck is on a node that is down."""
+
+    def setUp(self):
+        self.cluster = self.start(3, SMALL)
+        for i in range(12):
+            self.cluster.cli(f'mailbox create stuck{i} --replicas 1')
+        leaders = {f'stuck{i}': self.cluster.leader(f'stuck{i}') for i in range(12)}
+        self.lost = max(self.cluster.nodes, key=list(leaders.values()).count)
+        self.stuck = [name for name, leader in leaders.items() if leader is self.lost]
+        self.node = next(node for node in self.cluster.nodes if node is not self.lost)
+        self.lost.stop()
+        self.node.cli('mailbox create healthy')
+        self.threads = self.enterContext(concurrent.futures.ThreadPoolExecutor(64))
+
+    def flood(self, wire, queue, count, then=b''):
+        self.addCleanup(self.hang_up, wire)
+        return self.threads.submit(wire.socket.sendall, frames(queue, bytes(MIB - 1000)) * count + then)
+
+    @staticmethod
+    def hang_up(wire):
+        with contextlib.suppress(OSError):
+            wire.socket.shutdown(socket.SHUT_WR)
+
+    def test_the_connection_goes_on_and_a_deletion_ends_the_wait(self):
+        self.node.cli('publish healthy job')
+        wire = self.wire(self.node, spec.Confirm.Select(), spec.Basic.Get(queue='healthy'))
+        for channel, mode in ((2, spec.Tx.Select()), (3, spec.Basic.Qos())):
+            wire.send(channel, spec.Channel.Open(), mode)
+            wire.methods(2)
+        for channel in (1, 2, 3):
+            wire.socket.sendall(frames(self.stuck[0], b'held', channel))
+        wire.send(2, spec.Tx.Commit())
+        wire.send(3, spec.Channel.Close(200, '', 0, 0))
+        until(lambda: blocked(self.node), 'a blocked connection')
+        wire.send(1, spec.Basic.Ack(1))
+        until(lambda: stored(self.node, 'healthy') == 0, 'the ack')
+        wire.publish('healthy', 'more')
+        self.assertEqual(wire.methods(1), ['Basic.Ack'])
+        wire.send(1, spec.Queue.Delete(queue=self.stuck[0]))
+        self.assertCountEqual(wire.methods(4), ['Queue.DeleteOk', 'Basic.Ack', 'Tx.CommitOk', 'Channel.CloseOk'])
+        until(lambda: not blocked(self.node), 'the end of the wait')
+
+    def test_an_unread_connection_keeps_its_life_and_its_leases(self):
+        self.node.cli('mailbox create jobs --ack-timeout 4s')
+        wire = self.wire(self.node, heartbeat=2)
+        wire.publish(self.stuck[0], 'first')
+        until(lambda: wire.socket.sendall(pika.frame.Heartbeat().marshal()) or blocked(self.node))
+        wire.publish('jobs', 'job')
+        wire.send(1, spec.Basic.Get(queue='jobs'))
+        until(lambda: wire.methods(1) == ['Basic.GetOk'] or wire.send(1, spec.Basic.Get(queue='jobs')))
+        sent = self.flood(wire, self.stuck[0], 30, pika.frame.Method(1, spec.Basic.Ack(1)).marshal())
+        for _ in range(8):  # at least a second each
+            until(lambda: wire.frame()[0] == spec.FRAME_HEARTBEAT)
+        self.assertFalse(sent.done())
+        self.assertIsNone(self.node.pika().channel().basic_get('jobs')[0])
+        self.lost.start()
+        sent.result(harness.PATIENCE)
+        until(lambda: stored(self.node, self.stuck[0]) == 31 and stored(self.node, 'jobs') == 0, 'all messages')
+
+    def test_a_peer_that_has_gone_is_noticed(self):
+        self.node.cli('publish healthy a b')
+        wire = self.wire(self.node, spec.Basic.Get(queue='healthy'))
+        wire.frame(), wire.frame()
+        sent = self.flood(wire, self.stuck[0], 30)
+        script = ('import sys, proton, proton.utils\n'
+                  'c = proton.utils.BlockingConnection(sys.argv[1], timeout=None)\n'
+                  'r = c.create_receiver("healthy")\n'
+                  'r.receive()\n'
+                  's = c.create_sender(sys.argv[2])\n'
+                  'for _ in range(30): s.link.send(proton.Message(bytes(1000000)))\n'
+                  'c.wait(lambda: False)')
+        one = self.node.spawn(['/usr/bin/python3', '-c', script, self.node.amqp_url(), self.stuck[1]])
+        until(lambda: len(blocked(self.node)) == 2, 'two blocked connections')
+        self.hang_up(wire)
+        self.assertIsInstance(sent.exception(), OSError)
+        wire.close()
+        harness.end(one)
+        until(lambda: not blocked(self.node), 'the end of both')
+        self.assertCountEqual([m['body'] for m in self.node.consume('healthy', 2)], 'ab')
+
+    def test_held_messages_leave_room_for_others(self):
+        before = self.node.memory('amqp')
+        for i in range(48):
+            self.flood(self.wire(self.node), self.stuck[i % len(self.stuck)], 10)
+            until(lambda: i > 3 or len(blocked(self.node)) > i, 'a blocked connection')
+        until(lambda: len(blocked(self.node)) == 48, 'all to be blocked')
+        channel = self.node.pika().channel()
+        channel.confirm_delivery()
+        channel.queue_bind('healthy', 'amq.fanout')
+        channel.queue_bind(channel.queue_declare('copy', durable=True).method.queue, 'amq.fanout')
+        for _ in range(20):
+            channel.basic_publish('amq.fanout', '', bytes(MIB - 1000))
+        self.assertLess(self.node.memory('amqp') - before, 48 * MIB)
+
+
+if __name__ == '__main__':
+    network.main()
