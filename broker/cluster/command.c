@@ -27,7 +27,7 @@ uint32_t command_level(const struct command *c) {
     if (c->type == COMMAND_EXCHANGE)
         return exchange_change_level(&c->exchange);
     if (c->type == COMMAND_USER)
-        return LEVEL_PARTITIONS;
+        return user_level(&c->user.user);
     if (c->type == COMMAND_MAILBOX_CREATE)
         return settings_level(&c->mailbox_create.settings);
     if (c->type == COMMAND_MAILBOX_UPDATE && settings_level(&c->mailbox_update.settings) > LEVEL_FIRST)

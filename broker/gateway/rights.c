@@ -110,8 +110,17 @@ static const char *const verbs[] = {[RIGHT_PUBLISH] = "publish to",
                                     [RIGHT_CONSUME | RIGHT_MANAGE] = "consume from or manage",
                                     [RIGHTS_ALL] = "see"};
 
+/* Users share the rights on generated names. Others may reply to such a mailbox, and observers may see it. */
+static bool is_foreign(const struct session *s, unsigned right, const char *mailbox) {
+    return !s->rights.all && right != RIGHT_PUBLISH && !(right == RIGHTS_ALL && s->rights.observe) &&
+           route_name_is_foreign(mailbox, s->user);
+}
+
 bool rights_lack(const struct session *s, unsigned right, const char *mailbox, char text[ERR_DETAIL_BYTES]) {
-    return !has(s, right, mailbox) && deny(s, text, "%s mailbox '%.128s'", verbs[right], mailbox);
+    if (!has(s, right, mailbox))
+        return deny(s, text, "%s mailbox '%.128s'", verbs[right], mailbox);
+    return is_foreign(s, right, mailbox) &&
+           deny(s, text, "%s mailbox '%.128s': the name was generated for another user", verbs[right], mailbox);
 }
 
 static bool lacks(const struct session *s, bool granted, const char *right, char text[ERR_DETAIL_BYTES]) {
@@ -132,12 +141,6 @@ static bool manage_lacks(const struct session *s, const char *mailbox, char text
     const struct consumer *owner = group ? consumers_find(&g->consumers, group, id) : NULL;
     return (!owner || owner->session != s->number) &&
            deny(s, text, "change mailbox '%s': it belongs to another connection", box->name);
-}
-
-static bool create_lacks(const struct session *s, const char *mailbox, char text[ERR_DETAIL_BYTES]) {
-    return rights_lack(s, RIGHT_MANAGE, mailbox, text) ||
-           (!s->rights.all && route_name_is_foreign(mailbox, s->user) &&
-            deny(s, text, "create mailbox '%.128s': the name was generated for another user", mailbox));
 }
 
 /* ---- exchanges ---- */
@@ -195,6 +198,14 @@ static bool change_lacks(const struct session *s, const Mr__ExchangeChange *m, c
            (other[0] && exchange_lacks(s, RIGHT_MANAGE, other, text));
 }
 
+/* The default virtual host also reaches "vh.HOST.NAME" if that has no declared name (core/resolve.c). */
+static bool reaches_other_host(const struct session *s) {
+    for (const struct map_mailbox *box = s->gateway->map.by_id; box; box = box->hh_id.next)
+        if (!box->settings.declared_name[0] && !has(s, RIGHT_PUBLISH, box->name))
+            return true;
+    return false;
+}
+
 /* Otherwise a user could publish to any mailbox, by sending the dead letters of another one there. */
 static bool dead_letter_lacks(const struct session *s, const Mr__Settings *settings, uint32_t fields,
                               char text[ERR_DETAIL_BYTES]) {
@@ -213,7 +224,7 @@ static bool dead_letter_lacks(const struct session *s, const Mr__Settings *setti
         return exchange_lacks(s, RIGHT_PUBLISH, exchange, text);
     if (!route_default_target(exchange, settings->dead_letter_key, target)) {
         snprintf(target, sizeof target, "%.*s*", (int)route_prefix_size(exchange), exchange);
-        return !has(s, RIGHT_PUBLISH, target) &&
+        return (!has(s, RIGHT_PUBLISH, target) || (!route_prefix_size(exchange) && reaches_other_host(s))) &&
                deny(s, text, "publish to '%s', so dead letters to the default exchange need a routing key", target);
     }
     map_resolve(&s->gateway->map, target, &name);
@@ -288,19 +299,30 @@ bool rights_complete(const struct session *s, const Mr__Request *m) {
 
 /* ---- requests ---- */
 
+/* Such a client has not seen all rules of the user, so its change would remove some. */
+static bool client_is_too_old(const struct session *s, const Mr__UserChange *m, char text[ERR_DETAIL_BYTES]) {
+    struct user_change change;
+    if (link_level(s->link) >= LEVEL_SAFETY || !user_change_decode(m->change.data, m->change.len, &change))
+        return false;
+    const struct user *u = users_find(&s->gateway->users, change.user.name);
+    user_free(&change.user);
+    return u && !change.removed && user_level(u) >= LEVEL_SAFETY &&
+           deny(s, text, "change user '%.64s' with a client before release 0.3: a pattern begins with '/'", u->name);
+}
+
 static bool request_lacks(const struct session *s, const Mr__Request *m, char text[ERR_DETAIL_BYTES]) {
     struct map_resolved name;
     const struct rights *r = &s->rights;
     switch (m->what_case) {
     case MR__REQUEST__WHAT_MAILBOX_CREATE:
-        return create_lacks(s, m->mailbox_create->name, text) ||
+        return rights_lack(s, RIGHT_MANAGE, m->mailbox_create->name, text) ||
                dead_letter_lacks(s, m->mailbox_create->settings, DEAD_LETTER_FIELDS, text);
     case MR__REQUEST__WHAT_MAILBOX_UPDATE:
         return manage_lacks(s, m->mailbox_update->name, text) ||
                dead_letter_lacks(s, m->mailbox_update->settings, m->mailbox_update->fields, text);
     case MR__REQUEST__WHAT_MAILBOX_RESOLVE:
         map_resolve(&s->gateway->map, m->mailbox_resolve->name, &name);
-        return rights_lack(s, RIGHTS_ALL, name.mailbox, text);
+        return !has(s, RIGHT_PUBLISH, name.mailbox) && rights_lack(s, RIGHTS_ALL, name.mailbox, text);
     case MR__REQUEST__WHAT_MAILBOX_PURGE_READY:
         map_resolve(&s->gateway->map, m->mailbox_purge_ready->name, &name);
         return manage_lacks(s, name.mailbox, text);
@@ -322,6 +344,8 @@ static bool request_lacks(const struct session *s, const Mr__Request *m, char te
         return rights_lack(s, RIGHTS_ALL, m->subscription_list->name, text);
     case MR__REQUEST__WHAT_EXCHANGE_CHANGE:
         return change_lacks(s, m->exchange_change, text);
+    case MR__REQUEST__WHAT_USER_CHANGE:
+        return lacks(s, r->all, "admin", text) || client_is_too_old(s, m->user_change, text);
     /* these replies contain only what the user may see */
     case MR__REQUEST__WHAT_EXCHANGE_LIST:  /* routes.c */
     case MR__REQUEST__WHAT_MAILBOX_LIST:   /* controller.c */
@@ -369,7 +393,25 @@ bool rights_refuse(struct session *s, const Mr__Request *m, char text[ERR_DETAIL
     return true;
 }
 
+/* In place: the table can only shrink. */
+static void hide_newer_rules(ProtobufCBinaryData *table) {
+    struct decoder d = decoder_of(table->data, table->len);
+    struct users users = {0};
+    struct encoder e = {0};
+    if (!users_decode(&d, &users))
+        return;
+    for (size_t i = 0; i < users.count; i++)
+        user_hide_newer_rules(&users.items[i]);
+    users_encode(&users, &e);
+    CHECK(e.size <= table->len);
+    memcpy(table->data, e.data, table->len = e.size);
+    encoder_free(&e);
+    users_free(&users);
+}
+
 void rights_filter(const struct session *s, Mr__Response *m) {
+    if (m->what_case == MR__RESPONSE__WHAT_USERS && link_level(s->link) < LEVEL_SAFETY)
+        hide_newer_rules(&m->users);
     /* the text names nodes and mailboxes, and ids of operations can be guessed */
     if (m->what_case == MR__RESPONSE__WHAT_OPERATION_SHOW && !s->rights.all && !s->rights.observe)
         m->operation_show->text = m->operation_show->state;

@@ -77,6 +77,14 @@ static bool sees_whole(const struct session *s, const struct exchange *e) {
     return whole;
 }
 
+/* A name that was generated for another user is left out, unless the client routes by the list. */
+static bool sees_binding(const struct session *s, const struct binding *b, bool whole) {
+    bool routes = link_level(s->link) < LEVEL_JOBS || s->gateway->map.level < LEVEL_JOBS;
+    if (whole && (routes || b->to_exchange || !route_name_is_foreign(b->mailbox, s->user)))
+        return true;
+    return !rights_lack(s, RIGHTS_ALL, b->mailbox, NULL);
+}
+
 void routes_filter(const struct session *s, Mr__Response *m, struct encoder *out) {
     struct exchanges all = {0};
     if (m->what_case != MR__RESPONSE__WHAT_EXCHANGES || !m->exchanges.len)
@@ -95,7 +103,7 @@ void routes_filter(const struct session *s, Mr__Response *m, struct encoder *out
         if (whole)
             exchanges_put(&seen, e);
         for (size_t k = 0; k < e->count; k++)
-            if (whole || !rights_lack(s, RIGHTS_ALL, e->bindings[k].mailbox, NULL))
+            if (sees_binding(s, &e->bindings[k], whole))
                 exchanges_put_binding(&seen, exchanges_put(&seen, e), &e->bindings[k]);
     }
     exchanges_encode_at(&seen, link_level(s->link), out);

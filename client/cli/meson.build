@@ -4,7 +4,7 @@ cli_sources = files(
   'node.c', 'operation.c', 'output.c', 'publish.c', 'redrive.c', 'request.c', 'settings.c', 'subscription.c', 'top.c',
   'user.c',
   'definitions/commands.c', 'definitions/document.c', 'definitions/exchanges.c', 'definitions/mailboxes.c',
-  'definitions/policies.c', 'definitions/rabbitmq.c', 'definitions/users.c')
+  'definitions/permissions.c', 'definitions/policies.c', 'definitions/rabbitmq.c', 'definitions/users.c')
 
 # Without libyaml, definitions files are JSON.
 cli_yaml = dependency('yaml-0.1', required: false)

@@ -551,7 +551,8 @@ static int show(struct cli *cli, char **argv) {
 /* ---- the table ---- */
 
 #define RIGHTS_HELP                                                                                          \
-    "  --publish PATTERN   publish to mailboxes whose names match: 'orders.*', or '*' for all\n"             \
+    "  --publish PATTERN   publish to mailboxes whose names match: 'orders.*', or '*' for all.\n"            \
+    "                      After a '/', only in the default virtual host: '/*'\n"                            \
     "  --consume PATTERN   consume from them\n"                                                              \
     "  --manage PATTERN    create, change, purge and delete them and their subscriptions\n"                  \
     "  --max-mailboxes N   with --manage: at most N mailboxes may match each of its patterns\n"              \

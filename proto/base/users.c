@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/level.h"
+#include "base/queue_names.h"
 #include "base/xalloc.h"
 
 /* ---- one user ---- */
@@ -15,7 +16,12 @@ void user_free(struct user *u) {
     *u = (struct user){0};
 }
 
+static bool in_default_host(const char *pattern) {
+    return pattern[0] == USER_DEFAULT_HOST[0];
+}
+
 static bool pattern_valid(const char *pattern) {
+    pattern += in_default_host(pattern);
     size_t n = strspn(pattern, "*ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-");
     return n > 0 && n <= NAME_BYTES_MAX && pattern[n] == 0;
 }
@@ -34,7 +40,8 @@ enum err user_check(const struct user *u, struct err_detail *detail) {
         if (!pattern_valid(u->rules[i].pattern))
             return err_set(
                 detail, ERR_INVALID,
-                "pattern '%.128s' is not valid, expected 1 to %d characters from A-Z a-z 0-9 . _ - *",
+                "pattern '%.128s' is not valid, expected 1 to %d characters from A-Z a-z 0-9 . _ - *, "
+                "perhaps after a /",
                 u->rules[i].pattern, NAME_BYTES_MAX);
         if (!u->rules[i].rights || u->rules[i].rights > RIGHTS_ALL)
             return err_set(detail, ERR_INVALID, "unknown rights on '%.128s'", u->rules[i].pattern);
@@ -45,9 +52,27 @@ enum err user_check(const struct user *u, struct err_detail *detail) {
     return ERR_OK;
 }
 
+unsigned user_level(const struct user *u) {
+    for (uint32_t i = 0; i < u->rules_count; i++)
+        if (in_default_host(u->rules[i].pattern))
+            return LEVEL_SAFETY;
+    return LEVEL_PARTITIONS;
+}
+
+void user_hide_newer_rules(struct user *u) {
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < u->rules_count; i++)
+        if (!in_default_host(u->rules[i].pattern))
+            u->rules[kept++] = u->rules[i];
+    u->rules_count = kept;
+}
+
 /* After a mismatch, the last '*' covers one more character. */
 bool user_pattern_matches(const char *pattern, const char *name) {
     const char *star = NULL, *from = NULL;
+    if (in_default_host(pattern) && route_prefix_size(name))
+        return false;
+    pattern += in_default_host(pattern);
     while (*name) {
         if (*pattern == '*') {
             star = pattern++;

@@ -4,8 +4,9 @@
  * table. Gateways check connections against it; clients change one user at a time.
  *
  * Rules only grant rights. Each has a pattern of mailbox names, in which '*' stands for any
- * characters: "orders.*". A rule with the right to manage can also limit how many mailboxes match its
- * pattern, and how many bytes they may hold. These limits apply no matter which user creates a mailbox.
+ * characters: "orders.*". After a leading '/', it matches only names outside the virtual hosts "vh.HOST.".
+ * A rule with the right to manage can also limit how many mailboxes match its pattern, and how many bytes
+ * they may hold. These limits apply no matter which user creates a mailbox.
  */
 #ifndef MAILROOM_BASE_USERS_H
 #define MAILROOM_BASE_USERS_H
@@ -30,6 +31,8 @@ enum {
 #define USER_ANONYMOUS "anonymous"
 /* A node's own admin process logs in with this name; no user has it. */
 #define USER_NODE "node"
+/* Begins a pattern for the default virtual host alone. */
+#define USER_DEFAULT_HOST "/"
 
 enum right {
     RIGHT_PUBLISH = 1,
@@ -64,6 +67,10 @@ struct user {
 void user_free(struct user *u);
 /* Check names, patterns and limits. ERR_INVALID: detail names what is wrong. */
 enum err user_check(const struct user *u, struct err_detail *detail);
+/* The release level that its rules need. */
+unsigned user_level(const struct user *u);
+/* Remove the rules that need LEVEL_SAFETY, for a client that cannot read them. */
+void user_hide_newer_rules(struct user *u);
 bool user_pattern_matches(const char *pattern, const char *name);
 /* True: the user has at least one of these rights on the mailbox. */
 bool user_may(const struct user *u, unsigned rights, const char *mailbox);

@@ -65,6 +65,10 @@ static void declare(struct request *r) {
     if (q->exists) {
         if (replies || (queue_unlocked(call, q) && (r->passive || compare(r))))
             queue_count(call, q, &r->counts);
+        if (call->error.code == MR_EDENIED && replies) { /* it exists, and only its user may look at it */
+            call->error.code = MR_OK;
+            r->counts.consumers = 1;
+        }
     } else if (r->passive || replies) {
         call_not_found(call, "queue", q->name);
     } else if (!r->server_named && bytes_start_with(bytes_text(q->name), "amq.")) {

@@ -7,6 +7,8 @@
 #include <string.h>
 
 #include "base/queue_arguments.h"
+#include "base/users.h"
+#include "client/cli/definitions/permissions.h"
 #include "client/cli/definitions/policies.h"
 
 struct translation {
@@ -307,10 +309,33 @@ static void read_user(struct translation *t, json_t *user) {
     skip(t, "its password hash cannot be used; see 'mailroom user create --password'");
 }
 
+/* One note for each right, so that none of them is given by mistake. */
 static void read_permission(struct translation *t, json_t *permission) {
+    static const char *const rights[][2] = {{"configure", "manage"}, {"write", "publish"}, {"read", "consume"}};
     char prefix[ROUTE_PREFIX_BYTES];
     begin(t, "permissions of", permission, "user", prefix);
-    skip(t, "give rights on names like '%s*' with 'mailroom user create'", prefix);
+    const char *host = prefix[0] ? prefix : USER_DEFAULT_HOST;
+    for (size_t i = 0; i < sizeof rights / sizeof *rights; i++) {
+        const char *name = rights[i][0], *option = rights[i][1];
+        const char *expression = document_text(t->d, permission, name, "");
+        struct permission p;
+        char words[PERMISSION_PATTERNS_MAX * (NAME_BYTES_MAX + 16)] = "";
+        if (!permission_read(expression, host, &p)) {
+            skip(t, "%s: no pattern equals %.200s; give --%s on the names that it matches, with %s before them",
+                 name, expression, option, host);
+            continue;
+        }
+        for (size_t k = 0; k < p.count; k++)
+            snprintf(words + strlen(words), sizeof words - strlen(words), " --%s '%s'", option, p.patterns[k]);
+        if (p.count)
+            skip(t, "%s: give%s with 'mailroom user create'", name, words);
+    }
+}
+
+static void read_topic_permission(struct translation *t, json_t *permission) {
+    char prefix[ROUTE_PREFIX_BYTES];
+    begin(t, "topic permissions of", permission, "user", prefix);
+    skip(t, "a right on an exchange holds for all routing keys");
 }
 
 /* 0: the file does not say. */
@@ -326,7 +351,7 @@ void rabbitmq_translate(struct apply *a) {
     } sections[] = {
         {"policies", read_policy}, {"parameters", read_parameter},   {"global_parameters", read_parameter},
         {"queues", read_queue},    {"exchanges", read_exchange},     {"bindings", read_binding},
-        {"users", read_user},      {"permissions", read_permission}, {"topic_permissions", read_permission}};
+        {"users", read_user},      {"permissions", read_permission}, {"topic_permissions", read_topic_permission}};
     struct document *d = a->document;
     struct translation t = {.apply = a,
                             .d = d,
