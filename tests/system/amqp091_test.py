@@ -506,9 +506,10 @@ class Behaviour(Clients):
         self.assertEqual(self.far.queue_declare(queue, passive=True).method.consumer_count, 0)
         second = self.listen(queue, self.far)
         self.send(queue, 'c')
+        self.ch.basic_ack(first[0][0].delivery_tag)  # the standby waits for this message, not for the fetched one
         self.assertEqual(bodies(self.until(lambda: second)), ['c'])
         self.ch.close()
-        self.until(lambda: sorted(bodies(second)) == ['a', 'b', 'c'])
+        self.until(lambda: bodies(second) == ['c', 'a'])
 
     def test_exclusive_consumers(self):
         queue = self.queue()

@@ -99,16 +99,6 @@ class OneNode(harness.Case):
         active.connection.close()
         self.assertEqual(wait_for(standby, got, 5), [(i, i == 0) for i in range(5)])
 
-    def test_the_first_consumer_of_a_new_queue_is_active(self):
-        first, second = self.node.pika().channel(), self.node.pika().channel()
-        for i in range(40):
-            queue = f'{self.name}{i}'
-            first.queue_declare(queue, durable=True, arguments=SINGLE)
-            _, got = listen(first, queue, auto_ack=True)
-            listen(second, queue)
-            first.basic_publish('', queue, '0')
-            wait_for(first, got, 1)
-
     def test_the_first_of_two_links_is_active(self):
         channel_with(self.node, self.name, **SINGLE)
         connection = self.node.proton()
@@ -203,6 +193,16 @@ class ThreeNodes(harness.Case):
         gateway.stop()
         self.assertEqual(told(self.cluster, self.name, 1), [(True, 1)])
         harness.end(worker)
+
+    def test_the_first_consumer_of_a_new_queue_is_active(self):
+        channels = [node.pika().channel() for node in self.cluster.nodes * 2]
+        for i in range(150):
+            queue, first, second = f'{self.name}{i}', channels[i % 3], channels[3 + i // 3 % 3]
+            first.queue_declare(queue, durable=True, arguments=SINGLE)
+            _, got = listen(first, queue, auto_ack=True)
+            listen(second, queue)
+            first.basic_publish('', queue, '0')
+            wait_for(first, got, 1)
 
     def test_an_exclusive_consumer_keeps_its_queue(self):
         owner = channel_with(self.cluster.nodes[0], self.name)
