@@ -626,9 +626,27 @@ MR_API int mr_mailbox_purge_ready(mr_client *client, const char *mailbox, int64_
 /* Move dead letters to the mailbox `to` (NULL: each to where it died), without their history:
  * at most `most` (0: no limit) of those that are ready now. It stops at the first one that it
  * cannot move. If the program dies meanwhile, a message may be in both mailboxes.
- * timeout_ms applies to each step. *moved (may be NULL) is also set after an error. */
+ * timeout_ms applies to each step. *moved (may be NULL) is also set after an error.
+ * Without `to`, unverified messages (see mr_peeked) stay, and the result is MR_EINVALID. */
 MR_API int mr_mailbox_redrive(mr_client *client, const char *from, const char *to, uint64_t most,
                               int64_t timeout_ms, uint64_t *moved, mr_error *error);
+enum { MR_ORIGINS_MAX = 1000 };
+typedef struct mr_origin {
+    const char *mailbox;
+    uint64_t messages;
+} mr_origin;
+typedef struct mr_origin_list {
+    size_t count; /* at most MR_ORIGINS_MAX; further ones are left out */
+    const mr_origin *const *origins;
+} mr_origin_list;
+/* The mailboxes in which unverified messages claim to have died: the first `most` (0: all) of
+ * those that are ready. Free the list with mr_info_free. */
+MR_API int mr_mailbox_origins(mr_client *client, const char *mailbox, uint64_t most, int64_t timeout_ms,
+                              const mr_origin_list **list, mr_error *error);
+/* mr_mailbox_redrive without `to`; also moves the unverified messages that name one of `origins`. */
+MR_API int mr_mailbox_redrive_trusting(mr_client *client, const char *from, const char *const *origins,
+                                       size_t count, uint64_t most, int64_t timeout_ms, uint64_t *moved,
+                                       mr_error *error);
 /* Discard all unsettled messages, including those that consumers hold. */
 MR_API int mr_mailbox_purge(mr_client *client, const char *mailbox, int64_t timeout_ms, mr_error *error);
 /* The last resort if a majority of the replicas is lost for good: continue with the
@@ -759,6 +777,9 @@ typedef struct mr_peeked {
     int64_t due_us, ttl_ms; /* 0: none */
     size_t deaths_count;
     const mr_dead *deaths;
+    /* Not 0: no broker vouches for its headers mailroom-dead-*. It was published or imported, or it
+     * died before all nodes had release 0.3. Until then, this is always 0. */
+    int unverified;
 } mr_peeked;
 
 typedef struct mr_peeked_list {

@@ -251,6 +251,7 @@ struct run {                             /* one DELIVERY; lives until each messa
     bool redelivered;
     uint64_t first_offset, epoch;
     int64_t stamp;
+    bool unverified; /* as in mr_peeked */
     usec_t received;
     uint32_t next_index; /* first message that was not handed out */
     uint32_t end;        /* messages from here on are not handed out, because they were released */

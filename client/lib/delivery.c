@@ -37,6 +37,7 @@ static struct run *run_new(mr_consumer *k, const Mr__Delivery *m, struct body *b
     r->first_offset = m->first_offset;
     r->epoch = m->epoch;
     r->stamp = m->stamp;
+    r->unverified = m->unverified;
     r->received = loop_now(k->client->loop);
     atomic_fetch_add(&k->refs, 1);
     struct batch_cursor cursor = batch_run(body->data, body->size);

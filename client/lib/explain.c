@@ -9,7 +9,6 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include <uthash.h>
 
@@ -99,12 +98,6 @@ static void append(char text[TEXT_BYTES], const char *format, ...) {
     va_end(args);
 }
 
-static int64_t wall_now(void) {
-    struct timespec t;
-    clock_gettime(CLOCK_REALTIME, &t);
-    return (int64_t)t.tv_sec * USEC_S + t.tv_nsec / 1000;
-}
-
 /* "1 message waits", "2 messages wait"; verb: " wait", or "" for the messages alone */
 static const char *messages(uint64_t n, const char *verb, char out[40]) {
     snprintf(out, 40, "%" PRIu64 " message%s%s%s", n, n == 1 ? "" : "s", verb, verb[0] && n == 1 ? "s" : "");
@@ -191,7 +184,9 @@ static void explain_dying(struct explain *x, const struct sum *s) {
     for (int code = MR_OK; code < ERR_COUNT; code++)
         if (strcmp(mr_error_name(code), s->dying_reason) == 0)
             why = mr_error_text(code);
-    if (exchange[0])
+    if (strcmp(s->dying_reason, "TOO_LARGE") == 0)
+        advice = "Raise the target's --max-bytes, which its partitions share. Smaller dead letters pass meanwhile";
+    else if (exchange[0])
         advice = "Check that the exchange exists ('mailroom exchange list'), and that the mailboxes that it "
                  "routes to exist and have room";
     else if (strcmp(s->dying_reason, "NOT_FOUND") == 0)

@@ -183,6 +183,14 @@ static int read_stored(struct peek *p, mr_error *error) {
     return code;
 }
 
+/* Scheduled messages are asked for by their due times, so a step of the clock could hide some. */
+static bool clock_was_set(const Mr__MailboxShow *before, const Mr__MailboxShow *now) {
+    for (size_t i = 0; i < before->n_partitions && i < now->n_partitions; i++)
+        if (before->partitions[i]->scheduled && before->partitions[i]->skew != now->partitions[i]->skew)
+            return true;
+    return false;
+}
+
 /* Pages are asked for by name, so they end early if the name has passed to a new mailbox. */
 static int check_same_mailbox(const struct peek *p, const mr_mailbox_info *before, mr_error *error) {
     const mr_mailbox_info *now = NULL;
@@ -190,6 +198,10 @@ static int check_same_mailbox(const struct peek *p, const mr_mailbox_info *befor
     if (code == MR_OK &&
         info_response(now)->mailbox_show->mailbox_id != info_response(before)->mailbox_show->mailbox_id)
         code = error_set(error, MR_ENOTFOUND, "mailbox '%s' was deleted while it was being read", p->what.name);
+    if (code == MR_OK && clock_was_set(info_response(before)->mailbox_show, info_response(now)->mailbox_show))
+        code = error_set(error, MR_EUNAVAILABLE,
+                         "a node's clock was set while the delayed messages of '%s' were being read: try again",
+                         p->what.name);
     mr_info_free(now);
     return code;
 }

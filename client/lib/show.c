@@ -5,11 +5,13 @@
  */
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
 #include "client/lib/settings_public.h"
 #include "wire/settings_message.h"
+#include "wire/shown_times.h"
 
 struct piece {
     struct piece *next;
@@ -78,6 +80,12 @@ static const mr_settings *settings_read(struct info *info, const Mr__Settings *i
     return s;
 }
 
+int64_t wall_now(void) {
+    struct timespec t;
+    clock_gettime(CLOCK_REALTIME, &t);
+    return (int64_t)t.tv_sec * USEC_S + t.tv_nsec / 1000;
+}
+
 static char *hex(struct info *info, const ProtobufCBinaryData *data) {
     char *text = info_piece(info, 2 * data->len + 1);
     for (size_t i = 0; i < data->len; i++)
@@ -138,8 +146,10 @@ static bool mailbox_show_read(struct info *info, const Mr__Response *response, v
         return false;
     const Mr__MailboxShow *in = response->mailbox_show;
     mr_partition_info **list = info_list(info, in->n_partitions, sizeof **list);
-    for (size_t i = 0; i < in->n_partitions; i++)
+    for (size_t i = 0; i < in->n_partitions; i++) {
+        shown_partition_move(in->partitions[i], wall_now());
         partition_read(info, in->partitions[i], list[i]);
+    }
     *(mr_mailbox_info *)out = (mr_mailbox_info){in->name, settings_read(info, in->settings), in->n_partitions,
                                                 (const mr_partition_info *const *)list};
     return true;
@@ -147,6 +157,7 @@ static bool mailbox_show_read(struct info *info, const Mr__Response *response, v
 
 static void mailbox_stats_read(struct info *info, const Mr__MailboxStats *in, mr_mailbox_stats *m) {
     mr_subscription_stats **list = info_list(info, in->n_subscriptions, sizeof **list);
+    shown_subscriptions_move(in->subscriptions, in->n_subscriptions, in->wall, wall_now());
     for (size_t i = 0; i < in->n_subscriptions; i++)
         *list[i] = (mr_subscription_stats){SUBSCRIPTION_FIELDS(in->subscriptions[i]),
                                            .consumers = in->subscriptions[i]->consumer_count};
@@ -188,7 +199,8 @@ static void peeked_read(struct info *info, const Mr__PeekedMessage *in, mr_peeke
                      .payload_shown = in->body.len,
                      .payload_size = in->body_size,
                      .headers_count = in->n_headers,
-                     .headers = headers};
+                     .headers = headers,
+                     .unverified = in->unverified};
     peeked_attributes(info, in, m);
 }
 

@@ -253,15 +253,6 @@ static void do_disk_full(struct sim *s) {
     sim_at(s, s->now + swarm_rate(s, s->swarm.outage_max / 8, s->swarm.outage_max), on_space)->ptr = p;
 }
 
-static void do_clock_jump(struct sim *s) {
-    struct node *n = &s->nodes[rng_below(&s->rng, (uint64_t)s->nodes_count)];
-    usec_t by = swarm_rate(s, USEC_MS, 3600 * USEC_S);
-    if (!sim_chance(&s->rng, 5000))
-        by = -by;
-    sim_trace(s, "%s wall clock jumps by %lld ms", n->name, (long long)(by / USEC_MS));
-    n->wall_offset += by;
-}
-
 /* True if the other nodes have a majority of the set. Otherwise, an operator would have to intervene if this
  * node lost its disk. Sets are small while nodes are drained or down. */
 static bool majority_without(struct sim *s, const struct replica_set *set, int node) {
@@ -390,6 +381,7 @@ static void on_resumed(struct sim *s, struct event *e) {
     for (int i = 0; i < s->clients->publishers_count; i++)
         publisher_abandon_batches(s, &s->clients->publishers[i]);
     s->resumed_at = s->now;
+    s->suspended += by;
     s->publishers_paused = false;
 }
 

@@ -288,7 +288,7 @@ static void check_limits(struct large_world *w, const struct measure *m, size_t 
     uint64_t frames = 0;
     for (int t = 0; t < FRAME_TYPES; t++) {
         bool periodic = t == FRAME_HEARTBEAT || t == FRAME_HEARTBEAT_REPLY || t == FRAME_PING ||
-                        t == FRAME_PONG || t == FRAME_CONFIRM || t == FRAME_CONFIRM_REPLY ||
+                        t == FRAME_PONG || t == FRAME_CLOCK || t == FRAME_CONFIRM || t == FRAME_CONFIRM_REPLY ||
                         t == FRAME_SHARD_LOAD || t == FRAME_PARTITION_LOADS;
         bool for_clients = (t >= FRAME_LOOKUP && t <= FRAME_RESPONSE) ||
                            (t >= FRAME_SHARD_PUBLISH && t != FRAME_LED && t != FRAME_NOT_LEADING &&

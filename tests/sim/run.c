@@ -113,6 +113,7 @@ void sim_end(struct sim *s) {
     branches_free(s);
     checker_free(s->checker);
     power_free(s);
+    clocks_free(s);
     kept_free(s);
     free(s->script);
     free(s->lasting);

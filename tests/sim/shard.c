@@ -81,6 +81,7 @@ static size_t on_led(void *host, struct partition *at, uint64_t epoch, uint64_t 
 
 static void on_apply(void *host, struct partition *at, const struct entry *entry) {
     checker_partition_apply(process_at(host), at, entry);
+    clocks_applies(process_at(host), at, entry);
 }
 
 /* Called at the end of a turn for each partition that had an event. */
@@ -118,6 +119,7 @@ bool disk_open(struct shard_process *shard, struct err_detail *detail) {
     struct process *p = child_process(shard->child);
     (void)detail;
     shard_open(&shard->shard, p->journal, p->self, p->starts, process_boot(p));
+    clocks_shard_opened(p, shard->shard.clock.steady.offset);
     p->reclaimed = 0;
     return true;
 }

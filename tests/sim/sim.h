@@ -226,6 +226,8 @@ struct sim {
     bool faults_over;    /* no more faults; the cluster must recover */
     bool publishers_paused;
     usec_t resumed_at;       /* when the whole cluster was last resumed; earlier leases have expired */
+    usec_t suspended;        /* for how long, in all: the true time is `now` plus this */
+    struct sim_clocks *clocks;
     bool publishers_stopped; /* publishers create no new batches */
     uint64_t next_event, next_stream, next_instance, next_request;
     struct event *heap;
@@ -499,5 +501,11 @@ void sim_run(uint64_t seed, bool trace, struct sim_result *out);
 extern const char *const sim_count_names[]; /* by enum sim_count */
 /* An invariant was violated; *out is set. */
 _Noreturn void sim_failed(void);
+
+/* ---- clocks.c ---- */
+void do_clock_jump(struct sim *s);
+void clocks_shard_opened(struct process *p, usec_t steady_offset);
+void clocks_applies(struct process *p, const struct partition *at, const struct entry *e);
+void clocks_free(struct sim *s);
 
 #endif

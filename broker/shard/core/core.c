@@ -104,6 +104,8 @@ void shard_receive(struct shard_link *l, const struct frame *frame) {
         h = NULL;
     if (h)
         shard_touch(h);
+    if (h && l->kind == LINK_GATEWAY)
+        partition_time(h->partition, shard_now(s), s->calls->wall(s->host));
     handler->call(l, h, message, frame->body);
     if (h && h->partition)
         partition_run(h->partition, shard_now(s));
@@ -270,6 +272,7 @@ static const struct partition_host host_calls = {
     .too_old = on_too_old,
     .problem = on_problem,
     .held = on_held,
+    .clocks = shard_clocks_of,
 };
 
 const struct partition_host *shard_partition_host(void) {
@@ -305,6 +308,7 @@ void shard_open(struct shard *s, struct journal *journal, member_t self, uint64_
     s->opened_at = shard_now(s);
     s->lease_extension = lease > REPLICA_LEASE_US ? lease - REPLICA_LEASE_US : 0;
     history_open(&s->logs, s->lease_extension, s->opened_at);
+    shard_clock_open(s);
 }
 
 void shard_open_partition(struct hosted_partition *h, bool only_copy) {
@@ -420,6 +424,7 @@ static void free_forgotten(struct shard *s) {
 
 void shard_turn(struct shard *s) {
     usec_t now = shard_now(s);
+    shard_clock_turn(s);
     budget_turn(s);
     peeks_turn(s);
     pump_partitions(s, now);

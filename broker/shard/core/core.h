@@ -21,6 +21,7 @@
 #include "proto/batch.h"
 #include "shard/core/behind.h"
 #include "shard/core/budget.h"
+#include "shard/core/clocks.h"
 #include "shard/core/load.h"
 #include "shard/core/partition.h"
 #include "shard/core/progress.h"
@@ -109,6 +110,7 @@ struct peer {
     usec_t slow_since;       /* since then; 0: they are quick */
     struct resources resources;
     struct peer_progress progress;
+    struct peer_clock clock;
     UT_hash_handle hh;
 };
 
@@ -232,6 +234,7 @@ struct shard {
     struct peer *peers; /* by member */
     usec_t lease_extension; /* see peers_extension */
     usec_t opened_at; /* see shard_may_promise */
+    struct shard_clock clock;
     struct budget budget;
     struct progress progress;
     struct shard_link *links;
@@ -375,6 +378,8 @@ void dead_letters_gateway_down(struct shard *s);
 /* for the files of this folder */
 shard_handler_call on_forward_reply;
 void dead_letters_forward(struct hosted_partition *h, const struct mailbox_effect *e);
+/* No broker vouches for the headers that say where the messages of this batch died. */
+bool origin_unverified(const struct shard *s, const struct body *batch);
 void dead_letters_forget(struct hosted_partition *h);
 
 #endif

@@ -370,9 +370,10 @@ void shard_use_level(struct shard *s, uint32_t level) {
 static void on_level(struct shard_link *l, struct hosted_partition *none, const void *message,
                      struct body *body) {
     struct shard *s = l->shard;
-    bool first = !s->cluster_level;
+    uint32_t before = s->cluster_level;
     shard_use_level(s, ((const Mr__Level *)message)->level);
-    for (struct hosted_partition *h = first ? s->partitions : NULL; h; h = h->hh.next)
+    bool matters = !before || (before < LEVEL_SAFETY && s->cluster_level >= LEVEL_SAFETY); /* for CLOCK entries */
+    for (struct hosted_partition *h = matters ? s->partitions : NULL; h; h = h->hh.next)
         shard_touch(h);
 }
 

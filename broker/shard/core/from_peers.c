@@ -355,6 +355,7 @@ const struct shard_handler from_peers[FRAME_TYPES] = {
     [FRAME_CONFIRM_REPLY] = {on_confirm_reply},
     [FRAME_FENCED] = {on_fenced},
     [FRAME_HISTORY] = {on_history},
+    [FRAME_CLOCK] = {on_clock},
     [FRAME_DISK_STATE] = {on_disk_state},
 };
 
@@ -391,6 +392,7 @@ void peers_up(struct shard_link *l, struct peer *p) {
     l->peer = p;
     p->link = l;
     bool will_ask = marks_ask(l->link, &s->logs, p->member);
+    shard_clock_ask(s, p);
     budget_received(s, p, NULL);
     fences_clear(p);
     if (!MUTATED(fences_not_repeated))

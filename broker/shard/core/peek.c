@@ -42,6 +42,8 @@ struct peek {
     Mr__MailboxPeek what; /* without its strings */
     char subscription[NAME_BYTES_MAX + 1];
     struct mailbox_peeked run;
+    usec_t skew;               /* see mailbox_skew */
+    bool unverified;           /* of the run's batch */
     struct due from;           /* within the run; the time of a message with an offset is 0 */
     Mr__PeekedMessage **found; /* in order; each is a struct found */
     size_t count, capacity, bytes;
@@ -65,7 +67,8 @@ static struct found *found_new(const struct peek *p, const struct batch_message 
     mr__peeked_message__init(out);
     out->offset = at.number;
     out->due = at.time;
-    out->stamp = p->run.stamp;
+    out->stamp = p->run.stamp + p->skew;
+    out->unverified = p->unverified;
     out->attempts = p->run.attempts;
     out->state = (char *)(uintptr_t)p->run.state;
     out->key = copy(f, m->key, SIZE_MAX);
@@ -132,15 +135,17 @@ static void add(struct peek *p, const struct batch_message *m, struct due at) {
         drop_last(p);
 }
 
-static void collect(struct peek *p, const struct body *batch) {
+static void collect(const struct shard *s, struct peek *p, const struct body *batch) {
     struct batch_cursor cursor = batch_messages(batch->data, batch->size);
     struct batch_header h;
     struct batch_message m;
     uint64_t end = p->run.first - p->run.base + p->run.count;
     batch_read_header(batch->data, &h);
     p->run.stamp = h.stamp;
+    p->unverified = origin_unverified(s, batch);
     for (uint32_t i = 0; i < end && batch_next(&cursor, &m); i++) {
         struct due at = p->what.scheduled ? message_due(&h, i, &m) : (struct due){0, p->run.base + i};
+        at.time += p->run.to_wall;
         if (!due_before(at, p->from))
             add(p, &m, at);
     }
@@ -148,6 +153,7 @@ static void collect(struct peek *p, const struct body *batch) {
 
 /* Sets p->run; its count is 0 at the end. */
 static enum err next_run(struct peek *p, const struct mailbox *m) {
+    p->skew = mailbox_skew(m);
     if (p->what.scheduled) {
         struct due until = is_full(p) ? position(p, p->count - 1) : (struct due){INT64_MAX, UINT64_MAX};
         p->from = (struct due){p->what.from_due, p->what.from};
@@ -194,7 +200,7 @@ static void proceed(struct hosted_partition *h, struct peek *p) {
             deliver_want(h, &p->batch);
             return;
         }
-        collect(p, batch);
+        collect(h->shard, p, batch);
     }
     reply(h->shard, p, code);
 }
@@ -203,7 +209,7 @@ static void on_batch(struct wanted_batch *wanted, struct shard *shard, struct bo
     struct peek *p = (struct peek *)wanted;
     struct hosted_partition *h = wanted->index ? shard_leader(shard, p->partition) : NULL;
     if (batch)
-        collect(p, batch);
+        collect(shard, p, batch);
     if (h && (batch || !mailbox_batch_live(h->partition->mailbox, wanted->index)))
         proceed(h, p);
     else

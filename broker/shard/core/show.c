@@ -124,6 +124,8 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
         show->reason = (char *)(uintptr_t)(stats.full ? "mailbox-full" : "ids-full");
     show->scheduled = stats.scheduled;
     show->next_due = mailbox_wall_time(m, stats.next_due);
+    show->wall = h->shard->calls->wall(h->shard->host);
+    show->skew = mailbox_skew(m);
     show->ids = stats.ids;
     show->next_offset = stats.next_offset;
     show->messages = stats.messages;
