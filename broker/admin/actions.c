@@ -38,18 +38,44 @@ json_t *action_purge(mr_client *client, const char *name, json_t *input, mr_erro
     return json_pack("{s:s}", "purged", name);
 }
 
+/* False: it is not a list of names. */
+static bool names_of(const json_t *list, const char *out[MR_ORIGINS_MAX]) {
+    bool valid = json_is_array(list) && json_array_size(list) <= MR_ORIGINS_MAX;
+    for (size_t i = 0; valid && i < json_array_size(list); i++)
+        valid = (out[i] = json_string_value(json_array_get(list, i))) != NULL;
+    return valid;
+}
+
 json_t *action_redrive(mr_client *client, const char *name, json_t *input, mr_error *error) {
-    const char *to = NULL;
+    const char *to = NULL, *origins[MR_ORIGINS_MAX];
+    json_t *trust = NULL;
     json_int_t count = REDRIVE_COUNT_MAX;
     uint64_t moved = 0;
-    if (!unpack(input, error, "{s?s, s?I}", "to", &to, "count", &count))
+    if (!unpack(input, error, "{s?s, s?I, s?o}", "to", &to, "count", &count, "trust", &trust))
         return NULL;
     if (count < 1 || count > REDRIVE_COUNT_MAX) {
         error_of(error, MR_EINVALID, "wrong count, expected 1 to %d", REDRIVE_COUNT_MAX);
         return NULL;
     }
-    int code = mr_mailbox_redrive(client, name, to, (uint64_t)count, ACTION_MS, &moved, error);
+    if (trust && (to || !names_of(trust, origins))) {
+        error_of(error, MR_EINVALID, "wrong trust, expected a list of at most %d mailbox names, and no \"to\"",
+                 MR_ORIGINS_MAX);
+        return NULL;
+    }
+    int code = trust ? mr_mailbox_redrive_trusting(client, name, origins, json_array_size(trust),
+                                                   (uint64_t)count, ACTION_MS, &moved, error)
+                     : mr_mailbox_redrive(client, name, to, (uint64_t)count, ACTION_MS, &moved, error);
     return json_pack("{s:I, s:o*}", "moved", (json_int_t)moved, "error", code ? json_error(error) : NULL);
+}
+
+json_t *action_origins(mr_client *client, const char *name, json_t *input, mr_error *error) {
+    const mr_origin_list *list;
+    if (!unpack(input, error, "{}") ||
+        mr_mailbox_origins(client, name, REDRIVE_COUNT_MAX, ACTION_MS, &list, error) != MR_OK)
+        return NULL;
+    json_t *reply = json_pack("{s:o}", "origins", json_origins(list));
+    mr_info_free(list);
+    return reply;
 }
 
 static json_t *set_paused(mr_client *client, const char *name, json_t *input, bool paused, mr_error *error) {

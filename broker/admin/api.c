@@ -218,6 +218,7 @@ static const struct route {
     {"mailboxes/", "/publish", NULL, true, action_publish},
     {"mailboxes/", "/purge", NULL, true, action_purge},
     {"mailboxes/", "/redrive", NULL, true, action_redrive},
+    {"mailboxes/", "/origins", NULL, true, action_origins},
     {"mailboxes/", "/pause", NULL, true, action_pause},
     {"mailboxes/", "/resume", NULL, true, action_resume},
 };

@@ -1,37 +1,94 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Sends dead letters back. */
 #include <inttypes.h>
+#include <unistd.h>
 
 #include "client/cli/cli.h"
 
+struct options {
+    const char *from, *to;
+    uint64_t most;
+    bool unverified, dry_run;
+};
+
+static void print_origins(const mr_origin_list *list, FILE *out) {
+    fputs(list->count ? "unverified messages name these targets:\n" : "no unverified message names a target\n",
+          out);
+    for (size_t i = 0; i < list->count; i++)
+        fprintf(out, "  %s: %" PRIu64 "\n", list->origins[i]->mailbox, list->origins[i]->messages);
+    fflush(out);
+}
+
+/* Only a person is asked. */
+static bool agreed(const mr_origin_list *list) {
+    char answer[8];
+    if (!list->count || !isatty(STDIN_FILENO) || !isatty(STDERR_FILENO))
+        return true;
+    fputs("Publishers may have forged them. Move the messages there? [y/N] ", stderr);
+    return fgets(answer, sizeof answer, stdin) && (answer[0] == 'y' || answer[0] == 'Y');
+}
+
+/* trusted: NULL without --unverified. */
+static int move(struct cli *cli, const struct options *o, const mr_origin_list *trusted) {
+    const char *names[MR_ORIGINS_MAX];
+    uint64_t moved = 0;
+    mr_error error = {0};
+    for (size_t i = 0; trusted && i < trusted->count; i++)
+        names[i] = trusted->origins[i]->mailbox;
+    if (!trusted)
+        mr_mailbox_redrive(cli->client, o->from, o->to, o->most, MR_TIMEOUT_DEFAULT, &moved, &error);
+    else if (!o->dry_run && agreed(trusted))
+        mr_mailbox_redrive_trusting(cli->client, o->from, names, trusted->count, o->most, MR_TIMEOUT_DEFAULT,
+                                    &moved, &error);
+    if (error.code)
+        print_line(stderr, "mailroom mailbox redrive: %s%s", error.text,
+                   error.code == MR_EINVALID && !o->to && !trusted ? " (see --to and --unverified)" : "");
+    if (cli->json)
+        json_print(json_pack("{s:I, s:o*, s:o*}", "moved", (json_int_t)moved, "origins",
+                             trusted ? json_origins(trusted) : NULL, "error",
+                             error.code ? json_error(&error) : NULL));
+    else
+        printf("moved %" PRIu64 " message%s\n", moved, moved == 1 ? "" : "s");
+    return error.code ? exit_code_of(error.code) : EXIT_DONE;
+}
+
 static int run(struct cli *cli, char **argv) {
-    const char *to = NULL;
-    uint64_t most = 0, moved = 0;
-    const struct arg args[] = {
-        {"--to", ARG_NAME, &to}, {"--count", ARG_NUMBER, &most, .min = 1}, {.kind = ARG_END}};
+    struct options o = {0};
+    const struct arg args[] = {{"--to", ARG_NAME, &o.to},
+                               {"--count", ARG_NUMBER, &o.most, .min = 1},
+                               {"--unverified", ARG_FLAG, &o.unverified},
+                               {"--dry-run", ARG_FLAG, &o.dry_run},
+                               {.kind = ARG_END}};
+    const mr_origin_list *origins = NULL;
     struct positionals p;
     mr_error error;
     int code = cli_begin(cli, args, argv, &p, "NAME");
     if (code != EXIT_DONE)
         return code;
-    bool failed =
-        mr_mailbox_redrive(cli->client, p.items[0], to, most, MR_TIMEOUT_DEFAULT, &moved, &error) != MR_OK;
-    if (failed)
-        print_line(stderr, "mailroom mailbox redrive: %s", error.text);
-    if (cli->json)
-        json_print(json_pack("{s:I, s:o*}", "moved", (json_int_t)moved, "error",
-                             failed ? json_error(&error) : NULL));
-    else
-        printf("moved %" PRIu64 " message%s\n", moved, moved == 1 ? "" : "s");
-    return failed ? exit_code_of(error.code) : EXIT_DONE;
+    if (o.unverified && o.to)
+        return args_wrong(cli, "--unverified", "cannot be combined with --to");
+    if (o.dry_run && !o.unverified)
+        return args_wrong(cli, "--dry-run", "needs --unverified");
+    o.from = p.items[0];
+    if (o.unverified && mr_mailbox_origins(cli->client, o.from, o.most, MR_TIMEOUT_DEFAULT, &origins, &error))
+        return cli_fail(cli, &error);
+    if (origins)
+        print_origins(origins, o.dry_run && !cli->json ? stdout : stderr);
+    code = move(cli, &o, origins);
+    mr_info_free(origins);
+    return code;
 }
 
 const struct command command_mailbox_redrive = {
-    "mailbox redrive", "NAME [--to MAILBOX] [--count N]",
+    "mailbox redrive", "NAME [--to MAILBOX | --unverified [--dry-run]] [--count N]",
     "move dead letters back to the mailboxes in which they died\n"
     "Takes the messages that are ready now, and keeps their bodies, keys and headers. Each is\n"
     "removed only after its copy is stored. Stops at a message that it cannot move. If the command\n"
-    "is killed, some messages may be in both mailboxes.\n"
+    "is killed, some messages may be in both mailboxes. Messages whose origin no broker has recorded\n"
+    "stay: those that were published or imported here, or died before release 0.3.\n"
     "  --to MAILBOX  move them to this mailbox; also works for messages that never died\n"
+    "  --unverified  also trust the header mailroom-dead-mailbox, which any publisher can set.\n"
+    "                Lists these targets first; on a terminal, asks before it moves anything\n"
+    "  --dry-run     only list them\n"
     "  --count N     move at most N messages\n",
     run};

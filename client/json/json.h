@@ -27,6 +27,7 @@ json_t *json_connections(const mr_connection_list *list);
 json_t *json_users(const mr_user_list *list);
 json_t *json_user(const mr_user *user);
 json_t *json_explanation(const mr_explanation *explanation);
+json_t *json_origins(const mr_origin_list *list);
 json_t *json_deaths(const char *node, const mr_death_list *list);
 json_t *json_message(const mr_message *message);
 json_t *json_peeked(const char *mailbox,

@@ -127,3 +127,11 @@ json_t *json_explanation(const mr_explanation *e) {
     }
     return json_pack("{s:s, s:b, s:o}", "mailbox", e->mailbox, "moving", e->moving, "findings", findings);
 }
+
+json_t *json_origins(const mr_origin_list *list) {
+    json_t *all = json_array();
+    for (size_t i = 0; i < list->count; i++)
+        json_array_append_new(all, json_pack("{s:s, s:I}", "mailbox", list->origins[i]->mailbox, "messages",
+                                             (json_int_t)list->origins[i]->messages));
+    return all;
+}

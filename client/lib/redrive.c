@@ -3,19 +3,32 @@
  * Moves dead letters back: fetch some, publish them, and ack each after its receipt. Messages to one target
  * are in flight together; a new target gets a single one first, so that little passes a message that cannot
  * move.
+ *
+ * Any publisher can set the header that names the target. So it counts only if the delivery says that a broker
+ * has written it, or if the caller trusts that target. Other messages are held until the end, so that those
+ * behind them can pass.
  */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/lib/admin.h"
 #include "client/lib/publish.h"
 
-enum { REDRIVE_STEP = 256, REDRIVE_STEP_BYTES = 8 << 20 };
+enum {
+    REDRIVE_STEP = 256,
+    REDRIVE_STEP_BYTES = 8 << 20,
+    PASSED_MAX = 1024,
+    PASSED_BYTES_MAX = 32 << 20,
+    EXTEND_US = 250000
+};
 
 struct redrive {
     mr_client *client;
     mr_consumer *consumer;
     const char *to;
+    const char *const *trusted;
+    size_t trusted_count;
     int64_t timeout_ms;
     char target[NAME_BYTES_MAX + 1]; /* of the last message */
     struct {
@@ -24,6 +37,9 @@ struct redrive {
         usec_t deadline;
     } flying[REDRIVE_STEP];
     size_t count;
+    mr_message *passed[PASSED_MAX]; /* unverified */
+    size_t passed_count, passed_bytes;
+    usec_t extend_at;
     size_t largest; /* message, in bytes */
     uint64_t moved;
     mr_error error; /* the first */
@@ -92,21 +108,61 @@ static int publish(struct redrive *r, mr_message *m) {
     return MR_OK;
 }
 
+/* ---- messages that stay ---- */
+
+static bool is_trusted(const struct redrive *r, const mr_message *m, const char *target) {
+    for (size_t i = 0; m->run->unverified && i < r->trusted_count; i++)
+        if (r->trusted[i] && strcmp(r->trusted[i], target) == 0)
+            return true;
+    return !m->run->unverified;
+}
+
+static void report_passed(struct redrive *r, const char *more) {
+    const mr_message *m = r->passed[0];
+    char target[NAME_BYTES_MAX + 1];
+    size_t size = 0;
+    const void *name = mr_message_header_get(m, ORIGIN_HEADER, &size);
+    origin_read(name, size, target);
+    error_set(&r->error, MR_EINVALID,
+              "%zu%s with an unverified origin not moved, such as message %u/%llu from '%.60s': name the "
+              "target mailbox, or allow unverified origins",
+              r->passed_count, more, mr_message_partition(m), (unsigned long long)mr_message_offset(m), target);
+}
+
+static void pass(struct redrive *r, mr_message *m) {
+    r->passed[r->passed_count++] = m;
+    r->passed_bytes += m->view.bytes;
+    if (r->passed_count == PASSED_MAX || r->passed_bytes > PASSED_BYTES_MAX)
+        report_passed(r, " or more");
+}
+
+static void extend_passed(struct redrive *r) {
+    if (clock_now() < r->extend_at)
+        return;
+    r->extend_at = clock_now() + EXTEND_US;
+    for (size_t i = 0; i < r->passed_count; i++)
+        mr_extend(r->passed[i], 0);
+}
+
+/* ---- moving ---- */
+
 static void move(struct redrive *r, mr_message *m) {
-    char target[NAME_BYTES_MAX + 1] = "";
+    char target[NAME_BYTES_MAX + 1];
     size_t size = r->to ? strlen(r->to) : 0;
-    const char *name = r->to ? r->to : mr_message_header_get(m, DEAD_PREFIX "mailbox", &size);
-    if (name && size < sizeof target)
-        memcpy(target, name, size);
+    const char *name = r->to ? r->to : mr_message_header_get(m, ORIGIN_HEADER, &size);
+    if (m->view.bytes > r->largest)
+        r->largest = m->view.bytes;
+    if (origin_read(name, size, target) && !r->to && !is_trusted(r, m, target)) {
+        pass(r, m);
+        return;
+    }
     bool other = strcmp(target, r->target) != 0;
     if (other)
         await_receipts(r);
     name_copy(r->target, target);
-    if (m->view.bytes > r->largest)
-        r->largest = m->view.bytes;
     if (!r->error.code && !target[0])
         error_set(&r->error, MR_EINVALID,
-                  "the message at offset %llu has no header " DEAD_PREFIX "mailbox: name the target mailbox",
+                  "the message at offset %llu has no valid header " ORIGIN_HEADER ": name the target mailbox",
                   (unsigned long long)mr_message_offset(m));
     if (r->error.code || publish(r, m) != MR_OK)
         mr_message_free(m);
@@ -114,40 +170,64 @@ static void move(struct redrive *r, mr_message *m) {
         await_receipts(r);
 }
 
+static uint64_t least(uint64_t a, uint64_t b) {
+    return a < b ? a : b;
+}
+
 static void move_all(struct redrive *r, uint64_t most) {
-    uint64_t ready = fetch(r, 0), total = most && most < ready ? most : ready;
-    while (!r->error.code && r->moved < total && ready) {
-        uint64_t before = r->moved, step = r->largest ? REDRIVE_STEP_BYTES / r->largest + 1 : 1;
+    uint64_t ready = fetch(r, 0), total = ready;
+    while (!r->error.code && r->moved < most && r->moved + r->passed_count < total && ready) {
+        uint64_t before = r->moved + r->passed_count;
+        uint64_t step = least(r->largest ? REDRIVE_STEP_BYTES / r->largest + 1 : 1, REDRIVE_STEP);
         mr_message *m;
-        step = step < REDRIVE_STEP ? step : REDRIVE_STEP;
-        step = step < total - before ? step : total - before;
+        step = least(step, least(total - before, most - r->moved));
         ready = fetch(r, (uint32_t)step);
         while (step-- && !r->error.code && mr_consumer_next(r->consumer, 0, &m, NULL) == MR_OK)
             move(r, m);
         await_receipts(r);
+        extend_passed(r);
         if (!r->error.code) /* with dispatch by key, the next messages wait for these acks */
             mr_consumer_flush(r->consumer, r->timeout_ms, &r->error);
-        if (!r->error.code && r->moved == before && ready)
+        if (r->error.code || r->moved + r->passed_count > before || !ready)
+            continue;
+        if (r->passed_count) /* the others wait behind their keys */
+            report_passed(r, " or more");
+        else
             error_set(
                 &r->error, MR_EUNAVAILABLE,
                 "%llu messages are not delivered: the subscription is paused, or they belong to another "
                 "consumer",
                 (unsigned long long)ready);
     }
+    if (!r->error.code && r->passed_count)
+        report_passed(r, "");
+    while (r->passed_count)
+        mr_message_free(r->passed[--r->passed_count]);
+}
+
+static int redrive(struct redrive *r, const char *from, uint64_t most, uint64_t *moved, mr_error *error) {
+    mr_consumer_options options = {.struct_size = sizeof options, .flags = MR_CONSUMER_PASSIVE};
+    if ((!r->to || name_check("mailbox", r->to, &r->error) == MR_OK) &&
+        (!r->trusted_count || argument_check(r->trusted, "origins", &r->error) == MR_OK) &&
+        mr_consumer_open(r->client, from, &options, r->timeout_ms, &r->consumer, &r->error) == MR_OK) {
+        move_all(r, most ? most : UINT64_MAX);
+        mr_consumer_close(r->consumer, r->timeout_ms, r->error.code ? NULL : &r->error);
+    }
+    if (moved)
+        *moved = r->moved;
+    if (error)
+        *error = r->error;
+    return r->error.code;
 }
 
 int mr_mailbox_redrive(mr_client *client, const char *from, const char *to, uint64_t most, int64_t timeout_ms,
                        uint64_t *moved, mr_error *error) {
     struct redrive r = {.client = client, .to = to, .timeout_ms = timeout_ms};
-    mr_consumer_options options = {.struct_size = sizeof options, .flags = MR_CONSUMER_PASSIVE};
-    if ((!to || name_check("mailbox", to, &r.error) == MR_OK) &&
-        mr_consumer_open(client, from, &options, timeout_ms, &r.consumer, &r.error) == MR_OK) {
-        move_all(&r, most);
-        mr_consumer_close(r.consumer, timeout_ms, r.error.code ? NULL : &r.error);
-    }
-    if (moved)
-        *moved = r.moved;
-    if (error)
-        *error = r.error;
-    return r.error.code;
+    return redrive(&r, from, most, moved, error);
+}
+
+int mr_mailbox_redrive_trusting(mr_client *client, const char *from, const char *const *origins, size_t count,
+                                uint64_t most, int64_t timeout_ms, uint64_t *moved, mr_error *error) {
+    struct redrive r = {.client = client, .trusted = origins, .trusted_count = count, .timeout_ms = timeout_ms};
+    return redrive(&r, from, most, moved, error);
 }

@@ -5,7 +5,7 @@ import { Component, html } from './html.js';
 
 const REPLY_MS_MAX = 120000;
 
-async function post(path, input) {
+export async function post(path, input) {
     const reply = await fetch(address(path), {
         method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(input),
         signal: AbortSignal.timeout(REPLY_MS_MAX),
@@ -20,7 +20,7 @@ async function post(path, input) {
     return value;
 }
 
-// props: label, path; optional: question (asked first), input(fields of the form), done(reply) -> text
+// props: label, path; optional: question (asked first), input(fields of the form; may be async), done(reply) -> text
 export class Action extends Component {
     submit = async event => {
         event.preventDefault();
@@ -29,7 +29,7 @@ export class Action extends Component {
             return;
         this.setState({ busy: true, text: '' });
         try {
-            const reply = await post(path, input?.(Object.fromEntries(new FormData(event.target))) ?? {});
+            const reply = await post(path, await input?.(Object.fromEntries(new FormData(event.target))) ?? {});
             this.setState({ busy: false, failed: false, text: done?.(reply) });
         } catch (error) {
             this.setState({ busy: false, failed: true, text: error.message });

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The page of one mailbox: why messages are not delivered, its consumers, messages, settings and copies.
-import { Action } from './action.js';
+import { Action, post } from './action.js';
 import { since } from './feed.js';
 import { brief, count, plural, rate, reason, size } from './format.js';
 import { html } from './html.js';
@@ -154,6 +154,15 @@ const headersOf = text => text.split(/\r?\n/).filter(line => line.trim()).map(li
     return { name: line.slice(0, at).trim(), value: line.slice(at + 1).trim() };
 });
 
+// The origins that the user agrees to trust, after reading them.
+async function trustedOrigins(path) {
+    const { origins } = await post(`${path}/origins`, {});
+    const lines = origins.map(o => `${o.mailbox}: ${plural(o.messages, 'message')}`);
+    if (origins.length && !window.confirm(`Publishers may have forged these targets. Move anyway?\n${lines.join('\n')}`))
+        throw new Error('Nothing was moved.');
+    return origins.map(o => o.mailbox);
+}
+
 const Actions = ({ path, name }) => html`<div class="actions">
     <${Action} label="Publish" path=${`${path}/publish`} done=${() => 'Published.'}
         input=${({ body, key, headers }) => ({ body, key, headers: headersOf(headers) })}>
@@ -162,10 +171,13 @@ const Actions = ({ path, name }) => html`<div class="actions">
         <label>Headers<textarea name="headers" rows="2" placeholder="NAME=VALUE, one in each line" /></label>
     <//>
     <${Action} label="Redrive" path=${`${path}/redrive`} done=${({ moved }) => `Moved ${plural(moved, 'message')}.`}
-        input=${({ to, most }) => ({ to: to.trim() || undefined, count: Number(most) || undefined })}>
+        input=${async ({ to, most, unverified }) => ({ to: to.trim() || undefined, count: Number(most) || undefined,
+            trust: unverified && !to.trim() ? await trustedOrigins(path) : undefined })}>
         <p>Move the waiting messages to another mailbox.</p>
         <label>Target<input name="to" placeholder="where each one died" /></label>
         <label>At most<input name="most" type="number" min="1" max="100000" placeholder="100000" /></label>
+        <label>Unverified origins<select name="unverified">
+            <option value="">stay here</option><option value="ask">list them, then move</option></select></label>
     <//>
     <${Action} label="Purge" path=${`${path}/purge`} done=${() => 'Purged.'}
         question=${`Delete all unsettled messages of ${name}? This cannot be undone.`}>

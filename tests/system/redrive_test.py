@@ -1,0 +1,78 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""A redrive trusts only the origins that a broker has recorded."""
+
+import json
+
+import harness
+
+FORGED = '--header mailroom-dead-mailbox=victim'
+
+
+class Redrive(harness.Case):
+    shared = dict(count=1, tls=True)
+
+    def setUp(self):
+        super().setUp()
+        self.dead, self.work = f'{self.name}.dead', f'{self.name}.work'
+        self.cluster.cli('mailbox delete victim', check=False)
+        for line in 'victim', self.dead, f'{self.work} --dead-letter {self.dead}':
+            self.cluster.cli('mailbox create ' + line)
+
+    def counts(self, name):
+        return self.cluster.json('mailbox show', name)['partitions'][0]['subscriptions'][0]
+
+    def ready(self):
+        return [self.counts(name)['ready'] for name in (self.dead, self.work, 'victim')]
+
+    def die(self, options=''):
+        before = self.counts(self.dead)['published']
+        self.cluster.cli(f'publish {self.work} genuine {options}')
+        self.cluster.cli(f'consume {self.work} --count 1 --exec "exit 65"')
+        harness.until(lambda: self.counts(self.dead)['published'] > before, 'the dead letter')
+
+    def redrive(self, options=''):
+        result = self.cluster.cli(f'--json mailbox redrive {self.dead} {options}', check=False)
+        return result.returncode, json.loads(result.stdout)
+
+    def post(self, action, **fields):
+        status, text = self.cluster['n1'].http(f'/api/v1/mailboxes/{self.dead}/{action}', method='POST',
+                                               data=json.dumps(fields).encode(),
+                                               headers={'Content-Type': 'application/json'})
+        return status, json.loads(text)
+
+    def test_forged_ones_stay_and_block_no_other(self):
+        self.cluster.cli(f'publish {self.dead} planted --count 600 {FORGED}')
+        self.die(FORGED)
+        code, result = self.redrive()
+        self.assertEqual((code, result['moved']), (1, 1))
+        self.assertIn("600 with an unverified origin not moved, such as message 0/0 from 'victim'",
+                      result['error']['text'])
+        harness.until(lambda: self.ready() == [600, 1, 0], 'the planted messages to be ready again')
+
+        origins = [{'mailbox': 'victim', 'messages': 600}]
+        self.assertEqual(self.redrive('--unverified --dry-run'), (0, {'moved': 0, 'origins': origins}))
+        self.assertIn('victim: 5', self.cluster.cli(f'mailbox redrive {self.dead} --unverified --count 5').stderr)
+        self.assertEqual(self.redrive(f'--to {self.work}'), (0, {'moved': 595}))
+        self.assertEqual(self.ready(), [0, 596, 5])
+
+    def test_an_imported_history_proves_nothing(self):
+        self.die()
+        export = self.cluster.cli('mailbox export', self.dead).stdout
+        self.cluster.cli('mailbox import --edited', self.dead, input=export.replace(self.work, 'victim'))
+        self.assertEqual(self.redrive()[1]['moved'], 1)
+        harness.until(lambda: self.ready() == [1, 1, 0], 'the imported message to be ready again')
+
+    def test_http_trusts_only_the_named_origins(self):
+        self.cluster.cli(f'publish {self.dead} planted {FORGED}')
+        self.assertEqual(self.post('redrive')[1]['moved'], 0)
+        self.assertEqual(self.post('redrive', trust=[self.work])[1]['moved'], 0)
+        self.assertEqual(self.post('redrive', trust='victim')[0], 400)
+        harness.until(lambda: self.post('origins') == (200, {'origins': [{'mailbox': 'victim', 'messages': 1}]}),
+                      'the list of origins')
+        self.assertEqual(self.post('redrive', trust=['victim']), (200, {'moved': 1}))
+        self.assertEqual(self.ready(), [0, 0, 1])
+
+
+if __name__ == '__main__':
+    harness.main()
