@@ -1,8 +1,10 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Small applications on Celery, NestJS and Symfony Messenger, written for RabbitMQ, with three nodes of which one dies.
+"""Small applications on Celery, NestJS and Symfony Messenger, written for RabbitMQ, on three nodes.
 
-    tests/long/applications_test.py [Celery | Nest | Symfony]
+A node dies, a disk is full for 5 s, or the majority is gone for 15 s.
+
+    tests/long/applications_test.py [Celery | CeleryWithDefaults | Nest | Symfony]
 
 Celery 5.6 comes from conda-forge (micromamba) into .cache/, NestJS from npm, Symfony from Debian.
 """
@@ -10,6 +12,7 @@ Celery 5.6 comes from conda-forge (micromamba) into .cache/, NestJS from npm, Sy
 import json
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import time
@@ -28,7 +31,7 @@ def reports(text):
     return [json.loads(line) for line in text.splitlines() if line.startswith('{') and line.endswith('}')]
 
 
-class Application:
+class Programs:
     """Subclasses set `queue`, the commands `worker` and `sender`, and `env`."""
     delays = replies = reconnects = True
 
@@ -59,6 +62,8 @@ class Application:
             return found
         return harness.until(read, f'the jobs {names}')
 
+
+class Application(Programs):
     def expect_features(self, tag):
         began = time.time()
         self.send(dict(name=f'{tag} delayed', delay=3), dict(name=f'{tag} retried', failures=2))
@@ -84,7 +89,60 @@ class Application:
         self.expect_features('after')
 
 
-class Celery(Application, harness.Case):
+class Shortages(Programs):
+    """One sender and one worker, both on the first node, outlive the shortage and lose no job."""
+
+    def expect_no_loss(self, begin, end, seconds):
+        self.nodes = self.nodes[:1]
+        self.work()
+        with (self.cluster.folder / 'sender').open('w') as output:
+            sender = self.cluster.spawn(self.sender, env=self.environment(), stdin=subprocess.PIPE, stdout=output)
+        names = []
+
+        def send(count):
+            for _ in range(count):
+                names.append(f'job {len(names)}')
+                job = dict(name=names[-1], wait=self.replies and len(names) % 2 == 0)
+                print(json.dumps(job), file=sender.stdin, flush=True)
+                time.sleep(0.1)
+        send(10)
+        self.done(*names)
+        begin()
+        send(10 * seconds)
+        end()
+        send(10)
+        self.done(*names)
+        sender.stdin.close()
+        self.assertEqual(sender.wait(harness.PATIENCE), 0)
+        self.assertEqual([r['sent'] for r in reports((self.cluster.folder / 'sender').read_text())], names)
+        self.assertNotIn('closing AMQP channel', self.nodes[0].log())
+
+    def test_jobs_through_a_full_disk(self):
+        node = self.nodes[0]
+        unshare = ['unshare', '--mount', *(['--map-root-user'] if os.getuid() else [])]
+        if harness.run([*unshare, 'true'], check=False).returncode:
+            self.skipTest('mount namespaces cannot be made here')
+        node.stop()
+        node.prefix = [*unshare, 'sh', '-ec', f'cd {node.folder}; mv data old; mkdir data\n'
+                       'mount -t tmpfs -o size=400m,mode=700 none data; cp -a old/. data; exec "$@"', 'sh']
+        self.cluster.start()
+        self.cluster.cli('mailbox create probe')
+        filler = Path(f'/proc/{node.process.pid}/root{node.data}/filler')
+
+        def fill():
+            space = os.statvfs(filler.parent)
+            with filler.open('wb') as file:
+                os.posix_fallocate(file.fileno(), 0, space.f_bavail * space.f_frsize - (8 << 20))
+            harness.until(lambda: 'disk' in node.cli('publish probe x', check=False).stderr, 'a full disk')
+        self.expect_no_loss(fill, filler.unlink, 5)
+
+    def test_jobs_without_a_majority(self):
+        others = self.nodes[1:]
+        self.expect_no_loss(lambda: [node.signal(signal.SIGSTOP) for node in others],
+                            lambda: [node.signal(signal.SIGCONT) for node in others], 15)
+
+
+class CeleryPrograms(Programs):
     queue = 'celery'
     python = harness.ROOT / '.cache/applications/celery/bin/python'
     worker = [python, '-m', 'celery', '-A', 'celery_app', 'worker', '--concurrency', '1']
@@ -101,11 +159,19 @@ class Celery(Application, harness.Case):
                      'python=3.12'], timeout=INSTALL_S)
 
 
+class Celery(CeleryPrograms, Application, harness.Case):
+    pass
+
+
+class CeleryWithDefaults(CeleryPrograms, Shortages, harness.Case):
+    env, replies = dict(Celery.env, DEFAULTS='1'), False
+
+
 class CeleryWithExclusiveQueues(Celery):
     env = dict(Celery.env, EXCLUSIVE='1')
 
 
-class Nest(Application, harness.Case):
+class Nest(Application, Shortages, harness.Case):
     queue, delays = 'nest', False
     worker, sender = (['node', HERE / 'nest_app.cjs', role] for role in ('work', 'send'))
 

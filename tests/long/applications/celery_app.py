@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A Celery application with quorum queues. As a program, it calls the task on each line of its input."""
+"""A Celery application with quorum queues, or with DEFAULTS set, with Celery's default settings.
+
+As a program, it calls the task on each line of its input.
+"""
 
 import json
 import os
@@ -8,11 +11,16 @@ import time
 
 from celery import Celery
 
-app = Celery('celery_app', broker=os.environ['BROKERS'].split(), backend='rpc://')
-app.conf.update(task_default_queue_type='quorum', task_default_exchange_type='topic', task_default_exchange='tasks',
-                task_default_routing_key='celery', broker_transport_options={'confirm_publish': True},
-                task_acks_late=True, worker_prefetch_multiplier=1, worker_redirect_stdouts=False,
-                control_queue_exclusive='EXCLUSIVE' in os.environ)
+if 'DEFAULTS' in os.environ:
+    app = Celery('celery_app', broker=os.environ['BROKERS'].split())
+    app.conf.update(worker_redirect_stdouts=False)
+else:
+    app = Celery('celery_app', broker=os.environ['BROKERS'].split(), backend='rpc://')
+    app.conf.update(task_default_queue_type='quorum', task_default_exchange_type='topic',
+                    task_default_exchange='tasks', task_default_routing_key='celery',
+                    broker_transport_options={'confirm_publish': True}, task_acks_late=True,
+                    worker_prefetch_multiplier=1, worker_redirect_stdouts=False,
+                    control_queue_exclusive='EXCLUSIVE' in os.environ)
 
 
 def report(**fields):
