@@ -412,7 +412,7 @@ void mailbox_dead_lettered(struct mailbox *m, uint64_t intent, uint32_t copy, en
         copy_leave(c);
     } else if (code == ERR_NOT_FOUND && deleted(d, &l->plan, l->plan.targets[copy])) {
         copy_set(c, COPY_SKIPPED);
-    } else if (code == ERR_TOO_LARGE && !c->lane->key.aside && has_level(d, LEVEL_SAFETY)) {
+    } else if ((code == ERR_TOO_LARGE || code == ERR_INVALID) && !c->lane->key.aside && has_level(d, LEVEL_SAFETY)) {
         copy_set(c, COPY_TO_SPLIT);
     } else {
         refused(d, c, code);
