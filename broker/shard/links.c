@@ -74,6 +74,8 @@ void links_remove(struct process_link *l) {
 
 /* ---- accepted links ---- */
 
+#define TEXT_FOREIGN "this shard belongs to another cluster with the same name"
+
 static bool role_fits(struct process_link *l, const Mr__Identity *who) {
     bool own_node = strcmp(who->node, l->process->config->node) == 0;
     bool gateway = strcmp(who->role, "gateway") == 0, controller = strcmp(who->role, "controller") == 0;
@@ -107,6 +109,13 @@ static bool cluster_fits(struct process_link *l, const Mr__Identity *who) {
     return fits;
 }
 
+/* A node with a new disk may found a second cluster while the first still dials it. The link can be older than
+ * that cluster, so each frame is checked. */
+static bool is_foreign(const struct process_link *l) {
+    uint64_t own = l->process->shard.cluster_id;
+    return !l->local && own && l->cluster_id && l->cluster_id != own;
+}
+
 static void on_hello(struct process_link *l, const struct frame *frame) {
     struct shard_process *p = l->process;
     Mr__Hello *m = frame_read_hello(l->shard.link, frame);
@@ -120,6 +129,11 @@ static void on_hello(struct process_link *l, const struct frame *frame) {
     if (!security_vouches(l->shard.link, m->identity) || !role_fits(l, m->identity) ||
         !cluster_fits(l, m->identity))
         return;
+    l->cluster_id = m->identity->cluster_id;
+    if (is_foreign(l)) {
+        link_refuse(l->shard.link, ERR_DENIED, TEXT_FOREIGN);
+        return;
+    }
     Mr__Welcome welcome = MR__WELCOME__INIT;
     Mr__Identity identity;
     struct hello_agreed agreed;
@@ -146,6 +160,8 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
         on_hello(l, frame);
     } else if (l->shard.kind == LINK_NEW) {
         link_refuse(link, ERR_PROTOCOL, "unexpected frame %s, expected HELLO", frame_name(frame->type));
+    } else if (is_foreign(l)) {
+        link_refuse(link, ERR_DENIED, TEXT_FOREIGN);
     } else if (frame->type == FRAME_PING) {
         const Mr__Ping *m = frame_read_ping(link, frame);
         Mr__Pong pong = MR__PONG__INIT;

@@ -42,6 +42,7 @@ struct process_link {
     struct shard_link shard; /* first */
     struct shard_process *process;
     bool local; /* accepted on the node's own socket */
+    uint64_t cluster_id; /* in its HELLO; 0: none */
     struct loop_timer hello_timer;
 };
 

@@ -239,6 +239,7 @@ struct shard {
     struct progress progress;
     struct shard_link *links;
     uint32_t cluster_level; /* the cluster's release level, which all nodes can read; 0: not known yet */
+    uint64_t cluster_id;    /* 0: not known yet */
     uint64_t controller_term;
     uint64_t next_request;    /* to gateways (dead letters) */
     struct forward *forwards; /* dead letters without a reply yet */

@@ -370,6 +370,7 @@ void shard_use_level(struct shard *s, uint32_t level) {
 static void on_level(struct shard_link *l, struct hosted_partition *none, const void *message,
                      struct body *body) {
     struct shard *s = l->shard;
+    l->shard->cluster_id = ((const Mr__Level *)message)->cluster_id;
     uint32_t before = s->cluster_level;
     shard_use_level(s, ((const Mr__Level *)message)->level);
     bool matters = !before || (before < LEVEL_SAFETY && s->cluster_level >= LEVEL_SAFETY); /* for CLOCK entries */
