@@ -160,8 +160,14 @@ static void stalled(struct consumer *c) {
         effect_notice(q->dispatcher, NOTICE_REPLACED, 0);
 }
 
+/* Without its leader lease, the leader takes neither acks nor extensions. That is not the consumer's fault. */
 void on_lease_timer(struct lease *l) {
     struct consumer *c = l->consumer;
+    struct dispatcher *d = c->queue->dispatcher;
+    if (d->now >= d->allowed_until || d->now < d->excused_until) {
+        heap_put(&d->timers, &l->timer, d->now + LEASE_EXCUSE_US);
+        return;
+    }
     lease_time_out(l);
     stalled(c);
 }

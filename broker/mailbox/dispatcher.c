@@ -250,6 +250,10 @@ void mailbox_allow(struct mailbox *m, usec_t until, usec_t now, struct mailbox_e
     struct dispatcher *d = dispatcher_at(m, now, fx);
     if (!d)
         return;
+    if (until > now && d->lapses_at && now - LEASE_EXCUSE_US >= d->lapses_at)
+        d->excused_until = now + LEASE_EXCUSE_US;
+    if (until > now)
+        d->lapses_at = until;
     d->allowed_until = until;
     dispatch_all(d);
 }

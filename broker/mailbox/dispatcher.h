@@ -22,6 +22,9 @@
 #include "mailbox/ledger.h"
 #include "mailbox/ranges.h"
 
+/* After a leader has refused settlements for so long, consumers get this time to repeat them. */
+#define LEASE_EXCUSE_US USEC_S
+
 enum { LOCAL_INDEX_BITS = 40 }; /* durability none: counter of a leader's entries */
 
 enum message_state {
@@ -271,6 +274,8 @@ struct dispatcher {
     struct replica_clocks clocks; /* of the latest CLOCK entry, */
     bool clocks_due;              /* which has yet to be proposed */
     usec_t allowed_until; /* see mailbox_allow */
+    usec_t lapses_at;     /* the last value of it that was in the future; 0: none yet */
+    usec_t excused_until; /* no lease of a message ends before */
     struct queue **queues;
     size_t queues_count, queues_capacity;
     struct heap timers;

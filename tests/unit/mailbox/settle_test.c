@@ -226,6 +226,15 @@ STORY(settle, without_a_leader_lease_nothing_is_delivered_or_settled, leased(2))
     EXPECT(w, "A gets 2\n");
 }
 
+STORY(settle, a_lease_outlasts_the_time_without_a_leader_lease, leased(1)) {
+    mailbox_allow(w->leader, w->now, w->now, &w->fx);
+    world_wait(w, 3600 * USEC_S);
+    mailbox_allow(w->leader, USEC_NEVER, w->now, &w->fx);
+    world_clear_trace(w);
+    world_ack(w, 'A', 0, 1);
+    EXPECT(w, "dead batch 1\nsettled done\n");
+}
+
 /* The delivery of message 0 that A holds is outdated: the newer one, number 1, was lost. */
 STORY(settle, messages_return_if_a_reconnected_consumer_does_not_hold_them, leased(6)) {
     world_settle(w, 'A', SETTLE_RELEASE, 0, 1, 0);
