@@ -210,6 +210,8 @@ int amqp_main(struct child *child) {
     child_ready(child);
     child_settled(child);
     loop_run(a.server.loop);
+    if (a.server.held)
+        log_warn("stopping with %zu bytes of AMQP messages that the cluster could not store yet", a.server.held);
     clients_return_all(&a.server);
     while (a.server.connections)
         connection_dismiss(a.server.connections, "the node is stopping or restarting");

@@ -119,6 +119,17 @@ class Shortages(Publishers):
         self.expect_held(node, lambda: [other.signal(signal.SIGSTOP) for other in others],
                          lambda: [other.signal(signal.SIGCONT) for other in others], 'waiting for the cluster')
 
+    def test_a_declaration_waits_for_the_majority(self):
+        node, *others = self.start(3).nodes
+        wire = self.wire(node, heartbeat=2)
+        for other in others:
+            other.kill()
+        wire.send(1, spec.Exchange.Declare(exchange='x'))
+        for _ in range(11):  # a second each; the client library gives up after 10
+            self.assertEqual(wire.frame()[0], spec.FRAME_HEARTBEAT)
+        others[0].start()
+        self.assertEqual(wire.methods(1), ['Exchange.DeclareOk'])
+
     def test_frozen_gateway(self):
         node = self.start()['n1']
         self.expect_held(node, lambda: node.signal(signal.SIGSTOP, 'gateway'), lambda: node.kill('gateway'),

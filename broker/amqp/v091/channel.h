@@ -181,6 +181,7 @@ bool channel_queue(struct channel *ch, amqp_method_number_t method, amqp_bytes_t
 struct call {
     struct job job;
     amqp_method_number_t method;
+    bool patient; /* it does no harm to run it again, so it is repeated while the cluster does not answer */
     void (*run)(struct call *call);                       /* on the worker thread */
     void (*reply)(struct channel *ch, struct call *call); /* on the loop, unless it or the channel failed */
     void (*release)(struct call *call);                   /* on the loop, at last; may be NULL */

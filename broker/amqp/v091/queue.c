@@ -176,7 +176,9 @@ static bool read_settings(struct channel *ch, const amqp_queue_declare_t *m, str
 }
 
 void queue_declare(struct channel *ch, const amqp_queue_declare_t *m) {
-    struct request r = {.call = {.method = AMQP_QUEUE_DECLARE_METHOD, .run = run_declare},
+    struct request r = {.call = {.method = AMQP_QUEUE_DECLARE_METHOD,
+                                 .patient = !m->exclusive,
+                                 .run = run_declare},
                         .passive = m->passive,
                         .exclusive = m->exclusive,
                         .server_named = !m->queue.len && !m->passive,

@@ -34,11 +34,28 @@ static void run_call(struct job *job) {
     call->run(call);
 }
 
+/* Publishers often declare first, and must not lose their channel there either. */
+static bool run_again(struct call *call) {
+    const struct connection *c = call->all->connection;
+    int code = call->error.code;
+    if (!call->patient || c->closing || c->stream.left || call->all->phase != PHASE_OPENED ||
+        (code != MR_ETIMEOUT && code != MR_EUNKNOWN))
+        return false;
+    mr_error before = call->error;
+    call->error.code = MR_OK;
+    if (jobs_add(c->server->jobs, &call->job))
+        return true;
+    call->error = before;
+    return false;
+}
+
 static void on_called(struct loop_event *event) {
     struct call *call = (struct call *)event;
     struct channels *a = call->all;
     struct connection *c = a->connection;
     struct channel *ch = call->channel;
+    if (run_again(call))
+        return;
     a->calls = false;
     if (ch && !c->closing && a->phase == PHASE_OPENED && !ch->closing) {
         if (!call->error.code)
