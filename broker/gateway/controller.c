@@ -220,7 +220,7 @@ static void on_map(void *ctx, struct link *link, const void *header, struct body
     struct gateway *g = ctx;
     const Mr__Map *m = header;
     bool first = !g->map.known;
-    g->superseded = m->superseded;
+    routes_supersede(g, m->superseded);
     for (size_t i = 0; i < m->n_nodes; i++)
         apply_node(g, m->nodes[i]);
     shards_follow_map(g);

@@ -281,7 +281,6 @@ struct gateway {
     struct dialer *controller;
     struct link *controller_link; /* NULL: no WELCOME yet */
     usec_t controller_hello_at;
-    bool superseded; /* this node has founded a second cluster, so nobody may publish */
     uint64_t cluster_id; /* 0: unknown */
     struct request *requests;
     struct partition_query *queries;
@@ -408,6 +407,7 @@ void rights_set_users(struct gateway *g, const void *table, size_t size);
 void rights_scan(struct session *s);
 
 /* ---- routes.c: the table of exchanges ---- */
+void routes_supersede(struct gateway *g, bool superseded);
 void routes_follow_map(struct gateway *g, const Mr__Map *m);
 void routes_confirm(struct gateway *g, uint64_t confirm); /* Map.confirm; 0: only check the waiting ones */
 /* The time until which the table may be used. */

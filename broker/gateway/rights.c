@@ -151,7 +151,7 @@ static bool exchange_lacks(const struct session *s, unsigned right, const char *
 
 enum err rights_publish(const struct session *s, const char *exchange, const char *mailbox,
                         char text[ERR_DETAIL_BYTES]) {
-    if (s->gateway->superseded) {
+    if (s->gateway->map.superseded) {
         if (text)
             snprintf(text, ERR_DETAIL_BYTES, TEXT_SUPERSEDED);
         return ERR_DENIED;

@@ -115,6 +115,8 @@ void routes_filter(const struct session *s, Mr__Response *m, struct encoder *out
 /* ---- pushing ---- */
 
 usec_t routes_lease(const struct gateway *g) {
+    if (g->map.superseded)
+        return 0;
     if (g->map.level >= LEVEL_SAFETY)
         return g->lease_until;
     return loop_now(g->loop) + config_routes_lease(g->config); /* earlier releases give none */
@@ -170,6 +172,15 @@ static bool renew(struct gateway *g, usec_t until) {
     else if (g->map.level >= LEVEL_SAFETY && !loop_timer_started(&g->lease_timer))
         loop_timer_start(g->loop, &g->lease_timer, loop_now(g->loop) + config_routes_lease(g->config));
     return had_none && g->lease_until > loop_now(g->loop);
+}
+
+/* A message without a route is confirmed too, so no client of a second cluster may keep its table. */
+void routes_supersede(struct gateway *g, bool superseded) {
+    bool begins = superseded && !g->map.superseded;
+    g->map.superseded = superseded;
+    for (struct session *s = begins ? g->sessions : NULL; s; s = s->hh.next)
+        if (s->routes_sent && link_is_open(s->link))
+            session_end(s, ERR_UNAVAILABLE, TEXT_SUPERSEDED);
 }
 
 void routes_follow_map(struct gateway *g, const Mr__Map *m) {

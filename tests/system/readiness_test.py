@@ -7,6 +7,7 @@ import socket
 
 import harness
 import network
+import pika
 from harness import until
 
 
@@ -122,15 +123,23 @@ class Readiness(harness.Case):
         until(lambda: notification() == 'READY=1', 'READY')
         wait_ready(n1)
 
-    def test_cold_start_one_by_one(self):
-        cluster = self.ready_cluster(3)
-        cluster.cli('mailbox create pairs --partitions 3 --replicas 2')
+    def start_one_by_one(self, cluster):
         cluster.kill()
-        for node in cluster.nodes:
+        for node in reversed(cluster.nodes):
             notification = self.start_as_service(node)
             until(lambda: notification() == 'READY=1', f'READY of {node}')
         for node in cluster.nodes:
             wait_ready(node)
+
+    def test_cold_start_one_by_one(self):
+        cluster = self.ready_cluster(3)
+        cluster.cli('mailbox create pairs --partitions 3 --replicas 2')
+        self.start_one_by_one(cluster)
+
+    def test_two_nodes_have_one_voter(self):
+        cluster = self.ready_cluster(2)
+        self.start_one_by_one(cluster)
+        self.assertEqual(may_go(cluster['n2']), {'n2'})
 
 
 class SecondCluster(harness.Case):
@@ -147,9 +156,14 @@ class SecondCluster(harness.Case):
         n1.start()
         n1.cli('mailbox create q')
         n1.cli('publish q stray')
+        channel = n1.pika().channel()
+        channel.confirm_delivery()
         for node in others:
             node.signal(signal.SIGCONT)
         until(lambda: 'join' in warnings(n1).get('second-cluster', ''), 'the advice')
+        with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, 'second cluster'):
+            channel.basic_publish('', 'only.in.the.first', 'lost')
+        channel.connection.close()
         others[0].cli('publish q new')
 
         for node in others:  # it remembers without them

@@ -23,8 +23,7 @@ enum {
 
 void leases_turn(struct controller *c) {
     usec_t now = controller_now(c), length = config_routes_lease(c->config);
-    if (now < c->lease_renew_at || metadata_level(c->metadata) < LEVEL_SAFETY || c->stopping ||
-        c->superseded[0])
+    if (now < c->lease_renew_at || metadata_level(c->metadata) < LEVEL_SAFETY || c->stopping)
         return;
     c->lease_renew_at = now + length / LEASE_RENEWALS;
     requests_catch_up(c, &(struct request_terms){.from = FROM_SELF, .timeout = length, .renews = true});

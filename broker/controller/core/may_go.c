@@ -74,6 +74,7 @@ static const char *cause(struct controller *c, const struct need *needs, const s
 /* "": it may go. */
 static char *why_not(struct controller *c, const struct need *needs, const struct metadata_node *n) {
     const struct need *need = &needs[n->id - 1];
+    struct replica_set voters = readiness_voters(c);
     char *text = controller_part(c, TEXT_BYTES);
     if (!controller_confirmed(c))
         snprintf(text, TEXT_BYTES, "node %s cannot tell: it has no contact with a controller",
@@ -86,17 +87,18 @@ static char *why_not(struct controller *c, const struct need *needs, const struc
                  cause(c, needs, n, need->first_set));
     else if (need->as_voter)
         snprintf(text, TEXT_BYTES, "the cluster would have no majority of voters: %s",
-                 cause(c, needs, n, replica_voters(c->replica)));
+                 cause(c, needs, n, &voters));
     return text;
 }
 
 void may_go_add(struct controller *c, Mr__ClusterStatus *status) {
     const struct metadata *m = c->metadata;
     const struct metadata_partition *p = NULL;
+    struct replica_set voters = readiness_voters(c);
     struct need *needs = controller_part(c, metadata_nodes_count(m) * sizeof *needs);
     for (size_t i = 0; i < metadata_nodes_count(m); i++)
         needs[i].counts = node_counts(c, metadata_node_at(m, i));
-    mark_needed(c, needs, replica_voters(c->replica), NULL);
+    mark_needed(c, needs, &voters, NULL);
     while ((p = metadata_partition_next(m, p ? p->id : 0))) {
         if (metadata_volatile(m, p))
             continue;

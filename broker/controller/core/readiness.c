@@ -146,14 +146,20 @@ static bool waits_for_replicas(struct controller *c) {
 
 /* ---- 4. the vote and the copies ---- */
 
-static bool waits_for_vote(struct controller *c, const struct metadata_node *own) {
+struct replica_set readiness_voters(const struct controller *c) {
     const struct replica_set *voters = replica_voters(c->replica);
+    return voters->count ? *voters
+                         : (struct replica_set){.count = 1, .members = {election_leader(c->election)}};
+}
+
+static bool waits_for_vote(struct controller *c, const struct metadata_node *own) {
+    struct replica_set voters = readiness_voters(c);
     uint32_t wanted = election_voters_wanted(metadata_nodes_in(c->metadata));
     bool gets_none = own->state != NODE_ALIVE && /* see change_voters */
                      wanted == election_voters_wanted(metadata_nodes_usable(c->metadata));
-    bool vacant = metadata_survivors(c->metadata, voters) < wanted;
+    bool vacant = metadata_survivors(c->metadata, &voters) < wanted;
     bool changing = replica_config_index(c->replica) > replica_commit(c->replica);
-    return (changing || (vacant && !gets_none && !replica_set_has(voters, c->self))) &&
+    return (changing || (vacant && !gets_none && !replica_set_has(&voters, c->self))) &&
            waits(c, "this node does not have its vote yet");
 }
 
@@ -198,7 +204,7 @@ static bool refuses(const struct controller *c, const struct peer *p) {
 static bool is_early(struct controller *c) {
     const struct replica_set *voters = replica_voters(c->replica);
     uint32_t stopped = 0;
-    if (!metadata_cluster_id(c->metadata)) {
+    if (!metadata_cluster_id(c->metadata) || !voters->count) {
         PEERS_EACH(c, p) {
             if (!refuses(c, p) && (!p->link || !p->introduced || (c->empty && p->introduction.cluster_id)))
                 return false;

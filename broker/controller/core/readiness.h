@@ -25,6 +25,8 @@ struct readiness {
 /* ---- readiness.c ---- */
 
 void readiness_tick(struct controller *c);
+/* The voters, also while the founder is the only one: no log entry says that. */
+struct replica_set readiness_voters(const struct controller *c);
 void on_behind(struct controller_link *from, const void *message, struct body *body);
 /* Whether this controller is connected to all shards of that node. */
 bool readiness_reaches(const struct controller *c, const struct peer *p);

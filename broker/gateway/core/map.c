@@ -60,6 +60,10 @@ enum err map_missing(const struct map *m, const char *mailbox, const char *subsc
     bool whole = box && map_mailbox_whole(box);
     if (whole && (!subscription || map_has_subscription(box, subscription)))
         return ERR_OK;
+    if (m->superseded && !box) { /* the first cluster may have it */
+        snprintf(text, ERR_DETAIL_BYTES, TEXT_SUPERSEDED);
+        return ERR_DENIED;
+    }
     enum err code = box && !whole ? ERR_UNAVAILABLE : map_lacks(m);
     if (code == ERR_UNAVAILABLE)
         snprintf(text, ERR_DETAIL_BYTES, TEXT_UNKNOWN_YET, whole ? "subscription" : "mailbox",

@@ -94,6 +94,7 @@ struct map {
     bool known;     /* a complete map has been received */
     bool receiving; /* a complete map is being received */
     bool confirmed; /* a mailbox that is not in the map does not exist */
+    bool superseded; /* this node has founded a second cluster, so nobody may publish */
     uint64_t version;
     unsigned level; /* release level of the cluster; 0: the controller is below LEVEL_JOBS */
     struct map_mailbox *by_id;
