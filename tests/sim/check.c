@@ -413,6 +413,17 @@ static uint64_t *sent_below(struct log *l, const struct box *b, int k, uint64_t 
     return &l->sent_below[k][by_key ? origin_of(l, offset)->key : origin_of(l, offset)->priority];
 }
 
+/* A leader's deliveries leave in order, so those that it held back before this one have left too, even if they
+ * never arrive. */
+static void order_left(struct log *l, const struct box *b, int k, uint64_t offset, uint64_t epoch) {
+    uint64_t *below = sent_below(l, b, k, offset);
+    for (; *below <= offset; ++*below) {
+        struct history *h = check_history(l, k, *below);
+        if (h->held_back && h->sent_epoch == epoch && sent_below(l, b, k, *below) == below)
+            h->held_back = false;
+    }
+}
+
 /* First deliveries must be in order: all of them if exclusive, those of the same key if by key. One that is
  * held back until earlier messages are dropped may never leave, so it counts when it arrives. */
 static void check_order(struct process *p, uint64_t partition, const struct box *b, int k, uint64_t offset,
@@ -429,7 +440,7 @@ static void check_order(struct process *p, uint64_t partition, const struct box 
                       (unsigned long long)(*below - 1));
     h->held_back = held_back;
     if (!held_back)
-        *below = offset + 1;
+        order_left(l, b, k, offset, h->sent_epoch);
 }
 
 static void order_arrived(struct sim *s, int k, const struct delivery *d, uint64_t offset) {
@@ -438,8 +449,7 @@ static void order_arrived(struct sim *s, int k, const struct delivery *d, uint64
     if (!b || l->recreated[k] || losses_offset(l, offset, d->epoch) ||
         !check_history(l, k, offset)->held_back)
         return;
-    uint64_t *below = sent_below(l, b, k, offset);
-    *below = *below > offset ? *below : offset + 1;
+    order_left(l, b, k, offset, d->epoch);
     check_history(l, k, offset)->held_back = false;
 }
 
