@@ -108,7 +108,7 @@ void child_settled(struct child *child);
 enum node_readiness {
     READINESS_UNKNOWN, /* none yet, or an earlier release */
     READINESS_WAITING,
-    READINESS_EARLY, /* it waits, but so many nodes are stopped that there is no cluster to catch up with */
+    READINESS_ALONE, /* not ready, but it has no cluster to catch up with: that is stopped, or has removed it */
     READINESS_READY
 };
 enum { PROCESS_REASON_BYTES = 384 };

@@ -459,7 +459,7 @@ static void record_settled(struct supervisor *s) {
             node = process_readiness(s->processes[i].segment, reason);
     }
     s->settled = all && (node == READINESS_READY || node == READINESS_UNKNOWN);
-    if (!s->notified && (s->settled || (late && node == READINESS_EARLY))) {
+    if (!s->notified && (s->settled || (late && node == READINESS_ALONE))) {
         s->notified = true;
         notify_init_system("READY=1");
     }

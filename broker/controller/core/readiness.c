@@ -64,6 +64,10 @@ static bool names_this_disk(const struct controller *c, const struct metadata_no
     return same;
 }
 
+static bool is_removed(const struct controller *c, const struct metadata_node *own) {
+    return own && own->state == NODE_LEFT && own->info.controller == c->self;
+}
+
 static bool waits_for_metadata(struct controller *c, const struct metadata_node *own) {
     char forming[ERR_DETAIL_BYTES];
     if (c->superseded[0])
@@ -74,7 +78,7 @@ static bool waits_for_metadata(struct controller *c, const struct metadata_node 
     }
     if (!controller_confirmed(c) || !c->caught_up || replica_damaged(c->replica))
         return waits(c, "this node has not caught up with the cluster's metadata");
-    if (own && own->state == NODE_LEFT && own->info.controller == c->self)
+    if (is_removed(c, own))
         return waits(c, "this node was removed from the cluster");
     return !names_this_disk(c, own) && waits(c, "the cluster has not registered this node's disk yet");
 }
@@ -201,7 +205,7 @@ static bool refuses(const struct controller *c, const struct peer *p) {
 }
 
 /* So many nodes are known not to run that there is no cluster to catch up with. A silent node may run. */
-static bool is_early(struct controller *c) {
+static bool cluster_stopped(struct controller *c) {
     const struct replica_set *voters = replica_voters(c->replica);
     uint32_t stopped = 0;
     if (!metadata_cluster_id(c->metadata) || !voters->count) {
@@ -230,14 +234,15 @@ void readiness_tick(struct controller *c) {
         return;
     r->check_at = controller_now(c);
     r->reason[0] = 0;
-    r->reached |=
-        controller_confirmed(c) && (c->leads || leader->reaches_us || (own && own->state == NODE_LEFT) ||
-                                    link_level(leader->link->link) < LEVEL_SAFETY);
+    r->reached |= controller_confirmed(c) && (c->leads || leader->reaches_us || is_removed(c, own) ||
+                                              link_level(leader->link->link) < LEVEL_SAFETY);
     bool behind = waits_for_metadata(c, own) || waits_to_be_reached(c) || waits_for_replicas(c);
     if (!behind && !r->restored && !waits_for_vote(c, own) && !waits_for_copies(c, own))
         r->restored = true;
     r->restored = r->restored && own && own->state == NODE_ALIVE;
-    r->state = !r->reason[0] ? READINESS_READY : is_early(c) ? READINESS_EARLY : READINESS_WAITING;
+    r->state = !r->reason[0]                              ? READINESS_READY
+               : is_removed(c, own) || cluster_stopped(c) ? READINESS_ALONE
+                                                          : READINESS_WAITING;
     c->beat_wanted |= r->counts == behind;
     r->counts = !behind;
 }
