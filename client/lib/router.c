@@ -6,6 +6,9 @@
  * After the first such message of a session, the gateway pushes each change of the table. Until the table is
  * here, messages are held back, with all later ones, so that their order stays. While some node is below
  * LEVEL_JOBS, nothing is pushed: the client asks for the table, and uses it for ROUTER_POLL_USEC.
+ *
+ * A push may be late, so the table is used only under a lease from the gateway (gateway/routes.c). A client
+ * that routes renews it in advance. One that has been idle for long asks with its next message.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +18,7 @@
 #include "client/lib/publish.h"
 
 #define ROUTER_POLL_USEC (40 * USEC_MS)
+#define ROUTER_IDLE_USEC (60 * USEC_S) /* without a routed message: stop renewing the lease */
 #define DELAY_HEADER     "x-delay"
 
 #define ROUTER_PASS_USEC (20 * USEC_MS) /* between two looks at patient messages whose copies did not fit */
@@ -35,9 +39,14 @@ struct held {
 struct router {
     struct exchanges table;
     struct routes routes;
+    int64_t delay;      /* of the delayed ones among these routes, by the message's header */
     usec_t valid_until; /* the table is for messages that were accepted before */
     enum { ROUTER_NEW, ROUTER_WATCHING, ROUTER_POLLS } state; /* in this session */
     usec_t polled_at;                                         /* 0: no request is in progress */
+    usec_t asked_at;                                          /* for a lease; 0: it has the answer */
+    usec_t renew_at;                                          /* 0: do not renew it */
+    usec_t used_at;                                           /* the last renewal that followed a message */
+    bool used;                                                /* since the last renewal */
     unsigned checking;                                        /* threads in router_check_exchange */
     struct held *held;
     uint64_t passes; /* over `held` */
@@ -86,7 +95,7 @@ static void on_copy(void *ctx, const mr_receipt *receipt, const mr_error *error)
     free(all);
 }
 
-static void accept_copies(mr_client *c, const char *exchange, const struct outgoing *o) {
+static void accept_copies(mr_client *c, const char *exchange, struct outgoing *o) {
     const struct routes *routes = &c->router->routes;
     struct copies *all = xcalloc(1, sizeof *all);
     struct entry each = o->entry;
@@ -100,6 +109,8 @@ static void accept_copies(mr_client *c, const char *exchange, const struct outgo
     each.ctx = all;
     for (size_t i = 0; i < routes->count; i++) {
         const struct route_target *t = &routes->items[i];
+        if (c->router->delay)
+            o->attributes.delay = t->delayed ? c->router->delay : 0;
         if (outgoing_accept(c, t->foreign ? exchange : "", t->mailbox, o, &each, &error) != MR_OK) {
             entry_fail(c, &each, &error);
             client_kick(c);
@@ -110,8 +121,8 @@ static void accept_copies(mr_client *c, const char *exchange, const struct outgo
 /* --- routing --------------------------------------------------------------------- */
 
 /* As in RabbitMQ's plugin, a value that is no positive number means no delay. */
-static int read_delay(struct outgoing *o, mr_error *error) {
-    for (size_t i = 0; i < o->headers_count && !attributes_timed(&o->attributes); i++) {
+static int read_delay(const struct outgoing *o, int64_t *delay, mr_error *error) {
+    for (size_t i = 0; i < o->headers_count && !*delay && !attributes_timed(&o->attributes); i++) {
         const struct batch_field *h = &o->headers[i];
         char text[32] = "";
         if (h->name_size != strlen(DELAY_HEADER) || memcmp(h->name, DELAY_HEADER, h->name_size) != 0 ||
@@ -121,7 +132,7 @@ static int read_delay(struct outgoing *o, mr_error *error) {
         double usec = strtod(text, NULL) * (double)USEC_MS;
         if (usec > (double)ATTRIBUTE_US_MAX)
             return error_set(error, MR_EINVALID, DELAY_HEADER " is more than 10 years");
-        o->attributes.delay = usec > 0 ? (int64_t)usec : 0;
+        *delay = usec > 0 ? (int64_t)usec : 0;
     }
     return MR_OK;
 }
@@ -134,6 +145,7 @@ static int find_routes(mr_client *c, const char *exchange, const char *key, stru
     struct route_message message = {key, o->given.more_keys, o->given.more_keys_count, headers,
                                     o->headers_count};
     const struct exchange *e = exchanges_find(&r->table, exchange);
+    r->used |= e != NULL;
     for (size_t i = 0; i < o->headers_count; i++) {
         const struct batch_field *h = &o->headers[i];
         headers[i] = (struct route_header){h->name, h->name_size, h->value, h->value_size};
@@ -151,7 +163,11 @@ static int find_routes(mr_client *c, const char *exchange, const char *key, stru
             r->routes.count = 1;
         }
     }
-    return e && e->delayed ? read_delay(o, error) : MR_OK;
+    r->delay = 0;
+    for (size_t i = 0; i < r->routes.count; i++)
+        if (r->routes.items[i].delayed)
+            return read_delay(o, &r->delay, error);
+    return MR_OK;
 }
 
 /* After find_routes. */
@@ -161,6 +177,8 @@ static int accept_routed(mr_client *c, const char *exchange, const char *key, st
         outgoing_header(o, ROUTE_KEY_HEADER, key, strlen(key));
         outgoing_header(o, ROUTE_EXCHANGE_HEADER, exchange, strlen(exchange));
     }
+    if (c->router->delay)
+        o->attributes.delay = c->router->delay;
     int code = outgoing_fits(c, o, error);
     if (code == MR_OK)
         accept_copies(c, exchange, o);
@@ -263,13 +281,14 @@ static bool held_accept(mr_client *c, struct held *h) {
 }
 
 void router_tick(mr_client *c, usec_t now) {
-    static const struct err_detail no_refusal;
+    static const struct err_detail no_refusal, no_lease = {
+        ERR_UNAVAILABLE, "the node cannot tell whether its exchanges are current, see 'mailroom cluster status'"};
     struct held *h, *next;
     mr_error error;
     if (!c->held_back)
         return;
     error_set(&error, MR_ETIMEOUT, "publish timed out before the message was routed: %s",
-              waiting_for(c, &no_refusal));
+              waiting_for(c, c->router->asked_at ? &no_lease : &no_refusal));
     DL_FOREACH_SAFE(c->router->held, h, next) {
         if (h->entry.deadline <= now)
             held_end(c, h, &error);
@@ -300,16 +319,26 @@ static bool table_read(mr_client *c, ProtobufCBinaryData bytes, usec_t valid_unt
     return fine;
 }
 
+/* The lease counts from the question, because the answer may have been delayed. */
+static void lease_read(struct router *r, usec_t lease, usec_t now) {
+    if (lease <= 0 || lease >= USEC_NEVER / 2 || !r->asked_at)
+        return;
+    r->valid_until = r->asked_at + lease;
+    r->asked_at = 0;
+    usec_t half = (r->valid_until - now) / 2;
+    r->renew_at = now + (half > ROUTER_POLL_USEC ? half : ROUTER_POLL_USEC);
+}
+
 void on_routes(struct session *s, const Mr__Routes *m) {
-    Mr__RoutesSeen seen = MR__ROUTES_SEEN__INIT;
-    seen.number = m->number;
-    router_of(s->client)->state = m->number ? ROUTER_WATCHING : ROUTER_POLLS;
+    struct router *r = router_of(s->client);
+    r->state = m->number ? ROUTER_WATCHING : ROUTER_POLLS;
     if (!m->number)
         return;
-    if (table_read(s->client, m->table, USEC_NEVER))
-        frame_send_routes_seen(s->link, &seen, NULL, 0);
-    else
+    lease_read(r, m->lease_us, loop_now(s->client->loop));
+    if (!table_read(s->client, m->table, link_level(s->link) < LEVEL_SAFETY ? USEC_NEVER : r->valid_until))
         session_refuse(s, "ROUTES: the table is malformed");
+    else if (m->table.len)
+        SEND(s->link, routes_seen, .number = m->number);
 }
 
 static void on_polled(mr_client *c, const struct waiter *result) {
@@ -329,12 +358,13 @@ static void on_polled(mr_client *c, const struct waiter *result) {
 
 static void ask_for_table(mr_client *c) {
     struct router *r = c->router;
-    Mr__RoutesSeen watch = MR__ROUTES_SEEN__INIT;
     Mr__ExchangeList list = MR__EXCHANGE_LIST__INIT;
-    if (r->state == ROUTER_NEW) {
+    if (r->state == ROUTER_NEW)
         r->state = session_is_older(c) ? ROUTER_POLLS : ROUTER_WATCHING;
-        if (r->state == ROUTER_WATCHING)
-            frame_send_routes_seen(c->session->link, &watch, NULL, 0);
+    if (r->state == ROUTER_WATCHING && !r->asked_at) {
+        r->asked_at = clock_now();
+        r->renew_at = 0;
+        SEND(c->session->link, routes_seen, .wants_lease = true);
     }
     if (r->state != ROUTER_POLLS || r->polled_at)
         return;
@@ -343,8 +373,24 @@ static void ask_for_table(mr_client *c) {
     call_background(c, MR__REQUEST__WHAT_EXCHANGE_LIST, &list, on_polled);
 }
 
+static void renew(mr_client *c, usec_t now) {
+    struct router *r = c->router;
+    if (now < r->renew_at) {
+        client_wake(c, r->renew_at);
+        return;
+    }
+    if (r->used)
+        r->used_at = now;
+    r->used = false;
+    r->renew_at = 0;
+    if (r->used_at && now - r->used_at < ROUTER_IDLE_USEC)
+        ask_for_table(c);
+}
+
 void router_pump(mr_client *c, usec_t now) {
     struct router *r = c->router;
+    if (r && r->renew_at)
+        renew(c, now);
     if (r && r->checking && r->valid_until <= now)
         ask_for_table(c);
     if (!c->held_back)
@@ -378,7 +424,7 @@ void router_lost(mr_client *c) {
     if (!c->router)
         return;
     c->router->state = ROUTER_NEW;
-    c->router->valid_until = 0;
+    c->router->valid_until = c->router->asked_at = c->router->renew_at = 0;
 }
 
 void router_free(mr_client *c) {

@@ -80,11 +80,13 @@ struct walk {
     bool *seen;    /* by place in the table; NULL until there is a second exchange */
     size_t *later; /* places that are still to be visited */
     size_t later_count;
+    size_t delayed_count; /* places of delayed exchanges, from the end of `later`; they are visited last */
+    bool delayed;         /* one of them was visited */
 };
 
-static void add_target(struct routes *r, const char *mailbox, bool foreign) {
+static void add_target(struct routes *r, const char *mailbox, bool foreign, bool delayed) {
     xgrow(&r->items, &r->capacity, r->count + 1, sizeof *r->items);
-    r->items[r->count++] = (struct route_target){mailbox, foreign};
+    r->items[r->count++] = (struct route_target){mailbox, foreign, delayed};
 }
 
 static void visit_later(struct walk *w, const char *name) {
@@ -97,7 +99,7 @@ static void visit_later(struct walk *w, const char *name) {
     }
     size_t place = (size_t)(e - w->table->items);
     if (!w->seen[place])
-        w->later[w->later_count++] = place;
+        w->later[e->delayed && !w->delayed ? w->table->count - ++w->delayed_count : w->later_count++] = place;
     w->seen[place] = true;
 }
 
@@ -120,7 +122,7 @@ static bool follow_bindings(struct walk *w, const struct exchange *e, enum excha
         if (b->to_exchange)
             visit_later(w, b->mailbox);
         else
-            add_target(w->out, b->mailbox, b->foreign);
+            add_target(w->out, b->mailbox, b->foreign, w->delayed);
     }
     return matched;
 }
@@ -128,6 +130,7 @@ static bool follow_bindings(struct walk *w, const struct exchange *e, enum excha
 static void visit(struct walk *w, const struct exchange *e) {
     const struct route_message *m = w->message;
     bool matched = false, by_key = e->type == EXCHANGE_DIRECT || e->type == EXCHANGE_TOPIC;
+    w->delayed |= e->delayed;
     if (!m)
         follow_bindings(w, e, EXCHANGE_FANOUT, "");
     for (size_t i = 0; m && i <= (by_key ? m->more_keys_count : 0); i++)
@@ -148,6 +151,8 @@ static void keep_each_once(struct routes *r) {
     for (size_t i = 1; i < r->count; i++)
         if (target_compare(&r->items[kept - 1], &r->items[i]) != 0)
             r->items[kept++] = r->items[i];
+        else
+            r->items[kept - 1].delayed &= r->items[i].delayed;
     r->count = kept;
 }
 
@@ -159,14 +164,14 @@ bool route_targets(const struct exchanges *x, const char *exchange, const struct
               sizeof *out->addresses);
         for (size_t i = 0; i <= message->more_keys_count; i++)
             if (route_default_target(exchange, key_at(message, i), out->addresses[i]))
-                add_target(out, out->addresses[i], false);
+                add_target(out, out->addresses[i], false, false);
     } else {
         struct walk w = {.table = x, .message = message, .out = out, .first = exchanges_find(x, exchange)};
         if (!w.first)
             return exchange_is_built_in(exchange);
         visit(&w, w.first);
-        while (w.later_count)
-            visit(&w, &x->items[w.later[--w.later_count]]);
+        while (w.later_count || w.delayed_count)
+            visit(&w, &x->items[w.later[w.later_count ? --w.later_count : x->count - w.delayed_count--]]);
         free(w.seen);
         free(w.later);
     }

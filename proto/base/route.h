@@ -23,6 +23,7 @@ struct route_message {
 struct route_target {
     const char *mailbox; /* valid until the table changes or the routes are used again */
     bool foreign;        /* see struct binding */
+    bool delayed;        /* every way to it leads through a delayed exchange */
 };
 
 /* Initially zeroed; use it again for the next message. */
