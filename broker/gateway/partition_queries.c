@@ -221,9 +221,10 @@ void on_request(void *ctx, struct link *link, const void *header, struct body *b
         loop_now(s->gateway->loop) + (left < REQUEST_DEADLINE_MAX_US ? left : REQUEST_DEADLINE_MAX_US);
     char text[ERR_DETAIL_BYTES];
     enum err code = needs_jobs(m) ? gateway_has_jobs(s->gateway, "this request or one of its settings", text) : ERR_OK;
-    if (!code && m->expires && m->expires <= loop_now(s->gateway->loop)) {
-        code = ERR_UNAVAILABLE;
-        snprintf(text, sizeof text, TEXT_REQUEST_EXPIRED);
+    if (m->expires && m->expires <= loop_now(s->gateway->loop)) {
+        SEND(link, response, .request = m->request, .code = ERR_UNAVAILABLE, .text = (char *)TEXT_REQUEST_EXPIRED,
+             .not_begun = true, .clock = loop_now(s->gateway->loop));
+        return;
     }
     if (!code && needs_catch_up(s->gateway, m)) {
         snprintf(text, sizeof text, TEXT_CATCHING_UP);

@@ -2,50 +2,45 @@
 /*
  * Administration: one request, one response. Until its deadline, a request is resent with the same
  * number after lost connections and temporary errors, unless it must not be applied twice.
+ *
+ * A call that has returned has no later effect. So when a copy of a change gets no reply, the call neither
+ * sends another one nor returns before that copy has expired (wire/request_kind.h).
  */
 #include <stdlib.h>
 #include <string.h>
 
+#include <xxhash.h>
+
 #include "base/settings.h"
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
+#include "wire/request_kind.h"
 #include "wire/settings_message.h"
 
 #define CALL_PAUSE_MIN_USEC (20 * USEC_MS)
 #define CALL_PAUSE_MAX_USEC (500 * USEC_MS)
+#define CALL_ONCE_USEC_MAX  (600 * USEC_S) /* no gateway waits longer */
 /* Below LEVEL_JOBS, publishers poll the exchanges. After this time, all have a change. */
 #define CALL_SPREAD_USEC (60 * USEC_MS)
 
-/* How requests are resent. Every request that changes something needs a row. */
+/* Requests that need more than their request_kind(). */
 static const struct call_kind {
     Mr__Request__WhatCase what_case;
-    bool changes;    /* if there is no reply, it may have been applied */
-    bool once;       /* never resent */
     int gone_ok;     /* when resent, this error means that the first attempt was applied; 0: none */
     bool stale_ends; /* return ERR_STALE at once: the caller has to make another request */
     unsigned level;  /* that the gateway needs */
 } call_kinds[] = {
-    {MR__REQUEST__WHAT_MAILBOX_CREATE, .changes = true},
-    {MR__REQUEST__WHAT_MAILBOX_UPDATE, .changes = true},
-    {MR__REQUEST__WHAT_MAILBOX_DELETE, .changes = true, .gone_ok = MR_ENOTFOUND},
-    {MR__REQUEST__WHAT_MAILBOX_PURGE, .changes = true, .once = true},
-    {MR__REQUEST__WHAT_MAILBOX_RELEASE, .changes = true},
-    {MR__REQUEST__WHAT_MAILBOX_RECOVER, .changes = true, .once = true},
-    {MR__REQUEST__WHAT_SUBSCRIPTION_CREATE, .changes = true, .gone_ok = MR_EEXISTS},
-    {MR__REQUEST__WHAT_SUBSCRIPTION_DELETE, .changes = true, .gone_ok = MR_ENOTFOUND},
-    {MR__REQUEST__WHAT_NODE_DRAIN, .changes = true},
-    {MR__REQUEST__WHAT_NODE_RESUME, .changes = true},
-    {MR__REQUEST__WHAT_NODE_REMOVE, .changes = true, .gone_ok = MR_ENOTFOUND},
-    {MR__REQUEST__WHAT_NODE_RELOAD, .changes = true},
-    {MR__REQUEST__WHAT_CONNECTION_CLOSE, .changes = true, .gone_ok = MR_ENOTFOUND},
-    {MR__REQUEST__WHAT_NODE_UPGRADE, .changes = true},
-    {MR__REQUEST__WHAT_USER_CHANGE, .changes = true, .stale_ends = true},
-    {MR__REQUEST__WHAT_EXCHANGE_CHANGE, .changes = true},
-    {MR__REQUEST__WHAT_MAILBOX_PURGE_READY, .changes = true, .once = true, .level = LEVEL_JOBS},
-    {MR__REQUEST__WHAT_SUBSCRIPTION_PAUSE, .changes = true, .level = LEVEL_JOBS},
-    {MR__REQUEST__WHAT_BALANCING_PAUSE, .changes = true, .level = LEVEL_JOBS},
+    {MR__REQUEST__WHAT_MAILBOX_DELETE, .gone_ok = MR_ENOTFOUND},
+    {MR__REQUEST__WHAT_SUBSCRIPTION_CREATE, .gone_ok = MR_EEXISTS},
+    {MR__REQUEST__WHAT_SUBSCRIPTION_DELETE, .gone_ok = MR_ENOTFOUND},
+    {MR__REQUEST__WHAT_NODE_REMOVE, .gone_ok = MR_ENOTFOUND},
+    {MR__REQUEST__WHAT_CONNECTION_CLOSE, .gone_ok = MR_ENOTFOUND},
+    {MR__REQUEST__WHAT_USER_CHANGE, .stale_ends = true},
+    {MR__REQUEST__WHAT_MAILBOX_PURGE_READY, .level = LEVEL_JOBS},
+    {MR__REQUEST__WHAT_SUBSCRIPTION_PAUSE, .level = LEVEL_JOBS},
+    {MR__REQUEST__WHAT_BALANCING_PAUSE, .level = LEVEL_JOBS},
     {MR__REQUEST__WHAT_MAILBOX_RESOLVE, .level = LEVEL_JOBS},
-    {MR__REQUEST__WHAT__NOT_SET}, /* all others: they only ask */
+    {MR__REQUEST__WHAT__NOT_SET}, /* all others */
 };
 
 /* --- on the client's thread ------------------------------------------------- */
@@ -61,6 +56,23 @@ static void call_complete(mr_client *c, struct call *call, int code, const char 
     pthread_cond_broadcast(&c->changed);
 }
 
+static bool may_be_applied(const struct call *call) {
+    return request_kind(call->what_case) != REQUEST_READS && (call->in_flight || call->resent);
+}
+
+/* Gateways of earlier releases have not told their clock, and ignore both fields. */
+static void limit_copy(mr_client *c, struct call *call, Mr__Request *head, usec_t now) {
+    enum request_kind kind = request_kind(call->what_case);
+    usec_t until = now + (kind == REQUEST_ONCE ? CALL_ONCE_USEC_MAX : REQUEST_COPY_US);
+    if (kind == REQUEST_READS)
+        return;
+    if (until > call->deadline)
+        until = call->deadline;
+    head->id = XXH64(c->producer.bytes, sizeof c->producer.bytes, call->request);
+    head->expires = remote_clock_at(&c->session->clock, until);
+    call->expires = head->expires ? until : 0;
+}
+
 static void call_send(mr_client *c, struct call *call, usec_t now) {
     Mr__Request head = MR__REQUEST__INIT;
     if (call->level > link_level(c->session->link)) {
@@ -72,6 +84,7 @@ static void call_send(mr_client *c, struct call *call, usec_t now) {
     call->waiter->answer_size = 0;
     head.request = call->request;
     head.deadline_us = call->deadline - now;
+    limit_copy(c, call, &head, now);
     /* Concatenated protobuf messages decode as one message. */
     size_t head_size = mr__request__get_packed_size(&head);
     uint8_t *bytes = xmalloc(head_size + call->packed_size);
@@ -105,7 +118,7 @@ void calls_tick(mr_client *c, usec_t now) {
             continue;
         }
         char text[MR_ERROR_TEXT_BYTES];
-        bool maybe = call->kind->changes && (call->in_flight || call->resent);
+        bool maybe = may_be_applied(call);
         snprintf(text, sizeof text, "%s: %.180s",
                  maybe ? "outcome unknown, the request may have been applied" : "timed out",
                  waiting_for(c, &call->refusal));
@@ -116,29 +129,37 @@ void calls_tick(mr_client *c, usec_t now) {
 void calls_lost(mr_client *c) {
     struct call *call, *next;
     HASH_ITER(hh, c->calls, call, next) {
-        call->resent |= call->in_flight;
-        if (call->in_flight && call->kind->once)
+        if (!call->in_flight)
+            continue;
+        call->resent = true;
+        call->in_flight = false;
+        call->retry_at = call->expires;
+        if (request_kind(call->what_case) != REQUEST_ONCE)
+            continue;
+        err_set(&call->refusal, ERR_CLOSED, "the connection was lost before the reply");
+        if (call->expires)
+            call->deadline = call->expires;
+        else
             call_complete(c, call, MR_EUNKNOWN,
                           "the connection was lost before the reply: the request may have been applied");
-        else
-            call->in_flight = false;
     }
 }
 
 void calls_fail_all(mr_client *c, int code, const char *text) {
     struct call *call, *next;
     HASH_ITER(hh, c->calls, call, next)
-    call_complete(c, call, call->kind->changes && (call->in_flight || call->resent) ? MR_EUNKNOWN : code,
-                  text);
+    call_complete(c, call, may_be_applied(call) ? MR_EUNKNOWN : code, text);
 }
 
 void on_response(struct session *s, const Mr__Response *m) {
     mr_client *c = s->client;
     struct call *call;
     HASH_FIND(hh, c->calls, &m->request, sizeof m->request, call);
+    remote_clock_set(&s->clock, m->clock, clock_now());
     if (!call)
         return;
-    bool final = call->kind->once || (call->kind->stale_ends && m->code == ERR_STALE);
+    bool final = (request_kind(call->what_case) == REQUEST_ONCE && !m->not_begun) ||
+                 (call->kind->stale_ends && m->code == ERR_STALE);
     if (code_is_temporary((int)m->code) && !final) {
         err_set(&call->refusal, (enum err)m->code, "%s", m->text);
         call->in_flight = false;
@@ -148,7 +169,7 @@ void on_response(struct session *s, const Mr__Response *m) {
         client_wake(c, call->retry_at);
         return;
     }
-    if (!m->code && call->kind->what_case == MR__REQUEST__WHAT_EXCHANGE_CHANGE &&
+    if (!m->code && call->what_case == MR__REQUEST__WHAT_EXCHANGE_CHANGE &&
         (m->incomplete || session_is_older(c))) {
         call->applied = true;
         call->deadline = loop_now(c->loop) + CALL_SPREAD_USEC;
@@ -202,6 +223,7 @@ static struct call *call_start(mr_client *c, Mr__Request__WhatCase what_case, vo
     call->packed_size = mr__request__get_packed_size(&request);
     call->packed = xmalloc(call->packed_size);
     mr__request__pack(&request, call->packed);
+    call->what_case = what_case;
     call->kind = call_kinds;
     while (call->kind->what_case && call->kind->what_case != what_case)
         call->kind++;

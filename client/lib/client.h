@@ -22,6 +22,7 @@
 #include "base/body.h"
 #include "base/err.h"
 #include "base/level.h"
+#include "base/remote_clock.h"
 #include "base/login.h"
 #include "base/route.h"
 #include "base/settings.h"
@@ -394,10 +395,12 @@ struct call {
     uint64_t request;
     uint8_t *packed; /* the Request without number and deadline */
     size_t packed_size;
+    Mr__Request__WhatCase what_case;
     const struct call_kind *kind;
     bool resent; /* it was sent before, and the reply was lost */
     bool in_flight;
-    bool applied; /* it succeeds at its deadline */
+    bool applied;   /* it succeeds at its deadline */
+    usec_t expires; /* the copy in flight may begin until then (wire/request_kind.h); 0: no such limit */
     usec_t deadline;
     usec_t retry_at;
     usec_t backoff;
@@ -420,6 +423,7 @@ struct session { /* one connection; there are two while the client moves to anot
     bool pending; /* a reply is pending */
     usec_t pending_since;
     bool goaway; /* GOAWAY received */
+    struct remote_clock clock; /* of the gateway */
     char address[ADDRESS_BYTES_MAX];
     size_t window;        /* bytes that may wait for receipts */
     size_t message_bytes; /* largest message */
@@ -504,6 +508,7 @@ struct mr_client {
 
     struct router *router;   /* NULL: no exchange was used yet */
     struct replies *replies; /* NULL: no request was made yet */
+    bool any_id;             /* MR_CLIENT_ANY_ID */
     uint32_t held_back;      /* messages that wait in the router */
     int blocked;             /* for mr_client_blocked, */
     usec_t blocked_until;    /* until then */

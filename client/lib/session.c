@@ -80,6 +80,7 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
     if (s->batch_bytes > s->window)
         s->batch_bytes = s->window;
     s->state = SESSION_OPEN;
+    remote_clock_set(&s->clock, m->clock, clock_now());
     s->since = loop_now(c->loop);
     connector_learn(&c->connector, m->addresses, m->n_addresses);
     struct session *old = c->session; /* after GOAWAY */
