@@ -153,7 +153,7 @@ enum err batch_check(const void *data, size_t size, struct err_detail *detail) {
         return err_set(detail, ERR_INVALID, "batch: sequence %llu not above after %llu",
                        (unsigned long long)h.sequence, (unsigned long long)h.after);
     unsigned origin = h.flags & BATCH_FLAG_DEAD_LETTER ? BATCH_FLAG_ORIGIN : 0;
-    if (h.flags & ~(BATCH_FLAG_DEAD_LETTER | BATCH_FLAG_SCHEDULED | origin))
+    if (h.flags & ~(BATCH_FLAG_DEAD_LETTER | BATCH_FLAG_SCHEDULED | BATCH_FLAG_ANY_ID | origin))
         return err_set(detail, ERR_INVALID, "batch: flags %02x are not allowed in a publish", h.flags);
     return check_messages(data, &h, detail);
 }

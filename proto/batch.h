@@ -64,7 +64,8 @@ enum {
     BATCH_FLAG_FILTERED = 8,  /* the leader has left out some of the published messages */
     /* From LEVEL_SAFETY on: */
     BATCH_FLAG_WALL_TIME = 16, /* due times follow the wall clock, and none is before `published` */
-    BATCH_FLAG_ORIGIN = 32     /* dead letters: a broker has written the headers that say where they died */
+    BATCH_FLAG_ORIGIN = 32,    /* dead letters: a broker has written the headers that say where they died */
+    BATCH_FLAG_ANY_ID = 64     /* no message is left out because its id is known */
 };
 
 struct batch_attributes;

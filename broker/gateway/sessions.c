@@ -77,6 +77,11 @@ void on_lookup(void *ctx, struct link *link, const void *header, struct body *bo
             frame_send_failure(link, m->request, code, text);
         return;
     }
+    if (name.subscription[0] && !map_has_subscription(box, name.subscription))
+        log_event(LOG_WARN, EVENT_NAME_MISMATCH, box->name,
+                  "messages for the queue '%s/%s' go to mailbox %s and all its subscriptions: it has none "
+                  "named '%s'",
+                  box->name, name.subscription, box->name, name.subscription);
     Mr__MailboxInfo info = MR__MAILBOX_INFO__INIT;
     info.request = m->request;
     info.mailbox_id = box->id;
@@ -88,7 +93,9 @@ void on_lookup(void *ctx, struct link *link, const void *header, struct body *bo
     info.loads = loads_of(box);
     info.n_loads = box->partition_count;
     /* an unconfirmed map may be outdated; then on_publish decides */
-    info.level = s->gateway->map.confirmed ? s->gateway->map.level : mailroom_level;
+    info.level = s->gateway->map.level;
+    if (!s->gateway->map.confirmed && info.level < LEVEL_JOBS && mailroom_level >= LEVEL_JOBS)
+        info.level = LEVEL_JOBS;
     /* at a limit, the order of publishing decides which messages stay */
     info.priorities = box->settings.max_messages || box->settings.max_bytes ? 0 : box->settings.priorities;
     struct lookup *known = lookup_of(s, box->id);

@@ -81,10 +81,12 @@ static enum err admit_ids(struct dispatcher *d, struct admitted *a, const char *
     struct batch_message m;
     struct id_hash hash;
     int64_t after = window_start(d);
+    bool any = a->header.flags & BATCH_FLAG_ANY_ID;
     for (uint32_t i = 0; batch_next(&cursor, &m); i++) {
         bool has_id = message_id(&m, &hash);
-        bool known = has_id && (ids_has(&d->ledger->ids, hash, after) || ids_has(&a->ids, hash, after) ||
-                                (ids_has(&d->proposed_ids, hash, after) && !MUTATED(ids_in_flight_ignored)));
+        bool known = has_id && !any &&
+                     (ids_has(&d->ledger->ids, hash, after) || ids_has(&a->ids, hash, after) ||
+                      (ids_has(&d->proposed_ids, hash, after) && !MUTATED(ids_in_flight_ignored)));
         if (known && !a->known) {
             a->known = xmalloc((a->header.count - i) * sizeof *a->known);
             batch_append(&b, start, (size_t)(m.start - start), i);
@@ -98,7 +100,7 @@ static enum err admit_ids(struct dispatcher *d, struct admitted *a, const char *
     }
     if (a->known)
         replace(a, &b, BATCH_FLAG_FILTERED);
-    if (!a->ids.count || ids_remembered(d) + a->ids.count <= MAILBOX_IDS_MAX)
+    if (any || !a->ids.count || ids_remembered(d) + a->ids.count <= MAILBOX_IDS_MAX)
         return ERR_OK;
     *text = MAILBOX_MANY_IDS;
     return ERR_FULL;
@@ -158,6 +160,10 @@ enum err admit(struct dispatcher *d, struct admitted *a, uint64_t last, const ch
     if (!has_level(d, LEVEL_JOBS)) {
         *text = "delays, priorities, ids and a message's own ttl need release 0.2 on all nodes";
         return d->mailbox->usable_level ? ERR_VERSION : ERR_UNAVAILABLE;
+    }
+    if (a->header.flags & BATCH_FLAG_ANY_ID && !has_level(d, LEVEL_SAFETY)) {
+        *text = "the partition has not been upgraded yet"; /* clients send it only when the cluster is */
+        return ERR_UNAVAILABLE;
     }
     if (a->header.flags & BATCH_FLAG_DEAD_LETTER) {
         if (some_too_large(d, a, last))

@@ -273,7 +273,7 @@ static void import_lines(struct importer *im) {
 
 static int import_report(const struct importer *im) {
     if (im->duplicates)
-        cli_warn(im->cli, "%" PRIu64 " messages were left out, because the mailbox knows their ids",
+        cli_warn(im->cli, "%" PRIu64 " messages with known ids were left out: upgrade all nodes to store them",
                  im->duplicates);
     if (im->failed_line) {
         print_line(stderr, "mailroom mailbox import: %s", im->error.text);
@@ -341,6 +341,7 @@ static int run_import(struct cli *cli, char **argv) {
     if (!input_open(&im.input, file))
         return cli_failed(cli, MR_EIO, "%.150s: %s", file, input_error(&im.input));
     im.mailbox = p.items[0];
+    cli->client_flags = MR_CLIENT_ANY_ID;
     code = cli_client(cli, IMPORT_WINDOW_BYTES);
     if (code == EXIT_DONE)
         code = check_mailbox(&im);

@@ -30,6 +30,7 @@ struct cli {
     const char *server;      /* NULL: the library's default */
     const char *credentials; /* the same */
     bool json;
+    unsigned client_flags; /* MR_CLIENT_* */
     int64_t timeout_ms;  /* of each request */
     atomic_bool endless; /* the command waits for the cluster without a deadline */
     const struct command *command;

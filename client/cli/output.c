@@ -35,7 +35,8 @@ int cli_open(struct cli *cli, size_t buffer_bytes, mr_client **client) {
                            .servers = cli->server,
                            .credentials = cli->credentials,
                            .timeout_ms = cli->timeout_ms ? cli->timeout_ms : 1,
-                           .buffer_bytes = buffer_bytes};
+                           .buffer_bytes = buffer_bytes,
+                           .flags = cli->client_flags};
     mr_error error;
     int code = mr_client_open(&o, client, &error);
     if (code == MR_EINVALID)

@@ -195,7 +195,14 @@ typedef struct mr_client_options {
      * If the login is refused, all pending operations and new calls fail at once with
      * MR_ELOGIN; the client tries again every 30 s. */
     const char *credentials;
+    uint64_t flags; /* MR_CLIENT_* */
 } mr_client_options;
+
+enum {
+    /* Store this client's messages even if their ids are known, as a restore must. The ids
+     * are still remembered. It has no effect until all nodes run release 0.3. */
+    MR_CLIENT_ANY_ID = 1
+};
 
 /* Open a client. It connects in the background: this call does not wait for it.
  *   MR_EINVALID  invalid option or credentials (host names are looked up later)

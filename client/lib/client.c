@@ -272,6 +272,7 @@ static int client_set(mr_client *c, const mr_client_options *o, mr_error *error)
                          (long long)o->timeout_ms);
     c->timeout = (o->timeout_ms ? o->timeout_ms : CLIENT_TIMEOUT_MS_DEFAULT) * USEC_MS;
     c->buffer_max = o->buffer_bytes ? o->buffer_bytes : CLIENT_BUFFER_BYTES_DEFAULT;
+    c->any_id = o->flags & MR_CLIENT_ANY_ID;
     if (o->name)
         utf8_copy(c->name, sizeof c->name, o->name);
     else

@@ -83,7 +83,9 @@ static void body_release(struct body *body) {
 
 /* Freeze the batch: the builder's bytes become its body. */
 static void batch_seal(struct batch *b) {
-    batch_finish(&b->built, &b->mailbox->producer, b->sequence, b->after, b->published, 0);
+    bool any_id = b->mailbox->client->any_id && b->built.attributes && b->mailbox->level >= LEVEL_SAFETY;
+    batch_finish(&b->built, &b->mailbox->producer, b->sequence, b->after, b->published,
+                 any_id ? BATCH_FLAG_ANY_ID : 0);
     b->body = xmalloc(sizeof *b->body);
     *b->body =
         (struct body){.data = b->built.data, .size = b->built.size, .release = body_release, .refs = 1};

@@ -45,6 +45,7 @@ enum { LOG_LINES = 10, LOG_PERIOD_S = 10 };
     X(NO_PROGRESS, "no-progress", LOG_LINES, LOG_PERIOD_S)                                                   \
     X(DENIED, "denied", 100, 60)                                                                             \
     X(DECLARE_MISMATCH, "declare-mismatch", 1, 600)                                                          \
+    X(NAME_MISMATCH, "name-mismatch", 1, 600)                                                                \
     X(DEAD_LETTER_DROPPED, "dead-letter-dropped", 1, 600)                                                    \
     X(MESSAGE_DROPPED, "message-dropped", 1, 60)                                                             \
     X(CONSUMER_REPLACED, "consumer-replaced", 2, 60)                                                         \
