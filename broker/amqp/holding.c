@@ -140,8 +140,8 @@ int transit_publish(struct connection *c, struct transit *t, struct destination 
     struct loop *loop = c->server->loop;
     t->event.fire = on_decided;
     t->connection = c;
-    int code =
-        proxy_publish(c->client, &h->account, to.exchange, to.name, message, post_decided, t, &t->held, error);
+    int code = proxy_publish(c->client, &h->account, to.exchange, to.name, message, post_decided, t, &t->held,
+                             error);
     if (code != MR_OK)
         return code;
     connection_keep(c);
@@ -191,7 +191,8 @@ void connection_incomplete(struct connection *c, size_t bytes) {
 }
 
 /* While memory is short, each connection may publish a little, and large messages arrive one at a time. A
- * slow client must not stop the others, so the next one starts after ADMIT_USEC anyway, up to a last limit. */
+ * slow client must not stop the others, so the next one starts after ADMIT_USEC anyway, up to a last limit.
+ */
 bool connection_lacks_memory(struct connection *c, size_t incomplete) {
     enum { ADMIT_USEC = 250000 };
     struct server *s = c->server;

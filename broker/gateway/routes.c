@@ -122,8 +122,8 @@ usec_t routes_lease(const struct gateway *g) {
     return loop_now(g->loop) + config_routes_lease(g->config); /* earlier releases give none */
 }
 
-/* Sends the table if the session lacks it, and a lease if it wants one. `whole` keeps the encoded table for the
- * next session. */
+/* Sends the table if the session lacks it, and a lease if it wants one. `whole` keeps the encoded table for
+ * the next session. */
 static void push(struct session *s, struct encoder *whole) {
     struct gateway *g = s->gateway;
     struct encoder own = {0}, *table = s->rights.all ? whole : &own;

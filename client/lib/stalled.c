@@ -6,9 +6,10 @@
  */
 #include "client/lib/publish.h"
 
-#define STALLED_USEC        (1 * USEC_S)
-#define STALLED_PAUSE_USEC  (200 * USEC_MS) /* between two probes, at least; also a probe's time in the gateway */
-#define STALLED_WINDOW_USEC (2 * USEC_S)    /* all probes together use one window in this time */
+#define STALLED_USEC (1 * USEC_S)
+#define STALLED_PAUSE_USEC                                                                                   \
+    (200 * USEC_MS) /* between two probes, at least; also a probe's time in the gateway */
+#define STALLED_WINDOW_USEC (2 * USEC_S) /* all probes together use one window in this time */
 
 /* A client has only patient messages, or none. */
 bool batch_is_patient(const struct batch *b) {
@@ -41,7 +42,8 @@ bool partition_stalls(struct batch *b) {
     struct partition *p = b->partition;
     mr_client *c = b->mailbox->client;
     usec_t now = loop_now(c->loop);
-    if (!batch_is_patient(b) || now - p->queue->first_sent < STALLED_USEC || now - p->receipted_at < STALLED_USEC)
+    if (!batch_is_patient(b) || now - p->queue->first_sent < STALLED_USEC ||
+        now - p->receipted_at < STALLED_USEC)
         return false;
     if (p->stalled && (p->retry_at || b != p->queue))
         return true;

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Connections as an operator sees them, and AMQP connections when descriptors or memory run out."""
 
-import os
 import resource
 import socket
 import types

@@ -112,7 +112,11 @@ class Shortages(Publishers):
 
         def fill():
             until(lambda: 'memory' in node.cli('publish ballast --count 200', 'x' * 100000, check=False).stderr)
-        self.expect_held(node, fill, lambda: node.cli('mailbox purge ballast'), 'low on memory')
+
+        def purge():
+            fill()  # the library gives up meanwhile
+            node.cli('mailbox purge ballast')
+        self.expect_held(node, fill, purge, 'low on memory')
 
     def test_missing_majority(self):
         node, *others = self.start(3, SMALL).nodes

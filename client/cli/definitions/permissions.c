@@ -63,8 +63,8 @@ static bool add_anchored(const char *text, const char *prefix, struct permission
     if (!size && starts && ends)
         return true;
     bool before = !starts && size && text[0] != '*', after = !ends && size && text[size - 1] != '*';
-    return snprintf(out->patterns[out->count++], sizeof *out->patterns, "%s%s%.*s%s", prefix, before ? "*" : "",
-                    size, text, after || !size ? "*" : "") <= NAME_BYTES_MAX;
+    return snprintf(out->patterns[out->count++], sizeof *out->patterns, "%s%s%.*s%s", prefix,
+                    before ? "*" : "", size, text, after || !size ? "*" : "") <= NAME_BYTES_MAX;
 }
 
 bool permission_read(const char *expression, const char *prefix, struct permission *out) {

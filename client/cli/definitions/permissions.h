@@ -15,8 +15,8 @@ struct permission {
     char patterns[PERMISSION_PATTERNS_MAX][NAME_BYTES_MAX + 1];
 };
 
-/* Reads names, ".*", anchors, alternatives and groups. A lone "." counts as a dot, so the patterns never allow
- * more than the expression. prefix: begins each pattern. False: the expression needs more than that. */
+/* Reads names, ".*", anchors, alternatives and groups. A lone "." counts as a dot, so the patterns never
+ * allow more than the expression. prefix: begins each pattern. False: the expression needs more than that. */
 bool permission_read(const char *expression, const char *prefix, struct permission *out);
 
 #endif

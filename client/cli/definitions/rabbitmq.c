@@ -311,7 +311,8 @@ static void read_user(struct translation *t, json_t *user) {
 
 /* One note for each right, so that none of them is given by mistake. */
 static void read_permission(struct translation *t, json_t *permission) {
-    static const char *const rights[][2] = {{"configure", "manage"}, {"write", "publish"}, {"read", "consume"}};
+    static const char *const rights[][2] = {
+        {"configure", "manage"}, {"write", "publish"}, {"read", "consume"}};
     char prefix[ROUTE_PREFIX_BYTES];
     begin(t, "permissions of", permission, "user", prefix);
     const char *host = prefix[0] ? prefix : USER_DEFAULT_HOST;
@@ -321,12 +322,14 @@ static void read_permission(struct translation *t, json_t *permission) {
         struct permission p;
         char words[PERMISSION_PATTERNS_MAX * (NAME_BYTES_MAX + 16)] = "";
         if (!permission_read(expression, host, &p)) {
-            skip(t, "%s: no pattern equals %.200s; give --%s on the names that it matches, with %s before them",
+            skip(t,
+                 "%s: no pattern equals %.200s; give --%s on the names that it matches, with %s before them",
                  name, expression, option, host);
             continue;
         }
         for (size_t k = 0; k < p.count; k++)
-            snprintf(words + strlen(words), sizeof words - strlen(words), " --%s '%s'", option, p.patterns[k]);
+            snprintf(words + strlen(words), sizeof words - strlen(words), " --%s '%s'", option,
+                     p.patterns[k]);
         if (p.count)
             skip(t, "%s: give%s with 'mailroom user create'", name, words);
     }
@@ -348,10 +351,15 @@ void rabbitmq_translate(struct apply *a) {
     static const struct {
         const char *key;
         void (*read)(struct translation *t, json_t *item);
-    } sections[] = {
-        {"policies", read_policy}, {"parameters", read_parameter},   {"global_parameters", read_parameter},
-        {"queues", read_queue},    {"exchanges", read_exchange},     {"bindings", read_binding},
-        {"users", read_user},      {"permissions", read_permission}, {"topic_permissions", read_topic_permission}};
+    } sections[] = {{"policies", read_policy},
+                    {"parameters", read_parameter},
+                    {"global_parameters", read_parameter},
+                    {"queues", read_queue},
+                    {"exchanges", read_exchange},
+                    {"bindings", read_binding},
+                    {"users", read_user},
+                    {"permissions", read_permission},
+                    {"topic_permissions", read_topic_permission}};
     struct document *d = a->document;
     struct translation t = {.apply = a,
                             .d = d,
