@@ -20,6 +20,8 @@ static bool close_session(void *ctx, uint64_t id) {
     struct session *s = sessions_find(ctx, id / 2);
     if (!s || !link_is_open(s->link))
         return false;
+    for (struct consumer *c = s->consumers; c; c = c->hh_handle.next)
+        c->planned = true;
     session_end(s, ERR_CLOSED, ROSTER_CLOSED);
     return true;
 }

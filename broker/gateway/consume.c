@@ -121,7 +121,7 @@ static void detach(struct gateway *g, struct consumer *c, bool clean) {
     m.consumer_id = id_bytes(c->key.id);
     m.subscription = c->group->subscription;
     m.clean = clean;
-    m.planned = g->stopping;
+    m.planned = c->planned || g->stopping;
     m.unseen = c->unseen;
     for (size_t i = 0; box && i < box->partition_count; i++) {
         struct map_partition *p = box->partitions[i];

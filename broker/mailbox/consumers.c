@@ -424,10 +424,10 @@ static bool in_use(const struct queue *q, const struct consumer *c, const struct
  * attached to this leader yet. With durability none, the ledger does not say who was there. */
 static bool too_early(const struct dispatcher *d, const struct consumer_role *role) {
     const struct mailbox_settings *s = &d->ledger->settings;
-    if (!role->newcomer || role->passive)
+    if (!role->newcomer || role->passive || d->epoch == 1)
         return false;
     if (s->durability == DURABILITY_NONE)
-        return d->epoch > 1 && !s->owner[0] && d->now < d->led_at + MAILBOX_LOST_GRACE_US;
+        return !s->owner[0] && d->now < d->led_at + MAILBOX_LOST_GRACE_US;
     return role->sole && recovering(d);
 }
 

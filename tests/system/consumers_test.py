@@ -150,6 +150,17 @@ class OneNode(harness.Case):
                 self.assertEqual(told(self.node, close.__name__, 4), [(True, 1)] * 3 + [(False, 1)])
                 del clients
 
+    def test_an_operator_who_closes_a_hung_worker_uses_up_no_attempt(self):
+        self.node.cli('mailbox create', self.name)
+        self.node.cli('publish', self.name, '0')
+        worker = hold_natively(self.node, self.name)
+        worker.send_signal(signal.SIGSTOP)
+        host = state(self.node, self.name)['consumers'][0]['host']
+        connections = self.node.json('connection list')['connections']
+        self.node.cli('connection close', *[str(c['id']) for c in connections if c['address'] == host])
+        self.assertEqual(told(self.node, self.name, 1), [(True, 1)])
+        harness.end(worker)
+
     def test_a_crash_and_a_protocol_error_use_one_up(self):
         crashing, wrong = channel_with(self.node, self.name, 2), self.node.pika().channel()
         get(crashing, self.name)

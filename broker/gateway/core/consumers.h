@@ -125,7 +125,7 @@ struct consumer {
     char host[CONSUMER_CLIENT_BYTES + 1]; /* "": that of its session */
     bool sole, passive;                   /* see Attach */
     bool newcomer, partial;               /* likewise */
-    bool unseen;                          /* see Unsubscribe */
+    bool unseen, planned;                 /* see Detach */
     bool any_order;                       /* see Subscribed */
     int32_t priority;
     uint64_t unanswered; /* its Subscribe, which waits for the leader of partition 0, */
