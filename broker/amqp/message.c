@@ -294,7 +294,8 @@ struct stored {
 };
 
 /* Keeps the first `kept` fields of `old`, whose code may be 0. */
-static void write_header(struct encoder *e, const struct amqp_value *old, uint32_t kept, const mr_message *m) {
+static void write_header(struct encoder *e, const struct amqp_value *old, uint32_t kept,
+                         const mr_message *m) {
     struct amqp_cursor c = old->code ? amqp_elements(old) : (struct amqp_cursor){0};
     struct amqp_value v;
     amqp_write_descriptor(e, HEADER);
@@ -340,7 +341,8 @@ static bool is_durable(const mr_message *m) {
 static void write_new_header(const mr_message *m, struct encoder *e) {
     uint8_t fields[] = {is_durable(m) ? AMQP_TRUE : AMQP_FALSE, AMQP_UBYTE,
                         (uint8_t)mr_message_priority(m)};
-    write_header(e, &(struct amqp_value){AMQP_LIST8, fields, sizeof fields, 2}, fields[2] ? TTL : PRIORITY, m);
+    write_header(e, &(struct amqp_value){AMQP_LIST8, fields, sizeof fields, 2}, fields[2] ? TTL : PRIORITY,
+                 m);
 }
 
 /* With the names that RabbitMQ uses. */

@@ -3,9 +3,9 @@
  * Holders are the consumers that may hold messages, or have a role that others must respect. They are in the
  * ledger, so that a new leader can wait for them even if their gateway failed with the old leader.
  *
- * A consumer gets messages when its HOLDER entry is committed. The entry that ends it follows those that settle
- * or return its messages. So if all holders report to a new leader, no consumer has seen the other messages
- * since their last RETURN entry.
+ * A consumer gets messages when its HOLDER entry is committed. The entry that ends it follows those that
+ * settle or return its messages. So if all holders report to a new leader, no consumer has seen the other
+ * messages since their last RETURN entry.
  */
 #include "mailbox/dispatcher.h"
 
@@ -54,10 +54,12 @@ static void propose_end(struct queue *q, const struct consumer_id *id, uint64_t 
     turn_propose_drops(d);
     turn_propose(d, &d->settles, ENTRY_SETTLE);
     turn_propose(d, &d->returns, ENTRY_RETURN);
-    propose_holder(d, (struct entry_holder){.subscription = q->id, .consumer = *id, .connection = connection});
+    propose_holder(d,
+                   (struct entry_holder){.subscription = q->id, .consumer = *id, .connection = connection});
 }
 
-/* A holder that has not reported stays in the ledger until holders_sweep, in case the leader changes again. */
+/* A holder that has not reported stays in the ledger until holders_sweep, in case the leader changes again.
+ */
 void holder_end(struct consumer *c) {
     struct queue *q = c->queue;
     q->unreported |= c->awaited && !MUTATED(silent_holder_forgotten);

@@ -97,7 +97,8 @@ uint64_t returned_run(const struct subscription *s, uint64_t offset, uint64_t en
 }
 
 void returned_set(struct subscription *s, uint64_t first, uint64_t end, struct returned r) {
-    struct range_value value = {r.number | (uint64_t)r.attempts << 32 | (r.number && !r.seen ? UNSEEN_BIT : 0),
+    struct range_value value = {r.number | (uint64_t)r.attempts << 32 |
+                                    (r.number && !r.seen ? UNSEEN_BIT : 0),
                                 r.dead_letter ? r.reason : (uint64_t)r.due, r.dead_letter};
     ranges_set(&s->returned, first, end, value);
 }

@@ -187,7 +187,8 @@ void messages_requeue(struct queue *q, struct range r, enum return_kind kind, in
             continue;
         }
         messages_move(q, &r, unclaimed ? MESSAGE_UNCLAIMED : MESSAGE_REQUEUEING, NULL);
-        turn_add(&d->returns, q, &r, (uint8_t)kind, attempt && !due ? back_off(d, history.attempts, r.first) : due);
+        turn_add(&d->returns, q, &r, (uint8_t)kind,
+                 attempt && !due ? back_off(d, history.attempts, r.first) : due);
         wait_settle(d, &d->returns.waiters, reply_to, SETTLE_DONE);
     }
 }

@@ -42,13 +42,13 @@ json_t *json_mailboxes(const mr_mailbox_list *list) {
 
 /* The common fields of mr_subscription_state and mr_subscription_stats. */
 #define SUBSCRIPTION_JSON(s)                                                                                 \
-    json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "name",      \
-              (s)->name, "reason", (s)->reason, "published", (json_int_t)(s)->published, "ready",                       \
+    json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "name",    \
+              (s)->name, "reason", (s)->reason, "published", (json_int_t)(s)->published, "ready",            \
               (json_int_t)(s)->ready, "leased", (json_int_t)(s)->leased, "delayed",                          \
               (json_int_t)(s)->delayed, "dying", (json_int_t)(s)->dying, "acked", (json_int_t)(s)->acked,    \
               "dead", (json_int_t)(s)->dead, "expired", (json_int_t)(s)->expired, "dropped",                 \
               (json_int_t)(s)->dropped, "purged", (json_int_t)(s)->purged, "delivered",                      \
-              (json_int_t)(s)->delivered, "redelivered", (json_int_t)(s)->redelivered, "timed_out",                  \
+              (json_int_t)(s)->delivered, "redelivered", (json_int_t)(s)->redelivered, "timed_out",          \
               (json_int_t)(s)->timed_out, "overdue", (json_int_t)(s)->overdue)
 
 static json_t *subscription_json(const mr_subscription_state *s) {

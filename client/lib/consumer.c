@@ -250,7 +250,8 @@ static void consumer_pump(mr_consumer *k, usec_t now) {
     }
 }
 
-/* In the order in which they became dirty, because the consumer that subscribes first becomes the active one. */
+/* In the order in which they became dirty, because the consumer that subscribes first becomes the active one.
+ */
 void consumers_pump(mr_client *c, usec_t now) {
     mr_consumer *k = NULL, *next;
     for (; c->consumers_dirty; c->consumers_dirty = next) {

@@ -169,7 +169,8 @@ static void append_holders(const struct explain *x, const struct sum *sum, char 
         free(h);
     }
     if (!count && sum->leased)
-        append(text, "consumers that have cancelled, or that fetch, hold %s", messages(sum->leased, "", number));
+        append(text, "consumers that have cancelled, or that fetch, hold %s",
+               messages(sum->leased, "", number));
     if (count > HOLDERS_NAMED)
         append(text, "; and %zu more consumers", count - HOLDERS_NAMED);
 }
@@ -231,16 +232,19 @@ static void explain_held(struct explain *x, const struct sum *s, const char *cod
 /* Such messages are delivered all the time, so the counters look like progress. */
 static void explain_overdue(struct explain *x, const struct sum *s) {
     char text[TEXT_BYTES] = "", number[40], timeout[32];
-    append(text, "%s outlasting the ack timeout of %s: each time, the ack comes too late and the work is repeated%s",
-           messages(s->overdue, " keep", number),
-           duration_about(x->mailbox->settings->ack_timeout_ms * USEC_MS, timeout), s->leased ? "; " : "");
+    append(
+        text,
+        "%s outlasting the ack timeout of %s: each time, the ack comes too late and the work is repeated%s",
+        messages(s->overdue, " keep", number),
+        duration_about(x->mailbox->settings->ack_timeout_ms * USEC_MS, timeout), s->leased ? "; " : "");
     append_holders(x, s, text);
-    add_finding(x, "ack-timeout", info_text(x->info, text),
-                fmt(x,
-                    "Allow more time with 'mailroom mailbox update %s --ack-timeout DURATION', extend the lease "
-                    "while a job runs, or lower the consumers' credit (prefetch)",
-                    x->mailbox->name),
-                s);
+    add_finding(
+        x, "ack-timeout", info_text(x->info, text),
+        fmt(x,
+            "Allow more time with 'mailroom mailbox update %s --ack-timeout DURATION', extend the lease "
+            "while a job runs, or lower the consumers' credit (prefetch)",
+            x->mailbox->name),
+        s);
 }
 
 /* For a subscription without deliveries or settlements for LOOK_MS. */

@@ -141,7 +141,8 @@ STORY(commands, consume_prints_json, .nodes = 1) {
     SHELL(c, 0, "mailroom publish a hello --key k1 --header color=red --header empty=");
     SHELL(c, 0, "printf '\\377\\000x' | mailroom publish a");
     SHELL(c, 0, "mailroom consume a --count 2 --format json --credit 1 > both; head -n 1 both");
-    output_members("", "mailbox partition offset key headers body attempt redelivered time priority id due deaths");
+    output_members(
+        "", "mailbox partition offset key headers body attempt redelivered time priority id due deaths");
     cr_assert_str_eq(output_text("mailbox"), "a");
     cr_assert_eq(output_number("partition"), 0);
     cr_assert_str_eq(output_text("key"), "k1");
@@ -151,8 +152,9 @@ STORY(commands, consume_prints_json, .nodes = 1) {
     cr_assert_eq(output_number("attempt"), 1);
     cr_assert_eq(strlen(output_text("time")), strlen("2026-01-31T12:00:00.000000Z"));
     SHELL(c, 0, "tail -n 1 both");
-    output_members("",
-                   "mailbox partition offset key headers body_base64 attempt redelivered time priority id due deaths");
+    output_members(
+        "",
+        "mailbox partition offset key headers body_base64 attempt redelivered time priority id due deaths");
     cr_assert_str_eq(output_text("body_base64"), "/wB4");
     cr_assert_eq(output_number("offset"), 1);
 }

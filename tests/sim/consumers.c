@@ -238,8 +238,8 @@ static usec_t punctual_since(struct sim *s, const struct consumer *c) {
 static bool surely_active(struct sim *s, const struct consumer *c, usec_t sent_at) {
     struct consumer_id active;
     usec_t chosen = checker_active_since(s, (uint64_t)c->first_partition, c->subscription, &active);
-    if (c->cancelled || memcmp(&active, &c->id, sizeof active) != 0 || !c->paths || c->paths != paths_of(s, c) ||
-        is_deleted(clients_box(s, c->box), c->subscription))
+    if (c->cancelled || memcmp(&active, &c->id, sizeof active) != 0 || !c->paths ||
+        c->paths != paths_of(s, c) || is_deleted(clients_box(s, c->box), c->subscription))
         return false;
     usec_t punctual = punctual_since(s, c);
     usec_t trip = s->swarm.delay_max + (s->swarm.slow_percent ? s->swarm.slow_max : 0);
@@ -252,8 +252,8 @@ void clients_chosen(struct sim *s, const struct consumer_id *id, uint64_t partit
             s->clients->consumers[i].chosen_by = partition;
 }
 
-/* Exclusive: one consumer holds messages, even if it has cancelled. By key: one for each key. Checked only if a
- * lease is certain. */
+/* Exclusive: one consumer holds messages, even if it has cancelled. By key: one for each key. Checked only if
+ * a lease is certain. */
 static void check_sharing(struct sim *s, const struct consumer *c, const struct delivery *d, usec_t sent_at,
                           char key) {
     const struct box *b = clients_box(s, c->box);
@@ -284,7 +284,8 @@ static void check_sharing(struct sim *s, const struct consumer *c, const struct 
     }
 }
 
-/* The flag `redelivered` is set if a program has seen the message, and not if its leader knows that it is new. */
+/* The flag `redelivered` is set if a program has seen the message, and not if its leader knows that it is
+ * new. */
 static void check_flag(struct sim *s, const struct consumer *c, const struct delivery *d, uint64_t offset,
                        bool redelivered) {
     struct log *l = check_log(s, d->partition);

@@ -445,11 +445,11 @@ static void on_notice(struct hosted_partition *h, enum mailbox_notice kind, uint
         break;
     case NOTICE_TIMED_OUT: {
         char timeout[32];
-        shard_event(h->shard, LOG_WARN, EVENT_ACK_TIMEOUT, h->name,
-                    "mailbox %s: a consumer did not settle %" PRIu64 " message%s within the ack timeout of %s, "
-                    "which counts as a failed attempt; a later ack has no effect",
-                    h->name, messages, messages == 1 ? "" : "s",
-                    duration_about(h->settings.ack_timeout, timeout));
+        shard_event(
+            h->shard, LOG_WARN, EVENT_ACK_TIMEOUT, h->name,
+            "mailbox %s: a consumer did not settle %" PRIu64 " message%s within the ack timeout of %s, "
+            "which counts as a failed attempt; a later ack has no effect",
+            h->name, messages, messages == 1 ? "" : "s", duration_about(h->settings.ack_timeout, timeout));
         break;
     }
     case NOTICE_REPLACED:

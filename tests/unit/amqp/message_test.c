@@ -99,7 +99,8 @@ Test(message, each_kind_of_body_is_restored_exactly) {
 Test(message, a_redelivery_shows_its_delivery_count) {
     struct incoming in = {0};
     PARSE(&in, HEADER PROPERTIES DATA);
-    static const char counted[] = "\0Sp\xd0\0\0\0\x0e\0\0\0\x05\x41\x50\x07@\x42\x70\0\0\0\x02" PROPERTIES DATA;
+    static const char counted[] =
+        "\0Sp\xd0\0\0\0\x0e\0\0\0\x05\x41\x50\x07@\x42\x70\0\0\0\x02" PROPERTIES DATA;
     expect_bytes(&in.publication, 3, counted, sizeof counted - 1);
     incoming_free(&in);
 }

@@ -32,7 +32,8 @@ static void trace_deliver(struct world *w, const struct mailbox_effect *e) {
     if (strcmp(e->deliver.subscription, "default") != 0)
         trace(w, " of %s", e->deliver.subscription);
     if (w->flags)
-        trace(w, "%s%s", e->deliver.redelivered ? " again" : "", e->deliver.attempt > 1 ? " after a failure" : "");
+        trace(w, "%s%s", e->deliver.redelivered ? " again" : "",
+              e->deliver.attempt > 1 ? " after a failure" : "");
     else if (e->deliver.delivery_number || e->deliver.attempt > 1)
         trace(w, " #%u attempt %u", e->deliver.delivery_number, e->deliver.attempt);
     if (mailbox_delivery_waits(w->leader, e))
