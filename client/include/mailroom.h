@@ -1205,7 +1205,9 @@ enum {
 
 typedef struct mr_user_rule {
     uint32_t rights;
-    const char *pattern; /* of mailbox names; '*' stands for any characters: "orders.*" */
+    /* Of mailbox names; '*' stands for any characters: "orders.*". After a leading '/', it matches only in the
+     * default virtual host. */
+    const char *pattern;
     /* With MR_RIGHT_MANAGE: how many mailboxes may match the pattern, whoever created them, and the sum of
      * their max_bytes, which each of them must then set. 0: no limit. */
     uint32_t mailboxes_max;

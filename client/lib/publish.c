@@ -80,7 +80,10 @@ void batch_complete(struct batch *b, const mr_receipt *receipt, int code, const 
     batch_detach(b);
     if (receipt)
         b->receipt = *receipt;
-    error_set(&b->error, code, "%s", text);
+    if (code == MR_EFULL && batch_is_patient(b)) /* after an exchange, the caller cannot know which one */
+        error_set(&b->error, code, "%s: %s", b->mailbox->target, text);
+    else
+        error_set(&b->error, code, "%s", text);
     done_push(c, b);
 }
 

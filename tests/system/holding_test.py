@@ -125,10 +125,10 @@ class Shortages(Publishers):
 
     def test_a_declaration_waits_for_the_majority(self):
         node, *others = self.start(3).nodes
-        wire = self.wire(node, heartbeat=2)
         for other in others:
             other.kill()
-        wire.send(1, spec.Exchange.Declare(exchange='x'))
+        wire = self.wire(node, heartbeat=2)
+        wire.send(1, spec.Exchange.Declare(exchange='x', type='direct'))
         for _ in range(11):  # a second each; the client library gives up after 10
             self.assertEqual(wire.frame()[0], spec.FRAME_HEARTBEAT)
         others[0].start()
@@ -154,6 +154,7 @@ class Shortages(Publishers):
         until(lambda: node.metric('mailroom_amqp_dropped_total') == 3, 'the count')
         self.assertEqual([m['body'] for m in node.consume('q', 4)], list('abcd'))
         until(lambda: 'message-dropped' in node.cli('--json events').stdout, 'the event')
+        self.assertIn('without confirms: q: the mailbox is full', node.log())
 
 
 class WithoutLeader(Publishers):
