@@ -58,8 +58,8 @@ json_t *action_redrive(mr_client *client, const char *name, json_t *input, mr_er
         return NULL;
     }
     if (trust && (to || !names_of(trust, origins))) {
-        error_of(error, MR_EINVALID, "wrong trust, expected a list of at most %d mailbox names, and no \"to\"",
-                 MR_ORIGINS_MAX);
+        error_of(error, MR_EINVALID,
+                 "wrong trust, expected a list of at most %d mailbox names, and no \"to\"", MR_ORIGINS_MAX);
         return NULL;
     }
     int code = trust ? mr_mailbox_redrive_trusting(client, name, origins, json_array_size(trust),

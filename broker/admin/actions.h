@@ -11,6 +11,7 @@
 /* name: from the path. input: the posted object. Returns the reply, or NULL with *error. */
 typedef json_t *action(mr_client *client, const char *name, json_t *input, mr_error *error);
 
-action action_publish, action_purge, action_redrive, action_origins, action_pause, action_resume, action_close;
+action action_publish, action_purge, action_redrive, action_origins, action_pause, action_resume,
+    action_close;
 
 #endif

@@ -23,8 +23,8 @@
 
 enum {
     PARTIAL_PAUSE_US = 5000,
-    LANE_BYTES = 4 << 20,       /* in flight; the last copy may exceed it, like the next two */
-    LETTER_BYTES = 4 << 20,     /* of the copies of one intent in flight */
+    LANE_BYTES = 4 << 20,   /* in flight; the last copy may exceed it, like the next two */
+    LETTER_BYTES = 4 << 20, /* of the copies of one intent in flight */
     PACKED_BYTES_MAX = 8 << 20
 };
 
@@ -412,7 +412,8 @@ void mailbox_dead_lettered(struct mailbox *m, uint64_t intent, uint32_t copy, en
         copy_leave(c);
     } else if (code == ERR_NOT_FOUND && deleted(d, &l->plan, l->plan.targets[copy])) {
         copy_set(c, COPY_SKIPPED);
-    } else if ((code == ERR_TOO_LARGE || code == ERR_INVALID) && !c->lane->key.aside && has_level(d, LEVEL_SAFETY)) {
+    } else if ((code == ERR_TOO_LARGE || code == ERR_INVALID) && !c->lane->key.aside &&
+               has_level(d, LEVEL_SAFETY)) {
         copy_set(c, COPY_TO_SPLIT);
     } else {
         refused(d, c, code);

@@ -12,7 +12,8 @@ struct options {
 };
 
 static void print_origins(const mr_origin_list *list, FILE *out) {
-    fputs(list->count ? "unverified messages name these targets:\n" : "no unverified message names a target\n",
+    fputs(list->count ? "unverified messages name these targets:\n"
+                      : "no unverified message names a target\n",
           out);
     for (size_t i = 0; i < list->count; i++)
         fprintf(out, "  %s: %" PRIu64 "\n", list->origins[i]->mailbox, list->origins[i]->messages);

@@ -4,9 +4,9 @@
  * are in flight together; a new target gets a single one first, so that little passes a message that cannot
  * move.
  *
- * Any publisher can set the header that names the target. So it counts only if the delivery says that a broker
- * has written it, or if the caller trusts that target. Other messages are held until the end, so that those
- * behind them can pass.
+ * Any publisher can set the header that names the target. So it counts only if the delivery says that a
+ * broker has written it, or if the caller trusts that target. Other messages are held until the end, so that
+ * those behind them can pass.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -126,7 +126,8 @@ static void report_passed(struct redrive *r, const char *more) {
     error_set(&r->error, MR_EINVALID,
               "%zu%s with an unverified origin not moved, such as message %u/%llu from '%.60s': name the "
               "target mailbox, or allow unverified origins",
-              r->passed_count, more, mr_message_partition(m), (unsigned long long)mr_message_offset(m), target);
+              r->passed_count, more, mr_message_partition(m), (unsigned long long)mr_message_offset(m),
+              target);
 }
 
 static void pass(struct redrive *r, mr_message *m) {
@@ -228,6 +229,7 @@ int mr_mailbox_redrive(mr_client *client, const char *from, const char *to, uint
 
 int mr_mailbox_redrive_trusting(mr_client *client, const char *from, const char *const *origins, size_t count,
                                 uint64_t most, int64_t timeout_ms, uint64_t *moved, mr_error *error) {
-    struct redrive r = {.client = client, .trusted = origins, .trusted_count = count, .timeout_ms = timeout_ms};
+    struct redrive r = {
+        .client = client, .trusted = origins, .trusted_count = count, .timeout_ms = timeout_ms};
     return redrive(&r, from, most, moved, error);
 }

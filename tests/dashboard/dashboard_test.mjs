@@ -115,6 +115,21 @@ async function aMailboxCanBeChanged(page) {
     assert.equal(await ready('emails'), 0);
 }
 
+async function unverifiedOriginsAreListedFirst(page) {
+    await mailroom('publish', 'emails', 'planted', '--header', 'mailroom-dead-mailbox=orders');
+    await page.getByLabel('Target').fill('');
+    await page.getByLabel('Unverified origins').selectOption('ask');
+    await press(page, 'Redrive'); // the question is dismissed
+    await page.getByText('Nothing was moved.').waitFor();
+    const asked = page.waitForEvent('dialog').then(async dialog => {
+        await dialog.accept();
+        return dialog.message();
+    });
+    await press(page, 'Redrive');
+    assert.match(await asked, /orders: 1 message/);
+    await page.getByText('Moved 1 message.').waitFor();
+}
+
 // The API cuts this body inside a character.
 async function longTextOfAnotherSubscriptionIsShown(page) {
     await mailroom('mailbox', 'create', 'letters', '--no-default');
@@ -193,7 +208,8 @@ async function test() {
         args: ['--disable-gpu', '--disable-quic', '--disable-background-networking', '--disable-component-update', '--disable-sync'] });
     const page = await open(url);
     for (const check of [valuesMatchTheCommandLine, textIsNeverMarkup, keyboardIsEnough, aMailboxIsExplained,
-        aMailboxCanBeChanged, longTextOfAnotherSubscriptionIsShown, otherPagesChangeNothing,
+        aMailboxCanBeChanged, unverifiedOriginsAreListedFirst,
+        longTextOfAnotherSubscriptionIsShown, otherPagesChangeNothing,
         exchangesAndConnectionsAreListed, looksGoodEverywhere, aNodeDies, theNodeOfThePageDies]) {
         await check(page);
         step(check.name);

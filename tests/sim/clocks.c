@@ -23,7 +23,7 @@ struct sample { /* of the last batch that a leader has applied */
     usec_t at;
 };
 
-struct steady { /* of a shard's latest start */
+struct steady {    /* of a shard's latest start */
     usec_t offset; /* its steady clock minus true time */
     usec_t since;
     bool known;
@@ -87,7 +87,8 @@ void clocks_shard_opened(struct process *p, usec_t steady_offset) {
 void clocks_applies(struct process *p, const struct partition *at, const struct entry *e) {
     const struct dispatcher *d = at->mailbox->dispatcher;
     struct sim *s = p->sim;
-    if (!d || e->type < ENTRY_BATCH || at->settings.durability != DURABILITY_SYNCED || !d->ledger->clocks.count)
+    if (!d || e->type < ENTRY_BATCH || at->settings.durability != DURABILITY_SYNCED ||
+        !d->ledger->clocks.count)
         return;
     struct sim_clocks *c = clocks_of(s);
     struct sample *last = item_at(&c->samples, &c->samples_capacity, at->id, sizeof *c->samples);

@@ -4,6 +4,7 @@
 
 import json
 
+import earlier
 import harness
 
 FORGED = '--header mailroom-dead-mailbox=victim'
@@ -72,6 +73,22 @@ class Redrive(harness.Case):
                       'the list of origins')
         self.assertEqual(self.post('redrive', trust=['victim']), (200, {'moved': 1}))
         self.assertEqual(self.ready(), [0, 0, 1])
+
+
+class Upgrade(harness.Case):
+    def test_older_dead_letters_need_the_option(self):
+        earlier.V0_2.build()
+        cluster = self.start(program=earlier.V0_2.mailroomd)
+        for line in ('mailbox create dead', 'mailbox create work --dead-letter dead', 'publish work old',
+                     'consume work --count 1 --exec "exit 65"'):
+            cluster.cli(line)
+        harness.until(lambda: cluster.cli('mailbox peek dead').stdout, 'the dead letter')
+        cluster['n1'].program = harness.MAILROOMD
+        cluster.restart()
+        harness.until(lambda: cluster.json('mailbox redrive dead --unverified --dry-run')['origins'], 'the new level')
+        self.assertIn('unverified', cluster.cli('mailbox redrive dead', check=False).stderr)
+        harness.until(lambda: cluster.json('mailbox redrive dead --unverified')['moved'], 'the move')
+        self.assertEqual(cluster.consume('work', 1)[0]['body'], 'old')
 
 
 if __name__ == '__main__':

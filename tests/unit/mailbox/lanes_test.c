@@ -2,9 +2,11 @@
 /* Dead letters between a source and real targets: each arrives once, and none blocks another. */
 #include <criterion/criterion.h>
 #include <criterion/new/assert.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/exchanges.h"
+#include "base/rng.h"
 #include "world.h"
 
 #define SAFE(...) WORLD(.level = LEVEL_SAFETY, __VA_ARGS__)
@@ -44,7 +46,8 @@ static void turn(struct post *p) {
                 continue;
             enum err code = store(p->targets[e.dead_letter.target[0] - 'a'], e.dead_letter.body);
             if (!p->deaf)
-                mailbox_dead_lettered(w->leader, e.dead_letter.intent, e.dead_letter.copy, code, w->now, &w->fx);
+                mailbox_dead_lettered(w->leader, e.dead_letter.intent, e.dead_letter.copy, code, w->now,
+                                      &w->fx);
         }
         world_run(w);
         world_clear_trace(w);
@@ -82,9 +85,20 @@ static void die(struct post *p, const char *key, const size_t *sizes, uint32_t c
     mailbox_settle(w->leader, (struct mailbox_origin){1, 2}, &id, "default", &reject, 1, w->now, &w->fx);
     turn(p);
 }
-#define DIE(p, key, ...) die(p, key, (size_t[]){__VA_ARGS__}, sizeof((size_t[]){__VA_ARGS__}) / sizeof(size_t))
+#define DIE(p, key, ...)                                                                                     \
+    die(p, key, (size_t[]){__VA_ARGS__}, sizeof((size_t[]){__VA_ARGS__}) / sizeof(size_t))
 
-static void change_binding(struct post *p, enum exchange_action action, const char *mailbox, const char *key) {
+/* The source loses what it has not committed. It leads twice, because its world takes the first copies. */
+static void fail_over(struct post *p) {
+    struct world *w = p->source;
+    p->deaf = w->manual_commit = false;
+    world_restart(w);
+    mailbox_lead(w->leader, ++w->epoch, NULL, 0, 0, w->now, w->now + WORLD_STAMP, &w->fx);
+    mailbox_allow(w->leader, USEC_NEVER, w->now, &w->fx);
+}
+
+static void change_binding(struct post *p, enum exchange_action action, const char *mailbox,
+                           const char *key) {
     struct exchange_change c = {.action = action, .exchange = "amq.direct"};
     name_copy(c.binding.mailbox, mailbox);
     name_copy(c.binding.key, key);
@@ -131,11 +145,7 @@ Test(lanes, a_new_leader_repeats_without_duplicates) {
     struct post p = {DIRECT(), {SAFE(), SAFE()}, .deaf = true};
     DIE(&p, "k", 1, 1);
     DIE(&p, "k", 1);
-    world_restart(p.source);
-    p.deaf = false;
-    /* once more: the world has taken the copies of that leader */
-    mailbox_lead(p.source->leader, ++p.source->epoch, NULL, 0, 0, p.source->now, p.source->now + WORLD_STAMP,
-                 &p.source->fx);
+    fail_over(&p);
     run_for(&p, USEC_S);
     EXPECT_COUNTS(&p, 0, 3, 0);
     post_close(&p);
@@ -199,4 +209,65 @@ Test(lanes, an_unbound_target_keeps_its_dead_letters_until_there_is_another) {
     run_for(&p, 5 * USEC_S);
     EXPECT_COUNTS(&p, 0, 1, 2);
     post_close(&p);
+}
+
+static void expect_all_arrived(const struct world *target, uint64_t count) {
+    bool *arrived = calloc(count + 1, sizeof *arrived);
+    for (const struct entry *e = target->log; e < target->log + target->log_count; e++) {
+        if (e->type != ENTRY_BATCH)
+            continue;
+        struct batch_cursor cursor = batch_messages(e->body->data, e->body->size);
+        for (struct batch_message m; batch_next(&cursor, &m);) {
+            struct batch_string text = world_header(&m, "mailroom-dead-offset");
+            uint64_t offset = 0;
+            for (size_t i = 0; i < text.size; i++)
+                offset = offset * 10 + (uint64_t)(text.data[i] - '0');
+            arrived[offset] = true;
+        }
+    }
+    for (uint64_t offset = 0; offset < count; offset++)
+        cr_assert(arrived[offset], "offset %llu is missing", (unsigned long long)offset);
+    free(arrived);
+}
+
+static void random_step(struct post *p, struct rng *dice) {
+    struct world *w = p->source, *target = p->targets[rng_below(dice, 2)];
+    uint64_t action = rng_below(dice, 8);
+    if (action < 3) {
+        w->manual_commit = false;
+        p->deaf = rng_below(dice, 2);
+        DIE(p, "k", rng_below(dice, 1000), rng_below(dice, LARGE), rng_below(dice, 1000));
+        if (p->deaf)
+            fail_over(p);
+    } else if (action == 3) {
+        set_limit(target, LIMIT / 2 + rng_below(dice, 2 * (uint64_t)LARGE));
+    } else if (action == 4) {
+        mailbox_purge(target->leader, &target->fx);
+        world_turn(target);
+    } else if (action == 5) {
+        fail_over(p);
+    } else {
+        w->manual_commit = true;
+        run_for(p, (usec_t)rng_below(dice, 3 * USEC_S));
+        world_commit(w, rng_below(dice, 3));
+    }
+}
+
+Test(lanes, every_one_arrives_whatever_limits_and_leaders_do) {
+    for (uint64_t seed = 1; seed <= 200; seed++) {
+        struct post p = {ROUTED(), {SAFE(.settings = {.max_bytes = LIMIT}), SAFE()}};
+        struct rng dice = {seed};
+        change_binding(&p, EXCHANGE_BIND, "a", "k");
+        change_binding(&p, EXCHANGE_BIND, "b", "k");
+        for (int i = 0; i < 60; i++)
+            random_step(&p, &dice);
+        p.source->manual_commit = false;
+        set_limit(p.targets[0], 0);
+        set_limit(p.targets[1], 0);
+        run_for(&p, 5 * USEC_S);
+        cr_assert(zero(u64, world_stats(p.source).dying), "seed %llu", (unsigned long long)seed);
+        expect_all_arrived(p.targets[0], mailbox_next_offset(p.source->leader));
+        expect_all_arrived(p.targets[1], mailbox_next_offset(p.source->leader));
+        post_close(&p);
+    }
 }
