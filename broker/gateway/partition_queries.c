@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
+#include "testing/mutation.h"
 #include "wire/shown_times.h"
 
 void request_reply(struct gateway *g, uint64_t session, uint64_t request, enum err code, const char *text) {
@@ -221,7 +222,7 @@ void on_request(void *ctx, struct link *link, const void *header, struct body *b
         loop_now(s->gateway->loop) + (left < REQUEST_DEADLINE_MAX_US ? left : REQUEST_DEADLINE_MAX_US);
     char text[ERR_DETAIL_BYTES];
     enum err code = needs_jobs(m) ? gateway_has_jobs(s->gateway, "this request or one of its settings", text) : ERR_OK;
-    if (m->expires && m->expires <= loop_now(s->gateway->loop)) {
+    if (m->expires && m->expires <= loop_now(s->gateway->loop) && !MUTATED(requests_never_expire)) {
         SEND(link, response, .request = m->request, .code = ERR_UNAVAILABLE, .text = (char *)TEXT_REQUEST_EXPIRED,
              .not_begun = true, .clock = loop_now(s->gateway->loop));
         return;

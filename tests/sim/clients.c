@@ -77,7 +77,7 @@ void clients_disconnect_all(struct sim *s) {
 }
 
 bool clients_done(struct sim *s, char *reason, size_t size) {
-    if (!life_settled(s, reason, size) || !owner_done(s, reason, size))
+    if (!life_settled(s, reason, size) || !owner_done(s, reason, size) || !late_done(s, reason, size))
         return false;
     for (int i = 0; i < s->clients->publishers_count; i++) {
         struct publisher *p = &s->clients->publishers[i];
@@ -111,5 +111,6 @@ void clients_free(struct sim *s) {
     for (int i = 0; i < s->clients->consumers_count; i++)
         free(s->clients->consumers[i].held);
     free(s->clients->owner);
+    free(s->clients->late);
     free(s->clients);
 }

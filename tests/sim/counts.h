@@ -94,6 +94,7 @@
     X(merged)                                                                                                \
     X(ids_known)                                                                                             \
     X(routed_dead_letters)                                                                                   \
+    X(late_requests)                                                                                         \
     X(owned_ended)                                                                                           \
     X(expired)                                                                                               \
     X(overflowed)                                                                                            \

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Checks that all credit has returned to the gateways when no messages are left. */
+/* Looks into gateways: all credit has returned when no messages are left; the table of exchanges. */
 #include <stdio.h>
 
 #include "gateway/gateway_private.h"
@@ -20,4 +20,9 @@ bool credit_returned(struct sim *s, char *reason, size_t size) {
         }
     }
     return true;
+}
+
+const struct exchanges *gateway_table(const struct process *p, usec_t *until) {
+    *until = p->gateway->gateway->lease_until;
+    return &p->gateway->gateway->exchanges;
 }

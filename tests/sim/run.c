@@ -154,6 +154,7 @@ void sim_run(uint64_t seed, bool trace, struct sim_result *out) {
     members_form(s);
     sim_begin(s);
     clients_start(s);
+    late_start(s);
     s->faults_started = true;
     faults_start(s);
     usec_t faults_end_at = s->now + s->swarm.faults_duration;

@@ -359,6 +359,8 @@ void clients_free(struct sim *s);
 
 /* ---- credit.c ---- */
 bool credit_returned(struct sim *s, char *reason, size_t size); /* checked when no messages are left */
+/* The gateway's table of exchanges, and when its lease ends. */
+const struct exchanges *gateway_table(const struct process *p, usec_t *until);
 
 /* ---- check.c: the invariants ---- */
 struct checker *checker_new(struct sim *s);
