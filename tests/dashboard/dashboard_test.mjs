@@ -116,7 +116,7 @@ async function aMailboxCanBeChanged(page) {
 }
 
 async function unverifiedOriginsAreListedFirst(page) {
-    await mailroom('publish', 'emails', 'planted', '--header', 'mailroom-dead-mailbox=orders');
+    await mailroom('publish', 'emails', 'planted', '--header', 'mailroom-dead-mailbox=emails');
     await page.getByLabel('Target').fill('');
     await page.getByLabel('Unverified origins').selectOption('ask');
     await press(page, 'Redrive'); // the question is dismissed
@@ -126,8 +126,9 @@ async function unverifiedOriginsAreListedFirst(page) {
         return dialog.message();
     });
     await press(page, 'Redrive');
-    assert.match(await asked, /orders: 1 message/);
+    assert.match(await asked, /emails: 1 message/);
     await page.getByText('Moved 1 message.').waitFor();
+    await mailroom('mailbox', 'purge', 'emails');
 }
 
 // The API cuts this body inside a character.
