@@ -246,6 +246,8 @@ static json_t *post(struct api *a, const struct route *r, const struct call *c, 
     if (!a->logins)
         error_of(error, MR_EDENIED,
                  "changes need a login, and this node has none: set up tls, or use the command line");
+    else if (r->post != action_publish && http_given_up(c->request)) /* it must see no later effect */
+        error_of(error, MR_ECANCELLED, "the client has closed its connection");
     else if (!json_is_object(input))
         invalid(error, "body", "a JSON object");
     else

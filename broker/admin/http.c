@@ -6,6 +6,7 @@
 #include <microhttpd.h>
 #include <netdb.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -119,6 +120,12 @@ const char *http_user(const struct http_request *r) {
 
 const char *http_password(const struct http_request *r) {
     return r->password;
+}
+
+bool http_given_up(const struct http_request *r) {
+    struct pollfd p = {MHD_get_connection_info(r->connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd,
+                       POLLRDHUP};
+    return poll(&p, 1, 0) > 0;
 }
 
 void http_peer(const struct http_request *r, char *out, size_t size) {

@@ -70,6 +70,8 @@ const struct text *http_posted(const struct http_request *request);
 /* User and password of the request (HTTP Basic); NULL: none. */
 const char *http_user(const struct http_request *request);
 const char *http_password(const struct http_request *request);
+/* The client has closed its connection. */
+bool http_given_up(const struct http_request *request);
 /* "host:port" of the client. */
 void http_peer(const struct http_request *request, char *out, size_t size);
 /* NULL: missing. */

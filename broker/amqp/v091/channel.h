@@ -182,6 +182,7 @@ struct call {
     struct job job;
     amqp_method_number_t method;
     bool patient; /* it does no harm to run it again, so it is repeated while the cluster does not answer */
+    bool awaited; /* the client waits for the reply, so it has given the call up if it has left */
     void (*run)(struct call *call);                       /* on the worker thread */
     void (*reply)(struct channel *ch, struct call *call); /* on the loop, unless it or the channel failed */
     void (*release)(struct call *call);                   /* on the loop, at last; may be NULL */

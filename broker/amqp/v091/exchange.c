@@ -179,6 +179,7 @@ static struct change *change_new(struct channel *ch, amqp_method_number_t method
 
 static void start(struct channel *ch, struct change *x, void (*run)(struct call *call)) {
     x->call.run = run;
+    x->call.awaited = x->ok != 0;
     x->call.patient = run == run_declare || run == run_bind;
     if (ch->closing) {
         release(&x->call);

@@ -158,6 +158,7 @@ static void start(struct channel *ch, const struct request *r) {
     struct request *own = xmalloc(sizeof *own);
     *own = *r;
     own->call.reply = send_reply;
+    own->call.awaited = !r->nowait;
     call_start(ch->all, ch, &own->call);
 }
 

@@ -82,8 +82,11 @@ void call_start(struct channels *a, struct channel *ch, struct call *call) {
     call->client = c->client;
     a->calls = true;
     connection_keep(c);
-    if (!jobs_add(c->server->jobs, &call->job)) {
-        call_fail(call, AMQP_RESOURCE_ERROR, "too many requests are in progress");
+    /* It may have repeated the call at another node long ago, and must not see a later effect. */
+    bool given_up = call->awaited && c->stream.left;
+    if (given_up || !jobs_add(c->server->jobs, &call->job)) {
+        call_fail(call, AMQP_RESOURCE_ERROR,
+                  given_up ? "the client has closed its connection" : "too many requests are in progress");
         loop_post(c->server->loop, &call->job.event);
     }
 }

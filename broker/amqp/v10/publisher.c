@@ -109,6 +109,8 @@ static int hand_over(struct publisher *p, struct transit *t, mr_error *error) {
         return refusal(error, MR_ENOTFOUND, "the property 'to' is no address, " TARGET_EXPECTED);
     if (in->user.size && !connection_is_user(c, in->user.data, in->user.size, error))
         return error->code;
+    if (to->kind == TERMINUS_MANAGEMENT && c->stream.left) /* a call that is given up must have no later effect */
+        return refusal(error, MR_EINVALID, "the client has closed its connection");
     if (to->kind == TERMINUS_MANAGEMENT)
         return management_request(p->engine, p->link, error);
     if (to == &own && park(p, to, p->size))
