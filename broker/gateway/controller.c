@@ -117,6 +117,8 @@ static void on_response(void *ctx, struct link *link, const void *header, struct
         m->code = ERR_OK;
         m->text = (char *)"";
     }
+    if (r->sent_before && m->code == ERR_UNAVAILABLE && r->permit.kind != REQUEST_READS)
+        m->code = ERR_TIMEOUT; /* the client must not conclude that nothing was changed */
     m->request = r->client_request;
     m->clock = loop_now(g->loop);
     /* publishers that poll the table do not have the change yet */

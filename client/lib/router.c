@@ -281,8 +281,9 @@ static bool held_accept(mr_client *c, struct held *h) {
 }
 
 void router_tick(mr_client *c, usec_t now) {
-    static const struct err_detail no_refusal, no_lease = {
-        ERR_UNAVAILABLE, "the node cannot tell whether its exchanges are current, see 'mailroom cluster status'"};
+    static const struct err_detail no_refusal,
+        no_lease = {ERR_UNAVAILABLE,
+                    "the node cannot tell whether its exchanges are current, see 'mailroom cluster status'"};
     struct held *h, *next;
     mr_error error;
     if (!c->held_back)
