@@ -530,7 +530,8 @@ MR_API int mr_release(mr_message *message);
 
 /* ---------------------------------------------------------- administration */
 /*
- * These calls wait for the reply. Besides the errors named below, they return
+ * These calls wait for the reply. Each is applied at most once, and cannot begin
+ * after it has returned. Besides the errors named below, they return
  *   MR_EINVALID  the text says what is invalid
  *   MR_ETIMEOUT  timed out; nothing was changed
  *   MR_EUNKNOWN  not confirmed in time: the change may have been made

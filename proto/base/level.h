@@ -44,7 +44,7 @@ enum {
     LEVEL_PARTITIONS = 3, /* partitions have a level; statistics of all partitions led; users; exchanges;
                              new nodes replace removed ones */
     LEVEL_JOBS = 4,       /* release 0.2.0: attributes of messages, the schedule, lifetimes, pushed exchanges */
-    LEVEL_SAFETY = 5,     /* release 0.3.0 */
+    LEVEL_SAFETY = 5,     /* release 0.3.0: ids of requests, leases on exchanges, log time, origins of dead letters */
     RELEASE_LEVEL = LEVEL_SAFETY
 };
 
