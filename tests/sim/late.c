@@ -47,7 +47,8 @@ static uint64_t send_copy(struct late *o, uint64_t id, bool create, usec_t expir
 static void check_leases(struct sim *s, const struct late *o) {
     for (int i = 0; i < s->processes_count; i++) {
         const struct process *p = &s->processes[i];
-        if (!p->up || p->kind == PROCESS_CONTROLLER)
+        /* a node may go back while the level is being committed; its release knows no leases */
+        if (!p->up || p->kind == PROCESS_CONTROLLER || p->level < LEVEL_SAFETY)
             continue;
         bool shard = p->kind == PROCESS_SHARD;
         usec_t until = shard ? p->shard->shard.exchanges_until : 0;
