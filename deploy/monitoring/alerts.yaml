@@ -17,6 +17,12 @@ groups:
         annotations:
           summary: "No node leads the cluster: more than half of the controllers are missing"
           action: "Start the missing nodes. Until then, nothing can be created or moved."
+      - alert: MailroomSecondCluster
+        expr: mailroom_node_superseded > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has founded a second cluster, and confirms no messages"
+          action: "Run 'mailroom cluster status' on that node: it says how to rejoin."
       - alert: MailroomPartitionsWithoutLeader
         expr: sum(mailroom_partitions_without_leader) > 0
         for: 1m

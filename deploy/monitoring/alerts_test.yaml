@@ -34,6 +34,20 @@ tests:
       - {eval_time: 25m, alertname: MailroomDeadLetters}
       - {eval_time: 25m, alertname: MailroomRefusedMessages}
 
+  - name: a node has founded a second cluster
+    interval: 30s
+    input_series:
+      - {series: 'mailroom_node_superseded{instance="n1:7480"}', values: '1x3'}
+      - {series: 'mailroom_node_superseded{instance="n2:7480"}', values: '0x3'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: MailroomSecondCluster
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: 'n1:7480'}
+            exp_annotations:
+              summary: "n1:7480 has founded a second cluster, and confirms no messages"
+              action: "Run 'mailroom cluster status' on that node: it says how to rejoin."
+
   - name: a job keeps outlasting its lease
     interval: 30s
     input_series:

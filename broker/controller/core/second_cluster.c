@@ -12,7 +12,7 @@
 #include "controller/core/core.h"
 
 static void supersede(struct controller *c, const char *node) {
-    snprintf(c->superseded, sizeof c->superseded, "%s", node);
+    snprintf(c->superseded, sizeof c->superseded, "%.*s", NODE_NAME_BYTES_MAX, node);
     c->map_changed = true;
     controller_event(c, LOG_ERROR, EVENT_OTHER_CLUSTER, c->config->node, TEXT_SECOND_CLUSTER, c->config->node,
                      c->superseded);
