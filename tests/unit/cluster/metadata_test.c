@@ -52,6 +52,30 @@ STORY(metadata, a_copied_data_folder_is_refused, formed(3)) {
     cr_expect_eq(fixture_apply(m, &c, NULL).code, ERR_EXISTS);
 }
 
+STORY(metadata, an_id_is_applied_once_also_after_a_checkpoint_until_it_is_forgotten, formed(3)) {
+    struct placing p = fixture_placing(3, three);
+    struct command deletion = {.type = COMMAND_MAILBOX_DELETE, .id = 7, .mailbox.name = "orders"};
+    struct command refused = {.type = COMMAND_MAILBOX_DELETE, .id = 8, .mailbox.name = "orders"};
+    struct metadata_changes changes = {0};
+    struct encoder checkpoint = {0};
+    fixture_create(m, "orders", NULL, &p, 1);
+    cr_expect_eq(fixture_apply(m, &deletion, NULL).code, ERR_OK);
+    cr_expect_eq(fixture_apply(m, &refused, NULL).code, ERR_NOT_FOUND);
+    fixture_create(m, "orders", NULL, &p, 1);
+    metadata_encode(m, &checkpoint);
+    struct decoder d = decoder_of(checkpoint.data, checkpoint.size);
+    cr_assert(metadata_restore(m, &d, &changes));
+    for (uint64_t i = 2; i < METADATA_REQUESTS_MAX; i++)
+        fixture_apply(m, &(struct command){.type = COMMAND_BALANCING, .id = 100 + i}, NULL);
+    cr_expect_eq(fixture_apply(m, &deletion, NULL).code, ERR_OK);
+    cr_expect_eq(fixture_apply(m, &refused, NULL).code, ERR_NOT_FOUND);
+    cr_expect_not_null(metadata_mailbox_named(m, "orders"));
+    fixture_apply(m, &(struct command){.type = COMMAND_BALANCING, .id = 9}, NULL);
+    cr_expect_not(metadata_request_result(m, deletion.id, &(struct metadata_result){0}));
+    metadata_changes_free(&changes);
+    encoder_free(&checkpoint);
+}
+
 STORY(metadata, a_repeated_create_succeeds_only_with_the_same_settings, formed(3)) {
     struct placing p = fixture_placing(3, three);
     struct metadata_result first = fixture_create(m, "orders", NULL, &p, 1);
