@@ -243,5 +243,27 @@ class Stale(harness.Case):
             self.assertIn(wanted, late.cli(line).stdout)
 
 
+class Subscriptions(harness.Case):
+    def test_a_new_subscription_misses_no_later_message(self):
+        hosts = self.enterContext(network.Network())
+        cluster = self.start(3, {'failure': {'timeout': '2s'}}, network=hosts)
+        cluster.cli('mailbox create events --partitions 3')
+        controller = cluster.controller()
+        frozen, cut_off = (node for node in cluster.nodes if node is not controller)
+
+        def subscribe_and_publish(name, through):
+            controller.cli('subscription create events', name)
+            for _ in range(12):  # each chooses a partition at random
+                through.cli('publish events later')
+        frozen.signal(signal.SIGSTOP, 'controller')
+        subscribe_and_publish('first', controller)
+        frozen.signal(signal.SIGCONT)
+        hosts.cut(controller, cut_off)  # its partition keeps a majority, but hears nothing of the change
+        subscribe_and_publish('second', frozen)
+        hosts.heal()
+        self.assertEqual(len(cluster.consume('events', 24, '--subscription', 'first')), 24)
+        self.assertEqual(len(cluster.consume('events', 12, '--subscription', 'second')), 12)
+
+
 if __name__ == '__main__':
     network.main()

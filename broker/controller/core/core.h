@@ -121,6 +121,7 @@ struct shard_peer {
     bool own;
     member_t member; /* from the metadata; for own shards, from WELCOME */
     uint32_t level;  /* release level of the latest link; 0: never connected */
+    usec_t ponged;   /* it has read all that was sent before this time */
     char url[320];                         /* where to dial it; "": do not dial */
     char numeric_address[LINK_PEER_BYTES]; /* of the latest link; "": the same as in url */
     struct outbox seals;                   /* sent at the end of the turn */
@@ -165,6 +166,7 @@ struct request {
     bool passed_on; /* it was proposed or forwarded at some time, so it may have been applied */
     bool applied;   /* reply when all live nodes have applied it */
     usec_t applied_at;
+    uint64_t mailbox;      /* also wait until the leaders of this mailbox have it; 0: none */
     uint64_t leases_index; /* also wait until no lease is older than this (leases.c); 0: do not */
     uint64_t visible_index;
     usec_t visible_by;
@@ -510,6 +512,8 @@ ProtobufCBinaryData exchanges_part(struct controller_link *l); /* the table, as 
 void exchanges_turn(struct controller *c);
 /* The metadata index up to which all changes have taken effect on this node. */
 uint64_t exchanges_visible_index(struct controller *c);
+/* Each leader of the request's mailbox that can confirm messages has the change. */
+bool exchanges_visible_to_leaders(struct controller *c, const struct request *r);
 
 /* ---- leases.c; for the files of this folder ---- */
 void leases_turn(struct controller *c);

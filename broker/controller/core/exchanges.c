@@ -72,3 +72,30 @@ uint64_t exchanges_visible_index(struct controller *c) {
     }
     return index;
 }
+
+/* A shard gets its records from its own controller, and from the leading one. */
+static bool shard_has(struct controller *c, const struct metadata_node *n, member_t member,
+                      const struct request *r) {
+    const struct peer *peer = controllers_member(c, n->info.controller);
+    uint64_t applied = n->info.controller == c->self ? exchanges_visible_index(c) : peer ? peer->applied : 0;
+    if (applied >= r->visible_index)
+        return true;
+    SHARDS_EACH(c, s) {
+        if (s->member == member && s->ponged > r->applied_at)
+            return true;
+    }
+    return false;
+}
+
+bool exchanges_visible_to_leaders(struct controller *c, const struct request *r) {
+    const struct metadata_mailbox *b = metadata_mailbox(c->metadata, r->mailbox);
+    for (uint32_t i = 0; b && i < b->partitions_count; i++) {
+        const struct metadata_partition *p = metadata_partition(c->metadata, b->partitions[i]);
+        const struct metadata_node *n = metadata_node_of(c->metadata, p->record.leader, NULL);
+        enum partition_state state = partition_state(p, c->detector);
+        if (n && state != PARTITION_NO_MAJORITY && state != PARTITION_QUARANTINED &&
+            !shard_has(c, n, p->record.leader, r))
+            return false;
+    }
+    return true;
+}

@@ -415,6 +415,25 @@ static usec_t visible_by(const struct controller *c, const struct request *r) {
     return at < r->deadline ? at : r->deadline;
 }
 
+/* No message can be confirmed that the change should have affected, but has not. */
+static bool in_force(struct controller *c, const struct request *r) {
+    if (r->leases_index)
+        return leases_follow(c, r);
+    return !r->mailbox || exchanges_visible_to_leaders(c, r);
+}
+
+/* The mailbox whose settings or subscriptions the request changes; 0: none. */
+static uint64_t mailbox_changed(const struct controller *c, const struct request *r) {
+    struct command command;
+    if (!command_decode(r->command->data, r->command->size, &command))
+        return 0;
+    const struct metadata_mailbox *b = metadata_mailbox_named(
+        c->metadata,
+        command.type == COMMAND_MAILBOX_UPDATE ? command.mailbox_update.name : command.subscription.mailbox);
+    command_free(&command);
+    return b ? b->id : 0;
+}
+
 void requests_answer_visible(struct controller *c) {
     usec_t now = controller_now(c);
     uint64_t own = c->requests ? exchanges_visible_index(c) : 0;
@@ -426,8 +445,8 @@ void requests_answer_visible(struct controller *c) {
             r->visible_index = replica_commit(c->replica);
             r->visible_by = USEC_NEVER;
         }
-        if (r->applied && (r->result.code != ERR_OK || ((now >= r->visible_by || visible(c, r, own)) &&
-                                                        (!r->leases_index || leases_follow(c, r)))))
+        if (r->applied &&
+            (r->result.code != ERR_OK || ((now >= r->visible_by || visible(c, r, own)) && in_force(c, r))))
             answer(c, r, r->result.code, r->result.text);
     }
 }
@@ -441,7 +460,12 @@ static void mark_applied(struct controller *c, struct request *r, uint64_t index
     r->applied_at = controller_now(c);
     r->visible_index = index;
     r->visible_by = visible_by(c, r);
-    r->leases_index = routes && metadata_level(c->metadata) >= LEVEL_SAFETY ? c->routes_index : 0;
+    if (metadata_level(c->metadata) < LEVEL_SAFETY || !needs_confirmation(type))
+        return;
+    if (routes)
+        r->leases_index = c->routes_index;
+    else
+        r->mailbox = mailbox_changed(c, r);
 }
 
 void requests_applied(struct controller *c, uint64_t index, const struct metadata_result *result) {
@@ -466,9 +490,9 @@ void requests_tick(struct controller *c) {
         next = r->next;
         if (now >= r->deadline)
             answer(c, r, ERR_TIMEOUT,
-                   r->to_node        ? "no reply from the node in time: the request may have been carried out"
-                   : r->leases_index ? "the change is made, but a node that does not answer may not use it yet"
-                                     : TEXT_NO_CONTROLLER);
+                   r->to_node   ? "no reply from the node in time: the request may have been carried out"
+                   : r->applied ? "the change is made, but a node that does not answer may not use it yet"
+                                : TEXT_NO_CONTROLLER);
     }
     requests_go(c);
 }

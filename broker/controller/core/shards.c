@@ -357,7 +357,7 @@ void on_shard_load(struct controller_link *l, const void *message, struct body *
 }
 
 void on_pong(struct controller_link *l, const void *message, struct body *body) {
-    /* every frame shows that the shard is alive */
+    l->shard->ponged = ((const Mr__Pong *)message)->sent_at;
 }
 
 /* ---- failure detection ---- */
