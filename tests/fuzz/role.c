@@ -56,6 +56,14 @@ enum err node_note_level(const struct config *config, unsigned level, struct err
     return ERR_OK;
 }
 
+enum err node_note_superseded(const struct config *config, const char *peer, struct err_detail *detail) {
+    return ERR_OK;
+}
+
+void node_superseded(const struct config *config, char *peer, size_t size) {
+    peer[0] = 0;
+}
+
 int child_fd(const struct child *c) {
     return c->stop_fd;
 }
@@ -78,6 +86,9 @@ void child_ready(struct child *c) {
 }
 
 void child_settled(struct child *c) {
+}
+
+void child_readiness(struct child *c, enum node_readiness readiness, const char *reason) {
 }
 
 void child_released(struct child *c) {
