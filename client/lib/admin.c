@@ -60,6 +60,13 @@ static bool may_be_applied(const struct call *call) {
     return request_kind(call->what_case) != REQUEST_READS && (call->in_flight || call->resent);
 }
 
+bool calls_undecided(const mr_client *c) {
+    for (const struct call *call = c->calls; call; call = call->hh.next)
+        if (may_be_applied(call))
+            return true;
+    return false;
+}
+
 /* Gateways of earlier releases have not told their clock, and ignore both fields. */
 static void limit_copy(mr_client *c, struct call *call, Mr__Request *head, usec_t now) {
     enum request_kind kind = request_kind(call->what_case);

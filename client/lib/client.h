@@ -464,6 +464,7 @@ struct mr_client {
     bool stopping;          /* closing: accepts nothing new */
     bool stopped;           /* the thread has ended */
     bool ever_open;
+    uint64_t cluster_id;    /* of the latest session that told one */
     bool closed;            /* the thread is to end */
     bool borrowed;          /* the program runs the turns: see turns.c */
     bool parked;            /* the thread waits for `returned` */
@@ -679,6 +680,7 @@ bool settle_failed(mr_client *c, uint64_t request);
 void calls_pump(mr_client *c, usec_t now);
 void calls_tick(mr_client *c, usec_t now);
 void calls_lost(mr_client *c);
+bool calls_undecided(const mr_client *c); /* a change was sent and has no reply yet */
 void calls_fail_all(mr_client *c, int code, const char *text);
 void on_response(struct session *s, const Mr__Response *m);
 

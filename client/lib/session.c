@@ -61,6 +61,12 @@ static void session_resend_all(mr_client *c) {
     calls_lost(c);
 }
 
+/* After --recover-cluster, an address that the client has learned may lead to another cluster. It goes there
+ * only when its session has ended, and when no change could take effect in both clusters. */
+static bool may_enter(const mr_client *c, uint64_t cluster_id) {
+    return !cluster_id || !c->cluster_id || cluster_id == c->cluster_id || (!c->session && !calls_undecided(c));
+}
+
 static void on_welcome(void *ctx, struct link *link, const void *header, struct body *body) {
     struct session *s = ctx;
     mr_client *c = s->client;
@@ -73,6 +79,13 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
     }
     if (hello_welcomed(link, &ours, m, &agreed) != ERR_OK)
         return;
+    uint64_t cluster_id = m->identity ? m->identity->cluster_id : 0;
+    if (!may_enter(c, cluster_id)) {
+        link_close(link, ERR_CLOSED, "the node belongs to another cluster");
+        return;
+    }
+    if (cluster_id)
+        c->cluster_id = cluster_id;
     size_t frame_bytes = agreed.send_bytes_max;
     s->message_bytes = limited(m->message_bytes_max, frame_bytes, frame_bytes - SESSION_FRAME_SLACK_BYTES);
     s->batch_bytes = limited(s->message_bytes, SESSION_BATCH_BYTES, SESSION_BATCH_BYTES);

@@ -52,7 +52,8 @@ class Rescue(harness.Case):
         for node in others:  # they were not lost after all, and go on as the old cluster
             node.start()
         others[0].cli('publish orders old --count 30')
-        others[0].cli('mailbox delete orders')
+        others[0].cli('mailbox delete orders')  # waits for the last node's lease, and is sent to other nodes meanwhile
+        self.assertIn('orders', last.cli('mailbox list').stdout)
         harness.until(lambda: 'other-cluster' in warnings(others[0]), 'the warning')
         for node in others:
             node.kill()
