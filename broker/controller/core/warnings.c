@@ -17,7 +17,8 @@ enum { WARNINGS_MAX = 64, TEXT_BYTES = 400, SURVEY_US = 1000000, CLOCK_OFFSET_US
     "the data folder of node %.64s belongs to another cluster than that of node %s, with the same name"
 #define TEXT_STALLED "the disk of node %s has stalled: it completes no writes"
 #define TEXT_CLOCK                                                                                           \
-    "the clock of node %s is %.1f s %s that of node %s: shown times and times of delivery may be off by as much"
+    "the clock of node %s is %.1f s %s that of node %s: shown times and times of delivery may be off by as " \
+    "much"
 #define CLOCK_ARGUMENTS(c, p)                                                                                \
     (p)->name, (double)llabs((p)->clock_offset) / USEC_S, (p)->clock_offset > 0 ? "ahead of" : "behind",     \
         (c)->config->node
