@@ -245,6 +245,8 @@ void controller_open(struct controller *c, struct journal *journal, member_t sel
     group_open(c);
     c->inherited_until = controller_now(c) + config_routes_lease(c->config);
     c->routes_index = metadata_index(c->metadata);
+    c->exchanges_changed = 1; /* the earlier process may have ended before it sent the table */
+    c->exchanges_differ = true;
     forming_start(c);
     controllers_refresh(c);
     shards_refresh(c);

@@ -280,7 +280,7 @@ struct controller {
 
     /* leases.c */
     usec_t lease_until, lease_renew_at; /* of this node's table of exchanges */
-    usec_t inherited_until;             /* leases from an earlier process may last so long; 0: they have ended */
+    usec_t inherited_until;             /* leases from an earlier process may last so long */
     usec_t orphaned_until;              /* the same for the clients of a gateway that has gone */
     uint64_t leases_index;              /* see leases_index() */
     uint64_t routes_index;              /* of the latest change of exchanges, or deletion of a mailbox */

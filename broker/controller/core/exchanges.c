@@ -30,6 +30,8 @@ static void ask_to_confirm(struct controller_link *l, bool with_table) {
     l->confirm_by = controller_now(c) + CONTROLLER_CONFIRM_US;
     if (l->confirm_by < c->lease_until) /* it may use its table until then */
         l->confirm_by = c->lease_until;
+    if (l->confirm_by < c->inherited_until)
+        l->confirm_by = c->inherited_until;
     if (l->kind == LINK_GATEWAY)
         status_map_exchanges(l, with_table, l->exchanges_sent);
     else
@@ -39,16 +41,15 @@ static void ask_to_confirm(struct controller_link *l, bool with_table) {
 }
 
 void exchanges_turn(struct controller *c) {
-    if (!c->exchanges_changed)
+    if (!c->exchanges_changed || !c->caught_up) /* until then, a shard may have a newer table */
         return;
     LINKS_EACH(c, l) {
         if (l->kind == LINK_GATEWAY)
             ask_to_confirm(l, c->exchanges_differ);
     }
-    bool with_table = c->exchanges_differ && c->caught_up; /* a shard may have a newer one */
     SHARDS_EACH(c, s) {
-        if (s->own && s->link.link && (with_table || c->settings_differ))
-            ask_to_confirm(&s->link, with_table);
+        if (s->own && s->link.link && (c->exchanges_differ || c->settings_differ))
+            ask_to_confirm(&s->link, c->exchanges_differ);
     }
     c->exchanges_changed = 0;
     c->exchanges_differ = c->settings_differ = false;

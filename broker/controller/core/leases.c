@@ -60,9 +60,7 @@ static bool all_connected(struct controller *c) {
 
 uint64_t leases_index(struct controller *c) {
     usec_t now = controller_now(c);
-    if (c->inherited_until && (now >= c->inherited_until || all_connected(c)))
-        c->inherited_until = 0;
-    if (!c->inherited_until && now >= c->orphaned_until)
+    if ((now >= c->inherited_until || all_connected(c)) && now >= c->orphaned_until)
         c->leases_index = exchanges_visible_index(c);
     return c->leases_index;
 }
