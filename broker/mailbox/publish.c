@@ -168,16 +168,23 @@ static bool producers_room(struct dispatcher *d) {
     return !producers_full(d);
 }
 
+/* After an outage, a producer that looks idle may have been waiting to repeat its last batch. */
+static usec_t producers_awaited_until(const struct dispatcher *d) {
+    return d->led_at + MAILBOX_PRODUCER_EVICT_IDLE_S * USEC_S;
+}
+
 void producers_arm(struct dispatcher *d) {
     const struct producer *oldest = d->ledger->idle_producers;
     if (!oldest || d->producers_timer.place)
         return;
     usec_t at = oldest->stamp + MAILBOX_PRODUCER_IDLE_S * USEC_S - d->clock_offset;
-    heap_put(&d->timers, &d->producers_timer, at);
+    heap_put(&d->timers, &d->producers_timer,
+             at > producers_awaited_until(d) ? at : producers_awaited_until(d));
 }
 
 void on_producers_timer(struct dispatcher *d) {
-    drop_idle(d, d->ledger->idle_producers, log_time(d) - MAILBOX_PRODUCER_IDLE_S * USEC_S);
+    if (d->now >= producers_awaited_until(d))
+        drop_idle(d, d->ledger->idle_producers, log_time(d) - MAILBOX_PRODUCER_IDLE_S * USEC_S);
     producers_arm(d);
     /* The remaining expired producers are being dropped or have batches in flight: check again later. */
     if (d->producers_timer.place && d->producers_timer.key <= d->now)

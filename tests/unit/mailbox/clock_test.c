@@ -64,6 +64,18 @@ STORY(clock, the_log_grows_only_when_a_clock_has_changed, SAFE()) {
     cr_expect(eq(sz, w->log_count, before + 1));
 }
 
+STORY(clock, a_batch_that_is_repeated_after_a_long_outage_is_stored_once, SAFE()) {
+    world_publish(w, 'p', 1, 0, 1);
+    w->now += 2 * HOUR;
+    world_restart(w);
+    world_wait(w, 60 * USEC_S);
+    world_publish(w, 'p', 1, 0, 1);
+    cr_expect(eq(u64, world_stats(w).ready, 1));
+    world_wait(w, HOUR / 6);
+    world_publish(w, 'p', 1, 0, 1); /* it is forgotten by now */
+    cr_expect(eq(u64, world_stats(w).ready, 2));
+}
+
 STORY(clock, a_step_ends_no_ttl_window_or_delay,
       SAFE(.settings = {.ttl = 60 * USEC_S, .dedup_window = 60 * USEC_S})) {
     PUBLISH(w, {.id = {"a", 1}});
