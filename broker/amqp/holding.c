@@ -163,7 +163,7 @@ int transit_publish(struct connection *c, struct transit *t, struct destination 
 
 /* ---- when a connection is not read ---- */
 
-/* What a client has left behind is no more than its socket holds. */
+/* A client that has gone cannot have left more data than its socket holds. */
 static bool takes_the_rest(const struct connection *c) {
     return c->stream.left && c->blocked && c->server->held < held_bytes_max(c->server);
 }

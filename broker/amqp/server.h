@@ -157,7 +157,7 @@ bool connection_must_wait(struct connection *c, struct destination to, size_t by
 /* True: do not read it now; it gets another turn. incomplete: the bytes of its arriving messages. */
 bool connection_lacks_memory(struct connection *c, size_t incomplete);
 void connection_incomplete(struct connection *c, size_t bytes);
-/* What the protocol has to do for a client that is not read. */
+/* The protocol's duties while a client is not read. */
 struct unread {
     bool extend; /* the leases of its deliveries, because its acks cannot arrive */
     bool probe;  /* send an empty frame: if the client has closed its socket, that causes a reset */
