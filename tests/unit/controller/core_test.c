@@ -636,10 +636,6 @@ Test(controller_core, a_dead_node_that_was_not_upgraded_can_be_removed) {
 
 /* ---- current metadata ---- */
 
-static void confirm(struct controller_link *l) {
-    on_applied(l, NEW(applied, .confirm = l->exchanges_sent), NULL);
-}
-
 Test(controller_core, an_exchange_is_confirmed_when_all_gateways_and_shards_have_it_or_no_lease) {
     struct world *w = world_new(3);
     struct host *h = &w->hosts[1];
@@ -648,7 +644,7 @@ Test(controller_core, an_exchange_is_confirmed_when_all_gateways_and_shards_have
     for (int i = 0; i < 6; i++) {
         world_run(w, 10 * USEC_MS);
         cr_assert_eq(h->answers_count, 0);
-        confirm(i < 3 ? &w->hosts[i].gateway : &shards_find(&w->hosts[i - 3].core, 0, 0, true)->link);
+        world_confirm(i < 3 ? &w->hosts[i].gateway : &shards_find(&w->hosts[i - 3].core, 0, 0, true)->link);
     }
     world_run(w, 0);
     cr_assert_eq(h->answers_count, 1);
@@ -679,7 +675,8 @@ Test(controller_core, a_change_of_a_mailbox_is_confirmed_when_all_shards_have_it
         for (int i = 0; i < 6; i++) {
             world_run(w, CONTROLLER_CONFIRM_US / 8);
             cr_assert_eq(h->answers_count, k + 1, "change %u", k);
-            confirm(i < 3 ? &w->hosts[i].gateway : &shards_find(&w->hosts[i - 3].core, 0, 0, true)->link);
+            world_confirm(i < 3 ? &w->hosts[i].gateway
+                                : &shards_find(&w->hosts[i - 3].core, 0, 0, true)->link);
         }
         world_run(w, 0);
         cr_assert(h->answers_count == k + 2 && h->answers[k + 1].code == ERR_OK, "change %u", k);

@@ -313,6 +313,10 @@ void world_kill(struct world *w, int host) {
     settle(w);
 }
 
+void world_confirm(struct controller_link *l) {
+    on_applied(l, NEW(applied, .confirm = l->exchanges_sent), NULL);
+}
+
 void world_form(struct world *w) {
     for (int i = 0; i < w->count; i++)
         world_start(w, i);
@@ -323,6 +327,13 @@ void world_form(struct world *w) {
     for (int i = 0; i < w->count; i++)
         world_shard(w, i, 1001 + (member_t)i);
     world_run(w, USEC_S);
+    for (struct host *h = w->hosts; h < w->hosts + w->count; h++) { /* they have their first table */
+        world_confirm(&h->gateway);
+        SHARDS_EACH(&h->core, s) {
+            world_confirm(&s->link);
+        }
+    }
+    world_run(w, 0);
 }
 
 void world_free(struct world *w) {

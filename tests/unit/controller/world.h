@@ -75,7 +75,8 @@ void world_kill(struct world *w, int host);
 void world_run(struct world *w, usec_t how_long);
 /* Starts all nodes, with shards 1001, 1002 and so on, and waits until the cluster has formed. */
 void world_form(struct world *w);
-struct host *world_leader(struct world *w); /* NULL: none */
+void world_confirm(struct controller_link *l); /* the gateway or shard has all that was sent to it */
+struct host *world_leader(struct world *w);    /* NULL: none */
 bool world_formed(const struct host *h);
 /* An administration request from the gateway of h. The answer is added to h->answers. */
 void world_request(struct host *h, uint64_t number, const struct command *command, usec_t deadline);
