@@ -149,8 +149,21 @@ class Reader:
         """True with durability `written` after all machines lost power."""
         return self.books.written and any(self.books.faults.blackout_after(t) for t, _ in self.done.get(key, []))
 
+    def repeated_in_vain(self, key: tuple[int, int], answered: int, delivered: int) -> bool:
+        """An ack that was resent after a fault found the message acked by its next consumer.
+
+        The library cannot tell that from the success of its own first copy."""
+        acked = {at for _, at in self.done[key]}
+        mine = next((d for d in self.deliveries[key] if d.time == delivered), None)
+        return (mine is not None and mine.until is not None and self.books.faults.between(mine.until, answered) and
+                any(d.time > delivered and d.time in acked and d.until is not None and d.until <= answered
+                    for d in self.deliveries[key]))
+
     def check_settled(self):
         for key, answers in self.done.items():
+            for answer in [a for a in answers if len(answers) > 1 and self.repeated_in_vain(key, *a)]:
+                answers.remove(answer)
+                self.books.excused['resent acks that found the message acked'] += 1
             times = [t for t, _ in answers]
             if len(times) > 1 and not self.taken_back(key):
                 self.error(f'{key} was acked {len(times)} times')
