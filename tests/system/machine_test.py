@@ -32,7 +32,9 @@ class Machine(harness.Case):
         node.cluster.start()
         before = node.pids()
         held = [self.enterContext(socket.create_connection((node.address, node.client_port))) for _ in range(300)]
-        harness.until(lambda: 'which is its limit' in node.log() or 'cannot accept' in node.log(), 'the warning')
+        # the limit on connections without HELLO may close them before the descriptors run out
+        warnings = ('which is its limit', 'cannot accept', 'too many connections without HELLO')
+        harness.until(lambda: any(text in node.log() for text in warnings), 'the warning')
         for one in held:
             one.close()
         node.cli('mailbox create q')
