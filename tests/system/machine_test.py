@@ -31,10 +31,18 @@ class Machine(harness.Case):
         node.prefix = ['prlimit', '--nofile=256']
         node.cluster.start()
         before = node.pids()
-        held = [self.enterContext(socket.create_connection((node.address, node.client_port))) for _ in range(300)]
-        # the limit on connections without HELLO may close them before the descriptors run out
-        warnings = ('which is its limit', 'cannot accept', 'too many connections without HELLO')
-        harness.until(lambda: any(text in node.log() for text in warnings), 'the warning')
+        held = []
+
+        def exhausted():
+            """The limit on connections without HELLO may close a burst before the descriptors run out."""
+            if 'which is its limit' in node.log() or 'cannot accept' in node.log():
+                return True
+            while len(held) > 300:
+                held.pop(0).close()
+            held.extend(self.enterContext(socket.create_connection((node.address, node.client_port)))
+                        for _ in range(300))
+            return False
+        harness.until(exhausted, 'the warning')
         for one in held:
             one.close()
         node.cli('mailbox create q')
