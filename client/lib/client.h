@@ -28,6 +28,7 @@
 #include "base/settings.h"
 #include "base/units.h"
 #include "client/include/mailroom.h"
+#include "client/lib/abi.h"
 #include "proto/attributes.h"
 #include "proto/batch.h"
 #include "wire/frames.h"
@@ -91,9 +92,6 @@ int error_set(mr_error *error, int code, const char *format, ...) __attribute__(
 int error_from(mr_error *error, const struct err_detail *detail);
 /* MR_EINVALID "NAME is NULL", or MR_OK. */
 int argument_check(const void *argument, const char *name, mr_error *error);
-/* Copy a struct of the caller, which starts with struct_size, into ours. Fields that it lacks are set
- * to 0. MR_EINVALID: struct_size was not set. */
-int options_copy(void *out, size_t size, const void *in, const char *name, mr_error *error);
 /* now + timeout_ms, or the client's timeout for MR_TIMEOUT_DEFAULT. MR_EINVALID if negative. */
 int deadline_of(mr_client *c, int64_t timeout_ms, usec_t *deadline, mr_error *error);
 /* Why a request has no result yet, for the error text at its deadline: there is no session, or the last

@@ -57,19 +57,6 @@ int argument_check(const void *argument, const char *name, mr_error *error) {
     return argument ? MR_OK : error_set(error, MR_EINVALID, "%s is NULL", name);
 }
 
-int options_copy(void *out, size_t size, const void *in, const char *name, mr_error *error) {
-    memset(out, 0, size);
-    if (!in)
-        return MR_OK;
-    size_t given;
-    memcpy(&given, in, sizeof given); /* struct_size is the first field */
-    if (given < sizeof given)
-        return error_set(error, MR_EINVALID, "%s: struct_size is %zu, expected the size of the struct", name,
-                         given);
-    memcpy(out, in, given < size ? given : size);
-    return MR_OK;
-}
-
 int name_check(const char *what, const char *name, mr_error *error) {
     if (name && name_valid(name))
         return MR_OK;

@@ -1,5 +1,5 @@
 mailroom_sources = files(
-  'connections.c',
+  'abi.c', 'connections.c',
   'attributes.c', 'fetch.c', 'mailboxes.c', 'origins.c', 'redrive.c', 'reply.c', 'router.c', 'temporary.c', 'turns.c',
   'admin.c', 'client.c', 'connect.c', 'consumer.c', 'credentials.c', 'credit.c', 'delivery.c', 'error.c', 'find.c',
   'exchanges.c', 'explain.c', 'peek.c', 'publish.c', 'requests.c',

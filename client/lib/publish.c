@@ -253,6 +253,8 @@ int outgoing_read(mr_client *c, const mr_publication *message, int64_t timeout_m
     if (code == MR_OK)
         code = options_copy(&out->given, sizeof out->given, message, "message", error);
     if (code == MR_OK)
+        code = flags_check(flags, MR_NO_WAIT | MR_IF_SUPPORTED, "flags", error);
+    if (code == MR_OK)
         code = publication_check(&out->given, out->headers, error);
     if (code != MR_OK)
         return code;

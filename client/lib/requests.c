@@ -64,13 +64,9 @@ int mr_overflow_parse(const char *word) {
 static int settings_convert(const mr_settings *in, const unsigned *fields, struct mailbox_settings *s,
                             Mr__Settings *out, mr_error *error) {
     struct err_detail detail;
-    if (settings_from_public(in, s, &detail) != ERR_OK)
-        return error_set(error, MR_EINVALID, "%s", detail.text);
-    if (fields) {
-        struct mailbox_settings given = *s;
-        settings_default(s);
-        settings_merge(s, &given, *fields);
-    }
+    int code = settings_take(in, fields, s, error);
+    if (code != MR_OK)
+        return code;
     if (settings_check_values(s, &detail) != ERR_OK)
         return error_set(error, MR_EINVALID, "%s", detail.text);
     settings_fill_message(s, out);
@@ -193,7 +189,7 @@ static const mr_resolved *resolved_new(const char *mailbox, const char *subscrip
     mr_settings *public = in && settings_read_message(in, &settings) ? info_piece(info, sizeof *public) : NULL;
     mr_resolved *out = info_public(info);
     if (public)
-        settings_to_public(&settings, public);
+        settings_give(&settings, public);
     *out = (mr_resolved){info_text(info, mailbox), info_text(info, subscription), public};
     return out;
 }

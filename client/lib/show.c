@@ -9,7 +9,6 @@
 
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
-#include "client/lib/settings_public.h"
 #include "wire/settings_message.h"
 #include "wire/shown_times.h"
 
@@ -76,7 +75,7 @@ static const mr_settings *settings_read(struct info *info, const Mr__Settings *i
     settings_default(&read);
     if (in)
         settings_read_message(in, &read); /* a later release may send values that are unknown here */
-    settings_to_public(&read, s);
+    settings_give(&read, s);
     return s;
 }
 

@@ -56,7 +56,6 @@ void temporary_delete(const mr_consumer *owner) {
 int mr_temporary_open(mr_client *client, const char *name, const mr_settings *settings, int64_t timeout_ms,
                       mr_temporary **temporary, mr_error *error) {
     struct mailbox_settings wanted;
-    struct err_detail detail;
     mr_settings owned;
     char drawn[NAME_BYTES_MAX + 1];
     uint8_t id[16];
@@ -64,13 +63,14 @@ int mr_temporary_open(mr_client *client, const char *name, const mr_settings *se
     if (!temporary)
         return argument_check(temporary, "temporary", error);
     *temporary = NULL;
-    if (settings_from_public(settings, &wanted, &detail) != ERR_OK)
-        return error_from(error, &detail);
+    int code = settings_take(settings, NULL, &wanted, error);
+    if (code != MR_OK)
+        return code;
     if (wanted.no_default)
         return error_set(error, MR_EINVALID, "a temporary mailbox needs the subscription 'default'");
     if (!settings)
         wanted.durability = DURABILITY_WRITTEN;
-    int code = client_wait_start(client, timeout_ms, &deadline, error);
+    code = client_wait_start(client, timeout_ms, &deadline, error);
     if (code == MR_OK)
         code = temporary_draw(id, &wanted, drawn, error);
     if (code != MR_OK)

@@ -192,7 +192,8 @@ class Programs(Case):
     shared = dict(tls=True)
 
     def test_the_library_keeps_its_symbols(self):
-        old, new = (set(harness.run(['nm', '-Dj', '--defined-only', folder / 'libmailroom.so.0']).stdout.split())
+        old, new = (set(harness.run(['nm', '-Dj', '--defined-only', '--without-symbol-versions',
+                                     folder / 'libmailroom.so.0']).stdout.split())
                     for folder in (self.release.built / 'client/lib', NEW_LIBRARY))
         self.assertIn('mr_publish', old)
         self.assertEqual(old - new, set())
