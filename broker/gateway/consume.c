@@ -540,6 +540,7 @@ void on_shard_delivery(void *ctx, struct link *link, const void *header, struct 
     c->fetch.got += d->count;
     d->partition = p->number;
     d->consumer = c->handle;
+    d->ack_timeout_us = p->mailbox->settings.ack_timeout;
     if (d->crc == 0)
         d->crc = crc32c(0, body->data, body->size);
     enum err e = frame_send_delivery(s->link, d, &body, 1);

@@ -34,6 +34,7 @@ static bool send_part(void *ctx, const struct ack_part *part) {
         items[i].delivery_number = from->range.number;
         items[i].delay_us = from->delay;
         items[i].unseen = from->unseen;
+        items[i].stalled = from->stalled;
         m.items[m.n_items++] = &items[i];
     }
     m.request = part->number;
@@ -107,7 +108,8 @@ void on_settle(void *ctx, struct link *link, const void *header, struct body *bo
                                                  .epoch = in->epoch,
                                                  .number = in->delivery_number},
                                        .delay = in->delay_us,
-                                       .unseen = in->unseen};
+                                       .unseen = in->unseen,
+                                       .stalled = in->stalled};
         valid &= in->kind <= SETTLEMENT_RELEASE && in->partition < box->partition_count && in->count > 0 &&
                  in->delay_us >= 0 && in->first_offset <= UINT64_MAX - in->count;
     }

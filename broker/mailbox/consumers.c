@@ -150,7 +150,7 @@ static bool pass_on(struct queue *q) {
 }
 
 /* The standby starts when the other leases of the active consumer have ended too. */
-static void stalled(struct consumer *c) {
+void consumer_stalled(struct consumer *c) {
     struct queue *q = c->queue;
     if (!exclusive(q) || q->attached != c || !c->choice || !has_level(q->dispatcher, LEVEL_PARTITIONS))
         return;
@@ -169,7 +169,7 @@ void on_lease_timer(struct lease *l) {
         return;
     }
     lease_time_out(l);
-    stalled(c);
+    consumer_stalled(c);
 }
 
 void mailbox_stalled(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
@@ -178,7 +178,7 @@ void mailbox_stalled(struct mailbox *m, const struct consumer_id *consumer, cons
     struct consumer *c = consumer_at(d, consumer, subscription);
     if (!c || !in_partition_0(c->queue) || c->choice != choice)
         return;
-    stalled(c);
+    consumer_stalled(c);
     dispatch_all(d);
 }
 

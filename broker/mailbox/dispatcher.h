@@ -419,6 +419,7 @@ void credit_back(struct consumer *c); /* returns all of it to its gateway */
 /* Updates its position among the eligible consumers, after its credit or load has changed. */
 void consumer_reorder(struct consumer *c);
 void consumer_update_speed(struct consumer *c, uint64_t messages); /* least-loaded: measures its speed */
+void consumer_stalled(struct consumer *c);
 void choose_active(struct queue *q);                               /* exclusive */
 void on_credit_timer(struct queue *q);
 void on_lease_timer(struct lease *l);

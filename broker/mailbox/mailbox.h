@@ -84,6 +84,7 @@ struct mailbox_settlement {
     uint32_t delivery_number;
     usec_t delay; /* NACK: before the next delivery; EXTEND: length of the new lease */
     bool unseen;  /* RELEASE: the delivery has not reached the program */
+    bool stalled; /* RELEASE: the program takes no messages, so a standby is to take over */
 };
 
 struct mailbox_place {   /* a consumer's connection */

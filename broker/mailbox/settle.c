@@ -63,6 +63,8 @@ static void settle_run(const struct settling *g, struct range r) {
     case SETTLE_RELEASE:
         messages_requeue(q, r, item->unseen || MUTATED(release_forgotten) ? RETURN_UNSEEN : RETURN_RELEASED,
                          0, &g->reply_to);
+        if (item->stalled && g->c)
+            consumer_stalled(g->c);
         break;
     case SETTLE_EXTEND:
         if (!l && !g->c) {

@@ -39,7 +39,7 @@ struct settlement {
     uint32_t partition;         /* its number in the mailbox */
     struct unacked_range range; /* offsets and token */
     usec_t delay;
-    bool unseen; /* see Settlement */
+    bool unseen, stalled; /* see Settlement */
 };
 
 struct pending_ack;
