@@ -61,8 +61,9 @@
  * Threads
  *
  * - Several threads may use the same handle at once. While one thread closes or
- *   frees a handle, no other may use it. Exception: mr_consumer_next, which then
- *   returns MR_ECANCELLED.
+ *   frees a handle, no other may use it. A call of mr_consumer_next that is already
+ *   waiting returns MR_ECANCELLED, but a later one would use freed memory. So to end
+ *   threads that loop over it, call mr_consumer_stop, join them, and then close.
  * - A client has one thread of its own, and nng has some per process. All signals
  *   are blocked in them, except those of faults. The library installs no signal
  *   handler.
@@ -217,8 +218,8 @@ MR_API int mr_client_open(const mr_client_options *options, mr_client **client, 
  *   MR_ELOGIN    unknown user or wrong credentials */
 MR_API int mr_client_wait(mr_client *client, int64_t timeout_ms, mr_error *error);
 
-/* Close the client and its consumers. Waits up to timeout_ms until everything that
- * was published and settled is confirmed. Callbacks of what is still open then get
+/* Close the client and its consumers. Waits up to timeout_ms until running `consume` callbacks
+ * have returned, and everything that was published and settled is confirmed. Callbacks of what is still open then get
  * MR_ECANCELLED if it was never sent, otherwise MR_EUNKNOWN. Unsettled messages
  * are delivered again. The client and its mr_consumer handles are freed whatever
  * this returns (except MR_EUSAGE, MR_EFORKED); mr_message handles stay valid until
@@ -351,16 +352,23 @@ typedef struct mr_temporary mr_temporary;
 
 enum {
     MR_CONSUMER_EXCLUSIVE = 1, /* the subscription's only consumer: it, or others, get MR_EINUSE */
-    MR_CONSUMER_PASSIVE = 2    /* gets messages only by mr_consumer_fetch_async; not counted as a consumer */
+    MR_CONSUMER_PASSIVE = 2,   /* gets messages only by mr_consumer_fetch_async; not counted as a consumer */
+    MR_CONSUMER_FREE_NACKS = 4 /* freeing an unsettled message is a nack, so it counts as an attempt */
 };
 
 #define MR_CREDIT_NONE UINT32_MAX
 #define MR_CREDIT_MAX  1000000 /* messages */
+#define MR_THREADS_MAX 4096
+#define MR_RENEW_NEVER (-1)
 
 /* Handles one message, on a thread of the consumer. It may block, and call
  * everything except mr_consumer_close for this consumer. It has to settle and free
  * the message, now or later, on any thread. */
 typedef void (*mr_consume)(void *ctx, mr_consumer *consumer, mr_message *message);
+
+/* Called once, on a thread of the consumer, after the last mr_consume has returned. `why` is
+ * MR_ECANCELLED after a stop or close, otherwise as for mr_consumer_next. */
+typedef void (*mr_ended)(void *ctx, const mr_error *why);
 
 typedef struct mr_consumer_options {
     size_t struct_size;
@@ -368,8 +376,9 @@ typedef struct mr_consumer_options {
     /* How many unsettled messages this consumer may hold, including those that wait
      * inside the library. 0: it adapts to how fast the consumer settles. A slow one
      * then holds few, so that others get the rest; a fast one holds up to 16,384
-     * (32 MiB at most). Set it to 1 if no message may wait behind another, or to the
-     * number of messages you work on at the same time if that is more than 100.
+     * (32 MiB at most). It always covers the threads that wait for a message. Set it to 1
+     * if no message may wait behind another, or to the number of messages that one thread
+     * works on at the same time if that is more than 100.
      * MR_CREDIT_NONE: no messages until mr_consumer_credit. */
     uint32_t credit;
     mr_consume consume; /* called for each message; NULL: use mr_consumer_next */
@@ -380,6 +389,13 @@ typedef struct mr_consumer_options {
     unsigned flags;      /* MR_CONSUMER_* */
     int32_t priority;    /* consumers with a lower one get messages only while this one has no credit */
     size_t buffer_bytes; /* deliveries pause while about so many bytes wait inside the library; 0: no limit */
+    /* Makes it a worker: so many threads run `consume` (or call mr_consumer_next), the credit is at
+     * least this, and leases are renewed. 0: one thread runs `consume`. */
+    uint32_t threads;
+    /* Renew the lease of each message for up to this long after the program got it, so that a job
+     * that hangs is delivered again. 0: without a limit if `threads` is set, otherwise MR_RENEW_NEVER. */
+    int64_t renew_ms;
+    mr_ended ended; /* may be NULL; needs `consume` */
 } mr_consumer_options;
 
 /* Join a subscription as a consumer. Waits until the cluster has accepted it.
@@ -407,7 +423,7 @@ MR_API int mr_consumer_credit(mr_consumer *consumer, uint32_t credit, mr_error *
 /* Wait for the next message. Settle it and free it. If the connection breaks, the
  * library reconnects while this call waits.
  *   MR_ETIMEOUT    no message arrived in time
- *   MR_ECANCELLED  the consumer is closing
+ *   MR_ECANCELLED  the consumer is stopped or closing
  *   MR_ENOTFOUND, MR_EDENIED, ...   the consumer has ended, for example because the
  *                  mailbox was deleted: close it */
 MR_API int mr_consumer_next(mr_consumer *consumer, int64_t timeout_ms, mr_message **message, mr_error *error);
@@ -424,16 +440,23 @@ MR_API int mr_consumer_error(mr_consumer *consumer, mr_error *error);
  *   MR_ETIMEOUT  not all are; the library keeps retrying them */
 MR_API int mr_consumer_flush(mr_consumer *consumer, int64_t timeout_ms, mr_error *error);
 
-/* Close the consumer. Waits up to timeout_ms until all settlements are confirmed.
+/* Hand out no more messages, and release those that wait inside the library. Running jobs keep
+ * their leases and can settle. It returns at once and frees nothing. Any thread may call it, also in
+ * a callback, but not a signal handler. NULL is allowed. */
+MR_API void mr_consumer_stop(mr_consumer *consumer);
+
+/* Close the consumer. Waits up to timeout_ms until its running callbacks have returned and all
+ * settlements are confirmed.
  * Unsettled messages are released: others get them, and this does not count as an
  * attempt. The consumer is freed whatever this returns (except MR_EUSAGE,
  * MR_EFORKED); mr_message handles stay valid until mr_message_free. NULL is allowed.
- *   MR_EUNKNOWN  not every settlement was confirmed: messages may be delivered again
+ *   MR_EUNKNOWN  a callback still runs (until `ended`), or not every settlement was confirmed:
+ *                messages may be delivered again
  *   MR_EUSAGE    called from a callback; nothing was closed */
 MR_API int mr_consumer_close(mr_consumer *consumer, int64_t timeout_ms, mr_error *error);
 
-/* The same without waiting: the handle is freed at once, and the library confirms the
- * settlements in the background before it leaves the subscription. NULL is allowed. */
+/* The same without waiting: the handle is freed at once, and the library lets running
+ * callbacks finish and confirms the settlements before it leaves the subscription. NULL is allowed. */
 MR_API void mr_consumer_close_async(mr_consumer *consumer);
 
 /* Called exactly once, on the client's thread. ready: how many messages are left. */
@@ -454,7 +477,7 @@ MR_API void mr_consumer_cancel(mr_consumer *consumer);
  * so an auto-delete mailbox stays for 10 s. NULL is allowed. */
 MR_API void mr_consumer_abandon(mr_consumer *consumer);
 
-/* The fields of a message. Pointers are valid until mr_message_free. */
+/* The fields of a message. Pointers are valid until mr_message_free. `size` may be NULL. */
 MR_API uint32_t mr_message_priority(const mr_message *message);
 MR_API const char *mr_message_id(const mr_message *message); /* NULL: none */
 MR_API int64_t mr_message_due_us(const mr_message *message); /* 0: it had no delay */
@@ -479,12 +502,17 @@ MR_API int mr_message_header(const mr_message *message, size_t i, const char **n
 /* The value of the first header with that name, or NULL. */
 MR_API const void *mr_message_header_get(const mr_message *message, const char *name, size_t *value_size);
 
+/* How long the message's lease is known to last. 0: it has ended, was not renewed in time, or the
+ * message is settled. Another consumer may have the message then, so a long job should stop. If a
+ * lost connection has ended the lease early, this shows once the client is connected again. */
+MR_API int64_t mr_message_lease_ms(const mr_message *message);
+
 /* For proxies that have passed the message on: free its content. Afterwards, you may only
  * settle, extend and free it. */
 MR_API void mr_message_trim(mr_message *message);
 
 /* Free a message, on any thread. If it was not settled, it is released and delivered
- * again at once, to this or another consumer. NULL is allowed. */
+ * again at once, to this or another consumer (but see MR_CONSUMER_FREE_NACKS). NULL is allowed. */
 MR_API void mr_message_free(mr_message *message);
 
 /* What to do with a delivered message. */

@@ -399,6 +399,7 @@ int mr_client_close(mr_client *c, int64_t timeout_ms, mr_error *error) {
         deadline = clock_now();
     mr_client_return_loop(c);
     client_lock(c);
+    bool finished = workers_finish(c, deadline); /* their jobs may still publish */
     c->stopping = true;
     consumers_leave(c);
     client_wake(c, 0);
@@ -421,6 +422,9 @@ int mr_client_close(mr_client *c, int64_t timeout_ms, mr_error *error) {
     else
         pthread_detach(c->thread); /* it is blocked in a callback; what it uses lives until that returns */
     client_drop(c);
+    if (!finished)
+        return error_set(error, MR_EUNKNOWN,
+                         "closed before all callbacks had returned: messages may be delivered again");
     return idle ? MR_OK
                 : error_set(error, MR_EUNKNOWN,
                             "closed before all requests were answered: they may have been applied");

@@ -230,8 +230,18 @@ struct mailbox {
 
 enum message_state { MESSAGE_QUEUED, MESSAGE_HANDED, MESSAGE_SETTLING, MESSAGE_SETTLED };
 
+struct lease {          /* of one message (lease.c) */
+    usec_t until;       /* it lasts at least until then; 0: it is lost */
+    usec_t renew_until; /* the library renews it until then */
+    usec_t asked_until; /* the end of the program's last extension */
+    usec_t renew_at;    /* the next renewal, if one is wanted */
+    bool outlasts;      /* asked_until is more than an ack timeout after the last renewal */
+    bool renewing;      /* a renewal has no reply yet */
+};
+
 struct mr_message {
     struct run *run;
+    struct lease lease;
     uint32_t index;
     uint8_t state;
     bool freed; /* the program has freed the message, or never received it */
@@ -266,6 +276,9 @@ struct settlement { /* consecutive messages of one run, settled in the same way 
     bool resent;        /* the reply to an earlier attempt was lost */
     mr_settled settled; /* if set, count is 1 */
     void *ctx;
+    bool renewal; /* an extension that the library has made by itself */
+    bool stalled; /* see Settlement */
+    usec_t sent_at;
 };
 
 struct settle_frame {                 /* a SETTLE in flight */
@@ -331,6 +344,12 @@ struct mr_consumer {
     usec_t backoff;
     struct err_detail refusal;
     usec_t lease;               /* the mailbox's ack timeout; 0: unknown */
+    usec_t lease_at;            /* leases_tick has work then */
+    usec_t renew;               /* for how long a lease is renewed; 0: not at all */
+    usec_t active_at;           /* when the program last took or settled a message */
+    bool returning;             /* waiting messages were released whose order matters; not confirmed yet */
+    bool renewals;              /* `pending` has renewals */
+    bool free_nacks;            /* MR_CONSUMER_FREE_NACKS */
     usec_t extend_at;           /* proxy_extend does nothing before */
     struct run *runs;           /* those with messages that are not both settled and freed */
     struct run *queue;          /* those with messages to hand out */
@@ -343,6 +362,7 @@ struct mr_consumer {
     uint32_t unsettled;         /* held or being settled; limited by the credit */
     struct settlement *pending; /* not sent yet */
     size_t pending_count, pending_capacity;
+    size_t unconfirmed;        /* items in `pending` and `frames`, without renewals */
     uint32_t pending_messages; /* that the program has settled since the last frame */
     usec_t settle_at; /* pause before a retry; 0: none */
     usec_t settle_backoff;
@@ -357,8 +377,12 @@ struct mr_consumer {
     bool fd_set;
     mr_consume consume;
     void *ctx;
-    pthread_t thread;
-    bool running; /* there is a thread, because `consume` is set */
+    mr_ended ended;
+    pthread_cond_t available; /* for mr_consumer_next */
+    uint32_t takers;          /* threads in mr_consumer_next */
+    uint32_t threads;         /* as in mr_consumer_options */
+    uint32_t running;         /* threads that run `consume` */
+    bool stopped;             /* see mr_consumer_stop */
 };
 
 struct mr_temporary { /* its owner is a consumer without credit */
@@ -500,6 +524,8 @@ struct mr_client {
     struct settle_frame *settles;
     usec_t acks_at; /* acks that are not urgent gather until then */
     uint32_t handles;
+    uint32_t workers; /* threads that run `consume`, of all consumers */
+    bool finishing;   /* closing: it waits for these threads */
     struct callback *callbacks, *callbacks_last;
     uint64_t callbacks_pushed, callbacks_done; /* since the start */
 
@@ -634,6 +660,27 @@ void on_subscribed(struct session *s, const Mr__Subscribed *m);
 void on_consumer_end(struct session *s, const Mr__ConsumerEnd *m);
 bool subscribe_failed(mr_client *c, uint64_t request, int code, const char *text);
 
+/* A `consume` callback may be running, and its settlement is still awaited. */
+bool consumer_works(const mr_consumer *k);
+
+/* worker.c; with the lock */
+int worker_options_check(const mr_consumer_options *o, mr_error *error);
+usec_t worker_renewal(const mr_consumer_options *o); /* for mr_consumer.renew */
+bool worker_is_caller(const mr_consumer *k);         /* this thread runs its `consume` or `ended` */
+int workers_start(mr_consumer *k, mr_error *error);
+void consumer_stop(mr_consumer *k);
+/* Closing: stop the consumers that have threads, and wait for those. False: a callback is still running. */
+bool workers_finish(mr_client *c, usec_t deadline);
+
+/* lease.c */
+void lease_delivered(struct run *r);
+void lease_handed(mr_message *m, usec_t now);
+usec_t lease_asked(mr_message *m, usec_t length); /* the program extends it; returns the length to send */
+void lease_answered(const struct settlement *extension, int result);
+void leases_resume(mr_consumer *k); /* it has subscribed again: find out which leases have lasted */
+void leases_drop_ended(mr_consumer *k, usec_t now); /* release the next waiting messages if their lease is over */
+void leases_tick(mr_consumer *k, usec_t now);
+
 /* credit.c */
 int credit_valid(uint32_t credit, mr_error *error); /* MR_EINVALID */
 void credit_init(mr_consumer *k, uint32_t credit);  /* as in mr_consumer_options */
@@ -653,8 +700,7 @@ bool run_unuse(struct run *r);
 bool message_settled(mr_message *m);
 /* Release the messages that wait to be handed out, except the oldest `keep`. */
 void runs_release(mr_consumer *k, uint32_t keep);
-/* Release the waiting messages that arrived until then. */
-void runs_release_old(mr_consumer *k, usec_t since);
+void run_release(struct run *r); /* its waiting messages */
 void run_free(struct run *r);
 uint64_t consumer_bytes_until(const mr_consumer *k); /* Credit.bytes_until */
 bool consumer_bytes_due(const mr_consumer *k);       /* it has risen enough to be sent */
@@ -666,6 +712,7 @@ Mr__Held **runs_held(mr_consumer *k, size_t *count);
 
 /* settle.c */
 int settle_add(mr_message *m, int kind, usec_t delay, mr_settled settled, void *ctx, mr_error *error);
+void settle_renew(mr_message *m, usec_t length);
 void settle_hurry(mr_consumer *k); /* the program waits for the pending settlements */
 void settle_pump(mr_consumer *k, usec_t now);
 void settle_lost(mr_consumer *k);

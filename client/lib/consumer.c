@@ -18,8 +18,6 @@
 #define CONSUMER_PAUSE_MIN_USEC (10 * USEC_MS)
 #define CONSUMER_PAUSE_MAX_USEC (200 * USEC_MS)
 
-enum { CONSUMER_THREAD_WAIT_MS = 1000 };
-
 void consumer_drop(mr_consumer *k) {
     if (atomic_fetch_sub(&k->refs, 1) > 1)
         return;
@@ -27,6 +25,7 @@ void consumer_drop(mr_consumer *k) {
     if (k->fd >= 0)
         close(k->fd);
     pthread_cond_destroy(&k->changed);
+    pthread_cond_destroy(&k->available);
     free(k->pending);
     free(k->mailbox);
     free(k->subscription);
@@ -48,8 +47,12 @@ void consumer_dirty(mr_consumer *k) {
 
 /* --- readiness -------------------------------------------------------------- */
 
+static bool hands_out(const mr_consumer *k) {
+    return !k->stopped && !k->leaving && k->state != CONSUMER_ENDED;
+}
+
 static void fd_update(mr_consumer *k) {
-    bool readable = k->queue || k->leaving || k->state == CONSUMER_ENDED;
+    bool readable = k->queue || !hands_out(k);
     if (k->fd < 0 || k->fd_set == readable)
         return;
     uint64_t n = 1;
@@ -60,6 +63,10 @@ static void fd_update(mr_consumer *k) {
 
 void consumer_notify(mr_consumer *k) {
     pthread_cond_broadcast(&k->changed);
+    if (!hands_out(k))
+        pthread_cond_broadcast(&k->available);
+    else if (k->queue)
+        pthread_cond_signal(&k->available); /* that thread wakes the next one */
     fd_update(k);
 }
 
@@ -138,9 +145,15 @@ static void consumer_leave(mr_consumer *k) {
         temporary_delete(k);
     if (k->lost && !k->orphan) /* the cluster would count an attempt for them */
         runs_release(k, 0);
+    if (k->running)
+        consumer_stop(k);
     k->leaving = true;
     consumer_notify(k);
     consumer_dirty(k);
+}
+
+bool consumer_works(const mr_consumer *k) {
+    return k->running && !k->gave_up;
 }
 
 void consumers_leave(mr_client *c) {
@@ -230,7 +243,7 @@ void consumer_send_credit(mr_consumer *k, uint32_t fetch) {
 }
 
 static void consumer_pump(mr_consumer *k, usec_t now) {
-    bool through = k->leaving && settle_idle(k);
+    bool through = k->leaving && settle_idle(k) && !consumer_works(k);
     if (k->state == CONSUMER_STALE && through) {
         consumer_end(k, MR_ECANCELLED, "the consumer was closed");
     } else if (!session_is_open(k->client)) {
@@ -293,6 +306,7 @@ void consumers_tick(mr_client *c, usec_t now) {
             consumer_leave(k);
         }
         credit_check(k, now);
+        leases_tick(k, now);
         fetch_tick(k, now);
         consumer_dirty(k);
     }
@@ -329,6 +343,7 @@ void on_subscribed(struct session *s, const Mr__Subscribed *m) {
     k->lease = m->ack_timeout_us;
     k->any_order = m->any_order;
     k->backoff = 0;
+    leases_resume(k);
     consumer_notify(k);
     consumer_dirty(k);
 }
@@ -384,54 +399,29 @@ mr_consumer *consumer_new(mr_client *c, const char *mailbox, const mr_consumer_o
     k->subscription = xstrdup(o->subscription ? o->subscription : "default");
     k->name = xstrdup(o->name ? o->name : c->name);
     k->host = xstrdup(o->host ? o->host : "");
-    k->flags = o->flags;
+    k->flags = o->flags & ~(unsigned)MR_CONSUMER_FREE_NACKS;
+    k->free_nacks = o->flags & MR_CONSUMER_FREE_NACKS;
     k->priority = o->priority;
     k->buffer_bytes = o->buffer_bytes;
     k->has_owner = o->owner != NULL;
     if (o->owner)
         memcpy(k->owner, o->owner->consumer.id, sizeof k->owner);
-    credit_init(k, o->flags & MR_CONSUMER_PASSIVE ? MR_CREDIT_NONE : o->credit);
+    k->threads = o->threads;
+    k->renew = worker_renewal(o);
+    k->lease_at = USEC_NEVER;
+    uint32_t credit = o->credit && o->credit < o->threads ? o->threads : o->credit;
+    credit_init(k, o->flags & MR_CONSUMER_PASSIVE ? MR_CREDIT_NONE : credit);
     k->consume = o->consume;
+    k->ended = o->ended;
     k->ctx = o->ctx;
     k->fd = -1;
     k->handle = ++c->handles;
     steady_cond_init(&k->changed);
+    steady_cond_init(&k->available);
     HASH_ADD(hh, c->consumers, handle, sizeof k->handle, k);
     consumer_dirty(k);
     client_kick(c);
     return k;
-}
-
-static void *consumer_thread(void *arg) {
-    mr_consumer *k = arg;
-    mr_message *m;
-    for (;;) {
-        int code = mr_consumer_next(k, CONSUMER_THREAD_WAIT_MS, &m, NULL);
-        if (code == MR_OK)
-            k->consume(k->ctx, k, m);
-        else if (code != MR_ETIMEOUT)
-            break;
-    }
-    mr_client *c = k->client;
-    client_lock(c);
-    k->running = false;
-    pthread_cond_broadcast(&k->changed);
-    client_unlock(c);
-    consumer_drop(k);
-    return NULL;
-}
-
-static int consumer_start(mr_consumer *k, mr_error *error) {
-    atomic_fetch_add(&k->refs, 1);
-    k->running = true;
-    int rc = thread_spawn(consumer_thread, k, &k->thread);
-    if (rc == 0) {
-        pthread_detach(k->thread);
-        return MR_OK;
-    }
-    k->running = false;
-    atomic_fetch_sub(&k->refs, 1);
-    return error_set(error, MR_EIO, TEXT_NO_THREAD, strerror(rc));
 }
 
 /* mr_consumer_open failed: the consumer unsubscribes in the background. */
@@ -470,13 +460,15 @@ static int consumer_begin(mr_client *c, const char *mailbox, const mr_consumer_o
     if (code == MR_OK)
         code = credit_valid(o.credit, error);
     if (code == MR_OK)
+        code = worker_options_check(&o, error);
+    if (code == MR_OK)
         code = deadline_of(c, timeout_ms, deadline, error);
     if (code == MR_OK)
         code = consumer_draw_id(id, error);
     if (code != MR_OK)
         return code;
     client_lock(c);
-    if (c->stopping) {
+    if (c->stopping || (c->finishing && o.consume)) {
         client_unlock(c);
         return error_set(error, MR_ECANCELLED, TEXT_CLOSING);
     }
@@ -523,7 +515,7 @@ int mr_consumer_open(mr_client *c, const char *mailbox, const mr_consumer_option
     atomic_fetch_add(&k->refs, 1);
     code = consumer_wait_open(k, deadline, error);
     if (code == MR_OK && k->consume)
-        code = consumer_start(k, error);
+        code = c->finishing ? error_set(error, MR_ECANCELLED, TEXT_CLOSING) : workers_start(k, error);
     bool closed = k->orphan; /* by mr_client_close */
     if (code == MR_OK)
         *consumer = k;
@@ -542,11 +534,13 @@ static int next_locked(mr_consumer *k, usec_t deadline, mr_message **message, mr
             return error_set(error, k->end.code, "%s", k->end.text);
         if (k->leaving)
             return error_set(error, MR_ECANCELLED, "the consumer is closing");
+        if (k->stopped)
+            return error_set(error, MR_ECANCELLED, "the consumer was stopped");
         *message = run_pop(k, clock_now());
         if (*message)
             return MR_OK;
         credit_used_up(k);
-        if (!steady_wait(&k->changed, &k->client->lock, deadline))
+        if (!steady_wait(&k->available, &k->client->lock, deadline))
             return error_set(error, MR_ETIMEOUT, "no message arrived in time");
     }
 }
@@ -567,7 +561,11 @@ int mr_consumer_next(mr_consumer *k, int64_t timeout_ms, mr_message **message, m
         return code;
     client_lock(c);
     atomic_fetch_add(&k->refs, 1);
+    k->takers++;
     code = next_locked(k, deadline, message, error);
+    k->takers--;
+    if (k->queue)
+        pthread_cond_signal(&k->available);
     fd_update(k);
     client_unlock(c);
     consumer_drop(k);
@@ -620,7 +618,7 @@ int mr_consumer_close(mr_consumer *k, int64_t timeout_ms, mr_error *error) {
     mr_client *c = k->client;
     usec_t deadline;
     int code = client_check_wait(c, error);
-    if (code == MR_OK && k->running && pthread_equal(pthread_self(), k->thread))
+    if (code == MR_OK && worker_is_caller(k))
         code = error_set(error, MR_EUSAGE, "a consumer cannot be closed in its own callback");
     if (code != MR_OK)
         return code;
@@ -631,9 +629,9 @@ int mr_consumer_close(mr_consumer *k, int64_t timeout_ms, mr_error *error) {
     client_kick(c);
     while ((k->state != CONSUMER_ENDED || k->running) && steady_wait(&k->changed, &c->lock, deadline)) {
     }
-    if (!settle_idle(k)) {
-        code = error_set(error, MR_EUNKNOWN,
-                         "closed before all settlements were confirmed: messages may be delivered again");
+    if (!settle_idle(k) || k->running) {
+        code = error_set(error, MR_EUNKNOWN, "closed before all %s: messages may be delivered again",
+                         k->running ? "callbacks had returned" : "settlements were confirmed");
         k->gave_up = true;
         settle_cancel(k, MR_EUNKNOWN, "the consumer was closed before the reply");
     }

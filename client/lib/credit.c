@@ -11,6 +11,9 @@
  * So a slow program holds few messages, and a fast one never has to wait. Up to CREDIT_TAKEN_MAX, the
  * credit grows with the messages taken, because a program may work on many at a time. Above it, only
  * settled messages count. The credit is also limited in bytes.
+ *
+ * Above all, no thread waits for lack of credit: it covers the messages that the program has, and one for each
+ * thread in mr_consumer_next.
  */
 #include "client/lib/client.h"
 
@@ -31,9 +34,18 @@ int credit_valid(uint32_t credit, mr_error *error) {
     return MR_OK;
 }
 
+/* A single thread that takes ever more messages without settling them is not followed beyond a limit. */
+static uint32_t credit_least(const mr_consumer *k) {
+    uint32_t wanted = (k->held > k->queued ? k->held - k->queued : 0) + k->takers;
+    uint32_t most = k->takers > 1 ? CREDIT_ADAPTED_MAX : CREDIT_TAKEN_MAX;
+    uint32_t least = k->threads ? k->threads : CREDIT_MIN;
+    wanted = wanted < most ? wanted : most;
+    return wanted > least ? wanted : least;
+}
+
 void credit_init(mr_consumer *k, uint32_t credit) {
     k->adapts = credit == 0;
-    k->credit = k->adapts ? CREDIT_MIN : credit == MR_CREDIT_NONE ? 0 : credit;
+    k->credit = k->adapts ? credit_least(k) : credit == MR_CREDIT_NONE ? 0 : credit;
 }
 
 uint32_t credit_max(const mr_consumer *k) {
@@ -46,8 +58,8 @@ static void credit_set(mr_consumer *k, uint64_t credit) {
         credit = fit;
     if (credit > CREDIT_ADAPTED_MAX)
         credit = CREDIT_ADAPTED_MAX;
-    if (credit < CREDIT_MIN)
-        credit = CREDIT_MIN;
+    if (credit < credit_least(k))
+        credit = credit_least(k);
     if (credit == k->credit)
         return;
     k->credit = (uint32_t)credit;
@@ -74,6 +86,8 @@ void credit_settled(mr_consumer *k) {
 
 void credit_used_up(mr_consumer *k) {
     k->round.used_up |= (uint64_t)k->unsettled * 4 >= k->credit; /* otherwise there are no more messages */
+    if (k->adapts)
+        credit_set(k, k->credit);
 }
 
 void credit_taken(mr_consumer *k, usec_t now) {
@@ -87,7 +101,9 @@ void credit_taken(mr_consumer *k, usec_t now) {
         return;
     bool fast = now - r->since <= (r->used_up ? CREDIT_USED_UP_USEC : CREDIT_FAST_USEC);
     uint64_t more = 2ull * k->credit;
-    if (r->settled < r->taken / 2 && more > CREDIT_TAKEN_MAX)
+    if (k->threads && r->settled <= r->taken / 2) /* they have only begun their jobs */
+        more = k->credit;
+    else if (r->settled < r->taken / 2 && more > CREDIT_TAKEN_MAX)
         more = k->credit > CREDIT_TAKEN_MAX ? k->credit : CREDIT_TAKEN_MAX;
     *r = (struct credit_round){0};
     if (fast)
@@ -102,13 +118,10 @@ void credit_check(mr_consumer *k, usec_t now) {
         return;
     }
     k->check_at = 0;
-    /* Get them again with a new lease. If the lease ended while they wait, this would count as an attempt. */
-    if (k->any_order)
-        runs_release_old(k, now - k->lease / 2);
     if (!k->queue)
         return;
     uint64_t taken = k->taken - k->taken_at_check;
-    uint64_t keep = taken + 1;
+    uint64_t keep = taken + !k->threads;
     if (k->adapts && k->queued > 2 * keep) {
         uint64_t spare = k->queued - keep;
         credit_set(k, k->unsettled > spare ? k->unsettled - spare : 0);
@@ -129,7 +142,7 @@ int mr_consumer_credit(mr_consumer *k, uint32_t credit, mr_error *error) {
         return code;
     client_lock(k->client);
     uint32_t before = k->credit;
-    credit_init(k, credit);
+    credit_init(k, k->stopped ? MR_CREDIT_NONE : credit);
     if (k->credit != before) {
         uint32_t working = k->held > k->queued ? k->held - k->queued : 0;
         if (k->any_order && k->held > k->credit)

@@ -90,6 +90,9 @@ void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body) {
                        body->size);
         return;
     }
+    if (m->ack_timeout_us > 0)
+        k->lease = m->ack_timeout_us;
+    lease_delivered(r);
     DL_APPEND(k->runs, r);
     DL_APPEND2(k->queue, r, queue_prev, queue_next);
     k->held += r->count;
@@ -100,6 +103,8 @@ void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body) {
     credit_delivered(k, r->count, body->size);
     if (k->role == ROLE_REPLIES)
         replies_take(k);
+    else if (!k->orphan && (k->stopped || (k->returning && !r->delivery_number)))
+        run_release(r);
     else if (k->flags & MR_CONSUMER_PASSIVE && !k->credit && !(k->fetch && k->fetch_most))
         runs_release(k, k->queued - r->count); /* it was on its way at a cancel, or its fetch has timed out */
     consumer_notify(k);
@@ -158,14 +163,12 @@ void runs_release(mr_consumer *k, uint32_t keep) {
     }
 }
 
-void runs_release_old(mr_consumer *k, usec_t since) {
-    while (k->queue && k->lease > 0 && k->queue->received <= since)
-        run_release_from(k, k->queue, k->queue->next_index);
+void run_release(struct run *r) {
+    run_release_from(r->consumer, r, r->next_index);
 }
 
 mr_message *run_pop(mr_consumer *k, usec_t now) {
-    /* the lease ended while the delivery waited here: the messages belong to other consumers */
-    runs_release_old(k, now - k->lease);
+    leases_drop_ended(k, now);
     struct run *r = k->queue;
     if (!r)
         return NULL;
@@ -174,6 +177,7 @@ mr_message *run_pop(mr_consumer *k, usec_t now) {
     if (r->next_index == r->end)
         run_dequeue(k, r);
     k->queued--;
+    lease_handed(m, now);
     credit_taken(k, now);
     return m;
 }
@@ -284,12 +288,14 @@ uint64_t mr_message_offset(const mr_message *m) {
 }
 
 const void *mr_message_key(const mr_message *m, size_t *size) {
-    *size = m->view.key.size;
+    if (size)
+        *size = m->view.key.size;
     return m->view.key.data;
 }
 
 const void *mr_message_payload(const mr_message *m, size_t *size) {
-    *size = m->view.payload.size;
+    if (size)
+        *size = m->view.payload.size;
     return m->view.payload.data;
 }
 
@@ -332,7 +338,8 @@ const void *mr_message_header_get(const mr_message *m, const char *name, size_t 
         struct batch_string n, v;
         batch_header_next(&at, &n, &v);
         if (n.size == size && memcmp(n.data, name, size) == 0) {
-            *value_size = v.size;
+            if (value_size)
+                *value_size = v.size;
             return v.data;
         }
     }
@@ -359,7 +366,7 @@ void mr_message_free(mr_message *m) {
     m->freed = true;
     bool last = false;
     if (m->state == MESSAGE_HANDED)
-        settle_add(m, MR_RELEASE, 0, NULL, NULL, NULL);
+        settle_add(m, r->consumer->free_nacks ? MR_NACK : MR_RELEASE, 0, NULL, NULL, NULL);
     else if (m->state == MESSAGE_SETTLED)
         last = run_unuse(r);
     client_unlock(c);

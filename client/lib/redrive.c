@@ -19,8 +19,7 @@ enum {
     REDRIVE_STEP = 256,
     REDRIVE_STEP_BYTES = 8 << 20,
     PASSED_MAX = 1024,
-    PASSED_BYTES_MAX = 32 << 20,
-    EXTEND_US = 250000
+    PASSED_BYTES_MAX = 32 << 20
 };
 
 struct redrive {
@@ -39,7 +38,6 @@ struct redrive {
     size_t count;
     mr_message *passed[PASSED_MAX]; /* unverified */
     size_t passed_count, passed_bytes;
-    usec_t extend_at;
     size_t largest; /* message, in bytes */
     uint64_t moved;
     mr_error error; /* the first */
@@ -137,14 +135,6 @@ static void pass(struct redrive *r, mr_message *m) {
         report_passed(r, " or more");
 }
 
-static void extend_passed(struct redrive *r) {
-    if (clock_now() < r->extend_at)
-        return;
-    r->extend_at = clock_now() + EXTEND_US;
-    for (size_t i = 0; i < r->passed_count; i++)
-        mr_extend(r->passed[i], 0);
-}
-
 /* ---- moving ---- */
 
 static void move(struct redrive *r, mr_message *m) {
@@ -186,7 +176,6 @@ static void move_all(struct redrive *r, uint64_t most) {
         while (step-- && !r->error.code && mr_consumer_next(r->consumer, 0, &m, NULL) == MR_OK)
             move(r, m);
         await_receipts(r);
-        extend_passed(r);
         if (!r->error.code) /* with dispatch by key, the next messages wait for these acks */
             mr_consumer_flush(r->consumer, r->timeout_ms, &r->error);
         if (r->error.code || r->moved + r->passed_count > before || !ready)
@@ -207,7 +196,8 @@ static void move_all(struct redrive *r, uint64_t most) {
 }
 
 static int redrive(struct redrive *r, const char *from, uint64_t most, uint64_t *moved, mr_error *error) {
-    mr_consumer_options options = {.struct_size = sizeof options, .flags = MR_CONSUMER_PASSIVE};
+    mr_consumer_options options = {
+        .struct_size = sizeof options, .flags = MR_CONSUMER_PASSIVE, .renew_ms = INT64_MAX};
     if ((!r->to || name_check("mailbox", r->to, &r->error) == MR_OK) &&
         (!r->trusted_count || argument_check(r->trusted, "origins", &r->error) == MR_OK) &&
         mr_consumer_open(r->client, from, &options, r->timeout_ms, &r->consumer, &r->error) == MR_OK) {

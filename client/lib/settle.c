@@ -29,7 +29,7 @@ enum {
 
 static bool settle_merges(const struct settlement *last, const mr_message *m, int kind, usec_t delay) {
     return last->run == m->run && last->kind == kind && last->delay == delay && !last->settled &&
-           last->first + last->count == m->index && kind != MR_EXTEND;
+           last->first + last->count == m->index && kind != MR_EXTEND && !last->stalled;
 }
 
 static void settle_push(mr_consumer *k, const struct settlement *item) {
@@ -39,7 +39,7 @@ static void settle_push(mr_consumer *k, const struct settlement *item) {
 
 static bool settle_ready(const mr_consumer *k) {
     return k->pending_count && k->frames_count < SETTLE_FRAMES_MAX &&
-           (k->pending_count >= (size_t)k->frames_count * SETTLE_STEP_ITEMS ||
+           (k->pending_count >= (size_t)k->frames_count * SETTLE_STEP_ITEMS || k->renewals ||
             k->pending_messages > k->credit / SETTLE_CREDIT_SHARE);
 }
 
@@ -58,7 +58,7 @@ void settle_hurry(mr_consumer *k) {
 int settle_add(mr_message *m, int kind, usec_t delay, mr_settled settled, void *ctx, mr_error *error) {
     struct run *r = m->run;
     mr_consumer *k = r->consumer;
-    if (k->state == CONSUMER_ENDED || k->orphan)
+    if (k->state == CONSUMER_ENDED || (k->orphan && !consumer_works(k)))
         return error_set(error, MR_ECANCELLED, "the consumer of this message is closed");
     if (m->state != MESSAGE_HANDED)
         return error_set(error, MR_ESETTLED, "%s", err_text(ERR_SETTLED));
@@ -67,18 +67,23 @@ int settle_add(mr_message *m, int kind, usec_t delay, mr_settled settled, void *
             return error_set(error, MR_EBUSY, "too many settlements are waiting to be sent (%zu)",
                              k->pending_count);
         r->busy++;
+        delay = lease_asked(m, delay);
     } else {
         m->state = MESSAGE_SETTLING;
         k->held -= k->held > 0;
         k->pending_messages++;
         if (kind != MR_RELEASE)
             credit_settled(k);
+        if (k->queue && !k->any_order && m->index < r->next_index)
+            k->active_at = clock_now();
     }
     struct settlement *last = k->pending_count ? &k->pending[k->pending_count - 1] : NULL;
-    if (last && !settled && settle_merges(last, m, kind, delay))
+    if (last && !settled && settle_merges(last, m, kind, delay)) {
         last->count++;
-    else
+    } else {
         settle_push(k, &(struct settlement){r, m->index, 1, kind, delay, false, settled, ctx});
+        k->unconfirmed++;
+    }
     if (settled || kind != MR_ACK)
         settle_hurry(k);
     if (!k->dirty && settle_ready(k)) {
@@ -86,6 +91,13 @@ int settle_add(mr_message *m, int kind, usec_t delay, mr_settled settled, void *
         client_kick(k->client);
     }
     return MR_OK;
+}
+
+void settle_renew(mr_message *m, usec_t length) {
+    mr_consumer *k = m->run->consumer;
+    m->run->busy++;
+    settle_push(k, &(struct settlement){m->run, m->index, 1, MR_EXTEND, length, .renewal = true});
+    k->renewals = k->settle_urgent = true;
 }
 
 static int settle_check(const mr_message *m, int kind, int64_t delay_ms, mr_error *error) {
@@ -181,10 +193,30 @@ int mr_release(mr_message *m) {
 
 /* --- sending ---------------------------------------------------------------- */
 
+/* Moves the items of the next frame to the front, and returns their number. A frame has one reply, so renewals
+ * share it only with items of their partition: one without a leader must not cost the others their leases. */
+static size_t settle_choose(mr_consumer *k) {
+    size_t most = k->pending_count < SETTLE_FRAME_ITEMS_MAX ? k->pending_count : SETTLE_FRAME_ITEMS_MAX;
+    if (!k->renewals)
+        return most;
+    struct settlement *others = xcalloc(most, sizeof *others);
+    uint32_t partition = k->pending[0].run->partition;
+    size_t n = 0;
+    for (size_t i = 0; i < most; i++) {
+        if (k->pending[i].run->partition == partition)
+            k->pending[n++] = k->pending[i];
+        else
+            others[i - n] = k->pending[i];
+    }
+    memcpy(k->pending + n, others, (most - n) * sizeof *others);
+    free(others);
+    return n;
+}
+
 /* Send the oldest settlements that wait, as many as one frame can hold. */
-static void settle_send(mr_consumer *k) {
+static void settle_send(mr_consumer *k, usec_t now) {
     mr_client *c = k->client;
-    size_t n = k->pending_count < SETTLE_FRAME_ITEMS_MAX ? k->pending_count : SETTLE_FRAME_ITEMS_MAX;
+    size_t n = settle_choose(k);
     struct settle_frame *f = xcalloc(1, sizeof *f + n * sizeof f->items[0]);
     f->consumer = k;
     f->request = client_request(c);
@@ -193,7 +225,7 @@ static void settle_send(mr_consumer *k) {
     k->pending_count -= n;
     if (!k->pending_count) {
         k->pending_messages = 0;
-        k->settle_urgent = false;
+        k->settle_urgent = k->renewals = false;
     }
     memmove(k->pending, k->pending + n, k->pending_count * sizeof *k->pending);
     DL_APPEND(k->frames, f);
@@ -202,7 +234,8 @@ static void settle_send(mr_consumer *k) {
     Mr__Settlement *items = xcalloc(n, sizeof *items);
     Mr__Settlement **list = xcalloc(n, sizeof *list);
     for (size_t i = 0; i < n; i++) {
-        const struct settlement *item = &f->items[i];
+        struct settlement *item = &f->items[i];
+        item->sent_at = now;
         Mr__Settlement *out = list[i] = &items[i];
         mr__settlement__init(out);
         out->kind = (uint32_t)item->kind;
@@ -213,6 +246,7 @@ static void settle_send(mr_consumer *k) {
         out->delivery_number = item->run->delivery_number;
         out->delay_us = item->delay;
         out->unseen = item->first >= item->run->end;
+        out->stalled = item->stalled;
     }
     Mr__Settle m = MR__SETTLE__INIT;
     m.request = f->request;
@@ -241,11 +275,11 @@ void settle_pump(mr_consumer *k, usec_t now) {
         return;
     }
     while (settle_ready(k) || (k->pending_count && k->fetch && !k->fetch_sent)) /* a fetch sees them all */
-        settle_send(k);
+        settle_send(k, now);
 }
 
 bool settle_idle(const mr_consumer *k) {
-    return !k->pending_count && !k->frames;
+    return !k->unconfirmed;
 }
 
 static void settle_frame_remove(struct settle_frame *f) {
@@ -258,8 +292,10 @@ static void settle_frame_remove(struct settle_frame *f) {
 static void settle_frame_requeue(struct settle_frame *f) {
     mr_consumer *k = f->consumer;
     settle_frame_remove(f);
-    for (size_t i = 0; i < f->count; i++)
+    for (size_t i = 0; i < f->count; i++) {
         f->items[i].resent = true;
+        k->renewals |= f->items[i].renewal;
+    }
     xgrow(&k->pending, &k->pending_capacity, k->pending_count + f->count, sizeof *k->pending);
     memmove(k->pending + f->count, k->pending, k->pending_count * sizeof *k->pending);
     memcpy(k->pending, f->items, f->count * sizeof f->items[0]);
@@ -286,6 +322,7 @@ static void item_done(mr_client *c, const struct settlement *item, int result, c
             b->error = *error;
         callback_push(c, b);
     }
+    r->consumer->unconfirmed -= !item->renewal;
     bool last = false;
     if (item->kind == MR_EXTEND)
         last = run_unuse(r);
@@ -340,9 +377,12 @@ void on_settled(struct session *s, const Mr__Settled *m) {
         int result = m->results.data[i];
         if (result == SETTLE_RESULT_RETRY) {
             item->resent = true;
+            k->renewals |= item->renewal;
             settle_push(k, item);
             again = true;
         } else { /* already settled: by an earlier attempt of ours */
+            if (item->kind == MR_EXTEND)
+                lease_answered(item, result);
             item_done(k->client, item, result == MR_SETTLE_ALREADY && item->resent ? MR_SETTLE_DONE : result,
                       NULL);
         }
@@ -353,8 +393,10 @@ void on_settled(struct session *s, const Mr__Settled *m) {
     else
         k->settle_backoff = 0;
     consumer_dirty(k);
-    if (settle_idle(k))
-        pthread_cond_broadcast(&k->changed);
+    if (!settle_idle(k))
+        return;
+    k->returning = false;
+    pthread_cond_broadcast(&k->changed);
 }
 
 bool settle_failed(mr_client *c, uint64_t request) {

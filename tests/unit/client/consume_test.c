@@ -342,8 +342,8 @@ STORY(consume, a_message_whose_lease_ended_while_waiting_is_not_returned, f->ack
     }
     fake_unlock(f);
     cr_assert(mr_consumer_next(k, 0, &none, NULL) == MR_ETIMEOUT);
-    FAKE_WAIT(f, f->settles_count == 1);
-    cr_assert(f->settles[0].kind == MR_RELEASE && f->settles[0].first_offset == 1);
+    FAKE_WAIT(f, f->settles_count && f->settles[f->settles_count - 1].kind == MR_RELEASE);
+    cr_assert(f->settles[f->settles_count - 1].first_offset == 1);
     mr_message_free(m);
 }
 

@@ -1,0 +1,184 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Follows the lease of each unsettled message, and renews it three times per ack timeout where that is wanted:
+ *
+ *   handed out   until its renew_until; and while an extension of the program lasts, because a new leader
+ *                grants only one ack timeout.
+ *   waiting      if the order matters. Otherwise it is released after half of its lease, for other consumers.
+ *
+ * Waiting costs no attempt. If the program has shown no sign of life for an ack timeout, all waiting messages
+ * are released as "stalled", so that a standby can take over.
+ */
+#include "client/lib/client.h"
+
+enum { RENEWALS_PER_LEASE = 3 };
+
+static usec_t earlier(usec_t a, usec_t b) {
+    return a < b ? a : b;
+}
+
+static usec_t later(usec_t a, usec_t b) {
+    return a > b ? a : b;
+}
+
+static usec_t after(usec_t at, usec_t span) {
+    return span < USEC_NEVER - at ? at + span : USEC_NEVER;
+}
+
+static usec_t period(const mr_consumer *k) {
+    return k->lease / RENEWALS_PER_LEASE + 1;
+}
+
+static void look_at(mr_consumer *k, usec_t at) {
+    if (!k->lease || at >= k->lease_at)
+        return;
+    k->lease_at = at;
+    client_wake(k->client, at);
+}
+
+/* --- what happens to a message ------------------------------------------------ */
+
+void lease_delivered(struct run *r) {
+    mr_consumer *k = r->consumer;
+    for (uint32_t i = 0; i < r->count; i++)
+        r->messages[i].lease = (struct lease){.until = k->lease ? after(r->received, k->lease) : USEC_NEVER,
+                                              .renew_at = r->received + period(k)};
+    look_at(k, r->received + (k->any_order ? k->lease / 2 : period(k)));
+}
+
+void lease_handed(mr_message *m, usec_t now) {
+    mr_consumer *k = m->run->consumer;
+    k->active_at = now;
+    if (!k->renew)
+        return;
+    m->lease.renew_until = after(now, k->renew);
+    look_at(k, m->lease.renew_at);
+}
+
+usec_t lease_asked(mr_message *m, usec_t length) {
+    mr_consumer *k = m->run->consumer;
+    usec_t now = clock_now();
+    if (length && length < k->lease && now < m->lease.renew_until)
+        length = k->lease; /* a shorter one could end before the next renewal */
+    m->lease.asked_until = after(now, length ? length : k->lease);
+    m->lease.outlasts = length > k->lease;
+    m->lease.renew_at = now + period(k);
+    if (m->lease.outlasts)
+        look_at(k, m->lease.renew_at);
+    return length;
+}
+
+void lease_answered(const struct settlement *item, int result) {
+    struct lease *l = &item->run->messages[item->first].lease;
+    mr_consumer *k = item->run->consumer;
+    if (result != MR_SETTLE_DONE)
+        l->until = 0;
+    else if (item->delay || k->lease)
+        l->until = after(item->sent_at, item->delay ? item->delay : k->lease);
+    if (!item->renewal)
+        return;
+    l->renewing = false;
+    look_at(k, l->until ? l->renew_at : 0);
+}
+
+void leases_resume(mr_consumer *k) {
+    for (struct run *r = k->runs; r; r = r->next)
+        for (uint32_t i = 0; i < r->next_index; i++)
+            r->messages[i].lease.renew_at = 0;
+    if (k->runs)
+        look_at(k, 0);
+}
+
+int64_t mr_message_lease_ms(const mr_message *m) {
+    mr_client *c = m ? m->run->consumer->client : NULL;
+    if (client_check(c, NULL) != MR_OK)
+        return 0;
+    client_lock(c);
+    usec_t left = m->state == MESSAGE_HANDED ? m->lease.until - clock_now() : 0;
+    client_unlock(c);
+    return left > 0 ? (left - 1) / USEC_MS + 1 : 0;
+}
+
+/* --- renewing ------------------------------------------------------------------ */
+
+/* Renewals that are due soon go along, so that few frames are needed. */
+static void renew(mr_message *m, usec_t wanted_until, usec_t now) {
+    mr_consumer *k = m->run->consumer;
+    struct lease *l = &m->lease;
+    if (l->renewing || !l->until || (!l->outlasts && wanted_until <= later(l->until, now)))
+        return;
+    if (l->renew_at > now + period(k) / 2) {
+        look_at(k, l->renew_at);
+        return;
+    }
+    usec_t length = later(l->asked_until, earlier(wanted_until, after(now, k->lease))) - now;
+    l->outlasts = l->asked_until - now > k->lease;
+    l->renew_at = now + period(k);
+    l->renewing = length > 0;
+    if (l->renewing)
+        settle_renew(m, length);
+}
+
+/* Returns until when the program counts as alive because of these messages. */
+static usec_t renew_handed(mr_consumer *k, usec_t now) {
+    usec_t alive_until = 0;
+    for (struct run *r = k->runs; r; r = r->next) {
+        for (mr_message *m = r->messages; m < r->messages + r->next_index; m++) {
+            if (m->state != MESSAGE_HANDED || !m->lease.until)
+                continue;
+            renew(m, m->lease.renew_until, now);
+            alive_until = later(alive_until, later(m->lease.renew_until, m->lease.asked_until));
+        }
+    }
+    return alive_until;
+}
+
+/* Later messages must not overtake these, so those that are on their way are released too. */
+static void return_in_order(mr_consumer *k, bool stalled) {
+    size_t first = k->pending_count;
+    runs_release(k, 0);
+    for (size_t i = first; i < k->pending_count; i++)
+        k->pending[i].stalled = stalled;
+    k->returning = true;
+}
+
+static void keep_waiting(mr_consumer *k, usec_t alive_until, usec_t now) {
+    alive_until = later(alive_until, after(later(k->active_at, k->queue->received), k->lease));
+    if (now < alive_until) {
+        for (struct run *r = k->queue; r; r = r->queue_next)
+            for (uint32_t i = r->next_index; i < r->end; i++)
+                renew(&r->messages[i], USEC_NEVER, now);
+        look_at(k, alive_until);
+    } else if (!session_is_open(k->client) || link_level(k->client->session->link) >= LEVEL_SAFETY) {
+        return_in_order(k, true);
+    } /* an earlier release replaces a stalled consumer only when its leases run out */
+}
+
+void leases_drop_ended(mr_consumer *k, usec_t now) {
+    while (k->queue && k->queue->messages[k->queue->next_index].lease.until <= now) {
+        if (k->any_order)
+            run_release(k->queue);
+        else
+            return_in_order(k, false);
+    }
+}
+
+void leases_tick(mr_consumer *k, usec_t now) {
+    if (now < k->lease_at) {
+        client_wake(k->client, k->lease_at);
+        return;
+    }
+    k->lease_at = USEC_NEVER;
+    usec_t alive_until = renew_handed(k, now);
+    if (k->leaving)
+        return; /* unsubscribing releases the waiting ones */
+    leases_drop_ended(k, now);
+    if (k->any_order) {
+        while (k->queue && k->queue->received + k->lease / 2 <= now)
+            run_release(k->queue);
+        if (k->queue)
+            look_at(k, k->queue->received + k->lease / 2);
+    } else if (k->queue) {
+        keep_waiting(k, alive_until, now);
+    }
+}
