@@ -27,7 +27,6 @@ enum {
     CONSUME_LOOK_DEFAULT = 100, /* --no-ack: how many messages to show */
     CONSUME_CREDIT_MAX = 1000000,
     CONSUME_FEW = 8, /* --count: up to this number, fetch all at once */
-    CONSUME_EXTEND_MS = 500,
     CONSUME_PEEK_BYTES = 65536,
     CONSUME_PEEK_MAX = 10000,
     FORMAT_RAW = 0,
@@ -52,7 +51,6 @@ struct consume {
     mr_message **kept; /* --no-ack: held until the end, otherwise they would be delivered again */
     size_t kept_count, kept_capacity;
     int64_t last_ms;     /* when the last message arrived */
-    int64_t extended_ms; /* when leases were extended */
     mr_error error;      /* why it ended; MR_OK: no error */
     bool interrupted, closed_pipe;
 };
@@ -61,24 +59,13 @@ static const char *const formats[] = {"raw", "json", NULL};
 
 /* --- a round ---------------------------------------------------------------- */
 
-static void extend_leases(struct consume *c) {
-    if (now_ms() - c->extended_ms < CONSUME_EXTEND_MS)
-        return;
-    for (size_t i = 0; i < c->round_count; i++)
-        mr_extend(c->round[i], 0);
-    for (size_t i = 0; i < c->kept_count; i++)
-        mr_extend(c->kept[i], 0);
-    c->extended_ms = now_ms();
-}
-
 /* Writes what was printed to standard output. */
 static ssize_t output_write(void *ctx, const char *data, size_t size) {
     struct consume *c = ctx;
     struct pollfd fds[] = {{.fd = STDOUT_FILENO, .events = POLLOUT}, {.fd = c->signals, .events = POLLIN}};
     size_t done = 0;
     while (done < size) {
-        int ready = poll(fds, 2, CONSUME_EXTEND_MS);
-        extend_leases(c);
+        int ready = poll(fds, 2, -1);
         if (ready > 0 && fds[0].revents) {
             size_t rest = size - done; /* a pipe that is ready takes PIPE_BUF bytes without blocking */
             ssize_t n = write(STDOUT_FILENO, data + done, rest < PIPE_BUF ? rest : PIPE_BUF);
@@ -133,7 +120,6 @@ static bool round_run(struct consume *c) {
     size_t bytes = 0, size;
     bool written = true;
     int code = MR_OK;
-    extend_leases(c);
     while (written && c->round_count < CONSUME_ROUND && bytes < CONSUME_ROUND_BYTES && !is_complete(c)) {
         mr_message *m;
         code = mr_consumer_next(c->consumer, 0, &m, &c->error);
@@ -170,8 +156,6 @@ static bool wait_more(struct consume *c) {
     int64_t left = c->wait_given ? c->last_ms + c->wait_ms - now_ms() : -1;
     if (c->wait_given && left < 0)
         left = 0;
-    if (c->kept_count && (left < 0 || left > CONSUME_EXTEND_MS))
-        left = CONSUME_EXTEND_MS;
     int n = poll(fds, 3, left > INT32_MAX ? INT32_MAX : (int)left);
     if (n < 0 && errno != EINTR)
         return false;
@@ -228,20 +212,9 @@ static int outcome(struct consume *c) {
     return late ? EXIT_NO_ANSWER : EXIT_FAILED;
 }
 
-/* A third of the mailbox's ack-timeout, so that one late extension loses no lease. */
-static int64_t extend_interval(const struct consume *c) {
-    const mr_mailbox_info *m;
-    if (mr_mailbox_show(c->cli->client, c->mailbox, CLI_CLOSE_MS, &m, NULL) != MR_OK)
-        return CONSUME_EXTEND_MS / 5;
-    int64_t ms = m->settings->ack_timeout_ms / 3 + 1;
-    mr_info_free(m);
-    return ms < CONSUME_EXTEND_MS ? ms : CONSUME_EXTEND_MS;
-}
-
 static void execute(struct consume *c) {
     struct exec *e = &c->exec;
     e->consumer = c->consumer;
-    e->count = c->count;
     e->wait_ms = c->wait_given ? c->wait_ms : -1;
     e->signals = c->signals;
     exec_run(e);
@@ -251,13 +224,15 @@ static void execute(struct consume *c) {
 }
 
 static int consume(struct consume *c) {
-    mr_consumer_options o = {
-        .struct_size = sizeof o, .subscription = c->subscription, .credit = (uint32_t)c->credit};
+    mr_consumer_options o = {.struct_size = sizeof o,
+                             .subscription = c->subscription,
+                             .credit = (uint32_t)c->credit,
+                             .renew_ms = INT64_MAX};
     int code = cli_client(c->cli, 0);
     if (code != EXIT_DONE)
         return code;
     if (c->exec.command)
-        c->exec.extend_ms = extend_interval(c);
+        exec_options(&c->exec, &o);
     if (mr_consumer_open(c->cli->client, c->mailbox, &o, MR_TIMEOUT_DEFAULT, &c->consumer, &c->error) !=
         MR_OK)
         return cli_fail(c->cli, &c->error);
@@ -359,9 +334,8 @@ static int run(struct cli *cli, char **argv) {
         return args_wrong(cli, "--exec", "cannot be combined with --peek, --no-ack, --credit or --format");
     if (c.exec.command && !c.exec.command[strspn(c.exec.command, " \t\r\n")])
         return args_wrong(cli, "--exec", "the command is empty, and would acknowledge every message");
-    if (c.exec.command)
-        c.credit = c.exec.jobs;
-    fit_credit(&c, credit_given || c.exec.command);
+    c.exec.count = c.count;
+    fit_credit(&c, credit_given);
     return c.peek ? peek(&c) : consume(&c);
 }
 

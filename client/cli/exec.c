@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Each run has a thread, which starts the command, waits for it and sends the reply. The main thread never
- * blocks on a run, so it can extend the leases.
+ * The library's worker threads start the commands, wait for them and send the replies. The main thread handles
+ * signals and the idle time.
  */
 #include "client/cli/exec.h"
 
@@ -34,11 +34,8 @@ static const char *const variables[VARIABLES] = {"MAILROOM_MAILBOX", "MAILROOM_K
 struct run {
     const struct exec *exec;
     mr_message *message;
-    pthread_t thread;
-    int wake;     /* an eventfd of the main thread */
     bool replies; /* the output is the reply */
     _Atomic pid_t pid;
-    atomic_bool done;
     int settlement; /* MR_RELEASE: the command cannot run at all */
     char why[MR_ERROR_TEXT_BYTES];
     struct run *next;
@@ -138,8 +135,7 @@ static void send_reply(struct run *r, const struct input *output) {
     snprintf(r->why, sizeof r->why, "cannot send the reply: %.200s", error.text);
 }
 
-static void *run_main(void *arg) {
-    struct run *r = arg;
+static void run_command(struct run *r) {
     struct input output = {.fd = -1, .limit = cli_message_limit(r->exec->cli)};
     size_t size;
     r->replies = r->exec->reply && mr_message_header_get(r->message, "reply-to", &size) && size;
@@ -159,52 +155,27 @@ static void *run_main(void *arg) {
             send_reply(r, &output);
     }
     input_close(&output);
-    r->done = true;
-    eventfd_write(r->wake, 1);
-    return NULL;
 }
 
-/* ---- the main thread ---- */
+/* ---- the worker ---- */
 
-struct runs {
-    struct run *list;
-    size_t count;
-    int wake;
-    int64_t idle_since_ms, extended_ms;
-};
+static void fail(struct exec *e, const mr_error *error) {
+    if (e->error.code == MR_OK)
+        e->error = *error;
+    mr_consumer_stop(e->consumer);
+}
 
 static void cannot_run(struct exec *e, const char *why) {
-    e->error = (mr_error){.code = MR_EIO};
-    snprintf(e->error.text, sizeof e->error.text,
-             "cannot run the command (%.100s); the message stays in its mailbox", why);
+    mr_error error = {.code = MR_EIO};
+    snprintf(error.text, sizeof error.text, "cannot run the command (%.100s); the message stays in its mailbox",
+             why);
+    fail(e, &error);
 }
 
-static bool wants_more(const struct exec *e) {
-    return !e->interrupted && e->error.code == MR_OK && (!e->count || e->started < e->count);
-}
-
-static void start_runs(struct exec *e, struct runs *runs) {
-    while (wants_more(e) && runs->count < e->jobs) {
-        mr_message *message;
-        mr_error error;
-        if (mr_consumer_next(e->consumer, 0, &message, &error) != MR_OK) {
-            if (error.code != MR_ETIMEOUT)
-                e->error = error;
-            return;
-        }
-        struct run *r = xmalloc(sizeof *r);
-        *r = (struct run){.exec = e, .message = message, .wake = runs->wake};
-        int failure = pthread_create(&r->thread, NULL, run_main, r);
-        if (failure) {
-            cannot_run(e, strerror(failure));
-            mr_message_free(message);
-            free(r);
-            return;
-        }
-        LL_PREPEND(runs->list, r);
-        runs->count++;
-        e->started++;
-    }
+/* With --count, no message is fetched that would not run. */
+static void set_credit(struct exec *e) {
+    uint64_t left = e->count ? e->count - e->finished : e->jobs;
+    mr_consumer_credit(e->consumer, left ? (uint32_t)(left < e->jobs ? left : e->jobs) : MR_CREDIT_NONE, NULL);
 }
 
 /* Then every command that prints would fail, and use up the attempts of its message. */
@@ -212,30 +183,61 @@ static bool output_is_closed(void) {
     return poll(&(struct pollfd){.fd = STDOUT_FILENO}, 1, 0) > 0;
 }
 
-static void end_runs(struct exec *e, struct runs *runs) {
-    for (struct run **link = &runs->list; *link;) {
-        struct run *r = *link;
-        if (!r->done) {
-            link = &r->next;
-            continue;
-        }
-        pthread_join(r->thread, NULL);
-        if (r->settlement == MR_RELEASE)
-            cannot_run(e, r->why);
-        else if (r->settlement != MR_ACK)
-            cli_warn(e->cli, "message %u/%" PRIu64 ", attempt %u: %s: %s", mr_message_partition(r->message),
-                     mr_message_offset(r->message), mr_message_attempt(r->message),
-                     r->settlement == MR_REJECT ? "rejected" : "failed", r->why);
-        if (r->settlement == MR_NACK && !r->replies && output_is_closed())
-            cannot_run(e, "nobody reads its standard output any more");
-        mr_settle_async(r->message, r->settlement, 0, NULL, NULL, NULL);
-        mr_message_free(r->message);
-        *link = r->next;
-        free(r);
-        runs->count--;
-        runs->idle_since_ms = now_ms();
-    }
+static void run_end(struct exec *e, struct run *r) {
+    if (r->settlement == MR_RELEASE)
+        cannot_run(e, r->why);
+    else if (r->settlement != MR_ACK)
+        cli_warn(e->cli, "message %u/%" PRIu64 ", attempt %u: %s: %s", mr_message_partition(r->message),
+                 mr_message_offset(r->message), mr_message_attempt(r->message),
+                 r->settlement == MR_REJECT ? "rejected" : "failed", r->why);
+    if (r->settlement == MR_NACK && !r->replies && output_is_closed())
+        cannot_run(e, "nobody reads its standard output any more");
+    e->finished++;
+    set_credit(e);
+    mr_settle_async(r->message, r->settlement, 0, NULL, NULL, NULL);
+    LL_DELETE(e->runs, r);
+    e->idle_since_ms = now_ms();
+    eventfd_write(e->wake, 1);
 }
+
+static void on_message(void *ctx, mr_consumer *consumer, mr_message *message) {
+    struct exec *e = ctx;
+    struct run r = {.exec = e, .message = message};
+    pthread_mutex_lock(&e->lock);
+    if (!e->count || e->started < e->count) {
+        if (++e->started == e->count)
+            mr_consumer_stop(consumer);
+        LL_PREPEND(e->runs, &r);
+        pthread_mutex_unlock(&e->lock);
+        run_command(&r);
+        pthread_mutex_lock(&e->lock);
+        run_end(e, &r);
+    }
+    pthread_mutex_unlock(&e->lock);
+    mr_message_free(message);
+}
+
+static void on_ended(void *ctx, const mr_error *why) {
+    struct exec *e = ctx;
+    pthread_mutex_lock(&e->lock);
+    if (why->code != MR_ECANCELLED && e->error.code == MR_OK)
+        e->error = *why;
+    e->ended = true;
+    eventfd_write(e->wake, 1);
+    pthread_mutex_unlock(&e->lock);
+}
+
+void exec_options(struct exec *e, mr_consumer_options *o) {
+    pthread_mutex_init(&e->lock, NULL);
+    e->wake = -1;
+    o->threads = (uint32_t)(e->count && e->count < e->jobs ? e->count : e->jobs);
+    o->credit = MR_CREDIT_NONE;
+    o->consume = on_message;
+    o->ended = on_ended;
+    o->ctx = e;
+}
+
+/* ---- the main thread ---- */
 
 static void add_children(pid_t parent, pid_t **all, size_t *count, size_t *capacity) {
     char pattern[64], *word = NULL;
@@ -272,50 +274,49 @@ static void signal_command(pid_t shell, int number) {
 }
 
 /* The first signal lets the commands finish; later ones are passed on to them. */
-static void on_signal(struct exec *e, const struct runs *runs) {
+static void on_signal(struct exec *e) {
     struct signalfd_siginfo info;
     while (read(e->signals, &info, sizeof info) == sizeof info) {
-        for (const struct run *r = runs->list; r && e->interrupted; r = r->next) {
+        for (const struct run *r = e->runs; r && e->interrupted; r = r->next) {
             pid_t pid = r->pid;
             if (pid)
                 signal_command(pid, (int)info.ssi_signo);
         }
         e->interrupted = true;
+        mr_consumer_stop(e->consumer);
     }
 }
 
+/* Stops the worker when it has been idle for --wait. Returns the timeout for poll. */
+static int check_idle(struct exec *e) {
+    if (e->runs || e->wait_ms < 0)
+        return -1;
+    int64_t left = e->idle_since_ms + e->wait_ms - now_ms();
+    if (left > 0)
+        return left < INT32_MAX ? (int)left : INT32_MAX;
+    mr_consumer_stop(e->consumer);
+    return -1;
+}
+
 void exec_run(struct exec *e) {
-    struct runs runs = {.wake = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK), .idle_since_ms = now_ms()};
-    int arrivals = mr_consumer_fd(e->consumer);
-    if (runs.wake < 0 || arrivals < 0)
-        cannot_run(e, "no descriptor is left");
     signal(SIGCHLD, SIG_DFL); /* if it is ignored, there are no exit codes */
-    for (bool has_credit = true;;) {
-        start_runs(e, &runs);
-        if (has_credit && !wants_more(e)) {
-            mr_consumer_credit(e->consumer, MR_CREDIT_NONE, NULL);
-            has_credit = false;
-        }
-        int64_t left =
-            (runs.count ? runs.extended_ms + e->extend_ms : runs.idle_since_ms + e->wait_ms) - now_ms();
-        if (!runs.count && (!wants_more(e) || (e->wait_ms >= 0 && left <= 0)))
-            break;
-        if (left > INT32_MAX || (!runs.count && e->wait_ms < 0))
-            left = INT32_MAX;
-        struct pollfd fds[] = {{.fd = runs.wake, .events = POLLIN},
-                               {.fd = e->signals, .events = POLLIN},
-                               {.fd = has_credit && runs.count < e->jobs ? arrivals : -1, .events = POLLIN}};
-        eventfd_t ended;
-        poll(fds, 3, left > 0 ? (int)left : 0);
-        eventfd_read(runs.wake, &ended);
-        on_signal(e, &runs);
-        end_runs(e, &runs);
-        if (now_ms() - runs.extended_ms >= e->extend_ms) {
-            for (const struct run *r = runs.list; r; r = r->next)
-                mr_extend(r->message, 0);
-            runs.extended_ms = now_ms();
-        }
+    pthread_mutex_lock(&e->lock);
+    e->idle_since_ms = now_ms();
+    e->wake = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (e->wake < 0)
+        cannot_run(e, "no descriptor is left");
+    set_credit(e);
+    while (!e->ended && e->wake >= 0) {
+        struct pollfd fds[] = {{.fd = e->wake, .events = POLLIN}, {.fd = e->signals, .events = POLLIN}};
+        eventfd_t count;
+        int timeout_ms = check_idle(e);
+        pthread_mutex_unlock(&e->lock);
+        poll(fds, 2, timeout_ms);
+        eventfd_read(e->wake, &count);
+        pthread_mutex_lock(&e->lock);
+        on_signal(e);
     }
-    if (runs.wake >= 0)
-        close(runs.wake);
+    if (e->wake >= 0)
+        close(e->wake);
+    pthread_mutex_unlock(&e->lock);
 }
