@@ -47,7 +47,8 @@
  *   success it is set to MR_OK with an empty text.
  * - Durations are in milliseconds (_ms), points in time in microseconds since 1970
  *   (_us). Every call that waits has a timeout: MR_TIMEOUT_DEFAULT stands for the
- *   client's timeout_ms, and 0 means "do not wait".
+ *   client's timeout_ms, and 0 means "do not wait". If a call times out while no node
+ *   is reachable, its text says so, and why.
  * - Structs that you fill start with struct_size = sizeof the struct, so that later
  *   versions can add fields at the end. Set all other fields that you do not use
  *   to 0. The library copies what you pass: nothing has to live longer than the call.
@@ -176,8 +177,25 @@ MR_API int mr_error_advice(int code);
 /* ------------------------------------------------------------------ client */
 
 #define MR_TIMEOUT_DEFAULT (-1)
+#define MR_TIMEOUT_NEVER   INT64_MAX
 
 typedef struct mr_client mr_client;
+
+/* The end of an _async call: called exactly once, on the client's thread, within the call's
+ * timeout. error NULL: success. If the call itself fails, it is not called. */
+typedef void (*mr_done)(void *ctx, const mr_error *error);
+
+enum {
+    MR_NOTICE_CONNECTED = 1,      /* also after a move to another node */
+    MR_NOTICE_DISCONNECTED = 2,   /* or cannot connect; the library keeps trying */
+    MR_NOTICE_CONSUMER_ENDED = 3, /* or a temporary mailbox, without being closed */
+    MR_NOTICE_PUBLISH_FAILED = 4, /* a message that has no callback */
+    MR_NOTICE_SETTLE_TOO_LATE = 5 /* a message's lease had ended */
+};
+
+/* A completion callback for what no call reports. detail is never NULL; its text names the
+ * node or mailbox, and the cause. Ignore kinds that you do not know. */
+typedef void (*mr_notice)(void *ctx, int kind, const mr_error *detail);
 
 typedef struct mr_client_options {
     size_t struct_size;
@@ -196,7 +214,9 @@ typedef struct mr_client_options {
      * If the login is refused, all pending operations and new calls fail at once with
      * MR_ELOGIN; the client tries again every 30 s. */
     const char *credentials;
-    uint64_t flags; /* MR_CLIENT_* */
+    uint64_t flags;   /* MR_CLIENT_* */
+    mr_notice notice; /* may be NULL; never called after mr_client_close */
+    void *ctx;        /* for notice */
 } mr_client_options;
 
 enum {
@@ -225,12 +245,35 @@ MR_API int mr_client_wait(mr_client *client, int64_t timeout_ms, mr_error *error
  * this returns (except MR_EUSAGE, MR_EFORKED); mr_message handles stay valid until
  * mr_message_free. NULL is allowed.
  *   MR_EUNKNOWN  not everything was confirmed
+ *   MR_ENOTFOUND, MR_EFULL, ...   messages without a callback have failed; the first one's code
  *   MR_EUSAGE    called from a callback; nothing was closed */
 MR_API int mr_client_close(mr_client *client, int64_t timeout_ms, mr_error *error);
 
-/* Wait until every message of mr_publish_async is stored or has failed.
+/* The waiting part of mr_client_close, for event loops: the client accepts nothing new, and
+ * its consumers leave. `done` gets the result. Afterwards, close it with a timeout of 0. */
+MR_API int mr_client_drain_async(mr_client *client, int64_t timeout_ms, mr_done done, void *ctx,
+                                 mr_error *error);
+
+/* Wait until every message that was accepted before this call is stored or has failed, and
+ * those that their callbacks publish. Failures do not change the result.
  *   MR_ETIMEOUT  not all are; the library continues with them */
 MR_API int mr_client_flush(mr_client *client, int64_t timeout_ms, mr_error *error);
+MR_API int mr_client_flush_async(mr_client *client, int64_t timeout_ms, mr_done done, void *ctx,
+                                 mr_error *error);
+
+typedef struct mr_client_counters {
+    size_t struct_size;
+    int connected;
+    char server[128];        /* "": not connected */
+    uint64_t reconnects;     /* connections after the first */
+    uint64_t stored, failed; /* accepted messages, by their result */
+    uint64_t buffered_bytes; /* of messages without a result; see buffer_bytes */
+    uint64_t delivered;      /* messages that the program has received */
+    uint64_t too_late;       /* settlements after the end of their lease */
+} mr_client_counters;
+
+/* Fill in the counters since mr_client_open. Set struct_size first. It does not wait. */
+MR_API int mr_client_count(mr_client *client, mr_client_counters *counters, mr_error *error);
 
 /* The largest message that the cluster accepts, in bytes; 0: not connected. */
 MR_API size_t mr_client_message_limit(mr_client *client);
@@ -244,8 +287,9 @@ MR_API int mr_client_blocked(mr_client *client);
  *
  * After mr_client_borrow_loop, call mr_client_turn once, then whenever *fd is readable,
  * and at the latest after the milliseconds that it has returned (-1: no limit). It never
- * waits, and it runs the completion callbacks. Only other threads may use calls that
- * wait meanwhile: nothing happens between turns.
+ * waits, and it runs the completion callbacks. Nothing happens between turns, so on
+ * the thread that makes them, a call that would wait returns MR_EUSAGE (MR_EBUSY for a
+ * full buffer). Other threads may wait, and mr_client_close takes the loop back.
  *
  * Stop watching *fd before mr_client_return_loop or mr_client_close. The four
  * functions must not run at the same time, nor in a callback.
@@ -325,7 +369,8 @@ typedef void (*mr_published)(void *ctx, const mr_receipt *receipt, const mr_erro
  * with the result within timeout_ms. If the client's buffer is full, this call
  * waits for room, up to timeout_ms; with MR_NO_WAIT, or in a callback, it returns
  * MR_EBUSY instead. If it fails, the message was not accepted and `published` is
- * not called. */
+ * not called. timeout_ms is the time to store the message, so with 0 it times out.
+ * Without `published`, a notice and mr_client_close report a failure. */
 enum {
     MR_NO_WAIT = 1,
     MR_IF_SUPPORTED = 2 /* instead of MR_EVERSION, leave out priority, ttl and id */
@@ -436,7 +481,7 @@ MR_API int mr_consumer_fd(mr_consumer *consumer);
 /* MR_OK, or why the consumer has ended, as mr_consumer_next would say. It takes no message. */
 MR_API int mr_consumer_error(mr_consumer *consumer, mr_error *error);
 
-/* Wait until every settlement is confirmed.
+/* Wait until every settlement that was made before this call is confirmed.
  *   MR_ETIMEOUT  not all are; the library keeps retrying them */
 MR_API int mr_consumer_flush(mr_consumer *consumer, int64_t timeout_ms, mr_error *error);
 
@@ -558,8 +603,8 @@ MR_API int mr_release(mr_message *message);
 
 /* ---------------------------------------------------------- administration */
 /*
- * These calls wait for the reply. Each is applied at most once, and cannot begin
- * after it has returned. Besides the errors named below, they return
+ * These calls wait for the reply; their _async forms pass the result to `done`. Each
+ * is applied at most once, and cannot begin after its result. Besides the errors named below, they return
  *   MR_EINVALID  the text says what is invalid
  *   MR_ETIMEOUT  timed out; nothing was changed
  *   MR_EUNKNOWN  not confirmed in time: the change may have been made
@@ -633,6 +678,8 @@ MR_API int mr_overflow_parse(const char *word);
  * settings may be NULL for the defaults. */
 MR_API int mr_mailbox_create(mr_client *client, const char *mailbox, const mr_settings *settings,
                              int64_t timeout_ms, mr_error *error);
+MR_API int mr_mailbox_create_async(mr_client *client, const char *mailbox, const mr_settings *settings,
+                                   int64_t timeout_ms, mr_done done, void *ctx, mr_error *error);
 
 /* The settings that an update changes; combine them with |. */
 enum {
@@ -932,6 +979,9 @@ typedef struct mr_subscription_list {
 
 MR_API int mr_subscription_create(mr_client *client, const char *mailbox, const char *subscription, int from,
                                   uint64_t value, int64_t timeout_ms, mr_error *error);
+MR_API int mr_subscription_create_async(mr_client *client, const char *mailbox, const char *subscription,
+                                        int from, uint64_t value, int64_t timeout_ms, mr_done done, void *ctx,
+                                        mr_error *error);
 MR_API int mr_subscription_delete(mr_client *client, const char *mailbox, const char *subscription,
                                   int64_t timeout_ms, mr_error *error);
 /* Stop deliveries (paused 1) or resume them (0). All else goes on. */
@@ -1006,6 +1056,9 @@ typedef struct mr_exchange_options {
 /* Also MR_OK if it exists like this; otherwise MR_EEXISTS. */
 MR_API int mr_exchange_declare(mr_client *client, const mr_exchange_options *options, int64_t timeout_ms,
                                mr_error *error);
+/* The same without waiting; `passive` must be 0. */
+MR_API int mr_exchange_declare_async(mr_client *client, const mr_exchange_options *options, int64_t timeout_ms,
+                                     mr_done done, void *ctx, mr_error *error);
 /* MR_EEXISTS: it has bindings, and stays. */
 MR_API int mr_exchange_delete_unused(mr_client *client, const char *exchange, int64_t timeout_ms,
                                      mr_error *error);
@@ -1026,6 +1079,10 @@ MR_API int mr_binding_add(mr_client *client, const mr_binding_options *options, 
                           mr_error *error);
 MR_API int mr_binding_remove(mr_client *client, const mr_binding_options *options, int64_t timeout_ms,
                              mr_error *error);
+MR_API int mr_binding_add_async(mr_client *client, const mr_binding_options *options, int64_t timeout_ms,
+                                mr_done done, void *ctx, mr_error *error);
+MR_API int mr_binding_remove_async(mr_client *client, const mr_binding_options *options, int64_t timeout_ms,
+                                   mr_done done, void *ctx, mr_error *error);
 
 /* Like mr_publish: store one copy in each mailbox that the exchange routes to, with the headers
  * "subject" (the key) and "mailroom-exchange". After an error, some copies may be stored. The
@@ -1045,6 +1102,11 @@ MR_API int mr_exchange_publish_async(mr_client *client, const char *exchange, co
  *   MR_EEXISTS  the name is in use */
 MR_API int mr_temporary_open(mr_client *client, const char *name, const mr_settings *settings,
                              int64_t timeout_ms, mr_temporary **temporary, mr_error *error);
+/* Like mr_done, with the handle or the error. */
+typedef void (*mr_owned)(void *ctx, mr_temporary *temporary, const mr_error *error);
+/* Like mr_temporary_open, without waiting. */
+MR_API int mr_temporary_open_async(mr_client *client, const char *name, const mr_settings *settings,
+                                   int64_t timeout_ms, mr_owned owned, void *ctx, mr_error *error);
 MR_API const char *mr_temporary_name(const mr_temporary *temporary);
 /* MR_OK while the mailbox exists. */
 MR_API int mr_temporary_error(mr_temporary *temporary, mr_error *error);
@@ -1067,6 +1129,10 @@ MR_API int mr_request_async(mr_client *client, const char *exchange, const char 
  *   MR_EINVALID  the request has no "reply-to" */
 MR_API int mr_reply(mr_client *client, const mr_message *request, const mr_publication *reply,
                     int64_t timeout_ms, mr_error *error);
+/* The same in the way of mr_publish_async. The request may be freed at once. */
+MR_API int mr_reply_async(mr_client *client, const mr_message *request, const mr_publication *reply,
+                          int64_t timeout_ms, unsigned flags, mr_published published, void *ctx,
+                          mr_error *error);
 
 typedef struct mr_process_info {
     const char *role;  /* "shard/0" */

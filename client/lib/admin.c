@@ -47,7 +47,7 @@ static const struct call_kind {
 
 static void call_complete(mr_client *c, struct call *call, int code, const char *text) {
     HASH_DEL(c->calls, call);
-    error_set(&call->waiter->error, call->applied ? MR_OK : code, "%s", text);
+    error_set(&call->waiter->error, call->applied ? MR_OK : code, "%s", text[0] ? text : err_text(code));
     if (call->done)
         call->done(c, call->waiter);
     waiter_done(call->waiter);
@@ -90,7 +90,7 @@ static void call_send(mr_client *c, struct call *call, usec_t now) {
     }
     call->waiter->answer_size = 0;
     head.request = call->request;
-    head.deadline_us = call->deadline - now;
+    head.deadline_us = call->deadline - now < CALL_ONCE_USEC_MAX ? call->deadline - now : CALL_ONCE_USEC_MAX;
     limit_copy(c, call, &head, now);
     /* Concatenated protobuf messages decode as one message. */
     size_t head_size = mr__request__get_packed_size(&head);
@@ -250,28 +250,69 @@ void call_background(mr_client *c, Mr__Request__WhatCase what_case, void *what, 
     waiter_drop(call->waiter);
 }
 
+/* A request of the program. NULL: it is refused, and *error says why. */
+static struct waiter *call_accept(mr_client *c, Mr__Request__WhatCase what_case, void *what, usec_t deadline,
+                                  call_done done, void *ctx, mr_error *error) {
+    struct waiter *w = NULL;
+    client_lock(c);
+    if (c->stopping) {
+        error_set(error, MR_ECANCELLED, TEXT_CLOSING);
+    } else if (HASH_COUNT(c->calls) >= CLIENT_CALLS_MAX) {
+        error_set(error, MR_EBUSY, "too many requests in progress, at most %d", CLIENT_CALLS_MAX);
+    } else {
+        struct call *call = call_start(c, what_case, what, deadline);
+        call->done = done;
+        w = call->waiter;
+        w->ctx = ctx;
+    }
+    client_unlock(c);
+    return w;
+}
+
+int call_async(mr_client *c, Mr__Request__WhatCase what_case, void *what, usec_t deadline, call_done done,
+               void *ctx, mr_error *error) {
+    mr_error why;
+    struct waiter *w = call_accept(c, what_case, what, deadline, done, ctx, &why);
+    if (!w)
+        return error_set(error, why.code, "%s", why.text);
+    waiter_drop(w);
+    return MR_OK;
+}
+
+static void on_changed(mr_client *c, const struct waiter *result) {
+    struct callback *b = result->ctx;
+    b->error = result->error;
+    callback_push(c, b);
+}
+
+int call_change(mr_client *c, Mr__Request__WhatCase what_case, void *what, int64_t timeout_ms,
+                struct callback *later, mr_error *error) {
+    if (!later)
+        return call_run(c, what_case, what, timeout_ms, NULL, error);
+    int code = client_async_start(c, timeout_ms, later, error);
+    if (code != MR_OK)
+        return code;
+    struct callback *b = callback_copy(later);
+    code = call_async(c, what_case, what, b->until, on_changed, b, error);
+    if (code != MR_OK)
+        free(b);
+    return code;
+}
+
 int call_run(mr_client *c, Mr__Request__WhatCase what_case, void *what, int64_t timeout_ms,
              Mr__Response **response, mr_error *error) {
     usec_t deadline;
-    struct waiter *w = NULL;
+    mr_error why;
     int code = client_wait_start(c, timeout_ms, &deadline, error);
     if (code != MR_OK)
         return code;
-    client_lock(c);
-    if (c->stopping)
-        code = error_set(error, MR_ECANCELLED, TEXT_CLOSING);
-    else if (HASH_COUNT(c->calls) >= CLIENT_CALLS_MAX)
-        code = error_set(error, MR_EBUSY, "too many requests in progress, at most %d", CLIENT_CALLS_MAX);
-    else
-        w = call_start(c, what_case, what, deadline)->waiter;
-    client_unlock(c);
+    struct waiter *w = call_accept(c, what_case, what, deadline, NULL, NULL, &why);
     if (!w)
-        return code;
+        return error_set(error, why.code, "%s", why.text);
     if (!waiter_wait(w, deadline + CLIENT_GRACE_USEC)) {
         code = error_set(error, MR_EUNKNOWN, TEXT_BLOCKED ": the request may have been applied");
     } else if (w->error.code != MR_OK) {
-        code =
-            error_set(error, w->error.code, "%s", w->error.text[0] ? w->error.text : err_text(w->error.code));
+        code = error_set(error, w->error.code, "%s", w->error.text);
     } else if (response) {
         *response = w->answer ? mr__response__unpack(NULL, w->answer_size, w->answer) : NULL;
         if (!*response)

@@ -13,6 +13,13 @@
 int call_run(mr_client *c, Mr__Request__WhatCase what_case, void *what, int64_t timeout_ms,
              Mr__Response **response, mr_error *error);
 
+/* The same without waiting. `done` gets `ctx` in its waiter; if this fails, it is not called. */
+int call_async(mr_client *c, Mr__Request__WhatCase what_case, void *what, usec_t deadline, call_done done,
+               void *ctx, mr_error *error);
+/* A request whose response has only a code. It waits if `later` is NULL; otherwise later->done gets the result. */
+int call_change(mr_client *c, Mr__Request__WhatCase what_case, void *what, int64_t timeout_ms,
+                struct callback *later, mr_error *error);
+
 /* The same for the library itself: with the lock, without waiting, also while the client closes. */
 void call_background(mr_client *c, Mr__Request__WhatCase what_case, void *what, call_done done);
 

@@ -87,7 +87,7 @@ void batch_without_attributes(struct batch *b) {
     error_set(&error, MR_EVERSION, TEXT_UPGRADE, "delay, priority, ttl and id");
     for (const struct entry *e = b->entries; batch_next(&cursor, &m); e++) {
         if (m.attributes.size && (b->built.timed || !e->optional)) {
-            entry_fail(c, e, &error);
+            entry_fail(c, e, "mailbox", b->mailbox->target, &error);
             continue;
         }
         struct batch_builder one = {0};

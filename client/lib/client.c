@@ -46,17 +46,35 @@ int client_check(mr_client *c, mr_error *error) {
     return MR_OK;
 }
 
-int client_check_wait(mr_client *c, mr_error *error) {
+int client_check_poll(mr_client *c, int64_t timeout_ms, mr_error *error) {
     int code = client_check(c, error);
     if (code == MR_OK && client_in_turn(c))
         return error_set(error, MR_EUSAGE, "blocking call inside a callback on the client's thread");
-    return code;
+    return code == MR_OK && timeout_ms ? client_check_loop(c, error) : code;
+}
+
+int client_check_wait(mr_client *c, mr_error *error) {
+    return client_check_poll(c, MR_TIMEOUT_DEFAULT, error);
 }
 
 int client_wait_start(mr_client *c, int64_t timeout_ms, usec_t *deadline, mr_error *error) {
     error_clear(error);
     int code = client_check_wait(c, error);
     return code == MR_OK ? deadline_of(c, timeout_ms, deadline, error) : code;
+}
+
+int client_poll_start(mr_client *c, int64_t timeout_ms, usec_t *deadline, mr_error *error) {
+    error_clear(error);
+    int code = client_check_poll(c, timeout_ms, error);
+    return code == MR_OK ? deadline_of(c, timeout_ms, deadline, error) : code;
+}
+
+int client_async_start(mr_client *c, int64_t timeout_ms, struct callback *b, mr_error *error) {
+    error_clear(error);
+    int code = client_check(c, error);
+    if (code == MR_OK && !b->done && !b->owned)
+        code = argument_check(NULL, "the callback", error);
+    return code == MR_OK ? deadline_of(c, timeout_ms, &b->until, error) : code;
 }
 
 void client_lock(mr_client *c) {
@@ -83,6 +101,7 @@ void client_drop(mr_client *c) {
     }
     router_free(c);
     free(c->replies);
+    free(c->completions.items);
     connector_free(&c->connector);
     credentials_free(&c->credentials);
     pthread_cond_destroy(&c->changed);
@@ -138,6 +157,7 @@ static void client_tick(mr_client *c, usec_t now) {
     sender_tick(c, now);
     consumers_tick(c, now);
     calls_tick(c, now);
+    flushes_check(c, now);
 }
 
 /* ---- callbacks of the program ---- */
@@ -153,14 +173,18 @@ void callback_push(mr_client *c, struct callback *b) {
     c->completing++;
 }
 
-/* Call it without the lock. */
-static void callbacks_run(mr_client *c) {
+struct callback *callback_copy(const struct callback *b) {
+    return memcpy(xmalloc(sizeof *b), b, sizeof *b);
+}
+
+/* Call it without the lock. False: there were none. */
+static bool callbacks_run(mr_client *c) {
     client_lock(c);
     struct callback *b = c->callbacks, *next;
     c->callbacks = c->callbacks_last = NULL;
     client_unlock(c);
     if (!b)
-        return;
+        return false;
     uint32_t count = 0;
     for (; b; b = next, count++) {
         const mr_error *error = b->error.code ? &b->error : NULL;
@@ -171,21 +195,27 @@ static void callbacks_run(mr_client *c) {
             b->opened(b->ctx, b->consumer, error);
         else if (b->fetched)
             b->fetched(b->ctx, b->ready, error);
-        else if (b->published)
-            b->published(b->ctx, NULL, error);
+        else if (b->owned)
+            b->owned(b->ctx, (mr_temporary *)b->consumer, error);
+        else if (b->target)
+            entry_complete(c, &b->entry, NULL, error, b->target);
+        else if (b->notice)
+            notice_run(c, b->notice, &b->error);
         else if (b->replied)
             b->replied(b->ctx, b->reply, error);
         else
-            b->found(b->ctx, error);
+            b->done(b->ctx, error);
         if (b->consumer)
             consumer_drop(b->consumer);
+        free(b->target);
         free(b);
     }
     client_lock(c);
     c->callbacks_done += count;
     c->completing -= count;
-    pthread_cond_broadcast(&c->changed);
+    completions_end(c);
     client_unlock(c);
+    return true;
 }
 
 static void client_turn(void *ctx, struct loop *loop) {
@@ -209,6 +239,7 @@ static void client_turn(void *ctx, struct loop *loop) {
         calls_pump(c, now); /* a request sees what consumers did before it */
         session_turn(c, now);
     }
+    drain_check(c, now);
     usec_t next = c->consumers_dirty && now < c->acks_at && c->acks_at < c->wake_at ? c->acks_at : c->wake_at;
     if (c->timer.at != next || !loop_timer_started(&c->timer))
         loop_timer_start(loop, &c->timer, next);
@@ -228,7 +259,8 @@ static void *client_thread(void *arg) {
     client_unlock(c);
     loop_timer_stop(c->loop, &c->timer);
     batch_free_done(c);
-    callbacks_run(c);
+    while (callbacks_run(c)) { /* the last message may end a flush */
+    }
     client_lock(c);
     consumers_forget(c);
     client_unlock(c);
@@ -270,7 +302,9 @@ static int client_set(mr_client *c, const mr_client_options *o, mr_error *error)
     if (o->timeout_ms < 0)
         return error_set(error, MR_EINVALID, "timeout_ms is %lld, expected 0 or more",
                          (long long)o->timeout_ms);
-    c->timeout = (o->timeout_ms ? o->timeout_ms : CLIENT_TIMEOUT_MS_DEFAULT) * USEC_MS;
+    c->timeout_ms = o->timeout_ms ? o->timeout_ms : CLIENT_TIMEOUT_MS_DEFAULT;
+    c->notice = o->notice;
+    c->notice_ctx = o->ctx;
     c->buffer_max = o->buffer_bytes ? o->buffer_bytes : CLIENT_BUFFER_BYTES_DEFAULT;
     c->any_id = o->flags & MR_CLIENT_ANY_ID;
     if (o->name)
@@ -347,7 +381,7 @@ int mr_client_open(const mr_client_options *options, mr_client **client, mr_erro
 
 int mr_client_wait(mr_client *c, int64_t timeout_ms, mr_error *error) {
     usec_t deadline;
-    int code = client_wait_start(c, timeout_ms, &deadline, error);
+    int code = client_poll_start(c, timeout_ms, &deadline, error);
     if (code != MR_OK)
         return code;
     client_lock(c);
@@ -356,7 +390,7 @@ int mr_client_wait(mr_client *c, int64_t timeout_ms, mr_error *error) {
     if (c->refused.code)
         code = error_from(error, &c->refused);
     else if (!session_is_open(c))
-        code = error_set(error, MR_ETIMEOUT, TEXT_TIMED_OUT, c->trouble);
+        code = error_set(error, MR_ETIMEOUT, TEXT_TIMED_OUT, waiting_for(c, NULL));
     client_unlock(c);
     return code;
 }
@@ -383,29 +417,20 @@ int mr_client_blocked(mr_client *c) {
 
 /* --- close ----------------------------------------------------------------- */
 
-static bool client_idle(const mr_client *c) {
-    return !c->batches && !c->held_back && !c->completing && consumers_ended(c) && !c->calls;
-}
-
 int mr_client_close(mr_client *c, int64_t timeout_ms, mr_error *error) {
     error_clear(error);
     if (!c)
         return MR_OK;
     usec_t deadline;
-    int code = client_check_wait(c, error);
+    int code = client_check_poll(c, 0, error);
     if (code != MR_OK)
         return code;
     if (deadline_of(c, timeout_ms, &deadline, NULL) != MR_OK)
         deadline = clock_now();
     mr_client_return_loop(c);
     client_lock(c);
-    bool finished = workers_finish(c, deadline); /* their jobs may still publish */
-    c->stopping = true;
-    consumers_leave(c);
-    client_wake(c, 0);
-    while (!client_idle(c) && steady_wait(&c->changed, &c->lock, deadline)) {
-    }
-    bool idle = client_idle(c);
+    code = drain_wait(c, deadline, error);
+    drain_check(c, USEC_NEVER);
     publish_fail_all(c, MR_ECANCELLED, TEXT_CLOSED);
     calls_fail_all(c, MR_ECANCELLED, TEXT_CLOSED);
     consumers_abort(c, MR_ECANCELLED, TEXT_CLOSED);
@@ -416,16 +441,12 @@ int mr_client_close(mr_client *c, int64_t timeout_ms, mr_error *error) {
     while (!c->stopped && steady_wait(&c->changed, &c->lock, deadline)) {
     }
     bool stopped = c->stopped;
+    c->notice = NULL;
     client_unlock(c);
     if (stopped)
         pthread_join(c->thread, NULL);
     else
         pthread_detach(c->thread); /* it is blocked in a callback; what it uses lives until that returns */
     client_drop(c);
-    if (!finished)
-        return error_set(error, MR_EUNKNOWN,
-                         "closed before all callbacks had returned: messages may be delivered again");
-    return idle ? MR_OK
-                : error_set(error, MR_EUNKNOWN,
-                            "closed before all requests were answered: they may have been applied");
+    return code;
 }

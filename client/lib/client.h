@@ -29,6 +29,7 @@
 #include "base/units.h"
 #include "client/include/mailroom.h"
 #include "client/lib/abi.h"
+#include "client/lib/flush.h"
 #include "proto/attributes.h"
 #include "proto/batch.h"
 #include "wire/frames.h"
@@ -66,6 +67,7 @@ struct waiter {
     mr_message *reply;
     uint8_t *answer; /* of a request: the packed Response */
     size_t answer_size;
+    void *ctx; /* of call_async */
 };
 struct waiter *waiter_new(void);
 /* False: not done before the deadline; the caller then only drops its reference. */
@@ -96,7 +98,10 @@ int argument_check(const void *argument, const char *name, mr_error *error);
 int deadline_of(mr_client *c, int64_t timeout_ms, usec_t *deadline, mr_error *error);
 /* Why a request has no result yet, for the error text at its deadline: there is no session, or the last
  * attempt was refused. */
-const char *waiting_for(const mr_client *c, const struct err_detail *refusal);
+const char *waiting_for(const mr_client *c, const struct err_detail *refusal /* may be NULL */);
+/* For the end of such a text: "; no node is reachable: CAUSE", or "". Both need the lock, and their results
+ * last until the thread's next call of either. */
+const char *while_unreachable(const mr_client *c);
 /* MR_EINVALID unless the name is valid; what: "mailbox", "subscription", ... */
 int name_check(const char *what, const char *name, mr_error *error);
 int address_check(const char *mailbox, mr_error *error); /* a mailbox's name, or a queue address */
@@ -120,6 +125,18 @@ struct entry { /* the outcome of one message of a batch */
     usec_t deadline; /* 0: completed */
     bool optional;   /* MR_IF_SUPPORTED */
     bool known;      /* it was left out, because its id is known */
+    bool inner;      /* a copy or an attempt: its callback completes the program's message */
+    uint32_t round;  /* in client.backlog */
+};
+
+struct completions { /* messages whose callbacks run now; only for the client's thread, without the lock */
+    struct completed {
+        uint32_t round;
+        uint64_t messages;
+    } *items; /* they leave client.backlog together */
+    size_t count, capacity;
+    const struct entry *entry; /* whose callback is running; NULL: none */
+    const char *target;        /* if that has failed: as from target_text */
 };
 
 enum batch_state {
@@ -159,6 +176,7 @@ struct batch {
     /* when done: */
     mr_receipt receipt;
     mr_error error; /* MR_OK: the receipt is valid */
+    char *target;   /* after an error: as from target_text */
 };
 
 struct lane {                    /* batches for one partition, or for any */
@@ -279,6 +297,7 @@ struct settlement { /* consecutive messages of one run, settled in the same way 
     bool renewal; /* an extension that the library has made by itself */
     bool stalled; /* see Settlement */
     usec_t sent_at;
+    uint32_t round; /* in consumer.backlog */
 };
 
 struct settle_frame {                 /* a SETTLE in flight */
@@ -368,6 +387,7 @@ struct mr_consumer {
     usec_t settle_backoff;
     bool settle_urgent;    /* something pending is no plain ack, or the program waits for it */
     bool settle_gathering; /* acks wait for client.acks_at; the consumer stays dirty meanwhile */
+    struct backlog backlog; /* of settlements */
     struct settle_frame *frames; /* in flight, oldest first */
     uint32_t frames_count;
     bool dirty;
@@ -393,14 +413,17 @@ struct callback { /* a pending callback; it runs without the lock */
     struct callback *next;
     mr_settled settled; /* one of these */
     mr_opened opened;
-    mr_found found;
+    mr_owned owned;
+    mr_done done;
     mr_fetched fetched;
-    mr_published published; /* only with an error */
+    int notice;   /* MR_NOTICE_* */
+    char *target; /* of `entry`, which has failed */
+    struct entry entry;
     mr_replied replied;
     mr_message *reply;
     uint64_t ready;        /* fetched */
-    bool asked;            /* found: as in struct batch */
-    usec_t until;          /* opened, found, fetched: deadline */
+    bool asked;            /* of a look-up: as in struct batch */
+    usec_t until;          /* deadline */
     mr_consumer *consumer; /* a reference */
     void *ctx;
     int result;
@@ -479,7 +502,7 @@ struct mr_client {
     pthread_t thread;
     struct loop *loop;
     char name[CLIENT_NAME_BYTES_MAX];
-    usec_t timeout;
+    int64_t timeout_ms;
     size_t buffer_max;
     struct producer_id producer;
     pthread_cond_t changed; /* when there is room, or all is flushed, or connected, or stopped */
@@ -491,6 +514,24 @@ struct mr_client {
     bool borrowed;          /* the program runs the turns: see turns.c */
     bool parked;            /* the thread waits for `returned` */
     pthread_cond_t returned;
+    _Atomic uint64_t runner; /* the thread of the last borrowed turn, or else the borrower; 0: not borrowed */
+    _Atomic enum { RUNNERS_NONE, RUNNERS_ONE, RUNNERS_SEVERAL } runners; /* threads that made those turns */
+
+    mr_notice notice; /* NULL: none, or the client is closed */
+    void *notice_ctx;
+    int disconnected; /* the code of the notice that told so; 0: none since the last session */
+    struct {
+        _Atomic uint64_t stored, failed;
+        uint64_t sessions, delivered, too_late;
+    } counts;
+    uint64_t unseen; /* messages without a callback that have failed */
+    mr_error first_unseen;
+    bool unseen_maybe; /* one of them may be stored */
+    struct backlog backlog; /* of messages */
+    struct completions completions;
+    uint32_t flushes;          /* of mr_client_flush_async */
+    struct callback *draining; /* of mr_client_drain_async */
+    bool drained;              /* that has left nothing to wait for */
 
     struct loop_event kick;
     bool kicked;
@@ -544,9 +585,14 @@ struct mr_client {
 
 /* client.c */
 int client_check(mr_client *c, mr_error *error);      /* MR_EFORKED, MR_EINVALID (NULL) */
-int client_check_wait(mr_client *c, mr_error *error); /* and MR_EUSAGE on the client's thread */
+int client_check_wait(mr_client *c, mr_error *error); /* and MR_EUSAGE on a thread that runs the loop */
+/* The same for a call that does not block with a timeout of 0. Then only callbacks may not use it. */
+int client_check_poll(mr_client *c, int64_t timeout_ms, mr_error *error);
 /* The start of a call that blocks: clear *error, check the client, compute the deadline. */
 int client_wait_start(mr_client *c, int64_t timeout_ms, usec_t *deadline, mr_error *error);
+int client_poll_start(mr_client *c, int64_t timeout_ms, usec_t *deadline, mr_error *error);
+/* The start of a call that ends with b->done or b->owned. It sets b->until. */
+int client_async_start(mr_client *c, int64_t timeout_ms, struct callback *b, mr_error *error);
 void client_keep(mr_client *c);
 void client_drop(mr_client *c);
 void client_lock(mr_client *c);
@@ -558,10 +604,28 @@ void client_wake(mr_client *c, usec_t at);
 uint64_t client_request(mr_client *c);
 /* The callback will run at the end of this turn. */
 void callback_push(mr_client *c, struct callback *callback);
+struct callback *callback_copy(const struct callback *callback);
 /* Exponential backoff: a random time to wait, which doubles with each call from `least` to `most`. */
 usec_t backoff_next(mr_client *c, usec_t *backoff, usec_t least, usec_t most);
 /* Temporary errors: the library retries until the deadline. */
 bool code_is_temporary(int code);
+
+/* notices.c */
+void notice_connected(mr_client *c);
+/* Tells of client.trouble, once for each time without a session, and again for a new refusal. */
+void notice_disconnected(mr_client *c, int code);
+void notice_consumer_ended(const mr_consumer *k);
+void notice_too_late(const struct settlement *item);
+/* These two call the program: on the client's thread, without the lock. */
+void notice_publish_failed(mr_client *c, const char *target, const mr_error *error);
+void notice_run(mr_client *c, int kind, const mr_error *detail);
+
+/* drain.c */
+int drain_wait(mr_client *c, usec_t deadline, mr_error *error); /* the result of mr_client_close */
+void drain_check(mr_client *c, usec_t now);
+
+/* flush.c */
+void flushes_check(mr_client *c, usec_t now); /* end those of mr_client_flush_async that are done or late */
 
 /* session.c */
 void session_tick(mr_client *c, usec_t now);
@@ -592,6 +656,10 @@ void connector_lost(mr_client *c, bool lasted, usec_t now);
 /* publish.c: accepting and completing messages */
 void batch_sweep(mr_client *c, usec_t now); /* fail messages whose deadline has passed */
 void batch_free_done(mr_client *c);         /* runs the callbacks, without the lock */
+/* Counts the message and runs its callback, without the lock. completions_end follows, with the lock. */
+void entry_complete(mr_client *c, const struct entry *e, const mr_receipt *receipt, const mr_error *error,
+                    const char *target);
+void completions_end(mr_client *c);
 void publish_fail_all(mr_client *c, int code, const char *text);
 
 /* mailboxes.c: what the client knows of the mailboxes that it publishes to */
@@ -621,6 +689,7 @@ void on_routes(struct session *s, const Mr__Routes *m);
 void replies_take(mr_consumer *k);
 void replies_tick(mr_client *c, usec_t now);
 void replies_ended(mr_consumer *k); /* the consumer of the replies */
+const mr_consumer *replies_owner(const mr_client *c); /* of their mailbox; NULL: none */
 void replies_fail_all(mr_client *c, int code, const char *text);
 
 /* temporary.c; with the lock */
@@ -666,6 +735,7 @@ bool consumer_works(const mr_consumer *k);
 /* worker.c; with the lock */
 int worker_options_check(const mr_consumer_options *o, mr_error *error);
 usec_t worker_renewal(const mr_consumer_options *o); /* for mr_consumer.renew */
+void workers_stop(mr_client *c); /* they take no further message */
 bool worker_is_caller(const mr_consumer *k);         /* this thread runs its `consume` or `ended` */
 int workers_start(mr_consumer *k, mr_error *error);
 void consumer_stop(mr_consumer *k);
@@ -732,5 +802,8 @@ void on_response(struct session *s, const Mr__Response *m);
 /* turns.c; without the lock */
 void turns_run(mr_client *c);            /* on the client's thread, until the client is closed */
 bool client_in_turn(const mr_client *c); /* the caller is a handler or a callback */
+int client_check_loop(mr_client *c, mr_error *error); /* MR_EUSAGE if client_runs_loop */
+/* The caller makes the turns of a borrowed loop. With the lock, which it may release for a moment. */
+bool client_runs_loop(mr_client *c);
 
 #endif

@@ -121,6 +121,7 @@ static void consumer_end(mr_consumer *k, int code, const char *text) {
     runs_detach(k);
     k->state = CONSUMER_ENDED;
     error_set(&k->end, code, "%s", text);
+    notice_consumer_ended(k);
     fetch_done(k, 0, code, text);
     if (k->role == ROLE_REPLIES)
         replies_ended(k);
@@ -537,11 +538,13 @@ static int next_locked(mr_consumer *k, usec_t deadline, mr_message **message, mr
         if (k->stopped)
             return error_set(error, MR_ECANCELLED, "the consumer was stopped");
         *message = run_pop(k, clock_now());
-        if (*message)
+        if (*message) {
+            k->client->counts.delivered++;
             return MR_OK;
+        }
         credit_used_up(k);
         if (!steady_wait(&k->available, &k->client->lock, deadline))
-            return error_set(error, MR_ETIMEOUT, "no message arrived in time");
+            return error_set(error, MR_ETIMEOUT, "no message arrived in time%s", while_unreachable(k->client));
     }
 }
 
@@ -589,21 +592,22 @@ int mr_consumer_flush(mr_consumer *k, int64_t timeout_ms, mr_error *error) {
     if (!k)
         return argument_check(k, "consumer", error);
     mr_client *c = k->client;
+    struct flush f;
     usec_t deadline;
-    int code = client_check_wait(c, error);
-    if (code == MR_OK)
-        code = deadline_of(c, timeout_ms, &deadline, error);
+    int code = client_poll_start(c, timeout_ms, &deadline, error);
     if (code != MR_OK)
         return code;
     client_lock(c);
     settle_hurry(k);
-    while (!settle_idle(k) && steady_wait(&k->changed, &c->lock, deadline)) {
+    flush_begin(&k->backlog, &f);
+    while (f.left && steady_wait(&k->changed, &c->lock, deadline)) {
     }
+    flush_end(&k->backlog, &f);
     uint64_t callbacks = c->callbacks_pushed;
-    if (!settle_idle(k))
-        code =
-            error_set(error, MR_ETIMEOUT,
-                      "timed out waiting for settlements to be confirmed; the library keeps retrying them");
+    if (f.left)
+        code = error_set(error, MR_ETIMEOUT,
+                         "timed out waiting for settlements to be confirmed; the library keeps retrying them%s",
+                         while_unreachable(c));
     while (code == MR_OK && c->callbacks_done < callbacks)
         if (!steady_wait(&c->changed, &c->lock, deadline))
             code = error_set(error, MR_ETIMEOUT, TEXT_BLOCKED);
@@ -617,7 +621,7 @@ int mr_consumer_close(mr_consumer *k, int64_t timeout_ms, mr_error *error) {
         return MR_OK;
     mr_client *c = k->client;
     usec_t deadline;
-    int code = client_check_wait(c, error);
+    int code = client_check_poll(c, timeout_ms, error);
     if (code == MR_OK && worker_is_caller(k))
         code = error_set(error, MR_EUSAGE, "a consumer cannot be closed in its own callback");
     if (code != MR_OK)
@@ -630,8 +634,9 @@ int mr_consumer_close(mr_consumer *k, int64_t timeout_ms, mr_error *error) {
     while ((k->state != CONSUMER_ENDED || k->running) && steady_wait(&k->changed, &c->lock, deadline)) {
     }
     if (!settle_idle(k) || k->running) {
-        code = error_set(error, MR_EUNKNOWN, "closed before all %s: messages may be delivered again",
-                         k->running ? "callbacks had returned" : "settlements were confirmed");
+        code = error_set(error, MR_EUNKNOWN, "closed before all %s: messages may be delivered again%s",
+                         k->running ? "callbacks had returned" : "settlements were confirmed",
+                         while_unreachable(c));
         k->gave_up = true;
         settle_cancel(k, MR_EUNKNOWN, "the consumer was closed before the reply");
     }

@@ -73,17 +73,26 @@ int deadline_of(mr_client *c, int64_t timeout_ms, usec_t *deadline, mr_error *er
                          (long long)timeout_ms);
     usec_t now = clock_now();
     usec_t most = USEC_NEVER / 2; /* callers add to a deadline */
-    usec_t span = timeout_ms == MR_TIMEOUT_DEFAULT ? c->timeout
-                  : timeout_ms > most / USEC_MS    ? most
-                                                   : timeout_ms * USEC_MS;
-    *deadline = now + span;
+    if (timeout_ms == MR_TIMEOUT_DEFAULT)
+        timeout_ms = c->timeout_ms;
+    *deadline = now + (timeout_ms > most / USEC_MS ? most : timeout_ms * USEC_MS);
     return MR_OK;
 }
 
+const char *while_unreachable(const mr_client *c) {
+    static _Thread_local char text[TROUBLE_BYTES + 32];
+    if (session_is_open(c))
+        return "";
+    snprintf(text, sizeof text, "; no node is reachable: %s", c->trouble);
+    return text;
+}
+
 const char *waiting_for(const mr_client *c, const struct err_detail *refusal) {
+    if (!session_is_open(c))
+        return while_unreachable(c) + strlen("; ");
     if (c->trouble[0])
         return c->trouble;
-    return refusal->code ? refusal->text : TEXT_NO_REPLY;
+    return refusal && refusal->code ? refusal->text : TEXT_NO_REPLY;
 }
 
 /* Temporary errors: nothing was applied and the cause goes away by itself, so the library retries

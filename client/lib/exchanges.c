@@ -72,19 +72,22 @@ int mr_exchanges(mr_client *c, uint64_t version, int64_t timeout_ms, const mr_ex
     return code;
 }
 
-static int change(mr_client *c, const struct exchange_change *change, int64_t timeout_ms, mr_error *error) {
+/* later: as in call_change. */
+static int change(mr_client *c, const struct exchange_change *change, int64_t timeout_ms,
+                  struct callback *later, mr_error *error) {
     struct encoder bytes = {0};
     Mr__ExchangeChange what = MR__EXCHANGE_CHANGE__INIT;
     exchange_change_encode(change, &bytes);
     what.exchange = (char *)(uintptr_t)change->exchange;
     what.mailbox = (char *)(uintptr_t)change->binding.mailbox;
     what.change = (ProtobufCBinaryData){bytes.size, bytes.data};
-    int code = call_run(c, MR__REQUEST__WHAT_EXCHANGE_CHANGE, &what, timeout_ms, NULL, error);
+    int code = call_change(c, MR__REQUEST__WHAT_EXCHANGE_CHANGE, &what, timeout_ms, later, error);
     encoder_free(&bytes);
     return code;
 }
 
-int mr_exchange_declare(mr_client *c, const mr_exchange_options *options, int64_t timeout_ms, mr_error *error) {
+static int declare(mr_client *c, const mr_exchange_options *options, int64_t timeout_ms,
+                   struct callback *later, mr_error *error) {
     mr_exchange_options o;
     int code = options_copy(&o, sizeof o, options, "options", error);
     if (code == MR_OK)
@@ -93,6 +96,8 @@ int mr_exchange_declare(mr_client *c, const mr_exchange_options *options, int64_
         code = name_check("alternate exchange", o.alternate, error);
     if (code != MR_OK)
         return code;
+    if (o.passive && later)
+        return error_set(error, MR_EINVALID, "'passive' is set, expected 0: use mr_exchange_declare");
     if (o.passive)
         return router_check_exchange(c, o.name, timeout_ms, error);
     if (o.type < 0 || o.type > MR_EXCHANGE_HEADERS)
@@ -104,7 +109,16 @@ int mr_exchange_declare(mr_client *c, const mr_exchange_options *options, int64_
                                    .delayed = o.delayed};
     name_copy(what.exchange, o.name);
     name_copy(what.alternate, o.alternate ? o.alternate : "");
-    return change(c, &what, timeout_ms, error);
+    return change(c, &what, timeout_ms, later, error);
+}
+
+int mr_exchange_declare(mr_client *c, const mr_exchange_options *options, int64_t timeout_ms, mr_error *error) {
+    return declare(c, options, timeout_ms, NULL, error);
+}
+
+int mr_exchange_declare_async(mr_client *c, const mr_exchange_options *options, int64_t timeout_ms,
+                              mr_done done, void *ctx, mr_error *error) {
+    return declare(c, options, timeout_ms, &(struct callback){.done = done, .ctx = ctx}, error);
 }
 
 int mr_exchange_create(mr_client *c, const char *exchange, int type, int auto_delete, int64_t timeout_ms,
@@ -120,7 +134,7 @@ static int delete_exchange(mr_client *c, const char *exchange, bool if_unused, i
     if (code != MR_OK)
         return code;
     name_copy(what.exchange, exchange);
-    return change(c, &what, timeout_ms, error);
+    return change(c, &what, timeout_ms, NULL, error);
 }
 
 int mr_exchange_delete(mr_client *c, const char *exchange, int64_t timeout_ms, mr_error *error) {
@@ -146,7 +160,7 @@ static int set_headers(struct exchange_change *what, const mr_binding_options *o
 }
 
 static int change_binding(mr_client *c, enum exchange_action action, const mr_binding_options *options,
-                          int64_t timeout_ms, mr_error *error) {
+                          int64_t timeout_ms, struct callback *later, mr_error *error) {
     struct exchange_change what = {.action = action};
     mr_binding_options o;
     int code = options_copy(&o, sizeof o, options, "options", error);
@@ -166,15 +180,27 @@ static int change_binding(mr_client *c, enum exchange_action action, const mr_bi
     strcpy(what.binding.key, o.key ? o.key : "");
     what.binding.to_exchange = o.to_exchange;
     what.binding.match_any = o.match_any;
-    return change(c, &what, timeout_ms, error);
+    return change(c, &what, timeout_ms, later, error);
 }
 
 int mr_binding_add(mr_client *c, const mr_binding_options *options, int64_t timeout_ms, mr_error *error) {
-    return change_binding(c, EXCHANGE_BIND, options, timeout_ms, error);
+    return change_binding(c, EXCHANGE_BIND, options, timeout_ms, NULL, error);
+}
+
+int mr_binding_add_async(mr_client *c, const mr_binding_options *options, int64_t timeout_ms, mr_done done,
+                         void *ctx, mr_error *error) {
+    return change_binding(c, EXCHANGE_BIND, options, timeout_ms, &(struct callback){.done = done, .ctx = ctx},
+                          error);
 }
 
 int mr_binding_remove(mr_client *c, const mr_binding_options *options, int64_t timeout_ms, mr_error *error) {
-    return change_binding(c, EXCHANGE_UNBIND, options, timeout_ms, error);
+    return change_binding(c, EXCHANGE_UNBIND, options, timeout_ms, NULL, error);
+}
+
+int mr_binding_remove_async(mr_client *c, const mr_binding_options *options, int64_t timeout_ms, mr_done done,
+                            void *ctx, mr_error *error) {
+    return change_binding(c, EXCHANGE_UNBIND, options, timeout_ms,
+                          &(struct callback){.done = done, .ctx = ctx}, error);
 }
 
 int mr_exchange_bind(mr_client *c, const char *exchange, const char *key, const char *mailbox,

@@ -58,7 +58,7 @@ int mr_mailbox_find_async(mr_client *c, const char *mailbox, int64_t timeout_ms,
     struct mailbox *m = c->stopping ? NULL : mailbox_find(c, "", mailbox, &why);
     if (m) {
         struct callback *b = xcalloc(1, sizeof *b);
-        b->found = found;
+        b->done = found;
         b->ctx = ctx;
         b->until = deadline;
         LL_PREPEND(m->finds, b);

@@ -48,6 +48,7 @@ static void batch_free(struct batch *b) {
     else
         batch_builder_free(&b->built);
     free(b->entries);
+    free(b->target);
     free(b);
 }
 
@@ -69,6 +70,8 @@ void batch_discard(struct batch *b) {
 
 static void done_push(mr_client *c, struct batch *b) {
     b->state = BATCH_DONE;
+    if (b->error.code)
+        b->target = target_text("mailbox", b->mailbox->target);
     c->completing++;
     DL_APPEND(c->done, b);
     if (!client_in_turn(c))
@@ -87,6 +90,49 @@ void batch_complete(struct batch *b, const mr_receipt *receipt, int code, const 
     done_push(c, b);
 }
 
+char *target_text(const char *kind, const char *name) {
+    char text[MR_ERROR_TEXT_BYTES];
+    snprintf(text, sizeof text, "%s '%s'", kind, name);
+    return xstrdup(text);
+}
+
+uint32_t entry_round(const mr_client *c) {
+    return client_in_turn(c) && c->completions.entry ? c->completions.entry->round : c->backlog.round;
+}
+
+void entry_complete(mr_client *c, const struct entry *e, const mr_receipt *receipt, const mr_error *error,
+                    const char *target) {
+    struct completions *all = &c->completions;
+    all->entry = e;
+    all->target = target;
+    if (!e->inner) {
+        atomic_fetch_add_explicit(error ? &c->counts.failed : &c->counts.stored, 1, memory_order_relaxed);
+        if (!all->count || all->items[all->count - 1].round != e->round) {
+            xgrow(&all->items, &all->capacity, all->count + 1, sizeof *all->items);
+            all->items[all->count++] = (struct completed){.round = e->round};
+        }
+        all->items[all->count - 1].messages++;
+    }
+    if (e->published)
+        e->published(e->ctx, receipt, error);
+    else if (error)
+        notice_publish_failed(c, target, error);
+    all->entry = NULL;
+}
+
+void completions_end(mr_client *c) {
+    struct completions *all = &c->completions;
+    bool flushed = false;
+    for (size_t i = 0; i < all->count; i++)
+        flushed |= backlog_remove(&c->backlog, all->items[i].round, all->items[i].messages);
+    all->count = 0;
+    if (flushed)
+        flushes_check(c, clock_now());
+    if (c->draining)
+        client_kick(c);
+    pthread_cond_broadcast(&c->changed);
+}
+
 void batch_free_done(mr_client *c) {
     client_lock(c);
     struct batch *list = c->done, *b, *next;
@@ -102,12 +148,12 @@ void batch_free_done(mr_client *c) {
             mr_receipt receipt = e->known ? (mr_receipt){b->receipt.partition, UINT64_MAX, 2} : b->receipt;
             if (receipt.offset != UINT64_MAX)
                 receipt.offset += stored++;
-            if (!e->deadline || !e->published)
+            if (!e->deadline)
                 continue;
             if (b->error.code == MR_OK)
-                e->published(e->ctx, &receipt, NULL);
+                entry_complete(c, e, &receipt, NULL, NULL);
             else
-                e->published(e->ctx, NULL, &b->error);
+                entry_complete(c, e, NULL, &b->error, b->target);
         }
         bytes += b->buffered;
         count++;
@@ -116,7 +162,7 @@ void batch_free_done(mr_client *c) {
     client_lock(c);
     c->buffered -= bytes;
     c->completing -= count;
-    pthread_cond_broadcast(&c->changed);
+    completions_end(c);
     client_unlock(c);
 }
 
@@ -196,12 +242,10 @@ void publish_fail_all(mr_client *c, int code, const char *text) {
     }
 }
 
-void entry_fail(mr_client *c, const struct entry *e, const mr_error *error) {
-    if (!e->published)
-        return;
-    struct callback *b = xmalloc(sizeof *b);
-    *b = (struct callback){.published = e->published, .ctx = e->ctx, .error = *error};
-    callback_push(c, b);
+void entry_fail(mr_client *c, const struct entry *e, const char *kind, const char *name,
+                const mr_error *error) {
+    callback_push(c, callback_copy(
+                         &(struct callback){.entry = *e, .target = target_text(kind, name), .error = *error}));
 }
 
 /* --- accepting ------------------------------------------------------------------ */
@@ -245,7 +289,7 @@ int outgoing_read(mr_client *c, const mr_publication *message, int64_t timeout_m
     if (code != MR_OK)
         return code;
     if (timeout_ms == MR_TIMEOUT_DEFAULT)
-        timeout_ms = c->timeout / USEC_MS;
+        timeout_ms = c->timeout_ms;
     code = deadline_of(c, timeout_ms < CLIENT_PUBLISH_MS_MAX ? timeout_ms : CLIENT_PUBLISH_MS_MAX,
                        &out->entry.deadline, error);
     if (code == MR_OK)
@@ -295,18 +339,24 @@ int outgoing_fits(const mr_client *c, const struct outgoing *o, mr_error *error)
 }
 
 /* A single message always fits into an empty buffer. */
+static bool buffer_is_full(const mr_client *c, size_t bytes) {
+    return c->buffered && c->buffered + bytes > c->buffer_max;
+}
+
 int outgoing_wait(mr_client *c, const struct outgoing *o, size_t copies, mr_error *error) {
     size_t bytes = copies * (o->given.payload_size + PUBLISH_ENTRY_BYTES);
     usec_t deadline = o->entry.deadline;
-    bool wait = !(o->flags & MR_NO_WAIT) && !client_in_turn(c);
-    while (c->buffered && c->buffered + bytes > c->buffer_max && !c->stopping) {
-        if (!wait)
+    bool may_wait = !(o->flags & MR_NO_WAIT) && !client_in_turn(c);
+    if (may_wait && buffer_is_full(c, bytes))
+        may_wait = !client_runs_loop(c);
+    while (buffer_is_full(c, bytes) && !c->stopping) {
+        if (!may_wait)
             return error_set(error, MR_EBUSY,
                              "the client's buffer is full: %zu bytes wait for receipts, at most %zu",
                              c->buffered, c->buffer_max);
         if (!steady_wait(&c->changed, &c->lock, deadline))
             return error_set(error, MR_ETIMEOUT, "timed out waiting for room in the client's buffer: %s",
-                             c->trouble[0] ? c->trouble : "receipts arrive too slowly");
+                             session_is_open(c) ? "receipts arrive too slowly" : waiting_for(c, NULL));
     }
     if (c->stopping)
         return error_set(error, MR_ECANCELLED, TEXT_CLOSING);
@@ -408,20 +458,5 @@ int publish_wait(struct waiter *w, int accepted, usec_t deadline, mr_receipt *re
     else if (code != MR_OK && error)
         *error = w->error;
     waiter_drop(w);
-    return code;
-}
-
-int mr_client_flush(mr_client *c, int64_t timeout_ms, mr_error *error) {
-    usec_t deadline;
-    int code = client_wait_start(c, timeout_ms, &deadline, error);
-    if (code != MR_OK)
-        return code;
-    client_lock(c);
-    while ((c->batches || c->held_back || c->completing) && steady_wait(&c->changed, &c->lock, deadline)) {
-    }
-    if (c->batches || c->held_back || c->completing)
-        code = error_set(error, MR_ETIMEOUT, "timed out waiting for receipts: %s",
-                         c->trouble[0] ? c->trouble : TEXT_NO_REPLY);
-    client_unlock(c);
     return code;
 }

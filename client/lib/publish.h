@@ -41,8 +41,12 @@ int outgoing_accept(mr_client *c, const char *exchange, const char *mailbox, con
 /* exchange NULL: `name` is a mailbox. Without the lock. */
 int publish_start(mr_client *c, const char *exchange, const char *name, const mr_publication *message,
                   int64_t timeout_ms, unsigned flags, mr_published published, void *ctx, mr_error *error);
-/* Completes a message that is in no batch. */
-void entry_fail(mr_client *c, const struct entry *e, const mr_error *error);
+/* Completes a message that is in no batch. It was for the "mailbox" or "exchange" (kind) of that name. */
+void entry_fail(mr_client *c, const struct entry *e, const char *kind, const char *name,
+                const mr_error *error);
+/* The round for a new message. One that a message's callback publishes continues that message's work. */
+uint32_t entry_round(const mr_client *c);
+char *target_text(const char *kind, const char *name); /* "mailbox 'orders'"; free it */
 /* A blocking call passes publish_waited and a waiter to its _async variant, and that result to publish_wait.
  * Without the lock. */
 void publish_waited(void *waiter, const mr_receipt *receipt, const mr_error *error);
@@ -109,6 +113,9 @@ void route_by_key(struct mailbox *m);
 /* exchange NULL: `name` is a mailbox. A request waits until replies_open. */
 int router_publish(mr_client *c, const char *exchange, const char *name, struct outgoing *o, bool request,
                    mr_error *error);
+/* Accepts an encoded message, also if the buffer is full or the client is closing. */
+void router_publish_again(mr_client *c, const char *exchange, const char *key,
+                          const struct batch_builder *message, const struct entry *e);
 bool router_would_wait(mr_client *c, const char *exchange, const char *name); /* see proxy_would_wait */
 void router_fail(mr_client *c, bool only_requests, int code, const char *text);
 /* MR_ENOTFOUND. Without the lock; it waits. */

@@ -63,7 +63,9 @@ void replies_tick(mr_client *c, usec_t now) {
             client_wake(c, r->callback->until);
         } else if (!r->publishing) { /* otherwise the publish ends now, and knows the cause */
             struct callback *b = r->callback;
-            request_end(r, NULL, MR_ETIMEOUT, "timed out: no reply to the request");
+            mr_error why;
+            error_set(&why, MR_ETIMEOUT, "timed out: no reply to the request%s", while_unreachable(c));
+            request_end(r, NULL, why.code, why.text);
             b->error.advice = MR_MAYBE;
         }
     }
@@ -73,6 +75,10 @@ void replies_tick(mr_client *c, usec_t now) {
 
 bool replies_open(const mr_client *c) {
     return c->replies->state == REPLIES_OPEN;
+}
+
+const mr_consumer *replies_owner(const mr_client *c) {
+    return c->replies && c->replies->owner ? &c->replies->owner->consumer : NULL;
 }
 
 static void on_created(mr_client *c, const struct waiter *result) {
@@ -131,6 +137,7 @@ void replies_take(mr_consumer *k) {
             HASH_FIND(hh, k->client->replies->requests, id, size, r);
         settle_add(m, MR_ACK, 0, NULL, NULL, NULL);
         m->freed = !r; /* a late reply, or a second one */
+        k->client->counts.delivered += r != NULL;
         if (r)
             request_end(r, m, MR_OK, "");
     }
@@ -180,8 +187,7 @@ static int request_start(mr_client *c, const char *exchange, const char *name, s
         free(r);
         return code;
     }
-    r->callback = xmalloc(sizeof *r->callback);
-    *r->callback = *callback;
+    r->callback = callback_copy(callback);
     HASH_ADD_STR(all->requests, id, r);
     client_wake(c, callback->until);
     return MR_OK;
@@ -246,49 +252,119 @@ int mr_request(mr_client *client, const char *exchange, const char *name, const 
 
 /* --- replies --------------------------------------------------------------------- */
 
-/* `queue` is a name in the virtual host with that prefix. */
-static int reply_to(mr_client *c, const char *prefix, size_t prefix_size, const char *queue,
-                    struct outgoing *o, mr_error *error) {
+/*
+ * A reply goes to the virtual host of its request. A requester that uses this library is in none, so a reply
+ * to "amq.gen.*" that finds no mailbox there gets a second attempt outside.
+ */
+struct reply {
+    mr_client *client;
+    mr_published published; /* the program's */
+    void *ctx;
+    struct batch_builder message; /* for the second attempt; empty: there is none */
+    bool second;
+    char queue[ROUTE_NAME_BYTES];
+};
+
+static void reply_free(struct reply *r) {
+    batch_builder_free(&r->message);
+    free(r);
+}
+
+static void on_reply_published(void *ctx, const mr_receipt *receipt, const mr_error *error) {
+    struct reply *r = ctx;
+    mr_client *c = r->client;
+    struct entry e = *c->completions.entry;
+    mr_error cancelled;
+    bool gone = error && (error->code == MR_ENOROUTE || (r->second && error->code == MR_EDENIED));
+    if (gone && r->message.count && !r->second) {
+        client_lock(c);
+        r->second = !c->closed;
+        if (r->second)
+            router_publish_again(c, "amq.default", r->queue, &r->message, &e);
+        client_unlock(c);
+        if (r->second)
+            return;
+        error_set(&cancelled, MR_ECANCELLED, TEXT_CLOSED);
+        error = &cancelled;
+        gone = false;
+    }
+    e.published = r->published;
+    e.ctx = r->ctx;
+    e.inner = false;
+    if (gone)
+        entry_complete(c, &e, &(mr_receipt){.offset = UINT64_MAX}, NULL, NULL);
+    else
+        entry_complete(c, &e, receipt, error, c->completions.target);
+    reply_free(r);
+}
+
+static int reply_address(const mr_message *request, char queue[ROUTE_NAME_BYTES], mr_error *error) {
+    char decoded[ROUTE_NAME_BYTES];
+    size_t size;
+    const char *to = mr_message_header_get(request, REPLY_TO, &size);
+    if (!to || !size || size >= ROUTE_NAME_BYTES || memchr(to, 0, size))
+        return error_set(error, MR_EINVALID, "the request has no header '" REPLY_TO "' that names a mailbox");
+    memcpy(queue, to, size);
+    queue[size] = 0;
+    if (route_queue_of_path(queue, decoded))
+        memcpy(queue, decoded, strlen(decoded) + 1);
+    return MR_OK;
+}
+
+static int reply_start(struct reply *r, const mr_message *request, struct outgoing *o, mr_error *error) {
+    mr_client *c = r->client;
     char exchange[NAME_BYTES_MAX + 1];
-    struct waiter *w = waiter_new();
-    snprintf(exchange, sizeof exchange, "%.*samq.default", (int)prefix_size, prefix);
-    o->entry.published = publish_waited;
-    o->entry.ctx = w;
+    const char *from = mr_message_mailbox(request);
+    size_t size, prefix_size = route_prefix_size(from);
+    mr_error why;
+    const void *id = mr_message_header_get(request, CORRELATION_ID, &size);
+    if (id)
+        outgoing_header(o, CORRELATION_ID, id, size);
+    snprintf(exchange, sizeof exchange, "%.*samq.default", (int)prefix_size, from);
+    o->entry.inner = true;
+    o->entry.published = on_reply_published;
+    o->entry.ctx = r;
     client_lock(c);
-    int code = router_publish(c, exchange, queue, o, false, error);
+    int code = outgoing_fits(c, o, &why);
+    if (code == MR_OK && prefix_size && strncmp(r->queue, "amq.gen.", strlen("amq.gen.")) == 0)
+        outgoing_encode(o, &r->message);
+    if (code == MR_OK)
+        code = router_publish(c, exchange, r->queue, o, false, &why);
+    if (code == MR_ENOROUTE) { /* on_reply_published decides what that means */
+        backlog_add(&c->backlog, o->entry.round);
+        entry_fail(c, &o->entry, "mailbox", r->queue, &why);
+        client_kick(c);
+        code = MR_OK;
+    }
     client_unlock(c);
-    return publish_wait(w, code, o->entry.deadline, NULL, error);
+    return code == MR_OK ? MR_OK : error_set(error, code, "%s", why.text);
+}
+
+int mr_reply_async(mr_client *client, const mr_message *request, const mr_publication *reply,
+                   int64_t timeout_ms, unsigned flags, mr_published published, void *ctx, mr_error *error) {
+    struct outgoing o;
+    if (!request)
+        return argument_check(request, "request", error);
+    struct reply *r = xmalloc(sizeof *r);
+    *r = (struct reply){.client = client, .published = published, .ctx = ctx};
+    int code = outgoing_read(client, reply, timeout_ms, flags, &o, error);
+    if (code == MR_OK)
+        code = reply_address(request, r->queue, error);
+    if (code == MR_OK)
+        code = reply_start(r, request, &o, error);
+    if (code != MR_OK)
+        reply_free(r);
+    encoder_free(&o.deaths);
+    return code;
 }
 
 int mr_reply(mr_client *client, const mr_message *request, const mr_publication *reply, int64_t timeout_ms,
              mr_error *error) {
-    char queue[ROUTE_NAME_BYTES] = "", decoded[ROUTE_NAME_BYTES];
-    struct outgoing o;
-    size_t size;
-    if (!request)
-        return argument_check(request, "request", error);
-    const char *to = mr_message_header_get(request, REPLY_TO, &size), *from = mr_message_mailbox(request);
-    if (!to || !size || size >= sizeof queue || memchr(to, 0, size))
-        return error_set(error, MR_EINVALID, "the request has no header '" REPLY_TO "' that names a mailbox");
-    memcpy(queue, to, size);
-    if (route_queue_of_path(queue, decoded))
-        memcpy(queue, decoded, strlen(decoded) + 1);
-    int code = outgoing_read(client, reply, timeout_ms, 0, &o, error);
-    if (code == MR_OK)
-        code = client_check_wait(client, error);
-    const void *id = mr_message_header_get(request, CORRELATION_ID, &size);
-    if (code == MR_OK && id)
-        outgoing_header(&o, CORRELATION_ID, id, size);
-    if (code == MR_OK)
-        code = reply_to(client, from, route_prefix_size(from), queue, &o, error);
-    /* a requester that uses this library is in no virtual host */
-    if (code == MR_ENOROUTE && route_prefix_size(from) && strncmp(queue, "amq.gen.", 8) == 0) {
-        code = reply_to(client, "", 0, queue, &o, error);
-        code = code == MR_EDENIED ? MR_ENOROUTE : code;
-    }
-    encoder_free(&o.deaths);
-    if (code != MR_OK && code != MR_ENOROUTE)
+    usec_t deadline;
+    int code = client_wait_start(client, timeout_ms, &deadline, error);
+    if (code != MR_OK)
         return code;
-    error_clear(error);
-    return MR_OK;
+    struct waiter *w = waiter_new();
+    code = mr_reply_async(client, request, reply, timeout_ms, 0, publish_waited, w, error);
+    return publish_wait(w, code, deadline, NULL, error);
 }

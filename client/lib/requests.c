@@ -105,8 +105,9 @@ static int change(mr_client *c, Mr__Request__WhatCase what_case, void *what, int
 
 /* --- mailboxes -------------------------------------------------------------- */
 
-int mr_mailbox_create(mr_client *c, const char *mailbox, const mr_settings *settings, int64_t timeout_ms,
-                      mr_error *error) {
+/* later: as in call_change. */
+static int mailbox_create(mr_client *c, const char *mailbox, const mr_settings *settings, int64_t timeout_ms,
+                          struct callback *later, mr_error *error) {
     struct mailbox_settings s;
     Mr__Settings wire;
     Mr__MailboxCreate what = MR__MAILBOX_CREATE__INIT;
@@ -116,8 +117,19 @@ int mr_mailbox_create(mr_client *c, const char *mailbox, const mr_settings *sett
     if (code == MR_OK)
         code = settings_convert(settings, NULL, &s, &wire, error);
     if (code == MR_OK)
-        code = change(c, MR__REQUEST__WHAT_MAILBOX_CREATE, &what, timeout_ms, NULL, error);
+        code = call_change(c, MR__REQUEST__WHAT_MAILBOX_CREATE, &what, timeout_ms, later, error);
     return code;
+}
+
+int mr_mailbox_create(mr_client *c, const char *mailbox, const mr_settings *settings, int64_t timeout_ms,
+                      mr_error *error) {
+    return mailbox_create(c, mailbox, settings, timeout_ms, NULL, error);
+}
+
+int mr_mailbox_create_async(mr_client *c, const char *mailbox, const mr_settings *settings,
+                            int64_t timeout_ms, mr_done done, void *ctx, mr_error *error) {
+    return mailbox_create(c, mailbox, settings, timeout_ms, &(struct callback){.done = done, .ctx = ctx},
+                          error);
 }
 
 static int mailbox_update(mr_client *c, const char *mailbox, unsigned fields, const mr_settings *settings,
@@ -270,8 +282,8 @@ int mr_mailboxes(mr_client *c, int64_t timeout_ms, const mr_mailbox_list **list,
 
 /* --- subscriptions ---------------------------------------------------------- */
 
-int mr_subscription_create(mr_client *c, const char *mailbox, const char *subscription, int from,
-                           uint64_t value, int64_t timeout_ms, mr_error *error) {
+static int subscription_create(mr_client *c, const char *mailbox, const char *subscription, int from,
+                               uint64_t value, int64_t timeout_ms, struct callback *later, mr_error *error) {
     Mr__SubscriptionCreate what = MR__SUBSCRIPTION_CREATE__INIT;
     what.mailbox = (char *)mailbox;
     what.name = (char *)subscription;
@@ -283,8 +295,20 @@ int mr_subscription_create(mr_client *c, const char *mailbox, const char *subscr
     if (code == MR_OK && (from < MR_FROM_NEW || from > MR_FROM_TIME))
         code = error_set(error, MR_EINVALID, "from is %d, expected MR_FROM_NEW to MR_FROM_TIME", from);
     if (code == MR_OK)
-        code = change(c, MR__REQUEST__WHAT_SUBSCRIPTION_CREATE, &what, timeout_ms, NULL, error);
+        code = call_change(c, MR__REQUEST__WHAT_SUBSCRIPTION_CREATE, &what, timeout_ms, later, error);
     return code;
+}
+
+int mr_subscription_create(mr_client *c, const char *mailbox, const char *subscription, int from,
+                           uint64_t value, int64_t timeout_ms, mr_error *error) {
+    return subscription_create(c, mailbox, subscription, from, value, timeout_ms, NULL, error);
+}
+
+int mr_subscription_create_async(mr_client *c, const char *mailbox, const char *subscription, int from,
+                                 uint64_t value, int64_t timeout_ms, mr_done done, void *ctx,
+                                 mr_error *error) {
+    return subscription_create(c, mailbox, subscription, from, value, timeout_ms,
+                               &(struct callback){.done = done, .ctx = ctx}, error);
 }
 
 int mr_subscription_delete(mr_client *c, const char *mailbox, const char *subscription, int64_t timeout_ms,
@@ -398,7 +422,7 @@ int mr_node_events(mr_client *c, const char *node, uint64_t after, uint32_t most
     what.name = (char *)node;
     what.after = after;
     what.count = most;
-    what.wait_us = wait_ms * 1000;
+    what.wait_us = (wait_ms < 0 ? 0 : wait_ms < INT32_MAX ? wait_ms : INT32_MAX) * USEC_MS;
     int code = result_check(list, "list", error);
     if (code == MR_OK)
         code = name_check("node", node, error);

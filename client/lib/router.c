@@ -62,10 +62,12 @@ static struct router *router_of(mr_client *c) {
 /* --- the copies of one message --------------------------------------------------- */
 
 struct copies {
+    mr_client *client;
     struct entry entry;
     size_t waiting, stored, bytes;
     int duplicate;  /* the lowest of the receipts */
     mr_error error; /* the first */
+    char *target;   /* of that error */
 };
 
 static int no_route(mr_error *error, const char *exchange, const char *key) {
@@ -78,8 +80,10 @@ static void on_copy(void *ctx, const mr_receipt *receipt, const mr_error *error)
     struct copies *all = ctx;
     if (receipt && (!all->stored++ || receipt->duplicate < all->duplicate))
         all->duplicate = receipt->duplicate;
-    if (error && error->code != MR_ENOTFOUND && !all->error.code)
+    if (error && error->code != MR_ENOTFOUND && !all->error.code) {
         all->error = *error;
+        all->target = xstrdup(all->client->completions.target);
+    }
     if (all->waiting > 1 && all->entry.account)
         all->entry.account->copied -= all->bytes;
     if (--all->waiting)
@@ -89,9 +93,10 @@ static void on_copy(void *ctx, const mr_receipt *receipt, const mr_error *error)
     if (all->error.code && all->stored)
         all->error.advice = MR_MAYBE;
     mr_receipt joined = {.offset = UINT64_MAX, .duplicate = all->duplicate};
-    if (all->entry.published)
-        all->entry.published(all->entry.ctx, all->error.code ? NULL : &joined,
-                             all->error.code ? &all->error : NULL);
+    entry_complete(all->client, &all->entry, all->error.code ? NULL : &joined,
+                   all->error.code ? &all->error : NULL,
+                   all->target ? all->target : all->client->completions.target);
+    free(all->target);
     free(all);
 }
 
@@ -100,11 +105,13 @@ static void accept_copies(mr_client *c, const char *exchange, struct outgoing *o
     struct copies *all = xcalloc(1, sizeof *all);
     struct entry each = o->entry;
     mr_error error;
+    all->client = c;
     all->entry = o->entry;
     all->waiting = routes->count;
     all->bytes = outgoing_bytes(o) + sizeof each;
     if (each.account)
         each.account->copied += (routes->count - 1) * all->bytes;
+    each.inner = true;
     each.published = on_copy;
     each.ctx = all;
     for (size_t i = 0; i < routes->count; i++) {
@@ -112,7 +119,7 @@ static void accept_copies(mr_client *c, const char *exchange, struct outgoing *o
         if (c->router->delay)
             o->attributes.delay = t->delayed ? c->router->delay : 0;
         if (outgoing_accept(c, t->foreign ? exchange : "", t->mailbox, o, &each, &error) != MR_OK) {
-            entry_fail(c, &each, &error);
+            entry_fail(c, &each, "mailbox", t->mailbox, &error);
             client_kick(c);
         }
     }
@@ -241,8 +248,10 @@ static void hold(mr_client *c, const char *exchange, const char *name, const str
 static void held_end(mr_client *c, struct held *h, const mr_error *error) {
     if (h->entry.account)
         h->entry.account->unrouted--;
-    if (error)
-        entry_fail(c, &h->entry, error);
+    if (error && held_exchange(h))
+        entry_fail(c, &h->entry, "exchange", held_exchange(h), error);
+    else if (error)
+        entry_fail(c, &h->entry, "mailbox", (const char *)h->names.data + 1, error);
     DL_DELETE(c->router->held, h);
     c->buffered -= h->buffered;
     c->held_back--;
@@ -252,24 +261,34 @@ static void held_end(mr_client *c, struct held *h, const mr_error *error) {
     pthread_cond_broadcast(&c->changed);
 }
 
+/* *o points into the message afterwards. */
+static void outgoing_decode(const struct batch_builder *message, struct outgoing *o) {
+    struct batch_cursor cursor = batch_messages(message->data, message->size);
+    struct batch_message m;
+    batch_next(&cursor, &m);
+    attributes_read(m.attributes, &o->attributes);
+    o->headers_count = batch_fields(&m, o->headers);
+    o->given = (mr_publication){
+        .payload = m.payload.data, .payload_size = m.payload.size, .key = m.key.data, .key_size = m.key.size};
+}
+
+void router_publish_again(mr_client *c, const char *exchange, const char *key,
+                          const struct batch_builder *message, const struct entry *e) {
+    struct outgoing o = {.entry = *e};
+    outgoing_decode(message, &o);
+    hold(c, exchange, key, &o, false);
+}
+
 /* False: the message is patient, and its copies do not fit yet. */
 static bool held_accept(mr_client *c, struct held *h) {
     const char *exchange = held_exchange(h), *names[1 + ROUTER_MORE_KEYS_MAX];
-    struct batch_cursor cursor = batch_messages(h->message.data, h->message.size);
     struct outgoing o = {.entry = h->entry};
-    struct batch_message m;
     mr_error error;
-    batch_next(&cursor, &m);
-    attributes_read(m.attributes, &o.attributes);
-    o.headers_count = batch_fields(&m, o.headers);
+    outgoing_decode(&h->message, &o);
     for (size_t i = 0; i <= h->more_keys_count; i++)
         names[i] = strchr(i ? names[i - 1] : (const char *)h->names.data, 0) + 1;
-    o.given = (mr_publication){.payload = m.payload.data,
-                               .payload_size = m.payload.size,
-                               .key = m.key.data,
-                               .key_size = m.key.size,
-                               .more_keys = names + 1,
-                               .more_keys_count = h->more_keys_count};
+    o.given.more_keys = names + 1;
+    o.given.more_keys_count = h->more_keys_count;
     int code = exchange ? find_routes(c, exchange, names[0], &o, &error)
                         : outgoing_accept(c, "", names[0], &o, &o.entry, &error);
     if (exchange && code == MR_OK && o.entry.account && !copies_fit(c, exchange, &o))
@@ -440,7 +459,7 @@ void router_free(mr_client *c) {
 
 int router_check_exchange(mr_client *c, const char *exchange, int64_t timeout_ms, mr_error *error) {
     usec_t deadline, since = clock_now();
-    int code = client_wait_start(c, timeout_ms, &deadline, error);
+    int code = client_poll_start(c, timeout_ms, &deadline, error);
     if (code != MR_OK || exchange_is_built_in(exchange))
         return code;
     client_lock(c);
@@ -487,6 +506,7 @@ static int publish_patient(mr_client *c, const char *exchange, const char *name,
                            mr_error *error) {
     if (c->stopping)
         return error_set(error, MR_ECANCELLED, TEXT_CLOSING);
+    o->entry.round = entry_round(c);
     if (!o->entry.account->unrouted && !lacks_table(c, exchange, 0)) {
         if (!exchange)
             return outgoing_accept(c, "", name, o, &o->entry, error);
@@ -500,18 +520,15 @@ static int publish_patient(mr_client *c, const char *exchange, const char *name,
     return MR_OK;
 }
 
-int router_publish(mr_client *c, const char *exchange, const char *name, struct outgoing *o, bool request,
-                   mr_error *error) {
-    int code = exchange ? keys_check(exchange, name, &o->given, error) : MR_OK;
-    if (code == MR_OK)
-        code = outgoing_fits(c, o, error);
-    if (code == MR_OK && o->entry.account)
-        return publish_patient(c, exchange, name, o, error);
+static int publish_timed(mr_client *c, const char *exchange, const char *name, struct outgoing *o,
+                         bool request, mr_error *error) {
+    int code = MR_OK;
     /* The table may change during a wait, so route again after it. */
     for (size_t copies = 1; code == MR_OK; copies = c->router->routes.count) {
         code = outgoing_wait(c, o, copies, error);
         if (code != MR_OK)
             break;
+        o->entry.round = entry_round(c);
         if (c->held_back || lacks_table(c, exchange, 0) || (request && !replies_open(c))) {
             hold(c, exchange, name, o, request);
             break;
@@ -523,6 +540,19 @@ int router_publish(mr_client *c, const char *exchange, const char *name, struct 
         if (code == MR_OK && (count <= copies || c->buffered + count * outgoing_bytes(o) <= c->buffer_max))
             return accept_routed(c, exchange, name, o, error);
     }
+    return code;
+}
+
+int router_publish(mr_client *c, const char *exchange, const char *name, struct outgoing *o, bool request,
+                   mr_error *error) {
+    int code = exchange ? keys_check(exchange, name, &o->given, error) : MR_OK;
+    if (code == MR_OK)
+        code = outgoing_fits(c, o, error);
+    if (code == MR_OK)
+        code = o->entry.account ? publish_patient(c, exchange, name, o, error)
+                                : publish_timed(c, exchange, name, o, request, error);
+    if (code == MR_OK)
+        backlog_add(&c->backlog, o->entry.round);
     return code;
 }
 

@@ -102,6 +102,7 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
     c->ever_open = true;
     c->trouble[0] = 0;
     connector_opened(&c->connector);
+    notice_connected(c);
     session_resend_all(c);
     if (old) {
         link_kill(old->link);
@@ -123,6 +124,8 @@ void session_fail_all(mr_client *c, int code, const char *text) {
 static void session_denied(struct session *s, int code, const char *text) {
     mr_client *c = s->client;
     trouble(c, s->address, text);
+    if (err_advice(code) == ERR_ADVICE_FATAL)
+        notice_disconnected(c, code);
     if (c->session || (c->ever_open && code != MR_ELOGIN) || err_advice(code) != ERR_ADVICE_FATAL)
         return;
     if (code == MR_ELOGIN) {
@@ -279,6 +282,7 @@ static void session_gone(struct session *s, const char *text) {
         trouble(c, s->address, text);
     if (s == c->session) {
         c->session = NULL;
+        notice_disconnected(c, MR_ECLOSED);
         session_resend_all(c);
         connector_lost(c, now - s->since > SESSION_LASTED_USEC, now);
     } else {

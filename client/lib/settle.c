@@ -28,13 +28,19 @@ enum {
 /* --- accepting ------------------------------------------------------------------ */
 
 static bool settle_merges(const struct settlement *last, const mr_message *m, int kind, usec_t delay) {
-    return last->run == m->run && last->kind == kind && last->delay == delay && !last->settled &&
+    return last->round == m->run->consumer->backlog.round && last->run == m->run && last->kind == kind && last->delay == delay && !last->settled &&
            last->first + last->count == m->index && kind != MR_EXTEND && !last->stalled;
 }
 
 static void settle_push(mr_consumer *k, const struct settlement *item) {
     xgrow(&k->pending, &k->pending_capacity, k->pending_count + 1, sizeof *k->pending);
     k->pending[k->pending_count++] = *item;
+}
+
+static void settle_push_new(mr_consumer *k, struct settlement item) {
+    item.round = k->backlog.round;
+    backlog_add(&k->backlog, item.round);
+    settle_push(k, &item);
 }
 
 static bool settle_ready(const mr_consumer *k) {
@@ -81,7 +87,7 @@ int settle_add(mr_message *m, int kind, usec_t delay, mr_settled settled, void *
     if (last && !settled && settle_merges(last, m, kind, delay)) {
         last->count++;
     } else {
-        settle_push(k, &(struct settlement){r, m->index, 1, kind, delay, false, settled, ctx});
+        settle_push_new(k, (struct settlement){r, m->index, 1, kind, delay, false, settled, ctx});
         k->unconfirmed++;
     }
     if (settled || kind != MR_ACK)
@@ -96,7 +102,7 @@ int settle_add(mr_message *m, int kind, usec_t delay, mr_settled settled, void *
 void settle_renew(mr_message *m, usec_t length) {
     mr_consumer *k = m->run->consumer;
     m->run->busy++;
-    settle_push(k, &(struct settlement){m->run, m->index, 1, MR_EXTEND, length, .renewal = true});
+    settle_push_new(k, (struct settlement){m->run, m->index, 1, MR_EXTEND, length, .renewal = true});
     k->renewals = k->settle_urgent = true;
 }
 
@@ -154,19 +160,21 @@ int mr_settle(mr_message *m, int kind, int64_t delay_ms, int64_t timeout_ms, mr_
         return code;
     mr_client *c = m->run->consumer->client;
     usec_t deadline;
-    code = client_check_wait(c, error);
-    if (code == MR_OK)
-        code = deadline_of(c, timeout_ms, &deadline, error);
+    code = client_poll_start(c, timeout_ms, &deadline, error);
     if (code != MR_OK)
         return code;
     struct waiter *w = waiter_new();
     code = mr_settle_async(m, kind, delay_ms, on_settle_answered, w, error);
-    if (code != MR_OK)
+    if (code != MR_OK) {
         waiter_drop(w);
-    else if (waiter_wait(w, deadline))
+    } else if (waiter_wait(w, deadline)) {
         code = settle_outcome(w, error);
-    else
-        code = error_set(error, MR_EUNKNOWN, "no reply in time; the library keeps retrying the settlement");
+    } else {
+        client_lock(c);
+        code = error_set(error, MR_EUNKNOWN, "no reply in time; the library keeps retrying the settlement%s",
+                         while_unreachable(c));
+        client_unlock(c);
+    }
     waiter_drop(w);
     return code;
 }
@@ -323,6 +331,11 @@ static void item_done(mr_client *c, const struct settlement *item, int result, c
         callback_push(c, b);
     }
     r->consumer->unconfirmed -= !item->renewal;
+    if (result == MR_SETTLE_TOO_LATE && !item->renewal && item->first < r->next_index &&
+        item->first < r->end) /* otherwise the library has settled it for itself */
+        notice_too_late(item);
+    if (backlog_remove(&r->consumer->backlog, item->round, 1))
+        pthread_cond_broadcast(&r->consumer->changed);
     bool last = false;
     if (item->kind == MR_EXTEND)
         last = run_unuse(r);

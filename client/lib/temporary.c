@@ -4,11 +4,14 @@
  * reconnects like any consumer; if it stays away, the cluster deletes the mailbox.
  */
 #include <sodium.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/queue_names.h"
+#include "base/xalloc.h"
 #include "client/lib/admin.h"
 #include "client/lib/settings_public.h"
+#include "wire/settings_message.h"
 
 #define NAME_PREFIX "amq.gen."
 
@@ -53,43 +56,95 @@ void temporary_delete(const mr_consumer *owner) {
         call_background(owner->client, MR__REQUEST__WHAT_MAILBOX_DELETE, &what, NULL);
 }
 
+struct creation { /* of a temporary mailbox */
+    char name[NAME_BYTES_MAX + 1];
+    uint8_t id[16];
+    struct mailbox_settings settings;
+    Mr__Settings wire;
+    Mr__MailboxCreate request;
+    struct callback callback; /* of mr_temporary_open_async */
+};
+
+static int creation_prepare(mr_client *c, const char *name, const mr_settings *settings, struct creation *out,
+                            mr_error *error) {
+    struct err_detail detail;
+    int code = settings_take(settings, NULL, &out->settings, error);
+    if (code == MR_OK && out->settings.no_default)
+        code = error_set(error, MR_EINVALID, "a temporary mailbox needs the subscription 'default'");
+    if (code == MR_OK && name)
+        code = name_check("mailbox", name, error);
+    if (code == MR_OK)
+        code = temporary_draw(out->id, &out->settings, out->name, error);
+    if (code != MR_OK)
+        return code;
+    if (!settings)
+        out->settings.durability = DURABILITY_WRITTEN;
+    if (settings_check_values(&out->settings, &detail) != ERR_OK)
+        return error_set(error, MR_EINVALID, "%s", detail.text);
+    client_lock(c);
+    route_name_tag(out->name, sizeof out->name, c->credentials.user);
+    client_unlock(c);
+    if (name)
+        name_copy(out->name, name);
+    settings_fill_message(&out->settings, &out->wire);
+    mr__mailbox_create__init(&out->request);
+    out->request.name = out->name;
+    out->request.settings = &out->wire;
+    return MR_OK;
+}
+
 int mr_temporary_open(mr_client *client, const char *name, const mr_settings *settings, int64_t timeout_ms,
                       mr_temporary **temporary, mr_error *error) {
-    struct mailbox_settings wanted;
-    mr_settings owned;
-    char drawn[NAME_BYTES_MAX + 1];
-    uint8_t id[16];
+    struct creation creation;
     usec_t deadline;
     if (!temporary)
         return argument_check(temporary, "temporary", error);
     *temporary = NULL;
-    int code = settings_take(settings, NULL, &wanted, error);
-    if (code != MR_OK)
-        return code;
-    if (wanted.no_default)
-        return error_set(error, MR_EINVALID, "a temporary mailbox needs the subscription 'default'");
-    if (!settings)
-        wanted.durability = DURABILITY_WRITTEN;
-    code = client_wait_start(client, timeout_ms, &deadline, error);
+    int code = client_wait_start(client, timeout_ms, &deadline, error);
     if (code == MR_OK)
-        code = temporary_draw(id, &wanted, drawn, error);
+        code = creation_prepare(client, name, settings, &creation, error);
+    if (code == MR_OK)
+        code = call_run(client, MR__REQUEST__WHAT_MAILBOX_CREATE, &creation.request, timeout_ms, NULL, error);
     if (code != MR_OK)
         return code;
     client_lock(client);
-    route_name_tag(drawn, sizeof drawn, client->credentials.user);
-    client_unlock(client);
-    settings_to_public(&wanted, &owned);
-    code = mr_mailbox_create(client, name ? name : drawn, &owned, timeout_ms, error);
-    if (code != MR_OK)
-        return code;
-    client_lock(client);
-    mr_temporary *opened = temporary_attach(client, name ? name : drawn, id);
+    mr_temporary *opened = temporary_attach(client, creation.name, creation.id);
     code = consumer_wait_open(&opened->consumer, deadline, error);
     client_unlock(client);
     if (code == MR_OK)
         *temporary = opened;
     else
         mr_consumer_close_async(&opened->consumer);
+    return code;
+}
+
+static void on_created(mr_client *c, const struct waiter *result) {
+    struct creation *creation = result->ctx;
+    struct callback *b = callback_copy(&creation->callback);
+    b->error = result->error;
+    if (!b->error.code && c->stopping)
+        error_set(&b->error, MR_ECANCELLED, TEXT_CLOSING);
+    if (b->error.code) {
+        callback_push(c, b);
+    } else {
+        temporary_attach(c, creation->name, creation->id)->consumer.opening = b;
+        client_wake(c, b->until);
+    }
+    free(creation);
+}
+
+int mr_temporary_open_async(mr_client *client, const char *name, const mr_settings *settings,
+                            int64_t timeout_ms, mr_owned owned, void *ctx, mr_error *error) {
+    struct creation *creation = xmalloc(sizeof *creation);
+    creation->callback = (struct callback){.owned = owned, .ctx = ctx};
+    int code = client_async_start(client, timeout_ms, &creation->callback, error);
+    if (code == MR_OK)
+        code = creation_prepare(client, name, settings, creation, error);
+    if (code == MR_OK)
+        code = call_async(client, MR__REQUEST__WHAT_MAILBOX_CREATE, &creation->request,
+                          creation->callback.until, on_created, creation, error);
+    if (code != MR_OK)
+        free(creation);
     return code;
 }
 

@@ -5,7 +5,54 @@
 
 #include "client/lib/client.h"
 
+/* How long a thread that may or may not run the loop waits for another one to make a turn. */
+#define TURNS_HANDOVER_USEC (250 * USEC_MS)
+
 static _Thread_local const mr_client *turning;
+
+/* Not 0. Unlike a pthread_t, it is never used again for another thread. */
+static uint64_t thread_number(void) {
+    static _Atomic uint64_t last;
+    static _Thread_local uint64_t own;
+    if (!own)
+        own = ++last;
+    return own;
+}
+
+/* A program may borrow the loop for another thread, or pass it around. Only a turn shows that. */
+bool client_runs_loop(mr_client *c) {
+    uint64_t self = thread_number();
+    if (c->runner == self && c->runners != RUNNERS_ONE) {
+        usec_t deadline = clock_now() + TURNS_HANDOVER_USEC;
+        client_kick(c);
+        while (c->runner == self && steady_wait(&c->changed, &c->lock, deadline)) {
+        }
+    }
+    return c->runner == self;
+}
+
+int client_check_loop(mr_client *c, mr_error *error) {
+    if (c->runner != thread_number())
+        return MR_OK;
+    client_lock(c);
+    bool runs = client_runs_loop(c);
+    client_unlock(c);
+    return runs ? error_set(error, MR_EUSAGE,
+                            "blocking call on the thread that has borrowed the client's loop: use a call "
+                            "that does not wait, or mr_client_return_loop")
+                : MR_OK;
+}
+
+static void runner_note(mr_client *c) {
+    uint64_t self = thread_number();
+    if (c->runner == self && c->runners != RUNNERS_NONE)
+        return;
+    client_lock(c);
+    c->runners = c->runners == RUNNERS_NONE ? RUNNERS_ONE : RUNNERS_SEVERAL;
+    c->runner = self;
+    pthread_cond_broadcast(&c->changed);
+    client_unlock(c);
+}
 
 bool client_in_turn(const mr_client *c) {
     return turning == c;
@@ -28,7 +75,7 @@ void turns_run(mr_client *c) {
 
 int mr_client_borrow_loop(mr_client *c, int *fd, mr_error *error) {
     error_clear(error);
-    int code = client_check_wait(c, error);
+    int code = client_check_poll(c, 0, error);
     if (code == MR_OK)
         code = argument_check(fd, "fd", error);
     if (code != MR_OK)
@@ -45,6 +92,8 @@ int mr_client_borrow_loop(mr_client *c, int *fd, mr_error *error) {
     while (!c->parked && steady_wait(&c->changed, &c->lock, deadline)) {
     }
     bool borrowed = c->borrowed = c->parked;
+    c->runner = borrowed ? thread_number() : 0;
+    c->runners = RUNNERS_NONE;
     client_unlock(c);
     *fd = borrowed ? loop_descriptor(c->loop) : -1;
     return borrowed ? MR_OK : error_set(error, MR_ETIMEOUT, TEXT_BLOCKED);
@@ -52,12 +101,13 @@ int mr_client_borrow_loop(mr_client *c, int *fd, mr_error *error) {
 
 /* Only the borrower changes `borrowed`, so it reads it without the lock. */
 static bool may_turn(mr_client *c) {
-    return client_check_wait(c, NULL) == MR_OK && c->borrowed;
+    return client_check_poll(c, 0, NULL) == MR_OK && c->borrowed;
 }
 
 int mr_client_turn(mr_client *c) {
     if (!may_turn(c))
         return -1;
+    runner_note(c);
     const mr_client *outer = turning;
     turning = c;
     loop_turn(c->loop, 0);
@@ -74,6 +124,7 @@ void mr_client_return_loop(mr_client *c) {
         return;
     client_lock(c);
     c->borrowed = false;
+    c->runner = 0;
     pthread_cond_signal(&c->returned);
     client_unlock(c);
 }

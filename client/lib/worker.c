@@ -93,12 +93,16 @@ void mr_consumer_stop(mr_consumer *k) {
     client_unlock(k->client);
 }
 
-bool workers_finish(mr_client *c, usec_t deadline) {
-    uint32_t own = working_for && working_for->client == c; /* a callback may close its client */
+void workers_stop(mr_client *c) {
     c->finishing = true;
     for (mr_consumer *k = c->consumers; k; k = k->hh.next)
         if (k->consume)
             consumer_stop(k);
+}
+
+bool workers_finish(mr_client *c, usec_t deadline) {
+    uint32_t own = working_for && working_for->client == c; /* a callback may close its client */
+    workers_stop(c);
     while (c->workers > own && steady_wait(&c->changed, &c->lock, deadline)) {
     }
     for (mr_consumer *k = c->consumers; k; k = k->hh.next)

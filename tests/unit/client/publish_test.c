@@ -124,7 +124,8 @@ STORY(publish, the_number_of_mailboxes_over_time_is_unlimited) {
     SCRIPT(f, f->on_hello = ignore_first_hello);
     fake_disconnect(f);
     FAKE_WAIT(f, !f->on_hello);
-    int code = mr_publish_async(client, "new", &p, 10, MR_NO_WAIT, NULL, NULL, &error);
+    static struct outcomes expired; /* without a callback, close would report it */
+    int code = mr_publish_async(client, "new", &p, 10, MR_NO_WAIT, on_outcome, &expired, &error);
     cr_expect(code == MR_OK, "without a connection: %s", error.text);
 }
 

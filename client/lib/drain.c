@@ -1,0 +1,79 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The first half of closing a client: workers finish, consumers leave, and what is open gets its result.
+ * mr_client_close waits for these steps. mr_client_drain_async checks them in each turn.
+ */
+#include <inttypes.h>
+
+#include "client/lib/client.h"
+
+static void drain_begin(mr_client *c) {
+    c->stopping = true;
+    consumers_leave(c);
+    client_wake(c, 0);
+    pthread_cond_broadcast(&c->changed); /* for publishers that wait for room */
+}
+
+static bool drain_is_over(const mr_client *c) {
+    return c->drained || (!c->backlog.open && !c->batches && !c->completing && consumers_ended(c) && !c->calls);
+}
+
+static int drain_result(const mr_client *c, bool finished, mr_error *error) {
+    if (!finished)
+        return error_set(error, MR_EUNKNOWN,
+                         "closed before all callbacks had returned: messages may be delivered again");
+    if (!drain_is_over(c))
+        return error_set(error, MR_EUNKNOWN,
+                         "closed before all requests were answered: they may have been applied%s",
+                         while_unreachable(c));
+    if (!c->unseen)
+        return MR_OK;
+    error_set(error, c->first_unseen.code, "%" PRIu64 " message%s without a callback failed, first for %s",
+              c->unseen, c->unseen == 1 ? "" : "s", c->first_unseen.text);
+    if (error)
+        error->advice = c->unseen_maybe ? MR_MAYBE : c->first_unseen.advice;
+    return c->first_unseen.code;
+}
+
+int drain_wait(mr_client *c, usec_t deadline, mr_error *error) {
+    bool finished = workers_finish(c, deadline); /* their jobs may still publish */
+    drain_begin(c);
+    while (!drain_is_over(c) && steady_wait(&c->changed, &c->lock, deadline)) {
+    }
+    return drain_result(c, finished, error);
+}
+
+void drain_check(mr_client *c, usec_t now) {
+    struct callback *b = c->draining;
+    if (!b)
+        return;
+    if (!c->workers && !c->stopping)
+        drain_begin(c);
+    c->drained = c->stopping && drain_is_over(c);
+    if (!c->drained && now < b->until) {
+        client_wake(c, b->until);
+        return;
+    }
+    drain_result(c, !c->workers, &b->error);
+    c->draining = NULL;
+    callback_push(c, b);
+}
+
+int mr_client_drain_async(mr_client *c, int64_t timeout_ms, mr_done done, void *ctx, mr_error *error) {
+    struct callback callback = {.done = done, .ctx = ctx};
+    int code = client_async_start(c, timeout_ms, &callback, error);
+    if (code != MR_OK)
+        return code;
+    client_lock(c);
+    if (c->finishing) {
+        code = error_set(error, MR_ECANCELLED, TEXT_CLOSING);
+    } else {
+        c->draining = callback_copy(&callback);
+        workers_stop(c);
+        if (!c->workers)
+            drain_begin(c);
+        client_kick(c);
+    }
+    client_unlock(c);
+    return code;
+}
