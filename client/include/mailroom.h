@@ -2,7 +2,7 @@
 /*
  * mailroom.h: publish messages to a mailroom cluster and consume them.
  *
- * This file is the complete manual of the library; `man 3 mailroom` is a summary.
+ * This file is the complete manual of the library; `man mr_publish` shows one function of it.
  *
  * Publish a message to the mailbox "orders" (`mailroom mailbox create orders`):
  *
@@ -52,10 +52,12 @@
  * - Structs that you fill start with struct_size = sizeof the struct, so that later
  *   versions can add fields at the end. Set all other fields that you do not use
  *   to 0. The library copies what you pass: nothing has to live longer than the call.
+ *   A field or flag that is set, and that the library is too old for, gives MR_EVERSION.
  * - NULL instead of an options struct means all defaults. Any other argument may be
  *   NULL only where the function says so; otherwise the call returns MR_EINVALID.
  * - Structs that the library returns are read-only. Free them with the function
- *   named beside them. Later versions may add fields at the end.
+ *   named beside them. Later versions may add fields at the end, but not to those that
+ *   stand in arrays or that you can pass back: you may copy mr_settings and mr_user.
  * - Strings are UTF-8 and end with a NUL byte. Keys, header values and payloads are
  *   bytes with a size.
  *
@@ -278,10 +280,6 @@ MR_API int mr_client_count(mr_client *client, mr_client_counters *counters, mr_e
 /* The largest message that the cluster accepts, in bytes; 0: not connected. */
 MR_API size_t mr_client_message_limit(mr_client *client);
 
-/* MR_ENOMEMORY or MR_EDISKFULL if the cluster has refused a message of this client for that
- * reason within the last 2 s, otherwise MR_OK. */
-MR_API int mr_client_blocked(mr_client *client);
-
 /* A program with an event loop can do the work of the client's thread itself. That
  * saves a switch of threads for each message and each reply.
  *
@@ -454,7 +452,7 @@ MR_API int mr_consumer_open(mr_client *client, const char *mailbox, const mr_con
  * error. */
 typedef void (*mr_opened)(void *ctx, mr_consumer *consumer, const mr_error *error);
 
-/* The same for programs with an event loop: it returns at once, and `opened` is called
+/* mr_consumer_open for programs with an event loop: it returns at once, and `opened` is called
  * with the result within timeout_ms. If this call fails, `opened` is not called. Then
  * wait for mr_consumer_fd, and call mr_consumer_next with a timeout of 0. */
 MR_API int mr_consumer_open_async(mr_client *client, const char *mailbox, const mr_consumer_options *options,
@@ -500,7 +498,7 @@ MR_API void mr_consumer_stop(mr_consumer *consumer);
  *   MR_EUSAGE    called from a callback; nothing was closed */
 MR_API int mr_consumer_close(mr_consumer *consumer, int64_t timeout_ms, mr_error *error);
 
-/* The same without waiting: the handle is freed at once, and the library lets running
+/* mr_consumer_close without waiting: the handle is freed at once, and the library lets running
  * callbacks finish and confirms the settlements before it leaves the subscription. NULL is allowed. */
 MR_API void mr_consumer_close_async(mr_consumer *consumer);
 
@@ -518,27 +516,24 @@ MR_API int mr_consumer_fetch_async(mr_consumer *consumer, uint32_t most, int64_t
  * those that wait inside the library are released. */
 MR_API void mr_consumer_cancel(mr_consumer *consumer);
 
-/* For proxies whose client may come back: the consumer's later close counts as a lost connection,
- * so an auto-delete mailbox stays for 10 s. NULL is allowed. */
-MR_API void mr_consumer_abandon(mr_consumer *consumer);
-
 /* The fields of a message. Pointers are valid until mr_message_free. `size` may be NULL. */
 MR_API uint32_t mr_message_priority(const mr_message *message);
 MR_API const char *mr_message_id(const mr_message *message); /* NULL: none */
 MR_API int64_t mr_message_due_us(const mr_message *message); /* 0: it had no delay */
-/* Entry i of a dead letter's history, latest first; NULL: there are no more. */
-MR_API const mr_dead *mr_message_death(const mr_message *message, size_t i);
 MR_API const char *mr_message_mailbox(const mr_message *message);
 MR_API uint32_t mr_message_partition(const mr_message *message);
 MR_API uint64_t mr_message_offset(const mr_message *message);
 MR_API const void *mr_message_key(const mr_message *message, size_t *size);
 MR_API const void *mr_message_payload(const mr_message *message, size_t *size);
+/* Entry i of a dead letter's history, latest first; NULL: there are no more. */
+MR_API const mr_dead *mr_message_death(const mr_message *message, size_t i);
 /* Which attempt this is, from 1. Released deliveries do not count. */
 MR_API uint32_t mr_message_attempt(const mr_message *message);
 /* Not 0 if a consumer may have seen the message before, even if that did not count as an attempt. */
 MR_API int mr_message_redelivered(const mr_message *message);
 /* When it was stored, by the cluster's clock, in microseconds since 1970. */
 MR_API int64_t mr_message_time_us(const mr_message *message);
+/* The number of its headers. */
 MR_API size_t mr_message_headers(const mr_message *message);
 /* Header i, from 0 to mr_message_headers - 1. The name is not NUL-terminated.
  * Returns 0, or -1 if there is no such header. */
@@ -551,10 +546,6 @@ MR_API const void *mr_message_header_get(const mr_message *message, const char *
  * message is settled. Another consumer may have the message then, so a long job should stop. If a
  * lost connection has ended the lease early, this shows once the client is connected again. */
 MR_API int64_t mr_message_lease_ms(const mr_message *message);
-
-/* For proxies that have passed the message on: free its content. Afterwards, you may only
- * settle, extend and free it. */
-MR_API void mr_message_trim(mr_message *message);
 
 /* Free a message, on any thread. If it was not settled, it is released and delivered
  * again at once, to this or another consumer (but see MR_CONSUMER_FREE_NACKS). NULL is allowed. */
@@ -601,6 +592,29 @@ MR_API int mr_reject(mr_message *message);
 MR_API int mr_extend(mr_message *message, int64_t lease_ms);
 MR_API int mr_release(mr_message *message);
 
+/* ---------------------------------------------------------------- requests */
+
+/* Publish a request to the mailbox `name`, or with that key to an exchange (may be NULL), and wait for
+ * the first reply. Free the reply; it needs no ack. The request gets the headers "reply-to" and
+ * "correlation-id", and expires with the timeout. It may be processed twice.
+ *   MR_ETIMEOUT  no reply; the request may have been processed */
+MR_API int mr_request(mr_client *client, const char *exchange, const char *name, const mr_publication *request,
+                      int64_t timeout_ms, mr_message **reply, mr_error *error);
+/* Called exactly once, on the client's thread: with the reply, which you free, or with the error. */
+typedef void (*mr_replied)(void *ctx, mr_message *reply, const mr_error *error);
+/* mr_request without waiting: `replied` gets the result. */
+MR_API int mr_request_async(mr_client *client, const char *exchange, const char *name,
+                            const mr_publication *request, int64_t timeout_ms, mr_replied replied, void *ctx,
+                            mr_error *error);
+/* Publish the reply to a request. Also MR_OK if the requester has gone.
+ *   MR_EINVALID  the request has no "reply-to" */
+MR_API int mr_reply(mr_client *client, const mr_message *request, const mr_publication *reply,
+                    int64_t timeout_ms, mr_error *error);
+/* The same in the way of mr_publish_async. The request may be freed at once. */
+MR_API int mr_reply_async(mr_client *client, const mr_message *request, const mr_publication *reply,
+                          int64_t timeout_ms, unsigned flags, mr_published published, void *ctx,
+                          mr_error *error);
+
 /* ---------------------------------------------------------- administration */
 /*
  * These calls wait for the reply; their _async forms pass the result to `done`. Each
@@ -608,7 +622,16 @@ MR_API int mr_release(mr_message *message);
  *   MR_EINVALID  the text says what is invalid
  *   MR_ETIMEOUT  timed out; nothing was changed
  *   MR_EUNKNOWN  not confirmed in time: the change may have been made
+ *
+ * Free what they return with mr_info_free.
+ *
+ * Operations are changes that take time, such as moving data. Functions with an argument
+ * `operation` start one and return its id there (it may be NULL). The cluster completes
+ * it even if this program ends. mr_operation_show reports the progress.
  */
+
+/* Free what a call of administration, also for users or exchanges, has returned. NULL is allowed. */
+MR_API void mr_info_free(const void *info);
 
 enum { MR_SYNCED = 0, MR_WRITTEN = 1, MR_NONE = 2 }; /* durability */
 enum { MR_ROUTE_ROUND_ROBIN = 0, MR_ROUTE_LEAST_LOADED = 1, MR_ROUTE_KEY = 2 };
@@ -674,14 +697,14 @@ MR_API int mr_route_parse(const char *word);
 MR_API int mr_dispatch_parse(const char *word);
 MR_API int mr_overflow_parse(const char *word);
 
-/* Also MR_OK if it already exists with the same settings; with others, MR_EEXISTS.
- * settings may be NULL for the defaults. */
+/* Create a mailbox. Also MR_OK if it already exists with the same settings; with others,
+ * MR_EEXISTS. settings may be NULL for the defaults. */
 MR_API int mr_mailbox_create(mr_client *client, const char *mailbox, const mr_settings *settings,
                              int64_t timeout_ms, mr_error *error);
 MR_API int mr_mailbox_create_async(mr_client *client, const char *mailbox, const mr_settings *settings,
                                    int64_t timeout_ms, mr_done done, void *ctx, mr_error *error);
 
-/* The settings that an update changes; combine them with |. */
+/* Change the settings that `fields` names; combine these with |. The others are not read. */
 enum {
     MR_UPDATE_MAX_MESSAGES = 1,
     MR_UPDATE_MAX_BYTES = 2,
@@ -740,17 +763,13 @@ MR_API int mr_mailbox_recover(mr_client *client, const char *mailbox, const char
 /* Restart partitions that were quarantined because they crashed their shard repeatedly. */
 MR_API int mr_mailbox_release(mr_client *client, const char *mailbox, int64_t timeout_ms, mr_error *error);
 
-/*
- * Operations are changes that take time, such as moving data. The functions below
- * start one and return its id (operation may be NULL). The cluster completes it
- * even if this program ends. mr_operation_show reports the progress.
- */
 typedef struct mr_operation_info {
     uint64_t id;
     const char *state; /* "running", "done", "failed" */
     const char *text;  /* the progress, for people */
 } mr_operation_info;
 
+/* The state of an operation, such as a resize or a drain. */
 MR_API int mr_operation_show(mr_client *client, uint64_t operation, int64_t timeout_ms,
                              const mr_operation_info **info, mr_error *error);
 
@@ -837,8 +856,10 @@ typedef struct mr_mailbox_list {
     const mr_mailbox_info *const *mailboxes; /* sorted by name */
 } mr_mailbox_list;
 
+/* A mailbox's settings, partitions, subscriptions and consumers. MR_ENOTFOUND. */
 MR_API int mr_mailbox_show(mr_client *client, const char *mailbox, int64_t timeout_ms,
                            const mr_mailbox_info **info, mr_error *error);
+/* List the mailboxes with their settings. */
 MR_API int mr_mailboxes(mr_client *client, int64_t timeout_ms, const mr_mailbox_list **list, mr_error *error);
 
 /* An unsettled message, as it is stored. Long values are cut. */
@@ -877,7 +898,7 @@ MR_API int mr_mailbox_peek(mr_client *client, const char *mailbox, const char *s
                            uint32_t payload_bytes, int64_t timeout_ms, const mr_peeked_list **list,
                            mr_error *error);
 
-/* The same for the scheduled messages that are due next. */
+/* mr_mailbox_peek for the scheduled messages that are due next. */
 MR_API int mr_mailbox_peek_scheduled(mr_client *client, const char *mailbox, uint32_t count,
                                      uint32_t payload_bytes, int64_t timeout_ms,
                                      const mr_peeked_list **list, mr_error *error);
@@ -899,6 +920,7 @@ typedef struct mr_resolved {
     const mr_settings *settings; /* NULL: the mailbox does not exist; this is the name for it */
 } mr_resolved;
 
+/* Find the mailbox for a queue address. */
 MR_API int mr_mailbox_resolve(mr_client *client, const char *address, int64_t timeout_ms,
                               const mr_resolved **resolved, mr_error *error);
 
@@ -926,7 +948,6 @@ typedef struct mr_explanation {
 MR_API int mr_mailbox_explain(mr_client *client, const char *mailbox, int64_t timeout_ms,
                               const mr_explanation **explanation, mr_error *error);
 
-/* The counters of all mailboxes at once, each the sum over the partitions that have a leader. */
 typedef struct mr_subscription_stats {
     const char *name;
     const char *reason; /* the words of mr_subscription_state */
@@ -955,7 +976,8 @@ typedef struct mr_stats {
     int complete; /* 0: a leader did not reply in time, its counters are missing */
 } mr_stats;
 
-/* Cheap, also with thousands of mailboxes. node: count only partitions that this node leads, so
+/* The counters of all mailboxes at once, each the sum over the partitions that have a leader.
+ * Cheap, also with thousands of mailboxes. node: count only partitions that this node leads, so
  * that the counters of all nodes add up (but not the consumers, which every partition knows);
  * NULL: all. MR_ENOTFOUND: no such node. */
 MR_API int mr_stats_get(mr_client *client, const char *node, int64_t timeout_ms, const mr_stats **stats,
@@ -977,162 +999,21 @@ typedef struct mr_subscription_list {
     const mr_subscription_info *const *subscriptions;
 } mr_subscription_list;
 
+/* Add a subscription to a mailbox. from: MR_FROM_*. */
 MR_API int mr_subscription_create(mr_client *client, const char *mailbox, const char *subscription, int from,
                                   uint64_t value, int64_t timeout_ms, mr_error *error);
 MR_API int mr_subscription_create_async(mr_client *client, const char *mailbox, const char *subscription,
                                         int from, uint64_t value, int64_t timeout_ms, mr_done done, void *ctx,
                                         mr_error *error);
+/* Delete a subscription. */
 MR_API int mr_subscription_delete(mr_client *client, const char *mailbox, const char *subscription,
                                   int64_t timeout_ms, mr_error *error);
 /* Stop deliveries (paused 1) or resume them (0). All else goes on. */
 MR_API int mr_subscription_pause(mr_client *client, const char *mailbox, const char *subscription, int paused,
                                  int64_t timeout_ms, mr_error *error);
+/* List the subscriptions of a mailbox. */
 MR_API int mr_subscriptions(mr_client *client, const char *mailbox, int64_t timeout_ms,
                             const mr_subscription_list **list, mr_error *error);
-
-/*
- * An exchange routes a message to each mailbox or exchange whose binding matches:
- *
- *   direct   the binding's key is the routing key
- *   fanout   always
- *   topic    both consist of words with dots between them; in the binding, `*` stands for one word and
- *            `#` for any number of words
- *   headers  the message has all, or any, of the binding's headers
- *
- * Bindings end with their mailbox.
- */
-enum { MR_EXCHANGE_DIRECT = 0, MR_EXCHANGE_FANOUT = 1, MR_EXCHANGE_TOPIC = 2, MR_EXCHANGE_HEADERS = 3 };
-
-typedef struct mr_binding {
-    const char *key;
-    const char *mailbox;
-    int to_exchange; /* 1: `mailbox` names an exchange */
-    int match_any;
-    size_t headers_count;
-    const mr_header *headers;
-} mr_binding;
-
-typedef struct mr_exchange {
-    const char *name;
-    int type;        /* MR_EXCHANGE_* */
-    int auto_delete; /* 1: it ends with its last binding */
-    size_t bindings_count;
-    const mr_binding *const *bindings; /* sorted by key */
-    const char *alternate;             /* "": none */
-    int internal, delayed;
-} mr_exchange;
-
-typedef struct mr_exchange_list {
-    uint64_t version; /* rises with each change */
-    size_t count;
-    const mr_exchange *const *exchanges; /* sorted by name */
-} mr_exchange_list;
-
-/* version: of the list that you have; *list is NULL if it is still the current one. 0: none. */
-MR_API int mr_exchanges(mr_client *client, uint64_t version, int64_t timeout_ms,
-                        const mr_exchange_list **list, mr_error *error);
-/* Also MR_OK if it exists with this type; with another one, MR_EEXISTS. */
-MR_API int mr_exchange_create(mr_client *client, const char *exchange, int type, int auto_delete,
-                              int64_t timeout_ms, mr_error *error);
-/* MR_ENOTFOUND. */
-MR_API int mr_exchange_delete(mr_client *client, const char *exchange, int64_t timeout_ms, mr_error *error);
-/* key: at most 255 bytes. MR_ENOTFOUND: exchange or mailbox. */
-MR_API int mr_exchange_bind(mr_client *client, const char *exchange, const char *key, const char *mailbox,
-                            int64_t timeout_ms, mr_error *error);
-MR_API int mr_exchange_unbind(mr_client *client, const char *exchange, const char *key, const char *mailbox,
-                              int64_t timeout_ms, mr_error *error);
-
-typedef struct mr_exchange_options {
-    size_t struct_size;
-    const char *name;
-    int type; /* MR_EXCHANGE_* */
-    int auto_delete;
-    const char *alternate; /* the exchange for messages that match no binding; NULL: none */
-    int internal;          /* 1: only other exchanges may route to it */
-    int delayed;           /* 1: the header "x-delay" delays a message, in milliseconds */
-    int passive;           /* 1: only check that it exists, else MR_ENOTFOUND */
-} mr_exchange_options;
-
-/* Also MR_OK if it exists like this; otherwise MR_EEXISTS. */
-MR_API int mr_exchange_declare(mr_client *client, const mr_exchange_options *options, int64_t timeout_ms,
-                               mr_error *error);
-/* The same without waiting; `passive` must be 0. */
-MR_API int mr_exchange_declare_async(mr_client *client, const mr_exchange_options *options, int64_t timeout_ms,
-                                     mr_done done, void *ctx, mr_error *error);
-/* MR_EEXISTS: it has bindings, and stays. */
-MR_API int mr_exchange_delete_unused(mr_client *client, const char *exchange, int64_t timeout_ms,
-                                     mr_error *error);
-
-typedef struct mr_binding_options {
-    size_t struct_size;
-    const char *exchange;
-    const char *target; /* a mailbox, */
-    int to_exchange;    /* or with 1 an exchange */
-    int match_any;      /* 1: one of the headers is enough */
-    const char *key;    /* NULL: "" */
-    const mr_header *headers; /* 1 KiB in all; the value NULL matches any value */
-    size_t headers_count;
-} mr_binding_options;
-
-/* When these return, publishers on all nodes use the change. */
-MR_API int mr_binding_add(mr_client *client, const mr_binding_options *options, int64_t timeout_ms,
-                          mr_error *error);
-MR_API int mr_binding_remove(mr_client *client, const mr_binding_options *options, int64_t timeout_ms,
-                             mr_error *error);
-MR_API int mr_binding_add_async(mr_client *client, const mr_binding_options *options, int64_t timeout_ms,
-                                mr_done done, void *ctx, mr_error *error);
-MR_API int mr_binding_remove_async(mr_client *client, const mr_binding_options *options, int64_t timeout_ms,
-                                   mr_done done, void *ctx, mr_error *error);
-
-/* Like mr_publish: store one copy in each mailbox that the exchange routes to, with the headers
- * "subject" (the key) and "mailroom-exchange". After an error, some copies may be stored. The
- * receipt has no offset. "amq.default" routes to the mailbox that the key names.
- *   MR_ENOROUTE   no mailbox matches
- *   MR_ENOTFOUND  exchange not found */
-MR_API int mr_exchange_publish(mr_client *client, const char *exchange, const char *key,
-                               const mr_publication *message, int64_t timeout_ms, mr_error *error);
-/* Like mr_publish_async. Each error may come from this call or through `published`. */
-MR_API int mr_exchange_publish_async(mr_client *client, const char *exchange, const char *key,
-                                     const mr_publication *message, int64_t timeout_ms, unsigned flags,
-                                     mr_published published, void *ctx, mr_error *error);
-
-/* Create a temporary mailbox: only its owner may consume or peek. The cluster deletes it when the
- * owner closes it, or has been lost for 10 s. name NULL: "amq.gen.RANDOM". settings NULL: the
- * defaults with durability written. mr_client_close closes and frees the handle too.
- *   MR_EEXISTS  the name is in use */
-MR_API int mr_temporary_open(mr_client *client, const char *name, const mr_settings *settings,
-                             int64_t timeout_ms, mr_temporary **temporary, mr_error *error);
-/* Like mr_done, with the handle or the error. */
-typedef void (*mr_owned)(void *ctx, mr_temporary *temporary, const mr_error *error);
-/* Like mr_temporary_open, without waiting. */
-MR_API int mr_temporary_open_async(mr_client *client, const char *name, const mr_settings *settings,
-                                   int64_t timeout_ms, mr_owned owned, void *ctx, mr_error *error);
-MR_API const char *mr_temporary_name(const mr_temporary *temporary);
-/* MR_OK while the mailbox exists. */
-MR_API int mr_temporary_error(mr_temporary *temporary, mr_error *error);
-/* Free the handle and wait until the mailbox is deleted. With a timeout of 0, that happens in the
- * background. NULL is allowed. */
-MR_API int mr_temporary_close(mr_temporary *temporary, int64_t timeout_ms, mr_error *error);
-
-/* Publish a request to the mailbox `name`, or with that key to an exchange (may be NULL), and wait for
- * the first reply. Free the reply; it needs no ack. The request gets the headers "reply-to" and
- * "correlation-id", and expires with the timeout. It may be processed twice.
- *   MR_ETIMEOUT  no reply; the request may have been processed */
-MR_API int mr_request(mr_client *client, const char *exchange, const char *name, const mr_publication *request,
-                      int64_t timeout_ms, mr_message **reply, mr_error *error);
-/* Called exactly once, on the client's thread: with the reply, which you free, or with the error. */
-typedef void (*mr_replied)(void *ctx, mr_message *reply, const mr_error *error);
-MR_API int mr_request_async(mr_client *client, const char *exchange, const char *name,
-                            const mr_publication *request, int64_t timeout_ms, mr_replied replied, void *ctx,
-                            mr_error *error);
-/* Publish the reply to a request. Also MR_OK if the requester has gone.
- *   MR_EINVALID  the request has no "reply-to" */
-MR_API int mr_reply(mr_client *client, const mr_message *request, const mr_publication *reply,
-                    int64_t timeout_ms, mr_error *error);
-/* The same in the way of mr_publish_async. The request may be freed at once. */
-MR_API int mr_reply_async(mr_client *client, const mr_message *request, const mr_publication *reply,
-                          int64_t timeout_ms, unsigned flags, mr_published published, void *ctx,
-                          mr_error *error);
 
 typedef struct mr_process_info {
     const char *role;  /* "shard/0" */
@@ -1189,6 +1070,7 @@ typedef struct mr_cluster_info {
     const mr_warning *const *warnings;
 } mr_cluster_info;
 
+/* The nodes of the cluster, its running operations, and warnings. */
 MR_API int mr_cluster_status(mr_client *client, int64_t timeout_ms, const mr_cluster_info **info,
                              mr_error *error);
 
@@ -1290,6 +1172,7 @@ MR_API int mr_connection_close(mr_client *client, const char *node, uint64_t id,
                                mr_error *error);
 
 /* ------------------------------------------------------------------- users */
+/* These calls are administration. They need an administrator, with TLS and a login. */
 
 /* Rights on mailboxes; they can be added up. */
 enum {
@@ -1333,25 +1216,166 @@ typedef struct mr_user_list {
     const mr_user *const *users; /* by name */
 } mr_user_list;
 
-/* All these calls need an administrator, with TLS and a login. The administrators that a node's own file
- * `administrators` names are not in the list. */
+/* List the users, without the administrators that a node's own file `administrators` names. */
 MR_API int mr_users(mr_client *client, int64_t timeout_ms, const mr_user_list **list, mr_error *error);
-/* MR_ENOTFOUND. */
+/* A user's keys and rights. MR_ENOTFOUND. */
 MR_API int mr_user_show(mr_client *client, const char *name, int64_t timeout_ms, const mr_user **user,
                         mr_error *error);
 
-/* MR_EEXISTS: with other keys or rights. MR_EINVALID, MR_EFULL (too many users). */
+/* Create a user. MR_EEXISTS: with other keys or rights. MR_EINVALID, MR_EFULL (too many users). */
 MR_API int mr_user_create(mr_client *client, const mr_user *user, int64_t timeout_ms, mr_error *error);
 
 /* Replace a user's keys and rights. The change also applies to open connections. MR_ENOTFOUND. MR_ESTALE: the
  * list of users has changed since `version`; read the user again. Version 0 replaces them in any case. */
 MR_API int mr_user_update(mr_client *client, const mr_user *user, int64_t timeout_ms, mr_error *error);
 
-/* MR_ENOTFOUND. */
+/* Delete a user. MR_ENOTFOUND. */
 MR_API int mr_user_delete(mr_client *client, const char *name, int64_t timeout_ms, mr_error *error);
 
-/* Free what the functions above returned. NULL is allowed. */
-MR_API void mr_info_free(const void *info);
+/* --------------------------------------------------------------- exchanges */
+/*
+ * An exchange routes a message to each mailbox or exchange whose binding matches:
+ *
+ *   direct   the binding's key is the routing key
+ *   fanout   always
+ *   topic    both consist of words with dots between them; in the binding, `*` stands for one word and
+ *            `#` for any number of words
+ *   headers  the message has all, or any, of the binding's headers
+ *
+ * Bindings end with their mailbox. Calls that list or change exchanges are administration.
+ */
+
+enum { MR_EXCHANGE_DIRECT = 0, MR_EXCHANGE_FANOUT = 1, MR_EXCHANGE_TOPIC = 2, MR_EXCHANGE_HEADERS = 3 };
+
+typedef struct mr_binding {
+    const char *key;
+    const char *mailbox;
+    int to_exchange; /* 1: `mailbox` names an exchange */
+    int match_any;
+    size_t headers_count;
+    const mr_header *headers;
+} mr_binding;
+
+typedef struct mr_exchange {
+    const char *name;
+    int type;        /* MR_EXCHANGE_* */
+    int auto_delete; /* 1: it ends with its last binding */
+    size_t bindings_count;
+    const mr_binding *const *bindings; /* sorted by key */
+    const char *alternate;             /* "": none */
+    int internal, delayed;
+} mr_exchange;
+
+typedef struct mr_exchange_list {
+    uint64_t version; /* rises with each change */
+    size_t count;
+    const mr_exchange *const *exchanges; /* sorted by name */
+} mr_exchange_list;
+
+/* List the exchanges with their bindings. version: of the list that you have; *list is NULL if it
+ * is still the current one. 0: none. */
+MR_API int mr_exchanges(mr_client *client, uint64_t version, int64_t timeout_ms,
+                        const mr_exchange_list **list, mr_error *error);
+/* Create an exchange. Also MR_OK if it exists with this type; with another one, MR_EEXISTS. */
+MR_API int mr_exchange_create(mr_client *client, const char *exchange, int type, int auto_delete,
+                              int64_t timeout_ms, mr_error *error);
+/* Delete an exchange. MR_ENOTFOUND. */
+MR_API int mr_exchange_delete(mr_client *client, const char *exchange, int64_t timeout_ms, mr_error *error);
+/* Add or remove the binding of a mailbox. key: at most 255 bytes. MR_ENOTFOUND: exchange or mailbox. */
+MR_API int mr_exchange_bind(mr_client *client, const char *exchange, const char *key, const char *mailbox,
+                            int64_t timeout_ms, mr_error *error);
+MR_API int mr_exchange_unbind(mr_client *client, const char *exchange, const char *key, const char *mailbox,
+                              int64_t timeout_ms, mr_error *error);
+
+typedef struct mr_exchange_options {
+    size_t struct_size;
+    const char *name;
+    int type; /* MR_EXCHANGE_* */
+    int auto_delete;
+    const char *alternate; /* the exchange for messages that match no binding; NULL: none */
+    int internal;          /* 1: only other exchanges may route to it */
+    int delayed;           /* 1: the header "x-delay" delays a message, in milliseconds */
+    int passive;           /* 1: only check that it exists, else MR_ENOTFOUND */
+} mr_exchange_options;
+
+/* Create an exchange with options. Also MR_OK if it exists like this; otherwise MR_EEXISTS. */
+MR_API int mr_exchange_declare(mr_client *client, const mr_exchange_options *options, int64_t timeout_ms,
+                               mr_error *error);
+/* The same without waiting; `passive` must be 0. */
+MR_API int mr_exchange_declare_async(mr_client *client, const mr_exchange_options *options, int64_t timeout_ms,
+                                     mr_done done, void *ctx, mr_error *error);
+/* Delete an exchange. MR_EEXISTS: it has bindings, and stays. */
+MR_API int mr_exchange_delete_unused(mr_client *client, const char *exchange, int64_t timeout_ms,
+                                     mr_error *error);
+
+typedef struct mr_binding_options {
+    size_t struct_size;
+    const char *exchange;
+    const char *target; /* a mailbox, */
+    int to_exchange;    /* or with 1 an exchange */
+    int match_any;      /* 1: one of the headers is enough */
+    const char *key;    /* NULL: "" */
+    const mr_header *headers; /* 1 KiB in all; the value NULL matches any value */
+    size_t headers_count;
+} mr_binding_options;
+
+/* Add or remove a binding. When these return, publishers on all nodes use the change. */
+MR_API int mr_binding_add(mr_client *client, const mr_binding_options *options, int64_t timeout_ms,
+                          mr_error *error);
+MR_API int mr_binding_remove(mr_client *client, const mr_binding_options *options, int64_t timeout_ms,
+                             mr_error *error);
+MR_API int mr_binding_add_async(mr_client *client, const mr_binding_options *options, int64_t timeout_ms,
+                                mr_done done, void *ctx, mr_error *error);
+MR_API int mr_binding_remove_async(mr_client *client, const mr_binding_options *options, int64_t timeout_ms,
+                                   mr_done done, void *ctx, mr_error *error);
+
+/* Like mr_publish: store one copy in each mailbox that the exchange routes to, with the headers
+ * "subject" (the key) and "mailroom-exchange". After an error, some copies may be stored. The
+ * receipt has no offset. "amq.default" routes to the mailbox that the key names.
+ *   MR_ENOROUTE   no mailbox matches
+ *   MR_ENOTFOUND  exchange not found */
+MR_API int mr_exchange_publish(mr_client *client, const char *exchange, const char *key,
+                               const mr_publication *message, int64_t timeout_ms, mr_error *error);
+/* mr_exchange_publish in the manner of mr_publish_async. Each error may come from this call or
+ * through `published`. */
+MR_API int mr_exchange_publish_async(mr_client *client, const char *exchange, const char *key,
+                                     const mr_publication *message, int64_t timeout_ms, unsigned flags,
+                                     mr_published published, void *ctx, mr_error *error);
+
+/* ----------------------------------------------------- temporary mailboxes */
+
+/* Create a temporary mailbox: only its owner may consume or peek. The cluster deletes it when the
+ * owner closes it, or has been lost for 10 s. name NULL: "amq.gen.RANDOM". settings NULL: the
+ * defaults with durability written. mr_client_close closes and frees the handle too.
+ *   MR_EEXISTS  the name is in use */
+MR_API int mr_temporary_open(mr_client *client, const char *name, const mr_settings *settings,
+                             int64_t timeout_ms, mr_temporary **temporary, mr_error *error);
+/* Like mr_done, with the handle or the error. */
+typedef void (*mr_owned)(void *ctx, mr_temporary *temporary, const mr_error *error);
+/* Like mr_temporary_open, without waiting. */
+MR_API int mr_temporary_open_async(mr_client *client, const char *name, const mr_settings *settings,
+                                   int64_t timeout_ms, mr_owned owned, void *ctx, mr_error *error);
+/* The name of its mailbox. */
+MR_API const char *mr_temporary_name(const mr_temporary *temporary);
+/* MR_OK while the mailbox exists. */
+MR_API int mr_temporary_error(mr_temporary *temporary, mr_error *error);
+/* Free the handle and wait until the mailbox is deleted. With a timeout of 0, that happens in the
+ * background. NULL is allowed. */
+MR_API int mr_temporary_close(mr_temporary *temporary, int64_t timeout_ms, mr_error *error);
+
+/* ------------------------------------------------------------- for proxies */
+
+/* MR_ENOMEMORY or MR_EDISKFULL if the cluster has refused a message of this client for that
+ * reason within the last 2 s, otherwise MR_OK. */
+MR_API int mr_client_blocked(mr_client *client);
+
+/* For proxies whose client may come back: the consumer's later close counts as a lost connection,
+ * so an auto-delete mailbox stays for 10 s. NULL is allowed. */
+MR_API void mr_consumer_abandon(mr_consumer *consumer);
+
+/* For proxies that have passed the message on: free its content. Afterwards, you may only
+ * settle, extend and free it. */
+MR_API void mr_message_trim(mr_message *message);
 
 #ifdef __cplusplus
 }
