@@ -148,7 +148,7 @@ enum {
     MR_ESTALE = 25,       /* the cluster's metadata changed meanwhile */
     MR_ECANCELLED = 26,   /* the handle was closed meanwhile */
     MR_EUNSAFE = 27,      /* refused: would lose data or a majority */
-    MR_EVERSION = 28,     /* no common protocol version */
+    MR_EVERSION = 28,     /* too new for a node or for this library */
     MR_EUNTRUSTED = 29,   /* TLS: one side does not accept the other's certificate */
     MR_ELOGIN = 30,       /* unknown user or wrong credentials */
     MR_ENOROUTE = 31,     /* no binding of the exchange matches */
@@ -260,6 +260,7 @@ MR_API int mr_client_drain_async(mr_client *client, int64_t timeout_ms, mr_done 
  * those that their callbacks publish. Failures do not change the result.
  *   MR_ETIMEOUT  not all are; the library continues with them */
 MR_API int mr_client_flush(mr_client *client, int64_t timeout_ms, mr_error *error);
+/* mr_client_flush without waiting: `done` gets the result. */
 MR_API int mr_client_flush_async(mr_client *client, int64_t timeout_ms, mr_done done, void *ctx,
                                  mr_error *error);
 
@@ -610,7 +611,7 @@ MR_API int mr_request_async(mr_client *client, const char *exchange, const char 
  *   MR_EINVALID  the request has no "reply-to" */
 MR_API int mr_reply(mr_client *client, const mr_message *request, const mr_publication *reply,
                     int64_t timeout_ms, mr_error *error);
-/* The same in the way of mr_publish_async. The request may be freed at once. */
+/* mr_reply in the manner of mr_publish_async. The request may be freed at once. */
 MR_API int mr_reply_async(mr_client *client, const mr_message *request, const mr_publication *reply,
                           int64_t timeout_ms, unsigned flags, mr_published published, void *ctx,
                           mr_error *error);
@@ -1301,7 +1302,7 @@ typedef struct mr_exchange_options {
 /* Create an exchange with options. Also MR_OK if it exists like this; otherwise MR_EEXISTS. */
 MR_API int mr_exchange_declare(mr_client *client, const mr_exchange_options *options, int64_t timeout_ms,
                                mr_error *error);
-/* The same without waiting; `passive` must be 0. */
+/* mr_exchange_declare without waiting; `passive` must be 0. */
 MR_API int mr_exchange_declare_async(mr_client *client, const mr_exchange_options *options, int64_t timeout_ms,
                                      mr_done done, void *ctx, mr_error *error);
 /* Delete an exchange. MR_EEXISTS: it has bindings, and stays. */
