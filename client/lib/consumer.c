@@ -542,8 +542,11 @@ static int next_locked(mr_consumer *k, usec_t deadline, mr_message **message, mr
             k->client->counts.delivered++;
             return MR_OK;
         }
+        k->takers++;
         credit_used_up(k);
-        if (!steady_wait(&k->available, &k->client->lock, deadline))
+        bool in_time = steady_wait(&k->available, &k->client->lock, deadline);
+        k->takers--;
+        if (!in_time)
             return error_set(error, MR_ETIMEOUT, "no message arrived in time%s", while_unreachable(k->client));
     }
 }
@@ -564,9 +567,7 @@ int mr_consumer_next(mr_consumer *k, int64_t timeout_ms, mr_message **message, m
         return code;
     client_lock(c);
     atomic_fetch_add(&k->refs, 1);
-    k->takers++;
     code = next_locked(k, deadline, message, error);
-    k->takers--;
     if (k->queue)
         pthread_cond_signal(&k->available);
     fd_update(k);
