@@ -42,7 +42,7 @@ static int work(const mr_message *job) {
 int main(int argc, char **argv) {
     if (argc != 2)
         return fprintf(stderr, "usage: worker MAILBOX\n"), 2;
-    mr_consumer_options one_at_a_time = {.struct_size = sizeof one_at_a_time, .credit = 1};
+    mr_consumer_options one_at_a_time = {.struct_size = sizeof one_at_a_time, .credit = 1, .threads = 1};
     mr_error error;
     mr_client *client;
     mr_consumer *jobs;
