@@ -69,13 +69,15 @@
  *   threads that loop over it, call mr_consumer_stop, join them, and then close.
  * - A client has one thread of its own, and nng has some per process. All signals
  *   are blocked in them, except those of faults. The library installs no signal
- *   handler.
+ *   handler. nng's threads stay, so dlclose does not unload a library that was used.
+ * - No call is a cancellation point: pthread_cancel takes effect after it has returned.
  * - Completion callbacks (mr_published, mr_settled) run on the client's thread. They
  *   must not block. They may publish and settle with the _async functions; a call
  *   that would wait returns MR_EUSAGE there.
  * - If memory runs out, or the library finds an error in itself, it ends the process.
- * - After fork, the child cannot use the library: every call returns MR_EFORKED and
- *   frees nothing. The parent is not affected. After exec, everything works again.
+ * - Fork before the first mr_client_open. A later child cannot use the library, even if
+ *   all clients were closed: every call returns MR_EFORKED and frees nothing. The library's
+ *   descriptors are closed in it; the parent is not affected. After exec, everything works again.
  *   (A child made by clone or _Fork, which run no fork handlers, is not recognised.)
  *
  * Lost connections
@@ -219,6 +221,9 @@ typedef struct mr_client_options {
     uint64_t flags;   /* MR_CLIENT_* */
     mr_notice notice; /* may be NULL; never called after mr_client_close */
     void *ctx;        /* for notice */
+    /* The content of a credentials file, instead of `credentials`. The library keeps only
+     * the secret, and wipes it when the client is freed. NULL: none. */
+    const char *credentials_text;
 } mr_client_options;
 
 enum {
@@ -231,8 +236,8 @@ enum {
  *   MR_EINVALID  invalid option or credentials (host names are looked up later)
  *   MR_EDENIED   others can read the credentials
  *   MR_EFORKED   the library was used before fork()
- *   MR_EIO       the credentials cannot be read, or the system has no thread,
- *                descriptor or random bytes left */
+ *   MR_EIO       the credentials cannot be read, or the system has too few threads,
+ *                descriptors or random bytes left; you may try again */
 MR_API int mr_client_open(const mr_client_options *options, mr_client **client, mr_error *error);
 
 /* Wait until the client is connected.
@@ -537,10 +542,10 @@ MR_API int64_t mr_message_time_us(const mr_message *message);
 /* The number of its headers. */
 MR_API size_t mr_message_headers(const mr_message *message);
 /* Header i, from 0 to mr_message_headers - 1. The name is not NUL-terminated.
- * Returns 0, or -1 if there is no such header. */
+ * Pass NULL for what you do not need. Returns 0, or -1 if there is no such header. */
 MR_API int mr_message_header(const mr_message *message, size_t i, const char **name, size_t *name_size,
                              const void **value, size_t *value_size);
-/* The value of the first header with that name, or NULL. */
+/* The value of the first header with that name, or NULL. value_size may be NULL. */
 MR_API const void *mr_message_header_get(const mr_message *message, const char *name, size_t *value_size);
 
 /* How long the message's lease is known to last. 0: it has ended, was not renewed in time, or the

@@ -9,7 +9,6 @@
 #include "client/lib/client.h"
 
 #include <errno.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,21 +21,8 @@
 
 /* time after the deadline for links to close and the thread to end */
 #define CLIENT_DRAIN_USEC (200 * USEC_MS)
-
-/* --- fork ------------------------------------------------------------------
- *
- * A forked child has neither the client's threads nor nng's. A fork handler sets a flag there, because
- * calling getpid() in each function would cost more than the rest of a publish. */
-
-static atomic_bool forked; /* since the library was first used in this process */
-
-static void on_forked(void) {
-    atomic_store(&forked, true);
-}
-
-static void fork_watch(void) {
-    CHECK(pthread_atfork(NULL, NULL, on_forked) == 0);
-}
+/* the same in the background, after mr_client_close has returned */
+#define CLIENT_LINGER_USEC (60 * USEC_S)
 
 int client_check(mr_client *c, mr_error *error) {
     if (!c)
@@ -78,11 +64,13 @@ int client_async_start(mr_client *c, int64_t timeout_ms, struct callback *b, mr_
 }
 
 void client_lock(mr_client *c) {
+    cancel_hold();
     pthread_mutex_lock(&c->lock);
 }
 
 void client_unlock(mr_client *c) {
     pthread_mutex_unlock(&c->lock);
+    cancel_release(NULL);
 }
 
 void client_keep(mr_client *c) {
@@ -111,7 +99,7 @@ void client_drop(mr_client *c) {
 }
 
 void client_kick(mr_client *c) {
-    if (c->kicked || c->stopped)
+    if (c->kicked || c->ended)
         return;
     c->kicked = true;
     loop_post(c->loop, &c->kick);
@@ -248,6 +236,19 @@ static void client_turn(void *ctx, struct loop *loop) {
     callbacks_run(c);
 }
 
+/* With fork_hold. */
+static void loop_closes_on_fork(const struct loop *loop, bool closes) {
+    fork_closes(loop_descriptor(loop), closes);
+    fork_closes(loop_inbox_descriptor(loop), closes);
+}
+
+static void client_loop_free(mr_client *c) {
+    fork_hold();
+    loop_closes_on_fork(c->loop, false);
+    loop_free(c->loop);
+    fork_release();
+}
+
 static void *client_thread(void *arg) {
     mr_client *c = arg;
     turns_run(c);
@@ -265,35 +266,41 @@ static void *client_thread(void *arg) {
     consumers_forget(c);
     client_unlock(c);
     loop_turn(c->loop, 0); /* events posted earlier still point here */
-    if (loop_drain(c->loop, CLIENT_DRAIN_USEC))
-        loop_free(c->loop); /* otherwise one of nng's threads still uses a part of it; it is never freed */
+    bool drained = loop_drain(c->loop, CLIENT_DRAIN_USEC);
+    if (drained)
+        client_loop_free(c);
     client_lock(c);
+    credentials_end(c);
     c->stopped = true;
+    c->lingers = !drained;
     pthread_cond_broadcast(&c->changed);
     client_unlock(c);
+    if (!drained && loop_drain(c->loop, CLIENT_LINGER_USEC))
+        client_loop_free(c); /* otherwise one of nng's threads still uses a part of it; it is never freed */
     client_drop(c);
     return NULL;
 }
 
-/* Our threads and nng's inherit a mask that blocks signals: all signals belong to the program. nng
- * starts its threads with the first loop. */
-static int thread_start(mr_client *c) {
-    sigset_t before;
-    signals_block(&before);
-    struct loop_options options = {.turn = client_turn, .ctx = c};
-    c->loop = loop_try_new(&options);
-    if (!c->loop) {
-        signals_restore(&before);
-        return errno;
-    }
-    client_keep(c);
+static int thread_start(mr_client *c, mr_error *error) {
+    fork_hold();
+    c->loop = loop_try_new(&(struct loop_options){.turn = client_turn, .ctx = c});
+    int cause = errno;
+    if (c->loop)
+        loop_closes_on_fork(c->loop, true);
+    fork_release();
+    if (!c->loop)
+        return error_set(error, MR_EIO, TEXT_NO_FD, strerror(cause));
+    client_lock(c); /* until c->thread is set */
     int rc = thread_spawn(client_thread, c, &c->thread);
-    if (rc != 0) {
-        loop_free(c->loop);
-        client_drop(c);
+    if (rc == 0) {
+        client_keep(c);
+        client_wake(c, 0);
     }
-    signals_restore(&before);
-    return rc;
+    client_unlock(c);
+    if (rc == 0)
+        return MR_OK;
+    client_loop_free(c);
+    return error_set(error, MR_EIO, TEXT_NO_THREAD, strerror(rc));
 }
 
 /* --- open ------------------------------------------------------------------ */
@@ -312,17 +319,13 @@ static int client_set(mr_client *c, const mr_client_options *o, mr_error *error)
     else
         snprintf(c->name, sizeof c->name, "%s-%d", program_invocation_short_name, (int)getpid());
     const char *servers = o->servers ? o->servers : getenv("MAILROOM_SERVER");
-    const char *credentials = o->credentials ? o->credentials : getenv("MAILROOM_CREDENTIALS");
     char *named = NULL;
-    if (credentials && *credentials) {
-        c->credentials.path = xstrdup(credentials);
-        int code = credentials_load(&c->credentials, &named, error);
-        if (code != MR_OK)
-            return code;
-    }
+    int code = credentials_open(c, o->credentials, o->credentials_text, &named, error);
+    if (code != MR_OK)
+        return code;
     if (!servers || !*servers)
         servers = named ? named : "127.0.0.1";
-    int code = connector_init(&c->connector, servers, error);
+    code = connector_init(&c->connector, servers, error);
     free(named);
     return code;
 }
@@ -341,12 +344,11 @@ static mr_client *client_new(void) {
 }
 
 int mr_client_open(const mr_client_options *options, mr_client **client, mr_error *error) {
+    NO_CANCEL;
     error_clear(error);
     if (argument_check(client, "client", error) != MR_OK)
         return MR_EINVALID;
     *client = NULL;
-    static pthread_once_t watched = PTHREAD_ONCE_INIT;
-    pthread_once(&watched, fork_watch);
     if (atomic_load(&forked))
         return error_set(error, MR_EFORKED, "%s", err_text(ERR_FORKED));
     mr_client_options o;
@@ -360,18 +362,10 @@ int mr_client_open(const mr_client_options *options, mr_client **client, mr_erro
     if (code == MR_OK &&
         getrandom(c->producer.bytes, sizeof c->producer.bytes, 0) != sizeof c->producer.bytes)
         code = error_set(error, MR_EIO, TEXT_NO_RANDOM, strerror(errno));
-    if (code == MR_OK) {
-        client_lock(c); /* until c->thread is set */
-        c->wake_at = 0;
-        int rc = thread_start(c);
-        if (rc == 0) {
-            c->kicked = true;
-            loop_post(c->loop, &c->kick);
-        }
-        client_unlock(c);
-        if (rc != 0)
-            code = error_set(error, MR_EIO, TEXT_NO_THREAD, strerror(rc));
-    }
+    if (code == MR_OK)
+        code = host_start(error);
+    if (code == MR_OK)
+        code = thread_start(c, error);
     if (code != MR_OK)
         client_drop(c);
     else
@@ -418,6 +412,7 @@ int mr_client_blocked(mr_client *c) {
 /* --- close ----------------------------------------------------------------- */
 
 int mr_client_close(mr_client *c, int64_t timeout_ms, mr_error *error) {
+    NO_CANCEL;
     error_clear(error);
     if (!c)
         return MR_OK;
@@ -440,13 +435,13 @@ int mr_client_close(mr_client *c, int64_t timeout_ms, mr_error *error) {
     deadline = clock_now() + CLIENT_GRACE_USEC;
     while (!c->stopped && steady_wait(&c->changed, &c->lock, deadline)) {
     }
-    bool stopped = c->stopped;
+    bool stopped = c->stopped && !c->lingers;
     c->notice = NULL;
     client_unlock(c);
     if (stopped)
         pthread_join(c->thread, NULL);
     else
-        pthread_detach(c->thread); /* it is blocked in a callback; what it uses lives until that returns */
+        pthread_detach(c->thread); /* a callback or a link holds it up; what it uses lives until then */
     client_drop(c);
     return code;
 }

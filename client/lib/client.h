@@ -24,10 +24,12 @@
 #include "base/level.h"
 #include "base/remote_clock.h"
 #include "base/login.h"
+#include "base/password.h"
 #include "base/route.h"
 #include "base/settings.h"
 #include "base/units.h"
 #include "client/include/mailroom.h"
+#include "client/lib/host.h"
 #include "client/lib/abi.h"
 #include "client/lib/flush.h"
 #include "proto/attributes.h"
@@ -79,13 +81,6 @@ void waiter_drop(struct waiter *w);
 void steady_cond_init(pthread_cond_t *cond);
 bool steady_wait(pthread_cond_t *cond, pthread_mutex_t *lock, usec_t deadline);
 
-/* Start a thread with a name and with all signals blocked except those of faults. Returns 0 or an
- * errno value. */
-int thread_spawn(void *(*run)(void *), void *arg, pthread_t *thread);
-/* Block the same signals for threads that nng starts, and restore the mask. */
-void signals_block(sigset_t *before);
-void signals_restore(const sigset_t *before);
-
 /* ---- errors (error.c) ---- */
 
 void error_clear(mr_error *error);
@@ -114,6 +109,7 @@ int address_check(const char *mailbox, mr_error *error); /* a mailbox's name, or
 #define TEXT_BLOCKED   "the client's thread is blocked in a callback"
 #define TEXT_NO_RANDOM "cannot get random bytes: %s"
 #define TEXT_NO_THREAD "cannot start a thread: %s"
+#define TEXT_NO_FD     "cannot open a descriptor: %s"
 #define TEXT_UPGRADE   "%s: not available until all nodes are upgraded to release 0.2"
 
 /* ---- publishing ---- */
@@ -468,6 +464,9 @@ struct session { /* one connection; there are two while the client moves to anot
     bool pending; /* a reply is pending */
     usec_t pending_since;
     bool goaway; /* GOAWAY received */
+    int fd;      /* of the link, once it is connected and if it is known; otherwise -1 */
+    usec_t stretch_since; /* not 0: HELLO waits until the password is stretched with `salt` */
+    uint8_t salt[PASSWORD_SALT_BYTES];
     struct remote_clock clock; /* of the gateway */
     char address[ADDRESS_BYTES_MAX];
     size_t window;        /* bytes that may wait for receipts */
@@ -476,25 +475,7 @@ struct session { /* one connection; there are two while the client moves to anot
 };
 
 #include "client/lib/connect.h"
-
-/* ---- credentials (credentials.c) ---- */
-
-struct credentials {
-    char *path; /* NULL: connect without TLS */
-    struct link_security security;
-    struct tls_expect peer;
-    char host[ADDRESS_BYTES_MAX]; /* that is being dialled */
-    char cluster[NAME_BYTES_MAX + 1];
-    bool by_host;                  /* check the servers' certificates against their host names */
-    char user[NAME_BYTES_MAX + 1]; /* "": no login */
-    struct login_secret secret;
-    struct password *password; /* NULL: none; `secret` is computed from it */
-};
-
-/* Read the file again, because it may change while the client runs. *servers (may be NULL) is
- * malloc'ed if the file names some. After an error, nothing has changed. */
-int credentials_load(struct credentials *c, char **servers, mr_error *error);
-void credentials_free(struct credentials *c);
+#include "client/lib/credentials.h"
 
 struct mr_client {
     atomic_int refs; /* handle, thread, runs, consumers */
@@ -508,6 +489,7 @@ struct mr_client {
     pthread_cond_t changed; /* when there is room, or all is flushed, or connected, or stopped */
     bool stopping;          /* closing: accepts nothing new */
     bool stopped;           /* the thread has ended */
+    bool lingers;           /* except that it still waits for links to close */
     bool ever_open;
     uint64_t cluster_id;    /* of the latest session that told one */
     bool closed;            /* the thread is to end */

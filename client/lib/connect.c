@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/un.h>
 
 #include "base/check.h"
 #include "base/xalloc.h"
@@ -58,6 +59,17 @@ void connector_host(const struct connector *k, char out[ADDRESS_BYTES_MAX]) {
     address_split(k->servers[k->at].address, out, port);
 }
 
+/* A copy; that of a relative ipc path is absolute if that fits a socket's address. */
+static char *address_copy(const char *address) {
+    char whole[sizeof "ipc://" - 1 + sizeof((struct sockaddr_un){0}).sun_path];
+    if (!is_ipc(address))
+        return xstrdup(address);
+    char *path = path_absolute(address + 6);
+    bool fits = snprintf(whole, sizeof whole, "ipc://%s", path) < (int)sizeof whole;
+    free(path);
+    return xstrdup(fits ? whole : address);
+}
+
 int connector_init(struct connector *k, const char *servers, mr_error *error) {
     char *copy = xstrdup(servers), *rest = copy, *one;
     int code = MR_OK;
@@ -70,7 +82,7 @@ int connector_init(struct connector *k, const char *servers, mr_error *error) {
             code = error_set(error, MR_EINVALID, "too many server addresses, expected at most %d",
                              CLIENT_ADDRESSES_MAX);
         else
-            k->servers[k->count++].address = xstrdup(one);
+            k->servers[k->count++].address = address_copy(one);
     }
     free(copy);
     k->configured = k->count;

@@ -22,8 +22,12 @@ void consumer_drop(mr_consumer *k) {
     if (atomic_fetch_sub(&k->refs, 1) > 1)
         return;
     mr_client *c = k->client;
-    if (k->fd >= 0)
+    if (k->fd >= 0) {
+        fork_hold();
+        fork_closes(k->fd, false);
         close(k->fd);
+        fork_release();
+    }
     pthread_cond_destroy(&k->changed);
     pthread_cond_destroy(&k->available);
     free(k->pending);
@@ -75,7 +79,10 @@ int mr_consumer_fd(mr_consumer *k) {
         return -1;
     client_lock(k->client);
     if (k->fd < 0) {
+        fork_hold();
         k->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+        fork_closes(k->fd, true);
+        fork_release();
         k->fd_set = false;
         fd_update(k);
     }
@@ -386,6 +393,7 @@ void on_consumer_end(struct session *s, const Mr__ConsumerEnd *m) {
 /* --- calls of the program ------------------------------------------------------ */
 
 int consumer_draw_id(uint8_t id[16], mr_error *error) {
+    NO_CANCEL;
     return getrandom(id, 16, 0) == 16 ? MR_OK : error_set(error, MR_EIO, TEXT_NO_RANDOM, strerror(errno));
 }
 

@@ -3,18 +3,138 @@
  * The credentials of a client: base/credentials_file.h. A server's certificate must be signed by one of the
  * file's authorities, and be that of a gateway of the cluster, or name no node and be for the host name.
  * Without authorities in the file, those that the system trusts count, and only the host name.
+ *
+ * Stretching a password and reading the system's authorities take too long for a turn. Each gets a thread,
+ * which holds a reference to the client.
  */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/credentials_file.h"
-#include "base/password.h"
 #include "base/xalloc.h"
 #include "client/lib/client.h"
 
+#define SYSTEM_FRESH_USEC (1 * USEC_S) /* the system's authorities are not read more often */
+
+static void wipe_free(void *secret, size_t size) {
+    if (secret)
+        explicit_bzero(secret, size);
+    free(secret);
+}
+
+/* With the lock. `run` drops the reference. Returns 0 or an errno value. */
+static int background(mr_client *c, void *(*run)(void *), void *arg) {
+    pthread_t thread;
+    int rc = thread_spawn(run, arg, &thread);
+    if (rc == 0) {
+        client_keep(c);
+        pthread_detach(thread);
+    }
+    return rc;
+}
+
+/* --- passwords ---------------------------------------------------------------- */
+
+/* An unchanged password need not be stretched again. text NULL: there is none. */
+static void set_password(struct credentials *k, const char *text) {
+    if (k->password && (!text || strcmp(k->password->text, text) != 0)) {
+        wipe_free(k->password, sizeof *k->password);
+        k->password = NULL;
+    }
+    if (text && !k->password) {
+        k->password = xcalloc(1, sizeof *k->password);
+        snprintf(k->password->text, sizeof k->password->text, "%s", text);
+    }
+}
+
+struct stretch {
+    mr_client *client;
+    struct password password;
+    uint8_t salt[PASSWORD_SALT_BYTES];
+};
+
+static void *stretch_run(void *arg) {
+    struct stretch *s = arg;
+    mr_client *c = s->client;
+    struct credentials *k = &c->credentials;
+    bool stretched = password_stretch(&s->password, s->salt);
+    client_lock(c);
+    if (k->password && strcmp(k->password->text, s->password.text) == 0)
+        *k->password = s->password;
+    k->stretching = false;
+    k->stretch_failed = !stretched;
+    client_wake(c, 0);
+    client_unlock(c);
+    wipe_free(s, sizeof *s);
+    client_drop(c);
+    return NULL;
+}
+
+int credentials_stretch(mr_client *c, const uint8_t salt[PASSWORD_SALT_BYTES], mr_error *error) {
+    struct credentials *k = &c->credentials;
+    if (k->password->stretched && memcmp(k->password->salt, salt, PASSWORD_SALT_BYTES) == 0) {
+        k->secret = k->password->secret;
+        return MR_OK;
+    }
+    if (k->stretching)
+        return MR_EBUSY;
+    if (k->stretch_failed) {
+        k->stretch_failed = false;
+        return error_set(error, MR_ENOMEMORY, "a password needs 64 MiB of memory");
+    }
+    struct stretch *s = xmalloc(sizeof *s);
+    s->client = c;
+    s->password = *k->password;
+    memcpy(s->salt, salt, sizeof s->salt);
+    int rc = background(c, stretch_run, s);
+    if (rc != 0) {
+        wipe_free(s, sizeof *s);
+        return error_set(error, MR_EIO, TEXT_NO_THREAD, strerror(rc));
+    }
+    k->stretching = true;
+    return MR_EBUSY;
+}
+
+/* --- authorities ---------------------------------------------------------------- */
+
+static void *system_read(void *arg) {
+    mr_client *c = arg;
+    struct credentials *k = &c->credentials;
+    struct err_detail ignored;
+    struct tls_keys *keys = tls_keys_new(&(struct tls_texts){0}, &ignored);
+    client_lock(c);
+    if (keys) {
+        tls_keys_drop(k->system_keys);
+        k->system_keys = keys;
+    }
+    k->reading_system = false;
+    pthread_cond_broadcast(&c->changed);
+    client_unlock(c);
+    client_drop(c);
+    return NULL;
+}
+
+/* A connection uses the system's authorities as they were read last, and has them read for the next one. */
+static struct tls_keys *keys_for(mr_client *c, const char *authorities, struct err_detail *detail) {
+    struct credentials *k = &c->credentials;
+    if (authorities)
+        return tls_keys_new(&(struct tls_texts){.authorities = authorities}, detail);
+    if (!k->system_keys) {
+        k->system_keys = tls_keys_new(&(struct tls_texts){0}, detail);
+        k->system_read_at = clock_now();
+    } else if (!k->reading_system && clock_now() - k->system_read_at > SYSTEM_FRESH_USEC) {
+        k->reading_system = background(c, system_read, c) == 0;
+        k->system_read_at = clock_now();
+    }
+    return k->system_keys ? tls_keys_keep(k->system_keys) : NULL;
+}
+
+/* --- the file or text ----------------------------------------------------------- */
+
 /* NULL, or what is wrong. */
-static const char *read_login(struct credentials_file *f, struct login_secret *secret) {
+static const char *read_login(const struct credentials *k, struct credentials_file *f,
+                              struct login_secret *secret) {
     if (!f->user)
         return NULL;
     if (f->secret)
@@ -22,58 +142,96 @@ static const char *read_login(struct credentials_file *f, struct login_secret *s
                    ? NULL
                    : "the secret is not valid, expected mrs1_ and 43 characters";
     if (!f->password)
-        f->password = getenv("MAILROOM_PASSWORD");
+        f->password = k->environment_password;
     return f->password
                ? password_fault(f->password)
                : "a line 'user' but no line 'secret mrs1_...' or 'password TEXT', and no $MAILROOM_PASSWORD";
 }
 
-/* An unchanged password need not be stretched again. text NULL: there is none. */
-static void set_password(struct credentials *c, const char *text) {
-    if (c->password && (!text || strcmp(c->password->text, text) != 0)) {
-        explicit_bzero(c->password, sizeof *c->password);
-        free(c->password);
-        c->password = NULL;
-    }
-    if (text && !c->password) {
-        c->password = xcalloc(1, sizeof *c->password);
-        snprintf(c->password->text, sizeof c->password->text, "%s", text);
-    }
-}
-
-int credentials_load(struct credentials *c, char **servers, mr_error *error) {
-    struct credentials_file f;
+/* Frees *f. `source` names it in errors. */
+static int take(mr_client *c, struct credentials_file *f, const char *source, char **servers,
+                mr_error *error) {
+    struct credentials *k = &c->credentials;
     struct err_detail detail;
     struct login_secret secret = {0};
-    if (credentials_file_read(c->path, &f, &detail) != ERR_OK)
-        return error_from(error, &detail);
-    const char *wrong = read_login(&f, &secret);
-    struct tls_keys *keys =
-        wrong ? NULL : tls_keys_new(&(struct tls_texts){.authorities = f.authorities}, &detail);
+    const char *wrong = read_login(k, f, &secret);
+    struct tls_keys *keys = wrong ? NULL : keys_for(c, f->authorities, &detail);
     if (keys) {
-        tls_keys_drop(c->security.keys);
-        c->security.keys = keys;
-        c->security.peers = &c->peer;
-        name_copy(c->cluster, f.cluster);
-        c->peer = (struct tls_expect){.cluster = c->cluster, .role = "gateway", .either = f.authorities};
-        c->by_host = true;
-        name_copy(c->user, f.user ? f.user : "");
-        set_password(c, f.password);
-        if (!f.password)
-            c->secret = secret;
-        if (servers && f.servers)
-            *servers = xstrdup(f.servers);
+        tls_keys_drop(k->security.keys);
+        k->security.keys = keys;
+        k->security.peers = &k->peer;
+        name_copy(k->cluster, f->cluster);
+        k->peer = (struct tls_expect){
+            .cluster = k->cluster, .role = "gateway", .host = k->host, .either = f->authorities};
+        name_copy(k->user, f->user ? f->user : "");
+        set_password(k, f->password);
+        if (!f->password)
+            k->secret = secret;
+        if (servers && f->servers)
+            *servers = xstrdup(f->servers);
     }
     login_secret_wipe(&secret);
-    credentials_file_free(&f);
+    credentials_file_free(f);
     return keys ? MR_OK
-                : error_set(error, MR_EINVALID, "credentials %.100s: %.150s", c->path,
+                : error_set(error, MR_EINVALID, "credentials %.100s: %.150s", source,
                             wrong ? wrong : detail.text);
 }
 
-void credentials_free(struct credentials *c) {
-    set_password(c, NULL);
-    login_secret_wipe(&c->secret);
-    tls_keys_drop(c->security.keys);
-    free(c->path);
+static int take_file(mr_client *c, const char *path, char **servers, mr_error *error) {
+    struct credentials_file f;
+    struct err_detail detail;
+    if (credentials_file_read(path, &f, &detail) != ERR_OK)
+        return error_from(error, &detail);
+    return take(c, &f, path, servers, error);
+}
+
+static int take_text(mr_client *c, const char *text, char **servers, mr_error *error) {
+    struct credentials_file f;
+    struct err_detail detail;
+    size_t size = strnlen(text, CREDENTIALS_BYTES_MAX + 1);
+    if (size > CREDENTIALS_BYTES_MAX)
+        return error_set(error, MR_EINVALID, "credentials text: expected at most %d bytes",
+                         CREDENTIALS_BYTES_MAX);
+    if (credentials_file_parse(text, size, &f, &detail) != ERR_OK)
+        return error_set(error, MR_EINVALID, "credentials text: %.200s", detail.text);
+    return take(c, &f, "text", servers, error);
+}
+
+int credentials_open(mr_client *c, const char *path, const char *text, char **servers, mr_error *error) {
+    struct credentials *k = &c->credentials;
+    if (text && path && *path)
+        return error_set(error, MR_EINVALID, "credentials and credentials_text are set, expected one of them");
+    if (!path)
+        path = getenv("MAILROOM_CREDENTIALS");
+    if (!text && (!path || !*path))
+        return MR_OK;
+    const char *password = getenv("MAILROOM_PASSWORD");
+    k->environment_password = password ? xstrdup(password) : NULL;
+    if (text)
+        return take_text(c, text, servers, error);
+    int code = take_file(c, path, servers, error);
+    const char *lasting = code == MR_OK ? credentials_file_lasting(path) : path;
+    if (lasting != path) /* the copy of a pipe: /proc/self/fd/N */
+        fork_closes_now((int)strtol(strrchr(lasting, '/') + 1, NULL, 10), true);
+    k->path = path_absolute(lasting);
+    return code;
+}
+
+int credentials_reload(mr_client *c, mr_error *error) {
+    return c->credentials.path ? take_file(c, c->credentials.path, NULL, error) : MR_OK;
+}
+
+void credentials_end(mr_client *c) {
+    usec_t deadline = clock_now() + CLIENT_GRACE_USEC;
+    while (c->credentials.reading_system && steady_wait(&c->changed, &c->lock, deadline)) {
+    }
+}
+
+void credentials_free(struct credentials *k) {
+    set_password(k, NULL);
+    login_secret_wipe(&k->secret);
+    wipe_free(k->environment_password, k->environment_password ? strlen(k->environment_password) : 0);
+    tls_keys_drop(k->security.keys);
+    tls_keys_drop(k->system_keys);
+    free(k->path);
 }

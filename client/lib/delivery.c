@@ -324,10 +324,14 @@ int mr_message_header(const mr_message *m, size_t i, const char **name, size_t *
     do
         batch_header_next(&at, &n, &v);
     while (i--);
-    *name = n.data;
-    *name_size = n.size;
-    *value = v.data;
-    *value_size = v.size;
+    if (name)
+        *name = n.data;
+    if (name_size)
+        *name_size = n.size;
+    if (value)
+        *value = v.data;
+    if (value_size)
+        *value_size = v.size;
     return 0;
 }
 

@@ -552,6 +552,7 @@ int mr_mailbox_explain(mr_client *c, const char *mailbox, int64_t timeout_ms,
     const mr_mailbox_info *first, *last = NULL;
     if (argument_check(explanation, "explanation", error) != MR_OK)
         return MR_EINVALID;
+    NO_CANCEL;
     *explanation = NULL;
     int code = mr_mailbox_show(c, mailbox, timeout_ms, &first, error);
     if (code != MR_OK)

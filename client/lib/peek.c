@@ -209,6 +209,7 @@ static int check_same_mailbox(const struct peek *p, const mr_mailbox_info *befor
 /* Scheduled messages come first: one that becomes due meanwhile is then read twice, rather than never. */
 int mr_mailbox_read(mr_client *c, const char *mailbox, const char *subscription, mr_visit visit, void *ctx,
                     int64_t timeout_ms, mr_error *error) {
+    NO_CANCEL;
     struct peek p = {.client = c, .timeout_ms = timeout_ms, .visit = visit, .ctx = ctx};
     const mr_mailbox_info *info;
     if (!visit)

@@ -452,6 +452,7 @@ static int node_order(mr_client *c, const char *node, Mr__Request__WhatCase what
     if (argument_check(operation, "operation", error) != MR_OK)
         return MR_EINVALID;
     *operation = 0;
+    NO_CANCEL;
     if (getrandom(token, sizeof *token, 0) != sizeof *token)
         return error_set(error, MR_EIO, "no random numbers");
     int code = name_check("node", node, error);

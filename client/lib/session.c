@@ -46,6 +46,12 @@ static void trouble(mr_client *c, const char *address, const char *text) {
     snprintf(c->trouble, sizeof c->trouble, "%.60s: %.90s", address, text);
 }
 
+/* Call it before the link's descriptor is closed, which happens at the end of the turn at the earliest. */
+static void session_free(struct session *s) {
+    fork_closes_now(s->fd, false);
+    free(s);
+}
+
 /* --- incoming frames ----------------------------------------------------------- */
 
 static size_t limited(uint64_t announced, size_t fallback, size_t most) {
@@ -106,7 +112,7 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
     session_resend_all(c);
     if (old) {
         link_kill(old->link);
-        free(old);
+        session_free(old);
     }
     client_wake(c, 0);
     pthread_cond_broadcast(&c->changed);
@@ -193,24 +199,31 @@ static void forward_delivery(void *ctx, struct link *link, const void *header, s
 
 static void send_hello(struct session *s, struct link *link);
 
+/* Send HELLO if the password is stretched. The time for that does not count against the gateway. */
+static void login_continue(struct session *s) {
+    mr_error error;
+    int code = credentials_stretch(s->client, s->salt, &error);
+    if (code == MR_EBUSY)
+        return;
+    s->since += clock_now() - s->stretch_since;
+    s->stretch_since = 0;
+    if (code == MR_OK)
+        send_hello(s, s->link);
+    else
+        link_close(s->link, (enum err)code, error.text);
+}
+
 static void on_login_terms(void *ctx, struct link *link, const void *header, struct body *body) {
     struct session *s = ctx;
-    struct credentials *k = &s->client->credentials;
     const Mr__LoginTerms *m = header;
-    if (!k->password || s->state == SESSION_HELLO || m->salt.len != PASSWORD_SALT_BYTES) {
+    if (!s->client->credentials.password || s->state == SESSION_HELLO || s->stretch_since ||
+        m->salt.len != PASSWORD_SALT_BYTES) {
         session_refuse(s, "unexpected LOGIN_TERMS");
         return;
     }
-    usec_t began = clock_now();
-    client_unlock(s->client); /* only this thread uses the password */
-    bool stretched = password_stretch(k->password, m->salt.data);
-    client_lock(s->client);
-    s->since += clock_now() - began;
-    k->secret = k->password->secret;
-    if (stretched)
-        send_hello(s, link);
-    else
-        link_close(link, ERR_NO_MEMORY, "a password needs 64 MiB of memory");
+    memcpy(s->salt, m->salt.data, sizeof s->salt);
+    s->stretch_since = clock_now();
+    login_continue(s);
 }
 
 static const frame_handler before_welcome[FRAME_TYPES] = {
@@ -259,6 +272,8 @@ static void send_hello(struct session *s, struct link *link) {
 
 static void on_opened(void *ctx, struct link *link) {
     struct session *s = ctx;
+    s->fd = link_descriptor(link);
+    fork_closes_now(s->fd, true);
     client_lock(s->client);
     if (s->client->credentials.password)
         SEND(link, login_ask, .user = s->client->credentials.user);
@@ -292,7 +307,7 @@ static void session_gone(struct session *s, const char *text) {
         else
             connector_failed(c, now);
     }
-    free(s);
+    session_free(s);
     client_wake(c, 0);
 }
 
@@ -325,14 +340,13 @@ void session_refuse(struct session *s, const char *format, ...) {
 static bool session_secure(mr_client *c, struct link_options *options) {
     struct credentials *k = &c->credentials;
     mr_error error;
-    if (!k->path)
+    if (!k->security.keys)
         return true;
-    if (credentials_load(k, NULL, &error) != MR_OK) {
+    if (credentials_reload(c, &error) != MR_OK) {
         snprintf(c->trouble, sizeof c->trouble, "%.150s", error.text);
         return false;
     }
     connector_host(&c->connector, k->host);
-    k->peer.host = k->by_host ? k->host : NULL;
     options->security = &k->security;
     return true;
 }
@@ -344,6 +358,7 @@ static void session_dial(mr_client *c, usec_t now) {
     c->refused.code = ERR_OK;
     struct session *s = xcalloc(1, sizeof *s);
     s->client = c;
+    s->fd = -1;
     s->since = now;
     snprintf(s->address, sizeof s->address, "%s", url);
     struct link_options options = {.handlers = &handlers,
@@ -354,8 +369,10 @@ static void session_dial(mr_client *c, usec_t now) {
                                    .shows_progress = true};
     options.queued_bytes = 4 * c->buffer_max + 64 * MIB; /* more than window and buffer */
     struct err_detail detail;
+    fork_hold(); /* both steps open a descriptor for a moment */
     bool secured = session_secure(c, &options);
     s->link = secured ? link_dial(c->loop, url, &options, &detail) : NULL;
+    fork_release();
     if (s->link) {
         c->next = s;
         client_wake(c, now + SESSION_HELLO_USEC + 1);
@@ -363,8 +380,9 @@ static void session_dial(mr_client *c, usec_t now) {
     }
     if (secured)
         trouble(c, url, detail.text);
-    free(s);
+    session_free(s);
     connector_failed(c, now);
+    client_wake(c, now);
 }
 
 /* Deadline for opening a session. */
@@ -425,6 +443,10 @@ static void session_watch(struct session *s, usec_t now) {
 void session_tick(mr_client *c, usec_t now) {
     if (c->session)
         session_watch(c->session, now);
+    if (c->next && c->next->stretch_since)
+        login_continue(c->next);
+    if (c->next && c->next->stretch_since)
+        return;
     if (c->next && now > session_due(c->next) + loop_late(c->loop))
         session_kill(c->next, c->credentials.user[0]
                                   ? "no reply to the login in time (after many wrong ones, it takes 10 s)"
@@ -452,6 +474,6 @@ void session_end(mr_client *c) {
         } else {
             link_kill(both[i]->link);
         }
-        free(both[i]);
+        session_free(both[i]);
     }
 }

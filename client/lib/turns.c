@@ -105,6 +105,7 @@ static bool may_turn(mr_client *c) {
 }
 
 int mr_client_turn(mr_client *c) {
+    NO_CANCEL;
     if (!may_turn(c))
         return -1;
     runner_note(c);

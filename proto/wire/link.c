@@ -484,6 +484,10 @@ uint32_t link_level(const struct link *link) {
     return link->level;
 }
 
+int link_descriptor(const struct link *link) {
+    return link->rx.watch.fd;
+}
+
 void link_limit(struct link *link, size_t receive_bytes, size_t send_bytes) {
     if (receive_bytes)
         link->options.frame_bytes = receive_bytes;

@@ -131,6 +131,8 @@ void link_limit(struct link *link, size_t receive_bytes, size_t send_bytes);
 /* The common release level of both sides (base/level.h), negotiated by HELLO; 0 before. */
 void link_set_level(struct link *link, uint32_t level);
 uint32_t link_level(const struct link *link);
+/* The socket, which nng owns. -1: not connected, or not known (descriptor.h). */
+int link_descriptor(const struct link *link);
 
 /* Queue one frame. header may be NULL (0 bytes). Takes a reference to each body until it is written;
  * NULL bodies are skipped. Never blocks.

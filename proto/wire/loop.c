@@ -255,6 +255,10 @@ int loop_descriptor(const struct loop *loop) {
     return loop->epoll_fd;
 }
 
+int loop_inbox_descriptor(const struct loop *loop) {
+    return loop->inbox_fd;
+}
+
 usec_t loop_due(const struct loop *loop) {
     return loop->first || loop->deferred_first ? loop->now : timers_next(loop); /* something is left over */
 }

@@ -94,8 +94,8 @@ struct loop_options {
 };
 
 /* Block all signals except those of faults in the calling thread. Call it before the first link,
- * listener or thread, because new threads inherit the mask. Only for the broker's processes: a program
- * that uses the client library decides itself. */
+ * listener or thread, because new threads inherit the mask. The client library restores the
+ * program's mask afterwards. */
 void loop_block_signals(void);
 
 /* Ends the process if the system has no descriptor or memory left. options may be NULL; copied. */
@@ -114,6 +114,8 @@ void loop_turn(struct loop *loop, usec_t wait);
 /* For owners with their own event loop: a turn is needed when this descriptor is readable, and at this time. */
 int loop_descriptor(const struct loop *loop);
 usec_t loop_due(const struct loop *loop);
+/* The loop's only other descriptor. */
+int loop_inbox_descriptor(const struct loop *loop);
 /* Run turns until no link and no listener is left, for at most `timeout` usec. True: none is left.
  * Close them first. */
 bool loop_drain(struct loop *loop, usec_t timeout);

@@ -4,6 +4,7 @@
 #include <arpa/inet.h>
 #include <netdb.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -117,7 +118,12 @@ static void lookup_start(struct resolver *r) {
         .lock = PTHREAD_MUTEX_INITIALIZER, .loop = r->loop, .done.fire = on_looked_up, .resolver = r};
     memcpy(l->host, r->host, sizeof l->host);
     memcpy(l->port, r->port, sizeof l->port);
-    if (pthread_create(&thread, NULL, look_up, l) == 0) {
+    sigset_t before; /* the loop may run on a program's thread, which takes signals */
+    pthread_sigmask(SIG_BLOCK, NULL, &before);
+    loop_block_signals();
+    int rc = pthread_create(&thread, NULL, look_up, l);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    if (rc == 0) {
         pthread_detach(thread);
         r->lookup = l;
     } else {

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The library as a guest in the program's process: its threads, signals, cancellation, fork and dlclose. */
+#ifndef MAILROOM_CLIENT_HOST_H
+#define MAILROOM_CLIENT_HOST_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+
+#include "client/include/mailroom.h"
+
+/* ---- host.c ---- */
+
+/* Prepare the process for its first client; later calls do nothing. MR_EIO: it has no room for nng's threads
+ * or descriptors now, and the call may be repeated. */
+int host_start(mr_error *error);
+
+/* Start a thread with a name and with all signals blocked except those of faults. Returns 0 or an errno
+ * value. */
+int thread_spawn(void *(*run)(void *), void *arg, pthread_t *thread);
+
+/* pthread_cancel has no effect between these two calls, which nest. The client's lock and each wait use them.
+ * A public function that reaches another cancellation point (close, poll, getrandom, a callback) begins with
+ * NO_CANCEL, which lasts until the end of its block. */
+int cancel_hold(void);
+void cancel_release(const int *unused);
+#define NO_CANCEL __attribute__((cleanup(cancel_release), unused)) const int cancel_held = cancel_hold()
+
+/* A copy of `path` that names the same file after chdir. Free it. */
+char *path_absolute(const char *path);
+
+/* ---- fork.c ---- */
+
+/* Set in a child that was forked after fork_watch. Calling getpid() in each function instead would cost more
+ * than the rest of a publish. */
+extern atomic_bool forked;
+void fork_watch(void);
+
+/* No fork happens between these two calls. Do not take a client's lock between them. */
+void fork_hold(void);
+void fork_release(void);
+/* Whether a forked child closes this descriptor; -1 is ignored. Call it between the two calls above, together
+ * with the call that opens or closes the descriptor. */
+void fork_closes(int fd, bool closes);
+/* The same for a descriptor that someone else opens earlier and closes later. It makes the two calls itself.
+ */
+void fork_closes_now(int fd, bool closes);
+/* nng has just started, and has probably taken these two numbers for its poller. */
+void fork_closes_nng(int epoll_fd, int event_fd);
+
+#endif
