@@ -3,7 +3,7 @@ project('mailroom', 'c',
   version: '0.3.0',
   license: 'Apache-2.0',
   meson_version: '>= 1.0',
-  default_options: ['c_std=gnu11', 'warning_level=2', 'buildtype=debugoptimized'])
+  default_options: ['c_std=gnu11', 'warning_level=2', 'buildtype=debugoptimized', 'pkgconfig.relocatable=true'])
 
 cc = meson.get_compiler('c')
 fs = import('fs')
@@ -18,25 +18,34 @@ if get_option('fuzz')
   add_project_arguments('-fsanitize=fuzzer-no-link', language: 'c')
 endif
 
+# A subproject is only the library, unless more is asked for.
+wanted = meson.is_subproject() ? ['true'] : ['true', 'auto']
+with_broker = get_option('broker') in wanted
+with_cli = get_option('cli') in wanted
+
 dep_nng = cc.find_library('nng', has_headers: ['nng/nng.h'])
 dep_protobuf = dependency('libprotobuf-c')
 dep_isal = dependency('libisal')
 dep_xxhash = dependency('libxxhash')
 dep_sodium = dependency('libsodium')
-dep_jansson = dependency('jansson')
-dep_curses = dependency('ncursesw')
 dep_gnutls = dependency('gnutls', version: '>= 3.7.2')
 dep_threads = dependency('threads')
+if with_broker or with_cli
+  dep_jansson = dependency('jansson')
+endif
+if with_cli
+  dep_curses = dependency('ncursesw')
+endif
 
-root = get_option('broker') ? include_directories('.', 'proto', 'broker') : include_directories('.', 'proto')
+root = with_broker ? include_directories('.', 'proto', 'broker') : include_directories('.', 'proto')
 
 # One static library for each folder, lowest first. A folder may include only the folders
 # named in its own meson.build; tests/include_directions checks this.
 subdir('proto')
 subdir('client')
-if get_option('broker')
+if with_broker
   subdir('broker')
-  if get_option('tests').allowed()
+  if with_cli and get_option('tests').allowed() and not meson.is_subproject()
     subdir('tests')
   endif
 endif

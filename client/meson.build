@@ -5,22 +5,32 @@ foreach name, ends : {'bin to lib': ['bindir', 'libdir'], 'lib to include': ['li
     get_option('prefix') / get_option(ends[1]), check: true).stdout().strip()}
 endforeach
 
-foreach folder : ['lib', 'json', 'cli', 'examples']
-  if fs.exists(folder / 'meson.build')
-    subdir(folder)
-  endif
-endforeach
-install_man('man/mailroom.3', 'man/mailroomd.8')
-custom_target('mailroom.1', input: 'man/mailroom.1.in', output: 'mailroom.1', capture: true,
-  command: [find_program('man/add-commands'), '@INPUT@', mailroom_cli],
-  install: true, install_dir: get_option('mandir') / 'man1')
+subdir('lib')
+if with_broker or with_cli
+  subdir('json')
+endif
 
-foreach shell, path : {'bash': 'bash-completion/completions/mailroom', 'zsh': 'zsh/site-functions/_mailroom'}
-  custom_target(shell + '-completion', output: fs.name(path), capture: true, command: [mailroom_cli, 'completion', shell],
-    install: true, install_dir: get_option('datadir') / fs.parent(path))
-endforeach
+if with_cli
+  subdir('cli')
+  install_man('man/mailroomd.8')
+  custom_target('mailroom.1', input: 'man/mailroom.1.in', output: 'mailroom.1', capture: true,
+    command: [find_program('man/add-commands'), '@INPUT@', mailroom_cli],
+    install: true, install_dir: get_option('mandir') / 'man1')
+  foreach shell, path : {'bash': 'bash-completion/completions/mailroom', 'zsh': 'zsh/site-functions/_mailroom'}
+    custom_target(shell + '-completion', output: fs.name(path), capture: true, command: [mailroom_cli, 'completion', shell],
+      install: true, install_dir: get_option('datadir') / fs.parent(path))
+  endforeach
+endif
+
+if not meson.is_subproject()
+  subdir('examples')
+  install_subdir('examples', exclude_files: 'meson.build', install_dir: get_option('datadir') / 'doc/mailroom')
+  custom_target('man3', input: ['include/mailroom.h', 'man/mailroom.3.in'], output: 'man3',
+    command: [find_program('man/from-header'), '@INPUT@', '@OUTPUT@'], install: true, install_dir: get_option('mandir'))
+endif
 
 foreach name : ['mailroom-config.cmake', 'mailroom-config-version.cmake']
   configure_file(input: 'cmake' / name + '.in', output: name, install_dir: get_option('libdir') / 'cmake/mailroom',
-    configuration: {'VERSION': meson.project_version(), 'LIB_TO_INCLUDE': relative['lib to include']})
+    configuration: {'VERSION': meson.project_version(), 'LIB_TO_INCLUDE': relative['lib to include'],
+      'STATIC_NEEDS': ';'.join(static_needs)})
 endforeach

@@ -11,7 +11,7 @@ libmailroom = shared_library('mailroom', mailroom_sources,
   link_args: '-Wl,--version-script=' + meson.current_source_dir() / 'exports.map', link_depends: 'exports.map',
   version: meson.project_version(), soversion: '0', install: true)
 
-mailroom = declare_dependency(link_with: libmailroom, include_directories: root)
+mailroom = declare_dependency(link_with: libmailroom, include_directories: [root, include_directories('../include')])
 
 # The static library is one object whose hidden symbols are made local, so that
 # names like loop_new do not meet those of the program it is linked into.
@@ -24,15 +24,29 @@ libmailroom_static = custom_target('libmailroom.a', command: one_object,
   input: libmailroom.extract_all_objects(recursive: false), output: 'libmailroom.a', depends: libmailroom,
   install: true, install_dir: get_option('libdir'), build_by_default: true)
 
-# The same with the calls of proxy.h, for the broker's own processes.
-proxy_calls = static_library('proxy', 'proxy.c',
-  include_directories: [root, include_directories('../include')], dependencies: [base, batch, login, wire])
-libmailroom_proxy = custom_target('libmailroom-proxy.a', command: one_object,
-  input: [libmailroom.extract_all_objects(recursive: false), proxy_calls.extract_all_objects(recursive: false)],
-  output: 'libmailroom-proxy.a', depends: [libmailroom, proxy_calls])
+static_needs = ['-lnng', '-lgnutls', '-lprotobuf-c', '-lisal', '-lsodium', '-lxxhash', '-lpthread']
+
+# For projects that have this one as a subproject. The first override is the one for a plain dependency('mailroom').
+mailroom_dep = declare_dependency(link_with: libmailroom, include_directories: '../include')
+mailroom_static_dep = declare_dependency(link_with: libmailroom_static, include_directories: '../include',
+  dependencies: [dep_nng, dep_gnutls, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_threads])
+foreach static : get_option('default_library') == 'static' ? [true, false] : [false, true]
+  meson.override_dependency('mailroom', static ? mailroom_static_dep : mailroom_dep, static: static)
+endforeach
+
+# The static library with the calls of proxy.h, for the broker's own processes.
+if with_broker
+  proxy_calls = static_library('proxy', 'proxy.c',
+    include_directories: [root, include_directories('../include')], dependencies: [base, batch, login, wire])
+  libmailroom_proxy = custom_target('libmailroom-proxy.a', command: one_object,
+    input: [libmailroom.extract_all_objects(recursive: false), proxy_calls.extract_all_objects(recursive: false)],
+    output: 'libmailroom-proxy.a', depends: [libmailroom, proxy_calls])
+endif
 
 install_headers('../include/mailroom.h')
 import('pkgconfig').generate(libmailroom,
   name: 'mailroom', filebase: 'mailroom',
   description: 'publish to and consume from mailboxes of a mailroom cluster',
-  libraries_private: ['-lnng', '-lgnutls', '-lprotobuf-c', '-lisal', '-lsodium', '-lxxhash', '-lpthread'])
+  libraries_private: static_needs,
+  unescaped_variables: {'static_libs': ' '.join(['${libdir}/libmailroom.a'] + static_needs)},
+  unescaped_uninstalled_variables: {'static_libs': ' '.join([libmailroom_static.full_path()] + static_needs)})
