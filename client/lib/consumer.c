@@ -463,6 +463,9 @@ static int consumer_begin(mr_client *c, const char *mailbox, const mr_consumer_o
     uint8_t id[16];
     int code = options_copy(&o, sizeof o, options, "options", error);
     if (code == MR_OK)
+        code = flags_check(o.flags, MR_CONSUMER_EXCLUSIVE | MR_CONSUMER_PASSIVE | MR_CONSUMER_FREE_NACKS,
+                           "options.flags", error);
+    if (code == MR_OK)
         code = address_check(mailbox, error);
     if (code == MR_OK && o.subscription)
         code = name_check("subscription", o.subscription, error);
