@@ -12,5 +12,8 @@ shared_module('plugin_static', 'plugin.c', name_prefix: '', include_directories:
 # With the stalls linked in, because the sanitizers do not let them be preloaded.
 host_threads = executable('threads', 'threads.c', '../stalls/stalls.c', c_args: '-U_FORTIFY_SOURCE',
   include_directories: host_include, export_dynamic: true, dependencies: [mailroom, dep_threads, host_dl])
-test('library_threads', find_program('run'), args: ['--program', host_threads], depends: host_threads,
-  suite: 'cluster', timeout: 180)
+# A program with a sanitizer gets the nodes of the main build.
+host_nodes = get_option('b_sanitize') == 'none' ? [mailroomd, mailroom_cli] : []
+host_env = host_nodes.length() > 0 ? {'MAILROOMD': mailroomd.full_path(), 'MAILROOM': mailroom_cli.full_path()} : {}
+test('library_threads', find_program('run'), args: ['--program', host_threads], env: host_env,
+  depends: [host_threads, host_nodes], suite: 'cluster', timeout: 180)

@@ -20,6 +20,8 @@ SANITIZERS = {
 }
 THREADED = ('tests/unit/wire/', 'journal_thread', 'journal_stress', 'tests/unit/client/')
 ELSEWHERE = ('client_cli',)  # drives the command line tool, a process of its own
+WITH_NODES = ('library_threads',)  # the program has the sanitizer, and its nodes are those of the main build
+NODES = ['broker/mailroomd', 'client/cli/mailroom']
 SLOWER = 5  # multiplies the timeouts of meson.build: they only end a test that hangs
 BUILDS_FIRST = 10_000
 
@@ -78,7 +80,7 @@ def sanitized(kind: str, names: list[str]) -> Job:
 
     def wanted(test: Test) -> bool:
         program = test['cmd'][0]
-        if f'{kind}:{test["name"]}' in names:
+        if f'{kind}:{test["name"]}' in names or (kind in names and test['name'] in WITH_NODES):
             return True
         if kind not in names or not program.startswith(str(ROOT / folder)):
             return False
@@ -120,6 +122,8 @@ def plan(names: list[str]) -> list[Job]:
         others.append(Job('lint', [sys.executable, 'tests/lint'], 'computes'))
         others.append(Job('lint:planted', [sys.executable, 'tests/linters/planted_test.py'], 'computes'))
     main = [name for name in names if name not in ('fuzz', 'clang', 'lint') and name.split(':')[0] not in SANITIZERS]
-    if not main and 'lint' not in names:
-        return others
-    return [build('build', [], lambda: main_tests(main) + others)]
+    if main or 'lint' in names:
+        return [build('build', [], lambda: main_tests(main) + others)]
+    if any(name in SANITIZERS or name.split(':')[-1] in WITH_NODES for name in names):
+        return [build('build', [], lambda: others, targets=lambda: NODES)]
+    return others
