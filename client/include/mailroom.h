@@ -192,7 +192,7 @@ typedef void (*mr_done)(void *ctx, const mr_error *error);
 enum {
     MR_NOTICE_CONNECTED = 1,      /* also after a move to another node */
     MR_NOTICE_DISCONNECTED = 2,   /* or cannot connect; the library keeps trying */
-    MR_NOTICE_CONSUMER_ENDED = 3, /* or a temporary mailbox, without being closed */
+    MR_NOTICE_CONSUMER_ENDED = 3, /* or a temporary mailbox, unless closed or stopped */
     MR_NOTICE_PUBLISH_FAILED = 4, /* a message that has no callback */
     MR_NOTICE_SETTLE_TOO_LATE = 5 /* a message's lease had ended */
 };
@@ -609,6 +609,7 @@ MR_API int mr_request(mr_client *client, const char *exchange, const char *name,
 /* Called exactly once, on the client's thread: with the reply, which you free, or with the error. */
 typedef void (*mr_replied)(void *ctx, mr_message *reply, const mr_error *error);
 /* mr_request without waiting: `replied` gets the result. */
+/* Like mr_request. It waits only for room in the buffer, as mr_publish_async does. */
 MR_API int mr_request_async(mr_client *client, const char *exchange, const char *name,
                             const mr_publication *request, int64_t timeout_ms, mr_replied replied, void *ctx,
                             mr_error *error);
@@ -1365,8 +1366,8 @@ MR_API int mr_temporary_open_async(mr_client *client, const char *name, const mr
 MR_API const char *mr_temporary_name(const mr_temporary *temporary);
 /* MR_OK while the mailbox exists. */
 MR_API int mr_temporary_error(mr_temporary *temporary, mr_error *error);
-/* Free the handle and wait until the mailbox is deleted. With a timeout of 0, that happens in the
- * background. NULL is allowed. */
+/* Free the handle, whatever this returns, and wait until the mailbox is deleted. With a timeout of 0,
+ * or after an error, that happens in the background. NULL is allowed. */
 MR_API int mr_temporary_close(mr_temporary *temporary, int64_t timeout_ms, mr_error *error);
 
 /* ------------------------------------------------------------- for proxies */

@@ -158,7 +158,7 @@ void callback_push(mr_client *c, struct callback *b) {
         c->callbacks = b;
     c->callbacks_last = b;
     c->callbacks_pushed++;
-    c->completing++;
+    c->completing += !b->notice;
 }
 
 struct callback *callback_copy(const struct callback *b) {
@@ -173,10 +173,11 @@ static bool callbacks_run(mr_client *c) {
     client_unlock(c);
     if (!b)
         return false;
-    uint32_t count = 0;
+    uint32_t count = 0, notices = 0;
     for (; b; b = next, count++) {
         const mr_error *error = b->error.code ? &b->error : NULL;
         next = b->next;
+        notices += b->notice != 0;
         if (b->settled)
             b->settled(b->ctx, b->result, error);
         else if (b->opened)
@@ -200,7 +201,7 @@ static bool callbacks_run(mr_client *c) {
     }
     client_lock(c);
     c->callbacks_done += count;
-    c->completing -= count;
+    c->completing -= count - notices;
     completions_end(c);
     client_unlock(c);
     return true;

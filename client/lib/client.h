@@ -106,7 +106,7 @@ int address_check(const char *mailbox, mr_error *error); /* a mailbox's name, or
 #define TEXT_CLOSED    "the client was closed"
 #define TEXT_TIMED_OUT "timed out: %s"
 #define TEXT_NO_REPLY  "no reply from the cluster"
-#define TEXT_BLOCKED   "the client's thread is blocked in a callback"
+#define TEXT_BLOCKED   "the client's thread is blocked in a callback, or its borrowed loop gets no turns"
 #define TEXT_NO_RANDOM "cannot get random bytes: %s"
 #define TEXT_NO_THREAD "cannot start a thread: %s"
 #define TEXT_NO_FD     "cannot open a descriptor: %s"

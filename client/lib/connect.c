@@ -167,8 +167,10 @@ void connector_failed(mr_client *c, usec_t now) {
     if (k->begun && resolver_has_next(k->servers[k->at].resolver))
         return; /* another address of the same name */
     bool out_of_reach = k->indirect && k->at >= k->configured && now - k->dialled_at >= k->patience;
-    if (++k->tried >= k->count || out_of_reach)
+    if (++k->tried >= k->count || out_of_reach) {
+        notice_disconnected(c, MR_ECLOSED);
         connector_wait(c, now);
+    }
     connector_advance(k);
 }
 

@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/xalloc.h"
 #include "client/lib/client.h"
 
 /* Late settlements beyond this many in one turn are only counted. The other kinds are bounded by their
@@ -22,9 +21,7 @@ void notice_run(mr_client *c, int kind, const mr_error *detail) {
 static void notice_push(mr_client *c, int kind, const mr_error *detail) {
     if (!c->notice)
         return;
-    struct callback *b = xmalloc(sizeof *b);
-    *b = (struct callback){.notice = kind, .error = *detail};
-    callback_push(c, b);
+    callback_push(c, callback_copy(&(struct callback){.notice = kind, .error = *detail}));
     client_kick(c);
 }
 
@@ -47,7 +44,7 @@ void notice_disconnected(mr_client *c, int code) {
 
 void notice_consumer_ended(const mr_consumer *k) {
     mr_error detail;
-    if (!k->opened || k->leaving || k->orphan || k->role == ROLE_REPLIES ||
+    if (!k->opened || k->stopped || k->leaving || k->orphan || k->role == ROLE_REPLIES ||
         k == replies_owner(k->client))
         return;
     if (k->role == ROLE_OWNER)

@@ -32,6 +32,7 @@ struct replies {
     mr_temporary *owner; /* these two may have ended */
     mr_consumer *consumer;
     struct request *requests;
+    struct mailbox_settings settings;
 };
 
 static void request_end(struct request *r, mr_message *reply, int code, const char *text) {
@@ -81,8 +82,25 @@ const mr_consumer *replies_owner(const mr_client *c) {
     return c->replies && c->replies->owner ? &c->replies->owner->consumer : NULL;
 }
 
+static void on_created(mr_client *c, const struct waiter *result);
+
+static void request_mailbox(mr_client *c) {
+    Mr__Settings wire;
+    Mr__MailboxCreate what = MR__MAILBOX_CREATE__INIT;
+    settings_fill_message(&c->replies->settings, &wire);
+    what.name = c->replies->mailbox;
+    what.settings = &wire;
+    c->replies->state = REPLIES_CREATING;
+    call_background(c, MR__REQUEST__WHAT_MAILBOX_CREATE, &what, on_created);
+}
+
 static void on_created(mr_client *c, const struct waiter *result) {
     struct replies *all = c->replies;
+    bool unanswered = result->error.code == MR_ETIMEOUT || result->error.code == MR_EUNKNOWN;
+    if (unanswered && all->requests && !c->stopping) { /* requests have their own deadlines */
+        request_mailbox(c);
+        return;
+    }
     int code = result->error.code ? result->error.code : c->stopping ? MR_ECANCELLED : MR_OK;
     all->state = code ? REPLIES_NONE : REPLIES_OPEN;
     if (code) {
@@ -103,9 +121,6 @@ void replies_ended(mr_consumer *k) {
 
 static int replies_create(mr_client *c, mr_error *error) {
     struct replies *all = c->replies;
-    struct mailbox_settings settings;
-    Mr__Settings wire;
-    Mr__MailboxCreate what = MR__MAILBOX_CREATE__INIT;
     if (all->owner) {
         consumer_abandon(all->consumer);
         consumer_drop(all->consumer);
@@ -113,17 +128,13 @@ static int replies_create(mr_client *c, mr_error *error) {
         consumer_drop(&all->owner->consumer);
         all->owner = NULL;
     }
-    settings_default(&settings);
-    settings.durability = DURABILITY_WRITTEN;
-    if (temporary_draw(all->owner_id, &settings, all->mailbox, error) != MR_OK ||
+    settings_default(&all->settings);
+    all->settings.durability = DURABILITY_WRITTEN;
+    if (temporary_draw(all->owner_id, &all->settings, all->mailbox, error) != MR_OK ||
         consumer_draw_id(all->consumer_id, error) != MR_OK)
         return MR_EIO;
     route_name_tag(all->mailbox, sizeof all->mailbox, c->credentials.user);
-    settings_fill_message(&settings, &wire);
-    what.name = all->mailbox;
-    what.settings = &wire;
-    all->state = REPLIES_CREATING;
-    call_background(c, MR__REQUEST__WHAT_MAILBOX_CREATE, &what, on_created);
+    request_mailbox(c);
     return MR_OK;
 }
 

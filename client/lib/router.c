@@ -365,7 +365,7 @@ static void on_polled(mr_client *c, const struct waiter *result) {
     struct router *r = c->router;
     usec_t until = r->polled_at + ROUTER_POLL_USEC;
     r->polled_at = 0;
-    if (r->state != ROUTER_POLLS)
+    if (r->state != ROUTER_POLLS || result->error.code == MR_ETIMEOUT) /* messages have their own deadlines */
         return;
     Mr__Response *m =
         result->error.code ? NULL : mr__response__unpack(NULL, result->answer_size, result->answer);

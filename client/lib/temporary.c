@@ -165,6 +165,7 @@ int mr_temporary_close(mr_temporary *temporary, int64_t timeout_ms, mr_error *er
     if (code == MR_OK && timeout_ms && mr_consumer_error(k, NULL) == MR_OK) {
         client_lock(k->client);
         Mr__MailboxName what = deletion_of(k);
+        k->stopped = true; /* its end is no news */
         client_unlock(k->client);
         code = call_run(k->client, MR__REQUEST__WHAT_MAILBOX_DELETE, &what, timeout_ms, NULL, error);
     }
