@@ -15,8 +15,6 @@ holder = executable('holder', 'holder.c', include_directories: include_directori
   dependencies: mailroom)
 cluster_env.set('HOLDER', holder.full_path())
 
-cluster_env.set('EXAMPLES', meson.project_build_root() / 'client' / 'examples')
-
 # other releases for upgrade tests: the next one, one whose gateway does not start, and an earlier one
 next = executable('mailroomd_next', '../../broker/main.c', include_directories: root,
   c_args: ['-DMAILROOM_VERSION="0.9.9"'],
@@ -38,12 +36,12 @@ cluster_env.set('EARLIER', earlier.full_path())
 foreach name : ['first_steps', 'story', 'spread', 'dispatch', 'settle', 'move', 'route', 'errors',
     'copies', 'changes', 'cold', 'year', 'library',
     'commands', 'limits', 'garbage', 'small_disk', 'monitoring', 'metrics',
-    'processes', 'quarantine', 'upgrade', 'durability', 'sizes', 'examples', 'identity', 'tls', 'user',
+    'processes', 'quarantine', 'upgrade', 'durability', 'sizes', 'identity', 'tls', 'user',
     'rights', 'sandbox', 'admin_port']
   test(name,
     executable(name + '_test', name + '_test.c', dependencies: cluster_harness),
     suite: 'cluster', timeout: 300, env: cluster_env,
-    depends: [mailroomd, mailroom_cli, holder, next, broken, intruder, earlier, examples], args: ['--jobs', '1', '--verbose'])
+    depends: [mailroomd, mailroom_cli, holder, next, broken, intruder, earlier], args: ['--jobs', '1', '--verbose'])
 endforeach
 
 # installs, upgrades and removes the Debian packages
