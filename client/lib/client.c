@@ -356,6 +356,8 @@ int mr_client_open(const mr_client_options *options, mr_client **client, mr_erro
     int code = options_copy(&o, sizeof o, options, "options", error);
     if (code == MR_OK)
         code = flags_check(o.flags, MR_CLIENT_ANY_ID, "options.flags", error);
+    if (code == MR_OK)
+        code = host_check_memory(error);
     if (code != MR_OK)
         return code;
     mr_client *c = client_new();

@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "base/xalloc.h"
@@ -24,9 +25,10 @@
 enum {
     NNG_THREADS_FIXED = 7, /* poller, reaper, timer and four resolvers */
     NNG_THREADS_TASKS_MAX = 16,
-    NNG_THREADS_EXPIRY_MAX = NNG_MAJOR_VERSION == 1 && NNG_MINOR_VERSION < 8 ? 256 : 8,
+    NNG_THREADS_EXPIRY_MAX = NNG_MAJOR_VERSION == 1 && NNG_MINOR_VERSION < 6 ? 256 : 8,
     HOST_THREADS_OWN = 2 /* the client's, and one that looks up a name or stretches a password */
 };
+#define HOST_MEMORY_BYTES (16 * MIB) /* of address space, for a client to connect and work */
 #define HOST_REAPED_USEC (1 * USEC_S) /* under a debugger, a thread that has ended may stay for longer */
 
 /* --- threads ---------------------------------------------------------------- */
@@ -65,6 +67,22 @@ void cancel_release(const int *unused) {
 }
 
 /* --- starting nng ------------------------------------------------------------- */
+
+static int memory_reserve(void **memory, mr_error *error) {
+    *memory = mmap(NULL, HOST_MEMORY_BYTES, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    if (*memory != MAP_FAILED)
+        return MR_OK;
+    return error_set(error, MR_EIO, "a client needs %d MiB of address space: %s",
+                     (int)(HOST_MEMORY_BYTES / MIB), strerror(errno));
+}
+
+int host_check_memory(mr_error *error) {
+    void *memory;
+    int code = memory_reserve(&memory, error);
+    if (code == MR_OK)
+        munmap(memory, HOST_MEMORY_BYTES);
+    return code;
+}
 
 static long at_most(long value, long most) {
     return value < most ? value : most;
@@ -118,7 +136,11 @@ static int threads_try(size_t count) {
 /* With signals blocked, because nng's threads inherit the mask. */
 static int nng_start(mr_error *error) {
     size_t count = threads_needed();
+    void *memory;
+    if (memory_reserve(&memory, error) != MR_OK)
+        return MR_EIO;
     int rc = threads_try(count);
+    munmap(memory, HOST_MEMORY_BYTES);
     if (rc != 0)
         return error_set(error, MR_EIO, "cannot start the %zu threads that the first client needs: %s", count,
                          strerror(rc));

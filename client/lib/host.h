@@ -11,6 +11,8 @@
 
 /* ---- host.c ---- */
 
+/* MR_EIO: so little address space is left that a new client would run out of memory at once. */
+int host_check_memory(mr_error *error);
 /* Prepare the process for its first client; later calls do nothing. MR_EIO: it has no room for nng's threads
  * or descriptors now, and the call may be repeated. */
 int host_start(mr_error *error);

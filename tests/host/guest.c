@@ -246,15 +246,17 @@ static int with_descriptors(long more) {
     return open_limited(limits_lift);
 }
 
+/* With small stacks, the threads may fit although little is left for the heap. */
 static int with_stacks(long more) {
     char pages[64] = "";
-    size_t stack;
+    const size_t stack = (size_t)256 * 1024;
     pthread_attr_t attr;
-    pthread_getattr_default_np(&attr);
-    pthread_attr_getstacksize(&attr, &stack);
+    pthread_attr_init(&attr);
+    pthread_attr_setstacksize(&attr, stack);
+    pthread_setattr_default_np(&attr);
     int fd = open("/proc/self/statm", O_RDONLY);
     REQUIRE(read(fd, pages, sizeof pages - 1) > 0, "%s", strerror(errno));
-    limit_set(RLIMIT_AS, strtoul(pages, NULL, 10) * (rlim_t)getpagesize() + (rlim_t)(more + 1) * stack);
+    limit_set(RLIMIT_AS, strtoul(pages, NULL, 10) * (rlim_t)getpagesize() + (rlim_t)more * stack);
     return open_limited(limits_lift);
 }
 
@@ -264,7 +266,7 @@ static void sweep(int (*with)(long)) {
     for (long more = 0; opened < 3; more++) {
         int result = in_child(with, more);
         REQUIRE(result == REFUSED || (result == OPENED && more > 0), "exit code %d with %ld", result, more);
-        REQUIRE(more < 400, "no client opens");
+        REQUIRE(more < 1000, "no client opens");
         opened += result == OPENED;
     }
 }
