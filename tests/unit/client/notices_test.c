@@ -229,12 +229,23 @@ GATEWAY_STORY(notices, only_a_temporary_mailbox_that_was_not_closed_has_ended) {
     SAYS(seen[MR_NOTICE_CONSUMER_ENDED].last, MR_ENOTFOUND, "temporary mailbox 'lost'");
 }
 
-static atomic_bool may_return;
+static pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER;
 
 /* It breaks the rule that callbacks do not block. */
-static void block(void *f, int kind, const mr_error *detail) {
+static void block(void *ctx, int kind, const mr_error *detail) {
     seen[kind].count++;
-    FAKE_WAIT((struct fake *)f, may_return);
+    pthread_mutex_lock(&gate);
+    pthread_mutex_unlock(&gate);
+}
+
+/* Its first notice returns when the test unlocks the gate. */
+static mr_client *blocked_client(struct fake *f) {
+    mr_client_options o = {.struct_size = sizeof o, .servers = f->address, .notice = block};
+    mr_client *client;
+    pthread_mutex_lock(&gate);
+    cr_assert(mr_client_open(&o, &client, NULL) == MR_OK);
+    FAKE_WAIT(f, seen[MR_NOTICE_CONNECTED].count);
+    return client;
 }
 
 static void on_last(void *ended, const mr_error *failure) {
@@ -242,26 +253,19 @@ static void on_last(void *ended, const mr_error *failure) {
 }
 
 GATEWAY_STORY(notices, none_begins_after_close) {
-    mr_client_options o = {.struct_size = sizeof o, .servers = f->address, .notice = block, .ctx = f};
-    mr_client *client;
+    mr_client *client = blocked_client(f);
     static atomic_bool ended;
-    cr_assert(mr_client_open(&o, &client, NULL) == MR_OK);
-    FAKE_WAIT(f, seen[MR_NOTICE_CONNECTED].count);
     cr_assert(mr_publish_async(client, "orders", &job, WAIT, 0, NULL, NULL, NULL) == MR_OK);
     cr_assert(mr_client_flush_async(client, WAIT, on_last, &ended, NULL) == MR_OK);
     cr_expect(mr_client_close(client, 0, NULL) == MR_EUNKNOWN);
-    may_return = true;
+    pthread_mutex_unlock(&gate);
     FAKE_WAIT(f, ended);
     cr_expect(seen[MR_NOTICE_PUBLISH_FAILED].count == 0);
 }
 
 GATEWAY_STORY(notices, a_notice_is_no_unanswered_request) {
-    mr_client_options o = {.struct_size = sizeof o, .servers = f->address, .notice = block, .ctx = f};
-    mr_client *client;
-    cr_assert(mr_client_open(&o, &client, NULL) == MR_OK);
-    FAKE_WAIT(f, seen[MR_NOTICE_CONNECTED].count);
-    cr_expect(mr_client_close(client, 0, NULL) == MR_OK);
-    may_return = true;
+    cr_expect(mr_client_close(blocked_client(f), 0, NULL) == MR_OK);
+    pthread_mutex_unlock(&gate);
 }
 
 static void answer_if_deadline_is_near(struct fake *f, struct link *link, const Mr__Request *m) {
