@@ -5,6 +5,8 @@
 
 #include "wire/resolver.h"
 
+enum { ADDRESS_BYTES_MAX = 300 };
+
 struct connector_server {
     char *address;
     struct resolver *resolver; /* NULL: not tried yet */

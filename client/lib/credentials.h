@@ -4,6 +4,10 @@
 #define MAILROOM_CLIENT_CREDENTIALS_H
 
 #include "base/password.h"
+#include "client/include/mailroom.h"
+#include "client/lib/connect.h"
+#include "wire/link.h"
+#include "wire/tls.h"
 
 struct credentials {
     char *path;                    /* absolute; NULL: there is no file */

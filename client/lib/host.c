@@ -28,8 +28,8 @@ enum {
     NNG_THREADS_EXPIRY_MAX = NNG_MAJOR_VERSION == 1 && NNG_MINOR_VERSION < 6 ? 256 : 8,
     HOST_THREADS_OWN = 2 /* the client's, and one that looks up a name or stretches a password */
 };
-#define HOST_MEMORY_BYTES (16 * MIB) /* of address space, for a client to connect and work */
-#define HOST_REAPED_USEC (1 * USEC_S) /* under a debugger, a thread that has ended may stay for longer */
+#define HOST_MEMORY_BYTES (16 * MIB)   /* of address space, for a client to connect and work */
+#define HOST_REAPED_USEC  (1 * USEC_S) /* under a debugger, a thread that has ended may stay for longer */
 
 /* --- threads ---------------------------------------------------------------- */
 
