@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <sys/epoll.h>
@@ -40,9 +41,10 @@ static void stall(void) {
 
 #define STALLED(type, name, parameters, ...)                                                                 \
     __attribute__((visibility("default"))) type name parameters {                                            \
-        static __typeof__(&(name)) _Atomic real;                                                             \
-        if (!real)                                                                                           \
-            real = (__typeof__(&(name)))dlsym(RTLD_NEXT, #name);                                             \
+        static void *_Atomic found;                                                                          \
+        if (!found)                                                                                          \
+            found = dlsym(RTLD_NEXT, #name);                                                                 \
+        __typeof__(&(name)) real = (__typeof__(&(name)))atomic_load(&found);                                 \
         stall();                                                                                             \
         type result = real(__VA_ARGS__);                                                                     \
         stall();                                                                                             \
