@@ -15,7 +15,8 @@ static void drain_begin(mr_client *c) {
 }
 
 static bool drain_is_over(const mr_client *c) {
-    return c->drained || (!c->backlog.open && !c->batches && !c->completing && consumers_ended(c) && !c->calls);
+    return c->drained ||
+           (!c->backlog.open && !c->batches && !c->completing && consumers_ended(c) && !c->calls);
 }
 
 static int drain_result(const mr_client *c, bool finished, mr_error *error) {

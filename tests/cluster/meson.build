@@ -34,7 +34,7 @@ earlier = executable('mailroomd_earlier', '../../broker/main.c', include_directo
 cluster_env.set('EARLIER', earlier.full_path())
 
 foreach name : ['first_steps', 'story', 'spread', 'dispatch', 'settle', 'move', 'route', 'errors',
-    'copies', 'changes', 'cold', 'year', 'library',
+    'copies', 'changes', 'cold', 'year', 'library', 'event_loop',
     'commands', 'limits', 'garbage', 'small_disk', 'monitoring', 'metrics',
     'processes', 'quarantine', 'upgrade', 'durability', 'sizes', 'identity', 'tls', 'user',
     'rights', 'sandbox', 'admin_port']

@@ -87,7 +87,8 @@ GATEWAY_STORY(notices, only_a_consumer_that_was_not_closed_has_ended) {
     consumer_of(client);
     fake_consumer_end(f, MR_ENOTFOUND, "it was deleted");
     FAKE_WAIT(f, seen[MR_NOTICE_CONSUMER_ENDED].count);
-    SAYS(seen[MR_NOTICE_CONSUMER_ENDED].last, MR_ENOTFOUND, "'orders', subscription 'default': it was deleted");
+    SAYS(seen[MR_NOTICE_CONSUMER_ENDED].last, MR_ENOTFOUND,
+         "'orders', subscription 'default': it was deleted");
     consumer_of(client);
     cr_expect(mr_client_close(client, WAIT, NULL) == MR_OK);
     cr_expect(seen[MR_NOTICE_CONSUMER_ENDED].count == 1);
@@ -115,7 +116,8 @@ GATEWAY_STORY(notices, close_reports_failures_that_had_no_callback) {
     cr_expect(counted(client).stored == 1);
     SCRIPT(f, f->full = true);
     for (int i = 0; i < 3; i++)
-        cr_assert(mr_publish_async(client, "orders", &job, WAIT, 0, i ? NULL : on_published, NULL, NULL) == 0);
+        cr_assert(mr_publish_async(client, "orders", &job, WAIT, 0, i ? NULL : on_published, NULL, NULL) ==
+                  0);
     cr_expect(mr_client_flush(client, WAIT, NULL) == MR_OK);
     mr_client_counters n = counted(client);
     cr_expect(n.stored == 1 && n.failed == 3 && n.buffered_bytes == 0);
@@ -143,7 +145,8 @@ GATEWAY_STORY(notices, close_reports_messages_for_an_exchange) {
 GATEWAY_STORY(notices, close_reports_a_copy_that_an_exchange_has_made) {
     f->full = true;
     mr_client *client = fake_client(f, WAIT);
-    cr_assert(mr_exchange_publish_async(client, "amq.default", "orders", &job, WAIT, 0, NULL, NULL, NULL) == 0);
+    cr_assert(mr_exchange_publish_async(client, "amq.default", "orders", &job, WAIT, 0, NULL, NULL, NULL) ==
+              0);
     cr_assert(mr_client_flush(client, WAIT, NULL) == MR_OK);
     cr_expect(counted(client).failed == 1);
     mr_client_close(client, WAIT, &error);
