@@ -34,8 +34,8 @@ static const mr_publication job = {.struct_size = sizeof job, .payload = "job", 
 
 static atomic_int threads_max;     /* 0: no limit */
 static atomic_int open_to_signals; /* threads that were started without a mask */
-static atomic_bool names_unknown;
-static atomic_int stretches, turns;
+static atomic_bool names_unknown, sockets_full;
+static atomic_int stretches, turns, sends_refused;
 
 REPLACES int pthread_create(pthread_t *thread, const pthread_attr_t *attr, void *(*run)(void *), void *arg) {
     sigset_t mask;
@@ -49,6 +49,14 @@ REPLACES int pthread_create(pthread_t *thread, const pthread_attr_t *attr, void 
 REPLACES int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints,
                          struct addrinfo **found) {
     return names_unknown ? EAI_AGAIN : REAL(getaddrinfo)(name, service, hints, found);
+}
+
+REPLACES ssize_t sendmsg(int fd, const struct msghdr *message, int flags) {
+    if (!sockets_full)
+        return REAL(sendmsg)(fd, message, flags);
+    sends_refused++;
+    errno = EAGAIN;
+    return -1;
 }
 
 /* libsodium's; here it lasts until the program has made another turn */
@@ -283,6 +291,20 @@ static void little_address_space(void) {
     sweep(with_stacks);
 }
 
+/* mr_client_close does not wait for a connection with unsent data. */
+static void slow_close(void) {
+    OK(mr_client_close(client(), PATIENCE_MS, &error)); /* nng's threads and descriptors stay */
+    int threads = threads_now(), descriptors = descriptors_now();
+    mr_client *c = client();
+    OK(mr_client_wait(c, PATIENCE_MS, &error));
+    sockets_full = true;
+    OK(mr_publish_async(c, "slow", &job, PATIENCE_MS, 0, NULL, NULL, &error));
+    UNTIL(sends_refused > 0);
+    mr_client_close(c, 0, NULL);
+    sockets_full = false;
+    UNTIL(descriptors_now() <= descriptors && threads_now() <= threads);
+}
+
 /* --- fork ---------------------------------------------------------------------- */
 
 static int holds(long descriptors) {
@@ -350,7 +372,8 @@ int main(int argc, char **argv) {
                  CASE(fork_connected),
                  CASE(fork_connecting),
                  CASE(credentials_text),
-                 CASE(null_sizes)};
+                 CASE(null_sizes),
+                 CASE(slow_close)};
     for (size_t i = 0; argc == 2 && i < sizeof cases / sizeof *cases; i++)
         if (strcmp(argv[1], cases[i].name) == 0) {
             cases[i].run();

@@ -52,6 +52,9 @@ class Host(harness.Case):
     def test_too_little_address_space_is_an_error(self):
         self.passes('guest', 'little_address_space')
 
+    def test_a_connection_that_closes_late_is_freed(self):
+        self.passes('guest', 'slow_close')
+
     def test_a_child_has_only_the_descriptors_of_the_program(self):
         self.passes('guest', 'fork_connected')
 
