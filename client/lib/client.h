@@ -303,7 +303,6 @@ struct session { /* one connection; there are two while the client moves to anot
     bool pending; /* a reply is pending */
     usec_t pending_since;
     bool goaway; /* GOAWAY received */
-    int fd;      /* of the link, once it is connected and if it is known; otherwise -1 */
     usec_t stretch_since; /* not 0: HELLO waits until the password is stretched with `salt` */
     uint8_t salt[PASSWORD_SALT_BYTES];
     struct remote_clock clock; /* of the gateway */

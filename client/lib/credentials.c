@@ -212,7 +212,7 @@ int credentials_open(mr_client *c, const char *path, const char *text, char **se
     int code = take_file(c, path, servers, error);
     const char *lasting = code == MR_OK ? credentials_file_lasting(path) : path;
     if (lasting != path) /* the copy of a pipe: /proc/self/fd/N */
-        fork_closes_now((int)strtol(strrchr(lasting, '/') + 1, NULL, 10), true);
+        fork_closes_file((int)strtol(strrchr(lasting, '/') + 1, NULL, 10));
     k->path = path_absolute(lasting);
     return code;
 }

@@ -21,8 +21,14 @@
 
 atomic_bool forked;
 
+struct owned {
+    bool closes;
+    dev_t device; /* with an inode: only while the descriptor is still this file */
+    ino_t inode;
+};
+
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static bool *owned; /* by descriptor */
+static struct owned *owned; /* by descriptor */
 static size_t owned_capacity;
 static int nng_poller = -1;
 
@@ -42,12 +48,17 @@ void fork_closes(int fd, bool closes) {
         return;
     xgrow(&owned, &owned_capacity, (size_t)fd + 1, sizeof *owned);
     memset(owned + before, 0, (owned_capacity - before) * sizeof *owned);
-    owned[fd] = closes;
+    owned[fd] = (struct owned){.closes = closes};
 }
 
-void fork_closes_now(int fd, bool closes) {
+void fork_closes_file(int fd) {
+    struct stat st;
+    if (fd < 0 || fstat(fd, &st) != 0)
+        return;
     fork_hold();
-    fork_closes(fd, closes);
+    fork_closes(fd, true);
+    owned[fd].device = st.st_dev;
+    owned[fd].inode = st.st_ino;
     fork_release();
 }
 
@@ -123,11 +134,18 @@ static void socket_close(const struct polled *p, void *ctx) {
         close(p->fd);
 }
 
+static bool is_owned(int fd) {
+    const struct owned *o = &owned[fd];
+    struct stat st;
+    return o->closes &&
+           (!o->inode || (fstat(fd, &st) == 0 && st.st_dev == o->device && st.st_ino == o->inode));
+}
+
 static void on_forked(void) {
     int saved = errno;
     if (!atomic_exchange(&forked, true)) { /* in a child of the child, the numbers are the program's */
         for (size_t fd = 0; fd < owned_capacity; fd++)
-            if (owned[fd] && (int)fd != nng_poller)
+            if (is_owned((int)fd) && (int)fd != nng_poller)
                 close((int)fd);
         if (nng_poller >= 0) {
             polled_each(nng_poller, socket_close, NULL);

@@ -44,9 +44,9 @@ void fork_release(void);
 /* Whether a forked child closes this descriptor; -1 is ignored. Call it between the two calls above, together
  * with the call that opens or closes the descriptor. */
 void fork_closes(int fd, bool closes);
-/* The same for a descriptor that someone else opens earlier and closes later. It makes the two calls itself.
- */
-void fork_closes_now(int fd, bool closes);
+/* A forked child closes this socket or file if it is still open then; -1 is ignored. For what someone else
+ * closes. Call it outside the two calls above. */
+void fork_closes_file(int fd);
 /* nng has just started, and has probably taken these two numbers for its poller. */
 void fork_closes_nng(int epoll_fd, int event_fd);
 

@@ -46,12 +46,6 @@ static void trouble(mr_client *c, const char *address, const char *text) {
     snprintf(c->trouble, sizeof c->trouble, "%.60s: %.90s", address, text);
 }
 
-/* Call it before the link's descriptor is closed, which happens at the end of the turn at the earliest. */
-static void session_free(struct session *s) {
-    fork_closes_now(s->fd, false);
-    free(s);
-}
-
 /* --- incoming frames ----------------------------------------------------------- */
 
 static size_t limited(uint64_t announced, size_t fallback, size_t most) {
@@ -112,7 +106,7 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
     session_resend_all(c);
     if (old) {
         link_kill(old->link);
-        session_free(old);
+        free(old);
     }
     client_wake(c, 0);
     pthread_cond_broadcast(&c->changed);
@@ -272,8 +266,7 @@ static void send_hello(struct session *s, struct link *link) {
 
 static void on_opened(void *ctx, struct link *link) {
     struct session *s = ctx;
-    s->fd = link_descriptor(link);
-    fork_closes_now(s->fd, true);
+    fork_closes_file(link_descriptor(link));
     client_lock(s->client);
     if (s->client->credentials.password)
         SEND(link, login_ask, .user = s->client->credentials.user);
@@ -307,7 +300,7 @@ static void session_gone(struct session *s, const char *text) {
         else
             connector_failed(c, now);
     }
-    session_free(s);
+    free(s);
     client_wake(c, 0);
 }
 
@@ -358,7 +351,6 @@ static void session_dial(mr_client *c, usec_t now) {
     c->refused.code = ERR_OK;
     struct session *s = xcalloc(1, sizeof *s);
     s->client = c;
-    s->fd = -1;
     s->since = now;
     snprintf(s->address, sizeof s->address, "%s", url);
     struct link_options options = {.handlers = &handlers,
@@ -380,7 +372,7 @@ static void session_dial(mr_client *c, usec_t now) {
     }
     if (secured)
         trouble(c, url, detail.text);
-    session_free(s);
+    free(s);
     connector_failed(c, now);
     client_wake(c, now);
 }
@@ -474,6 +466,6 @@ void session_end(mr_client *c) {
         } else {
             link_kill(both[i]->link);
         }
-        session_free(both[i]);
+        free(both[i]);
     }
 }
