@@ -20,6 +20,7 @@
 #include "client/lib/host.h"
 
 atomic_bool forked;
+static atomic_bool watched;
 
 struct owned {
     bool closes;
@@ -143,7 +144,8 @@ static bool is_owned(int fd) {
 
 static void on_forked(void) {
     int saved = errno;
-    if (!atomic_exchange(&forked, true)) { /* in a child of the child, the numbers are the program's */
+    /* In a child of the child, the numbers are the program's. */
+    if (atomic_load(&watched) && !atomic_exchange(&forked, true)) {
         for (size_t fd = 0; fd < owned_capacity; fd++)
             if (is_owned((int)fd) && (int)fd != nng_poller)
                 close((int)fd);
@@ -156,11 +158,12 @@ static void on_forked(void) {
     errno = saved;
 }
 
-static void handlers_add(void) {
+/* Handlers that are added later run before ours in fork, and after ours when it returns. So those of the
+ * program may use the library. */
+__attribute__((constructor(101))) static void handlers_add(void) {
     CHECK(pthread_atfork(fork_hold, fork_release, on_forked) == 0);
 }
 
 void fork_watch(void) {
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-    pthread_once(&once, handlers_add);
+    atomic_store(&watched, true);
 }

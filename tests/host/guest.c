@@ -18,6 +18,7 @@
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/resource.h>
+#include <sys/un.h>
 #include <sys/wait.h>
 
 #include "process.h"
@@ -147,6 +148,16 @@ static void changed_folder(void) {
     REQUIRE(chdir("/") == 0, "%s", strerror(errno));
     names_unknown = false;
     OK(mr_client_wait(c, PATIENCE_MS, &error));
+}
+
+static void changed_folder_ipc(void) {
+    const struct sockaddr_un address = {AF_UNIX, "late.socket"};
+    int server = socket(AF_UNIX, SOCK_STREAM, 0);
+    unlink(address.sun_path);
+    REQUIRE(bind(server, (const void *)&address, sizeof address) == 0, "%s", strerror(errno));
+    client_with((mr_client_options){.servers = "ipc://late.socket"});
+    REQUIRE(chdir("/") == 0 && listen(server, 8) == 0, "%s", strerror(errno));
+    REQUIRE(poll(&(struct pollfd){server, POLLIN, 0}, 1, PATIENCE_MS) == 1, "a connection");
 }
 
 static void credentials_text(void) {
@@ -355,6 +366,25 @@ static void fork_connecting(void) {
     REQUIRE(in_child(holds, before) == 0, "the child has only the program's descriptors");
 }
 
+static mr_client *handled;
+
+static void handled_close(void) {
+    OK(mr_client_close(handled, PATIENCE_MS, &error));
+}
+
+static void handled_open(void) {
+    handled = client();
+    OK(mr_client_wait(handled, PATIENCE_MS, &error));
+}
+
+static void fork_handlers(void) {
+    int before = descriptors_now();
+    alarm(2 * PATIENCE_MS / 1000);
+    pthread_atfork(handled_close, handled_open, NULL);
+    handled_open();
+    REQUIRE(in_child(holds, before) == 0, "the child has only the program's descriptors");
+}
+
 int main(int argc, char **argv) {
 #define CASE(name)                                                                                           \
     { #name, name }
@@ -373,7 +403,9 @@ int main(int argc, char **argv) {
                  CASE(fork_connecting),
                  CASE(credentials_text),
                  CASE(null_sizes),
-                 CASE(slow_close)};
+                 CASE(slow_close),
+                 CASE(changed_folder_ipc),
+                 CASE(fork_handlers)};
     for (size_t i = 0; argc == 2 && i < sizeof cases / sizeof *cases; i++)
         if (strcmp(argv[1], cases[i].name) == 0) {
             cases[i].run();

@@ -22,6 +22,7 @@ class Host(harness.Case):
 
     def test_a_relative_path_survives_chdir(self):
         self.passes('guest', 'changed_folder')
+        self.passes('guest', 'changed_folder_ipc')
 
     def test_credentials_come_from_memory(self):
         self.passes('guest', 'credentials_text')
@@ -60,6 +61,9 @@ class Host(harness.Case):
 
     def test_a_child_has_no_socket_that_is_still_connecting(self):
         self.passes('guest', 'fork_connecting')
+
+    def test_fork_handlers_of_the_program_may_use_the_library(self):
+        self.passes('guest', 'fork_handlers')
 
     def test_a_plugin_with_the_shared_library_is_unloaded(self):
         self.passes('loader', PROGRAMS / 'plugin_shared.so')
