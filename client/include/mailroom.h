@@ -608,7 +608,6 @@ MR_API int mr_request(mr_client *client, const char *exchange, const char *name,
                       int64_t timeout_ms, mr_message **reply, mr_error *error);
 /* Called exactly once, on the client's thread: with the reply, which you free, or with the error. */
 typedef void (*mr_replied)(void *ctx, mr_message *reply, const mr_error *error);
-/* mr_request without waiting: `replied` gets the result. */
 /* Like mr_request. It waits only for room in the buffer, as mr_publish_async does. */
 MR_API int mr_request_async(mr_client *client, const char *exchange, const char *name,
                             const mr_publication *request, int64_t timeout_ms, mr_replied replied, void *ctx,
