@@ -141,8 +141,8 @@ static int mailbox_update(mr_client *c, const char *mailbox, unsigned fields, co
     what.fields = fields;
     what.settings = &wire;
     int code = name_check("mailbox", mailbox, error);
-    if (code == MR_OK)
-        code = settings_convert(settings, &fields, &s, &wire, error);
+    if (code == MR_OK) /* earlier releases took ~0 for all settings */
+        code = settings_convert(settings, fields == ~0u ? NULL : &fields, &s, &wire, error);
     if (code == MR_OK)
         code = change(c, MR__REQUEST__WHAT_MAILBOX_UPDATE, &what, timeout_ms, operation, error);
     return code;
