@@ -1,6 +1,6 @@
 # Not libuv.c and handles.cpp: the product needs neither libuv nor a C++ compiler. tests/system/installed_test.py builds them.
-examples = []
+examples = {}
 foreach name : ['publish', 'consume', 'worker', 'request', 'reply', 'pool', 'prefork']
-  examples += executable('example-' + name, name + '.c', include_directories: include_directories('../include'),
-    link_with: libmailroom)
+  examples += {name: executable('example-' + name, name + '.c', include_directories: include_directories('../include'),
+    link_with: libmailroom)}
 endforeach

@@ -17,3 +17,8 @@ host_nodes = get_option('b_sanitize') == 'none' ? [mailroomd, mailroom_cli] : []
 host_env = host_nodes.length() > 0 ? {'MAILROOMD': mailroomd.full_path(), 'MAILROOM': mailroom_cli.full_path()} : {}
 test('library_threads', find_program('run'), args: ['--program', host_threads], env: host_env,
   depends: [host_threads, host_nodes], suite: 'cluster', timeout: 180)
+# Without a sanitizer, it runs in the suite "system".
+if host_nodes.length() == 0
+  test('library_worker', find_program('../system/worker_test.py'), env: {'POOL': examples['pool'].full_path()},
+    depends: examples['pool'], suite: 'cluster', timeout: 180)
+endif

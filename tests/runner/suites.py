@@ -20,7 +20,7 @@ SANITIZERS = {
 }
 THREADED = ('tests/unit/wire/', 'journal_thread', 'journal_stress', 'tests/unit/client/')
 ELSEWHERE = ('client_cli',)  # drives the command line tool, a process of its own
-WITH_NODES = ('library_threads',)  # the program has the sanitizer, and its nodes are those of the main build
+WITH_NODES = ('library_threads', 'library_worker')  # their programs have the sanitizer; nodes are the main build's
 NODES = ['broker/mailroomd', 'client/cli/mailroom']
 SLOWER = 5  # multiplies the timeouts of meson.build: they only end a test that hangs
 BUILDS_FIRST = 10_000
