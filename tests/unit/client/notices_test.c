@@ -81,6 +81,20 @@ GATEWAY_STORY(notices, a_client_that_cannot_connect_says_so_once) {
     SAYS(seen[MR_NOTICE_DISCONNECTED].last, MR_ECLOSED, f->address);
 }
 
+static void refuse_login(struct fake *f, struct link *link, const Mr__Hello *hello) {
+    frame_send_failure(link, 0, ERR_LOGIN, "wrong key");
+}
+
+GATEWAY_STORY(notices, a_refusal_follows_the_lost_connection) {
+    mr_client *client = noticing(f, f->address);
+    FAKE_WAIT(f, seen[MR_NOTICE_CONNECTED].count);
+    SCRIPT(f, f->on_hello = refuse_login);
+    fake_disconnect(f);
+    FAKE_WAIT(f, seen[MR_NOTICE_DISCONNECTED].count == 2);
+    SAYS(seen[MR_NOTICE_DISCONNECTED].last, MR_ELOGIN, "wrong key");
+    mr_client_close(client, 0, NULL);
+}
+
 GATEWAY_STORY(notices, only_a_consumer_that_was_not_closed_has_ended) {
     mr_client *client = noticing(f, f->address);
     cr_assert(mr_consumer_close(consumer_of(client), WAIT, NULL) == MR_OK);
