@@ -35,6 +35,8 @@ def tests_of(folder: str) -> list[Test]:
 
 def test_job(folder: str, test: Test, prefix: str, environment: dict[str, str]) -> Job:
     """Tests that may take longest start first."""
+    if test['name'] in WITH_NODES:  # meson names this build's library, which the main build's programs cannot load
+        environment = {**environment, 'LD_LIBRARY_PATH': ''}
     return Job(f'{prefix}:{test["name"]}', test['cmd'], 'computes' if test['suite'] == 'sim' else 'waits',
                test['timeout'] * SLOWER, {**test['env'], **environment}, ROOT / (test['workdir'] or folder),
                test['timeout'])
