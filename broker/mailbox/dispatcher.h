@@ -14,11 +14,11 @@
 
 #include "base/body.h"
 #include "base/check.h"
+#include "base/heap.h"
 #include "base/level.h"
 #include "base/route.h"
 #include "testing/mutation.h"
 #include "base/xalloc.h"
-#include "mailbox/heap.h"
 #include "mailbox/ledger.h"
 #include "mailbox/ranges.h"
 

@@ -8,6 +8,7 @@ base = declare_dependency(
     'crc.c',
     'err.c',
     'exchanges.c',
+    'heap.c',
     'identity.c',
     'level.c',
     'log.c',

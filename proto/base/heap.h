@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A binary min-heap, for timers and for the consumers with credit. The nodes are members of other structs, so
  * that each can be moved or removed by itself. Equal nodes are in any order. */
-#ifndef MAILROOM_MAILBOX_HEAP_H
-#define MAILROOM_MAILBOX_HEAP_H
+#ifndef MAILROOM_BASE_HEAP_H
+#define MAILROOM_BASE_HEAP_H
 
 #include <stdbool.h>
 #include <stddef.h>

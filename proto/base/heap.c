@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "mailbox/heap.h"
+#include "base/heap.h"
 
 #include <stdlib.h>
 
