@@ -87,6 +87,7 @@ void client_drop(mr_client *c) {
         HASH_DEL(c->mailboxes, m);
         mailbox_free(m);
     }
+    heap_free(&c->timers);
     router_free(c);
     free(c->replies);
     free(c->completions.items);
@@ -113,6 +114,24 @@ void client_wake(mr_client *c, usec_t at) {
         client_kick(c);
 }
 
+static void timer_advance(mr_client *c, struct heap_node *timer, usec_t at) {
+    if (at == USEC_NEVER || (timer->place && timer->key <= at))
+        return;
+    heap_put(&c->timers, timer, at);
+    client_wake(c, at);
+}
+
+void mailbox_wake(struct mailbox *m, usec_t at) {
+    m->timer.kind = TIMER_OF_MAILBOX;
+    timer_advance(m->client, &m->timer, at);
+}
+
+void consumer_wake(mr_consumer *k, usec_t at) {
+    k->timer.kind = TIMER_OF_CONSUMER;
+    if (k->state != CONSUMER_ENDED)
+        timer_advance(k->client, &k->timer, at);
+}
+
 uint64_t client_request(mr_client *c) {
     return ++c->request;
 }
@@ -135,6 +154,20 @@ static void on_timer(struct loop_timer *timer) {
     (void)timer; /* client_turn does the work */
 }
 
+/* One that asks for a tick at once may get it in the next turn. */
+static void timers_run(mr_client *c, usec_t now) {
+    struct heap_node *n;
+    for (size_t left = c->timers.count; (n = heap_first(&c->timers)) && n->key <= now && left; left--) {
+        heap_remove(&c->timers, n);
+        if (n->kind == TIMER_OF_MAILBOX)
+            mailbox_tick((struct mailbox *)(void *)((char *)n - offsetof(struct mailbox, timer)), now);
+        else
+            consumer_tick((mr_consumer *)(void *)((char *)n - offsetof(mr_consumer, timer)), now);
+    }
+    if (n)
+        client_wake(c, n->key);
+}
+
 /* Run everything that is due. Each part calls client_wake for its next time. */
 static void client_tick(mr_client *c, usec_t now) {
     c->wake_at = USEC_NEVER;
@@ -142,8 +175,7 @@ static void client_tick(mr_client *c, usec_t now) {
     batch_sweep(c, now);
     router_tick(c, now);
     replies_tick(c, now);
-    sender_tick(c, now);
-    consumers_tick(c, now);
+    timers_run(c, now);
     calls_tick(c, now);
     flushes_check(c, now);
 }

@@ -21,6 +21,7 @@
 
 #include "base/body.h"
 #include "base/err.h"
+#include "base/heap.h"
 #include "base/level.h"
 #include "base/remote_clock.h"
 #include "base/login.h"
@@ -208,6 +209,7 @@ struct mailbox {
     UT_hash_handle hh;        /* in client.mailboxes, by name */
     UT_hash_handle hh_id;     /* in client.mailboxes_by_id, once the id is known; not an alias */
     UT_hash_handle hh_lookup; /* in client.lookups, while LOOKED_UP */
+    struct heap_node timer;   /* in client.timers */
     struct mailbox *dirty_next;
     bool dirty;
     mr_client *client;
@@ -354,6 +356,8 @@ struct mr_client {
     bool kicked;
     struct loop_timer timer;
     usec_t wake_at; /* next time at which client_tick has something to do */
+    struct heap timers; /* of mailboxes and consumers, so that a tick visits only those that are due */
+    usec_t sweep_at;    /* no message of `batches` has an earlier deadline */
 
     struct credentials credentials;
     struct connector connector;
@@ -379,6 +383,9 @@ struct mr_client {
 
     mr_consumer *consumers;
     mr_consumer *consumers_dirty;
+    mr_consumer *consumers_asking; /* those that are subscribing or unsubscribing, by request */
+    uint32_t consumers_live;       /* those that have not ended */
+    uint32_t fetches;              /* in progress */
     struct settle_frame *settles;
     usec_t acks_at; /* acks that are not urgent gather until then */
     uint32_t handles;
@@ -418,6 +425,10 @@ void client_unlock(mr_client *c);
 void client_kick(mr_client *c);
 /* Run client_tick at `at` or earlier. */
 void client_wake(mr_client *c, usec_t at);
+/* Run mailbox_tick or consumer_tick at `at` or earlier. Each tick asks for its next one. */
+enum { TIMER_OF_MAILBOX, TIMER_OF_CONSUMER };
+void mailbox_wake(struct mailbox *m, usec_t at);
+void consumer_wake(mr_consumer *k, usec_t at);
 uint64_t client_request(mr_client *c);
 /* The callback will run at the end of this turn. */
 void callback_push(mr_client *c, struct callback *callback);
@@ -491,7 +502,7 @@ bool lookup_failed(mr_client *c, uint64_t request, int code, const char *text);
 
 /* sender.c: from lanes over partitions to the link; receipts and refusals */
 void sender_pump(mr_client *c, usec_t now);
-void sender_tick(mr_client *c, usec_t now);
+void mailbox_tick(struct mailbox *m, usec_t now);
 void sender_lost(mr_client *c);
 void on_receipts(struct session *s, const Mr__Receipts *receipts);
 
@@ -534,7 +545,7 @@ void consumer_send_credit(mr_consumer *k, uint32_t fetch);
 void consumer_dirty(mr_consumer *k);
 void consumers_pump(mr_client *c, usec_t now);
 void consumers_forget(mr_client *c); /* empty the list of dirty ones */
-void consumers_tick(mr_client *c, usec_t now);
+void consumer_tick(mr_consumer *k, usec_t now);
 void consumers_lost(mr_client *c);
 bool consumers_ended(const mr_client *c);
 void consumers_leave(mr_client *c); /* closing the client: close them all properly */

@@ -49,6 +49,24 @@ void consumer_dirty(mr_consumer *k) {
     atomic_fetch_add(&k->refs, 1);
 }
 
+static bool is_asking(const mr_consumer *k) {
+    return k->state == CONSUMER_SUBSCRIBING || k->state == CONSUMER_UNSUBSCRIBING;
+}
+
+static void set_state(mr_consumer *k, enum consumer_state state) {
+    mr_client *c = k->client;
+    if (is_asking(k))
+        HASH_DELETE(hh_asking, c->consumers_asking, k);
+    k->state = state;
+    if (is_asking(k)) {
+        k->request = client_request(c);
+        HASH_ADD(hh_asking, c->consumers_asking, request, sizeof k->request, k);
+    } else if (state == CONSUMER_ENDED) {
+        heap_remove(&c->timers, &k->timer);
+        c->consumers_live--;
+    }
+}
+
 /* --- readiness -------------------------------------------------------------- */
 
 static bool hands_out(const mr_consumer *k) {
@@ -126,7 +144,7 @@ static void consumer_end(mr_consumer *k, int code, const char *text) {
     atomic_fetch_add(&k->refs, 1); /* until the end of this function */
     settle_cancel(k, MR_ECANCELLED, text);
     runs_detach(k);
-    k->state = CONSUMER_ENDED;
+    set_state(k, CONSUMER_ENDED);
     error_set(&k->end, code, "%s", text);
     notice_consumer_ended(k);
     fetch_done(k, 0, code, text);
@@ -142,10 +160,7 @@ static void consumer_end(mr_consumer *k, int code, const char *text) {
 }
 
 bool consumers_ended(const mr_client *c) {
-    for (const mr_consumer *k = c->consumers; k; k = k->hh.next)
-        if (k->state != CONSUMER_ENDED)
-            return false;
-    return true;
+    return !c->consumers_live;
 }
 
 static void consumer_leave(mr_consumer *k) {
@@ -197,7 +212,8 @@ static void subscribe(mr_consumer *k) {
         consumer_end(k, MR_EVERSION, k->refusal.text);
         return;
     }
-    m.request = k->request = client_request(c);
+    set_state(k, CONSUMER_SUBSCRIBING);
+    m.request = k->request;
     m.consumer = k->handle;
     m.consumer_id.data = k->id;
     m.consumer_id.len = sizeof k->id;
@@ -221,7 +237,6 @@ static void subscribe(mr_consumer *k) {
     m.client = k->name;
     m.held = runs_held(k, &m.n_held);
     m.connection = ++k->connection;
-    k->state = CONSUMER_SUBSCRIBING;
     frame_send_subscribe(c->session->link, &m, NULL, 0);
     free(m.held);
 }
@@ -231,7 +246,7 @@ static void unsubscribe(mr_consumer *k) {
     m.consumer = k->handle;
     m.lost = k->lost;
     m.unseen = !k->gave_up && !runs_handed(k);
-    k->state = CONSUMER_UNSUBSCRIBING;
+    set_state(k, CONSUMER_UNSUBSCRIBING);
     frame_send_unsubscribe(k->client->session->link, &m, NULL, 0);
 }
 
@@ -255,7 +270,7 @@ static void consumer_pump(mr_consumer *k, usec_t now) {
     if (k->state == CONSUMER_STALE && through) {
         consumer_end(k, MR_ECANCELLED, "the consumer was closed");
     } else if (!session_is_open(k->client)) {
-        return; /* when one opens, consumers_tick marks all as dirty */
+        return; /* when one opens, consumers_lost marks all as dirty */
     } else if (k->state == CONSUMER_STALE && !k->retry_at) {
         subscribe(k);
     } else if (k->state == CONSUMER_READY) {
@@ -297,27 +312,25 @@ void consumers_forget(mr_client *c) {
     }
 }
 
-void consumers_tick(mr_client *c, usec_t now) {
-    for (mr_consumer *k = c->consumers; k; k = k->hh.next) {
-        if (k->retry_at && k->retry_at > now)
-            client_wake(c, k->retry_at);
-        else
-            k->retry_at = 0;
-        if (k->settle_at > now)
-            client_wake(c, k->settle_at);
-        if (k->opening && now < k->opening->until) {
-            client_wake(c, k->opening->until);
-        } else if (k->opening) {
-            mr_error error;
-            error_set(&error, MR_ETIMEOUT, TEXT_TIMED_OUT, waiting_for(c, &k->refusal));
-            opening_failed(k, &error);
-            consumer_leave(k);
-        }
-        credit_check(k, now);
-        leases_tick(k, now);
-        fetch_tick(k, now);
-        consumer_dirty(k);
+void consumer_tick(mr_consumer *k, usec_t now) {
+    if (k->retry_at > now)
+        consumer_wake(k, k->retry_at);
+    else
+        k->retry_at = 0;
+    if (k->settle_at > now)
+        consumer_wake(k, k->settle_at);
+    if (k->opening && now < k->opening->until) {
+        consumer_wake(k, k->opening->until);
+    } else if (k->opening) {
+        mr_error error;
+        error_set(&error, MR_ETIMEOUT, TEXT_TIMED_OUT, waiting_for(k->client, &k->refusal));
+        opening_failed(k, &error);
+        consumer_leave(k);
     }
+    credit_check(k, now);
+    leases_tick(k, now);
+    fetch_tick(k, now);
+    consumer_dirty(k);
 }
 
 void consumers_lost(mr_client *c) {
@@ -325,10 +338,11 @@ void consumers_lost(mr_client *c) {
     HASH_ITER(hh, c->consumers, k, next) {
         settle_lost(k);
         k->retry_at = 0;
+        consumer_dirty(k);
         if (k->state == CONSUMER_UNSUBSCRIBING)
             consumer_end(k, MR_ECANCELLED, "the consumer was closed");
         else if (k->state != CONSUMER_ENDED)
-            k->state = CONSUMER_STALE;
+            set_state(k, CONSUMER_STALE);
     }
 }
 
@@ -342,7 +356,7 @@ void on_subscribed(struct session *s, const Mr__Subscribed *m) {
     mr_consumer *k = consumer_find(s->client, m->consumer);
     if (!k || k->state != CONSUMER_SUBSCRIBING || k->request != m->request)
         return;
-    k->state = CONSUMER_READY;
+    set_state(k, CONSUMER_READY);
     k->opened = true;
     k->mailbox_id = m->mailbox_id;
     if (m->mailbox[0] && !k->resolved)
@@ -361,11 +375,11 @@ static void consumer_refused(mr_consumer *k, int code, const char *text) {
     if (code_is_temporary(code) && k->state != CONSUMER_UNSUBSCRIBING) {
         mr_client *c = k->client;
         settle_lost(k);
-        k->state = CONSUMER_STALE;
+        set_state(k, CONSUMER_STALE);
         err_set(&k->refusal, (enum err)code, "%s", text);
         k->retry_at = loop_now(c->loop) +
                       backoff_next(c, &k->backoff, CONSUMER_PAUSE_MIN_USEC, CONSUMER_PAUSE_MAX_USEC);
-        client_wake(c, k->retry_at);
+        consumer_wake(k, k->retry_at);
         return;
     }
     if (k->state == CONSUMER_UNSUBSCRIBING || code == MR_OK)
@@ -375,13 +389,11 @@ static void consumer_refused(mr_consumer *k, int code, const char *text) {
 }
 
 bool subscribe_failed(mr_client *c, uint64_t request, int code, const char *text) {
-    for (mr_consumer *k = c->consumers; k; k = k->hh.next) {
-        if (k->state != CONSUMER_SUBSCRIBING || k->request != request)
-            continue;
+    mr_consumer *k;
+    HASH_FIND(hh_asking, c->consumers_asking, &request, sizeof request, k);
+    if (k)
         consumer_refused(k, code, text);
-        return true;
-    }
-    return false;
+    return k != NULL;
 }
 
 void on_consumer_end(struct session *s, const Mr__ConsumerEnd *m) {
@@ -425,6 +437,7 @@ mr_consumer *consumer_new(mr_client *c, const char *mailbox, const mr_consumer_o
     k->ctx = o->ctx;
     k->fd = -1;
     k->handle = ++c->handles;
+    c->consumers_live++;
     steady_cond_init(&k->changed);
     steady_cond_init(&k->available);
     HASH_ADD(hh, c->consumers, handle, sizeof k->handle, k);
@@ -506,7 +519,7 @@ int mr_consumer_open_async(mr_client *c, const char *mailbox, const mr_consumer_
     k->opening->opened = opened;
     k->opening->ctx = ctx;
     k->opening->until = deadline;
-    client_wake(c, deadline);
+    consumer_wake(k, deadline);
     client_unlock(c);
     return MR_OK;
 }

@@ -93,6 +93,8 @@ struct credit_round { /* measures how long the program takes for half of the cre
 
 struct mr_consumer {
     UT_hash_handle hh; /* in client.consumers, by handle */
+    UT_hash_handle hh_asking; /* in client.consumers_asking */
+    struct heap_node timer;   /* in client.timers, unless it has ended */
     mr_client *client; /* holds a reference */
     atomic_int refs;   /* handle, client.consumers, own thread, runs, calls in progress */
     enum consumer_state state;

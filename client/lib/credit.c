@@ -77,7 +77,7 @@ void credit_delivered(mr_consumer *k, uint32_t count, size_t bytes) {
         return;
     k->taken_at_check = k->taken;
     k->check_at = loop_now(k->client->loop) + CREDIT_CHECK_USEC;
-    client_wake(k->client, k->check_at);
+    consumer_wake(k, k->check_at);
 }
 
 void credit_settled(mr_consumer *k) {
@@ -114,7 +114,7 @@ void credit_check(mr_consumer *k, usec_t now) {
     if (!k->check_at)
         return;
     if (now < k->check_at) {
-        client_wake(k->client, k->check_at);
+        consumer_wake(k, k->check_at);
         return;
     }
     k->check_at = 0;
@@ -130,7 +130,7 @@ void credit_check(mr_consumer *k, usec_t now) {
     }
     k->taken_at_check = k->taken;
     k->check_at = now + CREDIT_CHECK_USEC;
-    client_wake(k->client, k->check_at);
+    consumer_wake(k, k->check_at);
 }
 
 int mr_consumer_credit(mr_consumer *k, uint32_t credit, mr_error *error) {

@@ -13,6 +13,7 @@ void fetch_done(mr_consumer *k, uint64_t ready, int code, const char *text) {
     error_set(&k->fetch->error, code, "%s", text);
     callback_push(k->client, k->fetch);
     k->fetch = NULL;
+    k->client->fetches--;
 }
 
 static void fetch_unsupported(mr_consumer *k) {
@@ -35,7 +36,7 @@ void fetch_pump(mr_consumer *k) {
 void fetch_tick(mr_consumer *k, usec_t now) {
     mr_error error;
     if (k->fetch && now < k->fetch->until) {
-        client_wake(k->client, k->fetch->until);
+        consumer_wake(k, k->fetch->until);
     } else if (k->fetch) {
         error_set(&error, MR_ETIMEOUT, TEXT_TIMED_OUT, waiting_for(k->client, &k->refusal));
         fetch_done(k, 0, error.code, error.text);
@@ -76,7 +77,8 @@ int mr_consumer_fetch_async(mr_consumer *consumer, uint32_t most, int64_t timeou
         *consumer->fetch = (struct callback){.fetched = fetched, .ctx = ctx, .until = deadline};
         consumer->fetch_most = most < MR_CREDIT_MAX ? most : MR_CREDIT_MAX;
         consumer_dirty(consumer);
-        client_wake(c, deadline);
+        c->fetches++;
+        consumer_wake(consumer, deadline);
         client_kick(c);
     }
     client_unlock(c);

@@ -31,7 +31,7 @@ void finds_tick(struct mailbox *m, usec_t now) {
     struct callback *b, *next;
     LL_FOREACH_SAFE(m->finds, b, next) {
         if (now < b->until) {
-            client_wake(m->client, b->until);
+            mailbox_wake(m, b->until);
             continue;
         }
         LL_DELETE(m->finds, b);
@@ -65,7 +65,7 @@ int mr_mailbox_find_async(mr_client *c, const char *mailbox, int64_t timeout_ms,
         if (m->state == MAILBOX_KNOWN) /* it may have been deleted since */
             mailbox_stale(m);
         mailbox_dirty(m);
-        client_wake(c, deadline);
+        mailbox_wake(m, deadline);
         client_kick(c);
     } else {
         code = c->stopping ? error_set(error, MR_ECANCELLED, TEXT_CLOSING)

@@ -33,7 +33,7 @@ static void look_at(mr_consumer *k, usec_t at) {
     if (!k->lease || at >= k->lease_at)
         return;
     k->lease_at = at;
-    client_wake(k->client, at);
+    consumer_wake(k, at);
 }
 
 /* --- what happens to a message ------------------------------------------------ */
@@ -165,7 +165,7 @@ void leases_drop_ended(mr_consumer *k, usec_t now) {
 
 void leases_tick(mr_consumer *k, usec_t now) {
     if (now < k->lease_at) {
-        client_wake(k->client, k->lease_at);
+        consumer_wake(k, k->lease_at);
         return;
     }
     k->lease_at = USEC_NEVER;

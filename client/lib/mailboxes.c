@@ -42,13 +42,17 @@ static void mailbox_remove(struct mailbox *m) {
     if (m->id)
         mailbox_forget(m);
     HASH_DEL(m->client->mailboxes, m);
+    heap_remove(&m->client->timers, &m->timer);
     mailbox_free(m);
 }
 
 bool mailbox_expire(struct mailbox *m, usec_t now) {
-    bool unused = !m->dirty && !mailbox_in_use(m) && now - m->used_at > SENDER_REMEMBERED_USEC;
+    usec_t until = m->used_at + SENDER_REMEMBERED_USEC;
+    bool unused = !m->dirty && !mailbox_in_use(m) && now >= until;
     if (unused)
         mailbox_remove(m);
+    else
+        mailbox_wake(m, now < until ? until : now + SENDER_REMEMBERED_USEC);
     return unused;
 }
 
@@ -105,6 +109,7 @@ struct mailbox *mailbox_find(mr_client *c, const char *exchange, const char *tar
     if (m->alias)
         put_u64(m->producer.bytes, get_u64(m->producer.bytes) ^ batch_key_hash(name, strlen(name)));
     HASH_ADD_KEYPTR(hh, c->mailboxes, m->name, strlen(m->name), m);
+    mailbox_wake(m, m->used_at + SENDER_REMEMBERED_USEC);
     return m;
 }
 
@@ -273,7 +278,7 @@ bool lookup_failed(mr_client *c, uint64_t request, int code, const char *text) {
     if (code_is_temporary(code)) {
         m->retry_at =
             loop_now(c->loop) + backoff_next(c, &m->backoff, LOOKUP_PAUSE_MIN_USEC, LOOKUP_PAUSE_MAX_USEC);
-        client_wake(c, m->retry_at);
+        mailbox_wake(m, m->retry_at);
         c->stalled_until = m->retry_at + LOOKUP_PAUSE_MAX_USEC;
         return true;
     }

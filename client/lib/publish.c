@@ -213,8 +213,19 @@ static void batch_compact(struct batch *b) {
     free(entries);
 }
 
+static void sweep_by(mr_client *c, usec_t at) {
+    if (at < c->sweep_at)
+        c->sweep_at = at;
+    client_wake(c, c->sweep_at);
+}
+
 void batch_sweep(mr_client *c, usec_t now) {
     struct batch *b, *next;
+    if (now < c->sweep_at) {
+        client_wake(c, c->sweep_at);
+        return;
+    }
+    c->sweep_at = USEC_NEVER;
     DL_FOREACH_SAFE2(c->batches, b, next, all_next) {
         if (b->earliest <= now) {
             batch_expire(b, now);
@@ -227,7 +238,7 @@ void batch_sweep(mr_client *c, usec_t now) {
             if (!b->body)
                 batch_compact(b);
         }
-        client_wake(c, b->earliest);
+        sweep_by(c, b->earliest);
     }
 }
 
@@ -398,7 +409,8 @@ int outgoing_accept(mr_client *c, const char *exchange, const char *mailbox, con
         mailbox_dirty(m);
         client_kick(c);
     }
-    client_wake(c, e->deadline);
+    mailbox_watch_fresh(m);
+    sweep_by(c, e->deadline);
     return MR_OK;
 }
 

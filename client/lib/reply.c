@@ -32,6 +32,7 @@ struct replies {
     mr_temporary *owner; /* these two may have ended */
     mr_consumer *consumer;
     struct request *requests;
+    usec_t due_at; /* none of them has an earlier deadline that is still to be handled */
     struct mailbox_settings settings;
 };
 
@@ -55,13 +56,24 @@ void replies_fail_all(mr_client *c, int code, const char *text) {
     router_fail(c, true, code, text);
 }
 
+static void tick_by(mr_client *c, usec_t at) {
+    if (at < c->replies->due_at)
+        c->replies->due_at = at;
+    client_wake(c, c->replies->due_at);
+}
+
 void replies_tick(mr_client *c, usec_t now) {
     struct request *r, *next;
     if (!c->replies)
         return;
+    if (now < c->replies->due_at) {
+        client_wake(c, c->replies->due_at);
+        return;
+    }
+    c->replies->due_at = USEC_NEVER;
     HASH_ITER(hh, c->replies->requests, r, next) {
         if (now < r->callback->until) {
-            client_wake(c, r->callback->until);
+            tick_by(c, r->callback->until);
         } else if (!r->publishing) { /* otherwise the publish ends now, and knows the cause */
             struct callback *b = r->callback;
             mr_error why;
@@ -166,8 +178,8 @@ static void on_published(void *ctx, const mr_receipt *receipt, const mr_error *e
     } else if (error) {
         request_end(r, NULL, error->code, error->text);
         client_kick(c);
-    } else if (r->callback->until < c->wake_at) {
-        client_wake(c, r->callback->until);
+    } else if (r->callback->until < c->replies->due_at) {
+        tick_by(c, r->callback->until);
         client_kick(c);
     }
     client_unlock(c);
@@ -200,7 +212,7 @@ static int request_start(mr_client *c, const char *exchange, const char *name, s
     }
     r->callback = callback_copy(callback);
     HASH_ADD_STR(all->requests, id, r);
-    client_wake(c, callback->until);
+    tick_by(c, callback->until);
     return MR_OK;
 }
 

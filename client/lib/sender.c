@@ -327,14 +327,18 @@ static bool partition_resend(struct partition *p, usec_t now) {
     return true;
 }
 
+void mailbox_watch_fresh(struct mailbox *m) {
+    if (m->fresh && m->lanes)
+        mailbox_wake(m, m->fresh->sent_at + SENDER_FRESH_USEC);
+}
+
 static void mailbox_mark_slow(struct mailbox *m, usec_t now) {
     while (m->fresh && m->fresh->sent_at + SENDER_FRESH_USEC <= now) {
         m->fresh->partition->slow++;
         batch_unmark_fresh(m->fresh);
         mailbox_dirty(m);
     }
-    if (m->fresh && m->lanes)
-        client_wake(m->client, m->fresh->sent_at + SENDER_FRESH_USEC);
+    mailbox_watch_fresh(m);
 }
 
 static void mailbox_pump(struct mailbox *m, usec_t now) {
@@ -356,8 +360,7 @@ static void mailbox_pump(struct mailbox *m, usec_t now) {
         mailbox_look_up(m);
     if (!open) /* the session's window is full */
         mailbox_dirty(m);
-    if (m->lanes && m->fresh)
-        client_wake(m->client, m->fresh->sent_at + SENDER_FRESH_USEC);
+    mailbox_watch_fresh(m);
 }
 
 void sender_pump(mr_client *c, usec_t now) {
@@ -373,30 +376,27 @@ void sender_pump(mr_client *c, usec_t now) {
 /* --- time ------------------------------------------------------------------- */
 
 /* True if *at has passed; otherwise sets the timer for it. */
-static bool due(mr_client *c, usec_t *at, usec_t now) {
+static bool due(struct mailbox *m, usec_t *at, usec_t now) {
     if (!*at)
         return false;
     if (*at > now) {
-        client_wake(c, *at);
+        mailbox_wake(m, *at);
         return false;
     }
     *at = 0;
     return true;
 }
 
-void sender_tick(mr_client *c, usec_t now) {
-    struct mailbox *m, *next;
-    HASH_ITER(hh, c->mailboxes, m, next) {
-        if (mailbox_expire(m, now))
-            continue;
-        mailbox_mark_slow(m, now);
-        finds_tick(m, now);
-        if (due(c, &m->retry_at, now))
+void mailbox_tick(struct mailbox *m, usec_t now) {
+    if (mailbox_expire(m, now))
+        return;
+    mailbox_mark_slow(m, now);
+    finds_tick(m, now);
+    if (due(m, &m->retry_at, now))
+        mailbox_dirty(m);
+    for (uint32_t i = 0; i < m->partitions_count; i++)
+        if (due(m, &m->partitions[i].retry_at, now))
             mailbox_dirty(m);
-        for (uint32_t i = 0; i < m->partitions_count; i++)
-            if (due(c, &m->partitions[i].retry_at, now))
-                mailbox_dirty(m);
-    }
 }
 
 static void partition_pause(struct partition *p) {
@@ -405,7 +405,7 @@ static void partition_pause(struct partition *p) {
         return;
     p->retry_at =
         loop_now(c->loop) + backoff_next(c, &p->backoff, SENDER_PAUSE_MIN_USEC, SENDER_PAUSE_MAX_USEC);
-    client_wake(c, p->retry_at);
+    mailbox_wake(p->mailbox, p->retry_at);
 }
 
 void sender_lost(mr_client *c) {
@@ -438,7 +438,7 @@ static void on_receipt(mr_client *c, const Mr__Receipt *r) {
     partition_set_stalled(p, false);
     if (p->retry_at) { /* the partition has a leader again: resend the others at once */
         p->retry_at = p->receipted_at;
-        client_wake(c, p->receipted_at);
+        mailbox_wake(p->mailbox, p->receipted_at);
     }
     for (size_t i = 0; i < r->n_known; i++)
         if (r->known[i] < b->built.count)

@@ -390,12 +390,7 @@ static void session_kill(struct session *s, const char *text) {
 
 /* True: a request has no reply from the gateway yet. */
 static bool reply_pending(const mr_client *c) {
-    if (c->batches || c->held_back || c->settles || c->calls)
-        return true;
-    for (const mr_consumer *k = c->consumers; k; k = k->hh.next)
-        if (k->state == CONSUMER_SUBSCRIBING || k->state == CONSUMER_UNSUBSCRIBING || k->fetch)
-            return true;
-    return false;
+    return c->batches || c->held_back || c->settles || c->calls || c->consumers_asking || c->fetches;
 }
 
 void session_turn(mr_client *c, usec_t now) {

@@ -268,7 +268,7 @@ static void settle_send(mr_consumer *k, usec_t now) {
 
 void settle_pump(mr_consumer *k, usec_t now) {
     if (k->settle_at > now) {
-        client_wake(k->client, k->settle_at);
+        consumer_wake(k, k->settle_at);
         return;
     }
     k->settle_at = 0;
@@ -370,7 +370,7 @@ static void settle_retry_later(mr_consumer *k) {
     usec_t now = loop_now(k->client->loop);
     k->settle_at =
         now + backoff_next(k->client, &k->settle_backoff, SETTLE_PAUSE_MIN_USEC, SETTLE_PAUSE_MAX_USEC);
-    client_wake(k->client, k->settle_at);
+    consumer_wake(k, k->settle_at);
 }
 
 void on_settled(struct session *s, const Mr__Settled *m) {

@@ -52,7 +52,7 @@ bool partition_stalls(struct batch *b) {
     c->probe_at = at + (usec_t)(p->queue->built.size * STALLED_WINDOW_USEC / c->session->window);
     /* rounded, so that many partitions share a tick */
     p->retry_at = (at / STALLED_PAUSE_USEC + 2) * STALLED_PAUSE_USEC;
-    client_wake(c, p->retry_at);
+    mailbox_wake(p->mailbox, p->retry_at);
     c->stalled_until = p->retry_at + STALLED_USEC;
     return true;
 }

@@ -127,8 +127,9 @@ static void on_created(mr_client *c, const struct waiter *result) {
     if (b->error.code) {
         callback_push(c, b);
     } else {
-        temporary_attach(c, creation->name, creation->id)->consumer.opening = b;
-        client_wake(c, b->until);
+        mr_consumer *owner = &temporary_attach(c, creation->name, creation->id)->consumer;
+        owner->opening = b;
+        consumer_wake(owner, b->until);
     }
     free(creation);
 }
