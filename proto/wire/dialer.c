@@ -32,7 +32,8 @@ struct dialer {
 };
 
 enum {
-    DIALER_CHECKS = 6 /* of a link within `silent`; PING is sent after two without a frame */
+    DIALER_CHECKS = 2, /* of a link within `silent` */
+    DIALER_QUIET = 6   /* after this part of `silent` without a frame, a check sends PING */
 };
 
 static const struct dialer_handlers no_handlers;
@@ -150,9 +151,11 @@ static const struct link_handlers link_handlers = {
 
 /* --- silence -------------------------------------------------------------- */
 
-static void schedule_check(struct dialer *dialer) {
-    loop_timer_start(dialer->loop, &dialer->watch,
-                     loop_now(dialer->loop) + dialer->options.silent / DIALER_CHECKS);
+/* All dialers check at the same times, so that their pings and the replies share few wake-ups. */
+static void schedule_check(struct dialer *dialer, usec_t latest) {
+    usec_t earliest = loop_now(dialer->loop) + dialer->options.silent / DIALER_QUIET;
+    usec_t at = loop_grid(earliest, dialer->options.silent / DIALER_CHECKS);
+    loop_timer_start(dialer->loop, &dialer->watch, at < latest ? at : latest > earliest ? latest : earliest);
 }
 
 /* Do not count our own late wake-up as silence of the peer (the turn has handled all events that
@@ -167,12 +170,12 @@ static void on_watch(struct loop_timer *timer) {
         on_down(dialer, &end);
         return;
     }
-    if (dialer->options.asks && silence > dialer->options.silent / DIALER_CHECKS * 2) {
+    if (!asked && silence > dialer->options.silent / DIALER_QUIET) {
         Mr__Ping ping = MR__PING__INIT;
         ping.sent_at = dialer->pinged_at = loop_now(dialer->loop);
         frame_send_ping(dialer->link, &ping, NULL, 0);
     }
-    schedule_check(dialer);
+    schedule_check(dialer, asked ? link_heard(dialer->link) + dialer->options.silent + 1 : USEC_NEVER);
 }
 
 /* --- interface ------------------------------------------------------------------ */
@@ -217,7 +220,7 @@ void dialer_settled(struct dialer *dialer) {
     dialer->settled = true;
     resolver_prefer(dialer->resolver);
     if (dialer->options.silent && dialer->up)
-        schedule_check(dialer);
+        schedule_check(dialer, USEC_NEVER);
 }
 
 void dialer_hurry(struct dialer *dialer) {

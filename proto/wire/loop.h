@@ -126,6 +126,10 @@ void loop_post(struct loop *loop, struct loop_event *event);
 /* Start or move a timer. It fires in the next turn at the earliest. */
 void loop_timer_start(struct loop *loop, struct loop_timer *timer, usec_t at);
 void loop_timer_stop(struct loop *loop, struct loop_timer *timer);
+/* The first multiple of `period` after `at`. Periodic timers that use it share their wake-ups. */
+static inline usec_t loop_grid(usec_t at, usec_t period) {
+    return (at / period + 1) * period;
+}
 static inline bool loop_timer_started(const struct loop_timer *timer) {
     return timer->slot != 0;
 }
