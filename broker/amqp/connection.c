@@ -281,6 +281,8 @@ static void on_checked(struct loop_event *event) {
         if (c->client)
             clients_use(c->server, c->client);
     }
+    if (!c->closing && c->timer.fire == on_login_late)
+        loop_timer_start(c->server->loop, &c->timer, loop_now(c->server->loop) + CONNECTION_LOGIN_USEC);
     if (!c->closing)
         l->checked(c, c->client ? NULL : &l->error);
     connection_drop(c);
@@ -314,12 +316,17 @@ void connection_login(struct connection *c, const char *user, const char *secret
     strncpy(l->user, user, sizeof l->user - 1);
     strncpy(l->secret, secret, sizeof l->secret - 1);
     connection_keep(c);
+    c->checked = true;
+    if (c->timer.fire == on_login_late) /* the check has its own deadline */
+        loop_timer_stop(s->loop, &c->timer);
     logins_check(s->logins, user, secret, c->stream.peer, post_checked, l);
 }
 
 bool connection_login_sasl(struct connection *c, const char *mechanism, const char *response, size_t size,
                            connection_checked checked) {
     char text[2 * NAME_BYTES_MAX + PASSWORD_BYTES_MAX + 5] = "";
+    if (c->checked)
+        return false;
     if (strcmp(mechanism, "ANONYMOUS") == 0) {
         connection_login(c, NULL, NULL, checked);
         return true;

@@ -22,7 +22,7 @@ enum {
     SERVER_MEMORY_PART = 16,       /* of limits.memory: for publishes, again for held ones, and for deliveries */
     CONNECTION_FRAME_BYTES = 65536 /* largest frame of both protocols */
 };
-#define CONNECTION_LOGIN_USEC     (10 * USEC_S)
+#define CONNECTION_LOGIN_USEC     (10 * USEC_S) /* before the check of a login, and again after it */
 #define CONNECTION_SHUT_USEC      (3 * USEC_S)
 #define CONNECTION_RETRY_USEC     (5 * USEC_MS)
 #define CONNECTION_UNSTORED_BYTES (16 * MIB) /* if more has no receipt, the connection is not read */
@@ -115,6 +115,7 @@ struct connection {
     bool dirty, closing;
     bool planned;  /* the node or an operator closes it: what the client holds uses up no attempt */
     bool stranger; /* it counts in server.strangers */
+    bool checked;  /* its login is or was being checked */
     unsigned refs; /* one per pending callback, plus 1 while it is open */
     struct server *server;
     struct stream stream;
@@ -174,10 +175,11 @@ void connection_end(struct connection *c);
 void connection_keep(struct connection *c);
 void connection_drop(struct connection *c);
 /* Log the client in. user NULL: anonymous. checked: called on the loop, now or later, with c->client
- * set, or with the error. */
+ * set, or with the error. Only MR_ELOGIN means wrong credentials; other errors pass. */
 typedef void (*connection_checked)(struct connection *c, const mr_error *error);
 void connection_login(struct connection *c, const char *user, const char *secret, connection_checked checked);
-/* The same with the client's response to PLAIN or ANONYMOUS. False: another mechanism, or malformed. */
+/* The same with the client's response to PLAIN or ANONYMOUS. False: another mechanism, malformed, or not
+ * the first one. */
 bool connection_login_sasl(struct connection *c, const char *mechanism, const char *response, size_t size,
                            connection_checked checked);
 /* After the login: run the protocol's `turn` at `at` or earlier. */

@@ -29,13 +29,15 @@ struct waiting {
     struct waiting *next;
 };
 
-/* A thread that checks a user with the gateway. */
+/* The check of a user with the gateway. */
 struct check {
     struct logins *logins;
     struct login *login;
     struct config_address peer; /* the first client that waits */
+    uint64_t network;           /* of that client */
+    int64_t start_by_ms;
     struct waiting *waiting;
-    struct check *next;
+    struct check *prev, *next; /* in logins.running or logins.queued */
 };
 
 struct logins {
@@ -43,8 +45,14 @@ struct logins {
     pthread_mutex_t lock; /* protects the fields below */
     char *authorities;
     struct login **items; /* o.users_max; NULL: unused */
-    struct check *checks;
+    struct check *running, *queued; /* a running one has a thread; oldest first */
+    unsigned clients;               /* that wait for them */
 };
+
+static const mr_error busy = {
+    .code = MR_EBUSY, .advice = MR_RETRYABLE, .text = "too many logins at the same time; try again"};
+static const mr_error crowded = {
+    .code = MR_EBUSY, .advice = MR_RETRYABLE, .text = "too many users at the same time"};
 
 static int64_t now_ms(void) {
     struct timespec t;
@@ -151,72 +159,141 @@ static void log_refusal(const struct logins *l, const char *user, const char *pe
               user);
 }
 
-static void *run_check(void *check) {
-    struct check *c = check;
+/* With the lock: keep the connection of an admitted user. *spare: the one to close instead, or NULL. False:
+ * there is no room. */
+static bool admit(struct logins *l, struct login *login, struct login **spare) {
+    struct login *known = find(l, login->user, login->secret);
+    if (known && known->until_ms && mr_client_wait(known->client, 0, NULL) == MR_OK) {
+        known->until_ms = now_ms() + LOGINS_KEPT_MS; /* so a user takes one place, however long it stays */
+        return true;
+    }
+    struct login **place = find_place(l);
+    if (!place)
+        return false;
+    *spare = *place;
+    *place = login;
+    login->until_ms = now_ms() + LOGINS_KEPT_MS;
+    return true;
+}
+
+/* For a check that is in no list. Without the lock, if clients wait for it. */
+static void check_end(struct check *c, const mr_error *error) {
+    struct waiting *w, *next;
+    LL_FOREACH_SAFE(c->waiting, w, next) {
+        w->checked(w->ctx, error);
+        free(w);
+    }
+    login_free(c->login);
+    free(c);
+}
+
+/* ---- the queue ---- */
+
+/* With the lock, like the next two. */
+static void check_remove(struct check **list, struct check *c) {
+    for (const struct waiting *w = c->waiting; w; w = w->next)
+        c->logins->clients--;
+    DL_DELETE(*list, c);
+}
+
+static unsigned count_from(const struct check *list, uint64_t network) {
+    unsigned count = 0;
+    for (; list; list = list->next)
+        count += list->network == network;
+    return count;
+}
+
+/* The check that runs next; NULL: none may. Those that have waited for too long move to *late. */
+static struct check *take_queued(struct logins *l, struct check **late) {
+    struct check *c, *best = NULL;
+    unsigned fewest = LOGINS_CHECKS_PEER_MAX;
+    while ((c = l->queued) && c->start_by_ms < now_ms()) {
+        check_remove(&l->queued, c);
+        DL_APPEND(*late, c);
+    }
+    for (; c && fewest; c = c->next) {
+        unsigned running = count_from(l->running, c->network);
+        if (running < fewest) {
+            fewest = running;
+            best = c;
+        }
+    }
+    if (best) {
+        DL_DELETE(l->queued, best);
+        DL_APPEND(l->running, best);
+    }
+    return best;
+}
+
+/* Returns the thread's next check, or NULL. */
+static struct check *run_check(struct check *c) {
     struct logins *l = c->logins;
-    struct login *closed = c->login;
-    struct waiting *w, *tmp;
+    struct check *late = NULL, *given_up, *after;
     mr_error error = {0};
     int code = ask_gateway(l, c->login, &error);
     if (code == MR_ELOGIN)
         log_refusal(l, c->login->user, c->peer.text);
     pthread_mutex_lock(&l->lock);
-    struct login **place = code == MR_OK ? find_place(l) : NULL;
-    if (place) {
-        closed = *place;
-        *place = c->login;
-        c->login->until_ms = now_ms() + LOGINS_KEPT_MS;
-    } else if (code == MR_OK) {
-        error =
-            (mr_error){.code = MR_EBUSY, .advice = MR_RETRYABLE, .text = "too many users at the same time"};
-    }
-    LL_DELETE(l->checks, c);
+    bool admitted = code == MR_OK && admit(l, c->login, &c->login);
+    check_remove(&l->running, c);
+    struct check *next = take_queued(l, &late);
     pthread_mutex_unlock(&l->lock);
-    LL_FOREACH_SAFE(c->waiting, w, tmp) {
-        w->checked(w->ctx, place ? NULL : &error);
-        free(w);
+    check_end(c, admitted ? NULL : code == MR_OK ? &crowded : &error);
+    DL_FOREACH_SAFE(late, given_up, after) {
+        check_end(given_up, &busy);
     }
-    login_free(closed);
-    free(c);
+    return next;
+}
+
+static void *run_checks(void *first) {
+    for (struct check *c = first; c;)
+        c = run_check(c);
     return NULL;
 }
 
-/* With the lock. Joins a check of this user that is in progress, or starts one; NULL: there are too many. */
+/* With the lock. Joins a check of this user, or starts or queues one; NULL: there are too many. */
 static struct check *find_check(struct logins *l, const char *user, const char *secret, const char *peer) {
-    unsigned count = 0, same = 0;
-    struct check *c;
+    unsigned running = 0, queued = 0;
     uint64_t network = address_network(peer);
-    LL_FOREACH(l->checks, c) {
+    struct check *c;
+    pthread_t thread;
+    if (l->clients >= LOGINS_CLIENTS_MAX)
+        return NULL;
+    for (c = l->running; c; c = c->next, running++)
         if (is_of(c->login, user, secret))
             return c;
-        count++;
-        same += address_network(c->peer.text) == network;
-    }
-    if (count >= LOGINS_CHECKS_MAX || same >= LOGINS_CHECKS_PEER_MAX)
+    for (c = l->queued; c; c = c->next, queued++)
+        if (is_of(c->login, user, secret))
+            return c;
+    unsigned same = count_from(l->running, network);
+    if (running + queued >= LOGINS_QUEUE_MAX || same + count_from(l->queued, network) >= LOGINS_QUEUE_PEER_MAX)
         return NULL;
-    pthread_t thread;
     c = xcalloc(1, sizeof *c);
-    *c = (struct check){.logins = l, .login = xcalloc(1, sizeof *c->login)};
+    *c = (struct check){.logins = l,
+                        .login = xcalloc(1, sizeof *c->login),
+                        .network = network,
+                        .start_by_ms = now_ms() + LOGINS_QUEUE_MS};
     address_parse(peer, &c->peer);
     snprintf(c->login->user, sizeof c->login->user, "%s", user);
     snprintf(c->login->secret, sizeof c->login->secret, "%s", secret);
     c->login->credentials.fd = -1;
-    if (pthread_create(&thread, NULL, run_check, c) == 0) {
-        pthread_detach(thread);
-        LL_PREPEND(l->checks, c);
+    if (running >= LOGINS_CHECKS_MAX || same >= LOGINS_CHECKS_PEER_MAX) {
+        DL_APPEND(l->queued, c);
         return c;
     }
-    login_free(c->login);
-    free(c);
-    return NULL;
+    if (pthread_create(&thread, NULL, run_checks, c) != 0) {
+        check_end(c, &busy);
+        return NULL;
+    }
+    pthread_detach(thread);
+    DL_APPEND(l->running, c);
+    return c;
 }
 
 void logins_check(struct logins *l, const char *user, const char *secret, const char *peer,
                   logins_checked checked, void *ctx) {
     static const mr_error none = {.code = MR_ELOGIN,
                                   .text = "login required: the name and the password or secret of a user"};
-    static const mr_error busy = {
-        .code = MR_EBUSY, .advice = MR_RETRYABLE, .text = "too many logins at the same time; try again"};
     /* only a login of a valid form can be written to a credentials file */
     struct login_secret parsed;
     bool valid =
@@ -236,6 +313,7 @@ void logins_check(struct logins *l, const char *user, const char *secret, const 
         struct waiting *w = xcalloc(1, sizeof *w);
         *w = (struct waiting){.checked = checked, .ctx = ctx};
         LL_PREPEND(c->waiting, w);
+        l->clients++;
     }
     pthread_mutex_unlock(&l->lock);
     if (!c)
@@ -250,8 +328,7 @@ mr_client *logins_acquire(struct logins *l, const char *user, const char *secret
     if (login)
         login->uses++;
     else
-        *error =
-            (mr_error){.code = MR_EBUSY, .advice = MR_RETRYABLE, .text = "too many users at the same time"};
+        *error = crowded;
     pthread_mutex_unlock(&l->lock);
     return login ? login->client : NULL;
 }

@@ -7,7 +7,7 @@
  * logins_sweep notices it.
  *
  * Wrong logins are not cached. The gateway delays its refusals, and the number of concurrent checks is
- * limited.
+ * limited. Further checks wait in a queue, in which the address with the fewest running checks goes first.
  */
 #ifndef MAILROOM_FRONT_LOGINS_H
 #define MAILROOM_FRONT_LOGINS_H
@@ -22,7 +22,11 @@ enum {
     LOGINS_REST_MS = 60000,  /* after that, requests in progress can use the old connection for this time */
     LOGINS_CHECKS_MAX = 32,  /* concurrent checks, */
     LOGINS_CHECKS_PEER_MAX = 12, /* and those for one client address (IPv6: /64) */
-    LOGINS_CHECK_MS = 12000     /* deadline of a check */
+    LOGINS_CHECK_MS = 12000,    /* deadline of a check */
+    LOGINS_QUEUE_MAX = 4096,    /* checks that run or wait, */
+    LOGINS_QUEUE_PEER_MAX = 1024, /* and those for one client address */
+    LOGINS_QUEUE_MS = 20000,    /* a check that has waited for longer is not started */
+    LOGINS_CLIENTS_MAX = 16384  /* that wait for the result of a check */
 };
 
 struct logins;
@@ -40,7 +44,8 @@ struct logins *logins_new(const struct logins_options *options); /* copied */
 /* Any thread: set the cluster's authorities, as PEM. All users are checked again. */
 void logins_trust(struct logins *l, const char *authorities);
 
-/* Called exactly once, on any thread, also before logins_check returns. error NULL: admitted. */
+/* Called exactly once, on any thread, also before logins_check returns. error NULL: admitted. MR_ELOGIN and
+ * MR_EDENIED refuse the user; after any other error, the same login may succeed later. */
 typedef void (*logins_checked)(void *ctx, const mr_error *error);
 /* user, secret (or password): NULL if the client sent none. peer: its "host:port". */
 void logins_check(struct logins *l, const char *user, const char *secret, const char *peer,

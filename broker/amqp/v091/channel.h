@@ -115,6 +115,7 @@ struct channels {
         PHASE_LEAVING, /* the client has sent connection.close */
         PHASE_CLOSED   /* this process has sent connection.close or close-ok */
     } phase;
+    char *unchecked;                 /* why its login could not be checked; NULL: it was */
     char prefix[ROUTE_PREFIX_BYTES]; /* of the virtual host */
     bool finished;                   /* the connection ends with this turn */
     bool waits;                      /* for the login or a basic.get */

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "base/password.h"
 #include "base/utf8.h"
+#include "base/xalloc.h"
 
 enum { HEARTBEAT_S = 60 };
 
@@ -95,16 +96,19 @@ void handshake_start(struct channels *a) {
     framing_method(&a->out, 0, AMQP_CONNECTION_START_METHOD, &m);
 }
 
+/* Clients take any close before connection.tune for a wrong password, and some then give up for good. So a
+ * passing fault is the reply to connection.open. */
 static void on_checked(struct connection *c, const mr_error *error) {
     struct channels *a = c->state;
     amqp_connection_tune_t m = {
         .channel_max = CHANNELS_MAX, .frame_max = a->frame_max, .heartbeat = HEARTBEAT_S};
     a->waits = false;
-    if (error) {
+    if (error && error->code == MR_ELOGIN) {
         channels_fail(a, AMQP_ACCESS_REFUSED, AMQP_CONNECTION_START_OK_METHOD, "%s", error->text);
     } else if (a->phase == PHASE_LOGIN) {
         framing_method(&a->out, 0, AMQP_CONNECTION_TUNE_METHOD, &m);
         a->phase = PHASE_TUNE;
+        a->unchecked = error ? xstrdup(error->text) : NULL;
     }
     connection_dirty(c);
 }
@@ -171,6 +175,11 @@ static void on_tune_ok(struct channels *a, const amqp_connection_tune_ok_t *m) {
 static void on_open(struct channels *a, const amqp_connection_open_t *m) {
     amqp_connection_open_ok_t ok = {0};
     struct connection *c = a->connection;
+    if (!c->client) {
+        channels_fail(a, AMQP_CONNECTION_FORCED, AMQP_CONNECTION_OPEN_METHOD,
+                      "the login cannot be checked now: %s", a->unchecked);
+        return;
+    }
     if (!bytes_copy(m->virtual_host.len ? m->virtual_host : bytes_text("/"), c->vhost, sizeof c->vhost)) {
         channels_fail(a, AMQP_NOT_ALLOWED, AMQP_CONNECTION_OPEN_METHOD,
                       "the virtual host contains a zero byte");

@@ -271,6 +271,7 @@ void channels_free(struct channels *a) {
     encoder_free(&a->in);
     encoder_free(&a->out);
     encoder_free(&a->scratch);
+    free(a->unchecked);
     free(a);
 }
 

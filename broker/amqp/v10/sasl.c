@@ -24,10 +24,12 @@ static bool init_server(pn_transport_t *t) {
 static void on_checked(struct connection *c, const mr_error *error) {
     struct engine *e = c->state;
     pn_transport_t *t = e->driver.transport;
-    if (error)
+    if (!error)
+        pnx_sasl_set_succeeded(t, "user", "user");
+    else if (error->code == MR_ELOGIN)
         pnx_sasl_set_failed(t);
     else
-        pnx_sasl_set_succeeded(t, "user", "user");
+        pn_sasl_done(pn_sasl(t), PN_SASL_TEMP);
     pnx_sasl_set_desired_state(t, SASL_POSTED_OUTCOME);
     connection_dirty(c);
 }
