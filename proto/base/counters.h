@@ -82,6 +82,8 @@
     X(unroutable_dead_letters, COUNTER, "shard", "dead letters dropped because they had no target")          \
     X(amqp_unroutable, COUNTER, "amqp", "published messages that reached no queue")                          \
     X(amqp_dropped, COUNTER, "amqp", "messages without confirms that a full queue has refused")              \
+    X(amqp_visits, COUNTER, "amqp", "times that a channel, consumer or link was served")                     \
+    X(amqp_yields, COUNTER, "amqp", "times that a busy connection had to let the others go first")           \
     X(certificate_expires_seconds, GAUGE, "controller gateway",                                              \
       "time until the certificate of the process expires; 0 without TLS")                                    \
     X(nodes_alive, GAUGE, "controller", "nodes that this node can reach")                                    \
