@@ -334,7 +334,7 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
     c->handle = m->consumer;
     c->connection = m->connection;
     HASH_ADD(hh_handle, s->consumers, handle, sizeof c->handle, c);
-    consumer_pause(&g->consumers, c, s->paused);
+    c->gate = &s->gate;
     snprintf(c->host, sizeof c->host, "%s", m->host);
     c->sole = m->flags & SUBSCRIBE_SOLE;
     c->passive = m->flags & SUBSCRIBE_PASSIVE && g->map.level >= LEVEL_JOBS;
@@ -379,7 +379,7 @@ void on_subscribe(void *ctx, struct link *link, const void *header, struct body 
         code = map_lacks(&s->gateway->map);
         snprintf(text, sizeof text, TEXT_MAILBOX_DELETED);
     }
-    if (code && session_park(s, NULL, &code, text))
+    if (code && session_park(s, parked_name(name.mailbox), NULL, &code, text))
         return;
     if (!code && rights_not_owner(s, box, m->owner, text))
         code = ERR_DENIED;
@@ -489,9 +489,10 @@ void consume_turn(struct gateway *g) {
 }
 
 void consume_pause(struct session *s, bool paused) {
-    struct consumer *c, *tmp;
-    HASH_ITER(hh_handle, s->consumers, c, tmp) {
-        consumer_pause(&s->gateway->consumers, c, paused);
+    s->gate.closed = paused;
+    while (!paused && s->gate.paused) {
+        struct consumer *c = s->gate.paused;
+        consumer_pause(&s->gateway->consumers, c, false);
         fetch_continue(s->gateway, c);
     }
 }
@@ -590,7 +591,7 @@ void consume_leader_lost(struct gateway *g, struct map_partition *p) {
 
 void consume_retry(struct gateway *g) {
     struct consumer *c, *tmp;
-    HASH_ITER(hh, g->consumers.by_key, c, tmp) {
+    DL_FOREACH_SAFE2(g->consumers.unfinished, c, tmp, next_unfinished) {
         const struct map_mailbox *box = map_find_id(&g->map, c->group->mailbox);
         if (box && c->parts_open < c->group->partitions)
             attach_everywhere(g, c, box);
@@ -598,6 +599,8 @@ void consume_retry(struct gateway *g) {
         fetch_continue(g, c);
         if (box && !c->sole && c->answer_at <= loop_now(g->loop))
             answer_subscribe(g, c, box);
+        consumer_unfinished(&g->consumers, c,
+                            c->parts_open < c->group->partitions || c->fetch.partitions || c->answer_at);
     }
     settle_retry(g);
 }

@@ -202,6 +202,7 @@ static void apply_mailbox(struct gateway *g, const Mr__MapMailbox *in) {
     for (size_t i = 0; i < in->n_partitions; i++)
         apply_partition(g, box, in->partitions[i]);
     consume_check_subscriptions(g, box);
+    parked_mailbox_changed(g, box);
 }
 
 static void apply_node(struct gateway *g, const Mr__MapNode *in) {
@@ -253,7 +254,7 @@ static void on_map(void *ctx, struct link *link, const void *header, struct body
     routes_confirm(g, m->confirm);
     if (first && g->map.known)
         sessions_map_known(g);
-    sessions_retry_parked(g, true);
+    parked_retry(g);
 }
 
 /* ---- the connection ---- */
@@ -310,7 +311,7 @@ static void mark_down(struct gateway *g) {
         return;
     g->controller_link = NULL;
     g->oldest_change.confirm = g->newest_change.confirm = 0;
-    g->catch_up_at = 0;
+    g->parked.next_round_at = 0;
     g->map.receiving = false;
     g->map.confirmed = false; /* from now on, this gateway does not learn about new mailboxes */
     counters_sub(COUNTER_links, 1);

@@ -23,7 +23,7 @@ void fetch_continue(struct gateway *g, struct consumer *c) {
     while (f->partitions && f->got && c->parts[f->at].state == PART_IDLE)
         next_partition(g, c); /* messages do not wait for a partition without a leader */
     const struct part *part = &c->parts[f->at];
-    if (!f->partitions || part->state != PART_ATTACHED || part->drains || c->paused)
+    if (!f->partitions || part->state != PART_ATTACHED || part->drains || consumer_paused(&g->consumers, c))
         return;
     uint32_t left = f->wanted > f->got ? f->wanted - f->got : 0, most = f->single ? 1 : FETCH_STEP_MESSAGES;
     f->asked = left < most ? left : most;
@@ -44,6 +44,7 @@ void fetch_begin(struct session *s, struct consumer *c, uint32_t most) {
     }
     c->fetch = (struct fetch){
         .partitions = c->group->partitions, .at = c->fetch.at, .wanted = most == FETCH_NOTHING ? 0 : most};
+    consumer_unfinished(&g->consumers, c, true);
     fetch_continue(g, c);
 }
 

@@ -74,8 +74,8 @@ void gateway_turn(struct gateway *g) {
     sessions_send_results(g);
     parked_turn(g);
     usec_t soon = loop_now(g->loop) + GATEWAY_TICK_US;
-    bool waits = g->inflight.bytes || g->map.slow || g->loads_changed || g->queries || g->stats || g->requests ||
-                 g->parked || g->oldest_change.confirm;
+    bool waits = g->inflight.bytes || g->map.slow || g->map.changed || g->queries || g->stats || g->requests ||
+                 g->parked.all || g->oldest_change.confirm;
     if (waits && g->tick_timer.at > soon)
         loop_timer_start(g->loop, &g->tick_timer, soon);
 }
@@ -98,6 +98,7 @@ void gateway_leader_found(struct gateway *g, struct map_partition *p) {
 
 void gateway_mailbox_removed(struct gateway *g, struct map_mailbox *box) {
     consume_mailbox_removed(g, box);
+    lookups_mailbox_removed(box);
     for (size_t i = 0; i < box->partition_count; i++)
         if (box->partitions[i])
             publish_refuse_all(g, box->partitions[i], map_lacks(&g->map), TEXT_MAILBOX_DELETED);
@@ -108,16 +109,13 @@ void gateway_mailbox_removed(struct gateway *g, struct map_mailbox *box) {
 static void on_tick(struct loop_timer *timer) {
     struct gateway *g = (struct gateway *)((char *)timer - offsetof(struct gateway, tick_timer));
     usec_t now = loop_now(g->loop);
-    g->loads_changed |= g->map.slow != NULL;
     publish_tick(g);
     routes_confirm(g, 0);
     partition_queries_tick(g);
     stats_tick(g);
     controller_tick(g);
-    sessions_retry_parked(g, false);
-    if (g->loads_changed || g->map.slow || now >= g->next_scan)
-        sessions_send_loads(g);
-    g->loads_changed = false;
+    parked_retry(g);
+    lookups_tick(g);
     if (now >= g->next_retry) {
         g->next_retry = now + GATEWAY_RETRY_US;
         consume_retry(g);
@@ -201,7 +199,7 @@ void gateway_free(struct gateway *g) {
     users_free(&g->users);
     exchanges_free(&g->exchanges);
     free(g->administrators);
-    CHECK(!g->requests && !g->queries && !g->stats && !g->parked);
+    CHECK(!g->requests && !g->queries && !g->stats && !g->parked.all);
     free(g);
 }
 

@@ -40,7 +40,9 @@ enum {
     SHARD_PEEKS_MAX = 8,              /* without a reply: for each, a shard copies 1 MiB within one turn */
     RESPONSE_FRAME_BYTES = 1048576,   /* lists that are longer than this continue in the next frame */
     RESPONSES_QUEUED_MAX = 50331648,  /* bytes; 3/4 of the session's send queue. Longer lists are refused */
-    SESSION_PARKED_MAX = 256,         /* frames that wait for the map */
+    SESSION_PARKED_ANY_SIZE = 256,    /* frames that wait for the map; more only while memory allows */
+    SESSION_PARKED_MAX = 16384,
+    PARKED_BUCKETS = 1024,
     STRANGERS_MAX = 512,              /* connections without a WELCOME */
     STRANGERS_NETWORK_MAX = 32,       /* the same from one address (IPv6: /64) */
     LOGIN_FAILURES_MAX = 10,          /* per minute and address; then refusals are delayed longer */
@@ -58,6 +60,7 @@ enum {
 #define SESSION_CONFIRM_US      (1 * USEC_S)    /* how long a frame waits until the map is confirmed */
 #define SESSION_PARKED_US       (300 * USEC_MS) /* how long a frame waits for a name, if the map is confirmed */
 #define SESSION_CATCH_UP_US     (2 * USEC_S)    /* the same, if the controller can say when the map is current */
+#define SESSION_OVERLOAD_US     (10 * USEC_S)   /* the same, while that reply is only late */
 #define SESSION_PING_US         (10 * USEC_S)   /* of silence; then send a ping */
 #define SESSION_SILENCE_US      (30 * USEC_S)   /* of silence; then end the session */
 #define REQUEST_DEADLINE_US     (10 * USEC_S)   /* for requests without a deadline */
@@ -68,22 +71,16 @@ enum {
 
 struct gateway;
 
-/* A frame with a name or id that is not in the map yet. */
-struct parked {
-    struct session *session;
-    uint16_t type;
-    uint64_t round; /* the first catch-up that starts after its arrival */
-    usec_t deadline;
-    struct body *header;
-    struct body *body; /* may be NULL */
-    struct parked *next, *prev;
-};
-
-struct lookup {
-    uint64_t mailbox;
-    uint64_t version; /* of the loads that were last sent */
-    char name[NAME_BYTES_MAX + 1];
-    size_t partitions;
+/* The frames that wait for the map, and the rounds of catching up with the metadata: parked.c */
+struct parked_frames {
+    struct parked *all;                          /* oldest first */
+    struct parked *by_awaited[PARKED_BUCKETS];   /* those that wait for a mailbox */
+    struct parked *woken;                        /* their mailbox has changed */
+    size_t extra_bytes;                          /* of those beyond SESSION_PARKED_ANY_SIZE */
+    uint64_t rounds_started, rounds_done;
+    usec_t next_round_at;                        /* it starts no earlier */
+    bool failing;                                /* the last reply was an error */
+    usec_t confirmed_at;                         /* since when the map is confirmed; 0: it is not */
 };
 
 struct publish_result {
@@ -136,16 +133,16 @@ struct session {
     char name[CONSUMER_CLIENT_BYTES + 1];
     usec_t opened;
     usec_t pinged;
-    bool paused;
+    struct gate gate;           /* closed while it has too much to send */
     size_t queued;              /* bytes to be sent, at the last session_queue */
     struct consumer *consumers; /* by handle */
     uint64_t lent_bytes;        /* see gateway/core/consumers.h */
     size_t settle_items;
     size_t requests;
-    size_t parked;
+    struct parked *parked;
+    size_t parked_count;
     size_t parked_bytes;
-    struct lookup *lookups;
-    size_t lookup_count, lookup_capacity;
+    struct lookup *lookups;         /* by mailbox id: lookups.c */
     struct publish_result *results; /* of this turn */
     size_t result_count, result_capacity;
     bool has_results;
@@ -258,10 +255,6 @@ struct gateway {
     usec_t lease_until;         /* of the table */
     struct loop_timer lease_timer; /* runs while the lease lasts */
     struct confirmation oldest_change, newest_change;
-    uint64_t rounds_started, rounds_done; /* of catching up with the metadata */
-    uint64_t catch_up;                    /* the request of the current round; 0: none */
-    usec_t catch_up_at;                   /* the next round starts no earlier */
-    bool loads_changed;
 
     struct users users;                   /* from the map */
     char *administrators;                 /* base/login.h; NULL: no TLS */
@@ -274,7 +267,7 @@ struct gateway {
     uint64_t last_number; /* given to sessions, shard connections, requests and queries */
     struct session *sessions;
     struct session *with_results;
-    struct parked *parked;
+    struct parked_frames parked;
     struct shard_link *shards;
     struct shard_link *by_member;
 
@@ -345,23 +338,36 @@ void sessions_scan(struct gateway *g);
 /* Adds the result of a publish. All results of a turn are sent in one frame. */
 struct publish_result *session_add_result(struct session *s, uint64_t request);
 void sessions_send_results(struct gateway *g);
-void sessions_send_loads(struct gateway *g);
 /* Call this when bytes were queued or all are sent. It pauses or resumes the session's consumers. */
 void session_queue(struct session *s);
-/* The mailbox to which a session publishes by this id. NULL: it is not in the map. */
-struct map_mailbox *session_mailbox(const struct session *s, uint64_t id);
 void session_handle(struct session *s, const struct frame *frame);
 unsigned sessions_limit(const struct gateway *g);
 
+/* ---- lookups.c ---- */
+/* The mailbox to which a session publishes by this id. NULL: it is not in the map. */
+struct map_mailbox *session_mailbox(const struct session *s, uint64_t id);
+/* Sends the session the loads of the mailbox, if it needs and lacks them. */
+void lookups_published(struct session *s, struct map_mailbox *box);
+void lookups_tick(struct gateway *g);
+void lookups_mailbox_removed(struct map_mailbox *box);
+void lookups_forget_session(struct session *s);
+
 /* ---- parked.c ---- */
-/* Parks the current frame, which names something that is missing, to be handled again when the map has changed.
+enum { PARKED_ROUND = 0 }; /* as `awaited`: no mailbox, only the end of a round */
+uint64_t parked_name(const char *mailbox);
+/* Parks the current frame, which names something that is missing. It is handled again when the gateway has caught
+ * up, or when the `awaited` mailbox changes: its id, or parked_name().
  * False: reply now with *code and text. ERR_NOT_FOUND becomes ERR_UNAVAILABLE unless it is certain. */
-bool session_park(struct session *s, struct body *body, enum err *code, char text[ERR_DETAIL_BYTES]);
+bool session_park(struct session *s, uint64_t awaited, struct body *body, enum err *code,
+                  char text[ERR_DETAIL_BYTES]);
+/* The next parked_retry handles the frames that wait for it. */
+void parked_mailbox_changed(struct gateway *g, const struct map_mailbox *box);
+/* Handles the frames whose wait has ended. */
+void parked_retry(struct gateway *g);
 void parked_turn(struct gateway *g);
 /* False: it is the response to something else. */
 bool parked_caught_up(struct gateway *g, const Mr__Response *m);
 void parked_forget_session(struct session *s);
-void sessions_retry_parked(struct gateway *g, bool map_changed);
 
 /* ---- connections.c: a request from the controller ---- */
 void on_connections_request(void *ctx, struct link *link, const void *header, struct body *body);
@@ -447,6 +453,7 @@ void consume_retry(struct gateway *g);
 void consume_session_ended(struct session *s);
 /* Ends consumers of mailboxes that the session may no longer consume. */
 void consume_check_rights(struct session *s);
+/* Opens or closes the session's gate. */
 void consume_pause(struct session *s, bool paused);
 void consume_mailbox_removed(struct gateway *g, const struct map_mailbox *box);
 /* Ends consumers whose subscription was deleted. */

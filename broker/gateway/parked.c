@@ -3,113 +3,187 @@
  * Frames that name something that is not in the map. The client may know of it earlier than this node, so
  * they wait while the gateway catches up: its controller answers when the map has every change that was
  * committed before the question. One such round serves all frames that arrived before it began. Only then is
- * the answer "not found".
+ * the answer "not found". Before that, a frame is handled again only if its own mailbox changes.
+ *
+ * A reply that is late is a sign of overload, and retries would add to it. So the frames go on waiting, and the
+ * reply counts even if later rounds have begun.
  *
  * Below LEVEL_JOBS, controllers cannot answer that, and a frame waits for SESSION_PARKED_US instead.
  */
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include <utlist.h>
+#include <xxhash.h>
 
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
 
-static bool is_certain(const struct gateway *g, const struct parked *p) {
-    return g->map.confirmed &&
-           (g->map.level >= LEVEL_JOBS ? p->round <= g->rounds_done : p->deadline <= loop_now(g->loop));
+/* The number of a round's request is this plus the round. Other requests stay below it. */
+#define ROUND_REQUESTS ((uint64_t)1 << 62)
+
+struct parked {
+    struct session *session;
+    uint16_t type;
+    uint64_t round; /* the first one that starts after its arrival */
+    usec_t arrived;
+    uint64_t awaited;
+    size_t extra_bytes;
+    struct body *header;
+    struct body *body;    /* may be NULL */
+    struct parked **list; /* a bucket of by_awaited, or woken; NULL while it is handled again */
+    struct parked *next, *prev;
+    struct parked *next_listed, *prev_listed;
+    struct parked *next_of_session, *prev_of_session;
+};
+
+uint64_t parked_name(const char *mailbox) {
+    return XXH64(mailbox, strlen(mailbox), 0);
 }
 
-bool session_park(struct session *s, struct body *body, enum err *code, char text[ERR_DETAIL_BYTES]) {
+static void move_to(struct parked *p, struct parked **list) {
+    if (p->list)
+        DL_DELETE2(*p->list, p, prev_listed, next_listed);
+    p->list = list;
+    if (list)
+        DL_APPEND2(*list, p, prev_listed, next_listed);
+}
+
+/* If this or is_overdue holds for a frame, it holds for all that arrived earlier. */
+static bool is_certain(const struct gateway *g, const struct parked *p) {
+    usec_t since = p->arrived > g->parked.confirmed_at ? p->arrived : g->parked.confirmed_at;
+    return g->map.confirmed && (g->map.level >= LEVEL_JOBS ? p->round <= g->parked.rounds_done
+                                                           : since + SESSION_PARKED_US <= loop_now(g->loop));
+}
+
+static bool is_overdue(const struct gateway *g, const struct parked *p) {
+    usec_t wait = !g->map.confirmed ? SESSION_CONFIRM_US
+                  : g->parked.failing ? SESSION_CATCH_UP_US
+                                      : SESSION_OVERLOAD_US;
+    return p->arrived + wait <= loop_now(g->loop);
+}
+
+/* NULL: too many wait. */
+static struct parked *park(struct session *s, struct body *body) {
     struct gateway *g = s->gateway;
-    usec_t now = loop_now(g->loop);
-    if (s->again && is_certain(g, s->again))
+    size_t extra = s->parked_count < SESSION_PARKED_ANY_SIZE ? 0 : sizeof(struct parked) + s->frame->header_size;
+    if (s->parked_count >= SESSION_PARKED_MAX || g->parked.extra_bytes + extra > g->window_bytes)
+        return NULL;
+    struct parked *p = xcalloc(1, sizeof *p);
+    *p = (struct parked){.session = s,
+                         .type = s->frame->type,
+                         .round = g->parked.rounds_started + 1,
+                         .arrived = loop_now(g->loop),
+                         .extra_bytes = extra,
+                         .header = body_copy(s->frame->header, s->frame->header_size),
+                         .body = body_keep(body)};
+    s->parked_count++;
+    s->parked_bytes += body ? body->size : 0;
+    g->parked_bytes += extra + (body ? body->size : 0);
+    g->parked.extra_bytes += extra;
+    DL_APPEND(g->parked.all, p);
+    DL_APPEND2(s->parked, p, prev_of_session, next_of_session);
+    return p;
+}
+
+bool session_park(struct session *s, uint64_t awaited, struct body *body, enum err *code,
+                  char text[ERR_DETAIL_BYTES]) {
+    struct gateway *g = s->gateway;
+    struct parked *p = s->again;
+    if (p && is_certain(g, p))
         return false;
-    if (s->again ? s->again->deadline <= now : !s->frame || s->parked >= SESSION_PARKED_MAX) {
+    if (p ? is_overdue(g, p) : !s->frame || !(p = park(s, body))) {
         if (*code == ERR_NOT_FOUND)
             snprintf(text, ERR_DETAIL_BYTES, TEXT_CATCHING_UP);
         *code = ERR_UNAVAILABLE;
         return false;
     }
-    struct parked *p = xcalloc(1, sizeof *p);
-    p->session = s;
-    p->type = s->frame->type;
-    p->header = body_copy(s->frame->header, s->frame->header_size);
-    p->body = body_keep(body);
-    p->round = s->again ? s->again->round : g->rounds_started + 1;
-    p->deadline = now + (!g->map.confirmed            ? SESSION_CONFIRM_US
-                         : g->map.level >= LEVEL_JOBS ? SESSION_CATCH_UP_US
-                                                      : SESSION_PARKED_US);
-    if (s->again && s->again->deadline < p->deadline)
-        p->deadline = s->again->deadline;
-    s->parked++;
-    s->parked_bytes += body ? body->size : 0;
-    g->parked_bytes += body ? body->size : 0;
-    DL_APPEND(g->parked, p);
+    p->awaited = awaited;
+    move_to(p, &g->parked.by_awaited[awaited % PARKED_BUCKETS]);
     return true;
 }
 
-/* With `handle`, the frame is handled as if it had just arrived; it may be parked again. */
+/* With `handle`, the frame is handled as if it had just arrived. If it is parked again, it keeps its place. */
 static void unpark(struct gateway *g, struct parked *p, bool handle) {
     struct session *s = p->session;
     struct frame frame = {
         .type = p->type, .header = p->header->data, .header_size = p->header->size, .body = p->body};
-    DL_DELETE(g->parked, p);
-    s->parked--;
-    s->parked_bytes -= p->body ? p->body->size : 0;
-    g->parked_bytes -= p->body ? p->body->size : 0;
+    size_t bytes = p->body ? p->body->size : 0;
+    move_to(p, NULL);
+    s->parked_bytes -= bytes; /* a publish must not count twice against the limits */
+    g->parked_bytes -= bytes;
     s->again = p;
     if (handle && link_is_open(s->link))
         session_handle(s, &frame);
     s->again = NULL;
+    if (p->list) {
+        s->parked_bytes += bytes;
+        g->parked_bytes += bytes;
+        return;
+    }
+    DL_DELETE(g->parked.all, p);
+    DL_DELETE2(s->parked, p, prev_of_session, next_of_session);
+    s->parked_count--;
+    g->parked_bytes -= p->extra_bytes;
+    g->parked.extra_bytes -= p->extra_bytes;
     body_drop(p->header);
     body_drop(p->body);
     free(p);
 }
 
-void sessions_retry_parked(struct gateway *g, bool map_changed) {
-    struct parked *p;
-    size_t count;
-    DL_COUNT(g->parked, p, count);
-    /* frames that go on waiting are appended, so their order stays */
-    while (count-- > 0 && g->parked) {
-        p = g->parked;
-        if (map_changed || p->deadline <= loop_now(g->loop) || is_certain(g, p)) {
-            unpark(g, p, true);
-        } else {
-            DL_DELETE(g->parked, p);
-            DL_APPEND(g->parked, p);
-        }
+static void wake(struct gateway *g, uint64_t awaited) {
+    struct parked *p, *next;
+    DL_FOREACH_SAFE2(g->parked.by_awaited[awaited % PARKED_BUCKETS], p, next, next_listed) {
+        if (p->awaited == awaited)
+            move_to(p, &g->parked.woken);
     }
+}
+
+void parked_mailbox_changed(struct gateway *g, const struct map_mailbox *box) {
+    wake(g, parked_name(box->name));
+    wake(g, box->id);
+}
+
+void parked_retry(struct gateway *g) {
+    struct parked_frames *t = &g->parked;
+    if (!g->map.confirmed)
+        t->confirmed_at = 0;
+    else if (!t->confirmed_at)
+        t->confirmed_at = loop_now(g->loop);
+    while (t->woken)
+        unpark(g, t->woken, true);
+    while (t->all && (is_certain(g, t->all) || is_overdue(g, t->all)))
+        unpark(g, t->all, true);
 }
 
 void parked_forget_session(struct session *s) {
-    struct parked *p, *next;
-    DL_FOREACH_SAFE(s->gateway->parked, p, next) {
-        if (p->session == s)
-            unpark(s->gateway, p, false);
-    }
+    while (s->parked)
+        unpark(s->gateway, s->parked, false);
 }
 
 void parked_turn(struct gateway *g) {
+    struct parked_frames *t = &g->parked;
     Mr__Empty empty = MR__EMPTY__INIT;
-    if (!g->parked || g->parked->prev->round <= g->rounds_done || g->map.level < LEVEL_JOBS ||
-        !g->controller_link || loop_now(g->loop) < g->catch_up_at)
+    if (!t->all || t->all->prev->round <= t->rounds_done || g->map.level < LEVEL_JOBS || !g->controller_link ||
+        loop_now(g->loop) < t->next_round_at)
         return;
-    g->rounds_started++;
-    g->catch_up = gateway_next_number(g);
-    g->catch_up_at = loop_now(g->loop) + SESSION_CATCH_UP_US;
-    SEND(g->controller_link, request, .request = g->catch_up, .deadline_us = SESSION_CATCH_UP_US,
-         .what_case = MR__REQUEST__WHAT_CATCH_UP, .catch_up = &empty);
+    t->rounds_started++;
+    t->next_round_at = loop_now(g->loop) + SESSION_CATCH_UP_US;
+    SEND(g->controller_link, request, .request = ROUND_REQUESTS + t->rounds_started,
+         .deadline_us = SESSION_CATCH_UP_US, .what_case = MR__REQUEST__WHAT_CATCH_UP, .catch_up = &empty);
 }
 
 bool parked_caught_up(struct gateway *g, const Mr__Response *m) {
-    if (!g->catch_up || m->request != g->catch_up)
+    struct parked_frames *t = &g->parked;
+    uint64_t round = m->request - ROUND_REQUESTS;
+    if (m->request < ROUND_REQUESTS || round > t->rounds_started)
         return false;
-    g->catch_up = 0;
-    g->catch_up_at = m->code ? loop_now(g->loop) + GATEWAY_TICK_US : 0;
-    if (!m->code)
-        g->rounds_done = g->rounds_started;
-    sessions_retry_parked(g, false);
+    if (round == t->rounds_started)
+        t->next_round_at = m->code ? loop_now(g->loop) + GATEWAY_TICK_US : 0;
+    t->failing = m->code != ERR_OK;
+    if (!m->code && round > t->rounds_done)
+        t->rounds_done = round;
+    parked_retry(g);
     return true;
 }

@@ -169,7 +169,7 @@ static void on_query(struct session *s, const Mr__Request *m, enum query_kind ki
     /* the other requests take no address: their right was checked on the text as it is */
     enum err code = map_missing(&g->map, of_ready || kind == QUERY_RESOLVE ? name.mailbox : address,
                                 of_ready || (peek && !peek->scheduled && !peek->stored) ? subscription : NULL, text);
-    if (code && session_park(s, NULL, &code, text))
+    if (code && session_park(s, parked_name(name.mailbox), NULL, &code, text))
         return;
     if (!code && peek && rights_not_owner(s, box, peek->owner, text))
         code = ERR_DENIED;
@@ -229,12 +229,12 @@ void on_request(void *ctx, struct link *link, const void *header, struct body *b
     }
     if (!code && needs_catch_up(s->gateway, m)) {
         snprintf(text, sizeof text, TEXT_CATCHING_UP);
-        if (session_park(s, NULL, &code, text))
+        if (session_park(s, PARKED_ROUND, NULL, &code, text))
             return;
     }
     if (!code && !rights_complete(s, m)) {
         code = map_missing(&s->gateway->map, m->mailbox_update->name, NULL, text);
-        if (session_park(s, NULL, &code, text))
+        if (session_park(s, parked_name(m->mailbox_update->name), NULL, &code, text))
             return;
     }
     if (code)

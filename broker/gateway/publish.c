@@ -103,7 +103,7 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
     code = p ? rights_publish(s, m->exchange, box->name, text) : map_lacks(&g->map);
     if (!p)
         snprintf(text, sizeof text, code == ERR_NOT_FOUND ? "mailbox or partition not found" : TEXT_CATCHING_UP);
-    if (!p && session_park(s, body, &code, text))
+    if (!p && session_park(s, m->mailbox_id, body, &code, text))
         return;
     if (!code && body->data[BATCH_VERSION_AT] == BATCH_VERSION_ATTRIBUTES)
         code = gateway_has_jobs(g, "delay, priority, ttl and id", text);
@@ -118,6 +118,8 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
     inflight_add(&g->inflight, s->number, m->request, p->id, body, loop_now(g->loop))->return_after =
         m->return_after_ms * USEC_MS;
     counters_add(COUNTER_published_messages, messages_in(body));
+    if (box->id == m->mailbox_id)
+        lookups_published(s, box);
 }
 
 /* ---- sending to leaders ---- */

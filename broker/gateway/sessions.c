@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Client sessions after their HELLO (greeting.c): lookups, results of publishes, and the end of a session.
+ * Client sessions after their HELLO (greeting.c): results of publishes, and the end of a session.
  * A malformed frame or a protocol violation ends only its own session, with a Fail that has the reason.
  */
 #include <stdio.h>
@@ -35,110 +35,6 @@ static void on_pong(void *ctx, struct link *link, const void *header, struct bod
         return; /* link_heard has the time */
     controller_ponged(s, m->sent_at);
     partition_queries_ponged(s, m->sent_at);
-}
-
-/* ---- lookups ---- */
-
-static struct lookup *lookup_of(struct session *s, uint64_t mailbox) {
-    for (size_t i = 0; i < s->lookup_count; i++)
-        if (s->lookups[i].mailbox == mailbox)
-            return &s->lookups[i];
-    if (s->lookup_count == SESSION_LOOKUPS_MAX) {
-        /* the oldest mailbox gets no more updates; its publisher uses the last loads */
-        memmove(s->lookups, s->lookups + 1, --s->lookup_count * sizeof *s->lookups);
-    }
-    xgrow(&s->lookups, &s->lookup_capacity, s->lookup_count + 1, sizeof *s->lookups);
-    s->lookups[s->lookup_count] = (struct lookup){.mailbox = mailbox};
-    return &s->lookups[s->lookup_count++];
-}
-
-/* One load per partition; the caller frees them. */
-static uint64_t *loads_of(const struct map_mailbox *box) {
-    uint64_t *loads = xcalloc(box->partition_count, sizeof *loads);
-    for (size_t i = 0; i < box->partition_count; i++)
-        loads[i] = box->partitions[i] ? map_partition_load(box->partitions[i]) : 0;
-    return loads;
-}
-
-void on_lookup(void *ctx, struct link *link, const void *header, struct body *body) {
-    struct session *s = ctx;
-    const Mr__Lookup *m = header;
-    char text[ERR_DETAIL_BYTES];
-    struct map_resolved name;
-    struct map_mailbox *box = map_resolve(&s->gateway->map, m->mailbox, &name);
-    enum err code = ERR_OK;
-    /* Any right is enough. The denial names the one that a publisher lacks, also if the mailbox is missing. */
-    if (m->exchange[0] || rights_lack(s, RIGHTS_ALL, name.mailbox, NULL))
-        code = rights_publish(s, m->exchange, name.mailbox, text);
-    if (!code)
-        code = map_missing(&s->gateway->map, name.mailbox, NULL, text);
-    if (code) {
-        if (code == ERR_DENIED || !session_park(s, NULL, &code, text))
-            frame_send_failure(link, m->request, code, text);
-        return;
-    }
-    if (name.subscription[0] && !map_has_subscription(box, name.subscription))
-        log_event(LOG_WARN, EVENT_NAME_MISMATCH, box->name,
-                  "messages for the queue '%s/%s' go to mailbox %s and all its subscriptions: it has none "
-                  "named '%s'",
-                  box->name, name.subscription, box->name, name.subscription);
-    Mr__MailboxInfo info = MR__MAILBOX_INFO__INIT;
-    info.request = m->request;
-    info.mailbox_id = box->id;
-    info.name = box->name;
-    info.partitions = (uint32_t)box->partition_count;
-    info.route = box->settings.route;
-    info.dispatch = box->settings.dispatch;
-    info.durability = box->settings.durability;
-    info.loads = loads_of(box);
-    info.n_loads = box->partition_count;
-    /* an unconfirmed map may be outdated; then on_publish decides */
-    info.level = s->gateway->map.level;
-    if (!s->gateway->map.confirmed && info.level < LEVEL_JOBS && mailroom_level >= LEVEL_JOBS)
-        info.level = LEVEL_JOBS;
-    /* at a limit, the order of publishing decides which messages stay */
-    info.priorities = box->settings.max_messages || box->settings.max_bytes ? 0 : box->settings.priorities;
-    struct lookup *known = lookup_of(s, box->id);
-    known->version = box->loads_version;
-    known->partitions = box->partition_count;
-    name_copy(known->name, box->name);
-    frame_send_mailbox_info(link, &info, NULL, 0);
-    free(info.loads);
-}
-
-/* A client of release 0.1 does not follow a mailbox that was created again, so the gateway does that for it. */
-struct map_mailbox *session_mailbox(const struct session *s, uint64_t id) {
-    struct map_mailbox *box = map_find_id(&s->gateway->map, id);
-    for (size_t i = 0; !box && link_level(s->link) < LEVEL_JOBS && i < s->lookup_count; i++) {
-        const struct lookup *old = &s->lookups[i];
-        struct map_mailbox *now = old->mailbox == id ? map_find(&s->gateway->map, old->name) : NULL;
-        if (now && now->partition_count == old->partitions && (old->partitions == 1 || now->settings.route != ROUTE_KEY))
-            box = now;
-    }
-    return box;
-}
-
-static void send_loads(struct session *s) {
-    for (size_t i = 0; i < s->lookup_count; i++) {
-        struct map_mailbox *box = map_find_id(&s->gateway->map, s->lookups[i].mailbox);
-        if (!box || box->loads_version == s->lookups[i].version)
-            continue;
-        Mr__Loads m = MR__LOADS__INIT;
-        m.mailbox_id = box->id;
-        m.loads = loads_of(box);
-        m.n_loads = box->partition_count;
-        frame_send_loads(s->link, &m, NULL, 0);
-        free(m.loads);
-        s->lookups[i].version = box->loads_version;
-    }
-}
-
-void sessions_send_loads(struct gateway *g) {
-    struct session *s, *tmp;
-    HASH_ITER(hh, g->sessions, s, tmp) {
-        if (s->lookup_count > 0 && link_queued_bytes(s->link) < GATEWAY_QUEUE_PAUSE_BYTES)
-            send_loads(s);
-    }
 }
 
 /* ---- results of publishes ---- */
@@ -243,11 +139,9 @@ void session_queue(struct session *s) {
     g->queued = g->queued - s->queued + queued;
     s->queued = queued;
     size_t limit = g->queued > g->queue_bytes ? GATEWAY_QUEUE_SMALL_BYTES : GATEWAY_QUEUE_PAUSE_BYTES;
-    bool pause = queued > limit || (s->paused && queued > 0);
-    if (pause != s->paused) {
-        s->paused = pause;
+    bool pause = queued > limit || (s->gate.closed && queued > 0);
+    if (pause != s->gate.closed)
         consume_pause(s, pause);
-    }
 }
 
 static void on_drained(void *ctx, struct link *link) {
@@ -266,13 +160,15 @@ static void session_free(struct session *s) {
     inflight_forget(&g->inflight, s->number);
     pending_acks_forget(&g->pending_acks, s->number);
     consume_session_ended(s);
-    controller_forget_session(g, s);
-    partition_queries_forget_session(g, s);
-    stats_forget_session(g, s);
+    if (s->requests) {
+        controller_forget_session(g, s);
+        partition_queries_forget_session(g, s);
+        stats_forget_session(g, s);
+    }
     greeting_end(s);
     g->queued -= s->queued;
     HASH_DEL(g->sessions, s);
-    free(s->lookups);
+    lookups_forget_session(s);
     counters_sub(COUNTER_sessions_plain, s->without_tls);
     free(s);
     counters_sub(COUNTER_sessions, 1);

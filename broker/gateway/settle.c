@@ -156,11 +156,9 @@ void on_shard_settle_reply(void *ctx, struct link *link, const void *header, str
 }
 
 void settle_mailbox_removed(struct gateway *g, const struct map_mailbox *box) {
-    struct pending_ack *s, *tmp;
-    DL_FOREACH_SAFE(g->pending_acks.all, s, tmp) {
-        if (s->mailbox == box->id)
-            reply_settle(g, s); /* items without a reply get the result "unknown" */
-    }
+    struct pending_ack *s;
+    while ((s = pending_acks_of(&g->pending_acks, box->id, NULL)))
+        reply_settle(g, s); /* items without a reply get the result "unknown" */
 }
 
 void settle_leader_found(struct gateway *g, const struct map_partition *p) {

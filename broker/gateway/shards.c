@@ -145,7 +145,6 @@ void on_not_leading(void *ctx, struct link *link, const void *header, struct bod
 void on_partition_loads(void *ctx, struct link *link, const void *header, struct body *body) {
     struct shard_link *l = ctx;
     const Mr__PartitionLoads *m = header;
-    l->gateway->loads_changed = true;
     for (size_t i = 0; i < m->n_loads; i++)
         map_load(&l->gateway->map, m->loads[i]->partition, m->loads[i]->wait_us);
 }
@@ -312,7 +311,10 @@ void shards_follow_map(struct gateway *g) {
 
 /* A shard that the map names as a leader, but that is unreachable from this node. */
 static const struct shard_link *unreachable_leader(const struct gateway *g, usec_t now) {
-    for (const struct map_partition *p = g->map.partitions; p; p = p->hh.next) {
+    const struct shard_link *down = g->shards;
+    while (down && down->link)
+        down = down->next;
+    for (const struct map_partition *p = down ? g->map.partitions : NULL; p; p = p->hh.next) {
         if (p->leader == 0 || p->led)
             continue;
         const struct map_shard *s = map_find_shard(&g->map, p->leader);

@@ -81,6 +81,15 @@ static void pending_remove(struct consumers *t, struct consumer *c) {
     DL_DELETE2(t->pending, c, prev_pending, next_pending);
 }
 
+void consumer_unfinished(struct consumers *t, struct consumer *c, bool unfinished) {
+    if (unfinished && !c->prev_unfinished)
+        DL_APPEND2(t->unfinished, c, prev_unfinished, next_unfinished);
+    if (!unfinished && c->prev_unfinished) {
+        DL_DELETE2(t->unfinished, c, prev_unfinished, next_unfinished);
+        c->prev_unfinished = NULL;
+    }
+}
+
 struct consumer *consumers_add(struct consumers *t, uint64_t mailbox, const char *subscription,
                                uint32_t partitions, const uint8_t id[CONSUMER_ID_BYTES], const char *client,
                                uint32_t credit, uint64_t *session_lent_bytes) {
@@ -118,6 +127,7 @@ struct consumer *consumers_add(struct consumers *t, uint64_t mailbox, const char
     HASH_ADD(hh, t->by_key, key, sizeof c->key, c);
     HASH_ADD(hh_number, t->by_number, number, sizeof c->number, c);
     t->parts += partitions;
+    consumer_unfinished(t, c, true);
     return c;
 }
 
@@ -159,6 +169,8 @@ static uint64_t credit_free(const struct consumer *c) {
 
 void consumers_remove(struct consumers *t, struct consumer *c) {
     struct group *g = c->group;
+    consumer_pause(t, c, false);
+    consumer_unfinished(t, c, false);
     pending_remove(t, c);
     for (uint32_t i = 0; i < g->partitions; i++) {
         set_lent(t, &c->parts[i], 0);
@@ -196,6 +208,7 @@ void consumer_present(struct consumers *t, struct consumer *c, uint32_t partitio
 void consumer_credit(struct consumers *t, struct consumer *c, uint32_t credit) {
     c->credit = credit < CONSUMER_CREDIT_MAX ? credit : CONSUMER_CREDIT_MAX;
     c->credit_changed = true;
+    consumer_unfinished(t, c, true);
     pending_add(t, c);
 }
 
@@ -205,11 +218,21 @@ void consumer_bytes_until(struct consumers *t, struct consumer *c, uint64_t byte
 }
 
 void consumer_pause(struct consumers *t, struct consumer *c, bool paused) {
+    if (c->gate && paused && !c->paused)
+        DL_APPEND2(c->gate->paused, c, prev_paused, next_paused);
+    if (c->gate && !paused && c->paused)
+        DL_DELETE2(c->gate->paused, c, prev_paused, next_paused);
     c->paused = paused;
     if (paused)
         pending_remove(t, c);
     else
         pending_add(t, c);
+}
+
+bool consumer_paused(struct consumers *t, struct consumer *c) {
+    if (c->gate && c->gate->closed)
+        consumer_pause(t, c, true);
+    return c->paused;
 }
 
 static void part_set_state(struct consumers *t, struct part *p, enum part_state state) {
@@ -244,6 +267,7 @@ void consumer_attached(struct consumers *t, struct consumer *c, uint32_t partiti
 
 void consumer_idle(struct consumers *t, struct consumer *c, uint32_t partition) {
     part_set_state(t, part_of(c, partition), PART_IDLE);
+    consumer_unfinished(t, c, true);
 }
 
 static void want(struct consumer *c, struct part *p, uint64_t messages) {
@@ -412,6 +436,8 @@ void consumers_pump(struct consumers *t, void (*lend)(void *ctx, const struct pa
                     void *ctx) {
     struct consumer *c, *tmp;
     DL_FOREACH_SAFE2(t->pending, c, tmp, next_pending) {
+        if (consumer_paused(t, c))
+            continue;
         while (bytes_free(t, c) > 0 && lend_round(t, c, lend, ctx)) {
         }
         uint32_t more = ahead(t, &c->parts[0]);

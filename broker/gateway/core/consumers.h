@@ -96,6 +96,13 @@ struct group {
     struct group *next_of_mailbox;
 };
 
+/* The consumers of a session get no credit while its gate is closed. Closing visits none of them: each is paused
+ * when it would get some. */
+struct gate {
+    bool closed;
+    struct consumer *paused;
+};
+
 struct consumer_key {
     uint8_t id[CONSUMER_ID_BYTES];
     const struct group *group;
@@ -141,11 +148,14 @@ struct consumer {
     uint64_t *session_lent_bytes; /* of all consumers of its session */
     uint32_t message_bytes;       /* mean size of recent messages */
     bool paused;                  /* its session has too much to send */
+    struct gate *gate;            /* NULL: none */
     struct part *parts;           /* one per partition, by number */
     uint32_t parts_open;          /* those that are not PART_IDLE */
     struct part *wanting;
     struct consumer *next, *prev;                 /* in the group */
     struct consumer *next_pending, *prev_pending; /* in consumers.pending */
+    struct consumer *next_paused, *prev_paused;   /* in gate->paused */
+    struct consumer *next_unfinished, *prev_unfinished; /* prev_unfinished NULL: not in consumers.unfinished */
     bool pending;
     UT_hash_handle hh;
     UT_hash_handle hh_number;
@@ -164,6 +174,7 @@ struct consumers {
     struct consumer *by_number;
     struct group_list *mailboxes;
     struct consumer *pending;
+    struct consumer *unfinished; /* may have to be attached, answered, or to repeat something */
     uint64_t last_number;
     size_t parts;
     uint64_t lent_bytes;     /* for all lent credit */
@@ -198,6 +209,10 @@ void consumer_credit(struct consumers *t, struct consumer *c, uint32_t credit);
  * limit. */
 void consumer_bytes_until(struct consumers *t, struct consumer *c, uint64_t bytes);
 void consumer_pause(struct consumers *t, struct consumer *c, bool paused);
+/* Pauses it first if its gate is closed. */
+bool consumer_paused(struct consumers *t, struct consumer *c);
+/* A consumer becomes unfinished when it is added, loses a leader, or its credit changes. */
+void consumer_unfinished(struct consumers *t, struct consumer *c, bool unfinished);
 
 /* Attach was sent. The leader starts without credit, so lent is reset. */
 void consumer_attaching(struct consumers *t, struct consumer *c, uint32_t partition, uint64_t epoch);

@@ -192,12 +192,24 @@ bool map_not_leading(struct map *m, uint64_t partition, uint64_t member) {
     return true;
 }
 
+static void loads_change(struct map *m, struct map_mailbox *box) {
+    box->loads_version++;
+    if (box->followers && !box->prev_changed)
+        DL_APPEND2(m->changed, box, prev_changed, next_changed);
+}
+
+void map_loads_sent(struct map *m, struct map_mailbox *box) {
+    if (box->prev_changed)
+        DL_DELETE2(m->changed, box, prev_changed, next_changed);
+    box->prev_changed = NULL;
+}
+
 void map_load(struct map *m, uint64_t partition, uint64_t wait_us) {
     struct map_partition *p = map_find_partition(m, partition);
     if (!p || !p->mailbox || p->wait_us == wait_us)
         return;
     p->wait_us = wait_us;
-    p->mailbox->loads_version++;
+    loads_change(m, p->mailbox);
 }
 
 /* ---- loads ---- */
@@ -216,7 +228,7 @@ static void set_measured(struct map *m, struct map_partition *p, uint64_t wait) 
         DL_DELETE2(m->slow, p, prev_slow, next_slow);
     p->measured_us = wait;
     if (p->mailbox && map_partition_load(p) != before)
-        p->mailbox->loads_version++;
+        loads_change(m, p->mailbox);
 }
 
 void map_measure(struct map *m, uint64_t partition, usec_t wait) {
@@ -274,6 +286,7 @@ void map_remove(struct map *m, struct map_mailbox *box) {
     for (size_t i = 0; i < box->partition_count; i++)
         if (box->partitions[i])
             partition_free(m, box->partitions[i]);
+    map_loads_sent(m, box);
     HASH_DELETE(hh_id, m->by_id, box);
     if (map_find(m, box->name) == box)
         HASH_DELETE(hh_name, m->by_name, box);

@@ -36,6 +36,7 @@ enum {
     MAP_ADDRESS_BYTES = 280 /* host:port */
 };
 
+struct lookup;
 struct map_mailbox;
 
 struct map_partition {
@@ -69,6 +70,8 @@ struct map_mailbox {
     struct map_subscription *subscriptions;
     uint64_t loads_version; /* increases when a load changes */
     bool stale;             /* not yet in the complete map that is being received */
+    struct lookup *followers;                        /* get its loads (gateway/lookups.c) */
+    struct map_mailbox *next_changed, *prev_changed; /* prev_changed NULL: not in map.changed */
     UT_hash_handle hh_id;
     UT_hash_handle hh_name;
 };
@@ -103,6 +106,7 @@ struct map {
     struct map_shard *shards;   /* by member */
     struct map_node *nodes;     /* by name */
     struct map_partition *slow; /* those with measured_us > 0 */
+    struct map_mailbox *changed; /* those with followers that lack the current loads */
 };
 
 void map_free(struct map *m);
@@ -160,6 +164,8 @@ void map_measure(struct map *m, uint64_t partition, usec_t wait);
 void map_cool(struct map *m);
 /* The reported or the measured wait, whichever is longer. */
 uint64_t map_partition_load(const struct map_partition *p);
+/* All followers have the current loads: takes the mailbox out of map.changed. */
+void map_loads_sent(struct map *m, struct map_mailbox *box);
 
 /* ---- lookups ---- */
 

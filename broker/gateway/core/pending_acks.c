@@ -52,6 +52,8 @@ struct pending_ack *pending_acks_begin(struct pending_acks *t, uint64_t owner, u
         part_add(t, s, (uint32_t)i);
     }
     DL_APPEND(t->all, s);
+    DL_APPEND2(t->by_mailbox[mailbox % PENDING_ACKS_BUCKETS], s, prev_of_mailbox, next_of_mailbox);
+    DL_APPEND2(t->by_owner[owner % PENDING_ACKS_BUCKETS], s, prev_of_owner, next_of_owner);
     t->items += count;
     return s;
 }
@@ -90,15 +92,25 @@ void pending_acks_remove(struct pending_acks *t, struct pending_ack *s) {
     while (s->parts)
         part_remove(t, s->parts);
     DL_DELETE(t->all, s);
+    DL_DELETE2(t->by_mailbox[s->mailbox % PENDING_ACKS_BUCKETS], s, prev_of_mailbox, next_of_mailbox);
+    DL_DELETE2(t->by_owner[s->owner % PENDING_ACKS_BUCKETS], s, prev_of_owner, next_of_owner);
     t->items -= s->count;
     free(s->items);
     free(s->results);
     free(s);
 }
 
+struct pending_ack *pending_acks_of(const struct pending_acks *t, uint64_t mailbox,
+                                    const struct pending_ack *after) {
+    struct pending_ack *s = after ? after->next_of_mailbox : t->by_mailbox[mailbox % PENDING_ACKS_BUCKETS];
+    while (s && s->mailbox != mailbox)
+        s = s->next_of_mailbox;
+    return s;
+}
+
 void pending_acks_forget(struct pending_acks *t, uint64_t owner) {
     struct pending_ack *s, *tmp;
-    DL_FOREACH_SAFE(t->all, s, tmp) {
+    DL_FOREACH_SAFE2(t->by_owner[owner % PENDING_ACKS_BUCKETS], s, tmp, next_of_owner) {
         if (s->owner == owner)
             pending_acks_remove(t, s);
     }
@@ -107,9 +119,7 @@ void pending_acks_forget(struct pending_acks *t, uint64_t owner) {
 void pending_acks_lost(struct pending_acks *t, uint64_t mailbox, uint32_t partition) {
     struct pending_ack *s;
     struct ack_part *part;
-    DL_FOREACH(t->all, s) {
-        if (s->mailbox != mailbox)
-            continue;
+    for (s = pending_acks_of(t, mailbox, NULL); s; s = pending_acks_of(t, mailbox, s)) {
         DL_FOREACH(s->parts, part) {
             if (part->partition == partition)
                 part->sent = false;
@@ -121,9 +131,7 @@ void pending_acks_send(struct pending_acks *t, uint64_t mailbox, uint32_t partit
                        bool (*send)(void *ctx, const struct ack_part *part), void *ctx) {
     struct pending_ack *s;
     struct ack_part *part;
-    DL_FOREACH(t->all, s) {
-        if (s->mailbox != mailbox)
-            continue;
+    for (s = pending_acks_of(t, mailbox, NULL); s; s = pending_acks_of(t, mailbox, s)) {
         DL_FOREACH(s->parts, part) {
             if (part->partition != partition || part->sent)
                 continue;

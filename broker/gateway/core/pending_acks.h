@@ -33,6 +33,7 @@ enum settlement_kind {
 enum settlement_result { SETTLEMENT_DONE, SETTLEMENT_ALREADY, SETTLEMENT_TOO_LATE, SETTLEMENT_UNKNOWN };
 
 enum { PENDING_ACKS_OWNER_ITEMS_MAX = 262144 /* in progress in a session */ };
+enum { PENDING_ACKS_BUCKETS = 1024 };
 
 struct settlement {
     uint32_t kind;
@@ -73,11 +74,14 @@ struct pending_ack {
     uint8_t *results;
     struct ack_part *parts;          /* without a reply; NULL: done */
     struct pending_ack *next, *prev; /* all requests, in order of arrival */
+    struct pending_ack *next_of_mailbox, *prev_of_mailbox;
+    struct pending_ack *next_of_owner, *prev_of_owner;
 };
 
 struct pending_acks {
     struct ack_part *by_number;
     struct pending_ack *all;
+    struct pending_ack *by_mailbox[PENDING_ACKS_BUCKETS], *by_owner[PENDING_ACKS_BUCKETS]; /* oldest first */
     uint64_t last_number;
     size_t items; /* sum over all requests */
 };
@@ -100,6 +104,9 @@ bool pending_acks_answer(struct pending_acks *t, struct ack_part *part, const ui
                                          const struct settlement *item, enum settlement_result result),
                          void *ctx);
 void pending_acks_remove(struct pending_acks *t, struct pending_ack *s);
+/* The oldest request for a mailbox that arrived after `after` (NULL: the oldest of all). NULL: none. */
+struct pending_ack *pending_acks_of(const struct pending_acks *t, uint64_t mailbox,
+                                    const struct pending_ack *after);
 /* Removes the requests of a session that has ended. */
 void pending_acks_forget(struct pending_acks *t, uint64_t owner);
 /* The leader of a partition or its connection is lost: its parts must be sent again. */

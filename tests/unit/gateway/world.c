@@ -60,8 +60,10 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
         e->connected++;
         return;
     }
-    if (frame->type == FRAME_LOADS)
+    if (frame->type == FRAME_LOADS) {
+        e->loads++;
         return;
+    }
     if (frame->type == FRAME_PING) {
         SEND(link, pong, .sent_at = frame_read_ping(link, frame)->sent_at);
         return;

@@ -15,6 +15,7 @@
 #include "peering/security.h"
 
 enum { WORLD_SHARDS = 2, WORLD_PATH_BYTES = 96, WORLD_MAILBOX = 5, WORLD_P0 = 50, WORLD_P1 = 51 };
+enum { WORLD_CLIENTS = 24 };
 
 struct arrived {
     uint16_t type;
@@ -28,6 +29,7 @@ struct end {
     struct world *world;
     struct link *link;            /* NULL: not connected */
     unsigned connected;           /* number of connections so far */
+    unsigned loads;               /* LOADS frames, which are only counted */
     struct arrived *first, *last; /* received, but not read by the test yet */
     void *current;                /* the last message that end_expect returned */
     struct body *current_body;
@@ -47,7 +49,7 @@ struct world {
     struct gateway *gateway;
     struct end controller;
     struct end shards[WORLD_SHARDS]; /* members 11 (this node) and 12 (n2, over TCP) */
-    struct end clients[4];
+    struct end clients[WORLD_CLIENTS];
     const char *second_shard;                     /* its URL in the map; NULL: that of shards[1] */
     const struct link_security *clients_security; /* NULL: without TLS */
     bool stopped;

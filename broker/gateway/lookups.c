@@ -1,0 +1,180 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Lookups of mailboxes, and the loads of their partitions. Only least-loaded routing needs these.
+ *
+ * When loads have changed, a session gets them with its next publish to the mailbox. The sessions that do not
+ * publish take turns, LOADS_PER_TICK at a time, so their number does not add to the cost of a message.
+ */
+#include <stdlib.h>
+
+#include <utlist.h>
+
+#include "base/log.h"
+#include "base/xalloc.h"
+#include "gateway/gateway_private.h"
+
+enum { LOADS_PER_TICK = 8 }; /* for each mailbox whose loads have changed */
+
+struct lookup {
+    uint64_t mailbox;
+    struct session *session;
+    char name[NAME_BYTES_MAX + 1];
+    size_t partitions;
+    struct map_mailbox *followed; /* the session gets its loads; NULL: it gets none */
+    uint64_t version;             /* of the loads at its last turn */
+    bool skipped;                 /* in that turn, because its send queue was full */
+    usec_t turn_at;
+    struct lookup *next, *prev; /* in followed->followers, by version */
+    UT_hash_handle hh;          /* in session.lookups, oldest first */
+};
+
+static bool routes_by_load(const struct map_mailbox *box) {
+    return box->partition_count > 1 && box->settings.route == ROUTE_LEAST_LOADED;
+}
+
+static struct lookup *lookup_find(const struct session *s, uint64_t mailbox) {
+    struct lookup *l;
+    HASH_FIND(hh, s->lookups, &mailbox, sizeof mailbox, l);
+    return l;
+}
+
+static void unfollow(struct lookup *l) {
+    if (l->followed)
+        DL_DELETE(l->followed->followers, l);
+    l->followed = NULL;
+}
+
+static void lookup_free(struct session *s, struct lookup *l) {
+    unfollow(l);
+    HASH_DEL(s->lookups, l);
+    free(l);
+}
+
+/* Notes that the session has the current loads. */
+static struct lookup *remember(struct session *s, struct map_mailbox *box) {
+    struct lookup *l = lookup_find(s, box->id);
+    if (!l) {
+        if (HASH_COUNT(s->lookups) == SESSION_LOOKUPS_MAX)
+            lookup_free(s, s->lookups);
+        l = xcalloc(1, sizeof *l);
+        *l = (struct lookup){.mailbox = box->id, .session = s, .partitions = box->partition_count};
+        name_copy(l->name, box->name);
+        HASH_ADD(hh, s->lookups, mailbox, sizeof l->mailbox, l);
+    }
+    unfollow(l);
+    l->version = box->loads_version;
+    l->skipped = false;
+    l->turn_at = loop_now(s->gateway->loop);
+    if (routes_by_load(box)) {
+        l->followed = box;
+        DL_APPEND(box->followers, l);
+    }
+    return l;
+}
+
+/* One load per partition; the caller frees them. */
+static uint64_t *loads_of(const struct map_mailbox *box) {
+    uint64_t *loads = xcalloc(box->partition_count, sizeof *loads);
+    for (size_t i = 0; i < box->partition_count; i++)
+        loads[i] = box->partitions[i] ? map_partition_load(box->partitions[i]) : 0;
+    return loads;
+}
+
+void on_lookup(void *ctx, struct link *link, const void *header, struct body *body) {
+    struct session *s = ctx;
+    const Mr__Lookup *m = header;
+    char text[ERR_DETAIL_BYTES];
+    struct map_resolved name;
+    struct map_mailbox *box = map_resolve(&s->gateway->map, m->mailbox, &name);
+    enum err code = ERR_OK;
+    /* Any right is enough. The denial names the one that a publisher lacks, also if the mailbox is missing. */
+    if (m->exchange[0] || rights_lack(s, RIGHTS_ALL, name.mailbox, NULL))
+        code = rights_publish(s, m->exchange, name.mailbox, text);
+    if (!code)
+        code = map_missing(&s->gateway->map, name.mailbox, NULL, text);
+    if (code) {
+        if (code == ERR_DENIED || !session_park(s, parked_name(name.mailbox), NULL, &code, text))
+            frame_send_failure(link, m->request, code, text);
+        return;
+    }
+    if (name.subscription[0] && !map_has_subscription(box, name.subscription))
+        log_event(LOG_WARN, EVENT_NAME_MISMATCH, box->name,
+                  "messages for the queue '%s/%s' go to mailbox %s and all its subscriptions: it has none "
+                  "named '%s'",
+                  box->name, name.subscription, box->name, name.subscription);
+    Mr__MailboxInfo info = MR__MAILBOX_INFO__INIT;
+    info.request = m->request;
+    info.mailbox_id = box->id;
+    info.name = box->name;
+    info.partitions = (uint32_t)box->partition_count;
+    info.route = box->settings.route;
+    info.dispatch = box->settings.dispatch;
+    info.durability = box->settings.durability;
+    info.loads = loads_of(box);
+    info.n_loads = box->partition_count;
+    /* an unconfirmed map may be outdated; then on_publish decides */
+    info.level = s->gateway->map.level;
+    if (!s->gateway->map.confirmed && info.level < LEVEL_JOBS && mailroom_level >= LEVEL_JOBS)
+        info.level = LEVEL_JOBS;
+    /* at a limit, the order of publishing decides which messages stay */
+    info.priorities = box->settings.max_messages || box->settings.max_bytes ? 0 : box->settings.priorities;
+    if (routes_by_load(box) || link_level(link) < LEVEL_JOBS)
+        remember(s, box);
+    frame_send_mailbox_info(link, &info, NULL, 0);
+    free(info.loads);
+}
+
+/* A client of release 0.1 does not follow a mailbox that was created again, so the gateway does that for it. */
+struct map_mailbox *session_mailbox(const struct session *s, uint64_t id) {
+    struct map_mailbox *box = map_find_id(&s->gateway->map, id);
+    const struct lookup *old = !box && link_level(s->link) < LEVEL_JOBS ? lookup_find(s, id) : NULL;
+    struct map_mailbox *now = old ? map_find(&s->gateway->map, old->name) : NULL;
+    if (now && now->partition_count == old->partitions && (old->partitions == 1 || now->settings.route != ROUTE_KEY))
+        return now;
+    return box;
+}
+
+static void send_loads(struct session *s, struct map_mailbox *box) {
+    struct lookup *l = remember(s, box);
+    l->skipped = link_queued_bytes(s->link) >= GATEWAY_QUEUE_PAUSE_BYTES;
+    if (l->skipped)
+        return;
+    uint64_t *loads = loads_of(box);
+    SEND(s->link, loads, .mailbox_id = box->id, .loads = loads, .n_loads = box->partition_count);
+    free(loads);
+}
+
+void lookups_published(struct session *s, struct map_mailbox *box) {
+    if (!routes_by_load(box))
+        return;
+    const struct lookup *l = lookup_find(s, box->id);
+    if (!l || ((l->skipped || l->version != box->loads_version) &&
+               loop_now(s->gateway->loop) - l->turn_at >= GATEWAY_TICK_US))
+        send_loads(s, box);
+}
+
+static bool has_outdated_follower(const struct map_mailbox *box) {
+    return box->followers && box->followers->version != box->loads_version;
+}
+
+void lookups_tick(struct gateway *g) {
+    struct map_mailbox *box, *next;
+    DL_FOREACH_SAFE2(g->map.changed, box, next, next_changed) {
+        for (int i = 0; i < LOADS_PER_TICK && has_outdated_follower(box); i++)
+            send_loads(box->followers->session, box);
+        if (!has_outdated_follower(box))
+            map_loads_sent(&g->map, box);
+    }
+}
+
+void lookups_mailbox_removed(struct map_mailbox *box) {
+    while (box->followers)
+        unfollow(box->followers);
+}
+
+void lookups_forget_session(struct session *s) {
+    struct lookup *l, *next;
+    HASH_ITER(hh, s->lookups, l, next) {
+        lookup_free(s, l);
+    }
+}
