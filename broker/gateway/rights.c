@@ -161,17 +161,9 @@ enum err rights_publish(const struct session *s, const char *exchange, const cha
     if (exchange_lacks(s, RIGHT_PUBLISH, exchange, text))
         return ERR_DENIED;
     const struct exchange *e = exchanges_find(&s->gateway->exchanges, exchange);
-    struct routes reached = {0};
-    bool bound = false;
     if (e && e->internal && deny(s, text, "publish to internal exchange '%s'", exchange))
         return ERR_DENIED;
-    for (size_t i = 0; e && !bound && i < e->count; i++)
-        bound = !e->bindings[i].to_exchange && strcmp(e->bindings[i].mailbox, mailbox) == 0;
-    if (!bound)
-        route_targets(&s->gateway->exchanges, exchange, NULL, &reached);
-    for (size_t i = 0; !bound && i < reached.count; i++)
-        bound = strcmp(reached.items[i].mailbox, mailbox) == 0;
-    routes_free(&reached);
+    bool bound = route_reaches(&s->gateway->exchanges, exchange, mailbox);
     if (!bound && text)
         snprintf(text, ERR_DETAIL_BYTES, "mailbox '%.100s' is not bound to exchange '%.100s'", mailbox, exchange);
     return bound ? ERR_OK : map_lacks(&s->gateway->map);

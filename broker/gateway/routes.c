@@ -14,67 +14,65 @@
 #include <string.h>
 
 #include "base/log.h"
-#include "base/xalloc.h"
 #include "gateway/gateway_private.h"
 
 #define HIDDEN_MAILBOX "-"
 
 /* ---- what a user gets ---- */
 
-static bool open_further(const struct exchanges *x, const char *name, bool *open) {
+static bool open_further(const struct exchanges *x, const char *name, struct exchanges *open) {
     const struct exchange *e = exchanges_find(x, name);
-    bool further = e && !open[e - x->items];
-    if (further)
-        open[e - x->items] = true;
-    return further;
+    return e && !exchanges_find(open, name) && exchanges_put(open, e);
 }
 
-/* For each exchange: the user may publish to it, or to one that leads to it. The caller frees the result. */
-static bool *open_exchanges(const struct session *s, const struct exchanges *x) {
-    bool *open = xcalloc(x->count + 1, 2 * sizeof *open), *followed = open + x->count;
-    for (size_t i = 0; i < x->count; i++)
-        open[i] = !rights_lack(s, RIGHT_PUBLISH, x->items[i].name, NULL);
+/* Collects the exchanges that the user may publish to, and those that they lead to. */
+static void open_exchanges(const struct session *s, const struct exchanges *x, struct exchanges *open) {
+    EXCHANGES_EACH(x, e) {
+        if (!rights_lack(s, RIGHT_PUBLISH, e->name, NULL))
+            exchanges_put(open, e);
+    }
     for (bool again = true; again;) {
         again = false;
-        for (size_t i = 0; i < x->count; i++) {
-            const struct exchange *e = &x->items[i];
-            if (!open[i] || followed[i])
-                continue;
-            followed[i] = true;
+        EXCHANGES_EACH(open, e) {
             again |= open_further(x, e->alternate, open);
-            for (size_t k = 0; k < e->count; k++)
-                again |= e->bindings[k].to_exchange && open_further(x, e->bindings[k].mailbox, open);
+            BINDINGS_EACH(exchanges_find(x, e->name), b) {
+                again |= b->to_exchange && open_further(x, b->mailbox, open);
+            }
         }
     }
-    return open;
 }
 
 static void encode_for_user(const struct session *s, struct encoder *out) {
     const struct exchanges *x = &s->gateway->exchanges;
-    struct exchanges copy = {.version = x->version};
-    bool *open = open_exchanges(s, x);
-    for (size_t i = 0; i < x->count; i++) {
-        struct exchange *e = exchanges_put(&copy, &x->items[i]);
+    struct exchanges copy = {.version = x->version}, open = {0};
+    open_exchanges(s, x, &open);
+    EXCHANGES_EACH(x, original) {
+        struct exchange *e = exchanges_put(&copy, original);
+        bool is_open = exchanges_find(&open, e->name);
         e->foreign = rights_lack(s, RIGHT_PUBLISH, e->name, NULL);
-        for (size_t k = 0; k < x->items[i].count; k++) {
-            struct binding b = x->items[i].bindings[k];
+        BINDINGS_EACH(original, each) {
+            struct binding b = *each;
             b.foreign = !b.to_exchange && rights_lack(s, RIGHT_PUBLISH, b.mailbox, NULL);
-            if (b.foreign && !open[i])
-                name_copy(b.mailbox, HIDDEN_MAILBOX);
+            if (b.foreign && !is_open)
+                b.mailbox = HIDDEN_MAILBOX;
             exchanges_put_binding(&copy, e, &b);
         }
     }
     exchanges_encode_at(&copy, LEVEL_JOBS, out);
     exchanges_free(&copy);
-    free(open);
+    exchanges_free(&open);
 }
 
 /* Clients of release 0.1 route by the list, so they get all bindings of an exchange that they can use. */
 static bool sees_whole(const struct session *s, const struct exchange *e) {
     bool whole = !rights_lack(s, RIGHTS_ALL, e->name, NULL);
-    for (size_t i = 0; !whole && link_level(s->link) < LEVEL_JOBS && i < e->count; i++)
-        whole = !rights_lack(s, RIGHT_PUBLISH, e->bindings[i].mailbox, NULL);
-    return whole;
+    if (whole || link_level(s->link) >= LEVEL_JOBS)
+        return whole;
+    BINDINGS_EACH(e, b) {
+        if (!rights_lack(s, RIGHT_PUBLISH, b->mailbox, NULL))
+            return true;
+    }
+    return false;
 }
 
 /* A name that was generated for another user is left out, unless the client routes by the list. */
@@ -96,15 +94,15 @@ void routes_filter(const struct session *s, Mr__Response *m, struct encoder *out
     struct decoder d = decoder_of(m->exchanges.data, m->exchanges.len);
     exchanges_decode(&d, &all);
     struct exchanges seen = {.version = all.version};
-    for (size_t i = 0; i < all.count; i++) {
-        const struct exchange *e = &all.items[i];
+    EXCHANGES_EACH(&all, e) {
         /* the amqp process of release 0.1 routes for all users by the list of any one */
         bool whole = s->gateway->map.level < LEVEL_JOBS || sees_whole(s, e);
         if (whole)
             exchanges_put(&seen, e);
-        for (size_t k = 0; k < e->count; k++)
-            if (sees_binding(s, &e->bindings[k], whole))
-                exchanges_put_binding(&seen, exchanges_put(&seen, e), &e->bindings[k]);
+        BINDINGS_EACH(e, b) {
+            if (sees_binding(s, b, whole))
+                exchanges_put_binding(&seen, exchanges_put(&seen, e), b);
+        }
     }
     exchanges_encode_at(&seen, link_level(s->link), out);
     m->exchanges = (ProtobufCBinaryData){out->size, out->data};

@@ -26,11 +26,12 @@ static mr_binding show_binding(struct info *info, const struct binding *b) {
 
 static void show(struct info *info, const struct exchanges *table) {
     mr_exchange **exchanges = info_list(info, table->count, sizeof **exchanges);
-    for (size_t i = 0; i < table->count; i++) {
-        const struct exchange *e = &table->items[i];
-        mr_binding **bindings = info_list(info, e->count, sizeof **bindings);
-        for (size_t k = 0; k < e->count; k++)
-            *bindings[k] = show_binding(info, &e->bindings[k]);
+    size_t i = 0;
+    EXCHANGES_EACH(table, e) {
+        mr_binding **bindings = info_list(info, e->count, sizeof **bindings), **next = bindings;
+        BINDINGS_EACH(e, b) {
+            **next++ = show_binding(info, b);
+        }
         *exchanges[i] = (mr_exchange){.name = info_text(info, e->name),
                                       .type = (int)e->type,
                                       .auto_delete = e->auto_delete,
@@ -39,6 +40,7 @@ static void show(struct info *info, const struct exchanges *table) {
                                       .alternate = info_text(info, e->alternate),
                                       .internal = e->internal,
                                       .delayed = e->delayed};
+        i++;
     }
     mr_exchange_list *out = info_public(info);
     *out = (mr_exchange_list){table->version, table->count, (const mr_exchange *const *)exchanges};

@@ -13,6 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/avl.h"
 #include "base/codec.h"
 #include "base/err.h"
 #include "base/settings.h"
@@ -32,16 +33,18 @@ struct route_header {
     size_t value_size;
 };
 
+/* A binding in a table stays at its address until it is removed, and the table owns what it points to. */
 struct binding {
-    char key[EXCHANGE_KEY_BYTES_MAX + 1];
-    char mailbox[NAME_BYTES_MAX + 1];
+    const char *key;
+    const char *mailbox;
     bool to_exchange; /* `mailbox` names an exchange */
     bool match_any;   /* one of the headers is enough */
     bool foreign;     /* in a client's copy: its user may not publish to the mailbox directly */
     uint16_t headers_size;
-    const uint8_t *headers; /* owned by the table; read them with binding_header_next */
+    const uint8_t *headers; /* read them with binding_header_next */
 };
 
+/* It too stays at its address until it is removed. */
 struct exchange {
     char name[NAME_BYTES_MAX + 1];
     enum exchange_type type;
@@ -50,15 +53,16 @@ struct exchange {
     bool delayed;     /* the header x-delay counts */
     bool foreign;     /* in a client's copy: its user may not publish to this name */
     char alternate[NAME_BYTES_MAX + 1];
-    size_t count, capacity;
-    struct binding *bindings; /* by key and mailbox */
+    size_t count;        /* of bindings */
+    struct avl bindings; /* by key and mailbox */
 };
 
+/* Initially zeroed. It may be moved by assignment. */
 struct exchanges {
     uint64_t version; /* rises with each change */
     size_t bytes;
-    size_t count, capacity;
-    struct exchange *items; /* by name */
+    size_t count, bindings_count;
+    struct avl by_name, by_alternate, targets;
 };
 
 void exchanges_free(struct exchanges *x);
@@ -69,8 +73,25 @@ bool exchanges_decode(struct decoder *d, struct exchanges *out);
 
 const struct exchange *exchanges_find(const struct exchanges *x, const char *name); /* NULL: not in it */
 bool exchange_is_built_in(const char *name); /* also a default exchange */
-/* The place of the first binding whose key is not below this one. */
-size_t exchange_first_binding(const struct exchange *e, const char *key);
+
+/* Exchanges in the order of their names, bindings in that of key and mailbox. NULL: there are no more. */
+const struct exchange *exchanges_from(const struct exchanges *x, const char *name); /* the first not below it */
+const struct exchange *exchange_next(const struct exchange *e);
+const struct binding *exchange_first_binding(const struct exchange *e, const char *key); /* not below the key */
+/* The first one above `b`, which need not be in the table. */
+const struct binding *exchange_binding_after(const struct exchange *e, const struct binding *b);
+const struct binding *binding_next(const struct binding *b);
+#define EXCHANGES_EACH(x, e) for (const struct exchange *e = exchanges_from(x, ""); e; e = exchange_next(e))
+#define BINDINGS_EACH(e, b)  for (const struct binding *b = exchange_first_binding(e, ""); b; b = binding_next(b))
+
+/* The exchanges with a binding to a mailbox or exchange, by name. after NULL: the first one. */
+const struct exchange *exchanges_bound_to(const struct exchanges *x, const char *target, bool to_exchange,
+                                          const struct exchange *after);
+/* The same for the exchanges that have this alternate. */
+const struct exchange *exchanges_with_alternate(const struct exchanges *x, const char *alternate,
+                                                const struct exchange *after);
+bool exchange_binds(const struct exchanges *x, const struct exchange *e, const char *target, bool to_exchange);
+
 bool binding_header_next(struct decoder *d, struct route_header *out);
 /* To copy parts of a table: add an exchange without its bindings, then bindings to the returned one. */
 struct exchange *exchanges_put(struct exchanges *x, const struct exchange *e);
@@ -84,13 +105,20 @@ struct exchange_change {
     enum exchange_type type; /* CREATE */
     bool auto_delete, internal, delayed;
     char alternate[NAME_BYTES_MAX + 1];
-    bool if_unused;         /* DELETE */
-    struct binding binding; /* BIND, UNBIND; its headers are below */
+    bool if_unused; /* DELETE */
+    struct {
+        char key[EXCHANGE_KEY_BYTES_MAX + 1];
+        char mailbox[NAME_BYTES_MAX + 1];
+        bool to_exchange, match_any, foreign;
+        uint16_t headers_size;
+    } binding; /* BIND, UNBIND; as in struct binding, with the headers below */
     uint8_t headers[BINDING_HEADERS_BYTES_MAX];
 };
 
 /* Sets the binding's headers. It sorts them, so that their order does not matter. False: too large. */
 bool exchange_change_headers(struct exchange_change *c, struct route_header *headers, size_t count);
+/* The result points into the change. */
+struct binding exchange_change_binding(const struct exchange_change *c);
 /* The release level that the change needs. */
 unsigned exchange_change_level(const struct exchange_change *c);
 /* True: the table has the change's binding. */
@@ -104,7 +132,7 @@ bool exchange_change_decode(struct decoder *d, struct exchange_change *out);
  *   ERR_NOT_FOUND  exchange
  *   ERR_EXISTS     an exchange of another kind; with if_unused, one with bindings
  *   ERR_DENIED     names that start with "amq." are reserved
- *   ERR_FULL       the table is full
+ *   ERR_FULL       the table is full, and the exchange or binding is new
  */
 enum err exchanges_change(struct exchanges *x, const struct exchange_change *c, struct err_detail *detail);
 /* A mailbox was deleted: remove its bindings. True: there were some. */

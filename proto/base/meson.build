@@ -1,5 +1,6 @@
 base = declare_dependency(
   link_with: static_library('base',
+    'avl.c',
     'body.c',
     'buckets.c',
     'check.c',
@@ -7,6 +8,7 @@ base = declare_dependency(
     'counters.c',
     'crc.c',
     'err.c',
+    'exchange_table.c',
     'exchanges.c',
     'heap.c',
     'identity.c',
@@ -16,6 +18,7 @@ base = declare_dependency(
     'queue_names.c',
     'route.c',
     'settings.c',
+    'topics.c',
     'units.c',
     'users.c',
     'xalloc.c',

@@ -4,48 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/topics.h"
 #include "base/xalloc.h"
 
 /* ---- one binding ---- */
-
-/* The word's end: a dot or the NUL. */
-static size_t word_size(const char *text) {
-    return strcspn(text, ".");
-}
-
-static const char *next_word(const char *text) {
-    text += word_size(text);
-    return *text ? text + 1 : NULL;
-}
-
-/* After a mismatch, the last '#' covers one more word. A NULL pointer is the end; the key "" has no
- * word, as in RabbitMQ. */
-static bool topic_matches(const char *pattern, const char *key) {
-    const char *hash = NULL, *from = NULL;
-    pattern = *pattern ? pattern : NULL;
-    key = *key ? key : NULL;
-    while (key) {
-        size_t size = pattern ? word_size(pattern) : 0;
-        if (pattern && size == 1 && *pattern == '#') {
-            hash = pattern = next_word(pattern);
-            from = key;
-            if (!pattern)
-                return true;
-        } else if (pattern && ((size == 1 && *pattern == '*') ||
-                               (size == word_size(key) && memcmp(pattern, key, size) == 0))) {
-            pattern = next_word(pattern);
-            key = next_word(key);
-        } else if (hash) {
-            pattern = hash;
-            key = from = next_word(from);
-        } else {
-            return false;
-        }
-    }
-    while (pattern && word_size(pattern) == 1 && *pattern == '#')
-        pattern = next_word(pattern);
-    return !pattern;
-}
 
 static bool same_bytes(const char *a, size_t a_size, const char *b, size_t b_size) {
     return a_size == b_size && (!a_size || memcmp(a, b, a_size) == 0);
@@ -72,71 +34,94 @@ static bool headers_match(const struct binding *b, const struct route_message *m
 
 /* ---- from exchange to exchange ---- */
 
+struct stop {
+    struct avl_node node;
+    const struct exchange *exchange;
+    struct stop *next;
+};
+
 struct walk {
     const struct exchanges *table;
     const struct route_message *message;
     struct routes *out;
     const struct exchange *first;
-    bool *seen;    /* by place in the table; NULL until there is a second exchange */
-    size_t *later; /* places that are still to be visited */
-    size_t later_count;
-    size_t delayed_count; /* places of delayed exchanges, from the end of `later`; they are visited last */
-    bool delayed;         /* one of them was visited */
+    struct avl seen;            /* the stops, by the name of their exchange */
+    struct stop *later;         /* those that are still to be visited */
+    struct stop *later_delayed; /* delayed exchanges are visited last */
+    bool delayed;               /* one of them was visited */
+    bool matched;               /* a binding of the current exchange */
 };
+
+static int stop_compare(const void *name, const struct avl_node *node) {
+    return strcmp(name, AVL_ITEM(node, struct stop, node)->exchange->name);
+}
+
+static void stop_free(struct avl_node *node) {
+    free(AVL_ITEM(node, struct stop, node));
+}
 
 static void add_target(struct routes *r, const char *mailbox, bool foreign, bool delayed) {
     xgrow(&r->items, &r->capacity, r->count + 1, sizeof *r->items);
     r->items[r->count++] = (struct route_target){mailbox, foreign, delayed};
 }
 
-static void visit_later(struct walk *w, const char *name) {
-    const struct exchange *e = exchanges_find(w->table, name);
-    if (!e || e == w->first)
+static void visit_later(struct walk *w, const struct exchange *e) {
+    if (!e || e == w->first || avl_find(w->seen.root, stop_compare, e->name))
         return;
-    if (!w->seen) {
-        w->seen = xcalloc(w->table->count, sizeof *w->seen);
-        w->later = xcalloc(w->table->count, sizeof *w->later);
-    }
-    size_t place = (size_t)(e - w->table->items);
-    if (!w->seen[place])
-        w->later[e->delayed && !w->delayed ? w->table->count - ++w->delayed_count : w->later_count++] = place;
-    w->seen[place] = true;
+    struct stop *stop = xmalloc(sizeof *stop),
+                **list = e->delayed && !w->delayed ? &w->later_delayed : &w->later;
+    *stop = (struct stop){.exchange = e, .next = *list};
+    *list = stop;
+    avl_insert(&w->seen, &stop->node, avl_from(w->seen.root, stop_compare, e->name));
+}
+
+/* NULL: all were visited. */
+static const struct exchange *next_stop(struct walk *w) {
+    struct stop **list = w->later ? &w->later : &w->later_delayed, *stop = *list;
+    if (!stop)
+        return NULL;
+    *list = stop->next;
+    return stop->exchange;
 }
 
 static const char *key_at(const struct route_message *m, size_t i) {
     return i ? m->more_keys[i - 1] : m->key;
 }
 
-/* True: a binding matches. */
-static bool follow_bindings(struct walk *w, const struct exchange *e, enum exchange_type type,
-                            const char *key) {
-    bool matched = false;
-    for (size_t i = type == EXCHANGE_DIRECT ? exchange_first_binding(e, key) : 0; i < e->count; i++) {
-        const struct binding *b = &e->bindings[i];
-        if (type == EXCHANGE_DIRECT && strcmp(b->key, key) != 0)
-            break;
-        if ((type == EXCHANGE_TOPIC && !topic_matches(b->key, key)) ||
-            (type == EXCHANGE_HEADERS && !headers_match(b, w->message)))
-            continue;
-        matched = true;
-        if (b->to_exchange)
-            visit_later(w, b->mailbox);
-        else
-            add_target(w->out, b->mailbox, b->foreign, w->delayed);
+static void follow(void *walk, const struct binding *b) {
+    struct walk *w = walk;
+    w->matched = true;
+    if (b->to_exchange)
+        visit_later(w, exchanges_find(w->table, b->mailbox));
+    else
+        add_target(w->out, b->mailbox, b->foreign, w->delayed);
+}
+
+static void follow_key(struct walk *w, const struct exchange *e, const char *key) {
+    if (e->type == EXCHANGE_TOPIC) {
+        topics_match(e, key, follow, w);
+        return;
     }
-    return matched;
+    for (const struct binding *b = exchange_first_binding(e, key); b && strcmp(b->key, key) == 0;
+         b = binding_next(b))
+        follow(w, b);
 }
 
 static void visit(struct walk *w, const struct exchange *e) {
     const struct route_message *m = w->message;
-    bool matched = false, by_key = e->type == EXCHANGE_DIRECT || e->type == EXCHANGE_TOPIC;
     w->delayed |= e->delayed;
-    if (!m)
-        follow_bindings(w, e, EXCHANGE_FANOUT, "");
-    for (size_t i = 0; m && i <= (by_key ? m->more_keys_count : 0); i++)
-        matched |= follow_bindings(w, e, e->type, key_at(m, i));
-    if (!matched && e->alternate[0])
-        visit_later(w, e->alternate);
+    w->matched = false;
+    if (m && (e->type == EXCHANGE_DIRECT || e->type == EXCHANGE_TOPIC)) {
+        for (size_t i = 0; i <= m->more_keys_count; i++)
+            follow_key(w, e, key_at(m, i));
+    } else {
+        BINDINGS_EACH(e, b) {
+            if (!m || e->type == EXCHANGE_FANOUT || headers_match(b, m))
+                follow(w, b);
+        }
+    }
+    if ((!m || !w->matched) && e->alternate[0])
+        visit_later(w, exchanges_find(w->table, e->alternate));
 }
 
 static int target_compare(const void *a, const void *b) {
@@ -169,14 +154,35 @@ bool route_targets(const struct exchanges *x, const char *exchange, const struct
         struct walk w = {.table = x, .message = message, .out = out, .first = exchanges_find(x, exchange)};
         if (!w.first)
             return exchange_is_built_in(exchange);
-        visit(&w, w.first);
-        while (w.later_count || w.delayed_count)
-            visit(&w, &x->items[w.later[w.later_count ? --w.later_count : x->count - w.delayed_count--]]);
-        free(w.seen);
-        free(w.later);
+        for (const struct exchange *e = w.first; e; e = next_stop(&w))
+            visit(&w, e);
+        avl_clear(&w.seen, stop_free);
     }
     keep_each_once(out);
     return true;
+}
+
+/* True: the first exchange leads straight to the target. Otherwise, all that do are visited later. */
+static bool step_back(struct walk *w, const char *target, bool is_exchange) {
+    const struct exchanges *x = w->table;
+    const struct exchange *e = NULL;
+    if (exchange_binds(x, w->first, target, is_exchange) ||
+        (is_exchange && strcmp(w->first->alternate, target) == 0))
+        return true;
+    while ((e = exchanges_bound_to(x, target, is_exchange, e)))
+        visit_later(w, e);
+    while (is_exchange && (e = exchanges_with_alternate(x, target, e)))
+        visit_later(w, e);
+    return false;
+}
+
+bool route_reaches(const struct exchanges *x, const char *exchange, const char *mailbox) {
+    struct walk w = {.table = x, .first = exchanges_find(x, exchange)};
+    bool reaches = w.first && step_back(&w, mailbox, false);
+    for (const struct exchange *e = next_stop(&w); e && !reaches; e = next_stop(&w))
+        reaches = step_back(&w, e->name, true);
+    avl_clear(&w.seen, stop_free);
+    return reaches;
 }
 
 void routes_free(struct routes *r) {

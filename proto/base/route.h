@@ -39,5 +39,7 @@ void routes_free(struct routes *r);
  * that some message could reach by bindings. False: there is no such exchange. */
 bool route_targets(const struct exchanges *x, const char *exchange, const struct route_message *message,
                    struct routes *out);
+/* True: route_targets without a message would find the mailbox. It searches backwards from the mailbox. */
+bool route_reaches(const struct exchanges *x, const char *exchange, const char *mailbox);
 
 #endif

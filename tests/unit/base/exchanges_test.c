@@ -51,13 +51,14 @@ Test(exchanges, bindings_can_be_added_and_removed) {
     cr_expect_eq(x.version, 4);
     cr_expect_eq(change(&x, EXCHANGE_BIND, "news", "a", "one"), ERR_OK);
     cr_expect_eq(x.version, 4, "nothing has changed");
-    cr_assert_eq(x.items[0].count, 3);
-    cr_expect_str_eq(x.items[0].bindings[0].mailbox, "one");
-    cr_expect_str_eq(x.items[0].bindings[2].key, "b");
+    const struct binding *first = exchange_first_binding(exchanges_from(&x, ""), "");
+    cr_assert_eq(exchanges_from(&x, "")->count, 3);
+    cr_expect_str_eq(first->mailbox, "one");
+    cr_expect_str_eq(binding_next(binding_next(first))->key, "b");
     expect_copy(&x);
     cr_expect(exchanges_forget(&x, "one"));
     cr_expect_not(exchanges_forget(&x, "one"));
-    cr_expect_eq(x.items[0].count, 1);
+    cr_expect_eq(exchanges_from(&x, "")->count, 1);
     cr_expect_eq(change(&x, EXCHANGE_UNBIND, "news", "a", "two"), ERR_OK);
     cr_expect_eq(x.count, 1);
     cr_expect_eq(change(&x, EXCHANGE_DELETE, "news", NULL, NULL), ERR_OK);
@@ -73,7 +74,7 @@ Test(exchanges, predeclared_exchanges_always_exist) {
     cr_expect_eq(change(&x, EXCHANGE_CREATE, "a b", NULL, NULL), ERR_INVALID);
     cr_expect_eq(x.count, 0);
     cr_expect_eq(change(&x, EXCHANGE_BIND, "amq.direct", "", "one"), ERR_OK);
-    cr_expect_eq(x.items[0].type, EXCHANGE_DIRECT);
+    cr_expect_eq(exchanges_from(&x, "")->type, EXCHANGE_DIRECT);
     cr_expect_eq(change(&x, EXCHANGE_UNBIND, "amq.direct", "", "one"), ERR_OK);
     cr_expect_eq(x.count, 0);
     exchanges_free(&x);
@@ -104,5 +105,10 @@ Test(exchanges, the_size_of_the_table_is_limited) {
     cr_expect_leq(all.size, FRAME_HEADER_BYTES_MAX / 3, "a map also has users and mailboxes");
     encoder_free(&all);
     cr_expect_eq(change(&x, EXCHANGE_UNBIND, "news", key, "one"), ERR_OK);
+    cr_expect_eq(change(&x, EXCHANGE_CREATE, "other", NULL, NULL), ERR_FULL);
+    cr_expect_eq(change(&x, EXCHANGE_CREATE, "news", NULL, NULL), ERR_OK, "it exists");
+    cr_expect_eq(change(&x, EXCHANGE_CREATE, "amq.topic", NULL, NULL), ERR_OK);
+    snprintf(key, sizeof key, "%0255u", 0);
+    cr_expect_eq(change(&x, EXCHANGE_BIND, "news", key, "one"), ERR_OK);
     exchanges_free(&x);
 }

@@ -4,6 +4,7 @@ foreach name, uses : {
   'units': [base],
   'users': [base],
   'exchanges': [base],
+  'exchange_table': [base],
   'route': [base],
   'login': [login],
   'credentials': [login],

@@ -524,9 +524,9 @@ STORY(metadata, bindings_are_deleted_with_their_mailbox, formed(3)) {
     cr_expect_eq(fixture_apply(m, &c, NULL).code, ERR_OK);
     struct metadata *copy = restored(m);
     cr_assert_eq(metadata_exchanges(copy)->count, 1);
-    cr_expect_eq(metadata_exchanges(copy)->items[0].count, 1);
+    cr_expect_eq(metadata_exchanges(copy)->bindings_count, 1);
     fixture_delete(copy, "orders");
-    cr_expect_eq(metadata_exchanges(copy)->items[0].count, 0);
+    cr_expect_eq(metadata_exchanges(copy)->bindings_count, 0);
     metadata_free(copy);
 }
 

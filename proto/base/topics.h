@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Finds the bindings of a topic exchange that match a routing key, without a look at the others. Pure. */
+#ifndef MAILROOM_BASE_TOPICS_H
+#define MAILROOM_BASE_TOPICS_H
+
+#include "base/exchanges.h"
+
+/* Calls `found` once for each of them. The key "" has no word, as in RabbitMQ. A key with more words than
+ * EXCHANGE_KEY_BYTES_MAX bytes can hold matches nothing. */
+void topics_match(const struct exchange *e, const char *key,
+                  void (*found)(void *ctx, const struct binding *b), void *ctx);
+
+#endif
