@@ -24,8 +24,30 @@ def install() -> None:
             sys.exit('micromamba is needed to install RabbitMQ and Redis; --brokers mailroom needs neither')
         harness.run(['micromamba', 'create', '-y', '-p', PEERS, '--override-channels', '-c', 'conda-forge',
                      'rabbitmq-server=4.2', 'redis-server'], timeout=1800)
-    if not (PEERS / 'usr/sbin/nats-server').exists():
-        harness.run(['sh', '-ec', 'apt-get download nats-server; dpkg-deb -x nats-server_*.deb .'], cwd=PEERS)
+    if not (PEERS / 'testing').exists():
+        install_nats()
+
+
+def install_nats() -> None:
+    """The one of Debian's testing suite is the newest. apt gets lists of its own, so the system does not change."""
+    apt = PEERS / 'apt'
+    shutil.rmtree(apt, ignore_errors=True)
+    (apt / 'lists/partial').mkdir(parents=True)
+    mirrors = harness.run(['apt-get', 'indextargets', '--format', '$(REPO_URI)', 'Label: Debian']).stdout.split()
+    (apt / 'sources.list').write_text(''.join(
+        f'deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {uri} testing main\n' for uri in mirrors[:1]))
+    own = [f'-oDir::Etc::SourceList={apt}/sources.list', f'-oDir::Etc::SourceParts={os.devnull}',
+           f'-oDir::State::Lists={apt}/lists', f'-oDir::Cache={apt}', '-oAcquire::Languages=none']
+    harness.run(['apt-get', *own, 'update'], check=False, timeout=600)
+    for options in own, []:
+        fetched = harness.run(['apt-get', *options, 'download', 'nats-server'], check=not options, cwd=apt, timeout=600)
+        if fetched.returncode:
+            continue
+        harness.run(['dpkg-deb', '-x', max(apt.glob('nats-server_*.deb'), key=os.path.getmtime), PEERS])
+        if not harness.run([PEERS / 'usr/sbin/nats-server', '--version'], check=not options).returncode:
+            if options:
+                (PEERS / 'testing').touch()
+            return
 
 
 def answer(port: int, question: bytes) -> str:
@@ -42,8 +64,10 @@ class Broker:
     """`ports` has the nodes' ports for each driver of load/. One node of Redis keeps nothing on disk."""
     durability = ''
 
-    def __init__(self, count: int, cleanup: contextlib.ExitStack) -> None:
+    def __init__(self, count: int, cleanup: contextlib.ExitStack, shards: int | None = None, tls: bool = False) -> None:
+        """shards and tls are for mailroom."""
         self.place = cleanup.enter_context(harness.Cluster(0, start=False))
+        self.shards, self.tls = shards, tls
         self.count, self.free, self.version = count, self.place.free_ports(), ''
         self.pids: list[int] = []
         self.ports: dict[str, Sequence[int]] = {}
@@ -86,8 +110,8 @@ class Mailroom(Broker):
     durability = 'synced to the disks of a majority'
 
     def start(self) -> None:
-        defaults = {'shards': None, 'limits': None, 'failure': None}
-        self.cluster = self.place.cleanup.enter_context(harness.Cluster(self.count, config=defaults))
+        defaults = {'shards': self.shards, 'limits': None, 'failure': None}
+        self.cluster = self.place.cleanup.enter_context(harness.Cluster(self.count, config=defaults, tls=self.tls))
         nodes = self.cluster.nodes
         self.pids = [node.process.pid for node in nodes]
         self.ports = {'native': [node.client_port for node in nodes], 'amqp': [node.amqp_port for node in nodes]}
@@ -143,6 +167,8 @@ class NATS(Broker):
             self.spawn(PEERS / 'usr/sbin/nats-server', '-a', HOST, '-p', port, '-n', f'n{i + 1}',
                        *(cluster.split() if self.count > 1 else []))
             self.version = wait_for(port, b'', '"version":"([^"]+)')
+        if not (PEERS / 'testing').exists():
+            self.version += " (old: that of Debian's testing suite could not be installed)"
 
 
 ALL = {'mailroom': Mailroom, 'RabbitMQ': RabbitMQ, 'Redis': Redis, 'NATS': NATS}

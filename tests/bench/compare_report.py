@@ -9,6 +9,14 @@ from html import escape
 # part -> workload -> contender -> the figures of each round
 Runs = dict[str, dict[str, dict[str, list[dict[str, float]]]]]
 OVER_AMQP = 'mailroom over AMQP'
+COLUMNS = {
+    'Idle': {'percent': '% of a core, per node', 'wakeups': 'wake-ups a second', 'rss': 'sum of RSS, MB',
+             'pss': 'PSS, MB', 'anonymous': 'anonymous, MB'},
+    'Load': {'rate': 'per second', 'cpu': 'server CPU, us each', 'p50': 'median ms', 'p99': 'p99 ms'},
+    'Scale': {'few': 'server CPU beside few, us', 'many': 'beside many, us', 'growth': 'growth'},
+    'Clients that lose their node': {'first': 'server CPU at first, s', 'again': 'again, s', 'growth': 'growth'},
+    'Neighbours': {'p50': 'median wait for a confirm, ms', 'longest': 'longest, ms'},
+}
 
 
 def median(runs: list[dict[str, float]], figure: str) -> float:
@@ -40,9 +48,7 @@ def part_table(part: str, workloads: dict[str, dict[str, list[dict[str, float]]]
         return table(['longest wait for a receipt, ms', 'median', 'worst'],
                      ([title, number(median(row['mailroom'], 'ms')), number(max(run['ms'] for run in row['mailroom']))]
                       for title, row in workloads.items()))
-    columns = ({'percent': '% of a core, per node', 'wakeups': 'wake-ups a second', 'rss': 'sum of RSS, MB',
-                'pss': 'PSS, MB', 'anonymous': 'anonymous, MB'} if part == 'Idle' else
-               {'rate': 'per second', 'cpu': 'server CPU, us each', 'p50': 'median ms', 'p99': 'p99 ms'})
+    columns = COLUMNS[part]
     return table(['workload', 'broker', *columns.values(), 'ratio'],
                  ([title if i == 0 else '', name, *(number(median(row[name], figure)) for figure in columns),
                    number(advantage(row, name))] for title, row in workloads.items() for i, name in enumerate(row)))

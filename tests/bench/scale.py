@@ -1,0 +1,298 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The part "scale" of `compare`: what a message costs beside few and beside many of something else."""
+
+import argparse
+import contextlib
+import itertools
+import re
+import resource
+import selectors
+import socket
+import statistics
+import threading
+import time
+import uuid
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+import brokers
+import harness
+from pika import frame, spec
+
+Steps = dict[str, Callable[[], object]]
+AT_ONCE = 50  # connections that set something up together
+BODY = bytes(256)
+
+
+class Amqp:
+    """A connection on one descriptor and without a thread, so that a process can have 10,000. pika codes the frames."""
+
+    def __init__(self, broker: brokers.Broker, node: int = 0, user: harness.User | None = None) -> None:
+        self.socket = socket.create_connection((brokers.HOST, broker.ports['amqp'][node]), 2 * harness.PATIENCE)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        broker.place.cleanup.callback(lambda: self.socket.close())
+        if user and isinstance(broker, brokers.Mailroom):
+            self.socket = broker.cluster.ssl_context().wrap_socket(self.socket, server_hostname=brokers.HOST)
+        self.buffer = b''
+        self.socket.sendall(frame.ProtocolHeader().marshal())
+        self.reply()
+        login = f'\0{user.name}\0{user.secret}' if user else '\0guest\0guest'
+        self.call(spec.Connection.StartOk({}, response=login), 0)
+        self.send(spec.Connection.TuneOk(2047, 131072, 0), 0)
+        self.call(spec.Connection.Open(), 0)
+        self.call(spec.Channel.Open())
+
+    def send(self, method: Any, channel: int = 1) -> None:
+        self.socket.sendall(frame.Method(channel, method).marshal())
+
+    def read(self) -> Any:
+        while True:
+            used, one = frame.decode_frame(self.buffer) if self.buffer else (0, None)
+            if one:
+                self.buffer = self.buffer[used:]
+                return one
+            data = self.socket.recv(65536)
+            if not data:
+                raise harness.Failed('the connection was closed')
+            self.buffer += data
+
+    def reply(self) -> Any:
+        """The next method; of a delivery, also its content is read."""
+        method = self.read().method
+        if isinstance(method, (spec.Connection.Close, spec.Channel.Close, spec.Basic.Nack)):
+            raise harness.Failed(str(method))
+        if isinstance(method, spec.Basic.Deliver) and self.read().body_size:
+            self.read()
+        return method
+
+    def call(self, method: Any, channel: int = 1) -> Any:
+        self.send(method, channel)
+        return self.reply()
+
+    def publish(self, exchange: str, key: str, count: int = 1) -> None:
+        parts = [frame.Method(1, spec.Basic.Publish(exchange=exchange, routing_key=key)),
+                 frame.Header(1, len(BODY), spec.BasicProperties()), frame.Body(1, BODY)]
+        self.socket.sendall(count * b''.join(part.marshal() for part in parts))
+
+    def own_queue(self) -> str:
+        name = str(self.call(spec.Queue.Declare(exclusive=True)).queue)
+        self.call(consume(name))
+        return name
+
+    def echo(self, exchange: str, key: str) -> Callable[[], object]:
+        """A step: publish a message, and wait for its confirm or delivery."""
+        def step() -> object:
+            self.publish(exchange, key)
+            return self.reply()
+        return step
+
+
+def consume(queue: str) -> Any:
+    return spec.Basic.Consume(queue=queue, no_ack=True)
+
+
+def durable(queue: str) -> Any:
+    return spec.Queue.Declare(queue=queue, durable=True)
+
+
+def together(connections: Sequence[Amqp], methods: Iterator[Any]) -> None:
+    while pairs := list(zip(connections, methods)):
+        for connection, method in pairs:
+            connection.send(method)
+        for connection, _ in pairs:
+            connection.reply()
+
+
+# Each of these adds to a population until it has the next size, and then yields the steps to measure beside it.
+
+def native_clients(broker: brokers.Mailroom, sizes: list[int]) -> Iterator[Steps]:
+    library, program = harness.BUILD / 'client/lib', broker.place.folder / 'idle'
+    harness.run(['cc', f'-I{harness.ROOT}/client/include', Path(__file__).parent / 'load/idle.c', f'-L{library}',
+                 f'-Wl,-rpath,{library}', '-lmailroom', '-o', program])
+    one = Amqp(broker)
+    one.call(durable('jobs'))
+    one.call(spec.Confirm.Select())
+    for begin, end in itertools.pairwise([0, *sizes]):
+        programs = [broker.cluster.spawn([program, 'jobs', min(500, end - at)]) for at in range(begin, end, 500)]
+        if not all(p.stdout.readline() for p in programs):
+            raise harness.Failed('an idle client has failed')
+        yield {'a confirmed message': one.echo('', 'jobs')}
+
+
+def connections(broker: brokers.Broker, sizes: list[int]) -> Iterator[Steps]:
+    one = Amqp(broker)
+    together([one], (durable(f'quiet{i}') for i in range(AT_ONCE)))
+    step = one.echo('', one.own_queue())
+    for begin, end in itertools.pairwise([0, *sizes]):
+        for i in range(begin, end):
+            Amqp(broker).call(consume(f'quiet{i % AT_ONCE}'))
+        yield {'a message': step}
+
+
+def channels(broker: brokers.Broker, sizes: list[int]) -> Iterator[Steps]:
+    one = Amqp(broker)
+    one.call(durable('quiet'))
+    step = one.echo('', one.own_queue())
+    for begin, end in itertools.pairwise([0, *sizes]):
+        for channel in range(2 + begin, 2 + end):
+            one.call(spec.Channel.Open(), channel)
+            one.call(consume('quiet'), channel)
+        yield {'a message': step}
+
+
+def workers(broker: brokers.Broker, sizes: list[int]) -> Iterator[Steps]:
+    def job() -> None:
+        one.publish('', 'jobs')
+        worker = waiting.select(harness.PATIENCE)[0][0].data
+        worker.send(spec.Basic.Ack(worker.reply().delivery_tag))
+
+    one = Amqp(broker)
+    if isinstance(broker, brokers.Mailroom):
+        broker.cluster.cli('mailbox create jobs --partitions 4 --durability none')
+    else:
+        one.call(durable('jobs'))
+    with selectors.DefaultSelector() as waiting:
+        for begin, end in itertools.pairwise([0, *sizes]):
+            for worker in (Amqp(broker) for _ in range(begin, end)):
+                worker.call(spec.Basic.Qos(prefetch_count=1))
+                worker.call(spec.Basic.Consume(queue='jobs'))
+                waiting.register(worker.socket, selectors.EVENT_READ, worker)
+            yield {'a job': job}
+
+
+def users(broker: brokers.Mailroom, sizes: list[int]) -> Iterator[Steps]:
+    one = Amqp(broker, user=broker.cluster.admin)
+    step = one.echo('', one.own_queue())
+    for begin, end in itertools.pairwise([0, *sizes]):
+        for i in range(begin, end):
+            other = Amqp(broker, user=broker.cluster.user(f'u{i}', '--publish amq.topic'))
+            other.call(spec.Confirm.Select())
+            other.echo('amq.topic', 'nobody')()
+        yield {'a message': step}
+
+
+def bindings(broker: brokers.Broker, sizes: list[int]) -> Iterator[Steps]:
+    def bind(i: int, kind: Any = spec.Queue.Bind) -> Any:
+        return kind(queue=f'quiet{i % AT_ONCE}', exchange='amq.topic' if i % 2 else 'amq.direct',
+                    routing_key=f'orders.{uuid.UUID(int=i * 0x9e3779b97f4a7c15f39cc0605cedc835 % 2**128)}')
+
+    one, several = Amqp(broker), [Amqp(broker) for _ in range(AT_ONCE)]
+    together(several, (durable(f'quiet{i}') for i in range(AT_ONCE)))
+    queue = one.own_queue()
+    for exchange in 'amq.topic', 'amq.direct':
+        one.call(spec.Queue.Bind(queue=queue, exchange=exchange, routing_key='orders.busy'))
+    for begin, end in itertools.pairwise([0, *sizes]):
+        together(several, map(bind, range(begin + 3 * (begin == 0), end)))
+        yield {'a bind and an unbind': lambda: (one.call(bind(1)), one.call(bind(1, spec.Queue.Unbind))),
+               'a topic publish': one.echo('amq.topic', 'orders.busy'),
+               'a direct publish': one.echo('amq.direct', 'orders.busy')}
+
+
+# what stands beside the work, how many at first and at last, and whether RabbitMQ is measured too
+POPULATIONS: list[tuple[str, Callable[..., Iterator[Steps]], int, int, bool]] = [
+    ('idle native clients', native_clients, 1000, 10_000, False),
+    ('connections with consumers', connections, 1000, 10_000, True),
+    ('channels', channels, 200, 2000, True),
+    ('workers', workers, 100, 1000, True),
+    ('users, with TLS', users, 100, 1000, False),
+    ('bindings', bindings, 1000, 250_000, True),
+]
+
+
+class Scale:
+    def __init__(self, options: argparse.Namespace, note: Callable[..., None], failures: list[str],
+                 versions: dict[str, list[str]]) -> None:
+        self.options, self.note, self.failures, self.versions = options, note, failures, versions
+        self.names = [name for name in options.brokers if name in ('mailroom', 'RabbitMQ')]
+
+    def size(self, count: int) -> int:
+        return max(4, round(count * float(self.options.population)))
+
+    def repeat(self, step: Callable[[], object]) -> list[float]:
+        """For the length of a run; returns how long each step took."""
+        times = [time.monotonic()]
+        while times[-1] < times[0] + self.options.seconds:
+            step()
+            times.append(time.monotonic())
+        return [end - begin for begin, end in itertools.pairwise(times)]
+
+    def cost(self, broker: brokers.Broker, step: Callable[[], object]) -> float:
+        before, count = broker.cpu_seconds(), len(self.repeat(step))
+        return (broker.cpu_seconds() - before) * 1e6 / count
+
+    def beside(self, cleanup: contextlib.ExitStack, what: str, grow: Callable[..., Iterator[Steps]], few: int,
+               many: int, both: bool) -> None:
+        sizes = [self.size(few), self.size(many)]
+        running = {name: brokers.ALL[name](1, cleanup, tls=grow is users) for name in self.names
+                   if both or name == 'mailroom'}
+        self.versions.update({name: [name, broker.version, broker.durability] for name, broker in running.items()})
+        growing = {name: grow(broker, sizes) for name, broker in running.items()}
+        costs: dict[tuple[str, str], list[float]] = {}
+        for _ in sizes:
+            steps = {name: next(population) for name, population in growing.items()}
+            for turn, name in itertools.product(range(1 + self.options.rounds), running):
+                for title, step in steps[name].items():
+                    cost = self.cost(running[name], step)
+                    if turn:  # the first run has the remaining work of a start, and of the new population
+                        costs.setdefault((title, name), []).append(cost)
+        for (title, name), runs in costs.items():
+            for first, last in zip(runs, runs[self.options.rounds:]):
+                self.note('Scale', f'{title} beside {sizes[0]:,} and {sizes[1]:,} {what}', name, few=first, many=last,
+                          growth=last / first, score=1 / last)
+
+    def lost_node(self, cleanup: contextlib.ExitStack) -> None:
+        """The second figure includes the failover."""
+        def start(node: int) -> None:
+            clients = [Amqp(broker, node) for _ in range(self.size(3000))]
+            names = [f'q{node}.{i}' for i in range(len(clients))]
+            together(clients, (spec.Queue.Declare(queue=name, exclusive=True) for name in names))
+            together(clients, (spec.Queue.Bind(queue=name, exchange='amq.topic', routing_key=name) for name in names))
+            together(clients, map(consume, names))
+
+        broker = brokers.Mailroom(3, cleanup)
+        before = broker.cpu_seconds()
+        start(0)
+        first = broker.cpu_seconds() - before
+        broker.pids.pop(0)
+        before = broker.cpu_seconds()
+        broker.cluster.nodes[0].kill()
+        start(1)
+        again = broker.cpu_seconds() - before
+        self.note('Clients that lose their node', f'{self.size(3000):,} declare, bind and consume', 'mailroom',
+                  first=first, again=again, growth=again / first)
+
+    def flood(self, cleanup: contextlib.ExitStack, name: str) -> None:
+        def publish() -> None:
+            with contextlib.suppress(OSError):
+                while True:
+                    noisy.publish('', 'flooded', 1000)
+
+        broker = brokers.ALL[name](1, cleanup)
+        one, noisy = Amqp(broker), Amqp(broker)
+        noisy.call(spec.Queue.Declare(queue='flooded', durable=True, arguments={'x-max-length': 10000}))
+        one.call(durable('healthy'))
+        one.call(spec.Confirm.Select())
+        threading.Thread(target=publish, daemon=True).start()
+        for _ in range(self.options.rounds):
+            waits = self.repeat(one.echo('', 'healthy'))
+            self.note('Neighbours', 'another connection floods', name, p50=1000 * statistics.median(waits),
+                      longest=1000 * max(waits), score=1 / max(waits))
+
+    def attempt(self, title: str, measure: Callable[..., None], *arguments: object) -> None:
+        if not re.search(self.options.match, title):
+            return
+        try:
+            with contextlib.ExitStack() as cleanup:
+                measure(cleanup, *arguments)
+        except (harness.Failed, OSError) as failure:
+            self.failures.append(f'{title}: {failure}')
+
+    def run(self) -> None:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+        for row in POPULATIONS:
+            self.attempt(row[0], self.beside, *row)
+        if 'mailroom' in self.names:
+            self.attempt('clients that lose their node', self.lost_node)
+        for name in self.names:
+            self.attempt('another connection floods', self.flood, name)
