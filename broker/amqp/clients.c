@@ -4,7 +4,7 @@
 #include <poll.h>
 #include <stdlib.h>
 
-#include <utlist.h>
+#include <uthash.h>
 
 #include "base/xalloc.h"
 
@@ -14,7 +14,7 @@ struct used_client {
     struct loop *loop;
     mr_client *client;
     size_t uses;
-    struct used_client *next;
+    UT_hash_handle hh; /* in server.clients, by client */
 };
 
 static void turn(struct used_client *u) {
@@ -35,7 +35,7 @@ static void on_timer(struct loop_timer *timer) {
 
 void clients_use(struct server *s, mr_client *client) {
     struct used_client *u;
-    LL_SEARCH_SCALAR(s->clients, u, client, client);
+    HASH_FIND_PTR(s->clients, &client, u);
     if (u) {
         u->uses++;
         return;
@@ -46,7 +46,7 @@ void clients_use(struct server *s, mr_client *client) {
                               .loop = s->loop,
                               .client = client,
                               .uses = 1};
-    LL_PREPEND(s->clients, u);
+    HASH_ADD_PTR(s->clients, client, u);
     if (mr_client_borrow_loop(client, &u->watch.fd, NULL) != MR_OK)
         return;
     loop_watch_start(s->loop, &u->watch);
@@ -61,15 +61,15 @@ static void give_back(struct used_client *u) {
 
 void clients_release(struct server *s, mr_client *client) {
     struct used_client *u;
-    LL_SEARCH_SCALAR(s->clients, u, client, client);
+    HASH_FIND_PTR(s->clients, &client, u);
     if (--u->uses)
         return;
     give_back(u);
-    LL_DELETE(s->clients, u);
+    HASH_DEL(s->clients, u);
     free(u);
 }
 
 void clients_return_all(struct server *s) {
-    for (struct used_client *u = s->clients; u; u = u->next)
+    for (struct used_client *u = s->clients; u; u = u->hh.next)
         give_back(u);
 }

@@ -53,6 +53,8 @@ void connection_end(struct connection *c) {
     c->state = NULL;
     connection_incomplete(c, 0);
     stream_close(&c->stream);
+    if (s->swept == c)
+        s->swept = c->next;
     DL_DELETE(s->connections, c);
     counters_set(COUNTER_amqp_connections, --s->connections_count);
     connection_drop(c);
@@ -128,7 +130,7 @@ void connection_accept(struct server *s, int fd) {
 
 /* ---- the protocol ---- */
 
-static void turn(struct connection *c) {
+void connection_turn(struct connection *c) {
     while (!c->protocol && c->greeting_size < sizeof c->greeting) {
         size_t n =
             stream_read(&c->stream, c->greeting + c->greeting_size, sizeof c->greeting - c->greeting_size);
@@ -155,16 +157,6 @@ static void turn(struct connection *c) {
     c->protocol->turn(c);
     if (c->client)
         end_stranger(c);
-}
-
-void connection_dirty(struct connection *c) {
-    struct server *s = c->server;
-    if (c->dirty || c->closing)
-        return;
-    c->dirty = true;
-    connection_keep(c);
-    LL_PREPEND2(s->dirty, c, next_dirty);
-    loop_defer(s->loop, &s->turn);
 }
 
 static void on_timer(struct loop_timer *timer) {
@@ -247,19 +239,6 @@ void reply_free(struct reply *r) {
     connection_dirty(r->connection);
     connection_drop(r->connection);
     free(r);
-}
-
-void connections_turn(struct loop_deferred *deferred) {
-    struct server *s = (struct server *)((char *)deferred - offsetof(struct server, turn));
-    struct connection *c = s->dirty, *next;
-    s->dirty = NULL;
-    for (; c; c = next) {
-        next = c->next_dirty;
-        c->dirty = false;
-        if (!c->closing)
-            turn(c);
-        connection_drop(c);
-    }
 }
 
 /* ---- login ---- */

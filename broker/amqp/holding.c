@@ -21,6 +21,7 @@
 #include "base/xalloc.h"
 
 #define LOOK_USEC  (250 * USEC_MS)
+#define EXTEND_USEC (50 * USEC_MS) /* between two visits to all consumers of a connection */
 #define PROBE_USEC (1 * USEC_S) /* between two frames to a client that is not read */
 
 enum {
@@ -232,8 +233,11 @@ struct unread connection_unread(struct connection *c, bool unread) {
     if (!h->unread_since)
         h->unread_since = h->probed_at = now;
     connection_wake(c, now + LOOK_USEC);
-    struct unread duties = {.extend = c->blocked || now - h->unread_since >= LOOK_USEC,
+    struct unread duties = {.extend = (c->blocked || now - h->unread_since >= LOOK_USEC) &&
+                                      now - h->extended_at >= EXTEND_USEC,
                             .probe = c->blocked && !c->stream.left && now - h->probed_at >= PROBE_USEC};
+    if (duties.extend)
+        h->extended_at = now;
     if (duties.probe)
         h->probed_at = now;
     return duties;

@@ -21,7 +21,7 @@
 #include "front/keyfile.h"
 #include "peering/security.h"
 
-enum { ACCEPTS = 64 /* in one turn */, BACKLOG = 1024 };
+enum { ACCEPTS = 64 /* in one turn */, SWEPT = 256 /* likewise */, BACKLOG = 1024 };
 #define SWEEP_USEC (10 * USEC_S)
 #define PAUSE_USEC (100 * USEC_MS)
 #define STOP_USEC  (2 * USEC_S)
@@ -139,16 +139,20 @@ static void on_beat(struct loop_timer *timer) {
 
 static void on_sweep(struct loop_timer *timer) {
     struct amqp *a = AMQP_OF(timer, sweep_timer);
-    if (a->server.logins)
-        logins_sweep(a->server.logins);
-    for (struct connection *c = a->server.connections, *next; c; c = next) {
-        next = c->next;
+    struct server *s = &a->server;
+    if (!s->swept && s->logins)
+        logins_sweep(s->logins);
+    if (!s->swept)
+        s->swept = s->connections;
+    for (int i = 0; i < SWEPT && s->swept; i++) {
+        struct connection *c = s->swept;
+        s->swept = c->next;
         if (c->own_client && mr_client_wait(c->client, 0, NULL) == MR_ELOGIN)
             connection_shut(c, "the user or its password or key was removed, or has expired");
         else if (stream_vanished(&c->stream))
             connection_shut(c, "its host does not answer");
     }
-    loop_timer_start(a->server.loop, timer, loop_now(a->server.loop) + SWEEP_USEC);
+    loop_timer_start(s->loop, timer, loop_now(s->loop) + (s->swept ? USEC_MS : SWEEP_USEC));
 }
 
 static void on_child(struct loop_watch *watch, short ready) {
@@ -196,7 +200,6 @@ int amqp_main(struct child *child) {
     a.server.config = child_config(child);
     a.server.loop = loop_new(NULL);
     a.server.jobs = jobs_new(a.server.loop);
-    a.server.turn.fire = connections_turn;
     if (!open_all(&a, &detail)) {
         log_error("amqp cannot start: %s", detail.text);
         return detail.code == ERR_BUSY ? CHILD_EXIT_PORT : 1;

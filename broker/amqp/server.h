@@ -68,7 +68,7 @@ struct holding {
     bool parked;                  /* connection_must_wait has returned true in this turn */
     struct loop_timer timer;      /* runs while it has messages without a receipt */
     usec_t unread_since;          /* 0: it is read */
-    usec_t probed_at;
+    usec_t probed_at, extended_at;
 };
 
 /* One of the versions of AMQP. */
@@ -85,6 +85,15 @@ struct protocol {
 };
 extern const struct protocol protocol_1, protocol_1_sasl, protocol_091;
 
+/* The connections that wait for a turn, oldest first: turns.c */
+struct turns {
+    struct connection *light, *heavy;
+    struct loop_deferred deferred;
+    struct loop_timer resume; /* runs while some are left over for the loop's next turn */
+    usec_t slice_end;         /* of the connection that has its turn, */
+    bool advanced;            /* and whether it has done a step */
+};
+
 struct server {
     struct loop *loop;
     struct jobs *jobs;
@@ -100,8 +109,9 @@ struct server {
     uint64_t accepted;
     struct dialer *controller; /* listing.c; NULL: not dialled */
     char controller_url[CHILD_PATH_BYTES + 8];
-    struct loop_deferred turn;
-    struct connection *connections, *dirty;
+    struct connection *connections;
+    struct connection *swept; /* the next one that the sweep looks at; NULL: none */
+    struct turns turns;
     size_t connections_count, strangers;
     size_t unstored, held, incomplete; /* of all connections */
     size_t admitted;                   /* connections, see connection_lacks_memory */
@@ -111,8 +121,12 @@ struct server {
 
 struct connection {
     struct connection *prev, *next; /* in server.connections */
-    struct connection *next_dirty;
-    bool dirty, closing;
+    struct connection *prev_dirty, *next_dirty; /* in a list of server.turns */
+    bool dirty;    /* it waits for a turn, or has it */
+    bool again;    /* it was made dirty during its turn */
+    bool closing;
+    bool heavy;    /* its last turn was long */
+    bool yielded;  /* connection_yields has returned true in this turn */
     bool planned;  /* the node or an operator closes it: what the client holds uses up no attempt */
     bool stranger; /* it counts in server.strangers */
     bool checked;  /* its login is or was being checked */
@@ -166,10 +180,16 @@ struct unread {
 /* Call it once in each turn, after reading. It updates c->blocked. */
 struct unread connection_unread(struct connection *c, bool unread);
 
+/* turns.c */
+/* Give the connection a turn, usually at the end of this turn of the loop. */
+void connection_dirty(struct connection *c);
+/* Ask before each step of reading. True: leave the rest for the next turn, which is certain to come. The first
+ * step of a turn is always allowed. */
+bool connection_yields(struct connection *c);
+
 /* connection.c */
 void connection_accept(struct server *s, int fd);
-/* Run the protocol's `turn` at the end of this turn of the loop. */
-void connection_dirty(struct connection *c);
+void connection_turn(struct connection *c);
 /* End the connection. It is freed when its last reference is dropped. */
 void connection_end(struct connection *c);
 void connection_keep(struct connection *c);
@@ -206,7 +226,5 @@ struct reply *reply_new(struct connection *c, void *owner, void (*fire)(struct l
 /* For a callback, on any thread: post the reply to the loop. */
 void reply_post(struct reply *r, const mr_error *error);
 void reply_free(struct reply *r);
-
-void connections_turn(struct loop_deferred *turn);
 
 #endif

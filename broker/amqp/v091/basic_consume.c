@@ -13,10 +13,42 @@
 #include <utlist.h>
 
 #include "amqp/v091/mailboxes.h"
+#include "base/counters.h"
 #include "base/xalloc.h"
 
 /* Without a prefetch limit, so many messages may be on their way to the client. */
 enum { WINDOW_MIN = 2, WINDOW_FIRST = 64, WINDOW_MAX = 8192, WINDOW_BYTES = 8 << 20 };
+
+/* ---- the consumers that a turn visits ---- */
+
+static void add_due(struct subscriber *k) {
+    if (!k->prev_due && !k->gets && !k->cancelled)
+        DL_APPEND2(k->channel->all->due, k, prev_due, next_due);
+}
+
+static void remove_due(struct subscriber *k) {
+    if (!k->prev_due)
+        return;
+    DL_DELETE2(k->channel->all->due, k, prev_due, next_due);
+    k->prev_due = NULL;
+    k->channel->all_due = false;
+}
+
+/* In the channel's order, which decides who gets a free place of its prefetch limit. */
+static void wake_all(struct channel *ch) {
+    for (struct subscriber *k = ch->all_due ? NULL : ch->subscribers; k; k = k->next) {
+        remove_due(k);
+        add_due(k);
+    }
+    ch->all_due = true;
+}
+
+void subscriber_wake(struct subscriber *k) {
+    if (k->channel->prefetch_channel)
+        wake_all(k->channel);
+    else
+        add_due(k);
+}
 
 /* ---- credit ---- */
 
@@ -74,6 +106,7 @@ void basic_qos(struct channel *ch, const amqp_basic_qos_t *m) {
         ch->prefetch_channel = m->prefetch_count;
     else
         ch->prefetch = m->prefetch_count;
+    wake_all(ch);
     channel_ok(ch, AMQP_BASIC_QOS_OK_METHOD);
 }
 
@@ -90,6 +123,7 @@ void subscriber_retire(struct subscriber *k) {
         ch->all->waits = false;
     c->consumers -= !k->gets && !k->cancelled;
     k->cancelled = true;
+    remove_due(k);
     loop_watch_stop(c->server->loop, &k->watch);
     if (k->unacked)
         return;
@@ -171,22 +205,33 @@ static bool subscriber_turn(struct subscriber *k) {
     return true;
 }
 
-void basic_consume_turn(struct channel *ch) {
-    struct subscriber *k, *next, *served = NULL;
-    DL_FOREACH_SAFE(ch->subscribers, k, next) {
-        uint64_t tag = ch->tag;
-        if (!k->gets && !k->cancelled && subscriber_turn(k) && ch->tag != tag && !served)
-            served = k;
-    }
-    if (served) { /* the others go first next time: they share the output and the channel's prefetch */
-        DL_DELETE(ch->subscribers, served);
-        DL_APPEND(ch->subscribers, served);
+/* Those that become due meanwhile wait for the next turn, behind the others: they share the output. */
+void basic_consume_turn(struct channels *a) {
+    const struct subscriber *last = a->due ? a->due->prev_due : NULL;
+    for (bool more = last; more && !a->congested && a->phase == PHASE_OPENED;) {
+        struct subscriber *k = a->due;
+        struct channel *ch = k->channel;
+        uint32_t consumed = ch->consumed;
+        more = k != last;
+        counters_add(COUNTER_amqp_visits, 1);
+        remove_due(k);
+        if (!subscriber_turn(k))
+            continue;
+        if (ch->prefetch_channel && ch->consumed != consumed) { /* the others get the next free place */
+            DL_DELETE(ch->subscribers, k);
+            DL_APPEND(ch->subscribers, k);
+            for (struct subscriber *other = ch->subscribers; other != k; other = other->next)
+                add_due(other); /* less credit is left for it */
+        }
+        if (k->readable && (a->congested || !connection_may_deliver(a->connection, k->unacked)))
+            add_due(k);
     }
 }
 
 static void on_readable(struct loop_watch *watch, short ready) {
     struct subscriber *k = (struct subscriber *)((char *)watch - offsetof(struct subscriber, watch));
     k->readable = true;
+    subscriber_wake(k);
     connection_dirty(k->channel->all->connection);
 }
 
@@ -256,6 +301,7 @@ static void on_opened(struct channel *ch, struct call *call) {
     /* edge-triggered: `readable` stays set until the consumer has no more messages */
     k->watch = (struct loop_watch){.events = EPOLLIN | EPOLLET, .fire = on_readable};
     k->readable = true;
+    add_due(k);
     if (!connection_watch(ch->all->connection, k->consumer, &k->watch, &call->error))
         channel_refuse(ch, call->method, &call->error);
     else if (!o->nowait)

@@ -84,11 +84,23 @@ static bool is_unroutable(const struct publication *m) {
 static void decide(struct publication *m) {
     if (is_unroutable(m))
         counters_add(COUNTER_amqp_unroutable, 1);
+    struct channel *ch = m->channel;
     m->done = true;
-    if (m->channel)
-        m->channel->decided++;
-    else
+    if (!ch) {
         publication_free(m);
+        return;
+    }
+    ch->decided++;
+    if (!ch->prev_decided)
+        DL_APPEND2(ch->all->decided, ch, prev_decided, next_decided);
+}
+
+/* The channel has no results left to report. */
+static void end_results(struct channel *ch) {
+    if (ch->prev_decided)
+        DL_DELETE2(ch->all->decided, ch, prev_decided, next_decided);
+    ch->prev_decided = NULL;
+    channel_check_rest(ch);
 }
 
 static void on_decided(struct transit *t) {
@@ -170,6 +182,8 @@ void basic_publish_turn(struct channel *ch) {
         publication_free(m);
     }
     send_ack(ch, last, count);
+    end_results(ch);
+    counters_add(COUNTER_amqp_visits, 1);
     if (!ch->arriving && ch->arrival.body.capacity > CONNECTION_FRAME_BYTES)
         encoder_free(&ch->arrival.body);
 }
@@ -358,6 +372,7 @@ void basic_publish_close(struct channel *ch) {
     }
     ch->publications = NULL;
     ch->decided = 0;
+    end_results(ch);
     end_arrival(ch);
     encoder_free(&ch->arrival.properties);
     encoder_free(&ch->arrival.body);

@@ -30,6 +30,7 @@ static void close_all(struct channel *ch) {
 
 static void channel_free(struct channel *ch) {
     close_all(ch);
+    channel_take_rest(ch);
     HASH_DEL(ch->all->channels, ch);
     free(ch);
 }

@@ -37,6 +37,7 @@ struct delivery {
 /* A consumer, or the one that serves basic.get. */
 struct subscriber {
     struct subscriber *prev, *next; /* in channel.subscribers */
+    struct subscriber *prev_due, *next_due; /* in channels.due; prev_due NULL: it is not */
     struct channel *channel;
     char queue[CHANNEL_TEXT_BYTES], tag[CHANNEL_TEXT_BYTES];
     mr_consumer *consumer;
@@ -70,6 +71,8 @@ struct channel {
     struct channels *all;
     uint16_t number;
     UT_hash_handle hh;              /* in channels.channels */
+    struct channel *prev_decided, *next_decided; /* in channels.decided; prev_decided NULL: it is not */
+    struct channel *prev_rested, *next_rested;   /* likewise in channels.rested */
     bool closing;                   /* ignore everything until the client confirms the close */
     bool crossed;                   /* the client has closed it too */
     char queue[CHANNEL_TEXT_BYTES]; /* the last declared queue; clients can call it "" */
@@ -88,6 +91,7 @@ struct channel {
 
     struct subscriber *subscribers;
     unsigned subscribers_count;
+    bool all_due;                 /* all its consumers are in channels.due */
     struct owned_queue *reply_to; /* see CONTENT_REPLY_TO; NULL: none */
     struct delivery *deliveries;
     uint64_t tag;              /* of the last delivery */
@@ -130,6 +134,11 @@ struct channels {
     size_t sent; /* of `out` */
     amqp_pool_t pool;
     struct channel *channels; /* by number */
+    /* A turn visits only what is in these lists: */
+    struct channel *decided; /* channels that may have results to report */
+    struct channel *rested;  /* channels whose `rest` can run */
+    struct subscriber *due;  /* consumers that may have a message to send, or need another credit */
+    unsigned resting;        /* number of channels with a `rest` */
     struct incoming incoming; /* the message that is being published */
     struct encoder scratch;
     struct owned_queue *owned;
@@ -228,6 +237,10 @@ void channels_then(struct channels *a, struct channel *ch, channel_rest rest);
 void channels_await(struct channels *a, struct channel *ch, channel_rest rest);
 /* Run `rest` when all messages of the channel have their results, or it has failed. */
 void channel_then(struct channel *ch, channel_rest rest);
+/* Call it when the channel's `publications` may have become empty. */
+void channel_check_rest(struct channel *ch);
+/* Take back its `rest`, and return that. */
+channel_rest channel_take_rest(struct channel *ch);
 void channels_resume(struct channels *a);
 
 /* basic_publish.c */
@@ -245,7 +258,9 @@ void basic_publish_close(struct channel *ch);
 void basic_consume(struct channel *ch, const amqp_basic_consume_t *m);
 void basic_cancel(struct channel *ch, const amqp_basic_cancel_t *m);
 void basic_qos(struct channel *ch, const amqp_basic_qos_t *m);
-void basic_consume_turn(struct channel *ch); /* messages and credit */
+void basic_consume_turn(struct channels *a); /* messages and credit */
+/* Visit it in the next turn, and all that share a prefetch limit with it. */
+void subscriber_wake(struct subscriber *k);
 void basic_consume_close(struct channel *ch);
 /* Open the subscriber of a basic.get, then call basic_get_from. */
 void subscriber_open_for_get(struct channel *ch, const char *queue, bool no_ack);

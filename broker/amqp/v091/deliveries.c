@@ -76,6 +76,7 @@ static void settle(struct channel *ch, struct delivery *d, int kind) {
     free(d);
     ch->all->connection->server->unacked_bytes -= DELIVERY_BYTES;
     ch->consumed -= !k->gets;
+    subscriber_wake(k);
     if (--k->unacked == 0 && k->cancelled)
         subscriber_retire(k);
 }

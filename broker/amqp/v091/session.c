@@ -97,7 +97,7 @@ static void handle_frames(struct channels *a) {
     while (at < a->in.size && !is_paused(a) &&
            (n = framing_read(a->in.data + at, a->in.size - at, most, &f)) > 0) {
         a->frame_waits = frame_must_wait(a, &f);
-        if (a->frame_waits)
+        if (a->frame_waits || (f.type == AMQP_FRAME_METHOD && connection_yields(a->connection)))
             break;
         if (follows_messages(method_of(&f)) && !channels_settled(a)) {
             channels_then(a, NULL, read_on);
@@ -137,7 +137,7 @@ static bool wants_input(struct channels *a) {
 /* One read in a turn, so that a fast publisher does not delay the consumers. */
 static void read_turn(struct channels *a) {
     handle_frames(a);
-    bool got = wants_input(a) && read_some(a);
+    bool got = !a->connection->yielded && wants_input(a) && read_some(a);
     if (got)
         handle_frames(a);
     bool more = got && a->connection->stream.tls; /* the socket does not show what TLS still holds */
@@ -191,11 +191,9 @@ static void beat(struct channels *a) {
 static void serve_unread(struct channels *a) {
     if (a->phase != PHASE_OPENED && a->phase != PHASE_LEAVING)
         return;
-    bool unread = waits_for_cluster(a), commits = false;
-    for (const struct channel *ch = a->channels; ch && !commits; ch = ch->hh.next)
-        commits = ch->rest;
+    bool unread = waits_for_cluster(a), commits = a->resting;
     struct unread duties = connection_unread(a->connection, unread || commits);
-    if (unread || commits)
+    if (unread || commits || a->connection->yielded)
         a->alive_at = loop_now(a->connection->server->loop);
     if (duties.probe && a->out.size == 0)
         framing_heartbeat(&a->out);
@@ -212,20 +210,8 @@ static bool is_abandoned(struct channels *a) {
 }
 
 static void confirm_all(struct channels *a) {
-    for (struct channel *ch = a->channels; ch && a->phase == PHASE_OPENED; ch = ch->hh.next)
-        basic_publish_turn(ch);
-}
-
-static void deliver_all(struct channels *a) {
-    for (struct channel *ch = a->channels; ch && a->phase == PHASE_OPENED; ch = ch->hh.next) {
-        uint64_t tag = ch->tag;
-        basic_consume_turn(ch);
-        if (ch->tag != tag && a->congested) { /* the others go first next time */
-            HASH_DEL(a->channels, ch);
-            HASH_ADD(hh, a->channels, number, sizeof ch->number, ch);
-            return;
-        }
-    }
+    while (a->decided && a->phase == PHASE_OPENED)
+        basic_publish_turn(a->decided);
 }
 
 static void channels_turn(struct connection *c) {
@@ -236,14 +222,14 @@ static void channels_turn(struct connection *c) {
     read_turn(a);
     confirm_all(a);
     if (!c->stream.ended)
-        deliver_all(a);
+        basic_consume_turn(a);
     serve_unread(a);
     handshake_turn(a);
     beat(a);
     bool full = write_all(a);
     /* a client may publish and leave without waiting for anything */
     bool drained = c->stream.ended && (!a->in.size || !waits_for_cluster(a));
-    if (c->stream.failed || drained || a->finished || is_abandoned(a)) {
+    if (a->finished || (!c->yielded && (c->stream.failed || drained || is_abandoned(a)))) {
         connection_end(c);
         return;
     }

@@ -184,10 +184,27 @@ void channels_await(struct channels *a, struct channel *ch, channel_rest rest) {
 
 void channel_then(struct channel *ch, channel_rest rest) {
     basic_publish_turn(ch);
-    if (ch->publications)
-        ch->rest = rest;
-    else
+    if (!ch->publications) {
         rest(ch->all, ch);
+        return;
+    }
+    ch->rest = rest;
+    ch->all->resting++;
+}
+
+void channel_check_rest(struct channel *ch) {
+    if (ch->rest && !ch->publications && !ch->prev_rested)
+        DL_APPEND2(ch->all->rested, ch, prev_rested, next_rested);
+}
+
+channel_rest channel_take_rest(struct channel *ch) {
+    channel_rest rest = ch->rest;
+    if (ch->prev_rested)
+        DL_DELETE2(ch->all->rested, ch, prev_rested, next_rested);
+    ch->prev_rested = NULL;
+    ch->all->resting -= rest != NULL;
+    ch->rest = NULL;
+    return rest;
 }
 
 static void resume_connection(struct channels *a) {
@@ -206,15 +223,9 @@ static void resume_connection(struct channels *a) {
 }
 
 void channels_resume(struct channels *a) {
-    struct channel *ch, *next;
     resume_connection(a);
-    HASH_ITER(hh, a->channels, ch, next) {
-        channel_rest rest = ch->rest;
-        if (a->rest || a->calls || a->waits || a->phase != PHASE_OPENED)
-            return;
-        if (rest && !ch->publications) {
-            ch->rest = NULL;
-            rest(a, ch);
-        }
+    while (a->rested && !a->rest && !a->calls && !a->waits && a->phase == PHASE_OPENED) {
+        struct channel *ch = a->rested;
+        channel_take_rest(ch)(a, ch);
     }
 }

@@ -24,6 +24,7 @@
 
 #include "amqp/v10/engine.h"
 #include "amqp/value.h"
+#include "base/counters.h"
 #include "base/xalloc.h"
 
 #define OUTGOING_BYTES_MAX ((size_t)MIB)  /* limit of a session's bytes that the client has not read */
@@ -43,6 +44,18 @@ struct outgoing {
     struct reply *reply; /* the settlement was sent */
     int result;
 };
+
+void consumer_wake(struct consumer *k) {
+    k->woken = true;
+    if (!k->prev_due)
+        DL_APPEND2(k->engine->due_consumers, k, prev_due, next_due);
+}
+
+static void remove_due(struct consumer *k) {
+    if (k->prev_due)
+        DL_DELETE2(k->engine->due_consumers, k, prev_due, next_due);
+    k->prev_due = NULL;
+}
 
 /* ---- settling ---- */
 
@@ -95,6 +108,7 @@ static void on_confirmed(struct loop_event *event) {
         } else {
             pn_delivery_update(d, pn_delivery_remote_state(d));
         }
+        consumer_wake(pn_link_get_context(pn_delivery_link(d)));
         pn_delivery_set_context(d, NULL);
         pn_delivery_settle(d);
     }
@@ -114,6 +128,7 @@ void consumer_settle(struct consumer *k, pn_delivery_t *d) {
     bool final = pn_delivery_settled(d) || (state && state != PN_RECEIVED);
     if (!o || o->decided || !pn_delivery_updated(d) || !final)
         return;
+    consumer_wake(k);
     o->decided = true;
     o->kind = kind_of(d, loop_wall(k->engine->connection->server->loop), &o->delay);
     if (k->decided)
@@ -182,6 +197,7 @@ static void on_fetched(struct loop_event *event) {
     struct reply *r = (struct reply *)event;
     struct consumer *k = r->owner;
     if (k) {
+        consumer_wake(k);
         k->fetch = NULL;
         k->drained_at = loop_now(r->connection->server->loop) + (r->error.code ? DRAIN_USEC : 0);
     }
@@ -234,6 +250,8 @@ void consumer_turn(struct consumer *k) {
     mr_message *m;
     mr_error error;
     int code = MR_OK;
+    k->woken = false;
+    counters_add(COUNTER_amqp_visits, 1);
     if (!k->consumer || pn_link_state(k->link) & PN_LOCAL_CLOSED)
         return;
     while (has_room(k) && (code = mr_consumer_next(k->consumer, 0, &m, &error)) == MR_OK)
@@ -255,6 +273,10 @@ void consumer_turn(struct consumer *k) {
 }
 
 void consumer_wait(struct consumer *k) {
+    /* no event tells the link that there is room again, or that a drain can go on */
+    bool waits = k->watch.active && pn_link_credit(k->link) > 0 && (!has_room(k) || pn_link_get_drain(k->link));
+    if (!waits && !k->woken)
+        remove_due(k);
     if (!k->watch.active)
         return;
     loop_watch_change(k->engine->connection->server->loop, &k->watch, has_room(k) ? EPOLLIN : 0);
@@ -267,6 +289,7 @@ void consumer_wait(struct consumer *k) {
 
 static void on_ready(struct loop_watch *watch, short ready) {
     struct consumer *k = (struct consumer *)((char *)watch - offsetof(struct consumer, watch));
+    consumer_wake(k);
     connection_dirty(k->engine->connection);
 }
 
@@ -275,6 +298,7 @@ static void on_joined(struct loop_event *event) {
     struct consumer *k = r->owner;
     if (k && !r->error.code && connection_watch(r->connection, r->consumer, &k->watch, &r->error)) {
         k->consumer = r->consumer;
+        consumer_wake(k);
         r->connection->consumers++;
         engine_grant(k->engine, k->link, &k->address);
     } else {
@@ -397,6 +421,7 @@ void consumer_close(struct consumer *k, bool clean) {
     loop_watch_stop(k->engine->connection->server->loop, &k->watch);
     mr_consumer_close_async(k->consumer);
     DL_DELETE(k->engine->consumers, k);
+    remove_due(k);
     encoder_free(&k->head);
     free(k);
 }

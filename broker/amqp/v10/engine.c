@@ -243,6 +243,14 @@ static void on_delivery(pn_delivery_t *d) {
         discard(link);
 }
 
+static void on_flow(pn_link_t *link) {
+    void *context = pn_link_get_context(link);
+    if (context && pn_link_is_sender(link))
+        consumer_wake(context);
+    else if (context)
+        publisher_wake(context);
+}
+
 static void handle_events(struct engine *e) {
     pn_event_t *event;
     while (!e->parked && (event = pn_connection_driver_next_event(&e->driver))) {
@@ -270,6 +278,9 @@ static void handle_events(struct engine *e) {
         case PN_LINK_REMOTE_DETACH:
             on_detach(e, pn_event_link(event), type == PN_LINK_REMOTE_CLOSE);
             break;
+        case PN_LINK_FLOW:
+            on_flow(pn_event_link(event));
+            break;
         case PN_DELIVERY:
             on_delivery(pn_event_delivery(event));
             break;
@@ -283,7 +294,7 @@ static void handle_events(struct engine *e) {
 
 /* Limits the memory for messages without a receipt. */
 static bool is_paused(const struct engine *e) {
-    for (const struct publisher *p = e->publishers; p; p = p->next)
+    for (const struct publisher *p = e->due_publishers; p; p = p->next_due)
         if (p->stuck)
             return true;
     return connection_lacks_memory(e->connection, e->incomplete);
@@ -292,7 +303,7 @@ static bool is_paused(const struct engine *e) {
 static void read_all(struct engine *e) {
     struct stream *s = &e->connection->stream;
     handle_events(e);
-    while (!is_paused(e)) {
+    while (!is_paused(e) && !connection_yields(e->connection)) {
         pn_rwbytes_t to = pn_connection_driver_read_buffer_sized(&e->driver, CONNECTION_FRAME_BYTES);
         size_t n = to.size ? stream_read(s, to.start, to.size) : 0;
         if (n == 0)
@@ -332,7 +343,7 @@ static bool write_all(struct engine *e) {
 }
 
 static void serve_unread(struct engine *e) {
-    struct unread duties = connection_unread(e->connection, is_paused(e));
+    struct unread duties = connection_unread(e->connection, is_paused(e) && !e->connection->yielded);
     /* the engine cannot be asked for an empty frame; after complete output, one fits in between */
     if (duties.probe && !e->congested && !(pn_connection_state(e->driver.connection) & PN_LOCAL_CLOSED))
         e->probe_left = EMPTY_FRAME_BYTES;
@@ -354,15 +365,15 @@ static void engine_turn(struct connection *c) {
         connection_wake(c, next * USEC_MS);
     struct publisher *p, *next_publisher;
     e->parked = false;
-    DL_FOREACH_SAFE(e->publishers, p, next_publisher)
+    DL_FOREACH_SAFE2(e->due_publishers, p, next_publisher, next_due)
     publisher_turn(p);
     struct consumer *k, *next_consumer;
-    DL_FOREACH_SAFE(e->consumers, k, next_consumer)
+    DL_FOREACH2(e->due_consumers, k, next_due)
     consumer_turn(k);
     if (e->opened)
         serve_unread(e);
     bool blocked = e->congested = write_all(e);
-    DL_FOREACH(e->consumers, k)
+    DL_FOREACH_SAFE2(e->due_consumers, k, next_consumer, next_due)
     consumer_wait(k);
     /* TLS may hold input that the socket no longer shows; writing may have handled events that were parked */
     if ((paused && !is_paused(e)) || c->holding.parked)
@@ -370,7 +381,8 @@ static void engine_turn(struct connection *c) {
     if (e->broken || c->stream.ended) /* a frozen client never reads the last frames */
         connection_cut_soon(c);
     bool abandoned = c->stream.left && c->blocked && is_paused(e);
-    if (pn_connection_driver_finished(&e->driver) || c->stream.failed || abandoned || (e->broken && !blocked))
+    bool over = pn_connection_driver_finished(&e->driver) || c->stream.failed || abandoned || (e->broken && !blocked);
+    if (over && !c->yielded)
         connection_end(c);
     else
         stream_wait(&c->stream, !is_paused(e), blocked);

@@ -26,6 +26,7 @@ struct engine;
 /* A link on which the client sends messages. */
 struct publisher {
     struct publisher *prev, *next; /* in engine.publishers */
+    struct publisher *prev_due, *next_due; /* in engine.due_publishers; prev_due NULL: it is not */
     struct engine *engine;
     pn_link_t *link;
     struct terminus address;          /* TERMINUS_NONE: each message has its own address */
@@ -40,6 +41,8 @@ struct publisher {
 /* A link on which the client receives messages. */
 struct consumer {
     struct consumer *prev, *next; /* in engine.consumers */
+    struct consumer *prev_due, *next_due; /* in engine.due_consumers; prev_due NULL: it is not */
+    bool woken;                           /* since its last turn */
     struct engine *engine;
     pn_link_t *link;
     mr_consumer *consumer; /* NULL: it has not joined yet */
@@ -80,6 +83,9 @@ struct engine {
     uint64_t responses;
     struct publisher *publishers;
     struct consumer *consumers;
+    /* A turn visits only these: links with news, and those that wait for room or a drain. */
+    struct publisher *due_publishers;
+    struct consumer *due_consumers;
     struct incoming incoming; /* for the message that is being parsed */
 };
 
@@ -111,12 +117,14 @@ void sasl_open(struct engine *e);
 /* publisher.c: links on which the client sends */
 void publisher_open(struct engine *e, pn_link_t *link);
 void publisher_read(struct publisher *p); /* messages have arrived */
+void publisher_wake(struct publisher *p); /* visit it in the next turn */
 void publisher_turn(struct publisher *p); /* outcomes and credit */
 void publisher_close(struct publisher *p);
 
 /* consumer.c: links on which the client receives */
 void consumer_open(struct engine *e, pn_link_t *link);
 void consumer_settle(struct consumer *k, pn_delivery_t *d); /* the client has sent an outcome */
+void consumer_wake(struct consumer *k);                     /* visit it in the next turn */
 void consumer_turn(struct consumer *k);                     /* messages and credit */
 void consumer_wait(struct consumer *k);                     /* after writing, which may have made room */
 /* clean: the client has detached; otherwise the connection was lost. */

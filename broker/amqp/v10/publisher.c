@@ -18,6 +18,7 @@
 
 #include "amqp/v10/engine.h"
 #include "base/check.h"
+#include "base/counters.h"
 #include "base/xalloc.h"
 
 #define TARGET_EXPECTED "expected MAILBOX, /queues/NAME or /exchanges/NAME[/KEY]"
@@ -30,6 +31,17 @@ struct publication {
     pn_delivery_t *delivery;         /* NULL: the client wants no outcome */
     bool done;
 };
+
+void publisher_wake(struct publisher *p) {
+    if (!p->prev_due)
+        DL_APPEND2(p->engine->due_publishers, p, prev_due, next_due);
+}
+
+static void remove_due(struct publisher *p) {
+    if (p->prev_due)
+        DL_DELETE2(p->engine->due_publishers, p, prev_due, next_due);
+    p->prev_due = NULL;
+}
 
 /* ---- results ---- */
 
@@ -66,10 +78,12 @@ static void publication_free(struct publication *m) {
 static void on_decided(struct transit *t) {
     struct publication *m = (struct publication *)t;
     m->done = true;
-    if (m->publisher)
-        m->publisher->decided++;
-    else
+    if (!m->publisher) {
         publication_free(m);
+        return;
+    }
+    m->publisher->decided++;
+    publisher_wake(m->publisher);
 }
 
 /* ---- messages ---- */
@@ -190,12 +204,17 @@ static bool publish_complete(struct publisher *p, pn_delivery_t *d) {
 /* At the start of a message. Its size is not known before its last frame. */
 static bool must_wait(struct publisher *p, pn_delivery_t *d) {
     size_t bytes = pn_delivery_partial(d) ? CONNECTION_FRAME_BYTES : pn_delivery_pending(d);
-    p->stuck = !p->size && is_target(&p->address) && park(p, &p->address, bytes);
+    if (p->size)
+        return false;
+    p->stuck = connection_yields(p->engine->connection);
+    p->engine->parked |= p->stuck;
+    p->stuck = p->stuck || (is_target(&p->address) && park(p, &p->address, bytes));
     return p->stuck;
 }
 
 void publisher_read(struct publisher *p) {
     pn_delivery_t *d;
+    publisher_wake(p);
     while (!p->stuck && !(pn_link_state(p->link) & PN_LOCAL_CLOSED) && (d = pn_link_current(p->link)) &&
            pn_delivery_readable(d)) {
         if (pn_link_remote_credit(p->link) < 0) {
@@ -233,6 +252,9 @@ void publisher_turn(struct publisher *p) {
     int credit = pn_link_credit(p->link), wanted = ENGINE_WINDOW - (int)p->waiting;
     if (pn_link_state(p->link) & PN_LOCAL_ACTIVE && credit < wanted / 2)
         pn_link_flow(p->link, wanted - credit);
+    if (!p->stuck)
+        remove_due(p);
+    counters_add(COUNTER_amqp_visits, 1);
 }
 
 static void on_found(struct loop_event *event) {
@@ -240,6 +262,7 @@ static void on_found(struct loop_event *event) {
     struct publisher *p = r->owner;
     if (p) {
         p->lookup = NULL;
+        publisher_wake(p);
         if (r->error.code)
             engine_refuse(p->link, engine_condition(r->error.code), r->error.text);
         else if (!(pn_link_state(p->link) & PN_LOCAL_CLOSED))
@@ -274,6 +297,7 @@ void publisher_open(struct engine *e, pn_link_t *link) {
     p->address = address;
     pn_link_set_context(link, p);
     DL_APPEND(e->publishers, p);
+    publisher_wake(p);
     if (!dynamic && !is_target(&address)) {
         engine_grant(e, link, &address);
         return;
@@ -299,6 +323,7 @@ void publisher_close(struct publisher *p) {
     if (p->lookup)
         p->lookup->owner = NULL;
     DL_DELETE(p->engine->publishers, p);
+    remove_due(p);
     forget_message(p);
     free(p->message);
     free(p);
