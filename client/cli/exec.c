@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The library's worker threads start the commands, wait for them and send the replies. The main thread handles
- * signals and the idle time.
+ * The library's worker threads start the commands, wait for them and send the replies. The main thread
+ * handles signals and the idle time.
  */
 #include "client/cli/exec.h"
 
@@ -167,15 +167,16 @@ static void fail(struct exec *e, const mr_error *error) {
 
 static void cannot_run(struct exec *e, const char *why) {
     mr_error error = {.code = MR_EIO};
-    snprintf(error.text, sizeof error.text, "cannot run the command (%.100s); the message stays in its mailbox",
-             why);
+    snprintf(error.text, sizeof error.text,
+             "cannot run the command (%.100s); the message stays in its mailbox", why);
     fail(e, &error);
 }
 
 /* With --count, no message is fetched that would not run. */
 static void set_credit(struct exec *e) {
     uint64_t left = e->count ? e->count - e->finished : e->jobs;
-    mr_consumer_credit(e->consumer, left ? (uint32_t)(left < e->jobs ? left : e->jobs) : MR_CREDIT_NONE, NULL);
+    mr_consumer_credit(e->consumer, left ? (uint32_t)(left < e->jobs ? left : e->jobs) : MR_CREDIT_NONE,
+                       NULL);
 }
 
 /* Then every command that prints would fail, and use up the attempts of its message. */

@@ -13,11 +13,11 @@ struct exec {
     struct cli *cli;
     mr_consumer *consumer; /* opened with exec_options */
     const char *command;
-    uint64_t jobs;     /* runs at a time */
-    uint64_t count;    /* runs in all; 0: no limit */
-    int64_t wait_ms;   /* end after this time without a run; -1: never */
-    bool reply;        /* publish the output to the message's reply-to */
-    int signals;       /* a signalfd; after a signal, no run starts */
+    uint64_t jobs;   /* runs at a time */
+    uint64_t count;  /* runs in all; 0: no limit */
+    int64_t wait_ms; /* end after this time without a run; -1: never */
+    bool reply;      /* publish the output to the message's reply-to */
+    int signals;     /* a signalfd; after a signal, no run starts */
 
     uint64_t started; /* results */
     bool interrupted;

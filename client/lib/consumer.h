@@ -8,6 +8,7 @@
 
 #include <uthash.h>
 
+#include "base/heap.h"
 #include "base/err.h"
 #include "base/units.h"
 #include "client/include/mailroom.h"
@@ -92,11 +93,11 @@ struct credit_round { /* measures how long the program takes for half of the cre
 };
 
 struct mr_consumer {
-    UT_hash_handle hh; /* in client.consumers, by handle */
+    UT_hash_handle hh;        /* in client.consumers, by handle */
     UT_hash_handle hh_asking; /* in client.consumers_asking */
     struct heap_node timer;   /* in client.timers, unless it has ended */
-    mr_client *client; /* holds a reference */
-    atomic_int refs;   /* handle, client.consumers, own thread, runs, calls in progress */
+    mr_client *client;        /* holds a reference */
+    atomic_int refs;          /* handle, client.consumers, own thread, runs, calls in progress */
     enum consumer_state state;
     bool opened;              /* has subscribed successfully before */
     struct callback *opening; /* for mr_consumer_open_async; NULL: it was called */

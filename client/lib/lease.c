@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Follows the lease of each unsettled message, and renews it three times per ack timeout where that is wanted:
+ * Follows the lease of each unsettled message. These are renewed three times per ack timeout:
  *
  *   handed out   until its renew_until; and while an extension of the program lasts, because a new leader
  *                grants only one ack timeout.

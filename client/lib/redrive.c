@@ -15,12 +15,7 @@
 #include "client/lib/admin.h"
 #include "client/lib/publish.h"
 
-enum {
-    REDRIVE_STEP = 256,
-    REDRIVE_STEP_BYTES = 8 << 20,
-    PASSED_MAX = 1024,
-    PASSED_BYTES_MAX = 32 << 20
-};
+enum { REDRIVE_STEP = 256, REDRIVE_STEP_BYTES = 8 << 20, PASSED_MAX = 1024, PASSED_BYTES_MAX = 32 << 20 };
 
 struct redrive {
     mr_client *client;

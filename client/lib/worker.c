@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The threads that run a consumer's `consume` callback, and how a consumer stops without losing their work. */
+/* The threads that run a consumer's `consume` callback, and how they are stopped. */
 #include <string.h>
 
 #include "client/lib/client.h"
@@ -12,7 +12,8 @@ bool worker_is_caller(const mr_consumer *k) {
 
 int worker_options_check(const mr_consumer_options *o, mr_error *error) {
     if (o->threads > MR_THREADS_MAX)
-        return error_set(error, MR_EINVALID, "threads is %u, expected at most %d", o->threads, MR_THREADS_MAX);
+        return error_set(error, MR_EINVALID, "threads is %u, expected at most %d", o->threads,
+                         MR_THREADS_MAX);
     if (o->renew_ms < MR_RENEW_NEVER)
         return error_set(error, MR_EINVALID, "renew_ms is %lld, expected 0 or more, or MR_RENEW_NEVER",
                          (long long)o->renew_ms);

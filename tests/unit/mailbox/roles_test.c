@@ -189,8 +189,8 @@ STORY(roles, the_standby_replaces_a_stalled_consumer_without_an_attempt,
     world_attach(w, 'A', 1);
     world_attach(w, 'B', 0);
     PUBLISH(w, {0});
-    world_settle_with(w, 'A',
-                      (struct mailbox_settlement){SETTLE_RELEASE, 0, 1, 1, 0, .unseen = true, .stalled = true});
+    world_settle_with(
+        w, 'A', (struct mailbox_settlement){SETTLE_RELEASE, 0, 1, 1, 0, .unseen = true, .stalled = true});
     world_clear_trace(w);
     lend(w, 'B', 9, LEND_KEEP);
     EXPECT(w, "B gets 0 #1 attempt 1\n");
