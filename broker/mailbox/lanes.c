@@ -252,13 +252,8 @@ static bool routes_have(const struct routes *routes, const char *target) {
 
 /* A mailbox that was deleted has lost its bindings. While it has them, the gateway's map may be behind. */
 static bool deleted(const struct dispatcher *d, const struct entry_intent *plan, const char *target) {
-    struct routes all = {0};
-    if (!plan->exchange[0] || route_is_default(plan->exchange) || !d->exchanges)
-        return false;
-    route_targets(d->exchanges, plan->exchange, NULL, &all);
-    bool bound = routes_have(&all, target);
-    routes_free(&all);
-    return !bound;
+    return plan->exchange[0] && !route_is_default(plan->exchange) && d->exchanges &&
+           !route_reaches(d->exchanges, plan->exchange, target);
 }
 
 /* Its target refuses: have the messages other targets now? Without any, this one is their only way to arrive.
