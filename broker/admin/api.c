@@ -175,12 +175,15 @@ static json_t *get_events(struct api *a, const struct call *c, mr_error *error) 
     return NULL;
 }
 
+/* The list may be long, so the result is a string with the text of the reply. */
 static json_t *get_exchanges(struct api *a, const struct call *c, mr_error *error) {
     const mr_exchange_list *list;
     if (mr_exchanges(c->client, 0, API_CALL_MS, &list, error) != MR_OK)
         return NULL;
-    json_t *json = json_exchanges(list);
+    char *line = json_exchanges_line(list);
     mr_info_free(list);
+    json_t *json = json_string_nocheck(line);
+    free(line);
     return json;
 }
 
@@ -282,7 +285,11 @@ static char *answer_of(struct api *a, struct http_request *request, unsigned *st
             logins_release(a->logins, call.client, error.code);
     }
     *status = error_status(&error);
-    return json ? json_line(json) : error_json(&error);
+    if (!json_is_string(json))
+        return json ? json_line(json) : error_json(&error);
+    char *text = xstrdup(json_string_value(json));
+    json_decref(json);
+    return text;
 }
 
 /* The cached reply for this request; else the oldest entry, emptied. */

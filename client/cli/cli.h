@@ -193,6 +193,7 @@ bool json_write(FILE *to, json_t *value);
 int exit_code_of(int code);
 /* Print one line to standard output; takes ownership of value. EXIT_FAILED: it cannot be written. */
 int json_print(json_t *value);
+bool json_write_line(FILE *to, char *line); /* for a value that is encoded already; frees it */
 /* For a success without other output: prints {"NAME": value} with --json. */
 int cli_done(const struct cli *cli, const char *name, const char *value);
 /* Flush standard output; EXIT_FAILED after an error message if it could not be written. */

@@ -99,8 +99,8 @@ static int list(struct cli *cli, char **argv) {
         return code;
     if (mr_exchanges(cli->client, 0, MR_TIMEOUT_DEFAULT, &all, &error) != MR_OK)
         return cli_fail(cli, &error);
-    if (cli->json)
-        code = json_print(json_exchanges(all));
+    if (cli->json && !json_write_line(stdout, json_exchanges_line(all)))
+        code = EXIT_FAILED;
     for (size_t i = 0; !cli->json && all && i < all->count; i++) {
         const mr_exchange *x = all->exchanges[i];
         printf("%s: %s%s%s%s%s%s\n", x->name, exchange_type_word(x->type),

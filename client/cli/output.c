@@ -182,12 +182,15 @@ bool print_body(const void *body, size_t size) {
     return written && putchar('\n') != EOF;
 }
 
-bool json_write(FILE *to, json_t *value) {
-    char *line = json_line(value);
+bool json_write_line(FILE *to, char *line) {
     bool written = line && (on_terminal() ? print_json_escaped(to, line) : fputs(line, to) != EOF) &&
                    fputc('\n', to) != EOF;
     free(line);
     return written;
+}
+
+bool json_write(FILE *to, json_t *value) {
+    return json_write_line(to, json_line(value));
 }
 
 int json_print(json_t *value) {

@@ -1,4 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/codec.h"
 #include "client/json/json.h"
 
 const char *const exchange_types[] = {"direct", "fanout", "topic", "headers", NULL};
@@ -17,21 +21,39 @@ static json_t *binding_json(const mr_binding *b) {
                             h->value ? json_text(h->value, h->value_size) : json_null());
         json_decref(name);
     }
-    return json_pack("{s:s, s:b, s:o, s:o, s:s}", "target", b->mailbox, "to_exchange", b->to_exchange, "key",
-                     json_name(b->key), "headers", headers, "match", binding_matches[b->match_any != 0]);
+    return json_pack("{s:o, s:b, s:o, s:o, s:s}", "target", json_name(b->mailbox), "to_exchange",
+                     b->to_exchange, "key", json_name(b->key), "headers", headers, "match",
+                     binding_matches[b->match_any != 0]);
 }
 
-json_t *json_exchanges(const mr_exchange_list *list) {
-    json_t *all = json_array();
+static void add_text(struct encoder *out, const char *text) {
+    encode_raw(out, text, strlen(text));
+}
+
+/* Adds an object without its closing brace. */
+static void add_object(struct encoder *out, bool first, json_t *object) {
+    char *line = json_line(object);
+    add_text(out, first ? "" : ",");
+    encode_raw(out, line, strlen(line) - 1);
+    free(line);
+}
+
+char *json_exchanges_line(const mr_exchange_list *list) {
+    struct encoder out = {0};
+    add_text(&out, "{\"exchanges\":[");
     for (size_t i = 0; list && i < list->count; i++) {
         const mr_exchange *x = list->exchanges[i];
-        json_t *bindings = json_array();
-        for (size_t k = 0; k < x->bindings_count; k++)
-            json_array_append_new(bindings, binding_json(x->bindings[k]));
-        json_array_append_new(all, json_pack("{s:s, s:s, s:s, s:b, s:b, s:b, s:o}", "name", x->name, "type",
-                                             exchange_type_word(x->type), "alternate", x->alternate,
-                                             "auto_delete", x->auto_delete, "internal", x->internal,
-                                             "delayed", x->delayed, "bindings", bindings));
+        add_object(&out, !i,
+                   json_pack("{s:o, s:s, s:o, s:b, s:b, s:b}", "name", json_name(x->name), "type",
+                             exchange_type_word(x->type), "alternate", json_name(x->alternate), "auto_delete",
+                             x->auto_delete, "internal", x->internal, "delayed", x->delayed));
+        add_text(&out, ",\"bindings\":[");
+        for (size_t k = 0; k < x->bindings_count; k++) {
+            add_object(&out, !k, binding_json(x->bindings[k]));
+            add_text(&out, "}");
+        }
+        add_text(&out, "]}");
     }
-    return json_pack("{s:o}", "exchanges", all);
+    encode_raw(&out, "]}", sizeof "]}");
+    return (char *)out.data;
 }

@@ -22,7 +22,8 @@ json_t *json_cluster(const mr_cluster_info *cluster);
 json_t *json_mailboxes(const mr_mailbox_list *list);
 json_t *json_mailbox(const mr_mailbox_info *mailbox);
 json_t *json_mailbox_stats(const mr_mailbox_stats *mailbox);
-json_t *json_exchanges(const mr_exchange_list *list);
+/* As json_line. It converts one binding at a time, because each takes 1 KiB as a json_t. */
+char *json_exchanges_line(const mr_exchange_list *list);
 json_t *json_connections(const mr_connection_list *list);
 json_t *json_users(const mr_user_list *list);
 json_t *json_user(const mr_user *user);
