@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "base/password.h"
 #include "base/xalloc.h"
+#include "client/lib/proxy.h"
 #include "front/keyfile.h"
 
 struct login {
@@ -141,8 +142,10 @@ static int ask_gateway(struct logins *l, struct login *login, mr_error *error) {
                                  .name = l->o.name,
                                  .credentials = login->credentials.path};
     int code = mr_client_open(&options, &login->client, error);
-    if (code == MR_OK)
+    if (code == MR_OK) {
+        proxy_await_verdict(login->client, LOGINS_CHECK_MS);
         code = mr_client_wait(login->client, LOGINS_CHECK_MS, error);
+    }
     if (code == MR_OK && l->o.observers_only) {
         code = mr_cluster_status(login->client, LOGINS_CHECK_MS, &info, error);
         mr_info_free(code == MR_OK ? info : NULL);

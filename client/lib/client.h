@@ -328,6 +328,7 @@ struct mr_client {
     bool stopped;           /* the thread has ended */
     bool lingers;           /* except that it still waits for links to close */
     bool ever_open;
+    usec_t verdict_usec; /* see proxy_await_verdict */
     uint64_t cluster_id;    /* of the latest session that told one */
     bool closed;            /* the thread is to end */
     bool borrowed;          /* the program runs the turns: see turns.c */

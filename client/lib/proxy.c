@@ -24,6 +24,12 @@ int proxy_publish(mr_client *client, struct proxy_account *account, const char *
     return code;
 }
 
+void proxy_await_verdict(mr_client *client, int64_t ms) {
+    client_lock(client);
+    client->verdict_usec = ms * USEC_MS;
+    client_unlock(client);
+}
+
 bool proxy_would_wait(mr_client *client, const char *exchange, const char *name) {
     client_lock(client);
     bool waits = !session_is_open(client) || router_would_wait(client, exchange, name);

@@ -25,6 +25,10 @@ MR_API int proxy_publish(mr_client *client, struct proxy_account *account, const
                          const char *name, const mr_publication *message, mr_published published, void *ctx,
                          bool *stalled, mr_error *error);
 
+/* Until the first session is open, wait so much longer for a gateway's reply to the login. After many wrong
+ * logins, it refuses the next ones so late that a client would take it for silent. */
+MR_API void proxy_await_verdict(mr_client *client, int64_t ms);
+
 /* True if such a message would probably wait for long. It is routed without its headers. */
 MR_API bool proxy_would_wait(mr_client *client, const char *exchange, const char *name);
 

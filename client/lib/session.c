@@ -379,7 +379,9 @@ static void session_dial(mr_client *c, usec_t now) {
 
 /* Deadline for opening a session. */
 static usec_t session_due(const struct session *s) {
-    return s->since + SESSION_HELLO_USEC + (s->client->credentials.user[0] ? SESSION_LOGIN_USEC : 0);
+    const mr_client *c = s->client;
+    return s->since + SESSION_HELLO_USEC + (c->credentials.user[0] ? SESSION_LOGIN_USEC : 0) +
+           (c->ever_open ? 0 : c->verdict_usec);
 }
 
 /* Close a session whose gateway is silent. */
