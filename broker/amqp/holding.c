@@ -8,6 +8,7 @@
  * is not read any more
  *
  *   - when it has CONNECTION_UNSTORED_BYTES without a receipt;
+ *   - while it is not blocked, and UNROUTED_MAX of its messages wait for their routes;
  *   - at a message that would be held, when the share for those is used up;
  *   - for a moment, when the share for flowing messages is used up.
  */
@@ -26,6 +27,7 @@
 
 enum {
     TRANSIT_BYTES = 256, /* what this process and the library keep about a message */
+    UNROUTED_MAX = 32,   /* the library routes all that wait in one turn */
     HELD_SHARES_MAX = 3  /* with the little that each connection may add to a full share */
 };
 
@@ -204,7 +206,7 @@ bool connection_lacks_memory(struct connection *c, size_t incomplete) {
         return false;
     size_t share = server_memory_share(s), own = h->counted - h->counted_held;
     size_t flowing = s->unstored - (s->held < held_bytes_max(s) ? s->held : held_bytes_max(s));
-    bool waits = h->counted >= CONNECTION_UNSTORED_BYTES;
+    bool waits = h->counted >= CONNECTION_UNSTORED_BYTES || (!h->held && h->account.unrouted >= UNROUTED_MAX);
     if (waits || h->admitted || flowing + s->incomplete < share)
         return waits;
     if (own < CONNECTION_FRAME_BYTES && !h->incomplete)

@@ -125,7 +125,7 @@ struct connection {
     bool dirty;    /* it waits for a turn, or has it */
     bool again;    /* it was made dirty during its turn */
     bool closing;
-    bool heavy;    /* its last turn was long */
+    bool heavy;    /* see turns.c */
     bool yielded;  /* connection_yields has returned true in this turn */
     bool planned;  /* the node or an operator closes it: what the client holds uses up no attempt */
     bool stranger; /* it counts in server.strangers */

@@ -2,18 +2,18 @@
 /*
  * Which connection has a turn, and for how long.
  *
- * A connection stops reading after a slice. If its turn was long, it waits for the next one among the HEAVY
- * connections; all others are LIGHT. Each kind gets a share of a turn of the loop, and the rest waits until the
- * loop has served its timers and the client library. So a flood slows down those who flood, however many they
- * are and whatever their messages cost.
+ * A connection is LIGHT at first, and stops reading after a short slice. If it uses that up, it is HEAVY, with
+ * longer slices, until it has had a short turn in which it was not held back. Each kind gets a share of a turn
+ * of the loop, and the rest waits until the loop has served its timers and the client library. So a flood
+ * slows down those who flood, whatever their messages cost.
  */
 #include <utlist.h>
 
 #include "amqp/server.h"
 #include "base/counters.h"
 
-#define SLICE_USEC (1 * USEC_MS)
-#define HEAVY_USEC (SLICE_USEC / 4)
+#define LIGHT_USEC (USEC_MS / 4)
+#define HEAVY_USEC (1 * USEC_MS)
 #define SHARE_USEC (4 * USEC_MS)
 
 bool connection_yields(struct connection *c) {
@@ -27,12 +27,12 @@ bool connection_yields(struct connection *c) {
 static usec_t serve(struct turns *t, struct connection **list, usec_t began) {
     struct connection *c = *list;
     DL_DELETE2(*list, c, prev_dirty, next_dirty);
-    t->slice_end = began + SLICE_USEC;
+    t->slice_end = began + (c->heavy ? HEAVY_USEC : LIGHT_USEC);
     t->advanced = c->yielded = c->again = false;
     if (!c->closing)
         connection_turn(c);
     usec_t ended = clock_now();
-    c->heavy = ended - began >= HEAVY_USEC;
+    c->heavy = ended - began >= LIGHT_USEC || (c->heavy && c->holding.unread_since);
     c->dirty = false;
     counters_add(COUNTER_amqp_yields, c->yielded);
     if (c->again || c->yielded)
