@@ -343,6 +343,7 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
     c->partial = m->n_held >= SUBSCRIBE_RANGES_MAX;
     consumer_bytes_until(&g->consumers, c, m->bytes_until);
     c->any_order = box->settings.dispatch != DISPATCH_EXCLUSIVE && box->settings.dispatch != DISPATCH_KEY;
+    c->group->by_load = box->settings.dispatch == DISPATCH_LEAST_LOADED;
     c->eager = box->partition_count == 1 && g->map.level >= LEVEL_JOBS;
     c->unanswered = m->request;
     c->answer_at = loop_now(g->loop) + SUBSCRIBE_WAIT_US;
@@ -441,7 +442,12 @@ void on_ready(void *ctx, struct link *link, const void *header, struct body *bod
     if (!leads(l, p))
         return;
     struct group *group = consumers_group(&l->gateway->consumers, p->mailbox->id, m->subscription);
-    if (group)
+    struct consumer *named = find_named(l, p, &m->consumer_id, m->subscription);
+    if (named)
+        consumer_ready(&l->gateway->consumers, named, p->number, m->messages, m->message_bytes);
+    else if (group && m->any)
+        consumers_ready_any(&l->gateway->consumers, group, p->number, m->messages, m->message_bytes);
+    else if (group && !m->consumer_id.len)
         consumers_ready(&l->gateway->consumers, group, p->number, m->messages, m->message_bytes);
 }
 

@@ -13,7 +13,6 @@ enum {
     SERVICE_SMOOTH = 8,          /* a new measurement has a weight of 1/8 */
     SERVICE_NS_MAX = 1000000000, /* upper limit for a measurement */
     SERVICE_NS_DEFAULT = 1000000,
-    EXPECTED_US = 200000, /* messages wait this long for credit that a gateway should lend */
     CHOICE_BITS = 32      /* counter of a leader's choices; the bits above are its epoch */
 };
 
@@ -43,7 +42,7 @@ static bool level_reached(const struct dispatcher *d) {
 }
 
 /* Exclusive: only the first consumer gets messages. Other partitions wait until partition 0 has chosen it. */
-static bool is_served(const struct consumer *c) {
+bool consumer_served(const struct consumer *c) {
     const struct queue *q = c->queue;
     if (c->role.passive)
         return c->drains > 0;
@@ -59,7 +58,7 @@ static bool is_lost(const struct consumer *c) {
 
 bool consumer_eligible(const struct consumer *c) {
     return c->credit && !is_lost(c) && c->eligible_after <= c->queue->dispatcher->proposals.committed &&
-           is_served(c);
+           consumer_served(c);
 }
 
 void consumer_update_speed(struct consumer *c, uint64_t messages) {
@@ -81,6 +80,7 @@ static struct mailbox_effect *credit_return(struct consumer *c) {
     e->credit_back.credit = c->credit;
     e->credit_back.connection = c->place.connection;
     c->credit = 0;
+    asking_reset(c);
     consumer_reorder(c);
     return e;
 }
@@ -219,6 +219,7 @@ static struct consumer *consumer_new(struct queue *q, const struct consumer_id *
 static void set_keeping(struct consumer *c, bool keeps) {
     c->queue->keepers = c->queue->keepers - c->keeps_credit + keeps;
     c->keeps_credit = keeps;
+    asking_update(c);
 }
 
 static void set_role(struct consumer *c, const struct consumer_role *role) {
@@ -237,8 +238,9 @@ static void forget_terms(struct consumer *c) {
     if (c->drains)
         DL_DELETE2(c->queue->draining, c, drain_prev, drain_next);
     c->drains = 0;
-    c->expected_until = 0;
     set_keeping(c, false);
+    asking_reset(c);
+    asking_end(c);
 }
 
 static void skip_passive(struct queue *q) {
@@ -323,53 +325,17 @@ void consumer_detached(const struct consumer *c, enum err reason) {
 /* ---- credit ---- */
 
 static void credit_add(struct consumer *c, uint32_t more, uint32_t message_bytes) {
-    c->announced = false;
-    c->expected_until = 0;
+    asking_reset(c);
     c->credit = c->credit > UINT32_MAX - more ? UINT32_MAX : c->credit + more;
     uint64_t most = (uint64_t)c->credit * message_bytes; /* smaller messages leave no bytes for later ones */
     c->credit_bytes += (uint64_t)more * message_bytes;
     c->credit_bytes = c->credit_bytes < most ? c->credit_bytes : most;
-    if (c->credit && !is_served(c))
+    if (c->credit && !consumer_served(c))
         credit_back(c);
     else if (more)
         holder_record(c);
     consumer_reorder(c);
     c->queue->dirty |= !c->credit || consumer_eligible(c);
-}
-
-void on_credit_timer(struct queue *q) {
-    struct dispatcher *d = q->dispatcher;
-    usec_t idle_at = q->delivered_at + MAILBOX_CREDIT_LINGER_US;
-    if (idle_at > d->now) {
-        heap_put(&d->timers, &q->credit_timer, idle_at);
-        return;
-    }
-    struct consumer *c;
-    DL_FOREACH(q->attached, c)
-    if (c->credit && !c->keeps_credit && !c->drains && c->eligible_after <= d->proposals.committed)
-        credit_back(c);
-    if (q->reason == WAIT_CREDIT || (q->counts[MESSAGE_BLOCKED] && q->attached)) {
-        announce_all(q);
-        heap_put(&d->timers, &q->credit_timer, d->now + MAILBOX_READY_AGAIN_US);
-    }
-}
-
-bool credit_expected(struct queue *q, int64_t above) {
-    struct dispatcher *d = q->dispatcher;
-    usec_t until = 0;
-    for (struct consumer *c = q->attached; c; c = c->next) {
-        if (c->role.priority <= above || c->role.passive || c->total_credit <= c->unsettled || is_lost(c) ||
-            !is_served(c))
-            continue;
-        if (!c->expected_until && !c->credit && !c->announced)
-            announce(q, c->place.gateway);
-        if (!c->expected_until)
-            c->expected_until = d->now + EXPECTED_US;
-        until = c->expected_until > until ? c->expected_until : until;
-    }
-    if (until > d->now)
-        heap_put(&d->timers, &q->expected_timer, until);
-    return until > d->now;
 }
 
 /* A drain waits while messages are about to become deliverable, so that it finds a queue empty only if it is.
@@ -462,6 +428,7 @@ static enum err attach(struct dispatcher *d, const struct consumer_id *consumer,
     set_role(c, role);
     forget_terms(c);
     c->place = place;
+    asking_begin(c);
     c->sent_away = false;
     q->unreported |= c->awaited && role->partial;
     q->dirty |= role->sole;
@@ -473,8 +440,8 @@ static enum err attach(struct dispatcher *d, const struct consumer_id *consumer,
     credit_add(c, credit, MAILBOX_MESSAGE_BYTES_ANY);
     bool announced = q->reason == WAIT_CREDIT;
     dispatch_all(d);
-    if (announced && q->reason == WAIT_CREDIT && is_served(c))
-        announce(q, place.gateway);
+    if (announced && q->reason == WAIT_CREDIT && consumer_served(c))
+        announce(c);
     return ERR_OK;
 }
 
@@ -521,6 +488,7 @@ void mailbox_lend_terms(struct mailbox *m, const struct consumer_id *consumer, c
         set_keeping(c, terms & LEND_KEEP);
     if (terms & LEND_PASSIVE && !c->role.passive) {
         lifetime_consumer(d, c, CONSUMER_CLOSED);
+        asking_end(c);
         set_role(c, &(struct consumer_role){.passive = true});
         if (c->credit)
             credit_back(c);
@@ -564,8 +532,10 @@ void mailbox_credit(struct mailbox *m, const struct consumer_id *consumer, const
 void mailbox_total_credit(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,
                           uint32_t credit) {
     struct consumer *c = consumer_at(m->dispatcher, consumer, subscription);
-    if (c)
-        c->total_credit = credit;
+    if (!c)
+        return;
+    c->total_credit = credit;
+    asking_update(c);
 }
 
 void mailbox_consumer_host(struct mailbox *m, const struct consumer_id *consumer, const char *subscription,

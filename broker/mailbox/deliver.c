@@ -5,15 +5,12 @@
  * (round-robin), has the least work left (least-loaded), or is the active one (exclusive). For dispatch by
  * key, see keys.c.
  */
-#include <utlist.h>
-
 #include "mailbox/dispatcher.h"
 
 enum {
     QUANTUM_MAX = 256,          /* messages to one consumer before the next one's turn */
     QUANTUM_SHARE = 32,         /* and at most 1/32 of the messages that each has got, for fairness */
     LAG_MAX = QUANTUM_MAX,      /* messages by which a consumer catches up after it had no credit */
-    ANNOUNCE_GATEWAYS_MAX = 64, /* above it, some get READY twice */
     SKIPS_PER_TURN = 16384,     /* runs of expired messages */
 };
 
@@ -21,6 +18,8 @@ enum {
 
 void consumer_reorder(struct consumer *c) {
     struct queue *q = c->queue;
+    asking_update(c);
+    keys_watch(c);
     if (!consumer_eligible(c)) {
         heap_remove(&q->eligible, &c->turn);
         return;
@@ -42,7 +41,6 @@ bool credit_allows(struct consumer *c, uint64_t count) {
     if (count == 1) {
         struct queue *q = c->queue;
         credit_back(c);
-        c->announced = false;
         q->refused_bytes = q->refused_bytes > q->message_bytes ? q->refused_bytes : q->message_bytes;
         q->reason = WAIT_NOTHING; /* so that its gateway gets READY */
     }
@@ -183,35 +181,6 @@ static enum wait_reason dispatch_runs(struct queue *q) {
         deliver(c, b, &r, &history);
     }
     return WAIT_NOTHING;
-}
-
-/* ---- READY: informing the gateways ---- */
-
-void announce(const struct queue *q, uint64_t gateway) {
-    struct mailbox_effect *e = effect_add(q->dispatcher->fx, MAILBOX_READY);
-    e->ready.gateway = gateway;
-    e->ready.subscription = q->name;
-    e->ready.messages = q->counts[MESSAGE_READY] + q->counts[MESSAGE_BLOCKED];
-    e->ready.message_bytes = q->refused_bytes > q->message_bytes ? q->refused_bytes : q->message_bytes;
-}
-
-void announce_all(struct queue *q) {
-    uint64_t gateways[ANNOUNCE_GATEWAYS_MAX];
-    size_t count = 0;
-    struct consumer *c;
-    DL_FOREACH(q->attached, c) {
-        size_t i = 0;
-        while (i < count && gateways[i] != c->place.gateway)
-            i++;
-        if (i == count && !c->timer.place && !c->role.passive) { /* not lost */
-            announce(q, c->place.gateway);
-            if (count < ANNOUNCE_GATEWAYS_MAX)
-                gateways[count++] = c->place.gateway;
-        }
-        c->announced = true;
-        if (q->dispatcher->ledger->settings.dispatch == DISPATCH_EXCLUSIVE)
-            return;
-    }
 }
 
 /* ---- all queues ---- */

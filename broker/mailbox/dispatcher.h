@@ -174,6 +174,12 @@ struct consumer {
     uint32_t drains;                          /* that are not answered yet */
     struct consumer *drain_prev, *drain_next; /* then it is in queue->draining */
     usec_t expected_until;                    /* messages wait for its credit; 0: they do not */
+    bool askable;                             /* connected and not passive; it counts in queue->gateways */
+    struct heap_node ask_turn;                /* in queue->unasked */
+    /* in the queue's lists of these names; prev NULL: not */
+    struct consumer *expected_prev, *expected_next;
+    struct consumer *lender_prev, *lender_next;
+    struct consumer *owner_prev, *owner_next;
     char *client, *host, *user;
     uint32_t credit;       /* lent by its gateway and not used yet */
     uint64_t credit_bytes; /* the messages for this credit may have so many bytes in all */
@@ -192,6 +198,11 @@ enum wait_reason { WAIT_NOTHING, WAIT_CONSUMER, WAIT_CREDIT, WAIT_KEY, WAIT_PAUS
 struct ready_level { /* the READY messages of a priority */
     uint64_t count;
     uint64_t from; /* none is below this offset */
+};
+
+struct gateway_count {
+    uint64_t gateway;
+    int consumers;
 };
 
 struct queue {
@@ -219,6 +230,14 @@ struct queue {
     struct consumer *attached;  /* list; exclusive: the first one gets the messages */
     uint64_t choice;            /* exclusive: the latest known choice */
     struct heap eligible;       /* consumers with credit */
+    /* asking.c */
+    struct gateway_count *gateways;
+    size_t gateways_count, gateways_capacity;
+    struct consumer *lenders;   /* may have credit that has to be returned */
+    struct heap unasked;        /* consumers with room whose credit was not expected yet, by priority */
+    struct consumer *expected;  /* those whose credit is expected, oldest first */
+    usec_t reminded_until;      /* by key: READY is repeated to owners no earlier */
+    struct consumer *owners;    /* by key: may be able to get a blocked message, or have to be asked */
     int64_t served;             /* round-robin: `served` of the last consumer that got messages */
     int64_t served_total;       /* messages since a consumer attached or left */
     uint64_t delivered, redelivered, timed_out;
@@ -414,6 +433,7 @@ void consumers_await(struct queue *q); /* the holders: lost until they attach */
 /* Returns its messages and frees it. */
 void consumer_remove(struct consumer *c, enum return_kind kind);
 void consumer_detached(const struct consumer *c, enum err reason);
+bool consumer_served(const struct consumer *c);
 bool consumer_eligible(const struct consumer *c);
 void credit_back(struct consumer *c); /* returns all of it to its gateway */
 /* Updates its position among the eligible consumers, after its credit or load has changed. */
@@ -421,11 +441,8 @@ void consumer_reorder(struct consumer *c);
 void consumer_update_speed(struct consumer *c, uint64_t messages); /* least-loaded: measures its speed */
 void consumer_stalled(struct consumer *c);
 void choose_active(struct queue *q);                               /* exclusive */
-void on_credit_timer(struct queue *q);
 void on_lease_timer(struct lease *l);
 bool place_outdated(struct mailbox_place place, struct mailbox_place known);
-/* A consumer with a priority above this has room for messages, and its gateway is about to lend credit. */
-bool credit_expected(struct queue *q, int64_t above);
 void drains_answer(struct queue *q); /* after a dispatch */
 
 /* holders.c */
@@ -450,12 +467,23 @@ bool next_ready(struct queue *q, uint64_t at, struct range *r, const struct stor
 void dispatch_batch(struct queue *q, const struct stored_batch *b);
 bool retries_full(const struct queue *q, const struct returned *history); /* a first delivery has to wait */
 uint32_t run_messages_max(const struct queue *q);
-void announce(const struct queue *q, uint64_t gateway);
-void announce_all(struct queue *q);
+
+/* asking.c */
+bool has_many_consumers(const struct queue *q);
+void asking_begin(struct consumer *c);  /* it has attached */
+void asking_end(struct consumer *c);    /* before it leaves its gateway, or becomes passive */
+void asking_update(struct consumer *c); /* its credit, its room or its terms have changed */
+void asking_reset(struct consumer *c);  /* credit was lent or returned, so it has to be asked again */
+void announce(const struct consumer *c); /* READY for the credit of this consumer */
+void announce_all(struct queue *q);      /* READY for that of any consumer */
+/* A consumer with a priority above this has room for messages, and its gateway is about to lend credit. */
+bool credit_expected(struct queue *q, int64_t above);
+void on_credit_timer(struct queue *q);
 
 /* keys.c */
 /* Messages have changed their state; owner: the consumer that holds them now, or NULL. */
 void keys_moved(struct queue *q, const struct range *r, enum message_state to, struct consumer *owner);
+void keys_watch(struct consumer *c); /* the next dispatch looks at its blocked keys */
 void keys_release(struct consumer *c);
 void keys_free(struct queue *q);
 enum wait_reason keys_dispatch(struct queue *q);

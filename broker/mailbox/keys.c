@@ -63,6 +63,17 @@ static struct key *key_find(const struct queue *q, uint32_t hash) {
     return k;
 }
 
+void keys_watch(struct consumer *c) {
+    if (c->blocked && !c->owner_prev)
+        DL_APPEND2(c->queue->owners, c, owner_prev, owner_next);
+}
+
+static void unwatch(struct consumer *c) {
+    if (c->owner_prev)
+        DL_DELETE2(c->queue->owners, c, owner_prev, owner_next);
+    c->owner_prev = NULL;
+}
+
 static void key_set_listed(struct queue *q, struct key *k, bool listed) {
     struct key **list = k->owner ? &k->owner->blocked : &q->blocked;
     if (listed && !k->listed)
@@ -70,6 +81,8 @@ static void key_set_listed(struct queue *q, struct key *k, bool listed) {
     if (!listed && k->listed)
         DL_DELETE2(*list, k, list_prev, list_next);
     k->listed = listed;
+    if (k->owner)
+        keys_watch(k->owner);
 }
 
 /* Dispatch visits all keys in the lists. So a key is listed only if its first blocked message does not wait
@@ -113,6 +126,7 @@ void keys_release(struct consumer *c) {
         key_set_owner(c->queue, k, NULL);
         key_check(c->queue, k);
     }
+    unwatch(c);
 }
 
 void keys_free(struct queue *q) {
@@ -197,6 +211,12 @@ static void run_add(struct run *run, struct consumer *c, uint64_t offset, enum m
     run->range.end++;
 }
 
+static void ask_owner(struct consumer *c) {
+    if (!c->announced && c->askable)
+        announce(c);
+    c->announced = true;
+}
+
 /* The consumer that can get this message now; NULL: the message has to wait. */
 static struct consumer *consumer_for(struct run *run, uint32_t hash, uint64_t offset) {
     struct queue *q = run->q;
@@ -212,9 +232,7 @@ static struct consumer *consumer_for(struct run *run, uint32_t hash, uint64_t of
     if (owner && has_credit(run, owner))
         return owner;
     if (owner) {
-        if (!owner->announced && !owner->timer.place)
-            announce(q, owner->place.gateway);
-        owner->announced = true;
+        ask_owner(owner);
         return NULL;
     }
     /* Any consumer will do. The run continues if only one is eligible. */
@@ -260,11 +278,17 @@ static void dispatch_blocked(struct run *run, uint64_t limit) {
         next = k->list_next;
         dispatch_key(run, k, limit);
     }
-    for (struct consumer *c = q->attached; c && q->counts[MESSAGE_BLOCKED]; c = c->next)
+    for (struct consumer *c = q->owners, *later; c; c = later) {
         for (k = c->blocked; k && consumer_eligible(c); k = next) {
             next = k->list_next;
             dispatch_key(run, k, limit);
         }
+        later = c->owner_next;
+        if (c->blocked && !c->credit && has_many_consumers(q))
+            ask_owner(c);
+        if (!c->blocked || !consumer_eligible(c))
+            unwatch(c);
+    }
 }
 
 /* Delivers or blocks a READY message. If neither is possible, returns the reason. */

@@ -29,6 +29,7 @@ enum {
     MAILBOX_PRODUCER_EVICT_IDLE_S = 600, /* if there are too many: removed after this */
     MAILBOX_OLD_NAMES = 64,              /* names of deleted subscriptions; pending effects point at them */
     MAILBOX_CONSUMERS_MAX = 16384,
+    MAILBOX_FEW_CONSUMERS = 8, /* of a subscription; up to here, READY asks all of them for credit */
     MAILBOX_RUN_MESSAGES_MAX = 1024, /* messages in one delivery */
     MAILBOX_RUN_BYTES_MAX = 1048576,
     MAILBOX_MESSAGE_BYTES_ANY = 1 << 30, /* for credit without a limit in bytes */
@@ -206,6 +207,8 @@ struct mailbox_effect {
             const char *subscription;
             uint64_t messages;      /* that wait */
             uint32_t message_bytes; /* of the next one */
+            enum { READY_ALL, READY_ANY, READY_NAMED } whom; /* the gateway asks for credit */
+            struct consumer_id consumer;                     /* READY_NAMED */
         } ready;
         struct {
             struct consumer_id consumer;

@@ -108,6 +108,7 @@ struct consumer *consumers_add(struct consumers *t, uint64_t mailbox, const char
         g->mailbox = mailbox;
         strcpy(g->subscription, subscription);
         g->partitions = partitions;
+        g->lines = xcalloc(partitions, sizeof *g->lines);
         LL_PREPEND2(l->first, g, next_of_mailbox);
     }
     CHECK(g->partitions == partitions && !consumers_find(t, g, id));
@@ -129,6 +130,42 @@ struct consumer *consumers_add(struct consumers *t, uint64_t mailbox, const char
     t->parts += partitions;
     consumer_unfinished(t, c, true);
     return c;
+}
+
+/* ---- the lines ---- */
+
+static struct line *line_of(const struct part *p) {
+    return &p->consumer->group->lines[p->number];
+}
+
+static void line_join(struct part *p, bool in_front) {
+    struct line *l = line_of(p);
+    p->last_want = 0;
+    if (p->prev_in_line || p->state != PART_ATTACHED)
+        return;
+    if (in_front)
+        DL_PREPEND2(l->first, p, prev_in_line, next_in_line);
+    else
+        DL_APPEND2(l->first, p, prev_in_line, next_in_line);
+    l->count++;
+    p->used = false;
+}
+
+static void line_leave(struct part *p) {
+    struct line *l = line_of(p);
+    if (!p->prev_in_line)
+        return;
+    DL_DELETE2(l->first, p, prev_in_line, next_in_line);
+    p->prev_in_line = NULL;
+    l->count--;
+}
+
+static void set_demand(struct consumers *t, struct line *l, uint64_t demand) {
+    if (demand && !l->demand)
+        DL_APPEND(t->demanding, l);
+    if (!demand && l->demand)
+        DL_DELETE(t->demanding, l);
+    l->demand = demand < UINT32_MAX ? demand : UINT32_MAX;
 }
 
 /* ---- credit ---- */
@@ -174,6 +211,7 @@ void consumers_remove(struct consumers *t, struct consumer *c) {
     pending_remove(t, c);
     for (uint32_t i = 0; i < g->partitions; i++) {
         set_lent(t, &c->parts[i], 0);
+        line_leave(&c->parts[i]);
         unacked_free(&c->parts[i].unacked);
     }
     HASH_DELETE(hh, t->by_key, c);
@@ -190,6 +228,9 @@ void consumers_remove(struct consumers *t, struct consumer *c) {
         HASH_DEL(t->mailboxes, l);
         free(l);
     }
+    for (uint32_t i = 0; i < g->partitions; i++)
+        set_demand(t, &g->lines[i], 0);
+    free(g->lines);
     free(g);
 }
 
@@ -242,6 +283,7 @@ static void part_set_state(struct consumers *t, struct part *p, enum part_state 
     if (p->state != PART_IDLE && state == PART_IDLE)
         c->parts_open--;
     p->state = state;
+    line_leave(p);
     p->drains = 0;
     p->keeps = p->declines = false;
     p->want = 0;
@@ -260,8 +302,10 @@ void consumer_attaching(struct consumers *t, struct consumer *c, uint32_t partit
 
 void consumer_attached(struct consumers *t, struct consumer *c, uint32_t partition) {
     struct part *p = part_of(c, partition);
-    if (p->state == PART_ATTACHING)
+    if (p->state == PART_ATTACHING) {
         p->state = PART_ATTACHED;
+        line_join(p, false);
+    }
     pending_add(t, c);
 }
 
@@ -273,24 +317,41 @@ void consumer_idle(struct consumers *t, struct consumer *c, uint32_t partition) 
 static void want(struct consumer *c, struct part *p, uint64_t messages) {
     p->want = messages < CONSUMER_CREDIT_MAX ? messages : CONSUMER_CREDIT_MAX;
     p->last_want = (uint32_t)p->want;
+    line_leave(p);
     if (!p->prev_wanting)
         DL_APPEND2(c->wanting, p, prev_wanting, next_wanting);
+}
+
+void consumer_ready(struct consumers *t, struct consumer *c, uint32_t partition, uint64_t messages,
+                    uint32_t message_bytes) {
+    struct part *p = part_of(c, partition);
+    if (p->state != PART_ATTACHED || messages == 0)
+        return;
+    if (message_bytes == 0)
+        message_bytes = CONSUMER_MESSAGE_BYTES_GUESS;
+    if (p->next_message_bytes < message_bytes)
+        p->next_message_bytes = message_bytes;
+    want(c, p, messages);
+    pending_add(t, c);
 }
 
 void consumers_ready(struct consumers *t, struct group *group, uint32_t partition, uint64_t messages,
                      uint32_t message_bytes) {
     struct consumer *c;
     DL_FOREACH(group->consumers, c) {
-        struct part *p = part_of(c, partition);
-        if (p->state != PART_ATTACHED || messages == 0)
-            continue;
-        if (message_bytes == 0)
-            message_bytes = CONSUMER_MESSAGE_BYTES_GUESS;
-        if (p->next_message_bytes < message_bytes)
-            p->next_message_bytes = message_bytes;
-        want(c, p, messages);
-        pending_add(t, c);
+        consumer_ready(t, c, partition, messages, message_bytes);
     }
+    group->lines[partition].in_use = false;
+}
+
+void consumers_ready_any(struct consumers *t, struct group *group, uint32_t partition, uint64_t messages,
+                         uint32_t message_bytes) {
+    CHECK(partition < group->partitions);
+    struct line *l = &group->lines[partition];
+    uint64_t demand = messages > CONSUMERS_ASKED_MIN ? messages : CONSUMERS_ASKED_MIN;
+    l->in_use = true;
+    l->message_bytes = message_bytes;
+    set_demand(t, l, demand > l->demand ? demand : l->demand);
 }
 
 bool consumer_delivered(struct consumers *t, struct consumer *c, uint32_t partition,
@@ -304,9 +365,20 @@ bool consumer_delivered(struct consumers *t, struct consumer *c, uint32_t partit
     p->next_message_bytes /= 2; /* those after it may be large, too */
     set_lent(t, p, p->lent > run->count ? p->lent - run->count : 0);
     c->held += unacked_add(&p->unacked, run);
-    /* it has used up at least half of its credit and has returned none, so it needs more */
-    if (p->last_want > 0 && p->want == 0 && p->lent <= p->last_want / 2)
-        want(c, p, 2ull * p->last_want);
+    p->used = p->last_want > 0;
+    struct line *l = line_of(p);
+    bool others_wait = l->in_use && l->first;
+    if (others_wait && (p->last_want || (!p->keeps && !p->drains))) {
+        l->message_bytes = c->message_bytes;
+        set_demand(t, l, l->demand + 2ull * run->count);
+    }
+    /* it has used up at least half of its credit and has returned none, so the partition needs more */
+    if (p->last_want > 0 && p->want == 0 && p->lent <= p->last_want / 2) {
+        if (others_wait && !c->group->by_load)
+            line_join(p, false);
+        else
+            want(c, p, 2ull * p->last_want);
+    }
     pending_add(t, c);
     return true;
 }
@@ -317,8 +389,9 @@ void consumer_credit_back(struct consumers *t, struct consumer *c, uint32_t part
     if (!MUTATED(credit_leaks))
         set_lent(t, p, p->lent > credit ? p->lent - credit : 0);
     p->want = 0;
-    p->last_want = 0;
     p->next_message_bytes = 0;
+    /* round-robin: one that got nothing keeps its turn. Least-loaded: the leader's choice is offered again */
+    line_join(p, p->used == c->group->by_load);
     pending_add(t, c);
 }
 
@@ -432,6 +505,30 @@ static bool lend_round(struct consumers *t, struct consumer *c,
     return progress;
 }
 
+/* Asks the consumers of a line, one after the other, until they have lent enough. Those that cannot lend now
+ * stay asked. */
+static void meet_demand(struct consumers *t, struct line *l,
+                        void (*lend)(void *ctx, const struct part *part, uint32_t more), void *ctx) {
+    uint64_t left = l->demand;
+    set_demand(t, l, 0);
+    while (left > 0 && l->first) {
+        struct part *p = l->first;
+        struct consumer *c = p->consumer;
+        uint64_t share = (left + l->count - 1) / l->count, before = p->lent;
+        line_leave(p);
+        if (c->passive)
+            continue;
+        consumer_ready(t, c, p->number, share, l->message_bytes);
+        if (consumer_paused(t, c))
+            continue;
+        while (bytes_free(t, c) > 0 && lend_round(t, c, lend, ctx)) {
+        }
+        /* one that only waits for the limits in bytes will lend soon */
+        uint64_t lent = p->lent == before && accepted(p) && !bytes_free(t, c) ? 1 : p->lent - before;
+        left -= lent < left ? lent : left;
+    }
+}
+
 void consumers_pump(struct consumers *t, void (*lend)(void *ctx, const struct part *part, uint32_t more),
                     void *ctx) {
     struct consumer *c, *tmp;
@@ -449,4 +546,6 @@ void consumers_pump(struct consumers *t, void (*lend)(void *ctx, const struct pa
         if (credit_free(c) == 0 || !c->wanting || bytes_free(t, c) > 0)
             pending_remove(t, c);
     }
+    while (t->demanding)
+        meet_demand(t, t->demanding, lend, ctx);
 }

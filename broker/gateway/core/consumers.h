@@ -19,6 +19,11 @@
  *   credit back             -> free again; the partition wants no more
  *   settled                 -> free again
  *
+ * A leader with many consumers asks for one of them by name, or for any. For "any", those that are not asked yet
+ * stand in a line, one for each partition. N messages ask N of them, and at least CONSUMERS_ASKED_MIN, so that the
+ * leader has a choice; consumers without free credit do not count. Each delivery asks two more, and sends its
+ * consumer to the end of the line. So a stream of messages soon involves all, and a single one only a few.
+ *
  * With one partition, nobody else needs the credit. So some is lent ahead, and the leader keeps it: a message
  * then leaves without READY and LEND. Kept credit may use half of the limits in bytes.
  *
@@ -53,6 +58,7 @@
 enum {
     CONSUMER_ID_BYTES = 16,
     CONSUMER_CLIENT_BYTES = 64,
+    CONSUMERS_ASKED_MIN = 8,
     CONSUMER_CREDIT_MAX = 1000000,       /* messages */
     CONSUMERS_PARTS_MAX = 1 << 20,       /* sum of the partitions of all consumers */
     CONSUMER_MESSAGE_BYTES_MIN = 256,    /* credit is lent for messages of at least this size */
@@ -85,6 +91,18 @@ struct part {
     bool declines;   /* it has returned such credit: lend no more until it asks */
     /* in consumer.wanting, if the partition wants credit; prev_wanting NULL: it does not */
     struct part *next_wanting, *prev_wanting;
+    struct part *next_in_line, *prev_in_line; /* prev_in_line NULL: it is asked, or not attached */
+    bool used;                                /* it has had a delivery since it was asked */
+};
+
+/* The consumers of a group that one partition has not asked for credit. */
+struct line {
+    struct part *first;
+    size_t count;
+    bool in_use;              /* the leader asks for any consumer */
+    uint64_t demand;          /* messages for which consumers are still to be asked */
+    uint32_t message_bytes;   /* their size */
+    struct line *next, *prev; /* in consumers.demanding, if there is demand */
 };
 
 /* Consumers of one subscription at this gateway. */
@@ -92,6 +110,8 @@ struct group {
     uint64_t mailbox; /* id */
     char subscription[NAME_BYTES_MAX + 1];
     uint32_t partitions;
+    bool by_load;       /* dispatch least-loaded */
+    struct line *lines; /* one per partition */
     struct consumer *consumers;
     struct group *next_of_mailbox;
 };
@@ -174,6 +194,7 @@ struct consumers {
     struct consumer *by_number;
     struct group_list *mailboxes;
     struct consumer *pending;
+    struct line *demanding;
     struct consumer *unfinished; /* may have to be attached, answered, or to repeat something */
     uint64_t last_number;
     size_t parts;
@@ -223,6 +244,11 @@ void consumer_idle(struct consumers *t, struct consumer *c, uint32_t partition);
  * 0: unknown. */
 void consumers_ready(struct consumers *t, struct group *group, uint32_t partition, uint64_t messages,
                      uint32_t message_bytes);
+/* The same for one consumer; for any of the group. */
+void consumer_ready(struct consumers *t, struct consumer *c, uint32_t partition, uint64_t messages,
+                    uint32_t message_bytes);
+void consumers_ready_any(struct consumers *t, struct group *group, uint32_t partition, uint64_t messages,
+                         uint32_t message_bytes);
 /* A run of messages has arrived: lent credit becomes held. False: the consumer is not attached in that
  * epoch; nothing has changed. */
 bool consumer_delivered(struct consumers *t, struct consumer *c, uint32_t partition,

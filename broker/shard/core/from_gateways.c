@@ -492,6 +492,9 @@ void gateways_effect(struct hosted_partition *h, const struct mailbox_effect *e)
         m.subscription = (char *)(uintptr_t)e->ready.subscription;
         m.messages = e->ready.messages;
         m.message_bytes = e->ready.message_bytes;
+        m.any = e->ready.whom == READY_ANY;
+        if (e->ready.whom == READY_NAMED)
+            m.consumer_id = (ProtobufCBinaryData){sizeof e->ready.consumer, (uint8_t *)(uintptr_t)e->ready.consumer.bytes};
         if ((l = gateways_find(h->shard, e->ready.gateway)))
             frame_send_ready(shard_out(l), &m, NULL, 0);
         break;

@@ -362,3 +362,93 @@ Test(lending_ahead, idle_consumers_leave_bytes_for_a_busy_one) {
     cr_assert_not(last->parts[0].keeps);
     end();
 }
+
+/* ---- many consumers ---- */
+
+enum { MANY = 200 };
+
+static struct consumer *many[MANY];
+static unsigned lends, got[MANY];
+
+static void count_lend(void *ctx, const struct part *part, uint32_t more) {
+    lends++;
+}
+
+static void add_many(uint32_t credit) {
+    for (unsigned i = 0; i < MANY; i++)
+        many[i] = consumer(i, credit);
+}
+
+/* The leader of partition 0 delivers a message to the consumer with credit that got the fewest. */
+static void deliver_one(uint64_t offset) {
+    unsigned best = MANY;
+    struct unacked_range one = run(offset, 1);
+    for (unsigned i = 0; i < MANY; i++)
+        if (many[i]->parts[0].lent && (best == MANY || got[i] < got[best]))
+            best = i;
+    cr_assert_lt(best, MANY);
+    cr_assert(consumer_delivered(&table, many[best], 0, &one, SMALL));
+    got[best]++;
+    consumers_pump(&table, count_lend, NULL);
+}
+
+static void expect_one_each(void) {
+    for (unsigned i = 0; i < MANY; i++)
+        cr_assert_eq(got[i], 1, "consumer %u got %u", i, got[i]);
+}
+
+STORY(many, single_messages_ask_a_few_consumers_and_reach_all_in_turn) {
+    add_many(10);
+    for (uint64_t offset = 0; offset < MANY; offset++) {
+        lends = 0;
+        consumers_ready_any(&table, group(), 0, 1, SMALL);
+        consumers_pump(&table, count_lend, NULL);
+        deliver_one(offset);
+        cr_assert_leq(lends, CONSUMERS_ASKED_MIN + 2);
+        for (unsigned i = 0; i < MANY; i++)
+            if (many[i]->parts[0].lent)
+                consumer_credit_back(&table, many[i], 0, many[i]->parts[0].lent);
+    }
+    expect_one_each();
+}
+
+STORY(many, a_stream_reaches_all_consumers_after_one_announcement) {
+    add_many(1000);
+    consumers_ready_any(&table, group(), 0, 1, SMALL);
+    consumers_pump(&table, count_lend, NULL);
+    for (uint64_t offset = 0; offset < MANY; offset++)
+        deliver_one(offset);
+    expect_one_each();
+}
+
+STORY(many, consumers_without_free_credit_are_passed_over) {
+    add_many(1);
+    many[0]->passive = true;
+    for (unsigned i = 1; i < MANY - 1; i++) {
+        struct unacked_range held = run(i, 1);
+        consumer_present(&table, many[i], 1, &held);
+    }
+    consumers_ready_any(&table, group(), 0, 1, SMALL);
+    cr_assert_str_eq(pump(), "c199 p0 +1, ");
+}
+
+STORY(many, partitions_do_not_wait_for_the_same_consumers) {
+    add_many(1);
+    consumers_ready_any(&table, group(), 0, 1, SMALL);
+    consumers_ready_any(&table, group(), 1, 1, SMALL);
+    cr_assert(strstr(pump(), "c15 p1 +1, "), "%s", trace);
+}
+
+STORY(many, a_closed_gate_pauses_only_the_consumers_that_would_lend) {
+    struct gate gate = {.closed = true};
+    add_many(1);
+    for (unsigned i = 0; i < MANY; i++)
+        many[i]->gate = &gate;
+    consumer_ready(&table, many[7], 0, 1, SMALL);
+    cr_assert_str_eq(pump(), "");
+    cr_assert(gate.paused == many[7] && !many[7]->next_paused);
+    gate.closed = false;
+    consumer_pause(&table, many[7], false);
+    cr_assert_str_eq(pump(), "c7 p0 +1, ");
+    consumers_free(&table);
+}

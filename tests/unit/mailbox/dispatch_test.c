@@ -249,3 +249,53 @@ STORY(dispatch, statistics_give_the_reason_why_nothing_is_delivered, WORLD()) {
     world_credit(w, 'A', 2);
     cr_expect(eq(str, (char *)world_stats(w).reason, ""));
 }
+
+/* ---- many consumers ---- */
+
+enum { MANY = 20 };
+
+/* Consumers A, B .. with room for one message each. The last one has this priority. */
+static void attach_many(struct world *w, int32_t last_priority) {
+    for (int i = 0; i < MANY; i++) {
+        struct consumer_id id = world_consumer((char)('A' + i));
+        world_attach_as(w, (char)('A' + i), (struct consumer_role){.priority = i == MANY - 1 ? last_priority : 0});
+        mailbox_total_credit(w->leader, &id, "default", 1);
+    }
+    world_clear_trace(w);
+}
+
+STORY(many, ready_asks_for_any_consumer_and_again_when_one_leaves, WORLD()) {
+    attach_many(w, 0);
+    world_publish(w, 'p', 1, 0, 1);
+    EXPECT(w, "receipt p/1 at 0\nready 1: 1 for any\n");
+    world_detach(w, 'A', DETACH_CLEAN);
+    EXPECT(w, "ready 1: 1 for any\n");
+}
+
+STORY(many, only_the_active_consumer_is_asked, WORLD(.settings.dispatch = DISPATCH_EXCLUSIVE)) {
+    attach_many(w, 0);
+    world_publish(w, 'p', 1, 0, 1);
+    EXPECT(w, "receipt p/1 at 0\nready 1: 1 for A\n");
+}
+
+STORY(many, a_consumer_of_a_higher_priority_is_asked_by_name, WORLD()) {
+    attach_many(w, 5);
+    world_publish(w, 'p', 1, 0, 1);
+    world_clear_trace(w);
+    world_credit(w, 'A', 1);
+    EXPECT(w, "ready 1: 1 for T\n");
+    world_credit(w, 'T', 1);
+    EXPECT(w, "T gets 0\n");
+}
+
+STORY(many, the_owner_of_a_key_is_asked_by_name, WORLD(.settings.dispatch = DISPATCH_KEY, .keys = true)) {
+    attach_many(w, 0);
+    world_credit(w, 'T', 1);
+    world_publish(w, 'p', 1, 0, 1);
+    world_credit(w, 'A', 1);
+    world_clear_trace(w);
+    world_publish(w, 'p', 2, 1, 1);
+    EXPECT(w, "receipt p/2 at 1\nready 1: 1 for T\n");
+    world_credit(w, 'T', 1);
+    EXPECT(w, "T gets 1\n");
+}

@@ -132,8 +132,11 @@ static void trace_effect(struct world *w, const struct mailbox_effect *e) {
         trace(w, "\n");
         break;
     case MAILBOX_READY:
-        trace(w, "ready %llu: %llu\n", (unsigned long long)e->ready.gateway,
+        trace(w, "ready %llu: %llu", (unsigned long long)e->ready.gateway,
               (unsigned long long)e->ready.messages);
+        if (e->ready.whom == READY_NAMED)
+            trace(w, " for %c", e->ready.consumer.bytes[0]);
+        trace(w, e->ready.whom == READY_ANY ? " for any\n" : "\n");
         w->ready_bytes = e->ready.message_bytes;
         break;
     case MAILBOX_CREDIT_BACK:

@@ -1,0 +1,211 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Asking the gateways for credit (READY), waiting for it, and returning what was not used.
+ *
+ * If a queue has few consumers, READY asks all that a gateway has. With many, each would lend credit for every
+ * message, and get it back. So READY then names the consumer whose credit is needed, or asks for any: the gateway
+ * takes as many as the messages need, in turn (gateway/core/consumers.h).
+ */
+#include <utlist.h>
+
+#include "mailbox/dispatcher.h"
+
+enum {
+    EXPECTED_US = 200000,      /* messages wait this long for credit that a gateway should lend */
+    EXPECTED_FIRST_US = 20000, /* for the first consumers that were asked; then all others are asked too */
+};
+
+bool has_many_consumers(const struct queue *q) {
+    return HASH_COUNT(q->consumers) > MAILBOX_FEW_CONSUMERS;
+}
+
+/* ---- the gateways of a queue's consumers ---- */
+
+static void count_at(struct queue *q, uint64_t gateway, int change) {
+    size_t i = 0;
+    while (i < q->gateways_count && q->gateways[i].gateway != gateway)
+        i++;
+    if (i == q->gateways_count) {
+        xgrow(&q->gateways, &q->gateways_capacity, i + 1, sizeof *q->gateways);
+        q->gateways[q->gateways_count++] = (struct gateway_count){.gateway = gateway};
+    }
+    q->gateways[i].consumers += change;
+    if (!q->gateways[i].consumers)
+        q->gateways[i] = q->gateways[--q->gateways_count];
+}
+
+void asking_begin(struct consumer *c) {
+    if (c->askable || c->role.passive)
+        return;
+    c->askable = true;
+    count_at(c->queue, c->place.gateway, 1);
+}
+
+static void stop_expecting(struct consumer *c) {
+    if (c->expected_prev)
+        DL_DELETE2(c->queue->expected, c, expected_prev, expected_next);
+    c->expected_prev = NULL;
+}
+
+static void stop_lending(struct consumer *c) {
+    if (c->lender_prev)
+        DL_DELETE2(c->queue->lenders, c, lender_prev, lender_next);
+    c->lender_prev = NULL;
+}
+
+void asking_end(struct consumer *c) {
+    struct queue *q = c->queue;
+    stop_expecting(c);
+    stop_lending(c);
+    heap_remove(&q->unasked, &c->ask_turn);
+    if (!c->askable)
+        return;
+    c->askable = false;
+    count_at(q, c->place.gateway, -1);
+    if (has_many_consumers(q) && q->reason == WAIT_CREDIT) { /* its gateway may have asked no other one */
+        q->reason = WAIT_NOTHING;
+        q->dirty = true;
+    }
+}
+
+/* ---- READY ---- */
+
+static struct mailbox_effect *ready_add(const struct queue *q, uint64_t gateway) {
+    struct mailbox_effect *e = effect_add(q->dispatcher->fx, MAILBOX_READY);
+    e->ready.gateway = gateway;
+    e->ready.subscription = q->name;
+    e->ready.messages = q->counts[MESSAGE_READY] + q->counts[MESSAGE_BLOCKED];
+    e->ready.message_bytes = q->refused_bytes > q->message_bytes ? q->refused_bytes : q->message_bytes;
+    e->ready.whom = READY_ALL;
+    return e;
+}
+
+/* sharers: so many consumers share the messages. */
+static void announce_share(const struct consumer *c, uint64_t sharers) {
+    struct mailbox_effect *e = ready_add(c->queue, c->place.gateway);
+    if (!has_many_consumers(c->queue))
+        return;
+    e->ready.whom = READY_NAMED;
+    e->ready.consumer = c->id;
+    e->ready.messages = (e->ready.messages + sharers - 1) / sharers;
+}
+
+void announce(const struct consumer *c) {
+    announce_share(c, 1);
+}
+
+void announce_all(struct queue *q) {
+    struct consumer *c = q->attached;
+    bool many = has_many_consumers(q);
+    if (c && q->dispatcher->ledger->settings.dispatch == DISPATCH_EXCLUSIVE) {
+        if (c->askable)
+            announce(c);
+        c->announced = true;
+        return;
+    }
+    for (size_t i = 0; i < q->gateways_count; i++)
+        ready_add(q, q->gateways[i].gateway)->ready.whom = many ? READY_ANY : READY_ALL;
+    for (; c && !many; c = c->next)
+        c->announced = true;
+}
+
+/* ---- credit that is expected ---- */
+
+static bool has_room(const struct consumer *c) {
+    return c->askable && c->total_credit > c->unsettled && consumer_served(c);
+}
+
+void asking_update(struct consumer *c) {
+    struct queue *q = c->queue;
+    if (c->credit && !c->keeps_credit && !c->lender_prev)
+        DL_APPEND2(q->lenders, c, lender_prev, lender_next);
+    if (c->expected_until || !has_room(c)) {
+        heap_remove(&q->unasked, &c->ask_turn);
+        return;
+    }
+    c->ask_turn.tie = c->served;
+    heap_put(&q->unasked, &c->ask_turn, -(int64_t)c->role.priority);
+}
+
+void asking_reset(struct consumer *c) {
+    c->announced = false;
+    c->expected_until = 0;
+    stop_expecting(c);
+}
+
+/* Asks up to `most` consumers with a priority above this: the highest first, then those that got the fewest. */
+static void expect(struct queue *q, int64_t above, uint64_t most) {
+    uint64_t sharers = q->unasked.count;
+    for (struct heap_node *n; most && (n = heap_first(&q->unasked)) && -n->key > above;) {
+        struct consumer *c = OWNER_OF(n, struct consumer, ask_turn);
+        heap_remove(&q->unasked, n);
+        if (!has_room(c))
+            continue;
+        if (!c->credit && !c->announced)
+            announce_share(c, sharers);
+        c->expected_until = q->dispatcher->now + EXPECTED_US;
+        DL_APPEND2(q->expected, c, expected_prev, expected_next);
+        most--;
+    }
+}
+
+/* The consumer with a priority above this that has been expected longest, and still is; or NULL. */
+static const struct consumer *first_expected(struct queue *q, int64_t above) {
+    while (q->expected && q->expected->expected_until <= q->dispatcher->now)
+        stop_expecting(q->expected);
+    const struct consumer *c = q->expected;
+    while (c && (c->role.priority <= above || !has_room(c)))
+        c = c->expected_next;
+    return c;
+}
+
+bool credit_expected(struct queue *q, int64_t above) {
+    struct dispatcher *d = q->dispatcher;
+    const struct consumer *first = first_expected(q, above);
+    if (!first) {
+        expect(q, above, q->counts[MESSAGE_READY] + MAILBOX_FEW_CONSUMERS);
+        first = first_expected(q, above);
+    }
+    if (!first)
+        return false;
+    usec_t others_at = first->expected_until - EXPECTED_US + EXPECTED_FIRST_US;
+    bool all = others_at <= d->now || !has_many_consumers(q);
+    if (all)
+        expect(q, above, UINT64_MAX);
+    heap_put(&d->timers, &q->expected_timer, all ? first->expected_until : others_at);
+    return true;
+}
+
+/* ---- credit that is not used ---- */
+
+/* By key: READY for any consumer does not reach the owners of blocked keys. */
+static void remind_owners(struct queue *q) {
+    if (!has_many_consumers(q) || q->dispatcher->now < q->reminded_until)
+        return;
+    q->reminded_until = q->dispatcher->now + MAILBOX_READY_AGAIN_US;
+    for (const struct consumer *c = q->attached; c; c = c->next)
+        if (c->blocked && c->askable && !c->credit && c->total_credit > c->unsettled)
+            announce(c);
+}
+
+void on_credit_timer(struct queue *q) {
+    struct dispatcher *d = q->dispatcher;
+    usec_t idle_at = q->delivered_at + MAILBOX_CREDIT_LINGER_US;
+    if (idle_at > d->now) {
+        heap_put(&d->timers, &q->credit_timer, idle_at);
+        return;
+    }
+    struct consumer *c, *next;
+    DL_FOREACH_SAFE2(q->lenders, c, next, lender_next) {
+        if (c->credit && !c->keeps_credit && !c->drains && c->eligible_after <= d->proposals.committed)
+            credit_back(c);
+        if (!c->credit || c->keeps_credit)
+            stop_lending(c);
+    }
+    if (q->counts[MESSAGE_BLOCKED])
+        remind_owners(q);
+    if (q->reason == WAIT_CREDIT || (q->counts[MESSAGE_BLOCKED] && q->attached)) {
+        announce_all(q);
+        heap_put(&d->timers, &q->credit_timer, d->now + MAILBOX_READY_AGAIN_US);
+    }
+}
