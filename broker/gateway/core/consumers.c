@@ -184,6 +184,7 @@ static void set_lent(struct consumers *t, struct part *p, uint32_t lent) {
     c->lent_bytes = c->lent_bytes - before + after;
     *c->session_lent_bytes = *c->session_lent_bytes - before + after;
     t->lent_bytes = t->lent_bytes - before + after;
+    line_of(p)->lent = line_of(p)->lent - p->lent + lent;
     p->lent = lent;
 }
 
@@ -368,9 +369,12 @@ bool consumer_delivered(struct consumers *t, struct consumer *c, uint32_t partit
     p->used = p->last_want > 0;
     struct line *l = line_of(p);
     bool others_wait = l->in_use && l->first;
-    if (others_wait && (p->last_want || (!p->keeps && !p->drains))) {
+    if (others_wait && (p->last_want || (!p->keeps && !p->drains)))
+        l->earned += 2ull * run->count;
+    if (l->earned > l->lent) {
         l->message_bytes = c->message_bytes;
-        set_demand(t, l, l->demand + 2ull * run->count);
+        set_demand(t, l, l->demand + l->earned);
+        l->earned = 0;
     }
     /* it has used up at least half of its credit and has returned none, so the partition needs more */
     if (p->last_want > 0 && p->want == 0 && p->lent <= p->last_want / 2) {
@@ -390,6 +394,7 @@ void consumer_credit_back(struct consumers *t, struct consumer *c, uint32_t part
         set_lent(t, p, p->lent > credit ? p->lent - credit : 0);
     p->want = 0;
     p->next_message_bytes = 0;
+    line_of(p)->earned = 0;
     /* round-robin: one that got nothing keeps its turn. Least-loaded: the leader's choice is offered again */
     line_join(p, p->used == c->group->by_load);
     pending_add(t, c);

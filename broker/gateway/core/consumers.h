@@ -100,6 +100,8 @@ struct line {
     struct part *first;
     size_t count;
     bool in_use;              /* the leader asks for any consumer */
+    uint64_t lent;            /* by all consumers of the group */
+    uint64_t earned;          /* by deliveries; becomes demand when it exceeds `lent`, so that Lends share a write */
     uint64_t demand;          /* messages for which consumers are still to be asked */
     uint32_t message_bytes;   /* their size */
     struct line *next, *prev; /* in consumers.demanding, if there is demand */
