@@ -22,7 +22,7 @@ enum {
     RX_DIRECT_BYTES_MIN = 16384,   /* if this much of a body is missing, receive it directly */
     RX_TAIL_BYTES_MIN = 1024,      /* buffer space after a body that is received directly */
     RX_BUSY_BUFFERS_MAX = 64,      /* large receive buffers of one loop; beyond it, links use small ones */
-    RX_SLICE_MS = 50,              /* for the frames of one receive; the rest waits for the next turn */
+    RX_SLICE_MS = 5,               /* for the frames of one receive; the rest waits for the next turn */
     TX_VECTOR_MAX = 8,             /* nng's limit of buffers per operation */
     TX_RECORDS_MAX = 16,           /* encrypted for one send */
     LINK_FIRST_BYTES = 3,          /* enough to distinguish TLS from plain frames */
