@@ -84,6 +84,7 @@ struct metadata_changes {
     size_t partitions_count, partitions_capacity;
     struct metadata_drop *drops; /* new ones */
     size_t drops_count, drops_capacity;
+    struct encoder *exchange_edits; /* the caller's, may be NULL: they are appended (base/exchange_news.h) */
 };
 void metadata_changes_clear(struct metadata_changes *c); /* keeps the memory */
 void metadata_changes_free(struct metadata_changes *c);

@@ -676,7 +676,9 @@ void metadata_apply(struct metadata *m, uint64_t index, const void *command, siz
     }
     uint64_t exchanges = m->exchanges.version;
     if (!metadata_request_result(m, c.id, result)) {
+        m->exchanges.edits = changes->exchange_edits;
         appliers[c.type](&a, &c);
+        m->exchanges.edits = NULL;
         /* after ERR_STALE, the client may try again with the same id */
         if (c.id && result->code != ERR_STALE && !MUTATED(request_ids_forgotten))
             metadata_request_add(m, c.id, result->code, result->operation);

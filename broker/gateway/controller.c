@@ -102,7 +102,6 @@ static void on_response(void *ctx, struct link *link, const void *header, struct
     struct gateway *g = ctx;
     Mr__Response *m = (Mr__Response *)(uintptr_t)header; /* may be changed until this function returns */
     struct request *r;
-    struct encoder exchanges = {0};
     if (parked_caught_up(g, m))
         return;
     HASH_FIND(hh, g->requests, &m->request, sizeof m->request, r);
@@ -123,16 +122,15 @@ static void on_response(void *ctx, struct link *link, const void *header, struct
     m->clock = loop_now(g->loop);
     /* publishers that poll the table do not have the change yet */
     m->incomplete |= what == MR__REQUEST__WHAT_EXCHANGE_CHANGE && g->map.level < LEVEL_JOBS;
-    if (s) {
+    bool exchanges = what == MR__REQUEST__WHAT_EXCHANGE_LIST && m->what_case == MR__RESPONSE__WHAT_EXCHANGES;
+    if (s)
         rights_filter(s, m);
-        routes_filter(s, m, &exchanges);
-    }
     enum err e = !s                ? ERR_OK
                  : m->mailbox_list ? send_mailboxes(s, m)
+                 : exchanges       ? exchange_list_send(s, r->message->exchange_list, m)
                                    : frame_send_response(s->link, m, NULL, 0);
     if (e == ERR_TOO_LARGE)
         request_reply(g, r->session, r->client_request, ERR_TOO_LARGE, TEXT_LARGE_REPLY);
-    encoder_free(&exchanges);
     request_free(g, r);
 }
 
@@ -223,14 +221,19 @@ static void on_map(void *ctx, struct link *link, const void *header, struct body
     struct gateway *g = ctx;
     const Mr__Map *m = header;
     bool first = !g->map.known;
+    /* A controller that has just started may have older metadata than this gateway. It sends newer maps
+     * while it catches up. */
+    bool same_cluster = m->cluster_id == 0 || g->cluster_id == 0 || m->cluster_id == g->cluster_id;
+    bool older = g->map.known && same_cluster && m->version < g->map.version;
+    if (m->exchange_news.len) {
+        routes_follow_news(g, link, m, older);
+        return;
+    }
     routes_supersede(g, m->superseded);
     for (size_t i = 0; i < m->n_nodes; i++)
         apply_node(g, m->nodes[i]);
     shards_follow_map(g);
-    /* A controller that has just started may have older metadata than this gateway. It sends newer maps
-     * while it catches up. */
-    bool same_cluster = m->cluster_id == 0 || g->cluster_id == 0 || m->cluster_id == g->cluster_id;
-    if (g->map.known && same_cluster && m->version < g->map.version) {
+    if (older) {
         g->map.confirmed = false;
         routes_confirm(g, m->confirm);
         return;

@@ -198,6 +198,7 @@ void gateway_free(struct gateway *g) {
     map_free(&g->map);
     users_free(&g->users);
     exchanges_free(&g->exchanges);
+    encoder_free(&g->routes.news.bytes);
     free(g->administrators);
     CHECK(!g->requests && !g->queries && !g->stats && !g->parked.all);
     free(g);

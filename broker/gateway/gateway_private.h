@@ -5,6 +5,7 @@
 
 #include <uthash.h>
 
+#include "base/exchange_news.h"
 #include "base/level.h"
 #include "base/remote_clock.h"
 #include "base/route.h"
@@ -124,11 +125,7 @@ struct session {
     Mr__Hello *hello;          /* waits for the first map, or for its refusal; NULL: none */
     struct loop_timer refusal; /* delays the refusal of a wrong login */
     struct parked *again;      /* the parked frame that is being handled again; NULL: none */
-    bool routes;               /* it gets the table of exchanges */
-    bool knows_leases;         /* it has asked for a lease on that table at some time */
-    bool wants_lease;          /* it has no answer yet */
-    usec_t routes_until;       /* it may route by its table until then */
-    uint64_t routes_sent, routes_seen;
+    struct route_client *router; /* NULL: it does not route */
     const struct frame *frame; /* being handled */
     char name[CONSUMER_CLIENT_BYTES + 1];
     usec_t opened;
@@ -225,6 +222,18 @@ struct confirmation {
     usec_t deadline;
 };
 
+/* What passes the table of exchanges on: routes.c and views.c. */
+struct routing {
+    uint64_t changes;             /* rises when the table or the users change */
+    struct exchange_news news;    /* from the controller, while incomplete */
+    struct watched *watched;      /* the exchanges that are in views */
+    struct route_client *older;   /* of release 0.2 */
+    struct route_client *behind;  /* they have a lease, and lack a change */
+    struct route_client *waiting; /* for room in `updates_bytes` */
+    size_t updates_bytes;         /* being sent */
+    uint8_t hiding_key[16];
+};
+
 struct gateway {
     struct gateway_options options;
     struct security no_security; /* used if the options have none */
@@ -250,7 +259,7 @@ struct gateway {
     struct pending_acks pending_acks;
 
     struct exchanges exchanges; /* from the map */
-    uint64_t routes;            /* rises when the table or the users change */
+    struct routing routes;
     bool routes_current;        /* the map was confirmed at least once */
     usec_t lease_until;         /* of the table */
     struct loop_timer lease_timer; /* runs while the lease lasts */
@@ -414,13 +423,23 @@ void rights_scan(struct session *s);
 
 /* ---- routes.c: the table of exchanges ---- */
 void routes_supersede(struct gateway *g, bool superseded);
+/* older_map: the controller is behind this gateway. */
+void routes_follow_news(struct gateway *g, struct link *link, const Mr__Map *m, bool older_map);
 void routes_follow_map(struct gateway *g, const Mr__Map *m);
 void routes_confirm(struct gateway *g, uint64_t confirm); /* Map.confirm; 0: only check the waiting ones */
 /* The time until which the table may be used. */
 usec_t routes_lease(const struct gateway *g);
 void on_lease_end(struct loop_timer *timer);
-/* Replaces the table in a response by what the session may see. The new bytes belong to `out`. */
-void routes_filter(const struct session *s, Mr__Response *m, struct encoder *out);
+bool routes_may_poll(const struct session *s);
+void routes_forget_session(struct session *s);
+
+/* ---- exchange_list.c ---- */
+#define TEXT_TABLE_TOO_LARGE                                                                                 \
+    "the cluster has more than 1 MiB of exchanges and bindings: upgrade this client's library to 0.3"
+bool exchange_list_fits(const struct session *s); /* its library can read the whole table */
+void exchange_list_for_routing(const struct session *s, struct encoder *out);
+/* Sends the controller's response with what the session may see of the table. */
+enum err exchange_list_send(const struct session *s, const Mr__ExchangeList *what, const Mr__Response *from);
 
 /* ---- fetch.c ---- */
 void fetch_begin(struct session *s, struct consumer *c, uint32_t most);

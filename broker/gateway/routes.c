@@ -1,116 +1,38 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The table of exchanges. It comes with the map, and goes on to the sessions that route, one frame at a time.
- * Each routes only while it has a lease, which is at most this node's (controller/core/leases.c). The
- * controller confirms a change when each of them has it, or its lease has ended.
+ * The table of exchanges. It comes from the controller, and its changes go on to the sessions that route, one
+ * frame at a time. Each routes only while it has a lease, which is at most this node's
+ * (controller/core/leases.c). The controller confirms a change when each session that it concerns has it, or
+ * has no lease any more. A session without a lease gets nothing until it asks for the next.
  *
- * Libraries of release 0.2 know no lease, but forget their table with their session. So the gateway ends that
- * session when the lease would end.
- *
- * A user with limited rights gets its own copy. It has every binding, because routing needs them all, but it
- * names only the mailboxes that the user can reach.
+ * Libraries of release 0.2 get the whole table after each change. They know no lease, but forget their table
+ * with their session. So the gateway ends that session when the lease would end.
  */
 #include <stdlib.h>
-#include <string.h>
+#include <utlist.h>
 
 #include "base/log.h"
+#include "base/xalloc.h"
 #include "gateway/gateway_private.h"
+#include "gateway/views.h"
 
-#define HIDDEN_MAILBOX "-"
-
-/* ---- what a user gets ---- */
-
-static bool open_further(const struct exchanges *x, const char *name, struct exchanges *open) {
-    const struct exchange *e = exchanges_find(x, name);
-    return e && !exchanges_find(open, name) && exchanges_put(open, e);
-}
-
-/* Collects the exchanges that the user may publish to, and those that they lead to. */
-static void open_exchanges(const struct session *s, const struct exchanges *x, struct exchanges *open) {
-    EXCHANGES_EACH(x, e) {
-        if (!rights_lack(s, RIGHT_PUBLISH, e->name, NULL))
-            exchanges_put(open, e);
-    }
-    for (bool again = true; again;) {
-        again = false;
-        EXCHANGES_EACH(open, e) {
-            again |= open_further(x, e->alternate, open);
-            BINDINGS_EACH(exchanges_find(x, e->name), b) {
-                again |= b->to_exchange && open_further(x, b->mailbox, open);
-            }
-        }
-    }
-}
-
-static void encode_for_user(const struct session *s, struct encoder *out) {
-    const struct exchanges *x = &s->gateway->exchanges;
-    struct exchanges copy = {.version = x->version}, open = {0};
-    open_exchanges(s, x, &open);
-    EXCHANGES_EACH(x, original) {
-        struct exchange *e = exchanges_put(&copy, original);
-        bool is_open = exchanges_find(&open, e->name);
-        e->foreign = rights_lack(s, RIGHT_PUBLISH, e->name, NULL);
-        BINDINGS_EACH(original, each) {
-            struct binding b = *each;
-            b.foreign = !b.to_exchange && rights_lack(s, RIGHT_PUBLISH, b.mailbox, NULL);
-            if (b.foreign && !is_open)
-                b.mailbox = HIDDEN_MAILBOX;
-            exchanges_put_binding(&copy, e, &b);
-        }
-    }
-    exchanges_encode_at(&copy, LEVEL_JOBS, out);
-    exchanges_free(&copy);
-    exchanges_free(&open);
-}
-
-/* Clients of release 0.1 route by the list, so they get all bindings of an exchange that they can use. */
-static bool sees_whole(const struct session *s, const struct exchange *e) {
-    bool whole = !rights_lack(s, RIGHTS_ALL, e->name, NULL);
-    if (whole || link_level(s->link) >= LEVEL_JOBS)
-        return whole;
-    BINDINGS_EACH(e, b) {
-        if (!rights_lack(s, RIGHT_PUBLISH, b->mailbox, NULL))
-            return true;
-    }
-    return false;
-}
-
-/* A name that was generated for another user is left out, unless the client routes by the list. */
-static bool sees_binding(const struct session *s, const struct binding *b, bool whole) {
-    bool routes = link_level(s->link) < LEVEL_JOBS || s->gateway->map.level < LEVEL_JOBS;
-    if (whole && (routes || b->to_exchange || !route_name_is_foreign(b->mailbox, s->user)))
-        return true;
-    return !rights_lack(s, RIGHTS_ALL, b->mailbox, NULL);
-}
-
-void routes_filter(const struct session *s, Mr__Response *m, struct encoder *out) {
-    struct exchanges all = {0};
-    if (m->what_case != MR__RESPONSE__WHAT_EXCHANGES || !m->exchanges.len)
-        return;
-    if (s->routes && !s->routes_sent && s->gateway->map.level >= LEVEL_JOBS) {
-        m->code = ERR_UNAVAILABLE; /* it may still poll, and must not route by a filtered list */
-        m->text = (char *)TEXT_CATCHING_UP;
-    }
-    struct decoder d = decoder_of(m->exchanges.data, m->exchanges.len);
-    exchanges_decode(&d, &all);
-    struct exchanges seen = {.version = all.version};
-    EXCHANGES_EACH(&all, e) {
-        /* the amqp process of release 0.1 routes for all users by the list of any one */
-        bool whole = s->gateway->map.level < LEVEL_JOBS || sees_whole(s, e);
-        if (whole)
-            exchanges_put(&seen, e);
-        BINDINGS_EACH(e, b) {
-            if (sees_binding(s, b, whole))
-                exchanges_put_binding(&seen, exchanges_put(&seen, e), b);
-        }
-    }
-    exchanges_encode_at(&seen, link_level(s->link), out);
-    m->exchanges = (ProtobufCBinaryData){out->size, out->data};
-    exchanges_free(&seen);
-    exchanges_free(&all);
-}
-
-/* ---- pushing ---- */
+/* A session that routes. Changes are counted by gateway.routes.changes. */
+struct route_client {
+    struct view view;
+    bool older;          /* of release 0.2: it has no view and no lease */
+    bool polls;          /* it was told to */
+    uint64_t sent, seen; /* Routes.number; if it is older, the last change in the table */
+    bool wants_lease;
+    usec_t lease_until;
+    uint64_t question, answered; /* RoutesSeen.question */
+    uint64_t first_unsent;       /* the first change that concerns it and is in no update yet; 0: none */
+    uint64_t first_unseen;       /* the same in `update`, until the client has all of it */
+    struct encoder update;       /* being sent */
+    size_t update_sent;
+    bool updating, replaces;
+    bool behind, waiting; /* it is in these lists of gateway.routes */
+    struct route_client *prev, *next, *prev_waiting, *next_waiting;
+};
 
 usec_t routes_lease(const struct gateway *g) {
     if (g->map.superseded)
@@ -120,44 +42,184 @@ usec_t routes_lease(const struct gateway *g) {
     return loop_now(g->loop) + config_routes_lease(g->config); /* earlier releases give none */
 }
 
-/* Sends the table if the session lacks it, and a lease if it wants one. `whole` keeps the encoded table for
- * the next session. */
-static void push(struct session *s, struct encoder *whole) {
+bool routes_may_poll(const struct session *s) {
+    return s->router && !s->router->sent;
+}
+
+static void tell_to_poll(struct route_client *r) {
+    if (!r->polls)
+        SEND(r->view.session->link, routes, .number = 0);
+    r->polls = true;
+}
+
+/* ---- libraries of release 0.2 ---- */
+
+/* `whole` keeps the encoded table for the next session. */
+static void push_table(struct route_client *r, struct encoder *whole) {
+    struct session *s = r->view.session;
     struct gateway *g = s->gateway;
     struct encoder own = {0}, *table = s->rights.all ? whole : &own;
-    Mr__Routes m = MR__ROUTES__INIT;
-    usec_t left = routes_lease(g) - loop_now(g->loop);
-    bool lacks = s->routes_sent != g->routes;
-    if (!s->routes || !g->routes_current || (!s->knows_leases && !s->routes_sent && left <= 0) ||
-        (lacks && s->routes_seen < s->routes_sent))
+    if (!g->routes_current || !link_is_open(s->link))
         return;
-    if (lacks && !s->rights.all)
-        encode_for_user(s, &own);
-    else if (lacks && !whole->size)
-        exchanges_encode_at(&g->exchanges, LEVEL_JOBS, whole);
-    if (lacks)
-        m.table = (ProtobufCBinaryData){table->size, table->data};
-    if (s->wants_lease && left > 0) {
-        s->wants_lease = false;
-        s->routes_until = routes_lease(g);
-        m.lease_us = left;
+    if (!exchange_list_fits(s)) { /* the reply to its poll says why */
+        if (r->sent)
+            session_end(s, ERR_UNAVAILABLE, TEXT_TABLE_TOO_LARGE);
+        else
+            tell_to_poll(r);
+        return;
     }
-    m.number = s->routes_sent = g->routes;
-    if (lacks || m.lease_us)
-        frame_send_routes(s->link, &m, NULL, 0);
+    if (r->sent == g->routes.changes || r->seen < r->sent ||
+        (!r->sent && routes_lease(g) <= loop_now(g->loop)))
+        return;
+    if (!table->size)
+        exchange_list_for_routing(s, table);
+    r->sent = g->routes.changes;
+    SEND(s->link, routes, .number = r->sent, .table = {table->size, table->data});
     encoder_free(&own);
 }
 
-static void end_older(struct session *s) {
-    if (s->routes_sent && !s->knows_leases && s->gateway->map.level >= LEVEL_SAFETY && link_is_open(s->link))
+static void end_older(const struct route_client *r) {
+    struct session *s = r->view.session;
+    if (r->sent && s->gateway->map.level >= LEVEL_SAFETY && link_is_open(s->link))
         session_end(s, ERR_UNAVAILABLE, "the table of exchanges may be outdated");
 }
 
 void on_lease_end(struct loop_timer *timer) {
     struct gateway *g = (struct gateway *)((char *)timer - offsetof(struct gateway, lease_timer));
-    for (struct session *s = g->sessions; s; s = s->hh.next)
-        end_older(s);
+    for (struct route_client *r = g->routes.older; r; r = r->next)
+        end_older(r);
 }
+
+/* ---- updates ---- */
+
+static bool has_lease(const struct route_client *r) {
+    return loop_now(r->view.session->gateway->loop) < r->lease_until;
+}
+
+static void set_behind(struct route_client *r, bool behind) {
+    struct gateway *g = r->view.session->gateway;
+    if (behind && !r->behind)
+        DL_APPEND(g->routes.behind, r);
+    else if (!behind && r->behind)
+        DL_DELETE(g->routes.behind, r);
+    r->behind = behind;
+}
+
+static void set_waiting(struct route_client *r, bool waiting) {
+    struct gateway *g = r->view.session->gateway;
+    if (waiting && !r->waiting)
+        DL_APPEND2(g->routes.waiting, r, prev_waiting, next_waiting);
+    else if (!waiting && r->waiting)
+        DL_DELETE2(g->routes.waiting, r, prev_waiting, next_waiting);
+    r->waiting = waiting;
+}
+
+static void on_outdated(struct view *v) {
+    struct route_client *r = v->session->router;
+    if (!r->first_unsent)
+        r->first_unsent = v->session->gateway->routes.changes;
+    if (has_lease(r))
+        set_behind(r, true);
+}
+
+static bool lacks_something(const struct route_client *r) {
+    return r->view.outdated || r->view.replaces || r->view.update.size || r->answered != r->question;
+}
+
+static bool has_room(const struct gateway *g) {
+    return g->routes.updates_bytes < g->queue_bytes;
+}
+
+/* A large update waits while those of other sessions use too much memory. */
+static void update_begin(struct route_client *r) {
+    struct gateway *g = r->view.session->gateway;
+    r->updating = view_update(&r->view, !has_room(g));
+    set_waiting(r, !r->updating);
+    if (!r->updating)
+        return;
+    r->update = r->view.update;
+    r->update_sent = 0;
+    r->replaces = r->view.replaces;
+    r->view.update = (struct encoder){0};
+    r->view.replaces = false;
+    r->answered = r->question;
+    r->first_unseen = r->first_unsent;
+    r->first_unsent = 0;
+    g->routes.updates_bytes += r->update.size;
+}
+
+static void update_end(struct route_client *r) {
+    r->view.session->gateway->routes.updates_bytes -= r->update.size;
+    encoder_free(&r->update);
+    r->updating = false;
+}
+
+/* Sends the next piece of an update, and a lease if the client wants one and lacks nothing else. */
+static void push_edits(struct route_client *r) {
+    struct session *s = r->view.session;
+    struct gateway *g = s->gateway;
+    Mr__Routes m = MR__ROUTES__INIT;
+    if (!g->routes_current || r->seen != r->sent)
+        return;
+    if (!r->updating && lacks_something(r) && (has_lease(r) || r->wants_lease || r->answered != r->question))
+        update_begin(r);
+    bool piece = r->updating;
+    if (piece) {
+        size_t left = r->update.size - r->update_sent;
+        m.more = left > EXCHANGE_PIECE_BYTES;
+        m.edits = (ProtobufCBinaryData){m.more ? EXCHANGE_PIECE_BYTES : left,
+                                        left ? r->update.data + r->update_sent : NULL};
+        m.replaces = r->replaces;
+        m.question = r->answered;
+        r->update_sent += m.edits.len;
+        r->sent++;
+    }
+    usec_t left = routes_lease(g) - loop_now(g->loop);
+    if (r->wants_lease && left > 0 && !m.more && !lacks_something(r)) {
+        r->wants_lease = false;
+        r->lease_until = routes_lease(g);
+        m.lease_us = left;
+    }
+    m.number = r->sent;
+    if (piece || m.lease_us)
+        frame_send_routes(s->link, &m, NULL, 0);
+    if (piece && !m.more)
+        update_end(r);
+}
+
+static void push_waiting(struct gateway *g) {
+    while (g->routes.waiting && has_room(g)) {
+        struct route_client *r = g->routes.waiting;
+        set_waiting(r, false);
+        push_edits(r);
+    }
+}
+
+static void push_changes(struct gateway *g) {
+    struct encoder whole = {0};
+    for (struct route_client *r = g->routes.behind; r; r = r->next)
+        push_edits(r);
+    for (struct route_client *r = g->routes.older; r; r = r->next)
+        push_table(r, &whole);
+    encoder_free(&whole);
+}
+
+/* For what is rare, and concerns all. */
+static void push_all(struct gateway *g, bool table_replaced) {
+    for (struct session *s = g->sessions; s; s = s->hh.next) {
+        struct route_client *r = s->router;
+        if (!r || r->older)
+            continue;
+        if (view_rights_changed(&r->view) || table_replaced) {
+            view_restart(&r->view);
+            on_outdated(&r->view);
+        }
+        push_edits(r);
+    }
+    push_changes(g);
+}
+
+/* ---- from the controller ---- */
 
 /* True: there was no lease, so sessions may wait for this one. */
 static bool renew(struct gateway *g, usec_t until) {
@@ -177,37 +239,81 @@ void routes_supersede(struct gateway *g, bool superseded) {
     bool begins = superseded && !g->map.superseded;
     g->map.superseded = superseded;
     for (struct session *s = begins ? g->sessions : NULL; s; s = s->hh.next)
-        if (s->routes_sent && link_is_open(s->link))
+        if (s->router && s->router->sent && link_is_open(s->link))
             session_end(s, ERR_UNAVAILABLE, TEXT_SUPERSEDED);
 }
 
-void routes_follow_map(struct gateway *g, const Mr__Map *m) {
-    struct decoder d = decoder_of(m->exchanges.data, m->exchanges.len);
+static bool take_table(struct gateway *g, struct decoder d) {
     struct exchanges table = {0};
-    struct encoder whole = {0};
-    bool first = !g->routes_current && g->map.confirmed && g->map.level >= LEVEL_JOBS;
-    if (d.size && exchanges_decode(&d, &table)) {
-        exchanges_free(&g->exchanges);
-        g->exchanges = table;
-    } else if (d.size) {
-        log_error("cluster map: the table of exchanges is malformed, the previous one stays in use");
-    }
-    bool changed = first || d.size || m->users.len, resumed = renew(g, m->lease_until);
-    g->routes_current |= first;
-    g->routes += changed;
-    for (struct session *s = changed || resumed ? g->sessions : NULL; s; s = s->hh.next)
-        push(s, &whole);
-    encoder_free(&whole);
+    if (!exchanges_decode(&d, &table))
+        return false;
+    exchanges_free(&g->exchanges);
+    g->exchanges = table;
+    g->routes.changes++;
+    push_all(g, true);
+    return true;
 }
 
+static bool take_edits(struct gateway *g, struct decoder d, uint64_t version) {
+    g->routes.changes++;
+    for (struct exchange_change edit; exchange_edit_next(&d, &edit);) {
+        exchanges_edit(&g->exchanges, &edit);
+        views_edit(g, &edit, on_outdated);
+    }
+    if (d.failed)
+        return false;
+    g->exchanges.version = version;
+    push_changes(g);
+    return true;
+}
+
+void routes_follow_news(struct gateway *g, struct link *link, const Mr__Map *m, bool older_map) {
+    struct exchange_news *n = &g->routes.news;
+    uint64_t version = g->exchanges.version;
+    enum news_state state = exchange_news_add(n, m->exchange_news.data, m->exchange_news.len, version);
+    struct decoder d = decoder_of(n->bytes.data, n->bytes.size);
+    bool fine = state != NEWS_BROKEN;
+    bool known = (n->to == version && m->cluster_id == g->cluster_id) || (n->to < version && older_map);
+    if (state == NEWS_INCOMPLETE)
+        return;
+    if (state == NEWS_EDITS)
+        fine = take_edits(g, d, n->to);
+    else if (state == NEWS_TABLE && !known)
+        fine = take_table(g, d);
+    encoder_free(&n->bytes);
+    if (!fine) /* the next link brings the table */
+        link_refuse(link, ERR_PROTOCOL, "MAP: changes of the exchanges are malformed or missing");
+}
+
+void routes_follow_map(struct gateway *g, const Mr__Map *m) {
+    bool first = !g->routes_current && g->map.confirmed && g->map.level >= LEVEL_JOBS;
+    if (m->exchanges.len && !take_table(g, decoder_of(m->exchanges.data, m->exchanges.len)))
+        log_error("cluster map: the table of exchanges is malformed, the previous one stays in use");
+    bool resumed = renew(g, m->lease_until);
+    g->routes_current |= first;
+    g->routes.changes += first || m->users.len;
+    if (first || m->users.len || resumed)
+        push_all(g, false);
+}
+
+/* ---- confirming ---- */
+
 static bool all_have(struct gateway *g, const struct confirmation *change) {
-    usec_t now = loop_now(g->loop);
-    for (struct session *s = g->sessions; s; s = s->hh.next) {
-        if (!s->routes_sent || s->routes_seen >= change->routes || !link_is_open(s->link))
-            continue;
-        if (now < change->deadline && (now < s->routes_until || !s->knows_leases))
+    bool in_time = loop_now(g->loop) < change->deadline;
+    struct route_client *r, *next;
+    DL_FOREACH_SAFE(g->routes.behind, r, next) {
+        uint64_t first = r->first_unseen ? r->first_unseen : r->first_unsent;
+        if (!has_lease(r))
+            set_behind(r, false);
+        else if (in_time && first <= change->routes && link_is_open(r->view.session->link))
             return false;
-        end_older(s);
+    }
+    DL_FOREACH(g->routes.older, r) {
+        if (!r->sent || r->seen >= change->routes || !link_is_open(r->view.session->link))
+            continue;
+        if (in_time)
+            return false;
+        end_older(r);
     }
     return true;
 }
@@ -215,7 +321,7 @@ static bool all_have(struct gateway *g, const struct confirmation *change) {
 void routes_confirm(struct gateway *g, uint64_t confirm) {
     if (confirm)
         *(g->oldest_change.confirm ? &g->newest_change : &g->oldest_change) =
-            (struct confirmation){confirm, g->routes, routes_lease(g)};
+            (struct confirmation){confirm, g->routes.changes, routes_lease(g)};
     while (g->oldest_change.confirm && all_have(g, &g->oldest_change)) {
         SEND(g->controller_link, applied, .confirm = g->oldest_change.confirm);
         g->oldest_change = g->newest_change;
@@ -223,20 +329,69 @@ void routes_confirm(struct gateway *g, uint64_t confirm) {
     }
 }
 
+/* ---- from clients ---- */
+
+static struct route_client *router_new(struct session *s) {
+    struct route_client *r = s->router = xcalloc(1, sizeof *r);
+    r->view = (struct view){.session = s, .replaces = true};
+    r->older = link_level(s->link) < LEVEL_SAFETY;
+    view_rights_changed(&r->view);
+    if (r->older)
+        DL_APPEND(s->gateway->routes.older, r);
+    if (s->gateway->map.level < LEVEL_JOBS) /* until the cluster is upgraded */
+        tell_to_poll(r);
+    return r;
+}
+
+void routes_forget_session(struct session *s) {
+    struct route_client *r = s->router;
+    if (!r)
+        return;
+    if (r->older)
+        DL_DELETE(s->gateway->routes.older, r);
+    set_behind(r, false);
+    set_waiting(r, false);
+    update_end(r);
+    view_free(&r->view);
+    free(r);
+    s->router = NULL;
+    push_waiting(s->gateway);
+}
+
+static bool take_question(struct route_client *r, const Mr__RoutesSeen *m) {
+    if (m->forgets)
+        view_forget(&r->view);
+    for (size_t i = 0; i < m->n_exchanges; i++)
+        if (!name_valid(m->exchanges[i]) || !view_ask(&r->view, m->exchanges[i]))
+            return false;
+    if (m->question)
+        r->question = m->question;
+    if (m->releases)
+        r->lease_until = 0;
+    r->wants_lease |= m->wants_lease;
+    return true;
+}
+
 void on_routes_seen(void *ctx, struct link *link, const void *header, struct body *body) {
     struct session *s = ctx;
     const Mr__RoutesSeen *m = header;
-    struct encoder whole = {0};
-    if (!s->routes && s->gateway->map.level < LEVEL_JOBS)
-        SEND(link, routes, .number = 0); /* the client has to poll until the cluster is upgraded */
-    s->routes = true;
-    s->wants_lease |= m->wants_lease;
-    s->knows_leases |= m->wants_lease;
-    bool answers = m->number == s->routes_sent && s->routes_seen != m->number;
+    struct route_client *r = s->router ? s->router : router_new(s);
+    bool answers = m->number == r->sent && r->seen != m->number;
     if (answers)
-        s->routes_seen = m->number;
-    push(s, &whole);
-    encoder_free(&whole);
+        r->seen = m->number;
+    if (answers && !r->updating)
+        r->first_unseen = 0;
+    if (r->older) {
+        struct encoder whole = {0};
+        push_table(r, &whole);
+        encoder_free(&whole);
+    } else if (take_question(r, m)) {
+        set_behind(r, has_lease(r) && (r->first_unseen || r->first_unsent));
+        push_edits(r);
+        push_waiting(s->gateway);
+    } else {
+        session_end(s, ERR_PROTOCOL, "ROUTES_SEEN: too many exchanges, or a malformed name");
+    }
     if (answers)
         routes_confirm(s->gateway, 0);
 }

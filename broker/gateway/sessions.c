@@ -153,6 +153,7 @@ static void on_drained(void *ctx, struct link *link) {
 static void session_free(struct session *s) {
     struct gateway *g = s->gateway;
     parked_forget_session(s);
+    routes_forget_session(s);
     if (s->has_results)
         LL_DELETE2(g->with_results, s, next_with_results);
     clear_results(s);

@@ -46,21 +46,25 @@ static void show(struct info *info, const struct exchanges *table) {
     *out = (mr_exchange_list){table->version, table->count, (const mr_exchange *const *)exchanges};
 }
 
-int mr_exchanges(mr_client *c, uint64_t version, int64_t timeout_ms, const mr_exchange_list **list,
-                 mr_error *error) {
+int exchanges_list(mr_client *c, Mr__ExchangeList *what, int64_t timeout_ms, const mr_exchange_list **list,
+                   mr_error *error) {
     struct exchanges table = {0};
     Mr__Response *response = NULL;
-    Mr__ExchangeList what = MR__EXCHANGE_LIST__INIT;
+    struct encoder joined = {0};
     error_clear(error);
     if (argument_check(list, "list", error) != MR_OK)
         return MR_EINVALID;
     *list = NULL;
-    what.version = version;
-    int code = call_run(c, MR__REQUEST__WHAT_EXCHANGE_LIST, &what, timeout_ms, &response, error);
+    int code = call_run(c, MR__REQUEST__WHAT_EXCHANGE_LIST, what, timeout_ms, &response, error);
     if (code != MR_OK)
         return code;
-    struct decoder d = decoder_of(response->exchanges.data, response->exchanges.len);
-    if (response->what_case != MR__RESPONSE__WHAT_EXCHANGES) {
+    bool matches = response->what_case == MR__RESPONSE__WHAT_EXCHANGES;
+    for (size_t i = 0; i < response->n_exchanges_start; i++)
+        encode_raw(&joined, response->exchanges_start[i].data, response->exchanges_start[i].len);
+    if (matches)
+        encode_raw(&joined, response->exchanges.data, response->exchanges.len);
+    struct decoder d = decoder_of(joined.data, joined.size);
+    if (!matches) {
         code = error_set(error, MR_EPROTOCOL, "the response does not match the request");
     } else if (d.size && !exchanges_decode(&d, &table)) {
         code = error_set(error, MR_EPROTOCOL, "the list of exchanges is malformed");
@@ -70,8 +74,14 @@ int mr_exchanges(mr_client *c, uint64_t version, int64_t timeout_ms, const mr_ex
         *list = info_public(info);
     }
     exchanges_free(&table);
+    encoder_free(&joined);
     mr__response__free_unpacked(response, NULL);
     return code;
+}
+
+int mr_exchanges(mr_client *c, uint64_t version, int64_t timeout_ms, const mr_exchange_list **list,
+                 mr_error *error) {
+    return exchanges_list(c, NEW(exchange_list, .version = version), timeout_ms, list, error);
 }
 
 /* later: as in call_change. */

@@ -3,23 +3,16 @@
  * Publishing through exchanges. The client routes each message with its own copy of the table, and publishes
  * one copy to each mailbox.
  *
- * After the first such message of a session, the gateway pushes each change of the table. Until the table is
- * here, messages are held back, with all later ones, so that their order stays. While some node is below
- * LEVEL_JOBS, nothing is pushed: the client asks for the table, and uses it for ROUTER_POLL_USEC.
- *
- * A push may be late, so the table is used only under a lease from the gateway (gateway/routes.c). A client
- * that routes renews it in advance. One that has been idle for long asks with its next message.
+ * Until the copy has the exchange and a lease (router_table.c), messages are held back, with all later ones,
+ * so that their order stays.
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/xalloc.h"
-#include "client/lib/admin.h"
-#include "client/lib/publish.h"
+#include "client/lib/router.h"
 
-#define ROUTER_POLL_USEC (40 * USEC_MS)
-#define ROUTER_IDLE_USEC (60 * USEC_S) /* without a routed message: stop renewing the lease */
-#define DELAY_HEADER     "x-delay"
+#define DELAY_HEADER "x-delay"
 
 #define ROUTER_PASS_USEC (20 * USEC_MS) /* between two looks at patient messages whose copies did not fit */
 
@@ -36,24 +29,7 @@ struct held {
     bool request;
 };
 
-struct router {
-    struct exchanges table;
-    struct routes routes;
-    int64_t delay;      /* of the delayed ones among these routes, by the message's header */
-    usec_t valid_until; /* the table is for messages that were accepted before */
-    enum { ROUTER_NEW, ROUTER_WATCHING, ROUTER_POLLS } state; /* in this session */
-    usec_t polled_at;                                         /* 0: no request is in progress */
-    usec_t asked_at;                                          /* for a lease; 0: it has the answer */
-    usec_t renew_at;                                          /* 0: do not renew it */
-    usec_t used_at;                                           /* the last renewal that followed a message */
-    bool used;                                                /* since the last renewal */
-    unsigned checking;                                        /* threads in router_check_exchange */
-    struct held *held;
-    uint64_t passes; /* over `held` */
-    usec_t next_pass;
-};
-
-static struct router *router_of(mr_client *c) {
+struct router *router_of(mr_client *c) {
     if (!c->router)
         c->router = xcalloc(1, sizeof *c->router);
     return c->router;
@@ -153,6 +129,7 @@ static int find_routes(mr_client *c, const char *exchange, const char *key, stru
                                     o->headers_count};
     const struct exchange *e = exchanges_find(&r->table, exchange);
     r->used |= e != NULL;
+    r->routed |= !route_is_default(exchange);
     for (size_t i = 0; i < o->headers_count; i++) {
         const struct batch_field *h = &o->headers[i];
         headers[i] = (struct route_header){h->name, h->name_size, h->value, h->value_size};
@@ -168,6 +145,8 @@ static int find_routes(mr_client *c, const char *exchange, const char *key, stru
         if (r->routes.items[i].foreign) {
             r->routes.items[0] = r->routes.items[i];
             r->routes.count = 1;
+            if (r->routes.items[0].mailbox[0] == EXCHANGE_HIDDEN_MARK)
+                r->routes.items[0].mailbox = EXCHANGE_HIDDEN_MAILBOX;
         }
     }
     r->delay = 0;
@@ -210,13 +189,6 @@ static bool copies_fit(const mr_client *c, const char *exchange, const struct ou
     if (count == 1 || !c->batches || c->buffered + count * outgoing_bytes(o) <= c->buffer_max)
         return true;
     return !o->entry.account->copied && c->buffered <= 4 * c->buffer_max && !routes_wait(c, exchange);
-}
-
-/* since 0: now. */
-static bool lacks_table(const mr_client *c, const char *exchange, usec_t since) {
-    usec_t until = c->router ? c->router->valid_until : 0;
-    return exchange && until != USEC_NEVER && !route_is_default(exchange) &&
-           until <= (since ? since : clock_now());
 }
 
 static const char *held_exchange(const struct held *h) {
@@ -329,90 +301,22 @@ void router_fail(mr_client *c, bool only_requests, int code, const char *text) {
     }
 }
 
-/* --- the table ------------------------------------------------------------------- */
+/* --- each turn ------------------------------------------------------------------- */
 
-static bool table_read(mr_client *c, ProtobufCBinaryData bytes, usec_t valid_until) {
-    struct decoder d = decoder_of(bytes.data, bytes.len);
-    bool fine = !bytes.len || exchanges_decode(&d, &c->router->table);
-    c->router->valid_until = fine ? valid_until : 0;
-    pthread_cond_broadcast(&c->changed);
-    return fine;
-}
-
-/* The lease counts from the question, because the answer may have been delayed. */
-static void lease_read(struct router *r, usec_t lease, usec_t now) {
-    if (lease <= 0 || lease >= USEC_NEVER / 2 || !r->asked_at)
-        return;
-    r->valid_until = r->asked_at + lease;
-    r->asked_at = 0;
-    usec_t half = (r->valid_until - now) / 2;
-    r->renew_at = now + (half > ROUTER_POLL_USEC ? half : ROUTER_POLL_USEC);
-}
-
-void on_routes(struct session *s, const Mr__Routes *m) {
-    struct router *r = router_of(s->client);
-    r->state = m->number ? ROUTER_WATCHING : ROUTER_POLLS;
-    if (!m->number)
-        return;
-    lease_read(r, m->lease_us, loop_now(s->client->loop));
-    if (!table_read(s->client, m->table, link_level(s->link) < LEVEL_SAFETY ? USEC_NEVER : r->valid_until))
-        session_refuse(s, "ROUTES: the table is malformed");
-    else if (m->table.len)
-        SEND(s->link, routes_seen, .number = m->number);
-}
-
-static void on_polled(mr_client *c, const struct waiter *result) {
+/* Asks in one go for the exchanges of this message and all later ones. */
+static void ask_for_held(mr_client *c, const struct held *h) {
     struct router *r = c->router;
-    usec_t until = r->polled_at + ROUTER_POLL_USEC;
-    r->polled_at = 0;
-    if (r->state != ROUTER_POLLS || result->error.code == MR_ETIMEOUT) /* messages have their own deadlines */
-        return;
-    Mr__Response *m =
-        result->error.code ? NULL : mr__response__unpack(NULL, result->answer_size, result->answer);
-    if (result->error.code)
-        router_fail(c, false, result->error.code, result->error.text);
-    else if (!m || m->what_case != MR__RESPONSE__WHAT_EXCHANGES || !table_read(c, m->exchanges, until))
-        router_fail(c, false, MR_EPROTOCOL, "the list of exchanges is malformed");
-    mr__response__free_unpacked(m, NULL);
-}
-
-static void ask_for_table(mr_client *c) {
-    struct router *r = c->router;
-    Mr__ExchangeList list = MR__EXCHANGE_LIST__INIT;
-    if (r->state == ROUTER_NEW)
-        r->state = session_is_older(c) ? ROUTER_POLLS : ROUTER_WATCHING;
-    if (r->state == ROUTER_WATCHING && !r->asked_at) {
-        r->asked_at = clock_now();
-        r->renew_at = 0;
-        SEND(c->session->link, routes_seen, .wants_lease = true);
-    }
-    if (r->state != ROUTER_POLLS || r->polled_at)
-        return;
-    list.version = r->table.version;
-    r->polled_at = clock_now();
-    call_background(c, MR__REQUEST__WHAT_EXCHANGE_LIST, &list, on_polled);
-}
-
-static void renew(mr_client *c, usec_t now) {
-    struct router *r = c->router;
-    if (now < r->renew_at) {
-        client_wake(c, r->renew_at);
-        return;
-    }
-    if (r->used)
-        r->used_at = now;
-    r->used = false;
-    r->renew_at = 0;
-    if (r->used_at && now - r->used_at < ROUTER_IDLE_USEC)
-        ask_for_table(c);
+    for (const struct held *later = router_need(r, held_exchange(h)) ? h->next : NULL;
+         later && router_has_room(r); later = later->next)
+        router_need(r, held_exchange(later));
+    if (r->unasked || r->state != ROUTER_WATCHING || r->valid_until <= h->since)
+        router_ask(c);
 }
 
 void router_pump(mr_client *c, usec_t now) {
     struct router *r = c->router;
-    if (r && r->renew_at)
-        renew(c, now);
-    if (r && r->checking && r->valid_until <= now)
-        ask_for_table(c);
+    if (r)
+        router_renew(c, now);
     if (!c->held_back)
         return;
     if (now < r->next_pass) {
@@ -425,9 +329,9 @@ void router_pump(mr_client *c, usec_t now) {
         next = h->next;
         if (!account && c->buffered > c->buffer_max && c->batches) /* the copies count against it too */
             return;
-        bool lacks = lacks_table(c, held_exchange(h), h->since);
+        bool lacks = router_lacks(c, held_exchange(h), h->since);
         if (lacks)
-            ask_for_table(c);
+            ask_for_held(c, h);
         if (lacks || (h->request && !replies_open(c)))
             return;
         if (!account) {
@@ -440,41 +344,16 @@ void router_pump(mr_client *c, usec_t now) {
     }
 }
 
-void router_lost(mr_client *c) {
-    if (!c->router)
-        return;
-    c->router->state = ROUTER_NEW;
-    c->router->valid_until = c->router->asked_at = c->router->renew_at = 0;
-}
-
 void router_free(mr_client *c) {
     if (!c->router)
         return;
+    router_lost(c);
     exchanges_free(&c->router->table);
     routes_free(&c->router->routes);
     free(c->router);
 }
 
 /* --- calls of the program -------------------------------------------------------- */
-
-int router_check_exchange(mr_client *c, const char *exchange, int64_t timeout_ms, mr_error *error) {
-    usec_t deadline, since = clock_now();
-    int code = client_poll_start(c, timeout_ms, &deadline, error);
-    if (code != MR_OK || exchange_is_built_in(exchange))
-        return code;
-    client_lock(c);
-    router_of(c)->checking++;
-    client_kick(c);
-    while (lacks_table(c, exchange, since) && steady_wait(&c->changed, &c->lock, deadline)) {
-    }
-    c->router->checking--;
-    if (lacks_table(c, exchange, since))
-        code = error_set(error, MR_ETIMEOUT, TEXT_TIMED_OUT, waiting_for(c, &c->refused));
-    else if (!exchanges_find(&c->router->table, exchange))
-        code = error_set(error, MR_ENOTFOUND, "exchange '%s' not found", exchange);
-    client_unlock(c);
-    return code;
-}
 
 static int keys_check(const char *exchange, const char *key, const mr_publication *p, mr_error *error) {
     if (p->more_keys_count > ROUTER_MORE_KEYS_MAX || (p->more_keys_count && !p->more_keys))
@@ -496,7 +375,7 @@ bool router_would_wait(mr_client *c, const char *exchange, const char *name) {
     if (!exchange)
         return mailbox_waits(c, "", name);
     struct router *r = router_of(c);
-    if (lacks_table(c, exchange, 0))
+    if (router_lacks(c, exchange, 0))
         return c->held_back; /* otherwise nobody asks for the table */
     return route_targets(&r->table, exchange, &message, &r->routes) && routes_wait(c, exchange);
 }
@@ -507,7 +386,7 @@ static int publish_patient(mr_client *c, const char *exchange, const char *name,
     if (c->stopping)
         return error_set(error, MR_ECANCELLED, TEXT_CLOSING);
     o->entry.round = entry_round(c);
-    if (!o->entry.account->unrouted && !lacks_table(c, exchange, 0)) {
+    if (!o->entry.account->unrouted && !router_lacks(c, exchange, 0)) {
         if (!exchange)
             return outgoing_accept(c, "", name, o, &o->entry, error);
         int code = find_routes(c, exchange, name, o, error);
@@ -529,7 +408,7 @@ static int publish_timed(mr_client *c, const char *exchange, const char *name, s
         if (code != MR_OK)
             break;
         o->entry.round = entry_round(c);
-        if (c->held_back || lacks_table(c, exchange, 0) || (request && !replies_open(c))) {
+        if (c->held_back || router_lacks(c, exchange, 0) || (request && !replies_open(c))) {
             hold(c, exchange, name, o, request);
             break;
         }

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <utlist.h>
 
+#include "base/exchange_news.h"
 #include "base/xalloc.h"
 
 _Thread_local uint64_t exchanges_visits;
@@ -167,6 +168,14 @@ bool exchange_binds(const struct exchanges *x, const struct exchange *e, const c
 
 /* ---- adding ---- */
 
+static void note_edit(struct exchanges *x, const struct exchange *e, const struct binding *b, bool added) {
+    struct exchange_change edit;
+    if (!x->edits)
+        return;
+    exchange_edit_of(e, b, added, &edit);
+    exchange_edit_encode(&edit, x->edits);
+}
+
 struct exchange *exchanges_put(struct exchanges *x, const struct exchange *e) {
     struct avl_node *next = avl_from(x->by_name.root, by_name, e->name);
     if (next && by_name(e->name, next) == 0)
@@ -181,6 +190,7 @@ struct exchange *exchanges_put(struct exchanges *x, const struct exchange *e) {
                    avl_from(x->by_alternate.root, by_alternate, &(struct edge){e->alternate, true, e->name}));
     x->count++;
     x->bytes += exchange_bytes(e);
+    note_edit(x, e, NULL, true);
     return &added->exchange;
 }
 
@@ -212,6 +222,7 @@ static const struct binding *binding_insert(struct exchanges *x, struct exchange
     e->count++;
     x->bindings_count++;
     x->bytes += binding_bytes(b);
+    note_edit(x, e, b, true);
     return &added->binding;
 }
 
@@ -232,6 +243,7 @@ const struct binding *exchanges_append_binding(struct exchanges *x, struct excha
 static struct stored_exchange *binding_remove(struct exchanges *x, struct stored_binding *b) {
     struct target *t = target_of(&b->binding);
     struct stored_exchange *source = t->source;
+    note_edit(x, &source->exchange, &b->binding, false);
     x->bytes -= binding_bytes(&b->binding);
     x->bindings_count--;
     source->exchange.count--;
@@ -264,6 +276,22 @@ static void unbind_target(struct exchanges *x, const char *name, bool is_exchang
     }
 }
 
+static void unbind_source(struct exchanges *x, const struct exchange *e) {
+    while (e->bindings.root)
+        binding_remove(x, stored_binding_of(e->bindings.root));
+}
+
+/* It has no bindings. */
+static void exchange_remove(struct exchanges *x, struct stored_exchange *e) {
+    note_edit(x, &e->exchange, NULL, false);
+    avl_remove(&x->by_name, &e->by_name);
+    if (e->exchange.alternate[0])
+        avl_remove(&x->by_alternate, &e->by_alternate);
+    x->count--;
+    x->bytes -= exchange_bytes(&e->exchange);
+    free(e);
+}
+
 /* They have no bindings. A chain of auto-delete exchanges may be long, so this does not recurse. */
 static void remove_ended(struct exchanges *x, struct stored_exchange *ended) {
     while (ended) {
@@ -271,18 +299,12 @@ static void remove_ended(struct exchanges *x, struct stored_exchange *ended) {
         ended = e->next_ended;
         if (!exchange_is_built_in(e->exchange.name))
             unbind_target(x, e->exchange.name, true, &ended);
-        avl_remove(&x->by_name, &e->by_name);
-        if (e->exchange.alternate[0])
-            avl_remove(&x->by_alternate, &e->by_alternate);
-        x->count--;
-        x->bytes -= exchange_bytes(&e->exchange);
-        free(e);
+        exchange_remove(x, e);
     }
 }
 
 void exchanges_remove(struct exchanges *x, const struct exchange *e) {
-    while (e->bindings.root)
-        binding_remove(x, stored_binding_of(e->bindings.root));
+    unbind_source(x, e);
     remove_ended(x, stored(e));
 }
 
@@ -296,6 +318,38 @@ void exchanges_remove_bindings_to(struct exchanges *x, const char *mailbox) {
     struct stored_exchange *ended = NULL;
     unbind_target(x, mailbox, false, &ended);
     remove_ended(x, ended);
+}
+
+static void edit_exchange(struct exchanges *x, const struct exchange *old,
+                          const struct exchange_change *edit) {
+    struct exchange added = {.type = edit->type,
+                             .auto_delete = edit->auto_delete,
+                             .internal = edit->internal,
+                             .delayed = edit->delayed,
+                             .foreign = edit->binding.foreign};
+    name_copy(added.name, edit->exchange);
+    name_copy(added.alternate, edit->alternate);
+    if (old) {
+        unbind_source(x, old);
+        exchange_remove(x, stored(old));
+    }
+    if (edit->action == EXCHANGE_CREATE)
+        exchanges_put(x, &added);
+}
+
+void exchanges_edit(struct exchanges *x, const struct exchange_change *edit) {
+    struct exchange *e = exchange_at(avl_find(x->by_name.root, by_name, edit->exchange));
+    struct binding b = exchange_change_binding(edit);
+    b.foreign = edit->binding.foreign;
+    if (edit->action == EXCHANGE_CREATE || edit->action == EXCHANGE_DELETE) {
+        edit_exchange(x, e, edit);
+    } else if (e && edit->action == EXCHANGE_BIND) {
+        exchanges_put_binding(x, e, &b);
+    } else if (e) {
+        struct avl_node *bound = avl_find(e->bindings.root, by_binding, &b);
+        if (bound)
+            binding_remove(x, stored_binding_of(bound));
+    }
 }
 
 static void binding_free(struct avl_node *node) {

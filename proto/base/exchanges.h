@@ -63,6 +63,7 @@ struct exchanges {
     size_t bytes;
     size_t count, bindings_count;
     struct avl by_name, by_alternate, targets;
+    struct encoder *edits; /* if set, each edit is appended to it (base/exchange_news.h) */
 };
 
 void exchanges_free(struct exchanges *x);
@@ -75,14 +76,17 @@ const struct exchange *exchanges_find(const struct exchanges *x, const char *nam
 bool exchange_is_built_in(const char *name); /* also a default exchange */
 
 /* Exchanges in the order of their names, bindings in that of key and mailbox. NULL: there are no more. */
-const struct exchange *exchanges_from(const struct exchanges *x, const char *name); /* the first not below it */
+const struct exchange *exchanges_from(const struct exchanges *x,
+                                      const char *name); /* the first not below it */
 const struct exchange *exchange_next(const struct exchange *e);
-const struct binding *exchange_first_binding(const struct exchange *e, const char *key); /* not below the key */
+const struct binding *exchange_first_binding(const struct exchange *e,
+                                             const char *key); /* not below the key */
 /* The first one above `b`, which need not be in the table. */
 const struct binding *exchange_binding_after(const struct exchange *e, const struct binding *b);
 const struct binding *binding_next(const struct binding *b);
 #define EXCHANGES_EACH(x, e) for (const struct exchange *e = exchanges_from(x, ""); e; e = exchange_next(e))
-#define BINDINGS_EACH(e, b)  for (const struct binding *b = exchange_first_binding(e, ""); b; b = binding_next(b))
+#define BINDINGS_EACH(e, b)                                                                                  \
+    for (const struct binding *b = exchange_first_binding(e, ""); b; b = binding_next(b))
 
 /* The exchanges with a binding to a mailbox or exchange, by name. after NULL: the first one. */
 const struct exchange *exchanges_bound_to(const struct exchanges *x, const char *target, bool to_exchange,
@@ -90,7 +94,8 @@ const struct exchange *exchanges_bound_to(const struct exchanges *x, const char 
 /* The same for the exchanges that have this alternate. */
 const struct exchange *exchanges_with_alternate(const struct exchanges *x, const char *alternate,
                                                 const struct exchange *after);
-bool exchange_binds(const struct exchanges *x, const struct exchange *e, const char *target, bool to_exchange);
+bool exchange_binds(const struct exchanges *x, const struct exchange *e, const char *target,
+                    bool to_exchange);
 
 bool binding_header_next(struct decoder *d, struct route_header *out);
 /* To copy parts of a table: add an exchange without its bindings, then bindings to the returned one. */
@@ -135,6 +140,10 @@ bool exchange_change_decode(struct decoder *d, struct exchange_change *out);
  *   ERR_FULL       the table is full, and the exchange or binding is new
  */
 enum err exchanges_change(struct exchanges *x, const struct exchange_change *c, struct err_detail *detail);
+/* Adds or removes what the edit names, without checks and without further effects. CREATE replaces the
+ * exchange by an empty one. binding.foreign is kept; with CREATE, it describes the exchange. The version
+ * stays. */
+void exchanges_edit(struct exchanges *x, const struct exchange_change *edit);
 /* A mailbox was deleted: remove its bindings. True: there were some. */
 bool exchanges_forget(struct exchanges *x, const char *mailbox);
 

@@ -8,6 +8,7 @@ base = declare_dependency(
     'counters.c',
     'crc.c',
     'err.c',
+    'exchange_news.c',
     'exchange_table.c',
     'exchanges.c',
     'heap.c',

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The input as an AMQP name, as a table of exchanges, and as changes of that table. */
+/* The input as an AMQP name, as a table of exchanges, as changes of that table, and as news of it. */
 #include <string.h>
 
+#include "base/exchange_news.h"
 #include "base/level.h"
 #include "base/route.h"
 #include "fuzz.h"
@@ -20,6 +21,16 @@ static void map_name(const char *name) {
         EXPECT(name_valid(names.hashed) && route_prefix_size(names.hashed) == strlen(prefix));
 }
 
+static void read_news(const uint8_t *data, size_t size) {
+    struct exchange_news news = {0};
+    struct exchanges table = {0};
+    struct decoder d = decoder_of(data, size);
+    exchange_news_add(&news, data, size, 1);
+    exchange_edits_apply(&table, &d);
+    encoder_free(&news.bytes);
+    exchanges_free(&table);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     char name[ROUTE_NAME_BYTES] = "";
     struct exchanges table = {0}, copy = {0};
@@ -28,13 +39,23 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     if (size)
         memcpy(name, data, size < sizeof name ? size : sizeof name - 1);
     map_name(name);
+    read_news(data, size);
+    struct decoder again = d;
+    struct encoder edits = {0};
     exchanges_decode(&d, &table);
+    exchanges_decode(&again, &copy);
+    table.edits = &edits;
     for (struct exchange_change change; exchange_change_decode(&d, &change);) {
         struct route_header header = {change.exchange, strlen(change.exchange), "", 0};
         exchanges_change(&table, &change, NULL);
         route_targets(&table, change.exchange,
                       &(struct route_message){change.binding.key, NULL, 0, &header, 1}, &routes);
     }
+    for (int times = 0; times < 2; times++) {
+        d = decoder_of(edits.data, edits.size);
+        EXPECT(exchange_edits_apply(&copy, &d) && copy.bytes == table.bytes && copy.count == table.count);
+    }
+    encoder_free(&edits);
     for (unsigned level = LEVEL_PARTITIONS; level <= LEVEL_JOBS; level++) {
         struct encoder e = {0};
         exchanges_encode_at(&table, level, &e);

@@ -242,6 +242,7 @@ void controller_open(struct controller *c, struct journal *journal, member_t sel
     c->self = self;
     c->next_request = 1;
     c->leader_heard_at = controller_now(c);
+    c->changes.exchange_edits = &c->news.bytes;
     group_open(c);
     c->inherited_until = controller_now(c) + config_routes_lease(c->config);
     c->routes_index = metadata_index(c->metadata);
@@ -272,5 +273,6 @@ void controller_free(struct controller *c) {
     group_close(c);
     shards_free(c);
     controllers_free(c);
+    encoder_free(&c->news.bytes);
     free(c->seen);
 }

@@ -22,6 +22,7 @@
 #include "config/key_texts.h"
 #include "base/remote_clock.h"
 #include "base/rng.h"
+#include "base/exchange_news.h"
 #include "cluster/control.h"
 #include "cluster/election.h"
 #include "controller/core/readiness.h"
@@ -67,6 +68,7 @@ struct controller_link {
     /* The gateway and own shards: metadata indexes of the exchanges that were sent, and that are in use. */
     uint64_t exchanges_sent, exchanges_used;
     usec_t confirm_by;
+    uint64_t table_version; /* of the exchanges, as sent to them */
     struct controller_link *next, *previous;
 };
 #define LINKS_EACH(c, l)                                                                                     \
@@ -277,6 +279,7 @@ struct controller {
     uint64_t exchanges_changed; /* metadata index of the first change that is not sent yet; 0: none */
     bool exchanges_differ;      /* these changes include exchanges or bindings */
     bool settings_differ;       /* they include settings or subscriptions of a mailbox */
+    struct exchange_news news;  /* their edits of the table */
 
     /* leases.c */
     usec_t lease_until, lease_renew_at; /* of this node's table of exchanges */
@@ -508,7 +511,11 @@ void requests_close(struct controller *c);
 
 /* ---- exchanges.c; for the files of this folder ---- */
 controller_handler on_applied;
-ProtobufCBinaryData exchanges_part(struct controller_link *l); /* the table, as a message part */
+/* These send the table, or what the link lacks of it. Below LEVEL_SAFETY, they return it as a part for the next
+ * message instead. */
+ProtobufCBinaryData exchanges_table(struct controller_link *l);
+ProtobufCBinaryData exchanges_update(struct controller_link *l);
+void exchanges_drop_edits(struct controller *c); /* links that lack them get the table */
 void exchanges_turn(struct controller *c);
 /* The metadata index up to which all changes have taken effect on this node. */
 uint64_t exchanges_visible_index(struct controller *c);
@@ -543,7 +550,7 @@ void status_map(struct controller_link *l);
 /* for the files of this folder */
 void status_map_changed(struct controller *c, const struct metadata_changes *changes);
 void status_map_turn(struct controller *c);
-void status_map_exchanges(struct controller_link *l, bool with_table, uint64_t confirm);
+void status_map_exchanges(struct controller_link *l, bool with_changes, uint64_t confirm);
 request_handler status_cluster, status_operation, status_mailboxes, status_subscriptions, status_users,
     status_exchanges;
 

@@ -1,26 +1,64 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Sends the table of exchanges to this node's gateway and shards, at most once a turn, and waits until they
- * confirm it. Until then, this node's heartbeats do not report the change as applied, so the request that
- * made it gets no reply (requests.c). A publish after that reply is therefore routed by the new table on all
- * nodes. The gateway also confirms the deletion of a mailbox, so that no later publish goes into the deleted
- * one. Shards also confirm changed settings and subscriptions, whose records were sent earlier in the turn,
- * so that no later publish misses a new subscription.
+ * Sends changes of the exchanges to this node's gateway and shards, at most once a turn, and waits until they
+ * confirm them. They get the whole table only when they connect, or have missed changes. Until they confirm,
+ * this node's heartbeats do not report the change as applied, so the request that made it gets no reply
+ * (requests.c). A publish after that reply is therefore routed by the new table on all nodes.
+ *
+ * The gateway also confirms the deletion of a mailbox, so that no later publish goes into the deleted one.
+ * Shards also confirm changed settings and subscriptions, whose records were sent earlier in the turn, so
+ * that no later publish misses a new subscription.
  */
 #include "controller/core/core.h"
 
-ProtobufCBinaryData exchanges_part(struct controller_link *l) {
-    struct encoder e = {0};
+static void send_news(struct controller_link *l, const struct exchange_news *news) {
+    const struct metadata *m = l->controller->metadata;
+    size_t at = 0;
+    do {
+        struct encoder piece = {0};
+        at = exchange_news_piece(news, at, &piece);
+        if (l->kind == LINK_GATEWAY)
+            SEND(l->link, map, .cluster_id = metadata_cluster_id(m), .version = metadata_index(m),
+                 .exchange_news = {piece.size, piece.data});
+        else
+            SEND(l->link, records, .exchange_news = {piece.size, piece.data});
+        encoder_free(&piece);
+    } while (at < news->bytes.size);
+    l->table_version = news->to;
+}
+
+ProtobufCBinaryData exchanges_table(struct controller_link *l) {
+    const struct exchanges *x = metadata_exchanges(l->controller->metadata);
+    struct exchange_news table = {.whole = true, .to = x->version};
     if (link_level(l->link) >= LEVEL_JOBS)
-        exchanges_encode_at(metadata_exchanges(l->controller->metadata), link_level(l->link), &e);
-    return controller_bytes(l->controller, &e);
+        exchanges_encode_at(x, link_level(l->link), &table.bytes);
+    if (link_level(l->link) < LEVEL_SAFETY)
+        return controller_bytes(l->controller, &table.bytes);
+    send_news(l, &table);
+    encoder_free(&table.bytes);
+    return (ProtobufCBinaryData){0};
+}
+
+ProtobufCBinaryData exchanges_update(struct controller_link *l) {
+    struct controller *c = l->controller;
+    c->news.to = metadata_exchanges(c->metadata)->version;
+    if (link_level(l->link) < LEVEL_SAFETY || l->table_version < c->news.from)
+        return exchanges_table(l);
+    if (l->table_version != c->news.to)
+        send_news(l, &c->news);
+    return (ProtobufCBinaryData){0};
+}
+
+void exchanges_drop_edits(struct controller *c) {
+    encoder_free(&c->news.bytes);
+    c->news.from = metadata_exchanges(c->metadata)->version;
 }
 
 static bool is_pending(const struct controller_link *l) {
     return l->link && l->exchanges_used < l->exchanges_sent && controller_now(l->controller) < l->confirm_by;
 }
 
-static void ask_to_confirm(struct controller_link *l, bool with_table) {
+static void ask_to_confirm(struct controller_link *l, bool with_changes) {
     struct controller *c = l->controller;
     if (link_level(l->link) < LEVEL_JOBS)
         return;
@@ -33,9 +71,9 @@ static void ask_to_confirm(struct controller_link *l, bool with_table) {
     if (l->confirm_by < c->inherited_until)
         l->confirm_by = c->inherited_until;
     if (l->kind == LINK_GATEWAY)
-        status_map_exchanges(l, with_table, l->exchanges_sent);
+        status_map_exchanges(l, with_changes, l->exchanges_sent);
     else
-        SEND(l->link, records, .exchanges = with_table ? exchanges_part(l) : (ProtobufCBinaryData){0},
+        SEND(l->link, records, .exchanges = with_changes ? exchanges_update(l) : (ProtobufCBinaryData){0},
              .confirm = l->exchanges_sent);
     controller_sent(c);
 }
@@ -51,6 +89,7 @@ void exchanges_turn(struct controller *c) {
         if (s->own && s->link.link && (c->exchanges_differ || c->settings_differ))
             ask_to_confirm(&s->link, c->exchanges_differ);
     }
+    exchanges_drop_edits(c);
     c->exchanges_changed = 0;
     c->exchanges_differ = c->settings_differ = false;
 }

@@ -485,6 +485,7 @@ void shard_free(struct shard *s) {
     free(s->progress.watched);
     shard_work_free(&s->work);
     exchanges_free(&s->exchanges);
+    encoder_free(&s->news.bytes);
     peeks_free(s);
     free(s->pumped);
     free(s->active);

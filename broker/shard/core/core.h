@@ -16,6 +16,7 @@
 #include <uthash.h>
 
 #include "base/events.h"
+#include "base/exchange_news.h"
 #include "cluster/control.h"
 #include "journal/journal.h"
 #include "proto/batch.h"
@@ -249,6 +250,7 @@ struct shard {
     struct shard_work work;
     struct shard_behind behind;
     struct exchanges exchanges; /* from this node's controller */
+    struct exchange_news news;
     bool exchanges_known;
     usec_t exchanges_until; /* their lease, from LEVEL_SAFETY on: controller/core/leases.c */
     struct peek *peeks;     /* that wait for the confirmation of their leader */

@@ -304,11 +304,31 @@ static void set_aside(void *ctx, const struct journal_partition *jp) {
         journal_set_aside(s->journal, jp->id, true);
 }
 
+/* After a gap, dead letters wait for the table, which comes with the next link. */
+static void follow_news(struct shard_link *l, ProtobufCBinaryData piece) {
+    struct shard *s = l->shard;
+    enum news_state state = exchange_news_add(&s->news, piece.data, piece.len, s->exchanges.version);
+    struct decoder d = decoder_of(s->news.bytes.data, s->news.bytes.size);
+    if (state == NEWS_INCOMPLETE)
+        return;
+    if (state == NEWS_TABLE)
+        s->exchanges_known = exchanges_decode(&d, &s->exchanges);
+    else if (state == NEWS_EDITS && exchange_edits_apply(&s->exchanges, &d))
+        s->exchanges.version = s->news.to;
+    else if (state != NEWS_KNOWN)
+        s->exchanges_known = false;
+    encoder_free(&s->news.bytes);
+    if (!s->exchanges_known)
+        link_refuse(l->link, ERR_PROTOCOL, "RECORDS: changes of the exchanges are malformed or missing");
+}
+
 /* `complete`: the records of everything that this shard holds have arrived. Other data is set aside. */
 static void on_records(struct shard_link *l, struct hosted_partition *none, const void *message,
                        struct body *body) {
     const Mr__Records *m = message;
     struct shard *s = l->shard;
+    if (m->exchange_news.len)
+        follow_news(l, m->exchange_news);
     if (m->exchanges.len) {
         struct decoder d = decoder_of(m->exchanges.data, m->exchanges.len);
         s->exchanges_known = exchanges_decode(&d, &s->exchanges);

@@ -17,6 +17,9 @@ test('gateway', executable('gateway_test', 'gateway_test.c', 'world.c', include_
 test('gateway_scale', executable('gateway_scale_test', 'scale_test.c', 'world.c', include_directories: root,
   link_args: '-Wl,--wrap=session_handle', dependencies: [gateway, dep_criterion]), suite: 'unit', timeout: 120)
 
+test('gateway_routes', executable('gateway_routes_test', 'routes_test.c', 'world.c', include_directories: root,
+  dependencies: [gateway, dep_criterion]), suite: 'unit', timeout: 120)
+
 test('gateway_rights', executable('gateway_rights_test', 'rights_test.c', 'world.c', '../wire/tunnel.c',
   include_directories: [root, include_directories('../wire')], dependencies: [gateway, dep_criterion]),
   suite: 'unit', timeout: 120)

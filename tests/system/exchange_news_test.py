@@ -1,0 +1,85 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Changes of exchanges travel as changes, and only to those whom they concern."""
+
+import contextlib
+
+import pika
+
+import harness
+
+BINDINGS = 400
+
+
+def long_key(number):
+    return f'{number:0250}'
+
+
+class News(harness.Case):
+    shared = dict(count=1, tls=True)
+
+    def channel(self, user=None):
+        channel = self.enterContext(self.cluster.nodes[0].pika(user)).channel()
+        channel.confirm_delivery()
+        return channel
+
+    def sent_bytes(self):
+        """Of the controller and the gateway. A process counts them at the end of a turn."""
+        return sum(self.cluster.nodes[0].metric('mailroom_sent_bytes_total', role=role)
+                   for role in ('controller', 'gateway'))
+
+    def test_a_bind_sends_less_than_the_table_and_holds_for_idle_publishers(self):
+        admin = self.channel()
+        for name in ('many', 'latest'):
+            admin.queue_declare(name, durable=True)
+        for number in range(BINDINGS):
+            admin.queue_bind('many', 'amq.direct', long_key(number))
+        publishers = [self.channel(self.cluster.user(f'idle{i}', '--publish amq.direct')) for i in range(3)]
+        for publisher in publishers:
+            publisher.basic_publish('amq.direct', long_key(0), b'', mandatory=True)
+        before = self.sent_bytes()
+        for number in range(20):
+            admin.queue_bind('latest', 'amq.direct', f'new{number}')
+        admin.queue_unbind('many', 'amq.direct', long_key(0))
+        for publisher in publishers:
+            publisher.basic_publish('amq.direct', 'new19', b'', mandatory=True)
+            with self.assertRaises(pika.exceptions.UnroutableError):
+                publisher.basic_publish('amq.direct', long_key(0), b'', mandatory=True)
+        self.assertLess(self.sent_bytes() - before, 10 * BINDINGS * len(long_key(0)))
+
+    def test_a_publisher_follows_changes_of_its_rights_and_of_bindings_that_it_may_not_see(self):
+        admin, user = self.channel(), self.cluster.user('limited', '--publish mine')
+        admin.exchange_declare('closed', 'fanout', durable=True)
+        for name in ('mine', 'secret1', 'secret2'):
+            admin.queue_declare(name, durable=True)
+        admin.queue_bind('mine', 'closed', '')
+        keeps_session = self.channel(user)
+        keeps_session.basic_publish('closed', '', b'', mandatory=True)
+
+        def expect_denied():
+            with self.assertRaises(pika.exceptions.ChannelClosedByBroker) as denial:
+                self.channel(user).basic_publish('closed', '', b'')
+            self.assertEqual(denial.exception.reply_code, 403)
+            self.assertNotIn('secret', denial.exception.reply_text)
+
+        for name in ('secret1', 'secret2'):
+            admin.queue_bind(name, 'closed', '')
+        expect_denied()
+        admin.queue_delete('secret1')
+        expect_denied()
+        admin.queue_unbind('secret2', 'closed', '')
+        keeps_session.basic_publish('closed', '', b'', mandatory=True)
+        admin.queue_bind('secret2', 'closed', '')
+        expect_denied()
+        self.cluster.cli('user update limited --publish closed')
+
+        def allowed():
+            with contextlib.suppress(pika.exceptions.ChannelClosedByBroker):
+                self.channel(user).basic_publish('closed', '', b'arrives', mandatory=True)
+                return True
+
+        harness.until(allowed, 'the new right')
+        self.assertEqual(self.cluster.consume('secret2', 1)[0]['body'], 'arrives')
+
+
+if __name__ == '__main__':
+    harness.main()
