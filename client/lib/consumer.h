@@ -8,8 +8,8 @@
 
 #include <uthash.h>
 
-#include "base/heap.h"
 #include "base/err.h"
+#include "base/heap.h"
 #include "base/units.h"
 #include "client/include/mailroom.h"
 #include "client/lib/flush.h"

@@ -39,7 +39,8 @@ def install_nats() -> None:
     own = [f'-oDir::Etc::SourceList={apt}/sources.list', f'-oDir::Etc::SourceParts={os.devnull}',
            f'-oDir::State::Lists={apt}/lists', f'-oDir::Cache={apt}', '-oAcquire::Languages=none']
     harness.run(['apt-get', *own, 'update'], check=False, timeout=600)
-    for options in [own, []]:
+    attempts: list[list[str]] = [own, []]
+    for options in attempts:
         fetched = harness.run(['apt-get', *options, 'download', 'nats-server'], check=not options, cwd=apt, timeout=600)
         if fetched.returncode:
             continue
