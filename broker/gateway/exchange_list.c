@@ -91,17 +91,20 @@ static bool sees_binding(const struct session *s, const struct binding *b, bool 
     return !rights_lack(s, RIGHTS_ALL, b->mailbox, NULL);
 }
 
-/* key NULL: with all bindings. */
-static void add_seen(const struct session *s, const struct exchange *e, const char *key,
+/* only NULL: with all bindings; otherwise with those that have its key and target. */
+static void add_seen(const struct session *s, const struct exchange *e, const struct binding *only,
                      struct exchanges *seen) {
     /* the amqp process of release 0.1 routes for all users by the list of any one */
     bool whole = s->gateway->map.level < LEVEL_JOBS || sees_whole(s, e);
     if (whole)
         exchanges_put(seen, e);
-    for (const struct binding *b = exchange_first_binding(e, key ? key : "");
-         b && (!key || strcmp(b->key, key) == 0); b = binding_next(b))
+    for (const struct binding *b = only ? exchange_binding_from(e, only) : exchange_first_binding(e, ""); b;
+         b = binding_next(b)) {
+        if (only && (strcmp(b->key, only->key) != 0 || strcmp(b->mailbox, only->mailbox) != 0))
+            break;
         if (sees_binding(s, b, whole))
             exchanges_put_binding(seen, exchanges_put(seen, e), b);
+    }
 }
 
 static void encode_seen(const struct session *s, const struct exchanges *x, const Mr__ExchangeList *what,
@@ -109,11 +112,13 @@ static void encode_seen(const struct session *s, const struct exchanges *x, cons
     struct exchanges seen = {.version = x->version};
     const struct exchange *named = exchanges_find(x, what->exchange);
     bool all = s->rights.all && !what->exchange[0];
-    if (named)
-        add_seen(s, named, what->key, &seen);
-    for (const struct exchange *e = all || what->exchange[0] ? NULL : exchanges_from(x, ""); e;
-         e = exchange_next(e))
-        add_seen(s, e, NULL, &seen);
+    if (named) {
+        add_seen(s, named, &(struct binding){.key = what->key, .mailbox = what->target}, &seen);
+    } else if (!all && !what->exchange[0]) {
+        EXCHANGES_EACH(x, e) {
+            add_seen(s, e, NULL, &seen);
+        }
+    }
     exchanges_encode_at(all ? x : &seen, link_level(s->link), out);
     exchanges_free(&seen);
 }

@@ -131,6 +131,10 @@ const struct binding *exchange_first_binding(const struct exchange *e, const cha
     return binding_at(avl_from(e->bindings.root, by_key, key));
 }
 
+const struct binding *exchange_binding_from(const struct exchange *e, const struct binding *b) {
+    return binding_at(avl_from(e->bindings.root, by_binding, b));
+}
+
 const struct binding *exchange_binding_after(const struct exchange *e, const struct binding *b) {
     return binding_at(first_above(&e->bindings, by_binding, b));
 }

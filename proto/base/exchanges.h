@@ -81,8 +81,10 @@ const struct exchange *exchanges_from(const struct exchanges *x,
 const struct exchange *exchange_next(const struct exchange *e);
 const struct binding *exchange_first_binding(const struct exchange *e,
                                              const char *key); /* not below the key */
-/* The first one above `b`, which need not be in the table. */
-const struct binding *exchange_binding_after(const struct exchange *e, const struct binding *b);
+/* The first one not below `b`, which need not be in the table. */
+const struct binding *exchange_binding_from(const struct exchange *e, const struct binding *b);
+const struct binding *exchange_binding_after(const struct exchange *e,
+                                             const struct binding *b); /* above it */
 const struct binding *binding_next(const struct binding *b);
 #define EXCHANGES_EACH(x, e) for (const struct exchange *e = exchanges_from(x, ""); e; e = exchange_next(e))
 #define BINDINGS_EACH(e, b)                                                                                  \
