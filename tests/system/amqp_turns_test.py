@@ -75,14 +75,30 @@ class Turns(harness.Case):
             self.assertEqual(len(got), n + 1)
             channel.basic_ack(got[n].delivery_tag)
 
-    def burst(self, prepare):
-        """Each message has many copies. All are sent while the process stands still; none may be lost."""
+    def declare_fanout(self):
         with self.node.pika() as connection:
             channel = connection.channel()
             channel.exchange_declare(self.name, 'fanout')
             for n in range(QUEUES):
                 channel.queue_declare(f'{self.name}{n}')
                 channel.queue_bind(f'{self.name}{n}', self.name)
+
+    def test_a_large_commit(self):
+        self.declare_fanout()
+        channel, bodies = self.enterContext(self.node.pika()).channel(), [str(n) for n in range(BURST)]
+        channel.tx_select()
+        for batch in (['first'], bodies):
+            for body in batch:
+                channel.basic_publish(self.name, '', body)
+            channel.basic_qos()  # all have arrived
+            before = self.count('yields')
+            channel.tx_commit()
+        self.assertGreater(self.count('yields'), before)
+        self.assertEqual([m['body'] for m in self.cluster.consume(f'{self.name}0', BURST + 1)], ['first', *bodies])
+
+    def burst(self, prepare):
+        """Each message has many copies. All are sent while the process stands still; none may be lost."""
+        self.declare_fanout()
         send = prepare()
         send(['first'])  # the process learns the routes
         self.cluster.consume(f'{self.name}0', 1)

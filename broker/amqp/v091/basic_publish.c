@@ -279,8 +279,8 @@ static void on_complete(struct channel *ch) {
     DL_APPEND(ch->uncommitted, m);
 }
 
-void basic_publish_commit(struct channel *ch) {
-    while (ch->uncommitted) {
+bool basic_publish_commit(struct channel *ch) {
+    while (ch->uncommitted && !connection_yields(ch->all->connection)) {
         struct publication *m = ch->uncommitted;
         DL_DELETE(ch->uncommitted, m);
         ch->all->uncommitted_bytes -= bytes_of(m->kept);
@@ -289,6 +289,7 @@ void basic_publish_commit(struct channel *ch) {
         else
             publication_free(m);
     }
+    return !ch->uncommitted;
 }
 
 void basic_publish_rollback(struct channel *ch) {

@@ -146,6 +146,7 @@ struct channels {
     bool frame_waits;           /* the next frame cannot be handled yet */
     size_t arriving_bytes;      /* of the incomplete messages of all channels */
     size_t uncommitted_bytes;   /* of all open transactions */
+    struct channel *committing; /* its commit goes on in the next turn; NULL: none */
     struct step *steps;         /* settlements and cancellations that later methods wait for */
     bool step_failed;           /* one of them was not confirmed */
     channel_rest rest;          /* runs when all of these are done; NULL: nothing waits */
@@ -250,7 +251,7 @@ void basic_body(struct channel *ch, const struct framed *f);
 /* For a content header: true if its message must not be read now. */
 bool basic_header_waits(struct channel *ch, const struct framed *f);
 void basic_publish_turn(struct channel *ch); /* confirms */
-void basic_publish_commit(struct channel *ch);
+bool basic_publish_commit(struct channel *ch); /* false: the turn is over, and some are left */
 void basic_publish_rollback(struct channel *ch);
 void basic_publish_close(struct channel *ch);
 
@@ -284,6 +285,8 @@ void deliveries_rollback(struct channel *ch);
 
 /* tx.c */
 void tx_method(struct channel *ch, amqp_method_number_t method);
+/* Begin a commit, or go on with channels.committing. */
+void tx_commit(struct channel *ch);
 
 /* queue.c */
 void queue_declare(struct channel *ch, const amqp_queue_declare_t *m);

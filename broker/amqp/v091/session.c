@@ -71,7 +71,7 @@ static bool frame_must_wait(struct channels *a, const struct framed *f) {
 /* ---- bytes ---- */
 
 static bool waits_for_cluster(const struct channels *a) {
-    return a->waits || a->calls || a->rest || a->frame_waits ||
+    return a->waits || a->calls || a->rest || a->frame_waits || a->committing ||
            connection_lacks_memory(a->connection, a->arriving_bytes);
 }
 

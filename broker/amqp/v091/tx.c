@@ -24,6 +24,13 @@ static void on_stored(struct channels *a, struct channel *ch) {
     channels_await(a, ch, on_settled);
 }
 
+void tx_commit(struct channel *ch) {
+    struct channels *a = ch->all;
+    a->committing = basic_publish_commit(ch) ? NULL : ch;
+    if (!a->committing && a->phase == PHASE_OPENED)
+        channel_then(ch, on_stored);
+}
+
 void tx_method(struct channel *ch, amqp_method_number_t method) {
     if (method == AMQP_TX_SELECT_METHOD && ch->mode == MODE_CONFIRM) {
         channel_fail(ch, AMQP_PRECONDITION_FAILED, method, "cannot switch from confirm to tx mode");
@@ -37,7 +44,6 @@ void tx_method(struct channel *ch, amqp_method_number_t method) {
         deliveries_rollback(ch);
         channel_ok(ch, AMQP_TX_ROLLBACK_OK_METHOD);
     } else {
-        basic_publish_commit(ch);
-        channel_then(ch, on_stored);
+        tx_commit(ch);
     }
 }

@@ -223,6 +223,10 @@ static void resume_connection(struct channels *a) {
 }
 
 void channels_resume(struct channels *a) {
+    if (a->committing)
+        tx_commit(a->committing);
+    if (a->committing)
+        return;
     resume_connection(a);
     while (a->rested && !a->rest && !a->calls && !a->waits && a->phase == PHASE_OPENED) {
         struct channel *ch = a->rested;
