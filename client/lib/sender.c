@@ -163,13 +163,17 @@ static void batch_send(struct batch *b, usec_t now) {
     b->mailbox->unreceipted += b->body->size;
 }
 
-/* Patient messages come from many connections, so one mailbox gets only half of the window. */
+/* Patient messages come from many connections, so one mailbox gets only half of the window. The last eighth is
+ * for the small batches of mailboxes that have none in flight. */
 static bool window_has_room(const struct batch *b) {
     const struct mailbox *m = b->mailbox;
     const mr_client *c = m->client;
-    if (batch_is_patient(b) && m->unreceipted && m->unreceipted + b->built.size > c->session->window / 2)
+    size_t window = c->session->window;
+    if (batch_is_patient(b) && m->unreceipted && m->unreceipted + b->built.size > window / 2)
         return false;
-    return c->unreceipted == 0 || c->unreceipted + b->built.size <= c->session->window;
+    if (batch_is_patient(b) && (m->unreceipted || b->built.size > c->session->batch_bytes))
+        window -= window / 8;
+    return c->unreceipted == 0 || c->unreceipted + b->built.size <= window;
 }
 
 static void batch_place(struct batch *b, struct partition *p, usec_t now) {

@@ -136,7 +136,7 @@ static void on_publish(void *ctx, struct link *link, const void *header, struct 
         f->ended_producers++;
         return;
     }
-    if (m->mailbox_id != f->mailbox_id) {
+    if (m->mailbox_id != f->mailbox_id && !(f->ignore_publishes && m->mailbox_id > FAKE_MAILBOX_ID * 1000)) {
         refuse(link, m->request, ERR_NOT_FOUND, 0);
         return;
     }

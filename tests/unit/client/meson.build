@@ -6,6 +6,14 @@ foreach name : ['publish', 'consume', 'session', 'codes', 'scale', 'worker', 'no
     suite: 'unit', timeout: 60)
 endforeach
 
+if with_broker
+  test('client_proxy',
+    executable('client_proxy_test', 'proxy_test.c', fake, link_with: libmailroom_proxy,
+      include_directories: root,
+      dependencies: [wire, batch, dep_criterion, dep_nng, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_gnutls]),
+    suite: 'unit', timeout: 60)
+endif
+
 test('client_login',
   executable('client_login_test', 'login_test.c', fake, '../wire/tunnel.c',
     include_directories: root, dependencies: [mailroom, login, wire, dep_criterion]),
