@@ -21,9 +21,9 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 
-#define LOOK_USEC  (250 * USEC_MS)
+#define LOOK_USEC   (250 * USEC_MS)
 #define EXTEND_USEC (50 * USEC_MS) /* between two visits to all consumers of a connection */
-#define PROBE_USEC (1 * USEC_S) /* between two frames to a client that is not read */
+#define PROBE_USEC  (1 * USEC_S)   /* between two frames to a client that is not read */
 
 enum {
     TRANSIT_BYTES = 256, /* what this process and the library keep about a message */

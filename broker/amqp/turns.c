@@ -2,10 +2,10 @@
 /*
  * Which connection has a turn, and for how long.
  *
- * A connection is LIGHT at first, and stops reading after a short slice. If it uses that up, it is HEAVY, with
- * longer slices, until it has had a short turn in which it was not held back. Each kind gets a share of a turn
- * of the loop, and the rest waits until the loop has served its timers and the client library. So a flood
- * slows down those who flood, whatever their messages cost.
+ * A connection is LIGHT at first, and stops reading after a short slice. If it uses that up, it is HEAVY,
+ * with longer slices, until it has had a short turn in which it was not held back. Each kind gets a share of
+ * a turn of the loop, and the rest waits until the loop has served its timers and the client library. So a
+ * flood slows down those who flood, whatever their messages cost.
  */
 #include <utlist.h>
 

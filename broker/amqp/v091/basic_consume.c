@@ -22,16 +22,13 @@ enum { WINDOW_MIN = 2, WINDOW_FIRST = 64, WINDOW_MAX = 8192, WINDOW_BYTES = 8 <<
 /* ---- the consumers that a turn visits ---- */
 
 static void add_due(struct subscriber *k) {
-    if (!k->prev_due && !k->gets && !k->cancelled)
-        DL_APPEND2(k->channel->all->due, k, prev_due, next_due);
+    if (!k->gets && !k->cancelled)
+        DUE_ADD(k->channel->all->due, k, due);
 }
 
 static void remove_due(struct subscriber *k) {
-    if (!k->prev_due)
-        return;
-    DL_DELETE2(k->channel->all->due, k, prev_due, next_due);
-    k->prev_due = NULL;
-    k->channel->all_due = false;
+    k->channel->all_due &= !k->prev_due;
+    DUE_REMOVE(k->channel->all->due, k, due);
 }
 
 /* In the channel's order, which decides who gets a free place of its prefetch limit. */
@@ -121,7 +118,10 @@ void subscriber_retire(struct subscriber *k) {
     }
     if (k->gets && k->fetching)
         ch->all->waits = false;
-    c->consumers -= !k->gets && !k->cancelled;
+    if (!k->gets && !k->cancelled) {
+        c->consumers--;
+        HASH_DEL(ch->by_tag, k);
+    }
     k->cancelled = true;
     remove_due(k);
     loop_watch_stop(c->server->loop, &k->watch);
@@ -153,9 +153,9 @@ static void cancel(struct subscriber *k) {
 }
 
 static struct subscriber *find(struct channel *ch, amqp_bytes_t tag) {
-    struct subscriber *k = ch->subscribers;
-    while (k && (k->gets || k->cancelled || !bytes_equal(tag, k->tag)))
-        k = k->next;
+    struct subscriber *k = NULL;
+    if (tag.len)
+        HASH_FIND(hh, ch->by_tag, tag.bytes, tag.len, k);
     return k;
 }
 
@@ -289,14 +289,16 @@ static void on_opened(struct channel *ch, struct call *call) {
     *k = o->subscriber;
     k->auto_delete = o->queue.settings.auto_delete;
     k->quorum = o->queue.settings.quorum;
-    DL_APPEND(ch->subscribers, k);
     ch->subscribers_count++;
     if (o->for_replies)
         ch->reply_to = o->queue.owned;
     if (k->gets) {
+        DL_PREPEND(ch->subscribers, k);
         basic_get_from(k);
         return;
     }
+    DL_APPEND(ch->subscribers, k);
+    HASH_ADD_STR(ch->by_tag, tag, k);
     ch->all->connection->consumers++;
     /* edge-triggered: `readable` stays set until the consumer has no more messages */
     k->watch = (struct loop_watch){.events = EPOLLIN | EPOLLET, .fire = on_readable};

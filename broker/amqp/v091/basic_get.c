@@ -2,8 +2,6 @@
 /* basic.get fetches one message with a passive consumer, which the channel keeps for the next time. */
 #include <string.h>
 
-#include <utlist.h>
-
 #include "amqp/v091/mailboxes.h"
 #include "base/xalloc.h"
 
@@ -103,8 +101,8 @@ void basic_get(struct channel *ch, const amqp_basic_get_t *m) {
     unsigned getters = 0;
     if (!channel_queue(ch, AMQP_BASIC_GET_METHOD, m->queue, queue))
         return;
-    DL_FOREACH(ch->subscribers, k) {
-        if (!k->gets || k->cancelled)
+    for (k = ch->subscribers; k && k->gets; k = k->next) {
+        if (k->cancelled)
             continue;
         if (strcmp(k->queue, queue) == 0) {
             k->no_ack = m->no_ack;
@@ -112,8 +110,8 @@ void basic_get(struct channel *ch, const amqp_basic_get_t *m) {
             basic_get_from(k);
             return;
         }
-        if (getters++ == 0)
-            oldest = k;
+        getters++;
+        oldest = k;
     }
     if (getters >= GETTERS_MAX)
         subscriber_retire(oldest);

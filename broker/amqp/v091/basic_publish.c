@@ -91,15 +91,12 @@ static void decide(struct publication *m) {
         return;
     }
     ch->decided++;
-    if (!ch->prev_decided)
-        DL_APPEND2(ch->all->decided, ch, prev_decided, next_decided);
+    DUE_ADD(ch->all->decided, ch, decided);
 }
 
 /* The channel has no results left to report. */
 static void end_results(struct channel *ch) {
-    if (ch->prev_decided)
-        DL_DELETE2(ch->all->decided, ch, prev_decided, next_decided);
-    ch->prev_decided = NULL;
+    DUE_REMOVE(ch->all->decided, ch, decided);
     channel_check_rest(ch);
 }
 

@@ -11,6 +11,7 @@
 
 #include <uthash.h>
 
+#include "amqp/due.h"
 #include "amqp/server.h"
 #include "amqp/table.h"
 #include "amqp/v091/content.h"
@@ -38,6 +39,7 @@ struct delivery {
 struct subscriber {
     struct subscriber *prev, *next; /* in channel.subscribers */
     struct subscriber *prev_due, *next_due; /* in channels.due; prev_due NULL: it is not */
+    UT_hash_handle hh; /* in channel.by_tag, unless it is cancelled */
     struct channel *channel;
     char queue[CHANNEL_TEXT_BYTES], tag[CHANNEL_TEXT_BYTES];
     mr_consumer *consumer;
@@ -89,7 +91,8 @@ struct channel {
     struct delivery *settlements;     /* likewise */
     channel_rest rest;                /* runs when `publications` is empty; NULL: nothing waits */
 
-    struct subscriber *subscribers;
+    struct subscriber *subscribers; /* those for basic.get come first, from the newest to the oldest */
+    struct subscriber *by_tag; /* the others */
     unsigned subscribers_count;
     bool all_due;                 /* all its consumers are in channels.due */
     struct owned_queue *reply_to; /* see CONTENT_REPLY_TO; NULL: none */

@@ -193,15 +193,13 @@ void channel_then(struct channel *ch, channel_rest rest) {
 }
 
 void channel_check_rest(struct channel *ch) {
-    if (ch->rest && !ch->publications && !ch->prev_rested)
-        DL_APPEND2(ch->all->rested, ch, prev_rested, next_rested);
+    if (ch->rest && !ch->publications)
+        DUE_ADD(ch->all->rested, ch, rested);
 }
 
 channel_rest channel_take_rest(struct channel *ch) {
     channel_rest rest = ch->rest;
-    if (ch->prev_rested)
-        DL_DELETE2(ch->all->rested, ch, prev_rested, next_rested);
-    ch->prev_rested = NULL;
+    DUE_REMOVE(ch->all->rested, ch, rested);
     ch->all->resting -= rest != NULL;
     ch->rest = NULL;
     return rest;

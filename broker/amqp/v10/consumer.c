@@ -47,14 +47,7 @@ struct outgoing {
 
 void consumer_wake(struct consumer *k) {
     k->woken = true;
-    if (!k->prev_due)
-        DL_APPEND2(k->engine->due_consumers, k, prev_due, next_due);
-}
-
-static void remove_due(struct consumer *k) {
-    if (k->prev_due)
-        DL_DELETE2(k->engine->due_consumers, k, prev_due, next_due);
-    k->prev_due = NULL;
+    DUE_ADD(k->engine->due_consumers, k, due);
 }
 
 /* ---- settling ---- */
@@ -276,7 +269,7 @@ void consumer_wait(struct consumer *k) {
     /* no event tells the link that there is room again, or that a drain can go on */
     bool waits = k->watch.active && pn_link_credit(k->link) > 0 && (!has_room(k) || pn_link_get_drain(k->link));
     if (!waits && !k->woken)
-        remove_due(k);
+        DUE_REMOVE(k->engine->due_consumers, k, due);
     if (!k->watch.active)
         return;
     loop_watch_change(k->engine->connection->server->loop, &k->watch, has_room(k) ? EPOLLIN : 0);
@@ -421,7 +414,7 @@ void consumer_close(struct consumer *k, bool clean) {
     loop_watch_stop(k->engine->connection->server->loop, &k->watch);
     mr_consumer_close_async(k->consumer);
     DL_DELETE(k->engine->consumers, k);
-    remove_due(k);
+    DUE_REMOVE(k->engine->due_consumers, k, due);
     encoder_free(&k->head);
     free(k);
 }

@@ -8,6 +8,7 @@
 #include <proton/delivery.h>
 #include <proton/link.h>
 
+#include "amqp/due.h"
 #include "amqp/message.h"
 #include "amqp/server.h"
 #include "amqp/v10/terminus.h"

@@ -33,14 +33,7 @@ struct publication {
 };
 
 void publisher_wake(struct publisher *p) {
-    if (!p->prev_due)
-        DL_APPEND2(p->engine->due_publishers, p, prev_due, next_due);
-}
-
-static void remove_due(struct publisher *p) {
-    if (p->prev_due)
-        DL_DELETE2(p->engine->due_publishers, p, prev_due, next_due);
-    p->prev_due = NULL;
+    DUE_ADD(p->engine->due_publishers, p, due);
 }
 
 /* ---- results ---- */
@@ -253,7 +246,7 @@ void publisher_turn(struct publisher *p) {
     if (pn_link_state(p->link) & PN_LOCAL_ACTIVE && credit < wanted / 2)
         pn_link_flow(p->link, wanted - credit);
     if (!p->stuck)
-        remove_due(p);
+        DUE_REMOVE(p->engine->due_publishers, p, due);
     counters_add(COUNTER_amqp_visits, 1);
 }
 
@@ -323,7 +316,7 @@ void publisher_close(struct publisher *p) {
     if (p->lookup)
         p->lookup->owner = NULL;
     DL_DELETE(p->engine->publishers, p);
-    remove_due(p);
+    DUE_REMOVE(p->engine->due_publishers, p, due);
     forget_message(p);
     free(p->message);
     free(p);
