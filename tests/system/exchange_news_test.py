@@ -23,9 +23,15 @@ class News(harness.Case):
         return channel
 
     def sent_bytes(self):
-        """Of the controller and the gateway. A process counts them at the end of a turn."""
-        return sum(self.cluster.nodes[0].metric('mailroom_sent_bytes_total', role=role)
-                   for role in ('controller', 'gateway'))
+        """Of the controller and the gateway, which update their counters from time to time."""
+        def read():
+            return [self.cluster.nodes[0].metric('mailroom_sent_bytes_total', role=role)
+                    for role in ('controller', 'gateway')]
+
+        old = read()
+        self.cluster.cli('user list')  # both send something
+        harness.until(lambda: all(now > then for now, then in zip(read(), old)), 'new counters')
+        return sum(read())
 
     def test_a_bind_sends_less_than_the_table_and_holds_for_idle_publishers(self):
         admin = self.channel()
@@ -44,6 +50,17 @@ class News(harness.Case):
             publisher.basic_publish('amq.direct', 'new19', b'', mandatory=True)
             with self.assertRaises(pika.exceptions.UnroutableError):
                 publisher.basic_publish('amq.direct', long_key(0), b'', mandatory=True)
+        self.assertLess(self.sent_bytes() - before, 10 * BINDINGS * len(long_key(0)))
+
+    def test_a_bind_with_arguments_does_not_list_the_table(self):
+        admin = self.channel()
+        admin.queue_declare('sorted', durable=True)
+        for number in range(BINDINGS // 4):
+            admin.queue_bind('sorted', 'amq.headers', '', {'name': 3 * long_key(number)})
+        before = self.sent_bytes()
+        for number in range(20):
+            admin.queue_declare(f'sorted{number}', exclusive=True)
+            admin.queue_bind(f'sorted{number}', 'amq.headers', '', {'name': 'other'})
         self.assertLess(self.sent_bytes() - before, 10 * BINDINGS * len(long_key(0)))
 
     def test_a_publisher_follows_changes_of_its_rights_and_of_bindings_that_it_may_not_see(self):

@@ -50,7 +50,8 @@ static void on_mismatch(struct change *x) {
     const struct connection *c = x->call.all->connection;
     const mr_exchange_list *list = NULL;
     mr_error cause = x->call.error;
-    if (mr_exchanges(x->call.client, 0, MR_TIMEOUT_DEFAULT, &list, &x->call.error) != MR_OK)
+    const mr_binding_options none = {.exchange = o->name, .key = "", .target = ""};
+    if (proxy_bindings(x->call.client, &none, MR_TIMEOUT_DEFAULT, &list, &x->call.error) != MR_OK)
         return;
     const mr_exchange *has = find(list, o->name);
     const char *differs = o->alternate ? "alternate-exchange" : NULL;
@@ -113,7 +114,7 @@ static int change_binding(struct change *x,
     const mr_exchange_list *list = NULL;
     amqp_bytes_t name = bytes_text(x->exchange.declared);
     if ((x->binding.headers_count || x->binding.match_any) &&
-        mr_exchanges(x->call.client, 0, MR_TIMEOUT_DEFAULT, &list, &x->call.error) != MR_OK)
+        proxy_bindings(x->call.client, &x->binding, MR_TIMEOUT_DEFAULT, &list, &x->call.error) != MR_OK)
         return x->call.error.code;
     const mr_exchange *exchange = find(list, x->exchange.stored);
     if (exchange ? exchange->type != MR_EXCHANGE_HEADERS

@@ -11,6 +11,7 @@
 #include "base/crc.h"
 #include "base/log.h"
 #include "base/utf8.h"
+#include "client/lib/proxy.h"
 
 enum { WAIT = MR_TIMEOUT_DEFAULT, BODY_BYTES_MAX = 65536, HASH_BYTES = 9, DECLARE_TRIES = 3 };
 enum { RESOLVE_MS = 30000 }; /* outlasts an exclusive queue whose owner is lost */
@@ -269,7 +270,7 @@ static uint32_t each_binding(struct topology_request *r, binding_visit *visit) {
     mr_binding_options o;
     uint32_t count = 0;
     if (binding_of(r, &o) == MR_OK)
-        mr_exchanges(r->client, 0, WAIT, &all, &r->error);
+        proxy_bindings(r->client, &o, WAIT, &all, &r->error);
     for (size_t i = 0; all && i < all->count; i++) {
         const mr_exchange *x = all->exchanges[i];
         for (size_t k = 0; k < x->bindings_count && strcmp(x->name, o.exchange) == 0; k++) {
