@@ -42,29 +42,19 @@ class News(harness.Case):
         publishers = [self.channel(self.cluster.user(f'idle{i}', '--publish amq.direct')) for i in range(3)]
         for publisher in publishers:
             publisher.basic_publish('amq.direct', long_key(0), b'', mandatory=True)
-        before = self.sent_bytes()
-        for number in range(20):
+        for number in range(100):
             admin.queue_bind('latest', 'amq.direct', f'new{number}')
+            admin.queue_bind('latest', 'amq.headers', '', {'name': str(number)})
         admin.queue_unbind('many', 'amq.direct', long_key(0))
         for publisher in publishers:
-            publisher.basic_publish('amq.direct', 'new19', b'', mandatory=True)
+            publisher.basic_publish('amq.direct', 'new99', b'', mandatory=True)
             with self.assertRaises(pika.exceptions.UnroutableError):
                 publisher.basic_publish('amq.direct', long_key(0), b'', mandatory=True)
-        self.assertLess(self.sent_bytes() - before, 10 * BINDINGS * len(long_key(0)))
-
-    def test_a_bind_with_arguments_does_not_list_the_table(self):
-        admin = self.channel()
-        admin.queue_declare('sorted', durable=True)
-        for number in range(BINDINGS // 4):
-            admin.queue_bind('sorted', 'amq.headers', '', {'name': 3 * long_key(number)})
-        before = self.sent_bytes()
-        for number in range(20):
-            admin.queue_declare(f'sorted{number}', exclusive=True)
-            admin.queue_bind(f'sorted{number}', 'amq.headers', '', {'name': 'other'})
-        self.assertLess(self.sent_bytes() - before, 10 * BINDINGS * len(long_key(0)))
+        table = BINDINGS * len(long_key(0))
+        self.assertLess(self.sent_bytes(), 50 * table)
 
     def test_a_publisher_follows_changes_of_its_rights_and_of_bindings_that_it_may_not_see(self):
-        admin, user = self.channel(), self.cluster.user('limited', '--publish mine')
+        admin, user = self.channel(), self.cluster.user('limited', '--publish mine --publish front')
         admin.exchange_declare('closed', 'fanout', durable=True)
         for name in ('mine', 'secret1', 'secret2'):
             admin.queue_declare(name, durable=True)
@@ -87,6 +77,17 @@ class News(harness.Case):
         keeps_session.basic_publish('closed', '', b'', mandatory=True)
         admin.queue_bind('secret2', 'closed', '')
         expect_denied()
+
+        admin.exchange_declare('front', 'fanout', durable=True)
+        for _ in range(2):
+            admin.exchange_bind('closed', 'front')
+            keeps_session.basic_publish('front', '', b'led there', mandatory=True)
+            self.assertEqual(self.cluster.consume('secret2', 1)[0]['body'], 'led there')
+            expect_denied()
+            admin.exchange_unbind('closed', 'front')
+            with self.assertRaises(pika.exceptions.UnroutableError):
+                keeps_session.basic_publish('front', '', b'', mandatory=True)
+
         self.cluster.cli('user update limited --publish closed')
 
         def allowed():
