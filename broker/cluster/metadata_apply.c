@@ -631,7 +631,7 @@ static void apply_exchange(struct apply *a, const struct command *c) {
     if (c->exchange.action == EXCHANGE_BIND && !c->exchange.binding.to_exchange &&
         !mailbox_wanted(a, c->exchange.binding.mailbox))
         return;
-    if (exchanges_change(&a->m->exchanges, &c->exchange, &detail) != ERR_OK)
+    if (exchanges_change_at(&a->m->exchanges, &c->exchange, a->m->level, &detail) != ERR_OK)
         refuse(a, detail.code, "%s", detail.text);
 }
 

@@ -8,13 +8,11 @@
 
 #include "gateway/gateway_private.h"
 
-enum {
-    OLDER_TABLE_BYTES_MAX = 1 << 20, /* libraries below LEVEL_SAFETY take a larger table for malformed */
-    LIST_PIECE_BYTES = 2 << 20       /* their table is never cut */
-};
+enum { LIST_PIECE_BYTES = 2 << 20 }; /* a small table is never cut */
 
+/* Libraries below LEVEL_SAFETY take a larger table for malformed. */
 bool exchange_list_fits(const struct session *s) {
-    return link_level(s->link) >= LEVEL_SAFETY || s->gateway->exchanges.bytes <= OLDER_TABLE_BYTES_MAX;
+    return link_level(s->link) >= LEVEL_SAFETY || s->gateway->exchanges.bytes <= EXCHANGES_SMALL_BYTES_MAX;
 }
 
 /* ---- for libraries of release 0.2 ---- */

@@ -128,7 +128,7 @@ static void report_memory(struct shard_process *p) {
     if (child_index(p->child) != 0 || p->memory_full == b->full)
         return;
     p->memory_full = b->full;
-    size_format(b->backlog_limit / MIB * MIB, part);
+    size_format((b->backlog_limit - b->exchanges_bytes) / MIB * MIB, part);
     size_format(b->limit, limit);
     if (b->full)
         log_event(
@@ -166,7 +166,8 @@ void disk_statistics(struct shard_process *p) {
     counters_set(COUNTER_partitions_stuck, p->shard.progress.stuck);
     counters_set(COUNTER_memory_full, p->shard.budget.full);
     counters_set(COUNTER_backlog_memory_bytes, p->shard.budget.backlog_bytes);
-    counters_set(COUNTER_backlog_memory_limit_bytes, p->shard.budget.backlog_limit);
+    counters_set(COUNTER_backlog_memory_limit_bytes,
+                 p->shard.budget.backlog_limit - p->shard.budget.exchanges_bytes);
     counters_set(COUNTER_unwritten_bytes, journal_unwritten(j));
     counters_set(COUNTER_journal_bytes, stats.total_bytes);
     counters_set(COUNTER_journal_written_bytes, stats.written_bytes);

@@ -54,6 +54,19 @@ static size_t binding_bytes(const struct binding *b) {
     return strlen(b->key) + strlen(b->mailbox) + b->headers_size + 4;
 }
 
+/* With the allocator's header and alignment. */
+static size_t allocated(size_t size) {
+    return (size + sizeof(size_t) + 15) / 16 * 16;
+}
+
+static size_t binding_memory(const struct binding *b) {
+    return allocated(sizeof(struct stored_binding) + strlen(b->key) + 1 + b->headers_size);
+}
+
+static size_t target_memory(const struct target *t) {
+    return allocated(sizeof *t + strlen(t->name) + 1);
+}
+
 /* ---- orders ---- */
 
 int binding_compare(const struct binding *a, const struct binding *b) {
@@ -194,6 +207,7 @@ struct exchange *exchanges_put(struct exchanges *x, const struct exchange *e) {
                    avl_from(x->by_alternate.root, by_alternate, &(struct edge){e->alternate, true, e->name}));
     x->count++;
     x->bytes += exchange_bytes(e);
+    x->memory += allocated(sizeof *added);
     note_edit(x, e, NULL, true);
     return &added->exchange;
 }
@@ -208,6 +222,7 @@ static struct target *target_put(struct exchanges *x, const struct exchange *e, 
     *t = (struct target){.source = stored(e), .is_exchange = b->to_exchange};
     memcpy(t->name, b->mailbox, size);
     avl_insert(&x->targets, &t->node, next);
+    x->memory += target_memory(t);
     return t;
 }
 
@@ -226,6 +241,7 @@ static const struct binding *binding_insert(struct exchanges *x, struct exchange
     e->count++;
     x->bindings_count++;
     x->bytes += binding_bytes(b);
+    x->memory += binding_memory(b);
     note_edit(x, e, b, true);
     return &added->binding;
 }
@@ -249,6 +265,7 @@ static struct stored_exchange *binding_remove(struct exchanges *x, struct stored
     struct stored_exchange *source = t->source;
     note_edit(x, &source->exchange, &b->binding, false);
     x->bytes -= binding_bytes(&b->binding);
+    x->memory -= binding_memory(&b->binding);
     x->bindings_count--;
     source->exchange.count--;
     avl_remove(&source->exchange.bindings, &b->node);
@@ -256,6 +273,7 @@ static struct stored_exchange *binding_remove(struct exchanges *x, struct stored
     free(b);
     if (!t->bindings) {
         avl_remove(&x->targets, &t->node);
+        x->memory -= target_memory(t);
         free(t);
     }
     return source;
@@ -293,6 +311,7 @@ static void exchange_remove(struct exchanges *x, struct stored_exchange *e) {
         avl_remove(&x->by_alternate, &e->by_alternate);
     x->count--;
     x->bytes -= exchange_bytes(&e->exchange);
+    x->memory -= allocated(sizeof *e);
     free(e);
 }
 

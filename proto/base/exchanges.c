@@ -168,7 +168,8 @@ bool exchanges_decode(struct decoder *d, struct exchanges *out) {
             decode_string(d, next.alternate, sizeof next.alternate);
         }
         fine = !d->failed && next.type <= EXCHANGE_HEADERS && out->bytes <= EXCHANGES_BYTES_MAX &&
-               !exchanges_from(out, next.name) && bindings_decode(d, extended, out, exchanges_put(out, &next));
+               !exchanges_from(out, next.name) &&
+               bindings_decode(d, extended, out, exchanges_put(out, &next));
     }
     if (!fine)
         exchanges_free(out);
@@ -261,15 +262,39 @@ bool exchanges_bound(const struct exchanges *x, const struct exchange_change *c)
     return e && exchange_find_binding(e, &b);
 }
 
+static bool has_room(const struct exchanges *x, const struct exchange_change *c, size_t bytes) {
+    return x->bytes + CHANGE_BYTES + c->binding.headers_size <= bytes;
+}
+
+bool exchanges_outgrow_small(const struct exchanges *x, const struct exchange_change *c) {
+    if (has_room(x, c, EXCHANGES_SMALL_BYTES_MAX))
+        return false;
+    if (c->action == EXCHANGE_CREATE)
+        return !exchanges_find(x, c->exchange) && !exchange_is_built_in(c->exchange);
+    return c->action == EXCHANGE_BIND && !exchanges_bound(x, c);
+}
+
+uint64_t exchanges_node_memory(const struct exchanges *x, unsigned shards) {
+    return (uint64_t)x->memory * (shards + 3);
+}
+
 /* For a change that adds something. */
-static enum err check_room(const struct exchanges *x, const struct exchange_change *c, struct err_detail *detail) {
-    if (x->bytes + CHANGE_BYTES + c->binding.headers_size > EXCHANGES_BYTES_MAX)
-        return err_set(detail, ERR_FULL, "too many exchanges and bindings: expected at most %d KiB",
-                       EXCHANGES_BYTES_MAX / 1024);
+static enum err check_room(const struct exchanges *x, const struct exchange_change *c, unsigned level,
+                           struct err_detail *detail) {
+    if (level < LEVEL_SAFETY && !has_room(x, c, EXCHANGES_SMALL_BYTES_MAX))
+        return err_set(detail, ERR_FULL,
+                       "too many exchanges and bindings: expected at most %d KiB until all nodes are upgraded",
+                       EXCHANGES_SMALL_BYTES_MAX >> 10);
+    if (x->count + x->bindings_count >= EXCHANGES_ITEMS_MAX || !has_room(x, c, EXCHANGES_BYTES_MAX))
+        return err_set(detail, ERR_FULL,
+                       "too many exchanges and bindings: expected at most %d, with %d MiB of names, keys and "
+                       "headers",
+                       EXCHANGES_ITEMS_MAX, EXCHANGES_BYTES_MAX >> 20);
     return ERR_OK;
 }
 
-static enum err create(struct exchanges *x, const struct exchange_change *c, struct err_detail *detail) {
+static enum err create(struct exchanges *x, const struct exchange_change *c, unsigned level,
+                       struct err_detail *detail) {
     enum exchange_type type;
     bool predeclared = exchange_is_predeclared(c->exchange, &type);
     const struct exchange *found = exchanges_find(x, c->exchange);
@@ -289,7 +314,7 @@ static enum err create(struct exchanges *x, const struct exchange_change *c, str
                        c->exchange, RESERVED);
     if (c->alternate[0] && !name_valid(c->alternate))
         return err_set(detail, ERR_INVALID, TEXT_BAD_NAME, "alternate", c->alternate, NAME_BYTES_MAX);
-    if (check_room(x, c, detail) != ERR_OK)
+    if (check_room(x, c, level, detail) != ERR_OK)
         return ERR_FULL;
     struct exchange added = {
         .type = c->type, .auto_delete = c->auto_delete, .internal = c->internal, .delayed = c->delayed};
@@ -300,7 +325,8 @@ static enum err create(struct exchanges *x, const struct exchange_change *c, str
     return ERR_OK;
 }
 
-static enum err bind(struct exchanges *x, const struct exchange_change *c, struct err_detail *detail) {
+static enum err bind(struct exchanges *x, const struct exchange_change *c, unsigned level,
+                     struct err_detail *detail) {
     struct exchange added = {0};
     struct binding b = exchange_change_binding(c);
     if (b.to_exchange && !exchanges_find(x, b.mailbox) && !exchange_is_predeclared(b.mailbox, NULL))
@@ -309,7 +335,7 @@ static enum err bind(struct exchanges *x, const struct exchange_change *c, struc
         return err_set(detail, ERR_NOT_FOUND, "exchange '%s' not found", c->exchange);
     if (exchanges_bound(x, c))
         return ERR_OK;
-    if (check_room(x, c, detail) != ERR_OK)
+    if (check_room(x, c, level, detail) != ERR_OK)
         return ERR_FULL;
     name_copy(added.name, c->exchange);
     x->version++;
@@ -318,12 +344,17 @@ static enum err bind(struct exchanges *x, const struct exchange_change *c, struc
 }
 
 enum err exchanges_change(struct exchanges *x, const struct exchange_change *c, struct err_detail *detail) {
+    return exchanges_change_at(x, c, RELEASE_LEVEL, detail);
+}
+
+enum err exchanges_change_at(struct exchanges *x, const struct exchange_change *c, unsigned level,
+                             struct err_detail *detail) {
     if (!name_valid(c->exchange))
         return err_set(detail, ERR_INVALID, TEXT_BAD_NAME, "exchange", c->exchange, NAME_BYTES_MAX);
     if (c->action == EXCHANGE_CREATE)
-        return create(x, c, detail);
+        return create(x, c, level, detail);
     if (c->action == EXCHANGE_BIND)
-        return bind(x, c, detail);
+        return bind(x, c, level, detail);
     const struct exchange *found = exchanges_find(x, c->exchange);
     if (!found)
         return err_set(detail, ERR_NOT_FOUND, "exchange '%s' not found", c->exchange);

@@ -19,7 +19,9 @@
 #include "base/settings.h"
 
 enum {
-    EXCHANGES_BYTES_MAX = 1 << 20, /* names and keys; the encoded table has to fit into one frame */
+    EXCHANGES_ITEMS_MAX = 300000,   /* exchanges and bindings together */
+    EXCHANGES_BYTES_MAX = 32 << 20, /* names, keys and headers */
+    EXCHANGES_SMALL_BYTES_MAX = 1 << 20, /* the only limit below LEVEL_SAFETY, where a table is one frame */
     EXCHANGE_KEY_BYTES_MAX = 255,
     BINDING_HEADERS_BYTES_MAX = 1024
 };
@@ -60,7 +62,8 @@ struct exchange {
 /* Initially zeroed. It may be moved by assignment. */
 struct exchanges {
     uint64_t version; /* rises with each change */
-    size_t bytes;
+    size_t bytes;     /* as the limits count them */
+    size_t memory;    /* allocated for this copy */
     size_t count, bindings_count;
     struct avl by_name, by_alternate, targets;
     struct encoder *edits; /* if set, each edit is appended to it (base/exchange_news.h) */
@@ -142,6 +145,13 @@ bool exchange_change_decode(struct decoder *d, struct exchange_change *out);
  *   ERR_FULL       the table is full, and the exchange or binding is new
  */
 enum err exchanges_change(struct exchanges *x, const struct exchange_change *c, struct err_detail *detail);
+/* The same with the limits of a cluster at that release level. */
+enum err exchanges_change_at(struct exchanges *x, const struct exchange_change *c, unsigned level,
+                             struct err_detail *detail);
+/* True: the change adds something that only fits into a table from LEVEL_SAFETY on. */
+bool exchanges_outgrow_small(const struct exchanges *x, const struct exchange_change *c);
+/* What a node's copies take: one for each shard, the controller, the gateway and the amqp process. */
+uint64_t exchanges_node_memory(const struct exchanges *x, unsigned shards);
 /* Adds or removes what the edit names, without checks and without further effects. CREATE replaces the
  * exchange by an empty one. binding.foreign is kept; with CREATE, it describes the exchange. The version
  * stays. */

@@ -132,6 +132,32 @@ static uint32_t origin_of(struct controller *c, const struct request *r) {
     return n ? n->id : 0;
 }
 
+/* 0: not known. */
+static uint64_t memory_limit_of(struct controller *c, const struct metadata_node *n) {
+    const struct peer *p = controllers_named(c, n->info.name);
+    if (n->info.controller == c->self)
+        return c->config->memory_bytes_max;
+    return p && p->heartbeat ? p->heartbeat->memory_limit_bytes : 0;
+}
+
+/* Each node has copies of the table. They may have 3/8 of its memory, or the size of a small table. */
+static enum err check_table_memory(struct controller *c, const struct exchange_change *change,
+                                   struct err_detail *detail) {
+    const struct exchanges *x = metadata_exchanges(c->metadata);
+    if (!exchanges_outgrow_small(x, change))
+        return ERR_OK;
+    for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++) {
+        const struct metadata_node *n = metadata_node_at(c->metadata, i);
+        uint64_t limit = n->state == NODE_LEFT ? 0 : memory_limit_of(c, n);
+        if (limit && exchanges_node_memory(x, n->info.shards_count) >= limit / 8 * 3)
+            return err_set(detail, ERR_FULL,
+                           "too many exchanges and bindings: node %s has no memory for more than %zu; delete "
+                           "some, or raise limits.memory",
+                           n->info.name, x->count + x->bindings_count);
+    }
+    return ERR_OK;
+}
+
 /* Partitions take memory even while they are empty. They may have half of it. */
 static enum err check_memory(struct controller *c, const struct command *create, struct err_detail *detail) {
     enum { REPLICA_BYTES = 13 << 10 };
@@ -141,10 +167,7 @@ static enum err check_memory(struct controller *c, const struct command *create,
         const struct replica_set *set = &create->mailbox_create.placing[i].set;
         for (uint32_t k = 0; k < set->count; k++) {
             const struct metadata_node *n = metadata_node_of(c->metadata, set->members[k], NULL);
-            const struct peer *p = controllers_named(c, n->info.name);
-            uint64_t limit = n->info.controller == c->self ? c->config->memory_bytes_max
-                             : p && p->heartbeat           ? p->heartbeat->memory_limit_bytes
-                                                          : 0;
+            uint64_t limit = memory_limit_of(c, n);
             uint32_t replicas = ++added[n->id], leaders, there;
             for (uint32_t s = 0; s < n->info.shards_count; s++) {
                 metadata_member_load(c->metadata, n->info.shards[s], &leaders, &there);
@@ -200,6 +223,8 @@ static void propose_here(struct controller *c, struct request *r) {
     if (err == ERR_OK && command.type == COMMAND_MAILBOX_CREATE &&
         !metadata_mailbox_named(c->metadata, command.mailbox_create.name))
         err = check_memory(c, &command, &detail);
+    if (err == ERR_OK && command.type == COMMAND_EXCHANGE)
+        err = check_table_memory(c, &command.exchange, &detail);
     if (err == ERR_OK) /* last: a removal that is impossible must not raise the level */
         err = check_level(c, &command, &wait, &detail);
     if (wait) {

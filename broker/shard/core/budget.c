@@ -30,7 +30,7 @@ void budget_set(struct budget *b, uint64_t limit, unsigned shards) {
 /* ---- counting ---- */
 
 static uint64_t node_backlog(const struct budget *b) {
-    return b->backlog_bytes + b->siblings_backlog_bytes;
+    return b->backlog_bytes + b->siblings_backlog_bytes + b->exchanges_bytes;
 }
 
 /* The memory that the other shards leave, but at least an equal share. */
@@ -189,6 +189,8 @@ void budget_received(struct shard *s, struct peer *p, const Mr__DiskState *m) {
 static void check_backlog(struct shard *s) {
     struct budget *b = &s->budget;
     uint64_t most = b->full ? b->backlog_limit / 100 * RESUME_PERCENT : b->backlog_limit;
+    uint64_t copies = exchanges_node_memory(&s->exchanges, b->shards), room = b->backlog_limit / 3 * 2;
+    b->exchanges_bytes = copies < room ? copies : room; /* consuming must be able to end a full backlog */
     b->full = b->limit && node_backlog(b) > most && !MUTATED(memory_not_limited);
 }
 

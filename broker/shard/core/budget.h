@@ -47,7 +47,8 @@ struct budget {
 
     uint64_t backlog_bytes, uncommitted_bytes, cache_bytes;
     uint64_t siblings_backlog_bytes, siblings_transit_bytes; /* of the node's other shards */
-    bool full;                                               /* the node's backlog is at its limit */
+    uint64_t exchanges_bytes; /* of the backlog's part, what the node's copies of that table take */
+    bool full;                /* the node's backlog is at its limit */
     struct resources sent;
     unsigned full_peers; /* with a full disk or backlog */
     usec_t relieve_at;

@@ -178,9 +178,10 @@ Test(exchange_table, random_changes_keep_all_indexes_right) {
         bytes.size = 0;
         exchanges_encode_at(&table, LEVEL_JOBS, &bytes);
         struct decoder d = decoder_of(bytes.data, bytes.size);
-        bool fine = exchanges_decode(&d, &copy) && copy.bytes == table.bytes && copy.count == table.count &&
-                    copy.bindings_count == table.bindings_count && is_balanced(&table.by_name) &&
-                    is_balanced(&table.by_alternate) && is_balanced(&table.targets);
+        bool fine = exchanges_decode(&d, &copy) && copy.bytes == table.bytes && copy.memory == table.memory &&
+                    copy.count == table.count && copy.bindings_count == table.bindings_count &&
+                    is_balanced(&table.by_name) && is_balanced(&table.by_alternate) &&
+                    is_balanced(&table.targets);
         EXCHANGES_EACH(&table, e) {
             fine &= is_consistent(e);
         }

@@ -21,7 +21,7 @@ static enum err change(struct exchanges *x, enum exchange_action action, const c
     struct decoder d = decoder_of(e.data, e.size);
     cr_assert(exchange_change_decode(&d, &copy));
     encoder_free(&e);
-    return exchanges_change(x, &copy, NULL);
+    return exchanges_change_at(x, &copy, LEVEL_JOBS, NULL);
 }
 
 static void expect_copy(const struct exchanges *x) {
@@ -62,7 +62,7 @@ Test(exchanges, bindings_can_be_added_and_removed) {
     cr_expect_eq(change(&x, EXCHANGE_UNBIND, "news", "a", "two"), ERR_OK);
     cr_expect_eq(x.count, 1);
     cr_expect_eq(change(&x, EXCHANGE_DELETE, "news", NULL, NULL), ERR_OK);
-    cr_expect(x.count == 0 && x.bytes == 0);
+    cr_expect(x.count == 0 && x.bytes == 0 && x.memory == 0);
     exchanges_free(&x);
 }
 
@@ -101,7 +101,7 @@ Test(exchanges, the_size_of_the_table_is_limited) {
     cr_expect_eq(e, ERR_FULL);
     struct encoder all = {0};
     exchanges_encode_at(&x, LEVEL_JOBS, &all);
-    cr_expect_leq(x.bytes, EXCHANGES_BYTES_MAX);
+    cr_expect_leq(x.bytes, EXCHANGES_SMALL_BYTES_MAX);
     cr_expect_leq(all.size, FRAME_HEADER_BYTES_MAX / 3, "a map also has users and mailboxes");
     encoder_free(&all);
     cr_expect_eq(change(&x, EXCHANGE_UNBIND, "news", key, "one"), ERR_OK);
@@ -110,5 +110,30 @@ Test(exchanges, the_size_of_the_table_is_limited) {
     cr_expect_eq(change(&x, EXCHANGE_CREATE, "amq.topic", NULL, NULL), ERR_OK);
     snprintf(key, sizeof key, "%0255u", 0);
     cr_expect_eq(change(&x, EXCHANGE_BIND, "news", key, "one"), ERR_OK);
+    exchanges_free(&x);
+}
+
+static struct err_detail fill(struct exchanges *x, int key_size) {
+    struct exchange_change c = {.action = EXCHANGE_BIND, .exchange = "amq.topic", .binding.mailbox = "orders"};
+    struct err_detail detail = {0};
+    do
+        snprintf(c.binding.key, sizeof c.binding.key, "%0*zu", key_size, x->bindings_count);
+    while (exchanges_change(x, &c, &detail) == ERR_OK);
+    return detail;
+}
+
+Test(exchanges, an_upgraded_cluster_has_a_larger_table) {
+    struct exchanges x = {0}, copy = {0};
+    struct encoder e = {0};
+    cr_expect(strstr(fill(&x, 36).text, "at most 300000"));
+    cr_expect_eq(x.count + x.bindings_count, EXCHANGES_ITEMS_MAX);
+    exchanges_free(&x);
+    cr_expect_eq(fill(&x, EXCHANGE_KEY_BYTES_MAX).code, ERR_FULL);
+    cr_expect_leq(x.bytes, EXCHANGES_BYTES_MAX);
+    exchanges_encode_at(&x, RELEASE_LEVEL, &e);
+    struct decoder d = decoder_of(e.data, e.size);
+    cr_expect(exchanges_decode(&d, &copy) && copy.memory == x.memory);
+    encoder_free(&e);
+    exchanges_free(&copy);
     exchanges_free(&x);
 }
