@@ -22,16 +22,16 @@ class News(harness.Case):
         channel.confirm_delivery()
         return channel
 
-    def sent_bytes(self):
-        """Of the controller and the gateway, which update their counters from time to time."""
+    def gateway_bytes(self):
+        """Received and sent. The gateway updates these counters from time to time."""
         def read():
-            return [self.cluster.nodes[0].metric('mailroom_sent_bytes_total', role=role)
-                    for role in ('controller', 'gateway')]
+            return sum(self.cluster.nodes[0].metric(f'mailroom_{way}_bytes_total', role='gateway')
+                       for way in ('received', 'sent'))
 
         old = read()
-        self.cluster.cli('user list')  # both send something
-        harness.until(lambda: all(now > then for now, then in zip(read(), old)), 'new counters')
-        return sum(read())
+        self.cluster.cli('user list')
+        harness.until(lambda: read() > old, 'new counters')
+        return read()
 
     def test_a_bind_sends_less_than_the_table_and_holds_for_idle_publishers(self):
         admin = self.channel()
@@ -51,7 +51,7 @@ class News(harness.Case):
             with self.assertRaises(pika.exceptions.UnroutableError):
                 publisher.basic_publish('amq.direct', long_key(0), b'', mandatory=True)
         table = BINDINGS * len(long_key(0))
-        self.assertLess(self.sent_bytes(), 50 * table)
+        self.assertLess(self.gateway_bytes(), 50 * table)
 
     def test_a_publisher_follows_changes_of_its_rights_and_of_bindings_that_it_may_not_see(self):
         admin, user = self.channel(), self.cluster.user('limited', '--publish mine --publish front')
