@@ -451,7 +451,7 @@ void shard_turn(struct shard *s) {
     s->pumped_count = 0;
     free_forgotten(s);
     if (s->lease_wanted)
-        peers_confirm(s);
+        peers_send_confirms(s);
     /* Send what the turn has collected. Followers first, because commits wait for them. */
     for (struct peer *p = s->peers; p; p = p->hh.next)
         if (p->link)

@@ -302,6 +302,9 @@ struct peer *peers_find(struct shard *s, member_t member);
 void peers_up(struct shard_link *l, struct peer *p); /* replaces the previous link, if any */
 void peers_down(struct shard_link *l);
 void peers_confirm(struct shard *s); /* call every SHARD_CONFIRM_US */
+/* The partition's other replicas are asked at the end of this turn, by peers_send_confirms. */
+void peers_want_lease(const struct hosted_partition *h);
+void peers_send_confirms(struct shard *s);
 /* Log entries that the slowest follower of a partition led here has not stored. */
 uint64_t peers_lag(const struct shard *s);
 /* for the files of this folder */

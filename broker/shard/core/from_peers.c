@@ -198,15 +198,25 @@ bool wants_lease(const struct hosted_partition *h) {
            mailbox_leading(h->partition->mailbox);
 }
 
+void peers_want_lease(const struct hosted_partition *h) {
+    for (struct peer *p = h->shard->peers; p; p = p->hh.next)
+        if (in_sets(h, p->member))
+            p->confirming = h->shard->lease_wanted = true;
+}
+
 void peers_confirm(struct shard *s) {
+    for (struct peer *p = s->peers; p; p = p->hh.next)
+        p->confirming = false;
+    for (size_t i = 0; i < s->active_count && s->peers; i++)
+        if (wants_lease(s->active[i]))
+            peers_want_lease(s->active[i]);
+    peers_send_confirms(s);
+}
+
+void peers_send_confirms(struct shard *s) {
     Mr__Confirm m = MR__CONFIRM__INIT;
     m.sent_at = shard_now(s);
     s->lease_wanted = false;
-    for (struct peer *p = s->peers; p; p = p->hh.next)
-        p->confirming = false;
-    for (size_t i = 0; i < s->active_count; i++)
-        for (struct peer *p = wants_lease(s->active[i]) ? s->peers : NULL; p; p = p->hh.next)
-            p->confirming |= in_sets(s->active[i], p->member);
     for (struct peer *p = s->peers; p; p = p->hh.next) {
         m.extension_us = p->extension_wanted;
         if (p->confirming && p->link)

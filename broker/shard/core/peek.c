@@ -277,5 +277,5 @@ void peek_partition(struct shard_link *l, struct hosted_partition *h, const Mr__
         return;
     }
     DL_APPEND(l->shard->peeks, p);
-    l->shard->lease_wanted = true;
+    peers_want_lease(h);
 }
