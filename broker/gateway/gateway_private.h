@@ -37,7 +37,7 @@ enum {
     SESSION_SETTLE_ITEMS_MAX = 65536, /* in one frame */
     SESSION_LOOKUPS_MAX = 1024,       /* mailboxes whose loads are sent to a session */
     SESSION_CONSUMERS_MAX = 16384,    /* the amqp process has one session for all connections of a user */
-    SESSION_REQUESTS_MAX = 256,       /* administration in progress */
+    SESSION_REQUESTS_MAX = 1024,      /* administration in progress; the library sends no more */
     SHARD_PEEKS_MAX = 8,              /* without a reply: for each, a shard copies 1 MiB within one turn */
     RESPONSE_FRAME_BYTES = 1048576,   /* lists that are longer than this continue in the next frame */
     RESPONSES_QUEUED_MAX = 50331648,  /* bytes; 3/4 of the session's send queue. Longer lists are refused */
