@@ -36,7 +36,7 @@ static int remove_exchange(struct cli *cli, char **argv) {
 /* Such a binding matches other messages than its author expects. */
 static void warn_if_ignored(const struct cli *cli, const mr_binding_options *o) {
     const mr_exchange_list *all = NULL;
-    mr_exchanges(cli->client, 0, MR_TIMEOUT_DEFAULT, &all, NULL);
+    mr_binding_find(cli->client, o, MR_TIMEOUT_DEFAULT, &all, NULL);
     for (size_t i = 0; all && i < all->count; i++) {
         const mr_exchange *x = all->exchanges[i];
         if (strcmp(x->name, o->exchange) != 0)

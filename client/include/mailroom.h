@@ -1325,6 +1325,10 @@ typedef struct mr_binding_options {
     size_t headers_count;
 } mr_binding_options;
 
+/* Like mr_exchanges, but at a cost that does not depend on other bindings: the list has the exchange, and
+ * its bindings with this key and target (NULL: none). Nodes of earlier releases list everything. */
+MR_API int mr_binding_find(mr_client *client, const mr_binding_options *options, int64_t timeout_ms,
+                           const mr_exchange_list **list, mr_error *error);
 /* Add or remove a binding. When these return, publishers on all nodes use the change. */
 MR_API int mr_binding_add(mr_client *client, const mr_binding_options *options, int64_t timeout_ms,
                           mr_error *error);

@@ -49,8 +49,4 @@ int info_read(Mr__Request__WhatCase what_case, Mr__Response *response, void *out
 
 void peeked_attributes(struct info *info, const Mr__PeekedMessage *in, mr_peeked *out);
 
-/* mr_exchanges, for the part of the table that `what` names. */
-int exchanges_list(mr_client *c, Mr__ExchangeList *what, int64_t timeout_ms, const mr_exchange_list **list,
-                   mr_error *error);
-
 #endif

@@ -46,8 +46,8 @@ static void show(struct info *info, const struct exchanges *table) {
     *out = (mr_exchange_list){table->version, table->count, (const mr_exchange *const *)exchanges};
 }
 
-int exchanges_list(mr_client *c, Mr__ExchangeList *what, int64_t timeout_ms, const mr_exchange_list **list,
-                   mr_error *error) {
+static int exchanges_list(mr_client *c, Mr__ExchangeList *what, int64_t timeout_ms,
+                          const mr_exchange_list **list, mr_error *error) {
     struct exchanges table = {0};
     Mr__Response *response = NULL;
     struct encoder joined = {0};
@@ -82,6 +82,23 @@ int exchanges_list(mr_client *c, Mr__ExchangeList *what, int64_t timeout_ms, con
 int mr_exchanges(mr_client *c, uint64_t version, int64_t timeout_ms, const mr_exchange_list **list,
                  mr_error *error) {
     return exchanges_list(c, NEW(exchange_list, .version = version), timeout_ms, list, error);
+}
+
+int mr_binding_find(mr_client *c, const mr_binding_options *options, int64_t timeout_ms,
+                    const mr_exchange_list **list, mr_error *error) {
+    Mr__ExchangeList what = MR__EXCHANGE_LIST__INIT;
+    mr_binding_options o;
+    if (list)
+        *list = NULL;
+    int code = options_copy(&o, sizeof o, options, "options", error);
+    if (code == MR_OK)
+        code = name_check("exchange", o.exchange, error);
+    if (code != MR_OK)
+        return code;
+    what.exchange = (char *)(uintptr_t)o.exchange;
+    what.key = (char *)(uintptr_t)(o.key ? o.key : "");
+    what.target = (char *)(uintptr_t)(o.target ? o.target : "");
+    return exchanges_list(c, &what, timeout_ms, list, error);
 }
 
 /* later: as in call_change. */

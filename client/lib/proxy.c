@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/lib/proxy.h"
 
-#include "client/lib/admin.h"
 #include "client/lib/publish.h"
 
 int proxy_publish(mr_client *client, struct proxy_account *account, const char *exchange, const char *name,
@@ -36,15 +35,6 @@ bool proxy_would_wait(mr_client *client, const char *exchange, const char *name)
     bool waits = !session_is_open(client) || router_would_wait(client, exchange, name);
     client_unlock(client);
     return waits;
-}
-
-int proxy_bindings(mr_client *client, const mr_binding_options *binding, int64_t timeout_ms,
-                   const mr_exchange_list **list, mr_error *error) {
-    Mr__ExchangeList what = MR__EXCHANGE_LIST__INIT;
-    what.exchange = (char *)(uintptr_t)binding->exchange;
-    what.key = (char *)(uintptr_t)binding->key;
-    what.target = (char *)(uintptr_t)binding->target;
-    return exchanges_list(client, &what, timeout_ms, list, error);
 }
 
 bool proxy_is_stalled(mr_client *client) {

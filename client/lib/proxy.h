@@ -32,11 +32,6 @@ MR_API void proxy_await_verdict(mr_client *client, int64_t ms);
 /* True if such a message would probably wait for long. It is routed without its headers. */
 MR_API bool proxy_would_wait(mr_client *client, const char *exchange, const char *name);
 
-/* Like mr_exchanges, but the list need only have the binding's exchange, and of its bindings those with that
- * key and target. So the cost does not depend on the others. */
-MR_API int proxy_bindings(mr_client *client, const mr_binding_options *binding, int64_t timeout_ms,
-                          const mr_exchange_list **list, mr_error *error);
-
 /* True while the client has no gateway, or has just found that some mailbox does not take its messages. */
 MR_API bool proxy_is_stalled(mr_client *client);
 

@@ -50,8 +50,8 @@ static void on_mismatch(struct change *x) {
     const struct connection *c = x->call.all->connection;
     const mr_exchange_list *list = NULL;
     mr_error cause = x->call.error;
-    const mr_binding_options none = {.exchange = o->name, .key = "", .target = ""};
-    if (proxy_bindings(x->call.client, &none, MR_TIMEOUT_DEFAULT, &list, &x->call.error) != MR_OK)
+    const mr_binding_options none = {.struct_size = sizeof none, .exchange = o->name};
+    if (mr_binding_find(x->call.client, &none, MR_TIMEOUT_DEFAULT, &list, &x->call.error) != MR_OK)
         return;
     const mr_exchange *has = find(list, o->name);
     const char *differs = o->alternate ? "alternate-exchange" : NULL;
@@ -114,7 +114,7 @@ static int change_binding(struct change *x,
     const mr_exchange_list *list = NULL;
     amqp_bytes_t name = bytes_text(x->exchange.declared);
     if ((x->binding.headers_count || x->binding.match_any) &&
-        proxy_bindings(x->call.client, &x->binding, MR_TIMEOUT_DEFAULT, &list, &x->call.error) != MR_OK)
+        mr_binding_find(x->call.client, &x->binding, MR_TIMEOUT_DEFAULT, &list, &x->call.error) != MR_OK)
         return x->call.error.code;
     const mr_exchange *exchange = find(list, x->exchange.stored);
     if (exchange ? exchange->type != MR_EXCHANGE_HEADERS

@@ -270,7 +270,7 @@ static uint32_t each_binding(struct topology_request *r, binding_visit *visit) {
     mr_binding_options o;
     uint32_t count = 0;
     if (binding_of(r, &o) == MR_OK)
-        proxy_bindings(r->client, &o, WAIT, &all, &r->error);
+        mr_binding_find(r->client, &o, WAIT, &all, &r->error);
     for (size_t i = 0; all && i < all->count; i++) {
         const mr_exchange *x = all->exchanges[i];
         for (size_t k = 0; k < x->bindings_count && strcmp(x->name, o.exchange) == 0; k++) {
