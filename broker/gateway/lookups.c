@@ -87,7 +87,8 @@ void on_lookup(void *ctx, struct link *link, const void *header, struct body *bo
     struct map_resolved name;
     struct map_mailbox *box = map_resolve(&s->gateway->map, m->mailbox, &name);
     enum err code = ERR_OK;
-    /* Any right is enough. The denial names the one that a publisher lacks, also if the mailbox is missing. */
+    /* Any right is enough. The denial names the one that a publisher lacks, also if the mailbox is missing.
+     */
     if (m->exchange[0] || rights_lack(s, RIGHTS_ALL, name.mailbox, NULL))
         code = rights_publish(s, m->exchange, name.mailbox, text);
     if (!code)
@@ -124,12 +125,14 @@ void on_lookup(void *ctx, struct link *link, const void *header, struct body *bo
     free(info.loads);
 }
 
-/* A client of release 0.1 does not follow a mailbox that was created again, so the gateway does that for it. */
+/* A client of release 0.1 does not follow a mailbox that was created again, so the gateway does that for it.
+ */
 struct map_mailbox *session_mailbox(const struct session *s, uint64_t id) {
     struct map_mailbox *box = map_find_id(&s->gateway->map, id);
     const struct lookup *old = !box && link_level(s->link) < LEVEL_JOBS ? lookup_find(s, id) : NULL;
     struct map_mailbox *now = old ? map_find(&s->gateway->map, old->name) : NULL;
-    if (now && now->partition_count == old->partitions && (old->partitions == 1 || now->settings.route != ROUTE_KEY))
+    if (now && now->partition_count == old->partitions &&
+        (old->partitions == 1 || now->settings.route != ROUTE_KEY))
         return now;
     return box;
 }

@@ -5,8 +5,8 @@
  * committed before the question. One such round serves all frames that arrived before it began. Only then is
  * the answer "not found". Before that, a frame is handled again only if its own mailbox changes.
  *
- * A reply that is late is a sign of overload, and retries would add to it. So the frames go on waiting, and the
- * reply counts even if later rounds have begun.
+ * A reply that is late is a sign of overload, and retries would add to it. So the frames go on waiting, and
+ * the reply counts even if later rounds have begun.
  *
  * Below LEVEL_JOBS, controllers cannot answer that, and a frame waits for SESSION_PARKED_US instead.
  */
@@ -58,7 +58,7 @@ static bool is_certain(const struct gateway *g, const struct parked *p) {
 }
 
 static bool is_overdue(const struct gateway *g, const struct parked *p) {
-    usec_t wait = !g->map.confirmed ? SESSION_CONFIRM_US
+    usec_t wait = !g->map.confirmed   ? SESSION_CONFIRM_US
                   : g->parked.failing ? SESSION_CATCH_UP_US
                                       : SESSION_OVERLOAD_US;
     return p->arrived + wait <= loop_now(g->loop);
@@ -67,7 +67,8 @@ static bool is_overdue(const struct gateway *g, const struct parked *p) {
 /* NULL: too many wait. */
 static struct parked *park(struct session *s, struct body *body) {
     struct gateway *g = s->gateway;
-    size_t extra = s->parked_count < SESSION_PARKED_ANY_SIZE ? 0 : sizeof(struct parked) + s->frame->header_size;
+    size_t extra =
+        s->parked_count < SESSION_PARKED_ANY_SIZE ? 0 : sizeof(struct parked) + s->frame->header_size;
     if (s->parked_count >= SESSION_PARKED_MAX || g->parked.extra_bytes + extra > g->window_bytes)
         return NULL;
     struct parked *p = xcalloc(1, sizeof *p);
@@ -104,7 +105,8 @@ bool session_park(struct session *s, uint64_t awaited, struct body *body, enum e
     return true;
 }
 
-/* With `handle`, the frame is handled as if it had just arrived. If it is parked again, it keeps its place. */
+/* With `handle`, the frame is handled as if it had just arrived. If it is parked again, it keeps its place.
+ */
 static void unpark(struct gateway *g, struct parked *p, bool handle) {
     struct session *s = p->session;
     struct frame frame = {
@@ -165,8 +167,8 @@ void parked_forget_session(struct session *s) {
 void parked_turn(struct gateway *g) {
     struct parked_frames *t = &g->parked;
     Mr__Empty empty = MR__EMPTY__INIT;
-    if (!t->all || t->all->prev->round <= t->rounds_done || g->map.level < LEVEL_JOBS || !g->controller_link ||
-        loop_now(g->loop) < t->next_round_at)
+    if (!t->all || t->all->prev->round <= t->rounds_done || g->map.level < LEVEL_JOBS ||
+        !g->controller_link || loop_now(g->loop) < t->next_round_at)
         return;
     t->rounds_started++;
     t->next_round_at = loop_now(g->loop) + SESSION_CATCH_UP_US;

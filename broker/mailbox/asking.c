@@ -2,9 +2,9 @@
 /*
  * Asking the gateways for credit (READY), waiting for it, and returning what was not used.
  *
- * If a queue has few consumers, READY asks all that a gateway has. With many, each would lend credit for every
- * message, and get it back. So READY then names the consumer whose credit is needed, or asks for any: the gateway
- * takes as many as the messages need, in turn (gateway/core/consumers.h).
+ * If a queue has few consumers, READY asks all that a gateway has. With many, each would lend credit for
+ * every message, and get it back. So READY then names the consumer whose credit is needed, or asks for any:
+ * the gateway takes as many as the messages need, in turn (gateway/core/consumers.h).
  */
 #include <utlist.h>
 
@@ -133,7 +133,8 @@ void asking_reset(struct consumer *c) {
     stop_expecting(c);
 }
 
-/* Asks up to `most` consumers with a priority above this: the highest first, then those that got the fewest. */
+/* Asks up to `most` consumers with a priority above this: the highest first, then those that got the fewest.
+ */
 static void expect(struct queue *q, int64_t above, uint64_t most) {
     uint64_t sharers = q->unasked.count;
     for (struct heap_node *n; most && (n = heap_first(&q->unasked)) && -n->key > above;) {

@@ -16,8 +16,9 @@ void __wrap_session_handle(struct session *s, const struct frame *frame) {
 
 /* Adds a mailbox with two partitions. Their ids start at ten times its own. */
 static void add_mailbox(struct world *w, uint64_t id, const char *name, enum route route) {
-    Mr__MapPartition *parts[] = {NEW(map_partition, .id = 10 * id, .leader = 11, .epoch = 1),
-                                 NEW(map_partition, .id = 10 * id + 1, .number = 1, .leader = 11, .epoch = 1)};
+    Mr__MapPartition *parts[] = {
+        NEW(map_partition, .id = 10 * id, .leader = 11, .epoch = 1),
+        NEW(map_partition, .id = 10 * id + 1, .number = 1, .leader = 11, .epoch = 1)};
     SEND(w->controller.link, map, .version = 7, .level = LEVEL_JOBS,
          .mailboxes = ONE(map_mailbox, .id = id, .name = (char *)(uintptr_t)name,
                           .settings = NEW(settings, .partitions = 2, .route = route,
