@@ -3,7 +3,7 @@
 #include "gateway/gateway_private.h"
 #include "world.h"
 
-enum { POOL = 6, POOL_P0 = 60, IDLE = WORLD_CLIENTS - 1 };
+enum { POOL = 6, POOL_P0 = 60 };
 
 static unsigned handled_again; /* parked frames; the linker sends the calls of parked.c here */
 
@@ -69,9 +69,11 @@ STORY(loads, reach_a_publisher_that_was_idle_before_its_turn, world_ready()) {
     connect_all(w, "pool");
     run_until_idle(w);
     map_load(&w->gateway->map, POOL_P0, 9000);
-    map_loads_sent(&w->gateway->map, map_find_id(&w->gateway->map, POOL)); /* nobody's turn comes */
-    SEND_WITH(body, w->clients[IDLE].link, publish, .request = 2, .mailbox_id = POOL);
-    UNTIL(w->loop, w->clients[IDLE].loads);
+    struct session *s = w->gateway->sessions;
+    uint64_t before = loop_stats(w->loop)->frames_out;
+    on_publish(s, s->link, NEW(publish, .request = 2, .mailbox_id = POOL), body);
+    cr_assert_eq(loop_stats(w->loop)->frames_out - before, 1);
+    UNTIL(w->loop, w->clients[0].loads);
     body_drop(body);
 }
 
