@@ -71,7 +71,7 @@ STORY(loads, reach_a_publisher_that_was_idle_before_its_turn, world_ready()) {
     map_load(&w->gateway->map, POOL_P0, 9000);
     struct session *s = w->gateway->sessions;
     uint64_t before = loop_stats(w->loop)->frames_out;
-    on_publish(s, s->link, NEW(publish, .request = 2, .mailbox_id = POOL), body);
+    on_publish(s, s->link, NEW(publish, .request = 2, .mailbox_id = POOL, .exchange = ""), body);
     cr_assert_eq(loop_stats(w->loop)->frames_out - before, 1);
     UNTIL(w->loop, w->clients[0].loads);
     body_drop(body);
