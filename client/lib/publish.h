@@ -87,7 +87,8 @@ void finds_tick(struct mailbox *m, usec_t now);
 void lane_push(struct mailbox *m, struct lane *lane, struct batch *b, bool first);
 void lane_remove(struct batch *b);
 bool lane_ready(const struct mailbox *m, const struct lane *lane);
-void mailbox_watch_fresh(struct mailbox *m); /* messages do not wait for long behind batches without a reply */
+/* Set the timer that keeps messages from waiting long behind batches without a reply. */
+void mailbox_watch_fresh(struct mailbox *m);
 void mailbox_dirty(struct mailbox *m);
 void partition_remove(struct batch *b); /* from its queue and the requests */
 /* Replace a batch by two at the front of the lane: its first `most` messages, and the others. Abandoned
