@@ -222,7 +222,7 @@ struct confirmation {
     usec_t deadline;
 };
 
-/* What passes the table of exchanges on: routes.c and views.c. */
+/* State for sending the table of exchanges to clients (routes.c and views.c). */
 struct routing {
     uint64_t changes;             /* rises when the table or the users change */
     struct exchange_news news;    /* from the controller, while incomplete */

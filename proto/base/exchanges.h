@@ -150,7 +150,7 @@ enum err exchanges_change_at(struct exchanges *x, const struct exchange_change *
                              struct err_detail *detail);
 /* True: the change adds something that only fits into a table from LEVEL_SAFETY on. */
 bool exchanges_outgrow_small(const struct exchanges *x, const struct exchange_change *c);
-/* What a node's copies take: one for each shard, the controller, the gateway and the amqp process. */
+/* Memory of a node's copies: one for each shard, the controller, the gateway and the amqp process. */
 uint64_t exchanges_node_memory(const struct exchanges *x, unsigned shards);
 /* Adds or removes what the edit names, without checks and without further effects. CREATE replaces the
  * exchange by an empty one. binding.foreign is kept; with CREATE, it describes the exchange. The version

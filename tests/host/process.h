@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What the programs of this folder share: failing, and counting what the process holds. */
+/* Helpers for the programs of this folder: failing a test, and counting the process's resources. */
 #ifndef MAILROOM_TESTS_HOST_PROCESS_H
 #define MAILROOM_TESTS_HOST_PROCESS_H
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What the library tells a program: notices, counters, the result of closing, and the texts of timeouts. */
+/* Notices, counters, the result of closing, and the texts of timeouts. */
 #include <criterion/criterion.h>
 #include <stdatomic.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What clients that route get of the table of exchanges, and when the gateway confirms a change. */
+/* The exchanges that the gateway sends to each client, and its confirmation of changes. */
 #include <stdio.h>
 #include <string.h>
 
