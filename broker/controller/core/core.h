@@ -68,6 +68,7 @@ struct controller_link {
     /* The gateway and own shards: metadata indexes of the exchanges that were sent, and that are in use. */
     uint64_t exchanges_sent, exchanges_used;
     usec_t confirm_by;
+    usec_t unreached_until; /* end of a lease that an own shard had when its link ended; 0: it has confirmed */
     uint64_t table_version; /* of the exchanges, as sent to them */
     struct controller_link *next, *previous;
 };
@@ -478,6 +479,8 @@ void node_events_changed(struct controller *c, const struct metadata_changes *m)
 void node_events_detected(struct controller *c, const struct detector_change *d);
 void node_events_lead(struct controller *c, uint64_t epoch);
 void node_events_tick(struct controller *c);
+/* When this process learned that the node has left. */
+usec_t node_events_left_at(struct controller *c, const struct metadata_node *n);
 
 /* ---- requests.c ---- */
 controller_handler on_propose, on_propose_reply;

@@ -96,6 +96,7 @@ void exchanges_turn(struct controller *c) {
 
 void on_applied(struct controller_link *from, const void *message, struct body *body) {
     const Mr__Applied *m = message;
+    from->unreached_until = 0;
     if (m->confirm > from->exchanges_used)
         from->exchanges_used = m->confirm;
 }

@@ -11,6 +11,8 @@
  * A lease is longer than an election, so publishers do not notice a change of the controller. A node that
  * fails delays the confirmation of changes until its lease has ended.
  */
+#include <string.h>
+
 #include "controller/core/core.h"
 #include "testing/mutation.h"
 
@@ -58,24 +60,35 @@ static bool all_connected(struct controller *c) {
     return gateway;
 }
 
+static bool shard_unreached(struct controller *c) {
+    SHARDS_EACH(c, s) {
+        if (controller_now(c) < s->link.unreached_until)
+            return true;
+    }
+    return false;
+}
+
 uint64_t leases_index(struct controller *c) {
     usec_t now = controller_now(c);
-    if ((now >= c->inherited_until || all_connected(c)) && now >= c->orphaned_until)
+    if ((now >= c->inherited_until || all_connected(c)) && now >= c->orphaned_until && !shard_unreached(c))
         c->leases_index = exchanges_visible_index(c);
     return c->leases_index;
 }
 
 /* ---- the leases of all nodes, at the leading controller ---- */
 
-static bool may_have_older(struct controller *c, const struct peer *p, const struct request *r) {
-    const struct metadata_node *n = metadata_node_named(c->metadata, p->name);
-    if (!n || (n->state == NODE_LEFT && !p->caught_up_at) ||
-        (p->heartbeat && p->heartbeat->leases_index >= r->leases_index))
+/* A node that has left gets no further lease (on_propose). */
+static bool may_have_older(struct controller *c, const struct metadata_node *n, const struct request *r) {
+    const struct peer *p = controllers_named(c, n->info.name);
+    const Mr__Heartbeat *heard = p ? p->heartbeat : NULL;
+    if (strcmp(n->info.name, c->config->node) == 0 || (heard && heard->leases_index >= r->leases_index))
         return false;
     usec_t length = config_routes_lease(c->config);
-    if (p->heartbeat && p->heartbeat->lease_us > length)
-        length = p->heartbeat->lease_us;
-    usec_t renewed = p->caught_up_at > c->led_since ? p->caught_up_at : c->led_since;
+    if (heard && heard->lease_us > length)
+        length = heard->lease_us;
+    usec_t renewed = p && p->caught_up_at > c->led_since ? p->caught_up_at : c->led_since;
+    if (n->state == NODE_LEFT)
+        renewed = node_events_left_at(c, n);
     return controller_now(c) - (renewed < r->applied_at ? renewed : r->applied_at) < length;
 }
 
@@ -85,8 +98,8 @@ bool leases_follow(struct controller *c, const struct request *r) {
     if (leases_index(c) < r->leases_index &&
         controller_now(c) - r->applied_at < config_routes_lease(c->config))
         return false;
-    PEERS_EACH(c, p) {
-        if (may_have_older(c, p, r))
+    for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++) {
+        if (may_have_older(c, metadata_node_at(c->metadata, i), r))
             return false;
     }
     return true;

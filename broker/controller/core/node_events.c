@@ -15,7 +15,7 @@ struct node_seen {
     enum node_state state;
     member_t controller; /* 0: not seen yet */
     bool lost;
-    usec_t lost_at, silent;
+    usec_t lost_at, silent, left_at;
     bool emptied; /* drained: holds no partitions */
 };
 
@@ -59,8 +59,14 @@ static void node_changed(struct controller *c, const struct metadata_node *n, bo
         report_state(c, n);
     s->emptied = s->emptied && s->state == n->state;
     s->lost = s->lost && n->state != NODE_LEFT;
+    if (n->state == NODE_LEFT && (s->state != NODE_LEFT || s->controller != n->info.controller))
+        s->left_at = controller_now(c);
     s->state = n->state;
     s->controller = n->info.controller;
+}
+
+usec_t node_events_left_at(struct controller *c, const struct metadata_node *n) {
+    return seen_node(c, n)->left_at;
 }
 
 void node_events_changed(struct controller *c, const struct metadata_changes *m) {

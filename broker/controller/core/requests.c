@@ -361,6 +361,11 @@ void on_propose(struct controller_link *l, const void *message, struct body *non
         requests_change(c, &terms, command);
         body_drop(command);
     } else if (!m->recover_mailbox[0] && !m->recover_node[0]) {
+        const struct metadata_node *n = metadata_node_named(c->metadata, l->peer->name);
+        if (m->renews && n && n->state == NODE_LEFT) {
+            controller_refuse(l, m->request, ERR_DENIED, "this node was removed from the cluster");
+            return;
+        }
         l->peer->caught_up_at = controller_now(c);
         requests_catch_up(c, &terms);
     } else {

@@ -419,6 +419,8 @@ bool shards_up(struct shard_peer *s, struct link *link, member_t member, uint32_
     }
     if (s->own || c->leads)
         send_all_records(c, s);
+    if (controller_now(c) < s->link.unreached_until)
+        SEND(s->link.link, records, .confirm = metadata_index(c->metadata));
     if (c->leads) {
         SEND(s->link.link, lead, .term = replica_epoch(c->replica));
         control_member(c->control, s->member, DETECTOR_UP, controller_now(c), &c->control_effects);
@@ -438,6 +440,8 @@ bool shards_up(struct shard_peer *s, struct link *link, member_t member, uint32_
 void shards_down(struct shard_peer *s) {
     s->link.link = NULL;
     s->link.confirm_by = 0;
+    if (s->own) /* it may only hang, and use its table again later */
+        s->link.unreached_until = s->link.controller->lease_until;
     s->behind_known = false;
     outbox_free(&s->seals);
     s->seals = (struct outbox){0};
