@@ -9,6 +9,8 @@ bool choice_awaits_majority(struct process *leader, uint64_t partition, const ch
     const struct dispatcher *d = first ? first->mailbox->dispatcher : NULL;
     const struct queue *q = d ? queue_find(d, subscription) : NULL;
     const struct consumer *c = q ? consumer_find(q, id) : NULL;
+    if (!d) /* it has restarted, and no longer leads */
+        return true;
     return c && !c->choice &&
            (c->eligible_after > d->proposals.committed || process_now(leader) >= d->allowed_until);
 }
