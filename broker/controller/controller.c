@@ -131,7 +131,7 @@ static void on_beat(struct loop_timer *timer) {
     memory_tick();
     loop_count(p->loop);
     counters_set(COUNTER_links, loop_stats(p->loop)->links);
-    loop_timer_start(p->loop, timer, loop_now(p->loop) + child_beat_interval(p->child));
+    loop_timer_start_lazy(p->loop, timer, child_beat_interval(p->child));
 }
 
 static void on_tick(struct loop_timer *timer) {

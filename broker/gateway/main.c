@@ -54,7 +54,7 @@ static void on_beat(struct loop_timer *timer) {
         (struct gateway_process *)((char *)timer - offsetof(struct gateway_process, beat));
     memory_tick();
     security_remind(&p->security);
-    loop_timer_start(p->loop, timer, loop_now(p->loop) + child_beat_interval(p->child));
+    loop_timer_start_lazy(p->loop, timer, child_beat_interval(p->child));
 }
 
 static void on_stopped(void *ctx) {

@@ -87,8 +87,14 @@ static void on_dialer_down(void *ctx, struct dialer *dialer, const struct link_e
     links_remove(l);
 }
 
+/* MEMBERS is sent when a shard has returned, so each link is checked once after it. */
+static bool is_unused(void *ctx) {
+    const struct process_peer *p = ctx;
+    return !p->peer.shares && link_heard(dialer_link(p->dialer)) > p->listed_at;
+}
+
 static const struct dialer_handlers dialer_calls = {
-    .up = on_dialer_up, .frame = on_dialer_frame, .down = on_dialer_down};
+    .up = on_dialer_up, .frame = on_dialer_frame, .down = on_dialer_down, .unused = is_unused};
 
 static void add_peer(struct shard_process *process, const Mr__MemberAddress *m) {
     struct shard *s = &process->shard;
@@ -102,6 +108,7 @@ static void add_peer(struct shard_process *process, const Mr__MemberAddress *m) 
         peers_add(s, &p->peer);
     }
     snprintf(p->node, sizeof p->node, "%s", m->node);
+    p->listed_at = loop_now(process->loop);
     p->peer.sibling = strcmp(m->node, process->config->node) == 0;
     bool moved = strcmp(p->url, url) != 0;
     memcpy(p->url, url, sizeof url);

@@ -128,7 +128,7 @@ static void on_beat(struct loop_timer *timer) {
         counters_set(COUNTER_replication_lag_entries, peers_lag(&p->shard));
         p->counted_at = loop_now(p->loop);
     }
-    loop_timer_start(p->loop, timer, loop_now(p->loop) + child_beat_interval(p->child));
+    loop_timer_start_lazy(p->loop, timer, child_beat_interval(p->child));
 }
 
 /* One timer does all of it, so that the process wakes up rarely. */
@@ -151,7 +151,10 @@ static void on_tick(struct loop_timer *timer) {
         p->resting = !rlogs_reclaim(&s->logs) && p->settled && shard_idle(s);
         disk_statistics(p);
     }
-    loop_timer_start(p->loop, timer, now + (p->resting ? PROCESS_REST_US : SHARD_CONFIRM_US));
+    if (p->resting)
+        loop_timer_start_lazy(p->loop, timer, PROCESS_REST_US);
+    else
+        loop_timer_start(p->loop, timer, now + SHARD_CONFIRM_US);
 }
 
 static void start_timers(struct shard_process *p) {

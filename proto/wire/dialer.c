@@ -170,7 +170,8 @@ static void on_watch(struct loop_timer *timer) {
         on_down(dialer, &end);
         return;
     }
-    if (!asked && silence > dialer->options.silent / DIALER_QUIET) {
+    bool unused = dialer->options.handlers->unused && dialer->options.handlers->unused(dialer->options.ctx);
+    if (!asked && !unused && silence > dialer->options.silent / DIALER_QUIET) {
         Mr__Ping ping = MR__PING__INIT;
         ping.sent_at = dialer->pinged_at = loop_now(dialer->loop);
         frame_send_ping(dialer->link, &ping, NULL, 0);

@@ -44,6 +44,8 @@ struct dialer_handlers {
     void (*down)(void *ctx, struct dialer *dialer, const struct link_end *end, bool was_up);
     /* No link has been established for DIALER_OUTAGE_USEC. Called again when the cause changes. */
     void (*outage)(void *ctx, const char *url, const char *why);
+    /* True: nothing depends on the link yet. With `asks`, it gets no PING then, and may stay silent. */
+    bool (*unused)(void *ctx);
 };
 
 struct dialer_options {

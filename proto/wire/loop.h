@@ -53,6 +53,7 @@ void loop_ticket_post(struct loop_ticket *t, uint64_t number); /* from one other
 /* A timer, embedded in its owner and initially zeroed. Each start fires it once. */
 struct loop_timer {
     usec_t at;
+    usec_t from; /* the earliest time to fire; before `at` only for loop_timer_start_lazy */
     size_t slot; /* position in the loop's heap, from 1; 0: not started */
     void (*fire)(struct loop_timer *timer);
 };
@@ -125,6 +126,8 @@ void loop_post(struct loop *loop, struct loop_event *event);
 
 /* Start or move a timer. It fires in the next turn at the earliest. */
 void loop_timer_start(struct loop *loop, struct loop_timer *timer, usec_t at);
+/* For periodic work. It fires within `period`, and in its second half if the loop wakes up anyway. */
+void loop_timer_start_lazy(struct loop *loop, struct loop_timer *timer, usec_t period);
 void loop_timer_stop(struct loop *loop, struct loop_timer *timer);
 /* The first multiple of `period` after `at`. Periodic timers that use it share their wake-ups. */
 static inline usec_t loop_grid(usec_t at, usec_t period) {

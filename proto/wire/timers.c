@@ -37,9 +37,14 @@ void loop_timer_start(struct loop *loop, struct loop_timer *timer, usec_t at) {
     loop_timer_stop(loop, timer);
     if (at <= loop->now)
         at = loop->now + 1;
-    timer->at = at;
+    timer->at = timer->from = at;
     xgrow(&loop->heap, &loop->heap_capacity, loop->timers + 2, sizeof *loop->heap);
     sift_up(loop, timer, ++loop->timers);
+}
+
+void loop_timer_start_lazy(struct loop *loop, struct loop_timer *timer, usec_t period) {
+    loop_timer_start(loop, timer, loop->now + period);
+    timer->from -= period / 2;
 }
 
 void loop_timer_stop(struct loop *loop, struct loop_timer *timer) {
@@ -62,7 +67,7 @@ usec_t timers_next(const struct loop *loop) {
 }
 
 void timers_fire(struct loop *loop, usec_t now) {
-    while (loop->timers && loop->heap[1]->at <= now) {
+    while (loop->timers && loop->heap[1]->from <= now) {
         struct loop_timer *timer = loop->heap[1];
         loop_timer_stop(loop, timer);
         timer->fire(timer);

@@ -104,6 +104,7 @@ struct peer {
     struct fence *fences;    /* the promises that it has sent on this link, by partition */
     bool confirming;         /* it confirms leases of partitions that are led here and have consumers */
     bool sibling;            /* on this node; set by the host */
+    bool shares;             /* a record has named both shards since the start */
     bool paused;             /* some partitions send it nothing for now */
     bool met;                /* a link to it was checked since the start */
     usec_t extended_until;   /* see peers_extension */
@@ -310,6 +311,7 @@ uint64_t peers_lag(const struct shard *s);
 /* for the files of this folder */
 void peers_effect(struct hosted_partition *h, const struct replica_effect *e);
 void peers_leading(struct hosted_partition *h); /* informs the replica which peers are disconnected */
+void peers_note_shared(const struct hosted_partition *h); /* after a new record */
 void peers_connect(struct hosted_partition *h); /* informs the replica which peers are connected */
 void peers_fence(struct hosted_partition *h);
 void peers_forget(struct shard *s, uint64_t partition); /* its mailbox is deleted */

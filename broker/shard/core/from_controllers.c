@@ -163,6 +163,7 @@ static void apply_record(struct hosted_partition *h, const Mr__PartitionRecord *
     struct shard *s = h->shard;
     bool again = record->version == h->record.version;
     h->record = *record;
+    peers_note_shared(h);
     h->settings = *settings;
     h->dead_letter_partitions = m->dead_letter_partitions;
     h->used = m->used;

@@ -373,6 +373,18 @@ const struct shard_handler from_peers[FRAME_TYPES] = {
 
 void peers_add(struct shard *s, struct peer *p) {
     HASH_ADD(hh, s->peers, member, sizeof p->member, p);
+    for (const struct hosted_partition *h = s->partitions; h && !p->shares; h = h->hh.next)
+        p->shares = in_sets(h, p->member) || replica_set_has(&h->record.learners, p->member);
+}
+
+void peers_note_shared(const struct hosted_partition *h) {
+    const struct replica_set *sets[] = {&h->record.current, &h->record.previous, &h->record.learners};
+    for (size_t k = 0; k < sizeof sets / sizeof sets[0]; k++)
+        for (uint32_t i = 0; i < sets[k]->count; i++) {
+            struct peer *p = peers_find(h->shard, sets[k]->members[i]);
+            if (p)
+                p->shares = true;
+        }
 }
 
 void peers_remove(struct shard *s, struct peer *p) {

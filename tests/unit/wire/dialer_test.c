@@ -20,6 +20,7 @@ struct events {
     const char *redirect; /* url for the next connection */
     bool free;            /* free the dialer at the next disconnection */
     bool settles;
+    unsigned unused_checks; /* so many checks find the link unused */
 };
 
 static void on_up(void *ctx, struct dialer *dialer, struct link *link) {
@@ -48,7 +49,13 @@ static void on_down(void *ctx, struct dialer *dialer, const struct link_end *end
         dialer_free(dialer);
 }
 
-static const struct dialer_handlers dialer_handlers = {.up = on_up, .frame = on_frame, .down = on_down};
+static bool is_unused(void *ctx) {
+    struct events *k = ctx;
+    return k->unused_checks && k->unused_checks--;
+}
+
+static const struct dialer_handlers dialer_handlers = {
+    .up = on_up, .frame = on_frame, .down = on_down, .unused = is_unused};
 
 static struct dialer *start_dialer(struct loop *loop, struct events *k, const char *url) {
     struct dialer_options options = {
@@ -187,6 +194,17 @@ Test(dialer, a_silent_link_is_pinged_and_then_reconnected) {
     cr_assert_eq(k.cause, LINK_END_TIMEOUT);
     cr_assert_geq(k.was_up, 1);
     UNTIL(p.loop, p.pings > 0);
+    peer_end(&p, dialer);
+}
+
+Test(dialer, an_unused_link_may_be_silent_until_it_is_used) {
+    struct peer p = {0};
+    struct events k = {.settles = true, .unused_checks = 8};
+    struct dialer *dialer = watched(&p, &k, 120 * USEC_MS);
+    UNTIL(p.loop, k.unused_checks == 0);
+    cr_assert_eq(p.pings + k.down, 0);
+    UNTIL(p.loop, k.up >= 2);
+    cr_assert_eq(k.cause, LINK_END_TIMEOUT);
     peer_end(&p, dialer);
 }
 

@@ -8,6 +8,7 @@
 
 #include "base/xalloc.h"
 #include "wire/loop_private.h"
+#include "wire/timers.h"
 
 /* --- posts ---------------------------------------------------------------- */
 
@@ -130,6 +131,19 @@ Test(loop, timers_fire_in_order_and_not_early) {
         cr_assert_eq(alarms[i].fired != 0, i % 3 != 0);
         cr_assert(i % 3 == 0 || alarms[i].fired >= alarms[i].wanted);
     }
+    loop_free(loop);
+}
+
+Test(loop, a_lazy_timer_shares_a_wake_up_in_the_second_half_of_its_period) {
+    struct loop *loop = loop_new(NULL);
+    struct alarm lazy = {.loop = loop, .timer.fire = on_alarm};
+    usec_t start = loop_now(loop), period = 1000 * USEC_S;
+    loop_timer_start_lazy(loop, &lazy.timer, period);
+    cr_assert_eq(timers_next(loop), start + period);
+    timers_fire(loop, start + period / 2 - 1);
+    cr_assert(loop_timer_started(&lazy.timer));
+    timers_fire(loop, start + period / 2);
+    cr_assert_not(loop_timer_started(&lazy.timer));
     loop_free(loop);
 }
 
