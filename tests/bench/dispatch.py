@@ -41,7 +41,7 @@ def start_worker(node: Any, queue: str, job_ms: float, prefetch: int, latencies:
 
 
 def measure(node: Any, dispatch: str, options: argparse.Namespace) -> str:
-    node.cli(f'mailbox create {dispatch} --dispatch {dispatch}')
+    node.cli(f'mailbox create {dispatch} --dispatch {dispatch} --partitions {options.partitions}')
     done = threading.Event()
     results: list[list[float]] = [[] for _ in options.workers]
     threads = [start_worker(node, dispatch, job_ms, options.prefetch, latencies, done)
@@ -68,8 +68,9 @@ def main() -> None:
     parser.add_argument('--workers', type=float, nargs='+', default=[10, 10, 10, 100], help='ms that each needs')
     parser.add_argument('--load', type=float, default=0.6, help="the rate, as a share of the workers' capacity")
     parser.add_argument('--prefetch', type=int, default=20, help='of each worker')
+    parser.add_argument('--partitions', type=int, default=1, help='of the mailbox')
     options = parser.parse_args()
-    if options.jobs < 2 or min(options.load, options.prefetch, *options.workers) <= 0:
+    if options.jobs < 2 or min(options.load, options.prefetch, options.partitions, *options.workers) <= 0:
         parser.error('expected at least 2 jobs, and values above 0')
     with harness.Cluster(1) as cluster:
         print('| dispatch | mean, ms | median, ms | p99, ms | jobs of each worker |\n| --- | --- | --- | --- | --- |')

@@ -510,6 +510,20 @@ static bool lend_round(struct consumers *t, struct consumer *c,
     return progress;
 }
 
+/* Least-loaded: a leader knows only what a consumer holds of its own partition. So of the first few in the
+ * line, the one that holds least of all partitions is asked, and those before it go to the end. */
+static struct part *next_in_line(struct line *l) {
+    struct part *best = l->first, *p = best;
+    for (int i = 0; p && i < CONSUMERS_COMPARED && best->consumer->group->by_load; i++, p = p->next_in_line)
+        if (p->consumer->held < best->consumer->held)
+            best = p;
+    while ((p = l->first) != best) {
+        DL_DELETE2(l->first, p, prev_in_line, next_in_line);
+        DL_APPEND2(l->first, p, prev_in_line, next_in_line);
+    }
+    return best;
+}
+
 /* Asks the consumers of a line, one after the other, until they have lent enough. Those that cannot lend now
  * stay asked. */
 static void meet_demand(struct consumers *t, struct line *l,
@@ -517,7 +531,7 @@ static void meet_demand(struct consumers *t, struct line *l,
     uint64_t left = l->demand;
     set_demand(t, l, 0);
     while (left > 0 && l->first) {
-        struct part *p = l->first;
+        struct part *p = next_in_line(l);
         struct consumer *c = p->consumer;
         uint64_t share = (left + l->count - 1) / l->count, before = p->lent;
         line_leave(p);

@@ -59,6 +59,7 @@ enum {
     CONSUMER_ID_BYTES = 16,
     CONSUMER_CLIENT_BYTES = 64,
     CONSUMERS_ASKED_MIN = 8,
+    CONSUMERS_COMPARED = 8,              /* least-loaded: for each one that is asked */
     CONSUMER_CREDIT_MAX = 1000000,       /* messages */
     CONSUMERS_PARTS_MAX = 1 << 20,       /* sum of the partitions of all consumers */
     CONSUMER_MESSAGE_BYTES_MIN = 256,    /* credit is lent for messages of at least this size */

@@ -432,6 +432,21 @@ STORY(many, consumers_without_free_credit_are_passed_over) {
     cr_assert_str_eq(pump(), "c199 p0 +1, ");
 }
 
+STORY(many, least_loaded_passes_over_those_that_hold_messages_of_other_partitions) {
+    add_many(10);
+    group()->by_load = true;
+    for (unsigned i = 0; i < MANY; i++) {
+        struct unacked_range held = run(i, 1);
+        if (i % 4 != 3)
+            consumer_present(&table, many[i], 1, &held);
+    }
+    consumers_ready_any(&table, group(), 0, 1, SMALL);
+    consumers_pump(&table, count_lend, NULL);
+    cr_assert_eq(lends, CONSUMERS_ASKED_MIN);
+    for (unsigned i = 0; i < MANY; i++)
+        cr_assert(!many[i]->parts[0].lent || i % 4 == 3, "consumer %u is busy", i);
+}
+
 STORY(many, partitions_do_not_wait_for_the_same_consumers) {
     add_many(1);
     consumers_ready_any(&table, group(), 0, 1, SMALL);
