@@ -148,10 +148,6 @@ const struct binding *exchange_binding_from(const struct exchange *e, const stru
     return binding_at(avl_from(e->bindings.root, by_binding, b));
 }
 
-const struct binding *exchange_binding_after(const struct exchange *e, const struct binding *b) {
-    return binding_at(first_above(&e->bindings, by_binding, b));
-}
-
 const struct binding *binding_next(const struct binding *b) {
     return binding_at(avl_next(&AVL_ITEM(b, struct stored_binding, binding)->node));
 }

@@ -86,8 +86,6 @@ const struct binding *exchange_first_binding(const struct exchange *e,
                                              const char *key); /* not below the key */
 /* The first one not below `b`, which need not be in the table. */
 const struct binding *exchange_binding_from(const struct exchange *e, const struct binding *b);
-const struct binding *exchange_binding_after(const struct exchange *e,
-                                             const struct binding *b); /* above it */
 const struct binding *binding_next(const struct binding *b);
 #define EXCHANGES_EACH(x, e) for (const struct exchange *e = exchanges_from(x, ""); e; e = exchange_next(e))
 #define BINDINGS_EACH(e, b)                                                                                  \

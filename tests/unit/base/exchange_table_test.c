@@ -139,7 +139,7 @@ static bool is_consistent(const struct exchange *e) {
     struct routes all = {0};
     bool fine = is_balanced(&e->bindings);
     BINDINGS_EACH(e, b) {
-        fine &= exchange_binding_after(e, b) == binding_next(b) &&
+        fine &= exchange_binding_from(e, b) == b &&
                 (!b->to_exchange || exchanges_find(&table, b->mailbox) || exchange_is_built_in(b->mailbox));
     }
     route_targets(&table, e->name, NULL, &all);
