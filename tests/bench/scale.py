@@ -2,10 +2,13 @@
 """The part "scale" of `compare`: what a message costs beside few and beside many of something else."""
 
 import argparse
+import concurrent.futures
 import contextlib
+import copy
 import itertools
 import re
 import resource
+import secrets
 import selectors
 import socket
 import statistics
@@ -23,6 +26,9 @@ from pika import frame, spec
 Steps = dict[str, Callable[[], object]]
 AT_ONCE = 50  # connections that set something up together
 BODY = bytes(256)
+FLOOD = 'a confirm, while another connection floods'
+STUCK = 'a confirm, while another connection floods a queue without a leader'
+LOGINS = 'logins with passwords at once'
 
 
 class Amqp:
@@ -262,22 +268,54 @@ class Scale:
         self.note('Clients that lose their node', f'{self.size(3000):,} declare, bind and consume', 'mailroom',
                   first=first, again=again, growth=again / first)
 
-    def flood(self, cleanup: contextlib.ExitStack, name: str) -> None:
+    def beside_flood(self, title: str, name: str, one: Amqp, flood: Callable[[], object]) -> None:
         def publish() -> None:
             with contextlib.suppress(OSError):
                 while True:
-                    noisy.publish('', 'flooded', 1000)
+                    flood()
 
-        broker = brokers.ALL[name](1, cleanup)
-        one, noisy = Amqp(broker), Amqp(broker)
-        noisy.call(spec.Queue.Declare(queue='flooded', durable=True, arguments={'x-max-length': 10000}))
-        one.call(durable('healthy'))
         one.call(spec.Confirm.Select())
         threading.Thread(target=publish, daemon=True).start()
         for _ in range(self.options.rounds):
             waits = self.repeat(one.echo('', 'healthy'))
-            self.note('Neighbours', 'another connection floods', name, p50=1000 * statistics.median(waits),
-                      longest=1000 * max(waits), score=1 / max(waits))
+            self.note('Neighbours', title, name, p50=1000 * statistics.median(waits), longest=1000 * max(waits),
+                      score=1 / max(waits))
+
+    def flood(self, cleanup: contextlib.ExitStack, name: str) -> None:
+        broker = brokers.ALL[name](1, cleanup)
+        one, noisy = Amqp(broker), Amqp(broker)
+        noisy.call(spec.Queue.Declare(queue='flooded', durable=True, arguments={'x-max-length': 10000}))
+        one.call(durable('healthy'))
+        self.beside_flood(FLOOD, name, one, lambda: noisy.publish('', 'flooded', 1000))
+
+    def stuck(self, cleanup: contextlib.ExitStack) -> None:
+        broker = brokers.Mailroom(3, cleanup)
+        broker.cluster.cli('mailbox create stuck --replicas 1')
+        broker.cluster.cli('mailbox create healthy')
+        lost = broker.cluster.leader('stuck')
+        lost.kill()
+        broker.cluster.cli('publish healthy', 'after the failover')
+        node = (broker.cluster.nodes.index(lost) + 1) % 3
+        one, noisy = Amqp(broker, node), Amqp(broker, node)
+        self.beside_flood(STUCK, 'mailroom', one, lambda: noisy.publish('', 'stuck', 1000))
+
+    def logins(self, cleanup: contextlib.ExitStack) -> None:
+        """A refusal is a failure of the benchmark."""
+        def log_in(user: harness.User) -> float:
+            began = time.monotonic()
+            Amqp(broker, user=user)
+            return 1000 * (time.monotonic() - began)
+
+        broker = brokers.Mailroom(1, cleanup, tls=True)
+        with concurrent.futures.ThreadPoolExecutor(self.size(40)) as pool:
+            for turn in range(self.options.rounds):
+                people = [copy.copy(broker.cluster.admin) for _ in range(self.size(40))]
+                for i, user in enumerate(people):
+                    user.name, user.secret = f'u{turn}.{i}', secrets.token_hex(12)
+                    broker.cluster.cli(f'user create {user.name} --observe --password', input=user.secret)
+                waits = list(pool.map(log_in, people))
+                self.note('Neighbours', f'{len(people)} {LOGINS}', 'mailroom', p50=statistics.median(waits),
+                          longest=max(waits))
 
     def attempt(self, title: str, measure: Callable[..., None], *arguments: object) -> None:
         if not re.search(self.options.match, title):
@@ -294,5 +332,7 @@ class Scale:
             self.attempt(row[0], self.beside, *row)
         if 'mailroom' in self.names:
             self.attempt('clients that lose their node', self.lost_node)
+            self.attempt(LOGINS, self.logins)
+            self.attempt(STUCK, self.stuck)
         for name in self.names:
-            self.attempt('another connection floods', self.flood, name)
+            self.attempt(FLOOD, self.flood, name)
