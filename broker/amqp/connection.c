@@ -208,18 +208,6 @@ bool connection_is_user(const struct connection *c, const void *id, size_t size,
     return false;
 }
 
-bool connection_watch(struct connection *c, mr_consumer *consumer, struct loop_watch *watch,
-                      mr_error *error) {
-    watch->fd = mr_consumer_fd(consumer);
-    if (watch->fd >= 0) {
-        loop_watch_start(c->server->loop, watch);
-        return true;
-    }
-    *error = (mr_error){.code = MR_EBUSY, .advice = MR_RETRYABLE, .text = SERVER_NO_DESCRIPTOR};
-    log_event(LOG_WARN, EVENT_LIMIT_REACHED, "descriptors", "refused an AMQP consumer: %s", error->text);
-    return false;
-}
-
 struct reply *reply_new(struct connection *c, void *owner, void (*fire)(struct loop_event *event)) {
     struct reply *r = xcalloc(1, sizeof *r);
     r->event.fire = fire;

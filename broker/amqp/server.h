@@ -218,8 +218,6 @@ bool connection_may_deliver(const struct connection *c, size_t unacked);
 void connection_identify(const struct connection *c, mr_consumer_options *options);
 /* May the client publish a message with this user id? If not, an event is logged, and *error is set. */
 bool connection_is_user(const struct connection *c, const void *id, size_t size, mr_error *error);
-/* Watch the consumer's descriptor; watch->fire is set. False: the process has none left, see *error. */
-bool connection_watch(struct connection *c, mr_consumer *consumer, struct loop_watch *watch, mr_error *error);
 
 /* A new reply, with a reference to the connection; `fire` runs on the loop. */
 struct reply *reply_new(struct connection *c, void *owner, void (*fire)(struct loop_event *event));

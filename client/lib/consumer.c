@@ -14,6 +14,7 @@
 #include "base/settings.h"
 #include "base/xalloc.h"
 #include "client/lib/client.h"
+#include "client/lib/proxy.h"
 
 #define CONSUMER_PAUSE_MIN_USEC (10 * USEC_MS)
 #define CONSUMER_PAUSE_MAX_USEC (200 * USEC_MS)
@@ -75,10 +76,14 @@ static bool hands_out(const mr_consumer *k) {
 
 static void fd_update(mr_consumer *k) {
     bool readable = k->queue || !hands_out(k);
-    if (k->fd < 0 || k->fd_set == readable)
+    if (k->fd_set == readable)
         return;
     uint64_t n = 1;
     k->fd_set = readable;
+    if (readable && k->readable)
+        k->readable(k->readable_ctx);
+    if (k->fd < 0)
+        return;
     ssize_t rc = k->fd_set ? write(k->fd, &n, sizeof n) : read(k->fd, &n, sizeof n);
     CHECK(rc == sizeof n);
 }
@@ -107,6 +112,16 @@ int mr_consumer_fd(mr_consumer *k) {
     int fd = k->fd;
     client_unlock(k->client);
     return fd;
+}
+
+void proxy_watch(mr_consumer *k, void (*readable)(void *ctx), void *ctx) {
+    client_lock(k->client);
+    k->readable = readable;
+    k->readable_ctx = ctx;
+    if (readable && k->fd_set)
+        readable(ctx);
+    fd_update(k);
+    client_unlock(k->client);
 }
 
 /* --- opening without waiting ---------------------------------------------------- */

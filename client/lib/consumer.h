@@ -166,6 +166,8 @@ struct mr_consumer {
     pthread_cond_t changed;
     int fd; /* eventfd; -1: not requested */
     bool fd_set;
+    void (*readable)(void *ctx); /* see proxy_watch */
+    void *readable_ctx;
     mr_consume consume;
     void *ctx;
     mr_ended ended;

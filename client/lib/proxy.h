@@ -35,6 +35,10 @@ MR_API bool proxy_would_wait(mr_client *client, const char *exchange, const char
 /* True while the client has no gateway, or has just found that some mailbox does not take its messages. */
 MR_API bool proxy_is_stalled(mr_client *client);
 
+/* Instead of mr_consumer_fd: calls `readable` whenever that descriptor would become readable. It runs on any
+ * thread, with the client locked. NULL: no further call. */
+MR_API void proxy_watch(mr_consumer *consumer, void (*readable)(void *ctx), void *ctx);
+
 /* Extends the leases of all messages that the program has taken and not settled, unless that was done
  * recently. Call it at least four times per ack timeout. */
 MR_API void proxy_extend(mr_consumer *consumer);

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Connections as an operator sees them, and AMQP connections when descriptors or memory run out."""
 
+import contextlib
 import resource
 import socket
 import types
@@ -105,23 +106,24 @@ class Limits(harness.Case):
         self.assertIn('observer', cluster.cli('connection list', user=observer).stdout)
         self.assertIn('admin', cluster.cli('connection close n1/2', user=observer, check=False).stderr)
 
-    def test_a_lack_of_descriptors_refuses_one_request(self):
+    def test_a_lack_of_descriptors_refuses_connections_but_no_consumers(self):
         node = self.start()['n1']
         first, other = node.pika(), node.proton()
         channel = first.channel()
         channel.queue_declare('q')
+        channel.queue_declare('quiet')
         pid, = node.pids('amqp')
         resource.prlimit(pid, resource.RLIMIT_NOFILE, (64, 64))
-        with self.assertRaisesRegex(proton.utils.LinkDetached, 'resource-limit-exceeded.*descriptor'):
-            receivers = []
-            for i in range(64):
-                receivers.append(other.create_receiver('q', name=str(i)))
-        with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, 'descriptor'):
-            first.channel().basic_consume('q', ignore)
-        with socket.create_connection((node.address, node.amqp_port), harness.PATIENCE) as refused:
-            self.assertEqual(refused.recv(1), b'')
-        channel.basic_publish('', 'q', 'served')
-        self.assertEqual(bytes(receivers[0].receive().body), b'served')
+        with contextlib.ExitStack() as sockets:
+            for _ in range(64):
+                last = sockets.enter_context(socket.create_connection((node.address, node.amqp_port), harness.PATIENCE))
+            self.assertEqual(last.recv(1), b'')
+            receivers = [other.create_receiver('quiet' if i else 'q', name=str(i)) for i in range(64)]
+            for _ in range(64):
+                channel.basic_consume('quiet', ignore)
+            channel.basic_publish('', 'q', 'served')
+            self.assertEqual(bytes(receivers[0].receive().body), b'served')
+        harness.until(lambda: node.metric('mailroom_amqp_connections') == 2, 'free descriptors')
         other.close()
         node.pika().close()
         self.assertEqual(node.pids('amqp'), [pid])

@@ -8,7 +8,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/epoll.h>
 
 #include <utlist.h>
 
@@ -124,7 +123,7 @@ void subscriber_retire(struct subscriber *k) {
     }
     k->cancelled = true;
     remove_due(k);
-    loop_watch_stop(c->server->loop, &k->watch);
+    bell_stop(&k->bell);
     if (k->unacked)
         return;
     if (k->fetching) {
@@ -228,8 +227,8 @@ void basic_consume_turn(struct channels *a) {
     }
 }
 
-static void on_readable(struct loop_watch *watch, short ready) {
-    struct subscriber *k = (struct subscriber *)((char *)watch - offsetof(struct subscriber, watch));
+static void on_readable(void *subscriber) {
+    struct subscriber *k = subscriber;
     k->readable = true;
     subscriber_wake(k);
     connection_dirty(k->channel->all->connection);
@@ -300,13 +299,10 @@ static void on_opened(struct channel *ch, struct call *call) {
     DL_APPEND(ch->subscribers, k);
     HASH_ADD_STR(ch->by_tag, tag, k);
     ch->all->connection->consumers++;
-    /* edge-triggered: `readable` stays set until the consumer has no more messages */
-    k->watch = (struct loop_watch){.events = EPOLLIN | EPOLLET, .fire = on_readable};
-    k->readable = true;
+    k->bell = bell_new(ch->all->connection->server->loop, k->consumer, on_readable, k);
+    k->readable = true; /* it stays set until the consumer has no more messages */
     add_due(k);
-    if (!connection_watch(ch->all->connection, k->consumer, &k->watch, &call->error))
-        channel_refuse(ch, call->method, &call->error);
-    else if (!o->nowait)
+    if (!o->nowait)
         channel_send(ch, AMQP_BASIC_CONSUME_OK_METHOD, &ok);
 }
 

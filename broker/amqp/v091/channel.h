@@ -11,6 +11,7 @@
 
 #include <uthash.h>
 
+#include "amqp/bell.h"
 #include "amqp/due.h"
 #include "amqp/server.h"
 #include "amqp/table.h"
@@ -43,7 +44,7 @@ struct subscriber {
     struct channel *channel;
     char queue[CHANNEL_TEXT_BYTES], tag[CHANNEL_TEXT_BYTES];
     mr_consumer *consumer;
-    struct loop_watch watch;  /* mr_consumer_fd */
+    struct bell *bell;
     struct step *fetching; /* NULL: no fetch is in progress */
     uint32_t credit;
     uint32_t window;      /* credit for a client without a prefetch limit */

@@ -18,7 +18,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/epoll.h>
 
 #include <utlist.h>
 
@@ -249,9 +248,10 @@ void consumer_turn(struct consumer *k) {
         return;
     while (has_room(k) && (code = mr_consumer_next(k->consumer, 0, &m, &error)) == MR_OK)
         send_message(k, m);
+    k->readable &= code != MR_ETIMEOUT;
     if (code != MR_OK && code != MR_ETIMEOUT) {
         engine_refuse(k->link, engine_condition(code), error.text);
-        loop_watch_stop(k->engine->connection->server->loop, &k->watch);
+        bell_stop(&k->bell);
         return;
     }
     drain(k);
@@ -267,21 +267,22 @@ void consumer_turn(struct consumer *k) {
 
 void consumer_wait(struct consumer *k) {
     /* no event tells the link that there is room again, or that a drain can go on */
-    bool waits = k->watch.active && pn_link_credit(k->link) > 0 && (!has_room(k) || pn_link_get_drain(k->link));
-    if (!waits && !k->woken)
+    bool waits = k->bell && pn_link_credit(k->link) > 0 && (!has_room(k) || pn_link_get_drain(k->link));
+    bool goes_on = k->bell && k->readable && has_room(k) && !(pn_link_state(k->link) & PN_LOCAL_CLOSED);
+    if (!waits && !goes_on && !k->woken)
         DUE_REMOVE(k->engine->due_consumers, k, due);
-    if (!k->watch.active)
+    if (!k->bell)
         return;
-    loop_watch_change(k->engine->connection->server->loop, &k->watch, has_room(k) ? EPOLLIN : 0);
-    if (has_room(k) && pn_link_get_drain(k->link) && !k->fetch &&
-        k->drained_at <= loop_now(k->engine->connection->server->loop))
+    if (goes_on || (has_room(k) && pn_link_get_drain(k->link) && !k->fetch &&
+                    k->drained_at <= loop_now(k->engine->connection->server->loop)))
         connection_dirty(k->engine->connection);
 }
 
 /* ---- the link ---- */
 
-static void on_ready(struct loop_watch *watch, short ready) {
-    struct consumer *k = (struct consumer *)((char *)watch - offsetof(struct consumer, watch));
+static void on_ready(void *consumer) {
+    struct consumer *k = consumer;
+    k->readable = true;
     consumer_wake(k);
     connection_dirty(k->engine->connection);
 }
@@ -289,8 +290,9 @@ static void on_ready(struct loop_watch *watch, short ready) {
 static void on_joined(struct loop_event *event) {
     struct reply *r = (struct reply *)event;
     struct consumer *k = r->owner;
-    if (k && !r->error.code && connection_watch(r->connection, r->consumer, &k->watch, &r->error)) {
+    if (k && !r->error.code) {
         k->consumer = r->consumer;
+        k->bell = bell_new(r->connection->server->loop, k->consumer, on_ready, k);
         consumer_wake(k);
         r->connection->consumers++;
         engine_grant(k->engine, k->link, &k->address);
@@ -376,7 +378,6 @@ void consumer_open(struct engine *e, pn_link_t *link) {
     struct consumer *k = xcalloc(1, sizeof *k);
     k->engine = e;
     k->link = link;
-    k->watch.fire = on_ready;
     k->settled = pn_link_remote_snd_settle_mode(link) == PN_SND_SETTLED;
     k->confirms = pn_link_remote_rcv_settle_mode(link) == PN_RCV_SECOND;
     pn_link_set_context(link, k);
@@ -411,7 +412,7 @@ void consumer_close(struct consumer *k, bool clean) {
     if (k->fetch)
         k->fetch->owner = NULL;
     k->engine->connection->consumers -= k->consumer != NULL;
-    loop_watch_stop(k->engine->connection->server->loop, &k->watch);
+    bell_stop(&k->bell);
     mr_consumer_close_async(k->consumer);
     DL_DELETE(k->engine->consumers, k);
     DUE_REMOVE(k->engine->due_consumers, k, due);

@@ -8,6 +8,7 @@
 #include <proton/delivery.h>
 #include <proton/link.h>
 
+#include "amqp/bell.h"
 #include "amqp/due.h"
 #include "amqp/message.h"
 #include "amqp/server.h"
@@ -48,7 +49,8 @@ struct consumer {
     pn_link_t *link;
     mr_consumer *consumer; /* NULL: it has not joined yet */
     struct reply *opening;
-    struct loop_watch watch;               /* mr_consumer_fd */
+    struct bell *bell;                     /* NULL: it has not joined, or has ended */
+    bool readable;                         /* the library may have messages for it */
     uint32_t credit;                       /* maximum number of unsettled messages */
     bool settled;                          /* messages count as acknowledged when they are sent */
     bool confirms;                         /* the client waits until its outcomes are stored */
