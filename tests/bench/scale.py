@@ -230,8 +230,17 @@ class Scale:
     def beside(self, cleanup: contextlib.ExitStack, what: str, grow: Callable[..., Iterator[Steps]], few: int,
                many: int, both: bool) -> None:
         sizes = [self.size(few), self.size(many)]
-        running = {name: brokers.ALL[name](1, cleanup, tls=grow is users) for name in self.names
-                   if both or name == 'mailroom'}
+        names = [name for name in self.names if both or name == 'mailroom']
+        if grow is not connections or len(names) * sizes[1] < 0.9 * resource.getrlimit(resource.RLIMIT_NOFILE)[0]:
+            self.alternate(cleanup, what, grow, sizes, names)
+            return
+        for name in names:  # this process lacks the descriptors for both populations at once
+            with contextlib.ExitStack() as alone:
+                self.alternate(alone, what, grow, sizes, [name])
+
+    def alternate(self, cleanup: contextlib.ExitStack, what: str, grow: Callable[..., Iterator[Steps]],
+                  sizes: list[int], names: list[str]) -> None:
+        running = {name: brokers.ALL[name](1, cleanup, tls=grow is users) for name in names}
         self.versions.update({name: [name, broker.version, broker.durability] for name, broker in running.items()})
         growing = {name: grow(broker, sizes) for name, broker in running.items()}
         costs: dict[tuple[str, str], list[float]] = {}
