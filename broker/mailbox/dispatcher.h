@@ -449,6 +449,7 @@ void drains_answer(struct queue *q); /* after a dispatch */
 void holder_record(struct consumer *c); /* proposes its HOLDER entry, unless the log is up to date */
 void holder_committed(struct dispatcher *d, const struct entry *e);
 void holder_end(struct consumer *c); /* after its leases have ended */
+void holders_record_all(struct dispatcher *d); /* of the messages that were delivered at an earlier level */
 void holders_sweep(struct queue *q); /* after all inherited messages have returned */
 /* Whether the ledger names every consumer that may have seen a message since its last RETURN entry. */
 bool holders_complete(const struct mailbox *m);
