@@ -14,7 +14,6 @@
 #include "base/settings.h"
 #include "base/xalloc.h"
 #include "client/lib/client.h"
-#include "client/lib/proxy.h"
 
 #define CONSUMER_PAUSE_MIN_USEC (10 * USEC_MS)
 #define CONSUMER_PAUSE_MAX_USEC (200 * USEC_MS)
@@ -112,16 +111,6 @@ int mr_consumer_fd(mr_consumer *k) {
     int fd = k->fd;
     client_unlock(k->client);
     return fd;
-}
-
-void proxy_watch(mr_consumer *k, void (*readable)(void *ctx), void *ctx) {
-    client_lock(k->client);
-    k->readable = readable;
-    k->readable_ctx = ctx;
-    if (readable && k->fd_set)
-        readable(ctx);
-    fd_update(k);
-    client_unlock(k->client);
 }
 
 /* --- opening without waiting ---------------------------------------------------- */

@@ -30,6 +30,16 @@ void proxy_await_verdict(mr_client *client, int64_t ms) {
     client_unlock(client);
 }
 
+void proxy_watch(mr_consumer *consumer, void (*readable)(void *ctx), void *ctx) {
+    client_lock(consumer->client);
+    consumer->readable = readable;
+    consumer->readable_ctx = ctx;
+    if (readable && consumer->fd_set)
+        readable(ctx);
+    consumer_notify(consumer);
+    client_unlock(consumer->client);
+}
+
 bool proxy_would_wait(mr_client *client, const char *exchange, const char *name) {
     client_lock(client);
     bool waits = !session_is_open(client) || router_would_wait(client, exchange, name);
