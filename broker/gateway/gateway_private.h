@@ -291,6 +291,7 @@ struct gateway {
     struct loop_timer tick_timer, retry_timer, stop_timer;
     usec_t next_retry, next_scan;
     usec_t next_redirect; /* earliest time to send clients to other nodes again */
+    bool cut_off; /* from a leading shard, at the last scan */
     bool stopping;
     bool stopped;
 };

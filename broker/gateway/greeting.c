@@ -92,6 +92,8 @@ static void send_welcome(struct session *s, const Mr__Hello *hello) {
     m.message_bytes_max = g->message_bytes_max;
     m.window_bytes = g->window_bytes;
     m.clock = loop_now(g->loop);
+    m.sound = g->map.confirmed && routes_lease(g) > m.clock && !g->stopping && !g->cut_off &&
+              m.clock >= g->next_redirect;
     m.addresses = addresses; /* of the nodes to which the client library may connect instead */
     for (struct map_node *n = g->map.nodes; n && m.n_addresses < CONFIG_NODES_MAX; n = n->hh.next)
         if (n->client_address[0] && strcmp(n->state, "left") != 0)

@@ -333,8 +333,9 @@ void shards_scan(struct gateway *g) {
         if (link && !l->link && l->hello_at && now - l->hello_at > HELLO_TIMEOUT_USEC)
             link_close(link, ERR_TIMEOUT, TEXT_NO_WELCOME);
     }
-    const struct shard_link *unreachable = may_redirect(g) ? unreachable_leader(g, now) : NULL;
-    if (unreachable)
+    const struct shard_link *unreachable = unreachable_leader(g, now);
+    g->cut_off = unreachable != NULL;
+    if (unreachable && may_redirect(g))
         redirect_clients(unreachable);
 }
 

@@ -206,7 +206,7 @@ typedef struct mr_client_options {
     /* "HOST[:PORT][,HOST[:PORT]...]", also "[v6]:PORT" and "ipc://PATH"; the
      * default port is 7400. NULL: $MAILROOM_SERVER, else 127.0.0.1. The client
      * starts with a random one and tries the others if it fails, also those that
-     * it learns from the cluster. */
+     * it learns from the cluster. From these, it returns to a listed one when that works again. */
     const char *servers;
     const char *name;    /* shown by `mailroom mailbox show`; NULL: "PROGRAM-PID" */
     int64_t timeout_ms;  /* the value of MR_TIMEOUT_DEFAULT; 0: 10,000 */

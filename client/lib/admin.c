@@ -67,6 +67,13 @@ bool calls_undecided(const mr_client *c) {
     return false;
 }
 
+bool calls_unrepeatable(const mr_client *c) {
+    for (const struct call *call = c->calls; call; call = call->hh.next)
+        if (call->in_flight && request_kind(call->what_case) == REQUEST_ONCE)
+            return true;
+    return false;
+}
+
 /* Gateways of earlier releases have not told their clock, and ignore both fields. */
 static void limit_copy(mr_client *c, struct call *call, Mr__Request *head, usec_t now) {
     enum request_kind kind = request_kind(call->what_case);

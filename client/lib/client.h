@@ -476,6 +476,8 @@ void connector_forget(struct connector *k); /* cancel the lookup in progress */
 void connector_learn(struct connector *k, char *const *addresses, size_t count);
 /* The url to dial now; NULL: none yet (pause, or name lookup in progress). */
 const char *connector_next(mr_client *c, usec_t now);
+/* While a session is open. True: dial a configured address now. */
+bool connector_returns(mr_client *c, usec_t now);
 void connector_failed(mr_client *c, usec_t now);
 void connector_refused(mr_client *c, usec_t now); /* the login was refused */
 void connector_goaway(struct connector *k);       /* the gateway sent GOAWAY */
@@ -625,6 +627,7 @@ void calls_pump(mr_client *c, usec_t now);
 void calls_tick(mr_client *c, usec_t now);
 void calls_lost(mr_client *c);
 bool calls_undecided(const mr_client *c); /* a change was sent and has no reply yet */
+bool calls_unrepeatable(const mr_client *c); /* one would end with UNKNOWN if the session changed now */
 void calls_fail_all(mr_client *c, int code, const char *text);
 void on_response(struct session *s, const Mr__Response *m);
 

@@ -7,6 +7,9 @@
  * A client behind a load balancer or NAT may not reach the named addresses at all. So if its last session was
  * indirect, each round begins with all configured addresses and ends at the first named one that is silent,
  * and the first rounds give up on a silent address soon.
+ *
+ * While its session is with a named address, the client tries the configured ones in turn, with growing
+ * pauses. Otherwise, all clients of a cluster would gather on the node that has been running longest.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,6 +23,8 @@
 #define CONNECT_PAUSE_MIN_USEC (20 * USEC_MS)
 #define CONNECT_PAUSE_MAX_USEC (1 * USEC_S)
 #define CONNECT_LOGIN_USEC     (30 * USEC_S) /* after a refused login */
+#define CONNECT_RETURN_MIN_USEC (100 * USEC_MS)
+#define CONNECT_RETURN_MAX_USEC (8 * USEC_S)
 #define CONNECT_HASTE_USEC     (300 * USEC_MS)
 
 /* --- addresses as text ------------------------------------------------------ */
@@ -162,10 +167,40 @@ static void connector_advance(struct connector *k) {
         k->at = k->configured + k->detour++ % (k->count - k->configured);
 }
 
+static void return_later(mr_client *c, usec_t now) {
+    struct connector *k = &c->connector;
+    k->returning = k->begun = false;
+    k->at = k->worked;
+    k->return_at =
+        now + backoff_next(c, &k->return_backoff, CONNECT_RETURN_MIN_USEC, CONNECT_RETURN_MAX_USEC);
+}
+
+bool connector_returns(mr_client *c, usec_t now) {
+    struct connector *k = &c->connector;
+    if (k->returning || k->worked < k->configured || c->stopping)
+        return k->returning;
+    if (!k->return_at) {
+        k->returns = loop_random(c->loop, k->configured);
+        return_later(c, now);
+    }
+    if (now < k->return_at) {
+        client_wake(c, k->return_at);
+        return false;
+    }
+    k->returning = true;
+    k->at = k->returns++ % k->configured;
+    k->dial_at = 0;
+    return true;
+}
+
 void connector_failed(mr_client *c, usec_t now) {
     struct connector *k = &c->connector;
     if (k->begun && resolver_has_next(k->servers[k->at].resolver))
         return; /* another address of the same name */
+    if (k->returning) {
+        return_later(c, now);
+        return;
+    }
     bool out_of_reach = k->indirect && k->at >= k->configured && now - k->dialled_at >= k->patience;
     if (++k->tried >= k->count || out_of_reach) {
         notice_disconnected(c, MR_ECLOSED);
@@ -183,6 +218,8 @@ void connector_opened(struct connector *k) {
     k->tried = 0;
     k->begun = false;
     k->worked = k->at;
+    k->returning = false;
+    k->return_at = k->return_backoff = 0;
     k->handshake = clock_now() - k->dialled_at;
 }
 
@@ -198,7 +235,9 @@ void connector_lost(mr_client *c, bool lasted, usec_t now) {
 }
 
 void connector_goaway(struct connector *k) {
-    connector_advance(k);
+    if (!k->returning)
+        connector_advance(k);
+    k->returning = false;
     k->dial_at = 0;
 }
 
@@ -248,7 +287,8 @@ const char *connector_next(mr_client *c, usec_t now) {
     }
     char host[ADDRESS_BYTES_MAX];
     connector_host(k, host);
-    snprintf(c->trouble, sizeof c->trouble, "%.90s: %s", host, resolver_trouble(server->resolver));
+    if (!k->returning)
+        snprintf(c->trouble, sizeof c->trouble, "%.90s: %s", host, resolver_trouble(server->resolver));
     connector_failed(c, now);
     client_wake(c, now);
     return NULL;

@@ -23,7 +23,10 @@ struct connector {
     size_t detour; /* counts the tries of named servers while `indirect` */
     usec_t dial_at, dialled_at, backoff;
     usec_t handshake; /* from dial to WELCOME, for the last session */
-    usec_t patience;  /* for the dial of the current address */
+    bool returning;   /* `at` is a configured server, while the session is with a named one */
+    size_t returns;   /* counts these tries */
+    usec_t return_at, return_backoff;
+    usec_t patience; /* for the dial of the current address */
 };
 
 #endif

@@ -10,8 +10,8 @@
  * With credentials, HELLO also contains the login. After a refused login, the client pauses and reads
  * the credentials file again.
  *
- * After GOAWAY, the client opens the next session before it closes the old one. It closes a session
- * whose gateway does not answer a ping or violates the protocol.
+ * After GOAWAY, and to return to a configured address, the client opens the next session before it closes
+ * the old one. It closes a session whose gateway does not answer a ping or violates the protocol.
  */
 #include <stdarg.h>
 #include <stdio.h>
@@ -43,7 +43,8 @@ bool session_is_older(const mr_client *c) {
 }
 
 static void trouble(mr_client *c, const char *address, const char *text) {
-    snprintf(c->trouble, sizeof c->trouble, "%.60s: %.90s", address, text);
+    if (!c->connector.returning)
+        snprintf(c->trouble, sizeof c->trouble, "%.60s: %.90s", address, text);
 }
 
 /* --- incoming frames ----------------------------------------------------------- */
@@ -82,6 +83,10 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
     uint64_t cluster_id = m->identity ? m->identity->cluster_id : 0;
     if (!may_enter(c, cluster_id)) {
         link_close(link, ERR_CLOSED, "the node belongs to another cluster");
+        return;
+    }
+    if (c->connector.returning && (!m->sound || calls_unrepeatable(c))) {
+        link_close(link, ERR_CLOSED, "the client stays with its node for now");
         return;
     }
     if (cluster_id)
@@ -123,6 +128,8 @@ void session_fail_all(mr_client *c, int code, const char *text) {
  * the file again. */
 static void session_denied(struct session *s, int code, const char *text) {
     mr_client *c = s->client;
+    if (s == c->next && c->connector.returning)
+        return;
     trouble(c, s->address, text);
     if (err_advice(code) == ERR_ADVICE_FATAL)
         notice_disconnected(c, code);
@@ -156,9 +163,11 @@ static void on_fail(void *ctx, struct link *link, const void *header, struct bod
 static void on_goaway(void *ctx, struct link *link, const void *header, struct body *body) {
     struct session *s = ctx;
     const Mr__Goaway *m = header;
+    if (s == s->client->next && s->client->connector.returning)
+        return;
     s->goaway = true;
-    trouble(s->client, s->address, m->text);
     connector_goaway(&s->client->connector);
+    trouble(s->client, s->address, m->text);
     client_wake(s->client, 0);
 }
 
@@ -286,6 +295,7 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
 static void session_gone(struct session *s, const char *text) {
     mr_client *c = s->client;
     usec_t now = loop_now(c->loop);
+    c->connector.returning &= s != c->session; /* that try goes on as an ordinary one */
     if (!c->trouble[0] || text)
         trouble(c, s->address, text);
     if (s == c->session) {
@@ -444,7 +454,7 @@ void session_tick(mr_client *c, usec_t now) {
         client_wake(c, session_due(c->next) + 1);
         return;
     }
-    if (!c->session || c->session->goaway)
+    if (!c->session || c->session->goaway || connector_returns(c, now))
         session_dial(c, now);
 }
 

@@ -54,6 +54,7 @@ static void on_hello(void *ctx, struct link *link, const void *header, struct bo
     m.message_bytes_max = f->message_max;
     m.window_bytes = f->window;
     m.addresses = f->addresses;
+    m.sound = f->sound;
     m.n_addresses = f->addresses_count;
     hello_answer(link, &ours, header, &m, &agreed);
 }

@@ -76,6 +76,7 @@ struct fake {
     Mr__ClusterStatus *status; /* answer to this request; NULL: an empty one */
     char *addresses[4];        /* in Welcome */
     size_t addresses_count;
+    bool sound; /* in Welcome */
     void (*on_hello)(struct fake *f, struct link *link, const Mr__Hello *hello); /* instead of Welcome */
     void (*on_request)(struct fake *f, struct link *link, const Mr__Request *m); /* instead of the answers */
     int64_t ack_timeout_us;

@@ -90,6 +90,25 @@ STORY(session, after_goaway_the_client_opens_a_new_session_before_it_closes_the_
     mr_message_free(m);
 }
 
+GATEWAY_STORY(session, the_client_returns_from_a_learned_address_when_its_own_is_sound) {
+    struct fake *other = fake_new();
+    mr_publication p = text("x");
+    SCRIPT(f, f->addresses[0] = f->address, f->addresses[1] = other->address, f->addresses_count = 2);
+    SCRIPT(other, other->addresses[other->addresses_count++] = other->address);
+    mr_client *client = fake_client(f, 30000);
+    cr_assert(mr_client_wait(client, 30000, NULL) == MR_OK);
+    fake_goaway(f);
+    FAKE_WAIT(f, f->sessions >= 3);
+    cr_assert(mr_publish(client, "orders", &p, 30000, NULL, NULL) == MR_OK);
+    FAKE_WAIT(other, other->stored == 1 && other->sessions == 1);
+    SCRIPT(f, f->sound = true);
+    FAKE_WAIT(other, !other->links[1]);
+    cr_assert(mr_publish(client, "orders", &p, 30000, NULL, NULL) == MR_OK);
+    FAKE_WAIT(f, f->stored == 1);
+    mr_client_close(client, 0, NULL);
+    fake_free(other);
+}
+
 STORY(session, the_client_leaves_a_gateway_that_does_not_answer_hello, f->ignore_hello = true) {
     FAKE_WAIT(f, f->sessions == 2); /* after SESSION_HELLO_USEC */
     mr_error error;
