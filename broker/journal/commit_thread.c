@@ -18,6 +18,8 @@ struct queue {
 struct commit_thread {
     struct store *store;
     struct timespec fill_at; /* used by the thread only: no filling before this time */
+    struct job_unsynced unsynced; /* used by the thread only; late turns wait here until sync_at */
+    struct timespec sync_at;
     pthread_t thread;
     pthread_mutex_t mutex;
     pthread_cond_t work;
@@ -51,6 +53,10 @@ static struct timespec time_in(long usec) {
 
 /* Nothing is queued. Called with the mutex, which is released while this waits or fills. */
 static void idle(struct commit_thread *t) {
+    if (t->unsynced.last) {
+        pthread_cond_timedwait(&t->work, &t->mutex, &t->sync_at);
+        return;
+    }
     if (!store_unfilled(t->store)) {
         pthread_cond_wait(&t->work, &t->mutex);
         return;
@@ -83,6 +89,14 @@ static bool wait_for_space(void *thread) {
     return !stop;
 }
 
+static bool sync_is_due(const struct commit_thread *t) {
+    if (!t->unsynced.last || t->unsynced.urgent)
+        return t->unsynced.urgent;
+    struct timespec now = time_in(0);
+    return now.tv_sec > t->sync_at.tv_sec ||
+           (now.tv_sec == t->sync_at.tv_sec && now.tv_nsec >= t->sync_at.tv_nsec);
+}
+
 static void *commit_main(void *arg) {
     struct commit_thread *t = arg;
     pthread_mutex_lock(&t->mutex);
@@ -94,15 +108,19 @@ static void *commit_main(void *arg) {
             t->ready.end = t->chores.end;
             queue_clear(&t->chores);
         }
-        if (!turns && !t->ready.first) {
+        t->unsynced.urgent |= t->stop && t->unsynced.last;
+        if (!turns && !t->ready.first && !sync_is_due(t)) {
             if (t->stop)
                 break;
             idle(t);
             continue;
         }
         pthread_mutex_unlock(&t->mutex);
-        if (turns)
-            job_run_turns(turns);
+        if (!t->unsynced.last)
+            t->sync_at = time_in(JOURNAL_LATE_SYNC_US);
+        job_write_turns(turns, &t->unsynced);
+        if (t->ready.first || sync_is_due(t)) /* a chore relies on the turns before it */
+            job_sync_turns(&t->unsynced);
         if (t->ready.first) /* only one, so that turns do not wait for all of them */
             job_run_chore(dequeue(&t->ready));
         pthread_mutex_lock(&t->mutex);

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * The group commit thread. It takes all queued turns, writes them and syncs them together, and does
- * one chore between them. When nothing is queued, it fills the next segment with zeros, step by step.
- * The journal limits the queue.
+ * one chore between them. The sync of late turns waits for a while. When nothing is queued, it fills the
+ * next segment with zeros, step by step. The journal limits the queue.
  */
 #ifndef MAILROOM_JOURNAL_COMMIT_THREAD_H
 #define MAILROOM_JOURNAL_COMMIT_THREAD_H

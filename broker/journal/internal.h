@@ -25,6 +25,7 @@ struct journal {
 
     struct turn *in_flight, **in_flight_end; /* oldest first */
     size_t in_flight_count;
+    size_t late_turns, late_bytes; /* of the turns since the last one that was not late */
     uint64_t in_flight_bytes;
     uint64_t synced; /* ticket */
     bool flush_wanted;

@@ -26,22 +26,35 @@ static bool write_turn(struct journal_job *job, uint32_t *dirty) {
     return true;
 }
 
-bool job_run_turns(struct journal_job *list) {
-    uint32_t dirty = 0;
-    struct journal_job *last = NULL;
+bool job_write_turns(struct journal_job *list, struct job_unsynced *u) {
     for (struct journal_job *job = list; job; job = job->next) {
         if (job->kind != JOB_TURN)
             continue;
-        if (!write_turn(job, &dirty))
+        if (!write_turn(job, &u->segment)) {
+            *u = (struct job_unsynced){0};
             return false;
-        last = job;
+        }
+        u->last = job;
+        u->urgent |= !job->late;
     }
+    return !list || !store_failed(list->store);
+}
+
+bool job_sync_turns(struct job_unsynced *u) {
+    const struct journal_job *last = u->last;
+    uint32_t dirty = u->segment;
+    *u = (struct job_unsynced){0};
     if (!last)
-        return !list || !store_failed(list->store);
+        return true;
     if (dirty && !MUTATED(completed_before_sync) && store_sync(last->store, dirty) != 0)
         return false;
     last->hooks->completed(last->hooks->ctx, last->ticket);
     return true;
+}
+
+bool job_run_turns(struct journal_job *list) {
+    struct job_unsynced u = {0};
+    return job_write_turns(list, &u) && job_sync_turns(&u);
 }
 
 void job_run_chore(struct journal_job *job) {

@@ -36,6 +36,7 @@ struct journal_job {
     const struct job_hooks *hooks;
     enum job_kind kind;
     uint64_t ticket; /* JOB_TURN */
+    bool late;       /* JOB_TURN: its sync may wait for JOURNAL_LATE_SYNC_US */
     struct job_write *writes;
     size_t writes_count;
     uint32_t segment; /* JOB_SEAL, JOB_REMOVE */
@@ -43,6 +44,16 @@ struct journal_job {
     size_t size;
 };
 
+/* Turns that are written, but not synced. Initially zeroed. */
+struct job_unsynced {
+    const struct journal_job *last; /* NULL: none */
+    uint32_t segment;               /* that has unsynced bytes; 0: none */
+    bool urgent;                    /* one of them is not late */
+};
+
+/* The two halves of job_run_turns. False: the disk failed. */
+bool job_write_turns(struct journal_job *list, struct job_unsynced *u);
+bool job_sync_turns(struct job_unsynced *u);
 /* Write all turns of the list, sync, call the hooks. False: the disk failed. */
 bool job_run_turns(struct journal_job *list);
 /* Run a chore and free it. */

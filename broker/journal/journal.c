@@ -59,7 +59,18 @@ static void journal_free(struct journal *j) {
 
 /* ---- flushing ---- */
 
+/* Unsynced turns hold memory, and their number is limited. So only so many are late in a row. */
+static void choose_lateness(struct journal *j, struct turn *t) {
+    t->late = !t->urgent && j->late_turns < JOURNAL_TURNS_IN_FLIGHT_MAX / 2 &&
+              j->late_bytes + t->bytes < JOURNAL_LATE_BYTES_MAX;
+    j->late_turns = t->late ? j->late_turns + 1 : 0;
+    j->late_bytes = t->late ? j->late_bytes + t->bytes : 0;
+}
+
 static void submit_turn(struct journal *j) {
+    if (!j->in_flight)
+        j->late_turns = j->late_bytes = 0;
+    choose_lateness(j, j->writer.turn);
     struct turn *t = writer_close_turn(&j->writer);
     j->flush_wanted = false;
     j->statistics.flushes++;

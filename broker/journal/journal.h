@@ -40,6 +40,8 @@ struct journal_job;
 
 enum {
     JOURNAL_EXIT_STORAGE = 74,       /* the default hook's exit code; EX_IOERR of sysexits.h */
+    JOURNAL_LATE_SYNC_US = 20000,    /* see journal_write_entry_late */
+    JOURNAL_LATE_BYTES_MAX = 1 << 20,
     JOURNAL_TURNS_IN_FLIGHT_MAX = 64 /* later flushes wait in the journal */
 };
 
@@ -177,6 +179,10 @@ enum err journal_read_checkpoint(struct journal *j, uint64_t partition, struct b
 /* Append the entry last_index + 1 (checked). body NULL: empty. */
 void journal_write_entry(struct journal *j, uint64_t partition, uint64_t epoch, uint64_t index, uint8_t type,
                          struct body *body);
+/* The same, if nobody waits for its sync. A turn that has only such entries is written at once, but its sync
+ * begins up to JOURNAL_LATE_SYNC_US later. */
+void journal_write_entry_late(struct journal *j, uint64_t partition, uint64_t epoch, uint64_t index,
+                              uint8_t type, struct body *body);
 /* Each entry also implies a promise for its epoch. A lower one than before has no effect. candidate: who
  * got the vote in this epoch, or 0. */
 void journal_write_promise(struct journal *j, uint64_t partition, uint64_t epoch, uint64_t candidate);

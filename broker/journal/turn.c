@@ -198,6 +198,7 @@ struct position writer_add(struct writer *w, struct record *r, const void *prefi
     CHECK(size <= RECORD_BODY_BYTES_MAX);
     make_room(w, record_space(size));
     t->bare = false;
+    t->urgent = true;
     struct position at = put(w, r, prefix, prefix_size, body);
     if (body) {
         xgrow(&t->kept, &t->kept_capacity, t->kept_count + 1, sizeof *t->kept);
@@ -211,7 +212,7 @@ void writer_touch(struct writer *w) {
     if (!turn_empty(w->turn))
         return;
     make_room(w, 0);
-    w->turn->bare = true;
+    w->turn->bare = w->turn->urgent = true;
 }
 
 /* ---- closing ---- */
@@ -240,6 +241,7 @@ struct turn *writer_close_turn(struct writer *w) {
                                   .hooks = w->hooks,
                                   .kind = JOB_TURN,
                                   .ticket = t->ticket,
+                                  .late = t->late,
                                   .writes = t->writes,
                                   .writes_count = t->chunks_count};
     w->proven_written = w->proven;

@@ -51,6 +51,8 @@ struct turn {
     struct journal_job *chores; /* run after the turn */
     struct position end;
     uint64_t bytes;
+    bool urgent; /* somebody waits for its sync */
+    bool late;   /* set before it is closed: see journal_job.late */
     bool bare; /* it has only a FLUSH record */
     struct journal_job job;
 };

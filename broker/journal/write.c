@@ -29,6 +29,13 @@ void journal_write_entry(struct journal *j, uint64_t partition, uint64_t epoch, 
     p->dropped = false;
 }
 
+void journal_write_entry_late(struct journal *j, uint64_t partition, uint64_t epoch, uint64_t index,
+                              uint8_t type, struct body *body) {
+    bool urgent = j->writer.turn->urgent || epoch > partition_last_epoch(partition_get(&j->state, partition));
+    journal_write_entry(j, partition, epoch, index, type, body);
+    j->writer.turn->urgent = urgent; /* the first entry of an epoch is also a promise */
+}
+
 /* The index is the promise's candidate (with its flag) or the boot. */
 static void put_promise(struct journal *j, struct partition *p, uint64_t index, uint8_t flags) {
     struct record r = {.kind = RECORD_PROMISE, .flags = flags, .epoch = p->promise, .index = index};

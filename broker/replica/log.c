@@ -210,8 +210,11 @@ void log_truncate(struct replica *r, uint64_t last_kept, struct replica_effects 
 /* ---- stored, committed, applied ---- */
 
 static bool is_stored(const struct replica *r, const struct slot *slot) {
-    bool sync = r->synced || slot->type == ENTRY_EPOCH || slot->type == ENTRY_CONFIG;
-    return slot->mark <= (sync ? r->synced_mark : r->written_mark);
+    return slot->mark <= (replica_needs_sync(r, slot->type) ? r->synced_mark : r->written_mark);
+}
+
+bool replica_needs_sync(const struct replica *r, uint8_t type) {
+    return r->synced || type == ENTRY_EPOCH || type == ENTRY_CONFIG;
 }
 
 void log_advance(struct replica *r) {

@@ -348,6 +348,8 @@ enum err replica_propose(struct replica *r, uint8_t type, struct body *body, use
                          struct replica_effects *fx);
 /* Everything up to this mark is written, or synced. */
 void replica_stored(struct replica *r, uint64_t mark, bool synced, usec_t now, struct replica_effects *fx);
+/* True: an entry of this type counts as stored only when it is synced. */
+bool replica_needs_sync(const struct replica *r, uint8_t type);
 uint64_t replica_mark(const struct replica *r);
 
 void replica_on_append(struct replica *r, const struct replica_append *m, usec_t now,

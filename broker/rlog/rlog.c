@@ -160,7 +160,8 @@ static void carry_out(struct rlog *l, const struct replica_effect *e, usec_t now
     l->machine->effect(l->owner, e, now);
     switch (e->type) {
     case REPLICA_WRITE:
-        journal_write_entry(j, l->id, e->entry.epoch, e->entry.index, e->entry.type, e->entry.body);
+        (replica_needs_sync(l->replica, e->entry.type) ? journal_write_entry : journal_write_entry_late)(
+            j, l->id, e->entry.epoch, e->entry.index, e->entry.type, e->entry.body);
         break;
     case REPLICA_TRUNCATE:
         journal_write_truncate(j, l->id, e->index);

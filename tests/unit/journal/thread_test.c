@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/log.h"
@@ -21,6 +22,7 @@ struct owner {
     pthread_mutex_t mutex;
     pthread_cond_t arrived;
     uint64_t ticket, written; /* under the mutex */
+    unsigned syncs;           /* likewise */
     struct journal *journal;
     struct journal_options options;
     char folder[64];
@@ -31,6 +33,7 @@ static void on_completed(void *ctx, uint64_t ticket) {
     pthread_mutex_lock(&o->mutex);
     cr_assert(ticket > o->ticket && o->written >= ticket, "data must be written before it is synced");
     o->ticket = ticket;
+    o->syncs++;
     pthread_cond_signal(&o->arrived);
     pthread_mutex_unlock(&o->mutex);
 }
@@ -39,6 +42,7 @@ static void on_written(void *ctx, uint64_t ticket) {
     struct owner *o = ctx;
     pthread_mutex_lock(&o->mutex);
     o->written = ticket;
+    pthread_cond_signal(&o->arrived);
     pthread_mutex_unlock(&o->mutex);
 }
 
@@ -103,6 +107,42 @@ Test(thread, flushes_complete_in_order_and_survive_a_restart) {
         cr_assert(rig_matches(body, 1, 1, i, BODY_BYTES));
         body_drop(body);
     }
+    finish(&o);
+}
+
+static uint64_t write_late(struct owner *o, uint64_t index) {
+    journal_write_entry_late(o->journal, 1, 1, index, TYPE_BATCH, NULL);
+    uint64_t ticket = journal_flush(o->journal);
+    pthread_mutex_lock(&o->mutex);
+    while (o->written < ticket)
+        pthread_cond_wait(&o->arrived, &o->mutex);
+    pthread_mutex_unlock(&o->mutex);
+    return ticket;
+}
+
+static int64_t now_us(void) {
+    struct timespec t;
+    clock_gettime(CLOCK_MONOTONIC, &t);
+    return t.tv_sec * 1000000 + t.tv_nsec / 1000;
+}
+
+/* A slow machine allows more syncs, so this cannot fail by chance. */
+Test(thread, late_entries_share_a_sync_that_comes_by_itself) {
+    enum { ENTRIES = JOURNAL_TURNS_IN_FLIGHT_MAX / 4 };
+    struct owner o;
+    start(&o);
+    uint64_t ticket = write_late(&o, 1);
+    wait_for(&o, ticket);
+    o.syncs = 0;
+    int64_t began = now_us();
+    for (uint64_t i = 2; i <= ENTRIES; i++)
+        ticket = write_late(&o, i);
+    wait_for(&o, ticket);
+    cr_assert_leq(o.syncs, 2 + (now_us() - began) / JOURNAL_LATE_SYNC_US, "2 for chores of the start");
+    ticket = write_late(&o, ENTRIES + 1);
+    journal_close(o.journal);
+    cr_assert_eq(o.ticket, ticket, "closing syncs what is left");
+    open_in(&o);
     finish(&o);
 }
 
