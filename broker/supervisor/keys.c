@@ -108,11 +108,34 @@ static enum err read_set(const struct config *c, const char *name, int *out, str
     return e;
 }
 
+static uint64_t stamp_file(uint64_t stamp, const char *path) {
+    struct stat st = {0};
+    if (path[0] && stat(path, &st) != 0)
+        st.st_size = -1;
+    const int64_t parts[] = {(int64_t)st.st_ino, st.st_size, st.st_ctim.tv_sec, st.st_ctim.tv_nsec};
+    for (size_t i = 0; i < sizeof parts / sizeof *parts; i++)
+        stamp = (stamp ^ stamp >> 32 ^ (uint64_t)parts[i]) * 0x9e3779b97f4a7c15u;
+    return stamp;
+}
+
+uint64_t keys_stamp(const struct config *config) {
+    static const char *const names[] = {"ca.crt",      "cluster.crt", "cluster.key", "gateway.crt",
+                                        "gateway.key", "admin.crt",   "admin.key",   "administrators"};
+    char path[KEYS_PATH_BYTES];
+    uint64_t stamp = stamp_file(stamp_file(0, config->tls_certificate), config->tls_key);
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        snprintf(path, sizeof path, "%s/%s", config->tls_folder, names[i]);
+        stamp = stamp_file(stamp, path);
+    }
+    return stamp;
+}
+
 enum err keys_read(const struct config *config, struct keys *out, struct err_detail *detail) {
     *out = no_keys;
     if (!config->tls_folder[0])
         return ERR_OK;
     enum err e = ERR_OK;
+    out->stamp = keys_stamp(config);
     for (int i = 0; i < KEYS_SETS && !e; i++)
         e = read_set(config, keys_sets[i], &out->sets[i], detail);
     if (e)

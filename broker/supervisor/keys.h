@@ -31,7 +31,11 @@ extern const char *const keys_sets[KEYS_SETS]; /* names of the files */
 /* Each memfd contains the texts of struct key_texts in their order, each with its NUL. */
 struct keys {
     int sets[KEYS_SETS]; /* -1: none */
+    uint64_t stamp;      /* keys_stamp, before they were read */
 };
+
+/* A number that changes when one of the files is written or replaced. */
+uint64_t keys_stamp(const struct config *config);
 
 /* Without tls.folder, this reads nothing. ERR_INVALID: a file is missing or too large, or others can
  * read a key; the text says what to do, and *out is empty. */

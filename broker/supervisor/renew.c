@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Renews TLS keys without a restart. After a SIGHUP, the supervisor reads the files of tls.folder
- * again. It does not parse them: a separate process checks them. If they are valid, all children get
- * new keys; otherwise the old ones stay.
+ * Renews TLS keys without a restart. After a SIGHUP, or when the files of `tls` have changed, the
+ * supervisor reads them again. It does not parse them: a separate process checks them. If they are valid,
+ * all children get new keys; otherwise the old ones stay.
  */
 #include <errno.h>
 #include <signal.h>
@@ -13,6 +13,8 @@
 
 #include "base/log.h"
 #include "supervisor/supervisor_private.h"
+
+#define RENEW_LOOK_US (1 * USEC_S)
 
 static _Noreturn void check(const struct supervisor *s, pid_t parent) {
     struct err_detail why;
@@ -32,6 +34,7 @@ void renew_keys(struct supervisor *s) {
     r->again = r->checker > 0;
     if (r->again)
         return;
+    r->tried = keys_stamp(s->o->config);
     if (keys_read(s->o->config, &r->keys, &why) != ERR_OK) {
         log_error("new certificates refused, the old ones stay in use: %s", why.text);
         return;
@@ -46,9 +49,22 @@ void renew_keys(struct supervisor *s) {
     keys_close(&r->keys);
 }
 
+/* The files are usually copied one by one, so they must be the same at two looks. */
+static void look_at_files(struct supervisor *s) {
+    struct renewal *r = &s->renewal;
+    if (!s->o->keys || !s->o->config->tls_folder[0] || r->checker || supervisor_now() < r->look_at)
+        return;
+    uint64_t before = r->seen;
+    r->look_at = supervisor_now() + RENEW_LOOK_US;
+    r->seen = keys_stamp(s->o->config);
+    if (r->seen == before && r->seen != r->tried && r->seen != s->o->keys->stamp)
+        renew_keys(s);
+}
+
 void renew_turn(struct supervisor *s) {
     struct renewal *r = &s->renewal;
     siginfo_t info = {0};
+    look_at_files(s);
     if (!r->checker || waitid(P_PID, (id_t)r->checker, &info, WEXITED | WNOHANG) != 0 || info.si_pid == 0)
         return;
     r->checker = 0;

@@ -59,6 +59,8 @@ struct renewal {
     pid_t checker; /* 0: none */
     bool again;    /* another SIGHUP arrived meanwhile */
     struct keys keys;
+    uint64_t seen, tried; /* keys_stamp at the last look, and at the last renewal */
+    usec_t look_at;
 };
 
 struct supervisor {

@@ -468,7 +468,7 @@ static int renew_authority(const struct cli *cli, const char *dir) {
     free(old);
     if (code == EXIT_DONE && !cli->json)
         printf(
-            "1. Copy %s/NODE to each node and send mailroomd a SIGHUP: the nodes accept both authorities.\n"
+            "1. Copy %s/NODE to each node: the nodes accept both authorities.\n"
             "2. Put the certificates in %s/ca.crt into the credentials files of clients.\n"
             "3. Run 'mailroom certificate renew %s' and copy the folders again: the new authority is in "
             "use.\n"
@@ -520,7 +520,7 @@ const struct command command_certificate_add = {
 const struct command command_certificate_renew = {
     "certificate renew", "DIR [--node NAME | --authority]",
     "replace the certificates of all nodes, or of one\n"
-    "They are valid for a year. Copy the folder to the node and send mailroomd a SIGHUP:\n"
+    "They are valid for a year. Copy the folder to the node, which reads it by itself:\n"
     "connections stay open. Needs DIR/ca.key.\n"
     "  --authority  create a new authority, for example if DIR/ca.key was leaked. The nodes'\n"
     "               certificates stay; the next renewal replaces them.\n",

@@ -38,17 +38,19 @@ STORY_WITH_CLIENT(tls, only_certificates_of_the_cluster_are_accepted, .tls = "re
     UNTIL(c, nodes_alive(client, 3));
 }
 
-/* The node reads its files and uses new certificates. Its log contains this the given number of times. */
-static void expect_renewed(int node, int times) {
+/* The node reads its files and uses new certificates. It may have done so by itself already. */
+static void expect_renewed(int node) {
+    static const char count[] = "grep -c 'new certificates are in use'";
+    SHELL(c, 0, "%s n%d.log > renewals || true", count, node + 1);
     kill(c->nodes[node].pid, SIGHUP);
-    UNTIL(c, shell(c, "test $(grep -c 'new certificates are in use' n%d.log) = %d", node + 1, times) == 0);
+    UNTIL(c, shell(c, "test $(%s n%d.log) -gt $(cat renewals)", count, node + 1) == 0);
 }
 
 STORY(tls, certificates_are_renewed_without_a_restart, .nodes = 1, .tls = "require") {
     pid_t gateway = node_process(c, 0, "gateway");
     struct load load = load_begin(c, "");
     SHELL(c, 0, "mailroom certificate renew secure");
-    expect_renewed(0, 1);
+    expect_renewed(0);
     load_end(&load, "new certificates");
     SHELL(c, 0, "cp secure/n1/gateway.key secure/n1/cluster.key");
     kill(c->nodes[0].pid, SIGHUP);
@@ -69,8 +71,8 @@ static void restart(int node) {
 /* The first node restarts with its renewed certificate, while the others still have their old ones. */
 static void renew_one_by_one(int times) {
     restart(0);
-    expect_renewed(1, times);
-    expect_renewed(2, times);
+    expect_renewed(1);
+    expect_renewed(2);
 }
 
 STORY(tls, the_authority_can_be_replaced_node_by_node, .tls = "require") {
