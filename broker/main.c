@@ -290,7 +290,9 @@ static enum err prepare(const char *file, int fd, struct handover *h, struct con
         e = read_config(file, h->head.operation.old_config, &now, detail);
     follow_amqp(next, h);
     follow_amqp(&now, h);
-    h->head.log = !e && now.cluster[0] && config_changes_log_only(&now, next) ? log_shared(next->log) : 0;
+    unsigned changes = !e && now.cluster[0] ? config_changes(&now, next) : CONFIG_ROLES;
+    h->head.kept = h->head.operation.kind == CHILD_ORDER_RELOAD ? ~changes & CONFIG_ROLES : 0;
+    h->head.closes |= (changes & CONFIG_CONNECTIONS) != 0;
     if (!e && now.cluster[0])
         e = node_take_over(&now, next, detail);
     else if (!e)
@@ -311,8 +313,7 @@ static int check_handover(const char *file, int fd) {
         handover_refuse(fd, d.text);
         return EXIT_REFUSED;
     }
-    if (h.head.operation.kind == CHILD_ORDER_RELOAD) /* only this release sends it, so the field is known */
-        handover_log(fd, h.head.log);
+    handover_accept(fd, &h);
     return EXIT_DONE;
 }
 
@@ -360,7 +361,7 @@ static int run_role(const char *name, unsigned index) {
     const struct config *c = child_config(child);
     /* Together, the processes of the node retain at most a quarter of its memory limit. */
     memory_keep(c->memory_bytes_max / KEPT_PART / (c->shards + OTHER_ROLES));
-    if (ports_wait_child(c, r->name, index, &d) == ERR_OK) {
+    if (child_listener(child) >= 0 || ports_wait_child(c, r->name, index, &d) == ERR_OK) {
         if (c->sandbox)
             enter_sandbox(c, r->name);
         code = r->main(child);

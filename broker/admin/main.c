@@ -88,6 +88,8 @@ static void ready_page(struct admin *a, unsigned probe, struct http_answer *out)
         const struct metrics_process *p = &processes[i];
         /* only the controller knows which partitions have no majority to catch up with */
         bool settled = p->settled || (node == READINESS_READY && strcmp(p->role, "shard") == 0);
+        if (strcmp(p->role, CHILD_ROLE_OLD) == 0) /* it takes no new clients */
+            continue;
         if (!p->ready)
             text_add(&out->body, "%s/%u is %s\n", p->role, p->index, p->state);
         else if (!settled)
@@ -126,8 +128,8 @@ static void node_page(struct admin *a, struct http_answer *out) {
     json_t *list = json_array();
     for (size_t i = 0; i < count; i++) {
         const struct metrics_process *p = &processes[i];
-        char role[CHILD_ROLE_BYTES + 12];
-        snprintf(role, sizeof role, strcmp(p->role, "shard") == 0 ? "%s/%u" : "%s", p->role, p->index);
+        char role[CHILD_NAME_BYTES];
+        child_name(p->role, p->index, role);
         json_array_append_new(list, json_pack("{s:s, s:i, s:s, s:I, s:s, s:f, s:I}", "role", role, "pid",
                                               p->pid, "state", p->state, "restarts", (json_int_t)p->restarts,
                                               "version", p->version, "cpu_s", p->cpu_seconds, "memory_bytes",

@@ -15,6 +15,7 @@
 #include "base/password.h"
 #include "base/utf8.h"
 #include "base/xalloc.h"
+#include "peering/roster.h"
 
 static const struct protocol *const protocols[] = {&protocol_1, &protocol_1_sasl, &protocol_091};
 enum { PROTOCOLS = sizeof protocols / sizeof *protocols };
@@ -57,6 +58,8 @@ void connection_end(struct connection *c) {
         s->swept = c->next;
     DL_DELETE(s->connections, c);
     counters_set(COUNTER_amqp_connections, --s->connections_count);
+    if (!s->connections)
+        retire_check(s);
     connection_drop(c);
 }
 
@@ -104,11 +107,21 @@ static void on_stream(struct loop_watch *watch, short ready) {
     connection_dirty(c);
 }
 
+static size_t connections_of_node(const struct server *s) {
+    size_t count = s->connections_count;
+    unsigned position = 0;
+    for (const struct child_peer *p; (p = child_next_peer(s->child, &position));)
+        if (strcmp(p->role, CHILD_ROLE_OLD) == 0)
+            count += counters_find(child_counters_of(s->child, p->role, p->index), "amqp_connections");
+    return count;
+}
+
 void connection_accept(struct server *s, int fd) {
-    if (s->connections_count == SERVER_CONNECTIONS_MAX || s->strangers == SERVER_STRANGERS_MAX) {
+    size_t count = connections_of_node(s);
+    if (count >= SERVER_CONNECTIONS_MAX || s->strangers == SERVER_STRANGERS_MAX) {
         log_event(LOG_WARN, EVENT_LIMIT_REACHED, "amqp",
                   "refused an AMQP connection: there are %zu already, %zu of them without a login",
-                  s->connections_count, s->strangers);
+                  count, s->strangers);
         close(fd);
         return;
     }
@@ -117,7 +130,7 @@ void connection_accept(struct server *s, int fd) {
     c->refs = 1;
     c->stranger = true;
     s->strangers++;
-    c->id = 2 * s->accepted++ + 1;
+    c->id = child_seat(s->child) * ROSTER_SEAT_IDS + 2 * s->accepted++ + 1;
     c->since = loop_wall(s->loop);
     c->stream.watch.fire = on_stream;
     stream_open(&c->stream, s->loop, fd, s->keys);
@@ -174,7 +187,8 @@ void connection_wake(struct connection *c, usec_t at) {
 /* A consumer with few unacked messages always gets more, so that no other can stop it. */
 bool connection_may_deliver(const struct connection *c, size_t unacked) {
     enum { FEW = 1024 };
-    return unacked < FEW || c->server->unacked_bytes < c->server->config->memory_bytes_max / 4;
+    return !c->leaves_at &&
+           (unacked < FEW || c->server->unacked_bytes < c->server->config->memory_bytes_max / 4);
 }
 
 /* The more consumers there are, the less a new one gets. A small buffer slows a fast one. */

@@ -37,7 +37,8 @@ static void on_up(void *ctx, struct dialer *dialer, struct link *link) {
     struct hello ours = hello_ours();
     hello_send(link, &ours,
                NEW(hello, .identity = NEW(identity, .cluster = (char *)s->config->cluster,
-                                          .node = (char *)s->config->node, .role = (char *)"amqp")));
+                                          .node = (char *)s->config->node, .role = (char *)"amqp",
+                                          .instance = child_seat(s->child))));
 }
 
 static void on_frame(void *ctx, struct link *link, const struct frame *frame) {

@@ -29,6 +29,7 @@ enum { ACCEPTS = 64 /* in one turn */, SWEPT = 256 /* likewise */, BACKLOG = 102
 struct amqp {
     struct server server;
     struct child *child;
+    struct config config;                    /* with the current struct child_terms */
     char address[CONFIG_HOST_BYTES_MAX + 9]; /* of the gateway */
     struct keyfile credentials;              /* of server.anonymous */
     struct loop_watch child_watch;
@@ -70,7 +71,8 @@ static void on_accept(struct loop_watch *watch, short ready) {
     }
 }
 
-static bool listen_at(struct server *s, const struct config_address *address, struct err_detail *detail) {
+/* -1: see *detail. */
+static int open_port(const struct config_address *address, struct err_detail *detail) {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE}, *found = NULL;
     char port[8];
     int on = 1;
@@ -78,7 +80,7 @@ static bool listen_at(struct server *s, const struct config_address *address, st
     int e = getaddrinfo(address->host, port, &hints, &found);
     if (e) {
         err_set(detail, ERR_INVALID, "listen.amqp %s: %s", address->text, gai_strerror(e));
-        return false;
+        return -1;
     }
     int fd = socket(found->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     bool bound = fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
@@ -87,8 +89,16 @@ static bool listen_at(struct server *s, const struct config_address *address, st
     if (!bound) {
         err_set(detail, errno == EADDRINUSE ? ERR_BUSY : ERR_IO, "cannot listen on %s: %s", address->text,
                 strerror(errno));
-        return false;
+        return -1;
     }
+    return fd;
+}
+
+static bool listen_at(struct server *s, const struct config_address *address, struct err_detail *detail) {
+    int fd = child_listener(s->child);
+    if (fd < 0 && (fd = open_port(address, detail)) < 0)
+        return false;
+    child_share_listener(s->child, fd);
     s->listener = (struct loop_watch){.fd = fd, .events = EPOLLIN, .fire = on_accept};
     s->spare = eventfd(0, EFD_CLOEXEC);
     loop_watch_start(s->loop, &s->listener);
@@ -155,6 +165,21 @@ static void on_sweep(struct loop_timer *timer) {
     loop_timer_start(s->loop, timer, loop_now(s->loop) + (s->swept ? USEC_MS : SWEEP_USEC));
 }
 
+static void take_terms(struct amqp *a, const struct child_terms *terms) {
+    struct server *s = &a->server;
+    a->config.memory_bytes_max = terms->memory_bytes;
+    a->config.message_bytes_max = terms->message_bytes;
+    a->config.upgrade_grace = terms->grace;
+    on_beat(&a->beat_timer); /* the watchdog's time may be shorter now */
+    if (terms->old && !s->retirement.since) {
+        loop_watch_stop(s->loop, &s->listener);
+        loop_timer_stop(s->loop, &s->accept_timer);
+        close(s->listener.fd);
+        s->retirement.since = loop_now(s->loop);
+    }
+    retire_check(s);
+}
+
 static void on_child(struct loop_watch *watch, short ready) {
     struct amqp *a = AMQP_OF(watch, child_watch);
     struct child_event e;
@@ -165,6 +190,8 @@ static void on_child(struct loop_watch *watch, short ready) {
             loop_stop(a->server.loop);
         else if (e.kind == CHILD_EVENT_PEER_UP)
             listing_peer_up(&a->server, &e.peer);
+        else if (e.kind == CHILD_EVENT_TERMS)
+            take_terms(a, &e.terms);
         else if (e.kind == CHILD_EVENT_KEYS && !load_keys(a, &detail))
             log_error("the new certificate is not used: %s", detail.text);
 }
@@ -196,8 +223,9 @@ int amqp_main(struct child *child) {
     static struct amqp a;
     struct err_detail detail = {0};
     loop_block_signals();
-    a.child = child;
-    a.server.config = child_config(child);
+    a.child = a.server.child = child;
+    a.config = *child_config(child);
+    a.server.config = &a.config;
     a.server.loop = loop_new(NULL);
     a.server.jobs = jobs_new(a.server.loop);
     if (!open_all(&a, &detail)) {

@@ -82,6 +82,8 @@ struct protocol {
     void (*close)(struct connection *c);
     /* Begin to close the connection, and send the reason to the client. */
     void (*shut)(struct connection *c, const char *reason);
+    /* True: the client holds a delivery, or something that it has begun is not complete. */
+    bool (*busy)(const struct connection *c);
 };
 extern const struct protocol protocol_1, protocol_1_sasl, protocol_091;
 
@@ -94,7 +96,16 @@ struct turns {
     bool advanced;            /* and whether it has done a step */
 };
 
+/* retire.c */
+struct retirement {
+    usec_t since; /* 0: this process has no successor */
+    usec_t gap;   /* between two connections that leave; 0: none has yet */
+    usec_t next_at;
+    struct loop_timer timer;
+};
+
 struct server {
+    struct child *child;
     struct loop *loop;
     struct jobs *jobs;
     const struct config *config;
@@ -106,6 +117,7 @@ struct server {
     struct loop_watch listener;
     int spare; /* a descriptor that is given up to refuse a connection when there is no other */
     struct loop_timer accept_timer; /* ends a pause in accepting */
+    struct retirement retirement;
     uint64_t accepted;
     struct dialer *controller; /* listing.c; NULL: not dialled */
     char controller_url[CHILD_PATH_BYTES + 8];
@@ -144,6 +156,7 @@ struct connection {
     struct holding holding;
     uint64_t id;                     /* for `connection close` */
     usec_t since;                    /* wall clock */
+    usec_t leaves_at;                /* see retire.c; 0: it stays */
     const char *blocked;             /* why its messages are held; NULL: none is */
     char user[256];                  /* of the login; without logins, the name given in SASL; "": none */
     /* set by the protocol: */
@@ -153,6 +166,10 @@ struct connection {
 
 /* main.c */
 mr_client *server_anonymous(struct server *s);
+
+/* retire.c */
+void retire_check(struct server *s);          /* after new terms, and when the last connection has ended */
+void retire_connection(struct connection *c); /* after its turn */
 
 /* listing.c */
 void listing_dial(struct server *s);

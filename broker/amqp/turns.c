@@ -31,6 +31,7 @@ static usec_t serve(struct turns *t, struct connection **list, usec_t began) {
     t->advanced = c->yielded = c->again = false;
     if (!c->closing)
         connection_turn(c);
+    retire_connection(c);
     usec_t ended = clock_now();
     c->heavy = ended - began >= LIGHT_USEC || (c->heavy && c->holding.unread_since);
     c->dirty = false;

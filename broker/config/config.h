@@ -11,6 +11,7 @@
  *                                           ~/.local/state/mailroom for other users
  *   run             path                    <data>/run
  *   upgrade_from    path                    folder of the running binary ("" here)
+ *   upgrade_grace   duration                1h
  *   listen.client   host:port               127.0.0.1:7400
  *   listen.cluster  host:port               127.0.0.1:7410; shard i listens on port + 1 + i
  *   listen.admin    host:port               127.0.0.1:7480
@@ -85,6 +86,7 @@ struct config {
     char data[CONFIG_PATH_BYTES_MAX + 1];
     char run[CONFIG_PATH_BYTES_MAX + 1];
     char upgrade_from[CONFIG_PATH_BYTES_MAX + 1]; /* "" = the running binary's folder */
+    usec_t upgrade_grace;                         /* an old amqp process keeps its connections so long */
     struct config_address listen_client;
     struct config_address listen_cluster;
     struct config_address listen_admin;
@@ -142,8 +144,20 @@ bool config_in_environment(void);
 /* Whether programs on other hosts can connect without TLS. */
 bool config_insecure(const struct config *config);
 
-/* Whether only the log's level or format differs. Both must come from config_parse. */
-bool config_changes_log_only(const struct config *from, const struct config *to);
+/* What a change of the configuration needs: new processes of a role, or the end of AMQP connections. */
+enum config_effect {
+    CONFIG_CONTROLLER = 1,
+    CONFIG_GATEWAY = 2,
+    CONFIG_SHARD = 4,
+    CONFIG_ADMIN = 8,
+    CONFIG_AMQP = 16,
+    CONFIG_ROLES = 31,
+    CONFIG_CONNECTIONS = 32
+};
+/* A set of enum config_effect. Both must come from config_parse. */
+unsigned config_changes(const struct config *from, const struct config *to);
+/* The effect that names a role; 0: none does. */
+unsigned config_role(const char *role);
 
 /* Check that the ports of a node with `shards` shards do not overlap. config_parse does this itself if
  * the file has the number. ERR_INVALID: the text has no file and line. */

@@ -84,10 +84,12 @@ static void processes(void *host, Mr__Heartbeat *m) {
     m->processes = controller_part(&p->controller, board.processes_count * sizeof *m->processes);
     for (uint32_t i = 0; i < board.processes_count; i++) {
         const struct board_process *b = &board.processes[i];
+        const void *amqp = child_is_amqp(b->role) ? child_counters_of(p->child, b->role, b->index) : NULL;
         m->processes[m->n_processes++] =
             PART(&p->controller, process_state, .role = (char *)b->role, .index = b->index, .pid = b->pid,
                  .state = (char *)b->state, .restarts = b->restarts, .instance = b->instance,
-                 .version = (char *)b->version);
+                 .version = (char *)b->version,
+                 .connections = amqp ? counters_find(amqp, "amqp_connections") : 0);
     }
 }
 
@@ -179,6 +181,8 @@ static void on_child(struct loop_watch *watch, short ready) {
             security_renew(&p->security, p->config, "cluster", child_keys(p->child));
         else if (e.kind == CHILD_EVENT_ORDERED)
             node_requests_ordered(p, &e.ordered);
+        else if (e.kind == CHILD_EVENT_TERMS)
+            forming_old_level(&p->controller, e.terms.old_level);
         else if (shard && e.kind == CHILD_EVENT_PEER_UP)
             shards_own_up(&p->controller, e.peer.index, url);
         else if (shard && e.kind == CHILD_EVENT_PEER_DOWN)

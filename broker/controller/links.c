@@ -141,7 +141,8 @@ static void on_hello(struct process_link *l, const struct frame *frame) {
     if (controller) {
         controllers_up(&l->link, m->identity);
     } else if (strcmp(m->identity->role, "amqp") == 0) {
-        process_of(c)->amqp_link = l->link.id; /* it stays LINK_NEW: it may only answer node_requests.c */
+        /* it stays LINK_NEW: it may only answer node_requests.c */
+        process_of(c)->amqp_links[m->identity->instance % TREE_CHILDREN_MAX] = l->link.id;
     } else {
         l->link.kind = LINK_GATEWAY;
         status_map(&l->link);

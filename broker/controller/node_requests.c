@@ -10,6 +10,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "controller/process.h"
+#include "peering/roster.h"
 #include "supervisor/deaths.h"
 #include "supervisor/events.h"
 
@@ -32,6 +33,7 @@ struct node_request {
     uint64_t events_after; /* wait for events after this one; 0: none */
     uint32_t events_count;
     uint64_t relayed_to; /* wait for the answer on the link with this id; 0: none */
+    uint64_t next_seat;  /* a list goes on from this id after the last page of that link; 0: it ends */
     usec_t check_at; /* next check for events */
     usec_t until;
     struct node_request *next;
@@ -139,10 +141,10 @@ static struct node_request *remove_request(struct controller_process *p, uint64_
 }
 
 static void order_supervisor(struct controller_link *l, uint64_t number, enum child_order_kind kind,
-                             const char *binary, uint64_t token) {
+                             unsigned flags, const char *binary, uint64_t token) {
     struct controller_process *p = process_of(l);
     struct node_request *r = add(l, number);
-    if (r && child_order(p->child, kind, binary, r->own_number, token) != ERR_OK) {
+    if (r && child_order(p->child, kind, flags, binary, r->own_number, token) != ERR_OK) {
         controller_refuse(l, number, ERR_TOO_LARGE, "the path of the binary is too long");
         free(remove_request(p, r->own_number));
     }
@@ -231,11 +233,21 @@ void node_requests_tick(struct controller_process *p) {
 
 /* ---- connections: peering/roster.h ---- */
 
-/* The link to the process that has the connection with this id; NULL: none. */
+/* The first id of the first amqp process whose seat is not below this one; 0: none has a link. */
+static uint64_t first_id_from(struct controller_process *p, uint64_t seat) {
+    while (seat < TREE_CHILDREN_MAX &&
+           !(p->amqp_links[seat] && controller_link_by_id(&p->controller, p->amqp_links[seat])))
+        seat++;
+    return seat < TREE_CHILDREN_MAX ? seat * ROSTER_SEAT_IDS + 1 : 0;
+}
+
+/* The link to the process that has the connection with this id, or else the next ones; NULL: none. */
 static struct controller_link *holder_of(struct controller_process *p, uint64_t id) {
     struct controller_link *newest = NULL;
-    if (id % 2)
-        return p->amqp_link ? controller_link_by_id(&p->controller, p->amqp_link) : NULL;
+    if (id % 2) {
+        uint64_t first = first_id_from(p, id / ROSTER_SEAT_IDS);
+        return first ? controller_link_by_id(&p->controller, p->amqp_links[first / ROSTER_SEAT_IDS]) : NULL;
+    }
     LINKS_EACH(&p->controller, l) {
         if (l->kind == LINK_GATEWAY && link_level(l->link) >= LEVEL_JOBS && (!newest || l->id > newest->id))
             newest = l;
@@ -250,6 +262,10 @@ static void relay(struct controller_link *l, uint64_t number, const Mr__Request 
         Mr__Request relayed = *m;
         relayed.request = r->own_number;
         r->relayed_to = holder->id;
+        if (id % 2) {
+            uint64_t seat = first_id_from(process_of(l), id / ROSTER_SEAT_IDS) / ROSTER_SEAT_IDS;
+            r->next_seat = first_id_from(process_of(l), seat + 1);
+        }
         r->until = loop_now(process_of(l)->loop) + NODE_RELAY_US;
         frame_send_request(holder->link, &relayed, NULL, 0);
     }
@@ -266,6 +282,8 @@ static void relay(struct controller_link *l, uint64_t number, const Mr__Request 
 void node_requests_answered(struct controller_process *p, Mr__Response *m) {
     struct node_request *r = m ? remove_request(p, m->request) : NULL;
     struct controller_link *l = r ? controller_link_by_id(&p->controller, r->requester) : NULL;
+    if (l && m->what_case == MR__RESPONSE__WHAT_CONNECTIONS && !m->connections->next)
+        m->connections->next = r->next_seat;
     if (l)
         controller_respond(l, r->requester_number, m);
     free(r);
@@ -282,10 +300,11 @@ void node_requests_serve(void *host, struct controller_link *l, uint64_t number,
         on_events(l, number, m->node_events);
         break;
     case MR__REQUEST__WHAT_NODE_RELOAD:
-        order_supervisor(l, number, CHILD_ORDER_RELOAD, "", m->node_reload->token);
+        order_supervisor(l, number, CHILD_ORDER_RELOAD, 0, "", m->node_reload->token);
         break;
     case MR__REQUEST__WHAT_NODE_UPGRADE:
-        order_supervisor(l, number, CHILD_ORDER_UPGRADE, m->node_upgrade->binary, m->node_upgrade->token);
+        order_supervisor(l, number, CHILD_ORDER_UPGRADE, m->node_upgrade->closes ? CHILD_ORDER_CLOSES : 0,
+                         m->node_upgrade->binary, m->node_upgrade->token);
         break;
     case MR__REQUEST__WHAT_NODE_OPERATION:
         on_operation(l, number, m->node_operation);

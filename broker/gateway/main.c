@@ -39,7 +39,8 @@ static void on_child(struct loop_watch *watch, short ready) {
             gateway_peer_down(p->gateway, e.peer.role, e.peer.index, e.peer.path);
             break;
         case CHILD_EVENT_ORDERED:
-            break; /* only for controllers */
+        case CHILD_EVENT_TERMS:
+            break; /* for other roles */
         case CHILD_EVENT_KEYS:
             security_renew(&p->security, child_config(p->child), "gateway", child_keys(p->child));
             if (child_keys(p->child))

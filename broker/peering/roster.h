@@ -9,6 +9,8 @@
 #include "wire/frames.h"
 
 #define ROSTER_CLOSED "closed by an administrator"
+/* Native connections have even ids. Those of an amqp process are odd, and begin at its seat times this. */
+#define ROSTER_SEAT_IDS UINT64_C(1000000000000)
 
 struct roster_page;
 

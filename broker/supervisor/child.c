@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/level.h"
 #include "base/log.h"
 #include "base/xalloc.h"
 #include "supervisor/board.h"
@@ -42,6 +43,7 @@ struct child {
     struct process_block *block;
     const struct board *board;
     bool ready;
+    int listener;
     struct key_texts keys;
     char *keys_memory;    /* memory of these texts; NULL: none */
     unsigned events_lost; /* atomic: number of events lost since the last report */
@@ -84,6 +86,10 @@ static void receive_hello(struct child *c, const char *role, unsigned index) {
         m.kind != CONTROL_HELLO)
         refuse("no configuration from the supervisor in time");
     c->hello = m.hello;
+    /* it may have the number of an inherited descriptor that is missing */
+    c->listener = attached < 0 ? -1 : fcntl(attached, F_DUPFD_CLOEXEC, CONTROL_FDS_END);
+    if (attached >= 0)
+        close(attached);
     if (strcmp(c->hello.role, role) != 0 || c->hello.index != index)
         refuse("the supervisor started this process for another role");
     /* Set the signal before the check, so that the supervisor's end is noticed in any case. */
@@ -108,6 +114,7 @@ static void open_segments(struct child *c) {
         refuse("cannot map the shared memory");
     c->block = process_block_of(c->segment);
     snprintf(c->block->version, sizeof c->block->version, "%s", mailroom_release);
+    c->block->level = mailroom_level;
     counters_open(c->segment, c->hello.role);
     log_last_words(c->block->last_words, sizeof c->block->last_words);
     log_follow(&c->board->log);
@@ -244,6 +251,11 @@ static bool handle_message(struct child *c, const struct control_message *m, int
     case CONTROL_KEYS:
         out->kind = CHILD_EVENT_KEYS;
         return attached >= 0 && load_keys(c, attached);
+    case CONTROL_TERMS:
+        out->kind = CHILD_EVENT_TERMS;
+        out->terms = m->terms;
+        c->config.watchdog = m->terms.watchdog;
+        return true;
     default:
         return false;
     }
@@ -356,9 +368,9 @@ void child_forgive(struct child *child, uint64_t partition) {
     send_to_supervisor(&m, CONTROL_FORGIVE, sizeof m.partition);
 }
 
-enum err child_order(struct child *child, enum child_order_kind kind, const char *binary, uint64_t number,
-                     uint64_t token) {
-    struct control_message m = {.order = {.number = number, .token = token, .kind = kind}};
+enum err child_order(struct child *child, enum child_order_kind kind, unsigned flags, const char *binary,
+                     uint64_t number, uint64_t token) {
+    struct control_message m = {.order = {.number = number, .token = token, .kind = kind, .flags = flags}};
     if (strlen(binary) >= sizeof m.order.binary)
         return ERR_TOO_LARGE;
     snprintf(m.order.binary, sizeof m.order.binary, "%s", binary);
@@ -366,7 +378,21 @@ enum err child_order(struct child *child, enum child_order_kind kind, const char
     return ERR_OK;
 }
 
+/* If the channel is full, the successor opens the port itself. */
+void child_share_listener(struct child *child, int fd) {
+    struct control_message m = {.address = child->config.listen_amqp};
+    control_send(CONTROL_FD, &m, CONTROL_LISTENER, sizeof m.address, fd);
+}
+
 /* ---- accessors ---- */
+
+int child_listener(const struct child *child) {
+    return child->listener;
+}
+
+unsigned child_seat(const struct child *child) {
+    return child->block->seat;
+}
 
 const char *child_role(const struct child *child) {
     return child->hello.role;

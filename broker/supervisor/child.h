@@ -46,9 +46,16 @@ enum {
     CHILD_CRASHES_QUARANTINE = 3
 };
 
-/* "gateway", "shard/0": only shards are numbered. */
+/* The role of an amqp process that has a successor, and serves its remaining connections. */
+#define CHILD_ROLE_OLD "amqp-old"
+
+static inline bool child_is_amqp(const char *role) {
+    return strcmp(role, "amqp") == 0 || strcmp(role, CHILD_ROLE_OLD) == 0;
+}
+
+/* "gateway", "shard/0": only shards and old processes are numbered. */
 static inline const char *child_name(const char *role, unsigned index, char out[CHILD_NAME_BYTES]) {
-    bool numbered = strcmp(role, "shard") == 0;
+    bool numbered = strcmp(role, "shard") == 0 || strcmp(role, CHILD_ROLE_OLD) == 0;
     snprintf(out, CHILD_NAME_BYTES, numbered ? "%.15s/%u" : "%.15s", role, index);
     return out;
 }
@@ -67,13 +74,28 @@ enum child_event_kind {
     CHILD_EVENT_PEER_UP,   /* also sent for processes that were ready before this child started */
     CHILD_EVENT_PEER_DOWN, /* the process of this instance has ended */
     CHILD_EVENT_ORDERED,   /* the reply to child_order */
-    CHILD_EVENT_KEYS       /* child_keys returns new keys */
+    CHILD_EVENT_KEYS,      /* child_keys returns new keys */
+    CHILD_EVENT_TERMS      /* after the start, and after each change */
+};
+
+/* What may change for a running process. Add new fields at the end: two releases use it. */
+struct child_terms {
+    uint64_t memory_bytes; /* one amqp process's part of limits.memory */
+    uint64_t message_bytes;
+    int64_t watchdog, grace; /* failure.watchdog, upgrade_grace */
+    uint32_t old;            /* 1: this process has a successor */
+    uint32_t old_level;      /* the lowest release level of the node's old processes; 0: there is none */
 };
 
 /* An operator's request for the whole node. The board shows the progress. */
 enum child_order_kind {
-    CHILD_ORDER_RELOAD = 1, /* read the configuration again and replace the processes one by one */
-    CHILD_ORDER_UPGRADE     /* the same with another binary */
+    CHILD_ORDER_RELOAD = 1, /* read the configuration again, and replace the processes that it concerns */
+    CHILD_ORDER_UPGRADE     /* the same with another binary, and for all processes */
+};
+
+enum child_order_flag {
+    CHILD_ORDER_CLOSES = 1, /* all AMQP connections, so that no old process stays */
+    CHILD_ORDER_IF_NEW = 2  /* an upgrade to the running binary is a reload */
 };
 
 struct child_ordered {
@@ -87,6 +109,7 @@ struct child_event {
     enum child_event_kind kind;
     struct child_peer peer;       /* PEER_UP, PEER_DOWN */
     struct child_ordered ordered; /* ORDERED */
+    struct child_terms terms;     /* TERMS */
 };
 
 /* For main: connect to the supervisor through the inherited descriptors. Never returns NULL: without a
@@ -140,8 +163,15 @@ void child_forgive(struct child *child, uint64_t partition);
 /* Pass an operator's request to the supervisor. number: returned by CHILD_EVENT_ORDERED. token: chosen
  * by the client, so that a repeated request is carried out once. binary: a path; "": that of the
  * running binary. ERR_TOO_LARGE: the path is too long. */
-enum err child_order(struct child *child, enum child_order_kind kind, const char *binary, uint64_t number,
-                     uint64_t token);
+enum err child_order(struct child *child, enum child_order_kind kind, unsigned flags, const char *binary,
+                     uint64_t number, uint64_t token);
+
+/* amqp: the listening socket of a predecessor, which the caller owns then; -1: it has to open one. */
+int child_listener(const struct child *child);
+/* The supervisor keeps a copy of this socket for the successors, so no waiting connection is reset. */
+void child_share_listener(struct child *child, int fd);
+/* amqp: a small number that no other running amqp process of the node has. */
+unsigned child_seat(const struct child *child);
 
 const char *child_role(const struct child *child);
 unsigned child_index(const struct child *child);

@@ -2,10 +2,10 @@
 /*
  * The control channel: a SOCK_SEQPACKET pair per child, with one struct per packet.
  *
- * supervisor -> child: HELLO (first, once), STOP, PEER_UP (with a descriptor of the peer's
- * counters), PEER_DOWN, ORDERED, KEYS (with a descriptor of new keys)
+ * supervisor -> child: HELLO (first, once; for amqp with the listening socket), STOP, PEER_UP (with a
+ * descriptor of the peer's counters), PEER_DOWN, ORDERED, KEYS (with a descriptor of new keys), TERMS
  * child -> supervisor: READY, FORGIVE, ORDER (an operator's request; ORDERED is the reply),
- * RELEASED (after STOP), EVENT
+ * RELEASED (after STOP), EVENT, LISTENER (with that socket)
  *
  * During an upgrade, two releases use the channel. A reader uses the first `size` bytes of a known
  * kind, sets missing fields to zero, and ignores unknown kinds. Add new fields at the end of their
@@ -45,7 +45,9 @@ enum control_kind {
     CONTROL_ORDERED,
     CONTROL_RELEASED,
     CONTROL_KEYS,
-    CONTROL_EVENT
+    CONTROL_EVENT,
+    CONTROL_TERMS,
+    CONTROL_LISTENER
 };
 
 struct control_crash {
@@ -81,7 +83,7 @@ struct control_order {
     uint64_t number; /* chosen by the child, returned in the reply */
     uint64_t token;  /* chosen by the client; the same if it repeats the request */
     uint32_t kind;   /* enum child_order_kind */
-    uint32_t reserved;
+    uint32_t flags;  /* enum child_order_flag */
     char binary[CONTROL_FILE_BYTES];
 };
 
@@ -104,6 +106,8 @@ struct control_message {
         struct control_order order;
         struct control_ordered ordered;
         struct event_bytes event;
+        struct child_terms terms;
+        struct config_address address; /* LISTENER */
     };
 };
 

@@ -52,6 +52,7 @@ enum err handover_read(int fd, struct handover *out, struct err_detail *detail) 
     if (!read_part(fd, h, sizeof *h, head_size, 0))
         return err_set(detail, ERR_INVALID, "the running supervisor's state is incomplete");
     h->operation.text[HANDOVER_TEXT_BYTES - 1] = h->refusal[HANDOVER_TEXT_BYTES - 1] = 0;
+    h->address[sizeof h->address - 1] = 0;
     for (unsigned i = 0; i < h->children_count; i++) {
         struct handover_child *c = &out->children[i];
         if (!read_part(fd, c, sizeof *c, child_size, (off_t)(head_size + i * child_size)))
@@ -68,9 +69,11 @@ void handover_refuse(int fd, const char *text) {
         fprintf(stderr, "mailroomd: %s\n", text);
 }
 
-void handover_log(int fd, uint32_t log) {
-    if (pwrite(fd, &log, sizeof log, offsetof(struct handover_head, log)) < 0)
-        perror("mailroomd: the supervisor's state"); /* then all processes are replaced */
+void handover_accept(int fd, const struct handover *h) {
+    const uint32_t yes = 1;
+    if (h->head.head_size > offsetof(struct handover_head, kept) &&
+        pwrite(fd, &yes, sizeof yes, offsetof(struct handover_head, keeps_old)) < 0)
+        perror("mailroomd: the supervisor's state"); /* then all AMQP connections are closed */
 }
 
 char *handover_config(int fd, size_t *size) {

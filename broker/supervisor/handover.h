@@ -58,7 +58,14 @@ struct handover_head {
     uint32_t reserved;
     char refusal[HANDOVER_TEXT_BYTES]; /* written by --check-handover */
     struct handover_operation operation;
-    uint32_t log; /* also written by it: log_shared, if only the log's settings have changed */
+    /* 1: the writer can keep old processes and the listener. In the state for --check-handover, the next
+     * binary says this about itself. */
+    uint32_t keeps_old;
+    uint32_t kept;       /* the roles that the operation does not replace: enum config_effect */
+    uint32_t closes;     /* 1: it closes all AMQP connections */
+    int32_t listener;    /* the AMQP port's socket; 0: none */
+    uint64_t keys_stamp; /* of the keys that the children have */
+    char address[CONFIG_HOST_BYTES_MAX + 9]; /* of that socket */
 };
 
 struct handover {
@@ -72,8 +79,8 @@ int handover_write(struct handover *h);
 enum err handover_read(int fd, struct handover *out, struct err_detail *detail);
 /* For --check-handover: why this binary cannot take over. */
 void handover_refuse(int fd, const char *text);
-/* For --check-handover: only these settings have changed. */
-void handover_log(int fd, uint32_t log);
+/* For --check-handover: sets keeps_old, if the state h has that field. */
+void handover_accept(int fd, const struct handover *h);
 /* Read the configuration's text from a memfd; malloc'ed. NULL: see errno. */
 char *handover_config(int fd, size_t *size);
 

@@ -12,6 +12,7 @@
 
 #include "base/login.h"
 #include "base/xalloc.h"
+#include "supervisor/child.h"
 
 enum { KEYS_PATH_BYTES = CONFIG_PATH_BYTES_MAX + 32 };
 
@@ -153,7 +154,7 @@ void keys_close(struct keys *keys) {
 int keys_of(const struct keys *keys, const char *role) {
     if (!keys)
         return -1;
-    if (strcmp(role, "amqp") == 0)
+    if (child_is_amqp(role))
         return keys->sets[KEYS_ADMIN];
     for (int i = 0; i < KEYS_SETS; i++)
         if (strcmp(role, keys_sets[i]) == 0)

@@ -12,6 +12,7 @@ supervisor = declare_dependency(
     'keys.c',
     'node.c',
     'notify.c',
+    'old.c',
     'ports.c',
     'renew.c',
     'report.c',

@@ -22,6 +22,7 @@ enum {
     NODE_FOLDER_MODE = 0700,
     NODE_FILE_MODE = 0600,
     NODE_LOCK_RETRY_MS = 20,
+    NODE_OLD_MAX = 3, /* old amqp processes */
     NODE_LOCK_ENDING_MS = 500 /* the owner may be ending */
 };
 
@@ -318,8 +319,6 @@ enum err node_take_over(const struct config *now, struct config *next, struct er
         {"data", now->data, next->data},
         {"run", now->run, next->run},
         {"cluster.name", now->cluster, next->cluster},
-        {"listen.amqp", now->listen_amqp.text[0] ? "set" : "missing",
-         next->listen_amqp.text[0] ? "set" : "missing"},
     };
     for (size_t i = 0; i < sizeof fixed / sizeof fixed[0]; i++)
         if (strcmp(fixed[i].now, fixed[i].next) != 0)
@@ -354,6 +353,9 @@ unsigned node_children(const struct config *config, struct child_spec *out) {
             out[count++].index = i;
         }
     }
+    for (unsigned i = 0; config->listen_amqp.text[0] && i < NODE_OLD_MAX && count < TREE_CHILDREN_MAX; i++)
+        out[count++] = (struct child_spec){
+            CHILD_ROLE_OLD, i, 4, RESTART_TEMPORARY, 60 * USEC_S, 2 * USEC_S, .spare = true};
     return count;
 }
 

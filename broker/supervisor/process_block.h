@@ -23,6 +23,8 @@ struct process_block {
     uint32_t settled;                     /* child_settled */
     uint32_t readiness;                   /* child_readiness */
     char reason[PROCESS_REASON_BYTES];    /* the same; may be half written */
+    uint32_t level;                       /* mailroom_level; 0: its release knows no struct child_terms */
+    uint32_t seat;                        /* child_seat; written by the supervisor */
 };
 
 _Static_assert(sizeof(struct process_block) <= COUNTERS_BLOCK_BYTES, "the block fits its place");

@@ -15,10 +15,10 @@ static bool is_blocked(const struct supervisor *s, const struct tree_child *c) {
            (c->stopped_at || c->deadline - supervisor_now() < s->o->config->watchdog / 2);
 }
 
-static void show_process(struct supervisor *s, unsigned i) {
-    struct board_process *p = &board_write(s->board)->processes[i];
+static void show_process(struct supervisor *s, unsigned i, struct board_process *p) {
     const struct tree_child *c = &s->tree.children[i];
     struct process *process = &s->processes[i];
+    uint32_t shown = p->instance;
     process->unresponsive = is_blocked(s, c);
     snprintf(p->role, sizeof p->role, "%s", s->o->children[i].role);
     snprintf(p->state, sizeof p->state, "%s",
@@ -30,16 +30,19 @@ static void show_process(struct supervisor *s, unsigned i) {
     p->instance = c->instance;
     p->pid = process->pid;
     p->restarts = c->restarts;
-    if (c->state == CHILD_STARTING)
-        p->started = supervisor_wall();
-    board_written(s->board);
+    if (p->instance != shown) /* also in another place of the board, after a move */
+        p->started = supervisor_wall() - (supervisor_now() - c->started_at);
 }
 
 void report_processes(struct supervisor *s) {
-    board_write(s->board)->processes_count = s->o->children_count;
-    board_written(s->board);
+    struct board_view *b = board_write(s->board);
+    b->processes_count = 0;
     for (unsigned i = 0; i < s->o->children_count; i++)
-        show_process(s, i);
+        if (!s->o->children[i].spare || s->tree.children[i].state == CHILD_READY)
+            show_process(s, i, &b->processes[b->processes_count++]);
+        else
+            s->processes[i].unresponsive = false;
+    board_written(s->board);
 }
 
 /* ---- events ---- */
@@ -73,7 +76,7 @@ void report_open(struct supervisor *s) {
 void report_turn(struct supervisor *s) {
     for (unsigned i = 0; i < s->o->children_count; i++)
         if (s->processes[i].unresponsive != is_blocked(s, &s->tree.children[i]))
-            show_process(s, i);
+            report_processes(s);
     log_tick(false);
     if (s->events_error)
         log_warn("%s/events: %s; events are only in the log", s->o->config->data, strerror(s->events_error));

@@ -50,9 +50,10 @@ static const struct child_spec *spec_of(const struct supervisor *s, unsigned i) 
     return &s->o->children[i];
 }
 
-static void child_path(const struct supervisor *s, unsigned i, uint32_t instance, char *out, size_t size) {
+static void child_path(const struct supervisor *s, const struct child_spec *spec, uint32_t instance, char *out,
+                       size_t size) {
     snprintf(out, size, "%.*s/%s-%u.%u.sock", CONFIG_IPC_PATH_BYTES_MAX - CONFIG_IPC_NAME_BYTES_MAX,
-             s->o->config->run, spec_of(s, i)->role, spec_of(s, i)->index, instance);
+             s->o->config->run, spec->role, spec->index, instance);
 }
 
 /* ---- messages to children ---- */
@@ -80,12 +81,19 @@ static bool send_peer(struct supervisor *s, struct process *to, unsigned peer, e
     m.peer.index = spec_of(s, peer)->index;
     m.peer.instance = instance;
     m.peer.pid = kind == CONTROL_PEER_UP ? p->pid : 0;
-    child_path(s, peer, instance, m.peer.path, sizeof m.peer.path);
+    child_path(s, spec_of(s, peer), instance, m.peer.path, sizeof m.peer.path);
     int attached = kind == CONTROL_PEER_UP ? spawn_read_only(p->segment_fd) : -1;
     bool sent = send_to(to, &m, kind, sizeof m.peer, attached);
     if (attached >= 0)
         close(attached);
     return sent;
+}
+
+static void send_terms(struct supervisor *s, unsigned i) {
+    struct process *p = &s->processes[i];
+    struct control_message m = {.terms = old_terms(s, i)};
+    if (memcmp(&m.terms, &p->terms, sizeof m.terms) != 0 && send_to(p, &m, CONTROL_TERMS, sizeof m.terms, -1))
+        p->terms = m.terms;
 }
 
 static void sync_peers(struct supervisor *s) {
@@ -95,6 +103,7 @@ static void sync_peers(struct supervisor *s) {
             continue;
         if (p->stop_pending)
             send_stop(p);
+        send_terms(s, i); /* before the peers: a controller must know of old processes first */
         if (p->answer_pending) {
             struct control_message m = {.ordered = p->answer};
             p->answer_pending = !send_to(p, &m, CONTROL_ORDERED, sizeof m.ordered, -1);
@@ -138,6 +147,8 @@ static void read_messages(struct supervisor *s, unsigned i, bool exited) {
             p->control = -1;
             return;
         }
+        if (m.kind == CONTROL_LISTENER && strcmp(spec_of(s, i)->role, "amqp") == 0)
+            old_keep_listener(s, &m.address, attached);
         if (attached >= 0)
             close(attached);
         if (m.kind == CONTROL_READY)
@@ -146,8 +157,10 @@ static void read_messages(struct supervisor *s, unsigned i, bool exited) {
             tree_forgive(&s->tree, i, m.partition);
         if (m.kind == CONTROL_RELEASED && !exited && room_for_outgoing(s))
             tree_released(&s->tree, i, supervisor_now());
-        if (m.kind == CONTROL_ORDER && strcmp(spec_of(s, i)->role, "controller") == 0)
-            upgrade_order(s, i, &m.order);
+        if (m.kind == CONTROL_ORDER && strcmp(spec_of(s, i)->role, "controller") == 0) {
+            p->answer = upgrade_order(s, &m.order);
+            p->answer_pending = true;
+        }
         if (m.kind == CONTROL_EVENT)
             report_event(s, &m.event, m.size);
     }
@@ -164,13 +177,15 @@ static void send_hello(struct supervisor *s, unsigned i, uint32_t instance) {
     h->index = spec_of(s, i)->index;
     snprintf(h->role, sizeof h->role, "%s", spec_of(s, i)->role);
     snprintf(h->file, sizeof h->file, "%s", s->o->file);
-    child_path(s, i, instance, h->path, sizeof h->path);
+    child_path(s, spec_of(s, i), instance, h->path, sizeof h->path);
     for (unsigned n = 0; n < TREE_CRASHES_MAX; n++) {
         const struct crash_note *note = &s->tree.children[i].crashes[n];
         h->crashes[n] = (struct control_crash){.partition = note->partition, .count = note->count};
     }
     h->crashed_on = s->tree.children[i].crashed_on;
-    send_to(&s->processes[i], &m, CONTROL_HELLO, sizeof m.hello, -1);
+    if (child_is_amqp(h->role))
+        process_block_of(s->processes[i].segment)->seat = old_free_seat(s);
+    send_to(&s->processes[i], &m, CONTROL_HELLO, sizeof m.hello, child_is_amqp(h->role) ? s->listener : -1);
 }
 
 static void start(struct supervisor *s, unsigned i, uint32_t instance) {
@@ -209,9 +224,10 @@ static void start(struct supervisor *s, unsigned i, uint32_t instance) {
 
 /* ---- dying ---- */
 
-static void bury(struct supervisor *s, unsigned i, struct process *p, const struct obituary *o) {
+static void bury(struct supervisor *s, const struct child_spec *spec, struct process *p,
+                 const struct obituary *o) {
     char path[CHILD_PATH_BYTES];
-    struct death d = {.index = spec_of(s, i)->index,
+    struct death d = {.index = spec->index,
                       .instance = o->instance,
                       .pid = p->pid,
                       .signal = o->exit.signalled ? o->exit.code : 0,
@@ -221,7 +237,7 @@ static void bury(struct supervisor *s, unsigned i, struct process *p, const stru
                       .uptime = o->uptime,
                       .partition = o->exit.partition,
                       .crashes = o->crashes};
-    snprintf(d.role, sizeof d.role, "%s", spec_of(s, i)->role);
+    snprintf(d.role, sizeof d.role, "%s", spec->role);
     snprintf(d.cause, sizeof d.cause, "%s", death_cause_text(o->cause));
     if (p->segment) {
         const struct process_block *b = process_block_of(p->segment);
@@ -229,15 +245,16 @@ static void bury(struct supervisor *s, unsigned i, struct process *p, const stru
         bool previous_binary = op->old_binary >= 0 && o->instance <= op->to;
         memcpy(d.last_words, b->last_words, sizeof d.last_words - 1);
         memcpy(d.version, b->version, sizeof d.version - 1);
-        stack_text(&b->stack, previous_binary ? op->old_binary : s->binary, d.stack, sizeof d.stack);
+        int binary = previous_binary ? op->old_binary : s->binary;
+        stack_text(&b->stack, spec->spare ? -1 : binary, d.stack, sizeof d.stack); /* its binary is gone */
     }
-    bool expected = o->cause == DEATH_REQUESTED && !o->exit.signalled && o->exit.code == 0;
+    bool expected = (o->cause == DEATH_REQUESTED || spec->spare) && !o->exit.signalled && o->exit.code == 0;
     if (!expected) {
         deaths_add(&s->deaths, &d);
         memcpy(s->upgrade.last_words, d.last_words, sizeof d.last_words);
     }
     report_death(s, &d, expected);
-    child_path(s, i, o->instance, path, sizeof path);
+    child_path(s, spec, o->instance, path, sizeof path);
     unlink(path);
     if (p->control >= 0)
         close(p->control);
@@ -287,7 +304,7 @@ static void detach_process(struct supervisor *s, unsigned i, uint32_t instance) 
         f++;
     CHECK(f < s->outgoing_processes + OUTGOING_MAX); /* ensured by read_messages() */
     *f = (struct outgoing){.process = s->processes[i],
-                           .child = i,
+                           .spec = spec_of(s, i),
                            .instance = instance,
                            .started = s->tree.children[i].started_at,
                            .deadline = supervisor_now() + spec_of(s, i)->stop_timeout};
@@ -302,7 +319,7 @@ static void reap_outgoing(struct supervisor *s) {
         if (!has_ended(&f->process, &o.exit))
             continue;
         o.uptime = supervisor_now() - f->started;
-        bury(s, f->child, &f->process, &o);
+        bury(s, f->spec, &f->process, &o);
     }
 }
 
@@ -327,11 +344,15 @@ static void do_effect(struct supervisor *s, const struct tree_effect *e) {
     case TREE_DETACH:
         detach_process(s, e->child, e->instance);
         break;
+    case TREE_MOVE:
+        s->processes[e->to] = *p;
+        *p = (struct process){.control = -1, .segment_fd = -1};
+        break;
     case TREE_ANNOUNCE:
         p->announced = e->instance;
         break;
     case TREE_BURY:
-        bury(s, e->child, p, &e->obituary);
+        bury(s, spec_of(s, e->child), p, &e->obituary);
         break;
     case TREE_GIVE_UP:
         log_event(LOG_ERROR, EVENT_NODE_STOPPED, s->o->config->node,
@@ -354,6 +375,8 @@ static void do_effects(struct supervisor *s) {
     }
     if (any)
         report_processes(s);
+    if (s->tree.phase != TREE_RUNNING)
+        old_close_listener(s);
     sync_peers(s);
 }
 
@@ -416,7 +439,7 @@ static void wait_for_events(struct supervisor *s) {
 
 static void note_ready(struct supervisor *s) {
     for (unsigned i = 0; i < s->o->children_count; i++)
-        if (s->tree.children[i].state != CHILD_READY)
+        if (s->tree.children[i].state != CHILD_READY && !spec_of(s, i)->spare)
             return;
     s->ready = true;
     s->ready_at = supervisor_now();
@@ -454,7 +477,8 @@ static void record_settled(struct supervisor *s) {
     bool all = true, late = supervisor_now() - s->ready_at >= SUPERVISOR_SETTLE_US;
     for (unsigned i = 0; i < s->o->children_count; i++) {
         /* the controller answers for the shards; read its verdict after its `settled` */
-        all = all && (supervisor_settled(s, i) || strcmp(spec_of(s, i)->role, "shard") == 0);
+        all = all &&
+              (supervisor_settled(s, i) || spec_of(s, i)->spare || strcmp(spec_of(s, i)->role, "shard") == 0);
         if (strcmp(spec_of(s, i)->role, "controller") == 0)
             node = process_readiness(s->processes[i].segment, reason);
     }
@@ -542,6 +566,7 @@ static bool supervisor_open(struct supervisor *s, const struct supervisor_option
                              .board_fd = -1,
                              .config_fd = -1,
                              .binary = -1,
+                             .listener = -1,
                              .signals = -1};
     for (unsigned i = 0; i < TREE_CHILDREN_MAX; i++)
         s->processes[i] = (struct process){.control = -1, .segment_fd = -1};
@@ -554,6 +579,7 @@ static bool supervisor_open(struct supervisor *s, const struct supervisor_option
     deaths_open(&s->deaths, o->config->data);
     report_open(s);
     upgrade_open(s, o->handover);
+    old_open(s, o->handover);
     if (s->signals < 0 || s->binary < 0 || s->config_fd < 0 || !open_board(s, o->handover))
         return false;
     board_write(s->board)->events = s->events.last;
@@ -575,6 +601,37 @@ static const struct handover_child *row_of(const struct supervisor *s, unsigned 
     return NULL;
 }
 
+static void adopt_process(struct process *p, const struct handover_child *c) {
+    void *m = mmap(NULL, COUNTERS_SEGMENT_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED, c->segment, 0);
+    CHECK(m != MAP_FAILED);
+    *p = (struct process){.pid = c->pid, .control = c->control, .segment_fd = c->segment, .segment = m};
+}
+
+/* The files may have changed since the previous binary has read them. */
+static bool lacks_keys(const struct supervisor *s, const char *role) {
+    const struct handover_head *h = &s->o->handover->head;
+    bool stays = child_is_amqp(role) ? !h->closes : h->kept & config_role(role);
+    return stays && keys_of(s->o->keys, role) >= 0 && s->o->keys->stamp != h->keys_stamp;
+}
+
+/* The configuration no longer has an AMQP port. */
+static void stop_amqp(struct supervisor *s) {
+    static const struct child_spec spec = {"amqp", .stop_timeout = 2 * USEC_S};
+    const struct handover *h = s->o->handover;
+    struct outgoing *f = s->outgoing_processes;
+    for (const struct handover_child *c = h->children; c < h->children + h->head.children_count; c++) {
+        if (!c->instance || !child_is_amqp(c->role))
+            continue;
+        CHECK(f < s->outgoing_processes + OUTGOING_MAX);
+        *f = (struct outgoing){.spec = &spec,
+                               .instance = c->instance,
+                               .started = c->started,
+                               .deadline = supervisor_now() + spec.stop_timeout};
+        adopt_process(&f->process, c);
+        send_stop(&f++->process);
+    }
+}
+
 static void adopt_child(struct supervisor *s, unsigned i, struct tree_adopted *out) {
     unsigned row;
     const struct handover_child *c = row_of(s, i, &row);
@@ -586,10 +643,8 @@ static void adopt_child(struct supervisor *s, unsigned i, struct tree_adopted *o
     if (!c->instance)
         return;
     struct process *p = &s->processes[i];
-    void *m = mmap(NULL, COUNTERS_SEGMENT_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED, c->segment, 0);
-    *p = (struct process){.pid = c->pid, .control = c->control, .segment_fd = c->segment};
-    CHECK(m != MAP_FAILED);
-    p->segment = m;
+    adopt_process(p, c);
+    p->keys_pending = lacks_keys(s, c->role);
     p->announced = c->ready ? c->instance : 0;
     /* Convert what it knows about its peers to this release's order of children. */
     for (unsigned k = 0; k < s->o->children_count; k++)
@@ -613,6 +668,8 @@ static void open_tree(struct supervisor *s) {
     if (o->handover) {
         for (unsigned i = 0; i < o->children_count; i++)
             adopt_child(s, i, &adopted[i]);
+        if (!o->config->listen_amqp.text[0])
+            stop_amqp(s);
         spec.adopted = adopted;
         spec.instances = o->handover->head.instances;
     }
@@ -624,6 +681,7 @@ static void supervisor_close(struct supervisor *s) {
     for (size_t i = 0; i < sizeof descriptors / sizeof descriptors[0]; i++)
         if (descriptors[i] >= 0)
             close(descriptors[i]);
+    old_close_listener(s);
     report_close(s);
     if (s->board)
         munmap(s->board, sizeof *s->board);
@@ -637,6 +695,7 @@ int supervisor_run(const struct supervisor_options *o) {
     int code = SUPERVISOR_EXIT_FAILED;
     if (supervisor_open(s, o)) {
         open_tree(s);
+        report_processes(s);
         do_effects(s);
         while (!s->ended)
             turn(s);

@@ -20,6 +20,7 @@ struct process {
     bool stop_pending;                           /* STOP has to be sent */
     bool answer_pending;                         /* ORDERED has to be sent */
     bool keys_pending;                           /* KEYS has to be sent */
+    struct child_terms terms;                    /* as last sent */
     struct control_ordered answer;               /* the reply to its last order */
     uint32_t announced;                          /* the instance that other children should know; 0: none */
     uint32_t known_instances[TREE_CHILDREN_MAX]; /* for each peer: the instance that this child knows */
@@ -28,7 +29,7 @@ struct process {
 /* An old process that ends while its successor is running (TREE_DETACH). */
 struct outgoing {
     struct process process; /* pid 0: free */
-    unsigned child;
+    const struct child_spec *spec;
     uint32_t instance;
     usec_t started;
     usec_t deadline; /* after that, it is killed */
@@ -40,6 +41,9 @@ enum { OUTGOING_MAX = 4 };
 struct upgrade {
     bool running;
     struct handover_operation op;
+    unsigned kept;  /* see struct handover_head */
+    bool closes;    /* likewise */
+    bool keeps_old; /* likewise, of the other binary: the next one, or after the exec the previous one */
     /* the process with --check-handover */
     pid_t checker; /* 0: none, or it has ended */
     int state;     /* the memfd that it reads */
@@ -77,6 +81,7 @@ struct supervisor {
     int config_fd;
     int binary;
     int signals;
+    int listener; /* the AMQP port's socket; -1: none */
     usec_t tick;
     bool ready;   /* all children were ready at some time */
     bool settled; /* and the node has caught up */
@@ -97,9 +102,22 @@ bool supervisor_settled(const struct supervisor *s, unsigned i);
 /* The text in a sealed memfd; -1: see errno. */
 int supervisor_config(const void *text, size_t size);
 
+/* ---- old.c ---- */
+
+void old_open(struct supervisor *s, const struct handover *h); /* h: NULL at a first start */
+/* The socket that an amqp process has opened; the caller keeps fd. */
+void old_keep_listener(struct supervisor *s, const struct config_address *address, int fd);
+void old_close_listener(struct supervisor *s);
+unsigned old_free_seat(const struct supervisor *s);
+struct child_terms old_terms(const struct supervisor *s, unsigned i);
+/* Replaces child i, whose process stays as an old one if it can. False: call it again later. */
+bool old_replace(struct supervisor *s, unsigned i);
+/* Asks all old processes to stop. True: none is left. */
+bool old_stop(struct supervisor *s);
+
 /* ---- renew.c ---- */
 
-/* SIGHUP: read the files of tls.folder again. */
+/* Read the files of tls.folder again. */
 void renew_keys(struct supervisor *s);
 /* Once per turn. */
 void renew_turn(struct supervisor *s);
@@ -119,8 +137,8 @@ void report_death(const struct supervisor *s, const struct death *d, bool expect
 /* ---- upgrade.c ---- */
 
 void upgrade_open(struct supervisor *s, const struct handover *h); /* h: NULL at a first start */
-/* An operator's request, received from child i. The reply is stored in its struct process. */
-void upgrade_order(struct supervisor *s, unsigned i, const struct control_order *order);
+/* An operator's request; returns the reply. */
+struct control_ordered upgrade_order(struct supervisor *s, const struct control_order *order);
 /* Once per turn. */
 void upgrade_turn(struct supervisor *s);
 void upgrade_close(struct supervisor *s);

@@ -228,7 +228,7 @@ static void child_bury(struct step *s) {
                                     .uptime = s->now - c->started_at,
                                     .crashes = note_crash(s)};
     enter(s, CHILD_DOWN, USEC_NEVER);
-    if (asked && c->regroup && s->spec->restart == RESTART_TEMPORARY) {
+    if (s->spec->spare || (asked && c->regroup && s->spec->restart == RESTART_TEMPORARY)) {
         c->state = CHILD_FINISHED; /* never restarted, even if another child's death has stopped it */
     } else if (asked) {
         c->ordered = true;
@@ -363,6 +363,8 @@ void tree_open(struct tree *t, const struct tree_spec *spec, usec_t max_gap, use
         CHECK(i == 0 || spec->children[i - 1].rank <= spec->children[i].rank);
         *c = (struct tree_child){
             .ordered = true, .start_at = now, .deadline = USEC_NEVER, .turn_at = USEC_NEVER};
+        if (spec->children[i].spare)
+            c->state = CHILD_FINISHED;
         if (!a)
             continue;
         c->restarts = a->restarts;
@@ -435,6 +437,19 @@ void tree_replace(struct tree *t, unsigned child, usec_t now) {
 
 void tree_released(struct tree *t, unsigned child, usec_t now) {
     dispatch(t, child, EVENT_RELEASED, NULL, now);
+    tree_settle(t, now);
+}
+
+void tree_move(struct tree *t, unsigned child, unsigned spare, usec_t now) {
+    struct tree_child *c = &t->children[child];
+    CHECK(c->state == CHILD_READY && t->spec.children[spare].spare && !tree_alive(t, spare));
+    t->children[spare] = *c;
+    t->children[spare].restarts = 0;
+    put_effect(t, TREE_MOVE, child)->to = spare;
+    c->state = CHILD_DOWN;
+    c->deadline = USEC_NEVER;
+    c->stopped_at = 0;
+    c->start_at = now;
     tree_settle(t, now);
 }
 

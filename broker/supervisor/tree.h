@@ -59,6 +59,7 @@ struct child_spec {
     usec_t start_timeout; /* until it is ready, counted from its start or last beat */
     usec_t stop_timeout;  /* between STOP and SIGKILL; 0: kill at once; USEC_NEVER: no limit */
     bool significant;     /* if it exits with CHILD_EXIT_OPERATOR, the tree ends */
+    bool spare;           /* a place for tree_move; no process is started in it */
 };
 
 /* Crashes of a child while it worked on a partition. */
@@ -139,6 +140,7 @@ enum tree_effect_kind {
     TREE_REQUEST_STOP, /* send it STOP */
     TREE_SIGNAL,       /* send it `signal` */
     TREE_DETACH,       /* `instance` ends by itself; its successor starts beside it */
+    TREE_MOVE,         /* the process of child goes on as the child `to` */
     TREE_ANNOUNCE,     /* it is ready: inform the others */
     TREE_BURY,         /* it has ended: inform the others and store the obituary */
     TREE_GIVE_UP,      /* too many restarts: all children are being stopped */
@@ -147,7 +149,7 @@ enum tree_effect_kind {
 
 struct tree_effect {
     enum tree_effect_kind kind;
-    unsigned child;
+    unsigned child, to;
     uint32_t instance;
     int signal;
     int code;
@@ -207,6 +209,8 @@ void tree_replace(struct tree *t, unsigned child, usec_t now);
 /* A stopping child has released its ports: while the node runs, its successor starts at once
  * (TREE_DETACH). */
 void tree_released(struct tree *t, unsigned child, usec_t now);
+/* The process of a ready child goes on in a free spare place, and the child is started again. */
+void tree_move(struct tree *t, unsigned child, unsigned spare, usec_t now);
 /* Stop all in reverse order, then emit TREE_END with code. */
 void tree_stop(struct tree *t, int code, usec_t now);
 void tree_forgive(struct tree *t, unsigned child, uint64_t partition);

@@ -9,7 +9,8 @@
  *   replace         replaces the children one by one, in reverse start order. Each hands over its
  *                   work; the next one follows when its successor is ready.
  *
- * If only the log's settings have changed, the operation ends before the exec (take_log_settings).
+ * A reload replaces only the children that use a changed setting. An amqp process that is replaced may
+ * stay for its connections (old.c).
  *
  * If the check refuses, nothing has changed. If a successor dies repeatedly or is not ready in time,
  * the previous binary and configuration take over again and replace the new children.
@@ -88,7 +89,13 @@ static struct handover state_of(const struct supervisor *s, int config) {
                                   .config = config,
                                   .board = s->board_fd,
                                   .lock = s->o->lock,
-                                  .operation = s->upgrade.op}};
+                                  .operation = s->upgrade.op,
+                                  .closes = s->upgrade.closes,
+                                  .keys_stamp = s->o->keys ? s->o->keys->stamp : 0}};
+    if (s->upgrade.keeps_old && s->listener >= 0) {
+        h.head.listener = s->listener;
+        memcpy(h.head.address, s->o->config->listen_amqp.text, sizeof h.head.address);
+    }
     for (unsigned i = 0; i < s->o->children_count; i++) {
         const struct process *p = &s->processes[i];
         const struct tree_child *c = &s->tree.children[i];
@@ -115,6 +122,7 @@ static void inherit(const struct handover *h, int state, bool inherited) {
                         h->head.config,
                         h->head.board,
                         h->head.lock,
+                        h->head.listener ? h->head.listener : -1,
                         h->head.operation.old_binary,
                         h->head.operation.old_config};
     int flags = inherited ? 0 : FD_CLOEXEC;
@@ -146,6 +154,7 @@ static void next_arguments(char *const *old, const char *option, char *number, c
 /* Returns only if exec failed: see errno; nothing has changed. */
 static void take_over(struct handover *h, int binary, char *const *arguments) {
     char number[16], *next[UPGRADE_ARGUMENTS_MAX];
+    h->head.keeps_old = 1;
     int state = handover_write(h);
     if (state < 0)
         return;
@@ -167,6 +176,7 @@ void upgrade_return(struct handover *h, const char *why, char *const *arguments)
     h->head.config = op->old_config;
     op->from = op->to = h->head.instances;
     op->restoring = true;
+    h->head.closes = false; /* nothing was replaced yet */
     op->old_binary = op->old_config = -1;
     snprintf(op->text, sizeof op->text, "%s", why);
     take_over(h, binary, arguments);
@@ -274,6 +284,12 @@ static enum err start_check(struct supervisor *s, struct err_detail *detail) {
     return u->checker > 0 ? ERR_OK : err_set(detail, ERR_IO, "cannot start the check: %s", strerror(errno));
 }
 
+static bool is_running_binary(const struct supervisor *s, int binary) {
+    struct stat own, other;
+    return fstat(s->binary, &own) == 0 && fstat(binary, &other) == 0 && own.st_dev == other.st_dev &&
+           own.st_ino == other.st_ino;
+}
+
 static enum err start(struct supervisor *s, const struct control_order *o, struct err_detail *detail) {
     struct upgrade *u = &s->upgrade;
     char asked[CONTROL_FILE_BYTES];
@@ -288,11 +304,16 @@ static enum err start(struct supervisor *s, const struct control_order *o, struc
     *u = (struct upgrade){
         .state = -1, .binary = -1, .config = -1, .op = {.id = id, .token = o->token, .kind = o->kind}};
     u->op.old_binary = u->op.old_config = -1;
+    u->closes = o->flags & CHILD_ORDER_CLOSES;
     enum err e = ERR_OK;
     if (o->kind == CHILD_ORDER_UPGRADE)
         e = open_binary(s, asked, detail);
     else if ((u->binary = fcntl(s->binary, F_DUPFD_CLOEXEC, 0)) < 0)
         e = err_set(detail, ERR_IO, "%s", strerror(errno));
+    if (!e && o->flags & CHILD_ORDER_IF_NEW && is_running_binary(s, u->binary)) {
+        u->op.kind = CHILD_ORDER_RELOAD;
+        u->path[0] = 0;
+    }
     if (!e)
         e = open_config(s, detail);
     if (!e)
@@ -300,7 +321,7 @@ static enum err start(struct supervisor *s, const struct control_order *o, struc
     return e;
 }
 
-void upgrade_order(struct supervisor *s, unsigned i, const struct control_order *o) {
+struct control_ordered upgrade_order(struct supervisor *s, const struct control_order *o) {
     struct upgrade *u = &s->upgrade;
     struct err_detail d = {0};
     bool again = u->op.id && u->op.token == o->token;
@@ -315,10 +336,9 @@ void upgrade_order(struct supervisor *s, unsigned i, const struct control_order 
         close_files(u);
         u->op.token = 0;
     }
-    struct process *p = &s->processes[i];
-    p->answer = (struct control_ordered){.number = o->number, .operation = u->op.id, .code = d.code};
-    snprintf(p->answer.text, sizeof p->answer.text, "%s", d.text);
-    p->answer_pending = true;
+    struct control_ordered answer = {.number = o->number, .operation = u->op.id, .code = d.code};
+    snprintf(answer.text, sizeof answer.text, "%s", d.text);
+    return answer;
 }
 
 /* ---- the check ---- */
@@ -352,20 +372,10 @@ static void refused(struct supervisor *s, const siginfo_t *info) {
     end(s, false);
 }
 
-/* If only the log's settings have changed, all processes read them from the board and are not replaced. */
-static bool take_log_settings(struct supervisor *s) {
+static bool next_keeps_old(const struct supervisor *s) {
     static struct handover h;
     struct err_detail d;
-    struct upgrade *u = &s->upgrade;
-    if (u->op.kind != CHILD_ORDER_RELOAD || handover_read(u->state, &h, &d) != ERR_OK || !h.head.log)
-        return false;
-    __atomic_store_n(&s->board->log, h.head.log, __ATOMIC_RELAXED);
-    close(s->config_fd);
-    s->config_fd = u->config;
-    u->config = -1;
-    set_text(s, "the new log settings are in use; nothing else has changed, so no process was replaced");
-    end(s, true);
-    return true;
+    return handover_read(s->upgrade.state, &h, &d) == ERR_OK && h.head.keeps_old;
 }
 
 static void check_turn(struct supervisor *s) {
@@ -381,10 +391,9 @@ static void check_turn(struct supervisor *s) {
             refused(s, &info);
             return;
         }
-        if (take_log_settings(s))
-            return;
+        u->keeps_old = next_keeps_old(s);
     }
-    if (!settled(s))
+    if ((!u->keeps_old && !old_stop(s)) || !settled(s))
         return;
     u->op.from = 0;
     u->op.to = s->tree.instances;
@@ -399,6 +408,10 @@ static void check_turn(struct supervisor *s) {
 
 /* ---- replacing the children, in the new binary ---- */
 
+static bool is_left_alone(const struct supervisor *s, unsigned i) {
+    return s->o->children[i].spare || s->upgrade.kept & config_role(s->o->children[i].role);
+}
+
 /* The child still runs the release, or configuration, that is being replaced. */
 static bool is_old(const struct supervisor *s, unsigned i) {
     const struct handover_operation *op = &s->upgrade.op;
@@ -411,10 +424,10 @@ static bool is_old(const struct supervisor *s, unsigned i) {
 static unsigned next_child(const struct supervisor *s) {
     const struct tree_child *c = s->tree.children;
     for (unsigned i = s->o->children_count; i > 0 && s->upgrade.op.restoring; i--)
-        if (is_old(s, i - 1) && c[i - 1].state != CHILD_READY)
+        if (!is_left_alone(s, i - 1) && is_old(s, i - 1) && c[i - 1].state != CHILD_READY)
             return i;
     for (unsigned i = s->o->children_count; i > 0; i--)
-        if (is_old(s, i - 1) || c[i - 1].state != CHILD_READY)
+        if (!is_left_alone(s, i - 1) && (is_old(s, i - 1) || c[i - 1].state != CHILD_READY))
             return i;
     return 0;
 }
@@ -476,15 +489,31 @@ static bool is_catching_up(const struct supervisor *s) {
            supervisor_now() - c->ready_at < SUPERVISOR_SETTLE_US;
 }
 
+static void describe_result(struct supervisor *s) {
+    bool any_old = false;
+    char grace[32];
+    for (unsigned i = 0; i < s->o->children_count; i++)
+        any_old |= s->o->children[i].spare && tree_alive(&s->tree, i);
+    if (s->upgrade.kept && s->upgrade.current == TREE_CHILDREN_MAX)
+        set_text(s, "the configuration is in use; no process was replaced");
+    else if (any_old)
+        set_text(s,
+                 "new connections get %s with the current configuration; older AMQP connections stay with "
+                 "their process for up to %s",
+                 mailroom_release, duration_format(s->o->config->upgrade_grace, grace));
+    else
+        set_text(s, "all processes run %s with the current configuration", mailroom_release);
+}
+
 static void replace_turn(struct supervisor *s) {
     struct upgrade *u = &s->upgrade;
     char why[HANDOVER_TEXT_BYTES];
-    if (is_catching_up(s))
+    if (is_catching_up(s) || (u->closes && !old_stop(s)))
         return;
     unsigned i = next_child(s);
     if (i == 0) {
         if (!u->op.restoring)
-            set_text(s, "all processes run %s with the current configuration", mailroom_release);
+            describe_result(s);
         end(s, !u->op.restoring);
         return;
     }
@@ -499,16 +528,17 @@ static void replace_turn(struct supervisor *s) {
     }
     if (!next) /* its successor is not ready yet */
         return;
+    unsigned restarts = s->tree.children[i].restarts;
+    if (s->tree.children[i].instance <= u->op.to && !old_replace(s, i))
+        return;
     u->current = i;
-    u->restarts = s->tree.children[i].restarts;
+    u->restarts = restarts;
     u->since = supervisor_now();
     if (!u->op.restoring) {
         char name[CHILD_NAME_BYTES];
         set_text(s, "replacing %s", child_name(s->o->children[i].role, s->o->children[i].index, name));
         report(s, LOG_INFO, "running");
     }
-    if (s->tree.children[i].instance <= u->op.to)
-        tree_replace(&s->tree, i, supervisor_now());
 }
 
 void upgrade_turn(struct supervisor *s) {
@@ -530,6 +560,9 @@ void upgrade_open(struct supervisor *s, const struct handover *h) {
         return;
     inherit(h, -1, false); /* only its own children inherit it */
     u->op = h->head.operation;
+    u->kept = h->head.kept;
+    u->closes = h->head.closes;
+    u->keeps_old = h->head.keeps_old;
     u->running = true;
 }
 

@@ -61,8 +61,11 @@ static int status_text(const mr_cluster_info *c) {
             printf("  %s, journals %.1f GiB\n", usage, gib(n->disk_used_bytes));
         for (size_t k = 0; k < n->processes_count; k++) {
             const mr_process_info *p = n->processes[k];
-            printf("  %-12s pid %-8d %-10s restarts %u, %s\n", p->role, p->pid, p->state, p->restarts,
+            printf("  %-12s pid %-8d %-10s restarts %u, %s", p->role, p->pid, p->state, p->restarts,
                    p->version);
+            if (strncmp(p->role, "amqp-old", 8) == 0)
+                printf(", connections %" PRIu64, p->connections);
+            putchar('\n');
         }
     }
     for (size_t i = 0; i < c->nodes_count; i++)

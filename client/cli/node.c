@@ -111,16 +111,18 @@ static int reload(struct cli *cli, char **argv) {
 const struct command command_node_reload = {
     "node reload", "NAME",
     "reload the configuration of a node\n"
-    "Its processes are replaced one by one and hand over their work; only AMQP clients\n"
-    "must connect again. If the configuration is wrong, or a process does not start with\n"
-    "it, the command prints the reason and the node keeps its old configuration. Node\n"
-    "name, folders, cluster name and number of shards change only with a restart.\n"
-    "If only the log's settings have changed, no process is replaced.\n",
+    "Only the processes that use a changed setting are replaced, one by one. If the\n"
+    "configuration is wrong, or a process does not start with it, the command prints the\n"
+    "reason and the node keeps its old configuration. Node name, folders, cluster name and\n"
+    "number of shards change only with a restart. A change of tls, sandbox or listen.client\n"
+    "closes the AMQP connections.\n",
     reload};
 
 static int upgrade(struct cli *cli, char **argv) {
     const char *binary = NULL;
+    bool closes = false;
     const struct arg args[] = {{"--binary", ARG_TEXT, &binary, .expected = "a path on the node"},
+                               {"--close-connections", ARG_FLAG, &closes},
                                {.kind = ARG_END}};
     struct positionals p;
     uint64_t id;
@@ -128,19 +130,23 @@ static int upgrade(struct cli *cli, char **argv) {
     int code = cli_begin(cli, args, argv, &p, "NAME");
     if (code != EXIT_DONE)
         return code;
-    if (mr_node_upgrade(cli->client, p.items[0], binary, MR_TIMEOUT_DEFAULT, &id, &error) != MR_OK)
+    if ((closes ? mr_node_upgrade_closing : mr_node_upgrade)(cli->client, p.items[0], binary,
+                                                             MR_TIMEOUT_DEFAULT, &id, &error) != MR_OK)
         return cli_fail(cli, &error);
     return cli_operation(cli, p.items[0], id);
 }
 
 const struct command command_node_upgrade = {
-    "node upgrade", "NAME [--binary PATH]",
+    "node upgrade", "NAME [--binary PATH] [--close-connections]",
     "run another release of mailroomd on a node, without downtime\n"
     "  --binary PATH  a path on the node, below the folder of its setting upgrade_from\n"
     "                 (default: the path of the running binary, where packages install\n"
     "                 new releases)\n"
+    "  --close-connections  close the AMQP connections, so that no old process stays: for\n"
+    "                 a security fix\n"
     "\n"
     "The node keeps its pid; its processes are replaced one by one and hand over their\n"
     "work. If the binary does not start, the command prints the reason and the old binary\n"
-    "continues. Upgrade one node after the other.\n",
+    "continues. AMQP connections stay with their old process until they end or the setting\n"
+    "upgrade_grace has passed. Upgrade one node after the other.\n",
     upgrade};

@@ -1027,6 +1027,7 @@ typedef struct mr_process_info {
     const char *version;
     int32_t pid;
     uint32_t restarts;
+    uint64_t connections; /* of the roles "amqp" and "amqp-old/N" */
 } mr_process_info;
 
 typedef struct mr_node_info {
@@ -1133,15 +1134,18 @@ typedef struct mr_event_list {
 MR_API int mr_node_events(mr_client *client, const char *node, uint64_t after, uint32_t most, int64_t wait_ms,
                           int64_t timeout_ms, const mr_event_list **list, mr_error *error);
 
-/* Reload the node's configuration and replace its processes one by one. An upgrade also
- * switches to another binary (NULL: the file at the path of the running one). If the new
- * binary or configuration does not work, the node continues with the old one.
+/* Reload the node's configuration, and replace the processes that a change concerns. An upgrade
+ * replaces all with another binary (NULL: the file at the path of the running one). If the new
+ * binary or configuration does not work, the node continues with the old one. AMQP connections
+ * stay with their old process, unless mr_node_upgrade_closing closes them.
  * *operation: the id for mr_node_operation. MR_ENOTFOUND, MR_EDENIED (binary outside of the node's
  * upgrade_from), MR_EEXISTS (another operation is in progress). */
 MR_API int mr_node_reload(mr_client *client, const char *node, int64_t timeout_ms, uint64_t *operation,
                           mr_error *error);
 MR_API int mr_node_upgrade(mr_client *client, const char *node, const char *binary, int64_t timeout_ms,
                            uint64_t *operation, mr_error *error);
+MR_API int mr_node_upgrade_closing(mr_client *client, const char *node, const char *binary,
+                                   int64_t timeout_ms, uint64_t *operation, mr_error *error);
 
 /* The progress of the node's last reload or upgrade. Waits up to a second until its text
  * differs from `seen` (NULL: does not wait). MR_ENOTFOUND: the last operation has another

@@ -8,9 +8,10 @@ static json_t *node_json(const mr_node_info *n) {
     json_t *processes = json_array();
     for (size_t i = 0; i < n->processes_count; i++) {
         const mr_process_info *p = n->processes[i];
-        json_array_append_new(processes, json_pack("{s:s, s:I, s:s, s:I, s:s}", "role", p->role, "pid",
+        json_array_append_new(processes, json_pack("{s:s, s:I, s:s, s:I, s:s, s:I}", "role", p->role, "pid",
                                                    (json_int_t)p->pid, "state", p->state, "restarts",
-                                                   (json_int_t)p->restarts, "version", p->version));
+                                                   (json_int_t)p->restarts, "version", p->version,
+                                                   "connections", (json_int_t)p->connections));
     }
     json_t *node =
         json_pack("{s:s, s:s, s:s, s:I, s:I, s:o, s:o, s:b}", "name", n->name, "state", n->state, "address",

@@ -472,11 +472,22 @@ int mr_node_reload(mr_client *c, const char *node, int64_t timeout_ms, uint64_t 
                       error);
 }
 
-int mr_node_upgrade(mr_client *c, const char *node, const char *binary, int64_t timeout_ms,
-                    uint64_t *operation, mr_error *error) {
+static int node_upgrade(mr_client *c, const char *node, const char *binary, bool closes, int64_t timeout_ms,
+                        uint64_t *operation, mr_error *error) {
     Mr__NodeUpgrade what = MR__NODE_UPGRADE__INIT;
+    what.closes = closes;
     what.name = (char *)node;
     what.binary = (char *)(binary ? binary : "");
     return node_order(c, node, MR__REQUEST__WHAT_NODE_UPGRADE, &what, &what.token, timeout_ms, operation,
                       error);
+}
+
+int mr_node_upgrade(mr_client *c, const char *node, const char *binary, int64_t timeout_ms,
+                    uint64_t *operation, mr_error *error) {
+    return node_upgrade(c, node, binary, false, timeout_ms, operation, error);
+}
+
+int mr_node_upgrade_closing(mr_client *c, const char *node, const char *binary, int64_t timeout_ms,
+                            uint64_t *operation, mr_error *error) {
+    return node_upgrade(c, node, binary, true, timeout_ms, operation, error);
 }

@@ -277,7 +277,7 @@ static void node_read(struct info *info, const Mr__NodeStatus *in, mr_node_info 
     mr_process_info **list = info_list(info, in->n_processes, sizeof **list);
     for (size_t i = 0; i < in->n_processes; i++) {
         const Mr__ProcessStatus *p = in->processes[i];
-        *list[i] = (mr_process_info){p->role, p->state, p->version, p->pid, p->restarts};
+        *list[i] = (mr_process_info){p->role, p->state, p->version, p->pid, p->restarts, p->connections};
     }
     n->processes = (const mr_process_info *const *)list;
 }

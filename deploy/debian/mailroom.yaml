@@ -1,6 +1,6 @@
 # The node that the service "mailroom" runs: alone, for programs on this machine.
 # 'man 8 mailroomd' describes all settings.
-# 'systemctl reload mailroom' applies changes; only AMQP clients must reconnect.
+# 'systemctl reload mailroom' applies changes.
 node: n1
 data: /var/lib/mailroom
 run: /run/mailroom

@@ -137,7 +137,7 @@ Test(upgrade, a_process_may_end_before_its_release_message_is_handled) {
     pid_t supervisor = c->nodes[0].pid, gateway = node_process(c, 0, "gateway");
     pid_t reload = shell_start(c,
                                "tail -n +1 -f n1.log | grep -m 1 'replacing shard/0' && kill -STOP %d & "
-                               "mailroom node reload n1",
+                               "mailroom node upgrade n1 --binary next",
                                (int)gateway);
     UNTIL(c, shell(c, "grep 'replacing gateway' n1.log") == 0);
     cr_assert_eq(kill(supervisor, SIGSTOP), 0);

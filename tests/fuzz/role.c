@@ -99,8 +99,8 @@ void child_give_up(struct child *c, const char *why) {
 }
 
 /* No supervisor executes the order. */
-enum err child_order(struct child *c, enum child_order_kind kind, const char *binary, uint64_t number,
-                     uint64_t token) {
+enum err child_order(struct child *c, enum child_order_kind kind, unsigned flags, const char *binary,
+                     uint64_t number, uint64_t token) {
     return ERR_TOO_LARGE;
 }
 
@@ -163,6 +163,17 @@ const struct child_peer *child_find_peer(const struct child *c, const char *role
 
 const void *child_counters_of(const struct child *c, const char *role, unsigned index) {
     return NULL;
+}
+
+int child_listener(const struct child *c) {
+    return -1;
+}
+
+void child_share_listener(struct child *c, int fd) {
+}
+
+unsigned child_seat(const struct child *c) {
+    return 0;
 }
 
 bool child_board(const struct child *c, struct board_view *out) {

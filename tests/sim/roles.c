@@ -223,9 +223,9 @@ bool child_crashed_on(const struct child *child, uint64_t partition) {
 void child_forgive(struct child *child, uint64_t partition) {
     (void)child, (void)partition;
 }
-enum err child_order(struct child *child, enum child_order_kind kind, const char *binary, uint64_t number,
-                     uint64_t token) {
-    (void)child, (void)kind, (void)binary, (void)number, (void)token;
+enum err child_order(struct child *child, enum child_order_kind kind, unsigned flags, const char *binary,
+                     uint64_t number, uint64_t token) {
+    (void)child, (void)kind, (void)flags, (void)binary, (void)number, (void)token;
     return ERR_UNAVAILABLE;
 }
 unsigned child_index(const struct child *child) {
@@ -242,6 +242,10 @@ const struct config *child_config(const struct child *child) {
 }
 const struct key_texts *child_keys(const struct child *child) {
     (void)child;
+    return NULL;
+}
+const void *child_counters_of(const struct child *child, const char *role, unsigned index) {
+    (void)child, (void)role, (void)index;
     return NULL;
 }
 bool child_board(const struct child *child, struct board_view *out) {

@@ -628,12 +628,12 @@ class WithUsers(Clients):
         self.holds(self.queue(name=queue, on=reader), 'm', on=reader)
         self.refused(403, reader.queue_purge, queue)
 
-    def test_queues_survive_a_reload(self):
+    def test_queues_survive_an_upgrade_that_closes_connections(self):
         queues = [self.queue(auto_delete=True), self.queue(durable=False)]
         for queue in queues:
             self.listen(queue)
             self.send(queue, 'job')
-        self.cluster.cli('node reload n1')
+        self.cluster.cli('node upgrade n1 --close-connections')
         with self.assertRaisesRegex(ConnectionClosedByBroker, '320'):  # amqplib takes a mere end for an error
             self.ch.connection.sleep(harness.PATIENCE)
         self.connections.clear()

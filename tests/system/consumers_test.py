@@ -137,11 +137,10 @@ class OneNode(harness.Case):
                 if connection['protocol'].startswith('amqp'):
                     self.node.cli('connection close', str(connection['id']), check=False)
 
-        def reload():
-            self.node.configure({'failure': {'watchdog': '40s'}})
-            self.node.cli('node reload n1')
+        def upgrade():
+            self.node.cli('node upgrade n1 --close-connections')
 
-        for close in close_all, reload, self.node.restart:
+        for close in close_all, upgrade, self.node.restart:
             with self.subTest(close.__name__):
                 clients = self.hold_with_amqp(close.__name__)
                 close()

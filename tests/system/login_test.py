@@ -86,7 +86,7 @@ class Logins(harness.Case):
     def test_exclusive_queues_end_when_their_process_stops(self):
         connection = self.node.pika()
         connection.channel().queue_declare(self.name, exclusive=True)
-        self.cluster.cli('node upgrade n1')
+        self.cluster.cli('node upgrade n1 --close-connections')
         harness.until(lambda: self.name not in self.cluster.cli('mailbox list').stdout,
                       'its end, before that of a lost owner', timeout=8)
 

@@ -273,9 +273,18 @@ static void channels_shut(struct connection *c, const char *reason) {
     channels_fail(c->state, AMQP_CONNECTION_FORCED, 0, "%s", reason);
 }
 
+static bool channels_busy(const struct connection *c) {
+    const struct channels *a = c->state;
+    for (const struct channel *ch = a->channels; ch; ch = ch->hh.next)
+        if (ch->deliveries || ch->settlements || ch->publications || ch->uncommitted || ch->arriving)
+            return true;
+    return a->in.size || a->out.size || a->steps || a->resting || waits_for_cluster(a);
+}
+
 const struct protocol protocol_091 = {.greeting = {'A', 'M', 'Q', 'P', 0, 0, 9, 1},
                                       .compared = 8,
                                       .open = channels_open,
                                       .turn = channels_turn,
                                       .close = channels_close,
-                                      .shut = channels_shut};
+                                      .shut = channels_shut,
+                                      .busy = channels_busy};

@@ -419,15 +419,25 @@ static void engine_close(struct connection *c) {
     free(e);
 }
 
+static bool engine_busy(const struct connection *c) {
+    const struct engine *e = c->state;
+    for (const struct consumer *k = e->consumers; k; k = k->next)
+        if (pn_link_unsettled(k->link))
+            return true;
+    return e->incomplete || e->managing || e->parked || e->congested;
+}
+
 const struct protocol protocol_1 = {.greeting = {'A', 'M', 'Q', 'P', 0, 1, 0, 0},
                                     .compared = 6,
                                     .open = engine_open,
                                     .turn = engine_turn,
                                     .shut = engine_shut,
+                                    .busy = engine_busy,
                                     .close = engine_close};
 const struct protocol protocol_1_sasl = {.greeting = {'A', 'M', 'Q', 'P', 3, 1, 0, 0},
                                          .compared = 6,
                                          .open = engine_open,
                                          .turn = engine_turn,
                                          .shut = engine_shut,
+                                         .busy = engine_busy,
                                          .close = engine_close};

@@ -256,6 +256,7 @@ struct controller {
     usec_t hand_over_at, seek_at;
     bool caught_up;       /* the metadata has caught up with the leader's commit index since startup */
     bool set_back;        /* as last sent to the other controllers */
+    uint32_t old_level;   /* see forming_old_level */
     bool members_changed; /* own shards need the member list: a shard has returned or has a new address */
     struct control_proposal *proposals, *proposals_last;
 
@@ -461,6 +462,8 @@ size_t forming_waits(struct controller *c, Mr__NodeWait out[CONFIG_NODES_MAX]);
 void forming_refusal(struct controller *c, char text[ERR_DETAIL_BYTES]);
 void forming_start(struct controller *c);
 void forming_check(struct controller *c);
+/* The lowest release level of this node's old amqp processes; 0: there is none. */
+void forming_old_level(struct controller *c, uint32_t level);
 void forming_introduce(struct controller *c, struct peer *p); /* sends this node's introduction */
 void forming_check_folder(struct controller *c); /* ends the process if the folder belongs to another node */
 /* The lowest release level of all nodes, and the name of a node that has it. An unreachable node may return

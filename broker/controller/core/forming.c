@@ -56,7 +56,16 @@ static uint32_t own_level(const struct controller *c) {
     SHARDS_EACH(c, s)
     if (s->own && s->level < level && !MUTATED(level_of_controllers))
         level = s->level;
+    if (c->old_level && c->old_level < level)
+        level = c->old_level;
     return level > agreed ? level : agreed;
+}
+
+void forming_old_level(struct controller *c, uint32_t level) {
+    uint32_t before = own_level(c);
+    c->old_level = level;
+    if (own_level(c) != before)
+        c->introduced = false;
 }
 
 /* ---- introductions ---- */

@@ -210,7 +210,7 @@ static void add_processes(struct controller *c, Mr__NodeStatus *out, const Mr__H
         child_name(p->role, p->index, role);
         out->processes[out->n_processes++] =
             PART(c, process_status, .role = role, .pid = p->pid, .state = p->state, .restarts = p->restarts,
-                 .version = p->version);
+                 .version = p->version, .connections = p->connections);
     }
 }
 

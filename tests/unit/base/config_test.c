@@ -79,23 +79,24 @@ Test(config, default_values) {
     config_free(&c);
 }
 
-Test(config, a_change_of_only_the_log_settings_is_detected) {
+Test(config, a_change_concerns_the_roles_that_use_the_setting) {
     static const struct {
         const char *next;
-        bool log_only;
-    } cases[] = {
-        {LEAST "log: warn\n", true},
-        {"# a comment\n" LEAST "log: {format: json, shard: debug}\n", true},
-        {LEAST, false},
-        {LEAST "log: warn\nlimits: {memory: 2GiB}\n", false},
-        {"node: n1\ndata: /d\ncluster: {name: c, initial: {n1: 127.0.0.1:7411}}\nlog: warn\n", false}};
+        unsigned effects;
+    } cases[] = {{LEAST, 0},
+                 {"# a comment\n" LEAST "log: {format: json, shard: debug}\nupgrade_grace: 1m\n", 0},
+                 {LEAST "limits: {memory: 2GiB}\n", CONFIG_CONTROLLER | CONFIG_GATEWAY | CONFIG_SHARD},
+                 {LEAST "listen: {amqp: 127.0.0.1:5673}\n", CONFIG_AMQP},
+                 {LEAST "sandbox: false\n", CONFIG_ROLES | CONFIG_CONNECTIONS},
+                 {LEAST "tls: {folder: /t}\n", CONFIG_ROLES | CONFIG_CONNECTIONS},
+                 {"node: n1\ndata: /d\ncluster: {name: c, initial: {n1: 127.0.0.1:7411}}\n", CONFIG_CONTROLLER}};
     struct config now, next;
     struct config_errors d;
     cr_assert_eq(config_parse("m", LEAST, strlen(LEAST), &now, &d), ERR_OK, "%s", d.text);
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         cr_assert_eq(config_parse("m", cases[i].next, strlen(cases[i].next), &next, &d), ERR_OK, "%s",
                      d.text);
-        cr_expect_eq(config_changes_log_only(&now, &next), cases[i].log_only, "%s", cases[i].next);
+        cr_expect_eq(config_changes(&now, &next), cases[i].effects, "%s", cases[i].next);
         config_free(&next);
     }
     config_free(&now);
@@ -179,7 +180,7 @@ static const struct {
     {"node: \x01\n", "m:1: not valid YAML (control characters"},
     {LEAST "---\nnode: n2\n", "m:5: the file has a second YAML document, expected only one"},
     {LEAST "colour: red\n",
-     "m:4: unknown key 'colour', expected one of node, data, run, upgrade_from, listen, "
+     "m:4: unknown key 'colour', expected one of node, data, run, upgrade_from, upgrade_grace, listen, "
      "advertise, shards, cluster, failure, limits, tls, sandbox, insecure, log"},
     {LEAST "listen:\n  clint: 127.0.0.1:1\n",
      "m:5: listen: unknown key 'clint', expected one of client, cluster, admin"},
@@ -331,9 +332,10 @@ static struct config parsed(const char *text) {
     return c;
 }
 
-/* Apart from the log's level, which must differ. */
+/* Apart from settings that no process has to be replaced for. */
 static void expect_same(struct config a, struct config b) {
-    cr_expect(config_changes_log_only(&a, &b));
+    cr_expect_eq(config_changes(&a, &b), 0);
+    cr_expect(a.shards == b.shards && a.insecure == b.insecure && strcmp(a.upgrade_from, b.upgrade_from) == 0);
     config_free(&a);
     config_free(&b);
 }
