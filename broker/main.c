@@ -32,7 +32,7 @@
 
 const char mailroom_release[] = MAILROOM_VERSION;
 
-enum { EXIT_DONE = 0, EXIT_REFUSED = 1, EXIT_USAGE = 2 };
+enum { EXIT_DONE = 0, EXIT_REFUSED = 1, EXIT_USAGE = 2, EXIT_NO_NODE = 69 };
 
 struct role {
     const char *name;
@@ -48,6 +48,11 @@ static const char help[] =
     "usage: mailroomd                       run a single node with default settings\n"
     "       mailroomd --config FILE         run a node with the settings in FILE\n"
     "       mailroomd --check-config FILE   check FILE and the data folder, start nothing\n"
+    "       mailroomd --config FILE --reload\n"
+    "                                       let the running node read FILE again\n"
+    "       mailroomd --config FILE --upgrade [--close-connections]\n"
+    "                                       the same, and switch to a newly installed binary;\n"
+    "                                       both are for root and the node's own account\n"
     "       mailroomd --config FILE --recover-cluster [--accept-loss]\n"
     "                                       make this stopped node a cluster of its own\n"
     "                                       after the others are lost for good; without\n"
@@ -63,7 +68,7 @@ static const char help[] =
     "The node runs in the foreground and logs to standard error. Ctrl-C or SIGTERM stops\n"
     "it cleanly. 'man 8 mailroomd' describes the configuration.\n"
     "Exit codes: 0 stopped, 1 failed, 2 wrong usage or configuration, 78 needs an\n"
-    "operator: starting it again does not help.\n";
+    "operator: starting it again does not help. 69: no node runs that could be reloaded.\n";
 
 /* Name and text of the configuration if no file is given. At the level warn, the log does not bury the
  * lines that a first user should read. */
@@ -189,6 +194,22 @@ static int recover_cluster(const char *file, bool accept_loss) {
     config_free(&c);
     free(text);
     return refusal(e);
+}
+
+static int order_node(const char *file, unsigned kind, unsigned flags) {
+    struct config c;
+    struct err_detail d = {0};
+    char *text;
+    size_t size;
+    int code = load_config(file, &text, &size, &c);
+    if (code)
+        return code;
+    enum err e = local_order(&c, kind, flags, stdout, &d);
+    if (e)
+        fprintf(stderr, "mailroomd: %s\n", d.text);
+    config_free(&c);
+    free(text);
+    return e == ERR_NOT_FOUND ? EXIT_NO_NODE : e ? EXIT_REFUSED : EXIT_DONE;
 }
 
 static void print_first_steps(const struct config *c) {
@@ -378,6 +399,9 @@ enum option_code {
     OPTION_DATA,
     OPTION_RECOVER,
     OPTION_ACCEPT_LOSS,
+    OPTION_RELOAD,
+    OPTION_UPGRADE,
+    OPTION_CLOSE,
     OPTION_ROLE,
     OPTION_INDEX,
     OPTION_HANDOVER,
@@ -391,6 +415,9 @@ static const struct option options[] = {{"config", required_argument, NULL, OPTI
                                         {"data", required_argument, NULL, OPTION_DATA},
                                         {"recover-cluster", no_argument, NULL, OPTION_RECOVER},
                                         {"accept-loss", no_argument, NULL, OPTION_ACCEPT_LOSS},
+                                        {"reload", no_argument, NULL, OPTION_RELOAD},
+                                        {"upgrade", no_argument, NULL, OPTION_UPGRADE},
+                                        {"close-connections", no_argument, NULL, OPTION_CLOSE},
                                         {"role", required_argument, NULL, OPTION_ROLE},
                                         {"index", required_argument, NULL, OPTION_INDEX},
                                         {"handover", required_argument, NULL, OPTION_HANDOVER},
@@ -431,6 +458,13 @@ int main(int count, char **arguments) {
         return recover_cluster(values[OPTION_CONFIG], values[OPTION_ACCEPT_LOSS]);
     if (values[OPTION_ACCEPT_LOSS])
         return usage("--accept-loss needs --recover-cluster", "");
+    if (values[OPTION_UPGRADE])
+        return order_node(values[OPTION_CONFIG], CHILD_ORDER_UPGRADE,
+                          values[OPTION_CLOSE] ? CHILD_ORDER_CLOSES : CHILD_ORDER_IF_NEW);
+    if (values[OPTION_CLOSE])
+        return usage("--close-connections needs --upgrade", "");
+    if (values[OPTION_RELOAD])
+        return order_node(values[OPTION_CONFIG], CHILD_ORDER_RELOAD, 0);
     if (values[OPTION_CHECK_HANDOVER])
         return check_handover(values[OPTION_CONFIG], atoi(values[OPTION_CHECK_HANDOVER]));
     if (values[OPTION_HANDOVER])

@@ -10,6 +10,7 @@ supervisor = declare_dependency(
     'events.c',
     'handover.c',
     'keys.c',
+    'local.c',
     'node.c',
     'notify.c',
     'old.c',

@@ -411,7 +411,7 @@ static void on_signals(struct supervisor *s) {
 }
 
 static void wait_for_events(struct supervisor *s) {
-    struct pollfd polled[1 + TREE_CHILDREN_MAX] = {{.fd = s->signals, .events = POLLIN}};
+    struct pollfd polled[2 + TREE_CHILDREN_MAX] = {{.fd = s->signals, .events = POLLIN}};
     unsigned count = s->o->children_count;
     for (unsigned i = 0; i < count; i++)
         polled[1 + i] = (struct pollfd){.fd = s->processes[i].control,
@@ -422,8 +422,11 @@ static void wait_for_events(struct supervisor *s) {
         left = s->tick;
     if (left < 0)
         left = 0;
-    if (poll(polled, 1 + count, (int)((left + USEC_MS - 1) / USEC_MS)) < 0)
+    polled[1 + count] = (struct pollfd){.fd = s->local, .events = POLLIN};
+    if (poll(polled, 2 + count, (int)((left + USEC_MS - 1) / USEC_MS)) < 0)
         CHECK(errno == EINTR);
+    if (polled[1 + count].revents)
+        local_serve(s);
     for (unsigned i = 0; i < count; i++) {
         if (polled[1 + i].revents & POLLOUT)
             s->processes[i].blocked = false;
@@ -567,6 +570,7 @@ static bool supervisor_open(struct supervisor *s, const struct supervisor_option
                              .config_fd = -1,
                              .binary = -1,
                              .listener = -1,
+                             .local = -1,
                              .signals = -1};
     for (unsigned i = 0; i < TREE_CHILDREN_MAX; i++)
         s->processes[i] = (struct process){.control = -1, .segment_fd = -1};
@@ -580,6 +584,7 @@ static bool supervisor_open(struct supervisor *s, const struct supervisor_option
     report_open(s);
     upgrade_open(s, o->handover);
     old_open(s, o->handover);
+    local_open(s);
     if (s->signals < 0 || s->binary < 0 || s->config_fd < 0 || !open_board(s, o->handover))
         return false;
     board_write(s->board)->events = s->events.last;
@@ -682,6 +687,7 @@ static void supervisor_close(struct supervisor *s) {
         if (descriptors[i] >= 0)
             close(descriptors[i]);
     old_close_listener(s);
+    local_close(s);
     report_close(s);
     if (s->board)
         munmap(s->board, sizeof *s->board);

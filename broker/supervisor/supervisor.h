@@ -7,6 +7,7 @@
 #define MAILROOM_SUPERVISOR_SUPERVISOR_H
 
 #include <stddef.h>
+#include <stdio.h>
 
 #include "config/config.h"
 #include "supervisor/tree.h"
@@ -40,6 +41,11 @@ struct supervisor_options {
  * (1), or until a child needs an operator (CHILD_EXIT_OPERATOR). Returns the exit code; no child is
  * left. The process must have one thread. */
 int supervisor_run(const struct supervisor_options *options);
+
+/* Another program: orders the node that runs with this configuration (enum child_order_kind and _flag), and
+ * prints the progress until it is done. ERR_NOT_FOUND: no node takes orders there. */
+enum err local_order(const struct config *config, unsigned kind, unsigned flags, FILE *progress,
+                     struct err_detail *detail);
 
 /* This binary cannot take over: return to the previous one in this process. Returns only if that fails
  * too. */

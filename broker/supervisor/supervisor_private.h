@@ -82,6 +82,7 @@ struct supervisor {
     int binary;
     int signals;
     int listener; /* the AMQP port's socket; -1: none */
+    int local;    /* local.c; -1: none */
     usec_t tick;
     bool ready;   /* all children were ready at some time */
     bool settled; /* and the node has caught up */
@@ -114,6 +115,12 @@ struct child_terms old_terms(const struct supervisor *s, unsigned i);
 bool old_replace(struct supervisor *s, unsigned i);
 /* Asks all old processes to stop. True: none is left. */
 bool old_stop(struct supervisor *s);
+
+/* ---- local.c ---- */
+
+void local_open(struct supervisor *s);
+void local_serve(struct supervisor *s); /* its descriptor is readable */
+void local_close(struct supervisor *s);
 
 /* ---- renew.c ---- */
 
