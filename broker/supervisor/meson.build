@@ -3,6 +3,7 @@
 nng_threads = get_option('b_sanitize') == 'none' and not get_option('fuzz') ? ['nng_threads.c'] : []
 supervisor = declare_dependency(
   link_with: static_library('supervisor',
+    'adopt.c',
     'board.c',
     'child.c',
     'control.c',

@@ -102,6 +102,11 @@ usec_t supervisor_wall(void); /* since 1970 */
 bool supervisor_settled(const struct supervisor *s, unsigned i);
 /* The text in a sealed memfd; -1: see errno. */
 int supervisor_config(const void *text, size_t size);
+void supervisor_send_stop(struct process *p);
+
+/* ---- adopt.c ---- */
+
+void adopt_children(struct supervisor *s, struct tree_adopted *out); /* one for each child */
 
 /* ---- old.c ---- */
 
