@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """After an upgrade, the old amqp process serves its connections beside the new one."""
 
+import itertools
 import os
 import shutil
 import signal
@@ -80,6 +81,40 @@ class Generations(harness.Case):
         until(lambda: not old_processes(node), 'the end of the old process')
         self.assertIsNone(new.basic_get('links')[0])
         self.assertEqual(node.json('node deaths n1')['deaths'], [])
+
+    def test_messages_flow_once_through_two_upgrades(self):
+        def old_style():
+            sender, receiver = confirming(cluster['n1']), cluster['n2'].pika().channel()
+            sender.queue_declare('old', durable=True)
+            deliveries = receiver.consume('old', inactivity_timeout=harness.PATIENCE)
+            while True:
+                body = yield
+                sender.basic_publish('', 'old', body)
+                method, _, got = next(deliveries)
+                self.assertEqual((got, method.redelivered), (body, False))
+                receiver.basic_ack(method.delivery_tag)
+
+        def modern():
+            cluster.cli('mailbox create modern')
+            sender = cluster['n2'].proton().create_sender('modern')
+            receiver = cluster['n3'].proton().create_receiver('modern', credit=10)
+            while True:
+                body = yield
+                sender.send(proton.Message(body, inferred=True))
+                got = receiver.receive()
+                self.assertEqual((bytes(got.body), got.delivery_count), (body, 0))
+                receiver.accept()
+
+        cluster = self.start(3, tls=True)
+        flows, numbers = [old_style(), modern()], itertools.count()
+        for flow in flows:
+            next(flow)
+        for node in cluster.nodes * 2:
+            upgrade = cluster.background('node upgrade', node.name)
+            while upgrade.poll() is None:
+                for flow in flows:
+                    flow.send(b'%d' % next(numbers))
+            self.assertEqual(upgrade.returncode, 0)
 
     def test_operators_see_the_node_as_a_whole(self):
         cluster = self.start(tls=True)
