@@ -107,17 +107,8 @@ static void on_stream(struct loop_watch *watch, short ready) {
     connection_dirty(c);
 }
 
-static size_t connections_of_node(const struct server *s) {
-    size_t count = s->connections_count;
-    unsigned position = 0;
-    for (const struct child_peer *p; (p = child_next_peer(s->child, &position));)
-        if (strcmp(p->role, CHILD_ROLE_OLD) == 0)
-            count += counters_find(child_counters_of(s->child, p->role, p->index), "amqp_connections");
-    return count;
-}
-
 void connection_accept(struct server *s, int fd) {
-    size_t count = connections_of_node(s);
+    size_t count = server_census(s).all;
     if (count >= SERVER_CONNECTIONS_MAX || s->strangers == SERVER_STRANGERS_MAX) {
         log_event(LOG_WARN, EVENT_LIMIT_REACHED, "amqp",
                   "refused an AMQP connection: there are %zu already, %zu of them without a login",

@@ -17,6 +17,7 @@
 #include "amqp/server.h"
 #include "config/address.h"
 #include "config/memory.h"
+#include "base/counters.h"
 #include "base/log.h"
 #include "front/keyfile.h"
 #include "peering/security.h"
@@ -24,6 +25,7 @@
 enum { ACCEPTS = 64 /* in one turn */, SWEPT = 256 /* likewise */, BACKLOG = 1024 };
 #define SWEEP_USEC (10 * USEC_S)
 #define PAUSE_USEC (100 * USEC_MS)
+#define DEFER_USEC (1 * USEC_MS)
 #define STOP_USEC  (2 * USEC_S)
 
 struct amqp {
@@ -59,15 +61,48 @@ static void refuse_waiting(struct server *s) {
     loop_timer_start(s->loop, &s->accept_timer, loop_now(s->loop) + PAUSE_USEC);
 }
 
+static bool accept_one(struct server *s) {
+    int fd = accept4(s->listener.fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    if (fd >= 0)
+        connection_accept(s, fd);
+    else if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM)
+        refuse_waiting(s);
+    return fd >= 0;
+}
+
+struct census server_census(const struct server *s) {
+    struct census c = {s->connections_count, s->connections_count};
+    unsigned position = 0;
+    for (const struct child_peer *p; (p = child_next_peer(s->child, &position));) {
+        if (!child_is_amqp(p->role))
+            continue;
+        size_t count = counters_find(child_counters_of(s->child, p->role, p->index), "amqp_connections");
+        c.all += count;
+        if (count < c.fewest && strcmp(p->role, "amqp") == 0)
+            c.fewest = count;
+    }
+    return c;
+}
+
+/* The process with fewer connections may be busy, or hang. */
+static void on_deferred_accept(struct loop_timer *timer) {
+    on_accept_again(timer);
+    accept_one(&AMQP_OF(timer, server.accept_timer)->server);
+}
+
+/* All amqp processes are woken. Those with more connections than another one let that go first. */
 static void on_accept(struct loop_watch *watch, short ready) {
     struct server *s = (struct server *)((char *)watch - offsetof(struct server, listener));
     for (int i = 0; i < ACCEPTS; i++) {
-        int fd = accept4(watch->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
-        if (fd < 0 && (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM))
-            refuse_waiting(s);
-        if (fd < 0)
+        size_t fewest = server_census(s).fewest;
+        if (s->connections_count > fewest + fewest / 16) {
+            loop_watch_change(s->loop, &s->listener, 0);
+            s->accept_timer.fire = on_deferred_accept;
+            loop_timer_start(s->loop, &s->accept_timer, loop_now(s->loop) + DEFER_USEC);
             return;
-        connection_accept(s, fd);
+        }
+        if (!accept_one(s))
+            return;
     }
 }
 

@@ -166,6 +166,12 @@ struct connection {
 
 /* main.c */
 mr_client *server_anonymous(struct server *s);
+/* The connections of the node's amqp processes. */
+struct census {
+    size_t all;
+    size_t fewest; /* of one that accepts */
+};
+struct census server_census(const struct server *s);
 
 /* retire.c */
 void retire_check(struct server *s);          /* after new terms, and when the last connection has ended */

@@ -129,19 +129,28 @@ static enum err read_size(struct reader *r, const yaml_node_t *value, void *fiel
     return ERR_OK;
 }
 
-static enum err read_shards(struct reader *r, const yaml_node_t *value, void *field) {
+/* auto is 0. */
+static enum err read_count(struct reader *r, const yaml_node_t *value, unsigned *count, const char *what,
+                           int most) {
     const char *text = config_scalar(value);
-    unsigned *shards = field;
     char *end = NULL;
-    *shards = 0;
+    *count = 0;
     if (text && choice_equal(text, "auto"))
         return ERR_OK;
     long n = text && text[0] >= '0' && text[0] <= '9' ? strtol(text, &end, 10) : 0;
-    if (n < 1 || n > CONFIG_SHARDS_MAX || *end)
-        return REFUSE(r, value, "%s is not a valid number of shards, expected auto or 1 to %d",
-                      value_text(r, value), CONFIG_SHARDS_MAX);
-    *shards = (unsigned)n;
+    if (n < 1 || n > most || *end)
+        return REFUSE(r, value, "%s is not a valid number of %s, expected auto or 1 to %d",
+                      value_text(r, value), what, most);
+    *count = (unsigned)n;
     return ERR_OK;
+}
+
+static enum err read_shards(struct reader *r, const yaml_node_t *value, void *field) {
+    return read_count(r, value, field, "shards", CONFIG_SHARDS_MAX);
+}
+
+static enum err read_processes(struct reader *r, const yaml_node_t *value, void *field) {
+    return read_count(r, value, field, "processes", CONFIG_FRONTS_MAX);
 }
 
 static enum err read_log_level(struct reader *r, const yaml_node_t *value, void *field) {
@@ -367,6 +376,8 @@ static const struct key limits_keys[] = {{"message", read_size, FIELD(message_by
                                          {"segment", read_size, FIELD(segment_bytes)},
                                          {0}};
 
+static const struct key processes_keys[] = {{"amqp", read_processes, FIELD(amqp_processes)}, {0}};
+
 static const struct key tls_clients_keys[] = {
     {"certificate", read_path, FIELD(tls_certificate), .shape = SHAPE_PATH},
     {"key", read_path, FIELD(tls_key), .shape = SHAPE_PATH},
@@ -401,6 +412,7 @@ static const struct key root_keys[] = {{"node", read_name, FIELD(node), SECTION_
                                        {"insecure", read_bool, FIELD(insecure), SECTION_INSECURE},
                                        {"log", .keys = log_keys, .shape = SHAPE_SHORT},
                                        {"zone", read_zone, FIELD(zone)},
+                                       {"processes", .keys = processes_keys},
                                        {0}};
 
 static void config_defaults(struct config *out) {

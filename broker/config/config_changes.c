@@ -23,6 +23,7 @@ static const struct use uses[] = {
     USE(listen_admin, CONFIG_ADMIN),
     USE(listen_amqp, CONFIG_AMQP),
     USE(amqp_optional, 0),
+    USE(amqp_processes, CONFIG_AMQP),
     USE(advertise_client, CONFIG_CONTROLLER | CONFIG_ADMIN),
     USE(advertise_cluster, CONFIG_CONTROLLER | CONFIG_ADMIN),
     USE(advertise_admin, CONFIG_CONTROLLER | CONFIG_ADMIN),
@@ -51,12 +52,14 @@ static bool differ(const void *a, const void *b, size_t size) {
 unsigned config_changes(const struct config *from, const struct config *to) {
     struct config rest = *from;
     unsigned effects = config_insecure(from) != config_insecure(to) ? CONFIG_CONTROLLER : 0;
+    if (from->listen_amqp.text[0] && !to->listen_amqp.text[0])
+        effects |= CONFIG_CONNECTIONS;
     for (const struct use *u = uses; u < uses + sizeof uses / sizeof *uses; u++) {
         if (differ((const char *)from + u->offset, (const char *)to + u->offset, u->size))
             effects |= u->effects;
         memcpy((char *)&rest + u->offset, (const char *)to + u->offset, u->size);
     }
-    if (!(effects & CONFIG_CONTROLLER) &&
+    if (!(effects & CONFIG_CONTROLLER) && /* so the counts are equal */
         (differ(from->initial, to->initial, to->initial_count * sizeof *to->initial) ||
          differ(from->join, to->join, to->join_count * sizeof *to->join)))
         effects |= CONFIG_CONTROLLER;

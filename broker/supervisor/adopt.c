@@ -29,24 +29,6 @@ static bool lacks_keys(const struct supervisor *s, const char *role) {
     return stays && keys_of(s->o->keys, role) >= 0 && s->o->keys->stamp != h->keys_stamp;
 }
 
-/* The configuration no longer has an AMQP port. */
-static void stop_amqp(struct supervisor *s) {
-    static const struct child_spec spec = {"amqp", .stop_timeout = 2 * USEC_S};
-    const struct handover *h = s->o->handover;
-    struct outgoing *f = s->outgoing_processes;
-    for (const struct handover_child *c = h->children; c < h->children + h->head.children_count; c++) {
-        if (!c->instance || !child_is_amqp(c->role))
-            continue;
-        CHECK(f < s->outgoing_processes + OUTGOING_MAX);
-        *f = (struct outgoing){.spec = &spec,
-                               .instance = c->instance,
-                               .started = c->started,
-                               .deadline = supervisor_now() + spec.stop_timeout};
-        adopt_process(&f->process, c);
-        supervisor_send_stop(&f++->process);
-    }
-}
-
 static void adopt_child(struct supervisor *s, unsigned i, struct tree_adopted *out) {
     unsigned row;
     const struct handover_child *c = row_of(s, i, &row);
@@ -73,6 +55,4 @@ static void adopt_child(struct supervisor *s, unsigned i, struct tree_adopted *o
 void adopt_children(struct supervisor *s, struct tree_adopted *out) {
     for (unsigned i = 0; i < s->o->children_count; i++)
         adopt_child(s, i, &out[i]);
-    if (!s->o->config->listen_amqp.text[0])
-        stop_amqp(s);
 }

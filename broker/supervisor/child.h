@@ -39,6 +39,7 @@ enum {
     CHILD_ROLE_BYTES = 16,
     CHILD_NAME_BYTES = CHILD_ROLE_BYTES + 16,
     CHILD_PATH_BYTES = 108,
+    CHILD_GENERATIONS_MAX = 3, /* of old amqp processes */
     /* Exit codes that the supervisor treats specially; after others, it restarts the child. */
     CHILD_EXIT_OPERATOR = 78, /* do not restart: an operator has to fix something */
     CHILD_EXIT_PORT = 69,     /* another program uses the port: stop the node, or revert its upgrade */
@@ -53,9 +54,9 @@ static inline bool child_is_amqp(const char *role) {
     return strcmp(role, "amqp") == 0 || strcmp(role, CHILD_ROLE_OLD) == 0;
 }
 
-/* "gateway", "shard/0": only shards and old processes are numbered. */
+/* "gateway", "shard/0", "amqp", "amqp/1". */
 static inline const char *child_name(const char *role, unsigned index, char out[CHILD_NAME_BYTES]) {
-    bool numbered = strcmp(role, "shard") == 0 || strcmp(role, CHILD_ROLE_OLD) == 0;
+    bool numbered = index || strcmp(role, "shard") == 0 || strcmp(role, CHILD_ROLE_OLD) == 0;
     snprintf(out, CHILD_NAME_BYTES, numbered ? "%.15s/%u" : "%.15s", role, index);
     return out;
 }

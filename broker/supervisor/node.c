@@ -22,7 +22,6 @@ enum {
     NODE_FOLDER_MODE = 0700,
     NODE_FILE_MODE = 0600,
     NODE_LOCK_RETRY_MS = 20,
-    NODE_OLD_MAX = 3, /* old amqp processes */
     NODE_LOCK_ENDING_MS = 500 /* the owner may be ending */
 };
 
@@ -339,23 +338,41 @@ static const struct child_spec kinds[] = {
     {"gateway", 0, 1, RESTART_PERMANENT, 60 * USEC_S, 5 * USEC_S},
     {"shard", 0, 2, RESTART_PERMANENT, 60 * USEC_S, 10 * USEC_S},
     {"admin", 0, 3, RESTART_PERMANENT, 60 * USEC_S, 2 * USEC_S},
-    {"amqp", 0, 4, RESTART_PERMANENT, 60 * USEC_S, 2 * USEC_S},
+    {"amqp", 0, 4, RESTART_PERMANENT, 60 * USEC_S, 2 * USEC_S, .spare = true},
+    {CHILD_ROLE_OLD, 0, 4, RESTART_TEMPORARY, 60 * USEC_S, 2 * USEC_S, .spare = true},
 };
+
+/* The tree has all places that any setting needs, so that a reload can change their use (old.c). left: the
+ * number of children that still fit. */
+static unsigned places_for(const char *role, const struct config *config, unsigned left) {
+    unsigned fronts = left / (1 + CHILD_GENERATIONS_MAX), old = CHILD_GENERATIONS_MAX * CONFIG_FRONTS_MAX;
+    if (strcmp(role, "amqp") == 0)
+        return fronts < 1 ? 1 : fronts < CONFIG_FRONTS_MAX ? fronts : CONFIG_FRONTS_MAX;
+    if (strcmp(role, CHILD_ROLE_OLD) == 0)
+        return left < old ? left : old;
+    return strcmp(role, "shard") == 0 ? config->shards : 1;
+}
+
+/* More than 4 would wait for the gateway. */
+unsigned node_amqp_processes(const struct config *config) {
+    enum { CORES_FOR_ONE = 4, AUTO_MAX = 4 };
+    if (!config->listen_amqp.text[0])
+        return 0;
+    if (config->amqp_processes)
+        return config->amqp_processes;
+    unsigned count = (machine_share("").cores + CORES_FOR_ONE - 1) / CORES_FOR_ONE;
+    return count < AUTO_MAX ? count : AUTO_MAX;
+}
 
 unsigned node_children(const struct config *config, struct child_spec *out) {
     unsigned count = 0;
     for (size_t k = 0; k < sizeof kinds / sizeof kinds[0]; k++) {
-        unsigned times = strcmp(kinds[k].role, "shard") == 0  ? config->shards
-                         : strcmp(kinds[k].role, "amqp") == 0 ? config->listen_amqp.text[0] != 0
-                                                              : 1;
+        unsigned times = places_for(kinds[k].role, config, TREE_CHILDREN_MAX - count);
         for (unsigned i = 0; i < times; i++) {
             out[count] = kinds[k];
             out[count++].index = i;
         }
     }
-    for (unsigned i = 0; config->listen_amqp.text[0] && i < NODE_OLD_MAX && count < TREE_CHILDREN_MAX; i++)
-        out[count++] = (struct child_spec){
-            CHILD_ROLE_OLD, i, 4, RESTART_TEMPORARY, 60 * USEC_S, 2 * USEC_S, .spare = true};
     return count;
 }
 

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Old amqp processes. One that is replaced moves to a spare place of the tree, where it is watched and gets
- * keys like any child. It accepts no more connections, and ends by itself after its last one.
+ * The amqp processes, new and old. One that is replaced moves to a vacant place of the tree, where it is
+ * watched and gets keys like any child. It accepts no more connections, and ends by itself after its last
+ * one.
  *
- * The supervisor keeps the AMQP port's socket and passes it to each new amqp process. So the connections that
- * wait in its queue outlast an upgrade or a crash.
+ * The first amqp process opens the port. The supervisor keeps that socket and passes it to each further one.
+ * So all accept from one queue, and the connections in it outlast an upgrade or a crash.
  */
 #include <fcntl.h>
 #include <string.h>
@@ -12,6 +13,10 @@
 
 #include "base/log.h"
 #include "supervisor/supervisor_private.h"
+
+static bool has_role(const struct supervisor *s, unsigned i, const char *role) {
+    return strcmp(s->o->children[i].role, role) == 0;
+}
 
 /* ---- the port ---- */
 
@@ -34,6 +39,19 @@ void old_close_listener(struct supervisor *s) {
     if (s->listener >= 0)
         close(s->listener);
     s->listener = -1;
+}
+
+/* For a child of the role amqp. */
+static bool is_wanted(const struct supervisor *s, unsigned i) {
+    unsigned index = s->o->children[i].index;
+    bool shares = s->listener >= 0 && !(s->upgrade.running && s->upgrade.leaves_one);
+    return index < s->o->amqp_processes && (index == 0 || shares);
+}
+
+void old_turn(struct supervisor *s) {
+    for (unsigned i = 0; i < s->o->children_count && s->tree.phase == TREE_RUNNING; i++)
+        if (s->tree.children[i].vacant && has_role(s, i, "amqp") && is_wanted(s, i))
+            tree_set_vacant(&s->tree, i, false, supervisor_now());
 }
 
 /* ---- what the processes share ---- */
@@ -64,59 +82,107 @@ struct child_terms old_terms(const struct supervisor *s, unsigned i) {
     struct child_terms terms = {.message_bytes = c->message_bytes_max,
                                 .watchdog = c->watchdog,
                                 .grace = c->upgrade_grace,
-                                .old = s->o->children[i].spare};
-    unsigned sharers = 1;
+                                .old = has_role(s, i, CHILD_ROLE_OLD)};
+    unsigned sharers = 0;
     for (unsigned k = s->o->children_count; k-- > 0 && s->o->children[k].spare;) {
         const struct process_block *b = block_of(s, k);
-        sharers += b != NULL;
-        if (b && (!terms.old_level || b->level < terms.old_level))
+        sharers += b || !s->tree.children[k].vacant;
+        if (b && has_role(s, k, CHILD_ROLE_OLD) && (!terms.old_level || b->level < terms.old_level))
             terms.old_level = b->level;
     }
-    terms.memory_bytes = c->memory_bytes_max / sharers;
+    terms.memory_bytes = c->memory_bytes_max / (sharers ? sharers : 1);
     return terms;
 }
 
 /* ---- replacing ---- */
 
-/* A free spare place, or else that of the oldest process; children_count: there is no spare place. */
-static unsigned best_place(const struct supervisor *s) {
-    unsigned count = s->o->children_count, best = count;
-    for (unsigned k = 0; k < count; k++) {
-        if (!s->o->children[k].spare)
-            continue;
-        if (!tree_alive(&s->tree, k))
-            return k;
-        if (best == count || s->tree.children[k].instance < s->tree.children[best].instance)
-            best = k;
-    }
-    return best;
+static bool is_replaced(const struct supervisor *s, unsigned i) {
+    return has_role(s, i, "amqp") && upgrade_concerns(s, i);
 }
 
-bool old_replace(struct supervisor *s, unsigned i) {
+static bool may_stay(const struct supervisor *s, unsigned i) {
     const struct process_block *b = block_of(s, i);
-    unsigned place = best_place(s);
-    if (!b || !b->level || s->upgrade.closes || s->tree.children[i].state != CHILD_READY ||
-        place == s->o->children_count) {
-        tree_replace(&s->tree, i, supervisor_now());
-        return true;
+    return b && b->level && !s->upgrade.closes && s->tree.children[i].state == CHILD_READY;
+}
+
+/* 0: child i is no running old process. */
+static uint64_t generation_of(const struct supervisor *s, unsigned i) {
+    return has_role(s, i, CHILD_ROLE_OLD) && block_of(s, i) ? block_of(s, i)->generation : 0;
+}
+
+/* The first generation after this one; 0: none. */
+static uint64_t next_generation(const struct supervisor *s, uint64_t after) {
+    uint64_t next = 0;
+    for (unsigned i = 0; i < s->o->children_count; i++)
+        if (generation_of(s, i) > after && (!next || generation_of(s, i) < next))
+            next = generation_of(s, i);
+    return next;
+}
+
+static bool is_free_place(const struct supervisor *s, unsigned i) {
+    return has_role(s, i, CHILD_ROLE_OLD) && !tree_alive(&s->tree, i);
+}
+
+/* False: the oldest generation has to end first. */
+static bool make_room(struct supervisor *s) {
+    unsigned staying = 0, places = 0, generations = 0;
+    uint64_t oldest = next_generation(s, 0);
+    for (unsigned i = 0; i < s->o->children_count; i++) {
+        staying += is_replaced(s, i) && may_stay(s, i);
+        places += is_free_place(s, i);
     }
-    if (!tree_alive(&s->tree, place)) {
-        tree_move(&s->tree, i, place, supervisor_now());
+    for (uint64_t g = oldest; g; g = next_generation(s, g))
+        generations += g != s->upgrade.op.id;
+    if (!staying || !oldest || (staying <= places && generations < CHILD_GENERATIONS_MAX))
         return true;
-    }
-    if (s->tree.children[place].state == CHILD_READY)
-        log_event(LOG_WARN, EVENT_UPGRADE, s->o->config->node,
-                  "closing the connections of the oldest amqp process, to make room for another old one");
-    tree_replace(&s->tree, place, supervisor_now());
+    for (unsigned i = 0; i < s->o->children_count; i++)
+        if (generation_of(s, i) == oldest && s->tree.children[i].state == CHILD_READY) {
+            log_event(LOG_WARN, EVENT_UPGRADE, s->o->config->node,
+                      "closing the connections of " CHILD_ROLE_OLD
+                      "/%u, to make room for later old processes",
+                      s->o->children[i].index);
+            tree_replace(&s->tree, i, supervisor_now());
+        }
     return false;
+}
+
+/* All at once, because a new address of the port may overlap with the one that they use. */
+bool old_replace(struct supervisor *s) {
+    unsigned count = s->o->children_count, place = 0;
+    if (!make_room(s))
+        return false;
+    for (unsigned i = 0; i < count; i++) {
+        if (!is_replaced(s, i))
+            continue;
+        while (place < count && !is_free_place(s, place))
+            place++;
+        bool stays = place < count && may_stay(s, i);
+        if (!is_wanted(s, i))
+            tree_set_vacant(&s->tree, i, true, supervisor_now());
+        if (stays) {
+            process_block_of(s->processes[i].segment)->generation = s->upgrade.op.id;
+            tree_move(&s->tree, i, place, supervisor_now());
+        } else {
+            tree_replace(&s->tree, i, supervisor_now());
+        }
+    }
+    return true;
 }
 
 bool old_stop(struct supervisor *s) {
     bool none = true;
-    for (unsigned k = 0; k < s->o->children_count; k++)
-        if (s->o->children[k].spare && tree_alive(&s->tree, k)) {
-            tree_replace(&s->tree, k, supervisor_now());
+    for (unsigned i = 0; i < s->o->children_count; i++)
+        if (s->tree.children[i].vacant && tree_alive(&s->tree, i)) {
+            tree_replace(&s->tree, i, supervisor_now());
             none = false;
         }
     return none;
+}
+
+bool old_leave_one(struct supervisor *s) {
+    s->upgrade.leaves_one = true;
+    for (unsigned i = 0; i < s->o->children_count; i++)
+        if (has_role(s, i, "amqp") && s->o->children[i].index && !s->tree.children[i].vacant)
+            tree_set_vacant(&s->tree, i, true, supervisor_now());
+    return old_stop(s);
 }

@@ -25,6 +25,7 @@ struct process_block {
     char reason[PROCESS_REASON_BYTES];    /* the same; may be half written */
     uint32_t level;                       /* mailroom_level; 0: its release knows no struct child_terms */
     uint32_t seat;                        /* child_seat; written by the supervisor */
+    uint64_t generation;                  /* likewise: the operation that has made it an old process */
 };
 
 _Static_assert(sizeof(struct process_block) <= COUNTERS_BLOCK_BYTES, "the block fits its place");

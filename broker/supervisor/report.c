@@ -38,7 +38,7 @@ void report_processes(struct supervisor *s) {
     struct board_view *b = board_write(s->board);
     b->processes_count = 0;
     for (unsigned i = 0; i < s->o->children_count; i++)
-        if (!s->o->children[i].spare || s->tree.children[i].state == CHILD_READY)
+        if (!s->tree.children[i].vacant || s->tree.children[i].state == CHILD_READY)
             show_process(s, i, &b->processes[b->processes_count++]);
         else
             s->processes[i].unresponsive = false;

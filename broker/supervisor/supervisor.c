@@ -68,7 +68,7 @@ static bool send_to(struct process *p, struct control_message *m, enum control_k
     return r == CONTROL_DONE;
 }
 
-void supervisor_send_stop(struct process *p) {
+static void send_stop(struct process *p) {
     struct control_message m = {0};
     p->stop_pending = !send_to(p, &m, CONTROL_STOP, 0, -1);
 }
@@ -102,7 +102,7 @@ static void sync_peers(struct supervisor *s) {
         if (p->control < 0 || p->blocked)
             continue;
         if (p->stop_pending)
-            supervisor_send_stop(p);
+            send_stop(p);
         send_terms(s, i); /* before the peers: a controller must know of old processes first */
         if (p->answer_pending) {
             struct control_message m = {.ordered = p->answer};
@@ -227,6 +227,7 @@ static void start(struct supervisor *s, unsigned i, uint32_t instance) {
 static void bury(struct supervisor *s, const struct child_spec *spec, struct process *p,
                  const struct obituary *o) {
     char path[CHILD_PATH_BYTES];
+    bool is_old = strcmp(spec->role, CHILD_ROLE_OLD) == 0;
     struct death d = {.index = spec->index,
                       .instance = o->instance,
                       .pid = p->pid,
@@ -246,9 +247,9 @@ static void bury(struct supervisor *s, const struct child_spec *spec, struct pro
         memcpy(d.last_words, b->last_words, sizeof d.last_words - 1);
         memcpy(d.version, b->version, sizeof d.version - 1);
         int binary = previous_binary ? op->old_binary : s->binary;
-        stack_text(&b->stack, spec->spare ? -1 : binary, d.stack, sizeof d.stack); /* its binary is gone */
+        stack_text(&b->stack, is_old ? -1 : binary, d.stack, sizeof d.stack); /* its binary is gone */
     }
-    bool expected = (o->cause == DEATH_REQUESTED || spec->spare) && !o->exit.signalled && o->exit.code == 0;
+    bool expected = (o->cause == DEATH_REQUESTED || is_old) && !o->exit.signalled && o->exit.code == 0;
     if (!expected) {
         deaths_add(&s->deaths, &d);
         memcpy(s->upgrade.last_words, d.last_words, sizeof d.last_words);
@@ -332,7 +333,7 @@ static void do_effect(struct supervisor *s, const struct tree_effect *e) {
         start(s, e->child, e->instance);
         break;
     case TREE_REQUEST_STOP:
-        supervisor_send_stop(p);
+        send_stop(p);
         break;
     case TREE_SIGNAL:
         /* SIGABRT goes to the thread of the event loop, whose stack shows why it is blocked. */
@@ -442,7 +443,7 @@ static void wait_for_events(struct supervisor *s) {
 
 static void note_ready(struct supervisor *s) {
     for (unsigned i = 0; i < s->o->children_count; i++)
-        if (s->tree.children[i].state != CHILD_READY && !spec_of(s, i)->spare)
+        if (s->tree.children[i].state != CHILD_READY && !s->tree.children[i].vacant)
             return;
     s->ready = true;
     s->ready_at = supervisor_now();
@@ -480,8 +481,8 @@ static void record_settled(struct supervisor *s) {
     bool all = true, late = supervisor_now() - s->ready_at >= SUPERVISOR_SETTLE_US;
     for (unsigned i = 0; i < s->o->children_count; i++) {
         /* the controller answers for the shards; read its verdict after its `settled` */
-        all = all &&
-              (supervisor_settled(s, i) || spec_of(s, i)->spare || strcmp(spec_of(s, i)->role, "shard") == 0);
+        all = all && (supervisor_settled(s, i) || s->tree.children[i].vacant ||
+                      strcmp(spec_of(s, i)->role, "shard") == 0);
         if (strcmp(spec_of(s, i)->role, "controller") == 0)
             node = process_readiness(s->processes[i].segment, reason);
     }
@@ -500,6 +501,7 @@ static void record_settled(struct supervisor *s) {
 
 static void turn(struct supervisor *s) {
     wait_for_events(s);
+    old_turn(s);
     do_effects(s); /* do this first: a process that has released its ports makes room for its successor */
     report_turn(s);
     on_signals(s);
@@ -632,6 +634,7 @@ int supervisor_run(const struct supervisor_options *o) {
     int code = SUPERVISOR_EXIT_FAILED;
     if (supervisor_open(s, o)) {
         open_tree(s);
+        old_turn(s);
         report_processes(s);
         do_effects(s);
         while (!s->ended)

@@ -44,6 +44,8 @@ struct upgrade {
     unsigned kept;  /* see struct handover_head */
     bool closes;    /* likewise */
     bool keeps_old; /* likewise, of the other binary: the next one, or after the exec the previous one */
+    bool leaves_one; /* old_leave_one was called */
+    char failure[HANDOVER_TEXT_BYTES]; /* why the previous binary has to take over again; "": it has not */
     /* the process with --check-handover */
     pid_t checker; /* 0: none, or it has ended */
     int state;     /* the memfd that it reads */
@@ -102,7 +104,6 @@ usec_t supervisor_wall(void); /* since 1970 */
 bool supervisor_settled(const struct supervisor *s, unsigned i);
 /* The text in a sealed memfd; -1: see errno. */
 int supervisor_config(const void *text, size_t size);
-void supervisor_send_stop(struct process *p);
 
 /* ---- adopt.c ---- */
 
@@ -116,10 +117,14 @@ void old_keep_listener(struct supervisor *s, const struct config_address *addres
 void old_close_listener(struct supervisor *s);
 unsigned old_free_seat(const struct supervisor *s);
 struct child_terms old_terms(const struct supervisor *s, unsigned i);
-/* Replaces child i, whose process stays as an old one if it can. False: call it again later. */
-bool old_replace(struct supervisor *s, unsigned i);
+void old_turn(struct supervisor *s);
+/* Replaces the amqp processes that the operation concerns. They stay as old ones if they can. False: call it
+ * again later. */
+bool old_replace(struct supervisor *s);
 /* Asks all old processes to stop. True: none is left. */
 bool old_stop(struct supervisor *s);
+/* The same before a binary takes over that knows only one amqp process: the further ones stop too. */
+bool old_leave_one(struct supervisor *s);
 
 /* ---- local.c ---- */
 
@@ -151,6 +156,8 @@ void report_death(const struct supervisor *s, const struct death *d, bool expect
 void upgrade_open(struct supervisor *s, const struct handover *h); /* h: NULL at a first start */
 /* An operator's request; returns the reply. */
 struct control_ordered upgrade_order(struct supervisor *s, const struct control_order *order);
+/* The child still runs the release, or configuration, that is being replaced. */
+bool upgrade_concerns(const struct supervisor *s, unsigned i);
 /* Once per turn. */
 void upgrade_turn(struct supervisor *s);
 void upgrade_close(struct supervisor *s);

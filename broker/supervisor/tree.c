@@ -228,7 +228,7 @@ static void child_bury(struct step *s) {
                                     .uptime = s->now - c->started_at,
                                     .crashes = note_crash(s)};
     enter(s, CHILD_DOWN, USEC_NEVER);
-    if (s->spec->spare || (asked && c->regroup && s->spec->restart == RESTART_TEMPORARY)) {
+    if (c->vacant || (asked && c->regroup && s->spec->restart == RESTART_TEMPORARY)) {
         c->state = CHILD_FINISHED; /* never restarted, even if another child's death has stopped it */
     } else if (asked) {
         c->ordered = true;
@@ -363,7 +363,9 @@ void tree_open(struct tree *t, const struct tree_spec *spec, usec_t max_gap, use
         CHECK(i == 0 || spec->children[i - 1].rank <= spec->children[i].rank);
         *c = (struct tree_child){
             .ordered = true, .start_at = now, .deadline = USEC_NEVER, .turn_at = USEC_NEVER};
-        if (spec->children[i].spare)
+        c->vacant =
+            spec->children[i].spare && !(a && a->instance && spec->children[i].restart == RESTART_PERMANENT);
+        if (c->vacant)
             c->state = CHILD_FINISHED;
         if (!a)
             continue;
@@ -440,13 +442,22 @@ void tree_released(struct tree *t, unsigned child, usec_t now) {
     tree_settle(t, now);
 }
 
+void tree_set_vacant(struct tree *t, unsigned child, bool vacant, usec_t now) {
+    struct tree_child *c = &t->children[child];
+    c->vacant = vacant;
+    if (!tree_alive(t, child))
+        c->state = vacant ? CHILD_FINISHED : CHILD_DOWN;
+    tree_settle(t, now);
+}
+
 void tree_move(struct tree *t, unsigned child, unsigned spare, usec_t now) {
     struct tree_child *c = &t->children[child];
-    CHECK(c->state == CHILD_READY && t->spec.children[spare].spare && !tree_alive(t, spare));
+    CHECK(c->state == CHILD_READY && t->children[spare].vacant && !tree_alive(t, spare));
     t->children[spare] = *c;
     t->children[spare].restarts = 0;
+    t->children[spare].vacant = true;
     put_effect(t, TREE_MOVE, child)->to = spare;
-    c->state = CHILD_DOWN;
+    c->state = c->vacant ? CHILD_FINISHED : CHILD_DOWN;
     c->deadline = USEC_NEVER;
     c->stopped_at = 0;
     c->start_at = now;

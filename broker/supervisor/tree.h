@@ -59,7 +59,7 @@ struct child_spec {
     usec_t start_timeout; /* until it is ready, counted from its start or last beat */
     usec_t stop_timeout;  /* between STOP and SIGKILL; 0: kill at once; USEC_NEVER: no limit */
     bool significant;     /* if it exits with CHILD_EXIT_OPERATOR, the tree ends */
-    bool spare;           /* a place for tree_move; no process is started in it */
+    bool spare;           /* it is vacant at first, unless it is permanent and adopted */
 };
 
 /* Crashes of a child while it worked on a partition. */
@@ -161,6 +161,7 @@ struct tree_child {
     enum child_state state; /* read by board and tests */
     enum death_cause cause;
     bool ordered;      /* starts in order: at the first start, and with a group */
+    bool vacant;       /* no process is started for it; read by supervisor */
     bool regroup;      /* belongs to a group that has to stop before it starts again */
     uint32_t instance; /* read by supervisor and board */
     unsigned restarts; /* read by board */
@@ -209,7 +210,9 @@ void tree_replace(struct tree *t, unsigned child, usec_t now);
 /* A stopping child has released its ports: while the node runs, its successor starts at once
  * (TREE_DETACH). */
 void tree_released(struct tree *t, unsigned child, usec_t now);
-/* The process of a ready child goes on in a free spare place, and the child is started again. */
+/* A vacant child keeps its process, but gets no further one. */
+void tree_set_vacant(struct tree *t, unsigned child, bool vacant, usec_t now);
+/* The process of a ready child goes on as a vacant one that has none, and the child is started again. */
 void tree_move(struct tree *t, unsigned child, unsigned spare, usec_t now);
 /* Stop all in reverse order, then emit TREE_END with code. */
 void tree_stop(struct tree *t, int code, usec_t now);

@@ -108,7 +108,8 @@ static struct handover state_of(const struct supervisor *s, int config) {
                                        .restarts = c->restarts,
                                        .ready = c->state == CHILD_READY,
                                        .started = c->started_at};
-        snprintf(out->role, sizeof out->role, "%s", s->o->children[i].role);
+        if (p->pid || !c->vacant) /* a row of the role amqp tells that the node has that port */
+            snprintf(out->role, sizeof out->role, "%s", s->o->children[i].role);
         memcpy(out->known_instances, p->known_instances, sizeof out->known_instances);
         for (unsigned n = 0; n < TREE_CRASHES_MAX; n++)
             out->crashes[n] = (struct control_crash){c->crashes[n].partition, c->crashes[n].count, 0};
@@ -393,7 +394,7 @@ static void check_turn(struct supervisor *s) {
         }
         u->keeps_old = next_keeps_old(s);
     }
-    if ((!u->keeps_old && !old_stop(s)) || !settled(s))
+    if ((!u->keeps_old && !old_leave_one(s)) || !settled(s))
         return;
     u->op.from = 0;
     u->op.to = s->tree.instances;
@@ -409,14 +410,13 @@ static void check_turn(struct supervisor *s) {
 /* ---- replacing the children, in the new binary ---- */
 
 static bool is_left_alone(const struct supervisor *s, unsigned i) {
-    return s->o->children[i].spare || s->upgrade.kept & config_role(s->o->children[i].role);
+    return s->tree.children[i].vacant || s->upgrade.kept & config_role(s->o->children[i].role);
 }
 
-/* The child still runs the release, or configuration, that is being replaced. */
-static bool is_old(const struct supervisor *s, unsigned i) {
+bool upgrade_concerns(const struct supervisor *s, unsigned i) {
     const struct handover_operation *op = &s->upgrade.op;
     uint64_t instance = s->tree.children[i].instance;
-    return instance > op->from && instance <= op->to;
+    return instance > op->from && instance <= op->to && !is_left_alone(s, i);
 }
 
 /* Index + 1 of the child that is next; 0: none. If a release has failed, first replace all of its processes
@@ -424,10 +424,10 @@ static bool is_old(const struct supervisor *s, unsigned i) {
 static unsigned next_child(const struct supervisor *s) {
     const struct tree_child *c = s->tree.children;
     for (unsigned i = s->o->children_count; i > 0 && s->upgrade.op.restoring; i--)
-        if (!is_left_alone(s, i - 1) && is_old(s, i - 1) && c[i - 1].state != CHILD_READY)
+        if (upgrade_concerns(s, i - 1) && c[i - 1].state != CHILD_READY)
             return i;
     for (unsigned i = s->o->children_count; i > 0; i--)
-        if (!is_left_alone(s, i - 1) && (is_old(s, i - 1) || c[i - 1].state != CHILD_READY))
+        if (upgrade_concerns(s, i - 1) || (!is_left_alone(s, i - 1) && c[i - 1].state != CHILD_READY))
             return i;
     return 0;
 }
@@ -493,7 +493,7 @@ static void describe_result(struct supervisor *s) {
     bool any_old = false;
     char grace[32];
     for (unsigned i = 0; i < s->o->children_count; i++)
-        any_old |= s->o->children[i].spare && tree_alive(&s->tree, i);
+        any_old |= s->tree.children[i].vacant && s->tree.children[i].state == CHILD_READY;
     if (s->upgrade.kept && s->upgrade.current == TREE_CHILDREN_MAX)
         set_text(s, "the configuration is in use; no process was replaced");
     else if (any_old)
@@ -508,7 +508,9 @@ static void describe_result(struct supervisor *s) {
 static void replace_turn(struct supervisor *s) {
     struct upgrade *u = &s->upgrade;
     char why[HANDOVER_TEXT_BYTES];
-    if (is_catching_up(s) || (u->closes && !old_stop(s)))
+    if (u->failure[0] && (u->keeps_old || old_leave_one(s)) && settled(s))
+        restore(s, u->failure);
+    if (u->failure[0] || is_catching_up(s) || (u->closes && !old_stop(s)))
         return;
     unsigned i = next_child(s);
     if (i == 0) {
@@ -522,21 +524,26 @@ static void replace_turn(struct supervisor *s) {
     if (next ? is_outdated(s, why, sizeof why) : has_failed(s, why, sizeof why)) {
         if (u->op.restoring)
             end(s, false);
-        else if (settled(s))
-            restore(s, why);
+        else
+            memcpy(u->failure, why, sizeof why);
         return;
     }
     if (!next) /* its successor is not ready yet */
         return;
     unsigned restarts = s->tree.children[i].restarts;
-    if (s->tree.children[i].instance <= u->op.to && !old_replace(s, i))
-        return;
+    if (upgrade_concerns(s, i) && strcmp(s->o->children[i].role, "amqp") == 0) {
+        if (!old_replace(s))
+            return;
+    } else if (s->tree.children[i].instance <= u->op.to) {
+        tree_replace(&s->tree, i, supervisor_now());
+    }
     u->current = i;
     u->restarts = restarts;
     u->since = supervisor_now();
     if (!u->op.restoring) {
         char name[CHILD_NAME_BYTES];
-        set_text(s, "replacing %s", child_name(s->o->children[i].role, s->o->children[i].index, name));
+        const struct child_spec *spec = &s->o->children[i];
+        set_text(s, "replacing %s", child_name(spec->role, child_is_amqp(spec->role) ? 0 : spec->index, name));
         report(s, LOG_INFO, "running");
     }
 }

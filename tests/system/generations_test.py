@@ -189,6 +189,32 @@ class Generations(harness.Case):
         new.queue_declare('q')
         self.assertEqual(len(node.pids('amqp')), 1)
 
+    def test_several_processes_share_the_port_and_change_their_number(self):
+        def counts(role):
+            processes = node.json('cluster status')['nodes'][0]['processes']
+            return [p['connections'] for p in processes if p['role'].split('/')[0] == role]
+
+        node = self.start(config={'processes': {'amqp': 4}})['n1']
+        channels = []
+        while not all(counts('amqp')):
+            channels.append(confirming(node))
+        self.assertEqual(len(counts('amqp')), 4)
+        own = channels[0].queue_declare('', exclusive=True).method.queue
+        for channel in channels[1:]:
+            channel.basic_publish('', own, 'reply')
+            with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, '405'):
+                channel.connection.channel().basic_get(own)
+        for number, listen_at in (2, 'localhost'), (3, node.address):  # other addresses of the same port
+            node.configure({'processes': {'amqp': number}, 'listen': {'amqp': f'{listen_at}:{node.amqp_port}'}})
+            node.cli('node reload n1')
+            until(lambda: (len(counts('amqp')), sum(counts('amqp-old'))) == (number, len(channels)), 'the new ones')
+            channels.append(confirming(node))
+        listed = [c['id'] for c in node.json('connection list')['connections'] if c['protocol'] != 'native']
+        self.assertEqual(len(set(listed)), len(channels))
+        for channel in channels:
+            channel.basic_publish('', own, 'after the reloads')
+        self.assertEqual(node.json('node deaths n1')['deaths'], [])
+
     def test_new_features_wait_for_an_old_process_of_an_earlier_release(self):
         cluster = self.start(program=harness.BUILD / 'tests/cluster/mailroomd_earlier', start=False)
         node = cluster['n1']

@@ -2,6 +2,7 @@
 """Release 0.2.0 keeps working: the tests of release_test.py, and all features that it added."""
 
 import json
+import shutil
 
 import pika
 
@@ -52,6 +53,23 @@ class Release(release_test.Release):
         lines = {name: cluster.cli('mailbox export', name, **how).stdout.splitlines()
                  for name in ('mail', 'failed', 'grave', 'stuck', 'vh.shop.tot_40shop')}
         return {name: [json.loads(line) for line in lines[name]] for name in lines}
+
+    def test_a_node_goes_back_from_several_and_old_amqp_processes(self):
+        cluster = self.old_cluster(2)
+        node = cluster['n1']
+        shutil.copy(self.release.mailroomd, cluster.folder / 'previous')
+        node.env['MAILROOMD_PROCESSES_AMQP'] = '3'  # as on a large machine; the key would be unknown to 0.2.0
+        cluster.restart()
+        node.cli('node upgrade n1 --binary next')
+        kept = node.pika()
+        node.cli('node upgrade n1 --binary next')
+        kept.channel().queue_declare('q')
+        harness.until(lambda: len(node.pids('amqp')) == 4, 'three new processes and an old one')
+        node.cli('node upgrade n1 --binary previous')
+        self.assertEqual(len(node.pids('amqp')), 1)
+        with self.assertRaisesRegex(pika.exceptions.ConnectionClosedByBroker, '320'):
+            kept.sleep(harness.PATIENCE)
+        node.pika().channel().queue_declare('q', passive=True)
 
     def store(self, cluster):
         for line in SETUP.strip().splitlines():

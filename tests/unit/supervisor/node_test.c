@@ -196,12 +196,18 @@ STORY(node, a_node_has_these_processes) {
     struct config c = config_with(2);
     struct child_spec s[TREE_CHILDREN_MAX];
     static const char *const order[] = {"controller", "gateway", "shard", "shard", "admin"};
-    cr_assert_eq(node_children(&c, s), 5);
+    unsigned count = node_children(&c, s);
+    for (unsigned i = 0; i < count; i++)
+        cr_assert_eq(s[i].spare, i >= 5, "the rest are places for amqp processes");
     for (unsigned i = 0; i < 5; i++) {
         cr_assert_str_eq(s[i].role, order[i]);
         cr_assert_eq(s[i].index, i == 3 ? 1 : 0);
         cr_assert_eq(s[i].restart, RESTART_PERMANENT);
     }
     cr_assert_eq(s[2].rank, s[3].rank, "shards must recover in parallel");
+    for (c.shards = 1; c.shards <= CONFIG_SHARDS_MAX; c.shards++) {
+        cr_assert_leq(node_children(&c, s), TREE_CHILDREN_MAX);
+        cr_assert_str_eq(s[c.shards + 3].role, "amqp");
+    }
     config_free(&c);
 }
