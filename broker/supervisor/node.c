@@ -376,6 +376,8 @@ unsigned node_children(const struct config *config, struct child_spec *out) {
     return count;
 }
 
+/* Further amqp processes count like shards: in a bad upgrade, all of them die until it is undone. */
 unsigned node_restarts_max(const struct config *config) {
-    return TREE_RESTARTS_BASE + TREE_RESTARTS_PER_SHARD * config->shards;
+    unsigned amqp = node_amqp_processes(config), shares = config->shards + (amqp ? amqp - 1 : 0);
+    return TREE_RESTARTS_BASE + TREE_RESTARTS_PER_SHARD * (shares < CONFIG_SHARDS_MAX ? shares : CONFIG_SHARDS_MAX);
 }

@@ -65,6 +65,16 @@ class Reload(harness.Case):
         for port in first_port, node.amqp_port:
             self.assertRaises(ConnectionRefusedError, socket.create_connection, (node.address, port))
 
+    def test_a_port_that_is_in_use_leaves_several_processes_serving(self):
+        node = self.start(config={'processes': {'amqp': 8}})['n1']
+        channel = node.pika().channel()
+        with socket.create_server((node.address, node.amqp_port + 10)):
+            node.configure({'listen': {'amqp': f'{node.address}:{node.amqp_port + 10}'}})
+            self.assertIn('in use', local(node, '--reload', check=False).stderr)
+        channel.queue_declare('q')
+        node.pika().channel().queue_declare('q', passive=True)
+        until(lambda: len(node.pids('amqp')) == 9, 'eight processes and the old one')
+
     def test_renewed_certificates_need_no_signal(self):
         cluster = self.start(tls=True)
         node = cluster['n1']
