@@ -119,6 +119,8 @@ struct op *op_begin(struct control *c, struct watch *w, enum op_kind kind, const
     op->why = why;
     op->from = control_partition(c, w)->record.leader;
     op->failover = kind == OP_SEAL && !control_usable(c, op->from);
+    op->save = (kind == OP_MOVE || kind == OP_CHANGE) && metadata_level(c->m) >= LEVEL_SAFETY &&
+               control_volatile(c, control_partition(c, w));
     op->started_at = now;
     op->cancel_at = kind == OP_SEAL ? USEC_NEVER : now + control_wait(c, CONTROL_PLANNED_US);
     w->op = op;
@@ -395,9 +397,15 @@ void control_on_count(struct control *c, uint64_t partition, uint64_t epoch, uin
         w->counted_epoch = epoch;
         w->counted = messages;
     } else if (w && w->op && w->op->if_empty) {
-        change_cancel(c, w->op, "its messages are only in memory", now, fx);
+        change_cancel(c, w->op, "its messages are only in memory, and cannot be saved", now, fx);
         w->occupied_until = now + OCCUPIED_COOLS * c->options.cool;
     }
+}
+
+void control_on_saving(struct control *c, uint64_t partition, usec_t now) {
+    struct watch *w = watch_of(c, partition);
+    if (w && w->op && w->op->save)
+        w->op->cancel_at = now + control_wait(c, CONTROL_PLANNED_US);
 }
 
 static void on_lifetime(struct control *c, const struct metadata_partition *p, bool over,

@@ -114,7 +114,8 @@ struct control_effect {
     enum control_effect_type type;
     member_t member;
     uint64_t partition;
-    bool if_empty; /* SEND_SEAL: a leader with messages in memory refuses */
+    bool save;     /* SEND_SEAL: a leader with messages in memory saves them in the log, if it can */
+    bool if_empty; /* SEND_SEAL: otherwise it refuses */
     union {
         struct replica_seal seal;
         struct {
@@ -187,6 +188,7 @@ void control_on_report(struct control *c, const struct control_report *r, usec_t
  * otherwise it has refused, because of `if_empty`. */
 void control_on_count(struct control *c, uint64_t partition, uint64_t epoch, uint64_t messages, bool sealed,
                       usec_t now, struct control_effects *fx);
+void control_on_saving(struct control *c, uint64_t partition, usec_t now); /* the leader needs more time */
 /* Call this once per turn after the events: emits the turn's proposals and starts queued operations. */
 void control_pump(struct control *c, usec_t now, struct control_effects *fx);
 usec_t control_deadline(const struct control *c);

@@ -95,22 +95,9 @@ static const char *reason_of(const struct placement_step *s) {
                                                                      : reasons[s->reason];
 }
 
-/* With durability none, each new epoch loses the messages. Only an operator's request may cause that: a
- * drain, a removal, or another number of replicas. */
-static bool needs_empty(const struct control *c, const struct metadata_partition *p,
-                        const struct placement_step *s) {
-    const struct replica_set *set = &p->record.current;
-    bool requested = metadata_mailbox(c->m, p->mailbox)->operation && s->set.count != set->count;
-    for (uint32_t i = 0; i < set->count; i++) {
-        const struct metadata_node *n = metadata_node_of(c->m, set->members[i], NULL);
-        requested |= n && n->state != NODE_ALIVE;
-    }
-    return control_volatile(c, p) && !(requested && s->reason == PLACEMENT_REPAIR);
-}
-
 static void op_for_step(struct control *c, struct op *op, const struct placement_step *s) {
     op->step = *s;
-    op->if_empty = needs_empty(c, control_partition(c, op->watch), s);
+    op->if_empty = control_volatile(c, control_partition(c, op->watch));
 }
 
 static bool move_for_step(struct control *c, struct watch *w, member_t to, const struct placement_step *s,

@@ -56,7 +56,7 @@ struct op {
     bool lossy;         /* SEAL: a majority may have lost messages in a power failure */
     bool before_change; /* MOVE: it prepares a change of replicas */
     bool hand_over;     /* SEAL: `from` is alive but makes no progress */
-    bool if_empty;      /* durability none: ask the others only after the leader has promised */
+    bool save, if_empty; /* of the leader's seal. With either, the others are asked only after its promise */
     struct placement_step step; /* that started it; partition 0: none */
     struct vote votes[VOTES_MAX];
     uint32_t votes_count;

@@ -29,11 +29,16 @@ static void vote_add(struct op *op, member_t member) {
     op->votes[op->votes_count++] = (struct vote){.member = member};
 }
 
+static bool leader_first(const struct op *op) {
+    return op->save || op->if_empty;
+}
+
 static void vote_request(struct op *op, struct vote *a, struct control_effects *fx) {
-    if (op->if_empty && a->member != op->from)
+    if (leader_first(op) && a->member != op->from)
         return;
     a->sent = true;
     struct control_effect *e = control_effect_add(fx, CONTROL_SEND_SEAL, a->member, op->watch->partition);
+    e->save = op->save;
     e->if_empty = op->if_empty;
     e->seal = (struct replica_seal){
         .token = op->token, .to = a->member, .epoch = op->epoch, .accept_loss = op->kind == OP_RECOVER};
@@ -317,8 +322,8 @@ void seal_on_reply(struct control *c, struct op *op, const struct replica_seal_r
             return;
         }
     }
-    if (op->if_empty && granted_by(op, op->from)) {
-        op->if_empty = false;
+    if (leader_first(op) && granted_by(op, op->from)) {
+        op->save = op->if_empty = false;
         seal_tick(c, op, now, fx);
         return;
     }
@@ -338,7 +343,7 @@ static bool end_if_impossible(struct control *c, struct op *op, usec_t now) {
 void seal_member(struct control *c, struct op *op, member_t member, usec_t now, struct control_effects *fx) {
     if (op->stage != STAGE_SEAL || end_if_impossible(c, op, now))
         return;
-    if (op->if_empty && !control_usable(c, op->from)) {
+    if (leader_first(op) && !control_usable(c, op->from)) {
         change_cancel(c, op, "the leader is down", now, fx);
         return;
     }

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * A partition with durability none gets a lost replica back only while it is empty. So it can lose most of
- * its replicas although the disks are replaced one at a time. Then it starts again on one replica, without an
- * operator: any new epoch would lose its messages anyway.
+ * A partition with durability none that has lost most of its disks starts again on one replica, without an
+ * operator: it does not promise that its messages survive a failure.
  */
 #include "base/xalloc.h"
 #include "cluster/control_private.h"

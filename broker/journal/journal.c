@@ -32,6 +32,7 @@ static void set_up(struct journal *j, const struct journal_options *o) {
     j->executor = o->executor;
     j->hooks = (struct job_hooks){.completed = o->completed, .written = o->written, .ctx = o->ctx};
     j->state.batch_type = o->batch_type;
+    j->state.saved_type = o->saved_type ? o->saved_type : o->batch_type;
     j->state.ticket = 1;
     j->writer = (struct writer){.store = &j->store, .state = &j->state, .hooks = &j->hooks, .flush = 0};
     j->store.segment_bytes = bytes;

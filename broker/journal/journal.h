@@ -55,6 +55,7 @@ struct journal_options {
     uint64_t space_target;  /* if the journal is larger, the oldest segment is copied forward. 0: no target */
     uint8_t batch_type;     /* entries of this type contain messages: they are kept until marked dead. A
                                checkpoint covers all others */
+    uint8_t saved_type;     /* a second such type; 0: none */
     uint64_t random;        /* 64 random bits: the identity of a new journal; see journal_random */
 
     /* This ticket and all before it are synced. Called on the journal's thread. */

@@ -31,7 +31,7 @@ enum {
 void journal_mark_dead(struct journal *j, uint64_t partition, uint64_t index) {
     struct partition *p = partition_find(&j->state, partition);
     struct slot *slot = p ? partition_slot(p, index, NULL) : NULL;
-    if (slot && slot->type == j->state.batch_type)
+    if (slot && state_keeps(&j->state, slot->type))
         slot_kill(&j->state, slot);
 }
 

@@ -82,7 +82,7 @@ void segment_note(struct segment *g, struct partition *p) {
 /* ---- slots ---- */
 
 static bool counts_as_live(const struct state *s, const struct slot *slot) {
-    return slot->type == s->batch_type && !(slot->flags & SLOT_DEAD);
+    return state_keeps(s, slot->type) && !(slot->flags & SLOT_DEAD);
 }
 
 void slot_hold(struct state *s, const struct slot *slot) {

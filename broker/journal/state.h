@@ -66,8 +66,12 @@ struct state {
     size_t segments_count, segments_capacity;
     struct segment *recent; /* last result of segment_find */
     uint64_t ticket;        /* of the current turn */
-    uint8_t batch_type;
+    uint8_t batch_type, saved_type;
 };
+
+static inline bool state_keeps(const struct state *s, uint8_t type) { /* until it is marked dead */
+    return type == s->batch_type || type == s->saved_type;
+}
 
 void state_free(struct state *s);
 

@@ -387,12 +387,12 @@ static bool in_use(const struct queue *q, const struct consumer *c, const struct
 }
 
 /* "A consumer that stays connected keeps its place": whether a newcomer could take it from one that has not
- * attached to this leader yet. With durability none, the ledger does not say who was there. */
+ * attached to this leader yet. With durability none, an empty start does not know who was there. */
 static bool too_early(const struct dispatcher *d, const struct consumer_role *role) {
     const struct mailbox_settings *s = &d->ledger->settings;
     if (!role->newcomer || role->passive || d->epoch == 1)
         return false;
-    if (s->durability == DURABILITY_NONE)
+    if (s->durability == DURABILITY_NONE && !d->loaded)
         return !s->owner[0] && d->now < d->led_at + MAILBOX_LOST_GRACE_US;
     return role->sole && recovering(d);
 }

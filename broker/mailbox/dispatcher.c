@@ -181,6 +181,7 @@ void mailbox_lead(struct mailbox *m, uint64_t epoch, const uint64_t *gateways, s
                              .expired_at = INT64_MIN,
                              .latest_settings = m->ledger.settings,
                              .local_index = epoch << LOCAL_INDEX_BITS,
+                             .loaded = m->loaded,
                              .proposed_level = m->ledger.level,
                              .proposed_offset = m->ledger.next_offset,
                              .proposed_stamp = m->ledger.last_stamp,
@@ -202,8 +203,12 @@ void mailbox_lead(struct mailbox *m, uint64_t epoch, const uint64_t *gateways, s
     for (size_t i = 0; i < gateways_count; i++)
         d->gateways[i] = gateways[i];
     heap_put(&d->timers, &d->recovery_timer, now + failure_timeout);
-    for (size_t i = 0; i < m->ledger.subscriptions_count; i++)
+    for (size_t i = 0; i < m->ledger.subscriptions_count; i++) {
         consumers_await(queue_new(d, m->ledger.subscriptions[i], MESSAGE_MAYBE_DELIVERED));
+        if (d->loaded)
+            holders_forget(m->ledger.subscriptions[i]);
+    }
+    m->loaded = false;
     recovery_check(d);
     producers_arm(d);
     limits_arm(d);

@@ -316,6 +316,7 @@ struct dispatcher {
     size_t waiters;
     struct turn_list settles, returns, dying, expired, overflowed;
     uint64_t local_index; /* durability none: index of the last entry */
+    bool loaded;          /* durability none: the ledger comes from an earlier leader */
     uint32_t proposed_level;
     int64_t proposed_stamp;
     size_t subscribing;                      /* SUBSCRIBE entries */
@@ -352,6 +353,7 @@ struct mailbox {
     struct dispatcher *dispatcher; /* NULL: does not lead */
     struct ledger_changes changes; /* reused for each entry */
     uint32_t usable_level;         /* release level that all nodes have */
+    bool loaded;                   /* by mailbox_load, for the next mailbox_lead */
     bool log_in_doubt;             /* see mailbox_doubt_log */
     uint64_t delivered, traffic_bytes; /* see mailbox_stats */
     char *old_names[MAILBOX_OLD_NAMES];
@@ -377,6 +379,7 @@ static inline int64_t time_shifted(int64_t at, usec_t by) {
 struct mailbox_effect *effect_add(struct mailbox_effects *fx, enum mailbox_effect_type type);
 void effect_lost(struct mailbox_effects *fx, uint64_t first, uint64_t end);
 void effect_notice(struct dispatcher *d, enum mailbox_notice kind, uint64_t messages);
+const struct stored_batch *batches_by_index(const struct batches *b, uint64_t index); /* NULL: not alive */
 /* Changes the ledger, then the dispatcher. */
 void entry_apply(struct mailbox *m, const struct entry *e, struct mailbox_effects *fx);
 
@@ -451,6 +454,8 @@ void holder_committed(struct dispatcher *d, const struct entry *e);
 void holder_end(struct consumer *c); /* after its leases have ended */
 void holders_record_all(struct dispatcher *d); /* of the messages that were delivered at an earlier level */
 void holders_sweep(struct queue *q); /* after all inherited messages have returned */
+void holders_save(const struct queue *q, struct subscription *s); /* durability none: into the ledger */
+void holders_forget(struct subscription *s);                      /* durability none: after they are awaited */
 /* Whether the ledger names every consumer that may have seen a message since its last RETURN entry. */
 bool holders_complete(const struct mailbox *m);
 

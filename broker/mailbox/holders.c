@@ -24,7 +24,7 @@ static uint8_t roles_of(const struct consumer *c) {
 }
 
 /* Also after the consumer has reconnected: otherwise, its previous gateway could report to the next leader
- * what the consumer held before. With durability none, no entry reaches the next leader. */
+ * what the consumer held before. With durability none, holders_save names them all at the end. */
 void holder_record(struct consumer *c) {
     struct dispatcher *d = c->queue->dispatcher;
     uint8_t roles = roles_of(c);
@@ -70,7 +70,7 @@ static void propose_end(struct queue *q, const struct consumer_id *id, uint64_t 
 void holder_end(struct consumer *c) {
     struct queue *q = c->queue;
     q->unreported |= c->awaited && !MUTATED(silent_holder_forgotten);
-    if (c->holder && !(c->inherited && q->unreported))
+    if (c->holder && !(c->inherited && q->unreported) && !q->dispatcher->loaded)
         propose_end(q, &c->id, c->place.connection);
 }
 
@@ -83,8 +83,26 @@ void holders_sweep(struct queue *q) {
     q->unreported = false;
 }
 
+/* A holder that has left without a report is named by an id that never reports, so that the next leader also
+ * knows that the inherited messages may have been seen. */
+void holders_save(const struct queue *q, struct subscription *s) {
+    for (const struct consumer *c = q->attached; c; c = c->next) {
+        uint8_t roles = roles_of(c);
+        if (c->unsettled || c->awaited || roles)
+            holder_set(s, &(struct entry_holder){true, q->id, c->id, c->place.connection, roles});
+    }
+    if (q->unreported && q->counts[MESSAGE_MAYBE_DELIVERED])
+        holder_set(s, &(struct entry_holder){.holds = true, .subscription = q->id});
+}
+
+void holders_forget(struct subscription *s) {
+    while (s->holders)
+        holder_set(s, &(struct entry_holder){.consumer = s->holders->id});
+}
+
 /* With durability written, a power failure can take HOLDER entries with it. */
 bool holders_complete(const struct mailbox *m) {
     const struct ledger *l = &m->ledger;
-    return l->level >= LEVEL_JOBS && l->settings.durability == DURABILITY_SYNCED && !m->log_in_doubt;
+    return m->loaded ||
+           (l->level >= LEVEL_JOBS && l->settings.durability == DURABILITY_SYNCED && !m->log_in_doubt);
 }

@@ -209,11 +209,13 @@ static size_t position_from(const struct batches *b, uint64_t index) {
     return low;
 }
 
-bool mailbox_batch_live(const struct mailbox *m, uint64_t index) {
-    const struct batches *b = &m->ledger.batches;
+const struct stored_batch *batches_by_index(const struct batches *b, uint64_t index) {
     size_t at = position_from(b, index);
-    return (at < b->head + b->count && b->items[at].index == index && !b->items[at].dead) ||
-           schedule_find(&m->ledger.schedule, index);
+    return at < b->head + b->count && b->items[at].index == index && !b->items[at].dead ? &b->items[at] : NULL;
+}
+
+bool mailbox_batch_live(const struct mailbox *m, uint64_t index) {
+    return batches_by_index(&m->ledger.batches, index) || schedule_find(&m->ledger.schedule, index);
 }
 
 uint64_t mailbox_live_from(const struct mailbox *m, uint64_t index) {

@@ -17,6 +17,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/codec.h"
 #include "base/entry.h"
 #include "base/err.h"
 #include "base/settings.h"
@@ -477,6 +478,25 @@ void mailbox_pump(struct mailbox *m, usec_t now, struct mailbox_effects *fx);
 /* Timers: leases, delays, ttl, retention, idle producers. */
 usec_t mailbox_deadline(const struct mailbox *m);
 void mailbox_tick(struct mailbox *m, usec_t now, struct mailbox_effects *fx);
+
+/* ---- durability none: passing the messages to the next leader (saved.c) ---- */
+
+/* Appends the batches with an index above *after, and advances it: at least one, and further ones while `e`
+ * stays within `bytes`. True: none is left. */
+bool mailbox_save_batches(const struct mailbox *m, uint64_t *after, size_t bytes, struct encoder *e);
+/* Right after mailbox_pump and the last batch: returns the ledger, and stops leading. */
+struct body *mailbox_save_ledger(struct mailbox *m, usec_t now, struct mailbox_effects *fx);
+void mailbox_save_part(const uint8_t *ledger, size_t size, struct encoder *e); /* appends a part of that */
+
+struct saved_mailbox { /* all zero: empty */
+    struct entry *batches;
+    size_t count, capacity;
+    struct encoder ledger;
+};
+bool saved_mailbox_add(struct saved_mailbox *s, struct decoder *d); /* what was appended. False: malformed */
+void saved_mailbox_free(struct saved_mailbox *s);
+/* Call mailbox_lead next. False: malformed or incomplete; nothing has changed. */
+bool mailbox_load(struct mailbox *m, const struct saved_mailbox *s);
 
 /* ---- statistics ---- */
 

@@ -83,6 +83,7 @@ bool disk_open(struct shard_process *p, struct err_detail *detail) {
     enum err err = journal_open(&(struct journal_options){.folder = folder,
                                                           .segment_bytes = segment_bytes(p->config),
                                                           .batch_type = ENTRY_BATCH,
+                                                          .saved_type = ENTRY_SAVED,
                                                           .random = random | 1,
                                                           .completed = on_synced_thread,
                                                           .written = on_written_thread,

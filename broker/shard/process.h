@@ -17,6 +17,7 @@
 enum {
     PROCESS_LINK_QUEUED_BYTES = 268435456,
     PROCESS_LEAVE_US = 1000000, /* when stopping: time for others to take over its partitions */
+    PROCESS_SAVE_US = 2000000,  /* then: time without progress in saving messages with durability none */
     PROCESS_FLUSH_US = 500000,  /* then: time for pending writes and their receipts */
     PROCESS_COUNT_US = 5000000, /* how often partitions are counted */
     PROCESS_LONG_TURN_US = 60000000, /* the watchdog allows this for a turn that handles a large backlog */
@@ -57,7 +58,7 @@ struct shard_process {
     bool disk_full; /* the full disk was logged */
     bool disk_stalled, memory_full; /* the same */
     bool stopping;
-    bool partitions_moved; /* when stopping: other replicas have taken over, or the time for this is over */
+    enum { STOP_LEAVE, STOP_SAVE, STOP_FLUSH } stop_step;
     usec_t leave_sent_at;  /* last request to the controllers */
     usec_t stop_by;        /* deadline of the current step */
     uint64_t stop_ticket;  /* then: wait until the journal has synced this ticket */

@@ -179,29 +179,41 @@ static void stop_timers(struct shard_process *p) {
 /* ---- the supervisor ---- */
 
 /* Whether this step of stopping is done or has timed out. Otherwise, it is checked again soon. */
-static bool step_finished(struct shard_process *p, bool done) {
-    usec_t now = loop_now(p->loop);
-    if (!done && now < p->stop_by)
+static bool step_finished(struct shard_process *p, struct shard_stop step) {
+    usec_t now = loop_now(p->loop), patience = step.progress_at + PROCESS_SAVE_US;
+    if (step.progress_at && patience > p->stop_by)
+        p->stop_by = patience;
+    if (step.left && now < p->stop_by)
         loop_timer_start(p->loop, &p->stop_timer, now + PROCESS_STOP_EVERY_US);
-    return done || now >= p->stop_by;
+    return !step.left || now >= p->stop_by;
 }
 
 static void on_stop(struct loop_timer *timer) {
     struct shard_process *p = PROCESS_OF(timer, stop_timer);
     usec_t now = loop_now(p->loop);
-    if (!p->partitions_moved) {
+    if (p->stop_step == STOP_LEAVE) {
         bool ask = now - p->leave_sent_at >= CONTROL_LEAVING_US / 4;
-        size_t leads = shard_leave(&p->shard, ask);
+        struct shard_stop leads = shard_leave(&p->shard, ask);
         p->leave_sent_at = ask ? now : p->leave_sent_at;
-        if (!step_finished(p, leads == 0))
+        if (!step_finished(p, leads))
             return;
-        if (leads)
-            log_warn("stopping while still leading %zu partitions: no other node took over in time", leads);
-        p->partitions_moved = true;
+        if (leads.left)
+            log_warn("stopping while still leading %zu partitions: no other node took over in time", leads.left);
+        p->stop_step = STOP_SAVE;
+        p->stop_by = now + PROCESS_SAVE_US;
+    }
+    if (p->stop_step == STOP_SAVE) {
+        struct shard_stop unsaved = shard_save(&p->shard);
+        if (!step_finished(p, unsaved))
+            return;
+        if (unsaved.left)
+            log_warn("stopping before the messages of %zu partitions with durability none are saved", unsaved.left);
+        shard_turn(&p->shard); /* without a majority, one turn saves a small partition on this disk */
+        p->stop_step = STOP_FLUSH;
         p->stop_by = now + PROCESS_FLUSH_US;
         p->stop_ticket = p->shard.logs.flushed;
     }
-    if (step_finished(p, journal_synced(p->shard.journal) >= p->stop_ticket))
+    if (step_finished(p, (struct shard_stop){.left = journal_synced(p->shard.journal) < p->stop_ticket}))
         loop_stop(p->loop);
 }
 
@@ -215,7 +227,7 @@ static void on_child(struct loop_watch *watch, short ready) {
         if (e.kind != CHILD_EVENT_STOP || p->stopping)
             continue;
         /* First, other replicas take over the partitions, so that clients need not wait for a failover. Then
-         * the pending writes are flushed, and their receipts sent. */
+         * messages in memory are saved, the pending writes are flushed, and their receipts sent. */
         p->stopping = true;
         p->stop_timer.fire = on_stop;
         p->stop_by = loop_now(p->loop) + PROCESS_LEAVE_US;

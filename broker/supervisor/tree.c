@@ -90,6 +90,11 @@ static void child_extend(struct step *s) {
     s->c->deadline = s->now + (s->c->state == CHILD_READY ? s->t->spec.watchdog : s->spec->start_timeout);
 }
 
+static void child_extend_stop(struct step *s) {
+    if (s->spec->stops_by_itself)
+        s->c->deadline = s->now + s->spec->stop_timeout;
+}
+
 static void child_kill(struct step *s) {
     if (s->c->cause == DEATH_REQUESTED && s->spec->stop_timeout > 0)
         s->c->cause = DEATH_NOT_STOPPED;
@@ -256,8 +261,10 @@ static const handler table[CHILD_STATES_COUNT][EVENTS_COUNT] = {
                      [EVENT_STOP] = child_request_stop,
                      [EVENT_LATE] = child_abort,
                      [EVENT_EXIT] = child_bury},
-    [CHILD_STOPPING] =
-        {[EVENT_LATE] = child_kill, [EVENT_RELEASED] = child_release, [EVENT_EXIT] = child_bury},
+    [CHILD_STOPPING] = {[EVENT_BEAT] = child_extend_stop,
+                        [EVENT_LATE] = child_kill,
+                        [EVENT_RELEASED] = child_release,
+                        [EVENT_EXIT] = child_bury},
     [CHILD_ABORTING] = {[EVENT_LATE] = child_kill, [EVENT_EXIT] = child_bury},
     [CHILD_KILLED] = {[EVENT_EXIT] = child_bury},
     [CHILD_RETIRED] = {0},

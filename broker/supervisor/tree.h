@@ -59,6 +59,7 @@ struct child_spec {
     usec_t start_timeout; /* until it is ready, counted from its start or last beat */
     usec_t stop_timeout;  /* between STOP and SIGKILL; 0: kill at once; USEC_NEVER: no limit */
     bool significant;     /* if it exits with CHILD_EXIT_OPERATOR, the tree ends */
+    bool stops_by_itself; /* it limits the time for its stop, so stop_timeout counts from its last beat */
     bool spare;           /* it is vacant at first, unless it is permanent and adopted */
 };
 

@@ -105,6 +105,8 @@
     X(request_ids_forgotten, "a request is applied once: its second copy undoes what others did in between") \
     X(route_leases_not_waited, "a change of exchanges waits for older leases: a cut-off node routes by its old table") \
     /* releases */ \
+    X(saved_not_loaded, "a new leader loads saved messages: a planned move loses those with durability none") \
+    X(tokens_outlive_loss, "saving voids the tokens from before an empty start: an old ack settles another message") \
     X(level_of_one, "the cluster has the lowest release level of its nodes: an earlier release stops at newer data") \
     X(level_of_controllers, "a node has the lowest release level of its processes: its shards stop during an upgrade") \
     /* the journal and checkpoints */ \

@@ -38,6 +38,20 @@ static void check_mailbox(struct fuzz_input *in) {
     mailbox_free(m);
 }
 
+static void check_saved(struct fuzz_input *in) {
+    struct mailbox *m = fresh(false);
+    struct saved_mailbox saved = {0};
+    struct decoder d = decoder_of(in->data, in->size);
+    if (saved_mailbox_add(&saved, &d) && mailbox_load(m, &saved)) {
+        struct encoder e = {0};
+        uint64_t after = 0;
+        EXPECT(mailbox_save_batches(m, &after, SIZE_MAX, &e) && e.size <= in->size);
+        encoder_free(&e);
+    }
+    saved_mailbox_free(&saved);
+    mailbox_free(m);
+}
+
 static void check_replica(struct fuzz_input *in) {
     struct replica_state state = {0};
     struct decoder d = decoder_of(in->data, in->size);
@@ -51,8 +65,11 @@ static void check_replica(struct fuzz_input *in) {
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     struct fuzz_input in = {data, size};
-    if (fuzz_take(&in, 1) & 1)
+    uint64_t kind = fuzz_take(&in, 1);
+    if (kind & 1)
         check_mailbox(&in);
+    else if (kind & 2)
+        check_saved(&in);
     else
         check_replica(&in);
     return 0;
@@ -98,8 +115,28 @@ static void fill(struct mailbox *m, bool jobs) {
     mailbox_effects_free(&fx);
 }
 
+static void seed_saved(void) {
+    struct mailbox_options o = {.id = 5};
+    struct mailbox_effects fx = {0};
+    struct encoder e = {0};
+    uint64_t after = 0;
+    settings_default(&o.settings);
+    o.settings.durability = DURABILITY_NONE;
+    struct mailbox *m = mailbox_new(&o);
+    fill(m, false);
+    encode_u8(&e, 2);
+    mailbox_save_batches(m, &after, SIZE_MAX, &e);
+    struct body *ledger = mailbox_save_ledger(m, 1000, &fx);
+    mailbox_save_part(ledger->data, ledger->size, &e);
+    fuzz_finish(&e);
+    body_drop(ledger);
+    mailbox_effects_free(&fx);
+    mailbox_free(m);
+}
+
 void fuzz_seeds(void) {
     struct encoder e = {0};
+    seed_saved();
     for (int jobs = 0; jobs < 2; jobs++) {
         struct mailbox *m = fresh(jobs);
         fill(m, jobs);

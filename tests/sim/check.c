@@ -232,6 +232,8 @@ void check_commit(struct sim *s, uint64_t partition, const struct entry *e) {
     struct log *l = check_log(s, partition);
     if (e->type == ENTRY_BATCH)
         commit_batch(s, l, partition, e);
+    if (e->type == ENTRY_SAVED)
+        memory_saves(s, l, e);
     if (e->type == ENTRY_SUBSCRIBE)
         commit_subscribe(s, partition, e);
     if (e->type == ENTRY_SETTINGS)

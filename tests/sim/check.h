@@ -77,6 +77,7 @@ struct loss { /* a majority lost power, and `epoch` began without the entries af
 };
 
 struct log {
+    bool memory_saved;     /* they are complete in the log, and not taken yet */
     uint64_t memory_epoch; /* durability none: the epoch of the current messages */
     struct loss *losses;
     size_t losses_count, losses_capacity;
@@ -127,6 +128,7 @@ struct history *check_history(struct log *l, int subscription, uint64_t offset);
 struct subscription_start *check_subscription_start(struct log *l, const char *name);
 
 /* ---- memory.c: durability none ---- */
+void memory_saves(struct sim *s, struct log *l, const struct entry *e); /* a committed SAVED entry */
 void memory_applies(struct process *p, uint64_t partition, const struct entry *entry);
 
 /* ---- losses.c ---- */

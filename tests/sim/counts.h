@@ -107,6 +107,7 @@
     X(rejoined)                                                                                              \
     X(chosen_tail_suspect)                                                                                   \
     X(commits_lost)                                                                                          \
+    X(saved_and_loaded)                                                                                      \
     X(forgotten_with_leader)                                                                                 \
     X(created_again)                                                                                         \
     X(voter_changes)                                                                                         \

@@ -60,6 +60,7 @@ void losses_cut(struct sim *s, struct log *l, uint64_t partition, uint64_t index
         l->slots[i].state = 0;
     }
     l->applied = index;
+    l->memory_saved = false;
     cut_offsets(l, index);
     add(l, index, epoch);
 }

@@ -322,6 +322,7 @@ static bool process_open_journal(struct process *p, uint8_t batch_type) {
                                                           .segment_bytes = p->sim->segment_bytes,
                                                           .reserve_bytes = 4 * p->sim->segment_bytes,
                                                           .batch_type = batch_type,
+                                                          .saved_type = ENTRY_SAVED,
                                                           .random = random,
                                                           .completed = process_completed,
                                                           .written = process_written,

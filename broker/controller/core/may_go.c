@@ -100,8 +100,6 @@ void may_go_add(struct controller *c, Mr__ClusterStatus *status) {
         needs[i].counts = node_counts(c, metadata_node_at(m, i));
     mark_needed(c, needs, &voters, NULL);
     while ((p = metadata_partition_next(m, p ? p->id : 0))) {
-        if (metadata_volatile(m, p))
-            continue;
         if (p->record.activating)
             mark_needed(c, needs, &p->record.previous, p);
         mark_needed(c, needs, &p->record.current, p);

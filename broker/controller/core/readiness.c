@@ -182,8 +182,7 @@ static bool lacks_copy(const struct metadata *m, const struct metadata_node *own
     const struct replica_set *set = p->record.activating ? &p->record.previous : &p->record.current;
     uint32_t survivors = metadata_survivors(m, set);
     return survivors < metadata_replicas(m, &metadata_mailbox(m, p->mailbox)->settings) &&
-           survivors * 2 >= set->count && !is_member(m, own, set) && !metadata_volatile(m, p) &&
-           !metadata_quarantined(p);
+           survivors * 2 >= set->count && !is_member(m, own, set) && !metadata_quarantined(p);
 }
 
 static bool waits_for_copies(struct controller *c, const struct metadata_node *own) {

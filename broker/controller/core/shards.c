@@ -239,7 +239,8 @@ static void send_effect(struct shard_peer *s, const struct control_effect *e) {
                    &NEW(seals, .n_seals = 1,
                         .seals = ONE(seal, .partition = e->partition, .token = e->seal.token,
                                      .to = e->seal.to, .epoch = e->seal.epoch,
-                                     .accept_loss = e->seal.accept_loss, .if_empty = e->if_empty))
+                                     .accept_loss = e->seal.accept_loss, .save = e->save,
+                                     .if_empty = e->if_empty))
                         ->base,
                    NULL, 0);
         break;
@@ -300,6 +301,10 @@ void on_seal_replies(struct controller_link *l, const void *message, struct body
     struct controller *c = l->controller;
     for (size_t i = 0; c->leads && i < m->n_seal_replies; i++) {
         const Mr__SealReply *a = m->seal_replies[i];
+        if (a->saving) {
+            control_on_saving(c->control, a->partition, controller_now(c));
+            continue;
+        }
         if (a->counted) {
             control_on_count(c->control, a->partition, a->last_epoch, a->messages, a->granted,
                              controller_now(c), &c->control_effects);

@@ -192,10 +192,7 @@ static void count_partitions(struct controller *c, Mr__ClusterStatus *out, Mr__N
             for (size_t k = 0; n && k < out->n_nodes; k++)
                 nodes[k]->replicas += strcmp(nodes[k]->name, n->info.name) == 0;
         }
-        /* with durability none, a lost replica may never come back: warnings.c names these partitions */
-        out->under_replicated += alive < (metadata_volatile(c->metadata, p)
-                                              ? metadata_survivors(c->metadata, &p->record.current)
-                                              : metadata_replicas(c->metadata, &b->settings));
+        out->under_replicated += alive < metadata_replicas(c->metadata, &b->settings);
         const struct metadata_node *n = metadata_node_of(c->metadata, p->record.leader, &shard);
         for (size_t k = 0; led && n && k < out->n_nodes; k++)
             nodes[k]->leaders += strcmp(nodes[k]->name, n->info.name) == 0;

@@ -32,7 +32,7 @@ struct tally {
         (t).first->number
 
 struct survey {
-    struct tally rebuilding, not_rebuilt, no_margin, zone_bound;
+    struct tally rebuilding, no_margin, zone_bound;
     const char *zone; /* of the first one that is bound to a zone */
 };
 
@@ -50,10 +50,7 @@ static struct survey survey_partitions(const struct metadata *m) {
         const struct mailbox_settings *settings = &metadata_mailbox(m, p->mailbox)->settings;
         const char *zone = placement_vital_zone(m, &r->current);
         uint32_t survivors = metadata_survivors(m, &r->current);
-        if (metadata_volatile(m, p))
-            tally(&s.not_rebuilt, p, survivors < metadata_replicas(m, settings));
-        else
-            tally(&s.rebuilding, p, r->learners.count || r->activating || survivors < r->current.count);
+        tally(&s.rebuilding, p, r->learners.count || r->activating || survivors < r->current.count);
         tally(&s.no_margin, p, drained && r->current.count < 3 && settings->replicas >= 3);
         tally(&s.zone_bound, p, zone);
         s.zone = s.zone ? s.zone : zone;
@@ -131,11 +128,6 @@ static void add_placement(struct controller *c, Mr__ClusterStatus *status) {
              "replicas of %" PRIu64
              " partition%s are being rebuilt or moved, first %s/%u: wait before you stop a node",
              TALLY_ARGUMENTS(c, s.rebuilding));
-    if (s.not_rebuilt.count)
-        warn(c, status, "not-rebuilt", "",
-             "a replica is missing in %" PRIu64 " partition%s with durability none, first %s/%u: it is added "
-             "when the partition is empty",
-             TALLY_ARGUMENTS(c, s.not_rebuilt));
     if (s.no_margin.count)
         warn(c, status, "no-margin", "",
              "after the drain, the next failure of a node stops %" PRIu64 " partition%s, first %s/%u",

@@ -99,8 +99,16 @@ bool peers_disk_full(const struct hosted_partition *h) {
     return journal_full(h->shard->journal) || of_followers(h).disk_full;
 }
 
+bool followers_memory_full(const struct hosted_partition *h) {
+    return of_followers(h).memory_full;
+}
+
 bool peers_memory_full(const struct hosted_partition *h) {
-    return h->shard->budget.full || of_followers(h).memory_full;
+    return h->shard->budget.full || followers_memory_full(h);
+}
+
+bool budget_crowded(const struct shard *s) {
+    return journal_unwritten(s->journal) > transit_room(&s->budget);
 }
 
 enum err budget_refusal(const struct hosted_partition *h, const char **text) {
@@ -114,7 +122,7 @@ enum err budget_refusal(const struct hosted_partition *h, const char **text) {
                 "limits.memory";
         return ERR_NO_MEMORY;
     }
-    if (h->settings.durability != DURABILITY_NONE && journal_unwritten(h->shard->journal) > transit_room(b))
+    if (h->settings.durability != DURABILITY_NONE && budget_crowded(h->shard))
         *text = "too many bytes are waiting for the leader's disk";
     else if (own && own + b->uncommitted_bytes > transit_room(b)) /* it leaves room for other partitions */
         *text = "too many bytes are waiting for a majority of the replicas";

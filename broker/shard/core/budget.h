@@ -65,6 +65,8 @@ enum err budget_refusal(const struct hosted_partition *h, const char **text);
 /* Here or at another replica, which would have to store a batch too. */
 bool peers_disk_full(const struct hosted_partition *h);
 bool peers_memory_full(const struct hosted_partition *h);
+bool followers_memory_full(const struct hosted_partition *h);
+bool budget_crowded(const struct shard *s); /* too many bytes wait for the disk */
 
 /* So much waits for the disk that entries are dropped: their leader ignores `behind`. */
 bool budget_overrun(const struct shard *s);

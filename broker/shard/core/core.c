@@ -152,6 +152,14 @@ static void on_replica_effect(void *host, struct partition *p, const struct repl
     case REPLICA_LEADING:
         peers_leading(h);
         break;
+    case REPLICA_ACTIVE:
+        controllers_report(h, CONTROL_LED, e->epoch, 0);
+        break;
+    case REPLICA_STOPPED:
+        h->waiting_seal.epoch = 0;
+        if (p->saving.wanted_until != USEC_NEVER) /* otherwise, the shard stops */
+            p->saving.wanted_until = 0;
+        break;
     case REPLICA_SEND_APPEND:
     case REPLICA_SEND_APPEND_REPLY:
     case REPLICA_SEND_CHUNK:
@@ -222,7 +230,6 @@ static size_t on_led(void *host, struct partition *p, uint64_t epoch, uint64_t *
     struct hosted_partition *h = p->user;
     (void)host;
     counters_add(COUNTER_partitions_led, 1);
-    controllers_report(h, CONTROL_LED, epoch, 0);
     /* at the end of the turn, update the mailbox to the subscriptions and settings in the metadata */
     h->desired_due = true;
     h->desired_proposed = h->desired_made = 0;
@@ -383,7 +390,9 @@ static void pump_partitions(struct shard *s, usec_t now) {
             h->partition->waits = awaits_level(h);
             gateways_prepare(h);
             reconcile_subscriptions(h);
+            h->partition->saving.crowded = budget_crowded(s);
             partition_pump(h->partition, now);
+            seals_turn(h);
             shard_working_on(s, 0);
         }
         h->dirty = false;

@@ -184,6 +184,7 @@ struct hosted_partition {
     bool quarantined;
     uint32_t crashes_known; /* the same count in the metadata, which includes other shards */
     uint64_t seal_link;     /* link id of the controller that sent the latest seal */
+    struct replica_seal waiting_seal; /* until the messages are saved; epoch 0: none */
     void *user;             /* for the host; freed with free() */
 
     struct hosted_partition *next_dirty;
@@ -333,15 +334,26 @@ extern const struct shard_handler from_controllers[FRAME_TYPES];
 void shard_use_level(struct shard *s, uint32_t level);
 /* Every replica here has caught up with its leader's commit index since startup. */
 bool shard_caught_up(const struct shard *s);
-/* Call before the shard stops. Returns how many partitions it leads that others could lead. ask: ask the
- * controllers to move them (every CONTROL_LEAVING_US / 4). */
-size_t shard_leave(struct shard *s, bool ask);
 /* for the files of this folder */
 void controllers_report(struct hosted_partition *h, enum control_report_kind kind, uint64_t epoch,
                         member_t peer);
-void controllers_seal_reply(struct hosted_partition *h, const struct replica_seal_reply *a);
 void reconcile_subscriptions(struct hosted_partition *h);
-void controllers_report_disk_stalled(struct shard *s);
+void controllers_report_all(struct shard *s, enum control_report_kind kind); /* about the whole shard */
+
+/* ---- seals.c ---- */
+struct shard_stop {
+    size_t left;        /* partitions to wait for */
+    usec_t progress_at; /* the last time that one of them saved messages; 0: none has */
+};
+/* Before the shard stops, repeat this until none is left: the partitions that it leads, and that others could
+ * lead. ask: ask the controllers to move them (every CONTROL_LEAVING_US / 4). */
+struct shard_stop shard_leave(struct shard *s, bool ask);
+/* Then repeat this: it saves the messages of the remaining partitions with durability none. */
+struct shard_stop shard_save(struct shard *s);
+/* for the files of this folder */
+void seals_receive(struct shard_link *l, struct hosted_partition *none, const void *message, struct body *body);
+void seals_turn(struct hosted_partition *h); /* after each pump */
+void controllers_seal_reply(struct hosted_partition *h, const struct replica_seal_reply *a);
 
 /* ---- from_gateways.c ---- */
 extern const struct shard_handler from_gateways[FRAME_TYPES];

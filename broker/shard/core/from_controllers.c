@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Messages of controllers: records of partitions, seals, drops, planned moves. Messages to controllers:
- * replies to seals, and reports. Reports go to the controller that leads the metadata group, or to all
- * controllers if the leader is unknown.
+ * Messages of controllers: records of partitions, drops, planned moves. Reports go to the controller that leads
+ * the metadata group, or to all controllers if the leader is unknown.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -50,11 +49,15 @@ void controllers_report(struct hosted_partition *h, enum control_report_kind kin
         send_report(l, &r);
 }
 
-void controllers_report_disk_stalled(struct shard *s) {
-    Mr__Report r = report_of(s, 0, CONTROL_DISK_STALLED, 0);
+void controllers_report_all(struct shard *s, enum control_report_kind kind) {
+    Mr__Report r = report_of(s, 0, kind, 0);
     LINKS_EACH(s, l)
     if (l->kind == LINK_CONTROLLER)
         send_report(l, &r);
+}
+
+static bool has_led(const struct partition *p) {
+    return p && (mailbox_leading(p->mailbox) || saving_loads(p));
 }
 
 /* ---- records ---- */
@@ -152,6 +155,7 @@ static void drop(struct hosted_partition *h, uint64_t epoch) {
     partition_free(h->partition);
     h->partition = NULL;
     h->reading = false;
+    h->waiting_seal.epoch = 0;
     journal_write_drop(s->journal, h->id, promise > epoch ? promise : epoch);
     shard_say(s, LOG_DEBUG, "%s/%u: deleted its data (epoch %" PRIu64 ")", h->name, h->number, epoch);
     controllers_report(h, CONTROL_DROPPED, epoch, 0);
@@ -184,7 +188,7 @@ static void apply_record(struct hosted_partition *h, const Mr__PartitionRecord *
         peers_connect(h);
     replica_on_record(h->partition->replica, record, shard_now(s), &h->partition->replica_effects);
     partition_run(h->partition, shard_now(s));
-    if (again && mailbox_leading(h->partition->mailbox)) /* the controller missed the first report */
+    if (again && has_led(h->partition)) /* the controller missed the first report */
         controllers_report(h, CONTROL_LED, replica_epoch(h->partition->replica), 0);
 }
 
@@ -375,7 +379,7 @@ static void on_lead(struct shard_link *l, struct hosted_partition *none, const v
     LINKS_EACH(s, other)
     other->leads = other == l;
     for (struct hosted_partition *h = s->partitions; h; h = h->hh.next) {
-        if (shard_leader(s, h->id))
+        if (has_led(h->partition))
             controllers_report(h, CONTROL_LED, replica_epoch(h->partition->replica), 0);
         report_crashes(h);
     }
@@ -397,93 +401,6 @@ static void on_level(struct shard_link *l, struct hosted_partition *none, const 
     bool matters = !before || (before < LEVEL_SAFETY && s->cluster_level >= LEVEL_SAFETY); /* for CLOCK entries */
     for (struct hosted_partition *h = matters ? s->partitions : NULL; h; h = h->hh.next)
         shard_touch(h);
-}
-
-/* ---- seals ---- */
-
-static void send_seal_reply(struct shard_link *l, uint64_t partition, const struct replica_seal_reply *a,
-                            bool unknown) {
-    Mr__SealReply reply = MR__SEAL_REPLY__INIT, *list = &reply;
-    Mr__SealReplies m = MR__SEAL_REPLIES__INIT;
-    reply.partition = partition;
-    reply.token = a->token;
-    reply.from = a->from;
-    reply.epoch = a->epoch;
-    reply.granted = a->granted;
-    reply.promise = a->promise;
-    reply.last_epoch = a->last_epoch;
-    reply.last_index = a->last_index;
-    reply.damaged = a->damaged;
-    reply.tail_suspect = a->tail_suspect;
-    reply.unknown = unknown;
-    reply.extension_us = a->extension;
-    m.seal_replies = &list;
-    m.n_seal_replies = 1;
-    outbox_add(&l->replies, FRAME_SEAL_REPLIES, &m.base, NULL, 0);
-}
-
-/* Only to the controller that sent the latest seal. If it has failed, the next one sends new seals. */
-void controllers_seal_reply(struct hosted_partition *h, const struct replica_seal_reply *a) {
-    LINKS_EACH(h->shard, l)
-    if (l->id == h->seal_link && l->kind == LINK_CONTROLLER)
-        send_seal_reply(l, h->id, a, false);
-}
-
-/* With durability none, a seal costs the leader's messages: report their number. False: refuse the seal. */
-static bool count_volatile(struct shard_link *l, struct hosted_partition *h, const Mr__Seal *m) {
-    struct mailbox_stats stats;
-    uint64_t epoch = replica_epoch(h->partition->replica);
-    if (h->settings.durability != DURABILITY_NONE || !mailbox_leading(h->partition->mailbox) ||
-        m->epoch <= epoch || link_level(l->link) < LEVEL_JOBS)
-        return true;
-    mailbox_stats(h->partition->mailbox, &stats);
-    bool retains = h->settings.retain_time || h->settings.retain_bytes;
-    uint64_t messages = stats.scheduled + (retains ? stats.next_offset - stats.first_offset : stats.messages);
-    bool seals = !m->if_empty || !messages;
-    outbox_add(
-        &l->replies, FRAME_SEAL_REPLIES,
-        &NEW(seal_replies, .n_seal_replies = 1,
-             .seal_replies = ONE(seal_reply, .partition = h->id, .from = h->shard->self, .counted = true,
-                                 .last_epoch = epoch, .messages = messages, .granted = seals))
-             ->base,
-        NULL, 0);
-    return seals;
-}
-
-static void on_seals(struct shard_link *l, struct hosted_partition *none, const void *message,
-                     struct body *body) {
-    const Mr__Seals *list = message;
-    struct shard *s = l->shard;
-    for (size_t i = 0; i < list->n_seals; i++) {
-        const Mr__Seal *m = list->seals[i];
-        struct hosted_partition *h = shard_find(s, m->partition);
-        struct journal_partition jp;
-        if (m->to != s->self)
-            continue;
-        if (!h || !h->partition) {
-            /* If only the journal knows the partition, its record will arrive, and the controller retries. */
-            if (!journal_get(s->journal, m->partition, &jp) || jp.dropped || (h && h->quarantined))
-                send_seal_reply(
-                    l, m->partition,
-                    &(struct replica_seal_reply){.token = m->token, .from = s->self, .epoch = m->epoch},
-                    true);
-            continue;
-        }
-        if ((!m->accept_loss && !shard_may_promise(h)) || !count_volatile(l, h, m))
-            continue;
-        struct replica_seal seal = {.token = m->token,
-                                    .to = m->to,
-                                    .epoch = m->epoch,
-                                    .candidate = m->candidate,
-                                    .accept_loss = m->accept_loss};
-        shard_touch(h);
-        h->seal_link = l->id;
-        bool led = replica_leading(h->partition->replica);
-        replica_on_seal(h->partition->replica, &seal, shard_now(s), &h->partition->replica_effects);
-        partition_run(h->partition, shard_now(s));
-        if (!led && replica_promise(h->partition->replica) > h->record.epoch)
-            peers_fence(h);
-    }
 }
 
 /* ---- drops and planned moves ---- */
@@ -529,32 +446,8 @@ const struct shard_handler from_controllers[FRAME_TYPES] = {
     [FRAME_RECORDS] = {on_records},
     [FRAME_LEVEL] = {on_level},
     [FRAME_LEAD] = {on_lead},
-    [FRAME_SEALS] = {on_seals},
+    [FRAME_SEALS] = {seals_receive},
     [FRAME_DROP_REPLICA] = {on_drop_replica, offsetof(Mr__DropReplica, partition)},
     [FRAME_HOLD] = {on_hold, offsetof(Mr__Hold, partition)},
     [FRAME_RESTORE_PROMISE] = {on_restore_promise, offsetof(Mr__RestorePromise, partition)},
 };
-
-/* ---- before the shard stops ---- */
-
-/* Another replica could lead it, with a majority of the set. */
-static bool can_move(struct shard *s, const struct hosted_partition *h) {
-    const struct replica_set *set = &h->record.current;
-    uint32_t up = 0;
-    for (uint32_t i = 0; i < set->count; i++) {
-        struct peer *p = set->members[i] == s->self ? NULL : peers_find(s, set->members[i]);
-        up += set->members[i] == s->self || (p && p->link);
-    }
-    return up > 1 && up * 2 > set->count;
-}
-
-size_t shard_leave(struct shard *s, bool ask) {
-    Mr__Report r = report_of(s, 0, CONTROL_LEAVING, 0);
-    size_t left = 0;
-    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next)
-        left += h->partition && replica_leading(h->partition->replica) && can_move(s, h);
-    LINKS_EACH(s, l)
-    if (ask && left && l->kind == LINK_CONTROLLER)
-        send_report(l, &r);
-    return left;
-}

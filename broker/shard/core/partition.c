@@ -47,7 +47,7 @@ static void refuse(struct partition *p, struct mailbox_origin origin, const stru
 }
 
 void partition_hold(struct partition *p, member_t target, usec_t until, usec_t now) {
-    if (!mailbox_leading(p->mailbox))
+    if (!mailbox_leading(p->mailbox) && p->saving.stage == SAVING_IDLE)
         return;
     usec_t latest = now + PARTITION_HOLD_US_MAX;
     p->hold_target = target;
@@ -57,7 +57,7 @@ void partition_hold(struct partition *p, member_t target, usec_t until, usec_t n
 }
 
 static bool is_moving(const struct partition *p, usec_t now) {
-    return p->hold_target && now < p->hold_until;
+    return (p->hold_target && now < p->hold_until) || now < p->saving.wanted_until;
 }
 
 static void pass_surroundings(struct partition *p, usec_t now) {
@@ -167,7 +167,7 @@ void partition_run(struct partition *p, usec_t now) {
             mailbox_allow(p->mailbox, until, now, &p->mailbox_effects);
         }
     } while (p->mailbox_effects.count > 0);
-    if (is_moving(p, now) && !p->hold_reported &&
+    if (p->hold_target && now < p->hold_until && !p->hold_reported &&
         replica_match(p->replica, p->hold_target) >= replica_last_index(p->replica)) {
         p->hold_reported = true;
         p->host->held(p->host_context, p);
@@ -191,6 +191,7 @@ void partition_pump(struct partition *p, usec_t now) {
             mailbox_pump(p->mailbox, now, &p->mailbox_effects);
         partition_run(p, now);
     } while (++pumps < PUMPS_PER_TURN && mailbox_dirty(p->mailbox));
+    saving_pump(p, now);
     rlog_pump(p->log, now);
 }
 
@@ -198,6 +199,7 @@ usec_t partition_deadline(const struct partition *p) {
     usec_t a = replica_deadline(p->replica), b = mailbox_deadline(p->mailbox);
     if (p->dead || mailbox_dirty(p->mailbox))
         b = p->pumped_at + 1;
+    a = saving_deadline(p) < a ? saving_deadline(p) : a;
     return a < b ? a : b;
 }
 
@@ -215,12 +217,15 @@ static void apply(void *owner, const struct entry *entry, usec_t now) {
     if (level > p->level)
         p->host->too_old(p->host_context, p, entry->index, level);
     mailbox_apply(p->mailbox, entry, now, &p->mailbox_effects);
+    saving_apply(p, entry, now);
 }
 
 static uint64_t *checkpoint(void *owner, struct encoder *e, size_t *live_count) {
     struct partition *p = owner;
     FAULT("checkpoint", p->name);
     mailbox_checkpoint(p->mailbox, e);
+    if (p->settings.durability == DURABILITY_NONE)
+        return saving_checkpoint(&p->saving, e, live_count);
     return mailbox_live(p->mailbox, live_count);
 }
 
@@ -230,7 +235,8 @@ static bool restore(void *owner, struct decoder *state) {
     if (level > p->level)
         p->host->too_old(p->host_context, p, 0, level);
     struct mailbox *fresh = mailbox_of(p);
-    if (decoder_left(state) && !mailbox_restore(fresh, state)) {
+    if ((decoder_left(state) && !mailbox_restore(fresh, state)) ||
+        (p->settings.durability == DURABILITY_NONE && !saving_restore(&p->saving, state))) {
         mailbox_free(fresh);
         return false;
     }
@@ -240,24 +246,31 @@ static bool restore(void *owner, struct decoder *state) {
     return true;
 }
 
+void partition_serve(struct partition *p, usec_t now) {
+    uint64_t gateways[GATEWAYS_MAX];
+    struct replica_clock clocks[CLOCKS_MAX];
+    int64_t stamp = mailbox_log_time(p->mailbox, steady_clocks(p, clocks), now, now + p->wall_offset);
+    size_t count = p->host->led(p->host_context, p, p->epoch, gateways, GATEWAYS_MAX);
+    p->allowed_until = 0;
+    mailbox_doubt_log(p->mailbox, replica_accepts_loss(p->replica, 1));
+    mailbox_lead(p->mailbox, p->epoch, gateways, count, p->failure_timeout, now, stamp, &p->mailbox_effects);
+    pass_surroundings(p, now);
+    pass_clocks(p);
+}
+
 static void on_replica_effect(void *owner, const struct replica_effect *e, usec_t now) {
     struct partition *p = owner;
     p->host->replica_effect(p->host_context, p, e);
     if (e->type == REPLICA_ACTIVE) {
-        uint64_t gateways[GATEWAYS_MAX];
-        struct replica_clock clocks[CLOCKS_MAX];
-        int64_t stamp = mailbox_log_time(p->mailbox, steady_clocks(p, clocks), now, now + p->wall_offset);
-        size_t count = p->host->led(p->host_context, p, e->epoch, gateways, GATEWAYS_MAX);
-        p->allowed_until = 0;
-        mailbox_doubt_log(p->mailbox, replica_accepts_loss(p->replica, 1));
-        mailbox_lead(p->mailbox, e->epoch, gateways, count, p->failure_timeout, now, stamp,
-                     &p->mailbox_effects);
-        pass_surroundings(p, now);
-        pass_clocks(p);
+        p->epoch = e->epoch;
+        saving_lead(p, now);
     } else if (e->type == REPLICA_STOPPED) {
+        bool served = mailbox_leading(p->mailbox);
         mailbox_unlead(p->mailbox, &p->mailbox_effects);
+        saving_stop(&p->saving);
         p->hold_target = 0;
-        p->host->not_leading(p->host_context, p);
+        if (served)
+            p->host->not_leading(p->host_context, p);
     }
 }
 
@@ -297,7 +310,7 @@ struct partition *partition_new(const struct partition_options *options) {
                                          .machine = &machine,
                                          .owner = p,
                                          .effects = &p->replica_effects,
-                                         .synced = options->settings.durability == DURABILITY_SYNCED,
+                                         .synced = options->settings.durability != DURABILITY_WRITTEN,
                                          .check_boot = options->settings.durability == DURABILITY_WRITTEN,
                                          .append_entries = options->append_entries,
                                          .only_copy = options->only_copy,
@@ -316,6 +329,7 @@ void partition_free(struct partition *p) {
         return;
     rlog_close(p->log);
     forget_dead(p);
+    saving_stop(&p->saving);
     mailbox_free(p->mailbox);
     replica_effects_free(&p->replica_effects);
     mailbox_effects_free(&p->mailbox_effects);

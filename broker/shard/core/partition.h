@@ -23,6 +23,7 @@
 #include "mailbox/clock.h"
 #include "mailbox/mailbox.h"
 #include "rlog/rlog.h"
+#include "shard/core/saving.h"
 
 struct partition;
 
@@ -85,6 +86,8 @@ struct partition {
     usec_t failure_timeout;
     usec_t wall_offset; /* wall clock minus boottime, as of the last partition_time */
     usec_t allowed_until;
+    uint64_t epoch; /* in which the replica last became the active leader */
+    struct saving saving;
     member_t hold_target; /* target of a planned move; 0: none */
     usec_t hold_until;
     bool hold_reported;
@@ -120,6 +123,8 @@ void partition_tick(struct partition *p, usec_t now);
 void partition_publish(struct partition *p, struct mailbox_origin origin, struct body *body, usec_t now);
 /* Planned move: refuse publishes until `until`, and report when `target` has all entries. */
 void partition_hold(struct partition *p, member_t target, usec_t until, usec_t now);
+
+void partition_serve(struct partition *p, usec_t now); /* for saving.c: the mailbox starts to lead */
 
 /* from_gateways.c: passes on what the shard knows about a partition. Call it before each pump. */
 struct hosted_partition;

@@ -164,7 +164,7 @@ void progress_check(struct shard *s) {
     }
     check_disk(s);
     if (g->stalled && (report || !was_stalled) && !MUTATED(stuck_not_reported))
-        controllers_report_disk_stalled(s);
+        controllers_report_all(s, CONTROL_DISK_STALLED);
     check_leaders(s, report);
     check_probe(s);
 }

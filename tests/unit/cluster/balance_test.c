@@ -153,7 +153,7 @@ STORY(balance, only_copies_stay, story_new(3, 8)) {
     expect_calm(s, 40);
 }
 
-STORY(balance, with_durability_none_only_empty_partitions_move, story_new(3, 9)) {
+STORY(balance, with_durability_none_only_empty_or_saved_partitions_move, story_new(3, 9)) {
     struct command c = {.type = COMMAND_MAILBOX_CREATE, .mailbox_create.name = "fast"};
     settings_default(&c.mailbox_create.settings);
     c.mailbox_create.settings.durability = DURABILITY_NONE;
@@ -172,8 +172,10 @@ STORY(balance, with_durability_none_only_empty_partitions_move, story_new(3, 9))
     cr_expect_null(strstr(s->events, "lost"), "%s", s->events);
     propose_command(s, &(struct command){.type = COMMAND_NODE_STATE, .node_state = {"n1", NODE_DRAINING}});
     work(s, 7);
-    cr_expect_eq(replicas_on(s, 1), 0, "a drain moves them all");
-    cr_expect(strstr(s->events, "lost"), "%s", s->events);
+    cr_expect_gt(replicas_on(s, 1), 0, "a drain waits too");
+    s->can_save = true;
+    work(s, 60);
+    cr_expect_eq(replicas_on(s, 1), 0);
 }
 
 /* ---- disks and zones ---- */

@@ -71,7 +71,7 @@ void deliver_seal(struct story *s, struct host *h, const struct control_effect *
         world_later(s->world, WORLD_TRIP_US, 0, answer_arrives, &a, sizeof a);
         return;
     }
-    if (e->if_empty && replica_leading(c->r)) {
+    if (e->if_empty && !(e->save && s->can_save) && replica_leading(c->r)) {
         struct control_effects counted = {0};
         uint64_t messages = s->in_memory[e->partition];
         control_on_count(s->control, e->partition, replica_epoch(c->r), messages, !messages,

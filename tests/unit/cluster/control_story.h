@@ -36,6 +36,7 @@ struct story {
     struct oracle oracle[PARTITIONS_MAX];
     bool turn_due;
     uint64_t in_memory[PARTITIONS_MAX]; /* messages with durability none */
+    bool can_save;                      /* them in the log */
     char events[4096];                  /* their texts, as far as they fit */
     member_t lacks_partitions; /* this shard reports every partition as unknown */
     unsigned record_proposals, seals;

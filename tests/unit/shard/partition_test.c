@@ -167,6 +167,7 @@ static void start(struct host *h) {
                                                         .folder = "j",
                                                         .segment_bytes = MIB,
                                                         .batch_type = ENTRY_BATCH,
+                                                        .saved_type = ENTRY_SAVED,
                                                         .random = h->id,
                                                         .completed = on_completed,
                                                         .ctx = h,

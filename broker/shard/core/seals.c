@@ -1,0 +1,193 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Seals of controllers, and the replies. A leader with durability none may save its messages (saving.h)
+ * before it promises; it also does so before the shard stops.
+ */
+#include "base/level.h"
+#include "shard/core/core.h"
+
+enum { TARGET_WAIT_US = 1000000 /* for the target of a move to store the saved messages */ };
+
+static void send_reply(struct shard_link *l, Mr__SealReply *reply) {
+    outbox_add(&l->replies, FRAME_SEAL_REPLIES,
+               &NEW(seal_replies, .n_seal_replies = 1, .seal_replies = &reply)->base, NULL, 0);
+}
+
+static void send_seal_reply(struct shard_link *l, uint64_t partition, const struct replica_seal_reply *a,
+                            bool unknown) {
+    send_reply(l, NEW(seal_reply, .partition = partition, .token = a->token, .from = a->from,
+                      .epoch = a->epoch, .granted = a->granted, .promise = a->promise,
+                      .last_epoch = a->last_epoch, .last_index = a->last_index, .damaged = a->damaged,
+                      .tail_suspect = a->tail_suspect, .unknown = unknown, .extension_us = a->extension));
+}
+
+/* The controller that sent the latest seal, or NULL. If it has failed, the next one sends new seals. */
+static struct shard_link *sealer_of(const struct hosted_partition *h) {
+    LINKS_EACH(h->shard, l)
+    if (l->id == h->seal_link && l->kind == LINK_CONTROLLER)
+        return l;
+    return NULL;
+}
+
+void controllers_seal_reply(struct hosted_partition *h, const struct replica_seal_reply *a) {
+    struct shard_link *l = sealer_of(h);
+    if (l)
+        send_seal_reply(l, h->id, a, false);
+}
+
+/* ---- durability none ---- */
+
+static void send_count(struct shard_link *l, const struct hosted_partition *h, uint64_t epoch,
+                       uint64_t messages, bool sealed) {
+    send_reply(l, NEW(seal_reply, .partition = h->id, .from = h->shard->self, .counted = true,
+                      .last_epoch = epoch, .messages = messages, .granted = sealed));
+}
+
+/* An unsaved leader loses its messages by a seal: report their number. False: refuse the seal. */
+static bool count_volatile(struct shard_link *l, struct hosted_partition *h, const Mr__Seal *m) {
+    struct mailbox_stats stats;
+    uint64_t epoch = replica_epoch(h->partition->replica);
+    if (h->settings.durability != DURABILITY_NONE || !mailbox_leading(h->partition->mailbox) ||
+        m->epoch <= epoch)
+        return true;
+    mailbox_stats(h->partition->mailbox, &stats);
+    bool retains = h->settings.retain_time || h->settings.retain_bytes;
+    uint64_t messages = stats.scheduled + (retains ? stats.next_offset - stats.first_offset : stats.messages);
+    bool seals = !m->if_empty || !messages;
+    send_count(l, h, epoch, messages, seals);
+    return seals;
+}
+
+static bool has_room(const struct hosted_partition *h) {
+    const struct journal *j = h->shard->journal;
+    const struct partition *p = h->partition;
+    uint64_t needed = p->saving.stage == SAVING_COPIES ? 0 : mailbox_memory(p->mailbox);
+    return !peers_disk_full(h) && journal_space(j) > journal_reserve(j) + needed;
+}
+
+/* Asks for the messages to be saved. False: there is nothing to wait for. */
+static bool request_saving(struct hosted_partition *h, usec_t until) {
+    struct partition *p = h->partition;
+    if (h->settings.durability != DURABILITY_NONE || h->shard->cluster_level < LEVEL_SAFETY ||
+        (mailbox_leading(p->mailbox) && !has_room(h)))
+        return false;
+    if (until > p->saving.wanted_until)
+        p->saving.wanted_until = until;
+    shard_touch(h);
+    return mailbox_leading(p->mailbox) || p->saving.stage != SAVING_IDLE;
+}
+
+/* ---- seals ---- */
+
+static void promise(struct hosted_partition *h, struct replica_seal seal) {
+    struct partition *p = h->partition;
+    struct shard_link *l = sealer_of(h);
+    usec_t now = shard_now(h->shard);
+    bool led = replica_leading(p->replica);
+    if (l && saving_done(p))
+        send_count(l, h, h->record.epoch, 0, true);
+    shard_touch(h);
+    replica_on_seal(p->replica, &seal, now, &p->replica_effects);
+    partition_run(p, now);
+    if (!led && replica_promise(p->replica) > h->record.epoch)
+        peers_fence(h);
+}
+
+void seals_turn(struct hosted_partition *h) {
+    struct partition *p = h->partition;
+    if (!h->waiting_seal.epoch || !saving_done(p))
+        return;
+    bool target_lags = p->hold_target && replica_match(p->replica, p->hold_target) < p->log->applied;
+    if (!target_lags || shard_now(h->shard) >= p->saving.progress_at + TARGET_WAIT_US)
+        promise(h, h->waiting_seal);
+}
+
+/* Whether the seal waits until the messages are saved. The controller repeats it meanwhile. */
+static bool waits_for_saving(struct shard_link *l, struct hosted_partition *h, const Mr__Seal *m) {
+    struct partition *p = h->partition;
+    usec_t now = shard_now(h->shard);
+    if (!m->save || !replica_leading(p->replica) || m->epoch <= replica_epoch(p->replica) ||
+        (m->if_empty && p->saving.stage == SAVING_IDLE && followers_memory_full(h)) ||
+        !request_saving(h, now + PARTITION_HOLD_US_MAX))
+        return false;
+    if (p->saving.stage != SAVING_IDLE && now < p->saving.progress_at + TARGET_WAIT_US)
+        send_reply(l, NEW(seal_reply, .partition = h->id, .from = h->shard->self, .saving = true));
+    return true;
+}
+
+static void on_seal(struct shard_link *l, struct hosted_partition *h, const Mr__Seal *m) {
+    struct replica_seal seal = {.token = m->token,
+                                .to = m->to,
+                                .epoch = m->epoch,
+                                .candidate = m->candidate,
+                                .accept_loss = m->accept_loss};
+    if (!m->accept_loss && !shard_may_promise(h))
+        return;
+    bool waits = waits_for_saving(l, h, m);
+    if (!waits && !count_volatile(l, h, m))
+        return;
+    h->seal_link = l->id;
+    if (waits)
+        h->waiting_seal = seal;
+    else
+        promise(h, seal);
+}
+
+void seals_receive(struct shard_link *l, struct hosted_partition *none, const void *message,
+                   struct body *body) {
+    const Mr__Seals *list = message;
+    struct shard *s = l->shard;
+    for (size_t i = 0; i < list->n_seals; i++) {
+        const Mr__Seal *m = list->seals[i];
+        struct hosted_partition *h = shard_find(s, m->partition);
+        struct journal_partition jp;
+        if (m->to != s->self)
+            continue;
+        /* If only the journal knows the partition, its record will arrive, and the controller retries. */
+        if (h && h->partition)
+            on_seal(l, h, m);
+        else if (!journal_get(s->journal, m->partition, &jp) || jp.dropped || (h && h->quarantined))
+            send_seal_reply(l, m->partition,
+                            &(struct replica_seal_reply){.token = m->token, .from = s->self, .epoch = m->epoch},
+                            true);
+    }
+}
+
+/* ---- before the shard stops ---- */
+
+static uint32_t replicas_up(struct shard *s, const struct hosted_partition *h) {
+    const struct replica_set *set = &h->record.current;
+    uint32_t up = 0;
+    for (uint32_t i = 0; i < set->count; i++) {
+        struct peer *p = set->members[i] == s->self ? NULL : peers_find(s, set->members[i]);
+        up += set->members[i] == s->self || (p && p->link);
+    }
+    return up;
+}
+
+static void note_progress(struct shard_stop *out, const struct partition *p) {
+    out->left++;
+    if (p->saving.stage != SAVING_IDLE && p->saving.progress_at > out->progress_at)
+        out->progress_at = p->saving.progress_at;
+}
+
+struct shard_stop shard_leave(struct shard *s, bool ask) {
+    struct shard_stop out = {0};
+    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next) {
+        uint32_t up = h->partition && replica_leading(h->partition->replica) ? replicas_up(s, h) : 0;
+        if (up > 1 && up * 2 > h->record.current.count)
+            note_progress(&out, h->partition);
+    }
+    if (ask && out.left)
+        controllers_report_all(s, CONTROL_LEAVING);
+    return out;
+}
+
+struct shard_stop shard_save(struct shard *s) {
+    struct shard_stop out = {0};
+    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next)
+        if (h->partition && request_saving(h, USEC_NEVER) && !saving_done(h->partition) &&
+            replicas_up(s, h) * 2 > h->record.current.count)
+            note_progress(&out, h->partition);
+    return out;
+}
