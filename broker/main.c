@@ -319,6 +319,8 @@ static enum err prepare(const char *file, int fd, struct handover *h, struct con
         e = node_take_over(&now, next, detail);
     else if (!e)
         e = node_take_over(next, next, detail); /* return to the previous configuration */
+    if (!e && node_level(next) && node_level(next) < LEVEL_OLDEST)
+        e = err_set(detail, ERR_VERSION, "the cluster still has the formats of release 0.1.0: " TEXT_OLDEST_ADVICE);
     if (!e)
         e = open_keys(next, keys, detail);
     if (now.cluster[0])

@@ -28,21 +28,6 @@ struct wrong_argument arguments_read(const amqp_queue_declare_t *m, const char *
     return wrong;
 }
 
-bool arguments_downgrade(mr_settings *s) {
-    const char *key = s->dead_letter_key;
-    if ((s->priorities && !s->quorum) || s->retry_min_ms || s->dedup_window_ms ||
-        (s->dead_letter_exchange[0] && strcmp(s->dead_letter_exchange, "amq.default") != 0) ||
-        (key[0] && (s->ttl_ms || s->ttl_zero || !name_valid(key))))
-        return false;
-    name_copy(s->dead_letter, key);
-    if (s->ttl_zero)
-        s->ttl_ms = 1;
-    if (s->durability == MR_NONE)
-        s->replicas = 1;
-    s->struct_size = offsetof(mr_settings, retry_min_ms);
-    return true;
-}
-
 static bool same_dead_letters(const mr_settings *declared, const mr_settings *existing) {
     if (existing->dead_letter[0])
         return strcmp(declared->dead_letter_key, existing->dead_letter) == 0;

@@ -10,10 +10,6 @@
 /* prefix: of the virtual host. Unknown arguments are ignored, as in RabbitMQ. */
 struct wrong_argument arguments_read(const amqp_queue_declare_t *m, const char *prefix, mr_settings *out);
 
-/* Change the settings to those of release 0.1, for a cluster that still has such nodes. False: that release
- * refuses the declaration. */
-bool arguments_downgrade(mr_settings *s);
-
 /* The flag or argument in which a declaration differs from an existing mailbox; NULL: none. */
 const char *arguments_mismatch(const mr_settings *declared, const mr_settings *existing);
 

@@ -411,7 +411,7 @@ void control_on_saving(struct control *c, uint64_t partition, usec_t now) {
 static void on_lifetime(struct control *c, const struct metadata_partition *p, bool over,
                         struct control_effects *fx) {
     const struct metadata_mailbox *b = metadata_mailbox(c->m, p->mailbox);
-    if (p->number != 0 || metadata_level(c->m) < LEVEL_JOBS || (!over && b->used))
+    if (p->number != 0 || (!over && b->used))
         return;
     if (over && b->settings.expires)
         control_event(c, fx, LOG_INFO, EVENT_MAILBOX_ENDED, b->name,

@@ -238,11 +238,9 @@ bool placement_stays_near(const struct mailbox_settings *s) {
     return s->durability == DURABILITY_NONE && (s->owner[0] || s->auto_delete);
 }
 
-/* With durability none, only an empty partition moves, and earlier releases cannot ensure that. */
 bool plan_may_balance(const struct plan *plan, const struct metadata_partition *p) {
     const struct mailbox_settings *s = &metadata_mailbox(plan->m, p->mailbox)->settings;
-    return p->record.current.count > 1 && !placement_stays_near(s) &&
-           (s->durability != DURABILITY_NONE || metadata_level(plan->m) >= LEVEL_JOBS) && may_change(plan, p);
+    return p->record.current.count > 1 && !placement_stays_near(s) && may_change(plan, p);
 }
 
 static bool is_busy(const struct plan *plan, const struct metadata_partition *p) {

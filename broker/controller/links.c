@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "base/log.h"
 #include "base/xalloc.h"
 #include "controller/process.h"
@@ -50,7 +51,7 @@ static Mr__Identity identity_of(const struct controller *c) {
 
 /* peer: NULL for a shard. */
 static void send_hello(const struct controller *c, struct link *link, struct peer *peer) {
-    struct hello offer = hello_ours();
+    struct hello offer = hello_of_nodes();
     Mr__Identity identity = identity_of(c);
     if (peer && metadata_node_named(c->metadata, peer->name))
         identity.dials = peer->name;
@@ -129,11 +130,13 @@ static void on_hello(struct process_link *l, const struct frame *frame) {
     Mr__Hello *m = frame_read_hello(link, frame);
     Mr__Identity identity = identity_of(c);
     struct hello_agreed agreed;
-    struct hello offer = hello_ours();
+    struct hello offer = hello_of_nodes();
     if (!m || !cluster_fits(l, m->identity) || !security_vouches(link, m->identity) ||
         !role_fits(l, m->identity))
         return;
     bool controller = strcmp(m->identity->role, "controller") == 0;
+    if (controller && m->version_max < LEVEL_OLDEST)
+        forming_met_oldest(c, m->identity->node);
     if ((controller && !name_fits(l, m->identity)) ||
         hello_answer(link, &offer, m, NEW(welcome, .identity = &identity), &agreed) != ERR_OK)
         return;
@@ -154,7 +157,7 @@ static void on_welcome(struct process_link *l, const struct frame *frame) {
     struct link *link = l->link.link;
     Mr__Welcome *m = frame_read_welcome(link, frame);
     struct hello_agreed agreed;
-    struct hello offer = hello_ours();
+    struct hello offer = hello_of_nodes();
     if (!m || !cluster_fits(l, m->identity) || !security_vouches(link, m->identity) ||
         hello_welcomed(link, &offer, m, &agreed) != ERR_OK)
         return;
@@ -204,6 +207,8 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
             second_cluster_refused(l->link.controller, l->dialled);
             warnings_foreign(l->link.controller, l->dialled->name);
         }
+        if (m && l->dialled && m->code == ERR_VERSION && l->link.kind == LINK_NEW)
+            forming_met_oldest(l->link.controller, l->dialled->name);
         if (m && l->dialled)
             link_close(link, ERR_CLOSED, m->text); /* on_outage reports it */
     } else if (frame->type == FRAME_RESPONSE && l->local) {
@@ -332,7 +337,7 @@ static void on_shard_frame(void *ctx, struct link *link, const struct frame *fra
     }
     if (frame->type != FRAME_WELCOME)
         return;
-    struct hello offer = hello_ours();
+    struct hello offer = hello_of_nodes();
     struct hello_agreed agreed;
     Mr__Welcome *m = frame_read_welcome(link, frame);
     if (!m || !security_vouches(link, m->identity) || hello_welcomed(link, &offer, m, &agreed) != ERR_OK)

@@ -249,7 +249,7 @@ static struct controller_link *holder_of(struct controller_process *p, uint64_t 
         return first ? controller_link_by_id(&p->controller, p->amqp_links[first / ROSTER_SEAT_IDS]) : NULL;
     }
     LINKS_EACH(&p->controller, l) {
-        if (l->kind == LINK_GATEWAY && link_level(l->link) >= LEVEL_JOBS && (!newest || l->id > newest->id))
+        if (l->kind == LINK_GATEWAY && (!newest || l->id > newest->id))
             newest = l;
     }
     return newest;

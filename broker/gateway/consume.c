@@ -61,7 +61,7 @@ static struct consumer *find_named(const struct shard_link *l, const struct map_
 static void forward_choice(const struct consumer *c, const struct map_partition *p, struct shard_link *l) {
     Mr__ActiveConsumer m = MR__ACTIVE_CONSUMER__INIT;
     const struct map_partition *first = p->mailbox->partitions[0];
-    if (!c->choice || p->number == 0 || link_level(l->link) < LEVEL_PARTITIONS)
+    if (!c->choice || p->number == 0)
         return;
     if (first && c->choice_epoch < first->epoch)
         return;
@@ -194,7 +194,7 @@ void on_active_consumer(void *ctx, struct link *link, const void *header, struct
     if (m->stalled) { /* partition 0 has to choose another one */
         const struct map_partition *first = from->mailbox->partitions[0];
         struct shard_link *chooser = first ? shards_leader(g, first) : NULL;
-        if (chooser && link_level(chooser->link) >= LEVEL_JOBS)
+        if (chooser)
             SEND(chooser->link, active_consumer, .partition = first->id, .consumer_id = m->consumer_id,
                  .subscription = m->subscription, .choice = m->choice, .stalled = true);
         return;
@@ -337,14 +337,14 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
     c->gate = &s->gate;
     snprintf(c->host, sizeof c->host, "%s", m->host);
     c->sole = m->flags & SUBSCRIBE_SOLE;
-    c->passive = m->flags & SUBSCRIBE_PASSIVE && g->map.level >= LEVEL_JOBS;
+    c->passive = m->flags & SUBSCRIBE_PASSIVE;
     c->priority = m->priority;
     c->newcomer = !m->mailbox_id;
     c->partial = m->n_held >= SUBSCRIBE_RANGES_MAX;
     consumer_bytes_until(&g->consumers, c, m->bytes_until);
     c->any_order = box->settings.dispatch != DISPATCH_EXCLUSIVE && box->settings.dispatch != DISPATCH_KEY;
     c->group->by_load = box->settings.dispatch == DISPATCH_LEAST_LOADED;
-    c->eager = box->partition_count == 1 && g->map.level >= LEVEL_JOBS;
+    c->eager = box->partition_count == 1;
     c->unanswered = m->request;
     c->answer_at = loop_now(g->loop) + SUBSCRIBE_WAIT_US;
     /* "The consumer that came first is the active one": none overtakes another on its way to the leader. */
@@ -355,7 +355,7 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
             attach_everywhere(g, earlier, box);
     attach_everywhere(g, c, box);
     bool waits = c->parts[0].state != PART_IDLE || in_line || c->sole || box->settings.auto_delete;
-    if (!waits || c->passive || m->mailbox_id || m->n_held || g->map.level < LEVEL_JOBS)
+    if (!waits || c->passive || m->mailbox_id || m->n_held)
         answer_subscribe(g, c, box);
 }
 
@@ -384,8 +384,6 @@ void on_subscribe(void *ctx, struct link *link, const void *header, struct body 
         return;
     if (!code && rights_not_owner(s, box, m->owner, text))
         code = ERR_DENIED;
-    if (!code && m->flags & SUBSCRIBE_SOLE)
-        code = gateway_has_jobs(s->gateway, "exclusive consumers", text);
     if (code) {
         frame_send_failure(link, m->request, code, text);
         return;
@@ -414,7 +412,7 @@ void on_credit(void *ctx, struct link *link, const void *header, struct body *bo
     consumer_bytes_until(&s->gateway->consumers, c, m->bytes_until);
     if (credit != before)
         consumer_credit(&s->gateway->consumers, c, credit < UINT32_MAX ? (uint32_t)credit : UINT32_MAX);
-    if (m->passive && !c->passive && s->gateway->map.level >= LEVEL_JOBS) {
+    if (m->passive && !c->passive) {
         c->passive = true;
         c->sole = false;
         for (uint32_t i = 0; i < c->group->partitions; i++)

@@ -120,8 +120,6 @@ static void on_response(void *ctx, struct link *link, const void *header, struct
         m->code = ERR_TIMEOUT; /* the client must not conclude that nothing was changed */
     m->request = r->client_request;
     m->clock = loop_now(g->loop);
-    /* publishers that poll the table do not have the change yet */
-    m->incomplete |= what == MR__REQUEST__WHAT_EXCHANGE_CHANGE && g->map.level < LEVEL_JOBS;
     bool exchanges = what == MR__REQUEST__WHAT_EXCHANGE_LIST && m->what_case == MR__RESPONSE__WHAT_EXCHANGES;
     if (s)
         rights_filter(s, m);
@@ -248,7 +246,7 @@ static void on_map(void *ctx, struct link *link, const void *header, struct body
     if (g->map.receiving && !m->continues)
         map_end(&g->map, on_mailbox_removed, g);
     /* only now: the rest of the map may recreate a mailbox that was removed */
-    g->map.confirmed = g->map.known && !g->map.receiving && !m->unconfirmed;
+    g->map.confirmed = g->map.known && !g->map.receiving && !m->unconfirmed && m->level >= LEVEL_OLDEST;
     if (!g->map
              .receiving) /* if the link is lost before, the next complete map may be as old as the last one */
         g->map.version = m->version;
@@ -264,7 +262,7 @@ static void on_map(void *ctx, struct link *link, const void *header, struct body
 
 static void on_welcome(void *ctx, struct link *link, const void *header, struct body *body) {
     struct gateway *g = ctx;
-    struct hello ours = hello_ours();
+    struct hello ours = hello_of_nodes();
     struct hello_agreed agreed;
     struct request *r, *tmp;
     if (hello_welcomed(link, &ours, header, &agreed) != ERR_OK)

@@ -83,7 +83,7 @@ static bool sees_whole(const struct session *s, const struct exchange *e) {
 
 /* A name that was generated for another user is left out, unless the client routes by the list. */
 static bool sees_binding(const struct session *s, const struct binding *b, bool whole) {
-    bool routes = link_level(s->link) < LEVEL_JOBS || s->gateway->map.level < LEVEL_JOBS;
+    bool routes = link_level(s->link) < LEVEL_JOBS;
     if (whole && (routes || b->to_exchange || !route_name_is_foreign(b->mailbox, s->user)))
         return true;
     return !rights_lack(s, RIGHTS_ALL, b->mailbox, NULL);
@@ -92,8 +92,7 @@ static bool sees_binding(const struct session *s, const struct binding *b, bool 
 /* only NULL: with all bindings; otherwise with those that have its key and target. */
 static void add_seen(const struct session *s, const struct exchange *e, const struct binding *only,
                      struct exchanges *seen) {
-    /* the amqp process of release 0.1 routes for all users by the list of any one */
-    bool whole = s->gateway->map.level < LEVEL_JOBS || sees_whole(s, e);
+    bool whole = sees_whole(s, e);
     if (whole)
         exchanges_put(seen, e);
     for (const struct binding *b = only ? exchange_binding_from(e, only) : exchange_first_binding(e, ""); b;
@@ -144,7 +143,7 @@ enum err exchange_list_send(const struct session *s, const Mr__ExchangeList *wha
     if (!exchange_list_fits(s)) {
         m.code = ERR_TOO_LARGE;
         m.text = (char *)TEXT_TABLE_TOO_LARGE;
-    } else if (routes_may_poll(s) && g->map.level >= LEVEL_JOBS) { /* it must not route by a filtered list */
+    } else if (routes_may_poll(s)) { /* it must not route by a filtered list */
         m.code = ERR_UNAVAILABLE;
         m.text = (char *)TEXT_CATCHING_UP;
     } else if (own ? !what->version || what->version != g->exchanges.version : exchanges_decode(&d, &sent)) {

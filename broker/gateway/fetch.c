@@ -38,10 +38,6 @@ void fetch_continue(struct gateway *g, struct consumer *c) {
 
 void fetch_begin(struct session *s, struct consumer *c, uint32_t most) {
     struct gateway *g = s->gateway;
-    if (g->map.level < LEVEL_JOBS) {
-        SEND(s->link, fetched, .consumer = c->handle, .ready = FETCHED_UNSUPPORTED);
-        return;
-    }
     c->fetch = (struct fetch){
         .partitions = c->group->partitions, .at = c->fetch.at, .wanted = most == FETCH_NOTHING ? 0 : most};
     consumer_unfinished(&g->consumers, c, true);

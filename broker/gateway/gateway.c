@@ -20,16 +20,6 @@ uint64_t gateway_next_number(struct gateway *g) {
     return ++g->last_number;
 }
 
-enum err gateway_has_jobs(const struct gateway *g, const char *feature, char text[ERR_DETAIL_BYTES]) {
-    if (g->map.level >= LEVEL_JOBS)
-        return ERR_OK;
-    if (g->map.confirmed)
-        snprintf(text, ERR_DETAIL_BYTES, TEXT_UPGRADE, feature);
-    else
-        snprintf(text, ERR_DETAIL_BYTES, TEXT_CATCHING_UP);
-    return g->map.confirmed ? ERR_VERSION : ERR_UNAVAILABLE;
-}
-
 void gateway_identity(const struct gateway *g, Mr__Identity *out) {
     mr__identity__init(out);
     out->cluster = (char *)(uintptr_t)g->config->cluster;
@@ -40,7 +30,7 @@ void gateway_identity(const struct gateway *g, Mr__Identity *out) {
 }
 
 void gateway_send_hello(const struct gateway *g, struct link *link) {
-    struct hello ours = hello_ours();
+    struct hello ours = hello_of_nodes();
     Mr__Hello m = MR__HELLO__INIT;
     Mr__Identity identity;
     gateway_identity(g, &identity);

@@ -59,7 +59,6 @@ enum {
 #define GATEWAY_STOP_US         (800 * USEC_MS) /* for clients to leave after GOAWAY; a node stops within 2 s */
 #define SESSION_MAP_WAIT_US     (2 * USEC_S)    /* how long a HELLO waits for the first map */
 #define SESSION_CONFIRM_US      (1 * USEC_S)    /* how long a frame waits until the map is confirmed */
-#define SESSION_PARKED_US       (300 * USEC_MS) /* how long a frame waits for a name, if the map is confirmed */
 #define SESSION_CATCH_UP_US     (2 * USEC_S)    /* the same, if the controller can say when the map is current */
 #define SESSION_OVERLOAD_US     (10 * USEC_S)   /* the same, while that reply is only late */
 #define SESSION_PING_US         (10 * USEC_S)   /* of silence; then send a ping */
@@ -68,7 +67,6 @@ enum {
 #define REQUEST_DEADLINE_MAX_US (600 * USEC_S)
 #define SHOW_TIMEOUT_US         (1 * USEC_S) /* for partitions that do not reply */
 
-#define TEXT_UPGRADE "%s: not available until all nodes are upgraded to release 0.2"
 
 struct gateway;
 
@@ -81,7 +79,6 @@ struct parked_frames {
     uint64_t rounds_started, rounds_done;
     usec_t next_round_at;                        /* it starts no earlier */
     bool failing;                                /* the last reply was an error */
-    usec_t confirmed_at;                         /* since when the map is confirmed; 0: it is not */
 };
 
 struct publish_result {
@@ -314,8 +311,6 @@ FRAMES_FROM_SHARD(X)
 
 /* ---- gateway.c ---- */
 uint64_t gateway_next_number(struct gateway *g);
-/* ERR_OK: the cluster has LEVEL_JOBS. Otherwise ERR_VERSION, or ERR_UNAVAILABLE while this node cannot know. */
-enum err gateway_has_jobs(const struct gateway *g, const char *feature, char text[ERR_DETAIL_BYTES]);
 /* This gateway's identity for Welcome; points into g. */
 void gateway_identity(const struct gateway *g, Mr__Identity *out);
 /* To a shard or the controller. */

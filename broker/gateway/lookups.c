@@ -113,10 +113,7 @@ void on_lookup(void *ctx, struct link *link, const void *header, struct body *bo
     info.durability = box->settings.durability;
     info.loads = loads_of(box);
     info.n_loads = box->partition_count;
-    /* an unconfirmed map may be outdated; then on_publish decides */
-    info.level = s->gateway->map.level;
-    if (!s->gateway->map.confirmed && info.level < LEVEL_JOBS && mailroom_level >= LEVEL_JOBS)
-        info.level = LEVEL_JOBS;
+    info.level = s->gateway->map.level > LEVEL_OLDEST ? s->gateway->map.level : LEVEL_OLDEST;
     /* at a limit, the order of publishing decides which messages stay */
     info.priorities = box->settings.max_messages || box->settings.max_bytes ? 0 : box->settings.priorities;
     if (routes_by_load(box) || link_level(link) < LEVEL_JOBS)

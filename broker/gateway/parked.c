@@ -7,8 +7,6 @@
  *
  * A reply that is late is a sign of overload, and retries would add to it. So the frames go on waiting, and
  * the reply counts even if later rounds have begun.
- *
- * Below LEVEL_JOBS, controllers cannot answer that, and a frame waits for SESSION_PARKED_US instead.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -52,9 +50,7 @@ static void move_to(struct parked *p, struct parked **list) {
 
 /* If this or is_overdue holds for a frame, it holds for all that arrived earlier. */
 static bool is_certain(const struct gateway *g, const struct parked *p) {
-    usec_t since = p->arrived > g->parked.confirmed_at ? p->arrived : g->parked.confirmed_at;
-    return g->map.confirmed && (g->map.level >= LEVEL_JOBS ? p->round <= g->parked.rounds_done
-                                                           : since + SESSION_PARKED_US <= loop_now(g->loop));
+    return g->map.confirmed && p->round <= g->parked.rounds_done;
 }
 
 static bool is_overdue(const struct gateway *g, const struct parked *p) {
@@ -149,10 +145,6 @@ void parked_mailbox_changed(struct gateway *g, const struct map_mailbox *box) {
 
 void parked_retry(struct gateway *g) {
     struct parked_frames *t = &g->parked;
-    if (!g->map.confirmed)
-        t->confirmed_at = 0;
-    else if (!t->confirmed_at)
-        t->confirmed_at = loop_now(g->loop);
     while (t->woken)
         unpark(g, t->woken, true);
     while (t->all && (is_certain(g, t->all) || is_overdue(g, t->all)))
@@ -167,7 +159,7 @@ void parked_forget_session(struct session *s) {
 void parked_turn(struct gateway *g) {
     struct parked_frames *t = &g->parked;
     Mr__Empty empty = MR__EMPTY__INIT;
-    if (!t->all || t->all->prev->round <= t->rounds_done || g->map.level < LEVEL_JOBS ||
+    if (!t->all || t->all->prev->round <= t->rounds_done || g->map.level < LEVEL_OLDEST ||
         !g->controller_link || loop_now(g->loop) < t->next_round_at)
         return;
     t->rounds_started++;

@@ -94,7 +94,7 @@ static void send_query(struct gateway *g, struct partition_query *q, const struc
         m.peek = q->kind == QUERY_PEEK ? &q->peek : NULL;
         m.touch = q->kind == QUERY_RESOLVE;
         e = frame_send_show_partition(l->link, &m, NULL, 0);
-        l->peeks += e == ERR_OK && m.peek && link_level(l->link) >= LEVEL_PARTITIONS;
+        l->peeks += e == ERR_OK && m.peek;
     } else {
         e = send_purge(q, p, l);
     }
@@ -185,17 +185,6 @@ static void on_query(struct session *s, const Mr__Request *m, enum query_kind ki
 }
 
 /* Older controllers and shards would ignore parts of such a request. */
-static bool needs_jobs(const Mr__Request *m) {
-    const Mr__Settings *given = m->what_case == MR__REQUEST__WHAT_MAILBOX_CREATE   ? m->mailbox_create->settings
-                                : m->what_case == MR__REQUEST__WHAT_MAILBOX_UPDATE ? m->mailbox_update->settings
-                                                                                   : NULL;
-    struct mailbox_settings settings;
-    if (m->what_case == MR__REQUEST__WHAT_MAILBOX_PEEK)
-        return m->mailbox_peek->scheduled || m->mailbox_peek->stored || m->mailbox_peek->whole;
-    return m->what_case == MR__REQUEST__WHAT_MAILBOX_PURGE_READY ||
-           (given && settings_read_message(given, &settings) && settings_level(&settings) >= LEVEL_JOBS);
-}
-
 /* A list cannot say that it may be outdated, so it waits until this node has caught up. For an export or a
  * declaration, the lease shows that the mailbox has not been deleted. */
 static bool needs_catch_up(const struct gateway *g, const Mr__Request *m) {
@@ -204,7 +193,7 @@ static bool needs_catch_up(const struct gateway *g, const Mr__Request *m) {
     case MR__REQUEST__WHAT_SUBSCRIPTION_LIST:
     case MR__REQUEST__WHAT_EXCHANGE_LIST:
     case MR__REQUEST__WHAT_USER_LIST:
-        return g->map.level >= LEVEL_JOBS;
+        return true;
     case MR__REQUEST__WHAT_MAILBOX_PEEK:
         return m->mailbox_peek->whole && routes_lease(g) <= loop_now(g->loop);
     case MR__REQUEST__WHAT_MAILBOX_RESOLVE:
@@ -221,13 +210,13 @@ void on_request(void *ctx, struct link *link, const void *header, struct body *b
     usec_t deadline =
         loop_now(s->gateway->loop) + (left < REQUEST_DEADLINE_MAX_US ? left : REQUEST_DEADLINE_MAX_US);
     char text[ERR_DETAIL_BYTES];
-    enum err code = needs_jobs(m) ? gateway_has_jobs(s->gateway, "this request or one of its settings", text) : ERR_OK;
+    enum err code = ERR_OK;
     if (m->expires && m->expires <= loop_now(s->gateway->loop) && !MUTATED(requests_never_expire)) {
         SEND(link, response, .request = m->request, .code = ERR_UNAVAILABLE, .text = (char *)TEXT_REQUEST_EXPIRED,
              .not_begun = true, .clock = loop_now(s->gateway->loop));
         return;
     }
-    if (!code && needs_catch_up(s->gateway, m)) {
+    if (needs_catch_up(s->gateway, m)) {
         snprintf(text, sizeof text, TEXT_CATCHING_UP);
         if (session_park(s, PARKED_ROUND, NULL, &code, text))
             return;

@@ -68,7 +68,7 @@ static const char *limit_error(const struct session *s, size_t size, enum err *c
 /* The leader need no longer remember a producer that has closed. Nothing depends on this frame. */
 static void producer_ended(struct session *s, const Mr__Publish *m, const struct map_partition *p) {
     struct shard_link *l = p ? shards_leader(s->gateway, p) : NULL;
-    if (l && link_level(l->link) >= LEVEL_JOBS && m->last_of.len == sizeof(struct producer_id) &&
+    if (l && m->last_of.len == sizeof(struct producer_id) &&
         rights_publish(s, m->exchange, p->mailbox->name, NULL) == ERR_OK)
         SEND(l->link, shard_publish, .partition = p->id, .ended_producer = m->last_of);
 }
@@ -105,8 +105,6 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
         snprintf(text, sizeof text, code == ERR_NOT_FOUND ? "mailbox or partition not found" : TEXT_CATCHING_UP);
     if (!p && session_park(s, m->mailbox_id, body, &code, text))
         return;
-    if (!code && body->data[BATCH_VERSION_AT] == BATCH_VERSION_ATTRIBUTES)
-        code = gateway_has_jobs(g, "delay, priority, ttl and id", text);
     if (code) {
         refuse(s, m->request, body, code, text, 0);
         return;

@@ -172,7 +172,7 @@ enum err rights_publish(const struct session *s, const char *exchange, const cha
 /* Release 0.1 asked for no right on the exchange. The bindings of its users go on working. */
 static bool binding_is_inherited(const struct session *s, const struct exchange_change *c) {
     const struct user *u = s->rights.user;
-    return !s->gateway->map.level || (c->action == EXCHANGE_BIND && exchanges_bound(&s->gateway->exchanges, c)) ||
+    return (c->action == EXCHANGE_BIND && exchanges_bound(&s->gateway->exchanges, c)) ||
            (u && u->before_jobs && exchange_is_built_in(c->exchange) && !route_prefix_size(c->exchange));
 }
 
@@ -259,7 +259,7 @@ void rights_show_settings(const struct map_mailbox *box, Mr__Settings *out) {
 static void declare_in_host(const struct map *map, char *name, Mr__Settings *settings) {
     const struct map_mailbox *box = map_find(map, name);
     char target[ROUTE_ADDRESS_BYTES], *queue = name + route_prefix_size(name);
-    if (queue != name && map->level >= LEVEL_JOBS && !settings->declared_name[0] &&
+    if (queue != name && !settings->declared_name[0] &&
         (!box || box->settings.declared_name[0]) && route_default_target(name, queue, target) &&
         !route_is_address(target))
         settings->declared_name = queue;

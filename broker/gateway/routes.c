@@ -286,7 +286,7 @@ void routes_follow_news(struct gateway *g, struct link *link, const Mr__Map *m, 
 }
 
 void routes_follow_map(struct gateway *g, const Mr__Map *m) {
-    bool first = !g->routes_current && g->map.confirmed && g->map.level >= LEVEL_JOBS;
+    bool first = !g->routes_current && g->map.confirmed;
     if (m->exchanges.len && !take_table(g, decoder_of(m->exchanges.data, m->exchanges.len)))
         log_error("cluster map: the table of exchanges is malformed, the previous one stays in use");
     bool resumed = renew(g, m->lease_until);
@@ -338,8 +338,6 @@ static struct route_client *router_new(struct session *s) {
     view_rights_changed(&r->view);
     if (r->older)
         DL_APPEND(s->gateway->routes.older, r);
-    if (s->gateway->map.level < LEVEL_JOBS) /* until the cluster is upgraded */
-        tell_to_poll(r);
     return r;
 }
 

@@ -71,7 +71,7 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
     struct shard_link *l = ctx, *other;
     struct gateway *g = l->gateway;
     const Mr__Welcome *m = header;
-    struct hello ours = hello_ours();
+    struct hello ours = hello_of_nodes();
     struct hello_agreed agreed;
     if (!security_vouches(link, m->identity) || hello_welcomed(link, &ours, m, &agreed) != ERR_OK)
         return;

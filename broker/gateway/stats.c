@@ -267,8 +267,7 @@ static void send_shows(struct gateway *g, struct stats_request *r) {
     r->shards = xrealloc(r->shards, (count + 1) * sizeof *r->shards);
     r->count = 0;
     DL_FOREACH(g->shards, l) {
-        if (l->link && link_is_open(l->link) && link_level(l->link) >= LEVEL_PARTITIONS &&
-            (!r->node[0] || strcmp(l->node, r->node) == 0))
+        if (l->link && link_is_open(l->link) && (!r->node[0] || strcmp(l->node, r->node) == 0))
             r->shards[r->count++] = (struct stats_shard){l->owner, QUERY_WAITING};
     }
     r->left = r->count;

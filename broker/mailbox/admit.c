@@ -157,10 +157,6 @@ static bool some_too_large(const struct dispatcher *d, const struct admitted *a,
 enum err admit(struct dispatcher *d, struct admitted *a, uint64_t last, const char **text) {
     if (a->header.version == BATCH_VERSION)
         return ERR_OK;
-    if (!has_level(d, LEVEL_JOBS)) {
-        *text = "delays, priorities, ids and a message's own ttl need release 0.2 on all nodes";
-        return d->mailbox->usable_level ? ERR_VERSION : ERR_UNAVAILABLE;
-    }
     if (a->header.flags & BATCH_FLAG_ANY_ID && !has_level(d, LEVEL_SAFETY)) {
         *text = "the partition has not been upgraded yet"; /* clients send it only when the cluster is */
         return ERR_UNAVAILABLE;

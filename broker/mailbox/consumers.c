@@ -36,11 +36,6 @@ static bool in_partition_0(const struct queue *q) {
     return q->dispatcher->mailbox->options.partition == 0;
 }
 
-/* Earlier releases do not forward the choice of the active consumer. */
-static bool level_reached(const struct dispatcher *d) {
-    return has_level(d, LEVEL_PARTITIONS);
-}
-
 /* Exclusive: only the first consumer gets messages. Other partitions wait until partition 0 has chosen it. */
 bool consumer_served(const struct consumer *c) {
     const struct queue *q = c->queue;
@@ -48,8 +43,7 @@ bool consumer_served(const struct consumer *c) {
         return c->drains > 0;
     if (!exclusive(q) || (MUTATED(exclusive_forgotten) && q->subscription->returned.total))
         return true;
-    return q->attached == c &&
-           (in_partition_0(q) || c->choice || MUTATED(choice_not_awaited) || !level_reached(q->dispatcher));
+    return q->attached == c && (in_partition_0(q) || c->choice || MUTATED(choice_not_awaited));
 }
 
 static bool is_lost(const struct consumer *c) {
@@ -152,7 +146,7 @@ static bool pass_on(struct queue *q) {
 /* The standby starts when the other leases of the active consumer have ended too. */
 void consumer_stalled(struct consumer *c) {
     struct queue *q = c->queue;
-    if (!exclusive(q) || q->attached != c || !c->choice || !has_level(q->dispatcher, LEVEL_PARTITIONS))
+    if (!exclusive(q) || q->attached != c || !c->choice)
         return;
     if (!in_partition_0(q))
         effect_active(c, MAILBOX_STALLED);

@@ -7,7 +7,8 @@
  *                        in the log: a retry that is routed anew could pass as a duplicate and be lost
  *   DEAD_LETTER_DONE     every target has stored them
  *
- * Below LEVEL_JOBS, one DEAD_LETTER_STARTED entry for each message takes the place of the first two.
+ * Below LEVEL_JOBS, one DEAD_LETTER_STARTED entry for each message takes the place of the first two. Only
+ * tests lead at such a level, to write the logs of release 0.1 that this one must continue.
  *
  * lanes.c sends the intents and ends them.
  */

@@ -196,7 +196,6 @@ void mailbox_lead(struct mailbox *m, uint64_t epoch, const uint64_t *gateways, s
                              .letters.timer.kind = TIMER_DEAD_LETTERS,
                              .proposed_number = m->ledger.schedule.numbered,
                              .filling = true};
-    mailbox_use_level(m, 0);
     clocks_copy(&d->clocks, m->ledger.clocks);
     lifetime_start(d);
     d->gateways = xmalloc((gateways_count + 1) * sizeof *gateways);
@@ -477,7 +476,6 @@ void mailbox_settings(struct mailbox *m, const struct mailbox_settings *settings
     d->fx = fx;
     bool expires = d->latest_settings.expires != settings->expires;
     d->latest_settings = *settings;
-    mailbox_use_level(m, 0);
     if (expires)
         lifetime_changed(d);
     dead_letters_retry(d);

@@ -452,7 +452,6 @@ void drains_answer(struct queue *q); /* after a dispatch */
 void holder_record(struct consumer *c); /* proposes its HOLDER entry, unless the log is up to date */
 void holder_committed(struct dispatcher *d, const struct entry *e);
 void holder_end(struct consumer *c); /* after its leases have ended */
-void holders_record_all(struct dispatcher *d); /* of the messages that were delivered at an earlier level */
 void holders_sweep(struct queue *q); /* after all inherited messages have returned */
 void holders_save(const struct queue *q, struct subscription *s); /* durability none: into the ledger */
 void holders_forget(struct subscription *s);                      /* durability none: after they are awaited */

@@ -38,13 +38,6 @@ void holder_record(struct consumer *c) {
         propose_holder(d, (struct entry_holder){true, c->queue->id, c->id, c->place.connection, roles}) + 1;
 }
 
-void holders_record_all(struct dispatcher *d) {
-    for (size_t i = 0; i < d->queues_count; i++)
-        for (struct consumer *c = d->queues[i]->consumers; c; c = c->hh.next)
-            if (c->unsettled)
-                holder_record(c);
-}
-
 void holder_committed(struct dispatcher *d, const struct entry *e) {
     struct entry_holder h = entry_read_holder(e);
     const struct subscription *s = ledger_subscription_by_id(d->ledger, h.subscription);

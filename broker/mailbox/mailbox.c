@@ -111,7 +111,6 @@ bool mailbox_restore(struct mailbox *m, struct decoder *d) {
     return true;
 }
 
-/* Settings of a level prove that the cluster has it, even if this shard has not heard of it yet. */
 void mailbox_use_level(struct mailbox *m, uint32_t level) {
     struct dispatcher *d = m->dispatcher;
     if (d && m->usable_level < LEVEL_SAFETY && level >= LEVEL_SAFETY)
@@ -119,9 +118,6 @@ void mailbox_use_level(struct mailbox *m, uint32_t level) {
             d->work = d->queues[i]->dirty = true;
     if (level > m->usable_level)
         m->usable_level = level;
-    if (m->usable_level < LEVEL_JOBS && m->dispatcher &&
-        settings_level(&m->dispatcher->latest_settings) >= LEVEL_JOBS)
-        m->usable_level = LEVEL_JOBS;
 }
 
 void mailbox_doubt_log(struct mailbox *m, bool doubts) {

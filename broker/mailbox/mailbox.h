@@ -322,7 +322,7 @@ void mailbox_doubt_log(struct mailbox *m, bool doubts);
  * dispatcher with all consumers is freed. */
 void mailbox_unlead(struct mailbox *m, struct mailbox_effects *fx);
 bool mailbox_leading(const struct mailbox *m);
-/* All nodes have this release level. The leader writes it to the log before its next proposal. */
+/* All nodes have this release level, at least LEVEL_OLDEST. The leader writes it to the log before its next proposal. */
 void mailbox_use_level(struct mailbox *m, uint32_t level);
 struct mailbox_pressure {
     bool disk_full, memory_full; /* of any replica */

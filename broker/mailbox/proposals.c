@@ -36,14 +36,11 @@ uint64_t propose(struct dispatcher *d, struct proposal p, struct body *body) {
     uint32_t level = d->mailbox->usable_level;
     /* A new release level is written only before another entry, so that idle partitions write nothing after
      * an upgrade. */
-    if (level >= LEVEL_PARTITIONS && level > d->proposed_level) {
+    if (level > d->proposed_level) {
         struct encoder e = {0};
-        bool had_holders = d->proposed_level >= LEVEL_PARTITIONS;
         d->proposed_level = level;
         encode_varint(&e, level);
         propose(d, (struct proposal){.type = ENTRY_LEVEL}, encoder_body(&e));
-        if (!had_holders)
-            holders_record_all(d);
     }
     if (p.type == ENTRY_BATCH)
         clocks_propose(d);

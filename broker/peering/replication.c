@@ -190,15 +190,12 @@ static struct history_mark mark_of(const Mr__HistoryMark *m) {
     return m ? (struct history_mark){m->start, m->random, m->step} : (struct history_mark){0};
 }
 
-bool marks_ask(struct link *link, const struct rlogs *s, member_t peer) {
+void marks_ask(struct link *link, const struct rlogs *s, member_t peer) {
     Mr__HistoryMark yours = message_of(history_of(s, peer));
     Mr__History m = MR__HISTORY__INIT;
     m.asks = true;
     m.yours = &yours;
-    if (link_level(link) < LEVEL_JOBS)
-        return false;
     frame_send_history(link, &m, NULL, 0);
-    return true;
 }
 
 void marks_tell(struct link *link, const struct rlogs *s, bool set_back) {

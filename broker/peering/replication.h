@@ -41,8 +41,8 @@ bool replication_read_set(const Mr__Set *in, struct replica_set *out);
     "this node's data is older than another node remembers it: the disk was set back. Its replicas count "    \
     "toward no majority until they have caught up"
 
-/* The first frame of a link. False: the peer has an earlier release, and will not ask either. */
-bool marks_ask(struct link *link, const struct rlogs *s, member_t peer);
+/* The first frame of a link. */
+void marks_ask(struct link *link, const struct rlogs *s, member_t peer);
 /* Only after the peer has asked on this link, because it forgets the mark that it had. */
 void marks_tell(struct link *link, const struct rlogs *s, bool set_back);
 /* True: see history_check. */

@@ -26,7 +26,7 @@ struct link_options links_options(const struct shard_process *p) {
 }
 
 struct hello links_hello(void) {
-    struct hello h = hello_ours();
+    struct hello h = hello_of_nodes();
     h.frame_bytes_max = FRAME_BYTES_DEFAULT;
     return h;
 }

@@ -32,8 +32,8 @@
  * 4. Test both formats. The simulator (--theme releases) and tests/cluster/upgrade_test.c run
  *    clusters of mixed levels.
  *
- * LEVEL_PARTITIONS has examples: an entry type and a checkpoint's field (mailbox/), and the frames
- * LEVEL (controller/core/shards.c) and SHOW_LED (gateway/stats.c).
+ * LEVEL_SAFETY has examples: the entry CLOCK and its field in checkpoints (mailbox/), and the news of
+ * exchanges (controller/core/exchanges.c). In a cluster of two releases, refuse a new feature; never imitate it.
  */
 #ifndef MAILROOM_BASE_LEVEL_H
 #define MAILROOM_BASE_LEVEL_H
@@ -45,8 +45,13 @@ enum {
                              new nodes replace removed ones */
     LEVEL_JOBS = 4,       /* release 0.2.0: attributes of messages, the schedule, lifetimes, pushed exchanges */
     LEVEL_SAFETY = 5,     /* release 0.3.0: ids of requests, leases on exchanges, log time, origins of dead letters */
-    RELEASE_LEVEL = LEVEL_SAFETY
+    RELEASE_LEVEL = LEVEL_SAFETY,
+    /* The lowest level of a node that may run beside this release. Data and clients of all levels work. A
+     * cluster with older data does nothing until its controllers have committed this level. */
+    LEVEL_OLDEST = LEVEL_JOBS
 };
+
+#define TEXT_OLDEST_ADVICE "upgrade all nodes to 0.2.0 first, or stop all nodes and start them with this release"
 
 /* The level of this process: RELEASE_LEVEL, unless a test simulates an earlier release. */
 extern unsigned mailroom_level;

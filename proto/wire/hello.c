@@ -12,6 +12,12 @@ struct hello hello_ours(void) {
         .version_min = LEVEL_FIRST, .version_max = mailroom_level, .frame_bytes_max = FRAME_BYTES_DEFAULT};
 }
 
+struct hello hello_of_nodes(void) {
+    struct hello h = hello_ours();
+    h.version_min = LEVEL_OLDEST;
+    return h;
+}
+
 enum err hello_agree(const struct hello *ours, const struct hello *theirs, struct hello_agreed *out,
                      struct err_detail *detail) {
     if (theirs->version_min == 0 || theirs->version_min > theirs->version_max)

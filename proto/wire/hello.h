@@ -40,6 +40,7 @@ enum {
 
 /* What this binary supports. */
 struct hello hello_ours(void);
+struct hello hello_of_nodes(void); /* for links between the processes of a cluster */
 
 /* Find the highest common version, the common features and the frame limits. ERR_VERSION: no common
  * version. ERR_INVALID: not a range, or a frame limit below HELLO_FRAME_BYTES_MIN. */

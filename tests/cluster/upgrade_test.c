@@ -188,22 +188,18 @@ static void use_mailbox(unsigned rounds) {
 Test(upgrade, a_node_can_return_to_the_earlier_release_until_all_are_upgraded) {
     begin(3, "EARLIER");
     load = load_begin(c, "--partitions 6");
-    SHELL(c, 0, "mailroom mailbox create small --replicas 1");
     SHELL(c, 0, "mailroom mailbox create rejected");
     SHELL(c, 0, "mailroom mailbox create mixed --partitions 3 --dead-letter rejected");
     use_mailbox(1);
     SHELL(c, 0, "mailroom node upgrade n1 --binary next");
     SHELL(c, 0, "mailroom node upgrade n2 --binary next");
-    SHELL(c, 1, "mailroom mailbox update small --replicas 3");
-    EXPECT_ERROR("all nodes must be upgraded first");
-    SHELL(c, 1, "mailroom node remove n3");
-    EXPECT_ERROR("all nodes must be upgraded first");
+    SHELL(c, 0, "grep -c '^4 ' n1/level n2/level");
     use_mailbox(2);
     SHELL(c, 0, "mailroom node upgrade n1 --binary earlier");
     use_mailbox(3);
     SHELL(c, 0, "mailroom node upgrade n1 --binary next");
     SHELL(c, 0, "mailroom node upgrade n3 --binary next");
-    UNTIL(c, shell(c, "mailroom mailbox update small --replicas 3") == 0); /* the new feature */
+    UNTIL(c, shell(c, "test $(cat n?/level | grep -c '^5 ') = 3") == 0);
     use_mailbox(4);
     SHELL(c, 1, "grep -h 'needs release level\\|unexpected frame' n*.log");
     SHELL(c, 1, "mailroom node upgrade n1 --binary earlier");
@@ -237,6 +233,7 @@ Test(upgrade, a_rolling_restart_fails_no_call) {
     begin(3, "MAILROOMD");
     load = load_begin(c, "--partitions 6");
     for (int i = 0; i < 3; i++) {
+        UNTIL(c, shell(c, "grep -q 'caught up with the cluster' n%d.log", i + 1) == 0);
         int64_t start = clock_ms();
         node_kill(c, i, SIGTERM); /* must exit 0 */
         int64_t took = clock_ms() - start;

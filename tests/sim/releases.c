@@ -38,7 +38,7 @@ void releases_draw(struct sim *s) {
     s->releases.state = s->seed ^ 0xA24BAED4963EE407u;
     if (w->theme > THEME_big || !(sim_chance(&s->releases, MIXED_OF_10000) || forced))
         return;
-    w->older_level = LEVEL_FIRST + (uint32_t)rng_below(&s->releases, RELEASE_LEVEL - LEVEL_FIRST);
+    w->older_level = LEVEL_OLDEST + (uint32_t)rng_below(&s->releases, RELEASE_LEVEL - LEVEL_OLDEST);
     w->stays_mixed = sim_chance(&s->releases, STAY_OF_10000);
     w->interval[FAULT_upgrade] =
         sim_between(&s->releases, w->faults_duration / 16, w->faults_duration / s->nodes_count);

@@ -12,7 +12,6 @@ import pika
 from pika import spec
 from pika.exceptions import AMQPError, ChannelClosedByBroker, ConnectionClosedByBroker, NackError, UnroutableError
 
-import earlier
 import harness
 
 DLX, DLK, TTL = 'x-dead-letter-exchange', 'x-dead-letter-routing-key', 'x-message-ttl'
@@ -640,45 +639,6 @@ class WithUsers(Clients):
         self.ch = self.connect()
         for queue in queues:
             self.holds(queue, 'job')
-
-
-class MixedReleases(Clients):
-    """Only the node of `ch` is upgraded. What release 0.1 accepted keeps working."""
-
-    @classmethod
-    def setUpClass(cls):
-        earlier.V0_1.build()
-        cls.cluster = cls.enterClassContext(harness.Cluster(3, CONFIG, program=earlier.V0_1.mailroomd, start=False))
-        cls.cluster.nodes[0].program = harness.MAILROOMD
-        cls.cluster.start()
-
-    def test_queues_with_leaders_of_both_releases(self):
-        dead, exchange = self.queue(), self.exchange('topic')
-        for _ in range(3):
-            queue = self.queue({**QUORUM, DLX: '', DLK: dead, 'x-expires': 60000}, self.fresh() + '@host')
-            self.ch.queue_bind(queue, exchange, queue, {'unused': 1})
-            self.send(queue, 'a', to=exchange, on=self.ch, priority=3, expiration='60000')
-            self.send(queue, 'b', 'c')
-            self.reject(queue)
-            self.holds(dead, 'a', on=self.far)
-            self.assertEqual(self.get(queue, auto_ack=True)[2], b'b')
-            self.until(lambda: self.ch.queue_purge(queue).method.message_count == 1)
-            self.holds(queue)
-        self.ch.exchange_delete(self.exchange(), if_unused=True)
-        self.refused(406, self.queue, {'x-max-priority': 5})
-
-    def test_temporary_queues(self):
-        queues = [self.queue(name='', durable=False, exclusive=True), self.queue(durable=False, auto_delete=True)]
-        replies = self.listen(REPLY_TO, auto_ack=True)
-        for queue in queues:
-            got = self.listen(queue, arguments={'x-priority': 1})
-            self.send(queue, 'question', on=self.ch, reply_to=REPLY_TO)
-            address = self.until(lambda: got)[0][1].reply_to
-            self.send(address, 'reply')
-        self.until(lambda: len(replies) == 2)
-        self.ch.connection.close()
-        for queue in *queues, address:
-            self.gone(queue)
 
 
 if __name__ == '__main__':

@@ -225,9 +225,9 @@ class Generations(harness.Case):
         node.cli('node upgrade n1 --binary next')
         self.assertEqual([p['version'] for p in old_processes(node)], ['0.0.9'])
         node.cli('mailbox create plain')
-        self.assertRegex(node.cli('mailbox create urgent --priorities 3', check=False).stderr, 'upgrade')
+        self.assertEqual((node.data / 'level').read_text().split()[0], '4')
         channel.connection.close()
-        until(lambda: node.cli('mailbox create urgent --priorities 3'), 'the new features')
+        until(lambda: (node.data / 'level').read_text().split()[0] == '5', 'the new release level')
 
 
 if __name__ == '__main__':

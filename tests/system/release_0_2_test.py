@@ -3,8 +3,10 @@
 
 import json
 import shutil
+import signal
 
 import pika
+import proton
 
 import earlier
 import harness
@@ -45,7 +47,7 @@ QUORUM = {'x-queue-type': 'quorum', 'x-delivery-limit': 4, 'x-max-length': 50, '
           'x-single-active-consumer': True, 'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': 'tot@shop'}
 
 
-class Release(release_test.Release):
+class Release(release_test.Data):
     release = earlier.V0_2
 
     def exported(self, cluster, **how):
@@ -101,6 +103,54 @@ class Release(release_test.Release):
                              'publish pass x --exchange front --id a --delay 1ms', 'mailbox export passing',
                              'mailbox purge passing', 'mailbox delete passing'):
                     through.cli(line, **how)
+
+    def use_amqp_1_0(self, node):
+        connection = node.proton()
+        replies = connection.create_receiver(None, dynamic=True)
+        connection.create_sender(replies.remote_source.address).send(proton.Message('x', priority=7, ttl=3600))
+        replies.drain(5)
+        connection.wait(lambda: not replies.credit)
+        self.assertEqual(replies.receive().priority, 7)
+        connection.close()
+        harness.until(lambda: 'reply.' not in node.cli('mailbox list').stdout, 'the end of the dynamic node')
+
+    def test_three_nodes_upgrade_under_load(self):
+        cluster = self.old_cluster(3)
+        self.store(cluster)
+        loads = {name: cluster.background(f'bench both {name} --partitions 3 --rate 40 --verify', program=program)
+                 for name, program in (('old', self.release.mailroom), ('new', harness.MAILROOM))}
+
+        def acked(name):
+            return sum(s['acked'] for p in cluster.json('mailbox show', name)['partitions'] for s in p['subscriptions'])
+        for node in cluster.nodes:
+            for name in loads:
+                before = harness.until(lambda: acked(name), 'the load')
+                harness.until(lambda: acked(name) > before, 'more load')
+            self.before_upgrade(cluster, node)
+            cluster.cli('node upgrade --binary next', node.name, **self.old)
+            node.program = harness.MAILROOMD
+            self.publish(node, node.name)
+            self.use_amqp_1_0(node)
+        self.wait_for_new_features(cluster)
+        for load in loads.values():
+            load.send_signal(signal.SIGINT)
+            result = json.loads(load.communicate(timeout=harness.PATIENCE)[0])
+            self.assertEqual((result['failed'], result['lost'], result['duplicates']), (0, 0, 0))
+            self.assertEqual(result['delivered'], result['receipted'])
+        cluster.restart()
+        self.read_back(cluster, ['before', 'n1', 'n2', 'n3'])
+
+    def test_a_node_can_go_back_until_all_are_upgraded(self):
+        cluster = self.old_cluster(3)
+        for node in cluster.nodes[:2]:
+            node.program = harness.MAILROOMD
+        cluster.restart()
+        self.store(cluster)
+        for node in cluster.nodes:
+            node.stop()
+            node.program = self.release.mailroomd
+        cluster.start()
+        self.read_back(cluster, ['before'])
 
     def read_back(self, cluster, routed):
         self.assertEqual(self.exported(cluster, **self.old), self.messages)

@@ -1,16 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Release 0.1.0 keeps working: its data, its clusters during an upgrade, its programs and its command line.
+"""Release 0.1.0 keeps working: its data, its programs and its command line.
 
-release_0_2_test.py runs the same tests for 0.2.0.
+release_0_2_test.py runs most of these tests for 0.2.0.
 """
 
-import json
 import re
 import shutil
-import signal
 
 import pika
-import proton
 
 import earlier
 import harness
@@ -50,7 +47,7 @@ class Case(harness.Case):
         super().setUpClass()
 
 
-class Release(Case):
+class Data(Case):
     def old_cluster(self, count):
         cluster = self.start(count, tls=True, program=self.release.mailroomd, start=False,
                              config=lambda node: {'upgrade_from': node.cluster.folder, 'failure': {'timeout': '3s'}})
@@ -90,16 +87,6 @@ class Release(Case):
             channel.confirm_delivery()
             channel.basic_publish('shop.events', 'order.new', body, pika.BasicProperties(**PROPERTIES), mandatory=True)
 
-    def use_amqp_1_0(self, node):
-        connection = node.proton()
-        replies = connection.create_receiver(None, dynamic=True)
-        connection.create_sender(replies.remote_source.address).send(proton.Message('x', priority=7, ttl=3600))
-        replies.drain(5)
-        connection.wait(lambda: not replies.credit)
-        self.assertEqual(replies.receive().priority, 7)
-        connection.close()
-        harness.until(lambda: 'reply.' not in node.cli('mailbox list').stdout, 'the end of the dynamic node')
-
     def read_back(self, cluster, routed):
         self.assertEqual(self.describe(cluster), self.definitions)
         self.assertEqual(bodies(cluster.consume('dead', 1)), ['100'])
@@ -125,49 +112,6 @@ class Release(Case):
             harness.until(lambda: (node.data / 'level').read_text().split()[0] == LEVEL, 'the new release level')
         harness.until(lambda: cluster.cli('mailbox create urgent --priorities 3'), 'the new features')
 
-    def before_upgrade(self, cluster, node):
-        for through in (cluster['n1'], cluster['n3']):
-            for line in ('mailbox create urgent --priorities 3', 'publish orders --delay 1ms early'):
-                self.assertRegex(through.cli(line, check=False).stderr, 'release|upgrade', f'{through}: {line}')
-
-    def test_three_nodes_upgrade_under_load(self):
-        cluster = self.old_cluster(3)
-        self.store(cluster)
-        loads = {name: cluster.background(f'bench both {name} --partitions 3 --rate 40 --verify', program=program)
-                 for name, program in (('old', self.release.mailroom), ('new', harness.MAILROOM))}
-
-        def acked(name):
-            return sum(s['acked'] for p in cluster.json('mailbox show', name)['partitions'] for s in p['subscriptions'])
-        for node in cluster.nodes:
-            for name in loads:
-                before = harness.until(lambda: acked(name), 'the load')
-                harness.until(lambda: acked(name) > before, 'more load')
-            self.before_upgrade(cluster, node)
-            cluster.cli('node upgrade --binary next', node.name, **self.old)
-            node.program = harness.MAILROOMD
-            self.publish(node, node.name)
-            self.use_amqp_1_0(node)
-        self.wait_for_new_features(cluster)
-        for load in loads.values():
-            load.send_signal(signal.SIGINT)
-            result = json.loads(load.communicate(timeout=harness.PATIENCE)[0])
-            self.assertEqual((result['failed'], result['lost'], result['duplicates']), (0, 0, 0))
-            self.assertEqual(result['delivered'], result['receipted'])
-        cluster.restart()
-        self.read_back(cluster, ['before', 'n1', 'n2', 'n3'])
-
-    def test_a_node_can_go_back_until_all_are_upgraded(self):
-        cluster = self.old_cluster(3)
-        for node in cluster.nodes[:2]:
-            node.program = harness.MAILROOMD
-        cluster.restart()
-        self.store(cluster)
-        for node in cluster.nodes:
-            node.stop()
-            node.program = self.release.mailroomd
-        cluster.start()
-        self.read_back(cluster, ['before'])
-
     def test_data_of_a_killed_node_opens(self):
         cluster = self.old_cluster(1)
         node = cluster['n1']
@@ -186,6 +130,37 @@ class Release(Case):
         node.start(wait=False)
         self.assertNotEqual(node.process.wait(harness.PATIENCE), 0)
         self.assertIn('too old for data folder', node.log())
+
+
+class Cluster(Data):
+    test_data_of_a_killed_node_opens = None
+
+    def test_a_rolling_upgrade_is_refused_and_a_stop_of_all_works(self):
+        advice = 'upgrade all nodes to 0.2.0 first, or stop all nodes'
+        cluster = self.old_cluster(3)
+        self.store(cluster)
+        node = cluster['n1']
+        refusal = cluster.cli('node upgrade --binary next n1', check=False, **self.old).stderr
+        self.assertRegex(refusal, 'nothing has changed.*upgrade all nodes to 0.2.0 first')
+        node.stop()
+        node.program = harness.MAILROOMD
+        node.start(wait=False)
+        self.assertEqual(node.process.wait(harness.PATIENCE), 78)
+        self.assertIn(advice, node.log())
+        node.program = self.release.mailroomd
+        cluster.start()
+        self.publish(node, 'between')
+
+        for node in cluster.nodes:
+            node.stop()
+            node.program = harness.MAILROOMD
+        for node in cluster.nodes[:2]:
+            node.start(wait=False)
+        cluster.wait()
+        self.publish(cluster['n2'], 'with two')
+        cluster.start()
+        self.wait_for_new_features(cluster)
+        self.read_back(cluster, ['before', 'between', 'with two'])
 
 
 class Programs(Case):

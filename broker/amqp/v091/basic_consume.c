@@ -112,7 +112,7 @@ void subscriber_retire(struct subscriber *k) {
     struct channel *ch = k->channel;
     struct connection *c = ch->all->connection;
     if (ch->reply_to && strcmp(ch->reply_to->name, k->queue) == 0) {
-        owned_queue_release(c, ch->reply_to);
+        owned_queue_release(ch->reply_to);
         ch->reply_to = NULL;
     }
     if (k->gets && k->fetching)
@@ -261,11 +261,6 @@ static void run_open(struct call *call) {
     o->options.owner = q->owned ? q->owned->temporary : NULL;
     int code = mr_consumer_open(call->client, q->mailbox, &o->options, MR_TIMEOUT_DEFAULT,
                                 &o->subscriber.consumer, &call->error);
-    if (code == MR_EVERSION && o->options.priority) { /* release 0.1 ignores it */
-        o->options.priority = 0;
-        code = mr_consumer_open(call->client, q->mailbox, &o->options, MR_TIMEOUT_DEFAULT,
-                                &o->subscriber.consumer, &call->error);
-    }
     if (code == MR_ENOTFOUND && !q->settings.no_default)
         call_not_found(call, "queue", q->name);
     else if (code == MR_EINUSE)
@@ -277,7 +272,7 @@ static void release_opening(struct call *call) {
     struct opening *o = (struct opening *)call;
     mr_consumer_close_async(o->subscriber.consumer);
     if (o->for_replies)
-        owned_queue_release(call->all->connection, o->queue.owned);
+        owned_queue_release(o->queue.owned);
 }
 
 static void on_opened(struct channel *ch, struct call *call) {

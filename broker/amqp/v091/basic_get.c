@@ -3,12 +3,8 @@
 #include <string.h>
 
 #include "amqp/v091/mailboxes.h"
-#include "base/xalloc.h"
 
-enum {
-    GETTERS_MAX = 64,     /* that a channel keeps */
-    CREDIT_WAIT_MS = 1000 /* another consumer may have taken the message */
-};
+enum { GETTERS_MAX = 64 }; /* that a channel keeps */
 
 static void answer(struct subscriber *k, mr_message *message, uint64_t left) {
     amqp_basic_get_empty_t empty = {0};
@@ -17,59 +13,6 @@ static void answer(struct subscriber *k, mr_message *message, uint64_t left) {
     else
         channel_send(k->channel, AMQP_BASIC_GET_EMPTY_METHOD, &empty);
 }
-
-/* ---- nodes of release 0.1 cannot fetch: count the messages, then give credit for one ---- */
-
-struct credited_get {
-    struct call call;
-    struct queue_mailbox queue;
-    struct queue_counts counts;
-    struct subscriber *subscriber;
-    mr_consumer *consumer; /* taken from it, because the channel may end meanwhile */
-    uint32_t credit;
-    mr_message *message;
-};
-
-static void run_credited(struct call *call) {
-    struct credited_get *g = (struct credited_get *)call;
-    if (!queue_open(call, &g->queue) || !queue_count(call, &g->queue, &g->counts) || !g->counts.ready)
-        return;
-    mr_consumer_flush(g->consumer, MR_TIMEOUT_DEFAULT, NULL);
-    mr_consumer_credit(g->consumer, g->credit, NULL);
-    mr_consumer_next(g->consumer, CREDIT_WAIT_MS, &g->message, NULL);
-    mr_consumer_credit(g->consumer, MR_CREDIT_NONE, NULL);
-    g->counts.ready--;
-}
-
-static void on_credited(struct channel *ch, struct call *call) {
-    struct credited_get *g = (struct credited_get *)call;
-    (void)ch;
-    g->subscriber->consumer = g->consumer;
-    answer(g->subscriber, g->message, g->counts.ready);
-    call->release = NULL;
-}
-
-static void release_credited(struct call *call) {
-    struct credited_get *g = (struct credited_get *)call;
-    mr_message_free(g->message);
-    mr_consumer_close_async(g->consumer);
-}
-
-static void get_with_credit(struct subscriber *k) {
-    struct credited_get *g = xcalloc(1, sizeof *g);
-    g->call = (struct call){.method = AMQP_BASIC_GET_METHOD,
-                            .run = run_credited,
-                            .reply = on_credited,
-                            .release = release_credited};
-    memcpy(g->queue.name, k->queue, sizeof k->queue);
-    g->subscriber = k;
-    g->consumer = k->consumer;
-    g->credit = k->unacked + 1;
-    k->consumer = NULL;
-    call_start(k->channel->all, k->channel, &g->call);
-}
-
-/* ---- fetching ---- */
 
 static void on_fetched(struct subscriber *k, uint64_t ready, const mr_error *error) {
     struct channel *ch = k->channel;
@@ -83,8 +26,6 @@ static void on_fetched(struct subscriber *k, uint64_t ready, const mr_error *err
     } else if (k->reused && (error->code == MR_ENOTFOUND || mr_consumer_error(k->consumer, NULL) != MR_OK)) {
         subscriber_open_for_get(ch, k->queue, k->no_ack); /* the name may stand for a new queue */
         subscriber_retire(k);
-    } else if (error->code == MR_EVERSION) {
-        get_with_credit(k);
     } else {
         channel_refuse(ch, AMQP_BASIC_GET_METHOD, error);
     }

@@ -107,8 +107,7 @@ struct channel {
 /* A queue that ends with its connection. */
 struct owned_queue {
     struct owned_queue *next;
-    mr_temporary *temporary; /* NULL: the cluster still has nodes of release 0.1; this process deletes it */
-    bool shared;             /* in that case: only if it has no consumers */
+    mr_temporary *temporary;
     char name[CHANNEL_TEXT_BYTES], mailbox[MR_NAME_BYTES_MAX + 1];
 };
 

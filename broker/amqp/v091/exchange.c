@@ -83,23 +83,10 @@ static void run_declare(struct call *call) {
     }
 }
 
-/* Nodes of release 0.1 cannot check and delete in one step. */
-static int delete_unused(mr_client *client, const char *name, mr_error *error) {
-    const mr_exchange_list *list;
-    if (mr_exchange_delete_unused(client, name, MR_TIMEOUT_DEFAULT, error) != MR_EVERSION ||
-        mr_exchanges(client, 0, MR_TIMEOUT_DEFAULT, &list, error) != MR_OK)
-        return error->code;
-    const mr_exchange *exchange = find(list, name);
-    bool used = exchange && exchange->bindings_count;
-    mr_info_free(list);
-    return used ? MR_EEXISTS : mr_exchange_delete(client, name, MR_TIMEOUT_DEFAULT, error);
-}
-
 static void run_delete(struct call *call) {
     struct change *x = (struct change *)call;
-    int code = x->if_unused
-                   ? delete_unused(call->client, x->exchange.stored, &call->error)
-                   : mr_exchange_delete(call->client, x->exchange.stored, MR_TIMEOUT_DEFAULT, &call->error);
+    int code = (x->if_unused ? mr_exchange_delete_unused : mr_exchange_delete)(call->client, x->exchange.stored,
+                                                                               MR_TIMEOUT_DEFAULT, &call->error);
     if (code == MR_ENOTFOUND) /* deleting is idempotent, like in RabbitMQ */
         call->error.code = MR_OK;
     else if (code == MR_EEXISTS)

@@ -9,7 +9,6 @@
 
 #include <utlist.h>
 
-#include "amqp/arguments.h"
 #include "base/check.h"
 #include "base/log.h"
 #include "base/xalloc.h"
@@ -43,7 +42,7 @@ void queue_forget(struct call *call, struct queue_mailbox *q) {
 static struct owned_queue *owned_find(struct channels *a, const char *mailbox) {
     struct owned_queue *owned, *next, *found = NULL;
     LL_FOREACH_SAFE(a->owned, owned, next) {
-        if (owned->temporary && mr_temporary_error(owned->temporary, NULL) != MR_OK)
+        if (mr_temporary_error(owned->temporary, NULL) != MR_OK)
             owned_forget(a, owned);
         else if (strcmp(owned->mailbox, mailbox) == 0)
             found = owned;
@@ -92,11 +91,10 @@ bool queue_open(struct call *call, struct queue_mailbox *q) {
     return q->exists;
 }
 
-static bool count(mr_client *client, const char *mailbox, const char *subscription, struct queue_counts *out,
-                  mr_error *error) {
+bool queue_count(struct call *call, const struct queue_mailbox *q, struct queue_counts *out) {
     const mr_mailbox_info *info;
     *out = (struct queue_counts){0};
-    if (mr_mailbox_show(client, mailbox, MR_TIMEOUT_DEFAULT, &info, error) != MR_OK)
+    if (mr_mailbox_show(call->client, q->mailbox, MR_TIMEOUT_DEFAULT, &info, &call->error) != MR_OK)
         return false;
     for (size_t i = 0; i < info->partitions_count; i++) {
         const mr_partition_info *p = info->partitions[i];
@@ -104,7 +102,7 @@ static bool count(mr_client *client, const char *mailbox, const char *subscripti
         out->scheduled += p->scheduled;
         for (size_t j = 0; j < p->subscriptions_count; j++) {
             const mr_subscription_state *s = p->subscriptions[j];
-            if (strcmp(s->name, subscription[0] ? subscription : "default") != 0)
+            if (strcmp(s->name, q->subscription[0] ? q->subscription : "default") != 0)
                 continue;
             out->subscribed = true;
             out->ready += s->ready;
@@ -115,10 +113,6 @@ static bool count(mr_client *client, const char *mailbox, const char *subscripti
     }
     mr_info_free(info);
     return true;
-}
-
-bool queue_count(struct call *call, const struct queue_mailbox *q, struct queue_counts *out) {
-    return count(call->client, q->mailbox, q->subscription, out, &call->error);
 }
 
 /* ---- creating ---- */
@@ -135,7 +129,6 @@ bool queue_create(struct call *call, struct queue_mailbox *q, const mr_settings 
     mr_settings s = *settings;
     mr_temporary *temporary = NULL;
     mr_error *error = &call->error;
-    bool ends = exclusive;
     memcpy(s.declared_name, q->name, sizeof s.declared_name);
     create(call, q, &s, exclusive ? &temporary : NULL);
     if (error->code == MR_EDENIED && route_is_default(s.dead_letter_exchange) && !s.dead_letter_key[0]) {
@@ -143,14 +136,9 @@ bool queue_create(struct call *call, struct queue_mailbox *q, const mr_settings 
         memcpy(s.dead_letter_key, q->name, sizeof s.dead_letter_key);
         create(call, q, &s, exclusive ? &temporary : NULL);
     }
-    if (error->code == MR_EVERSION && !call->all->prefix[0] && arguments_downgrade(&s)) {
-        create(call, q, &s, NULL);
-        ends |= s.durability == MR_NONE;
-    }
-    if (error->code == MR_OK && ends) {
+    if (error->code == MR_OK && exclusive) {
         q->owned = xcalloc(1, sizeof *q->owned);
         q->owned->temporary = temporary;
-        q->owned->shared = !exclusive;
         memcpy(q->owned->name, q->name, sizeof q->name);
         name_copy(q->owned->mailbox, q->mailbox);
     }
@@ -159,23 +147,13 @@ bool queue_create(struct call *call, struct queue_mailbox *q, const mr_settings 
 
 /* ---- the end of owned queues ---- */
 
-/* On a worker thread. False: the cluster does not answer. */
-static bool owned_delete(mr_client *client, struct owned_queue *owned) {
-    struct queue_counts n;
-    mr_error error;
-    if (owned->temporary)
-        mr_temporary_close(owned->temporary, MR_TIMEOUT_DEFAULT, &error);
-    else if (!owned->shared || (count(client, owned->mailbox, "", &n, &error) && !n.consumers))
-        mr_mailbox_delete(client, owned->mailbox, MR_TIMEOUT_DEFAULT, &error);
-    free(owned);
-    return error.code != MR_ETIMEOUT && error.code != MR_EUNKNOWN;
-}
-
+/* It stops when the cluster does not answer: the others are released in the background. */
 static void run_delete_all(struct call *call) {
-    for (bool answers = true; answers && call->all->owned;) {
+    for (int code = MR_OK; code != MR_ETIMEOUT && code != MR_EUNKNOWN && call->all->owned;) {
         struct owned_queue *owned = call->all->owned;
         call->all->owned = owned->next;
-        answers = owned_delete(call->client, owned);
+        code = mr_temporary_close(owned->temporary, MR_TIMEOUT_DEFAULT, NULL);
+        free(owned);
     }
 }
 
@@ -187,35 +165,8 @@ void owned_queues_delete(struct channels *a) {
     call_start(a, NULL, call);
 }
 
-struct release {
-    struct job job;
-    struct connection *connection;
-    struct owned_queue *owned;
-};
-
-static void run_release(struct job *job) {
-    struct release *r = (struct release *)job;
-    owned_delete(r->connection->client, r->owned);
-}
-
-static void on_released(struct loop_event *event) {
-    struct release *r = (struct release *)event;
-    connection_drop(r->connection);
-    free(r);
-}
-
-void owned_queue_release(struct connection *c, struct owned_queue *owned) {
-    if (!owned)
-        return;
-    if (!owned->temporary) {
-        struct release *r = xmalloc(sizeof *r);
-        *r = (struct release){{.event.fire = on_released, .run = run_release}, c, owned};
-        if (jobs_add(c->server->jobs, &r->job)) {
-            connection_keep(c);
-            return;
-        }
-        free(r); /* the mailbox stays */
-    }
-    mr_temporary_close(owned->temporary, 0, NULL);
+void owned_queue_release(struct owned_queue *owned) {
+    if (owned)
+        mr_temporary_close(owned->temporary, 0, NULL);
     free(owned);
 }

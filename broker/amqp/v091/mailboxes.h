@@ -43,7 +43,7 @@ bool queue_create(struct call *call, struct queue_mailbox *q, const mr_settings 
 void queue_forget(struct call *call, struct queue_mailbox *q);
 
 /* On the loop: delete an owned queue in the background. NULL is allowed. */
-void owned_queue_release(struct connection *c, struct owned_queue *owned);
+void owned_queue_release(struct owned_queue *owned);
 /* On the loop: delete those of the connection in a call. */
 void owned_queues_delete(struct channels *a);
 

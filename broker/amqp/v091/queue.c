@@ -44,7 +44,7 @@ static bool compare(struct request *r) {
         return false;
     }
     const char *differs = arguments_mismatch(&r->settings, &q->settings);
-    if (!differs && r->exclusive != (q->owned && !q->owned->shared))
+    if (!differs && r->exclusive != (q->owned != NULL))
         differs = "exclusive";
     if (differs)
         log_event(
@@ -123,7 +123,6 @@ static void run_delete(struct call *call) {
         call->error.code = MR_OK;
 }
 
-/* Nodes of release 0.1 can only purge all messages. */
 static void run_purge(struct call *call) {
     struct request *r = (struct request *)call;
     char address[ROUTE_ADDRESS_BYTES];
@@ -131,8 +130,6 @@ static void run_purge(struct call *call) {
         return;
     route_address(call->all->prefix, r->queue.name, address);
     mr_mailbox_purge_ready(call->client, address, MR_TIMEOUT_DEFAULT, &r->counts.ready, &call->error);
-    if (call->error.code == MR_EVERSION && queue_count(call, &r->queue, &r->counts))
-        mr_mailbox_purge(call->client, r->queue.mailbox, MR_TIMEOUT_DEFAULT, &call->error);
 }
 
 /* ---- on the loop ---- */

@@ -250,7 +250,7 @@ static void *channels_open(struct connection *c) {
 void channels_free(struct channels *a) {
     for (struct owned_queue *next; a->owned; a->owned = next) {
         next = a->owned->next;
-        owned_queue_release(a->connection, a->owned);
+        owned_queue_release(a->owned);
     }
     empty_amqp_pool(&a->pool);
     incoming_free(&a->incoming);

@@ -27,7 +27,7 @@
 #include "base/xalloc.h"
 
 #define OUTGOING_BYTES_MAX ((size_t)MIB)  /* limit of a session's bytes that the client has not read */
-#define DRAIN_USEC         (50 * USEC_MS) /* release 0.1 cannot tell that there are no more messages */
+#define DRAIN_USEC         (50 * USEC_MS) /* after a fetch has failed, messages may still arrive */
 
 enum { FETCH_MESSAGES = 1024, DELIVERY_BYTES = 2048 /* mostly libqpid-proton's */ };
 

@@ -109,7 +109,7 @@ void node_find_exchange(struct reply *r, const char *exchange);
 void node_create(struct reply *r, pn_link_t *link, struct terminus *out);
 struct owned *owned_find(const struct engine *e, const struct terminus *node); /* NULL: not its own */
 void owned_release(struct engine *e, const pn_link_t *link); /* delete those of a link; NULL: all */
-void owned_end(struct connection *c, struct owned *o);       /* delete one that is in no list */
+void owned_end(struct owned *o);                             /* delete one that is in no list */
 
 /* management.c: start the request in e->incoming. MR_EBUSY: not before the previous one is done. */
 int management_request(struct engine *e, pn_link_t *link, mr_error *error);

@@ -60,7 +60,7 @@ static void update_owned(struct engine *e, const struct management *m) {
     struct owned *o = owned_find(e, &m->queue);
     if (o && (m->request.deleted || m->request.created)) {
         LL_DELETE(e->owned, o);
-        owned_end(e->connection, o);
+        owned_end(o);
     }
     if (m->request.created) {
         o = xcalloc(1, sizeof *o);

@@ -17,7 +17,7 @@ struct errand {
     struct job job;
     struct reply *reply;
     char exchange[ROUTE_ADDRESS_BYTES];
-    struct owned *owned; /* to be created or deleted */
+    struct owned *owned; /* to be created */
 };
 
 static void on_done(struct loop_event *event) {
@@ -28,7 +28,7 @@ static void on_done(struct loop_event *event) {
     else if (t->owned && r->owner)
         LL_PREPEND(((struct engine *)r->connection->state)->owned, t->owned);
     else if (t->owned)
-        owned_end(r->connection, t->owned);
+        owned_end(t->owned);
     free(t);
     r->event.fire(&r->event);
 }
@@ -54,7 +54,6 @@ void node_find_exchange(struct reply *r, const char *exchange) {
     start(r, run_find, exchange, NULL);
 }
 
-/* While a node runs release 0.1, it is an ordinary mailbox, which this process deletes. */
 static void run_create(struct job *job) {
     struct errand *t = (struct errand *)job;
     mr_client *client = t->reply->connection->client;
@@ -62,9 +61,7 @@ static void run_create(struct job *job) {
     mr_settings s;
     mr_settings_init(&s);
     s.durability = MR_NONE;
-    if (mr_temporary_open(client, t->owned->mailbox, &s, MR_TIMEOUT_DEFAULT, &t->owned->handle, error) ==
-        MR_EVERSION)
-        mr_mailbox_create(client, t->owned->mailbox, &s, MR_TIMEOUT_DEFAULT, error);
+    mr_temporary_open(client, t->owned->mailbox, &s, MR_TIMEOUT_DEFAULT, &t->owned->handle, error);
 }
 
 void node_create(struct reply *r, pn_link_t *link, struct terminus *out) {
@@ -82,22 +79,7 @@ void node_create(struct reply *r, pn_link_t *link, struct terminus *out) {
     start(r, run_create, "", o);
 }
 
-static void run_delete(struct job *job) {
-    struct errand *t = (struct errand *)job;
-    mr_mailbox_delete(t->reply->connection->client, t->owned->mailbox, MR_TIMEOUT_DEFAULT, NULL);
-    free(t->owned);
-    t->owned = NULL;
-}
-
-static void on_deleted(struct loop_event *event) {
-    reply_free((struct reply *)event);
-}
-
-void owned_end(struct connection *c, struct owned *o) {
-    if (!o->handle) {
-        start(reply_new(c, NULL, on_deleted), run_delete, "", o);
-        return;
-    }
+void owned_end(struct owned *o) {
     mr_temporary_close(o->handle, 0, NULL);
     free(o);
 }
@@ -116,6 +98,6 @@ void owned_release(struct engine *e, const pn_link_t *link) {
             continue;
         }
         *at = o->next;
-        owned_end(e->connection, o);
+        owned_end(o);
     }
 }

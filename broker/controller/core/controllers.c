@@ -286,9 +286,7 @@ void heartbeat_send(struct controller *c) {
 void heartbeat_applied(struct controller *c) {
     const struct peer *leader = controllers_member(c, election_leader(c->election));
     c->applied_sent = exchanges_visible_index(c);
-    if (metadata_level(c->metadata) < LEVEL_JOBS) /* in earlier releases, every controller waits */
-        heartbeat_send(c);
-    else if (leader && leader->link)
+    if (leader && leader->link)
         frame_send_heartbeat(leader->link->link, heartbeat_new(c), NULL, 0);
     controller_sent(c);
 }

@@ -201,9 +201,8 @@ void controller_on_timer(struct controller *c) {
 
 usec_t controller_beat_interval(const struct controller *c) {
     usec_t half = c->config->heartbeat / 2;
-    /* A third of the election timeout, but no longer than nodes with the default timeout expect. Earlier
-     * releases start an election sooner. */
-    if (metadata_level(c->metadata) >= LEVEL_JOBS && c->config->timeout >= 12 * ELECTION_HEARTBEAT_US_MAX)
+    /* A third of the election timeout, but no longer than nodes with the default timeout expect. */
+    if (c->config->timeout >= 12 * ELECTION_HEARTBEAT_US_MAX)
         return 2 * (half < ELECTION_HEARTBEAT_US_MAX ? half : ELECTION_HEARTBEAT_US_MAX);
     return half < ELECTION_HEARTBEAT_US_MAX ? half : ELECTION_HEARTBEAT_US_MAX;
 }

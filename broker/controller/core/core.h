@@ -467,8 +467,10 @@ void forming_old_level(struct controller *c, uint32_t level);
 void forming_introduce(struct controller *c, struct peer *p); /* sends this node's introduction */
 void forming_check_folder(struct controller *c); /* ends the process if the folder belongs to another node */
 /* The lowest release level of all nodes, and the name of a node that has it. An unreachable node may return
- * with an earlier release, so it counts as LEVEL_FIRST unless it is being removed. */
+ * with an earlier release, so it counts as LEVEL_OLDEST unless it is being removed. */
 uint32_t forming_level(struct controller *c, const char **lowest);
+/* That node has no level in common with this one. Ends this one if the cluster still has that level. */
+void forming_met_oldest(struct controller *c, const char *node);
 const char *forming_founder(const struct controller *c); /* the lowest name of `initial`; "": joins */
 
 /* ---- second_cluster.c ---- */

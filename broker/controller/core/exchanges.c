@@ -30,8 +30,7 @@ static void send_news(struct controller_link *l, const struct exchange_news *new
 ProtobufCBinaryData exchanges_table(struct controller_link *l) {
     const struct exchanges *x = metadata_exchanges(l->controller->metadata);
     struct exchange_news table = {.whole = true, .to = x->version};
-    if (link_level(l->link) >= LEVEL_JOBS)
-        exchanges_encode_at(x, link_level(l->link), &table.bytes);
+    exchanges_encode_at(x, link_level(l->link), &table.bytes);
     if (link_level(l->link) < LEVEL_SAFETY)
         return controller_bytes(l->controller, &table.bytes);
     send_news(l, &table);
@@ -60,8 +59,6 @@ static bool is_pending(const struct controller_link *l) {
 
 static void ask_to_confirm(struct controller_link *l, bool with_changes) {
     struct controller *c = l->controller;
-    if (link_level(l->link) < LEVEL_JOBS)
-        return;
     if (!is_pending(l))
         l->exchanges_used = c->exchanges_changed - 1;
     l->exchanges_sent = metadata_index(c->metadata);

@@ -97,7 +97,7 @@ static bool valid_node(const struct node_info *info) {
 
 /* Its release cannot read the metadata. */
 static bool too_old(const struct controller *c, const struct introduction *in) {
-    return in->level < metadata_level(c->metadata) && metadata_level(c->metadata) > LEVEL_FIRST;
+    return in->level < metadata_level(c->metadata);
 }
 
 /* Proposes a node's introduction if the metadata differs. Usually only the leading controller does this for
@@ -128,7 +128,7 @@ static void propose_node(struct controller *c, const struct introduction *in) {
 /* While two connections are open, an introduction can arrive after a newer one. */
 static bool outdated(const struct peer *p, const struct introduction *in) {
     const struct introduction *known = &p->introduction;
-    if (!p->introduced || !known->level || in->node.controller != known->node.controller)
+    if (!p->introduced || in->node.controller != known->node.controller)
         return false;
     return in->node.starts != known->node.starts ? in->node.starts < known->node.starts
                                                  : in->number < known->number;
@@ -190,7 +190,16 @@ static uint32_t level_of(struct controller *c, const char *node) {
     bool dead = !up && n && !detector_usable(detector_process(c->detector, n->id, DETECTOR_CONTROLLER));
     if (strcmp(node, c->config->node) == 0 || (dead && requests_removing(c, node)))
         return own_level(c);
-    return up && p->introduced && p->introduction.level ? p->introduction.level : LEVEL_FIRST;
+    if (up && p->introduced)
+        return p->introduction.level;
+    /* until it is known to be down, it may yet turn out to run 0.1.0 */
+    return n && detector_dead_since(c->detector, n->id) != USEC_NEVER ? LEVEL_OLDEST : LEVEL_FIRST;
+}
+
+void forming_met_oldest(struct controller *c, const char *node) {
+    if (metadata_level(c->metadata) < LEVEL_OLDEST)
+        controller_give_up(c, "node %.64s runs release 0.1.0, which cannot run beside this one: " TEXT_OLDEST_ADVICE,
+                           node);
 }
 
 uint32_t forming_level(struct controller *c, const char **lowest) {

@@ -45,8 +45,8 @@ static bool exchange_of(const Mr__ExchangeChange *m, struct exchange_change *out
 }
 
 /* Rights were checked on the name, so a deletion by id must match the name too. */
-static bool deletion_of(const struct controller *c, const Mr__MailboxName *m, struct command *out) {
-    if (!m->id || !m->name[0] || metadata_level(c->metadata) < LEVEL_JOBS) {
+static bool deletion_of(const Mr__MailboxName *m, struct command *out) {
+    if (!m->id || !m->name[0]) {
         out->type = COMMAND_MAILBOX_DELETE;
         return name_fits(m->name, out->mailbox.name);
     }
@@ -74,7 +74,7 @@ static bool command_of(const struct controller *c, const Mr__Request *m, struct 
         out->mailbox_update.fields = m->mailbox_update->fields;
         break;
     case MR__REQUEST__WHAT_MAILBOX_DELETE:
-        fits = deletion_of(c, m->mailbox_delete, out);
+        fits = deletion_of(m->mailbox_delete, out);
         break;
     case MR__REQUEST__WHAT_MAILBOX_RELEASE:
         out->type = COMMAND_RELEASE;

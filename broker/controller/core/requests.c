@@ -106,7 +106,7 @@ static enum err check_level(struct controller *c, const struct command *command,
                             struct err_detail *detail) {
     const char *lowest;
     uint32_t level = forming_level(c, &lowest), needs = command_level(command);
-    *wait = needs > metadata_level(c->metadata) && needs <= level;
+    *wait = needs > metadata_level(c->metadata) && (needs <= level || needs <= LEVEL_OLDEST);
     if (command->type == COMMAND_LEVEL && command->level > level)
         return err_set(detail, ERR_STALE, "node %s returned to an earlier release", lowest);
     if (needs <= metadata_level(c->metadata) || *wait)

@@ -173,9 +173,8 @@ static void send_members(struct controller *c, struct shard_peer *s) {
 
 /* ---- changes, to own shards ---- */
 
-/* Shards of earlier releases do not know the frame, and need no level. */
 static void send_level(struct controller *c, struct shard_peer *s) {
-    if (metadata_cluster_id(c->metadata) && link_level(s->link.link) >= LEVEL_PARTITIONS)
+    if (metadata_cluster_id(c->metadata))
         SEND(s->link.link, level, .level = metadata_level(c->metadata),
              .cluster_id = metadata_cluster_id(c->metadata));
 }

@@ -333,18 +333,10 @@ void status_exchanges(struct controller_link *l, const Mr__Request *m) {
     encoder_free(&e);
 }
 
+/* The gateway has received the map, and lists its mailboxes. */
 void status_mailboxes(struct controller_link *l, const Mr__Request *m) {
-    struct controller *c = l->controller;
-    const struct metadata_mailbox *b = NULL;
-    if (list_refused(l, m))
-        return;
-    Mr__MailboxList *list = NEW(mailbox_list);
-    list->mailboxes = controller_part(c, metadata_mailboxes_count(c->metadata) * sizeof *list->mailboxes);
-    /* The gateway has received the map and lists its mailboxes. Earlier releases expect the list here. */
-    while (link_level(l->link) < LEVEL_PARTITIONS && (b = metadata_mailbox_next(c->metadata, b ? b->id : 0)))
-        list->mailboxes[list->n_mailboxes++] = PART(c, mailbox_brief, .id = b->id, .name = (char *)b->name,
-                                                    .settings = settings_message(c, &b->settings));
-    controller_respond(l, m->request, NEW(response, .mailbox_list = list));
+    if (!list_refused(l, m))
+        controller_respond(l, m->request, NEW(response, .mailbox_list = NEW(mailbox_list)));
 }
 
 void status_subscriptions(struct controller_link *l, const Mr__Request *m) {

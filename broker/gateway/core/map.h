@@ -99,7 +99,7 @@ struct map {
     bool confirmed; /* a mailbox that is not in the map does not exist */
     bool superseded; /* this node has founded a second cluster, so nobody may publish */
     uint64_t version;
-    unsigned level; /* release level of the cluster; 0: the controller is below LEVEL_JOBS */
+    unsigned level; /* release level of the cluster */
     struct map_mailbox *by_id;
     struct map_mailbox *by_name;
     struct map_partition *partitions;

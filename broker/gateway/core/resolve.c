@@ -23,8 +23,6 @@ static const char *choose(const struct map *m, const struct queue_names *names) 
     if (older && (!older->settings.declared_name[0] ||
                   (same_host && map_has_subscription(older, names->subscription))))
         return names->older;
-    if (m->level < LEVEL_JOBS && names->older[0]) /* older nodes must find the same mailbox */
-        return names->older;
     return escaped || !names->escaped[0] ? names->hashed : names->escaped;
 }
 

@@ -178,7 +178,7 @@ void budget_send(struct shard *s, struct peer *p, bool receiving) {
     m.receiving = receiving;
     m.backlog_bytes = p->sibling ? r->backlog_bytes : 0;
     m.transit_bytes = p->sibling ? r->transit_bytes : 0;
-    if (p->link && link_level(p->link->link) >= LEVEL_PARTITIONS)
+    if (p->link)
         frame_send_disk_state(shard_out(p->link), &m, NULL, 0);
 }
 

@@ -153,6 +153,7 @@ static void on_replica_effect(void *host, struct partition *p, const struct repl
         peers_leading(h);
         break;
     case REPLICA_ACTIVE:
+        mailbox_use_level(p->mailbox, h->shard->cluster_level);
         controllers_report(h, CONTROL_LED, e->epoch, 0);
         break;
     case REPLICA_STOPPED:
@@ -366,13 +367,6 @@ void shard_tick(struct hosted_partition *h) {
     shard_working_on(h->shard, 0);
 }
 
-/* The cluster's level shows whether partition 0 chooses the active consumer of an exclusive mailbox. */
-static bool awaits_level(const struct hosted_partition *h) {
-    const struct shard *s = h->shard;
-    return !s->cluster_level && s->level >= LEVEL_PARTITIONS && h->number > 0 &&
-           h->settings.dispatch == DISPATCH_EXCLUSIVE;
-}
-
 /* Pumps every partition that had an event; this can cause events for others. s->pumped lists them for the
  * next steps of the turn. */
 static void pump_partitions(struct shard *s, usec_t now) {
@@ -387,7 +381,6 @@ static void pump_partitions(struct shard *s, usec_t now) {
             shard_working_on(s, h->id);
             partition_time(h->partition, now, wall);
             mailbox_use_level(h->partition->mailbox, s->cluster_level);
-            h->partition->waits = awaits_level(h);
             gateways_prepare(h);
             reconcile_subscriptions(h);
             h->partition->saving.crowded = budget_crowded(s);

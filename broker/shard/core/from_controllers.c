@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "base/xalloc.h"
 #include "shard/core/core.h"
 #include "peering/replication.h"
@@ -161,10 +162,19 @@ static void drop(struct hosted_partition *h, uint64_t epoch) {
     controllers_report(h, CONTROL_DROPPED, epoch, 0);
 }
 
+/* A leader writes the formats of LEVEL_OLDEST, so it waits until the cluster has that level. */
+static void follow_record(struct hosted_partition *h) {
+    struct shard *s = h->shard;
+    shard_touch(h);
+    if (h->record.leader == s->self && s->cluster_level < LEVEL_OLDEST)
+        return;
+    replica_on_record(h->partition->replica, &h->record, shard_now(s), &h->partition->replica_effects);
+    partition_run(h->partition, shard_now(s));
+}
+
 static void apply_record(struct hosted_partition *h, const Mr__PartitionRecord *m,
                          const struct replica_record *record, const struct mailbox_settings *settings,
                          bool fresh) {
-    struct shard *s = h->shard;
     bool again = record->version == h->record.version;
     h->record = *record;
     peers_note_shared(h);
@@ -183,11 +193,9 @@ static void apply_record(struct hosted_partition *h, const Mr__PartitionRecord *
     h->desired_due = true;
     if (!h->partition)
         return;
-    shard_touch(h);
     if (fresh)
         peers_connect(h);
-    replica_on_record(h->partition->replica, record, shard_now(s), &h->partition->replica_effects);
-    partition_run(h->partition, shard_now(s));
+    follow_record(h);
     if (again && has_led(h->partition)) /* the controller missed the first report */
         controllers_report(h, CONTROL_LED, replica_epoch(h->partition->replica), 0);
 }
@@ -398,9 +406,11 @@ static void on_level(struct shard_link *l, struct hosted_partition *none, const 
     l->shard->cluster_id = ((const Mr__Level *)message)->cluster_id;
     uint32_t before = s->cluster_level;
     shard_use_level(s, ((const Mr__Level *)message)->level);
-    bool matters = !before || (before < LEVEL_SAFETY && s->cluster_level >= LEVEL_SAFETY); /* for CLOCK entries */
-    for (struct hosted_partition *h = matters ? s->partitions : NULL; h; h = h->hh.next)
+    for (struct hosted_partition *h = before != s->cluster_level ? s->partitions : NULL; h; h = h->hh.next) {
         shard_touch(h);
+        if (h->partition && before < LEVEL_OLDEST && h->record.leader == s->self)
+            follow_record(h);
+    }
 }
 
 /* ---- drops and planned moves ---- */

@@ -531,8 +531,7 @@ void gateways_effect(struct hosted_partition *h, const struct mailbox_effect *e)
         m.subscription = (char *)(uintptr_t)e->active.subscription;
         m.choice = e->active.choice;
         m.stalled = e->type == MAILBOX_STALLED;
-        if ((l = gateways_find(h->shard, e->active.gateway)) &&
-            link_level(l->link) >= (m.stalled ? LEVEL_JOBS : LEVEL_PARTITIONS))
+        if ((l = gateways_find(h->shard, e->active.gateway)))
             frame_send_active_consumer(shard_out(l), &m, NULL, 0);
         break;
     }

@@ -235,7 +235,7 @@ static void on_confirm(struct shard_link *l, struct hosted_partition *none, cons
         return;
     usec_t wanted = ((const Mr__Confirm *)message)->extension_us;
     wanted = wanted < SHARD_LEASE_US_MAX ? wanted : SHARD_LEASE_US_MAX;
-    if (s->cluster_level >= LEVEL_JOBS)
+    if (s->cluster_level >= LEVEL_OLDEST)
         m.extension_us =
             history_extension(&s->logs, wanted > s->lease_extension ? wanted : s->lease_extension);
     if (l->peer->extended_until < shard_now(s) + m.extension_us)
@@ -413,7 +413,7 @@ void peers_up(struct shard_link *l, struct peer *p) {
     l->kind = LINK_PEER;
     l->peer = p;
     p->link = l;
-    bool will_ask = marks_ask(l->link, &s->logs, p->member);
+    marks_ask(l->link, &s->logs, p->member);
     shard_clock_ask(s, p);
     budget_received(s, p, NULL);
     fences_clear(p);
@@ -423,8 +423,6 @@ void peers_up(struct shard_link *l, struct peer *p) {
     for (const struct rlog *log = s->logs.history.set_back ? s->logs.open : NULL; log; log = log->hh.next)
         if (replica_promise_lost(log->replica))
             send_fence(l, log->id, ANY_EPOCH);
-    if (!will_ask)
-        link_checked(l);
 }
 
 /* Links that were up before this partition was opened. */

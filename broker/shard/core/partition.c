@@ -161,7 +161,7 @@ void partition_run(struct partition *p, usec_t now) {
         /* The leader lease may have changed: update the mailbox before it delivers. */
         usec_t until = p->allowed_until;
         if (mailbox_leading(p->mailbox))
-            until = p->waits ? 0 : replica_lease_until(p->replica, now);
+            until = replica_lease_until(p->replica, now);
         if (until != p->allowed_until) {
             p->allowed_until = until;
             mailbox_allow(p->mailbox, until, now, &p->mailbox_effects);

@@ -98,7 +98,6 @@ struct partition {
     uint64_t *dead; /* batches that the host has not been told about: dead[dead_told .. dead_count) */
     size_t dead_told, dead_count, dead_capacity;
     usec_t pumped_at;
-    bool waits;     /* set by the host: deliver nothing yet */
     bool running;   /* inside partition_run */
     void *user;     /* owned by the host */
 };

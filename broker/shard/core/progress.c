@@ -117,7 +117,7 @@ void progress_probe(struct shard *s) {
     s->progress.probing = true;
     s->progress.probed_at = s->progress.awake;
     for (struct peer *p = s->peers; p; p = p->hh.next) {
-        p->progress.probed = !p->sibling && p->link && link_level(p->link->link) >= LEVEL_JOBS;
+        p->progress.probed = !p->sibling && p->link;
         if (p->progress.probed)
             frame_send_confirm(shard_out(p->link), NEW(confirm, .sent_at = shard_now(s)), &body, 1);
     }

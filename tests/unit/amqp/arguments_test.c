@@ -48,16 +48,3 @@ Test(arguments, limits_of_values) {
     cr_expect_eq(settings.priorities, 32);
     cr_expect_eq(settings.max_deliveries, 0);
 }
-
-Test(arguments, a_mixed_cluster_gets_what_the_earlier_release_accepted) {
-    DECLARE(TEXT("x-queue-type", "quorum"), TEXT("x-dead-letter-exchange", ""),
-            TEXT("x-dead-letter-routing-key", "failed"));
-    cr_assert(arguments_downgrade(&settings));
-    cr_expect_str_eq(settings.dead_letter, "failed");
-    DECLARE(TEXT("x-dead-letter-exchange", "retry"));
-    cr_expect_not(arguments_downgrade(&settings));
-    DECLARE(NUMBER("x-message-ttl", 5), TEXT("x-dead-letter-routing-key", "work"));
-    cr_expect_not(arguments_downgrade(&settings));
-    DECLARE(NUMBER("x-max-priority", 5));
-    cr_expect_not(arguments_downgrade(&settings));
-}

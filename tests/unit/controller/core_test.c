@@ -562,11 +562,12 @@ Test(controller_core, a_restarted_controller_has_the_committed_metadata) {
 
 Test(controller_core, new_commands_are_refused_until_all_nodes_are_upgraded) {
     struct world *w = world_new(3);
-    struct command drain = {.type = COMMAND_NODE_STATE, .node_state = {.name = "n2", .state = NODE_DRAINING}};
-    w->hosts[2].level = LEVEL_FIRST;
+    struct command drain = {
+        .type = COMMAND_NODE_STATE, .id = 7, .node_state = {.name = "n2", .state = NODE_DRAINING}};
+    w->hosts[2].level = LEVEL_OLDEST;
     world_form(w);
     struct host *leader = world_leader(w);
-    cr_expect_eq(metadata_level(leader->core.metadata), LEVEL_FIRST);
+    cr_expect_eq(metadata_level(leader->core.metadata), LEVEL_OLDEST);
     world_request(leader, 1, &drain, 0);
     cr_assert_eq(leader->answers_count, 1);
     cr_expect_eq(leader->answers[0].code, ERR_VERSION);
@@ -575,7 +576,7 @@ Test(controller_core, new_commands_are_refused_until_all_nodes_are_upgraded) {
     world_kill(w, 2);
     world_run(w, USEC_S);
     leader = world_leader(w);
-    cr_expect_eq(metadata_level(leader->core.metadata), LEVEL_FIRST, "it may return with the old release");
+    cr_expect_eq(metadata_level(leader->core.metadata), LEVEL_OLDEST, "it may return with the old release");
     w->hosts[2].level = RELEASE_LEVEL;
     world_start(w, 2);
     world_shard(w, 2, 1003);
@@ -588,7 +589,7 @@ Test(controller_core, new_commands_are_refused_until_all_nodes_are_upgraded) {
     cr_assert_eq(leader->answers_count, before + 1);
     cr_expect_eq(leader->answers[before].code, ERR_OK, "%s", leader->answers[before].text);
     world_kill(w, 1);
-    w->hosts[1].level = LEVEL_FIRST;
+    w->hosts[1].level = LEVEL_OLDEST;
     world_start(w, 1);
     cr_expect_not_null(strstr(w->hosts[1].failure, "too old"), "a node cannot be downgraded");
     world_free(w);
@@ -597,11 +598,11 @@ Test(controller_core, new_commands_are_refused_until_all_nodes_are_upgraded) {
 /* During an upgrade, the controller of a node may be restarted before its shards. */
 Test(controller_core, a_node_has_the_release_level_of_its_shards) {
     struct world *w = world_new(3);
-    w->hosts[2].shard_level = LEVEL_FIRST;
+    w->hosts[2].shard_level = LEVEL_OLDEST;
     world_form(w);
     world_run(w, USEC_S);
-    cr_expect_eq(metadata_level(world_leader(w)->core.metadata), LEVEL_FIRST);
-    cr_expect_eq(w->hosts[0].sent_level, LEVEL_FIRST);
+    cr_expect_eq(metadata_level(world_leader(w)->core.metadata), LEVEL_OLDEST);
+    cr_expect_eq(w->hosts[0].sent_level, LEVEL_OLDEST);
     w->hosts[2].shard_level = 0;
     world_shard(w, 2, 1003);
     world_run(w, USEC_S);
@@ -614,13 +615,9 @@ Test(controller_core, a_dead_node_that_was_not_upgraded_can_be_removed) {
     struct world *w = world_new(3);
     struct command removal = {.type = COMMAND_NODE_STATE,
                               .node_state = {.name = "n3", .state = NODE_LEAVING}};
-    w->hosts[2].level = LEVEL_FIRST;
+    w->hosts[2].level = LEVEL_OLDEST;
     world_form(w);
     struct host *leader = world_leader(w);
-    world_request(leader, 1, &removal, 0);
-    world_run(w, USEC_S);
-    cr_assert_eq(leader->answers_count, 1);
-    cr_expect_eq(leader->answers[0].code, ERR_VERSION, "the node is alive");
     world_kill(w, 2);
     world_run(w, USEC_S);
     leader = world_leader(w);
@@ -631,6 +628,17 @@ Test(controller_core, a_dead_node_that_was_not_upgraded_can_be_removed) {
     cr_expect_eq(leader->answers[before].code, ERR_OK, "%s", leader->answers[before].text);
     cr_expect_eq(metadata_level(leader->core.metadata), RELEASE_LEVEL);
     cr_expect_eq(metadata_node_named(leader->core.metadata, "n3")->state, NODE_LEFT);
+    world_free(w);
+}
+
+Test(controller_core, older_data_gets_the_oldest_level_while_a_node_is_down) {
+    struct world *w = world_new(3);
+    w->hosts[2].level = LEVEL_PARTITIONS;
+    world_form(w);
+    cr_expect_eq(metadata_level(world_leader(w)->core.metadata), LEVEL_PARTITIONS);
+    world_kill(w, 2);
+    world_run(w, 2 * USEC_S);
+    cr_expect_eq(metadata_level(world_leader(w)->core.metadata), LEVEL_OLDEST);
     world_free(w);
 }
 

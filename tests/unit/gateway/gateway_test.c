@@ -44,6 +44,7 @@ static uint64_t next_publish(struct end *shard, uint64_t sequence) {
 /* ---- sessions ---- */
 
 STORY(gateway, a_lookup_is_answered_and_an_unknown_name_is_refused, world_ready()) {
+    w->controller.catches_up = true;
     struct end *c = client(w, 0);
     Mr__Lookup look = MR__LOOKUP__INIT;
     look.request = 3;
@@ -78,7 +79,7 @@ STORY(gateway, welcome_is_delayed_until_the_first_map, world_new()) {
 
 STORY(gateway, an_older_map_is_ignored, world_ready()) {
     struct end *c = client(w, 0);
-    SEND(w->controller.link, map, .complete = true, .version = 1);
+    SEND(w->controller.link, map, .level = LEVEL_OLDEST, .complete = true, .version = 1);
     run_until_idle(w);
     publish(c, 1, 0, 1, "x");
     next_publish(&w->shards[0], 1);
@@ -518,7 +519,7 @@ STORY(gateway, deleting_a_mailbox_ends_its_consumers, world_ready()) {
     struct end *c = consumer(w, 10);
     publish(c, 4, 0, 1, "x");
     next_publish(&w->shards[0], 1);
-    SEND(w->controller.link, map, .version = 8,
+    SEND(w->controller.link, map, .level = LEVEL_OLDEST, .version = 8,
          .mailboxes = ONE(map_mailbox, .id = WORLD_MAILBOX, .removed = true), .n_mailboxes = 1);
     Mr__ConsumerEnd *over = end_expect(c, FRAME_CONSUMER_END);
     cr_assert_eq(over->code, ERR_NOT_FOUND);
@@ -529,7 +530,7 @@ STORY(gateway, deleting_a_mailbox_ends_its_consumers, world_ready()) {
 /* A large map: mailboxes in later frames are not deleted. */
 STORY(gateway, a_map_in_several_frames_ends_no_consumer, world_ready()) {
     struct end *c = consumer(w, 10);
-    SEND(w->controller.link, map, .complete = true, .continues = true, .version = 7);
+    SEND(w->controller.link, map, .level = LEVEL_OLDEST, .complete = true, .continues = true, .version = 7);
     send_map(w, false, 1, 11);
     publish(c, 4, 0, 1, "x");
     next_publish(&w->shards[0], 1);
@@ -645,7 +646,7 @@ static void map_add_many(struct world *w, unsigned from, unsigned to) {
         item->box = *NEW(map_mailbox, .id = 1000 + i, .name = item->name, .settings = &item->settings);
         list[i - from] = &item->box;
     }
-    SEND(w->controller.link, map, .version = 8, .mailboxes = list, .n_mailboxes = to - from);
+    SEND(w->controller.link, map, .level = LEVEL_OLDEST, .version = 8, .mailboxes = list, .n_mailboxes = to - from);
     free(list);
     free(items);
 }
@@ -658,6 +659,7 @@ static void request_list(struct world *w, struct end *c) {
 }
 
 STORY(gateway, sixty_thousand_mailboxes_are_listed_in_several_frames, world_ready()) {
+    w->controller.catches_up = true;
     struct end *c = client(w, 0), *old = old_client(w, 1);
     unsigned frames;
     request_list(w, old);

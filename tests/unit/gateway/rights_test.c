@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "config/key_texts.h"
+#include "base/level.h"
 #include "base/login.h"
 #include "tunnel.h"
 #include "wire/hello.h"
@@ -50,7 +51,7 @@ static void end(void) {
 static void send_users(void) {
     struct encoder e = {0};
     users_encode(&users, &e);
-    SEND(w->controller.link, map, .version = 7, .users = (ProtobufCBinaryData){e.size, e.data});
+    SEND(w->controller.link, map, .level = LEVEL_OLDEST, .version = 7, .users = (ProtobufCBinaryData){e.size, e.data});
     encoder_free(&e);
     run_until_idle(w);
 }

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/level.h"
 #include "base/xalloc.h"
 #include "proto/batch.h"
 #include "wire/hello.h"
@@ -66,6 +67,11 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
     }
     if (frame->type == FRAME_PING) {
         SEND(link, pong, .sent_at = frame_read_ping(link, frame)->sent_at);
+        return;
+    }
+    const Mr__Request *m = e->catches_up && frame->type == FRAME_REQUEST ? frame_read_request(link, frame) : NULL;
+    if (m && m->what_case == MR__REQUEST__WHAT_CATCH_UP) {
+        SEND(link, response, .request = m->request);
         return;
     }
     struct arrived *a = xcalloc(1, sizeof *a);
@@ -309,6 +315,7 @@ void send_map(struct world *w, bool complete, uint64_t epoch, uint64_t leader) {
     set.members = members;
     set.n_members = 2;
     SEND(w->controller.link, map, .complete = complete, .version = 7, .cluster = "test", .node = "n1",
+         .level = LEVEL_OLDEST,
          .nodes = node_list, .n_nodes = 2,
          .mailboxes =
              ONE(map_mailbox, .id = WORLD_MAILBOX, .name = "orders",

@@ -26,6 +26,7 @@ struct arrived {
 
 /* The other end of one link of the gateway. */
 struct end {
+    bool catches_up; /* a controller answers such requests by itself */
     struct world *world;
     struct link *link;            /* NULL: not connected */
     unsigned connected;           /* number of connections so far */

@@ -54,11 +54,6 @@ STORY(schedule, a_past_time_is_now_and_a_far_one_is_refused, JOBS()) {
     cr_expect(eq(u64, world_stats(w).ready, 1));
 }
 
-STORY(schedule, it_needs_all_nodes_upgraded, WORLD(.level = LEVEL_PARTITIONS)) {
-    PUBLISH(w, {.delay = 1});
-    EXPECT(w, "refused j/1 VERSION\n");
-}
-
 STORY(schedule, it_works_without_a_log, JOBS(.settings = {.durability = DURABILITY_NONE})) {
     for (int i = 200; i > 0; i--)
         PUBLISH(w, {.delay = i * USEC_S});
