@@ -232,6 +232,7 @@ static int supervise(struct config *c, struct keys *keys, const char *file, cons
                                    .text_size = size,
                                    .children = children,
                                    .children_count = node_children(c, children),
+                                   .gateways = node_gateways(c),
                                    .amqp_processes = node_amqp_processes(c),
                                    .strategy = STRATEGY_ONE_FOR_ONE,
                                    .restarts_max = restarts,
@@ -373,7 +374,7 @@ static void enter_sandbox(const struct config *c, const char *role) {
 }
 
 static int run_role(const char *name, unsigned index) {
-    enum { KEPT_PART = 4, OTHER_ROLES = 3 };
+    enum { KEPT_PART = 4, OTHER_ROLES = 2 };
     const struct role *r = roles;
     while (r->name && strcmp(r->name, name) != 0)
         r++;
@@ -384,7 +385,9 @@ static int run_role(const char *name, unsigned index) {
     int code = CHILD_EXIT_PORT;
     const struct config *c = child_config(child);
     /* Together, the processes of the node retain at most a quarter of its memory limit. */
-    memory_keep(c->memory_bytes_max / KEPT_PART / (c->shards + OTHER_ROLES + node_amqp_processes(c)));
+    memory_keep(c->memory_bytes_max / KEPT_PART / (c->shards + OTHER_ROLES + c->gateways + node_amqp_processes(c)));
+    if (c->gateways > 1 && strcmp(name, "gateway") == 0)
+        ports_share();
     if (child_listener(child) >= 0 || ports_wait_child(c, r->name, index, &d) == ERR_OK) {
         if (c->sandbox)
             enter_sandbox(c, r->name);

@@ -7,6 +7,11 @@
 #include <uthash.h>
 
 #include "base/xalloc.h"
+#include "client/lib/proxy.h"
+
+/* The first clients use the gateway with this process's index, so that a few busy ones do not meet on the same
+ * gateway. Many are spread well enough by chance, and each try costs a login. */
+enum { CLIENTS_SEATED = 8 };
 
 struct used_client {
     struct loop_watch watch; /* first; not active: the client's thread has kept the loop */
@@ -47,6 +52,8 @@ void clients_use(struct server *s, mr_client *client) {
                               .client = client,
                               .uses = 1};
     HASH_ADD_PTR(s->clients, client, u);
+    if (HASH_COUNT(s->clients) <= CLIENTS_SEATED)
+        proxy_prefer_gateway(client, child_index(s->child));
     if (mr_client_borrow_loop(client, &u->watch.fd, NULL) != MR_OK)
         return;
     loop_watch_start(s->loop, &u->watch);

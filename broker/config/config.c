@@ -376,7 +376,8 @@ static const struct key limits_keys[] = {{"message", read_size, FIELD(message_by
                                          {"segment", read_size, FIELD(segment_bytes)},
                                          {0}};
 
-static const struct key processes_keys[] = {{"amqp", read_processes, FIELD(amqp_processes)}, {0}};
+static const struct key processes_keys[] = {
+    {"gateway", read_processes, FIELD(gateways)}, {"amqp", read_processes, FIELD(amqp_processes)}, {0}};
 
 static const struct key tls_clients_keys[] = {
     {"certificate", read_path, FIELD(tls_certificate), .shape = SHAPE_PATH},

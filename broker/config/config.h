@@ -20,6 +20,7 @@
  *                                           required where listen.* is a wildcard address
  *   advertise.admin also a list             its address, then more host names that the port answers to
  *   shards          auto, 1 .. 64           auto (0 here; see node_open)
+ *   processes.gateway  auto, 1 .. 8         auto (0 here; see node_gateways)
  *   processes.amqp  auto, 1 .. 8            auto (0 here; see node_amqp_processes)
  *   cluster.name    name                    mailroom
  *   cluster.initial mapping name: host:port one of the two, not both
@@ -58,7 +59,7 @@ enum {
     CONFIG_HOST_BYTES_MAX = 255,
     CONFIG_SHARDS_MAX = 64,
     CONFIG_SHARDS_AUTO_MAX = 16,
-    CONFIG_FRONTS_MAX = 8, /* amqp processes */
+    CONFIG_FRONTS_MAX = 8, /* gateways, and amqp processes */
     CONFIG_NODES_MAX = 128,
     CONFIG_ADMIN_NAMES_MAX = 8,
     CONFIG_WARNINGS_BYTES_MAX = 2048,
@@ -100,6 +101,7 @@ struct config {
     char admin_names[CONFIG_ADMIN_NAMES_MAX][CONFIG_HOST_BYTES_MAX + 1]; /* more hosts of the admin port */
     size_t admin_names_count;
     unsigned shards; /* 0: auto; never 0 in a child process */
+    unsigned gateways;       /* 0: auto. A child gets the actual number */
     unsigned amqp_processes; /* 0: auto */
     uint64_t descriptors_max; /* no key: the limit of a child process; 0 elsewhere */
     char cluster[CONFIG_NAME_BYTES_MAX + 1];
@@ -147,7 +149,7 @@ bool config_in_environment(void);
 /* Whether programs on other hosts can connect without TLS. */
 bool config_insecure(const struct config *config);
 
-/* What a change of the configuration needs: new processes of a role, or the end of AMQP connections. */
+/* The effects of a change of the configuration: new processes of a role, or the end of AMQP connections. */
 enum config_effect {
     CONFIG_CONTROLLER = 1,
     CONFIG_GATEWAY = 2,

@@ -23,6 +23,7 @@ static const struct use uses[] = {
     USE(listen_admin, CONFIG_ADMIN),
     USE(listen_amqp, CONFIG_AMQP),
     USE(amqp_optional, 0),
+    USE(gateways, CONFIG_CONTROLLER | CONFIG_GATEWAY),
     USE(amqp_processes, CONFIG_AMQP),
     USE(advertise_client, CONFIG_CONTROLLER | CONFIG_ADMIN),
     USE(advertise_cluster, CONFIG_CONTROLLER | CONFIG_ADMIN),

@@ -81,6 +81,7 @@ static void processes(void *host, Mr__Heartbeat *m) {
     }
     m->memory_bytes = p->memory_bytes;
     m->memory_limit_bytes = p->config->memory_bytes_max;
+    m->gateways = p->config->gateways;
     m->processes = controller_part(&p->controller, board.processes_count * sizeof *m->processes);
     for (uint32_t i = 0; i < board.processes_count; i++) {
         const struct board_process *b = &board.processes[i];

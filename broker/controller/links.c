@@ -145,9 +145,11 @@ static void on_hello(struct process_link *l, const struct frame *frame) {
         controllers_up(&l->link, m->identity);
     } else if (strcmp(m->identity->role, "amqp") == 0) {
         /* it stays LINK_NEW: it may only answer node_requests.c */
-        process_of(c)->amqp_links[m->identity->instance % TREE_CHILDREN_MAX] = l->link.id;
+        process_of(c)->seat_links[1][m->identity->instance % TREE_CHILDREN_MAX] = l->link.id;
     } else {
         l->link.kind = LINK_GATEWAY;
+        l->link.index = m->identity->index % CONFIG_FRONTS_MAX;
+        process_of(c)->seat_links[0][l->link.index] = l->link.id;
         status_map(&l->link);
     }
 }

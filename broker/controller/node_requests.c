@@ -233,45 +233,34 @@ void node_requests_tick(struct controller_process *p) {
 
 /* ---- connections: peering/roster.h ---- */
 
-/* The first id of the first amqp process whose seat is not below this one; 0: none has a link. */
-static uint64_t first_id_from(struct controller_process *p, uint64_t seat) {
-    while (seat < TREE_CHILDREN_MAX &&
-           !(p->amqp_links[seat] && controller_link_by_id(&p->controller, p->amqp_links[seat])))
-        seat++;
-    return seat < TREE_CHILDREN_MAX ? seat * ROSTER_SEAT_IDS + 1 : 0;
+static struct controller_link *link_at(struct controller_process *p, uint64_t id) {
+    uint64_t link = p->seat_links[id % 2][id / ROSTER_SEAT_IDS];
+    return link ? controller_link_by_id(&p->controller, link) : NULL;
 }
 
-/* The link to the process that has the connection with this id, or else the next ones; NULL: none. */
-static struct controller_link *holder_of(struct controller_process *p, uint64_t id) {
-    struct controller_link *newest = NULL;
-    if (id % 2) {
-        uint64_t first = first_id_from(p, id / ROSTER_SEAT_IDS);
-        return first ? controller_link_by_id(&p->controller, p->amqp_links[first / ROSTER_SEAT_IDS]) : NULL;
-    }
-    LINKS_EACH(&p->controller, l) {
-        if (l->kind == LINK_GATEWAY && (!newest || l->id > newest->id))
-            newest = l;
-    }
-    return newest;
+/* The first id of the process that has this one, or else of the next process of its kind; 0: none. */
+static uint64_t first_id_from(struct controller_process *p, uint64_t id) {
+    for (uint64_t seat = id / ROSTER_SEAT_IDS; seat < TREE_CHILDREN_MAX; seat++)
+        if (link_at(p, seat * ROSTER_SEAT_IDS + id % 2))
+            return seat * ROSTER_SEAT_IDS + 2 - id % 2;
+    return 0;
 }
 
 static void relay(struct controller_link *l, uint64_t number, const Mr__Request *m, uint64_t id) {
-    struct controller_link *holder = holder_of(process_of(l), id);
-    struct node_request *r = holder ? add(l, number) : NULL;
+    struct controller_process *p = process_of(l);
+    uint64_t first = first_id_from(p, id);
+    struct node_request *r = first ? add(l, number) : NULL;
     if (r) {
         Mr__Request relayed = *m;
         relayed.request = r->own_number;
-        r->relayed_to = holder->id;
-        if (id % 2) {
-            uint64_t seat = first_id_from(process_of(l), id / ROSTER_SEAT_IDS) / ROSTER_SEAT_IDS;
-            r->next_seat = first_id_from(process_of(l), seat + 1);
-        }
-        r->until = loop_now(process_of(l)->loop) + NODE_RELAY_US;
-        frame_send_request(holder->link, &relayed, NULL, 0);
+        r->relayed_to = link_at(p, first)->id;
+        r->next_seat = first_id_from(p, first + ROSTER_SEAT_IDS);
+        r->until = loop_now(p->loop) + NODE_RELAY_US;
+        frame_send_request(link_at(p, first)->link, &relayed, NULL, 0);
     }
-    if (holder)
+    if (first)
         return;
-    if (id % 2 == 0)
+    if (id == 0)
         controller_refuse(l, number, ERR_UNAVAILABLE, TEXT_NO_ANSWER);
     else if (m->what_case == MR__REQUEST__WHAT_CONNECTION_LIST) /* amqp dials with its first connection */
         RESPOND(l, number, CONNECTIONS, .connections = NEW(connections, .n_items = 0));

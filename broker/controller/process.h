@@ -32,7 +32,7 @@ struct controller_process {
     struct loop_ticket synced; /* from the journal's thread */
     struct listener *tcp, *ipc;
     struct node_request *node_requests; /* node_requests.c */
-    uint64_t amqp_links[TREE_CHILDREN_MAX]; /* ids of the links from this node's amqp processes, by seat */
+    uint64_t seat_links[2][TREE_CHILDREN_MAX]; /* ids of the links from gateways and from amqp, by seat */
     uint64_t memory_bytes;              /* of all processes of the node */
     usec_t memory_due;
     struct loop_watch child_watch;

@@ -1,14 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The sessions, for `connection list` and `connection close`. A session's id is twice its number. */
+/* The sessions, for `connection list` and `connection close`. A session's id has twice its number. */
 #include "gateway/gateway_private.h"
 #include "peering/roster.h"
+
+static uint64_t first_id(const struct gateway *g) {
+    return g->options.index * ROSTER_SEAT_IDS;
+}
 
 static void list_sessions(void *ctx, struct roster_page *page) {
     const struct gateway *g = ctx;
     for (struct session *s = g->sessions; s; s = s->hh.next) {
         if (!s->greeted || !link_is_open(s->link))
             continue;
-        roster_add(page, NEW(connection, .id = 2 * s->number, .protocol = (char *)"native",
+        roster_add(page, NEW(connection, .id = first_id(g) + 2 * s->number, .protocol = (char *)"native",
                              .address = (char *)link_peer(s->link), .name = s->name, .user = s->user,
                              .since = loop_wall(g->loop) - (loop_now(g->loop) - s->opened),
                              .consumers = HASH_CNT(hh_handle, s->consumers),
@@ -17,7 +21,7 @@ static void list_sessions(void *ctx, struct roster_page *page) {
 }
 
 static bool close_session(void *ctx, uint64_t id) {
-    struct session *s = sessions_find(ctx, id / 2);
+    struct session *s = sessions_find(ctx, (id - first_id(ctx)) / 2);
     if (!s || !link_is_open(s->link))
         return false;
     for (struct consumer *c = s->consumers; c; c = c->hh_handle.next)

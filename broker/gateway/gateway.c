@@ -26,6 +26,7 @@ void gateway_identity(const struct gateway *g, Mr__Identity *out) {
     out->cluster_id = g->cluster_id;
     out->node = (char *)(uintptr_t)g->config->node;
     out->role = (char *)"gateway";
+    out->index = g->options.index;
     out->instance = g->options.instance;
 }
 
@@ -147,9 +148,10 @@ struct gateway *gateway_new(const struct gateway_options *options, struct err_de
     g->options = *options;
     g->loop = options->loop;
     g->config = c;
+    g->count = c->gateways ? c->gateways : 1;
     g->options.security = options->security ? options->security : &g->no_security;
     /* half of the gateway's memory is for publishes, the rest for deliveries and incomplete frames */
-    size_t memory = c->memory_bytes_max / GATEWAY_MEMORY_SHARE;
+    size_t memory = c->memory_bytes_max / GATEWAY_MEMORY_SHARE / g->count;
     g->message_bytes_max = c->message_bytes_max;
     g->batch_bytes_max = at_least(c->message_bytes_max + BATCH_HEADER_BYTES + GATEWAY_FRAME_SLACK_BYTES,
                                   GATEWAY_FRAME_BYTES_MIN);

@@ -34,6 +34,7 @@ void gateway_process_close(struct gateway_process *p);
 struct gateway_options {
     struct loop *loop;           /* not owned; its `turn` must call gateway_turn */
     const struct config *config; /* must outlive the gateway */
+    unsigned index; /* among the gateways of the node */
     uint32_t instance;           /* increases with each start */
     struct security *security;   /* peering/security.h; must outlive the links. NULL: no TLS */
     const char *client_url;      /* where to listen; NULL: from the configuration */

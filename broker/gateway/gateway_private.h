@@ -27,7 +27,7 @@
 
 enum {
     GATEWAY_SESSIONS_MAX = 20000,
-    GATEWAY_MEMORY_SHARE = 4,            /* the gateway uses 1/4 of the node's memory */
+    GATEWAY_MEMORY_SHARE = 4,            /* the gateways use 1/4 of the node's memory */
     GATEWAY_WINDOW_SHARE = 8,            /* a session may use 1/8 of the memory for publishes */
     GATEWAY_FRAME_SLACK_BYTES = 131072,  /* what a frame may have in addition to its largest message */
     GATEWAY_QUEUE_PAUSE_BYTES = 4194304, /* if a session has more to send, its credit is not lent */
@@ -257,6 +257,7 @@ struct gateway {
 
     struct exchanges exchanges; /* from the map */
     struct routing routes;
+    unsigned count;             /* of the node's gateways, which share its limits equally */
     bool routes_current;        /* the map was confirmed at least once */
     usec_t lease_until;         /* of the table */
     struct loop_timer lease_timer; /* runs while the lease lasts */

@@ -94,6 +94,7 @@ static void send_welcome(struct session *s, const Mr__Hello *hello) {
     m.clock = loop_now(g->loop);
     m.sound = g->map.confirmed && routes_lease(g) > m.clock && !g->stopping && !g->cut_off &&
               m.clock >= g->next_redirect;
+    m.gateways = g->count;
     m.addresses = addresses; /* of the nodes to which the client library may connect instead */
     for (struct map_node *n = g->map.nodes; n && m.n_addresses < CONFIG_NODES_MAX; n = n->hh.next)
         if (n->client_address[0] && strcmp(n->state, "left") != 0)
@@ -173,7 +174,7 @@ void greeting_reply(struct session *s) {
         }
         /* networks can share a counter; at worst, a refusal is delayed longer than necessary */
         unsigned *failures = &g->failures[s->network * 0x9e3779b97f4a7c15u >> (64 - LOGIN_COUNTERS_BITS)];
-        if (++*failures > LOGIN_FAILURES_MAX)
+        if (++*failures > (LOGIN_FAILURES_MAX + g->count - 1) / g->count)
             wait = LOGIN_REFUSAL_LONG_US;
     }
     s->refusal.fire = on_refusal;

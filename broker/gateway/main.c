@@ -78,6 +78,7 @@ struct gateway_process *gateway_process_open(struct child *child, int *exit_code
         p->gateway = gateway_new(&(struct gateway_options){.loop = p->loop,
                                                            .security = &p->security,
                                                            .config = child_config(child),
+                                                           .index = child_index(child),
                                                            .instance = child_instance(child),
                                                            .stopped = on_stopped,
                                                            .ctx = p},

@@ -191,7 +191,8 @@ static const struct link_handlers session_handlers = {
 /* An eighth of the descriptors stays for links to shards, and to tell clients why they are refused. */
 unsigned sessions_limit(const struct gateway *g) {
     uint64_t fitting = g->config->descriptors_max / 8 * 7;
-    return fitting && fitting < GATEWAY_SESSIONS_MAX ? (unsigned)fitting : GATEWAY_SESSIONS_MAX;
+    unsigned share = GATEWAY_SESSIONS_MAX / g->count;
+    return fitting && fitting < share ? (unsigned)fitting : share;
 }
 
 static void on_accepted(void *ctx, struct listener *listener, struct link *link) {
@@ -200,8 +201,8 @@ static void on_accepted(void *ctx, struct listener *listener, struct link *link)
     if ((int)HASH_COUNT(g->sessions) >= most) {
         counters_add(COUNTER_sessions_refused, 1);
         log_event(LOG_WARN, EVENT_LIMIT_REACHED, "sessions",
-                  "refused the connection from %s: this node has %d clients, which is its limit",
-                  link_peer(link), most);
+                  "refused the connection from %s: this %s has %d clients, which is its limit",
+                  link_peer(link), g->count > 1 ? "gateway" : "node", most);
         frame_send_failure(link, 0, ERR_BUSY, "too many sessions on this gateway");
         link_close(link, ERR_BUSY, "too many sessions on this gateway");
         return;

@@ -134,6 +134,7 @@ static void open_config(struct child *c) {
         refuse(errors.text);
     free(text);
     c->config.shards = c->hello.shards;
+    c->config.gateways = c->hello.gateways ? c->hello.gateways : 1;
     ports_look_up(&c->config);
 }
 

@@ -79,7 +79,7 @@ enum child_event_kind {
     CHILD_EVENT_TERMS      /* after the start, and after each change */
 };
 
-/* What may change for a running process. Add new fields at the end: two releases use it. */
+/* The settings that may change for a running process. Add new fields at the end: two releases use it. */
 struct child_terms {
     uint64_t memory_bytes; /* one amqp process's part of limits.memory */
     uint64_t message_bytes;

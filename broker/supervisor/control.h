@@ -60,7 +60,7 @@ struct control_hello {
     int32_t supervisor;
     uint32_t instance;
     uint32_t shards;
-    uint32_t reserved;
+    uint32_t gateways;
     char role[CHILD_ROLE_BYTES];
     uint32_t index;
     uint32_t reserved2;

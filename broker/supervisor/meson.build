@@ -20,6 +20,7 @@ supervisor = declare_dependency(
     'report.c',
     'ring.c',
     'sandbox.c',
+    'shared_port.c',
     'spawn.c',
     'stack.c',
     'supervisor.c',

@@ -342,42 +342,62 @@ static const struct child_spec kinds[] = {
     {CHILD_ROLE_OLD, 0, 4, RESTART_TEMPORARY, 60 * USEC_S, 2 * USEC_S, .spare = true},
 };
 
-/* The tree has all places that any setting needs, so that a reload can change their use (old.c). left: the
- * number of children that still fit. */
-static unsigned places_for(const char *role, const struct config *config, unsigned left) {
-    unsigned fronts = left / (1 + CHILD_GENERATIONS_MAX), old = CHILD_GENERATIONS_MAX * CONFIG_FRONTS_MAX;
-    if (strcmp(role, "amqp") == 0)
-        return fronts < 1 ? 1 : fronts < CONFIG_FRONTS_MAX ? fronts : CONFIG_FRONTS_MAX;
+/* The children that fit beside the controller, the shards and admin. */
+static unsigned front_places(const struct config *config) {
+    return TREE_CHILDREN_MAX - 2 - config->shards;
+}
+
+/* Of each role, if all amqp processes can have their old generations. */
+static unsigned fronts_max(const struct config *config) {
+    unsigned fitting = front_places(config) / (2 + CHILD_GENERATIONS_MAX);
+    return fitting < 1 ? 1 : fitting < CONFIG_FRONTS_MAX ? fitting : CONFIG_FRONTS_MAX;
+}
+
+/* The tree has all places that any setting needs, so that a reload can change their use (old.c). */
+static unsigned places_for(const char *role, const struct config *config) {
+    unsigned fronts = fronts_max(config), left = front_places(config) - 2 * fronts;
+    if (strcmp(role, "gateway") == 0 || strcmp(role, "amqp") == 0)
+        return fronts;
     if (strcmp(role, CHILD_ROLE_OLD) == 0)
-        return left < old ? left : old;
+        return left < CHILD_GENERATIONS_MAX * fronts ? left : CHILD_GENERATIONS_MAX * fronts;
     return strcmp(role, "shard") == 0 ? config->shards : 1;
 }
 
-/* More than 4 would wait for the gateway. */
+/* configured 0: by the cores, as far as the memory has room for the largest messages in each process. */
+static unsigned fronts_wanted(const struct config *config, unsigned configured) {
+    enum { CORES_FOR_ONE = 4, MEMORY_FOR_ONE = 256 << 20 };
+    uint64_t count = configured, by_memory = config->memory_bytes_max / MEMORY_FOR_ONE;
+    if (!count) {
+        count = (machine_share("").cores + CORES_FOR_ONE - 1) / CORES_FOR_ONE;
+        count = count < by_memory ? count : by_memory;
+    }
+    return count < 1 ? 1 : count < fronts_max(config) ? (unsigned)count : fronts_max(config);
+}
+
+unsigned node_gateways(const struct config *config) {
+    return fronts_wanted(config, config->gateways);
+}
+
 unsigned node_amqp_processes(const struct config *config) {
-    enum { CORES_FOR_ONE = 4, AUTO_MAX = 4 };
-    if (!config->listen_amqp.text[0])
-        return 0;
-    if (config->amqp_processes)
-        return config->amqp_processes;
-    unsigned count = (machine_share("").cores + CORES_FOR_ONE - 1) / CORES_FOR_ONE;
-    return count < AUTO_MAX ? count : AUTO_MAX;
+    return config->listen_amqp.text[0] ? fronts_wanted(config, config->amqp_processes) : 0;
 }
 
 unsigned node_children(const struct config *config, struct child_spec *out) {
     unsigned count = 0;
     for (size_t k = 0; k < sizeof kinds / sizeof kinds[0]; k++) {
-        unsigned times = places_for(kinds[k].role, config, TREE_CHILDREN_MAX - count);
+        unsigned times = places_for(kinds[k].role, config);
         for (unsigned i = 0; i < times; i++) {
             out[count] = kinds[k];
+            out[count].spare |= i > 0 && strcmp(kinds[k].role, "gateway") == 0;
             out[count++].index = i;
         }
     }
     return count;
 }
 
-/* Further amqp processes count like shards: in a bad upgrade, all of them die until it is undone. */
+/* Further front processes count like shards: in a bad upgrade, all of them die until it is undone. */
 unsigned node_restarts_max(const struct config *config) {
-    unsigned amqp = node_amqp_processes(config), shares = config->shards + (amqp ? amqp - 1 : 0);
+    unsigned amqp = node_amqp_processes(config);
+    unsigned shares = config->shards + node_gateways(config) - 1 + (amqp ? amqp - 1 : 0);
     return TREE_RESTARTS_BASE + TREE_RESTARTS_PER_SHARD * (shares < CONFIG_SHARDS_MAX ? shares : CONFIG_SHARDS_MAX);
 }

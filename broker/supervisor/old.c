@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The amqp processes, new and old. One that is replaced moves to a vacant place of the tree, where it is
- * watched and gets keys like any child. It accepts no more connections, and ends by itself after its last
- * one.
+ * The front processes: how many gateways and amqp processes run, and the old ones of amqp.
+ *
+ * An amqp process that is replaced moves to a vacant place of the tree, where it is watched and gets keys
+ * like any child. It accepts no more connections, and ends by itself after its last one.
  *
  * The first amqp process opens the port. The supervisor keeps that socket and passes it to each further one.
  * So all accept from one queue, and the connections in it outlast an upgrade or a crash.
@@ -41,17 +42,39 @@ void old_close_listener(struct supervisor *s) {
     s->listener = -1;
 }
 
-/* For a child of the role amqp. */
+/* ---- the number of front processes ---- */
+
+/* Until the first gateway runs with this configuration, it may have the port to itself. */
+static bool gateways_share(const struct supervisor *s) {
+    unsigned first = 0;
+    while (!has_role(s, first, "gateway"))
+        first++;
+    return s->tree.children[first].state == CHILD_READY && !(s->upgrade.running && upgrade_concerns(s, first));
+}
+
+static bool is_front(const struct supervisor *s, unsigned i) {
+    return s->o->children[i].spare && !has_role(s, i, CHILD_ROLE_OLD);
+}
+
 static bool is_wanted(const struct supervisor *s, unsigned i) {
     unsigned index = s->o->children[i].index;
-    bool shares = s->listener >= 0 && !(s->upgrade.running && s->upgrade.leaves_one);
-    return index < s->o->amqp_processes && (index == 0 || shares);
+    if (index && s->upgrade.running && s->upgrade.leaves_one)
+        return false;
+    if (has_role(s, i, "gateway"))
+        return index < s->o->gateways && gateways_share(s);
+    return index < s->o->amqp_processes && (index == 0 || s->listener >= 0);
 }
 
 void old_turn(struct supervisor *s) {
     for (unsigned i = 0; i < s->o->children_count && s->tree.phase == TREE_RUNNING; i++)
-        if (s->tree.children[i].vacant && has_role(s, i, "amqp") && is_wanted(s, i))
+        if (s->tree.children[i].vacant && is_front(s, i) && !tree_alive(&s->tree, i) && is_wanted(s, i))
             tree_set_vacant(&s->tree, i, false, supervisor_now());
+}
+
+void old_replace_child(struct supervisor *s, unsigned i) {
+    if (is_front(s, i) && s->o->children[i].index >= s->o->gateways)
+        tree_set_vacant(&s->tree, i, true, supervisor_now());
+    tree_replace(&s->tree, i, supervisor_now());
 }
 
 /* ---- what the processes share ---- */
@@ -182,7 +205,7 @@ bool old_stop(struct supervisor *s) {
 bool old_leave_one(struct supervisor *s) {
     s->upgrade.leaves_one = true;
     for (unsigned i = 0; i < s->o->children_count; i++)
-        if (has_role(s, i, "amqp") && s->o->children[i].index && !s->tree.children[i].vacant)
+        if (is_front(s, i) && s->o->children[i].index && !s->tree.children[i].vacant)
             tree_set_vacant(&s->tree, i, true, supervisor_now());
     return old_stop(s);
 }

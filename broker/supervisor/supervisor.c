@@ -174,6 +174,7 @@ static void send_hello(struct supervisor *s, unsigned i, uint32_t instance) {
     h->supervisor = getpid();
     h->instance = instance;
     h->shards = s->o->config->shards;
+    h->gateways = s->o->gateways;
     h->index = spec_of(s, i)->index;
     snprintf(h->role, sizeof h->role, "%s", spec_of(s, i)->role);
     snprintf(h->file, sizeof h->file, "%s", s->o->file);
@@ -183,6 +184,7 @@ static void send_hello(struct supervisor *s, unsigned i, uint32_t instance) {
         h->crashes[n] = (struct control_crash){.partition = note->partition, .count = note->count};
     }
     h->crashed_on = s->tree.children[i].crashed_on;
+    process_block_of(s->processes[i].segment)->gateways = s->o->gateways;
     if (child_is_amqp(h->role))
         process_block_of(s->processes[i].segment)->seat = old_free_seat(s);
     send_to(&s->processes[i], &m, CONTROL_HELLO, sizeof m.hello, child_is_amqp(h->role) ? s->listener : -1);

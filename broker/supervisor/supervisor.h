@@ -22,7 +22,7 @@ struct supervisor_options {
     size_t text_size;
     const struct child_spec *children; /* as in struct tree_spec */
     unsigned children_count;
-    unsigned amqp_processes; /* so many children of that role are to run */
+    unsigned gateways, amqp_processes; /* so many children of these roles are to run */
     enum strategy strategy;
     unsigned restarts_max;
     usec_t period;

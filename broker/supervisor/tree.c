@@ -118,7 +118,7 @@ static void child_release(struct step *s) {
     if (s->t->phase != TREE_RUNNING || s->c->regroup)
         return;
     put_effect(s->t, TREE_DETACH, s->index)->instance = s->c->instance;
-    enter(s, CHILD_DOWN, USEC_NEVER);
+    enter(s, s->c->vacant ? CHILD_FINISHED : CHILD_DOWN, USEC_NEVER);
     s->c->ordered = true;
     s->c->turn_at = USEC_NEVER;
     s->c->start_at = s->now;

@@ -409,8 +409,13 @@ static void check_turn(struct supervisor *s) {
 
 /* ---- replacing the children, in the new binary ---- */
 
+/* The number of gateways follows the cores, so it may change without the configuration. */
 static bool is_left_alone(const struct supervisor *s, unsigned i) {
-    return s->tree.children[i].vacant || s->upgrade.kept & config_role(s->o->children[i].role);
+    unsigned role = config_role(s->o->children[i].role);
+    void *segment = s->processes[i].segment;
+    bool outdated = role & (CONFIG_GATEWAY | CONFIG_CONTROLLER) &&
+                    (!segment || process_block_of(segment)->gateways != s->o->gateways);
+    return s->tree.children[i].vacant || (s->upgrade.kept & role && !outdated);
 }
 
 bool upgrade_concerns(const struct supervisor *s, unsigned i) {
@@ -535,7 +540,7 @@ static void replace_turn(struct supervisor *s) {
         if (!old_replace(s))
             return;
     } else if (s->tree.children[i].instance <= u->op.to) {
-        tree_replace(&s->tree, i, supervisor_now());
+        old_replace_child(s, i);
     }
     u->current = i;
     u->restarts = restarts;

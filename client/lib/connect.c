@@ -9,7 +9,8 @@
  * and the first rounds give up on a silent address soon.
  *
  * While its session is with a named address, the client tries the configured ones in turn, with growing
- * pauses. Otherwise, all clients of a cluster would gather on the node that has been running longest.
+ * pauses. Otherwise, all clients of a cluster would gather on the node that has been running longest. In
+ * the same way, a proxy tries again until the kernel connects it to the gateway that it prefers.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -177,7 +178,8 @@ static void return_later(mr_client *c, usec_t now) {
 
 bool connector_returns(mr_client *c, usec_t now) {
     struct connector *k = &c->connector;
-    if (k->returning || k->worked < k->configured || c->stopping)
+    bool home = k->worked < k->configured && connector_prefers(k, k->gateway, k->gateways);
+    if (k->returning || home || c->stopping)
         return k->returning;
     if (!k->return_at) {
         k->returns = loop_random(c->loop, k->configured);

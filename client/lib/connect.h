@@ -26,7 +26,13 @@ struct connector {
     bool returning;   /* `at` is a configured server, while the session is with a named one */
     size_t returns;   /* counts these tries */
     usec_t return_at, return_backoff;
+    unsigned seat;              /* proxy_prefer_gateway + 1; 0: any gateway of a node is as good as another */
+    unsigned gateway, gateways; /* of the session: its index, and their number on its node */
     usec_t patience; /* for the dial of the current address */
 };
+
+static inline bool connector_prefers(const struct connector *k, unsigned gateway, unsigned gateways) {
+    return !k->seat || !gateways || (k->seat - 1) % gateways == gateway;
+}
 
 #endif

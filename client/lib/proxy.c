@@ -30,6 +30,13 @@ void proxy_await_verdict(mr_client *client, int64_t ms) {
     client_unlock(client);
 }
 
+void proxy_prefer_gateway(mr_client *client, unsigned number) {
+    client_lock(client);
+    client->connector.seat = number + 1;
+    client_wake(client, 0);
+    client_unlock(client);
+}
+
 void proxy_watch(mr_consumer *consumer, void (*readable)(void *ctx), void *ctx) {
     client_lock(consumer->client);
     consumer->readable = readable;

@@ -29,6 +29,9 @@ MR_API int proxy_publish(mr_client *client, struct proxy_account *account, const
  * logins, it refuses the next ones so late that a client would take it for silent. */
 MR_API void proxy_await_verdict(mr_client *client, int64_t ms);
 
+/* Of several gateways behind its address, the client settles on this one, modulo their count. */
+MR_API void proxy_prefer_gateway(mr_client *client, unsigned number);
+
 /* True if such a message would probably wait for long. It is routed without its headers. */
 MR_API bool proxy_would_wait(mr_client *client, const char *exchange, const char *name);
 

@@ -85,7 +85,12 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
         link_close(link, ERR_CLOSED, "the node belongs to another cluster");
         return;
     }
-    if (c->connector.returning && (!m->sound || calls_unrepeatable(c))) {
+    struct connector *k = &c->connector;
+    unsigned gateway = m->identity ? m->identity->index : 0;
+    bool no_better = k->worked < k->configured && !connector_prefers(k, gateway, m->gateways);
+    if (k->returning && (!m->sound || no_better || calls_unrepeatable(c))) {
+        if (m->sound && no_better) /* a matter of luck */
+            k->return_backoff = 0;
         link_close(link, ERR_CLOSED, "the client stays with its node for now");
         return;
     }
@@ -107,6 +112,8 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
     c->ever_open = true;
     c->trouble[0] = 0;
     connector_opened(&c->connector);
+    k->gateway = gateway;
+    k->gateways = m->gateways;
     notice_connected(c);
     session_resend_all(c);
     if (old) {

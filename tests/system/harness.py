@@ -200,7 +200,7 @@ class Node(Client):
         """Change the configuration as merged() does, and write its file."""
         self.config = merged(self.config, changes)
         small = self.program == MAILROOMD and self.config.get('shards') == 1  # earlier releases lack the key
-        written = merged({'processes': {'amqp': 1}} if small else {}, self.config)
+        written = merged({'processes': {'gateway': 1, 'amqp': 1}} if small else {}, self.config)
         self.config_file.write_text(json.dumps(written, indent=1, default=str))
 
     def start(self, wait=True):
@@ -322,7 +322,7 @@ class Cluster(Client):
     """Nodes n1, n2, ...: cluster.nodes[0] or cluster['n1']. Use it in `with`, or through Case.
 
     config: changes of every node's configuration, or a function from a Node to them. They start from one shard,
-    one amqp process, segments of 32 MiB and a watchdog of 30 s.
+    one gateway, one amqp process, segments of 32 MiB and a watchdog of 30 s.
     """
     current = []
 

@@ -60,7 +60,8 @@ class Release(release_test.Data):
         cluster = self.old_cluster(2)
         node = cluster['n1']
         shutil.copy(self.release.mailroomd, cluster.folder / 'previous')
-        node.env['MAILROOMD_PROCESSES_AMQP'] = '3'  # as on a large machine; the key would be unknown to 0.2.0
+        # as on a large machine; the keys would be unknown to 0.2.0
+        node.env.update(MAILROOMD_PROCESSES_AMQP='3', MAILROOMD_PROCESSES_GATEWAY='3')
         cluster.restart()
         node.cli('node upgrade n1 --binary next')
         kept = node.pika()
@@ -69,6 +70,7 @@ class Release(release_test.Data):
         harness.until(lambda: len(node.pids('amqp')) == 4, 'three new processes and an old one')
         node.cli('node upgrade n1 --binary previous')
         self.assertEqual(len(node.pids('amqp')), 1)
+        harness.until(lambda: len(node.pids('gateway')) == 1, 'one gateway')
         with self.assertRaisesRegex(pika.exceptions.ConnectionClosedByBroker, '320'):
             kept.sleep(harness.PATIENCE)
         node.pika().channel().queue_declare('q', passive=True)

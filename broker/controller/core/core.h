@@ -65,6 +65,7 @@ struct controller_link {
     struct peer *peer;        /* LINK_CONTROLLER */
     bool asked, set_back;     /* LINK_CONTROLLER: see set_back.c */
     struct shard_peer *shard; /* LINK_SHARD */
+    unsigned index;           /* LINK_GATEWAY: among those of the node */
     /* The gateway and own shards: metadata indexes of the exchanges that were sent, and that are in use. */
     uint64_t exchanges_sent, exchanges_used;
     usec_t confirm_by;

@@ -49,15 +49,15 @@ void leases_renewed(struct controller *c, usec_t asked_at) {
 
 /* An earlier controller process may have given leases to processes that have not connected to this one. */
 static bool all_connected(struct controller *c) {
-    bool gateway = false;
+    unsigned gateways = 0, all = (1u << (c->config->gateways ? c->config->gateways : 1)) - 1;
     LINKS_EACH(c, l) {
-        gateway |= l->kind == LINK_GATEWAY;
+        gateways |= l->kind == LINK_GATEWAY ? 1u << l->index : 0;
     }
     SHARDS_EACH(c, s) {
         if (s->own && !s->link.link)
             return false;
     }
-    return gateway;
+    return (gateways & all) == all;
 }
 
 static bool shard_unreached(struct controller *c) {

@@ -140,6 +140,14 @@ static uint64_t memory_limit_of(struct controller *c, const struct metadata_node
     return p && p->heartbeat ? p->heartbeat->memory_limit_bytes : 0;
 }
 
+static uint32_t further_gateways(struct controller *c, const struct metadata_node *n) {
+    const struct peer *p = controllers_named(c, n->info.name);
+    uint32_t count = n->info.controller == c->self ? c->config->gateways
+                     : p && p->heartbeat           ? p->heartbeat->gateways
+                                                   : 0;
+    return count > 1 && count <= CONFIG_FRONTS_MAX ? count - 1 : 0;
+}
+
 /* Each node has copies of the table. They may have 3/8 of its memory, or the size of a small table. */
 static enum err check_table_memory(struct controller *c, const struct exchange_change *change,
                                    struct err_detail *detail) {
@@ -149,7 +157,7 @@ static enum err check_table_memory(struct controller *c, const struct exchange_c
     for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++) {
         const struct metadata_node *n = metadata_node_at(c->metadata, i);
         uint64_t limit = n->state == NODE_LEFT ? 0 : memory_limit_of(c, n);
-        if (limit && exchanges_node_memory(x, n->info.shards_count) >= limit / 8 * 3)
+        if (limit && exchanges_node_memory(x, n->info.shards_count + further_gateways(c, n)) >= limit / 8 * 3)
             return err_set(detail, ERR_FULL,
                            "too many exchanges and bindings: node %s has no memory for more than %zu; delete "
                            "some, or raise limits.memory",

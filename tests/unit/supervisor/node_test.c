@@ -196,18 +196,22 @@ STORY(node, a_node_has_these_processes) {
     struct config c = config_with(2);
     struct child_spec s[TREE_CHILDREN_MAX];
     static const char *const order[] = {"controller", "gateway", "shard", "shard", "admin"};
-    unsigned count = node_children(&c, s);
-    for (unsigned i = 0; i < count; i++)
-        cr_assert_eq(s[i].spare, i >= 5, "the rest are places for amqp processes");
-    for (unsigned i = 0; i < 5; i++) {
-        cr_assert_str_eq(s[i].role, order[i]);
-        cr_assert_eq(s[i].index, i == 3 ? 1 : 0);
+    unsigned count = node_children(&c, s), fixed = 0;
+    for (unsigned i = 0; i < count; i++) {
+        if (s[i].spare)
+            continue;
+        cr_assert_lt(fixed, 5, "the rest are places for front processes");
+        cr_assert_str_eq(s[i].role, order[fixed]);
+        cr_assert_eq(s[i].index, fixed == 3 ? 1 : 0);
         cr_assert_eq(s[i].restart, RESTART_PERMANENT);
+        cr_assert(fixed++ != 3 || s[i].rank == s[i - 1].rank, "shards must recover in parallel");
     }
-    cr_assert_eq(s[2].rank, s[3].rank, "shards must recover in parallel");
+    cr_assert_eq(fixed, 5);
+    c.gateways = CONFIG_FRONTS_MAX;
     for (c.shards = 1; c.shards <= CONFIG_SHARDS_MAX; c.shards++) {
         cr_assert_leq(node_children(&c, s), TREE_CHILDREN_MAX);
-        cr_assert_str_eq(s[c.shards + 3].role, "amqp");
+        cr_assert_str_eq(s[node_gateways(&c)].role, "gateway");
+        cr_assert_str_eq(s[node_gateways(&c) + c.shards + 2].role, "amqp");
     }
     config_free(&c);
 }
