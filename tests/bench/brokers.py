@@ -61,6 +61,10 @@ def wait_for(port: int, question: bytes, pattern: str) -> str:
     return harness.until(lambda: re.findall(pattern, answer(port, question), re.S), f'{pattern} on {port}', 180)[0]
 
 
+def cpu_seconds(pid: int) -> float:
+    return time.clock_gettime(~pid << 3 | 2)  # the clock of clock_getcpuclockid(3)
+
+
 class Broker:
     """`ports` has the nodes' ports for each driver of load/. One node of Redis keeps nothing on disk."""
     durability = ''
@@ -91,7 +95,7 @@ class Broker:
         return total
 
     def cpu_seconds(self) -> float:
-        return self.total(lambda pid: time.clock_gettime(~pid << 3 | 2))  # the clock of clock_getcpuclockid(3)
+        return self.total(cpu_seconds)
 
     def wakeups(self) -> float:
         """How often the threads have gone to sleep."""

@@ -51,7 +51,10 @@ class Faults:
     # ---- processes ----
 
     def kill_child(self, nodes, seconds):
-        nodes[0].signal(signal.SIGKILL, *self.roles(1))
+        pids = nodes[0].pids(*self.roles(1))
+        for pid in pids if self.rng.random() < 0.5 else self.rng.sample(pids, min(1, len(pids))):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
 
     def _freeze(self, node, roles, seconds):
         for role in roles:

@@ -16,8 +16,12 @@ def native(node, name):
             c['protocol'] == 'native' and (c['consumers'] if name == 'worker' else c['name'] == name)]
 
 
+def seat(connection):
+    return int(connection['id'].split('/')[1]) // SEAT
+
+
 def seats(node, name):
-    return sorted(int(c['id']) // SEAT for c in native(node, name))
+    return sorted(seat(c) for c in native(node, name))
 
 
 class Gateways(harness.Case):
@@ -37,16 +41,16 @@ class Gateways(harness.Case):
         self.assertLessEqual(node.metric('mailroom_sessions_limit'), 20000)
         until(lambda: len(node.json('mailbox show q')['partitions'][0]['subscriptions'][0]['consumers']) == count)
         self.assertRegex(node.cli('cluster status').stdout, r'gateway/2 .* ready')
-        last = int(native(node, 'worker')[-1]['id'])
+        last = native(node, 'worker')[-1]['id']
         node.cli(f'connection close {last}')
-        until(lambda: last not in [int(c['id']) for c in native(node, 'worker')], 'its end')
+        until(lambda: last not in [c['id'] for c in native(node, 'worker')], 'its end')
 
         until(lambda: len(native(node, 'worker')) == count, 'its return')
-        kept = {int(c['id']) for c in native(node, 'worker') if int(c['id']) >= SEAT}
+        kept = {c['id'] for c in native(node, 'worker') if seat(c)}
         processes = node.json('cluster status')['nodes'][0]['processes']
         os.kill(next(p['pid'] for p in processes if p['role'] == 'gateway'), signal.SIGKILL)
         until(lambda: node.json('node deaths n1')['deaths'] and len(native(node, 'worker')) == count, 'all')
-        self.assertLessEqual(kept, {int(c['id']) for c in native(node, 'worker')})
+        self.assertLessEqual(kept, {c['id'] for c in native(node, 'worker')})
 
     def test_a_change_of_exchanges_is_in_force_at_every_gateway(self):
         node = self.start(config={'processes': {'gateway': 4}})['n1']

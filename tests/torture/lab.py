@@ -87,6 +87,11 @@ class Node:
         ip('link', 'set', f'd{self.number}', 'up', ns=self.ns)
         self.mac = ip('-o', 'link', 'show', f'e{self.number}', ns=self.ns).split('link/ether ')[1].split()[0]
 
+    @property
+    def gateways(self):
+        """The nodes have 1, 2 and 3 in turn."""
+        return 1 + (self.number - 1) % 3
+
     def write_config(self, joins=False):
         """joins: joins a running cluster instead of forming one."""
         initial = ', '.join(f'{n.name}: {n.address}:{PORT_CLUSTER}' for n in self.lab.founders)
@@ -98,7 +103,7 @@ class Node:
                     f'admin: {self.address}:{PORT_ADMIN} }}\n'
                     f'cluster:\n  name: torture\n  ' + (f'join: [ {join} ]\n' if joins else f'initial: {{ {initial} }}\n') +
                     f'failure: {{ replace_after: {self.lab.grace_s}s, rebuild_grace: {self.lab.grace_s}s }}\n'
-                    'limits: { segment: 4MiB }\n')
+                    f'limits: {{ segment: 4MiB }}\nprocesses: {{ gateway: {self.gateways} }}\n')
 
     def start(self):
         environment = dict(os.environ, TORTURE_DATA=self.data, TORTURE_UNDO=self.undo, TORTURE_GRAVES=self.graves,

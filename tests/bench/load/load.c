@@ -92,8 +92,9 @@ static double percentile_ms(long percent) {
 }
 
 static void report(void) {
-    printf("{\"count\": %ld, \"rate\": %f, \"p50\": %f, \"p99\": %f}\n", (long)sent,
-           (double)sent * 1e6 / (double)(now_us() - began), percentile_ms(50), percentile_ms(99));
+    printf("{\"count\": %ld, \"rate\": %f, \"p50\": %f, \"p99\": %f, \"longest\": %f}\n", (long)sent,
+           (double)sent * 1e6 / (double)(now_us() - began), percentile_ms(50), percentile_ms(99),
+           percentile_ms(100));
 }
 
 static void create_queues(void) {
