@@ -51,7 +51,7 @@ enum settings_field {
         "  --durability MODE    when a message counts as stored. synced (default): a majority of the\n"      \
         "                       replicas has it on disk; written: a majority has handed it to the\n"         \
         "                       operating system; none: it is in the leader's memory only, and lost\n"       \
-        "                       when the leader or the replicas change\n",                                   \
+        "                       when the leader fails\n",                                                    \
         .option = "--durability", .words = durability_names)                                                 \
     FIXED(CHOICE, route, route,                                                                              \
         "  --route MODE         how publishers choose a partition: round-robin (default),\n"                 \
