@@ -75,6 +75,15 @@ static void append_reversible(char out[ESCAPED_BYTES], const char *name, bool do
     }
 }
 
+static void reverse_escapes(const char *at, const char *end, char *out) {
+    while (at < end) {
+        size_t size = !is_escape(at) ? 1 : hex_byte(at + 1) == WIDE && hex_byte(at + 3) > 0 ? 5 : 3;
+        *out++ = (char)(size == 1 ? *at : hex_byte(at + size - 2));
+        at += size;
+    }
+    *out = 0;
+}
+
 void route_prefix(const char *vhost, char out[ROUTE_PREFIX_BYTES]) {
     char text[ESCAPED_BYTES] = "vh.";
     out[0] = 0;
@@ -90,6 +99,19 @@ size_t route_prefix_size(const char *name) {
     const char *dot = strncmp(name, "vh.", 3) == 0 ? strchr(name + 3, '.') : NULL;
     size_t size = dot ? (size_t)(dot - name) + 1 : 0;
     return size > 4 && size < ROUTE_PREFIX_BYTES ? size : 0;
+}
+
+void route_vhost(const char *stored_name, char out[ROUTE_NAME_BYTES]) {
+    char host[ROUTE_PREFIX_BYTES], again[ROUTE_PREFIX_BYTES];
+    size_t size = route_prefix_size(stored_name);
+    strcpy(out, "/");
+    if (!size)
+        return;
+    snprintf(host, sizeof host, "%.*s", (int)size - 4, stored_name + 3);
+    reverse_escapes(host, host + strlen(host), out);
+    route_prefix(out, again);
+    if (strstr(host, HASH_MARK) || strlen(again) != size || memcmp(again, stored_name, size) != 0)
+        strcpy(out, host); /* shortened, or a prefix that no virtual host has */
 }
 
 static bool is_marked(const char *name) {
@@ -114,14 +136,8 @@ void route_exchange_name(const char *prefix, const char *name, char out[NAME_BYT
 void route_exchange_declared(const char *exchange, char out[ROUTE_NAME_BYTES]) {
     const char *at = route_is_default(exchange) ? "" : exchange + route_prefix_size(exchange);
     name_copy(out, at);
-    if (!name_valid(at) || !is_marked(at) || strstr(at, HASH_MARK))
-        return;
-    for (const char *end = at + strlen(at) - strlen(MARK); at < end;) {
-        size_t size = !is_escape(at) ? 1 : hex_byte(at + 1) == WIDE && hex_byte(at + 3) > 0 ? 5 : 3;
-        *out++ = (char)(size == 1 ? *at : hex_byte(at + size - 2));
-        at += size;
-    }
-    *out = 0;
+    if (name_valid(at) && is_marked(at) && !strstr(at, HASH_MARK))
+        reverse_escapes(at, at + strlen(at) - strlen(MARK), out);
 }
 
 bool route_is_default(const char *exchange) {
@@ -132,6 +148,10 @@ bool route_is_default(const char *exchange) {
 
 void route_address(const char *prefix, const char *name, char out[ROUTE_ADDRESS_BYTES]) {
     snprintf(out, ROUTE_ADDRESS_BYTES, "%s:%s", prefix, name);
+}
+
+const char *route_queue_declared(const char *mailbox, const char *declared_name) {
+    return declared_name && declared_name[0] ? declared_name : mailbox + route_prefix_size(mailbox);
 }
 
 bool route_is_address(const char *text) {

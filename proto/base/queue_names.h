@@ -24,6 +24,8 @@ enum {
 void route_prefix(const char *vhost, char out[ROUTE_PREFIX_BYTES]);
 /* How many bytes of the name of a mailbox or exchange are its prefix. */
 size_t route_prefix_size(const char *name);
+/* The virtual host of a mailbox, an exchange or a prefix. A name that had to be shortened stays so. */
+void route_vhost(const char *stored_name, char out[ROUTE_NAME_BYTES]);
 
 /* "" is the default exchange. */
 void route_exchange_name(const char *prefix, const char *name, char out[NAME_BYTES_MAX + 1]);
@@ -33,6 +35,8 @@ bool route_is_default(const char *exchange);
 
 void route_address(const char *prefix, const char *name, char out[ROUTE_ADDRESS_BYTES]);
 bool route_is_address(const char *text);
+/* A mailbox's name as a queue: the declared one, or else its own without the prefix. */
+const char *route_queue_declared(const char *mailbox, const char *declared_name);
 /* Where a default exchange routes a key to: a mailbox's name, or an address. False: the key is empty. */
 bool route_default_target(const char *exchange, const char *key, char out[ROUTE_ADDRESS_BYTES]);
 

@@ -88,3 +88,23 @@ Test(resolve, virtual_hosts_and_exchanges_stay_distinct) {
         }
     }
 }
+
+Test(resolve, a_stored_name_tells_its_virtual_host_and_queue) {
+    struct rng rng = {3};
+    char name[ROUTE_NAME_BYTES], back[ROUTE_NAME_BYTES], prefix[ROUTE_PREFIX_BYTES];
+    char address[ROUTE_ADDRESS_BYTES];
+    for (int i = 0; i < 10000; i++) {
+        draw_name(&rng, name);
+        route_prefix(name, prefix);
+        route_address(prefix, name, address);
+        const struct map_mailbox *box = declare(address);
+        route_vhost(i % 2 ? box->name : prefix, back);
+        cr_assert(strlen(name) > 100 ? strncmp(back, prefix + 3, strlen(prefix) - 4) == 0
+                                     : strcmp(back, name) == 0,
+                  "%s came back as %s", name, back);
+        cr_assert_str_eq(route_queue_declared(box->name, box->settings.declared_name), name);
+    }
+    route_vhost("vh._2f.q", back);
+    cr_assert_str_eq(back, "_2f");
+    cr_assert_str_eq(route_queue_declared("vh.shop.queue_2024", ""), "queue_2024");
+}
