@@ -202,6 +202,18 @@ static enum err read_bool(struct reader *r, const yaml_node_t *value, void *fiel
     return ERR_OK;
 }
 
+/* Clients parse it, so it has exactly three numbers. */
+static enum err read_version(struct reader *r, const yaml_node_t *value, void *field) {
+    const char *text = config_scalar(value);
+    int size = 0;
+    if (text)
+        sscanf(text, "%*4[0-9].%*4[0-9].%*4[0-9]%n", &size);
+    if (!size || text[size])
+        return REFUSE(r, value, "%s is not a version, expected three numbers like 4.2.0", value_text(r, value));
+    strcpy(field, text);
+    return ERR_OK;
+}
+
 /* ---- mappings ---- */
 
 yaml_node_pair_t *config_pair(struct reader *r, const yaml_node_t *mapping, const char *name) {
@@ -379,6 +391,10 @@ static const struct key limits_keys[] = {{"message", read_size, FIELD(message_by
 static const struct key processes_keys[] = {
     {"gateway", read_processes, FIELD(gateways)}, {"amqp", read_processes, FIELD(amqp_processes)}, {0}};
 
+static const struct key amqp_keys[] = {{"strict_declarations", read_bool, FIELD(strict_declarations)},
+                                       {"rabbitmq_version", read_version, FIELD(rabbitmq_version)},
+                                       {0}};
+
 static const struct key tls_clients_keys[] = {
     {"certificate", read_path, FIELD(tls_certificate), .shape = SHAPE_PATH},
     {"key", read_path, FIELD(tls_key), .shape = SHAPE_PATH},
@@ -414,6 +430,7 @@ static const struct key root_keys[] = {{"node", read_name, FIELD(node), SECTION_
                                        {"log", .keys = log_keys, .shape = SHAPE_SHORT},
                                        {"zone", read_zone, FIELD(zone)},
                                        {"processes", .keys = processes_keys},
+                                       {"amqp", .keys = amqp_keys},
                                        {0}};
 
 static void config_defaults(struct config *out) {

@@ -22,6 +22,8 @@
  *   shards          auto, 1 .. 64           auto (0 here; see node_open)
  *   processes.gateway  auto, 1 .. 8         auto (0 here; see node_gateways)
  *   processes.amqp  auto, 1 .. 8            auto (0 here; see node_amqp_processes)
+ *   amqp.strict_declarations  true, false   false; true: refuse a declaration that would have no effect
+ *   amqp.rabbitmq_version  like 4.2.0       none ("" here): the version that is reported to clients
  *   cluster.name    name                    mailroom
  *   cluster.initial mapping name: host:port one of the two, not both
  *   cluster.join    list of host:port
@@ -103,6 +105,8 @@ struct config {
     unsigned shards; /* 0: auto; never 0 in a child process */
     unsigned gateways;       /* 0: auto. A child gets the actual number */
     unsigned amqp_processes; /* 0: auto */
+    bool strict_declarations;
+    char rabbitmq_version[32]; /* "" = report our own */
     uint64_t descriptors_max; /* no key: the limit of a child process; 0 elsewhere */
     char cluster[CONFIG_NAME_BYTES_MAX + 1];
     struct config_node *initial; /* owned; NULL if `join` is set */
