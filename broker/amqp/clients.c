@@ -9,8 +9,8 @@
 #include "base/xalloc.h"
 #include "client/lib/proxy.h"
 
-/* The first clients use the gateway with this process's index, so that a few busy ones do not meet on the same
- * gateway. Many are spread well enough by chance, and each try costs a login. */
+/* The first clients use the gateway with this process's index, so that a few busy ones do not meet on the
+ * same gateway. Many are spread well enough by chance, and each try costs a login. */
 enum { CLIENTS_SEATED = 8 };
 
 struct used_client {

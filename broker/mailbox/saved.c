@@ -3,7 +3,8 @@
  * Durability none: the messages and the ledger of a leader as bytes, for its successor.
  *
  * The bytes are records of a varint and a byte string. First come the batches, each with its index,
- * ascending. Some may have died before the end. The records with index 0 together are the ledger's checkpoint.
+ * ascending. Some may have died before the end. The records with index 0 together are the ledger's
+ * checkpoint.
  */
 #include <stdlib.h>
 

@@ -9,8 +9,8 @@
 #include "wire/frames.h"
 
 #define ROSTER_CLOSED "closed by an administrator"
-/* Native connections have even ids, those of AMQP odd ones. They begin at this times the seat of their process.
- * The seat of a gateway is its index. */
+/* Native connections have even ids, those of AMQP odd ones. They begin at this times the seat of their
+ * process. The seat of a gateway is its index. */
 #define ROSTER_SEAT_IDS UINT64_C(1000000000000)
 
 struct roster_page;

@@ -49,7 +49,8 @@ static bool gateways_share(const struct supervisor *s) {
     unsigned first = 0;
     while (!has_role(s, first, "gateway"))
         first++;
-    return s->tree.children[first].state == CHILD_READY && !(s->upgrade.running && upgrade_concerns(s, first));
+    return s->tree.children[first].state == CHILD_READY &&
+           !(s->upgrade.running && upgrade_concerns(s, first));
 }
 
 static bool is_front(const struct supervisor *s, unsigned i) {

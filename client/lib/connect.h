@@ -28,7 +28,7 @@ struct connector {
     usec_t return_at, return_backoff;
     unsigned seat;              /* proxy_prefer_gateway + 1; 0: any gateway of a node is as good as another */
     unsigned gateway, gateways; /* of the session: its index, and their number on its node */
-    usec_t patience; /* for the dial of the current address */
+    usec_t patience;            /* for the dial of the current address */
 };
 
 static inline bool connector_prefers(const struct connector *k, unsigned gateway, unsigned gateways) {

@@ -147,9 +147,9 @@ void seals_receive(struct shard_link *l, struct hosted_partition *none, const vo
         if (h && h->partition)
             on_seal(l, h, m);
         else if (!journal_get(s->journal, m->partition, &jp) || jp.dropped || (h && h->quarantined))
-            send_seal_reply(l, m->partition,
-                            &(struct replica_seal_reply){.token = m->token, .from = s->self, .epoch = m->epoch},
-                            true);
+            send_seal_reply(
+                l, m->partition,
+                &(struct replica_seal_reply){.token = m->token, .from = s->self, .epoch = m->epoch}, true);
     }
 }
 
