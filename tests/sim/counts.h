@@ -89,7 +89,6 @@
     X(refused_full)                                                                                          \
     X(refused_disk_full)                                                                                     \
     X(refused_memory)                                                                                        \
-    X(refused_version)                                                                                       \
     X(promoted)                                                                                              \
     X(merged)                                                                                                \
     X(ids_known)                                                                                             \

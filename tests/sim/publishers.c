@@ -187,16 +187,6 @@ static void on_refused(struct sim *s, struct publisher *p, int lane, uint64_t se
         sim_count(s, code == ERR_FULL ? RARE_refused_full : RARE_refused_disk_full);
         resend_from(l, sequence);
         break;
-    case ERR_VERSION:
-        if (!s->had_older_level)
-            sim_violation(s, "live",
-                          "a publish is refused for its release level, although all nodes have it");
-        sim_count(s, RARE_refused_version);
-        if (s->level >= LEVEL_JOBS)
-            resend_from(l, sequence);
-        else
-            reset_lane(s, p, lane);
-        break;
     case ERR_NO_MEMORY:
         sim_count(s, RARE_refused_memory);
         resend_from(l, sequence);
