@@ -184,7 +184,6 @@ static void on_query(struct session *s, const Mr__Request *m, enum query_kind ki
         begin_query(s, m, kind, box, subscription, deadline);
 }
 
-/* Older controllers and shards would ignore parts of such a request. */
 /* A list cannot say that it may be outdated, so it waits until this node has caught up. For an export or a
  * declaration, the lease shows that the mailbox has not been deleted. */
 static bool needs_catch_up(const struct gateway *g, const Mr__Request *m) {

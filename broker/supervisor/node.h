@@ -48,9 +48,8 @@ void node_superseded(const struct config *config, char *peer, size_t size);
 
 /* Fill out[TREE_CHILDREN_MAX] with the node's children; returns their number. */
 unsigned node_children(const struct config *config, struct child_spec *out);
-/* 0: the node has no AMQP port. */
 unsigned node_gateways(const struct config *config);
-unsigned node_amqp_processes(const struct config *config);
+unsigned node_amqp_processes(const struct config *config); /* 0: the node has no AMQP port */
 /* More restarts than this, within as many seconds, end the node. */
 unsigned node_restarts_max(const struct config *config);
 

@@ -118,9 +118,9 @@ void old_close_listener(struct supervisor *s);
 unsigned old_free_seat(const struct supervisor *s);
 struct child_terms old_terms(const struct supervisor *s, unsigned i);
 void old_turn(struct supervisor *s);
+void old_replace_child(struct supervisor *s, unsigned i); /* not of amqp; a surplus gateway gets no successor */
 /* Replaces the amqp processes that the operation concerns. They stay as old ones if they can. False: call it
  * again later. */
-void old_replace_child(struct supervisor *s, unsigned i); /* not of amqp; a surplus gateway gets no successor */
 bool old_replace(struct supervisor *s);
 /* Asks all old processes to stop. True: none is left. */
 bool old_stop(struct supervisor *s);
