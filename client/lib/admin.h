@@ -30,11 +30,6 @@ struct info *info_new(Mr__Response *response, size_t size);
 void *info_public(struct info *info);
 const Mr__Response *info_response(const void *public);
 int64_t wall_now(void); /* usec since 1970; the times in statistics are by this clock */
-
-/* origins.c */
-#define ORIGIN_HEADER DEAD_PREFIX "mailbox"
-/* The value of that header as a string. False, and empty: it is missing, or not the name of a mailbox. */
-bool origin_read(const void *value, size_t size, char out[NAME_BYTES_MAX + 1]);
 void *info_piece(struct info *info, size_t size);
 static inline const char *info_text(struct info *info, const char *text) {
     size_t size = strlen(text) + 1;

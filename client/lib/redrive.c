@@ -6,13 +6,13 @@
  *
  * Any publisher can set the header that names the target. So it counts only if the delivery says that a
  * broker has written it, or if the caller trusts that target. Other messages are held until the end, so that
- * those behind them can pass.
+ * those behind them can pass. RabbitMQ's header x-death is never written by a broker of this cluster.
  */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/lib/admin.h"
+#include "client/lib/origins.h"
 #include "client/lib/publish.h"
 
 enum { REDRIVE_STEP = 256, REDRIVE_STEP_BYTES = 8 << 20, PASSED_MAX = 1024, PASSED_BYTES_MAX = 32 << 20 };
@@ -24,6 +24,7 @@ struct redrive {
     const char *const *trusted;
     size_t trusted_count;
     int64_t timeout_ms;
+    struct origin_finder finder;
     char target[NAME_BYTES_MAX + 1]; /* of the last message */
     struct {
         mr_message *message;
@@ -103,24 +104,35 @@ static int publish(struct redrive *r, mr_message *m) {
 
 /* ---- messages that stay ---- */
 
-static bool is_trusted(const struct redrive *r, const mr_message *m, const char *target) {
-    for (size_t i = 0; m->run->unverified && i < r->trusted_count; i++)
-        if (r->trusted[i] && strcmp(r->trusted[i], target) == 0)
+static bool origin_of(const mr_message *m, struct origin *out) {
+    struct batch_field fields[BATCH_HEADERS_MAX];
+    return origin_read(fields, batch_fields(&m->view, fields), out);
+}
+
+static bool is_trusted(struct redrive *r, const mr_message *m, struct origin *o) {
+    if (!m->run->unverified && !o->queue[0])
+        return true;
+    if (o->queue[0] && r->trusted_count && origin_resolve(&r->finder, o, &r->error) != MR_OK)
+        return false;
+    for (size_t i = 0; o->mailbox[0] && i < r->trusted_count; i++)
+        if (r->trusted[i] && strcmp(r->trusted[i], o->mailbox) == 0)
             return true;
-    return !m->run->unverified;
+    return false;
 }
 
 static void report_passed(struct redrive *r, const char *more) {
     const mr_message *m = r->passed[0];
-    char target[NAME_BYTES_MAX + 1];
-    size_t size = 0;
-    const void *name = mr_message_header_get(m, ORIGIN_HEADER, &size);
-    origin_read(name, size, target);
+    struct origin origin;
+    mr_error ignored;
+    origin_of(m, &origin);
+    bool nowhere =
+        origin.queue[0] && origin_resolve(&r->finder, &origin, &ignored) == MR_OK && !origin.mailbox[0];
     error_set(&r->error, MR_EINVALID,
-              "%zu%s with an unverified origin not moved, such as message %u/%llu from '%.60s': name the "
-              "target mailbox, or allow unverified origins",
+              "%zu%s with an unverified origin not moved, such as message %u/%llu from '%.60s': %s",
               r->passed_count, more, mr_message_partition(m), (unsigned long long)mr_message_offset(m),
-              target);
+              origin.queue[0] ? origin.queue : origin.mailbox,
+              nowhere ? "found no such queue in this virtual host; create it, or name the target mailbox"
+                      : "name the target mailbox, or allow unverified origins");
 }
 
 static void pass(struct redrive *r, mr_message *m) {
@@ -133,12 +145,11 @@ static void pass(struct redrive *r, mr_message *m) {
 /* ---- moving ---- */
 
 static void move(struct redrive *r, mr_message *m) {
-    char target[NAME_BYTES_MAX + 1];
-    size_t size = r->to ? strlen(r->to) : 0;
-    const char *name = r->to ? r->to : mr_message_header_get(m, ORIGIN_HEADER, &size);
+    struct origin origin;
+    const char *target = r->to ? r->to : origin.mailbox;
     if (m->view.bytes > r->largest)
         r->largest = m->view.bytes;
-    if (origin_read(name, size, target) && !r->to && !is_trusted(r, m, target)) {
+    if (!r->to && origin_of(m, &origin) && !is_trusted(r, m, &origin)) {
         pass(r, m);
         return;
     }
@@ -148,7 +159,8 @@ static void move(struct redrive *r, mr_message *m) {
     name_copy(r->target, target);
     if (!r->error.code && !target[0])
         error_set(&r->error, MR_EINVALID,
-                  "the message at offset %llu has no valid header " ORIGIN_HEADER ": name the target mailbox",
+                  "the message at offset %llu has no valid header " ORIGIN_HEADER
+                  " or x-death: name the target mailbox",
                   (unsigned long long)mr_message_offset(m));
     if (r->error.code || publish(r, m) != MR_OK)
         mr_message_free(m);
@@ -193,12 +205,14 @@ static void move_all(struct redrive *r, uint64_t most) {
 static int redrive(struct redrive *r, const char *from, uint64_t most, uint64_t *moved, mr_error *error) {
     mr_consumer_options options = {
         .struct_size = sizeof options, .flags = MR_CONSUMER_PASSIVE, .renew_ms = INT64_MAX};
+    r->finder = (struct origin_finder){.client = r->client, .holder = from, .timeout_ms = r->timeout_ms};
     if ((!r->to || name_check("mailbox", r->to, &r->error) == MR_OK) &&
         (!r->trusted_count || argument_check(r->trusted, "origins", &r->error) == MR_OK) &&
         mr_consumer_open(r->client, from, &options, r->timeout_ms, &r->consumer, &r->error) == MR_OK) {
         move_all(r, most ? most : UINT64_MAX);
         mr_consumer_close(r->consumer, r->timeout_ms, r->error.code ? NULL : &r->error);
     }
+    free(r->finder.known);
     if (moved)
         *moved = r->moved;
     if (error)

@@ -7,6 +7,7 @@ base = declare_dependency(
     'codec.c',
     'counters.c',
     'crc.c',
+    'death_headers.c',
     'err.c',
     'exchange_news.c',
     'exchange_table.c',

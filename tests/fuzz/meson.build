@@ -18,6 +18,7 @@ if get_option('fuzz')
   foreach name, uses : {
     'amqp': [amqp, batch, fuzz_tests],
     'batch': [batch],
+    'origins': [base],
     'routing': [base],
     'config': [config],
     'management': [amqp],
