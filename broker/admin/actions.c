@@ -2,6 +2,7 @@
 #include "admin/actions.h"
 
 #include "admin/errors.h"
+#include "client/json/declared.h"
 #include "client/json/record.h"
 
 enum { ACTION_MS = 5000, REDRIVE_COUNT_MAX = 100000 };
@@ -47,11 +48,12 @@ static bool names_of(const json_t *list, const char *out[MR_ORIGINS_MAX]) {
 }
 
 json_t *action_redrive(mr_client *client, const char *name, json_t *input, mr_error *error) {
-    const char *to = NULL, *origins[MR_ORIGINS_MAX];
+    const char *to = NULL, *vhost = NULL, *origins[MR_ORIGINS_MAX];
     json_t *trust = NULL;
     json_int_t count = REDRIVE_COUNT_MAX;
     uint64_t moved = 0;
-    if (!unpack(input, error, "{s?s, s?I, s?o}", "to", &to, "count", &count, "trust", &trust))
+    if (!unpack(input, error, "{s?s, s?s, s?I, s?o}", "to", &to, "vhost", &vhost, "count", &count, "trust",
+                &trust))
         return NULL;
     if (count < 1 || count > REDRIVE_COUNT_MAX) {
         error_of(error, MR_EINVALID, "wrong count, expected 1 to %d", REDRIVE_COUNT_MAX);
@@ -61,6 +63,12 @@ json_t *action_redrive(mr_client *client, const char *name, json_t *input, mr_er
         error_of(error, MR_EINVALID,
                  "wrong trust, expected a list of at most %d mailbox names, and no \"to\"", MR_ORIGINS_MAX);
         return NULL;
+    }
+    struct found_mailbox target;
+    if (to && !declared_is_stored(vhost, to)) {
+        if (declared_find_mailbox(client, vhost, to, false, ACTION_MS, &target, error) != MR_OK)
+            return NULL;
+        to = target.name;
     }
     int code = trust ? mr_mailbox_redrive_trusting(client, name, origins, json_array_size(trust),
                                                    (uint64_t)count, ACTION_MS, &moved, error)
@@ -73,7 +81,9 @@ json_t *action_origins(mr_client *client, const char *name, json_t *input, mr_er
     if (!unpack(input, error, "{}") ||
         mr_mailbox_origins(client, name, REDRIVE_COUNT_MAX, ACTION_MS, &list, error) != MR_OK)
         return NULL;
-    json_t *reply = json_pack("{s:o}", "origins", json_origins(list));
+    struct declared_names names = {client, ACTION_MS};
+    json_t *reply = json_pack("{s:o}", "origins", json_origins(list, &names));
+    declared_names_free(&names);
     mr_info_free(list);
     return reply;
 }

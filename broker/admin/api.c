@@ -100,6 +100,7 @@ static json_t *get_mailboxes(struct api *a, const struct call *c, mr_error *erro
     if (mr_stats_get(c->client, NULL, API_CALL_MS, &stats, error) != MR_OK)
         return NULL;
     struct tally t = tally_of(stats, a->before, (double)(now_ms() - a->before_ms) / 1000);
+    tally_keep(&t, http_argument(c->request, "vhost"));
     json_t *json = tally_json(&t, &(struct tally_query){http_argument(c->request, "sort"),
                                                         http_argument(c->request, "order"),
                                                         http_argument(c->request, "search"), count});
@@ -124,7 +125,9 @@ static json_t *get_explanation(struct api *a, const struct call *c, mr_error *er
     const mr_explanation *explanation;
     if (mr_mailbox_explain(c->client, c->name, API_CALL_MS, &explanation, error) != MR_OK)
         return NULL;
-    json_t *json = json_explanation(explanation);
+    struct declared_names names = {c->client, API_CALL_MS};
+    json_t *json = json_explanation(explanation, &names);
+    declared_names_free(&names);
     mr_info_free(explanation);
     return json;
 }
@@ -163,9 +166,11 @@ static json_t *get_events(struct api *a, const struct call *c, mr_error *error) 
     if (!most)
         return invalid(error, "limit", "1 to 1000");
     int code = events_next(&reader, c->client, http_argument(c->request, "node"), most, 0, &events, error);
+    struct declared_names names = {c->client, API_CALL_MS};
     json_t *list = json_array();
     for (size_t i = 0; i < events.count; i++)
-        json_array_append_new(list, json_event(&events.items[i]));
+        json_array_append_new(list, json_event(&events.items[i], &names));
+    declared_names_free(&names);
     json_t *json = json_pack("{s:s, s:o}", "missing", events.missing, "events", list);
     events_free(&events);
     events_reader_free(&reader);
@@ -180,7 +185,9 @@ static json_t *get_exchanges(struct api *a, const struct call *c, mr_error *erro
     const mr_exchange_list *list;
     if (mr_exchanges(c->client, 0, API_CALL_MS, &list, error) != MR_OK)
         return NULL;
-    char *line = json_exchanges_line(list);
+    struct declared_names names = {c->client, API_CALL_MS};
+    char *line = json_exchanges_line(list, http_argument(c->request, "vhost"), &names);
+    declared_names_free(&names);
     mr_info_free(list);
     json_t *json = json_string_nocheck(line);
     free(line);
@@ -201,7 +208,7 @@ static json_t *get_history(struct api *a, const struct call *c, mr_error *error)
 }
 
 /* A path is BEFORE, or BEFORE NAME AFTER. */
-static const struct route {
+static const struct path {
     const char *before, *after; /* after NULL: no name */
     json_t *(*get)(struct api *a, const struct call *c, mr_error *error);
     bool as_user; /* the gateway decides whether this user may see it */
@@ -226,7 +233,7 @@ static const struct route {
     {"mailboxes/", "/resume", NULL, true, action_resume},
 };
 
-static bool matches(const struct route *r, const char *path, struct call *c) {
+static bool matches(const struct path *r, const char *path, struct call *c) {
     size_t start = strlen(r->before);
     if (!r->after)
         return strcmp(path, r->before) == 0;
@@ -241,7 +248,7 @@ static bool matches(const struct route *r, const char *path, struct call *c) {
 
 /* ---- replies ---- */
 
-static json_t *post(struct api *a, const struct route *r, const struct call *c, mr_error *error) {
+static json_t *post(struct api *a, const struct path *r, const struct call *c, mr_error *error) {
     const struct text *body = http_posted(c->request);
     size_t flags = JSON_REJECT_DUPLICATES | (r->post == action_publish ? JSON_ALLOW_NUL : 0);
     json_t *input = body->size ? json_loadb(body->data, body->size, flags, NULL) : json_object(),
@@ -265,7 +272,7 @@ static char *answer_of(struct api *a, struct http_request *request, unsigned *st
     struct call call = {.request = request};
     mr_error error = {.code = MR_ENOTFOUND, .advice = MR_FATAL, .text = "no such path below " API_PREFIX};
     json_t *json = NULL;
-    const struct route *r = routes, *end = routes + sizeof routes / sizeof *routes;
+    const struct path *r = routes, *end = routes + sizeof routes / sizeof *routes;
     while (r < end && !matches(r, path, &call))
         r++;
     if (r < end && !r->post != !http_posted(request)) {
@@ -295,8 +302,8 @@ static char *answer_of(struct api *a, struct http_request *request, unsigned *st
 /* The cached reply for this request; else the oldest entry, emptied. */
 static struct cached *cached_of(struct worker *w, struct http_request *request) {
     /* Requests with the same target have the same reply. */
-    static const char *const arguments[] = {"sort",         "order", "search", "limit",
-                                            "subscription", "count", "node",   "scheduled"};
+    static const char *const arguments[] = {"sort",  "order", "search",    "limit", "subscription",
+                                            "count", "node",  "scheduled", "vhost"};
     struct text target = {0};
     text_add(&target, "%s %s", http_user(request) ? http_user(request) : "", http_path(request));
     for (size_t i = 0; i < sizeof arguments / sizeof *arguments; i++) {

@@ -58,6 +58,8 @@ static bool parse_value(const struct arg *a, const char *value) {
     int word;
     switch (a->kind) {
     case ARG_TEXT:
+    case ARG_MAILBOX:
+    case ARG_EXCHANGE:
         *(const char **)a->out = value;
         return true;
     case ARG_NUMBER:
@@ -160,11 +162,18 @@ static int unknown_option(struct cli *cli, const struct arg *own, const struct a
     return args_wrong(cli, text, "unknown option; put -- before an argument that starts with a dash");
 }
 
+static bool parse_vhost(void *out, const char *value) {
+    *(const char **)out = value;
+    return value[0] && strlen(value) < ROUTE_NAME_BYTES;
+}
+
 /* Without `out`, parsing ends at the first argument that is not an option. */
 static int parse(struct cli *cli, const struct arg *own, char ***argv, struct positionals *out) {
     const struct arg global[] = {
         {"--server", ARG_TEXT, &cli->server, .expected = "HOST[:PORT][,HOST[:PORT]...]"},
         {"--credentials", ARG_TEXT, &cli->credentials, .expected = "a file"},
+        {"--vhost", ARG_CUSTOM, &cli->vhost, .expected = "1 to 255 bytes, like / or shop",
+         .parse_custom = parse_vhost},
         {"--timeout", ARG_DURATION, &cli->timeout_ms},
         {"--json", ARG_FLAG, &cli->json},
         {.kind = ARG_END}};
@@ -198,7 +207,15 @@ static int parse(struct cli *cli, const struct arg *own, char ***argv, struct po
 
 int args_parse(struct cli *cli, const struct arg *args, char **argv, struct positionals *out) {
     out->count = 0;
-    return parse(cli, args, &argv, out);
+    int code = parse(cli, args, &argv, out);
+    for (const struct arg *a = args; a->kind != ARG_END && code == EXIT_DONE;
+         a++) { /* --vhost is known now */
+        const char **name = a->kind == ARG_MAILBOX || a->kind == ARG_EXCHANGE ? a->out : NULL;
+        unsigned kind = a->kind == ARG_EXCHANGE ? NAME_EXCHANGE : NAME_MAILBOX;
+        if (name && *name && (**name || !a->may_be_missing))
+            code = names_take(cli, a->name, a->may_be_missing ? kind | NAME_NEW : kind, name);
+    }
+    return code;
 }
 
 int args_parse_front(struct cli *cli, const struct arg *args, char ***argv) {
@@ -211,6 +228,28 @@ int args_count(struct cli *cli, const struct positionals *p, size_t least, size_
     if (p->count < least)
         return args_wrong(cli, "missing arguments", "expected %s", names);
     return EXIT_DONE;
+}
+
+static bool starts(const char *text, const char *start) {
+    return strncmp(text, start, strlen(start)) == 0;
+}
+
+bool command_names_mailbox(const struct command *command) {
+    static const char *const groups[] = {"mailbox ", "publish", "consume", "request", "bench"};
+    for (size_t i = 0; i < sizeof groups / sizeof *groups; i++)
+        if (starts(command->name, groups[i]))
+            return true;
+    return false;
+}
+
+static int take_name(struct cli *cli, const char *what, const char **name) {
+    const struct command *c = cli->command;
+    unsigned fresh = c == &command_mailbox_create || c == &command_exchange_create ? NAME_NEW : 0;
+    if (starts(c->name, "exchange "))
+        return names_take(cli, what, NAME_EXCHANGE | fresh, name);
+    if (strcmp(what, "MAILBOX") == 0 || command_names_mailbox(c))
+        return names_take(cli, what, NAME_MAILBOX | fresh, name);
+    return args_name(cli, what, *name);
 }
 
 int args_names(struct cli *cli, const struct arg *args, char **argv, struct positionals *out,
@@ -226,7 +265,7 @@ int args_names(struct cli *cli, const struct arg *args, char **argv, struct posi
         int size = (int)strcspn(names, " ");
         char what[32];
         snprintf(what, sizeof what, "%.*s", size, names);
-        code = args_name(cli, what, out->items[i]);
+        code = take_name(cli, what, (const char **)&out->items[i]);
         names += size + 1;
     }
     return code;

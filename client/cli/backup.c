@@ -335,7 +335,7 @@ static int run_import(struct cli *cli, char **argv) {
     if (code == EXIT_DONE)
         code = args_count(cli, &p, 1, file ? 1 : 2, "NAME [F]");
     if (code == EXIT_DONE)
-        code = args_name(cli, "NAME", p.items[0]);
+        code = names_take(cli, "NAME", NAME_MAILBOX, (const char **)&p.items[0]);
     if (code != EXIT_DONE)
         return code;
     file = p.count == 2 ? p.items[1] : file;

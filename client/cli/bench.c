@@ -388,6 +388,7 @@ static int mailbox_ready(struct bench *b, struct settings_args *s) {
     mr_client *client = b->cli->client;
     mr_error error;
     int code = MR_ENOTFOUND;
+    names_declare(b->cli, b->mailbox, &s->settings);
     if (!settings_args_any(s)) {
         const mr_mailbox_info *info;
         code = mr_mailbox_show(client, b->mailbox, MR_TIMEOUT_DEFAULT, &info, &error);
@@ -413,7 +414,7 @@ static int bench_check(struct bench *b, const struct positionals *p) {
         return args_wrong(b->cli, p->items[0], "is not valid, expected publish, consume or both");
     if (b->verify && b->size < BENCH_STAMP_BYTES)
         return args_wrong(b->cli, "--verify", "needs --size of at least %d", BENCH_STAMP_BYTES);
-    return args_name(b->cli, "NAME", b->mailbox);
+    return names_take(b->cli, "NAME", NAME_MAILBOX | NAME_NEW, &b->mailbox);
 }
 
 static int run(struct cli *cli, char **argv) {

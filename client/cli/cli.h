@@ -16,6 +16,7 @@
 #include <stdint.h>
 
 #include "base/settings.h"
+#include "client/cli/names.h"
 #include "client/include/mailroom.h"
 #include "client/json/json.h"
 #include "client/json/printable.h"
@@ -29,12 +30,15 @@ struct command;
 struct cli {
     const char *server;      /* NULL: the library's default */
     const char *credentials; /* the same */
+    const char *vhost;       /* NULL: not given */
     bool json;
     unsigned client_flags; /* MR_CLIENT_* */
     int64_t timeout_ms;  /* of each request */
     atomic_bool endless; /* the command waits for the cluster without a deadline */
     const struct command *command;
     mr_client *client;
+    struct named named[NAMED_MAX];
+    size_t named_count;
 };
 
 struct command {
@@ -74,6 +78,8 @@ enum arg_kind {
     ARG_SIZE,     /* uint64_t, bytes */
     ARG_CHOICE,   /* int, the index in `words` */
     ARG_NAME,     /* const char *, a valid name */
+    ARG_MAILBOX,  /* const char *, by names_take; it need not exist with `may_be_missing` */
+    ARG_EXCHANGE, /* the same */
     ARG_HEADER,   /* struct headers_arg, may be repeated */
     ARG_CUSTOM    /* by `parse_custom`, may be repeated */
 };
@@ -87,6 +93,7 @@ struct arg {
     uint64_t min, max;                                  /* ARG_NUMBER; max 0: no limit */
     const char *const *words;                           /* ends with NULL */
     bool (*parse_custom)(void *out, const char *value); /* false: invalid */
+    bool may_be_missing;                                /* then "" is allowed too */
 };
 
 struct headers_arg {
@@ -108,9 +115,12 @@ int args_parse_front(struct cli *cli, const struct arg *args, char ***argv);
 /* Check the number of positional arguments; `names` describes them ("NAME TEXT"). */
 int args_count(struct cli *cli, const struct positionals *p, size_t least, size_t most, const char *names);
 /* Parse the arguments of a command whose positional arguments are names of mailboxes, nodes and so on:
- * one for each word of `names` ("MAILBOX NAME"; "": none). args: NULL if there are no options. */
+ * one for each word of `names` ("MAILBOX NAME"; "": none). args: NULL if there are no options.
+ * MAILBOX, EXCHANGE and the NAME of a mailbox command go through names_take. */
 int args_names(struct cli *cli, const struct arg *args, char **argv, struct positionals *out,
                const char *names);
+/* True: the NAME in the usage of this command is a mailbox. */
+bool command_names_mailbox(const struct command *command);
 /* Print "mailroom COMMAND: name: <format>"; returns EXIT_USAGE. */
 int args_wrong(const struct cli *cli, const char *name, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
@@ -158,8 +168,8 @@ const char *age_text(int64_t since_us, char out[32]);
 enum { NODE_USAGE_BYTES = 160 };
 const char *node_usage_text(const mr_node_info *n, char out[NODE_USAGE_BYTES]);
 
-/* Open cli->client; returns an exit code. If it is not connected after a second, a notice is printed
- * to standard error. */
+/* Open cli->client and find the names of names_take; returns an exit code. If it is not connected after a
+ * second, a notice is printed to standard error. */
 int cli_client(struct cli *cli, size_t buffer_bytes);
 /* args_names, then cli_client. */
 int cli_begin(struct cli *cli, const struct arg *args, char **argv, struct positionals *out,

@@ -7,7 +7,7 @@
 
 enum { COMPLETION_WAIT_MS = 500, COMPLETION_WORDS_MAX = 8 };
 
-#define GLOBAL_USAGE "[--server HOST] [--credentials FILE] [--timeout DUR] [--json] [--help]"
+#define GLOBAL_USAGE "[--server HOST] [--credentials FILE] [--vhost V] [--timeout DUR] [--json] [--help]"
 #define WORD_LETTERS "abcdefghijklmnopqrstuvwxyz0123456789-_"
 
 /* COMP_WORDS would split HOST:PORT. Exit code 1 of `words` asks for the names of files. */
@@ -103,13 +103,24 @@ static void offer_commands(struct completion *c) {
     }
 }
 
+/* With --vhost, the declared name. One that a shell would read as more than a word is left to the stored one.
+ */
+static void offer_name(struct completion *c, const char *stored, const char *declared) {
+    const char *name = c->cli->vhost && name_valid(declared) ? declared : stored;
+    if (declared_in_vhost(c->cli->vhost, stored) &&
+        (name == declared || !c->cli->vhost || route_prefix_size(stored)))
+        offer(c, name, strlen(name));
+}
+
 static void offer_mailboxes(struct completion *c) {
     const mr_mailbox_list *list;
     if (cli_open(c->cli, 0, &c->cli->client) != EXIT_DONE ||
         mr_mailboxes(c->cli->client, COMPLETION_WAIT_MS, &list, NULL) != MR_OK)
         return;
-    for (size_t i = 0; i < list->count; i++)
-        offer(c, list->mailboxes[i]->name, strlen(list->mailboxes[i]->name));
+    for (size_t i = 0; i < list->count; i++) {
+        const mr_mailbox_info *m = list->mailboxes[i];
+        offer_name(c, m->name, route_queue_declared(m->name, m->settings->declared_name));
+    }
     mr_info_free(list);
 }
 
@@ -118,8 +129,11 @@ static void offer_exchanges(struct completion *c) {
     if (cli_open(c->cli, 0, &c->cli->client) != EXIT_DONE ||
         mr_exchanges(c->cli->client, 0, COMPLETION_WAIT_MS, &list, NULL) != MR_OK)
         return;
-    for (size_t i = 0; i < list->count; i++)
-        offer(c, list->exchanges[i]->name, strlen(list->exchanges[i]->name));
+    for (size_t i = 0; i < list->count; i++) {
+        char declared[ROUTE_NAME_BYTES];
+        route_exchange_declared(list->exchanges[i]->name, declared);
+        offer_name(c, list->exchanges[i]->name, declared);
+    }
     mr_info_free(list);
 }
 
@@ -149,7 +163,6 @@ static bool offer_values(struct completion *c, const char *value) {
 
 /* The usage text of the next argument that is no option; "": there is none. */
 static const char *next_argument(const struct completion *c) {
-    static const char *const groups[] = {"mailbox", "publish", "consume", "request", "bench", NULL};
     const char *at = c->command->args;
     for (size_t i = c->command_words;; i++) {
         at += strspn(at, " [");
@@ -159,7 +172,7 @@ static const char *next_argument(const struct completion *c) {
             break;
         at += strcspn(at, " ");
     }
-    bool of_mailbox = choice_parse(c->words[0], groups) >= 0 && c->command != &command_mailbox_create;
+    bool of_mailbox = command_names_mailbox(c->command) && c->command != &command_mailbox_create;
     return of_mailbox && is_one_of(at, (const char *const[]){"NAME", NULL}) ? "MAILBOX" : at;
 }
 
@@ -175,6 +188,7 @@ static int print_words(struct cli *cli, char **typed, size_t count) {
         if (value) {
             cli->server = strcmp(typed[i - 1], "--server") == 0 ? typed[i] : cli->server;
             cli->credentials = strcmp(typed[i - 1], "--credentials") == 0 ? typed[i] : cli->credentials;
+            cli->vhost = strcmp(typed[i - 1], "--vhost") == 0 ? typed[i] : cli->vhost;
             value = NULL;
         } else if (typed[i][0] == '-') {
             value = option_value(usage, typed[i]);

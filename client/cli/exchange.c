@@ -10,7 +10,7 @@ static int create(struct cli *cli, char **argv) {
     bool typed = false, auto_delete = false, internal = false;
     const struct arg args[] = {
         {"--type", ARG_CHOICE, &o.type, &typed, EXCHANGE_TYPES_EXPECTED, .words = exchange_types},
-        {"--alternate", ARG_NAME, &o.alternate},
+        {"--alternate", ARG_EXCHANGE, &o.alternate, .may_be_missing = true},
         {"--auto-delete", ARG_FLAG, &auto_delete},
         {"--internal", ARG_FLAG, &internal},
         {.kind = ARG_END}};
@@ -61,11 +61,18 @@ static int change_binding(struct cli *cli, char **argv) {
         {.kind = ARG_END}};
     struct positionals p;
     mr_error error;
-    int code = cli_begin(cli, args, argv, &p, "EXCHANGE TARGET");
+    int code = args_parse(cli, args, argv, &p);
+    if (code == EXIT_DONE)
+        code = args_count(cli, &p, 2, 2, "EXCHANGE TARGET");
     if (code != EXIT_DONE)
         return code;
     o.exchange = p.items[0];
     o.target = p.items[1];
+    if ((code = names_take(cli, "EXCHANGE", NAME_EXCHANGE, &o.exchange)) != EXIT_DONE ||
+        (code = names_take(cli, "TARGET", to_exchange ? NAME_EXCHANGE : NAME_MAILBOX, &o.target)) !=
+            EXIT_DONE ||
+        (code = cli_client(cli, 0)) != EXIT_DONE)
+        return code;
     o.to_exchange = to_exchange;
     o.headers_count = headers.count;
     if ((adds ? mr_binding_add : mr_binding_remove)(cli->client, &o, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
@@ -75,8 +82,15 @@ static int change_binding(struct cli *cli, char **argv) {
     return cli_done(cli, adds ? "bound" : "unbound", o.target);
 }
 
-static void print_binding(const mr_binding *b) {
-    printf("  -> %s%s%s", b->to_exchange ? "exchange " : "", b->mailbox, b->key[0] ? ", key " : "");
+static void print_binding(const mr_binding *b, struct declared_names *names) {
+    char note[DECLARED_NOTE_BYTES];
+    if (b->to_exchange)
+        declared_exchange_note(b->mailbox, note);
+    else
+        declared_note("queue", b->mailbox, declared_queue(names, b->mailbox), note);
+    printf("  -> %s%s", b->to_exchange ? "exchange " : "", b->mailbox);
+    print_escaped(stdout, note, strlen(note), "");
+    fputs(b->key[0] ? ", key " : "", stdout);
     print_escaped(stdout, b->key, strlen(b->key), "");
     if (b->headers_count)
         printf(", %s of", binding_matches[b->match_any != 0]);
@@ -99,16 +113,22 @@ static int list(struct cli *cli, char **argv) {
         return code;
     if (mr_exchanges(cli->client, 0, MR_TIMEOUT_DEFAULT, &all, &error) != MR_OK)
         return cli_fail(cli, &error);
-    if (cli->json && !json_write_line(stdout, json_exchanges_line(all)))
+    struct declared_names names = {cli->client, MR_TIMEOUT_DEFAULT};
+    if (cli->json && !json_write_line(stdout, json_exchanges_line(all, cli->vhost, &names)))
         code = EXIT_FAILED;
     for (size_t i = 0; !cli->json && all && i < all->count; i++) {
         const mr_exchange *x = all->exchanges[i];
-        printf("%s: %s%s%s%s%s%s\n", x->name, exchange_type_word(x->type),
-               x->auto_delete ? ", auto-delete" : "", x->internal ? ", internal" : "",
-               x->delayed ? ", delayed" : "", x->alternate[0] ? ", alternate " : "", x->alternate);
+        char note[DECLARED_NOTE_BYTES];
+        if (!declared_in_vhost(cli->vhost, x->name))
+            continue;
+        print_line(stdout, "%s%s: %s%s%s%s%s%s", x->name, declared_exchange_note(x->name, note),
+                   exchange_type_word(x->type), x->auto_delete ? ", auto-delete" : "",
+                   x->internal ? ", internal" : "", x->delayed ? ", delayed" : "",
+                   x->alternate[0] ? ", alternate " : "", x->alternate);
         for (size_t k = 0; k < x->bindings_count; k++)
-            print_binding(x->bindings[k]);
+            print_binding(x->bindings[k], &names);
     }
+    declared_names_free(&names);
     mr_info_free(all);
     return code;
 }
@@ -138,7 +158,8 @@ const struct command command_exchange_bind = {
 const struct command command_exchange_unbind = {
     "exchange unbind", BINDING_USAGE, "remove a binding\nGive the options with which it was made.\n",
     change_binding};
-const struct command command_exchange_list = {"exchange list", "", "list the exchanges and their bindings\n",
-                                              list};
+const struct command command_exchange_list = {
+    "exchange list", "",
+    "list the exchanges and their bindings\nWith --vhost, only those of that virtual host.\n", list};
 const struct command command_exchange_delete = {"exchange delete", "EXCHANGE",
                                                 "delete an exchange and its bindings\n", remove_exchange};

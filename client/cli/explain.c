@@ -24,10 +24,13 @@ static int run(struct cli *cli, char **argv) {
         return code;
     if (mr_mailbox_explain(cli->client, p.items[0], MR_TIMEOUT_DEFAULT, &e, &error) != MR_OK)
         return cli_fail(cli, &error);
+    struct declared_names names = {cli->client, MR_TIMEOUT_DEFAULT};
     if (cli->json) {
-        code = json_print(json_explanation(e));
+        code = json_print(json_explanation(e, &names));
     } else {
-        printf("%s: %s\n", e->mailbox, summary(e));
+        char note[DECLARED_NOTE_BYTES];
+        print_line(stdout, "%s%s: %s", e->mailbox,
+                   declared_note("queue", e->mailbox, declared_queue(&names, e->mailbox), note), summary(e));
         for (size_t i = 0; i < e->count; i++) {
             const mr_finding *f = e->findings[i];
             print_line(stdout, "  %s%s%s", f->subscription, f->subscription[0] ? ": " : "", f->text);
@@ -35,6 +38,7 @@ static int run(struct cli *cli, char **argv) {
                 print_line(stdout, "    %s.", f->advice);
         }
     }
+    declared_names_free(&names);
     mr_info_free(e);
     return code;
 }

@@ -1,27 +1,48 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "client/cli/cli.h"
 
-static int settings_parse(struct cli *cli, char **argv, struct settings_args *s, struct positionals *p) {
+/* Where dead letters go; NULL: not given. These may be declared names, which are found after connecting. */
+struct targets {
+    const char *mailbox, *exchange;
+};
+
+static int settings_parse(struct cli *cli, char **argv, struct settings_args *s, struct targets *t,
+                          struct positionals *p) {
     struct arg args[SETTINGS_ARGS + 1] = {0};
     settings_args_init(s);
     settings_args_table(s, args);
+    for (struct arg *a = args; a->kind != ARG_END; a++)
+        if (strcmp(a->name, "--dead-letter") == 0)
+            *a = (struct arg){a->name, ARG_MAILBOX, &t->mailbox, a->given, .may_be_missing = true};
+        else if (strcmp(a->name, "--dead-letter-exchange") == 0)
+            *a = (struct arg){a->name, ARG_EXCHANGE, &t->exchange, a->given, .may_be_missing = true};
     int code = args_names(cli, args, argv, p, "NAME");
     settings_args_apply(s);
+    return code;
+}
+
+static int settings_connect(struct cli *cli, const struct targets *t, mr_settings *s) {
+    int code = cli_client(cli, 0);
+    name_copy(s->dead_letter, t->mailbox ? t->mailbox : "");
+    name_copy(s->dead_letter_exchange, t->exchange ? t->exchange : "");
     return code;
 }
 
 static int create(struct cli *cli, char **argv) {
     struct settings_args s;
     struct positionals p;
-    int code = settings_parse(cli, argv, &s, &p);
+    struct targets t = {0};
+    int code = settings_parse(cli, argv, &s, &t, &p);
     if (code == EXIT_DONE)
-        code = cli_client(cli, 0);
+        code = settings_connect(cli, &t, &s.settings);
     if (code != EXIT_DONE)
         return code;
+    names_declare(cli, p.items[0], &s.settings);
     mr_error error;
     if (mr_mailbox_create(cli->client, p.items[0], &s.settings, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
         return cli_fail(cli, &error);
@@ -35,14 +56,15 @@ static int create(struct cli *cli, char **argv) {
 static int update(struct cli *cli, char **argv) {
     struct settings_args s;
     struct positionals p;
-    int code = settings_parse(cli, argv, &s, &p);
+    struct targets t = {0};
+    int code = settings_parse(cli, argv, &s, &t, &p);
     if (code != EXIT_DONE)
         return code;
     if (s.fixed)
         return args_wrong(cli, s.fixed, "is fixed when a mailbox is created");
     if (!settings_args_any(&s))
         return args_wrong(cli, "missing options", "expected at least one setting to change");
-    code = cli_client(cli, 0);
+    code = settings_connect(cli, &t, &s.settings);
     if (code != EXIT_DONE)
         return code;
     unsigned fields = s.fields & ~(unsigned)MR_UPDATE_REPLICAS;
@@ -99,6 +121,53 @@ static int recover(struct cli *cli, char **argv) {
 
 /* --- list, show -------------------------------------------------------------- */
 
+#define TEMPORARY "(temporary)"
+
+/* Scripts look for TEMPORARY, so a name must not seem to be that mark. */
+static void print_name(const char *name, int width) {
+    char *cell = printable_cell(name, printable_width(name) > width ? printable_width(name) : width),
+         *rest = cell;
+    putchar(' ');
+    for (char *mark; (mark = strstr(rest, TEMPORARY)); rest = mark + 1)
+        printf("%.*s\\x28", (int)(mark - rest), rest);
+    fputs(rest, stdout);
+    free(cell);
+}
+
+static void list_text(const mr_mailbox_list *all, const char *vhost) {
+    size_t listed = 0;
+    int width = 24;
+    bool declared = false;
+    for (size_t i = 0; i < all->count; i++) {
+        const mr_mailbox_info *m = all->mailboxes[i];
+        if (!declared_in_vhost(vhost, m->name))
+            continue;
+        listed++;
+        declared |= strcmp(route_queue_declared(m->name, m->settings->declared_name), m->name) != 0;
+        if ((int)strlen(m->name) > width && strlen(m->name) <= 64)
+            width = (int)strlen(m->name);
+    }
+    if (listed)
+        printf("%-*s %10s %8s %-10s %-12s %s\n", width, "NAME", "PARTITIONS", "REPLICAS", "DURABILITY",
+               "ROUTE", declared ? "DISPATCH     VHOST        QUEUE" : "DISPATCH");
+    for (size_t i = 0; i < all->count; i++) {
+        const char *name = all->mailboxes[i]->name;
+        const mr_settings *s = all->mailboxes[i]->settings;
+        char host[ROUTE_NAME_BYTES];
+        if (!declared_in_vhost(vhost, name))
+            continue;
+        printf("%-*s %10u %8u %-10s %-12s %-*s", width, name, s->partitions, s->replicas,
+               mr_durability_name(s->durability), mr_route_name(s->route), declared ? 12 : 0,
+               mr_dispatch_name(s->dispatch));
+        if (declared) {
+            route_vhost(name, host);
+            print_name(host, 12);
+            print_name(route_queue_declared(name, s->declared_name), 0);
+        }
+        puts(s->owner[0] ? " " TEMPORARY : "");
+    }
+}
+
 static int list(struct cli *cli, char **argv) {
     struct positionals p;
     const mr_mailbox_list *all;
@@ -108,18 +177,10 @@ static int list(struct cli *cli, char **argv) {
         return code;
     if (mr_mailboxes(cli->client, MR_TIMEOUT_DEFAULT, &all, &error) != MR_OK)
         return cli_fail(cli, &error);
-    if (cli->json) {
-        code = json_print(json_mailboxes(all));
-    } else if (all->count) {
-        printf("%-24s %10s %8s %-10s %-12s %s\n", "NAME", "PARTITIONS", "REPLICAS", "DURABILITY", "ROUTE",
-               "DISPATCH");
-        for (size_t i = 0; i < all->count; i++) {
-            const mr_settings *s = all->mailboxes[i]->settings;
-            printf("%-24s %10u %8u %-10s %-12s %s%s\n", all->mailboxes[i]->name, s->partitions, s->replicas,
-                   mr_durability_name(s->durability), mr_route_name(s->route), mr_dispatch_name(s->dispatch),
-                   s->owner[0] ? " (temporary)" : "");
-        }
-    }
+    if (cli->json)
+        code = json_print(json_mailboxes(all, cli->vhost));
+    else
+        list_text(all, cli->vhost);
     mr_info_free(all);
     return code;
 }
@@ -147,7 +208,10 @@ static void subscription_text(const mr_subscription_state *s) {
 }
 
 static int show_text(const mr_mailbox_info *m) {
-    printf("%s\n", m->name);
+    char note[DECLARED_NOTE_BYTES];
+    print_line(
+        stdout, "%s%s", m->name,
+        declared_note("queue", m->name, route_queue_declared(m->name, m->settings->declared_name), note));
     print_settings(m->settings);
     for (size_t i = 0; i < m->partitions_count; i++) {
         const mr_partition_info *p = m->partitions[i];
@@ -212,7 +276,12 @@ const struct command command_mailbox_update = {
     "progress until the copies are complete.\n",
     update};
 
-const struct command command_mailbox_list = {"mailbox list", "", "list the mailboxes\n", list};
+const struct command command_mailbox_list = {
+    "mailbox list", "",
+    "list the mailboxes\n"
+    "VHOST and QUEUE are the names that AMQP clients use. They are shown if any of them differs from\n"
+    "NAME. With --vhost, only that virtual host is listed.\n",
+    list};
 const struct command command_mailbox_show = {
     "mailbox show", "NAME",
     "show the settings, partitions, subscriptions and consumers of a mailbox\n"

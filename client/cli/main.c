@@ -78,8 +78,8 @@ static void print_summary(FILE *to, const struct command *c) {
 
 static void print_help(FILE *to) {
     fprintf(to, "usage: mailroom [--server HOST[:PORT][,HOST[:PORT]...]] [--credentials FILE] [--json] "
-                "[--timeout DUR] "
-                "COMMAND\n\n");
+                "[--timeout DUR]\n"
+                "                [--vhost V] COMMAND\n\n");
     for (size_t i = 0; i < COMMANDS; i++)
         print_summary(to, commands[i]);
     fprintf(to,
@@ -88,6 +88,8 @@ static void print_help(FILE *to) {
             "  --credentials  file for a cluster with TLS; default: $MAILROOM_CREDENTIALS\n"
             "  --json         print JSON, also for errors: {\"error\":{\"code\",\"text\",\"retryable\"}}\n"
             "  --timeout      deadline of each request and of each published message (default 10s)\n"
+            "  --vhost        name queues and exchanges as AMQP clients of this virtual host do, and list\n"
+            "                 only these; / is the default virtual host\n"
             "  --version      print the version\n\n"
             "DUR is like 500ms, 30s, 1h30m or 7d; SIZE like 64KiB, 1.5GiB or 10MB; TIME like\n"
             "2026-01-31T12:00 (in UTC, unless it ends with an offset such as +01:00).\n"

@@ -1,7 +1,7 @@
 cli_sources = files(
   'args.c', 'backup.c', 'bench.c', 'certificate.c', 'certificate_show.c', 'cluster.c', 'completion.c', 'connection.c',
   'consume.c', 'events.c', 'exchange.c', 'exec.c', 'explain.c', 'guess.c', 'histogram.c', 'input.c', 'mailbox.c',
-  'node.c', 'operation.c', 'output.c', 'publish.c', 'redrive.c', 'request.c', 'settings.c', 'subscription.c', 'top.c',
+  'names.c', 'node.c', 'operation.c', 'output.c', 'publish.c', 'redrive.c', 'request.c', 'settings.c', 'subscription.c', 'top.c',
   'user.c',
   'definitions/commands.c', 'definitions/document.c', 'definitions/exchanges.c', 'definitions/mailboxes.c',
   'definitions/permissions.c', 'definitions/policies.c', 'definitions/rabbitmq.c', 'definitions/users.c')

@@ -110,7 +110,7 @@ int cli_client(struct cli *cli, size_t buffer_bytes) {
     pthread_sigmask(SIG_SETMASK, &all, &before); /* the main thread handles signals */
     watch.running = pthread_create(&watch.thread, NULL, watch_main, cli) == 0;
     pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return EXIT_DONE;
+    return names_find(cli);
 }
 
 int cli_begin(struct cli *cli, const struct arg *args, char **argv, struct positionals *out,

@@ -208,7 +208,7 @@ static int check(struct publish *p, const struct positionals *args) {
     int most = PUBLISH_ID_BYTES_MAX - (p->numbered ? snprintf(NULL, 0, ".%" PRIu64, messages) : 0);
     if (p->id && (!p->id[0] || strlen(p->id) > (size_t)most))
         return args_wrong(p->cli, "--id", "%zu bytes, expected 1 to %d", strlen(p->id), most);
-    return p->exchange ? EXIT_DONE : args_name(p->cli, "NAME", p->name);
+    return p->exchange ? EXIT_DONE : names_take(p->cli, "NAME", NAME_MAILBOX, &p->name);
 }
 
 static bool parse_at(void *out, const char *value) {
@@ -245,7 +245,7 @@ static int run(struct cli *cli, char **argv) {
         {"--priority", ARG_NUMBER, &p->priority, .expected = "0 to 255", .max = UINT8_MAX},
         {"--ttl", ARG_DURATION, &p->ttl_ms, &p->ttl_given},
         {"--id", ARG_TEXT, &p->id},
-        {"--exchange", ARG_NAME, &p->exchange},
+        {"--exchange", ARG_EXCHANGE, &p->exchange},
         {.kind = ARG_END}};
     static struct positionals texts;
     int code = args_parse(cli, args, argv, &texts);

@@ -9,14 +9,19 @@ struct options {
     const char *from, *to;
     uint64_t most;
     bool unverified, dry_run;
+    struct declared_names names;
 };
 
-static void print_origins(const mr_origin_list *list, FILE *out) {
+static void print_origins(const mr_origin_list *list, struct declared_names *names, FILE *out) {
     fputs(list->count ? "unverified messages name these targets:\n"
                       : "no unverified message names a target\n",
           out);
-    for (size_t i = 0; i < list->count; i++)
-        fprintf(out, "  %s: %" PRIu64 "\n", list->origins[i]->mailbox, list->origins[i]->messages);
+    for (size_t i = 0; i < list->count; i++) {
+        const mr_origin *o = list->origins[i];
+        char note[DECLARED_NOTE_BYTES];
+        print_line(out, "  %s%s: %" PRIu64, o->mailbox,
+                   declared_note("queue", o->mailbox, declared_queue(names, o->mailbox), note), o->messages);
+    }
     fflush(out);
 }
 
@@ -30,7 +35,7 @@ static bool agreed(const mr_origin_list *list) {
 }
 
 /* trusted: NULL without --unverified. */
-static int move(struct cli *cli, const struct options *o, const mr_origin_list *trusted) {
+static int move(struct cli *cli, struct options *o, const mr_origin_list *trusted) {
     const char *names[MR_ORIGINS_MAX];
     uint64_t moved = 0;
     mr_error error = {0};
@@ -46,7 +51,7 @@ static int move(struct cli *cli, const struct options *o, const mr_origin_list *
                    error.code == MR_EINVALID && !o->to && !trusted ? " (see --to and --unverified)" : "");
     if (cli->json)
         json_print(json_pack("{s:I, s:o*, s:o*}", "moved", (json_int_t)moved, "origins",
-                             trusted ? json_origins(trusted) : NULL, "error",
+                             trusted ? json_origins(trusted, &o->names) : NULL, "error",
                              error.code ? json_error(&error) : NULL));
     else
         printf("moved %" PRIu64 " message%s\n", moved, moved == 1 ? "" : "s");
@@ -55,7 +60,7 @@ static int move(struct cli *cli, const struct options *o, const mr_origin_list *
 
 static int run(struct cli *cli, char **argv) {
     struct options o = {0};
-    const struct arg args[] = {{"--to", ARG_NAME, &o.to},
+    const struct arg args[] = {{"--to", ARG_MAILBOX, &o.to},
                                {"--count", ARG_NUMBER, &o.most, .min = 1},
                                {"--unverified", ARG_FLAG, &o.unverified},
                                {"--dry-run", ARG_FLAG, &o.dry_run},
@@ -71,12 +76,14 @@ static int run(struct cli *cli, char **argv) {
     if (o.dry_run && !o.unverified)
         return args_wrong(cli, "--dry-run", "needs --unverified");
     o.from = p.items[0];
+    o.names = (struct declared_names){cli->client, MR_TIMEOUT_DEFAULT};
     if (o.unverified && mr_mailbox_origins(cli->client, o.from, o.most, MR_TIMEOUT_DEFAULT, &origins, &error))
         return cli_fail(cli, &error);
     if (origins)
-        print_origins(origins, o.dry_run && !cli->json ? stdout : stderr);
+        print_origins(origins, &o.names, o.dry_run && !cli->json ? stdout : stderr);
     code = move(cli, &o, origins);
     mr_info_free(origins);
+    declared_names_free(&o.names);
     return code;
 }
 
@@ -88,8 +95,9 @@ const struct command command_mailbox_redrive = {
     "is killed, some messages may be in both mailboxes. Messages whose origin no broker has recorded\n"
     "stay: those that were published or imported here, or died before release 0.3.\n"
     "  --to MAILBOX  move them to this mailbox; also works for messages that never died\n"
-    "  --unverified  also trust the header mailroom-dead-mailbox, which any publisher can set.\n"
-    "                Lists these targets first; on a terminal, asks before it moves anything\n"
+    "  --unverified  also trust the header mailroom-dead-mailbox, or x-death of messages from RabbitMQ\n"
+    "                (within their virtual host). Any publisher can set these, so it lists the\n"
+    "                targets first; on a terminal, it asks before it moves anything\n"
     "  --dry-run     only list them\n"
     "  --count N     move at most N messages\n",
     run};

@@ -22,7 +22,7 @@ static int run(struct cli *cli, char **argv) {
     uint64_t priority = 0;
     struct headers_arg headers = {0};
     const struct arg args[] = {
-        {"--exchange", ARG_NAME, &exchange},
+        {"--exchange", ARG_EXCHANGE, &exchange},
         {"--priority", ARG_NUMBER, &priority, .expected = "0 to 255", .max = UINT8_MAX},
         {"--header", ARG_HEADER, &headers},
         {.kind = ARG_END}};
@@ -31,7 +31,7 @@ static int run(struct cli *cli, char **argv) {
     if (code == EXIT_DONE)
         code = args_count(cli, &p, 1, 2, "NAME [TEXT]");
     if (code == EXIT_DONE && !exchange)
-        code = args_name(cli, "NAME", p.items[0]);
+        code = names_take(cli, "NAME", NAME_MAILBOX, (const char **)&p.items[0]);
     if (code == EXIT_DONE)
         code = cli_client(cli, 0);
     if (code != EXIT_DONE)

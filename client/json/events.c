@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/units.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
 
@@ -103,11 +104,46 @@ void events_reader_free(struct events_reader *r) {
     free(r->sources);
 }
 
-json_t *json_event(const struct node_event *e) {
-    char at[TIME_TEXT_BYTES];
+static bool starts(const char *text, const char *start) {
+    return text && strncmp(text, start, strlen(start)) == 0;
+}
+
+/* Events of all releases have only a subject and a text. Where a kind has subjects of several sorts, the
+ * words before the first text of a client tell them apart. */
+enum event_object event_object(const mr_event *e, char name[NAME_BYTES_MAX + 1]) {
+    static const char *const of_mailboxes[] = {
+        "mailbox-full",  "mailbox-ended", "dead-letter-dropped", "ack-timeout", "consumer-replaced",
+        "name-mismatch", "no-progress",   "data-loss",           "quarantine",  NULL};
+    size_t size = strcspn(e->subject, "/"); /* "orders/0" */
+    snprintf(name, NAME_BYTES_MAX + 1, "%.*s", (int)size, e->subject);
+    if (!name_valid(name))
+        return ABOUT_OTHER;
+    if (strcmp(e->kind, "administration") == 0) { /* "user ann: mailbox create a" */
+        const char *action = strstr(e->text, ": ");
+        if (starts(action, ": exchange "))
+            return ABOUT_EXCHANGE;
+        return starts(action, ": mailbox ") || starts(action, ": subscription ") ? ABOUT_MAILBOX
+                                                                                 : ABOUT_OTHER;
+    }
+    if (strcmp(e->kind, "declare-mismatch") == 0)
+        return starts(strstr(e->text, " declared "), " declared exchange ") ? ABOUT_EXCHANGE : ABOUT_MAILBOX;
+    if (strcmp(e->kind, "leader-moved") == 0 || strcmp(e->kind, "replicas-moved") == 0)
+        return e->subject[size] ? ABOUT_MAILBOX : ABOUT_OTHER;
+    return choice_parse(e->kind, of_mailboxes) >= 0 ? ABOUT_MAILBOX : ABOUT_OTHER;
+}
+
+json_t *json_event(const struct node_event *e, struct declared_names *names) {
+    char at[TIME_TEXT_BYTES], name[NAME_BYTES_MAX + 1];
     json_t *json = json_pack("{s:s, s:s, s:s, s:s, s:s, s:o}", "time", time_text(e->event->at_us, 3, at),
                              "node", e->node, "process", e->event->process, "level", e->event->level, "kind",
                              e->event->kind, "subject", json_name(e->event->subject));
     json_set_bytes(json, "text", e->event->text, strlen(e->event->text));
+    enum event_object object = event_object(e->event, name);
+    if (object == ABOUT_MAILBOX) {
+        json_set_queue(json, name, declared_queue(names, name));
+    } else if (object == ABOUT_EXCHANGE) {
+        json_object_set_new(json, "vhost", json_vhost(name));
+        json_object_set_new(json, "exchange", json_exchange_name(name));
+    }
     return json;
 }

@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "client/include/mailroom.h"
+#include "client/json/declared.h"
 
 enum { EVENTS_COUNT_MAX = 1000 }; /* of one node, in one reply */
 
@@ -36,6 +36,10 @@ int events_next(struct events_reader *r, mr_client *client, const char *node, ui
 void events_free(struct events *e);
 void events_reader_free(struct events_reader *r);
 
-json_t *json_event(const struct node_event *e);
+enum event_object { ABOUT_OTHER, ABOUT_MAILBOX, ABOUT_EXCHANGE };
+/* What the subject of an event is, and its stored name. */
+enum event_object event_object(const mr_event *e, char name[NAME_BYTES_MAX + 1]);
+
+json_t *json_event(const struct node_event *e, struct declared_names *names);
 
 #endif

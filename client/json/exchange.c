@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/codec.h"
+#include "client/json/declared.h"
 #include "client/json/json.h"
 
 const char *const exchange_types[] = {"direct", "fanout", "topic", "headers", NULL};
@@ -12,7 +13,9 @@ const char *exchange_type_word(int type) {
     return type >= 0 && type <= MR_EXCHANGE_HEADERS ? exchange_types[type] : "unknown";
 }
 
-static json_t *binding_json(const mr_binding *b) {
+static json_t *binding_json(const mr_binding *b, struct declared_names *names) {
+    json_t *target =
+        b->to_exchange ? json_exchange_name(b->mailbox) : json_queue_name(declared_queue(names, b->mailbox));
     json_t *headers = json_object();
     for (size_t i = 0; i < b->headers_count; i++) {
         const mr_header *h = &b->headers[i];
@@ -21,9 +24,10 @@ static json_t *binding_json(const mr_binding *b) {
                             h->value ? json_text(h->value, h->value_size) : json_null());
         json_decref(name);
     }
-    return json_pack("{s:o, s:b, s:o, s:o, s:s}", "target", json_name(b->mailbox), "to_exchange",
+    return json_pack("{s:o, s:b, s:o, s:o, s:s, s:o, s:o}", "target", json_name(b->mailbox), "to_exchange",
                      b->to_exchange, "key", json_name(b->key), "headers", headers, "match",
-                     binding_matches[b->match_any != 0]);
+                     binding_matches[b->match_any != 0], "target_vhost", json_vhost(b->mailbox),
+                     "target_declared_name", target);
 }
 
 static void add_text(struct encoder *out, const char *text) {
@@ -38,18 +42,22 @@ static void add_object(struct encoder *out, bool first, json_t *object) {
     free(line);
 }
 
-char *json_exchanges_line(const mr_exchange_list *list) {
+char *json_exchanges_line(const mr_exchange_list *list, const char *vhost, struct declared_names *names) {
     struct encoder out = {0};
     add_text(&out, "{\"exchanges\":[");
-    for (size_t i = 0; list && i < list->count; i++) {
+    for (size_t i = 0, listed = 0; list && i < list->count; i++) {
         const mr_exchange *x = list->exchanges[i];
-        add_object(&out, !i,
-                   json_pack("{s:o, s:s, s:o, s:b, s:b, s:b}", "name", json_name(x->name), "type",
-                             exchange_type_word(x->type), "alternate", json_name(x->alternate), "auto_delete",
-                             x->auto_delete, "internal", x->internal, "delayed", x->delayed));
+        if (!declared_in_vhost(vhost, x->name))
+            continue;
+        add_object(&out, !listed++,
+                   json_pack("{s:o, s:s, s:o, s:b, s:b, s:b, s:o, s:o, s:o}", "name", json_name(x->name),
+                             "type", exchange_type_word(x->type), "alternate", json_name(x->alternate),
+                             "auto_delete", x->auto_delete, "internal", x->internal, "delayed", x->delayed,
+                             "vhost", json_vhost(x->name), "declared_name", json_exchange_name(x->name),
+                             "alternate_declared_name", json_exchange_name(x->alternate)));
         add_text(&out, ",\"bindings\":[");
         for (size_t k = 0; k < x->bindings_count; k++) {
-            add_object(&out, !k, binding_json(x->bindings[k]));
+            add_object(&out, !k, binding_json(x->bindings[k], names));
             add_text(&out, "}");
         }
         add_text(&out, "]}");

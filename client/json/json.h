@@ -14,21 +14,23 @@
 
 #include "client/include/mailroom.h"
 
+struct declared_names;
+
 /* One line without its newline; free it. Takes ownership of value. NULL: it cannot be encoded. */
 char *json_line(json_t *value);
 
 json_t *json_error(const mr_error *error); /* {"code","text","retryable"} */
 json_t *json_cluster(const mr_cluster_info *cluster);
-json_t *json_mailboxes(const mr_mailbox_list *list);
+json_t *json_mailboxes(const mr_mailbox_list *list, const char *vhost); /* NULL: of all virtual hosts */
 json_t *json_mailbox(const mr_mailbox_info *mailbox);
 json_t *json_mailbox_stats(const mr_mailbox_stats *mailbox);
 /* As json_line. It converts one binding at a time, because each takes 1 KiB as a json_t. */
-char *json_exchanges_line(const mr_exchange_list *list);
+char *json_exchanges_line(const mr_exchange_list *list, const char *vhost, struct declared_names *names);
 json_t *json_connections(const mr_connection_list *list);
 json_t *json_users(const mr_user_list *list);
 json_t *json_user(const mr_user *user);
-json_t *json_explanation(const mr_explanation *explanation);
-json_t *json_origins(const mr_origin_list *list);
+json_t *json_explanation(const mr_explanation *explanation, struct declared_names *names);
+json_t *json_origins(const mr_origin_list *list, struct declared_names *names);
 json_t *json_deaths(const char *node, const mr_death_list *list);
 json_t *json_message(const mr_message *message);
 json_t *json_peeked(const char *mailbox,

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/json/json.h"
 
+#include <string.h>
+
+#include "client/json/declared.h"
 #include "client/lib/settings_public.h"
 
 static json_t *setting_json(const struct setting *row, const mr_settings *s) {
@@ -28,12 +31,15 @@ static void set_settings(json_t *object, const mr_settings *s) {
     }
 }
 
-json_t *json_mailboxes(const mr_mailbox_list *list) {
+json_t *json_mailboxes(const mr_mailbox_list *list, const char *vhost) {
     json_t *all = json_array();
     for (size_t i = 0; i < list->count; i++) {
         const mr_mailbox_info *m = list->mailboxes[i];
+        if (!declared_in_vhost(vhost, m->name))
+            continue;
         json_t *one =
             json_pack("{s:s, s:I}", "name", m->name, "partitions", (json_int_t)m->settings->partitions);
+        json_set_queue(one, m->name, route_queue_declared(m->name, m->settings->declared_name));
         set_settings(one, m->settings);
         json_array_append_new(all, one);
     }
@@ -94,6 +100,7 @@ json_t *json_mailbox(const mr_mailbox_info *m) {
     for (size_t i = 0; i < m->partitions_count; i++)
         json_array_append_new(partitions, partition_json(m->partitions[i]));
     json_t *all = json_pack("{s:s, s:o}", "name", m->name, "partitions", partitions);
+    json_set_queue(all, m->name, route_queue_declared(m->name, m->settings->declared_name));
     set_settings(all, m->settings);
     return all;
 }
@@ -115,7 +122,7 @@ json_t *json_mailbox_stats(const mr_mailbox_stats *m) {
                      subscriptions);
 }
 
-json_t *json_explanation(const mr_explanation *e) {
+json_t *json_explanation(const mr_explanation *e, struct declared_names *names) {
     json_t *findings = json_array();
     for (size_t i = 0; i < e->count; i++) {
         const mr_finding *f = e->findings[i];
@@ -125,13 +132,21 @@ json_t *json_explanation(const mr_explanation *e) {
                                         (json_int_t)f->partitions, "text", json_name(f->text), "advice",
                                         json_name(f->advice)));
     }
-    return json_pack("{s:s, s:b, s:o}", "mailbox", e->mailbox, "moving", e->moving, "findings", findings);
+    json_t *all =
+        json_pack("{s:s, s:b, s:o}", "mailbox", e->mailbox, "moving", e->moving, "findings", findings);
+    json_set_queue(all, e->mailbox, declared_queue(names, e->mailbox));
+    return all;
 }
 
-json_t *json_origins(const mr_origin_list *list) {
+json_t *json_origins(const mr_origin_list *list, struct declared_names *names) {
     json_t *all = json_array();
-    for (size_t i = 0; i < list->count; i++)
-        json_array_append_new(all, json_pack("{s:s, s:I}", "mailbox", list->origins[i]->mailbox, "messages",
-                                             (json_int_t)list->origins[i]->messages));
+    for (size_t i = 0; i < list->count; i++) {
+        const mr_origin *o = list->origins[i];
+        const char *queue = declared_queue(names, o->mailbox);
+        json_t *one = json_pack("{s:s, s:I}", "mailbox", o->mailbox, "messages", (json_int_t)o->messages);
+        if (strcmp(queue, o->mailbox) != 0)
+            json_set_queue(one, o->mailbox, queue);
+        json_array_append_new(all, one);
+    }
     return all;
 }

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/json/printable.h"
 
+#include <locale.h>
 #include <stdarg.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <wchar.h>
 
 #include "base/check.h"
 #include "base/utf8.h"
@@ -39,6 +41,50 @@ bool print_json_escaped(FILE *to, const char *json) {
         json += count;
     }
     return !ferror(to);
+}
+
+/* Does not depend on the user's locale, because names are written as UTF-8 in any case. */
+static int columns_of(uint32_t code) {
+    static _Thread_local locale_t utf8;
+    if (code < 0x80 || (!utf8 && !(utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", NULL))))
+        return 1;
+    locale_t before = uselocale(utf8);
+    int columns = wcwidth((wchar_t)code);
+    uselocale(before);
+    return columns < 0 ? 1 : columns;
+}
+
+/* How many bytes fit into `most` columns, and how many columns they take. */
+static size_t measure(const char *text, int most, int *width) {
+    size_t at = 0, size = strlen(text);
+    for (*width = 0; at < size;) {
+        uint32_t code;
+        size_t count = utf8_decode(text + at, size - at, &code), bytes = count ? count : 1;
+        int columns = count && !is_control(code) ? columns_of(code) : (int)(bytes * strlen("\\xNN"));
+        if (columns > most - *width)
+            break;
+        *width += columns;
+        at += bytes;
+    }
+    return at;
+}
+
+int printable_width(const char *text) {
+    int width;
+    measure(text, INT32_MAX, &width);
+    return width;
+}
+
+char *printable_cell(const char *text, int width) {
+    char *cell;
+    size_t size;
+    int used;
+    FILE *to = open_memstream(&cell, &size);
+    CHECK(to);
+    print_escaped(to, text, measure(text, width, &used), "");
+    fprintf(to, "%*s", width - used, "");
+    CHECK(fclose(to) == 0);
+    return cell;
 }
 
 void print_line(FILE *to, const char *format, ...) {

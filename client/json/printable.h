@@ -11,6 +11,10 @@
 bool print_escaped(FILE *to, const char *text, size_t size, const char *kept);
 /* The same for JSON text, with \uNNNN. JSON itself escapes only the controls below the space. */
 bool print_json_escaped(FILE *to, const char *json);
+/* Escaped text that fills `width` columns of a terminal: cut, or padded with spaces. Free it. */
+char *printable_cell(const char *text, int width);
+/* The columns that the text takes when it is escaped. */
+int printable_width(const char *text);
 /* Format, escape and end a line. */
 void print_line(FILE *to, const char *format, ...) __attribute__((format(printf, 2, 3)));
 

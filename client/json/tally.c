@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/xalloc.h"
+#include "client/json/declared.h"
 #include "client/json/json.h"
 
 /* ---- counters and rates ---- */
@@ -91,6 +92,16 @@ struct tally tally_of(const mr_stats *stats, const mr_stats *before, double seco
         t.attention += t.mailboxes[i].trouble[0] != 0;
     }
     return t;
+}
+
+void tally_keep(struct tally *t, const char *vhost) {
+    size_t all = t->count;
+    t->count = t->attention = 0;
+    for (size_t i = 0; i < all; i++)
+        if (declared_in_vhost(vhost, t->mailboxes[i].stats->name)) {
+            t->attention += t->mailboxes[i].trouble[0] != 0;
+            t->mailboxes[t->count++] = t->mailboxes[i];
+        }
 }
 
 void tally_free(struct tally *t) {

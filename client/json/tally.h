@@ -27,6 +27,9 @@ struct tally {
 struct tally tally_of(const mr_stats *stats, const mr_stats *before, double seconds);
 void tally_free(struct tally *t);
 
+/* Leave only the mailboxes of a virtual host; NULL: all. */
+void tally_keep(struct tally *t, const char *vhost);
+
 struct tally_query {
     const char *sort, *order, *search; /* NULL: not given */
     size_t limit;

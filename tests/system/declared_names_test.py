@@ -1,0 +1,158 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""Operators see and find queues and exchanges by the names and virtual hosts that clients have declared."""
+
+import json
+import urllib.parse
+
+import harness
+import pika
+
+HOSTILE = 'a"b\'\\c\n\x1b[31m<i>$(x)'
+ESCAPED = 'a"b\'\\c\\x0a\\x1b[31m<i>$(x)'
+
+
+class Names(harness.Case):
+    shared = dict(count=1, tls=True)  # changes of users are events
+
+    def setUp(self):
+        super().setUp()
+        self.node, self.vhost = self.cluster['n1'], f'ü {self.name[:12]}'
+        self.channel = self.open(self.vhost)
+
+    def open(self, vhost):
+        channel = self.enterContext(self.node.pika(virtual_host=vhost)).channel()
+        channel.confirm_delivery()
+        return channel
+
+    def declare(self, *queues):
+        for queue in queues:
+            self.channel.queue_declare(queue, durable=True)
+
+    def cli(self, line, *words, **options):
+        return self.cluster.cli(line, '--vhost', self.vhost, *words, **options)
+
+    def json(self, line, *words, **options):
+        return json.loads(self.cli('--json ' + line, *words, **options).stdout)
+
+    def get(self, path, **arguments):
+        return json.loads(self.node.http(f'/api/v1/{path}?{urllib.parse.urlencode(arguments)}')[1])
+
+    def body(self, queue):
+        return harness.until(lambda: self.channel.basic_get(queue, auto_ack=True)[2], f'a message in {queue}')
+
+    def test_commands_find_a_queue(self):
+        names = ['orders', 'a@b', 'a_40b', 'Köln/Süd', 'x' * 255, HOSTILE]  # two have the same escaped form
+        self.declare(*names)
+        for name in names:
+            self.cli('publish', name, name)
+        for name in names:
+            shown = self.json('mailbox show', name)
+            self.assertEqual((shown['vhost'], shown['queue']), (self.vhost, name))
+            self.assertEqual(self.cluster.json('mailbox show', shown['name'])['queue'], name)
+            self.assertEqual(self.body(name), name.encode())
+        self.assertEqual(self.json('mailbox show', shown['name'])['queue'], HOSTILE)
+        self.cli('publish', 'a@b', 'kept')
+        self.cli('mailbox import', 'a_40b', input=self.cli('mailbox export', 'a@b').stdout)
+        self.assertEqual(self.cli('mailbox peek', 'a_40b').stdout, 'kept\n')
+        self.assertIn('default', self.cli('subscription list', 'a@b').stdout)
+        self.cli('subscription pause', 'a@b', 'default')
+        self.cli('subscription resume', 'a@b', 'default')
+        self.cli('mailbox redrive', 'a@b', '--to', 'Köln/Süd')
+        self.assertEqual(self.cli('consume --count 1', 'Köln/Süd').stdout, 'kept\n')
+        for name in names:
+            self.cli('mailbox purge', name)
+            self.cli('mailbox delete', name)
+        self.assertEqual(self.json('mailbox list')['mailboxes'], [])
+
+    def test_other_hosts_are_left_alone(self):
+        self.open('/').queue_declare('celery@web-1.pidbox')
+        self.cluster.cli('mailbox create plain')
+        self.cluster.cli('mailbox create vh.other.plain')
+        self.assertEqual(self.cluster.json('mailbox show celery@web-1.pidbox')['name'], 'celery_40web-1.pidbox')
+        for name in 'celery@web-1.pidbox', 'plain', 'vh.other.plain':
+            self.assertIn(f"queue '{name}' does not exist in virtual host '{self.vhost}'",
+                          self.cli('mailbox delete', name, check=False).stderr)
+        self.assertEqual(self.cluster.cli('--vhost / mailbox delete vh.other.plain', check=False).returncode, 1)
+        self.assertIn('see --vhost', self.cluster.cli('mailbox show no@such', check=False).stderr)
+        for words in ('--vhost', '', 'plain'), ('',), ('x' * 256,):
+            self.assertEqual(self.cluster.cli('mailbox delete', *words, check=False).returncode, 2)
+
+    def test_what_an_operator_creates_is_what_clients_reach(self):
+        self.cli('mailbox create', 'in box', '--dead-letter', 'dead box')
+        self.cli('mailbox create', 'dead box')
+        self.cli('exchange create --type fanout', 'rest:all')
+        self.cli('exchange create --type direct', 'a:b', '--alternate', 'rest:all')
+        self.cli('exchange bind', 'rest:all', 'in box')
+        self.cli('exchange bind --to-exchange --key k', 'a:b', 'rest:all')
+        self.channel.basic_publish('a:b', 'unknown', b'one')
+        self.cli('consume --count 1 --exec "exit 65"', 'in box')
+        self.assertEqual(self.body('dead box'), b'one')
+        self.cli('publish --exchange a:b k two')
+        self.assertEqual(self.body('in box'), b'two')
+
+        listed = {x['declared_name']: x for x in self.json('exchange list')['exchanges']}
+        self.assertEqual({x['vhost'] for x in listed.values()}, {self.vhost})
+        self.assertEqual(listed['rest:all']['bindings'][0]['target_declared_name'], 'in box')
+        self.assertEqual(self.get('exchanges', vhost=self.vhost)['exchanges'], list(listed.values()))
+        self.assertRegex(self.cli('exchange list').stdout, r"exchange 'rest:all' .*fanout\n  -> \S+ \(queue 'in box' ")
+        self.cli('exchange delete', 'a:b')
+        self.assertEqual([e['exchange'] for e in self.events('--exchange', 'a:b')], ['a:b'] * 3)
+
+    def events(self, *words):
+        return [json.loads(line) for line in self.cli('--json events', *words).stdout.splitlines()]
+
+    def test_names_stay_text(self):
+        self.declare(HOSTILE, 'jobs (temporary)')
+        self.cli('publish', HOSTILE, 'waits')
+        self.cli('mailbox update --ttl 1h', HOSTILE)
+        for words in ['mailbox list'], ['mailbox show', HOSTILE], ['explain', HOSTILE], ['events']:
+            text = self.cli(*words).stdout
+            self.assertIn(ESCAPED, text)
+            self.assertIn(self.vhost, text)
+            self.assertNotIn('\x1b', text)
+        self.assertNotIn('(temporary)', self.cli('mailbox list').stdout)
+        stored = self.json('mailbox show', HOSTILE)['name']
+        self.assertIn(f"'mailroom consume {stored}'", self.cli('explain', HOSTILE).stdout)
+        self.assertEqual(self.json('explain', HOSTILE)['queue'], HOSTILE)
+        self.assertEqual({(e['subject'], e['queue'], e['vhost']) for e in self.events('--mailbox', HOSTILE)},
+                         {(stored, HOSTILE, self.vhost)})
+        self.assertIn(HOSTILE, [e.get('queue') for e in self.get('events')['events']])
+
+    def test_completion(self):
+        self.declare('orders', '$(x)')
+        self.assertEqual(set(self.cluster.cli('completion words -- --vhost', self.vhost, 'consume', '').stdout.split()),
+                         {'orders', self.json('mailbox show', '$(x)')['name']})
+
+    def moved(self, channel, body, *queues):
+        """Publish a dead letter as a shovel does."""
+        deaths = [{'count': 1, 'reason': 'rejected', 'routing-keys': ['k'], 'queue': queue} for queue in queues]
+        channel.basic_publish('', 'moved.dead', body, pika.BasicProperties(
+            content_type='text/plain', headers={'large': 'x' * 70000, 'x-death': deaths}))
+
+    def test_redrive_follows_x_death(self):
+        self.declare('moved.dead', 'work für@1', 'earlier')
+        self.open('/').queue_declare('work für@1')
+        self.moved(self.channel, b'one', 'work für@1', 'earlier')
+        refused = self.cli('mailbox redrive moved.dead', check=False)
+        self.assertRegex(refused.stderr, "unverified origin .* from 'work für@1'")
+        listed = harness.until(lambda: self.json('mailbox redrive moved.dead --unverified --dry-run')['origins'])
+        self.assertEqual([(o['vhost'], o['queue'], o['messages']) for o in listed], [(self.vhost, 'work für@1', 1)])
+        self.assertEqual(self.json('mailbox redrive moved.dead --unverified')['moved'], 1)
+        self.assertEqual(self.body('work für@1'), b'one')
+
+    def test_x_death_stays_in_its_virtual_host(self):
+        root = self.open('/')
+        for name in 'moved.dead', 'moved.work':
+            root.queue_declare(name)
+        self.cluster.cli('mailbox create vh.secret.victim')
+        self.moved(root, b'forged', 'vh.secret.victim')
+        self.moved(root, b'true', 'moved.work')
+        result = self.cluster.json('mailbox redrive moved.dead --unverified', check=False)
+        self.assertEqual((result['moved'], result['origins']), (1, [{'mailbox': 'moved.work', 'messages': 1}]))
+        self.assertIn('no such queue in this virtual host', result['error']['text'])
+        self.assertEqual(self.cluster.cli('mailbox peek vh.secret.victim').stdout, '')
+
+
+if __name__ == '__main__':
+    harness.main()
