@@ -191,8 +191,8 @@ static bool needs_catch_up(const struct gateway *g, const Mr__Request *m) {
     case MR__REQUEST__WHAT_MAILBOX_LIST:
     case MR__REQUEST__WHAT_SUBSCRIPTION_LIST:
     case MR__REQUEST__WHAT_EXCHANGE_LIST:
-    case MR__REQUEST__WHAT_USER_LIST:
-        return true;
+    case MR__REQUEST__WHAT_USER_LIST: /* until the cluster has formed, the controller says what it waits for */
+        return g->map.level >= LEVEL_OLDEST;
     case MR__REQUEST__WHAT_MAILBOX_PEEK:
         return m->mailbox_peek->whole && routes_lease(g) <= loop_now(g->loop);
     case MR__REQUEST__WHAT_MAILBOX_RESOLVE:
