@@ -78,6 +78,7 @@ enum { SUBSCRIBE_SOLE = 1, SUBSCRIBE_PASSIVE = 2 }; /* Subscribe.flags: MR_CONSU
     X(CONSUMER_END, 22, ConsumerEnd, consumer_end)                                                           \
     X(RESPONSE, 24, Response, response)                                                                      \
     X(FETCHED, 25, Fetched, fetched)                                                                         \
+    X(RIGHTS, 28, Rights, rights)                                                                            \
     X(ROUTES, 26, Routes, routes)                                                                            \
     /* replica <-> replica, controller <-> shard */                                                          \
     X(CLOCK, 39, Clock, clock)                                                                               \

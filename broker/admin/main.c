@@ -23,6 +23,7 @@
 #include "base/log.h"
 #include "base/users.h"
 #include "client/json/json.h"
+#include "front/access.h"
 #include "front/keyfile.h"
 #include "supervisor/child.h"
 #include "supervisor/process_block.h"
@@ -197,7 +198,30 @@ static bool is_ours(void *ctx, const char *host) {
     return keys && (names_host(keys->certificate, host) || names_host(keys->clients_certificate, host));
 }
 
+/* The management API answers with the caller's rights. All else shows the whole cluster. */
+static int check_access(struct logins *logins, struct http_request *request, mr_error *error) {
+    const char *path = http_path(request);
+    bool management = strncmp(path, "/api/", 5) == 0 && strncmp(path, API_PREFIX, strlen(API_PREFIX)) != 0;
+    mr_client *client = logins_acquire(logins, http_user(request), http_password(request), error);
+    if (!client)
+        return error->code;
+    struct access access = access_of(client, "");
+    logins_release(logins, client, MR_OK);
+    if (management ? access.management : access.observe)
+        return MR_OK;
+    *error = (mr_error){.code = MR_EDENIED, .advice = MR_FATAL};
+    snprintf(error->text, sizeof error->text, "user '%.64s' may not do this: the right '%s' is required",
+             http_user(request), management ? "management" : "observe");
+    log_event(LOG_WARN, EVENT_DENIED, http_user(request), "denied at the admin port: %s", error->text);
+    return MR_EDENIED;
+}
+
+static struct logins *admitting; /* admin.logins, for the threads that check logins */
+
 static void on_login(void *request, const mr_error *error) {
+    mr_error denial;
+    if (!error && check_access(admitting, request, &denial) != MR_OK)
+        error = &denial;
     if (!error) {
         http_admit(request);
         return;
@@ -307,12 +331,11 @@ static bool open_all(struct admin *a, struct err_detail *detail) {
                                    .tls = secure};
     address_local(&config->listen_client, 0, server, sizeof server);
     if (secure)
-        a->logins = logins_new(&(struct logins_options){.server = server,
+        a->logins = admitting = logins_new(&(struct logins_options){.server = server,
                                                         .cluster = config->cluster,
                                                         .name = "dashboard",
                                                         .port = "admin",
-                                                        .users_max = ADMIN_USERS_MAX,
-                                                        .observers_only = true});
+                                                        .users_max = ADMIN_USERS_MAX});
     if (tls && !(keyfile_open(&a->credentials) && renew_keys(a))) {
         err_set(detail, ERR_IO, "cannot store credentials in memory: %s", strerror(errno));
         return false;

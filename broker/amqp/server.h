@@ -239,6 +239,8 @@ bool connection_may_deliver(const struct connection *c, size_t unacked);
 /* Set the name and address under which a consumer is shown, and its buffer. The name lasts until the next
  * call. */
 void connection_identify(const struct connection *c, mr_consumer_options *options);
+/* May the client enter its virtual host? If not, an event is logged, and `text` has the reason. */
+bool connection_may_enter(const struct connection *c, const char *prefix, char text[ERR_DETAIL_BYTES]);
 /* May the client publish a message with this user id? If not, an event is logged, and *error is set. */
 bool connection_is_user(const struct connection *c, const void *id, size_t size, mr_error *error);
 

@@ -81,3 +81,9 @@ uint64_t address_network(const char *peer) {
 bool address_hosts_overlap(const char *a, const char *b) {
     return address_is_wildcard(a) || address_is_wildcard(b) || strcmp(a, b) == 0;
 }
+
+bool address_is_local(const char *peer) {
+    struct config_address a;
+    return address_parse(peer, &a) &&
+           (address_is_loopback(a.host) || strncmp(a.host, "::ffff:127.", 11) == 0);
+}

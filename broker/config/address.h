@@ -10,6 +10,7 @@ bool address_parse(const char *text, struct config_address *out);
 /* An IPv4 or IPv6 address, not a name. */
 bool address_is_numeric(const char *host);
 bool address_is_loopback(const char *host);
+bool address_is_local(const char *peer); /* the same for "host:port" */
 /* 0.0.0.0 or ::, which is good for listening only. */
 bool address_is_wildcard(const char *host);
 /* The network of a peer ("host:port"), to which connection limits apply: its IPv4 address, or the first 64

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "front/keyfile.h"
 
+#include <sodium.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -23,8 +24,16 @@ bool keyfile_write(struct keyfile *f, const char *cluster, const char *user, con
                    const char *authorities) {
     struct text t = {0};
     text_add(&t, "cluster %s\n", cluster);
-    if (user)
-        text_add(&t, "user %s\n%s %s\n", user, password_fault(secret) ? "secret" : "password", secret);
+    struct login_secret parsed;
+    if (user && login_secret_parse(secret, &parsed)) {
+        text_add(&t, "user %s\nsecret %s\n", user, secret);
+    } else if (user) {
+        char hex[2 * PASSWORD_BYTES_MAX + 1];
+        text_add(&t, "user %s\nforward %s\n", user,
+                 sodium_bin2hex(hex, sizeof hex, (const uint8_t *)secret, strnlen(secret, PASSWORD_BYTES_MAX)));
+        explicit_bzero(hex, sizeof hex);
+    }
+    login_secret_wipe(&parsed);
     text_add_bytes(&t, authorities, strlen(authorities));
     bool written = lseek(f->fd, 0, SEEK_SET) == 0 && write(f->fd, t.data, t.size) == (ssize_t)t.size &&
                    ftruncate(f->fd, (off_t)t.size) == 0;

@@ -14,6 +14,7 @@
 #include "base/password.h"
 #include "base/xalloc.h"
 #include "client/lib/proxy.h"
+#include "front/access.h"
 #include "front/keyfile.h"
 
 struct login {
@@ -27,6 +28,7 @@ struct login {
 struct waiting {
     logins_checked checked;
     void *ctx;
+    bool remote; /* its client's address is no loopback one */
     struct waiting *next;
 };
 
@@ -37,6 +39,7 @@ struct check {
     struct config_address peer; /* the first client that waits */
     uint64_t network;           /* of that client */
     int64_t start_by_ms;
+    bool local; /* the result: the user is for loopback addresses only */
     struct waiting *waiting;
     struct check *prev, *next; /* in logins.running or logins.queued */
 };
@@ -54,6 +57,8 @@ static const mr_error busy = {
     .code = MR_EBUSY, .advice = MR_RETRYABLE, .text = "too many logins at the same time; try again"};
 static const mr_error crowded = {
     .code = MR_EBUSY, .advice = MR_RETRYABLE, .text = "too many users at the same time"};
+
+static const mr_error not_local = {.code = MR_ELOGIN, .text = "this user logs in only from the node's own machine"};
 
 static int64_t now_ms(void) {
     struct timespec t;
@@ -126,7 +131,6 @@ static void login_free(struct login *login) {
 
 /* Connect as the user. */
 static int ask_gateway(struct logins *l, struct login *login, mr_error *error) {
-    const mr_cluster_info *info;
     pthread_mutex_lock(&l->lock);
     bool written =
         keyfile_open(&login->credentials) &&
@@ -146,11 +150,7 @@ static int ask_gateway(struct logins *l, struct login *login, mr_error *error) {
         proxy_await_verdict(login->client, LOGINS_CHECK_MS);
         code = mr_client_wait(login->client, LOGINS_CHECK_MS, error);
     }
-    if (code == MR_OK && l->o.observers_only) {
-        code = mr_cluster_status(login->client, LOGINS_CHECK_MS, &info, error);
-        mr_info_free(code == MR_OK ? info : NULL);
-    }
-    return code;
+    return code == MR_OK ? proxy_await_user(login->client, LOGINS_CHECK_MS, error) : code;
 }
 
 /* With the client's address: the gateway only sees this process. */
@@ -183,7 +183,7 @@ static bool admit(struct logins *l, struct login *login, struct login **spare) {
 static void check_end(struct check *c, const mr_error *error) {
     struct waiting *w, *next;
     LL_FOREACH_SAFE(c->waiting, w, next) {
-        w->checked(w->ctx, error);
+        w->checked(w->ctx, !error && c->local && w->remote ? &not_local : error);
         free(w);
     }
     login_free(c->login);
@@ -234,6 +234,7 @@ static struct check *run_check(struct check *c) {
     struct check *late = NULL, *given_up, *after;
     mr_error error = {0};
     int code = ask_gateway(l, c->login, &error);
+    c->local = code == MR_OK && access_of(c->login->client, "").local;
     if (code == MR_ELOGIN)
         log_refusal(l, c->login->user, c->peer.text);
     pthread_mutex_lock(&l->lock);
@@ -298,10 +299,7 @@ void logins_check(struct logins *l, const char *user, const char *secret, const 
     static const mr_error none = {.code = MR_ELOGIN,
                                   .text = "login required: the name and the password or secret of a user"};
     /* only a login of a valid form can be written to a credentials file */
-    struct login_secret parsed;
-    bool valid =
-        user && secret && name_valid(user) && (login_secret_parse(secret, &parsed) || !password_fault(secret));
-    login_secret_wipe(&parsed);
+    bool valid = user && secret && user_name_valid(user) && secret[0] && strlen(secret) <= PASSWORD_BYTES_MAX;
     if (!valid) {
         if (user && secret)
             log_refusal(l, user, peer);
@@ -311,16 +309,17 @@ void logins_check(struct logins *l, const char *user, const char *secret, const 
     pthread_mutex_lock(&l->lock);
     const struct login *known = find(l, user, secret);
     bool good = known && known->until_ms > now_ms() && mr_client_wait(known->client, 0, NULL) != MR_ELOGIN;
+    bool remote = !address_is_local(peer), barred = good && remote && access_of(known->client, "").local;
     struct check *c = good ? NULL : find_check(l, user, secret, peer);
     if (c) {
         struct waiting *w = xcalloc(1, sizeof *w);
-        *w = (struct waiting){.checked = checked, .ctx = ctx};
+        *w = (struct waiting){.checked = checked, .ctx = ctx, .remote = remote};
         LL_PREPEND(c->waiting, w);
         l->clients++;
     }
     pthread_mutex_unlock(&l->lock);
     if (!c)
-        checked(ctx, good ? NULL : &busy);
+        checked(ctx, barred ? &not_local : good ? NULL : &busy);
 }
 
 /* ---- connections ---- */

@@ -37,7 +37,6 @@ struct logins_options {
     const char *name;    /* of the connections, as `mailroom mailbox show` lists them */
     const char *port;    /* for the log: "admin" */
     size_t users_max;    /* concurrent users */
-    bool observers_only; /* admit only users with the right `observe` */
 };
 
 struct logins *logins_new(const struct logins_options *options); /* copied */

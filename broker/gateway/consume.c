@@ -371,7 +371,7 @@ void on_subscribe(void *ctx, struct link *link, const void *header, struct body 
         return;
     }
     char text[ERR_DETAIL_BYTES];
-    if (rights_lack(s, RIGHT_CONSUME, name.mailbox, text)) {
+    if (rights_lack_resolved(s, RIGHT_CONSUME, m->mailbox, &name, text)) {
         frame_send_failure(link, m->request, ERR_DENIED, text);
         return;
     }

@@ -102,7 +102,7 @@ static void on_response(void *ctx, struct link *link, const void *header, struct
     struct gateway *g = ctx;
     Mr__Response *m = (Mr__Response *)(uintptr_t)header; /* may be changed until this function returns */
     struct request *r;
-    if (parked_caught_up(g, m))
+    if (parked_caught_up(g, m) || passwords_answered(g, m))
         return;
     HASH_FIND(hh, g->requests, &m->request, sizeof m->request, r);
     if (!r)

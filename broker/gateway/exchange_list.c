@@ -25,7 +25,7 @@ static bool open_further(const struct exchanges *x, const char *name, struct exc
 /* Collects the exchanges that the user may publish to, and those that they lead to. */
 static void open_exchanges(const struct session *s, const struct exchanges *x, struct exchanges *open) {
     EXCHANGES_EACH(x, e) {
-        if (!rights_lack(s, RIGHT_PUBLISH, e->name, NULL))
+        if (rights_on_exchange(s, RIGHT_PUBLISH, e->name))
             exchanges_put(open, e);
     }
     for (bool again = true; again;) {
@@ -46,10 +46,10 @@ static void encode_for_user(const struct session *s, struct encoder *out) {
     EXCHANGES_EACH(x, original) {
         struct exchange *e = exchanges_put(&copy, original);
         bool is_open = exchanges_find(&open, e->name);
-        e->foreign = rights_lack(s, RIGHT_PUBLISH, e->name, NULL);
+        e->foreign = !rights_on_exchange(s, RIGHT_PUBLISH, e->name);
         BINDINGS_EACH(original, each) {
             struct binding b = *each;
-            b.foreign = !b.to_exchange && rights_lack(s, RIGHT_PUBLISH, b.mailbox, NULL);
+            b.foreign = !b.to_exchange && !rights_by_rule(s, RIGHT_PUBLISH, b.mailbox);
             if (b.foreign && !is_open)
                 b.mailbox = EXCHANGE_HIDDEN_MAILBOX;
             exchanges_put_binding(&copy, e, &b);
@@ -71,11 +71,11 @@ void exchange_list_for_routing(const struct session *s, struct encoder *out) {
 
 /* Clients of release 0.1 route by the list, so they get all bindings of an exchange that they can use. */
 static bool sees_whole(const struct session *s, const struct exchange *e) {
-    bool whole = !rights_lack(s, RIGHTS_ALL, e->name, NULL);
+    bool whole = rights_on_exchange(s, RIGHTS_ALL, e->name);
     if (whole || link_level(s->link) >= LEVEL_JOBS)
         return whole;
     BINDINGS_EACH(e, b) {
-        if (!rights_lack(s, RIGHT_PUBLISH, b->mailbox, NULL))
+        if (rights_by_rule(s, RIGHT_PUBLISH, b->mailbox))
             return true;
     }
     return false;
@@ -86,7 +86,8 @@ static bool sees_binding(const struct session *s, const struct binding *b, bool 
     bool routes = link_level(s->link) < LEVEL_JOBS;
     if (whole && (routes || b->to_exchange || !route_name_is_foreign(b->mailbox, s->user)))
         return true;
-    return !rights_lack(s, RIGHTS_ALL, b->mailbox, NULL);
+    return b->to_exchange ? rights_on_exchange(s, RIGHTS_ALL, b->mailbox)
+                          : !rights_lack(s, RIGHTS_ALL, b->mailbox, NULL);
 }
 
 /* only NULL: with all bindings; otherwise with those that have its key and target. */

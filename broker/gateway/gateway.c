@@ -188,6 +188,7 @@ void gateway_free(struct gateway *g) {
     pending_acks_free(&g->pending_acks);
     consumers_free(&g->consumers);
     map_free(&g->map);
+    passwords_free(g);
     users_free(&g->users);
     exchanges_free(&g->exchanges);
     encoder_free(&g->routes.news.bytes);

@@ -95,8 +95,17 @@ struct publish_result {
 /* The rights of a session. */
 struct rights {
     bool all;                /* may do everything */
+    bool admin;              /* nodes, users and policies */
     bool observe;            /* see the cluster and all mailboxes, but no messages */
     const struct user *user; /* the rules for mailboxes, in gateway.users; NULL: none */
+};
+
+/* passwords.c */
+struct passwords {
+    bool wanted;             /* some user has an imported hash */
+    struct replacement *due; /* by user, oldest first */
+    uint64_t request;        /* for the first of them */
+    struct loop_timer timer;
 };
 
 /* A client's connection. */
@@ -107,11 +116,14 @@ struct session {
     bool greeted;
     bool held;        /* its large frame waits for memory */
     bool without_tls; /* although the node has certificates; counted */
-    /* the user: rights.c */
+    /* the user: logins.c */
     char user[NAME_BYTES_MAX + 1]; /* "": no login is required */
     bool has_key;                  /* false: `user` is "anonymous" */
     uint8_t key[USER_KEY_BYTES];
+    bool has_digest; /* it has logged in with the password of this imported hash: */
+    uint8_t digest[USER_KEY_BYTES];
     struct rights rights;
+    uint64_t rights_told; /* user.digest */
     const char *action; /* the request that is being denied; NULL: none */
     /* before WELCOME: greeting.c */
     bool stranger;
@@ -257,6 +269,7 @@ struct gateway {
 
     struct exchanges exchanges; /* from the map */
     struct routing routes;
+    struct passwords passwords;
     unsigned count;             /* of the node's gateways, which share its limits equally */
     bool routes_current;        /* the map was confirmed at least once */
     usec_t lease_until;         /* of the table */
@@ -387,13 +400,34 @@ void greeting_reply(struct session *s);
 /* The session has ended. */
 void greeting_end(struct session *s);
 
-/* ---- rights.c ---- */
+/* ---- logins.c ---- */
 /* Sets the session's user and rights. NULL: the client does not log in. ERR_LOGIN: refused;
  * ERR_UNAVAILABLE: refused, but this node may not know all users yet. */
 enum err rights_login(struct session *s, const Mr__Login *login);
+/* Sends the client its user, unless it has that. */
+void rights_tell(struct session *s);
+/* The table of users in the map has changed. */
+void rights_set_users(struct gateway *g, const void *table, size_t size);
+/* Closes the session if its key has expired. */
+void rights_scan(struct session *s);
+
+/* ---- passwords.c ---- */
+/* The user's imported hash, if the login has its password; otherwise NULL. */
+const struct user_key *passwords_check(struct gateway *g, const Mr__Login *login);
+bool passwords_answered(struct gateway *g, const Mr__Response *m); /* false: the response is for another file */
+void passwords_users_changed(struct gateway *g);
+void passwords_free(struct gateway *g);
+
+/* ---- rights.c ---- */
+/* True: a rule grants one of these rights. Permissions do not count. */
+bool rights_by_rule(const struct session *s, unsigned right, const char *name);
+bool rights_on_exchange(const struct session *s, unsigned right, const char *name);
 /* True: the session has none of these rights on the mailbox; text (may be NULL) has the reason. With
  * RIGHTS_ALL, any right is enough, or `observe`. With a text, it is a denial and leaves an event. */
 bool rights_lack(const struct session *s, unsigned right, const char *mailbox, char text[ERR_DETAIL_BYTES]);
+/* The same for the mailbox that an address has led to. */
+bool rights_lack_resolved(const struct session *s, unsigned right, const char *address,
+                          const struct map_resolved *name, char text[ERR_DETAIL_BYTES]);
 /* The same for publishing through an exchange ("": none). ERR_NOT_FOUND: the mailbox is not bound to it. */
 enum err rights_publish(const struct session *s, const char *exchange, const char *mailbox,
                         char text[ERR_DETAIL_BYTES]);
@@ -413,10 +447,6 @@ void rights_filter(const struct session *s, Mr__Response *m);
 /* The consumer id for shards: a hash of the client's id and the user. */
 void rights_consumer_id(const struct session *s, const uint8_t id[CONSUMER_ID_BYTES],
                         uint8_t out[CONSUMER_ID_BYTES]);
-/* The table of users in the map has changed. */
-void rights_set_users(struct gateway *g, const void *table, size_t size);
-/* Closes the session if its key has expired. */
-void rights_scan(struct session *s);
 
 /* ---- routes.c: the table of exchanges ---- */
 void routes_supersede(struct gateway *g, bool superseded);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Connections before their WELCOME, called strangers. A stranger sends HELLO, which may contain a login
- * (rights.c). With WELCOME, it becomes a session.
+ * (logins.c). With WELCOME, it becomes a session.
  *
  * - Before the first map, the gateway cannot serve clients, so the HELLO waits.
  * - The refusal of a wrong login is delayed, so that guessing is slow. Then the login is checked again,
@@ -106,6 +106,7 @@ static void send_welcome(struct session *s, const Mr__Hello *hello) {
     s->without_tls = g->config->tls_folder[0] && !link_binding(s->link, binding);
     counters_add(COUNTER_sessions_plain, s->without_tls);
     stranger_remove(s);
+    rights_tell(s);
     if (g->stopping) {
         Mr__Goaway away = MR__GOAWAY__INIT;
         away.text = (char *)TEXT_NODE_STOPS;
@@ -133,6 +134,8 @@ static void refuse(struct session *s, enum err code) {
 /* ---- hello ---- */
 
 static void free_hello(struct session *s) {
+    if (s->hello && s->hello->login && s->hello->login->password.len)
+        explicit_bzero(s->hello->login->password.data, s->hello->login->password.len);
     if (s->hello)
         mr__hello__free_unpacked(s->hello, NULL);
     s->hello = NULL;
@@ -193,7 +196,7 @@ void on_login_ask(void *ctx, struct link *link, const void *header, struct body 
     } else {
         s->salt_unsure = map_lacks(&g->map) != ERR_NOT_FOUND;
         password_salt(&g->users, m->user, g->cluster_id, salt);
-        SEND(link, login_terms, .salt = {sizeof salt, salt});
+        SEND(link, login_terms, .salt = {sizeof salt, salt}, .has_hashes = g->passwords.wanted);
     }
 }
 

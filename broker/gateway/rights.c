@@ -1,83 +1,77 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Logins and rights of clients. A HELLO may contain a login: a signature with a user's key. The cluster's
- * users come with the map, the administrators of this node from a file (base/login.h).
- *
- * Rights are checked once for each frame. When users change, all sessions are checked again in the same
- * turn, so session.rights.user always points into the current table.
+ * What a session's user may do. Rights are checked once for each frame. A rule grants one by the name of the
+ * mailbox or exchange, a permission by its declared name (base/users.h).
  */
 #include <assert.h>
 #include <sodium.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
-#include "base/counters.h"
 #include "base/log.h"
-#include "base/login.h"
-#include "base/xalloc.h"
+#include "base/permissions.h"
 #include "gateway/gateway_private.h"
 
 enum { DEAD_LETTER_FIELDS = SETTINGS_DEAD_LETTER | SETTINGS_DEAD_LETTER_EXCHANGE | SETTINGS_DEAD_LETTER_KEY };
 
-/* ---- logins ---- */
+/* Beside a right: the permission that grants it here, if it is not the usual one. */
+enum { PERMIT_SHIFT = 3, BY_WRITE = PERMIT_WRITE << PERMIT_SHIFT, BY_READ = PERMIT_READ << PERMIT_SHIFT };
 
-/* No login is required without TLS, or while the cluster is being changed to TLS. */
-static bool login_optional(const struct gateway *g) {
-    return !g->config->tls_folder[0] || g->config->tls_mode != TLS_REQUIRE;
+#define REPLY_QUEUE "amq.gen.reply-to."
+
+/* ---- permissions ---- */
+
+static bool by_permissions(const struct session *s) {
+    return !s->rights.all && s->rights.user && s->rights.user->permissions_count;
 }
 
-static bool is_own_node(const struct gateway *g, const struct session *s) {
-    return g->administrators && strcmp(s->user, USER_NODE) == 0 &&
-           (memcmp(s->key, g->node_keys[0], USER_KEY_BYTES) == 0 ||
-            memcmp(s->key, g->node_keys[1], USER_KEY_BYTES) == 0);
+/* declared NULL: it is not known. */
+static bool permitted(const struct session *s, unsigned right, const char *name, const char *declared) {
+    const struct user *u = s->rights.user;
+    const struct user_permission *p = permission_find(u, name);
+    unsigned usual = (right & RIGHT_PUBLISH ? PERMIT_WRITE : 0) | (right & RIGHT_CONSUME ? PERMIT_READ : 0) |
+                     (right & RIGHT_MANAGE ? PERMIT_CONFIGURE : 0);
+    if (right == RIGHTS_ALL && u->tags & USER_MANAGEMENT)
+        return p != NULL;
+    return permission_allows(p, right > RIGHTS_ALL ? right >> PERMIT_SHIFT : usual, declared);
 }
 
-static int64_t wall_seconds(const struct session *s) {
-    return loop_wall(s->gateway->loop) / USEC_S;
+/* For a mailbox that is not in the map. NULL: its name may be the escape of another one. */
+static const char *plain_name(const char *mailbox) {
+    char target[ROUTE_ADDRESS_BYTES];
+    const char *queue = mailbox + route_prefix_size(mailbox);
+    return route_default_target(mailbox, queue, target) && !route_is_address(target) ? queue : NULL;
 }
 
-/* Updates the session's rights from the table of users. False: the user or the key was removed. */
-static bool update_rights(struct session *s) {
-    const struct gateway *g = s->gateway;
-    const struct user *u = users_find(&g->users, s->user);
-    s->rights = (struct rights){0};
-    if (s->has_key && login_administrator(g->administrators, s->user, s->key))
-        s->rights.all = true;
-    else if (s->has_key && is_own_node(g, s))
-        s->rights.observe = true;
-    else if (u && (!s->has_key || user_has_key(u, s->key, wall_seconds(s))))
-        s->rights = (struct rights){.all = u->admin, .observe = u->observe, .user = u};
-    else
+/* Direct reply-to needs no permission in RabbitMQ. Here it is a temporary mailbox, which cannot be bound. */
+static bool is_reply_queue(const struct session *s, const char *mailbox, const char *declared) {
+    return declared && strncmp(declared, REPLY_QUEUE, strlen(REPLY_QUEUE)) == 0 &&
+           permission_find(s->rights.user, mailbox);
+}
+
+/* declared: the name that the client has asked for, or NULL. It counts while there is no such mailbox. */
+static bool mailbox_permitted(const struct session *s, unsigned right, const char *mailbox, const char *declared) {
+    if (right == RIGHT_PUBLISH)
+        return permitted(s, right, mailbox, PERMISSION_DEFAULT_EXCHANGE);
+    const struct map_mailbox *box = map_find(&s->gateway->map, mailbox);
+    declared = box        ? route_queue_declared(mailbox, box->settings.declared_name)
+               : declared ? declared
+                          : plain_name(mailbox);
+    return permitted(s, right, mailbox, declared) ||
+           (right <= RIGHTS_ALL && (!box || box->settings.owner[0]) && is_reply_queue(s, mailbox, declared));
+}
+
+static bool exchange_permitted(const struct session *s, unsigned right, const char *name) {
+    char prefix[ROUTE_PREFIX_BYTES] = "", declared[ROUTE_NAME_BYTES], again[NAME_BYTES_MAX + 1];
+    if (!name_valid(name))
         return false;
-    return true;
-}
-
-static bool signature_valid(const struct session *s, const Mr__Login *l) {
-    uint8_t binding[LOGIN_BINDING_BYTES];
-    return name_valid(l->user) && l->key.len == USER_KEY_BYTES && link_binding(s->link, binding) &&
-           login_verify(l->key.data, binding, l->user, l->signature.data, l->signature.len);
-}
-
-enum err rights_login(struct session *s, const Mr__Login *login) {
-    s->rights = (struct rights){0};
-    s->has_key = login != NULL;
-    s->user[0] = 0;
-    if (!login && login_optional(s->gateway)) {
-        s->rights.all = true;
-        return ERR_OK;
-    }
-    if (login && !signature_valid(s, login))
-        return ERR_LOGIN;
-    snprintf(s->user, sizeof s->user, "%s", login ? login->user : USER_ANONYMOUS);
-    if (login)
-        memcpy(s->key, login->key.data, USER_KEY_BYTES);
-    if (update_rights(s))
-        return ERR_OK;
-    /* this node may not know a new user yet */
-    return map_lacks(&s->gateway->map) == ERR_NOT_FOUND ? ERR_LOGIN : ERR_UNAVAILABLE;
+    memcpy(prefix, name, route_prefix_size(name));
+    route_exchange_declared(name, declared);
+    route_exchange_name(prefix, declared, again);
+    bool shortened = strcmp(again, name) != 0;
+    return permitted(s, right, name, shortened ? NULL : declared[0] ? declared : PERMISSION_DEFAULT_EXCHANGE);
 }
 
 /* ---- mailboxes ---- */
@@ -99,9 +93,13 @@ __attribute__((format(printf, 3, 4))) static bool deny(const struct session *s, 
     return true;
 }
 
-static bool has(const struct session *s, unsigned right, const char *name) {
+bool rights_by_rule(const struct session *s, unsigned right, const char *name) {
     const struct rights *r = &s->rights;
-    return r->all || (r->user && user_may(r->user, right, name)) || (right == RIGHTS_ALL && r->observe);
+    return r->all || (r->user && user_may(r->user, right & RIGHTS_ALL, name)) || (right == RIGHTS_ALL && r->observe);
+}
+
+static bool has(const struct session *s, unsigned right, const char *mailbox, const char *declared) {
+    return rights_by_rule(s, right, mailbox) || (by_permissions(s) && mailbox_permitted(s, right, mailbox, declared));
 }
 
 static const char *const verbs[] = {[RIGHT_PUBLISH] = "publish to",
@@ -116,11 +114,23 @@ static bool is_foreign(const struct session *s, unsigned right, const char *mail
            route_name_is_foreign(mailbox, s->user);
 }
 
-bool rights_lack(const struct session *s, unsigned right, const char *mailbox, char text[ERR_DETAIL_BYTES]) {
-    if (!has(s, right, mailbox))
-        return deny(s, text, "%s mailbox '%.128s'", verbs[right], mailbox);
+static bool mailbox_lacks(const struct session *s, unsigned right, const char *mailbox, const char *declared,
+                          char text[ERR_DETAIL_BYTES]) {
+    const char *verb = by_permissions(s) && right & BY_READ ? "read" : verbs[right & RIGHTS_ALL];
+    if (!has(s, right, mailbox, declared))
+        return deny(s, text, "%s mailbox '%.128s'", verb, mailbox);
     return is_foreign(s, right, mailbox) &&
-           deny(s, text, "%s mailbox '%.128s': the name was generated for another user", verbs[right], mailbox);
+           deny(s, text, "%s mailbox '%.128s': the name was generated for another user", verb, mailbox);
+}
+
+bool rights_lack(const struct session *s, unsigned right, const char *mailbox, char text[ERR_DETAIL_BYTES]) {
+    return mailbox_lacks(s, right, mailbox, NULL, text);
+}
+
+bool rights_lack_resolved(const struct session *s, unsigned right, const char *address,
+                          const struct map_resolved *name, char text[ERR_DETAIL_BYTES]) {
+    const char *declared = route_is_address(address) ? address + route_prefix_size(address) + 1 : NULL;
+    return mailbox_lacks(s, right, name->mailbox, declared, text);
 }
 
 static bool lacks(const struct session *s, bool granted, const char *right, char text[ERR_DETAIL_BYTES]) {
@@ -129,11 +139,11 @@ static bool lacks(const struct session *s, bool granted, const char *right, char
 
 /* Only its owner or an administrator changes a temporary mailbox. Others could read its messages by replacing
  * it, or through its dead letters. */
-static bool manage_lacks(const struct session *s, const char *mailbox, char text[ERR_DETAIL_BYTES]) {
+static bool manage_lacks_by(const struct session *s, unsigned by, const char *mailbox, char text[ERR_DETAIL_BYTES]) {
     const struct gateway *g = s->gateway;
     const struct map_mailbox *box = map_find(&g->map, mailbox);
     uint8_t id[CONSUMER_ID_BYTES];
-    if (rights_lack(s, RIGHT_MANAGE, mailbox, text))
+    if (rights_lack(s, RIGHT_MANAGE | by, mailbox, text))
         return true;
     if (s->rights.all || !box || !rights_owner(box, id).len)
         return false;
@@ -143,10 +153,21 @@ static bool manage_lacks(const struct session *s, const char *mailbox, char text
            deny(s, text, "change mailbox '%s': it belongs to another connection", box->name);
 }
 
+static bool manage_lacks(const struct session *s, const char *mailbox, char text[ERR_DETAIL_BYTES]) {
+    return manage_lacks_by(s, 0, mailbox, text);
+}
+
 /* ---- exchanges ---- */
 
+bool rights_on_exchange(const struct session *s, unsigned right, const char *name) {
+    return rights_by_rule(s, right, name) || (by_permissions(s) && exchange_permitted(s, right, name));
+}
+
 static bool exchange_lacks(const struct session *s, unsigned right, const char *name, char text[ERR_DETAIL_BYTES]) {
-    return !has(s, right, name) && deny(s, text, "%s exchange '%.128s'", verbs[right], name);
+    const char *verb = !by_permissions(s) || right <= RIGHTS_ALL ? verbs[right & RIGHTS_ALL]
+                       : right & BY_READ                         ? "read"
+                                                                 : "write to";
+    return !rights_on_exchange(s, right, name) && deny(s, text, "%s exchange '%.128s'", verb, name);
 }
 
 enum err rights_publish(const struct session *s, const char *exchange, const char *mailbox,
@@ -183,17 +204,19 @@ static bool change_lacks(const struct session *s, const Mr__ExchangeChange *m, c
         return lacks(s, s->rights.all, "admin", text);
     bool binds = c.action == EXCHANGE_BIND || c.action == EXCHANGE_UNBIND;
     if (binds && !c.binding.to_exchange)
-        return manage_lacks(s, c.binding.mailbox, text) ||
-               (!binding_is_inherited(s, &c) && exchange_lacks(s, RIGHT_CONSUME | RIGHT_MANAGE, c.exchange, text));
+        return manage_lacks_by(s, BY_WRITE, c.binding.mailbox, text) ||
+               (!binding_is_inherited(s, &c) &&
+                exchange_lacks(s, RIGHT_CONSUME | RIGHT_MANAGE | BY_READ, c.exchange, text));
     const char *other = binds ? c.binding.mailbox : c.alternate;
-    return exchange_lacks(s, RIGHT_MANAGE, c.exchange, text) ||
-           (other[0] && exchange_lacks(s, RIGHT_MANAGE, other, text));
+    return (!binds && exchange_lacks(s, RIGHT_MANAGE, c.exchange, text)) ||
+           ((binds || other[0]) && (exchange_lacks(s, RIGHT_MANAGE | BY_READ, c.exchange, text) ||
+                                    exchange_lacks(s, RIGHT_MANAGE | BY_WRITE, other, text)));
 }
 
 /* The default virtual host also reaches "vh.HOST.NAME" if that has no declared name (core/resolve.c). */
 static bool reaches_other_host(const struct session *s) {
     for (const struct map_mailbox *box = s->gateway->map.by_id; box; box = box->hh_id.next)
-        if (!box->settings.declared_name[0] && !has(s, RIGHT_PUBLISH, box->name))
+        if (!box->settings.declared_name[0] && !has(s, RIGHT_PUBLISH, box->name, NULL))
             return true;
     return false;
 }
@@ -216,12 +239,40 @@ static bool dead_letter_lacks(const struct session *s, const Mr__Settings *setti
         return exchange_lacks(s, RIGHT_PUBLISH, exchange, text);
     if (!route_default_target(exchange, settings->dead_letter_key, target)) {
         snprintf(target, sizeof target, "%.*s*", (int)route_prefix_size(exchange), exchange);
-        return (!has(s, RIGHT_PUBLISH, target) || (!route_prefix_size(exchange) && reaches_other_host(s))) &&
+        return (!has(s, RIGHT_PUBLISH, target, NULL) || (!route_prefix_size(exchange) && reaches_other_host(s))) &&
                deny(s, text, "publish to '%s', so dead letters to the default exchange need a routing key", target);
     }
     map_resolve(&s->gateway->map, target, &name);
     return rights_lack(s, RIGHT_PUBLISH, name.mailbox, text) ||
            (route_candidates(target, &names) && names.older[0] && rights_lack(s, RIGHT_PUBLISH, names.older, text));
+}
+
+/* Dead letters leave their mailbox, so a permission must allow reading it. */
+static bool diverting_lacks(const struct session *s, const char *mailbox, const char *declared,
+                            const Mr__Settings *settings, uint32_t fields, char text[ERR_DETAIL_BYTES]) {
+    bool diverts = settings && ((fields & SETTINGS_DEAD_LETTER && settings->dead_letter[0]) ||
+                                (fields & SETTINGS_DEAD_LETTER_EXCHANGE && settings->dead_letter_exchange[0]));
+    return (diverts && mailbox_lacks(s, RIGHT_MANAGE | BY_READ, mailbox, declared, text)) ||
+           dead_letter_lacks(s, settings, fields, text);
+}
+
+/* A permission on a declared name holds only for the mailboxes that this name can lead to. */
+static bool create_lacks(const struct session *s, const Mr__MailboxCreate *m, char text[ERR_DETAIL_BYTES]) {
+    const char *declared = m->settings && m->settings->declared_name[0] ? m->settings->declared_name : NULL;
+    char address[ROUTE_ADDRESS_BYTES + 1];
+    struct queue_names names;
+    if (by_permissions(s) && !rights_by_rule(s, RIGHT_MANAGE, m->name)) {
+        snprintf(address, sizeof address, "%.*s:%s", (int)route_prefix_size(m->name), m->name,
+                 declared ? declared : "");
+        if (declared && !(route_candidates(address, &names) &&
+                          (strcmp(m->name, names.escaped) == 0 || strcmp(m->name, names.hashed) == 0)))
+            return deny(s, text, "create mailbox '%.128s' with a declared name that does not lead to it", m->name);
+        const char *queue = declared ? declared : plain_name(m->name);
+        if (!(m->settings && m->settings->owner[0]) && !permitted(s, RIGHT_MANAGE, m->name, queue))
+            return deny(s, text, "manage mailbox '%.128s'", m->name);
+    }
+    return mailbox_lacks(s, RIGHT_MANAGE, m->name, declared, text) ||
+           diverting_lacks(s, m->name, declared, m->settings, DEAD_LETTER_FIELDS, text);
 }
 
 /* ---- temporary mailboxes ---- */
@@ -255,13 +306,13 @@ void rights_show_settings(const struct map_mailbox *box, Mr__Settings *out) {
 }
 
 /* A mailbox without a declared name keeps the names of release 0.1, also "vh.HOST.NAME" in the virtual host "/".
- * So a new one in a virtual host gets a declared name, unless its name may be the escape of another. */
-static void declare_in_host(const struct map *map, char *name, Mr__Settings *settings) {
-    const struct map_mailbox *box = map_find(map, name);
-    char target[ROUTE_ADDRESS_BYTES], *queue = name + route_prefix_size(name);
-    if (queue != name && !settings->declared_name[0] &&
-        (!box || box->settings.declared_name[0]) && route_default_target(name, queue, target) &&
-        !route_is_address(target))
+ * So a new one in a virtual host, or by a permission, gets a declared name, unless its name may be the escape of
+ * another. */
+static void declare_in_host(const struct session *s, char *name, Mr__Settings *settings) {
+    const struct map_mailbox *box = map_find(&s->gateway->map, name);
+    char *queue = name + route_prefix_size(name);
+    if ((queue != name || by_permissions(s)) && !settings->declared_name[0] &&
+        (!box || box->settings.declared_name[0]) && plain_name(name))
         settings->declared_name = queue;
 }
 
@@ -271,12 +322,12 @@ bool rights_complete(const struct session *s, const Mr__Request *m) {
     Mr__Settings *created = m->what_case == MR__REQUEST__WHAT_MAILBOX_CREATE ? m->mailbox_create->settings : NULL;
     Mr__MailboxUpdate *u = m->what_case == MR__REQUEST__WHAT_MAILBOX_UPDATE ? m->mailbox_update : NULL;
     if (created)
-        declare_in_host(&s->gateway->map, m->mailbox_create->name, created);
+        declare_in_host(s, m->mailbox_create->name, created);
     if (created && id_parse(created->owner, id)) {
         rights_consumer_id(s, id, hashed);
         sodium_bin2hex(created->owner, 2 * sizeof id + 1, hashed, sizeof hashed);
     }
-    if (!u || !u->settings || !(u->fields & DEAD_LETTER_FIELDS) || s->rights.all || !has(s, RIGHT_MANAGE, u->name))
+    if (!u || !u->settings || !(u->fields & DEAD_LETTER_FIELDS) || s->rights.all || !has(s, RIGHT_MANAGE, u->name, NULL))
         return true;
     struct map_mailbox *box = map_find(&s->gateway->map, u->name);
     if (box && u->fields & pair) { /* exchange and key are checked together, so they are set together */
@@ -299,7 +350,8 @@ static bool client_is_too_old(const struct session *s, const Mr__UserChange *m, 
     const struct user *u = users_find(&s->gateway->users, change.user.name);
     user_free(&change.user);
     return u && !change.removed && user_level(u) >= LEVEL_SAFETY &&
-           deny(s, text, "change user '%.64s' with a client before release 0.3: a pattern begins with '/'", u->name);
+           deny(s, text, "change user '%.64s' with a client before release 0.3, which cannot see all its rights",
+                u->name);
 }
 
 static bool request_lacks(const struct session *s, const Mr__Request *m, char text[ERR_DETAIL_BYTES]) {
@@ -307,23 +359,26 @@ static bool request_lacks(const struct session *s, const Mr__Request *m, char te
     const struct rights *r = &s->rights;
     switch (m->what_case) {
     case MR__REQUEST__WHAT_MAILBOX_CREATE:
-        return rights_lack(s, RIGHT_MANAGE, m->mailbox_create->name, text) ||
-               dead_letter_lacks(s, m->mailbox_create->settings, DEAD_LETTER_FIELDS, text);
+        return create_lacks(s, m->mailbox_create, text);
     case MR__REQUEST__WHAT_MAILBOX_UPDATE:
         return manage_lacks(s, m->mailbox_update->name, text) ||
-               dead_letter_lacks(s, m->mailbox_update->settings, m->mailbox_update->fields, text);
+               diverting_lacks(s, m->mailbox_update->name, NULL, m->mailbox_update->settings,
+                               m->mailbox_update->fields, text);
     case MR__REQUEST__WHAT_MAILBOX_RESOLVE:
         map_resolve(&s->gateway->map, m->mailbox_resolve->name, &name);
-        return !has(s, RIGHT_PUBLISH, name.mailbox) && rights_lack(s, RIGHTS_ALL, name.mailbox, text);
+        return !has(s, RIGHT_PUBLISH, name.mailbox, NULL) &&
+               rights_lack_resolved(s, RIGHTS_ALL, m->mailbox_resolve->name, &name, text);
     case MR__REQUEST__WHAT_MAILBOX_PURGE_READY:
         map_resolve(&s->gateway->map, m->mailbox_purge_ready->name, &name);
-        return manage_lacks(s, name.mailbox, text);
+        return map_find(&s->gateway->map, name.mailbox)
+                   ? manage_lacks_by(s, BY_READ, name.mailbox, text)
+                   : rights_lack_resolved(s, RIGHT_MANAGE | BY_READ, m->mailbox_purge_ready->name, &name, text);
     case MR__REQUEST__WHAT_SUBSCRIPTION_PAUSE:
         return manage_lacks(s, m->subscription_pause->mailbox, text);
     case MR__REQUEST__WHAT_MAILBOX_DELETE:
         return manage_lacks(s, m->mailbox_delete->name, text);
     case MR__REQUEST__WHAT_MAILBOX_PURGE:
-        return manage_lacks(s, m->mailbox_purge->name, text);
+        return manage_lacks_by(s, BY_READ, m->mailbox_purge->name, text);
     case MR__REQUEST__WHAT_SUBSCRIPTION_CREATE:
         return manage_lacks(s, m->subscription_create->mailbox, text);
     case MR__REQUEST__WHAT_SUBSCRIPTION_DELETE:
@@ -337,7 +392,9 @@ static bool request_lacks(const struct session *s, const Mr__Request *m, char te
     case MR__REQUEST__WHAT_EXCHANGE_CHANGE:
         return change_lacks(s, m->exchange_change, text);
     case MR__REQUEST__WHAT_USER_CHANGE:
-        return lacks(s, r->all, "admin", text) || client_is_too_old(s, m->user_change, text);
+        return lacks(s, r->admin, "admin", text) || client_is_too_old(s, m->user_change, text);
+    case MR__REQUEST__WHAT_PASSWORD_REPLACE:
+        return deny(s, text, "send this request");
     /* these replies contain only what the user may see */
     case MR__REQUEST__WHAT_EXCHANGE_LIST:  /* routes.c */
     case MR__REQUEST__WHAT_MAILBOX_LIST:   /* controller.c */
@@ -350,7 +407,7 @@ static bool request_lacks(const struct session *s, const Mr__Request *m, char te
     case MR__REQUEST__WHAT_NODE_DEATHS:
         return lacks(s, r->all || r->observe, "observe", text);
     default:
-        return lacks(s, r->all, "admin", text);
+        return lacks(s, r->admin, "admin", text);
     }
 }
 
@@ -392,8 +449,7 @@ static void hide_newer_rules(ProtobufCBinaryData *table) {
     struct encoder e = {0};
     if (!users_decode(&d, &users))
         return;
-    for (size_t i = 0; i < users.count; i++)
-        user_hide_newer_rules(&users.items[i]);
+    users_hide_newer(&users);
     users_encode(&users, &e);
     CHECK(e.size <= table->len);
     memcpy(table->data, e.data, table->len = e.size);
@@ -424,61 +480,4 @@ void rights_consumer_id(const struct session *s, const uint8_t id[CONSUMER_ID_BY
     memcpy(both, id, CONSUMER_ID_BYTES);
     memcpy(both + CONSUMER_ID_BYTES, s->user, name);
     CHECK(crypto_generichash(out, CONSUMER_ID_BYTES, both, CONSUMER_ID_BYTES + name, NULL, 0) == 0);
-}
-
-/* ---- changes of users ---- */
-
-static void end_invalid_login(struct session *s) {
-    s->rights = (struct rights){0};
-    if (!link_is_open(s->link))
-        return;
-    log_event(LOG_WARN, EVENT_USER_EXPELLED, s->user,
-              "closed the connection of user '%s' from %s: the user or the key was removed, or has expired",
-              s->user, link_peer(s->link));
-    counters_add(COUNTER_sessions_refused, 1);
-    session_end(s, ERR_LOGIN, "the user or the key was removed, or has expired");
-}
-
-static void recheck_sessions(struct gateway *g) {
-    struct session *s, *tmp;
-    HASH_ITER(hh, g->sessions, s, tmp) {
-        if (!s->greeted || !s->user[0])
-            continue;
-        if (update_rights(s))
-            consume_check_rights(s);
-        else
-            end_invalid_login(s);
-    }
-}
-
-void rights_scan(struct session *s) {
-    const struct user *u = s->rights.user;
-    if (u && s->has_key && !user_has_key(u, s->key, wall_seconds(s)))
-        end_invalid_login(s);
-}
-
-void rights_set_users(struct gateway *g, const void *table, size_t size) {
-    struct decoder d = decoder_of(table, size);
-    struct users users = {0};
-    if (!users_decode(&d, &users)) {
-        log_error("cluster map: the table of users is malformed, the previous one stays in use");
-        return;
-    }
-    users_free(&g->users);
-    g->users = users;
-    recheck_sessions(g);
-}
-
-void gateway_keys(struct gateway *g, const struct key_texts *texts) {
-    struct login_secret secret;
-    bool first = !g->administrators;
-    free(g->administrators);
-    g->administrators = xstrdup(texts->administrators);
-    login_secret_derive(texts->key, &secret);
-    memcpy(g->node_keys[1], g->node_keys[0], USER_KEY_BYTES);
-    login_public(&secret, g->node_keys[0]);
-    login_secret_wipe(&secret);
-    if (first)
-        memcpy(g->node_keys[1], g->node_keys[0], USER_KEY_BYTES);
-    recheck_sessions(g);
 }

@@ -78,8 +78,8 @@ static struct watched *watched_of(struct gateway *g, const char *name) {
     return of;
 }
 
-static bool may_publish(const struct view *v, const char *name) {
-    return !rights_lack(v->session, RIGHT_PUBLISH, name, NULL);
+static bool may_publish(const struct view *v, const char *exchange) {
+    return rights_on_exchange(v->session, RIGHT_PUBLISH, exchange);
 }
 
 static struct watch *watch_of(struct view *v, const char *name) {
@@ -150,6 +150,8 @@ bool view_rights_changed(struct view *v) {
     for (uint32_t i = 0; !r->all && r->user && i < r->user->rules_count; i++)
         if (r->user->rules[i].rights & RIGHT_PUBLISH)
             encode_string(&now, r->user->rules[i].pattern);
+    if (r->user && r->user->permissions_count)
+        encode_u64(&now, r->user->digest);
     bool changed = now.size != v->rights.size || memcmp(now.data, v->rights.data, now.size) != 0;
     encoder_free(&v->rights);
     v->rights = now;
@@ -207,7 +209,7 @@ static void add_edit(const struct watch *w, struct exchange_change *edit) {
     } else if (edit->action == EXCHANGE_BIND && edit->binding.to_exchange) {
         lead_to(w, target);
     } else if (edit->action != EXCHANGE_DELETE && !edit->binding.to_exchange) {
-        edit->binding.foreign = !may_publish(v, target);
+        edit->binding.foreign = !rights_by_rule(v->session, RIGHT_PUBLISH, target);
         if (edit->binding.foreign && !w->open)
             hide(v->session->gateway, target);
     }

@@ -1208,6 +1208,20 @@ typedef struct mr_user_key {
     int64_t expires;   /* seconds since 1970; 0: never */
 } mr_user_key;
 
+/* The rights in one virtual host, as in RabbitMQ: regular expressions (PCRE2) for the declared names of queues and
+ * exchanges. "" or NULL matches none. */
+typedef struct mr_user_permission {
+    const char *vhost;
+    const char *configure, *write, *read;
+} mr_user_permission;
+
+enum {
+    MR_USER_IMPORTED = 1,    /* from RabbitMQ: `admin` gives no right on mailboxes and exchanges */
+    MR_USER_MANAGEMENT = 2,  /* an imported user may use the management API */
+    MR_USER_IMPERSONATE = 4, /* may publish AMQP messages with the user id of others */
+    MR_USER_LOCAL = 8        /* logs in only from a loopback address */
+};
+
 /* A user logs in with one of its keys. The user "anonymous" has no keys: its rights apply to clients that do
  * not log in. */
 typedef struct mr_user {
@@ -1219,6 +1233,11 @@ typedef struct mr_user {
     const mr_user_key *keys;
     const mr_user_rule *rules;
     uint64_t version; /* as mr_users and mr_user_show return it; for mr_user_update */
+    /* Returned users have these three fields, but a struct_size that ends before them. An update with that size
+     * keeps them as they are. */
+    uint32_t tags; /* MR_USER_* */
+    size_t permissions_count;
+    const mr_user_permission *permissions;
 } mr_user;
 
 typedef struct mr_user_list {

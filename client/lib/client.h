@@ -307,6 +307,7 @@ struct session { /* one connection; there are two while the client moves to anot
     bool goaway; /* GOAWAY received */
     usec_t stretch_since; /* not 0: HELLO waits until the password is stretched with `salt` */
     uint8_t salt[PASSWORD_SALT_BYTES];
+    bool has_hashes; /* of LOGIN_TERMS */
     struct remote_clock clock; /* of the gateway */
     char address[ADDRESS_BYTES_MAX];
     size_t window;        /* bytes that may wait for receipts */

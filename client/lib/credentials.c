@@ -143,9 +143,10 @@ static const char *read_login(const struct credentials *k, struct credentials_fi
                    : "the secret is not valid, expected mrs1_ and 43 characters";
     if (!f->password)
         f->password = k->environment_password;
-    return f->password
-               ? password_fault(f->password)
-               : "a line 'user' but no line 'secret mrs1_...' or 'password TEXT', and no $MAILROOM_PASSWORD";
+    if (!f->password)
+        return "a line 'user' but no line 'secret mrs1_...' or 'password TEXT', and no $MAILROOM_PASSWORD";
+    bool fits = f->password[0] && strlen(f->password) <= PASSWORD_BYTES_MAX; /* imported ones may be short */
+    return fits && !login_secret_parse(f->password, secret) ? NULL : password_fault(f->password);
 }
 
 /* Frees *f. `source` names it in errors. */
@@ -165,6 +166,7 @@ static int take(mr_client *c, struct credentials_file *f, const char *source, ch
             .cluster = k->cluster, .role = "gateway", .host = k->host, .either = f->authorities};
         name_copy(k->user, f->user ? f->user : "");
         set_password(k, f->password);
+        k->forwards = f->forwards;
         if (!f->password)
             k->secret = secret;
         if (servers && f->servers)
@@ -229,6 +231,7 @@ void credentials_end(mr_client *c) {
 
 void credentials_free(struct credentials *k) {
     set_password(k, NULL);
+    user_free(&k->told);
     login_secret_wipe(&k->secret);
     wipe_free(k->environment_password, k->environment_password ? strlen(k->environment_password) : 0);
     tls_keys_drop(k->security.keys);

@@ -21,6 +21,8 @@ struct credentials {
     char *environment_password;   /* $MAILROOM_PASSWORD when the client was opened, or NULL */
     struct tls_keys *system_keys; /* the system's authorities as they were read last; NULL: not needed yet */
     usec_t system_read_at;
+    struct user told;    /* by the gateway, without keys; its name is "" until then */
+    bool forwards;       /* the password may be sent: base/password_hash.h */
     bool reading_system; /* a thread reads them again */
     bool stretching;     /* a thread stretches the password */
     bool stretch_failed; /* the last one had no memory; credentials_stretch has not reported it yet */

@@ -29,6 +29,12 @@ MR_API int proxy_publish(mr_client *client, struct proxy_account *account, const
  * logins, it refuses the next ones so late that a client would take it for silent. */
 MR_API void proxy_await_verdict(mr_client *client, int64_t ms);
 
+/* After mr_client_wait: waits until the gateway has said what the user may do. */
+MR_API int proxy_await_user(mr_client *client, int64_t timeout_ms, mr_error *error);
+/* That user (base/users.h), or NULL. Call nothing else until proxy_user_unlock. */
+MR_API const struct user *proxy_user_lock(mr_client *client, bool *logs_in);
+MR_API void proxy_user_unlock(mr_client *client);
+
 /* Of several gateways behind its address, the client settles on this one, modulo their count. */
 MR_API void proxy_prefer_gateway(mr_client *client, unsigned number);
 

@@ -188,6 +188,19 @@ static void on_ping(void *ctx, struct link *link, const void *header, struct bod
 static void on_pong(void *ctx, struct link *link, const void *header, struct body *body) {
 }
 
+static void on_rights(void *ctx, struct link *link, const void *header, struct body *body) {
+    struct session *s = ctx;
+    const Mr__Rights *m = header;
+    struct user_change told;
+    if (!user_change_decode(m->user.data, m->user.len, &told)) {
+        session_refuse(s, "RIGHTS: the user is malformed");
+        return;
+    }
+    user_free(&s->client->credentials.told);
+    s->client->credentials.told = told.user;
+    pthread_cond_broadcast(&s->client->changed);
+}
+
 #define FORWARD(function, type)                                                                              \
     static void take_##function(void *ctx, struct link *link, const void *header, struct body *body) {       \
         const type *m = header;                                                                              \
@@ -232,6 +245,7 @@ static void on_login_terms(void *ctx, struct link *link, const void *header, str
         return;
     }
     memcpy(s->salt, m->salt.data, sizeof s->salt);
+    s->has_hashes = m->has_hashes;
     s->stretch_since = clock_now();
     login_continue(s);
 }
@@ -257,6 +271,7 @@ static const frame_handler in_session[FRAME_TYPES] = {
     [FRAME_RESPONSE] = take_on_response,
     [FRAME_FETCHED] = take_on_fetched,
     [FRAME_ROUTES] = take_on_routes,
+    [FRAME_RIGHTS] = on_rights,
 };
 
 /* --- handlers of the link: they lock the mutex --------------------------------- */
@@ -274,6 +289,8 @@ static void send_hello(struct session *s, struct link *link) {
         login.user = k->user;
         login.key = (ProtobufCBinaryData){sizeof key, key};
         login.signature = (ProtobufCBinaryData){sizeof signature, signature};
+        if (k->password && k->forwards && s->has_hashes)
+            login.password = (ProtobufCBinaryData){strlen(k->password->text), (uint8_t *)k->password->text};
         m.login = &login;
     }
     s->state = SESSION_HELLO;

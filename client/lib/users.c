@@ -14,6 +14,15 @@
 
 #define TEXT_NO_USER "user '%s' not found"
 
+enum { USER_BYTES_0_2 = offsetof(mr_user, tags) }; /* sizeof(mr_user) in releases 0.1 and 0.2 */
+
+static int user_name_check(const char *name, mr_error *error) {
+    return name && user_name_valid(name)
+               ? MR_OK
+               : error_set(error, MR_EINVALID, "user name '%.128s' is not valid, expected " USER_NAME_EXPECTED,
+                           name ? name : "NULL");
+}
+
 /* --- reading the table -------------------------------------------------------- */
 
 static int64_t left_ms(usec_t deadline) {
@@ -50,9 +59,14 @@ static void user_show(struct info *info, const struct user *u, uint64_t version,
     for (uint32_t i = 0; i < u->rules_count; i++)
         rules[i] = (mr_user_rule){u->rules[i].rights, info_text(info, u->rules[i].pattern),
                                   u->rules[i].mailboxes_max, u->rules[i].bytes_max};
-    *out = (mr_user){sizeof *out,   info_text(info, u->name), u->admin, u->observe,
-                     u->keys_count, u->rules_count,           keys,     rules,
-                     version};
+    mr_user_permission *permissions = info_piece(info, u->permissions_count * sizeof *permissions);
+    for (uint32_t i = 0; i < u->permissions_count; i++) {
+        char *const *texts = u->permissions[i].expressions;
+        permissions[i] = (mr_user_permission){info_text(info, u->permissions[i].vhost), info_text(info, texts[0]),
+                                              info_text(info, texts[1]), info_text(info, texts[2])};
+    }
+    *out = (mr_user){USER_BYTES_0_2, info_text(info, u->name), u->admin, u->observe, u->keys_count, u->rules_count,
+                     keys, rules, version, u->tags, u->permissions_count, permissions};
 }
 
 int mr_users(mr_client *c, int64_t timeout_ms, const mr_user_list **list, mr_error *error) {
@@ -89,7 +103,7 @@ int mr_user_show(mr_client *c, const char *name, int64_t timeout_ms, const mr_us
     *user = NULL;
     int code = client_check(c, error);
     if (code == MR_OK)
-        code = name_check("user", name, error);
+        code = user_name_check(name, error);
     if (code == MR_OK)
         code = deadline_of(c, timeout_ms, &deadline, error);
     if (code == MR_OK)
@@ -111,7 +125,7 @@ int mr_user_show(mr_client *c, const char *name, int64_t timeout_ms, const mr_us
 /* Free *out with user_free, also after an error. */
 static int user_from_public(const mr_user *in, struct user *out, mr_error *error) {
     struct err_detail detail;
-    int code = name_check("user", in->name, error);
+    int code = user_name_check(in->name, error);
     if (code != MR_OK)
         return code;
     if (in->keys_count > USER_KEYS_MAX || in->rules_count > USER_RULES_MAX)
@@ -144,6 +158,13 @@ static int user_from_public(const mr_user *in, struct user *out, mr_error *error
                              "pattern '%.128s' is not valid, expected at most %d characters",
                              from->pattern ? from->pattern : "NULL", NAME_BYTES_MAX);
         name_copy(to->pattern, from->pattern);
+    }
+    out->tags = in->tags;
+    for (size_t i = 0; i < in->permissions_count && i <= USER_PERMISSIONS_MAX; i++) {
+        const mr_user_permission *p = &in->permissions[i];
+        user_permit(out, p->vhost ? p->vhost : "",
+                    (const char *const[]){p->configure ? p->configure : "", p->write ? p->write : "",
+                                          p->read ? p->read : ""});
     }
     return code == MR_OK && user_check(out, &detail) != ERR_OK ? error_from(error, &detail) : code;
 }
@@ -201,8 +222,17 @@ static bool is_due(enum verb verb, const struct users *table, const struct user_
     return false;
 }
 
-static int change_run(mr_client *c, enum verb verb, struct user_change *change, int64_t timeout_ms,
+/* The result shares their memory. */
+static struct user with_newer_fields(struct user u, const struct user *from) {
+    u.tags = from->tags;
+    u.permissions = from->permissions;
+    u.permissions_count = from->permissions_count;
+    return u;
+}
+
+static int change_run(mr_client *c, enum verb verb, struct user_change given, bool partial, int64_t timeout_ms,
                       mr_error *error) {
+    struct user_change *change = &given;
     struct users table = {0};
     uint64_t wanted = change->version;
     usec_t deadline;
@@ -210,6 +240,9 @@ static int change_run(mr_client *c, enum verb verb, struct user_change *change, 
     for (bool again = false; code == MR_OK; again = true) {
         code = table_read(c, deadline, &table, error);
         change->version = wanted;
+        const struct user *found = users_find(&table, given.user.name);
+        if (partial && verb == UPDATE)
+            given.user = with_newer_fields(given.user, found ? found : &(struct user){0});
         if (code != MR_OK || !is_due(verb, &table, change, again, &code, error))
             break;
         change->version = table.version;
@@ -236,7 +269,7 @@ static int user_change(mr_client *c, enum verb verb, const mr_user *user, int64_
         code = user_from_public(&in, &change.user, error);
     change.version = verb == UPDATE && code == MR_OK ? in.version : 0;
     if (code == MR_OK)
-        code = change_run(c, verb, &change, timeout_ms, error);
+        code = change_run(c, verb, change, user->struct_size < sizeof in, timeout_ms, error);
     user_free(&change.user);
     if (code == MR_OK)
         error_clear(error);

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -51,6 +52,14 @@ static char *without_spaces(char *text) {
     return text;
 }
 
+static bool unhex(char *text) {
+    size_t size;
+    if (sodium_hex2bin((uint8_t *)text, strlen(text), text, strlen(text), NULL, &size, NULL) != 0)
+        return false;
+    text[size] = 0;
+    return true;
+}
+
 static bool read_line(char *line, struct credentials_file *out) {
     const char *word = strsep(&line, " \t");
     if (!line)
@@ -60,14 +69,17 @@ static bool read_line(char *line, struct credentials_file *out) {
         out->cluster = value;
     else if (strcasecmp(word, "servers") == 0)
         out->servers = strchr(value, ',') ? without_spaces(value) : value;
-    else if (strcasecmp(word, "user") == 0 && name_valid(value))
+    else if (strcasecmp(word, "user") == 0 && user_name_valid(value))
         out->user = value;
     else if (strcasecmp(word, "secret") == 0)
         out->secret = value;
     else if (strcasecmp(word, "password") == 0)
         out->password = value;
+    else if (strcmp(word, "forward") == 0 && unhex(value))
+        out->password = value;
     else
         return false;
+    out->forwards = out->password == value ? strcmp(word, "forward") == 0 : out->forwards;
     return true;
 }
 

@@ -9,11 +9,13 @@
  *   secret mrs1_...               or: password TEXT
  *   -----BEGIN CERTIFICATE-----   the authorities to trust; without any, those of the system
  *
+ * The amqp and admin processes write a client's password as `forward HEX`. Only such a one is ever sent.
  * Line ends, a byte order mark, and spaces around words do not matter.
  */
 #ifndef MAILROOM_BASE_CREDENTIALS_FILE_H
 #define MAILROOM_BASE_CREDENTIALS_FILE_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "base/err.h"
@@ -23,6 +25,7 @@ enum { CREDENTIALS_BYTES_MAX = 256 * 1024 };
 struct credentials_file {
     const char *cluster;
     const char *servers, *user, *secret, *password, *authorities; /* NULL: missing */
+    bool forwards;                                                /* the password is from a line `forward` */
     char *memory;                                                 /* holds these texts */
     size_t size;
 };

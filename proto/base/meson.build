@@ -33,14 +33,14 @@ certificate = declare_dependency(
   include_directories: root, dependencies: [base, dep_gnutls])
 
 login = declare_dependency(
-  link_with: static_library('login', 'credentials_file.c', 'login.c', 'password.c',
-    include_directories: root, dependencies: [base, dep_sodium], pic: true),
-  include_directories: root, dependencies: [base, dep_sodium])
+  link_with: static_library('login', 'credentials_file.c', 'login.c', 'password.c', 'password_hash.c',
+    include_directories: root, dependencies: [base, dep_gnutls, dep_sodium], pic: true),
+  include_directories: root, dependencies: [base, dep_gnutls, dep_sodium])
 
 if with_broker or with_cli
   dep_pcre = dependency('libpcre2-8', version: '>= 10.30')
   expression = declare_dependency(
-    link_with: static_library('expression', 'expression.c',
+    link_with: static_library('expression', 'expression.c', 'permissions.c',
       include_directories: root, dependencies: [base, dep_pcre, dep_threads], pic: true),
     include_directories: root, dependencies: [base, dep_pcre, dep_threads])
 endif

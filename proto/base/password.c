@@ -59,12 +59,21 @@ bool password_create(struct password *p, char label[PASSWORD_LABEL_BYTES]) {
 
 bool password_label_parse(const char *label, uint8_t *salt) {
     uint8_t read[PASSWORD_SALT_BYTES];
-    if (strlen(label) != HEX_AT + HEX_BYTES || strncmp(label, PASSWORD_LABEL ".", HEX_AT) != 0 ||
+    size_t size = strlen(label);
+    const char *end = size > HEX_AT + HEX_BYTES ? label + HEX_AT + HEX_BYTES : "";
+    if (*end && strcmp(end, ".md5") != 0 && strcmp(end, ".sha256") != 0 && strcmp(end, ".sha512") != 0)
+        return false;
+    if (size < HEX_AT + HEX_BYTES || strncmp(label, PASSWORD_LABEL ".", HEX_AT) != 0 ||
         sodium_hex2bin(read, sizeof read, label + HEX_AT, HEX_BYTES, NULL, NULL, NULL) != 0)
         return false;
     if (salt)
         memcpy(salt, read, sizeof read);
     return true;
+}
+
+const char *password_label_method(const char *label) {
+    return password_label_parse(label, NULL) && label[HEX_AT + HEX_BYTES] ? label + PASSWORD_LABEL_BYTES
+                                                                          : NULL;
 }
 
 void password_salt(const struct users *users, const char *name, uint64_t seed,

@@ -25,7 +25,7 @@ struct password {
     struct login_secret secret;
 };
 
-/* NULL, or why this text cannot be a password. */
+/* NULL, or why a user should not choose this text as a password. Imported ones may be any that fit. */
 const char *password_fault(const char *text);
 /* Compute p->secret. Unless the result is known, this takes 64 MiB and a fraction of a second; the threads of
  * a process take turns. False: out of memory. */
@@ -34,6 +34,8 @@ bool password_stretch(struct password *p, const uint8_t salt[PASSWORD_SALT_BYTES
 bool password_create(struct password *p, char label[PASSWORD_LABEL_BYTES]);
 /* False: it is not the label of a password. salt may be NULL. */
 bool password_label_parse(const char *label, uint8_t *salt);
+/* NULL, or the end of the label of an imported hash (password_hash.h). */
+const char *password_label_method(const char *label);
 /* The salt of a user's password. Other names get one that follows from `seed`, so that the answer does not
  * reveal which users exist. */
 void password_salt(const struct users *users, const char *name, uint64_t seed,

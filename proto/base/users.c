@@ -4,13 +4,58 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
 #include "base/level.h"
-#include "base/queue_names.h"
+#include "base/utf8.h"
 #include "base/xalloc.h"
 
 /* ---- one user ---- */
 
+bool user_name_valid(const char *name) {
+    size_t size = strlen(name), bytes;
+    uint32_t code;
+    for (size_t at = 0; at < size; at += bytes)
+        if (!(bytes = utf8_decode(name + at, size - at, &code)) || code < ' ' ||
+            (code >= 0x7f && code < 0xa0))
+            return false;
+    return size && size <= NAME_BYTES_MAX && name[0] != ' ' && name[size - 1] != ' ';
+}
+
+static void permission_free(struct user_permission *p) {
+    free(p->vhost);
+    for (int i = 0; i < PERMITS; i++)
+        free(p->expressions[i]);
+}
+
+static void permissions_free(struct user *u) {
+    while (u->permissions_count)
+        permission_free(&u->permissions[--u->permissions_count]);
+    free(u->permissions);
+    u->permissions = NULL;
+}
+
+void user_permit(struct user *u, const char *vhost, const char *const expressions[PERMITS]) {
+    struct user_permission p = {.vhost = xstrdup(vhost)};
+    uint32_t at = u->permissions_count;
+    route_prefix(strlen(vhost) < ROUTE_NAME_BYTES ? vhost : "",
+                 p.prefix); /* user_check refuses a longer one */
+    for (int i = 0; i < PERMITS; i++)
+        p.expressions[i] = xstrdup(expressions[i]);
+    while (at && strcmp(u->permissions[at - 1].prefix, p.prefix) >= 0)
+        at--;
+    if (at < u->permissions_count && strcmp(u->permissions[at].prefix, p.prefix) == 0) {
+        permission_free(&u->permissions[at]);
+    } else {
+        u->permissions = xrealloc(u->permissions, (u->permissions_count + 1) * sizeof p);
+        memmove(&u->permissions[at + 1], &u->permissions[at], (u->permissions_count++ - at) * sizeof p);
+    }
+    u->permissions[at] = p;
+}
+
 void user_free(struct user *u) {
+    permissions_free(u);
     free(u->keys);
     free(u->rules);
     *u = (struct user){0};
@@ -26,9 +71,32 @@ static bool pattern_valid(const char *pattern) {
     return n > 0 && n <= NAME_BYTES_MAX && pattern[n] == 0;
 }
 
+static bool text_fits(const char *text, size_t most) {
+    size_t size = strlen(text);
+    return size <= most && utf8_part(text, size) == size;
+}
+
+static enum err permissions_check(const struct user *u, struct err_detail *detail) {
+    if (u->tags > USER_TAGS_ALL || u->permissions_count > USER_PERMISSIONS_MAX)
+        return err_set(detail, ERR_INVALID, "unknown tags, or more than %d permissions",
+                       USER_PERMISSIONS_MAX);
+    for (const struct user_permission *p = u->permissions; p && p < u->permissions + u->permissions_count;
+         p++) {
+        if (!p->vhost[0] || !text_fits(p->vhost, ROUTE_NAME_BYTES - 1))
+            return err_set(detail, ERR_INVALID,
+                           "a virtual host is not valid, expected 1 to 255 bytes of UTF-8");
+        for (int i = 0; i < PERMITS; i++)
+            if (!text_fits(p->expressions[i], USER_EXPRESSION_BYTES_MAX))
+                return err_set(detail, ERR_INVALID,
+                               "an expression is not valid, expected at most %d bytes of UTF-8",
+                               USER_EXPRESSION_BYTES_MAX);
+    }
+    return ERR_OK;
+}
+
 enum err user_check(const struct user *u, struct err_detail *detail) {
-    if (!name_valid(u->name))
-        return err_set(detail, ERR_INVALID, TEXT_BAD_NAME, "user", u->name, NAME_BYTES_MAX);
+    if (!user_name_valid(u->name))
+        return err_set(detail, ERR_INVALID, "the user name is not valid, expected " USER_NAME_EXPECTED);
     if (strcmp(u->name, USER_NODE) == 0)
         return err_set(detail, ERR_INVALID, "the user name '%s' is reserved for the nodes themselves",
                        USER_NODE);
@@ -49,18 +117,24 @@ enum err user_check(const struct user *u, struct err_detail *detail) {
             return err_set(detail, ERR_INVALID, "limits on '%.128s' need the right to manage",
                            u->rules[i].pattern);
     }
-    return ERR_OK;
+    return permissions_check(u, detail);
 }
 
 unsigned user_level(const struct user *u) {
+    if (u->tags || u->permissions_count || !name_valid(u->name))
+        return LEVEL_SAFETY;
     for (uint32_t i = 0; i < u->rules_count; i++)
         if (in_default_host(u->rules[i].pattern))
             return LEVEL_SAFETY;
     return LEVEL_PARTITIONS;
 }
 
-void user_hide_newer_rules(struct user *u) {
+static void user_hide_newer(struct user *u) {
     uint32_t kept = 0;
+    u->admin &= !(u->tags & USER_IMPORTED); /* an export of this would give it all rights */
+    u->keys_count = u->tags & USER_LOCAL ? 0 : u->keys_count;
+    u->tags = 0;
+    permissions_free(u);
     for (uint32_t i = 0; i < u->rules_count; i++)
         if (!in_default_host(u->rules[i].pattern))
             u->rules[kept++] = u->rules[i];
@@ -91,7 +165,7 @@ bool user_pattern_matches(const char *pattern, const char *name) {
 }
 
 bool user_may(const struct user *u, unsigned rights, const char *mailbox) {
-    if (u->admin)
+    if (u->admin && !(u->tags & USER_IMPORTED))
         return true;
     for (uint32_t i = 0; i < u->rules_count; i++)
         if ((u->rules[i].rights & rights) && user_pattern_matches(u->rules[i].pattern, mailbox))
@@ -109,11 +183,36 @@ bool user_has_key(const struct user *u, const uint8_t key[USER_KEY_BYTES], int64
 
 /* ---- bytes ---- */
 
-enum { FLAG_ADMIN = 1, FLAG_OBSERVE = 2, FLAG_SINCE_JOBS = 4, FLAGS_ALL = 7 };
+enum { FLAG_ADMIN = 1, FLAG_OBSERVE = 2, FLAG_SINCE_JOBS = 4, FLAG_TAGS = 8, FLAGS_ALL = 15 };
+
+static void permissions_encode(const struct user *u, struct encoder *e) {
+    encode_varint(e, u->tags);
+    encode_varint(e, u->permissions_count);
+    for (uint32_t i = 0; i < u->permissions_count; i++) {
+        encode_string(e, u->permissions[i].vhost);
+        for (int k = 0; k < PERMITS; k++)
+            encode_string(e, u->permissions[i].expressions[k]);
+    }
+}
+
+static void permissions_decode(struct decoder *d, struct user *out) {
+    char vhost[ROUTE_NAME_BYTES], texts[PERMITS][USER_EXPRESSION_BYTES_MAX + 1];
+    uint64_t tags = decode_varint(d), count = decode_varint(d);
+    d->failed |= tags > USER_TAGS_ALL || count > USER_PERMISSIONS_MAX;
+    out->tags = (unsigned)tags;
+    for (; count && !d->failed; count--) {
+        decode_string(d, vhost, sizeof vhost);
+        for (int k = 0; k < PERMITS; k++)
+            decode_string(d, texts[k], sizeof texts[k]);
+        if (!d->failed)
+            user_permit(out, vhost, (const char *const[]){texts[0], texts[1], texts[2]});
+    }
+}
 
 static void user_encode(const struct user *u, unsigned level, struct encoder *e) {
+    bool tagged = u->tags || u->permissions_count;
     encode_string(e, u->name);
-    encode_u8(e, (u->admin ? FLAG_ADMIN : 0) | (u->observe ? FLAG_OBSERVE : 0) |
+    encode_u8(e, (u->admin ? FLAG_ADMIN : 0) | (u->observe ? FLAG_OBSERVE : 0) | (tagged ? FLAG_TAGS : 0) |
                      (level >= LEVEL_JOBS && !u->before_jobs ? FLAG_SINCE_JOBS : 0));
     encode_varint(e, u->keys_count);
     for (uint32_t i = 0; i < u->keys_count; i++) {
@@ -128,6 +227,8 @@ static void user_encode(const struct user *u, unsigned level, struct encoder *e)
         encode_varint(e, u->rules[i].mailboxes_max);
         encode_varint(e, u->rules[i].bytes_max);
     }
+    if (tagged)
+        permissions_encode(u, e);
 }
 
 /* Also false if a limit is exceeded, before anything is allocated. */
@@ -150,6 +251,7 @@ static bool user_decode(struct decoder *d, struct user *out) {
         decode_string(d, k->label, sizeof k->label);
         k->expires = (int64_t)decode_varint(d);
     }
+    size_t rights_at = d->position;
     count = decode_varint(d);
     if (!d->failed && count <= USER_RULES_MAX) {
         out->rules = xcalloc(count + 1, sizeof *out->rules);
@@ -161,8 +263,12 @@ static bool user_decode(struct decoder *d, struct user *out) {
             r->bytes_max = decode_varint(d);
         }
     }
-    if (!d->failed && out->rules && user_check(out, NULL) == ERR_OK)
+    if (flags & FLAG_TAGS)
+        permissions_decode(d, out);
+    if (!d->failed && out->rules && user_check(out, NULL) == ERR_OK) {
+        out->digest = XXH64(d->data + rights_at, d->position - rights_at, flags);
         return true;
+    }
     user_free(out);
     return false;
 }
@@ -207,6 +313,18 @@ void users_encode_at(const struct users *u, unsigned level, struct encoder *e) {
     encode_varint(e, u->count);
     for (size_t i = 0; i < u->count; i++)
         user_encode(&u->items[i], level, e);
+}
+
+void users_hide_newer(struct users *u) {
+    size_t kept = 0;
+    for (size_t i = 0; i < u->count; i++) {
+        user_hide_newer(&u->items[i]);
+        if (name_valid(u->items[i].name))
+            u->items[kept++] = u->items[i];
+        else
+            user_free(&u->items[i]);
+    }
+    u->count = kept;
 }
 
 bool users_decode(struct decoder *d, struct users *out) {
@@ -255,12 +373,16 @@ static bool fits(const struct users *u, const struct user *added) {
     return fine;
 }
 
-static struct user copy_of(const struct user *u) {
+struct user user_copy(const struct user *u) {
     struct user copy = *u;
     copy.keys = xcalloc(u->keys_count + 1, sizeof *u->keys);
     copy.rules = xcalloc(u->rules_count + 1, sizeof *u->rules);
     memcpy(copy.keys, u->keys, u->keys_count * sizeof *u->keys);
     memcpy(copy.rules, u->rules, u->rules_count * sizeof *u->rules);
+    copy.permissions = NULL;
+    copy.permissions_count = 0;
+    for (uint32_t i = 0; i < u->permissions_count; i++)
+        user_permit(&copy, u->permissions[i].vhost, (const char *const *)u->permissions[i].expressions);
     return copy;
 }
 
@@ -285,7 +407,7 @@ enum err users_change(struct users *u, const struct user_change *c, struct err_d
         memmove(&u->items[at + 1], &u->items[at], (u->count++ - at) * sizeof *u->items);
     }
     if (!c->removed)
-        u->items[at] = copy_of(&c->user);
+        u->items[at] = user_copy(&c->user);
     u->version++;
     return ERR_OK;
 }

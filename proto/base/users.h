@@ -7,6 +7,9 @@
  * characters: "orders.*". After a leading '/', it matches only names outside the virtual hosts "vh.HOST.".
  * A rule with the right to manage can also limit how many mailboxes match its pattern, and how many bytes
  * they may hold. These limits apply no matter which user creates a mailbox.
+ *
+ * Permissions grant rights too. They are those of RabbitMQ: for one virtual host, a regular expression each
+ * for configure, write and read (base/permissions.h).
  */
 #ifndef MAILROOM_BASE_USERS_H
 #define MAILROOM_BASE_USERS_H
@@ -17,6 +20,7 @@
 
 #include "base/codec.h"
 #include "base/err.h"
+#include "base/queue_names.h"
 #include "base/settings.h"
 
 enum {
@@ -24,7 +28,9 @@ enum {
     USERS_BYTES_MAX = 1 << 20, /* of the encoded table, which has to fit into one frame */
     USER_KEYS_MAX = 8,
     USER_KEY_BYTES = 32, /* Ed25519, public */
-    USER_RULES_MAX = 64
+    USER_RULES_MAX = 64,
+    USER_PERMISSIONS_MAX = 2048,
+    USER_EXPRESSION_BYTES_MAX = 4096
 };
 
 /* If a user has this name, connections without a login have its rights. */
@@ -41,6 +47,22 @@ enum right {
     RIGHTS_ALL = 7
 };
 
+enum permission_kind {
+    PERMIT_CONFIGURE = 1,
+    PERMIT_WRITE = 2,
+    PERMIT_READ = 4,
+    PERMITS_ALL = 7,
+    PERMITS = 3
+};
+
+enum user_tag {
+    USER_IMPORTED = 1,    /* from RabbitMQ: `admin` gives no right on mailboxes and exchanges */
+    USER_MANAGEMENT = 2,  /* an imported user may use the management API */
+    USER_IMPERSONATE = 4, /* may publish with any user id */
+    USER_LOCAL = 8,       /* logs in only from a loopback address */
+    USER_TAGS_ALL = 15
+};
+
 struct user_key {
     uint8_t key[USER_KEY_BYTES];
     char label[NAME_BYTES_MAX + 1];
@@ -54,23 +76,38 @@ struct user_rule {
     uint64_t bytes_max;     /* the sum of their max-bytes; 0: no limit */
 };
 
+struct user_permission {
+    char prefix[ROUTE_PREFIX_BYTES]; /* follows from vhost */
+    char *vhost;
+    char *expressions[PERMITS]; /* by bit of enum permission_kind; "": it matches nothing */
+};
+
 struct user {
     char name[NAME_BYTES_MAX + 1];
-    bool admin;   /* may do everything */
-    bool observe; /* may see the state of the cluster and of all mailboxes, but no messages */
+    bool admin;       /* may do everything */
+    bool observe;     /* may see the state of the cluster and of all mailboxes, but no messages */
     bool before_jobs; /* created before the cluster had LEVEL_JOBS */
     uint32_t keys_count, rules_count;
     struct user_key *keys; /* malloc'ed, like the rules */
     struct user_rule *rules;
+    unsigned tags;
+    uint32_t permissions_count;
+    struct user_permission *permissions; /* by prefix; malloc'ed with their texts */
+    uint64_t digest;                     /* in a decoded table: of all but its keys */
 };
 
+/* User names come from other brokers too, so they are wider than the names of mailboxes. */
+bool user_name_valid(const char *name);
+#define USER_NAME_EXPECTED "1 to 128 bytes of UTF-8, without control characters or spaces at the ends"
+
 void user_free(struct user *u);
+struct user user_copy(const struct user *u);
+/* Adds a permission, or replaces the one for this virtual host. The texts are copied. */
+void user_permit(struct user *u, const char *vhost, const char *const expressions[PERMITS]);
 /* Check names, patterns and limits. ERR_INVALID: detail names what is wrong. */
 enum err user_check(const struct user *u, struct err_detail *detail);
-/* The release level that its rules need. */
+/* The release level that it needs. */
 unsigned user_level(const struct user *u);
-/* Remove the rules that need LEVEL_SAFETY, for a client that cannot read them. */
-void user_hide_newer_rules(struct user *u);
 bool user_pattern_matches(const char *pattern, const char *name);
 /* True: the user has at least one of these rights on the mailbox. */
 bool user_may(const struct user *u, unsigned rights, const char *mailbox);
@@ -87,9 +124,11 @@ struct users {
 
 void users_free(struct users *u);
 const struct user *users_find(const struct users *u, const char *name);
-void users_encode(const struct users *u, struct encoder *e); /* for clients of any release */
+void users_encode(const struct users *u, struct encoder *e); /* for clients */
 /* From LEVEL_JOBS on, with `before_jobs`; without, it is read as true. */
 void users_encode_at(const struct users *u, unsigned level, struct encoder *e);
+/* Removes what needs LEVEL_SAFETY, for a client that cannot read it. */
+void users_hide_newer(struct users *u);
 /* Replaces the table. False: malformed, and the table is empty. */
 bool users_decode(struct decoder *d, struct users *out);
 

@@ -34,6 +34,7 @@ static inline enum request_kind request_kind(Mr__Request__WhatCase what) {
     case MR__REQUEST__WHAT_SUBSCRIPTION_PAUSE:
     case MR__REQUEST__WHAT_EXCHANGE_CHANGE:
     case MR__REQUEST__WHAT_USER_CHANGE:
+    case MR__REQUEST__WHAT_PASSWORD_REPLACE:
     case MR__REQUEST__WHAT_BALANCING_PAUSE:
     case MR__REQUEST__WHAT_CONNECTION_CLOSE:
     case MR__REQUEST__WHAT_NODE_DRAIN:

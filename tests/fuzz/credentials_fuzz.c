@@ -1,14 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Credentials files. An accepted one names a cluster, and its texts lie in its own memory. */
+/* Credentials files, and password hashes. An accepted one names a cluster, and its texts lie in its own
+ * memory. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/credentials_file.h"
-#include "base/password.h"
+#include "base/password_hash.h"
 #include "fuzz.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     struct credentials_file f;
     struct err_detail why;
+    struct password_hash hash;
+    char *text = strndup(size ? (const char *)data : "", size);
+    EXPECT(!password_hash_parse(text, &hash) || hash.size <= sizeof hash.bytes);
+    EXPECT(!password_label_method(text) || strlen(password_label_method(text)) >= 3);
+    free(text);
     if (credentials_file_parse(data, size, &f, &why) != ERR_OK)
         return 0;
     EXPECT(name_valid(f.cluster));
@@ -21,5 +28,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
 void fuzz_seeds(void) {
     static const char file[] =
         "# note\r\ncluster a\nservers b, c\nuser d\npassword long enough text\n-----BEGIN X\nAA";
+    static const char forward[] = "cluster a\nuser b@c\nforward 2061";
     fuzz_seed(file, sizeof file - 1);
+    fuzz_seed(forward, sizeof forward - 1);
 }

@@ -18,7 +18,10 @@
 
 #include "amqp/v091/channel.h"
 #include "base/counters.h"
+#include "base/log.h"
+#include "base/permissions.h"
 #include "base/xalloc.h"
+#include "front/access.h"
 
 #define UNCOMMITTED_BYTES_MAX (16 * MIB) /* per connection; the last message may exceed it */
 enum { ARRIVING_MESSAGES_MAX = 32 /* bounds the bytes of incomplete messages, in units of limits.message */ };
@@ -259,6 +262,17 @@ static void on_complete(struct channel *ch) {
         channel_fail(ch, AMQP_PRECONDITION_FAILED, AMQP_BASIC_PUBLISH_METHOD,
                      "the open transactions of this connection hold more than %d MiB: commit more often",
                      (int)(UNCOMMITTED_BYTES_MAX / MIB));
+    /* the gateway does not see a message that has no route */
+    const char *exchange = in->exchange[0] ? in->exchange : PERMISSION_DEFAULT_EXCHANGE;
+    if (!ch->closing && a->connection->server->logins &&
+        !access_permits(a->connection->client, a->prefix, PERMIT_WRITE, exchange)) {
+        log_event(LOG_WARN, EVENT_DENIED, a->connection->user,
+                  "user '%s' may not publish to exchange '%s', from %s", a->connection->user, exchange,
+                  a->connection->stream.peer);
+        channel_fail(ch, AMQP_ACCESS_REFUSED, AMQP_BASIC_PUBLISH_METHOD,
+                     "write access to exchange '%s' in vhost '%s' refused for user '%s'", exchange,
+                     a->connection->vhost, a->connection->user);
+    }
     if (ch->closing || !parse(ch, &arrived))
         return;
     struct publication *m = xcalloc(1, sizeof *m + name_size);

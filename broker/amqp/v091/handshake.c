@@ -186,6 +186,11 @@ static void on_open(struct channels *a, const amqp_connection_open_t *m) {
         return;
     }
     route_prefix(c->vhost, a->prefix);
+    char denial[ERR_DETAIL_BYTES];
+    if (!connection_may_enter(c, a->prefix, denial)) {
+        channels_fail(a, AMQP_NOT_ALLOWED, AMQP_CONNECTION_OPEN_METHOD, "%s", denial);
+        return;
+    }
     framing_method(&a->out, 0, AMQP_CONNECTION_OPEN_OK_METHOD, &ok);
     a->phase = PHASE_OPENED;
     a->alive_at = a->sent_at = loop_now(c->server->loop);

@@ -26,7 +26,7 @@
 enum {
     FRAME_BYTES_AT_FIRST = 4096, /* the engine decodes property maps into 70 times their size */
     EMPTY_FRAME_BYTES = 8,
-    IDLE_MS = 120000             /* the client receives half of this value */
+    IDLE_MS = 120000 /* the client receives half of this value */
 };
 
 const char *engine_condition(int code) {
@@ -159,6 +159,12 @@ static void on_open(struct engine *e) {
     if (!identify(e)) {
         pn_connection_open(c);
         fail(e, "amqp:invalid-field", "the name of the virtual host is too long, expected at most 255 bytes");
+        return;
+    }
+    char denial[ERR_DETAIL_BYTES];
+    if (!connection_may_enter(own, e->prefix, denial)) {
+        pn_connection_open(c);
+        fail(e, "amqp:unauthorized-access", denial);
         return;
     }
     pn_transport_set_max_frame(e->driver.transport, CONNECTION_FRAME_BYTES);
@@ -381,7 +387,8 @@ static void engine_turn(struct connection *c) {
     if (e->broken || c->stream.ended) /* a frozen client never reads the last frames */
         connection_cut_soon(c);
     bool abandoned = c->stream.left && c->blocked && is_paused(e);
-    bool over = pn_connection_driver_finished(&e->driver) || c->stream.failed || abandoned || (e->broken && !blocked);
+    bool over =
+        pn_connection_driver_finished(&e->driver) || c->stream.failed || abandoned || (e->broken && !blocked);
     if (over && !c->yielded)
         connection_end(c);
     else

@@ -39,6 +39,13 @@ static void describe_user(const struct controller *c, const Mr__UserChange *m, c
                rights & RIGHT_CONSUME ? "consume " : "", rights & RIGHT_MANAGE ? "manage " : "",
                u->rules[i].pattern);
     }
+    if (u->tags & USER_IMPERSONATE)
+        APPEND(text, ", impersonate");
+    for (uint32_t i = 0; i < u->permissions_count; i++) {
+        const struct user_permission *p = &u->permissions[i];
+        APPEND(text, ", in %s configure '%s' write '%s' read '%s'", p->vhost, p->expressions[0],
+               p->expressions[1], p->expressions[2]);
+    }
     user_free(&change.user);
 }
 

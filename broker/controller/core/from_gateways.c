@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/body.h"
-#include "base/login.h"
+#include "base/password_hash.h"
 #include "base/settings.h"
 #include "controller/core/core.h"
 #include "wire/settings_message.h"
@@ -150,6 +150,22 @@ static bool user_of(const struct controller *c, const Mr__UserChange *m, struct 
     return true;
 }
 
+/* It needs no signature: only who has the right password can compute the hash. */
+static bool password_of(const struct controller *c, const Mr__PasswordReplace *m, struct command *out,
+                        struct err_detail *detail) {
+    const struct users *users = metadata_users(c->metadata);
+    const struct user *u = users_find(users, m->user);
+    const struct user_key *digest = password_hash_of(u);
+    if (!digest || m->key.len != USER_KEY_BYTES || !password_hash_fits(digest, m->hash.data, m->hash.len)) {
+        err_set(detail, ERR_DENIED, "the user does not have this password hash");
+        return false;
+    }
+    out->type = COMMAND_USER;
+    out->user = (struct user_change){.version = users->version, .user = user_copy(u)};
+    password_hash_replace(password_hash_of(&out->user.user), m->key.data);
+    return true;
+}
+
 static struct request_terms terms_of(const struct controller_link *l, const Mr__Request *m) {
     return (struct request_terms){FROM_GATEWAY, l->id, m->request, m->deadline_us, m->expires, m->id};
 }
@@ -164,6 +180,8 @@ static void on_change(struct controller_link *l, const Mr__Request *m) {
     }
     bool fits = m->what_case == MR__REQUEST__WHAT_USER_CHANGE
                     ? user_of(l->controller, m->user_change, &command, &detail)
+                : m->what_case == MR__REQUEST__WHAT_PASSWORD_REPLACE
+                    ? password_of(l->controller, m->password_replace, &command, &detail)
                     : command_of(l->controller, m, &command, &detail);
     if (!fits) {
         controller_refuse(l, m->request, detail.code, detail.text);
@@ -205,6 +223,7 @@ static request_handler *const requests[] = {
     [MR__REQUEST__WHAT_SUBSCRIPTION_DELETE] = on_change,
     [MR__REQUEST__WHAT_EXCHANGE_CHANGE] = on_change,
     [MR__REQUEST__WHAT_USER_CHANGE] = on_change,
+    [MR__REQUEST__WHAT_PASSWORD_REPLACE] = on_change,
     [MR__REQUEST__WHAT_SUBSCRIPTION_PAUSE] = on_change,
     [MR__REQUEST__WHAT_BALANCING_PAUSE] = on_change,
     [MR__REQUEST__WHAT_CATCH_UP] = on_catch_up,

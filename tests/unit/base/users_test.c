@@ -81,7 +81,7 @@ Test(users, a_change_is_applied_only_to_the_version_it_is_based_on) {
     cr_assert_eq(change(&u, 3, "nobody", NULL, true), ERR_NOT_FOUND);
     cr_assert_eq(change(&u, 3, "api", NULL, true), ERR_OK);
     cr_assert_null(users_find(&u, "api"));
-    cr_assert_eq(change(&u, 4, "a/b", NULL, false), ERR_INVALID);
+    cr_assert_eq(change(&u, 4, "a\nb", NULL, false), ERR_INVALID);
     cr_assert_eq(change(&u, 4, "b", "a/b", false), ERR_INVALID);
     cr_assert_eq(change(&u, 4, USER_NODE, "*", false), ERR_INVALID);
     cr_assert_eq(u.version, 4);

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "front/access.h"
+
+#include "base/permissions.h"
+#include "client/lib/proxy.h"
+
+static bool may_do_all(const struct user *u) {
+    return u->admin && !(u->tags & USER_IMPORTED);
+}
+
+struct access access_of(mr_client *client, const char *prefix) {
+    bool logs_in;
+    const struct user *u = proxy_user_lock(client, &logs_in);
+    struct access a = {!logs_in, !logs_in, true, !logs_in};
+    if (u) {
+        a = (struct access){.admin = u->admin,
+                            .observe = u->admin || u->observe,
+                            .impersonate = u->tags & USER_IMPERSONATE,
+                            .imported = u->tags & USER_IMPORTED,
+                            .local = u->tags & USER_LOCAL};
+        a.management = a.observe || !a.imported || u->tags & USER_MANAGEMENT;
+        a.enters =
+            (a.observe && !a.imported) || permission_find(u, prefix) || permission_rules_reach(u, prefix);
+    }
+    proxy_user_unlock(client);
+    return a;
+}
+
+bool access_permits(mr_client *client, const char *prefix, unsigned permits, const char *declared_name) {
+    bool logs_in;
+    const struct user *u = proxy_user_lock(client, &logs_in);
+    bool permitted = !u || !(u->permissions_count || u->tags & USER_IMPORTED) || may_do_all(u) ||
+                     permission_rules_reach(u, prefix) ||
+                     permission_allows(permission_find(u, prefix), permits, declared_name);
+    proxy_user_unlock(client);
+    return permitted;
+}

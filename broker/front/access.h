@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * What the user of a client may do, as its gateway has last said. The gateway enforces the rights on
+ * mailboxes and exchanges. These answers are for what only a front process sees: virtual hosts, user ids, its
+ * own pages, and requests that change nothing. Any thread.
+ */
+#ifndef MAILROOM_FRONT_ACCESS_H
+#define MAILROOM_FRONT_ACCESS_H
+
+#include "base/users.h"
+#include "client/include/mailroom.h"
+
+/* Without logins, the first four are true. */
+struct access {
+    bool admin, observe;
+    bool enters;     /* it has some right in the virtual host */
+    bool management; /* it may use the management API */
+    bool impersonate, imported, local;
+};
+
+struct access access_of(mr_client *client, const char *prefix);
+/* False: only permissions could allow this, and none of these (enum permission_kind) does. The default
+ * exchange is "amq.default". */
+bool access_permits(mr_client *client, const char *prefix, unsigned permits, const char *declared_name);
+
+#endif

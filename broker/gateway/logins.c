@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Who a client is. A HELLO may contain a login: a signature with a user's key. The cluster's users come with
+ * the map, the administrators of this node from a file (base/login.h).
+ *
+ * When users change, all sessions are checked again in the same turn, so session.rights.user always points
+ * into the current table.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/counters.h"
+#include "base/log.h"
+#include "base/login.h"
+#include "base/xalloc.h"
+#include "config/address.h"
+#include "gateway/gateway_private.h"
+
+/* ---- logins ---- */
+
+/* No login is required without TLS, or while the cluster is being changed to TLS. */
+static bool login_optional(const struct gateway *g) {
+    return !g->config->tls_folder[0] || g->config->tls_mode != TLS_REQUIRE;
+}
+
+static bool is_own_node(const struct gateway *g, const struct session *s) {
+    return g->administrators && strcmp(s->user, USER_NODE) == 0 &&
+           (memcmp(s->key, g->node_keys[0], USER_KEY_BYTES) == 0 ||
+            memcmp(s->key, g->node_keys[1], USER_KEY_BYTES) == 0);
+}
+
+static int64_t wall_seconds(const struct session *s) {
+    return loop_wall(s->gateway->loop) / USEC_S;
+}
+
+static bool key_valid(const struct session *s, const struct user *u) {
+    return !s->has_key || user_has_key(u, s->key, wall_seconds(s)) ||
+           (s->has_digest && user_has_key(u, s->digest, wall_seconds(s)));
+}
+
+/* Updates the session's rights from the table of users. False: the user or the key was removed. */
+static bool update_rights(struct session *s) {
+    const struct gateway *g = s->gateway;
+    const struct user *u = users_find(&g->users, s->user);
+    s->rights = (struct rights){0};
+    if (s->has_key && login_administrator(g->administrators, s->user, s->key))
+        s->rights = (struct rights){.all = true, .admin = true};
+    else if (s->has_key && is_own_node(g, s))
+        s->rights.observe = true;
+    else if (u && key_valid(s, u) && (!(u->tags & USER_LOCAL) || address_is_local(link_peer(s->link))))
+        s->rights = (struct rights){.all = u->admin && !(u->tags & USER_IMPORTED),
+                                    .admin = u->admin,
+                                    .observe = u->admin || u->observe,
+                                    .user = u};
+    else
+        return false;
+    return true;
+}
+
+static bool signature_valid(const struct session *s, const Mr__Login *l) {
+    uint8_t binding[LOGIN_BINDING_BYTES];
+    return user_name_valid(l->user) && l->key.len == USER_KEY_BYTES && link_binding(s->link, binding) &&
+           login_verify(l->key.data, binding, l->user, l->signature.data, l->signature.len);
+}
+
+enum err rights_login(struct session *s, const Mr__Login *login) {
+    s->rights = (struct rights){0};
+    s->has_key = login != NULL;
+    s->user[0] = 0;
+    if (!login && login_optional(s->gateway)) {
+        s->rights.all = s->rights.admin = true;
+        return ERR_OK;
+    }
+    if (login && !signature_valid(s, login))
+        return ERR_LOGIN;
+    snprintf(s->user, sizeof s->user, "%s", login ? login->user : USER_ANONYMOUS);
+    if (login)
+        memcpy(s->key, login->key.data, USER_KEY_BYTES);
+    const struct user_key *digest = login ? passwords_check(s->gateway, login) : NULL;
+    s->has_digest = digest != NULL;
+    if (digest)
+        memcpy(s->digest, digest->key, USER_KEY_BYTES);
+    if (update_rights(s))
+        return ERR_OK;
+    /* this node may not know a new user yet */
+    return map_lacks(&s->gateway->map) == ERR_NOT_FOUND ? ERR_LOGIN : ERR_UNAVAILABLE;
+}
+
+void rights_tell(struct session *s) {
+    const struct rights *r = &s->rights;
+    struct user_change told = {.user = r->user ? *r->user
+                                               : (struct user){.admin = r->admin, .observe = r->observe}};
+    uint64_t digest = r->user ? r->user->digest : 1u + r->admin;
+    struct encoder e = {0};
+    if (!s->user[0] || link_level(s->link) < LEVEL_SAFETY || digest == s->rights_told)
+        return;
+    s->rights_told = digest;
+    name_copy(told.user.name, "user"); /* USER_NODE would not be decoded */
+    told.user.keys_count = 0;
+    user_change_encode(&told, &e);
+    SEND(s->link, rights, .user = {e.size, e.data});
+    encoder_free(&e);
+}
+
+/* ---- changes of users ---- */
+
+static void end_invalid_login(struct session *s) {
+    s->rights = (struct rights){0};
+    if (!link_is_open(s->link))
+        return;
+    log_event(LOG_WARN, EVENT_USER_EXPELLED, s->user,
+              "closed the connection of user '%s' from %s: the user or the key was removed, or has expired",
+              s->user, link_peer(s->link));
+    counters_add(COUNTER_sessions_refused, 1);
+    session_end(s, ERR_LOGIN, "the user or the key was removed, or has expired");
+}
+
+static void recheck_sessions(struct gateway *g) {
+    struct session *s, *tmp;
+    HASH_ITER(hh, g->sessions, s, tmp) {
+        if (!s->greeted || !s->user[0])
+            continue;
+        if (update_rights(s)) {
+            rights_tell(s);
+            consume_check_rights(s);
+        } else {
+            end_invalid_login(s);
+        }
+    }
+}
+
+void rights_scan(struct session *s) {
+    const struct user *u = s->rights.user;
+    if (u && !key_valid(s, u))
+        end_invalid_login(s);
+}
+
+void rights_set_users(struct gateway *g, const void *table, size_t size) {
+    struct decoder d = decoder_of(table, size);
+    struct users users = {0};
+    if (!users_decode(&d, &users)) {
+        log_error("cluster map: the table of users is malformed, the previous one stays in use");
+        return;
+    }
+    users_free(&g->users);
+    g->users = users;
+    passwords_users_changed(g);
+    recheck_sessions(g);
+}
+
+void gateway_keys(struct gateway *g, const struct key_texts *texts) {
+    struct login_secret secret;
+    bool first = !g->administrators;
+    free(g->administrators);
+    g->administrators = xstrdup(texts->administrators);
+    login_secret_derive(texts->key, &secret);
+    memcpy(g->node_keys[1], g->node_keys[0], USER_KEY_BYTES);
+    login_public(&secret, g->node_keys[0]);
+    login_secret_wipe(&secret);
+    if (first)
+        memcpy(g->node_keys[1], g->node_keys[0], USER_KEY_BYTES);
+    recheck_sessions(g);
+}

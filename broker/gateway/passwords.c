@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Logins of users that still have RabbitMQ's password hash (base/password_hash.h). After the first one, the
+ * controller is asked to store the login's key instead. Users are replaced one at a time, because each change
+ * of the table voids the others that are under way.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/password_hash.h"
+#include "base/xalloc.h"
+#include "gateway/gateway_private.h"
+
+#define RETRY_US (100 * USEC_MS)
+
+struct replacement {
+    char user[NAME_BYTES_MAX + 1];
+    uint8_t key[USER_KEY_BYTES];
+    struct password_hash hash;
+    UT_hash_handle hh;
+};
+
+static void forget(struct passwords *all, struct replacement *r) {
+    HASH_DEL(all->due, r);
+    explicit_bzero(r, sizeof *r);
+    free(r);
+}
+
+static bool is_due(const struct gateway *g, const struct replacement *r) {
+    const struct user_key *digest = password_hash_of(users_find(&g->users, r->user));
+    return digest && password_hash_fits(digest, r->hash.bytes, r->hash.size);
+}
+
+static void on_timer(struct loop_timer *timer) {
+    struct gateway *g = (struct gateway *)((char *)timer - offsetof(struct gateway, passwords.timer));
+    struct passwords *all = &g->passwords;
+    while (all->due && !is_due(g, all->due))
+        forget(all, all->due);
+    struct replacement *r = all->due;
+    usec_t until = loop_now(g->loop) + REQUEST_COPY_US;
+    if (!r)
+        return;
+    all->request = gateway_next_number(g);
+    if (g->controller_link)
+        SEND(g->controller_link, request, .request = all->request, .deadline_us = REQUEST_COPY_US,
+             .expires = until, .by = r->user, .what_case = MR__REQUEST__WHAT_PASSWORD_REPLACE,
+             .password_replace = NEW(password_replace, .user = r->user, .hash = {r->hash.size, r->hash.bytes},
+                                     .key = {sizeof r->key, r->key}));
+    loop_timer_start(g->loop, timer, until);
+}
+
+bool passwords_answered(struct gateway *g, const Mr__Response *m) {
+    struct passwords *all = &g->passwords;
+    if (!all->due || m->request != all->request)
+        return false;
+    if (m->code == ERR_DENIED || m->code == ERR_FULL)
+        forget(all, all->due);
+    loop_timer_start(g->loop, &all->timer, loop_now(g->loop) + (m->code ? RETRY_US : 0));
+    return true;
+}
+
+const struct user_key *passwords_check(struct gateway *g, const Mr__Login *login) {
+    const struct user_key *digest = password_hash_of(users_find(&g->users, login->user));
+    struct passwords *all = &g->passwords;
+    struct replacement *known;
+    if (!digest || !login->password.len || login->password.len > PASSWORD_BYTES_MAX)
+        return NULL;
+    struct replacement *r = xcalloc(1, sizeof *r);
+    name_copy(r->user, login->user);
+    memcpy(r->key, login->key.data, sizeof r->key);
+    password_hash_compute(digest, login->password.data, login->password.len, &r->hash);
+    bool right = is_due(g, r);
+    HASH_FIND_STR(all->due, r->user, known);
+    if (!right || known) {
+        explicit_bzero(r, sizeof *r);
+        free(r);
+        return right ? digest : NULL;
+    }
+    HASH_ADD_STR(all->due, user, r);
+    all->timer.fire = on_timer;
+    if (!loop_timer_started(&all->timer))
+        loop_timer_start(g->loop, &all->timer, loop_now(g->loop));
+    return digest;
+}
+
+void passwords_users_changed(struct gateway *g) {
+    g->passwords.wanted = false;
+    for (size_t i = 0; i < g->users.count && !g->passwords.wanted; i++)
+        g->passwords.wanted = password_hash_of(&g->users.items[i]) != NULL;
+}
+
+void passwords_free(struct gateway *g) {
+    loop_timer_stop(g->loop, &g->passwords.timer);
+    while (g->passwords.due)
+        forget(&g->passwords, g->passwords.due);
+}

@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * What a user's permissions allow (base/users.h). Their expressions are matched against the names that AMQP
+ * clients declare. A match that reaches a limit allows nothing.
+ */
+#ifndef MAILROOM_BASE_PERMISSIONS_H
+#define MAILROOM_BASE_PERMISSIONS_H
+
+#include "base/users.h"
+
+#define PERMISSION_DEFAULT_EXCHANGE "amq.default"
+
+/* For the virtual host of a mailbox, an exchange or a prefix; NULL: the user has none. */
+const struct user_permission *permission_find(const struct user *u, const char *stored_name);
+/* True: one of these expressions (enum permission_kind) matches. declared NULL: the name is not known, so
+ * only an expression for all names does. */
+bool permission_allows(const struct user_permission *p, unsigned permits, const char *declared);
+bool permission_is_for_all(const char *expression);
+/* True: one of its rules can match a name in the virtual host with this prefix. */
+bool permission_rules_reach(const struct user *u, const char *prefix);
+
+#endif
