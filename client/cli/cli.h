@@ -56,6 +56,7 @@ extern const struct command command_mailbox_create, command_mailbox_update, comm
     command_certificate_create, command_certificate_add, command_certificate_renew, command_certificate_show,
     command_top, command_explain, command_events, command_node_deaths, command_node_reload,
     command_node_upgrade, command_mailbox_release, command_bench, command_user_create, command_user_list,
+    command_user_permit, command_user_revoke,
     command_user_show, command_user_update, command_user_delete, command_user_key_add,
     command_user_key_remove, command_mailbox_peek, command_mailbox_redrive, command_mailbox_export,
     command_mailbox_import, command_subscription_pause, command_subscription_resume, command_exchange_create,
@@ -135,7 +136,8 @@ bool from_parse(void *from_arg, const char *value);
 /* Warn of an offset that looks like a date. what: "--from". */
 void from_warn(const struct cli *cli, const char *what, const struct from_arg *from);
 #define FROM_EXPECTED "new, first, an offset, a duration or " INSTANT_EXPECTED
-/* Check the name of a mailbox, subscription, node or user. */
+int args_user(const struct cli *cli, const char *name); /* check the name of a user (user.c) */
+/* Check the name of a mailbox, subscription or node. */
 int args_name(const struct cli *cli, const char *what, const char *name);
 
 /* ---- "did you mean" (guess.c) ---- */

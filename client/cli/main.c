@@ -58,6 +58,8 @@ const struct command *const commands[] = {
     &command_user_list,
     &command_user_show,
     &command_user_update,
+    &command_user_permit,
+    &command_user_revoke,
     &command_user_delete,
     &command_user_key_add,
     &command_user_key_remove,

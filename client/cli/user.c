@@ -26,7 +26,21 @@ enum { RIGHTS = 3, PATH_BYTES_MAX = 4096 };
 static const char *const right_names[RIGHTS] = {"publish", "consume",
                                                 "manage"}; /* MR_RIGHT_*, from bit 0 on */
 
-/* ---- rights as options ---- */
+/* ---- arguments ---- */
+
+int args_user(const struct cli *cli, const char *name) {
+    return user_name_valid(name)
+               ? EXIT_DONE
+               : args_wrong(cli, "NAME", "'%.200s' is not a valid name, expected " USER_NAME_EXPECTED, name);
+}
+
+/* For a command with the argument NAME. */
+static int parse(struct cli *cli, const struct arg *args, char **argv, struct positionals *p) {
+    int code = args_parse(cli, args ? args : (const struct arg[]){{.kind = ARG_END}}, argv, p);
+    if (code == EXIT_DONE)
+        code = args_count(cli, p, 1, 1, "NAME");
+    return code == EXIT_DONE ? args_user(cli, p->items[0]) : code;
+}
 
 struct patterns {
     const char *items[USER_RULES_MAX];
@@ -38,11 +52,12 @@ struct rights_args {
     struct patterns patterns[RIGHTS];
     uint64_t mailboxes_max, bytes_max; /* limits for the `manage` patterns */
     bool admin, observe, no_admin, no_observe;
+    bool impersonate, local, no_impersonate, no_local;
     bool password; /* read one; then its key and label: */
     char key[LOGIN_TEXT_BYTES], label[PASSWORD_LABEL_BYTES];
 };
 
-enum { MANAGE = 2, RIGHTS_ARGS = 10 };
+enum { MANAGE = 2, RIGHTS_ARGS = 14 };
 
 /* '' removes the right. */
 static bool parse_pattern(void *out, const char *value) {
@@ -112,6 +127,10 @@ static void rights_table(struct rights_args *r, struct arg *out) {
         {"--password", ARG_FLAG, &r->password},
         {"--admin", ARG_FLAG, &r->admin},
         {"--observe", ARG_FLAG, &r->observe},
+        {"--impersonate", ARG_FLAG, &r->impersonate},
+        {"--local", ARG_FLAG, &r->local},
+        {"--no-impersonate", ARG_FLAG, &r->no_impersonate},
+        {"--no-local", ARG_FLAG, &r->no_local},
         {"--no-admin", ARG_FLAG, &r->no_admin},
         {"--no-observe", ARG_FLAG, &r->no_observe}};
     memcpy(out, rows, sizeof rows);
@@ -181,6 +200,8 @@ static void rights_apply(struct draft *d, const struct rights_args *r) {
         }
     d->user.admin = (d->user.admin || r->admin) && !r->no_admin;
     d->user.observe = (d->user.observe || r->observe) && !r->no_observe;
+    d->user.tags |= (r->impersonate ? MR_USER_IMPERSONATE : 0) | (r->local ? MR_USER_LOCAL : 0);
+    d->user.tags &= ~((r->no_impersonate ? MR_USER_IMPERSONATE : 0u) | (r->no_local ? MR_USER_LOCAL : 0u));
     if (r->password)
         password_apply(d, r);
 }
@@ -285,6 +306,12 @@ static int key_done(const struct cli *cli, const struct key_file *k, const mr_er
     return EXIT_DONE;
 }
 
+/* A user's name must not choose the folder. */
+static void without_slashes(char *file) {
+    while ((file = strchr(file, '/')))
+        *file = '_';
+}
+
 /* ---- create, update, delete ---- */
 
 static int create_with_key(struct cli *cli, struct draft *d, const char *path) {
@@ -292,6 +319,7 @@ static int create_with_key(struct cli *cli, struct draft *d, const char *path) {
     struct key_file k = {.user = d->user.name, .path = path ? path : usual};
     mr_error error;
     snprintf(usual, sizeof usual, "%s.credentials", k.user);
+    without_slashes(usual);
     int code = create_key(cli, &k);
     if (code != EXIT_DONE)
         return code;
@@ -311,7 +339,7 @@ static int create(struct cli *cli, char **argv) {
     static struct draft d;
     rights_table(&rights, args);
     args[RIGHTS_ARGS] = (struct arg){"--credentials", ARG_TEXT, &path, .expected = "the name of a new file"};
-    int code = args_names(cli, args, argv, &p, "NAME");
+    int code = parse(cli, args, argv, &p);
     if (code == EXIT_DONE)
         code = rights_check(cli, p.items[0], &rights);
     bool anonymous = code == EXIT_DONE && strcmp(p.items[0], USER_ANONYMOUS) == 0;
@@ -361,10 +389,11 @@ static int update(struct cli *cli, char **argv) {
     struct arg args[RIGHTS_ARGS + 1] = {0};
     struct positionals p;
     rights_table(&rights, args);
-    int code = args_names(cli, args, argv, &p, "NAME");
+    int code = parse(cli, args, argv, &p);
     if (code == EXIT_DONE)
         code = rights_check(cli, p.items[0], &rights);
     bool any = rights.password || rights.admin || rights.observe || rights.no_admin || rights.no_observe;
+    any |= rights.impersonate || rights.local || rights.no_impersonate || rights.no_local;
     for (int i = 0; i < RIGHTS; i++)
         any |= rights.patterns[i].given;
     if (code == EXIT_DONE && !any)
@@ -380,7 +409,14 @@ static int update(struct cli *cli, char **argv) {
 }
 
 static int delete (struct cli *cli, char **argv) {
-    return cli_call(cli, argv, mr_user_delete, "deleted");
+    struct positionals p;
+    mr_error error;
+    int code = parse(cli, NULL, argv, &p);
+    if (code != EXIT_DONE || (code = cli_client(cli, 0)) != EXIT_DONE)
+        return code;
+    return mr_user_delete(cli->client, p.items[0], MR_TIMEOUT_DEFAULT, &error) == MR_OK
+               ? cli_done(cli, "deleted", p.items[0])
+               : cli_fail(cli, &error);
 }
 
 /* ---- keys ---- */
@@ -428,7 +464,7 @@ static int key_add(struct cli *cli, char **argv) {
                                 .expected = "a duration, like 90d, or a date in the future, like 2030-01-31"},
                                {"--credentials", ARG_TEXT, &k.path, .expected = "the name of a new file"},
                                {.kind = ARG_END}};
-    int code = args_names(cli, args, argv, &p, "NAME");
+    int code = parse(cli, args, argv, &p);
     if (code == EXIT_DONE)
         code = edit.label ? args_name(cli, "--label", edit.label)
                           : args_wrong(cli, "--label", "required, expected a name for the key");
@@ -438,6 +474,7 @@ static int key_add(struct cli *cli, char **argv) {
         return code;
     k.user = p.items[0];
     snprintf(usual, sizeof usual, "%s-%s.credentials", k.user, edit.label);
+    without_slashes(usual);
     if (!k.path)
         k.path = usual;
     mr_error error;
@@ -458,7 +495,7 @@ static int key_remove(struct cli *cli, char **argv) {
     if (code == EXIT_DONE)
         code = args_count(cli, &p, 2, 2, "NAME LABEL");
     if (code == EXIT_DONE)
-        code = args_name(cli, "NAME", p.items[0]);
+        code = args_user(cli, p.items[0]);
     if (code == EXIT_DONE)
         code = cli_client(cli, 0);
     mr_error error;
@@ -481,6 +518,7 @@ static void print_limits(const mr_user_rule *r) {
 
 /* "publish orders.*, consume jobs" */
 static void print_rights(const mr_user *u) {
+    static const char *const tags[] = {"imported", "management", "impersonate", "local"}; /* MR_USER_*, by bit */
     const char *between = "";
     if (u->admin || u->observe) {
         printf("%s", u->admin ? "admin" : "observe");
@@ -494,7 +532,16 @@ static void print_rights(const mr_user *u) {
                     print_limits(&u->rules[i]);
                 between = ", ";
             }
-    printf("%s\n", *between ? "" : "none");
+    for (size_t i = 0; i < sizeof tags / sizeof *tags; i++)
+        if (u->tags >> i & 1) {
+            printf("%s%s", between, tags[i]);
+            between = ", ";
+        }
+    for (size_t i = 0; i < u->permissions_count; i++) {
+        printf("%s%s", i ? ", " : between, i ? "" : "permissions in ");
+        print_escaped(stdout, u->permissions[i].vhost, strlen(u->permissions[i].vhost), "");
+    }
+    printf("%s\n", *between || u->permissions_count ? "" : "none");
 }
 
 static int list(struct cli *cli, char **argv) {
@@ -522,10 +569,13 @@ static int list(struct cli *cli, char **argv) {
 static int show_text(const mr_user *u) {
     printf("%s\n  rights: ", u->name);
     print_rights(u);
+    for (const mr_user_permission *p = u->permissions; p < u->permissions + u->permissions_count; p++)
+        print_line(stdout, "  in %s: configure '%s', write '%s', read '%s'", p->vhost, p->configure, p->write, p->read);
     for (size_t i = 0; i < u->keys_count; i++) {
         const mr_user_key *k = &u->keys[i];
         char until[CERTIFICATE_DATE_BYTES];
-        printf("  key %s: %s", label_of(k), k->key);
+        printf("  key %s: %s", label_of(k),
+               password_label_method(k->label) ? "RabbitMQ's hash, until the first login by AMQP or HTTP" : k->key);
         if (k->expires)
             printf(", %s %s", k->expires > time(NULL) ? "until" : "expired on",
                    certificate_date(k->expires, until));
@@ -538,8 +588,8 @@ static int show(struct cli *cli, char **argv) {
     struct positionals p;
     const mr_user *user;
     mr_error error;
-    int code = cli_begin(cli, NULL, argv, &p, "NAME");
-    if (code != EXIT_DONE)
+    int code = parse(cli, NULL, argv, &p);
+    if (code != EXIT_DONE || (code = cli_client(cli, 0)) != EXIT_DONE)
         return code;
     if (mr_user_show(cli->client, p.items[0], MR_TIMEOUT_DEFAULT, &user, &error) != MR_OK)
         return cli_fail(cli, &error);
@@ -559,6 +609,8 @@ static int show(struct cli *cli, char **argv) {
     "  --max-bytes SIZE    with --manage: the max-bytes of these mailboxes add up to at most SIZE\n"         \
     "  --observe           see the state of the cluster and of all mailboxes, but no messages\n"             \
     "  --admin             everything, also users and nodes\n"                                               \
+    "  --impersonate       publish AMQP messages with the user id of others, as a shovel does\n"              \
+    "  --local             log in only from a loopback address\n"                                             \
     "  --password          set a password of at least 12 characters: typed, or from standard input\n"
 #define CREDENTIALS_HELP                                                                                     \
     "                      Your own credentials go before the command, or into $MAILROOM_CREDENTIALS.\n"
@@ -566,7 +618,7 @@ static int show(struct cli *cli, char **argv) {
 const struct command command_user_create = {
     "user create",
     "NAME [--publish PATTERN] ... [--consume PATTERN] ... [--manage PATTERN] ...\n"
-    "         [--observe] [--admin] [--password] [--credentials FILE]",
+    "         [--observe] [--admin] [--impersonate] [--local] [--password] [--credentials FILE]",
     "create a user, and a file with which its programs connect\n" RIGHTS_HELP
     "  --credentials FILE  the new user's file (default NAME.credentials). It holds the user's secret,\n"
     "                      which the cluster does not know.\n" CREDENTIALS_HELP
@@ -582,7 +634,8 @@ const struct command command_user_show = {"user show", "NAME", "show the rights 
 const struct command command_user_update = {
     "user update",
     "NAME [--publish PATTERN] ... [--consume PATTERN] ... [--manage PATTERN] ...\n"
-    "         [--observe | --no-observe] [--admin | --no-admin] [--password]",
+    "         [--observe | --no-observe] [--admin | --no-admin] [--password]\n"
+    "         [--impersonate | --no-impersonate] [--local | --no-local]",
     "change the rights or the password of a user\n" RIGHTS_HELP
     "Patterns replace the old patterns of the same right; '' removes them. Other rights stay.\n"
     "The change also applies to open connections.\n",

@@ -7,7 +7,6 @@
 
 #include "base/check.h"
 #include "client/cli/definitions/document.h"
-#include "client/cli/definitions/permissions.h"
 #include "client/cli/input.h"
 #include "client/json/record.h"
 #include "fuzz.h"
@@ -32,19 +31,9 @@ static void read_lines(const uint8_t *data, size_t size) {
     input_close(&in);
 }
 
-static void read_permission(const uint8_t *data, size_t size) {
-    struct permission p;
-    char *expression = strndup(size ? (const char *)data : "", size);
-    bool read = permission_read(expression, "/", &p);
-    for (size_t i = 0; read && i < p.count; i++)
-        CHECK(p.patterns[i][0] == '/' && p.patterns[i][1] && !strpbrk(p.patterns[i] + 1, "/^$|()'\\"));
-    free(expression);
-}
-
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     struct document d = {.file = "input"};
     read_lines(data, size);
-    read_permission(data, size);
     if (document_parse(&d, (const char *)data, size)) {
         document_keys(&d, d.root, (const char *const[]){"mailboxes", NULL});
         CHECK(json_is_object(document_named(&d, d.root, "mailboxes")));
@@ -59,7 +48,6 @@ void fuzz_seeds(void) {
         "{\"body\":\"\",\"deaths\":[{\"count\":1}]}",
         "\xef\xbb\xbf{\"body\":\"\",\"headers\":{\"a_base64\":\"AA==\"},\"due\":\"2026-01-31\"}\n",
         "mailboxes:\n  a: &x {ttl: 1h, key: !!binary /w==}\n  b: {<<: *x}\n",
-        "^(amq\\.gen.*|(?:a|b)-c)$|d",
         "mailboxes: [a, {name: b}]\n",
         "\xff\xfexy"};
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)

@@ -6,6 +6,7 @@ import socket
 import struct
 import subprocess
 import threading
+import types
 from pathlib import Path
 
 import harness
@@ -100,6 +101,20 @@ class Addresses(harness.Case):
         self.replace(cluster, '/etc/hosts', '127.0.1.1 own.test\n')
         cluster['n1'].start(wait=False)
         harness.until(lambda: 'own.test is the loopback address 127.0.1.1' in cluster['n1'].log(), 'the warning')
+
+    def test_the_guest_of_rabbitmq_logs_in_only_from_the_own_machine(self):
+        cluster = self.start(1, tls=True, network=self.net, start=False)
+        node, guest = cluster['n1'], types.SimpleNamespace(name='guest', secret='guest')
+        node.configure({'listen': {'client': f'0.0.0.0:{node.client_port}', 'admin': f'0.0.0.0:{node.admin_port}'},
+                        'advertise': {'client': node.server, 'admin': f'{node.address}:{node.admin_port}'}})
+        cluster.start()
+        cluster.cli('definitions apply -',
+                    input='{"users": [{"name": "guest", "password": "guest", "tags": "monitoring"}]}')
+        fetch = f'curl -skf -u guest:guest https://127.0.0.1:{node.admin_port}/metrics'.split()
+        harness.run([*node.host.prefix, *fetch])
+        self.assertEqual(node.http('/metrics', guest)[0], 401)
+        cluster.cli('user update guest --no-local')
+        harness.until(lambda: node.http('/metrics', guest)[0] == 200, 'the login from another machine')
 
     def test_client_behind_a_balancer_returns_to_it_first(self):
         advertised = self.enterContext(socket.create_server((self.net.host().router, 7400)))

@@ -1,9 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Users stay apart: rights on the default virtual host alone, and names that the broker generates."""
 
-import json
-import shlex
-
 import pika
 
 import earlier
@@ -28,11 +25,6 @@ class Apart(harness.Case):
     def expect_denied(self, user, line, *words):
         self.assertIn('may not', self.cluster.cli(line, *words, user=user, check=False).stderr, line)
 
-    def advice(self, **permission):
-        file = {'rabbit_version': '4.2.5', 'permissions': [{'user': 'u', 'vhost': '/', **permission}]}
-        notes = self.cluster.json('definitions apply -', input=json.dumps(file))['not_carried_over']
-        return ' '.join(note.split(': give ')[1].split(' with ')[0] if ': give ' in note else '?' for note in notes)
-
     def test_a_right_on_the_default_virtual_host(self):
         web, everywhere = self.cluster.user('web', all_rights('/*')), self.cluster.user('everywhere', '--consume *')
         self.channel(None, virtual_host='billing').queue_declare('cards', durable=True)
@@ -42,8 +34,8 @@ class Apart(harness.Case):
             name = channel.queue_declare(queue, arguments={'x-dead-letter-exchange': ''}).method.queue
             channel.basic_publish('', name, 'own')
             self.assertEqual(channel.basic_get(name)[2], b'own')
-        with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, '403'):
-            self.channel(web, virtual_host='billing').basic_get('cards')
+        with self.assertRaisesRegex(pika.exceptions.AMQPConnectionError, '530'):
+            self.channel(web, virtual_host='billing')
         self.expect_denied(web, 'mailbox peek vh.billing.cards')
         self.expect_denied(web, 'exchange create vh.billing.x --type fanout')
         self.assertNotIn('vh.billing.cards', self.listed(web))
@@ -57,16 +49,6 @@ class Apart(harness.Case):
         self.assertIn('release 0.3', self.cluster.cli('user update narrow --observe', program=program,
                                                       check=False).stderr)
         self.cluster.cli('user delete narrow', program=program)
-
-    def test_the_advice_for_permissions_of_rabbitmq(self):
-        for permission, words in (
-                (dict(configure='.*', write='.*', read='.*'), '--manage /* --publish /* --consume /*'),
-                (dict(configure='', write='^$', read='^.*$'), '--consume /*'),
-                (dict(vhost='shop', write=r'^(amq\.gen.*|orders)$'),
-                 '--publish vh.shop.amq.gen* --publish vh.shop.orders'),
-                (dict(read='^a-|log'), '--consume /a-* --consume /*log*'),
-                (dict(configure='^[a-c]+', write='a^b', read='(a'), '? ? ?')):
-            self.assertEqual(shlex.split(self.advice(**permission)), words.split())
 
     def test_generated_names_belong_to_their_user(self):
         rights = all_rights('amq.*', 'reply.*', 'calls')

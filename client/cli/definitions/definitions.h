@@ -22,6 +22,7 @@ struct apply {
     bool writes;                      /* the second pass */
     json_t *changes;                  /* so far, as text */
     json_t *skipped;                  /* what a file from RabbitMQ has and the document has not */
+    json_t *passwords;                /* passwords.c: keys by user; the document owns it */
     mr_error error;                   /* of a request; it ends the pass */
 };
 
@@ -45,9 +46,15 @@ void bindings_apply(struct apply *a, json_t *exchanges);
 
 json_t *users_export(mr_client *client, mr_error *error);
 void users_apply(struct apply *a, json_t *users);
+const mr_user *users_find_listed(const mr_user_list *list, const char *name);
+/* False: the entry has no password, or an error. has: NULL if the user does not exist. */
+bool passwords_read(struct apply *a, const char *name, json_t *user, const mr_user *has, mr_user_key *out);
+const char *passwords_fault(const char *text); /* NULL: it can be used */
 
 bool rabbitmq_recognises(json_t *root);
 void rabbitmq_place(struct document *d, const char *kind, const char *name, const char *vhost);
+/* The `users` of the new document. vhost: for entries that name none. */
+json_t *rabbitmq_users(struct apply *a, const char *vhost);
 /* Replaces the root of the document. */
 void rabbitmq_translate(struct apply *a);
 

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/users.h"
 #include "client/cli/cli.h"
 
 static const char *address_text(const json_t *value, char out[32]) {
@@ -166,7 +167,7 @@ json_t *document_named(struct document *d, json_t *object, const char *key) {
     json_object_foreach_safe(named, next, name, item) {
         if (strcmp(document_text(d, item, "name", name), name) != 0)
             document_invalid(d, item, "name", name);
-        if (name_valid(name))
+        if (strcmp(key, "users") == 0 ? user_name_valid(name) : name_valid(name))
             continue;
         document_error(d, json_is_null(item) ? given : item,
                        "%s: '%.200s' is not a valid name, expected 1 to %d characters from A-Z a-z 0-9 . _ -",

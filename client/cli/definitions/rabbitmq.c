@@ -7,8 +7,6 @@
 #include <string.h>
 
 #include "base/queue_arguments.h"
-#include "base/users.h"
-#include "client/cli/definitions/permissions.h"
 #include "client/cli/definitions/policies.h"
 
 struct translation {
@@ -27,7 +25,9 @@ bool rabbitmq_recognises(json_t *root) {
     static const char *const signs[] = {"queues", "rabbit_version", "rabbitmq_version",
                                         "vhosts", "policies",       "bindings"};
     json_t *exchanges = json_object_get(root, "exchanges");
-    bool found = json_object_get(json_array_get(exchanges, 0), "durable");
+    json_t *user = json_array_get(json_object_get(root, "users"), 0);
+    bool found = json_object_get(json_array_get(exchanges, 0), "durable") ||
+                 json_object_get(root, "permissions") || json_object_get(user, "tags");
     for (size_t i = 0; i < sizeof signs / sizeof *signs; i++)
         found = found || json_object_get(root, signs[i]);
     return found && !document_get(root, "mailboxes") && !json_is_object(exchanges) &&
@@ -304,43 +304,6 @@ static void read_binding(struct translation *t, json_t *binding) {
 
 /* ---- the file ---- */
 
-static void read_user(struct translation *t, json_t *user) {
-    document_place(t->d, "user", document_text(t->d, user, "name", ""));
-    skip(t, "its password hash cannot be used; see 'mailroom user create --password'");
-}
-
-/* One note for each right, so that none of them is given by mistake. */
-static void read_permission(struct translation *t, json_t *permission) {
-    static const char *const rights[][2] = {
-        {"configure", "manage"}, {"write", "publish"}, {"read", "consume"}};
-    char prefix[ROUTE_PREFIX_BYTES];
-    begin(t, "permissions of", permission, "user", prefix);
-    const char *host = prefix[0] ? prefix : USER_DEFAULT_HOST;
-    for (size_t i = 0; i < sizeof rights / sizeof *rights; i++) {
-        const char *name = rights[i][0], *option = rights[i][1];
-        const char *expression = document_text(t->d, permission, name, "");
-        struct permission p;
-        char words[PERMISSION_PATTERNS_MAX * (NAME_BYTES_MAX + 16)] = "";
-        if (!permission_read(expression, host, &p)) {
-            skip(t,
-                 "%s: no pattern equals %.200s; give --%s on the names that it matches, with %s before them",
-                 name, expression, option, host);
-            continue;
-        }
-        for (size_t k = 0; k < p.count; k++)
-            snprintf(words + strlen(words), sizeof words - strlen(words), " --%s '%s'", option,
-                     p.patterns[k]);
-        if (p.count)
-            skip(t, "%s: give%s with 'mailroom user create'", name, words);
-    }
-}
-
-static void read_topic_permission(struct translation *t, json_t *permission) {
-    char prefix[ROUTE_PREFIX_BYTES];
-    begin(t, "topic permissions of", permission, "user", prefix);
-    skip(t, "a right on an exchange holds for all routing keys");
-}
-
 /* 0: the file does not say. */
 static long major_version(struct document *d) {
     const char *later = document_text(d, d->root, "rabbitmq_version", "");
@@ -351,19 +314,14 @@ void rabbitmq_translate(struct apply *a) {
     static const struct {
         const char *key;
         void (*read)(struct translation *t, json_t *item);
-    } sections[] = {{"policies", read_policy},
-                    {"parameters", read_parameter},
-                    {"global_parameters", read_parameter},
-                    {"queues", read_queue},
-                    {"exchanges", read_exchange},
-                    {"bindings", read_binding},
-                    {"users", read_user},
-                    {"permissions", read_permission},
-                    {"topic_permissions", read_topic_permission}};
+    } sections[] = {
+        {"policies", read_policy}, {"parameters", read_parameter}, {"global_parameters", read_parameter},
+        {"queues", read_queue},    {"exchanges", read_exchange},   {"bindings", read_binding}};
     struct document *d = a->document;
     struct translation t = {.apply = a,
                             .d = d,
-                            .vhost = document_text(d, d->root, "original_vhost_name", "/"),
+                            .vhost = a->cli->vhost ? a->cli->vhost
+                                                   : document_text(d, d->root, "original_vhost_name", "/"),
                             .limits_deliveries = major_version(d) >= 4,
                             .policies = {.apply = a},
                             .mailboxes = json_object(),
@@ -377,6 +335,8 @@ void rabbitmq_translate(struct apply *a) {
     }
     policies_note_built_in(&t.policies);
     policies_free(&t.policies);
+    json_t *users = rabbitmq_users(a, t.vhost);
     d->root =
         document_keep(d, json_pack("{s:o, s:o}", "mailboxes", t.mailboxes, "exchanges", t.exchanges), 0);
+    json_object_set_new(d->root, "users", users);
 }

@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Users. A user that exists keeps the keys, and the rules for patterns, that the file does not name. */
+/* Users. A user that exists keeps the keys, rules and permissions that the file does not name. */
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/login.h"
-#include "base/users.h"
+#include "base/expression.h"
+#include "base/password.h"
+#include "base/xalloc.h"
 #include "client/cli/definitions/definitions.h"
 
-static const char *const rights[] = {"publish", "consume", "manage", NULL}; /* by bit */
+static const char *const rights[] = {"publish", "consume", "manage", NULL};                 /* by bit */
+static const char *const tags[] = {"imported", "management", "impersonate", "local", NULL}; /* likewise */
 
 /* ---- export ---- */
 
@@ -32,8 +34,20 @@ static json_t *user_export(const mr_user *u) {
                                               k->label[0] ? k->label : NULL, "expires",
                                               k->expires ? json_time(k->expires * USEC_S) : NULL));
     }
-    return json_pack("{s:b, s:b, s:o, s:o}", "admin", u->admin, "observe", u->observe, "rules", rules, "keys",
-                     keys);
+    json_t *out = json_pack("{s:b, s:b, s:o, s:o}", "admin", u->admin, "observe", u->observe, "rules", rules,
+                            "keys", keys);
+    for (size_t i = 0; tags[i]; i++)
+        if (u->tags >> i & 1)
+            json_object_set_new(out, tags[i], json_true());
+    if (u->permissions_count)
+        json_object_set_new(out, "permissions", json_array());
+    for (size_t i = 0; i < u->permissions_count; i++) {
+        const mr_user_permission *p = &u->permissions[i];
+        json_array_append_new(json_object_get(out, "permissions"),
+                              json_pack("{s:s, s:s, s:s, s:s}", "vhost", p->vhost, "configure", p->configure,
+                                        "write", p->write, "read", p->read));
+    }
+    return out;
 }
 
 json_t *users_export(mr_client *client, mr_error *error) {
@@ -86,10 +100,40 @@ static mr_user_key key_read(struct document *d, json_t *key) {
     return k;
 }
 
+static void permission_read(struct document *d, json_t *permission, struct user *into) {
+    static const char *const keys[] = {"configure", "write", "read", "vhost", NULL};
+    const char *expressions[PERMITS];
+    char why[ERR_DETAIL_BYTES];
+    document_keys(d, permission, keys);
+    for (int i = 0; i < PERMITS; i++)
+        if (!expression_check(expressions[i] = document_text(d, permission, keys[i], ""), why, sizeof why))
+            document_error(d, permission, "%s: expected a regular expression: %s", keys[i], why);
+    user_permit(into, document_text(d, permission, "vhost", "/"), expressions);
+}
+
+/* Those of the cluster and of the file, in the cluster's order. The result points into *all; free both. */
+static mr_user_permission *permissions_read(struct document *d, json_t *user, const mr_user *has,
+                                            struct user *all) {
+    json_t *list = document_list(d, user, "permissions");
+    for (size_t i = 0; has && i < has->permissions_count; i++) {
+        const mr_user_permission *p = &has->permissions[i];
+        user_permit(all, p->vhost, (const char *const[]){p->configure, p->write, p->read});
+    }
+    for (size_t i = 0; i < json_array_size(list) && all->permissions_count <= USER_PERMISSIONS_MAX; i++)
+        permission_read(d, json_array_get(list, i), all);
+    mr_user_permission *out = xcalloc(all->permissions_count + 1, sizeof *out);
+    for (uint32_t i = 0; i < all->permissions_count; i++) {
+        const struct user_permission *p = &all->permissions[i];
+        out[i] = (mr_user_permission){p->vhost, p->expressions[0], p->expressions[1], p->expressions[2]};
+    }
+    return out;
+}
+
 struct wanted_user { /* with room for those of the file and of the cluster */
     mr_user user;
     mr_user_rule rules[2 * USER_RULES_MAX + 1];
-    mr_user_key keys[2 * USER_KEYS_MAX + 1];
+    mr_user_key keys[2 * USER_KEYS_MAX + 2];
+    struct user permitted; /* has only the permissions */
 };
 
 static void keep_others(struct wanted_user *w, const mr_user *has) {
@@ -103,17 +147,22 @@ static void keep_others(struct wanted_user *w, const mr_user *has) {
     }
     for (size_t i = 0; i < has->keys_count; i++) {
         size_t k = 0;
-        while (k < keys && strcmp(w->keys[k].key, has->keys[i].key) != 0)
+        bool password = password_label_parse(has->keys[i].label, NULL); /* a user has one */
+        while (k < keys && strcmp(w->keys[k].key, has->keys[i].key) != 0 &&
+               !(password && password_label_parse(w->keys[k].label, NULL)))
             k++;
         if (k == keys)
             w->keys[w->user.keys_count++] = has->keys[i];
     }
 }
 
-static void check_user(struct document *d, json_t *source, const mr_user *in) {
+static void check_user(struct document *d, json_t *source, const struct wanted_user *w) {
+    const mr_user *in = &w->user;
     struct user_rule rules[USER_RULES_MAX];
     struct user_key keys[USER_KEYS_MAX];
     struct user u = {.admin = in->admin, .observe = in->observe, .keys = keys, .rules = rules};
+    u.permissions = w->permitted.permissions;
+    u.permissions_count = w->permitted.permissions_count;
     struct err_detail detail;
     if (in->rules_count > USER_RULES_MAX || in->keys_count > USER_KEYS_MAX) {
         document_error(d, source, "expected at most %d rules and %d keys", USER_RULES_MAX, USER_KEYS_MAX);
@@ -133,12 +182,34 @@ static void check_user(struct document *d, json_t *source, const mr_user *in) {
         document_error(d, source, "%s", detail.text);
 }
 
+static int by_key(const void *a, const void *b) {
+    return strcmp(((const mr_user_key *)a)->key, ((const mr_user_key *)b)->key);
+}
+
+static json_t *export_sorted(mr_user u) {
+    mr_user_key keys[USER_KEYS_MAX];
+    for (size_t i = 0; i < u.keys_count; i++)
+        keys[i] = u.keys[i];
+    qsort(keys, u.keys_count, sizeof *keys, by_key);
+    u.keys = keys;
+    return user_export(&u);
+}
+
 static bool users_equal(const mr_user *a, const mr_user *b) {
-    json_t *first = user_export(a), *second = user_export(b);
+    json_t *first = export_sorted(*a), *second = export_sorted(*b);
     bool equal = json_equal(first, second);
     json_decref(first);
     json_decref(second);
     return equal;
+}
+
+static void user_write(struct apply *a, json_t *source, const mr_user *wanted, bool exists) {
+    if (a->writes)
+        (exists ? mr_user_update : mr_user_create)(a->cli->client, wanted, MR_TIMEOUT_DEFAULT, &a->error);
+    else if (!cli_credentials(a->cli))
+        document_error(a->document, source,
+                       "only an administrator can change users: use a cluster with tls, and --credentials");
+    apply_note(a, exists ? "update" : "create", "%s", "");
 }
 
 /* has: NULL if it does not exist. */
@@ -146,7 +217,10 @@ static void user_apply(struct apply *a, const char *name, json_t *user, const mr
     struct document *d = a->document;
     size_t errors = d->errors_count;
     document_place(d, "user", name);
-    document_keys(d, user, (const char *const[]){"rules", "keys", "admin", "observe", "name", NULL});
+    document_keys(d, user,
+                  (const char *const[]){"rules", "keys", "admin", "observe", "name", "permissions",
+                                        "password", "password-hash", "imported", "management", "impersonate",
+                                        "local", NULL});
     json_t *rules = document_list(d, user, "rules"), *keys = document_list(d, user, "keys");
     struct wanted_user w = {.user = {.struct_size = sizeof w.user,
                                      .name = name,
@@ -161,22 +235,29 @@ static void user_apply(struct apply *a, const char *name, json_t *user, const mr
     for (size_t i = 0; i < w.user.rules_count && !a->writes; i++)
         if (strncmp(w.rules[i].pattern, ".*", 2) == 0)
             cli_warn(a->cli, "user %s: '.*' is no regular expression; '*' matches all names", name);
+    w.user.keys_count += passwords_read(a, name, user, has, &w.keys[w.user.keys_count]);
+    for (size_t i = 0; tags[i]; i++)
+        w.user.tags |= (unsigned)document_flag(d, user, tags[i], has && has->tags >> i & 1) << i;
+    mr_user_permission *permissions = permissions_read(d, user, has, &w.permitted);
+    w.user.permissions = permissions;
+    w.user.permissions_count = w.permitted.permissions_count;
     if (has)
         keep_others(&w, has);
     if (d->errors_count == errors)
-        check_user(d, user, &w.user);
-    if (d->errors_count != errors || (has && users_equal(has, &w.user)))
-        return;
-    if (a->writes)
-        (has ? mr_user_update : mr_user_create)(a->cli->client, &w.user, MR_TIMEOUT_DEFAULT, &a->error);
-    else if (!cli_credentials(a->cli))
-        document_error(d, user,
-                       "only an administrator can change users: use a cluster with tls, and --credentials");
-    apply_note(a, has ? "update" : "create", "%s", "");
+        check_user(d, user, &w);
+    if (d->errors_count == errors && !(has && users_equal(has, &w.user)))
+        user_write(a, user, &w.user, has != NULL);
+    free(permissions);
+    user_free(&w.permitted);
 }
 
 static int by_name(const void *name, const void *item) {
     return strcmp(name, (*(const mr_user *const *)item)->name);
+}
+
+const mr_user *users_find_listed(const mr_user_list *list, const char *name) {
+    const mr_user *const *found = bsearch(name, list->users, list->count, sizeof(void *), by_name);
+    return found ? *found : NULL;
 }
 
 void users_apply(struct apply *a, json_t *users) {
@@ -189,9 +270,8 @@ void users_apply(struct apply *a, json_t *users) {
     if (mr_users(a->cli->client, MR_TIMEOUT_DEFAULT, &list, &a->error) != MR_OK)
         return;
     json_object_foreach(users, name, user) {
-        const mr_user *const *has = bsearch(name, list->users, list->count, sizeof(void *), by_name);
         if (!a->error.code)
-            user_apply(a, name, user, has ? *has : NULL);
+            user_apply(a, name, user, users_find_listed(list, name));
     }
     mr_info_free(list);
 }

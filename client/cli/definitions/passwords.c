@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+/* A user's `password` or `password-hash`, as a key. One that the user has already stays as it is. */
+#include <sodium.h>
+#include <string.h>
+
+#include "base/password_hash.h"
+#include "client/cli/definitions/definitions.h"
+
+/* salt: of the key that is found. */
+static bool find_password(const mr_user *has, struct user_key *out, uint8_t salt[PASSWORD_SALT_BYTES]) {
+    for (size_t i = 0; has && i < has->keys_count; i++)
+        if (password_label_parse(has->keys[i].label, salt)) {
+            name_copy(out->label, has->keys[i].label);
+            return login_key_parse(has->keys[i].key, out->key);
+        }
+    return false;
+}
+
+/* After the first login, only the salt shows that it is still this password: RabbitMQ draws one for each. */
+static void key_of_hash(const struct password_hash *hash, const mr_user *has, struct user_key *key) {
+    uint8_t salt[PASSWORD_SALT_BYTES];
+    if (find_password(has, key, salt) && memcmp(salt, hash->salt, sizeof hash->salt) == 0 &&
+        (!password_label_method(key->label) || password_hash_fits(key, hash->bytes, hash->size)))
+        return;
+    randombytes_buf(salt, sizeof salt);
+    password_hash_store(hash, salt, key);
+}
+
+static bool key_of_text(const char *text, const mr_user *has, struct user_key *key) {
+    struct password p = {0};
+    uint8_t salt[PASSWORD_SALT_BYTES], stretched[USER_KEY_BYTES];
+    snprintf(p.text, sizeof p.text, "%s", text);
+    bool same =
+        find_password(has, key, salt) && !password_label_method(key->label) && password_stretch(&p, salt);
+    login_public(&p.secret, stretched);
+    same = same && memcmp(stretched, key->key, sizeof stretched) == 0;
+    bool made = same || password_create(&p, key->label);
+    login_public(&p.secret, key->key);
+    explicit_bzero(&p, sizeof p);
+    return made;
+}
+
+const char *passwords_fault(const char *text) {
+    struct login_secret secret;
+    return !text[0] || strlen(text) > PASSWORD_BYTES_MAX ? "expected 1 to 256 bytes"
+           : login_secret_parse(text, &secret)           ? "it has the form of a secret key"
+                                                         : NULL;
+}
+
+/* Errors do not quote the values. */
+static json_t *compute(struct apply *a, const char *name, json_t *user, const mr_user *has) {
+    struct document *d = a->document;
+    const char *text = document_text(d, user, "password", NULL);
+    const char *encoded = document_text(d, user, "password-hash", NULL), *wrong = NULL;
+    struct password_hash hash;
+    struct user_key key = {0};
+    char public[LOGIN_TEXT_BYTES];
+    if (!text && !encoded)
+        return NULL;
+    if (strcmp(name, USER_ANONYMOUS) == 0)
+        wrong = "nobody logs in as this user";
+    else if (text && encoded)
+        wrong = "expected it or password-hash, not both";
+    else if (text && !(wrong = passwords_fault(text)) && !key_of_text(text, has, &key))
+        wrong = "it needs 64 MiB of memory";
+    else if (encoded && (sodium_init() < 0 || !password_hash_parse(encoded, &hash)))
+        wrong = "expected a hash of RabbitMQ: MD5, SHA-256 or SHA-512 with its salt, in base64";
+    else if (encoded)
+        key_of_hash(&hash, has, &key);
+    if (wrong) {
+        document_error(d, user, "%s: %s", text ? "password" : "password-hash", wrong);
+        return NULL;
+    }
+    if (text && password_fault(text))
+        cli_warn(a->cli, "user %s: %s; it works all the same", name, password_fault(text));
+    login_key_text(key.key, public);
+    return json_pack("[s, s]", public, key.label);
+}
+
+bool passwords_read(struct apply *a, const char *name, json_t *user, const mr_user *has, mr_user_key *out) {
+    if (!a->passwords)
+        a->passwords = document_keep(a->document, json_object(), 0);
+    json_t *key = json_object_get(a->passwords, name);
+    if (!key && (key = compute(a, name, user, has)))
+        json_object_set_new(a->passwords, name, key);
+    *out =
+        (mr_user_key){json_string_value(json_array_get(key, 0)), json_string_value(json_array_get(key, 1))};
+    return key != NULL;
+}
