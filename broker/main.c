@@ -297,7 +297,7 @@ static void follow_amqp(struct config *c, const struct handover *h) {
     bool runs = false;
     for (uint32_t i = 0; i < h->head.children_count; i++)
         runs |= strcmp(h->children[i].role, "amqp") == 0;
-    if (c->amqp_optional && !runs)
+    if (c->amqp_optional && (!runs || h->head.lacks_amqp))
         c->listen_amqp = (struct config_address){0};
 }
 
@@ -373,6 +373,16 @@ static void enter_sandbox(const struct config *c, const char *role) {
     sandbox_enter(&rights);
 }
 
+/* Only for the ports that the process has to open itself. */
+static enum err wait_for_ports(const struct child *child, struct err_detail *detail) {
+    struct config c = *child_config(child);
+    if (child_listener(child, AMQP_PORT_MAIN) >= 0)
+        c.listen_amqp.text[0] = 0;
+    if (child_listener(child, AMQP_PORT_PLAIN) >= 0)
+        c.listen_amqp_plain.text[0] = 0;
+    return ports_wait_child(&c, child_role(child), child_index(child), detail);
+}
+
 static int run_role(const char *name, unsigned index) {
     enum { KEPT_PART = 4, OTHER_ROLES = 2 };
     const struct role *r = roles;
@@ -388,7 +398,7 @@ static int run_role(const char *name, unsigned index) {
     memory_keep(c->memory_bytes_max / KEPT_PART / (c->shards + OTHER_ROLES + c->gateways + node_amqp_processes(c)));
     if (c->gateways > 1 && strcmp(name, "gateway") == 0)
         ports_share();
-    if (child_listener(child) >= 0 || ports_wait_child(c, r->name, index, &d) == ERR_OK) {
+    if (wait_for_ports(child, &d) == ERR_OK) {
         if (c->sandbox)
             enter_sandbox(c, r->name);
         code = r->main(child);

@@ -31,16 +31,24 @@
 
 enum { ADMIN_USERS_MAX = 32 /* concurrent ones */, ADMIN_CLOCK_NOTE_US = 1000000 };
 
+struct port {
+    struct http *http; /* NULL: the node does not have this port */
+    struct loop *loop;
+    struct loop_watch watch;
+    struct loop_timer timer;
+};
+#define PORT_OF(member, field) ((struct port *)((char *)(member)-offsetof(struct port, field)))
+
 struct admin {
     struct child *child;
     struct loop *loop;
-    struct http *http;
+    struct port port, plain_port;
     struct logins *logins; /* NULL: nobody has to log in */
     struct api *api;
     struct keyfile credentials; /* for the api's connection to the gateway */
     struct processes processes;
-    struct loop_watch child_watch, http_watch;
-    struct loop_timer beat_timer, http_timer, latency_timer;
+    struct loop_watch child_watch;
+    struct loop_timer beat_timer, latency_timer;
     uint64_t receipts[COUNTERS_BUCKETS],
         deliveries[COUNTERS_BUCKETS]; /* the histograms when latency_timer last fired */
 };
@@ -187,12 +195,13 @@ static bool is_ours(void *ctx, const char *host) {
     const struct admin *a = ctx;
     const struct config *c = child_config(a->child);
     const struct config_address *ours[] = {&c->listen_admin,     &c->advertise_admin, &c->listen_client,
-                                           &c->advertise_client, &c->listen_cluster,  &c->advertise_cluster};
+                                           &c->advertise_client, &c->listen_cluster,  &c->advertise_cluster,
+                                           &c->listen_admin_plain};
     for (size_t i = 0; i < sizeof ours / sizeof *ours; i++)
-        if (strcasecmp(host, ours[i]->host) == 0)
+        if (host[0] && strcasecmp(host, ours[i]->host) == 0)
             return true;
     for (size_t i = 0; i < c->admin_names_count; i++)
-        if (strcasecmp(host, c->admin_names[i]) == 0)
+        if (address_name_matches(c->admin_names[i], host))
             return true;
     const struct key_texts *keys = child_keys(a->child);
     return keys && (names_host(keys->certificate, host) || names_host(keys->clients_certificate, host));
@@ -255,21 +264,29 @@ static bool renew_keys(struct admin *a) {
                          keys->node_secret, keys->authorities);
 }
 
-static void serve(struct admin *a) {
-    http_turn(a->http);
-    usec_t wait = http_wait(a->http);
+static void serve(struct port *p) {
+    http_turn(p->http);
+    usec_t wait = http_wait(p->http);
     if (wait == USEC_NEVER)
-        loop_timer_stop(a->loop, &a->http_timer);
+        loop_timer_stop(p->loop, &p->timer);
     else
-        loop_timer_start(a->loop, &a->http_timer, loop_now(a->loop) + wait);
+        loop_timer_start(p->loop, &p->timer, loop_now(p->loop) + wait);
 }
 
 static void on_http(struct loop_watch *watch, short ready) {
-    serve(ADMIN_OF(watch, http_watch));
+    serve(PORT_OF(watch, watch));
 }
 
 static void on_http_timer(struct loop_timer *timer) {
-    serve(ADMIN_OF(timer, http_timer));
+    serve(PORT_OF(timer, timer));
+}
+
+static void start_port(struct admin *a, struct port *p) {
+    http_defer(p->http, API_PREFIX, api_handle, a->api);
+    p->loop = a->loop;
+    p->watch = (struct loop_watch){.fd = http_fd(p->http), .events = POLLIN, .fire = on_http};
+    p->timer.fire = on_http_timer;
+    loop_watch_start(a->loop, &p->watch);
 }
 
 /* p50 and p99 of what this node's histograms have counted since the last call; NAN: no data. */
@@ -341,8 +358,13 @@ static bool open_all(struct admin *a, struct err_detail *detail) {
         return false;
     }
     http_tls_allow_1_2(config->tls_allow_1_2);
-    a->http = http_open(&options, detail);
-    a->api = a->http ? api_open(server, a->credentials.path, a->logins, detail) : NULL;
+    if (!(a->port.http = http_open(&options, detail)))
+        return false;
+    options.address = config->listen_admin_plain;
+    options.tls = false;
+    if (options.address.text[0] && !(a->plain_port.http = http_open(&options, detail)))
+        return false;
+    a->api = api_open(server, a->credentials.path, a->logins, detail);
     return a->api;
 }
 
@@ -355,15 +377,14 @@ int admin_main(struct child *child) {
         log_error("admin cannot start: %s", detail.text);
         return 1;
     }
-    http_defer(a.http, API_PREFIX, api_handle, a.api);
     a.loop = loop_new(NULL);
     a.child_watch = (struct loop_watch){.fd = child_fd(child), .events = POLLIN, .fire = on_child};
-    a.http_watch = (struct loop_watch){.fd = http_fd(a.http), .events = POLLIN, .fire = on_http};
     a.beat_timer.fire = on_beat;
-    a.http_timer.fire = on_http_timer;
     a.latency_timer.fire = on_latency;
     loop_watch_start(a.loop, &a.child_watch);
-    loop_watch_start(a.loop, &a.http_watch);
+    start_port(&a, &a.port);
+    if (a.plain_port.http)
+        start_port(&a, &a.plain_port);
     on_beat(&a.beat_timer);
     on_latency(&a.latency_timer);
     child_ready(child);

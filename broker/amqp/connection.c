@@ -108,7 +108,7 @@ static void on_stream(struct loop_watch *watch, short ready) {
     connection_dirty(c);
 }
 
-void connection_accept(struct server *s, int fd) {
+void connection_accept(struct server *s, int fd, bool plain) {
     size_t count = server_census(s).all;
     if (count >= SERVER_CONNECTIONS_MAX || s->strangers == SERVER_STRANGERS_MAX) {
         log_event(LOG_WARN, EVENT_LIMIT_REACHED, "amqp",
@@ -120,12 +120,13 @@ void connection_accept(struct server *s, int fd) {
     struct connection *c = xcalloc(1, sizeof *c);
     c->server = s;
     c->refs = 1;
+    c->plain = plain;
     c->stranger = true;
     s->strangers++;
     c->id = child_seat(s->child) * ROSTER_SEAT_IDS + 2 * s->accepted++ + 1;
     c->since = loop_wall(s->loop);
     c->stream.watch.fire = on_stream;
-    stream_open(&c->stream, s->loop, fd, s->keys);
+    stream_open(&c->stream, s->loop, fd, plain ? NULL : s->keys);
     c->timer.fire = on_login_late;
     loop_timer_start(s->loop, &c->timer, loop_now(s->loop) + CONNECTION_LOGIN_USEC);
     DL_APPEND(s->connections, c);
@@ -287,6 +288,11 @@ void connection_login(struct connection *c, const char *user, const char *secret
     struct server *s = c->server;
     static const mr_error no_client = {.code = MR_EBUSY, .advice = MR_RETRYABLE, .text = SERVER_NO_DESCRIPTOR};
     snprintf(c->user, sizeof c->user, "%s", user ? user : USER_ANONYMOUS);
+    if (!user && c->plain) {
+        c->checked = true;
+        checked(c, &(mr_error){.code = MR_ELOGIN, .text = "login required: this port admits no anonymous clients"});
+        return;
+    }
     if (!user || !s->logins) {
         c->client = server_anonymous(s);
         checked(c, c->client ? NULL : &no_client);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The process: its port, its users, its event loop. */
+/* The process: its ports, its users, its event loop. */
 #include "amqp/amqp.h"
 
 #include <errno.h>
@@ -28,8 +28,17 @@ enum { ACCEPTS = 64 /* in one turn */, SWEPT = 256 /* likewise */, BACKLOG = 102
 #define DEFER_USEC (1 * USEC_MS)
 #define STOP_USEC  (2 * USEC_S)
 
+struct port {
+    struct loop_watch watch; /* fd -1: the node does not have this port */
+    struct loop_timer timer; /* ends a pause in accepting */
+    struct server *server;
+    bool plain;
+};
+#define PORT_OF(member, field) ((struct port *)((char *)(member)-offsetof(struct port, field)))
+
 struct amqp {
     struct server server;
+    struct port ports[AMQP_PORTS];
     struct child *child;
     struct config config;                    /* with the current struct child_terms */
     char address[CONFIG_HOST_BYTES_MAX + 9]; /* of the gateway */
@@ -39,34 +48,39 @@ struct amqp {
 };
 #define AMQP_OF(member, field) ((struct amqp *)((char *)(member)-offsetof(struct amqp, field)))
 
-/* ---- the port ---- */
+/* ---- the ports ---- */
 
 static void on_accept_again(struct loop_timer *timer) {
-    struct server *s = &AMQP_OF(timer, server.accept_timer)->server;
-    loop_watch_change(s->loop, &s->listener, EPOLLIN);
+    struct port *p = PORT_OF(timer, timer);
+    loop_watch_change(p->server->loop, &p->watch, EPOLLIN);
+}
+
+static void pause_port(struct port *p, usec_t pause, void (*then)(struct loop_timer *timer)) {
+    loop_watch_change(p->server->loop, &p->watch, 0);
+    p->timer.fire = then;
+    loop_timer_start(p->server->loop, &p->timer, loop_now(p->server->loop) + pause);
 }
 
 /* Close the waiting connections, so that their clients try another node. */
-static void refuse_waiting(struct server *s) {
+static void refuse_waiting(struct port *p) {
+    struct server *s = p->server;
     if (s->spare >= 0)
         close(s->spare);
-    for (int i = 0, fd; i < BACKLOG && (fd = accept4(s->listener.fd, NULL, NULL, SOCK_CLOEXEC)) >= 0; i++) {
+    for (int i = 0, fd; i < BACKLOG && (fd = accept4(p->watch.fd, NULL, NULL, SOCK_CLOEXEC)) >= 0; i++) {
         log_event(LOG_WARN, EVENT_LIMIT_REACHED, "descriptors",
                   "refused an AMQP connection: " SERVER_NO_DESCRIPTOR);
         close(fd);
     }
     s->spare = eventfd(0, EFD_CLOEXEC);
-    loop_watch_change(s->loop, &s->listener, 0);
-    s->accept_timer.fire = on_accept_again;
-    loop_timer_start(s->loop, &s->accept_timer, loop_now(s->loop) + PAUSE_USEC);
+    pause_port(p, PAUSE_USEC, on_accept_again);
 }
 
-static bool accept_one(struct server *s) {
-    int fd = accept4(s->listener.fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+static bool accept_one(struct port *p) {
+    int fd = accept4(p->watch.fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
     if (fd >= 0)
-        connection_accept(s, fd);
+        connection_accept(p->server, fd, p->plain);
     else if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM)
-        refuse_waiting(s);
+        refuse_waiting(p);
     return fd >= 0;
 }
 
@@ -87,21 +101,19 @@ struct census server_census(const struct server *s) {
 /* The process with fewer connections may be busy, or hang. */
 static void on_deferred_accept(struct loop_timer *timer) {
     on_accept_again(timer);
-    accept_one(&AMQP_OF(timer, server.accept_timer)->server);
+    accept_one(PORT_OF(timer, timer));
 }
 
 /* All amqp processes are woken. Those with more connections than another one let that go first. */
 static void on_accept(struct loop_watch *watch, short ready) {
-    struct server *s = (struct server *)((char *)watch - offsetof(struct server, listener));
+    struct port *p = PORT_OF(watch, watch);
     for (int i = 0; i < ACCEPTS; i++) {
-        size_t fewest = server_census(s).fewest;
-        if (s->connections_count > fewest + fewest / 16) {
-            loop_watch_change(s->loop, &s->listener, 0);
-            s->accept_timer.fire = on_deferred_accept;
-            loop_timer_start(s->loop, &s->accept_timer, loop_now(s->loop) + DEFER_USEC);
+        size_t fewest = server_census(p->server).fewest;
+        if (p->server->connections_count > fewest + fewest / 16) {
+            pause_port(p, DEFER_USEC, on_deferred_accept);
             return;
         }
-        if (!accept_one(s))
+        if (!accept_one(p))
             return;
     }
 }
@@ -114,7 +126,7 @@ static int open_port(const struct config_address *address, struct err_detail *de
     snprintf(port, sizeof port, "%u", address->port);
     int e = getaddrinfo(address->host, port, &hints, &found);
     if (e) {
-        err_set(detail, ERR_INVALID, "listen.amqp %s: %s", address->text, gai_strerror(e));
+        err_set(detail, ERR_INVALID, "cannot listen on %s: %s", address->text, gai_strerror(e));
         return -1;
     }
     int fd = socket(found->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
@@ -129,15 +141,40 @@ static int open_port(const struct config_address *address, struct err_detail *de
     return fd;
 }
 
-static bool listen_at(struct server *s, const struct config_address *address, struct err_detail *detail) {
-    int fd = child_listener(s->child);
-    if (fd < 0 && (fd = open_port(address, detail)) < 0)
-        return false;
-    child_share_listener(s->child, fd);
-    s->listener = (struct loop_watch){.fd = fd, .events = EPOLLIN, .fire = on_accept};
-    s->spare = eventfd(0, EFD_CLOEXEC);
-    loop_watch_start(s->loop, &s->listener);
+static bool open_ports(struct amqp *a, struct err_detail *detail) {
+    for (unsigned i = 0; i < AMQP_PORTS; i++) {
+        const struct config_address *address = config_amqp_port(&a->config, i);
+        int fd = child_listener(a->child, i);
+        if (address && fd < 0 && (fd = open_port(address, detail)) < 0)
+            return false;
+        a->ports[i] = (struct port){.watch = {.fd = fd, .events = EPOLLIN, .fire = on_accept},
+                                    .server = &a->server,
+                                    .plain = i == AMQP_PORT_PLAIN};
+        if (address) {
+            child_share_listener(a->child, i, fd);
+            loop_watch_start(a->server.loop, &a->ports[i].watch);
+        }
+    }
+    a->server.spare = eventfd(0, EFD_CLOEXEC);
     return true;
+}
+
+static void close_ports(struct amqp *a) {
+    for (struct port *p = a->ports; p < a->ports + AMQP_PORTS; p++)
+        if (p->watch.fd >= 0) {
+            loop_watch_stop(a->server.loop, &p->watch);
+            loop_timer_stop(a->server.loop, &p->timer);
+            close(p->watch.fd);
+        }
+}
+
+/* Whoever removes the plain port expects that nothing travels unencrypted afterwards. */
+static void close_plain_connections(struct server *s) {
+    for (struct connection *c = s->connections, *next; c; c = next) {
+        next = c->next;
+        if (c->plain)
+            connection_dismiss(c, "the port without TLS was closed");
+    }
 }
 
 /* ---- keys ---- */
@@ -207,11 +244,11 @@ static void take_terms(struct amqp *a, const struct child_terms *terms) {
     a->config.upgrade_grace = terms->grace;
     on_beat(&a->beat_timer); /* the watchdog's time may be shorter now */
     if (terms->old && !s->retirement.since) {
-        loop_watch_stop(s->loop, &s->listener);
-        loop_timer_stop(s->loop, &s->accept_timer);
-        close(s->listener.fd);
+        close_ports(a);
         s->retirement.since = loop_now(s->loop);
     }
+    if (terms->old && terms->lacks_plain)
+        close_plain_connections(s);
     retire_check(s);
 }
 
@@ -251,7 +288,7 @@ static bool open_all(struct amqp *a, struct err_detail *detail) {
                                      .servers = a->address,
                                      .name = "amqp",
                                      .credentials = tls ? a->credentials.path : NULL};
-    return listen_at(s, &s->config->listen_amqp, detail);
+    return open_ports(a, detail);
 }
 
 int amqp_main(struct child *child) {

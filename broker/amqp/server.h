@@ -114,9 +114,7 @@ struct server {
     mr_client *anonymous;      /* for clients without a login; NULL: there was none yet */
     mr_client_options options; /* of `anonymous` */
     struct used_client *clients; /* clients.c */
-    struct loop_watch listener;
     int spare; /* a descriptor that is given up to refuse a connection when there is no other */
-    struct loop_timer accept_timer; /* ends a pause in accepting */
     struct retirement retirement;
     uint64_t accepted;
     struct dialer *controller; /* listing.c; NULL: not dialled */
@@ -141,6 +139,7 @@ struct connection {
     bool yielded;  /* connection_yields has returned true in this turn */
     bool planned;  /* the node or an operator closes it: what the client holds uses up no attempt */
     bool stranger; /* it counts in server.strangers */
+    bool plain;    /* it came through listen.amqp_plain: no TLS, and never anonymous */
     bool checked;  /* its login is or was being checked */
     unsigned refs; /* one per pending callback, plus 1 while it is open */
     struct server *server;
@@ -211,7 +210,7 @@ void connection_dirty(struct connection *c);
 bool connection_yields(struct connection *c);
 
 /* connection.c */
-void connection_accept(struct server *s, int fd);
+void connection_accept(struct server *s, int fd, bool plain);
 void connection_turn(struct connection *c);
 /* End the connection. It is freed when its last reference is dropped. */
 void connection_end(struct connection *c);

@@ -2,6 +2,7 @@
 #include "config/address.h"
 
 #include <arpa/inet.h>
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -27,6 +28,17 @@ bool address_is_wildcard(const char *host) {
     if (inet_pton(AF_INET, host, &four) == 1)
         return four.s_addr == htonl(INADDR_ANY);
     return inet_pton(AF_INET6, host, &six) == 1 && IN6_IS_ADDR_UNSPECIFIED(&six);
+}
+
+bool address_name_matches(const char *pattern, const char *name) {
+    for (; *pattern; pattern++) {
+        size_t size = *pattern == '*' ? strcspn(name, ".")
+                                      : tolower((unsigned char)*pattern) == tolower((unsigned char)*name);
+        if (!size)
+            return false;
+        name += size;
+    }
+    return !*name;
 }
 
 void address_local(const struct config_address *listen, unsigned above, char *out, size_t size) {

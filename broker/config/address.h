@@ -19,6 +19,8 @@ bool address_is_wildcard(const char *host);
 uint64_t address_network(const char *peer);
 /* "host:port" at which processes of this machine can reach a listener; `above` is added to its port. */
 void address_local(const struct config_address *listen, unsigned above, char *out, size_t size);
+/* Case does not matter, and a * in the pattern stands for one part of the name, between dots. */
+bool address_name_matches(const char *pattern, const char *name);
 /* Would listeners on both hosts conflict if they had the same port? */
 bool address_hosts_overlap(const char *a, const char *b);
 

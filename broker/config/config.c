@@ -12,10 +12,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "config/address.h"
 #include "base/settings.h"
 #include "base/xalloc.h"
 #include "base/yaml_hint.h"
+#include "config/address.h"
 
 enum { CONFIG_ERROR_BYTES_MAX = 320 };
 
@@ -209,7 +209,8 @@ static enum err read_version(struct reader *r, const yaml_node_t *value, void *f
     if (text)
         sscanf(text, "%*4[0-9].%*4[0-9].%*4[0-9]%n", &size);
     if (!size || text[size])
-        return REFUSE(r, value, "%s is not a version, expected three numbers like 4.2.0", value_text(r, value));
+        return REFUSE(r, value, "%s is not a version, expected three numbers like 4.2.0",
+                      value_text(r, value));
     strcpy(field, text);
     return ERR_OK;
 }
@@ -340,9 +341,17 @@ static enum err read_admin_name(struct reader *r, const yaml_node_t *value) {
     struct config_address address;
     char with_port[sizeof address.text + 8];
     snprintf(with_port, sizeof with_port, "%.264s:1", text ? text : "");
-    if (!text || (!address_parse(text, &address) && !address_parse(with_port, &address)))
+    for (char *star = with_port; (star = strchr(star, '*')); star++)
+        if ((star == with_port || star[-1] == '.') && strchr(".:", star[1]))
+            *star = 'x';
+    bool valid = text && address_parse(with_port, &address);
+    if (text && !valid) {
+        *strrchr(with_port, ':') = 0;
+        valid = address_parse(with_port, &address);
+    }
+    if (!valid)
         return REFUSE(r, value, "%s is not valid, expected a host name", value_text(r, value));
-    strcpy(r->out->admin_names[r->out->admin_names_count++], address.host);
+    memcpy(r->out->admin_names[r->out->admin_names_count++], text + (text[0] == '['), strlen(address.host));
     return ERR_OK;
 }
 
@@ -367,6 +376,8 @@ static const struct key listen_keys[] = {{"client", read_address, FIELD(listen_c
                                          {"cluster", read_address, FIELD(listen_cluster)},
                                          {"admin", read_address, FIELD(listen_admin)},
                                          {"amqp", read_address, FIELD(listen_amqp)},
+                                         {"amqp_plain", read_address, FIELD(listen_amqp_plain)},
+                                         {"admin_plain", read_address, FIELD(listen_admin_plain)},
                                          {0}};
 static const struct key advertise_keys[] = {
     {"client", read_address, FIELD(advertise_client)},

@@ -16,9 +16,11 @@
  *   listen.cluster  host:port               127.0.0.1:7410; shard i listens on port + 1 + i
  *   listen.admin    host:port               127.0.0.1:7480
  *   listen.amqp     host:port               none; 127.0.0.1:5672 for a node without `cluster`, if it is free
+ *   listen.amqp_plain, listen.admin_plain   none; the same services with logins, but without TLS
  *   advertise.*     host:port               as listen.*: what other nodes and clients connect to;
  *                                           required where listen.* is a wildcard address
- *   advertise.admin also a list             its address, then more host names that the port answers to
+ *   advertise.admin also a list             its address, then more host names that the port answers to;
+ *                                           * stands for one part of a name
  *   shards          auto, 1 .. 64           auto (0 here; see node_open)
  *   processes.gateway  auto, 1 .. 8         auto (0 here; see node_gateways)
  *   processes.amqp  auto, 1 .. 8            auto (0 here; see node_amqp_processes)
@@ -95,19 +97,20 @@ struct config {
     struct config_address listen_client;
     struct config_address listen_cluster;
     struct config_address listen_admin;
-    struct config_address listen_amqp;      /* text "": AMQP is off */
+    struct config_address listen_amqp;                           /* text "": there is no such port */
+    struct config_address listen_amqp_plain, listen_admin_plain; /* likewise */
     bool amqp_optional;                     /* by default: the node also runs without that port */
     struct config_address advertise_client; /* never a wildcard address */
     struct config_address advertise_cluster;
     struct config_address advertise_admin;
     char admin_names[CONFIG_ADMIN_NAMES_MAX][CONFIG_HOST_BYTES_MAX + 1]; /* more hosts of the admin port */
     size_t admin_names_count;
-    unsigned shards; /* 0: auto; never 0 in a child process */
+    unsigned shards;         /* 0: auto; never 0 in a child process */
     unsigned gateways;       /* 0: auto. A child gets the actual number */
     unsigned amqp_processes; /* 0: auto */
     bool strict_declarations;
     char rabbitmq_version[32]; /* "" = report our own */
-    uint64_t descriptors_max; /* no key: the limit of a child process; 0 elsewhere */
+    uint64_t descriptors_max;  /* no key: the limit of a child process; 0 elsewhere */
     char cluster[CONFIG_NAME_BYTES_MAX + 1];
     struct config_node *initial; /* owned; NULL if `join` is set */
     size_t initial_count;
@@ -133,7 +136,7 @@ struct config {
 
 struct config_errors {
     size_t size;
-    char text[CONFIG_ERRORS_BYTES_MAX]; /* lines "file:line: what was wrong, what was expected" */
+    char text[CONFIG_ERRORS_BYTES_MAX];       /* lines "file:line: what was wrong, what was expected" */
     char warnings[CONFIG_WARNINGS_BYTES_MAX]; /* the same, about a configuration that is valid */
 };
 
@@ -143,8 +146,8 @@ struct config_errors {
 enum err config_parse(const char *file_name, const void *text, size_t size, struct config *out,
                       struct config_errors *errors);
 void config_free(struct config *config);
-/* How long a node may route by its table of exchanges after it has caught up (controller/core/leases.c). Longer
- * than it takes to notice a silent controller, elect another one, and renew the lease there. */
+/* How long a node may route by its table of exchanges after it has caught up (controller/core/leases.c).
+ * Longer than it takes to notice a silent controller, elect another one, and renew the lease there. */
 static inline usec_t config_routes_lease(const struct config *config) {
     return 2 * config->timeout + 1500 * USEC_MS;
 }
@@ -152,6 +155,18 @@ static inline usec_t config_routes_lease(const struct config *config) {
 bool config_in_environment(void);
 /* Whether programs on other hosts can connect without TLS. */
 bool config_insecure(const struct config *config);
+/* Whether the node has ports that take logins without TLS. */
+static inline bool config_has_plain_ports(const struct config *config) {
+    return config->listen_amqp_plain.text[0] || config->listen_admin_plain.text[0];
+}
+
+enum amqp_port { AMQP_PORT_MAIN, AMQP_PORT_PLAIN, AMQP_PORTS };
+/* port: an enum amqp_port. NULL: the node does not have it. */
+static inline const struct config_address *config_amqp_port(const struct config *config, unsigned port) {
+    const struct config_address *a =
+        port == AMQP_PORT_PLAIN ? &config->listen_amqp_plain : &config->listen_amqp;
+    return a->text[0] ? a : NULL;
+}
 
 /* The effects of a change of the configuration: new processes of a role, or the end of AMQP connections. */
 enum config_effect {

@@ -9,7 +9,8 @@ struct use {
     unsigned effects;
 };
 
-#define USE(field, effects) {offsetof(struct config, field), sizeof((struct config *)0)->field, effects}
+#define USE(field, effects)                                                                                  \
+    { offsetof(struct config, field), sizeof((struct config *)0)->field, effects }
 
 /* An amqp process gets its limits and the watchdog's time from the supervisor (struct child_terms). */
 static const struct use uses[] = {
@@ -22,6 +23,8 @@ static const struct use uses[] = {
     USE(listen_cluster, CONFIG_CONTROLLER | CONFIG_SHARD | CONFIG_ADMIN),
     USE(listen_admin, CONFIG_ADMIN),
     USE(listen_amqp, CONFIG_AMQP),
+    USE(listen_amqp_plain, CONFIG_AMQP),
+    USE(listen_admin_plain, CONFIG_ADMIN),
     USE(amqp_optional, 0),
     USE(gateways, CONFIG_CONTROLLER | CONFIG_GATEWAY),
     USE(amqp_processes, CONFIG_AMQP),
@@ -55,6 +58,8 @@ static bool differ(const void *a, const void *b, size_t size) {
 unsigned config_changes(const struct config *from, const struct config *to) {
     struct config rest = *from;
     unsigned effects = config_insecure(from) != config_insecure(to) ? CONFIG_CONTROLLER : 0;
+    if (config_has_plain_ports(from) != config_has_plain_ports(to))
+        effects |= CONFIG_CONTROLLER;
     if (from->listen_amqp.text[0] && !to->listen_amqp.text[0])
         effects |= CONFIG_CONNECTIONS;
     for (const struct use *u = uses; u < uses + sizeof uses / sizeof *uses; u++) {

@@ -17,10 +17,12 @@ enum err config_check_ports(const struct config *c, unsigned shards, struct err_
             detail, ERR_INVALID,
             "cluster port %u is too high: %u shards use the ports after it, up to %u, expected at most 65535",
             c->listen_cluster.port, shards, last);
-    static const char *const names[] = {"client", "admin", "amqp"};
-    const struct config_address *others[] = {&c->listen_client, &c->listen_admin, &c->listen_amqp};
-    unsigned count = c->listen_amqp.text[0] ? 3 : 2;
-    for (unsigned i = 0; i < count; i++) {
+    static const char *const names[] = {"client", "admin", "amqp", "amqp_plain", "admin_plain"};
+    const struct config_address *others[] = {&c->listen_client, &c->listen_admin, &c->listen_amqp,
+                                             &c->listen_amqp_plain, &c->listen_admin_plain};
+    for (unsigned i = 0; i < sizeof others / sizeof *others; i++) {
+        if (!others[i]->text[0])
+            continue;
         if (in_cluster_range(&c->listen_cluster, others[i], shards))
             return err_set(
                 detail, ERR_INVALID,

@@ -121,6 +121,17 @@ static enum err check_hosts(struct reader *r) {
     return e;
 }
 
+static enum err check_plain_ports(struct reader *r) {
+    const struct config *c = r->out;
+    const char *key = c->listen_amqp_plain.text[0] ? "amqp_plain" : "admin_plain";
+    if (secured(c) || !config_has_plain_ports(c))
+        return ERR_OK;
+    return config_refuse(r, line_at(r, "listen", key),
+                         "'%s' demands logins, so it needs 'tls' in mode require; for a port without logins, "
+                         "use '%.*s'",
+                         key, (int)strcspn(key, "_"), key);
+}
+
 struct range {
     const char *key;
     usec_t value;
@@ -241,6 +252,7 @@ enum err config_check_rules(struct reader *r) {
         unsigned sections; /* that the rule uses */
     } rules[] = {{check_members, SECTION_NODE | SECTION_LISTEN | SECTION_CLUSTER},
                  {check_hosts, SECTION_LISTEN | SECTION_CLUSTER | SECTION_INSECURE},
+                 {check_plain_ports, SECTION_LISTEN | SECTION_TLS},
                  {check_advertise, SECTION_LISTEN | SECTION_ADVERTISE},
                  {check_durations, SECTION_FAILURE},
                  {check_sizes, SECTION_LIMITS},

@@ -71,6 +71,7 @@ static void processes(void *host, Mr__Heartbeat *m) {
     struct controller_process *p = host;
     static struct board_view board;
     m->insecure = config_insecure(p->config);
+    m->plain_ports = config_has_plain_ports(p->config);
     if (!child_board(p->child, &board))
         return;
     if (loop_now(p->loop) >= p->memory_due) {

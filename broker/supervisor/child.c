@@ -43,7 +43,7 @@ struct child {
     struct process_block *block;
     const struct board *board;
     bool ready;
-    int listener;
+    int listeners[AMQP_PORTS];
     struct key_texts keys;
     char *keys_memory;    /* memory of these texts; NULL: none */
     unsigned events_lost; /* atomic: number of events lost since the last report */
@@ -75,21 +75,30 @@ static void settle_signals(void) {
     sigprocmask(SIG_SETMASK, &none, NULL);
 }
 
+/* Returns the attached descriptor, or -1. */
+static int receive_first(struct control_message *m, enum control_kind kind) {
+    struct pollfd p = {.fd = CONTROL_FD, .events = POLLIN};
+    int attached = -1;
+    if (poll(&p, 1, CHILD_HELLO_WAIT_MS) != 1 || control_receive(CONTROL_FD, m, &attached) != CONTROL_DONE ||
+        m->kind != kind)
+        refuse("no configuration from the supervisor in time");
+    if (attached < 0)
+        return -1;
+    /* it may have the number of an inherited descriptor that is missing */
+    int moved = fcntl(attached, F_DUPFD_CLOEXEC, CONTROL_FDS_END);
+    close(attached);
+    return moved;
+}
+
 static void receive_hello(struct child *c, const char *role, unsigned index) {
     for (int fd = CONTROL_FD; fd < CONTROL_FDS_END; fd++)
         if (fcntl(fd, F_SETFD, FD_CLOEXEC) < 0 && fd != CONTROL_FD_LOCK && fd != CONTROL_FD_KEYS)
             refuse("only the supervisor starts roles; run 'mailroomd --config FILE' instead");
     struct control_message m;
-    struct pollfd p = {.fd = CONTROL_FD, .events = POLLIN};
-    int attached = -1;
-    if (poll(&p, 1, CHILD_HELLO_WAIT_MS) != 1 || control_receive(CONTROL_FD, &m, &attached) != CONTROL_DONE ||
-        m.kind != CONTROL_HELLO)
-        refuse("no configuration from the supervisor in time");
+    receive_first(&m, CONTROL_HELLO);
     c->hello = m.hello;
-    /* it may have the number of an inherited descriptor that is missing */
-    c->listener = attached < 0 ? -1 : fcntl(attached, F_DUPFD_CLOEXEC, CONTROL_FDS_END);
-    if (attached >= 0)
-        close(attached);
+    for (unsigned port = 0; port < AMQP_PORTS; port++)
+        c->listeners[port] = strcmp(role, "amqp") == 0 ? receive_first(&m, CONTROL_LISTENER) : -1;
     if (strcmp(c->hello.role, role) != 0 || c->hello.index != index)
         refuse("the supervisor started this process for another role");
     /* Set the signal before the check, so that the supervisor's end is noticed in any case. */
@@ -135,6 +144,8 @@ static void open_config(struct child *c) {
     free(text);
     c->config.shards = c->hello.shards;
     c->config.gateways = c->hello.gateways ? c->hello.gateways : 1;
+    if (c->hello.lacks_amqp)
+        c->config.listen_amqp = (struct config_address){0};
     ports_look_up(&c->config);
 }
 
@@ -380,15 +391,15 @@ enum err child_order(struct child *child, enum child_order_kind kind, unsigned f
 }
 
 /* If the channel is full, the successor opens the port itself. */
-void child_share_listener(struct child *child, int fd) {
-    struct control_message m = {.address = child->config.listen_amqp};
+void child_share_listener(struct child *child, unsigned port, int fd) {
+    struct control_message m = {.address = *config_amqp_port(&child->config, port)};
     control_send(CONTROL_FD, &m, CONTROL_LISTENER, sizeof m.address, fd);
 }
 
 /* ---- accessors ---- */
 
-int child_listener(const struct child *child) {
-    return child->listener;
+int child_listener(const struct child *child, unsigned port) {
+    return child->listeners[port];
 }
 
 unsigned child_seat(const struct child *child) {

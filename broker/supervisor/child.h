@@ -86,6 +86,8 @@ struct child_terms {
     int64_t watchdog, grace; /* failure.watchdog, upgrade_grace */
     uint32_t old;            /* 1: this process has a successor */
     uint32_t old_level;      /* the lowest release level of the node's old processes; 0: there is none */
+    uint32_t lacks_plain;    /* 1: the node has no plain AMQP port */
+    uint32_t reserved;
 };
 
 /* An operator's request for the whole node. The board shows the progress. */
@@ -167,10 +169,10 @@ void child_forgive(struct child *child, uint64_t partition);
 enum err child_order(struct child *child, enum child_order_kind kind, unsigned flags, const char *binary,
                      uint64_t number, uint64_t token);
 
-/* amqp: the listening socket of a predecessor, which the caller owns then; -1: it has to open one. */
-int child_listener(const struct child *child);
+/* amqp: a predecessor's socket for an enum amqp_port, which the caller owns then; -1: it has to open one. */
+int child_listener(const struct child *child, unsigned port);
 /* The supervisor keeps a copy of this socket for the successors, so no waiting connection is reset. */
-void child_share_listener(struct child *child, int fd);
+void child_share_listener(struct child *child, unsigned port, int fd);
 /* amqp: a small number that no other running amqp process of the node has. */
 unsigned child_seat(const struct child *child);
 

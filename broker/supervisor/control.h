@@ -2,10 +2,11 @@
 /*
  * The control channel: a SOCK_SEQPACKET pair per child, with one struct per packet.
  *
- * supervisor -> child: HELLO (first, once; for amqp with the listening socket), STOP, PEER_UP (with a
- * descriptor of the peer's counters), PEER_DOWN, ORDERED, KEYS (with a descriptor of new keys), TERMS
+ * supervisor -> child: HELLO (first, once), for amqp then one LISTENER for each enum amqp_port (with its
+ * socket, if there is one), STOP, PEER_UP (with a descriptor of the peer's counters), PEER_DOWN, ORDERED,
+ * KEYS (with a descriptor of new keys), TERMS
  * child -> supervisor: READY, FORGIVE, ORDER (an operator's request; ORDERED is the reply),
- * RELEASED (after STOP), EVENT, LISTENER (with that socket)
+ * RELEASED (after STOP), EVENT, LISTENER (with a socket and its address)
  *
  * During an upgrade, two releases use the channel. A reader uses the first `size` bytes of a known
  * kind, sets missing fields to zero, and ignores unknown kinds. Add new fields at the end of their
@@ -63,7 +64,7 @@ struct control_hello {
     uint32_t gateways;
     char role[CHILD_ROLE_BYTES];
     uint32_t index;
-    uint32_t reserved2;
+    uint32_t lacks_amqp; /* 1: the node runs without listen.amqp, although that has a default */
     char path[CHILD_PATH_BYTES + 4];
     char file[CONTROL_FILE_BYTES]; /* name of the configuration file, for error texts */
     struct control_crash crashes[TREE_CRASHES_MAX];

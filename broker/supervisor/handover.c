@@ -52,7 +52,8 @@ enum err handover_read(int fd, struct handover *out, struct err_detail *detail) 
     if (!read_part(fd, h, sizeof *h, head_size, 0))
         return err_set(detail, ERR_INVALID, "the running supervisor's state is incomplete");
     h->operation.text[HANDOVER_TEXT_BYTES - 1] = h->refusal[HANDOVER_TEXT_BYTES - 1] = 0;
-    h->address[sizeof h->address - 1] = 0;
+    for (struct handover_listener *l = h->listeners; l < h->listeners + AMQP_PORTS; l++)
+        l->address[sizeof l->address - 1] = 0;
     for (unsigned i = 0; i < h->children_count; i++) {
         struct handover_child *c = &out->children[i];
         if (!read_part(fd, c, sizeof *c, child_size, (off_t)(head_size + i * child_size)))

@@ -45,6 +45,12 @@ struct handover_operation {
     char text[HANDOVER_TEXT_BYTES]; /* the current step, or why it failed */
 };
 
+/* The socket of an AMQP port. */
+struct handover_listener {
+    int32_t fd; /* 0: none */
+    char address[CONFIG_HOST_BYTES_MAX + 9];
+};
+
 struct handover_head {
     uint32_t magic;
     uint32_t version;
@@ -58,14 +64,14 @@ struct handover_head {
     uint32_t reserved;
     char refusal[HANDOVER_TEXT_BYTES]; /* written by --check-handover */
     struct handover_operation operation;
-    /* 1: the writer can keep old processes and the listener. In the state for --check-handover, the next
+    /* 1: the writer can keep old processes and listeners. In the state for --check-handover, the next
      * binary says this about itself. */
     uint32_t keeps_old;
     uint32_t kept;       /* the roles that the operation does not replace: enum config_effect */
     uint32_t closes;     /* 1: it closes all AMQP connections */
-    int32_t listener;    /* the AMQP port's socket; 0: none */
+    uint32_t lacks_amqp; /* 1: the node runs without listen.amqp */
     uint64_t keys_stamp; /* of the keys that the children have */
-    char address[CONFIG_HOST_BYTES_MAX + 9]; /* of that socket */
+    struct handover_listener listeners[AMQP_PORTS];
 };
 
 struct handover {

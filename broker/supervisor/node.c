@@ -379,7 +379,8 @@ unsigned node_gateways(const struct config *config) {
 }
 
 unsigned node_amqp_processes(const struct config *config) {
-    return config->listen_amqp.text[0] ? fronts_wanted(config, config->amqp_processes) : 0;
+    bool has_port = config->listen_amqp.text[0] || config->listen_amqp_plain.text[0];
+    return has_port ? fronts_wanted(config, config->amqp_processes) : 0;
 }
 
 unsigned node_children(const struct config *config, struct child_spec *out) {

@@ -5,8 +5,8 @@
  * An amqp process that is replaced moves to a vacant place of the tree, where it is watched and gets keys
  * like any child. It accepts no more connections, and ends by itself after its last one.
  *
- * The first amqp process opens the port. The supervisor keeps that socket and passes it to each further one.
- * So all accept from one queue, and the connections in it outlast an upgrade or a crash.
+ * The first amqp process opens the ports. The supervisor keeps their sockets and passes them to each further
+ * one. So all accept from the same queues, and the connections in these outlast an upgrade or a crash.
  */
 #include <fcntl.h>
 #include <string.h>
@@ -19,27 +19,40 @@ static bool has_role(const struct supervisor *s, unsigned i, const char *role) {
     return strcmp(s->o->children[i].role, role) == 0;
 }
 
-/* ---- the port ---- */
+/* ---- the ports ---- */
 
 void old_open(struct supervisor *s, const struct handover *h) {
-    if (!h || !h->head.listener)
-        return;
-    s->listener = h->head.listener;
-    if (strcmp(h->head.address, s->o->config->listen_amqp.text) != 0)
-        old_close_listener(s);
+    for (unsigned port = 0; h && port < AMQP_PORTS; port++) {
+        const struct handover_listener *l = &h->head.listeners[port];
+        if (l->fd) {
+            old_keep_listener(s, l->address, l->fd);
+            close(l->fd);
+        }
+    }
 }
 
-/* The process may still have the previous configuration. */
-void old_keep_listener(struct supervisor *s, const struct config_address *address, int fd) {
-    if (s->listener < 0 && fd >= 0 &&
-        strncmp(address->text, s->o->config->listen_amqp.text, sizeof address->text) == 0)
-        s->listener = fcntl(fd, F_DUPFD_CLOEXEC, CONTROL_FD);
+/* The socket may come from the previous configuration, in which its address belonged to the other port. */
+void old_keep_listener(struct supervisor *s, const char *address, int fd) {
+    for (unsigned port = 0; port < AMQP_PORTS && fd >= 0; port++) {
+        const struct config_address *own = config_amqp_port(s->o->config, port);
+        if (own && s->listeners[port] < 0 && strncmp(address, own->text, sizeof own->text) == 0)
+            s->listeners[port] = fcntl(fd, F_DUPFD_CLOEXEC, CONTROL_FD);
+    }
 }
 
-void old_close_listener(struct supervisor *s) {
-    if (s->listener >= 0)
-        close(s->listener);
-    s->listener = -1;
+void old_close_listeners(struct supervisor *s) {
+    for (unsigned port = 0; port < AMQP_PORTS; port++) {
+        if (s->listeners[port] >= 0)
+            close(s->listeners[port]);
+        s->listeners[port] = -1;
+    }
+}
+
+static bool has_listeners(const struct supervisor *s) {
+    for (unsigned port = 0; port < AMQP_PORTS; port++)
+        if (config_amqp_port(s->o->config, port) && s->listeners[port] < 0)
+            return false;
+    return true;
 }
 
 /* ---- the number of front processes ---- */
@@ -63,7 +76,7 @@ static bool is_wanted(const struct supervisor *s, unsigned i) {
         return false;
     if (has_role(s, i, "gateway"))
         return index < s->o->gateways && gateways_share(s);
-    return index < s->o->amqp_processes && (index == 0 || s->listener >= 0);
+    return index < s->o->amqp_processes && (index == 0 || has_listeners(s));
 }
 
 void old_turn(struct supervisor *s) {
@@ -106,7 +119,8 @@ struct child_terms old_terms(const struct supervisor *s, unsigned i) {
     struct child_terms terms = {.message_bytes = c->message_bytes_max,
                                 .watchdog = c->watchdog,
                                 .grace = c->upgrade_grace,
-                                .old = has_role(s, i, CHILD_ROLE_OLD)};
+                                .old = has_role(s, i, CHILD_ROLE_OLD),
+                                .lacks_plain = !config_amqp_port(c, AMQP_PORT_PLAIN)};
     unsigned sharers = 0;
     for (unsigned k = s->o->children_count; k-- > 0 && s->o->children[k].spare;) {
         const struct process_block *b = block_of(s, k);

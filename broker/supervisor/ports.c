@@ -110,17 +110,26 @@ static enum err wait_port(const struct config_address *address, unsigned port, c
                    setting, error == EADDRINUSE ? "in use" : strerror(error), holder);
 }
 
+/* A port that the configuration lacks is skipped. */
+static enum err wait_address(const struct config_address *address, const char *setting, int *left_ms,
+                             struct err_detail *detail) {
+    return address->text[0] ? wait_port(address, address->port, setting, left_ms, detail) : ERR_OK;
+}
+
 static enum err wait_child(const struct config *config, const char *role, unsigned index, int *left_ms,
                            struct err_detail *detail) {
     const struct config_address *cluster = &config->listen_cluster;
     char setting[64];
     if (strcmp(role, "gateway") == 0)
-        return wait_port(&config->listen_client, config->listen_client.port, "listen.client", left_ms,
-                         detail);
-    if (strcmp(role, "admin") == 0)
-        return wait_port(&config->listen_admin, config->listen_admin.port, "listen.admin", left_ms, detail);
-    if (strcmp(role, "amqp") == 0)
-        return wait_port(&config->listen_amqp, config->listen_amqp.port, "listen.amqp", left_ms, detail);
+        return wait_address(&config->listen_client, "listen.client", left_ms, detail);
+    if (strcmp(role, "admin") == 0) {
+        enum err e = wait_address(&config->listen_admin, "listen.admin", left_ms, detail);
+        return e ? e : wait_address(&config->listen_admin_plain, "listen.admin_plain", left_ms, detail);
+    }
+    if (strcmp(role, "amqp") == 0) {
+        enum err e = wait_address(&config->listen_amqp, "listen.amqp", left_ms, detail);
+        return e ? e : wait_address(&config->listen_amqp_plain, "listen.amqp_plain", left_ms, detail);
+    }
     if (strcmp(role, "controller") == 0)
         return wait_port(cluster, cluster->port, "listen.cluster", left_ms, detail);
     snprintf(setting, sizeof setting, "shard %u, after the port of listen.cluster", index);
@@ -150,8 +159,11 @@ static void look_up(struct config_address *address) {
 }
 
 #define LISTENERS(config)                                                                                    \
-    { &(config)->listen_client, &(config)->listen_cluster, &(config)->listen_admin, &(config)->listen_amqp }
-enum { LISTENERS_COUNT = 4 };
+    {                                                                                                        \
+        &(config)->listen_client, &(config)->listen_cluster, &(config)->listen_admin,                        \
+            &(config)->listen_amqp, &(config)->listen_amqp_plain, &(config)->listen_admin_plain              \
+    }
+enum { LISTENERS_COUNT = 6 };
 
 /* Each name once, because a lookup can take many seconds. */
 void ports_look_up(struct config *config) {
@@ -170,7 +182,7 @@ void ports_look_up(struct config *config) {
 }
 
 static void log_names(const struct config *config, const struct config *numeric) {
-    static const char *const keys[] = {"client", "cluster", "admin", "amqp"};
+    static const char *const keys[] = {"client", "cluster", "admin", "amqp", "amqp_plain", "admin_plain"};
     const struct config_address *named[] = LISTENERS(config), *bound[] = LISTENERS(numeric);
     for (size_t i = 0; i < LISTENERS_COUNT; i++)
         if (address_is_loopback(bound[i]->host) && !address_is_loopback(named[i]->host))

@@ -148,7 +148,7 @@ static void read_messages(struct supervisor *s, unsigned i, bool exited) {
             return;
         }
         if (m.kind == CONTROL_LISTENER && strcmp(spec_of(s, i)->role, "amqp") == 0)
-            old_keep_listener(s, &m.address, attached);
+            old_keep_listener(s, m.address.text, attached);
         if (attached >= 0)
             close(attached);
         if (m.kind == CONTROL_READY)
@@ -187,7 +187,10 @@ static void send_hello(struct supervisor *s, unsigned i, uint32_t instance) {
     process_block_of(s->processes[i].segment)->gateways = s->o->gateways;
     if (child_is_amqp(h->role))
         process_block_of(s->processes[i].segment)->seat = old_free_seat(s);
-    send_to(&s->processes[i], &m, CONTROL_HELLO, sizeof m.hello, child_is_amqp(h->role) ? s->listener : -1);
+    h->lacks_amqp = !config_amqp_port(s->o->config, AMQP_PORT_MAIN);
+    send_to(&s->processes[i], &m, CONTROL_HELLO, sizeof m.hello, -1);
+    for (unsigned port = 0; port < AMQP_PORTS && strcmp(h->role, "amqp") == 0; port++)
+        send_to(&s->processes[i], &m, CONTROL_LISTENER, 0, s->listeners[port]);
 }
 
 static void start(struct supervisor *s, unsigned i, uint32_t instance) {
@@ -379,7 +382,7 @@ static void do_effects(struct supervisor *s) {
     if (any)
         report_processes(s);
     if (s->tree.phase != TREE_RUNNING)
-        old_close_listener(s);
+        old_close_listeners(s);
     sync_peers(s);
 }
 
@@ -573,7 +576,7 @@ static bool supervisor_open(struct supervisor *s, const struct supervisor_option
                              .board_fd = -1,
                              .config_fd = -1,
                              .binary = -1,
-                             .listener = -1,
+                             .listeners = {-1, -1},
                              .local = -1,
                              .signals = -1};
     for (unsigned i = 0; i < TREE_CHILDREN_MAX; i++)
@@ -621,7 +624,7 @@ static void supervisor_close(struct supervisor *s) {
     for (size_t i = 0; i < sizeof descriptors / sizeof descriptors[0]; i++)
         if (descriptors[i] >= 0)
             close(descriptors[i]);
-    old_close_listener(s);
+    old_close_listeners(s);
     local_close(s);
     report_close(s);
     if (s->board)

@@ -83,7 +83,7 @@ struct supervisor {
     int config_fd;
     int binary;
     int signals;
-    int listener; /* the AMQP port's socket; -1: none */
+    int listeners[AMQP_PORTS]; /* the sockets of the AMQP ports; -1: none */
     int local;    /* local.c; -1: none */
     usec_t tick;
     bool ready;   /* all children were ready at some time */
@@ -113,8 +113,8 @@ void adopt_children(struct supervisor *s, struct tree_adopted *out); /* one for 
 
 void old_open(struct supervisor *s, const struct handover *h); /* h: NULL at a first start */
 /* The socket that an amqp process has opened; the caller keeps fd. */
-void old_keep_listener(struct supervisor *s, const struct config_address *address, int fd);
-void old_close_listener(struct supervisor *s);
+void old_keep_listener(struct supervisor *s, const char *address, int fd); /* copies fd */
+void old_close_listeners(struct supervisor *s);
 unsigned old_free_seat(const struct supervisor *s);
 struct child_terms old_terms(const struct supervisor *s, unsigned i);
 void old_turn(struct supervisor *s);

@@ -92,10 +92,12 @@ static struct handover state_of(const struct supervisor *s, int config) {
                                   .operation = s->upgrade.op,
                                   .closes = s->upgrade.closes,
                                   .keys_stamp = s->o->keys ? s->o->keys->stamp : 0}};
-    if (s->upgrade.keeps_old && s->listener >= 0) {
-        h.head.listener = s->listener;
-        memcpy(h.head.address, s->o->config->listen_amqp.text, sizeof h.head.address);
-    }
+    h.head.lacks_amqp = !config_amqp_port(s->o->config, AMQP_PORT_MAIN);
+    for (unsigned port = 0; port < AMQP_PORTS; port++)
+        if (s->upgrade.keeps_old && s->listeners[port] >= 0) {
+            h.head.listeners[port].fd = s->listeners[port];
+            strcpy(h.head.listeners[port].address, config_amqp_port(s->o->config, port)->text);
+        }
     for (unsigned i = 0; i < s->o->children_count; i++) {
         const struct process *p = &s->processes[i];
         const struct tree_child *c = &s->tree.children[i];
@@ -123,13 +125,15 @@ static void inherit(const struct handover *h, int state, bool inherited) {
                         h->head.config,
                         h->head.board,
                         h->head.lock,
-                        h->head.listener ? h->head.listener : -1,
                         h->head.operation.old_binary,
                         h->head.operation.old_config};
     int flags = inherited ? 0 : FD_CLOEXEC;
     for (size_t i = 0; i < sizeof head / sizeof head[0]; i++)
         if (head[i] >= 0)
             fcntl(head[i], F_SETFD, flags);
+    for (unsigned port = 0; port < AMQP_PORTS; port++)
+        if (h->head.listeners[port].fd)
+            fcntl(h->head.listeners[port].fd, F_SETFD, flags);
     for (unsigned i = 0; i < h->head.children_count; i++) {
         if (h->children[i].control >= 0)
             fcntl(h->children[i].control, F_SETFD, flags);

@@ -72,6 +72,9 @@ static int status_text(const mr_cluster_info *c) {
         if (c->nodes[i]->insecure)
             printf("%s is insecure: programs on other hosts can connect without encryption or login\n",
                    c->nodes[i]->name);
+        else if (c->nodes[i]->plain_ports)
+            printf("%s has plain ports: they demand logins, but passwords and messages are not encrypted\n",
+                   c->nodes[i]->name);
     for (size_t i = 0; i < c->nodes_count; i++) {
         int64_t left = c->nodes[i]->certificate_s;
         char text[32];

@@ -1046,6 +1046,7 @@ typedef struct mr_node_info {
     int64_t clock_offset_us;                   /* how far its clock is ahead of the node that answers */
     int may_go;          /* 1: it may stop now, because the voters and all partitions keep a majority */
     const char *why_not; /* for people; "": it may go */
+    int plain_ports;     /* 1: it has AMQP or HTTP ports that take logins without TLS */
 } mr_node_info;
 
 typedef struct mr_waiting_info {

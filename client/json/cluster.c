@@ -27,6 +27,7 @@ static json_t *node_json(const mr_node_info *n) {
     json_object_set_new(node, "clock_offset_us", json_integer((json_int_t)n->clock_offset_us));
     json_object_set_new(node, "may_go", json_boolean(n->may_go));
     json_object_set_new(node, "why_not", json_name(n->why_not));
+    json_object_set_new(node, "plain_ports", json_boolean(n->plain_ports));
     return node;
 }
 

@@ -261,6 +261,7 @@ static void node_read(struct info *info, const Mr__NodeStatus *in, mr_node_info 
                         .processes_count = in->n_processes,
                         .certificate_s = (int64_t)in->certificate_s,
                         .insecure = in->insecure,
+                        .plain_ports = in->plain_ports,
                         .zone = in->zone,
                         .load = in->load,
                         .disk_free_bytes = in->disk_free_bytes,

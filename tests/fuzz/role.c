@@ -165,11 +165,11 @@ const void *child_counters_of(const struct child *c, const char *role, unsigned 
     return NULL;
 }
 
-int child_listener(const struct child *c) {
+int child_listener(const struct child *c, unsigned port) {
     return -1;
 }
 
-void child_share_listener(struct child *c, int fd) {
+void child_share_listener(struct child *c, unsigned port, int fd) {
 }
 
 unsigned child_seat(const struct child *c) {

@@ -88,10 +88,11 @@ void handshake_start(struct channels *a) {
         entry("cluster_name", AMQP_FIELD_KIND_UTF8, a->connection->server->config->cluster),
         {.key = bytes_text("capabilities"),
          .value = {.kind = AMQP_FIELD_KIND_TABLE, .value.table = {sizeof can / sizeof *can, can}}}};
+    const char *mechanisms = a->connection->plain ? "PLAIN AMQPLAIN" : "PLAIN AMQPLAIN ANONYMOUS";
     amqp_connection_start_t m = {.version_major = 0,
                                  .version_minor = 9,
                                  .server_properties = {sizeof properties / sizeof *properties, properties},
-                                 .mechanisms = bytes_text("PLAIN AMQPLAIN ANONYMOUS"),
+                                 .mechanisms = bytes_text(mechanisms),
                                  .locales = bytes_text("en_US")};
     framing_method(&a->out, 0, AMQP_CONNECTION_START_METHOD, &m);
 }

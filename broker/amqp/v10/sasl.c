@@ -12,8 +12,8 @@ static void ignore(pn_transport_t *t) {
 
 /* Without logins, names and passwords are accepted and ignored, because many clients always send some. */
 static const char *list_mechanisms(pn_transport_t *t) {
-    (void)t;
-    return "PLAIN ANONYMOUS";
+    const struct engine *e = pnx_sasl_get_context(t);
+    return e->connection->plain ? "PLAIN" : "PLAIN ANONYMOUS";
 }
 
 static bool init_server(pn_transport_t *t) {

@@ -220,6 +220,7 @@ static Mr__NodeStatus *node_status(struct controller *c, const struct metadata_n
                              .state = (char *)state_of_node(c, n), .address = (char *)n->info.client_address,
                              .certificate_s = heartbeat ? heartbeat->certificate_s : 0,
                              .insecure = heartbeat && heartbeat->insecure, .zone = (char *)n->info.zone);
+    m->plain_ports = heartbeat && heartbeat->plain_ports;
     /* the last heartbeat of a dead node is outdated */
     if (!heartbeat || (!is_own && detector_node(c->detector, n->id) == DETECTOR_DEAD))
         return m;

@@ -233,6 +233,10 @@ static const struct {
      "m:5: 0.0.0.0:7400 is not a loopback address, so it needs 'tls' in mode require"},
     {LEAST "tls: {folder: /k, mode: prefer}\nlisten: {client: 10.0.0.1:7400}\n",
      "m:5: 10.0.0.1:7400 is not a loopback address"},
+    {LEAST "insecure: true\nlisten: {amqp_plain: 0.0.0.0:5672}\n", "m:5: 'amqp_plain' demands logins, so it needs 'tls'"},
+    {LEAST "tls: {folder: /k, mode: prefer}\nlisten: {admin_plain: 127.0.0.1:80}\n", "m:5: 'admin_plain' demands logins"},
+    {LEAST "tls: {folder: /k}\nlisten: {admin_plain: 0.0.0.0:7480}\n", "m:5: admin and admin_plain port are both 7480"},
+    {LEAST "advertise: {admin: ['a:1', 'mq*']}\n", "m:4: admin: 'mq*' is not valid, expected a host name"},
     {LEAST "insecure: true\nlisten:\n  cluster: 0.0.0.0:7410\n",
      "m:6: 0.0.0.0:7410 is a wildcard address, to which nobody can connect from outside; add 'advertise: { "
      "cluster: HOST:7410 }' with this node's own address"},
