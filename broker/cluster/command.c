@@ -19,8 +19,14 @@ const char *command_name(enum command_type type) {
     return "unknown";
 }
 
+/* Earlier releases cannot read that part of the command. */
+static bool has_declaration(const struct command *c) {
+    return c->type == COMMAND_MAILBOX_CREATE &&
+           (c->mailbox_create.arguments[0] || c->mailbox_create.policies_version);
+}
+
 uint32_t command_level(const struct command *c) {
-    if (c->id)
+    if (c->id || c->type >= COMMAND_POLICY || has_declaration(c))
         return LEVEL_SAFETY;
     if (c->type >= COMMAND_SUBSCRIPTION_PAUSE)
         return LEVEL_JOBS;
@@ -123,6 +129,16 @@ static bool count_decode(struct decoder *d, size_t each_min, uint32_t max, uint3
     return true;
 }
 
+static void choice_encode(const struct policy_choice *choice, struct encoder *e) {
+    for (int i = 0; i < POLICY_LAYERS; i++)
+        encode_varint(e, choice->numbers[i]);
+}
+
+static void choice_decode(struct decoder *d, struct policy_choice *out) {
+    for (int i = 0; i < POLICY_LAYERS; i++)
+        out->numbers[i] = (uint32_t)decode_varint(d);
+}
+
 /* ---- encode and decode, by command ---- */
 
 static void encode_form(const struct command *c, struct encoder *e) {
@@ -178,6 +194,11 @@ static void encode_mailbox_create(const struct command *c, struct encoder *e) {
         set_encode(&c->mailbox_create.placing[i].set, e);
         encode_u64(e, c->mailbox_create.placing[i].leader);
     }
+    if (!has_declaration(c))
+        return;
+    encode_string(e, c->mailbox_create.arguments);
+    encode_varint(e, c->mailbox_create.policies_version);
+    choice_encode(&c->mailbox_create.choice, e);
 }
 
 static bool decode_mailbox_create(struct decoder *d, struct command *c) {
@@ -191,6 +212,11 @@ static bool decode_mailbox_create(struct decoder *d, struct command *c) {
             return false;
         c->mailbox_create.placing[i].leader = decode_u64(d);
     }
+    if (!decoder_left(d))
+        return true;
+    decode_string(d, c->mailbox_create.arguments, sizeof c->mailbox_create.arguments);
+    c->mailbox_create.policies_version = decode_varint(d);
+    choice_decode(d, &c->mailbox_create.choice);
     return true;
 }
 
@@ -204,6 +230,41 @@ static bool decode_mailbox_update(struct decoder *d, struct command *c) {
     decode_string(d, c->mailbox_update.name, sizeof c->mailbox_update.name);
     c->mailbox_update.fields = (uint32_t)decode_varint(d);
     return settings_decode(d, &c->mailbox_update.settings);
+}
+
+static void encode_policy(const struct command *c, struct encoder *e) {
+    encode_u8(e, c->policy.removed);
+    policy_encode(&c->policy.item, e);
+}
+
+static bool decode_policy(struct decoder *d, struct command *c) {
+    c->policy.removed = decode_u8(d) != 0;
+    return policy_decode(d, &c->policy.item);
+}
+
+static void encode_matched(const struct command *c, struct encoder *e) {
+    encode_varint(e, c->matched.version);
+    encode_varint(e, c->matched.first);
+    encode_varint(e, c->matched.next);
+    encode_varint(e, c->matched.count);
+    for (uint32_t i = 0; i < c->matched.count; i++) {
+        encode_varint(e, c->matched.items[i].mailbox);
+        choice_encode(&c->matched.items[i].choice, e);
+    }
+}
+
+static bool decode_matched(struct decoder *d, struct command *c) {
+    c->matched.version = decode_varint(d);
+    c->matched.first = decode_varint(d);
+    c->matched.next = decode_varint(d);
+    if (!count_decode(d, 1 + POLICY_LAYERS, COMMAND_MATCHES_MAX, &c->matched.count))
+        return false;
+    c->matched.items = xcalloc(c->matched.count + 1, sizeof *c->matched.items);
+    for (uint32_t i = 0; i < c->matched.count; i++) {
+        c->matched.items[i].mailbox = decode_varint(d);
+        choice_decode(d, &c->matched.items[i].choice);
+    }
+    return true;
 }
 
 static void encode_mailbox_name(const struct command *c, struct encoder *e) {
@@ -359,6 +420,9 @@ static const struct {
     [COMMAND_NODE_STATE] = {encode_node_state, decode_node_state},
     [COMMAND_MAILBOX_CREATE] = {encode_mailbox_create, decode_mailbox_create},
     [COMMAND_MAILBOX_UPDATE] = {encode_mailbox_update, decode_mailbox_update},
+    [COMMAND_MAILBOX_IGNORED] = {encode_mailbox_update, decode_mailbox_update},
+    [COMMAND_POLICY] = {encode_policy, decode_policy},
+    [COMMAND_POLICIES_MATCHED] = {encode_matched, decode_matched},
     [COMMAND_MAILBOX_DELETE] = {encode_mailbox_name, decode_mailbox_name},
     [COMMAND_SUBSCRIPTION_CREATE] = {encode_subscription, decode_subscription},
     [COMMAND_SUBSCRIPTION_DELETE] = {encode_subscription, decode_subscription},
@@ -406,6 +470,9 @@ void command_free(struct command *c) {
         break;
     case COMMAND_MAILBOX_CREATE:
         free(c->mailbox_create.placing);
+        break;
+    case COMMAND_POLICIES_MATCHED:
+        free(c->matched.items);
         break;
     case COMMAND_RECORDS:
         free(c->records.changes);

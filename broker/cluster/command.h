@@ -18,6 +18,7 @@
 #include "base/codec.h"
 #include "base/exchanges.h"
 #include "base/level.h"
+#include "base/policies.h"
 #include "base/settings.h"
 #include "base/users.h"
 #include "replica/replica.h"
@@ -43,7 +44,10 @@
     X(SUBSCRIPTION_PAUSE, 18)                                                                                \
     X(MAILBOX_USED, 19) /* it has had a consumer */                                                          \
     X(MAILBOX_END, 20)  /* delete by id */                                                                   \
-    X(BALANCING, 21)    /* pause or resume */
+    X(BALANCING, 21)    /* pause or resume */ \
+    X(POLICY, 22) /* set or deleted */ \
+    X(POLICIES_MATCHED, 23) /* the policies of some mailboxes */ \
+    X(MAILBOX_IGNORED, 24) /* a declaration had no effect */
 
 enum command_type {
 #define X(name, number) COMMAND_##name = (number),
@@ -58,6 +62,7 @@ enum {
     NODE_ADDRESS_BYTES_MAX = 264,
     NODE_SHARDS_MAX = 64,
     CLUSTER_NODES_MAX = 128,
+    COMMAND_MATCHES_MAX = 256,
     COMMAND_RECORDS_MAX = 1024 /* record changes per command */
 };
 
@@ -97,6 +102,16 @@ struct drop_done {
     member_t member;
 };
 
+/* The policies of a mailbox: positions in one version of their table, from 1; 0: none. */
+struct policy_choice {
+    uint32_t numbers[POLICY_LAYERS];
+};
+
+struct policy_match {
+    uint64_t mailbox;
+    struct policy_choice choice;
+};
+
 struct command {
     enum command_type type;
     uint64_t id; /* of a client's request, which is applied only once; 0: none */
@@ -119,12 +134,24 @@ struct command {
             uint32_t count; /* 0 in a request: the leading controller fills in the placement */
             struct placing *placing;
             uint32_t near; /* for control_prepare, not encoded: id of the node that got the request */
+            char arguments[DECLARATION_ARGUMENTS_BYTES_MAX + 1];
+            uint64_t policies_version; /* the leading controller fills in these two */
+            struct policy_choice choice;
         } mailbox_create;
         struct {
             char name[NAME_BYTES_MAX + 1];
             uint32_t fields; /* enum settings_field */
             struct mailbox_settings settings;
-        } mailbox_update;
+        } mailbox_update; /* MAILBOX_IGNORED too; there, `fields` is 1, or 0 to forget the declaration */
+        struct {
+            struct policy item;
+            bool removed;
+        } policy;
+        struct {
+            uint64_t version, first, next; /* struct policy_walk before and after it */
+            uint32_t count;
+            struct policy_match *items;
+        } matched;
         struct {
             char name[NAME_BYTES_MAX + 1];
         } mailbox; /* MAILBOX_DELETE, RELEASE */

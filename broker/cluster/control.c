@@ -315,6 +315,7 @@ void control_applied(struct control *c, const struct metadata_changes *changes, 
     if (changes->drops_count)
         c->drops_at = now;
     c->plan_wanted |= changes->nodes_count || changes->partitions_count || changes->balancing;
+    control_walk_policies(c, now, fx);
 }
 
 void control_proposed(struct control *c, uint64_t tag, enum err code, usec_t now,
@@ -606,6 +607,7 @@ void control_pump(struct control *c, usec_t now, struct control_effects *fx) {
         control_review(c, w, now, fx);
     }
     leave_pump(c, now, fx);
+    control_walk_policies(c, now, fx);
     emit_proposals(c, fx);
     control_report_turn(c, now, fx);
 }

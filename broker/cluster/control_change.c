@@ -475,6 +475,9 @@ enum err control_prepare(struct control *c, struct command *request, struct err_
             return err_set(detail, ERR_UNAVAILABLE,
                            "the controller has just started and not yet heard from all nodes");
     }
+    struct mailbox_settings in_force;
+    control_choose_policies(c, request, &in_force);
+    s = &in_force;
     struct placement_view v;
     control_view(c, &v, c->plan_at);
     v.near = placement_stays_near(s) ? request->mailbox_create.near : 0;

@@ -153,6 +153,9 @@ struct control {
     usec_t sweep_at, plan_at, drops_at;
     bool plan_wanted;
 
+    struct policy_walk walk; /* where the slice that was proposed last begins */
+    usec_t walk_again_at;
+
     /* control_report.c */
     struct tally tallies[OP_CHANGE + 1]; /* by kind of operation */
     size_t failovers;                    /* operations */
@@ -219,6 +222,12 @@ void restore_lost_promise(struct control *c, struct watch *w, const struct contr
 /* The record has a new version. */
 void restore_promise_all(struct watch *w, const struct metadata_partition *p, struct control_effects *fx);
 void restore_promise_free(struct watch *w);
+
+/* ---- control_policies.c ---- */
+/* Completes a MAILBOX_CREATE. */
+void control_choose_policies(struct control *c, struct command *create, struct mailbox_settings *in_force);
+/* Proposes the next slice, if there is one and it is not on its way. */
+void control_walk_policies(struct control *c, usec_t now, struct control_effects *fx);
 
 /* ---- control_stall.c ---- */
 void stall_of_disk(struct control *c, member_t member, usec_t now, struct control_effects *fx);

@@ -4,6 +4,7 @@ cluster_sources = files(
   'control_change.c', 'control_leave.c',
   'control_effects.c',
   'control_nodes.c',
+  'control_policies.c',
   'control_restore_promise.c',
   'control_report.c',
   'control_seal.c',
@@ -16,11 +17,12 @@ cluster_sources = files(
   'metadata_codec.c',
   'metadata_requests.c',
   'metadata_rescue.c',
+  'metadata_settings.c',
   'operation.c',
   'placement.c',
   'placement_load.c',
   'usage.c')
 cluster = declare_dependency(
   link_with: static_library('cluster', cluster_sources,
-    include_directories: root, dependencies: [base, batch, replica]),
-  dependencies: [base, batch, replica])
+    include_directories: root, dependencies: [base, batch, expression, replica]),
+  dependencies: [base, batch, expression, replica])

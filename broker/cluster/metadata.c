@@ -17,6 +17,7 @@ struct metadata *metadata_new(void) {
 static void mailbox_slot_free(struct mailbox_slot *s) {
     free(s->mailbox.partitions);
     free(s->mailbox.subscriptions);
+    free(s->mailbox.declaration);
     free(s);
 }
 
@@ -59,6 +60,7 @@ void metadata_clear(struct metadata *m) {
     free(m->drops);
     users_free(&m->users);
     exchanges_free(&m->exchanges);
+    policies_free(&m->policies);
     metadata_requests_clear(m);
     *m = (struct metadata){.level = LEVEL_FIRST, .next_node = 1, .next_mailbox = 1, .next_partition = 1};
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The metadata state machine: nodes, mailboxes, partitions, users, exchanges. Every controller applies the
+ * The metadata state machine: nodes, mailboxes, partitions, users, exchanges, policies. Every controller applies the
  * same commands (cluster/command.h) in the same order and has the same state: after the same index, their
  * checkpoints are equal byte by byte.
  *
@@ -45,7 +45,9 @@ struct metadata_subscription {
 struct metadata_mailbox {
     uint64_t id; /* from 1, never reused */
     char name[NAME_BYTES_MAX + 1];
-    struct mailbox_settings settings; /* replicas: wanted */
+    struct mailbox_settings settings; /* in force; replicas: wanted */
+    uint8_t *declaration; /* base/declaration.h */
+    size_t declaration_size;
     uint32_t partitions_count;
     uint64_t *partitions; /* ids by number */
     uint32_t subscriptions_count;
@@ -61,6 +63,12 @@ struct metadata_partition {
     struct replica_record record;
     uint32_t crashes;      /* attributed, in a row */
     uint64_t crash_number; /* of the latest one */
+};
+
+/* After each change of the policies, all mailboxes get theirs anew, in the order of their ids. */
+struct policy_walk {
+    uint64_t version; /* of the policies; 0: there never was one */
+    uint64_t next;    /* mailboxes from this id on are still to do; 0: none */
 };
 
 /* Data that a member has to delete, because it is no longer a replica or the mailbox was deleted. */
@@ -149,6 +157,11 @@ bool metadata_balancing_paused(const struct metadata *m);
 
 const struct users *metadata_users(const struct metadata *m);
 const struct exchanges *metadata_exchanges(const struct metadata *m);
+const struct policies *metadata_policies(const struct metadata *m);
+struct policy_walk metadata_policy_walk(const struct metadata *m);
+/* What the mailbox of this MAILBOX_CREATE would get. */
+void metadata_settle_new(const struct metadata *m, const struct command *create, struct declaration *d,
+                         struct mailbox_settings *in_force);
 
 size_t metadata_nodes_count(const struct metadata *m);
 const struct metadata_node *metadata_node_at(const struct metadata *m,

@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Applies the commands. Each is checked completely before it changes anything. */
-#include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
 #include "testing/mutation.h"
 #include "base/xalloc.h"
-#include "cluster/metadata_private.h"
+#include "cluster/metadata_apply.h"
 
 /* Added to the last epoch of a deleted partition: higher than any promise of a seal in progress. */
 #define REMOVED_EPOCH_MARGIN ((uint64_t)1 << 32)
@@ -16,25 +14,9 @@
 /* FROM_FIRST of mailbox/mailbox.h, for the subscription "default". */
 enum { SUBSCRIBE_FROM_FIRST = 1 };
 
-struct apply {
-    struct metadata *m;
-    struct metadata_result *result;
-    struct metadata_changes *changes;
-};
-
-static void refuse(struct apply *a, enum err code, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-static void refuse(struct apply *a, enum err code, const char *format, ...) {
-    va_list args;
-    va_start(args, format);
-    a->result->code = code;
-    vsnprintf(a->result->text, sizeof a->result->text, format, args);
-    va_end(args);
-}
-
 /* The id of a new operation. Checkpoints of the first release level cannot store one, so there is none
  * then: all copies of the metadata must be equal. */
-static uint64_t operation_begins(const struct apply *a) {
+uint64_t operation_begins(const struct apply *a) {
     return a->m->level >= LEVEL_REMOVAL ? a->m->index : 0;
 }
 
@@ -177,7 +159,7 @@ static void apply_node_state(struct apply *a, const struct command *c) {
 
 /* Partition records contain the settings, the subscriptions, and the number of partitions of the
  * dead-letter mailbox. So any change of these gives the record a new version. */
-static void touch_mailbox(struct apply *a, const struct metadata_mailbox *b) {
+void touch_mailbox(struct apply *a, const struct metadata_mailbox *b) {
     a->changes->settings = true;
     metadata_changed_mailbox(a->changes, b->id);
     for (uint32_t i = 0; i < b->partitions_count; i++) {
@@ -194,61 +176,6 @@ static void touch_dead_letter_users(struct apply *a, const char *name) {
         if (strcmp(a->m->mailboxes[i]->mailbox.settings.dead_letter, name) == 0)
             touch_mailbox(a, &a->m->mailboxes[i]->mailbox);
     }
-}
-
-static bool dead_letter_valid(struct apply *a, const char *name, const char *target) {
-    for (int depth = 0; target[0] && a->m->level < LEVEL_JOBS; depth++) {
-        if (strcmp(target, name) == 0 || depth > METADATA_DEAD_LETTER_DEPTH_MAX) {
-            refuse(a, ERR_INVALID, "dead-letter mailbox %s would form a cycle with %s", target, name);
-            return false;
-        }
-        const struct metadata_mailbox *next = metadata_mailbox_named(a->m, target);
-        target = next ? next->settings.dead_letter : "";
-    }
-    return true;
-}
-
-/* Check the mailbox against the limits of this rule. `old`: its current settings. */
-static bool within_rule(struct apply *a, const struct user_rule *r, const char *name,
-                        const struct mailbox_settings *s, const struct metadata_mailbox *old) {
-    uint64_t count = 1, bytes = s->max_bytes;
-    for (size_t i = 0; i < a->m->mailboxes_count; i++) {
-        const struct metadata_mailbox *b = &a->m->mailboxes[i]->mailbox;
-        if (b == old || !user_pattern_matches(r->pattern, b->name))
-            continue;
-        count++;
-        bytes += b->settings.max_bytes;
-    }
-    if (r->mailboxes_max && count > r->mailboxes_max && !old)
-        refuse(a, ERR_FULL, "at most %u mailboxes may be named %s", r->mailboxes_max, r->pattern);
-    else if (r->bytes_max && !s->max_bytes)
-        refuse(a, ERR_INVALID, "mailbox %s needs max-bytes: mailboxes named %s may have %llu bytes in total",
-               name, r->pattern, (unsigned long long)r->bytes_max);
-    else if (r->bytes_max && bytes > r->bytes_max)
-        refuse(a, ERR_FULL, "the mailboxes named %s would have more than %llu bytes", r->pattern,
-               (unsigned long long)r->bytes_max);
-    return a->result->code == ERR_OK;
-}
-
-static bool within_limits(struct apply *a, const char *name, const struct mailbox_settings *s,
-                          const struct metadata_mailbox *old) {
-    for (size_t i = 0; i < a->m->users.count; i++)
-        for (uint32_t k = 0; k < a->m->users.items[i].rules_count; k++) {
-            const struct user_rule *r = &a->m->users.items[i].rules[k];
-            if ((r->mailboxes_max || r->bytes_max) && user_pattern_matches(r->pattern, name) &&
-                !within_rule(a, r, name, s, old))
-                return false;
-        }
-    return true;
-}
-
-static bool settings_valid(struct apply *a, const char *name, const struct mailbox_settings *s) {
-    struct err_detail detail;
-    if (!name_valid(name))
-        refuse(a, ERR_INVALID, TEXT_BAD_NAME, "mailbox", name, NAME_BYTES_MAX);
-    else if (settings_check(s, &detail) != ERR_OK)
-        refuse(a, ERR_INVALID, "%s", detail.text);
-    return a->result->code == ERR_OK && dead_letter_valid(a, name, s->dead_letter);
 }
 
 static bool placing_valid(struct apply *a, const struct command *c) {
@@ -268,12 +195,11 @@ static bool mailbox_new(struct apply *a, const struct command *c) {
     const char *name = c->mailbox_create.name;
     const struct mailbox_settings *s = &c->mailbox_create.settings;
     const struct mailbox_slot *slot = metadata_slot_named(a->m, name);
-    const char *differs = slot ? settings_difference(&slot->mailbox.settings, s) : NULL;
-    if (slot && differs)
-        refuse(a, ERR_EXISTS, "mailbox %s already exists with a different %s", name, differs);
-    if (slot)
+    if (slot) {
+        mailbox_compare(a, &slot->mailbox, s);
         a->result->id = slot->mailbox.id;
-    if (slot || !settings_valid(a, name, s))
+    }
+    if (slot || !mailbox_settings_valid(a, name, s))
         return false;
     if (a->m->mailboxes_count >= METADATA_MAILBOXES_MAX ||
         a->m->partitions_count + s->partitions > METADATA_PARTITIONS_MAX) {
@@ -281,7 +207,7 @@ static bool mailbox_new(struct apply *a, const struct command *c) {
                METADATA_MAILBOXES_MAX, METADATA_PARTITIONS_MAX);
         return false;
     }
-    return within_limits(a, name, s, NULL) && placing_valid(a, c);
+    return mailbox_within_limits(a, name, s, NULL) && mailbox_choice_current(a, c) && placing_valid(a, c);
 }
 
 static uint64_t partition_create(struct apply *a, uint64_t mailbox, uint32_t number,
@@ -306,7 +232,7 @@ static void apply_mailbox_create(struct apply *a, const struct command *c) {
     struct metadata_mailbox *b = &slot->mailbox;
     b->id = a->m->next_mailbox++;
     strcpy(b->name, c->mailbox_create.name);
-    b->settings = c->mailbox_create.settings;
+    mailbox_declare(a, b, c);
     b->partitions_count = b->settings.partitions;
     b->partitions = xcalloc(b->partitions_count, sizeof *b->partitions);
     for (uint32_t i = 0; i < b->partitions_count; i++)
@@ -324,32 +250,11 @@ static void apply_mailbox_create(struct apply *a, const struct command *c) {
     touch_dead_letter_users(a, b->name);
 }
 
-static struct mailbox_slot *mailbox_wanted(struct apply *a, const char *name) {
+struct mailbox_slot *mailbox_wanted(struct apply *a, const char *name) {
     struct mailbox_slot *slot = metadata_slot_named(a->m, name);
     if (!slot)
         refuse(a, ERR_NOT_FOUND, TEXT_NO_MAILBOX, name);
     return slot;
-}
-
-static void apply_mailbox_update(struct apply *a, const struct command *c) {
-    struct mailbox_slot *slot = mailbox_wanted(a, c->mailbox_update.name);
-    if (!slot)
-        return;
-    struct metadata_mailbox *b = &slot->mailbox;
-    struct mailbox_settings merged = b->settings;
-    settings_merge(&merged, &c->mailbox_update.settings, c->mailbox_update.fields);
-    if (c->mailbox_update.fields & SETTINGS_REPLICAS)
-        a->result->operation = b->operation;
-    if (!settings_valid(a, b->name, &merged) || settings_equal(&merged, &b->settings))
-        return;
-    if (merged.max_bytes != b->settings.max_bytes && !within_limits(a, b->name, &merged, b))
-        return;
-    metadata_dead_letter_count(a->m, b->settings.dead_letter, -1);
-    metadata_dead_letter_count(a->m, merged.dead_letter, 1);
-    if (merged.replicas != b->settings.replicas)
-        a->result->operation = b->operation = operation_begins(a);
-    b->settings = merged;
-    touch_mailbox(a, b);
 }
 
 static void drop_add(struct apply *a, uint64_t partition, member_t member, uint64_t epoch, bool removed) {
@@ -641,6 +546,9 @@ static void (*const appliers[])(struct apply *a, const struct command *c) = {
     [COMMAND_NODE_STATE] = apply_node_state,
     [COMMAND_MAILBOX_CREATE] = apply_mailbox_create,
     [COMMAND_MAILBOX_UPDATE] = apply_mailbox_update,
+    [COMMAND_MAILBOX_IGNORED] = apply_mailbox_ignored,
+    [COMMAND_POLICY] = apply_policy,
+    [COMMAND_POLICIES_MATCHED] = apply_policies_matched,
     [COMMAND_MAILBOX_DELETE] = apply_mailbox_delete,
     [COMMAND_SUBSCRIPTION_CREATE] = apply_subscription_create,
     [COMMAND_SUBSCRIPTION_DELETE] = apply_subscription_change,

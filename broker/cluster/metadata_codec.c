@@ -9,7 +9,7 @@
  *
  * Format 1 had no `made` of subscriptions, format 2 no `operation` of nodes and mailboxes, format 3 no
  * release level, format 4 no users, format 5 no exchanges, format 6 no `paused` and `used`, format 7 no
- * results of requests.
+ * results of requests, format 8 no policies and declarations.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -43,6 +43,8 @@ static void mailbox_encode(const struct metadata_mailbox *b, uint8_t format, str
         encode_varint(e, b->operation);
     if (format > 6)
         encode_u8(e, b->used);
+    if (format > 8)
+        encode_bytes(e, b->declaration, b->declaration_size);
 }
 
 void metadata_encode(const struct metadata *m, struct encoder *e) {
@@ -90,6 +92,11 @@ void metadata_encode(const struct metadata *m, struct encoder *e) {
         exchanges_encode_at(&m->exchanges, m->level, e);
     if (format > 7)
         metadata_requests_encode(m, e);
+    if (format > 8) {
+        policies_encode(&m->policies, e);
+        encode_varint(e, m->walk.version);
+        encode_varint(e, m->walk.next);
+    }
 }
 
 /* Format 3 has no release level: it was the first one, which has no operations. */
@@ -136,6 +143,14 @@ static bool restore_partitions(struct metadata *m, struct decoder *d) {
     return !d->failed;
 }
 
+static bool restore_declaration(struct decoder *d, struct metadata_mailbox *b) {
+    struct declaration unused;
+    const uint8_t *bytes = decode_bytes(d, &b->declaration_size);
+    if (b->declaration_size)
+        b->declaration = memcpy(xmalloc(b->declaration_size), bytes, b->declaration_size);
+    return declaration_decode(bytes, b->declaration_size, &b->settings, &unused);
+}
+
 static bool restore_mailbox(struct metadata *m, uint8_t format, struct decoder *d,
                             struct metadata_mailbox *b) {
     b->id = decode_varint(d);
@@ -167,7 +182,7 @@ static bool restore_mailbox(struct metadata *m, uint8_t format, struct decoder *
     }
     b->operation = restore_operation(format, d);
     b->used = format > 6 && decode_u8(d);
-    return !d->failed && b->id < m->next_mailbox;
+    return (format < 9 || restore_declaration(d, b)) && !d->failed && b->id < m->next_mailbox;
 }
 
 static bool restore_mailboxes(struct metadata *m, uint8_t format, struct decoder *d) {
@@ -178,6 +193,7 @@ static bool restore_mailboxes(struct metadata *m, uint8_t format, struct decoder
             metadata_slot_named(m, slot->mailbox.name)) {
             free(slot->mailbox.partitions);
             free(slot->mailbox.subscriptions);
+            free(slot->mailbox.declaration);
             free(slot);
             return false;
         }
@@ -199,6 +215,13 @@ static bool restore_drops(struct metadata *m, struct decoder *d) {
     return !d->failed;
 }
 
+static bool restore_policies(struct metadata *m, struct decoder *d) {
+    bool valid = policies_decode(d, &m->policies);
+    m->walk.version = decode_varint(d);
+    m->walk.next = decode_varint(d);
+    return valid && !d->failed;
+}
+
 static bool restore_all(struct metadata *m, struct decoder *d) {
     uint8_t format = decode_u8(d);
     if (format < 1 || format > METADATA_FORMAT)
@@ -213,7 +236,7 @@ static bool restore_all(struct metadata *m, struct decoder *d) {
     return !d->failed && restore_nodes(m, format, d) && restore_partitions(m, d) &&
            restore_mailboxes(m, format, d) && restore_drops(m, d) &&
            (format < 5 || users_decode(d, &m->users)) && (format < 6 || exchanges_decode(d, &m->exchanges)) &&
-           (format < 8 || metadata_requests_restore(m, d));
+           (format < 8 || metadata_requests_restore(m, d)) && (format < 9 || restore_policies(m, d));
 }
 
 bool metadata_restore(struct metadata *m, struct decoder *d, struct metadata_changes *changes) {

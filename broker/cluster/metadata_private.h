@@ -7,7 +7,7 @@
 
 #include "cluster/metadata.h"
 
-enum { METADATA_FORMAT = 8, METADATA_NODES_MAX = 1024 /* including LEFT ones */ };
+enum { METADATA_FORMAT = 9, METADATA_NODES_MAX = 1024 /* including LEFT ones */ };
 
 struct mailbox_slot {
     struct metadata_mailbox mailbox;
@@ -71,6 +71,8 @@ struct metadata {
 
     struct users users;
     struct exchanges exchanges;
+    struct policies policies;
+    struct policy_walk walk;
     struct request_slot *requests; /* by id, oldest first */
 };
 

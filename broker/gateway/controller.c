@@ -86,6 +86,7 @@ static enum err send_mailboxes(const struct session *s, Mr__Response *m) {
         brief->id = box->id;
         brief->name = (char *)(uintptr_t)box->name;
         brief->settings = &settings[used++];
+        brief->declaration = (ProtobufCBinaryData){box->declaration_size, box->declaration};
         rights_show_settings(box, brief->settings);
         if (response_split(s, m, &bytes, mr__mailbox_brief__get_packed_size(brief)))
             list.n_mailboxes = 0;
@@ -193,6 +194,7 @@ static void apply_mailbox(struct gateway *g, const Mr__MapMailbox *in) {
                   (unsigned long long)in->id);
         return;
     }
+    map_declaration_put(box, in->declaration.data, in->declaration.len);
     for (size_t i = 0; i < in->n_subscriptions; i++)
         map_subscription_put(box, in->subscriptions[i]->name);
     for (size_t i = 0; i < in->n_partitions; i++)

@@ -439,7 +439,7 @@ ProtobufCBinaryData rights_owner(const struct map_mailbox *box, uint8_t out[CONS
 /* The settings for clients, without the owner's id. Strings point into the map. */
 void rights_show_settings(const struct map_mailbox *box, Mr__Settings *out);
 /* Completes the settings of a request in place, before rights_refuse. False: it needs a missing mailbox. */
-bool rights_complete(const struct session *s, const Mr__Request *m);
+bool rights_complete(const struct session *s, const Mr__Request *m, struct declaration *room);
 /* The same for a request. */
 bool rights_refuse(struct session *s, const Mr__Request *m, char text[ERR_DETAIL_BYTES]);
 /* Removes what the session may not see from the controller's response, except from a list of mailboxes. */

@@ -151,6 +151,7 @@ static void reply_resolved(const struct session *s, uint64_t request, const stru
         rights_show_settings(box, &settings);
         resolved.id = box->id;
         resolved.settings = &settings;
+        resolved.declaration = (ProtobufCBinaryData){box->declaration_size, box->declaration};
     }
     SEND(s->link, response, .request = request, .what_case = MR__RESPONSE__WHAT_RESOLVED, .resolved = &resolved);
 }
@@ -190,6 +191,7 @@ static bool needs_catch_up(const struct gateway *g, const Mr__Request *m) {
     switch (m->what_case) {
     case MR__REQUEST__WHAT_MAILBOX_LIST:
     case MR__REQUEST__WHAT_SUBSCRIPTION_LIST:
+    case MR__REQUEST__WHAT_POLICY_LIST:
     case MR__REQUEST__WHAT_EXCHANGE_LIST:
     case MR__REQUEST__WHAT_USER_LIST: /* until the cluster has formed, the controller says what it waits for */
         return g->map.level >= LEVEL_OLDEST;
@@ -220,7 +222,8 @@ void on_request(void *ctx, struct link *link, const void *header, struct body *b
         if (session_park(s, PARKED_ROUND, NULL, &code, text))
             return;
     }
-    if (!code && !rights_complete(s, m)) {
+    struct declaration room; /* the request may come to point into it */
+    if (!code && !rights_complete(s, m, &room)) {
         code = map_missing(&s->gateway->map, m->mailbox_update->name, NULL, text);
         if (session_park(s, parked_name(m->mailbox_update->name), NULL, &code, text))
             return;
@@ -341,6 +344,7 @@ static void reply_show(struct gateway *g, struct partition_query *q, const struc
     show.name = (char *)(uintptr_t)box->name;
     show.mailbox_id = box->id;
     show.settings = &settings;
+    show.declaration = (ProtobufCBinaryData){box->declaration_size, box->declaration};
     show.no_observe = s && !s->rights.all && !s->rights.observe;
     show.partitions = xcalloc(q->count, sizeof *show.partitions);
     for (size_t i = 0; i < q->count; i++) {

@@ -316,7 +316,7 @@ static void declare_in_host(const struct session *s, char *name, Mr__Settings *s
         settings->declared_name = queue;
 }
 
-bool rights_complete(const struct session *s, const Mr__Request *m) {
+bool rights_complete(const struct session *s, const Mr__Request *m, struct declaration *room) {
     const uint32_t pair = SETTINGS_DEAD_LETTER_EXCHANGE | SETTINGS_DEAD_LETTER_KEY;
     uint8_t id[CONSUMER_ID_BYTES], hashed[CONSUMER_ID_BYTES];
     Mr__Settings *created = m->what_case == MR__REQUEST__WHAT_MAILBOX_CREATE ? m->mailbox_create->settings : NULL;
@@ -331,10 +331,11 @@ bool rights_complete(const struct session *s, const Mr__Request *m) {
         return true;
     struct map_mailbox *box = map_find(&s->gateway->map, u->name);
     if (box && u->fields & pair) { /* exchange and key are checked together, so they are set together */
+        declaration_decode(box->declaration, box->declaration_size, &box->settings, room);
         if (!(u->fields & SETTINGS_DEAD_LETTER_EXCHANGE))
-            u->settings->dead_letter_exchange = box->settings.dead_letter_exchange;
+            u->settings->dead_letter_exchange = room->own.dead_letter_exchange;
         if (!(u->fields & SETTINGS_DEAD_LETTER_KEY))
-            u->settings->dead_letter_key = box->settings.dead_letter_key;
+            u->settings->dead_letter_key = room->own.dead_letter_key;
         u->fields |= pair;
     }
     return box != NULL;
@@ -364,6 +365,8 @@ static bool request_lacks(const struct session *s, const Mr__Request *m, char te
         return manage_lacks(s, m->mailbox_update->name, text) ||
                diverting_lacks(s, m->mailbox_update->name, NULL, m->mailbox_update->settings,
                                m->mailbox_update->fields, text);
+    case MR__REQUEST__WHAT_MAILBOX_IGNORED:
+        return manage_lacks(s, m->mailbox_ignored->name, text);
     case MR__REQUEST__WHAT_MAILBOX_RESOLVE:
         map_resolve(&s->gateway->map, m->mailbox_resolve->name, &name);
         return !has(s, RIGHT_PUBLISH, name.mailbox, NULL) &&
@@ -402,6 +405,7 @@ static bool request_lacks(const struct session *s, const Mr__Request *m, char te
     case MR__REQUEST__WHAT_OPERATION_SHOW: /* rights_filter */
         return false;
     case MR__REQUEST__WHAT_CLUSTER_STATUS:
+    case MR__REQUEST__WHAT_POLICY_LIST:
     case MR__REQUEST__WHAT_NODE_EVENTS:
     case MR__REQUEST__WHAT_CONNECTION_LIST:
     case MR__REQUEST__WHAT_NODE_DEATHS:

@@ -168,6 +168,7 @@ static bool fill_mailbox(const struct gateway *g, const struct stats_request *r,
     HASH_FIND(hh, r->sums, &box->id, sizeof box->id, sum);
     mr__mailbox_stats__init(out);
     out->name = (char *)(uintptr_t)box->name;
+    out->declared_name = (char *)(uintptr_t)box->settings.declared_name;
     const char *state = sum ? sum->show->state : "ok";
     for (size_t i = 0; i < box->partition_count; i++) {
         const struct map_partition *p = box->partitions[i];

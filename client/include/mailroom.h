@@ -710,6 +710,12 @@ MR_API int mr_mailbox_create(mr_client *client, const char *mailbox, const mr_se
 MR_API int mr_mailbox_create_async(mr_client *client, const char *mailbox, const mr_settings *settings,
                                    int64_t timeout_ms, mr_done done, void *ctx, mr_error *error);
 
+/* mr_mailbox_create, or mr_temporary_open if `owner` is not NULL, for a queue of AMQP. The cluster keeps
+ * its `arguments` (may be NULL): a compact JSON object. More than 1,024 bytes are not kept. */
+MR_API int mr_mailbox_declare(mr_client *client, const char *mailbox, const mr_settings *settings,
+                              const char *arguments, int64_t timeout_ms, mr_temporary **owner,
+                              mr_error *error);
+
 /* Change the settings that `fields` names; combine these with |. The others are not read. */
 enum {
     MR_UPDATE_MAX_MESSAGES = 1,
@@ -850,11 +856,21 @@ typedef struct mr_partition_info {
     uint64_t ids;        /* remembered for the dedup window */
 } mr_partition_info;
 
+/* Where the settings of a mailbox come from. */
+typedef struct mr_declared {
+    const mr_settings *own;                  /* without its policies; creating it again compares with these */
+    const char *arguments;                   /* see mr_mailbox_declare; "": not known */
+    const char *policy, *operator_policy;    /* "": none */
+    unsigned policy_fields, operator_fields; /* MR_UPDATE_*: the settings that they decide */
+    const mr_settings *ignored;              /* of a later AMQP declaration that had no effect; NULL: none */
+} mr_declared;
+
 typedef struct mr_mailbox_info {
     const char *name;
     const mr_settings *settings;
     size_t partitions_count; /* 0 in a mr_mailbox_list */
     const mr_partition_info *const *partitions;
+    const mr_declared *declared;
 } mr_mailbox_info;
 
 typedef struct mr_mailbox_list {
@@ -867,6 +883,39 @@ MR_API int mr_mailbox_show(mr_client *client, const char *mailbox, int64_t timeo
                            const mr_mailbox_info **info, mr_error *error);
 /* List the mailboxes with their settings. */
 MR_API int mr_mailboxes(mr_client *client, int64_t timeout_ms, const mr_mailbox_list **list, mr_error *error);
+
+enum {
+    MR_POLICY_OPERATOR = 1,     /* it is chosen apart from the others, and applies in addition */
+    MR_POLICY_ONLY_CLASSIC = 2, /* not for quorum queues */
+    MR_POLICY_ONLY_QUORUM = 4
+};
+
+/* Settings for the mailboxes whose names match a pattern, also for later ones. Of several policies, the
+ * one with the highest priority applies; among equals, the oldest. docs/policies.md says how it is
+ * merged with a mailbox's own settings. */
+typedef struct mr_policy {
+    size_t struct_size;
+    const char *name;
+    const char *vhost;   /* NULL: "/" */
+    const char *pattern; /* PCRE2, for the declared name without the virtual host */
+    const mr_settings *settings;
+    unsigned fields; /* MR_UPDATE_*: the settings that it has. The others are not read */
+    unsigned flags;  /* MR_POLICY_* */
+    int64_t priority;
+} mr_policy;
+
+typedef struct mr_policy_list {
+    size_t count;
+    const mr_policy *const *policies; /* highest priority first; then oldest first */
+} mr_policy_list;
+
+/* Create or replace a policy. Returns when all mailboxes have the result. These three calls give
+ * MR_EVERSION until all nodes have release 0.3. */
+MR_API int mr_policy_set(mr_client *client, const mr_policy *policy, int64_t timeout_ms, mr_error *error);
+/* flags: MR_POLICY_OPERATOR or 0. MR_ENOTFOUND. */
+MR_API int mr_policy_delete(mr_client *client, const char *vhost, const char *name, unsigned flags,
+                            int64_t timeout_ms, mr_error *error);
+MR_API int mr_policies(mr_client *client, int64_t timeout_ms, const mr_policy_list **list, mr_error *error);
 
 /* An unsettled message, as it is stored. Long values are cut. */
 typedef struct mr_peeked {
@@ -924,6 +973,7 @@ typedef struct mr_resolved {
     const char *mailbox;
     const char *subscription;    /* "": the address names none */
     const mr_settings *settings; /* NULL: the mailbox does not exist; this is the name for it */
+    const mr_declared *declared; /* NULL: the same */
 } mr_resolved;
 
 /* Find the mailbox for a queue address. */
@@ -974,6 +1024,7 @@ typedef struct mr_mailbox_stats {
     size_t subscriptions_count;
     const mr_subscription_stats *const *subscriptions;
     uint64_t scheduled;
+    const char *declared_name; /* as in mr_settings; "": none */
 } mr_mailbox_stats;
 
 typedef struct mr_stats {

@@ -40,6 +40,9 @@ static const struct call_kind {
     {MR__REQUEST__WHAT_SUBSCRIPTION_PAUSE, .level = LEVEL_JOBS},
     {MR__REQUEST__WHAT_BALANCING_PAUSE, .level = LEVEL_JOBS},
     {MR__REQUEST__WHAT_MAILBOX_RESOLVE, .level = LEVEL_JOBS},
+    {MR__REQUEST__WHAT_MAILBOX_IGNORED, .level = LEVEL_SAFETY},
+    {MR__REQUEST__WHAT_POLICY_CHANGE, .level = LEVEL_SAFETY},
+    {MR__REQUEST__WHAT_POLICY_LIST, .level = LEVEL_SAFETY},
     {MR__REQUEST__WHAT__NOT_SET}, /* all others */
 };
 

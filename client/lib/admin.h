@@ -42,6 +42,12 @@ void *info_list(struct info *info, size_t count, size_t each);
  * for mr_info_free. Takes ownership of the response. MR_EPROTOCOL: it is of another kind. */
 int info_read(Mr__Request__WhatCase what_case, Mr__Response *response, void *out, mr_error *error);
 
+/* policies.c. bytes: base/declaration.h. Never NULL. */
+const mr_declared *declared_read(struct info *info, ProtobufCBinaryData bytes, const mr_settings *in_force);
+/* temporary.c: mr_temporary_open that keeps the arguments. */
+int temporary_open(mr_client *client, const char *name, const mr_settings *settings, const char *arguments,
+                   int64_t timeout_ms, mr_temporary **temporary, mr_error *error);
+
 void peeked_attributes(struct info *info, const Mr__PeekedMessage *in, mr_peeked *out);
 
 #endif

@@ -2,7 +2,9 @@
 #include "client/lib/proxy.h"
 
 #include "base/level.h"
+#include "client/lib/admin.h"
 #include "client/lib/publish.h"
+#include "wire/settings_message.h"
 
 int proxy_publish(mr_client *client, struct proxy_account *account, const char *exchange, const char *name,
                   const mr_publication *message, mr_published published, void *ctx, bool *stalled,
@@ -105,6 +107,20 @@ bool proxy_is_stalled(mr_client *client) {
     bool stalled = !session_is_open(client) || clock_now() < client->stalled_until;
     client_unlock(client);
     return stalled;
+}
+
+int proxy_note_ignored(mr_client *client, const char *mailbox, const mr_settings *declared,
+                       int64_t timeout_ms) {
+    struct mailbox_settings s;
+    Mr__Settings wire;
+    Mr__MailboxCreate what = MR__MAILBOX_CREATE__INIT;
+    mr_error error;
+    if (settings_take(declared, NULL, &s, &error) != MR_OK)
+        return error.code;
+    settings_fill_message(&s, &wire);
+    what.name = (char *)mailbox;
+    what.settings = declared ? &wire : NULL;
+    return call_run(client, MR__REQUEST__WHAT_MAILBOX_IGNORED, &what, timeout_ms, NULL, &error);
 }
 
 void proxy_extend(mr_consumer *consumer) {

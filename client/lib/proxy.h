@@ -48,6 +48,11 @@ MR_API bool proxy_is_stalled(mr_client *client);
  * thread, with the client locked. NULL: no further call. */
 MR_API void proxy_watch(mr_consumer *consumer, void (*readable)(void *ctx), void *ctx);
 
+/* Stores the settings of a declaration that had no effect, as mr_declared.ignored. NULL, or the mailbox's own
+ * settings, removes them. Each call is a change of the metadata. */
+MR_API int proxy_note_ignored(mr_client *client, const char *mailbox, const mr_settings *declared,
+                              int64_t timeout_ms);
+
 /* Extends the leases of all messages that the program has taken and not settled, unless that was done
  * recently. Call it at least four times per ack timeout. */
 MR_API void proxy_extend(mr_consumer *consumer);

@@ -2,6 +2,7 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "base/declaration.h"
 #include "base/settings.h"
 #include "client/lib/admin.h"
 #include "client/lib/settings_public.h"
@@ -106,13 +107,14 @@ static int change(mr_client *c, Mr__Request__WhatCase what_case, void *what, int
 /* --- mailboxes -------------------------------------------------------------- */
 
 /* later: as in call_change. */
-static int mailbox_create(mr_client *c, const char *mailbox, const mr_settings *settings, int64_t timeout_ms,
-                          struct callback *later, mr_error *error) {
+static int mailbox_create(mr_client *c, const char *mailbox, const mr_settings *settings, const char *arguments,
+                          int64_t timeout_ms, struct callback *later, mr_error *error) {
     struct mailbox_settings s;
     Mr__Settings wire;
     Mr__MailboxCreate what = MR__MAILBOX_CREATE__INIT;
     what.name = (char *)mailbox;
     what.settings = &wire;
+    what.arguments = (char *)arguments;
     int code = name_check("mailbox", mailbox, error);
     if (code == MR_OK)
         code = settings_convert(settings, NULL, &s, &wire, error);
@@ -123,12 +125,20 @@ static int mailbox_create(mr_client *c, const char *mailbox, const mr_settings *
 
 int mr_mailbox_create(mr_client *c, const char *mailbox, const mr_settings *settings, int64_t timeout_ms,
                       mr_error *error) {
-    return mailbox_create(c, mailbox, settings, timeout_ms, NULL, error);
+    return mailbox_create(c, mailbox, settings, "", timeout_ms, NULL, error);
+}
+
+int mr_mailbox_declare(mr_client *c, const char *mailbox, const mr_settings *settings, const char *arguments,
+                       int64_t timeout_ms, mr_temporary **owner, mr_error *error) {
+    if (!arguments || strlen(arguments) > DECLARATION_ARGUMENTS_BYTES_MAX)
+        arguments = "";
+    return owner ? temporary_open(c, mailbox, settings, arguments, timeout_ms, owner, error)
+                 : mailbox_create(c, mailbox, settings, arguments, timeout_ms, NULL, error);
 }
 
 int mr_mailbox_create_async(mr_client *c, const char *mailbox, const mr_settings *settings,
                             int64_t timeout_ms, mr_done done, void *ctx, mr_error *error) {
-    return mailbox_create(c, mailbox, settings, timeout_ms, &(struct callback){.done = done, .ctx = ctx},
+    return mailbox_create(c, mailbox, settings, "", timeout_ms, &(struct callback){.done = done, .ctx = ctx},
                           error);
 }
 
@@ -195,14 +205,16 @@ int mr_mailbox_purge_ready(mr_client *c, const char *mailbox, int64_t timeout_ms
     return code;
 }
 
-static const mr_resolved *resolved_new(const char *mailbox, const char *subscription, const Mr__Settings *in) {
+static const mr_resolved *resolved_new(const char *mailbox, const char *subscription, const Mr__Settings *in,
+                                       ProtobufCBinaryData declaration) {
     struct info *info = info_new(NULL, sizeof(mr_resolved));
     struct mailbox_settings settings;
     mr_settings *public = in && settings_read_message(in, &settings) ? info_piece(info, sizeof *public) : NULL;
     mr_resolved *out = info_public(info);
     if (public)
         settings_give(&settings, public);
-    *out = (mr_resolved){info_text(info, mailbox), info_text(info, subscription), public};
+    *out = (mr_resolved){info_text(info, mailbox), info_text(info, subscription), public,
+                         public ? declared_read(info, declaration, public) : NULL};
     return out;
 }
 
@@ -219,7 +231,8 @@ static int resolve_older(mr_client *c, const char *address, int64_t timeout_ms, 
     if (code != MR_OK && code != MR_ENOTFOUND)
         return code;
     *resolved = resolved_new(what.name, names.subscription,
-                             response && response->mailbox_show ? response->mailbox_show->settings : NULL);
+                             response && response->mailbox_show ? response->mailbox_show->settings : NULL,
+                             (ProtobufCBinaryData){0});
     mr__response__free_unpacked(response, NULL);
     error_clear(error);
     return MR_OK;
@@ -240,7 +253,8 @@ int mr_mailbox_resolve(mr_client *c, const char *address, int64_t timeout_ms, co
     if (m && m->what_case != MR__RESPONSE__WHAT_RESOLVED)
         code = error_set(error, MR_EPROTOCOL, "the response does not match the request");
     else if (m)
-        *resolved = resolved_new(m->resolved->mailbox, m->resolved->subscription, m->resolved->settings);
+        *resolved = resolved_new(m->resolved->mailbox, m->resolved->subscription, m->resolved->settings,
+                                 m->resolved->declaration);
     mr__response__free_unpacked(m, NULL);
     return code;
 }

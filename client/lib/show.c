@@ -149,8 +149,10 @@ static bool mailbox_show_read(struct info *info, const Mr__Response *response, v
         shown_partition_move(in->partitions[i], wall_now());
         partition_read(info, in->partitions[i], list[i]);
     }
-    *(mr_mailbox_info *)out = (mr_mailbox_info){in->name, settings_read(info, in->settings), in->n_partitions,
-                                                (const mr_partition_info *const *)list};
+    const mr_settings *settings = settings_read(info, in->settings);
+    *(mr_mailbox_info *)out = (mr_mailbox_info){in->name, settings, in->n_partitions,
+                                                (const mr_partition_info *const *)list,
+                                                declared_read(info, in->declaration, settings)};
     return true;
 }
 
@@ -162,6 +164,7 @@ static void mailbox_stats_read(struct info *info, const Mr__MailboxStats *in, mr
                                            .consumers = in->subscriptions[i]->consumer_count};
     *m = (mr_mailbox_stats){.name = in->name,
                             .partitions = in->partitions,
+                            .declared_name = in->declared_name,
                             .scheduled = in->scheduled,
                             .without_leader = in->without_leader,
                             .state = in->state,
@@ -227,9 +230,11 @@ static bool mailbox_list_read(struct info *info, const Mr__Response *response, v
         return false;
     const Mr__MailboxList *in = response->mailbox_list;
     mr_mailbox_info **list = info_list(info, in->n_mailboxes, sizeof **list);
-    for (size_t i = 0; i < in->n_mailboxes; i++)
+    for (size_t i = 0; i < in->n_mailboxes; i++) {
         *list[i] = (mr_mailbox_info){.name = in->mailboxes[i]->name,
                                      .settings = settings_read(info, in->mailboxes[i]->settings)};
+        list[i]->declared = declared_read(info, in->mailboxes[i]->declaration, list[i]->settings);
+    }
     if (in->n_mailboxes)
         qsort(list, in->n_mailboxes, sizeof *list, by_name);
     *(mr_mailbox_list *)out = (mr_mailbox_list){in->n_mailboxes, (const mr_mailbox_info *const *)list};

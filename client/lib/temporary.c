@@ -93,8 +93,8 @@ static int creation_prepare(mr_client *c, const char *name, const mr_settings *s
     return MR_OK;
 }
 
-int mr_temporary_open(mr_client *client, const char *name, const mr_settings *settings, int64_t timeout_ms,
-                      mr_temporary **temporary, mr_error *error) {
+int temporary_open(mr_client *client, const char *name, const mr_settings *settings, const char *arguments,
+                   int64_t timeout_ms, mr_temporary **temporary, mr_error *error) {
     struct creation creation;
     usec_t deadline;
     if (!temporary)
@@ -103,6 +103,7 @@ int mr_temporary_open(mr_client *client, const char *name, const mr_settings *se
     int code = client_wait_start(client, timeout_ms, &deadline, error);
     if (code == MR_OK)
         code = creation_prepare(client, name, settings, &creation, error);
+    creation.request.arguments = (char *)arguments;
     if (code == MR_OK)
         code = call_run(client, MR__REQUEST__WHAT_MAILBOX_CREATE, &creation.request, timeout_ms, NULL, error);
     if (code != MR_OK)
@@ -116,6 +117,11 @@ int mr_temporary_open(mr_client *client, const char *name, const mr_settings *se
     else
         mr_consumer_close_async(&opened->consumer);
     return code;
+}
+
+int mr_temporary_open(mr_client *client, const char *name, const mr_settings *settings, int64_t timeout_ms,
+                      mr_temporary **temporary, mr_error *error) {
+    return temporary_open(client, name, settings, "", timeout_ms, temporary, error);
 }
 
 static void on_created(mr_client *c, const struct waiter *result) {

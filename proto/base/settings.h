@@ -65,9 +65,11 @@ struct setting_place {
     size_t offset, size;
 };
 
-#define SETTING_PLACE(of, member) {offsetof(of, member), sizeof((of *)0)->member}
+#define SETTING_PLACE(of, member)                                                                            \
+    { offsetof(of, member), sizeof((of *)0)->member }
 
-/* SETTING_MEMBER_<type>(name, _ms): a setting's member in a public struct, where durations name their unit. */
+/* SETTING_MEMBER_<type>(name, _ms): a setting's member in a public struct, where durations name their unit.
+ */
 #define SETTING_MEMBER_U32(name, unit)      name
 #define SETTING_MEMBER_U64(name, unit)      name
 #define SETTING_MEMBER_SIZE(name, unit)     name
@@ -121,6 +123,8 @@ enum { SETTING_EXPECTED_BYTES = 96 };
 const char *setting_expected(const struct setting *row, char out[SETTING_EXPECTED_BYTES]);
 
 enum { ACK_TIMEOUT_DEFAULT_US = 30000000 };
+/* RabbitMQ's default. AMQP clients cannot extend a lease. */
+#define QUEUE_ACK_TIMEOUT_US (USEC_S * 60 * 30)
 
 void settings_default(struct mailbox_settings *s); /* 1 partition, 3 replicas, synced, round-robin, 30 s */
 /* The settings that are fixed at creation, and the defaults of all others. Every replica starts its

@@ -64,6 +64,14 @@ static void describe_exchange(const Mr__ExchangeChange *m, char *text) {
                change.binding.mailbox, change.binding.key);
 }
 
+static void describe_policy(const Mr__PolicyChange *m, char *text) {
+    struct decoder d = decoder_of(m->policy.data, m->policy.len);
+    struct policy p;
+    if (policy_decode(&d, &p))
+        snprintf(text, TEXT_BYTES, "policy %s %s in virtual host %s", m->removed ? "delete" : "set", p.name,
+                 p.vhost);
+}
+
 void audit_request(struct controller *c, const Mr__Request *m) {
     char text[TEXT_BYTES], subject[NAME_BYTES_MAX + 1];
     name_copy(subject, audit_subject(m));
@@ -77,6 +85,12 @@ void audit_request(struct controller *c, const Mr__Request *m) {
         break;
     case MR__REQUEST__WHAT_EXCHANGE_CHANGE:
         describe_exchange(m->exchange_change, text);
+        break;
+    case MR__REQUEST__WHAT_POLICY_CHANGE:
+        describe_policy(m->policy_change, text);
+        break;
+    case MR__REQUEST__WHAT_MAILBOX_IGNORED:
+        snprintf(text, sizeof text, "a declaration of mailbox %s, without effect", subject);
         break;
     case MR__REQUEST__WHAT_MAILBOX_UPDATE:
         SETTINGS_FOREACH(row) {

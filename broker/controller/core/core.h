@@ -171,6 +171,7 @@ struct request {
     bool applied;   /* reply when all live nodes have applied it */
     usec_t applied_at;
     uint64_t mailbox;      /* also wait until the leaders of this mailbox have it; 0: none */
+    bool walks; /* it has changed a policy, and waits until all mailboxes have theirs */
     uint64_t leases_index; /* also wait until no lease is older than this (leases.c); 0: do not */
     uint64_t visible_index;
     usec_t visible_by;

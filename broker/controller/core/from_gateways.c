@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/body.h"
+#include "base/expression.h"
 #include "base/password_hash.h"
 #include "base/settings.h"
 #include "controller/core/core.h"
@@ -55,6 +56,46 @@ static bool deletion_of(const Mr__MailboxName *m, struct command *out) {
     return name_fits(m->name, out->lifetime.name);
 }
 
+/* The arguments are only a record, so a cluster that cannot keep them still creates the mailbox. */
+static bool creation_of(const struct controller *c, const Mr__MailboxCreate *m, struct command *out) {
+    out->type = COMMAND_MAILBOX_CREATE;
+    if (metadata_level(c->metadata) >= LEVEL_SAFETY && strlen(m->arguments) <= DECLARATION_ARGUMENTS_BYTES_MAX)
+        strcpy(out->mailbox_create.arguments, m->arguments);
+    return name_fits(m->name, out->mailbox_create.name) && settings_of(m->settings, &out->mailbox_create.settings);
+}
+
+/* An earlier release that leads could not read the command, so it is refused here. */
+static bool has_level(const struct controller *c, struct err_detail *detail) {
+    if (metadata_level(c->metadata) >= LEVEL_SAFETY)
+        return true;
+    if (c->caught_up)
+        err_set(detail, ERR_VERSION, "all nodes must be upgraded first: policies need release 0.3");
+    else
+        err_set(detail, ERR_UNAVAILABLE, TEXT_CATCHING_UP);
+    return false;
+}
+
+static bool ignored_of(const Mr__MailboxCreate *m, struct command *out) {
+    out->type = COMMAND_MAILBOX_IGNORED;
+    out->mailbox_update.fields = m->settings != NULL;
+    return name_fits(m->name, out->mailbox_update.name) && settings_of(m->settings, &out->mailbox_update.settings);
+}
+
+static bool policy_of(const Mr__PolicyChange *m, struct command *out, struct err_detail *detail) {
+    struct decoder d = decoder_of(m->policy.data, m->policy.len);
+    struct policy *p = &out->policy.item;
+    char why[ERR_DETAIL_BYTES / 2];
+    out->type = COMMAND_POLICY;
+    out->policy.removed = m->removed;
+    if (!policy_decode(&d, p) || strcmp(p->name, m->name) != 0)
+        err_set(detail, ERR_INVALID, "malformed policy");
+    else if (!expression_check(p->pattern, why, sizeof why))
+        err_set(detail, ERR_INVALID, "pattern '%.80s' is not valid: %s", p->pattern, why);
+    else
+        return true;
+    return false;
+}
+
 /* False: not a command, or its fields are invalid; see *detail. */
 static bool command_of(const struct controller *c, const Mr__Request *m, struct command *out,
                        struct err_detail *detail) {
@@ -63,10 +104,12 @@ static bool command_of(const struct controller *c, const Mr__Request *m, struct 
             NAME_BYTES_MAX);
     switch (m->what_case) {
     case MR__REQUEST__WHAT_MAILBOX_CREATE:
-        out->type = COMMAND_MAILBOX_CREATE;
-        fits = name_fits(m->mailbox_create->name, out->mailbox_create.name) &&
-               settings_of(m->mailbox_create->settings, &out->mailbox_create.settings);
+        fits = creation_of(c, m->mailbox_create, out);
         break;
+    case MR__REQUEST__WHAT_MAILBOX_IGNORED:
+        return has_level(c, detail) && ignored_of(m->mailbox_ignored, out);
+    case MR__REQUEST__WHAT_POLICY_CHANGE:
+        return has_level(c, detail) && policy_of(m->policy_change, out, detail);
     case MR__REQUEST__WHAT_MAILBOX_UPDATE:
         out->type = COMMAND_MAILBOX_UPDATE;
         fits = name_fits(m->mailbox_update->name, out->mailbox_update.name) &&
@@ -213,11 +256,26 @@ static void on_recover(struct controller_link *l, const Mr__Request *m) {
     requests_recover(l->controller, &terms, m->mailbox_recover->name, m->mailbox_recover->node);
 }
 
+static void on_policy_list(struct controller_link *l, const Mr__Request *m) {
+    struct err_detail detail;
+    struct encoder e = {0};
+    if (!has_level(l->controller, &detail)) {
+        controller_refuse(l, m->request, detail.code, detail.text);
+        return;
+    }
+    policies_encode(metadata_policies(l->controller->metadata), &e);
+    controller_respond(l, m->request, NEW(response, .policies = {e.size, e.data}));
+    encoder_free(&e);
+}
+
 static request_handler *const requests[] = {
     [MR__REQUEST__WHAT_MAILBOX_CREATE] = on_change,
     [MR__REQUEST__WHAT_MAILBOX_UPDATE] = on_change,
     [MR__REQUEST__WHAT_MAILBOX_DELETE] = on_change,
     [MR__REQUEST__WHAT_MAILBOX_RELEASE] = on_change,
+    [MR__REQUEST__WHAT_MAILBOX_IGNORED] = on_change,
+    [MR__REQUEST__WHAT_POLICY_CHANGE] = on_change,
+    [MR__REQUEST__WHAT_POLICY_LIST] = on_policy_list,
     [MR__REQUEST__WHAT_MAILBOX_RECOVER] = on_recover,
     [MR__REQUEST__WHAT_SUBSCRIPTION_CREATE] = on_change,
     [MR__REQUEST__WHAT_SUBSCRIPTION_DELETE] = on_change,

@@ -441,7 +441,7 @@ static bool visible(struct controller *c, const struct request *r, uint64_t own)
 static bool needs_confirmation(enum command_type type) {
     return type == COMMAND_EXCHANGE || type == COMMAND_MAILBOX_UPDATE || type == COMMAND_MAILBOX_DELETE ||
            type == COMMAND_MAILBOX_END || type == COMMAND_SUBSCRIPTION_CREATE ||
-           type == COMMAND_SUBSCRIPTION_DELETE || type == COMMAND_SUBSCRIPTION_PAUSE;
+           type == COMMAND_SUBSCRIPTION_DELETE || type == COMMAND_SUBSCRIPTION_PAUSE || type == COMMAND_POLICY;
 }
 
 static usec_t visible_by(const struct controller *c, const struct request *r) {
@@ -483,6 +483,10 @@ void requests_answer_visible(struct controller *c) {
             r->visible_index = replica_commit(c->replica);
             r->visible_by = USEC_NEVER;
         }
+        if (r->walks && metadata_policy_walk(c->metadata).next)
+            continue;
+        if (r->walks) /* nodes have to confirm the last slice */
+            mark_applied(c, r, metadata_index(c->metadata));
         if (r->applied &&
             (r->result.code != ERR_OK || ((now >= r->visible_by || visible(c, r, own)) && in_force(c, r))))
             answer(c, r, r->result.code, r->result.text);
@@ -502,6 +506,8 @@ static void mark_applied(struct controller *c, struct request *r, uint64_t index
         return;
     if (routes)
         r->leases_index = c->routes_index;
+    else if (type == COMMAND_POLICY)
+        r->walks = r->result.code == ERR_OK && metadata_policy_walk(c->metadata).next;
     else
         r->mailbox = mailbox_changed(c, r);
 }
@@ -529,6 +535,7 @@ void requests_tick(struct controller *c) {
         if (now >= r->deadline)
             answer(c, r, ERR_TIMEOUT,
                    r->to_node   ? "no reply from the node in time: the request may have been carried out"
+                   : r->walks ? "the policy is changed, but has not reached all mailboxes yet"
                    : r->applied ? "the change is made, but a node that does not answer may not use it yet"
                                 : TEXT_NO_CONTROLLER);
     }

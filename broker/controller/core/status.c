@@ -59,6 +59,7 @@ static Mr__MapMailbox *map_mailbox(struct controller *c, uint64_t id) {
     Mr__MapMailbox *m =
         PART(c, map_mailbox, .id = id, .name = (char *)b->name, .settings = settings_message(c, &b->settings),
              .subscriptions = shards_subscriptions(c, b), .n_subscriptions = b->subscriptions_count);
+    m->declaration = (ProtobufCBinaryData){b->declaration_size, b->declaration};
     m->partitions = controller_part(c, b->partitions_count * sizeof *m->partitions);
     for (uint32_t i = 0; i < b->partitions_count; i++)
         m->partitions[m->n_partitions++] = map_partition(c, b->partitions[i]);

@@ -276,6 +276,14 @@ struct map_mailbox *map_mailbox_put(struct map *m, uint64_t id, const char *name
     return box;
 }
 
+void map_declaration_put(struct map_mailbox *box, const void *bytes, size_t size) {
+    if (size == box->declaration_size && (!size || memcmp(bytes, box->declaration, size) == 0))
+        return;
+    free(box->declaration);
+    box->declaration = size ? memcpy(xmalloc(size), bytes, size) : NULL;
+    box->declaration_size = size;
+}
+
 void map_subscription_put(struct map_mailbox *box, const char *name) {
     size_t n = box->subscription_count++;
     box->subscriptions = xrealloc(box->subscriptions, (n + 1) * sizeof *box->subscriptions);
@@ -292,6 +300,7 @@ void map_remove(struct map *m, struct map_mailbox *box) {
         HASH_DELETE(hh_name, m->by_name, box);
     free(box->partitions);
     free(box->subscriptions);
+    free(box->declaration);
     free(box);
 }
 

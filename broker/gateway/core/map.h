@@ -24,6 +24,7 @@
 #include <uthash.h>
 
 #include "config/config.h"
+#include "base/declaration.h"
 #include "base/err.h"
 #include "base/settings.h"
 #include "base/units.h"
@@ -64,6 +65,8 @@ struct map_mailbox {
     uint64_t id;
     char name[NAME_BYTES_MAX + 1];
     struct mailbox_settings settings;
+    uint8_t *declaration; /* base/declaration.h */
+    size_t declaration_size;
     size_t partition_count;
     struct map_partition **partitions; /* by number; NULL: not in the map yet */
     size_t subscription_count;
@@ -143,6 +146,7 @@ struct map_mailbox *map_mailbox_put(struct map *m, uint64_t id, const char *name
                                     const struct mailbox_settings *settings);
 /* True: the leader or the epoch has changed. False also for an invalid partition number. */
 bool map_partition_put(struct map *m, struct map_mailbox *box, const struct map_partition_news *news);
+void map_declaration_put(struct map_mailbox *box, const void *bytes, size_t size);
 void map_subscription_put(struct map_mailbox *box, const char *name);
 void map_remove(struct map *m, struct map_mailbox *box);
 

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What the files that apply commands share. */
+#ifndef MAILROOM_CLUSTER_METADATA_APPLY_H
+#define MAILROOM_CLUSTER_METADATA_APPLY_H
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "cluster/metadata_private.h"
+
+struct apply {
+    struct metadata *m;
+    struct metadata_result *result;
+    struct metadata_changes *changes;
+};
+
+__attribute__((format(printf, 3, 4))) static inline void refuse(struct apply *a, enum err code,
+                                                                const char *format, ...) {
+    va_list args;
+    va_start(args, format);
+    a->result->code = code;
+    vsnprintf(a->result->text, sizeof a->result->text, format, args);
+    va_end(args);
+}
+
+/* ---- metadata_apply.c ---- */
+uint64_t operation_begins(const struct apply *a);
+void touch_mailbox(struct apply *a, const struct metadata_mailbox *b);
+/* NULL: it does not exist, and the command is refused. */
+struct mailbox_slot *mailbox_wanted(struct apply *a, const char *name);
+
+/* ---- metadata_settings.c: false means that the command is refused ---- */
+bool mailbox_settings_valid(struct apply *a, const char *name, const struct mailbox_settings *s);
+/* The limits in the rules of users. old: the mailbox, if it exists. */
+bool mailbox_within_limits(struct apply *a, const char *name, const struct mailbox_settings *s,
+                           const struct metadata_mailbox *old);
+/* Refuses the creation of a mailbox that exists with other settings. */
+void mailbox_compare(struct apply *a, const struct metadata_mailbox *b, const struct mailbox_settings *s);
+bool mailbox_choice_current(struct apply *a, const struct command *create);
+/* Gives a new mailbox its settings and its declaration. */
+void mailbox_declare(struct apply *a, struct metadata_mailbox *b, const struct command *create);
+void apply_mailbox_update(struct apply *a, const struct command *c);
+void apply_mailbox_ignored(struct apply *a, const struct command *c);
+void apply_policy(struct apply *a, const struct command *c);
+void apply_policies_matched(struct apply *a, const struct command *c);
+
+#endif

@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Policies, and where the settings of a mailbox come from. */
+#include <assert.h>
+#include <stdlib.h>
+
+#include "base/policies.h"
+#include "client/lib/admin.h"
+#include "client/lib/settings_public.h"
+
+static_assert((int)MR_POLICY_OPERATOR == POLICY_OPERATOR &&
+                  (int)MR_POLICY_ONLY_CLASSIC == POLICY_ONLY_CLASSIC &&
+                  (int)MR_POLICY_ONLY_QUORUM == POLICY_ONLY_QUORUM,
+              "the flags are passed on as they are");
+
+static const mr_settings *settings_piece(struct info *info, const struct mailbox_settings *in) {
+    mr_settings *out = info_piece(info, sizeof *out);
+    settings_give(in, out);
+    return out;
+}
+
+static const char *text_piece(struct info *info, const char *text) {
+    return text[0] ? info_text(info, text) : "";
+}
+
+const mr_declared *declared_read(struct info *info, ProtobufCBinaryData bytes, const mr_settings *in_force) {
+    mr_declared *out = info_piece(info, sizeof *out);
+    struct mailbox_settings s;
+    struct declaration d;
+    *out = (mr_declared){.own = in_force, .arguments = "", .policy = "", .operator_policy = ""};
+    if (!bytes.len || settings_from_public(in_force, &s, NULL) != ERR_OK ||
+        !declaration_decode(bytes.data, bytes.len, &s, &d))
+        return out;
+    *out = (mr_declared){.own = settings_equal(&d.own, &s) ? in_force : settings_piece(info, &d.own),
+                         .arguments = text_piece(info, d.arguments),
+                         .policy = text_piece(info, d.policies[POLICY_ORDINARY].name),
+                         .operator_policy = text_piece(info, d.policies[POLICY_OF_OPERATOR].name),
+                         .policy_fields = d.policies[POLICY_ORDINARY].fields,
+                         .operator_fields = d.policies[POLICY_OF_OPERATOR].fields,
+                         .ignored = d.has_ignored ? settings_piece(info, &d.ignored) : NULL};
+    return out;
+}
+
+static int text_take(char *out, size_t size, const char *text, const char *what, mr_error *error) {
+    if (!text)
+        return argument_check(text, what, error);
+    if (strlen(text) >= size)
+        return error_set(error, MR_EINVALID, "the %s of a policy has at most %zu bytes", what, size - 1);
+    memcpy(out, text, strlen(text) + 1);
+    return MR_OK;
+}
+
+static int change(mr_client *c, const mr_policy *in, bool removed, int64_t timeout_ms, mr_error *error) {
+    struct policy p = {.priority = in->priority, .flags = in->flags, .fields = in->fields};
+    struct err_detail detail;
+    int code = flags_check(in->flags, POLICY_FLAGS, "flags", error);
+    if (code == MR_OK)
+        code = text_take(p.name, sizeof p.name, in->name, "name", error);
+    if (code == MR_OK)
+        code = text_take(p.vhost, sizeof p.vhost, in->vhost && in->vhost[0] ? in->vhost : "/", "virtual host",
+                         error);
+    if (code == MR_OK)
+        code = text_take(p.pattern, sizeof p.pattern, in->pattern, "pattern", error);
+    if (code == MR_OK)
+        code = settings_take(in->settings, &in->fields, &p.settings, error);
+    if (code != MR_OK)
+        return code;
+    if (policy_check(&p, &detail) != ERR_OK)
+        return error_from(error, &detail);
+    struct encoder e = {0};
+    policy_encode(&p, &e);
+    Mr__PolicyChange what = MR__POLICY_CHANGE__INIT;
+    what.name = p.name;
+    what.policy = (ProtobufCBinaryData){e.size, e.data};
+    what.removed = removed;
+    code = call_run(c, MR__REQUEST__WHAT_POLICY_CHANGE, &what, timeout_ms, NULL, error);
+    encoder_free(&e);
+    return code;
+}
+
+int mr_policy_set(mr_client *c, const mr_policy *policy, int64_t timeout_ms, mr_error *error) {
+    mr_policy given;
+    int code = argument_check(policy, "policy", error);
+    if (code == MR_OK)
+        code = options_copy(&given, sizeof given, policy, "policy", error);
+    return code == MR_OK ? change(c, &given, false, timeout_ms, error) : code;
+}
+
+int mr_policy_delete(mr_client *c, const char *vhost, const char *name, unsigned flags, int64_t timeout_ms,
+                     mr_error *error) {
+    return change(c, &(mr_policy){.name = name, .vhost = vhost, .pattern = "", .flags = flags}, true,
+                  timeout_ms, error);
+}
+
+/* The items of a list lie in memory in their order. */
+static int by_priority(const void *a, const void *b) {
+    const mr_policy *x = *(const mr_policy *const *)a, *y = *(const mr_policy *const *)b;
+    if (x->priority != y->priority)
+        return x->priority > y->priority ? -1 : 1;
+    return x < y ? -1 : x > y;
+}
+
+static const mr_policy_list *list_new(const struct policies *all) {
+    struct info *info = info_new(NULL, sizeof(mr_policy_list));
+    mr_policy **items = info_list(info, all->count, sizeof **items);
+    mr_policy_list *list = info_public(info);
+    for (size_t i = 0; i < all->count; i++) {
+        const struct policy *p = &all->items[i];
+        *items[i] = (mr_policy){.struct_size = sizeof(mr_policy),
+                                .name = info_text(info, p->name),
+                                .vhost = info_text(info, p->vhost),
+                                .pattern = info_text(info, p->pattern),
+                                .settings = settings_piece(info, &p->settings),
+                                .fields = p->fields,
+                                .flags = p->flags,
+                                .priority = p->priority};
+    }
+    qsort(items, all->count, sizeof *items, by_priority);
+    *list = (mr_policy_list){all->count, (const mr_policy *const *)items};
+    return list;
+}
+
+int mr_policies(mr_client *c, int64_t timeout_ms, const mr_policy_list **list, mr_error *error) {
+    Mr__Empty what = MR__EMPTY__INIT;
+    Mr__Response *m;
+    struct policies all = {0};
+    if (!list)
+        return argument_check(list, "list", error);
+    *list = NULL;
+    int code = call_run(c, MR__REQUEST__WHAT_POLICY_LIST, &what, timeout_ms, &m, error);
+    if (code != MR_OK)
+        return code;
+    struct decoder d = decoder_of(m->policies.data, m->policies.len);
+    if (policies_decode(&d, &all))
+        *list = list_new(&all);
+    else
+        code = error_set(error, MR_EPROTOCOL, "the response does not match the request");
+    policies_free(&all);
+    mr__response__free_unpacked(m, NULL);
+    return code;
+}
