@@ -415,8 +415,7 @@ static void on_lifetime(struct control *c, const struct metadata_partition *p, b
     if (p->number != 0 || (!over && b->used))
         return;
     if (over && b->settings.expires)
-        control_event(c, fx, LOG_INFO, EVENT_MAILBOX_ENDED, b->name,
-                      "deleting mailbox %s: it has no consumer any more", b->name);
+        control_report_end(c, b, fx);
     control_propose(c,
                     &(struct command){.type = over ? COMMAND_MAILBOX_END : COMMAND_MAILBOX_USED,
                                       .lifetime = {.mailbox = b->id, .epoch = p->record.epoch}},

@@ -183,6 +183,8 @@ void control_event(struct control *c, struct control_effects *fx, enum log_level
 /* The record has a new epoch because of w->op, or without an operation if that is NULL. */
 void control_report_epoch(struct control *c, const struct watch *w, const struct metadata_partition *p,
                           usec_t now, struct control_effects *fx);
+/* The mailbox has expired. */
+void control_report_end(struct control *c, const struct metadata_mailbox *b, struct control_effects *fx);
 /* The record has a new version. */
 void control_report_quarantine(struct control *c, struct watch *w, const struct metadata_partition *p,
                                struct control_effects *fx);

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/counters.h"
+#include "base/queue_names.h"
 #include "base/xalloc.h"
 #include "cluster/control_private.h"
 
@@ -164,6 +165,13 @@ void control_report_epoch(struct control *c, const struct watch *w, const struct
         report_step(c, op, name, fx);
     else if (planned || op->failover || (op->hand_over && moved))
         tally_add(c, op, now, fx);
+}
+
+void control_report_end(struct control *c, const struct metadata_mailbox *b, struct control_effects *fx) {
+    char queue[ROUTE_NOTE_BYTES];
+    control_event(c, fx, LOG_INFO, EVENT_MAILBOX_ENDED, b->name,
+                  "deleting mailbox %s%s: it has no consumer any more", b->name,
+                  route_queue_note(b->name, b->settings.declared_name, queue));
 }
 
 /* ---- partitions without a leader ---- */

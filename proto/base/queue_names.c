@@ -154,6 +154,13 @@ const char *route_queue_declared(const char *mailbox, const char *declared_name)
     return declared_name && declared_name[0] ? declared_name : mailbox + route_prefix_size(mailbox);
 }
 
+const char *route_queue_note(const char *mailbox, const char *declared_name, char out[ROUTE_NOTE_BYTES]) {
+    out[0] = 0;
+    if (declared_name[0] && strcmp(declared_name, mailbox + route_prefix_size(mailbox)) != 0)
+        snprintf(out, ROUTE_NOTE_BYTES, " (queue '%s')", declared_name);
+    return out;
+}
+
 bool route_is_address(const char *text) {
     size_t prefix = route_prefix_size(text);
     for (size_t i = 0; i < prefix; i++)

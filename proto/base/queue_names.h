@@ -37,6 +37,10 @@ void route_address(const char *prefix, const char *name, char out[ROUTE_ADDRESS_
 bool route_is_address(const char *text);
 /* A mailbox's name as a queue: the declared one, or else its own without the prefix. */
 const char *route_queue_declared(const char *mailbox, const char *declared_name);
+enum { ROUTE_NOTE_BYTES = ROUTE_NAME_BYTES + 16 };
+/* For events about the end of a mailbox, after which nobody can look its queue up: " (queue 'a@b')", or "" if
+ * the mailbox's name tells it. */
+const char *route_queue_note(const char *mailbox, const char *declared_name, char out[ROUTE_NOTE_BYTES]);
 /* Where a default exchange routes a key to: a mailbox's name, or an address. False: the key is empty. */
 bool route_default_target(const char *exchange, const char *key, char out[ROUTE_ADDRESS_BYTES]);
 

@@ -119,6 +119,13 @@ class Names(harness.Case):
                          {(stored, HOSTILE, self.vhost)})
         self.assertIn(HOSTILE, [e.get('queue') for e in self.get('events')['events']])
 
+    def test_events_name_a_queue_that_is_gone(self):
+        self.declare('deleted@once')
+        self.channel.queue_declare('expires@once', arguments={'x-expires': 100})
+        self.cli('mailbox delete', 'deleted@once')
+        for name in 'deleted@once', 'expires@once':
+            harness.until(lambda: f"(queue '{name}')" in self.cli('events', '--mailbox', name).stdout, name)
+
     def test_completion(self):
         self.declare('orders', '$(x)')
         self.assertEqual(set(self.cluster.cli('completion words -- --vhost', self.vhost, 'consume', '').stdout.split()),

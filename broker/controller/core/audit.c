@@ -3,6 +3,7 @@
  */
 #include <stdio.h>
 
+#include "base/queue_names.h"
 #include "controller/core/core.h"
 
 enum { TEXT_BYTES = 768 };
@@ -72,6 +73,12 @@ static void describe_policy(const Mr__PolicyChange *m, char *text) {
                  p.vhost);
 }
 
+static void describe_deletion(const struct controller *c, const char *mailbox, char *text) {
+    const struct metadata_mailbox *b = metadata_mailbox_named(c->metadata, mailbox);
+    char queue[ROUTE_NOTE_BYTES];
+    APPEND(text, "%s", b ? route_queue_note(b->name, b->settings.declared_name, queue) : "");
+}
+
 void audit_request(struct controller *c, const Mr__Request *m) {
     char text[TEXT_BYTES], subject[NAME_BYTES_MAX + 1];
     name_copy(subject, audit_subject(m));
@@ -91,6 +98,9 @@ void audit_request(struct controller *c, const Mr__Request *m) {
         break;
     case MR__REQUEST__WHAT_MAILBOX_IGNORED:
         snprintf(text, sizeof text, "a declaration of mailbox %s, without effect", subject);
+        break;
+    case MR__REQUEST__WHAT_MAILBOX_DELETE:
+        describe_deletion(c, subject, text);
         break;
     case MR__REQUEST__WHAT_MAILBOX_UPDATE:
         SETTINGS_FOREACH(row) {
