@@ -10,7 +10,9 @@
 #include <uthash.h>
 
 #include "admin/metrics.h"
+#include "base/queue_names.h"
 #include "base/xalloc.h"
+#include "client/json/json.h"
 
 /* name, help, value. `s` is the mr_subscription_stats. */
 #define GAUGES(X)                                                                                            \
@@ -58,6 +60,8 @@ struct subscription_counters {
 
 struct row {
     const char *mailbox, *subscription, *reason;
+    const char *declared;                         /* NULL or "": none */
+    struct text labels;                           /* only of rows that are written */
     const struct subscription_counters *counters; /* NULL: unknown, or the sum of the others */
     uint64_t gauges[GAUGES_COUNT];
     uint64_t unsettled, traffic; /* for the order */
@@ -99,6 +103,7 @@ static struct row row_of(struct mailbox_metrics *m, const mr_mailbox_stats *box,
     }
     c->look = m->looks;
     struct row r = {.mailbox = box->name,
+                    .declared = box->declared_name,
                     .subscription = s->name,
                     .reason = s->reason,
                     .unsettled = s->ready + s->leased + s->delayed + s->dying};
@@ -142,13 +147,45 @@ static struct row sum_of(const struct row *rows, size_t count) {
     return sum;
 }
 
-static void add_value(struct text *out, const char *name, const char *suffix, const struct row *r,
-                      uint64_t value) {
-    text_add(out, "mailroom_mailbox_%s%s{mailbox=\"%s\",subscription=\"%s\"} %" PRIu64 "\n", name, suffix,
-             r->mailbox, r->subscription, value);
+/* The format has escapes only for the backslash, the quote and the line feed. Other controls become the text
+ * \xNN, like bytes that are not UTF-8. */
+static void add_label(struct text *out, const char *name, const char *value) {
+    json_t *valid = json_name(value);
+    text_add(out, ",%s=\"", name);
+    for (const char *at = json_string_value(valid); *at; at++) {
+        unsigned char c = (unsigned char)*at;
+        if (c == '\\' || c == '"' || c == '\n')
+            text_add(out, "\\%c", c == '\n' ? 'n' : c);
+        else if (c < ' ' || c == 0x7f)
+            text_add(out, "\\\\x%02x", c);
+        else
+            text_add_bytes(out, at, 1);
+    }
+    text_add(out, "\"");
+    json_decref(valid);
 }
 
-static void add_rows(struct text *out, const struct row *rows, size_t count) {
+/* Further labels for a queue that was declared, or is in a virtual host other than the default one. */
+static void add_declared(struct text *out, const char *mailbox, const char *declared) {
+    char vhost[ROUTE_NAME_BYTES];
+    if (!(declared && declared[0]) && !route_prefix_size(mailbox))
+        return;
+    route_vhost(mailbox, vhost);
+    add_label(out, "vhost", vhost);
+    add_label(out, "queue", route_queue_declared(mailbox, declared));
+}
+
+static void add_value(struct text *out, const char *name, const char *suffix, const struct row *r,
+                      uint64_t value) {
+    text_add(out, "mailroom_mailbox_%s%s{%s} %" PRIu64 "\n", name, suffix, r->labels.data, value);
+}
+
+static void add_rows(struct text *out, struct row *rows, size_t count) {
+    for (size_t i = 0; i < count; i++) {
+        text_add(&rows[i].labels, "mailbox=\"%s\",subscription=\"%s\"", rows[i].mailbox,
+                 rows[i].subscription);
+        add_declared(&rows[i].labels, rows[i].mailbox, rows[i].declared);
+    }
 #define X(name, help, value)                                                                                 \
     metrics_head(out, "mailroom_mailbox_" #name, "gauge", help);                                             \
     for (size_t i = 0; i < count; i++)                                                                       \
@@ -164,10 +201,12 @@ static void add_rows(struct text *out, const struct row *rows, size_t count) {
 #undef X
     metrics_head(out, "mailroom_mailbox_blocked", "gauge",
                  "1 while messages are not delivered, with the reason");
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
         if (rows[i].reason[0])
-            text_add(out, "mailroom_mailbox_blocked{mailbox=\"%s\",subscription=\"%s\",reason=\"%s\"} 1\n",
-                     rows[i].mailbox, rows[i].subscription, rows[i].reason);
+            text_add(out, "mailroom_mailbox_blocked{%s,reason=\"%s\"} 1\n", rows[i].labels.data,
+                     rows[i].reason);
+        text_free(&rows[i].labels);
+    }
 }
 
 static void add_totals(struct text *out, const mr_stats *stats) {
@@ -188,18 +227,24 @@ static void add_mailboxes(struct text *out, const mr_stats *stats) {
     metrics_head(out, scheduled, "gauge", "messages whose delay is not over");
     for (size_t i = 0, listed = 0; i < stats->count; i++) {
         const mr_mailbox_stats *m = stats->mailboxes[i];
-        if (m->scheduled && listed++ < MAILBOX_METRICS_MAX)
-            text_add(out, "%s{mailbox=\"%s\"} %" PRIu64 "\n", scheduled, m->name, m->scheduled);
-        else
+        if (m->scheduled && listed++ < MAILBOX_METRICS_MAX) {
+            text_add(out, "%s{mailbox=\"%s\"", scheduled, m->name);
+            add_declared(out, m->name, m->declared_name);
+            text_add(out, "} %" PRIu64 "\n", m->scheduled);
+        } else {
             others += m->scheduled;
+        }
     }
     if (others)
         text_add(out, "%s{mailbox=\"(others)\"} %" PRIu64 "\n", scheduled, others);
     metrics_head(out, "mailroom_mailbox_refusing", "gauge", "1 while publishes fail, with the reason");
     for (size_t i = 0, listed = 0; i < stats->count; i++) {
         const mr_mailbox_stats *m = stats->mailboxes[i];
-        if (m->reason && m->reason[0] && listed++ < MAILBOX_METRICS_MAX)
-            text_add(out, "mailroom_mailbox_refusing{mailbox=\"%s\",reason=\"%s\"} 1\n", m->name, m->reason);
+        if (m->reason && m->reason[0] && listed++ < MAILBOX_METRICS_MAX) {
+            text_add(out, "mailroom_mailbox_refusing{mailbox=\"%s\"", m->name);
+            add_declared(out, m->name, m->declared_name);
+            text_add(out, ",reason=\"%s\"} 1\n", m->reason);
+        }
     }
 }
 

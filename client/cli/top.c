@@ -4,6 +4,7 @@
  * reply. The main thread draws the latest result.
  */
 #include <curses.h>
+#include <langinfo.h>
 #include <locale.h>
 #include <math.h>
 #include <pthread.h>
@@ -24,7 +25,8 @@ enum {
     TOP_EVERY_MS_MIN = 500,
     TOP_ANSWER_MS = 2000, /* after that time, the screen reports that there is no reply */
     TOP_KEY_MS = 100,
-    TOP_LINE_BYTES = 512,
+    TOP_LINE_BYTES = 4096, /* two names with an escape for each byte, and the rest */
+    TOP_PIPE_COLUMNS = 512,
     TOP_NODE_LINES = 6
 };
 
@@ -33,6 +35,8 @@ struct picture {
     const mr_stats *stats;
     struct tally tally;
     int64_t at_ms;
+    int name_width,
+        vhost_width; /* of the longest ones; 0: all are in the default virtual host, or in --vhost */
 };
 
 struct top {
@@ -82,6 +86,10 @@ static const struct column {
              {"OLDEST", 7, 3},    {"CONSUMERS", 10, 6}, {" TROUBLE", -14, 0}};
 enum { TABLE_COLUMNS = sizeof table / sizeof *table, TABLE_RANK_MAX = 7, CELL_BYTES = 32 };
 
+struct layout {
+    int rank, name, vhost; /* widths; vhost 0: no such column */
+};
+
 static int table_width(int rank) {
     int width = -1;
     for (size_t i = 0; i < TABLE_COLUMNS; i++)
@@ -89,19 +97,41 @@ static int table_width(int rank) {
     return width;
 }
 
-/* cells: NULL for the headings. */
-static void table_line(char (*cells)[CELL_BYTES], int screen, char out[TOP_LINE_BYTES]) {
-    int rank = TABLE_RANK_MAX, size = 0;
-    while (rank && table_width(rank) > screen)
-        rank--;
-    for (size_t i = 0; i < TABLE_COLUMNS; i++)
-        if (table[i].rank <= rank)
-            size += snprintf(out + size, TOP_LINE_BYTES - (size_t)size, "%s%*s", i ? " " : "",
-                             i + 1 < TABLE_COLUMNS ? table[i].width : 0, cells ? cells[i] : table[i].heading);
+static int within(int value, int least, int most) {
+    return value > most ? (most > least ? most : least) : value > least ? value : least;
 }
 
-static void row_text(const struct tally_mailbox *m, int screen, char out[TOP_LINE_BYTES]) {
-    char cells[TABLE_COLUMNS][CELL_BYTES], (*cell)[CELL_BYTES] = cells, age[32] = "-";
+/* Names get the room that the numbers leave. */
+static struct layout layout_of(const struct picture *p, int screen) {
+    struct layout l = {TABLE_RANK_MAX};
+    l.vhost = p->vhost_width ? within(p->vhost_width, (int)strlen("VHOST"), screen / 8) : 0;
+    screen -= l.vhost ? l.vhost + 1 : 0;
+    while (l.rank && table_width(l.rank) > screen)
+        l.rank--;
+    l.name = within(p->name_width, -table[0].width, screen - table_width(l.rank) - table[0].width);
+    return l;
+}
+
+/* cells: NULL for the headings. The first one is not used. */
+static void table_line(struct layout l, const char *name, const char *vhost, char (*cells)[CELL_BYTES],
+                       char out[TOP_LINE_BYTES]) {
+    char *first = printable_cell(name, l.name), *second = printable_cell(vhost, l.vhost);
+    int size = snprintf(out, TOP_LINE_BYTES, "%s%s%s", first, l.vhost ? " " : "", second);
+    for (size_t i = 1; i < TABLE_COLUMNS; i++)
+        if (table[i].rank <= l.rank)
+            size += snprintf(out + size, TOP_LINE_BYTES - (size_t)size, " %*s",
+                             i + 1 < TABLE_COLUMNS ? table[i].width : 0, cells ? cells[i] : table[i].heading);
+    free(first);
+    free(second);
+}
+
+static void headings_text(struct layout l, char out[TOP_LINE_BYTES]) {
+    table_line(l, table[0].heading, "VHOST", NULL, out);
+}
+
+static void row_text(const struct tally_mailbox *m, struct layout l, char out[TOP_LINE_BYTES]) {
+    char cells[TABLE_COLUMNS][CELL_BYTES], (*cell)[CELL_BYTES] = cells + 1, age[32] = "-",
+                                           vhost[ROUTE_NAME_BYTES];
     unsigned long long leased = 0, delayed = m->stats->scheduled;
     unsigned consumers = 0;
     for (size_t i = 0; i < m->stats->subscriptions_count; i++) {
@@ -111,7 +141,6 @@ static void row_text(const struct tally_mailbox *m, int screen, char out[TOP_LIN
     }
     if (m->oldest_us)
         age_text(m->oldest_us, age);
-    snprintf(*cell++, CELL_BYTES, "%.24s", m->stats->name);
     snprintf(*cell++, CELL_BYTES, "%llu", (unsigned long long)m->ready);
     snprintf(*cell++, CELL_BYTES, "%llu", leased);
     snprintf(*cell++, CELL_BYTES, "%llu", delayed);
@@ -120,7 +149,8 @@ static void row_text(const struct tally_mailbox *m, int screen, char out[TOP_LIN
     snprintf(*cell++, CELL_BYTES, "%s", age);
     snprintf(*cell++, CELL_BYTES, "%u", consumers);
     snprintf(*cell, CELL_BYTES, " %s", m->trouble);
-    table_line(cells, screen, out);
+    route_vhost(m->stats->name, vhost);
+    table_line(l, route_queue_declared(m->stats->name, m->stats->declared_name), vhost, cells, out);
 }
 
 static void cluster_text(const struct picture *p, char out[TOP_LINE_BYTES]) {
@@ -173,10 +203,24 @@ static void *fetch_main(void *arg) {
     return NULL;
 }
 
+static void measure_names(struct picture *p, bool with_vhosts) {
+    for (size_t i = 0; i < p->tally.count; i++) {
+        const mr_mailbox_stats *m = p->tally.mailboxes[i].stats;
+        char vhost[ROUTE_NAME_BYTES] = "";
+        if (with_vhosts && route_prefix_size(m->name))
+            route_vhost(m->name, vhost);
+        p->name_width = within(printable_width(route_queue_declared(m->name, m->declared_name)),
+                               p->name_width, INT32_MAX);
+        p->vhost_width = within(printable_width(vhost), p->vhost_width, INT32_MAX);
+    }
+}
+
 /* Show p; the rates are computed from the difference to the previous picture. */
 static void show(struct top *t, struct picture p) {
     double seconds = (double)(p.at_ms - t->shown.at_ms) / 1000;
     p.tally = tally_of(p.stats, t->shown.stats, seconds);
+    tally_keep(&p.tally, t->cli->vhost);
+    measure_names(&p, !t->cli->vhost);
     picture_free(&t->shown);
     t->shown = p;
     sort(t);
@@ -187,10 +231,10 @@ static void show(struct top *t, struct picture p) {
 static void put(int y, int attributes, const char *text) {
     if (y >= LINES)
         return;
+    char *line = printable_cell(text, COLS);
     attrset(attributes);
-    mvaddnstr(y, 0, text, COLS);
-    for (int x = (int)strlen(text); x < COLS; x++)
-        addch(' ');
+    mvaddstr(y, 0, line);
+    free(line);
     attrset(A_NORMAL);
 }
 
@@ -218,13 +262,13 @@ static int draw_nodes(const mr_cluster_info *c, int y) {
 
 static void draw_rows(struct top *t, int y) {
     char text[TOP_LINE_BYTES];
-    size_t count = t->shown.stats->count, room = y + 1 < LINES ? (size_t)(LINES - y - 1) : 0;
+    size_t count = t->shown.tally.count, room = y + 1 < LINES ? (size_t)(LINES - y - 1) : 0;
     t->page = room;
     if (t->first + room > count)
         t->first = count > room ? count - room : 0;
     for (size_t i = t->first; i < count && room; i++, room--) {
         const struct tally_mailbox *m = &t->shown.tally.mailboxes[i];
-        row_text(m, COLS, text);
+        row_text(m, layout_of(&t->shown, COLS), text);
         put(y++, m->trouble[0] ? A_BOLD | COLOR_PAIR(1) : A_NORMAL, text);
     }
 }
@@ -251,7 +295,7 @@ static void draw(struct top *t, const mr_error *error) {
         put(y++, A_NORMAL, "connecting ...");
     }
     if (t->shown.stats) {
-        table_line(NULL, COLS, text);
+        headings_text(layout_of(&t->shown, COLS), text);
         put(y++, A_REVERSE, text);
         draw_rows(t, y);
     }
@@ -283,7 +327,7 @@ static bool on_key(struct top *t, int key) {
     else if (key == KEY_HOME)
         t->first = 0;
     else if (key == KEY_END)
-        t->first = t->shown.stats ? t->shown.stats->count : 0;
+        t->first = t->shown.tally.count;
     return key != 'q' && key != 'Q' && key != 27;
 }
 
@@ -311,6 +355,8 @@ static int live(struct top *t) {
         return args_wrong(t->cli, "standard output",
                           "not a terminal; 'mailroom top --once' prints the table once");
     setlocale(LC_ALL, "");
+    if (strcmp(nl_langinfo(CODESET), "UTF-8") != 0) /* names are UTF-8, as in all other output */
+        setlocale(LC_CTYPE, "C.UTF-8");
     SCREEN *screen = newterm(NULL, stdout, stdin);
     if (!screen)
         return args_wrong(t->cli, "TERM", "terminal '%s' is not known; 'mailroom top --once' needs none",
@@ -350,11 +396,11 @@ static int print(const struct top *t) {
         print_line(stdout, "warning: %s", p->cluster->warnings[i]->text);
     struct winsize window;
     int screen =
-        ioctl(STDOUT_FILENO, TIOCGWINSZ, &window) == 0 && window.ws_col ? window.ws_col : TOP_LINE_BYTES;
-    table_line(NULL, screen, text);
+        ioctl(STDOUT_FILENO, TIOCGWINSZ, &window) == 0 && window.ws_col ? window.ws_col : TOP_PIPE_COLUMNS;
+    headings_text(layout_of(p, screen), text);
     printf("%s\n", text);
-    for (size_t i = 0; i < p->stats->count; i++) {
-        row_text(&p->tally.mailboxes[i], screen, text);
+    for (size_t i = 0; i < p->tally.count; i++) {
+        row_text(&p->tally.mailboxes[i], layout_of(p, screen), text);
         printf("%s\n", text);
     }
     return EXIT_DONE;
@@ -411,5 +457,6 @@ const struct command command_top = {
     "  --once        measure once, for --every, and print the result as text, or with --json as JSON\n"
     "READY messages wait for a consumer, UNACKED ones are held by a consumer. PUB and ACK\n"
     "count messages per second. 'mailroom explain MAILBOX' explains a TROUBLE. DELAYED counts\n"
-    "scheduled messages and those that wait for a retry. A narrow terminal shows fewer columns.\n",
+    "scheduled messages and those that wait for a retry. A narrow terminal shows fewer columns.\n"
+    "Queues have the names that their clients declared. With --vhost, only its queues are listed.\n",
     run};

@@ -122,8 +122,10 @@ enum event_object event_object(const mr_event *e, char name[NAME_BYTES_MAX + 1])
         const char *action = strstr(e->text, ": ");
         if (starts(action, ": exchange "))
             return ABOUT_EXCHANGE;
-        return starts(action, ": mailbox ") || starts(action, ": subscription ") ? ABOUT_MAILBOX
-                                                                                 : ABOUT_OTHER;
+        return starts(action, ": mailbox ") || starts(action, ": subscription ") ||
+                       starts(action, ": a declaration of mailbox ")
+                   ? ABOUT_MAILBOX
+                   : ABOUT_OTHER;
     }
     if (strcmp(e->kind, "declare-mismatch") == 0)
         return starts(strstr(e->text, " declared "), " declared exchange ") ? ABOUT_EXCHANGE : ABOUT_MAILBOX;

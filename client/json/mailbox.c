@@ -115,11 +115,13 @@ json_t *json_mailbox_stats(const mr_mailbox_stats *m) {
         json_object_set_new(one, "oldest", json_time(s->oldest_us));
         json_array_append_new(subscriptions, one);
     }
-    return json_pack("{s:s, s:I, s:I, s:s, s:s, s:I, s:I, s:I, s:o}", "name", m->name, "partitions",
-                     (json_int_t)m->partitions, "without_leader", (json_int_t)m->without_leader, "state",
-                     m->state, "reason", m->reason, "messages", (json_int_t)m->messages, "bytes",
-                     (json_int_t)m->bytes, "scheduled", (json_int_t)m->scheduled, "subscriptions",
-                     subscriptions);
+    json_t *all = json_pack("{s:s, s:I, s:I, s:s, s:s, s:I, s:I, s:I, s:o}", "name", m->name, "partitions",
+                            (json_int_t)m->partitions, "without_leader", (json_int_t)m->without_leader,
+                            "state", m->state, "reason", m->reason, "messages", (json_int_t)m->messages,
+                            "bytes", (json_int_t)m->bytes, "scheduled", (json_int_t)m->scheduled,
+                            "subscriptions", subscriptions);
+    json_set_queue(all, m->name, route_queue_declared(m->name, m->declared_name));
+    return all;
 }
 
 json_t *json_explanation(const mr_explanation *e, struct declared_names *names) {

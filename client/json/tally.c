@@ -169,6 +169,14 @@ static json_t *rate_json(double rate) {
     return isnan(rate) ? json_null() : json_real(rate);
 }
 
+static bool contains(const mr_mailbox_stats *m, const char *text) {
+    char vhost[ROUTE_NAME_BYTES] = "";
+    if (route_prefix_size(m->name))
+        route_vhost(m->name, vhost);
+    return strcasestr(m->name, text) || strcasestr(route_queue_declared(m->name, m->declared_name), text) ||
+           strcasestr(vhost, text);
+}
+
 json_t *tally_json(struct tally *t, const struct tally_query *query) {
     if (!tally_sort(t, query->sort, query->order))
         return NULL;
@@ -176,7 +184,7 @@ json_t *tally_json(struct tally *t, const struct tally_query *query) {
     size_t total = 0;
     for (size_t i = 0; i < t->count; i++) {
         const struct tally_mailbox *m = &t->mailboxes[i];
-        if (query->search && !strcasestr(m->stats->name, query->search))
+        if (query->search && !contains(m->stats, query->search))
             continue;
         if (total++ >= query->limit)
             continue;

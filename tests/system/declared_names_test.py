@@ -160,6 +160,37 @@ class Names(harness.Case):
         self.assertIn('no such queue in this virtual host', result['error']['text'])
         self.assertEqual(self.cluster.cli('mailbox peek vh.secret.victim').stdout, '')
 
+    def test_top(self):
+        self.declare('Bestellungen für Köln und das Umland', '注文', HOSTILE)
+        self.cli('publish', '注文', 'a', 'b')
+        text = self.cluster.cli('top --once --every 500ms').stdout
+        self.assertRegex(text, f'\nBestellungen für Köln und das Umland +{self.vhost} +0 ')
+        self.assertIn(ESCAPED, text)
+        lines = self.cli('top --once --every 500ms').stdout.split('\nMAILBOX')[1].splitlines()
+        self.assertEqual(len(lines), 4)
+        wide = next(line for line in lines if line.startswith('注文'))
+        self.assertEqual(wide.index(' 2 ') + 2 + len('注文'), ('MAILBOX' + lines[0]).index('READY') + len('READY'))
+        self.assertEqual({(m['vhost'], m['queue']) for m in self.json('top --every 500ms')['mailboxes']},
+                         {(self.vhost, name) for name in ('Bestellungen für Köln und das Umland', '注文', HOSTILE)})
+
+    def test_search(self):
+        self.declare('search@web-1', 'other')
+        self.assertEqual([m['queue'] for m in self.get('mailboxes', search='SEARCH@web')['mailboxes']], ['search@web-1'])
+        self.assertEqual(self.get('mailboxes', search=self.vhost)['total'], 2)
+        self.assertEqual(self.get('mailboxes', vhost=self.vhost)['total'], 2)
+        self.assertEqual(self.get('mailboxes', vhost='none')['total'], 0)
+
+    def test_metrics(self):
+        self.declare(HOSTILE)
+        self.cli('publish', HOSTILE, 'a')
+        self.cli('publish --delay 1h', HOSTILE, 'b')
+        stored = self.json('mailbox show', HOSTILE)['name']
+        labels = f'vhost="{self.vhost}",queue="' + r'''a\"b'\\c\n\\x1b[31m<i>$(x)"'''
+        for line in (f'waiting_messages{{mailbox="{stored}",subscription="default",{labels}}} 1',
+                     f'blocked{{mailbox="{stored}",subscription="default",{labels},reason="no-consumer"}} 1',
+                     f'scheduled_messages{{mailbox="{stored}",{labels}}} 1'):
+            harness.until(lambda: f'\nmailroom_mailbox_{line}\n' in self.node.http('/metrics')[1], line)
+
 
 if __name__ == '__main__':
     harness.main()
