@@ -331,6 +331,18 @@ static void merge(const struct gateway *g, const struct map_partition *p, const 
     add_copies(g, p, reply, out);
 }
 
+/* For a user who may only count the consumers. */
+static void hide_consumers(Mr__PartitionShow *show) {
+    for (size_t i = 0; i < show->n_subscriptions; i++)
+        for (size_t k = 0; k < show->subscriptions[i]->n_consumers; k++) {
+            Mr__ConsumerShow *c = show->subscriptions[i]->consumers[k];
+            char *texts[] = {c->client, c->host, c->user};
+            for (size_t t = 0; t < sizeof texts / sizeof *texts; t++)
+                if (texts[t][0]) /* an empty one may be a constant */
+                    texts[t][0] = 0;
+        }
+}
+
 static void reply_show(struct gateway *g, struct partition_query *q, const struct map_mailbox *box) {
     struct session *s = sessions_find(g, q->session);
     size_t bytes = 0;
@@ -350,6 +362,8 @@ static void reply_show(struct gateway *g, struct partition_query *q, const struc
     for (size_t i = 0; i < q->count; i++) {
         merge(g, box->partitions[i], &q->parts[i], &parts[i]);
         parts[i].wall = loop_wall(g->loop);
+        if (s && rights_lack(s, RIGHTS_ALL, box->name, NULL))
+            hide_consumers(&parts[i]);
         if (s && response_split(s, &m, &bytes, mr__partition_show__get_packed_size(&parts[i])))
             show.n_partitions = 0;
         show.partitions[show.n_partitions++] = &parts[i];

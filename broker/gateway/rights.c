@@ -355,6 +355,11 @@ static bool client_is_too_old(const struct session *s, const Mr__UserChange *m, 
                 u->name);
 }
 
+/* In RabbitMQ, any permission in the virtual host is enough for a passive declaration. */
+static bool may_count(const struct session *s, const char *mailbox) {
+    return by_permissions(s) && permission_find(s->rights.user, mailbox);
+}
+
 static bool request_lacks(const struct session *s, const Mr__Request *m, char text[ERR_DETAIL_BYTES]) {
     struct map_resolved name;
     const struct rights *r = &s->rights;
@@ -369,7 +374,7 @@ static bool request_lacks(const struct session *s, const Mr__Request *m, char te
         return manage_lacks(s, m->mailbox_ignored->name, text);
     case MR__REQUEST__WHAT_MAILBOX_RESOLVE:
         map_resolve(&s->gateway->map, m->mailbox_resolve->name, &name);
-        return !has(s, RIGHT_PUBLISH, name.mailbox, NULL) &&
+        return !has(s, RIGHT_PUBLISH, name.mailbox, NULL) && !may_count(s, name.mailbox) &&
                rights_lack_resolved(s, RIGHTS_ALL, m->mailbox_resolve->name, &name, text);
     case MR__REQUEST__WHAT_MAILBOX_PURGE_READY:
         map_resolve(&s->gateway->map, m->mailbox_purge_ready->name, &name);
@@ -389,7 +394,8 @@ static bool request_lacks(const struct session *s, const Mr__Request *m, char te
     case MR__REQUEST__WHAT_MAILBOX_PEEK:
         return rights_lack(s, RIGHT_CONSUME, m->mailbox_peek->name, text);
     case MR__REQUEST__WHAT_MAILBOX_SHOW:
-        return rights_lack(s, RIGHTS_ALL, m->mailbox_show->name, text);
+        return (!may_count(s, m->mailbox_show->name) || is_foreign(s, RIGHTS_ALL, m->mailbox_show->name)) &&
+               rights_lack(s, RIGHTS_ALL, m->mailbox_show->name, text);
     case MR__REQUEST__WHAT_SUBSCRIPTION_LIST:
         return rights_lack(s, RIGHTS_ALL, m->subscription_list->name, text);
     case MR__REQUEST__WHAT_EXCHANGE_CHANGE:

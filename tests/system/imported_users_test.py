@@ -112,6 +112,11 @@ class Imported(harness.Case):
         self.expect(login('reader'), 'v', [
             (0, 'basic_get', 'mine@q'), (0, 'queue_purge', 'mine@q'), (404, 'basic_get', 'mine@missing'),
             (403, 'basic_get', 'mine_40q'), (403, 'queue_purge', 'other'), (403, 'queue_delete', 'mine@q')])
+        with self.node.pika(virtual_host='v') as other, self.node.pika(login('reader'), virtual_host='v') as reader:
+            other.channel().basic_consume('other', print)
+            self.assertEqual(reader.channel().queue_declare('other', passive=True).method.consumer_count, 1)
+            self.assertNotIn('127.0.0.1', self.cluster.cli('mailbox show vh.v.other', user=self.native('reader')).stdout)
+        self.assertNotIn('other', self.cluster.cli('mailbox list', user=self.native('reader')).stdout)
         self.assertEqual(self.cluster.cli('mailbox peek vh.v.other').stdout, 'one\n')
         self.cluster.cli('user permit writer --vhost v', '', r'^amq\.default$|^mine@', mine)
         harness.until(lambda: self.cluster.cli('publish vh.v.other four', user=self.native('writer')), 'the new right')
