@@ -2,26 +2,30 @@
 """The commands and environments of deploy/Containerfile, compose.yaml and kubernetes.yaml, without an engine: each
 node is process 1 of its own namespaces, with the image's user and a read-only root."""
 
+import base64
 import json
 import os
 import re
 import shlex
 import shutil
 import signal
+import socket
 import sys
 from pathlib import Path
 
 import harness
 import network
+import pika
 import yaml
 
 DEPLOY = harness.ROOT / 'deploy'
 IMAGE = dict(line.split(' ', 1) for line in (DEPLOY / 'Containerfile').read_text().replace('\\\n', '').splitlines()
              if line[:1].isupper())
 IMAGE_ENV = dict(word.split('=', 1) for word in shlex.split(IMAGE['ENV']))
+COMMAND = json.loads(IMAGE['ENTRYPOINT']) + json.loads(IMAGE['CMD'])
 
 
-class Containers(harness.Case):
+class Engine(harness.Case):
     def setUp(self):
         self.net = self.enterContext(network.Network())
         self.place = self.start(0, start=False)
@@ -32,33 +36,49 @@ class Containers(harness.Case):
         except OSError:
             self.skipTest('only root can run a node as another user')
         shutil.copy(harness.MAILROOMD, self.folder)
+        shutil.copy(harness.MAILROOM, self.folder)
+        shutil.copy(harness.BUILD / 'client/lib/libmailroom.so.0', self.folder)
+        shutil.copytree(DEPLOY / 'image', self.folder / 'image', symlinks=True)
+        self.paths = [f'PATH={self.folder}/image:{self.folder}:/usr/bin:/bin', f'LD_LIBRARY_PATH={self.folder}']
         self.hosts, self.running = {}, {}
         (self.folder / 'hosts').touch(0o644)
         network.sh(f'mount --bind {self.folder}/hosts /etc/hosts')
         self.addCleanup(network.sh, 'umount /etc/hosts')
 
-    def run_container(self, name, environment, aliases='', mounts=(), host=None):
-        """Each start gets a new address."""
+    def run_container(self, name, environment, aliases='', mounts=(), host=None, etc=None, log=sys.stderr):
+        """Each start gets a new address. etc: a folder with more files for /etc."""
         host, data = host or self.net.host(), self.folder / name
         self.hosts[name] = f'{host.address} {name} {aliases}\n'
         Path('/etc/hosts').write_text(''.join(self.hosts.values()))
         data.mkdir(exist_ok=True)
         os.chown(data, self.uid, self.gid)
         script = [f'hostname {name}', 'mount -t tmpfs none /run', 'mount -t tmpfs none /var/lib',
+                  'mount -t tmpfs none /dev/shm',
+                  *([f'mount -t overlay -o lowerdir={etc}:/etc none /etc'] if etc else []),
                   *(f'mkdir -p {to}; mount --bind {of} {to}' for of, to in [(data, IMAGE['VOLUME']), *mounts]),
                   'mount -o remount,bind,ro /', 'exec "$@"']
-        variables = [f'{k}={v}' for k, v in {**IMAGE_ENV, **environment, 'PATH': self.folder}.items()]
+        variables = [f'{k}={v}' for k, v in {**IMAGE_ENV, **environment}.items()] + self.paths
         self.running[name] = self.place.spawn(
             [*host.prefix, 'unshare', '--uts', '--pid', '--kill-child', '--mount-proc', 'sh', '-ec', '\n'.join(script),
              'sh', 'setpriv', f'--reuid={self.uid}', f'--regid={self.gid}', '--clear-groups', '--pdeathsig=KILL',
-             'env', '-i', *variables, *json.loads(IMAGE['CMD'])], stdout=sys.stderr)
+             'env', '-i', *variables, *COMMAND], stdout=log, stderr=log)
         return host
 
-    def stop_container(self, name):
-        outer = self.running[name]
-        os.kill(int(Path(f'/proc/{outer.pid}/task/{outer.pid}/children').read_text()), signal.SIGTERM)
-        self.assertEqual(outer.wait(harness.PATIENCE), 0)
+    def first_process(self, name):
+        outer = self.running[name].pid
+        return int(Path(f'/proc/{outer}/task/{outer}/children').read_text())
 
+    def stop_container(self, name):
+        os.kill(self.first_process(name), signal.SIGTERM)
+        self.assertEqual(self.running[name].wait(harness.PATIENCE), 0)
+
+    def execute(self, name, line, check=True):
+        """Like `docker exec`."""
+        return harness.run(['nsenter', '-t', self.first_process(name), '-m', '-n', '-p', '-S', self.uid, '-G', self.gid,
+                            'env', '-i', *self.paths, *shlex.split(line)], check=check)
+
+
+class Containers(Engine):
     def expect_message_survives(self, names, start, server):
         """All containers are replaced."""
         self.place.cli(f'--server {server} mailbox create q')
@@ -119,6 +139,127 @@ class Containers(harness.Case):
                                'https://mailroom:7480/metrics'])
         self.assertIn('mailroom_process_up', metrics.stdout)
         self.expect_message_survives(names, start, 'mailroom')
+
+
+class InPlaceOfRabbitMQ(Engine):
+    PASSWORD = 'q"\\ $(x)\'ü#'
+    LOGIN = {'RABBITMQ_DEFAULT_USER': 'admin', 'RABBITMQ_DEFAULT_PASS': PASSWORD}
+
+    def launch(self, environment, files=None, mounts=()):
+        etc = self.folder / f'etc{len(self.net.hosts)}'
+        for path, text in (files or {}).items():
+            (etc / path).parent.mkdir(parents=True, exist_ok=True)
+            (etc / path).write_text(text)
+        self.log = self.folder / 'log'
+        with self.log.open('w') as log:
+            self.host = self.run_container('mq', {'MAILROOMD_SHARDS': 1, **environment}, mounts=mounts,
+                                           etc=files and etc, log=log)
+
+    def is_open(self, port):
+        self.assertIsNone(self.running['mq'].poll(), self.log.read_text())
+        with socket.socket() as probe:
+            return probe.connect_ex((self.host.address, port)) == 0
+
+    def connect(self, user, password, vhost='/'):
+        """As soon as the port is open, and only once."""
+        harness.until(lambda: self.is_open(5672), 'the AMQP port')
+        return pika.BlockingConnection(pika.ConnectionParameters(
+            self.host.address, 5672, vhost, pika.PlainCredentials(user, password), stack_timeout=harness.PATIENCE,
+            socket_timeout=harness.PATIENCE))
+
+    def expect_refused(self, user, password):
+        with self.assertRaisesRegex(pika.exceptions.ProbableAuthenticationError, '403'):
+            self.connect(user, password)
+
+    def status(self, path, host, login=None, *options):
+        header = ['-H', 'Authorization: Basic ' + base64.b64encode(login.encode()).decode()] if login else []
+        return int(harness.run(['curl', '-s', '--noproxy', '*', '-o', '/dev/null', '-w', '%{http_code}', *header,
+                                *options, '-H', f'Host: {host}:15672',
+                                f'http://{self.host.address}:15672{path}']).stdout)
+
+    def expect_end(self, pattern, environment, **options):
+        self.launch(environment, **options)
+        self.assertEqual(self.running['mq'].wait(harness.PATIENCE), 2, self.log.read_text())
+        self.assertRegex(self.log.read_text(), pattern)
+        self.assertNotIn('startup complete', self.log.read_text())
+
+    def test_login_volume_and_restarts(self):
+        volume = self.folder / 'volume'
+        (volume / 'mnesia').mkdir(parents=True)
+        (volume / 'mnesia/rabbit@mq').write_text('theirs')
+        volume.chmod(0o1777)
+        mounts = [(volume, '/var/lib/rabbitmq')]
+        self.launch({**self.LOGIN, 'RABBITMQ_ERLANG_COOKIE': 'biscuit', 'MAILROOMD_INSECURE': 'true'}, mounts=mounts)
+        with self.connect('admin', self.PASSWORD, 'any') as connection:
+            channel = connection.channel()
+            channel.queue_declare('q', durable=True)
+            channel.confirm_delivery()
+            channel.basic_publish('', 'q', 'kept')
+        self.expect_refused('guest', 'guest')
+        login = 'admin:' + self.PASSWORD
+        self.assertEqual([self.status('/', 'rabbitmq', login), self.status('/metrics', 'mq.shop.svc', login),
+                          self.status('/metrics', 'rabbitmq'), self.status('/', 'other.example', login)],
+                         [200, 200, 401, 421])
+        self.execute('mq', 'mailroom mailbox create old')
+        self.assertEqual(self.status('/api/v1/mailboxes/old/purge', 'mq', login, '--json', '{}'), 200)
+        self.assertEqual([port for port in (5671, 7400, 7410, 7411, 7480) if self.is_open(port)], [])
+
+        harness.until(lambda: 'Server startup complete' in self.log.read_text(), 'the last line')
+        for line, code in (('rabbitmq-diagnostics -q ping', 0), ('rabbitmqctl -t 9 await_startup', 0),
+                           ('rabbitmq-diagnostics check_port_listener 5672', 0), ('mailroom user show admin', 0),
+                           ('rabbitmq-diagnostics check_port_listener 1883', 69), ('rabbitmqctl add_user a b', 64)):
+            self.assertEqual(self.execute('mq', line, check=False).returncode, code, line)
+        log = self.log.read_text()
+        for warning in 'RABBITMQ_ERLANG_COOKIE', 'MAILROOMD_INSECURE', r'RabbitMQ \(mnesia\)', 'short':
+            self.assertRegex(log, 'warning: .*' + warning)
+        harness.until(lambda: 'sleep 30d' in self.execute('mq', 'ps axww').stdout, 'the renewal of certificates')
+        self.assertNotRegex(log + self.execute('mq', 'ps axwwe').stdout, r'\$\(x\)')
+        self.assertNotIn('biscuit', log)
+
+        self.stop_container('mq')
+        (self.folder / 'secret').write_text('second\n')
+        self.launch({'MAILROOM_DEFAULT_USER': 'admin', 'MAILROOM_DEFAULT_PASS_FILE': self.folder / 'secret'},
+                    mounts=mounts)
+        with self.connect('admin', 'second', 'any') as connection:
+            self.assertEqual(connection.channel().basic_get('q')[2], b'kept')
+        self.expect_refused('admin', self.PASSWORD)
+
+        self.stop_container('mq')
+        self.launch({'RABBITMQ_DEFAULT_USER': 'app@corp', 'RABBITMQ_DEFAULT_PASS': '1234'}, mounts=mounts)
+        self.connect('app@corp', '1234').close()
+        self.expect_refused('admin', 'second')
+        self.assertEqual(sorted(path.name for path in volume.iterdir()), ['mailroom', 'mnesia'])
+        self.assertEqual((volume / 'mnesia/rabbit@mq').read_text(), 'theirs')
+
+    def test_mounted_configuration_and_definitions(self):
+        definitions = {
+            'users': [{'name': name, 'password': 'old'} for name in ('reader', 'guest')],
+            'permissions': [{'user': name, 'vhost': 'shop', 'configure': '^$', 'write': '^$', 'read': '.*'}
+                            for name in ('reader', 'guest')],
+            'queues': [{'name': 'orders', 'vhost': 'shop', 'durable': True, 'auto_delete': False, 'arguments': {}}]}
+        self.launch({}, {
+            'rabbitmq/export.json': json.dumps(definitions),
+            'rabbitmq/rabbitmq.conf': 'load_definitions = /etc/rabbitmq/export.json # ours\r\nheartbeat = 30',
+            'rabbitmq/conf.d/login.conf': "default_user = reader\ndefault_pass = 'new#1'\n"})
+        with self.connect('reader', 'new#1', 'shop') as connection:
+            self.assertIsNone(connection.channel().basic_get('orders')[0])
+            with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, '403'):
+                connection.channel().queue_declare('more')
+        self.connect('guest', 'old', 'shop').close()
+        self.assertIn('heartbeat is ignored', self.log.read_text())
+
+    def test_stays_closed(self):
+        names = '(?s)RABBITMQ_DEFAULT_USER.*MAILROOMD_TLS_FOLDER.*MAILROOMD_INSECURE'
+        (self.folder / 'foreign').mkdir(0o755)
+        self.expect_end('cannot write to the volume', self.LOGIN,
+                        mounts=[(self.folder / 'foreign', '/var/lib/rabbitmq')])
+        self.expect_end(names, {})
+        self.expect_end(names, {'MAILROOMD_INSECURE': 'false'})
+        self.expect_end(names, {}, files={'mailroom/definitions.yaml': 'mailboxes: {q: }'})
+        self.expect_end('no password', {'RABBITMQ_DEFAULT_USER': 'a', 'MAILROOMD_INSECURE': 'true'})
+        self.expect_end('control character', {'RABBITMQ_DEFAULT_PASS': 'a\nb'})
+        self.expect_end('need certificates', {**self.LOGIN, 'MAILROOMD_CLUSTER_JOIN': 'mq:7410'})
+        self.expect_end('cannot load the definitions', self.LOGIN, files={'rabbitmq/definitions.json': '{"queues": ['})
 
 
 if __name__ == '__main__':

@@ -62,7 +62,7 @@ class PlainPorts(harness.Case):
         node, admin = self.node, self.cluster.admin
         node.cli('user create anonymous --observe --publish * --consume * --manage *')
         until(lambda: node.pika(credentials=Anonymous()), 'an anonymous connection with TLS').close()
-        for credentials in Anonymous(), pika.PlainCredentials('anonymous', ''), pika.PlainCredentials('admin', 'x' * 12):
+        for credentials in Anonymous(), pika.PlainCredentials('anonymous', ''), pika.PlainCredentials('admin', 'x'):
             with self.assertRaisesRegex(pika.exceptions.ProbableAuthenticationError, '403'):
                 connect(node, credentials)
         url = f'amqp://{node.address}:{node.amqp_plain_port}'
@@ -78,7 +78,8 @@ class PlainPorts(harness.Case):
         modern.close()
 
         for path in '/', '/metrics', '/api/v1/node':
-            self.assertEqual([status(node, path), status(node, path, admin), status(node, path, admin, Host='a.MQ.example'),
+            self.assertEqual([status(node, path), status(node, path, admin),
+                              status(node, path, admin, Host='a.MQ.example'),
                               status(node, path, admin, Host='a.b.mq.example'),
                               status(node, path, admin, Origin='http://other.example')], [401, 200, 200, 421, 403])
         self.assertEqual(status(node, '/healthz'), 200)
