@@ -175,6 +175,31 @@ async function exchangesAndConnectionsAreListed(page) {
     await consumed;
 }
 
+async function declaredNamesAreShownAndFound(page) {
+    const queue = '<img src=x> für "Köln"', host = ['--vhost', '<b>shop'];
+    await mailroom(...host, 'mailbox', 'create', queue);
+    await mailroom(...host, 'mailbox', 'create', 'dead\u202e');
+    await mailroom(...host, 'publish', 'dead\u202e', 'one');
+    await mailroom(...host, 'exchange', 'create', 'a:b', '--type', 'fanout');
+    await mailroom(...host, 'exchange', 'bind', 'a:b', queue);
+    await page.getByRole('link', { name: 'Exchanges' }).click();
+    await page.getByRole('row').filter({ hasText: 'a:b in <b>shop' }).getByRole('link', { name: queue }).waitFor();
+    await page.getByRole('link', { name: 'Overview' }).click();
+    await page.locator('.timeline').getByText(`(queue ${queue} in <b>shop)`).waitFor();
+    await page.locator('#search').fill('für "k');
+    await row(page, 'orders').waitFor({ state: 'detached' });
+    await row(page, queue).filter({ hasText: 'in <b>shop' }).waitFor();
+    await page.locator('#search').fill('<b>sh');
+    await row(page, 'dead\\u202e').getByRole('link').click();
+    await page.getByRole('heading', { name: 'dead\\u202e in <b>shop' }).waitFor();
+    await page.getByLabel('Target').fill(queue);
+    await press(page, 'Redrive');
+    await page.getByText('Moved 1 message.').waitFor();
+    await photograph(page, 'declared');
+    for (const name of [queue, 'dead\u202e'])
+        await mailroom(...host, 'mailbox', 'delete', name);
+}
+
 async function looksGoodEverywhere(page) {
     await page.getByRole('link', { name: 'Overview' }).click();
     await page.locator('.usage').filter({ hasText: /Load.*Disk.*free.*Memory.*of/ }).nth(2).waitFor();
@@ -211,7 +236,8 @@ async function test() {
     for (const check of [valuesMatchTheCommandLine, textIsNeverMarkup, keyboardIsEnough, aMailboxIsExplained,
         aMailboxCanBeChanged, unverifiedOriginsAreListedFirst,
         longTextOfAnotherSubscriptionIsShown, otherPagesChangeNothing,
-        exchangesAndConnectionsAreListed, looksGoodEverywhere, aNodeDies, theNodeOfThePageDies]) {
+        exchangesAndConnectionsAreListed, declaredNamesAreShownAndFound, looksGoodEverywhere,
+        aNodeDies, theNodeOfThePageDies]) {
         await check(page);
         step(check.name);
     }

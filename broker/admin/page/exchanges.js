@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The exchanges, with one row for each binding.
+import { Host, Name, printable } from './format.js';
 import { html } from './html.js';
 import { link } from './place.js';
 import { Search, Section } from './section.js';
 import { Found, Pairs } from './table.js';
 
 const kind = x => [x.type, x.auto_delete && 'auto-delete', x.internal && 'internal', x.delayed && 'delayed',
-    x.alternate && `alternate ${x.alternate}`].filter(Boolean).join(', ');
+    x.alternate && `alternate ${printable(x.alternate_declared_name || x.alternate)}`].filter(Boolean).join(', ');
 
 function matches(b) {
     if (b.type !== 'headers')
@@ -15,12 +16,18 @@ function matches(b) {
     return html`${b.match === 'any' ? 'Any of' : 'All of'}<${Pairs} pairs=${pairs} />`;
 }
 
-const target = b => (b.to_exchange ? `Exchange ${b.target}` : html`<a href=${link({ mailbox: b.target })}>${b.target}</a>`);
+function target(b) {
+    const name = html`<${Name} text=${b.target_declared_name || b.target} />`;
+    return html`${b.to_exchange ? html`Exchange ${name}` : html`<a href=${link({ mailbox: b.target })}>${name}</a>`}${
+        b.target_vhost !== b.vhost && html` <span class="quiet">in <${Name} text=${b.target_vhost} /></span>`}`;
+}
 
-const columns = [['Exchange', b => b.name], ['Type', kind], ['Matches', b => b.target && matches(b)],
+const exchange = x => html`<${Name} text=${x.declared_name || x.name} /><${Host} vhost=${x.vhost} />`;
+
+const columns = [['Exchange', exchange], ['Type', kind], ['Matches', b => b.target && matches(b)],
     ['Goes to', b => (b.target ? target(b) : 'No binding')]];
 
-const rowsOf = ({ bindings, ...exchange }) => (bindings.length ? bindings.map(b => ({ ...exchange, ...b })) : [exchange]);
+const rowsOf = ({ bindings, ...x }) => (bindings.length ? bindings.map(b => ({ ...x, ...b })) : [x]);
 
 export const Exchanges = ({ feeds: { exchanges: feed }, place }) => html`
     <${Section} title="Exchanges" feed=${feed} aside=${html`<${Search} place=${place} what="exchanges" />`} body=${() => html`

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// Numbers, times and the broker's words as people read them.
+// Numbers, times, names and the broker's words as people read them.
+import { html } from './html.js';
 
 const grouped = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
 const short = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 });
@@ -63,3 +64,21 @@ const reasons = {
 };
 
 export const reason = code => reasons[code] ?? code.replaceAll('-', ' ');
+
+// ---- queues and exchanges by the names that their clients declared ----
+
+// Controls are invisible, and some reverse the text around them.
+export const printable = text => text.replace(/[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu, c => {
+    const code = c.codePointAt(0).toString(16);
+    return code.length > 2 ? `\\u${code}` : `\\x${code.padStart(2, '0')}`;
+});
+
+const elsewhere = vhost => vhost && vhost !== '/';
+
+// For a question in a dialog. stored: the name of the mailbox.
+export const queueText = (stored, { queue, vhost }) => printable(`${queue ?? stored}${elsewhere(vhost) ? ` in ${vhost}` : ''}`);
+
+export const Name = ({ text }) => html`<bdi>${printable(text)}</bdi>`;
+
+// Follows a name; the default virtual host is not mentioned.
+export const Host = ({ vhost }) => (elsewhere(vhost) ? html` <span class="quiet" title="Virtual host">in <${Name} text=${vhost} /></span>` : null);

@@ -2,7 +2,7 @@
 // The page of one mailbox: why messages are not delivered, its consumers, messages, settings and copies.
 import { Action, post } from './action.js';
 import { since } from './feed.js';
-import { brief, count, plural, rate, reason, size } from './format.js';
+import { brief, count, Host, Name, plural, queueText, rate, reason, size } from './format.js';
 import { html } from './html.js';
 import { go } from './place.js';
 import { Section } from './section.js';
@@ -141,7 +141,7 @@ function settingText(field, value) {
 }
 
 // Every setting that is on.
-const settingsOf = ({ name, partitions, ...settings }) => Object.entries(settings)
+const settingsOf = ({ name, vhost, queue, declared_name: declared, partitions, ...settings }) => Object.entries(settings)
     .filter(([, value]) => value && value.length !== 0)
     .map(([field, value]) => [field.replace(/_ms$/, '').replaceAll('_', '-'), settingText(field, value)]);
 
@@ -157,13 +157,13 @@ const headersOf = text => text.split(/\r?\n/).filter(line => line.trim()).map(li
 // The origins that the user agrees to trust, after reading them.
 async function trustedOrigins(path) {
     const { origins } = await post(`${path}/origins`, {});
-    const lines = origins.map(o => `${o.mailbox}: ${plural(o.messages, 'message')}`);
+    const lines = origins.map(o => `${queueText(o.mailbox, o)}: ${plural(o.messages, 'message')}`);
     if (origins.length && !window.confirm(`Publishers may have forged these targets. Move anyway?\n${lines.join('\n')}`))
         throw new Error('Nothing was moved.');
     return origins.map(o => o.mailbox);
 }
 
-const Actions = ({ path, name }) => html`<div class="actions">
+const Actions = ({ path, mailbox }) => html`<div class="actions">
     <${Action} label="Publish" path=${`${path}/publish`} done=${() => 'Published.'}
         input=${({ body, key, headers }) => ({ body, key, headers: headersOf(headers) })}>
         <label>Body<textarea name="body" rows="2" /></label>
@@ -172,6 +172,7 @@ const Actions = ({ path, name }) => html`<div class="actions">
     <//>
     <${Action} label="Redrive" path=${`${path}/redrive`} done=${({ moved }) => `Moved ${plural(moved, 'message')}.`}
         input=${async ({ to, most, unverified }) => ({ to: to.trim() || undefined, count: Number(most) || undefined,
+            vhost: mailbox.vhost === '/' || to.trim().startsWith('vh.') ? undefined : mailbox.vhost,
             trust: unverified && !to.trim() ? await trustedOrigins(path) : undefined })}>
         <p>Move the waiting messages to another mailbox.</p>
         <label>Target<input name="to" placeholder="where each one died" /></label>
@@ -180,7 +181,7 @@ const Actions = ({ path, name }) => html`<div class="actions">
             <option value="">stay here</option><option value="ask">list them, then move</option></select></label>
     <//>
     <${Action} label="Purge" path=${`${path}/purge`} done=${() => 'Purged.'}
-        question=${`Delete all unsettled messages of ${name}? This cannot be undone.`}>
+        question=${`Delete all unsettled messages of ${queueText(mailbox.name, mailbox)}? This cannot be undone.`}>
         <p>Delete all unsettled messages, also scheduled ones and those being processed.</p>
     <//>
 </div>`;
@@ -192,8 +193,10 @@ export const Mailbox = ({ feeds, place }) => {
     const subscriptions = feeds.mailbox.value ? subscriptionsOf(feeds.mailbox.value) : [];
     const path = feeds.node.value?.logins && feeds.mailbox.path;
     const rates = feeds.rates.old ? null : feeds.rates.value.mailboxes.find(m => m.name === place.mailbox);
+    const { queue = place.mailbox, vhost } = feeds.mailbox.value ?? {};
     return html`
-        <h1 class="name">${place.mailbox}</h1>
+        <h1 class="name"><${Name} text=${queue} /><${Host} vhost=${vhost} />${
+            queue !== place.mailbox && html` <span class="quiet">(mailbox ${place.mailbox})</span>`}</h1>
         ${gone ? html`<p class="finding card warn">There is no mailbox with this name (any more).</p>` : html`
             <${Section} title="Delivery" feed=${feeds.explain} aside=${html`<${Rates} rates=${rates} />`}
                 body=${() => html`<${Explanation} explanation=${feeds.explain.value} />`} />
@@ -207,7 +210,7 @@ export const Mailbox = ({ feeds, place }) => {
                     rows=${feeds.messages.value.messages} empty="No message waits." />`} />
             <${Section} title="Settings" feed=${feeds.mailbox}
                 body=${() => html`<div class="card settings"><${Pairs} pairs=${settingsOf(feeds.mailbox.value)} /></div>`} />
-            <${Section} title="Actions" feed=${feeds.mailbox} body=${() => path ? html`<${Actions} path=${path} name=${place.mailbox} />`
+            <${Section} title="Actions" feed=${feeds.mailbox} body=${() => path ? html`<${Actions} path=${path} mailbox=${feeds.mailbox.value} />`
                 : html`<p class="empty">Publishing, purging, redriving and pausing here need a login, and so a cluster with TLS.</p>`} />
             <${Section} title="Partitions" feed=${feeds.mailbox}
                 body=${() => html`<${Table} caption="Partitions" columns=${partitionColumns} rows=${feeds.mailbox.value.partitions} />`} />`}`;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The first page: charts, nodes with their processes, mailboxes, and events.
 import { Chart } from './chart.js';
-import { brief, count, duration, latency, plural, rate, reason, size } from './format.js';
+import { brief, count, duration, Host, latency, Name, plural, rate, reason, size } from './format.js';
 import { nodeNow } from './feed.js';
 import { html } from './html.js';
 import { go, link } from './place.js';
@@ -93,7 +93,8 @@ function Status({ mailbox: { trouble, subscriptions, scheduled } }) {
 
 // name, what the API sorts by, its natural direction, the cell
 const columns = [
-    ['Mailbox', 'name', 'ascending', m => html`<a href=${link({ mailbox: m.name })}>${m.name}</a>`],
+    ['Mailbox', 'name', 'ascending', m => html`
+        <a href=${link({ mailbox: m.name })} title=${m.name}><${Name} text=${m.queue} /></a><${Host} vhost=${m.vhost} />`],
     ['Status', 'attention', 'descending', m => html`<${Status} mailbox=${m} />`],
     ['Waiting', 'ready', 'descending', waitingOf],
     ['Oldest', 'oldest', 'descending', ageOf],
