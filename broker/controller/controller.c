@@ -10,6 +10,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/counters.h"
@@ -18,6 +20,7 @@
 #include "config/memory.h"
 #include "base/xalloc.h"
 #include "controller/process.h"
+#include "journal/store.h"
 #include "supervisor/node.h"
 
 #define PROCESS_OF(timer, field)                                                                             \
@@ -67,6 +70,54 @@ static uint64_t private_bytes(int pid) {
     return read ? (uint64_t)(resident - shared) * (uint64_t)sysconf(_SC_PAGESIZE) : 0;
 }
 
+/* The folder of another process cannot be listed. Before Linux 6.2 it has no size either, and the size of the
+ * process's table is an upper bound. */
+static uint64_t descriptors_of(int pid) {
+    char text[256];
+    struct stat folder;
+    snprintf(text, sizeof text, "/proc/%d/fd", pid);
+    uint64_t count = stat(text, &folder) == 0 ? (uint64_t)folder.st_size : 0;
+    snprintf(text, sizeof text, "/proc/%d/status", pid);
+    FILE *f = count ? NULL : fopen(text, "re");
+    while (f && !count && fgets(text, sizeof text, f))
+        if (strncmp(text, "FDSize:", 7) == 0)
+            count = strtoull(text + 7, NULL, 10);
+    if (f)
+        fclose(f);
+    return count;
+}
+
+static void measure(struct controller_process *p, const struct board_view *board) {
+    struct statvfs disk;
+    p->memory_due = loop_now(p->loop) + PROCESS_MEMORY_US;
+    p->memory_bytes = p->descriptors = 0;
+    for (uint32_t i = 0; i < board->processes_count; i++) {
+        uint64_t descriptors = descriptors_of(board->processes[i].pid);
+        p->descriptors = descriptors > p->descriptors ? descriptors : p->descriptors;
+        p->memory_bytes += private_bytes(board->processes[i].pid);
+    }
+    if (!p->disk_reserve_bytes && statvfs(p->config->data, &disk) == 0)
+        p->disk_reserve_bytes = store_reserve_of((uint64_t)disk.f_blocks * disk.f_frsize);
+}
+
+static void add_usage(struct controller_process *p, const struct board_view *board, Mr__Heartbeat *m) {
+    usec_t now = loop_wall(p->loop), oldest = now;
+    if (loop_now(p->loop) >= p->memory_due)
+        measure(p, board);
+    for (const struct board_process *b = board->processes; b < board->processes + board->processes_count; b++) {
+        const void *shard = strcmp(b->role, "shard") == 0 ? child_counters_of(p->child, b->role, b->index) : NULL;
+        oldest = b->pid && b->started < oldest ? b->started : oldest;
+        m->disk_full |= shard && counters_find(shard, "disk_full");
+        m->memory_full |= shard && counters_find(shard, "memory_full");
+    }
+    m->uptime_ms = (uint64_t)((now - oldest) / USEC_MS);
+    m->memory_bytes = p->memory_bytes;
+    m->memory_limit_bytes = p->config->memory_bytes_max;
+    m->descriptors = p->descriptors;
+    m->descriptors_limit = p->config->descriptors_max;
+    m->disk_reserve_bytes = p->disk_reserve_bytes;
+}
+
 static void processes(void *host, Mr__Heartbeat *m) {
     struct controller_process *p = host;
     static struct board_view board;
@@ -74,14 +125,7 @@ static void processes(void *host, Mr__Heartbeat *m) {
     m->plain_ports = config_has_plain_ports(p->config);
     if (!child_board(p->child, &board))
         return;
-    if (loop_now(p->loop) >= p->memory_due) {
-        p->memory_due = loop_now(p->loop) + PROCESS_MEMORY_US;
-        p->memory_bytes = 0;
-        for (uint32_t i = 0; i < board.processes_count; i++)
-            p->memory_bytes += private_bytes(board.processes[i].pid);
-    }
-    m->memory_bytes = p->memory_bytes;
-    m->memory_limit_bytes = p->config->memory_bytes_max;
+    add_usage(p, &board, m);
     m->gateways = p->config->gateways;
     m->processes = controller_part(&p->controller, board.processes_count * sizeof *m->processes);
     for (uint32_t i = 0; i < board.processes_count; i++) {

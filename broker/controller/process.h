@@ -34,6 +34,8 @@ struct controller_process {
     struct node_request *node_requests; /* node_requests.c */
     uint64_t seat_links[2][TREE_CHILDREN_MAX]; /* ids of the links from gateways and from amqp, by seat */
     uint64_t memory_bytes;              /* of all processes of the node */
+    uint64_t descriptors;               /* of the one that has the most */
+    uint64_t disk_reserve_bytes;
     usec_t memory_due;
     struct loop_watch child_watch;
     struct loop_timer beat_timer, tick_timer, heartbeat_timer, stop_timer;

@@ -416,9 +416,7 @@ void store_forget(struct store *s, uint32_t number) {
 void store_measure(struct store *s) {
     uint64_t bytes, total;
     if (s->disk->space(s->disk, s->folder, &bytes, &total) == 0) {
-        uint64_t part = total / STORE_RESERVE_PART, reserve = s->reserve_bytes;
-        if (!reserve)
-            reserve = part < STORE_RESERVE_BYTES_MAX ? part : STORE_RESERVE_BYTES_MAX;
+        uint64_t reserve = s->reserve_bytes ? s->reserve_bytes : store_reserve_of(total);
         atomic_store(&s->free_bytes, bytes);
         atomic_store(&s->disk_bytes, total);
         atomic_store(&s->reserve, reserve);

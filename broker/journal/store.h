@@ -32,6 +32,11 @@ enum {
     STORE_RESERVE_PART = 16            /* of the disk */
 };
 
+static inline uint64_t store_reserve_of(uint64_t disk_bytes) {
+    uint64_t part = disk_bytes / STORE_RESERVE_PART;
+    return part < STORE_RESERVE_BYTES_MAX ? part : STORE_RESERVE_BYTES_MAX;
+}
+
 struct store_file {
     uint32_t number;
     uint64_t bytes; /* position of its seal; the file has at least this size */

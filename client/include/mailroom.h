@@ -1098,6 +1098,10 @@ typedef struct mr_node_info {
     int may_go;          /* 1: it may stop now, because the voters and all partitions keep a majority */
     const char *why_not; /* for people; "": it may go */
     int plain_ports;     /* 1: it has AMQP or HTTP ports that take logins without TLS */
+    int64_t uptime_ms;   /* of its oldest process. This and the rest are 0 if they are not known */
+    uint64_t descriptors, descriptors_limit; /* open files of the process that has the most */
+    uint64_t disk_reserve_bytes;             /* with less free space, its disk counts as full */
+    int disk_full, memory_full;              /* 1: it refuses publishes for this reason */
 } mr_node_info;
 
 typedef struct mr_waiting_info {

@@ -274,6 +274,12 @@ static void node_read(struct info *info, const Mr__NodeStatus *in, mr_node_info 
                         .memory_bytes = in->memory_bytes,
                         .memory_limit_bytes = in->memory_limit_bytes,
                         .clock_offset_us = in->clock_offset_us,
+                        .uptime_ms = (int64_t)in->uptime_ms,
+                        .descriptors = in->descriptors,
+                        .descriptors_limit = in->descriptors_limit,
+                        .disk_reserve_bytes = in->disk_reserve_bytes,
+                        .disk_full = in->disk_full,
+                        .memory_full = in->memory_full,
                         .may_go = in->may_go,
                         .why_not = in->why_not};
     if (in->drained)

@@ -232,6 +232,12 @@ static Mr__NodeStatus *node_status(struct controller *c, const struct metadata_n
     m->disk_used_bytes = disk.used;
     m->memory_bytes = heartbeat->memory_bytes;
     m->memory_limit_bytes = heartbeat->memory_limit_bytes;
+    m->uptime_ms = heartbeat->uptime_ms;
+    m->descriptors = heartbeat->descriptors;
+    m->descriptors_limit = heartbeat->descriptors_limit;
+    m->disk_reserve_bytes = heartbeat->disk_reserve_bytes;
+    m->disk_full = heartbeat->disk_full;
+    m->memory_full = heartbeat->memory_full;
     m->clock_offset_us = p ? p->clock_offset : 0;
     return m;
 }
