@@ -14,6 +14,7 @@
 #include "admin/errors.h"
 #include "admin/history.h"
 #include "admin/mailbox_metrics.h"
+#include "admin/management.h"
 #include "base/xalloc.h"
 #include "client/json/events.h"
 #include "client/json/json.h"
@@ -48,6 +49,8 @@ struct api {
     struct api_latencies latencies; /* under the lock */
     struct worker explainers[API_EXPLAINERS];
     struct worker changer;
+    struct worker managers; /* API_MANAGERS threads share it, without its cache */
+    struct management management;
     _Atomic int64_t changed_ms; /* replies from before the last change are not used again */
     struct worker main;     /* for all other requests; only this thread uses the fields below */
     const mr_stats *before; /* previous statistics for the history; NULL: none */
@@ -254,8 +257,7 @@ static json_t *post(struct api *a, const struct path *r, const struct call *c, m
     json_t *input = body->size ? json_loadb(body->data, body->size, flags, NULL) : json_object(),
            *json = NULL;
     if (!a->logins)
-        error_of(error, MR_EDENIED,
-                 "changes need a login, and this node has none: set up tls, or use the command line");
+        error_of(error, MR_EDENIED, ERROR_NEEDS_LOGIN);
     else if (r->post != action_publish && http_given_up(c->request)) /* it must see no later effect */
         error_of(error, MR_ECANCELLED, "the client has closed its connection");
     else if (!json_is_object(input))
@@ -275,7 +277,7 @@ static char *answer_of(struct api *a, struct http_request *request, unsigned *st
     const struct path *r = routes, *end = routes + sizeof routes / sizeof *routes;
     while (r < end && !matches(r, path, &call))
         r++;
-    if (r < end && !r->post != !http_posted(request)) {
+    if (r < end && (r->post ? strcmp(http_method(request), "POST") != 0 : http_posted(request) != NULL)) {
         invalid(&error, "method", r->post ? "POST" : "GET");
         *status = 405;
         return error_json(&error);
@@ -326,6 +328,13 @@ static struct cached *cached_of(struct worker *w, struct http_request *request) 
 }
 
 static void reply(struct worker *w, struct http_request *request) {
+    if (w == &w->api->managers) {
+        bool changes = http_posted(request);
+        management_reply(&w->api->management, request);
+        if (changes)
+            w->api->changed_ms = now_ms();
+        return;
+    }
     struct cached *c = cached_of(w, request);
     if (!c->text || http_posted(request) || c->at_ms <= w->api->changed_ms ||
         now_ms() - c->at_ms > API_CACHED_MS) {
@@ -387,7 +396,10 @@ static void collect_metrics(struct api *a) {
             values[HISTORY_ready] +=
                 m->stats->without_leader ? NAN : (double)m->ready; /* only a leader knows */
         }
+        rates_set(&a->management.rates, &t);
         tally_free(&t);
+    } else {
+        rates_set(&a->management.rates, NULL);
     }
     history_add(&a->history, time(NULL), values);
     mr_info_free(a->before);
@@ -457,6 +469,8 @@ void api_handle(void *ctx, struct http_request *request) {
     }
     if (http_posted(request))
         w = &a->changer;
+    if (strncmp(path, API_PREFIX, strlen(API_PREFIX)) != 0)
+        w = &a->managers;
     struct waiting *last = xcalloc(1, sizeof *last);
     last->request = request;
     pthread_mutex_lock(&a->lock);
@@ -465,18 +479,21 @@ void api_handle(void *ctx, struct http_request *request) {
     pthread_mutex_unlock(&a->lock);
 }
 
-static int start(struct api *a, struct worker *w, void *(*work)(void *worker)) {
+static int start(struct api *a, struct worker *w, void *(*work)(void *worker), int threads) {
     pthread_t thread;
     pthread_condattr_t clock;
     w->api = a;
     pthread_condattr_init(&clock);
     pthread_condattr_setclock(&clock, CLOCK_MONOTONIC);
     pthread_cond_init(&w->arrived, &clock);
-    return pthread_create(&thread, NULL, work, w);
+    int e = 0;
+    while (threads-- && !e)
+        e = pthread_create(&thread, NULL, work, w);
+    return e;
 }
 
-struct api *api_open(const char *server, const char *credentials, struct logins *logins,
-                     struct err_detail *detail) {
+struct api *api_open(const struct config *config, const char *server, const char *credentials,
+                     struct logins *logins, struct err_detail *detail) {
     struct api *a = xcalloc(1, sizeof *a);
     a->logins = logins;
     mr_error error;
@@ -488,11 +505,14 @@ struct api *api_open(const char *server, const char *credentials, struct logins 
         return NULL;
     }
     pthread_mutex_init(&a->lock, NULL);
-    int e = start(a, &a->main, run);
+    a->management = (struct management){config, a->client, logins, {.lock = PTHREAD_MUTEX_INITIALIZER}};
+    int e = start(a, &a->main, run, 1);
     for (int i = 0; i < API_EXPLAINERS && !e; i++)
-        e = start(a, &a->explainers[i], serve);
+        e = start(a, &a->explainers[i], serve, 1);
     if (!e)
-        e = start(a, &a->changer, serve);
+        e = start(a, &a->changer, serve, 1);
+    if (!e)
+        e = start(a, &a->managers, serve, API_MANAGERS);
     if (!e)
         return a;
     err_set(detail, ERR_IO, "cannot start a thread: %s", strerror(e));

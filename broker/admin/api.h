@@ -19,6 +19,7 @@
 enum {
     API_CACHED_MAX = 32,         /* cached replies per thread */
     API_EXPLAINERS = 4,          /* threads */
+    API_MANAGERS = 4,            /* threads for admin/management.h */
     API_CACHED_MS = 1000,        /* how long a reply is cached */
     API_METRICS_MS = 15000,      /* the same for the metrics of mailboxes */
     API_COLLECT_PERCENT = 1,     /* at most this share of time is spent on collecting history and metrics, */
@@ -37,9 +38,9 @@ struct api;
 /* server: the gateway's "host:port"; credentials: a file for clients, "" without TLS. logins: of the
  * users who send requests; NULL: nobody has to log in. NULL: no connection or no thread could be
  * created, see *detail; the process must then end. */
-struct api *api_open(const char *server, const char *credentials, struct logins *logins,
-                     struct err_detail *detail);
-/* An http_async_handler for all paths below API_PREFIX; ctx is the struct api. */
+struct api *api_open(const struct config *config, const char *server, const char *credentials,
+                     struct logins *logins, struct err_detail *detail);
+/* An http_async_handler for all paths below API_PREFIX and MANAGEMENT_PREFIX; ctx is the struct api. */
 void api_handle(void *ctx, struct http_request *request);
 #define API_PREFIX "/api/v1/"
 /* Any thread: the latest metrics of the cluster's mailboxes (admin/mailbox_metrics.h), which are

@@ -5,6 +5,8 @@
 
 #include "client/include/mailroom.h"
 
+#define ERROR_NEEDS_LOGIN "changes need a login, and this node has none: set up tls, or use the command line"
+
 void error_of(mr_error *error, int code, const char *format, ...) __attribute__((format(printf, 3, 4)));
 unsigned error_status(const mr_error *error);
 /* {"error":{...}}, malloc'ed. */

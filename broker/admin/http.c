@@ -33,7 +33,8 @@ struct http {
 struct http_request {
     struct http *http;
     struct MHD_Connection *connection;
-    char *path;
+    char *target, *path; /* path NULL: its head is not complete */
+    char method[8];
     char *user, *password; /* allocated by libmicrohttpd; NULL: none */
     struct http_answer answer;
     struct text upload;
@@ -68,6 +69,8 @@ static enum MHD_Result answer_with(struct MHD_Connection *connection, struct htt
     MHD_add_response_header(response, MHD_HTTP_HEADER_CACHE_CONTROL, a->etag ? "no-cache" : "no-store");
     if (a->etag)
         MHD_add_response_header(response, MHD_HTTP_HEADER_ETAG, a->etag);
+    if (a->location.size)
+        MHD_add_response_header(response, MHD_HTTP_HEADER_LOCATION, a->location.data);
     for (size_t i = 0; i < sizeof headers / sizeof *headers; i++)
         MHD_add_response_header(response, headers[i][0], headers[i][1]);
     if (a->status == MHD_HTTP_UNAUTHORIZED)
@@ -104,6 +107,25 @@ void http_admit(struct http_request *r) {
 
 const char *http_path(const struct http_request *r) {
     return r->path;
+}
+
+const char *http_target(const struct http_request *r) {
+    return r->target;
+}
+
+bool http_unescape(const char *text, size_t size, char *out, size_t capacity) {
+    char *copy = xmalloc(size + 1);
+    *(char *)mempcpy(copy, text, size) = 0;
+    size = MHD_http_unescape(copy);
+    bool valid = size < capacity && strlen(copy) == size;
+    if (valid)
+        memcpy(out, copy, size + 1);
+    free(copy);
+    return valid;
+}
+
+const char *http_method(const struct http_request *r) {
+    return r->method;
 }
 
 const char *http_argument(const struct http_request *r, const char *name) {
@@ -172,7 +194,8 @@ static bool is_same_site(const struct http *h, struct MHD_Connection *connection
 }
 
 /* A browser sends its saved login also with the requests of other pages. But a form cannot send JSON, and a
- * script may do so only after a preflight request, which is refused. False: the request was refused. */
+ * script may do so only after a preflight request, which is refused. PUT and DELETE always need one.
+ * False: the request was refused. */
 static bool post_is_valid(const struct http_request *r, struct http_answer *a) {
     static const char json[] = "application/json";
     const char *type = MHD_lookup_connection_value(r->connection, MHD_HEADER_KIND, "Content-Type");
@@ -180,8 +203,9 @@ static bool post_is_valid(const struct http_request *r, struct http_answer *a) {
     if (site && strcmp(site, "same-origin") != 0) {
         a->status = MHD_HTTP_FORBIDDEN;
         text_add(&a->body, "requests from other web sites are refused\n");
-    } else if (!type || strncasecmp(type, json, strlen(json)) != 0 || !strchr("; ", type[strlen(json)]) ||
-               strchr(type, ',')) {
+    } else if ((r->upload.size || strcmp(r->method, MHD_HTTP_METHOD_POST) == 0) &&
+               (!type || strncasecmp(type, json, strlen(json)) != 0 || !strchr("; ", type[strlen(json)]) ||
+                strchr(type, ','))) {
         a->status = MHD_HTTP_UNSUPPORTED_MEDIA_TYPE;
         text_add(&a->body, "expected the header 'Content-Type: application/json'\n");
     } else if (r->too_large) {
@@ -228,6 +252,15 @@ static bool answer(struct http *h, struct http_request *r, const char *method) {
     return true;
 }
 
+/* The result is the request's state. Only here the target still has its escapes. */
+static void *on_target(void *ctx, const char *target, struct MHD_Connection *connection) {
+    struct http_request *r = xcalloc(1, sizeof *r);
+    r->connection = connection;
+    r->http = ctx;
+    r->target = xstrdup(target ? target : "");
+    return r;
+}
+
 /* libmicrohttpd calls this for the request's head, for each piece of its body, at its end, and when a
  * suspended one is resumed. */
 static enum MHD_Result on_access(void *ctx, struct MHD_Connection *connection, const char *path,
@@ -235,12 +268,12 @@ static enum MHD_Result on_access(void *ctx, struct MHD_Connection *connection, c
                                  size_t *upload_size, void **state) {
     struct http *h = ctx;
     struct http_request *r = *state;
-    if (!r) {
-        *state = r = xcalloc(1, sizeof *r);
-        r->connection = connection;
-        r->http = h;
+    if (!r->path) {
         r->path = xstrdup(path);
-        r->post = strcmp(method, MHD_HTTP_METHOD_POST) == 0 && is_deferred(h, path);
+        snprintf(r->method, sizeof r->method, "%s", method);
+        r->post = is_deferred(h, path) &&
+                  (strcmp(method, MHD_HTTP_METHOD_POST) == 0 || strcmp(method, MHD_HTTP_METHOD_PUT) == 0 ||
+                   strcmp(method, MHD_HTTP_METHOD_DELETE) == 0);
         return MHD_YES;
     }
     if (*upload_size > 0) {
@@ -266,6 +299,8 @@ static void on_completed(void *ctx, struct MHD_Connection *connection, void **st
         explicit_bzero(r->password, strlen(r->password));
     MHD_free(r->user);
     MHD_free(r->password);
+    text_free(&r->answer.location);
+    free(r->target);
     free(r->path);
     free(r);
     *state = NULL;
@@ -290,6 +325,7 @@ struct http *http_open(const struct http_options *options, struct err_detail *de
         (unsigned)HTTP_CONNECTIONS_MAX, MHD_OPTION_PER_IP_CONNECTION_LIMIT,
         (unsigned)HTTP_CONNECTIONS_ADDRESS_MAX, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
         (size_t)HTTP_CONNECTION_BYTES_MAX, MHD_OPTION_NOTIFY_COMPLETED, on_completed, NULL,
+        MHD_OPTION_URI_LOG_CALLBACK, on_target, h,
         MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)HTTP_IDLE_S, MHD_OPTION_HTTPS_PRIORITIES,
         http_tls_priorities(), MHD_OPTION_HTTPS_CERT_CALLBACK2, http_tls_find, MHD_OPTION_END);
     freeaddrinfo(found);

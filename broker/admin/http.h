@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * A small HTTP server, based on libmicrohttpd; it runs on the caller's thread. It serves GET and HEAD, and
- * below the prefix of http_defer also POST with JSON.
+ * below the prefix of http_defer also POST and PUT with JSON, and DELETE.
  *
  * Pages of other web sites are refused: requests that they start (Origin), and requests for their own
  * host name with our address (Host). Only open pages are for everybody.
@@ -23,7 +23,7 @@ enum {
     HTTP_CONNECTIONS_MAX = 64,
     HTTP_CONNECTIONS_ADDRESS_MAX = 16, /* per client address */
     HTTP_CONNECTION_BYTES_MAX = 32768, /* for request line and headers */
-    HTTP_UPLOAD_BYTES_MAX = 262144,    /* the body of a POST */
+    HTTP_UPLOAD_BYTES_MAX = 262144,    /* the body of a request */
     HTTP_IDLE_S = 5                    /* an idle connection is closed after this time */
 };
 
@@ -32,6 +32,7 @@ struct http_answer {
     const char *type; /* "text/plain; charset=utf-8" */
     const char *etag; /* in quotes: the browser caches the body until it changes; NULL: no caching */
     struct text body;
+    struct text location; /* of what a POST has created; empty: none */
 };
 
 /* Fill in *answer, which starts with status 200 and text/plain. False: no such path. */
@@ -65,7 +66,12 @@ void http_reply(struct http_request *request, const struct http_answer *answer);
 /* Any thread. Serve the request. */
 void http_admit(struct http_request *request);
 const char *http_path(const struct http_request *request);
-/* The body of a POST; NULL: another method. */
+/* Path and arguments as the client has sent them, with their escapes. */
+const char *http_target(const struct http_request *request);
+/* Decodes a part of that. False: it does not fit, or has a zero byte. */
+bool http_unescape(const char *text, size_t size, char *out, size_t capacity);
+const char *http_method(const struct http_request *request);
+/* The body of a POST, PUT or DELETE; NULL: another method. */
 const struct text *http_posted(const struct http_request *request);
 /* User and password of the request (HTTP Basic); NULL: none. */
 const char *http_user(const struct http_request *request);

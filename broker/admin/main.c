@@ -14,6 +14,7 @@
 #include "admin/history.h"
 #include "admin/http.h"
 #include "admin/http_tls.h"
+#include "admin/management.h"
 #include "admin/metrics.h"
 #include "admin/page.h"
 #include "admin/processes.h"
@@ -210,7 +211,7 @@ static bool is_ours(void *ctx, const char *host) {
 /* The management API answers with the caller's rights. All else shows the whole cluster. */
 static int check_access(struct logins *logins, struct http_request *request, mr_error *error) {
     const char *path = http_path(request);
-    bool management = strncmp(path, "/api/", 5) == 0 && strncmp(path, API_PREFIX, strlen(API_PREFIX)) != 0;
+    bool management = strncmp(path, MANAGEMENT_PREFIX, strlen(MANAGEMENT_PREFIX)) == 0 && strncmp(path, API_PREFIX, strlen(API_PREFIX)) != 0;
     mr_client *client = logins_acquire(logins, http_user(request), http_password(request), error);
     if (!client)
         return error->code;
@@ -282,7 +283,7 @@ static void on_http_timer(struct loop_timer *timer) {
 }
 
 static void start_port(struct admin *a, struct port *p) {
-    http_defer(p->http, API_PREFIX, api_handle, a->api);
+    http_defer(p->http, MANAGEMENT_PREFIX, api_handle, a->api);
     p->loop = a->loop;
     p->watch = (struct loop_watch){.fd = http_fd(p->http), .events = POLLIN, .fire = on_http};
     p->timer.fire = on_http_timer;
@@ -364,7 +365,7 @@ static bool open_all(struct admin *a, struct err_detail *detail) {
     options.tls = false;
     if (options.address.text[0] && !(a->plain_port.http = http_open(&options, detail)))
         return false;
-    a->api = api_open(server, a->credentials.path, a->logins, detail);
+    a->api = api_open(config, server, a->credentials.path, a->logins, detail);
     return a->api;
 }
 

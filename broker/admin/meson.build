@@ -15,6 +15,8 @@ admin_dependencies = [wire, config, front, supervisor, client_json, dep_microhtt
 admin = declare_dependency(
   link_with: [
     static_library('admin', 'actions.c', 'api.c', 'errors.c', 'history.c', 'http.c', 'http_tls.c', 'mailbox_metrics.c', 'main.c', 'metrics.c', 'page.c', 'processes.c', page_files,
+      'management.c', 'management_cluster.c', 'management_exchanges.c', 'management_list.c', 'management_queues.c',
+      'management_vhosts.c', 'rates.c',
       include_directories: root, dependencies: admin_dependencies),
     libmailroom_proxy],
   include_directories: root, dependencies: [admin_dependencies, dep_nng, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_gnutls])

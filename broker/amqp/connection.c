@@ -150,6 +150,8 @@ void connection_turn(struct connection *c) {
         return;
     }
     if (!c->protocol) {
+        if (memcmp(c->greeting, "AMQP\1\1\0\11", sizeof c->greeting) == 0) /* as older clients of 0-9-1 send it */
+            c->protocol = &protocol_091;
         for (int i = 0; i < PROTOCOLS && !c->protocol; i++)
             if (memcmp(protocols[i]->greeting, c->greeting, protocols[i]->compared) == 0)
                 c->protocol = protocols[i];

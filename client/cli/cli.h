@@ -233,8 +233,6 @@ void settings_args_apply(struct settings_args *s);
 bool settings_args_any(const struct settings_args *s);
 /* One setting as people type it, and back. False: invalid, see setting_expected(). */
 bool setting_parse(const struct setting *row, const char *text, struct mailbox_settings *s);
-const char *setting_format(const struct setting *row, const struct mailbox_settings *s,
-                           char out[SETTING_EXPECTED_BYTES]);
 /* The same for a whole option, which may stand for two settings: "1s..5m". */
 bool option_parse(const struct setting *row, const char *text, struct mailbox_settings *s);
 /* Warn if the value may not mean what it seems to. place: "mailbox orders", or "". */

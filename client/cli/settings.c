@@ -134,33 +134,6 @@ bool settings_args_any(const struct settings_args *a) {
     return a->fields || a->fixed;
 }
 
-const char *setting_format(const struct setting *row, const struct mailbox_settings *s,
-                           char out[SETTING_EXPECTED_BYTES]) {
-    if (setting_is_text(row))
-        return setting_text(s, row->place);
-    uint64_t value = setting_get(s, row->place);
-    switch (row->type) {
-    case SETTING_DURATION:
-        return duration_format((usec_t)value, out);
-    case SETTING_SIZE:
-        return size_format(value, out);
-    case SETTING_FLAG:
-        return value ? "true" : "false";
-    case SETTING_CHOICE:
-        return value <= setting_max(row) ? row->words[value] : "unknown";
-    case SETTING_CHOICES:
-        *out = 0;
-        for (size_t i = 0; row->words[i]; i++)
-            if (value >> i & 1)
-                snprintf(out + strlen(out), SETTING_EXPECTED_BYTES - strlen(out), "%s%s", *out ? "," : "",
-                         row->words[i]);
-        return out;
-    default:
-        snprintf(out, SETTING_EXPECTED_BYTES, "%" PRIu64, value);
-        return out;
-    }
-}
-
 void print_settings(const mr_settings *public) {
     struct mailbox_settings s;
     settings_from_public(public, &s, NULL);

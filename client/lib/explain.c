@@ -12,10 +12,12 @@
 
 #include <uthash.h>
 
+#include "base/queue_arguments.h"
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
+#include "client/lib/settings_public.h"
 
-enum { LOOK_MS = 1000, LOOK_EVERY_MS = 100, HOLDERS_NAMED = 3, TEXT_BYTES = 1024 };
+enum { LOOK_MS = 1000, LOOK_EVERY_MS = 100, HOLDERS_NAMED = 3, TEXT_BYTES = 2048 };
 
 /* one subscription, over all partitions */
 struct sum {
@@ -450,6 +452,55 @@ static void explain_notes(struct explain *x) {
             "Stop no other node until it is complete", &rebuilt);
 }
 
+/* ---- a declaration that had no effect ---- */
+
+/* As a word for a shell. A client has chosen the text. */
+static void append_word(char command[TEXT_BYTES], const char *text) {
+    append(command, *text ? " " : " \"\"");
+    for (; *text; text++)
+        append(command, name_valid((char[]){*text, 0}) || *text == ',' || (uint8_t)*text > 127 ? "%c" : "\\%c", *text);
+}
+
+static void append_options(char command[TEXT_BYTES], uint32_t fields, const struct mailbox_settings *wanted,
+                           const struct mailbox_settings *own) {
+    SETTINGS_FOREACH(row) {
+        char a[SETTING_EXPECTED_BYTES], b[SETTING_EXPECTED_BYTES];
+        const char *value = setting_format(row, wanted, a);
+        if (!(row->update & fields) || (!row->starts_range && strcmp(value, setting_format(row, own, b)) == 0))
+            continue;
+        append(command, " %s", row->option);
+        append_word(command, row->level && !setting_is_on(row, wanted) ? "" : value);
+        if (row->starts_range && setting_is_on(row++, wanted))
+            append(command, "..%s", setting_format(row, wanted, a));
+    }
+}
+
+static void explain_ignored(struct explain *x, const struct sum *where) {
+    const mr_declared *declared = x->mailbox->declared;
+    struct queue_difference found[QUEUE_DIFFERENCES_MAX];
+    struct mailbox_settings wanted, own;
+    char names[2][TEXT_BYTES] = {"", ""}, options[TEXT_BYTES] = ""; /* of those that can change, and the others */
+    uint32_t fields = 0;
+    if (!declared->ignored || settings_from_public(declared->ignored, &wanted, NULL) != ERR_OK ||
+        settings_from_public(declared->own, &own, NULL) != ERR_OK)
+        return;
+    memcpy(own.owner, x->mailbox->settings->owner, sizeof own.owner);
+    for (size_t i = 0, count = queue_differences(&wanted, &own, found); i < count; i++) {
+        char *list = names[!found[i].fields];
+        append(list, "%s%s", list[0] ? ", " : "", found[i].name);
+        fields |= found[i].fields;
+    }
+    append_options(options, fields, &wanted, &own);
+    for (int fixed = 0; fixed < 2; fixed++)
+        if (names[fixed][0])
+            add_finding(x, "declare-mismatch",
+                        fmt(x, "a client has declared the queue with another value of %s, which had no effect", names[fixed]),
+                        fixed ? fmt(x, "That is fixed at creation: empty the queue, remove it with 'mailroom mailbox delete %s', and declare it again",
+                                    x->mailbox->name)
+                              : fmt(x, "Apply the declaration with 'mailroom mailbox update %s%s'", x->mailbox->name, options),
+                        where);
+}
+
 /* ---- the cluster ---- */
 
 /* True: there is a warning of this kind. */
@@ -537,6 +588,7 @@ static const mr_explanation *explain(struct explain *x, const struct explain *be
                  : "no messages wait",
             "", &everywhere);
     explain_notes(x);
+    explain_ignored(x, &everywhere);
     explain_warning(x, "clock", "Synchronise the clocks of the nodes", &everywhere);
     explain_warning(x, "other-cluster", "", &everywhere);
     mr_finding **list = info_piece(x->info, x->count * sizeof *list);

@@ -128,3 +128,54 @@ struct wrong_argument queue_settings(const struct queue_declaration *q, struct m
     read_dead_letters(&r, out);
     return r.wrong;
 }
+
+/* ---- declaring again ---- */
+
+static bool same_dead_letters(const struct mailbox_settings *a, const struct mailbox_settings *b) {
+    if (b->dead_letter[0])
+        return strcmp(a->dead_letter_key, b->dead_letter) == 0;
+    /* a user who may not publish to every queue gets the queue's own name as key */
+    bool own_key = !a->dead_letter_key[0] && route_is_default(a->dead_letter_exchange) &&
+                   strcmp(b->dead_letter_key, b->declared_name) == 0;
+    return strcmp(a->dead_letter_exchange, b->dead_letter_exchange) == 0 &&
+           (own_key || strcmp(a->dead_letter_key, b->dead_letter_key) == 0);
+}
+
+size_t queue_differences(const struct mailbox_settings *declared, const struct mailbox_settings *existing,
+                         struct queue_difference out[QUEUE_DIFFERENCES_MAX]) {
+    const struct mailbox_settings *a = declared, *b = existing;
+    const struct {
+        bool differs;
+        struct queue_difference what;
+    } rows[QUEUE_DIFFERENCES_MAX] = {
+        {(a->durability == DURABILITY_SYNCED) != (b->durability == DURABILITY_SYNCED), {"durable"}},
+        {a->auto_delete != b->auto_delete, {"auto_delete"}},
+        {a->ttl_zero != b->ttl_zero, {"x-message-ttl"}},
+        {a->ttl_zero == b->ttl_zero && a->ttl != b->ttl, {"x-message-ttl", SETTINGS_TTL}},
+        {a->expires != b->expires, {"x-expires", SETTINGS_EXPIRES}},
+        {a->limit_zero != b->limit_zero, {"x-max-length"}},
+        {a->limit_zero == b->limit_zero && a->max_messages != b->max_messages,
+         {"x-max-length", SETTINGS_MAX_MESSAGES}},
+        {a->max_bytes != b->max_bytes, {"x-max-length-bytes", SETTINGS_MAX_BYTES}},
+        {a->overflow != b->overflow, {"x-overflow", SETTINGS_OVERFLOW}},
+        {!same_dead_letters(a, b),
+         {"x-dead-letter-exchange", SETTINGS_DEAD_LETTER | SETTINGS_DEAD_LETTER_ON |
+                                        SETTINGS_DEAD_LETTER_EXCHANGE | SETTINGS_DEAD_LETTER_KEY}},
+        {a->max_deliveries != b->max_deliveries, {"x-delivery-limit", SETTINGS_MAX_DELIVERIES}},
+        {a->quorum != b->quorum && b->declared_name[0], {"x-queue-type"}},
+        {a->priorities != b->priorities && !a->quorum && !b->quorum, {"x-max-priority"}},
+        {(a->dispatch == DISPATCH_EXCLUSIVE) != (b->dispatch == DISPATCH_EXCLUSIVE),
+         {"x-single-active-consumer"}},
+        {a->retry_min != b->retry_min || a->retry_max != b->retry_max,
+         {"x-delayed-retry-min", SETTINGS_RETRY_BACKOFF}},
+        {a->dedup_window != b->dedup_window, {"x-cache-ttl", SETTINGS_DEDUP_WINDOW}},
+        {a->ack_timeout != b->ack_timeout && a->ack_timeout != ACK_TIMEOUT_US,
+         {"x-consumer-timeout", SETTINGS_ACK_TIMEOUT}},
+        {!a->owner[0] != !b->owner[0], {"exclusive"}},
+    };
+    size_t count = 0;
+    for (size_t i = 0; i < QUEUE_DIFFERENCES_MAX; i++)
+        if (rows[i].differs)
+            out[count++] = rows[i].what;
+    return count;
+}

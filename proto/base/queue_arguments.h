@@ -32,4 +32,16 @@ struct wrong_argument {
 /* Asks only for the arguments that it knows. */
 struct wrong_argument queue_settings(const struct queue_declaration *q, struct mailbox_settings *out);
 
+/* A flag or argument in which a declaration differs from a mailbox. */
+struct queue_difference {
+    const char *name;
+    uint32_t fields; /* SETTINGS_* that an update must change; 0: it is fixed at creation */
+};
+
+enum { QUEUE_DIFFERENCES_MAX = 18 };
+
+/* Returns their number. A declaration is exclusive if it has an owner. */
+size_t queue_differences(const struct mailbox_settings *declared, const struct mailbox_settings *existing,
+                         struct queue_difference out[QUEUE_DIFFERENCES_MAX]);
+
 #endif

@@ -32,7 +32,9 @@ const struct setting settings_table[SETTINGS_COUNT] = {
 
 uint64_t setting_get(const void *from, struct setting_place place) {
     const void *at = (const char *)from + place.offset;
-    return place.size == 8 ? *(const uint64_t *)at : place.size == 4 ? *(const uint32_t *)at : *(const bool *)at;
+    return place.size == 8   ? *(const uint64_t *)at
+           : place.size == 4 ? *(const uint32_t *)at
+                             : *(const bool *)at;
 }
 
 void setting_put(void *to, struct setting_place place, uint64_t value) {
@@ -79,7 +81,8 @@ bool setting_valid(const struct setting *row, const struct mailbox_settings *s) 
     const char *text = setting_text(s, row->place);
     if (!*text || row->type == SETTING_TEXT)
         return true;
-    return row->type == SETTING_NAME ? name_valid(text) : strspn(text, "0123456789abcdef") == SETTINGS_ID_DIGITS;
+    return row->type == SETTING_NAME ? name_valid(text)
+                                     : strspn(text, "0123456789abcdef") == SETTINGS_ID_DIGITS;
 }
 
 const char *setting_expected(const struct setting *row, char out[SETTING_EXPECTED_BYTES]) {
@@ -89,15 +92,19 @@ const char *setting_expected(const struct setting *row, char out[SETTING_EXPECTE
         size_t used = (size_t)snprintf(out, room, "%s", row->type == SETTING_CHOICES ? "a list of " : "");
         for (size_t i = 0; row->words[i] && used < room; i++)
             used += (size_t)snprintf(out + used, room - used, "%s%s",
-                                     !i ? "" : row->words[i + 1] ? ", " : " or ", row->words[i]);
+                                     !i                  ? ""
+                                     : row->words[i + 1] ? ", "
+                                                         : " or ",
+                                     row->words[i]);
     } else if (row->type == SETTING_NAME) {
         snprintf(out, room, "1 to %d characters from A-Z a-z 0-9 . _ -", NAME_BYTES_MAX);
     } else if (setting_is_text(row)) {
         snprintf(out, room, row->type == SETTING_ID ? "%zu hexadecimal digits" : "at most %zu bytes",
                  row->place.size - 1);
     } else if (row->type == SETTING_DURATION) {
-        snprintf(out, room, "a number with ms, s, m, h or d, like 30s%s%s%s", row->min ? ", longer than 0" : "",
-                 row->max ? ", at most " : "", row->max ? duration_format((usec_t)row->max, most) : "");
+        snprintf(out, room, "a number with ms, s, m, h or d, like 30s%s%s%s",
+                 row->min ? ", longer than 0" : "", row->max ? ", at most " : "",
+                 row->max ? duration_format((usec_t)row->max, most) : "");
     } else if (row->type == SETTING_SIZE) {
         snprintf(out, room, "a number of bytes or one with KiB, MiB or GiB, like 64MiB");
     } else if (setting_max(row) == UINT64_MAX) {
@@ -172,8 +179,8 @@ enum err settings_check_values(const struct mailbox_settings *s, struct err_deta
             return err_set(detail, ERR_INVALID, "%s '%.128s' is not valid, expected %s", name,
                            setting_text(s, row->place), expected);
         if (row->type == SETTING_U32)
-            return err_set(detail, ERR_INVALID, "%" PRIu64 " %s, expected %s", setting_get(s, row->place), name,
-                           expected);
+            return err_set(detail, ERR_INVALID, "%" PRIu64 " %s, expected %s", setting_get(s, row->place),
+                           name, expected);
         return err_set(detail, ERR_INVALID, "%s is out of range, expected %s", name, expected);
     }
     return ERR_OK;
@@ -185,7 +192,8 @@ static const char *settings_conflict(const struct mailbox_settings *s) {
     if (s->retry_min > s->retry_max || (s->retry_max && !s->retry_min))
         return "retry-backoff: MIN must be longer than 0 and at most MAX";
     if (s->dead_letter[0] && s->dead_letter_exchange[0])
-        return "dead letters go to a mailbox (dead-letter) or to an exchange (dead-letter-exchange), not both";
+        return "dead letters go to a mailbox (dead-letter) or to an exchange (dead-letter-exchange), not "
+               "both";
     if (settings_have_lifetime(s) && s->replicas < 3)
         return "a mailbox that is temporary, auto-delete or expires needs at least 3 replicas, so that it is "
                "deleted even if a node is lost";
@@ -262,19 +270,46 @@ static bool word_parse(const char *const *names, const char *text, unsigned *out
     return false;
 }
 
-#define WORDS(kind)                                            \
-    const char *kind##_name(enum kind v) {                     \
-        return kind##_names[v];                                \
-    }                                                          \
-    bool kind##_parse(const char *text, enum kind *out) {      \
-        unsigned v;                                            \
-        if (!word_parse(kind##_names, text, &v))               \
-            return false;                                      \
-        *out = (enum kind)v;                                   \
-        return true;                                           \
+#define WORDS(kind)                                                                                          \
+    const char *kind##_name(enum kind v) {                                                                   \
+        return kind##_names[v];                                                                              \
+    }                                                                                                        \
+    bool kind##_parse(const char *text, enum kind *out) {                                                    \
+        unsigned v;                                                                                          \
+        if (!word_parse(kind##_names, text, &v))                                                             \
+            return false;                                                                                    \
+        *out = (enum kind)v;                                                                                 \
+        return true;                                                                                         \
     }
 
 WORDS(durability)
 WORDS(route)
 WORDS(dispatch)
 WORDS(overflow)
+
+const char *setting_format(const struct setting *row, const struct mailbox_settings *s,
+                           char out[SETTING_EXPECTED_BYTES]) {
+    if (setting_is_text(row))
+        return setting_text(s, row->place);
+    uint64_t value = setting_get(s, row->place);
+    switch (row->type) {
+    case SETTING_DURATION:
+        return duration_format((usec_t)value, out);
+    case SETTING_SIZE:
+        return size_format(value, out);
+    case SETTING_FLAG:
+        return value ? "true" : "false";
+    case SETTING_CHOICE:
+        return value <= setting_max(row) ? row->words[value] : "unknown";
+    case SETTING_CHOICES:
+        *out = 0;
+        for (size_t i = 0; row->words[i]; i++)
+            if (value >> i & 1)
+                snprintf(out + strlen(out), SETTING_EXPECTED_BYTES - strlen(out), "%s%s", *out ? "," : "",
+                         row->words[i]);
+        return out;
+    default:
+        snprintf(out, SETTING_EXPECTED_BYTES, "%" PRIu64, value);
+        return out;
+    }
+}

@@ -121,6 +121,8 @@ bool setting_valid(const struct setting *row, const struct mailbox_settings *s);
 /* The valid values, for an error message: "1 to 1024". Returns out. */
 enum { SETTING_EXPECTED_BYTES = 96 };
 const char *setting_expected(const struct setting *row, char out[SETTING_EXPECTED_BYTES]);
+const char *setting_format(const struct setting *row, const struct mailbox_settings *s,
+                           char out[SETTING_EXPECTED_BYTES]);
 
 enum { ACK_TIMEOUT_DEFAULT_US = 30000000 };
 /* RabbitMQ's default. AMQP clients cannot extend a lease. */

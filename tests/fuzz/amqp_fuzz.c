@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "amqp/arguments.h"
+#include "front/arguments.h"
 #include "amqp/v091/content.h"
 #include "fuzz.h"
 #include "unit/amqp/delivered.h"
@@ -52,6 +52,8 @@ static void check_method(amqp_method_number_t method, amqp_bytes_t encoded) {
         return;
     if (method == AMQP_QUEUE_DECLARE_METHOD && !arguments_read(fields, "", &settings).name)
         EXPECT(settings.ttl_ms >= 0 && !arguments_mismatch(&settings, &settings));
+    if (method == AMQP_QUEUE_DECLARE_METHOD)
+        arguments_text(&((amqp_queue_declare_t *)fields)->arguments, (char[100]){0}, 100);
     else if (method == AMQP_EXCHANGE_DECLARE_METHOD)
         arguments_exchange(fields, "vh.a.", &pool, &(mr_exchange_options){0});
     else if (method == AMQP_QUEUE_BIND_METHOD)

@@ -24,7 +24,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
                    strncmp(t.name, prefix, strlen(prefix)) == 0);
     }
     topology_read(&r, "/", method, path, body);
-    EXPECT(!r.run == (r.error.code != MR_OK));
+    EXPECT(!r.run == (r.by.error.code != MR_OK));
     topology_free(&r);
     return 0;
 }

@@ -22,6 +22,7 @@ if get_option('fuzz')
     'routing': [base],
     'config': [config],
     'management': [amqp],
+    'http_path': [admin],
     'credentials': [login],
     'units': [base],
     'files': [client_json, mailroom, cli_yaml, declare_dependency(sources: files('../../client/cli/input.c',

@@ -14,6 +14,7 @@
 #include "amqp/v091/mailboxes.h"
 #include "base/counters.h"
 #include "base/xalloc.h"
+#include "front/access.h"
 
 /* Without a prefetch limit, so many messages may be on their way to the client. */
 enum { WINDOW_MIN = 2, WINDOW_FIRST = 64, WINDOW_MAX = 8192, WINDOW_BYTES = 8 << 20 };
@@ -245,34 +246,39 @@ struct opening {
     bool nowait, for_replies;
 };
 
-static bool create_reply_queue(struct call *call, struct queue_mailbox *q) {
-    mr_settings settings;
-    mr_settings_init(&settings);
-    settings.durability = MR_NONE;
-    return queue_resolve(call, q) && queue_create(call, q, &settings, true);
+static bool create_reply_queue(struct opening *o) {
+    struct queue_request r = {.queue = o->queue, .exclusive = true};
+    mr_settings_init(&r.settings);
+    r.settings.durability = MR_NONE;
+    bool created = queue_resolve(&o->call.by, &r.queue) && queue_create(&o->call.by, &r);
+    o->queue = r.queue;
+    o->call.owned = owned_queue_take(&r);
+    return created;
 }
 
 static void run_open(struct call *call) {
     struct opening *o = (struct opening *)call;
     struct queue_mailbox *q = &o->queue;
-    if (!(o->for_replies ? create_reply_queue(call, q) : queue_open(call, q)))
+    if (!(o->for_replies
+              ? create_reply_queue(o)
+              : declare_permitted(&call->by, PERMIT_READ, "queue", q->name) && queue_open(&call->by, q)))
         return;
     o->options.subscription = q->subscription[0] ? q->subscription : NULL;
-    o->options.owner = q->owned ? q->owned->temporary : NULL;
-    int code = mr_consumer_open(call->client, q->mailbox, &o->options, MR_TIMEOUT_DEFAULT,
-                                &o->subscriber.consumer, &call->error);
+    o->options.owner = call->owned ? call->owned->temporary : NULL;
+    int code = mr_consumer_open(call->by.client, q->mailbox, &o->options, MR_TIMEOUT_DEFAULT,
+                                &o->subscriber.consumer, &call->by.error);
     if (code == MR_ENOTFOUND && !q->settings.no_default)
-        call_not_found(call, "queue", q->name);
+        declare_not_found(&call->by, "queue", q->name);
     else if (code == MR_EINUSE)
-        call_fail(call, AMQP_ACCESS_REFUSED, "queue '%s' in vhost '%s' in exclusive use", q->name,
-                  call->all->connection->vhost);
+        declare_fail(&call->by, AMQP_ACCESS_REFUSED, "queue '%s' in vhost '%s' in exclusive use", q->name,
+                     call->all->connection->vhost);
 }
 
 static void release_opening(struct call *call) {
     struct opening *o = (struct opening *)call;
     mr_consumer_close_async(o->subscriber.consumer);
     if (o->for_replies)
-        owned_queue_release(o->queue.owned);
+        owned_queue_release(call->owned);
 }
 
 static void on_opened(struct channel *ch, struct call *call) {
@@ -285,7 +291,7 @@ static void on_opened(struct channel *ch, struct call *call) {
     k->quorum = o->queue.settings.quorum;
     ch->subscribers_count++;
     if (o->for_replies)
-        ch->reply_to = o->queue.owned;
+        ch->reply_to = call->owned;
     if (k->gets) {
         DL_PREPEND(ch->subscribers, k);
         basic_get_from(k);

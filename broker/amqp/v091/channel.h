@@ -3,8 +3,8 @@
  * Types shared by the files that speak AMQP 0-9-1; ../README.md lists them.
  *
  * While a method waits for the cluster, its connection is not read. So a client's requests are handled in
- * order, and a channel outlives its method unless the connection ends. Only a commit or a close that waits for
- * the messages of its own channel lets the other channels go on.
+ * order, and a channel outlives its method unless the connection ends. Only a commit or a close that waits
+ * for the messages of its own channel lets the other channels go on.
  */
 #ifndef MAILROOM_AMQP_CHANNEL_H
 #define MAILROOM_AMQP_CHANNEL_H
@@ -14,9 +14,9 @@
 #include "amqp/bell.h"
 #include "amqp/due.h"
 #include "amqp/server.h"
-#include "amqp/table.h"
 #include "amqp/v091/content.h"
-#include "base/queue_names.h"
+#include "amqp/value.h"
+#include "front/declare.h"
 
 enum {
     CHANNELS_MAX = 2047,          /* per connection */
@@ -38,9 +38,9 @@ struct delivery {
 
 /* A consumer, or the one that serves basic.get. */
 struct subscriber {
-    struct subscriber *prev, *next; /* in channel.subscribers */
+    struct subscriber *prev, *next;         /* in channel.subscribers */
     struct subscriber *prev_due, *next_due; /* in channels.due; prev_due NULL: it is not */
-    UT_hash_handle hh; /* in channel.by_tag, unless it is cancelled */
+    UT_hash_handle hh;                      /* in channel.by_tag, unless it is cancelled */
     struct channel *channel;
     char queue[CHANNEL_TEXT_BYTES], tag[CHANNEL_TEXT_BYTES];
     mr_consumer *consumer;
@@ -73,12 +73,12 @@ typedef void (*channel_rest)(struct channels *a, struct channel *ch);
 struct channel {
     struct channels *all;
     uint16_t number;
-    UT_hash_handle hh;              /* in channels.channels */
+    UT_hash_handle hh;                           /* in channels.channels */
     struct channel *prev_decided, *next_decided; /* in channels.decided; prev_decided NULL: it is not */
     struct channel *prev_rested, *next_rested;   /* likewise in channels.rested */
-    bool closing;                   /* ignore everything until the client confirms the close */
-    bool crossed;                   /* the client has closed it too */
-    char queue[CHANNEL_TEXT_BYTES]; /* the last declared queue; clients can call it "" */
+    bool closing;                                /* ignore everything until the client confirms the close */
+    bool crossed;                                /* the client has closed it too */
+    char queue[CHANNEL_TEXT_BYTES];              /* the last declared queue; clients can call it "" */
 
     enum { ARRIVING_NONE, ARRIVING_HEADER, ARRIVING_BODY } arriving;
     struct arrival arrival;
@@ -93,7 +93,7 @@ struct channel {
     channel_rest rest;                /* runs when `publications` is empty; NULL: nothing waits */
 
     struct subscriber *subscribers; /* those for basic.get come first, from the newest to the oldest */
-    struct subscriber *by_tag; /* the others */
+    struct subscriber *by_tag;      /* the others */
     unsigned subscribers_count;
     bool all_due;                 /* all its consumers are in channels.due */
     struct owned_queue *reply_to; /* see CONTENT_REPLY_TO; NULL: none */
@@ -138,10 +138,10 @@ struct channels {
     amqp_pool_t pool;
     struct channel *channels; /* by number */
     /* A turn visits only what is in these lists: */
-    struct channel *decided; /* channels that may have results to report */
-    struct channel *rested;  /* channels whose `rest` can run */
-    struct subscriber *due;  /* consumers that may have a message to send, or need another credit */
-    unsigned resting;        /* number of channels with a `rest` */
+    struct channel *decided;  /* channels that may have results to report */
+    struct channel *rested;   /* channels whose `rest` can run */
+    struct subscriber *due;   /* consumers that may have a message to send, or need another credit */
+    unsigned resting;         /* number of channels with a `rest` */
     struct incoming incoming; /* the message that is being published */
     struct encoder scratch;
     struct owned_queue *owned;
@@ -201,18 +201,14 @@ struct call {
     void (*reply)(struct channel *ch, struct call *call); /* on the loop, unless it or the channel failed */
     void (*release)(struct call *call);                   /* on the loop, at last; may be NULL */
     struct channels *all;
-    struct channel *channel; /* only for the loop */
-    mr_client *client;
-    mr_error error;
-    uint16_t code; /* of AMQP; 0: it follows from `error` */
+    struct channel *channel;   /* only for the loop */
+    struct declarer by;        /* has the error */
+    struct owned_queue *owned; /* the queue that it has resolved last, if that is one */
 };
 
 /* Takes ownership of `call`. ch NULL: a call of the connection, which has no `reply`. */
 void call_start(struct channels *a, struct channel *ch, struct call *call);
-void call_fail(struct call *call, uint16_t code, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-/* kind: "queue" or "exchange". */
-void call_not_found(struct call *call, const char *kind, const char *name);
+struct declarer channels_declarer(const struct channels *a);
 
 /* A settlement or fetch that is on its way to the cluster. */
 struct step {
@@ -253,7 +249,7 @@ void basic_header(struct channel *ch, const struct framed *f);
 void basic_body(struct channel *ch, const struct framed *f);
 /* For a content header: true if its message must not be read now. */
 bool basic_header_waits(struct channel *ch, const struct framed *f);
-void basic_publish_turn(struct channel *ch); /* confirms */
+void basic_publish_turn(struct channel *ch);   /* confirms */
 bool basic_publish_commit(struct channel *ch); /* false: the turn is over, and some are left */
 void basic_publish_rollback(struct channel *ch);
 void basic_publish_close(struct channel *ch);

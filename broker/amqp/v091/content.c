@@ -4,10 +4,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "amqp/table.h"
 #include "amqp/v091/x_death.h"
+#include "amqp/value.h"
 #include "base/check.h"
 #include "base/route.h"
+#include "front/table.h"
 
 enum {
     SHORT_BYTES_MAX = 255,   /* of a short string */

@@ -8,8 +8,9 @@
 
 #include <stdarg.h>
 
-#include "amqp/table.h"
+#include "amqp/value.h"
 #include "base/codec.h"
+#include "front/table.h"
 
 enum {
     FRAMING_FRAME_BYTES_MAX = 131072,

@@ -81,9 +81,10 @@ void handshake_start(struct channels *a) {
                                 entry("basic.nack", AMQP_FIELD_KIND_BOOLEAN, NULL),
                                 entry("consumer_cancel_notify", AMQP_FIELD_KIND_BOOLEAN, NULL),
                                 entry("authentication_failure_close", AMQP_FIELD_KIND_BOOLEAN, NULL)};
+    const char *reported = a->connection->server->config->rabbitmq_version;
     amqp_table_entry_t properties[] = {
-        entry("product", AMQP_FIELD_KIND_UTF8, "mailroom"),
-        entry("version", AMQP_FIELD_KIND_UTF8, mailroom_release),
+        entry("product", AMQP_FIELD_KIND_UTF8, "mailroom"), /* kombu chooses by it how to use basic.qos */
+        entry("version", AMQP_FIELD_KIND_UTF8, reported[0] ? reported : mailroom_release),
         entry("platform", AMQP_FIELD_KIND_UTF8, "C"),
         entry("cluster_name", AMQP_FIELD_KIND_UTF8, a->connection->server->config->cluster),
         {.key = bytes_text("capabilities"),

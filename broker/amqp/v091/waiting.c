@@ -3,49 +3,47 @@
  * How a method waits for the cluster without blocking the loop: it runs as a call on a worker thread, or its
  * rest runs when the connection's earlier publishes, requeues and cancellations have taken effect.
  */
-#include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include <utlist.h>
 
-#include "amqp/v091/channel.h"
+#include "amqp/v091/mailboxes.h"
 #include "base/xalloc.h"
 
 #define STEPS_USEC (15 * USEC_S) /* calls have the client library's deadline, and publishes have none */
 
 /* ---- calls ---- */
 
-void call_fail(struct call *call, uint16_t code, const char *format, ...) {
-    va_list args;
-    call->code = code;
-    call->error.code = MR_EINVALID;
-    va_start(args, format);
-    vsnprintf(call->error.text, sizeof call->error.text, format, args);
-    va_end(args);
-}
-
-void call_not_found(struct call *call, const char *kind, const char *name) {
-    call_fail(call, AMQP_NOT_FOUND, "no %s '%s' in vhost '%s'", kind, name, call->all->connection->vhost);
+struct declarer channels_declarer(const struct channels *a) {
+    const struct connection *c = a->connection;
+    return (struct declarer){.client = c->client,
+                             .user = c->user,
+                             .peer = c->stream.peer,
+                             .vhost = c->vhost,
+                             .prefix = a->prefix,
+                             .strict = c->server->config->strict_declarations};
 }
 
 static void run_call(struct job *job) {
     struct call *call = (struct call *)job;
+    char method[FRAMING_NAME_BYTES];
+    call->by.action = call->method ? framing_method_name(call->method, method) : NULL;
     call->run(call);
+    call->by.action = NULL;
 }
 
 /* Publishers often declare first, and must not lose their channel there either. */
 static bool run_again(struct call *call) {
     const struct connection *c = call->all->connection;
-    int code = call->error.code;
+    int code = call->by.error.code;
     if (!call->patient || c->closing || c->stream.left || call->all->phase != PHASE_OPENED ||
         (code != MR_ETIMEOUT && code != MR_EUNKNOWN))
         return false;
-    mr_error before = call->error;
-    call->error.code = MR_OK;
+    mr_error before = call->by.error;
+    call->by.error.code = MR_OK;
     if (jobs_add(c->server->jobs, &call->job))
         return true;
-    call->error = before;
+    call->by.error = before;
     return false;
 }
 
@@ -58,12 +56,12 @@ static void on_called(struct loop_event *event) {
         return;
     a->calls = false;
     if (ch && !c->closing && a->phase == PHASE_OPENED && !ch->closing) {
-        if (!call->error.code)
+        if (!call->by.error.code)
             call->reply(ch, call);
-        else if (call->code)
-            channel_fail(ch, call->code, call->method, "%s", call->error.text);
+        else if (call->by.code)
+            channel_fail(ch, call->by.code, call->method, "%s", call->by.error.text);
         else
-            channel_refuse(ch, call->method, &call->error);
+            channel_refuse(ch, call->method, &call->by.error);
     }
     if (call->release)
         call->release(call);
@@ -79,14 +77,15 @@ void call_start(struct channels *a, struct channel *ch, struct call *call) {
     call->job = (struct job){.event.fire = on_called, .run = run_call};
     call->all = a;
     call->channel = ch;
-    call->client = c->client;
+    call->by = channels_declarer(a);
+    call->by.owns = owned_queue_find;
     a->calls = true;
     connection_keep(c);
     /* It may have repeated the call at another node long ago, and must not see a later effect. */
     bool given_up = call->awaited && c->stream.left;
     if (given_up || !jobs_add(c->server->jobs, &call->job)) {
-        call_fail(call, AMQP_RESOURCE_ERROR,
-                  given_up ? "the client has closed its connection" : "too many requests are in progress");
+        declare_fail(&call->by, AMQP_RESOURCE_ERROR,
+                     given_up ? "the client has closed its connection" : "too many requests are in progress");
         loop_post(c->server->loop, &call->job.event);
     }
 }

@@ -3,8 +3,9 @@
 
 #include <string.h>
 
-#include "amqp/table.h"
+#include "amqp/value.h"
 #include "base/queue_names.h"
+#include "front/table.h"
 
 enum { ENTRY_FIELDS = 7, HISTORY_HEADERS = 7 };
 

@@ -170,13 +170,16 @@ static void on_open(struct engine *e) {
     pn_transport_set_max_frame(e->driver.transport, CONNECTION_FRAME_BYTES);
     pn_connection_set_container(c, own->server->config->node);
     pn_data_put_symbol(pn_connection_offered_capabilities(c), pn_bytes(15, "ANONYMOUS-RELAY"));
+    const char *reported = own->server->config->rabbitmq_version; /* RabbitMQ's clients check both */
+    const char *product = reported[0] ? "RabbitMQ" : "mailroom",
+               *version = reported[0] ? reported : mailroom_release;
     pn_data_t *properties = pn_connection_properties(c);
     pn_data_put_map(properties);
     pn_data_enter(properties);
     pn_data_put_symbol(properties, pn_bytes(7, "product"));
-    pn_data_put_string(properties, pn_bytes(8, "mailroom"));
+    pn_data_put_string(properties, pn_bytes(strlen(product), product));
     pn_data_put_symbol(properties, pn_bytes(7, "version"));
-    pn_data_put_string(properties, pn_bytes(strlen(mailroom_release), mailroom_release));
+    pn_data_put_string(properties, pn_bytes(strlen(version), version));
     pn_data_exit(properties);
     pn_connection_open(c);
     e->opened = true;

@@ -58,13 +58,13 @@ static void respond(struct engine *e, const struct management *m) {
 
 static void update_owned(struct engine *e, const struct management *m) {
     struct owned *o = owned_find(e, &m->queue);
-    if (o && (m->request.deleted || m->request.created)) {
+    if (o && (m->request.q.deleted || m->request.q.temporary)) {
         LL_DELETE(e->owned, o);
         owned_end(o);
     }
-    if (m->request.created) {
+    if (m->request.q.temporary) {
         o = xcalloc(1, sizeof *o);
-        o->handle = m->request.created;
+        o->handle = m->request.q.temporary;
         memcpy(o->name, m->queue.name, sizeof o->name);
         name_copy(o->mailbox, mr_temporary_name(o->handle));
         LL_PREPEND(e->owned, o);
@@ -85,7 +85,7 @@ static void on_done(struct loop_event *event) {
         update_owned(e, m);
         respond(e, m);
     } else {
-        mr_temporary_close(m->request.created, 0, NULL);
+        mr_temporary_close(m->request.q.temporary, 0, NULL);
     }
     connection_dirty(m->connection);
     connection_drop(m->connection);
@@ -129,11 +129,13 @@ int management_request(struct engine *e, pn_link_t *link, mr_error *error) {
         .job = {.event.fire = on_done, .run = run}, .connection = c, .session = pn_link_session(link)};
     encode_raw(&m->id, in->message_id.at, (size_t)(in->message_id.end - in->message_id.at));
     topology_read(&m->request, c->vhost, header_of(p, "subject"), header_of(p, "to"), body_of(p));
-    terminus_of_queue(e->prefix, m->request.queue, &m->queue);
+    terminus_of_queue(e->prefix, m->request.q.queue.name, &m->queue);
     const struct owned *o = owned_find(e, &m->queue);
     m->request.owns = o && o->handle && mr_temporary_error(o->handle, NULL) == MR_OK;
-    m->request.client = c->client;
-    m->request.user = c->user;
+    m->request.by.client = c->client;
+    m->request.by.user = c->user;
+    m->request.by.peer = c->stream.peer;
+    m->request.by.strict = c->server->config->strict_declarations;
     if (!jobs_add(c->server->jobs, &m->job)) {
         management_free(m);
         return MR_EBUSY;

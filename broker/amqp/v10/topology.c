@@ -1,33 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "amqp/v10/topology.h"
 
-#include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "amqp/arguments.h"
-#include "base/crc.h"
-#include "base/log.h"
 #include "base/utf8.h"
-#include "client/lib/proxy.h"
 
-enum { WAIT = MR_TIMEOUT_DEFAULT, BODY_BYTES_MAX = 65536, HASH_BYTES = 9, DECLARE_TRIES = 3 };
-enum { RESOLVE_MS = 30000 }; /* outlasts an exclusive queue whose owner is lost */
-
-__attribute__((format(printf, 3, 4))) static int refuse(struct topology_request *r, int code,
-                                                        const char *format, ...) {
-    va_list args;
-    va_start(args, format);
-    vsnprintf(r->error.text, sizeof r->error.text, format, args);
-    va_end(args);
-    return r->error.code = code;
-}
-
-static int refuse_argument(struct topology_request *r, struct wrong_argument wrong) {
-    return refuse(r, MR_EINVALID, "invalid argument '%s', expected %s", wrong.name, wrong.expected);
-}
+enum { BODY_BYTES_MAX = 65536 };
 
 static bool flag(const struct topology_request *r, const char *name, bool missing) {
     struct amqp_value v;
@@ -42,66 +21,26 @@ static struct encoder *field(struct topology_request *r, const char *key) {
 
 /* ---- queues ---- */
 
-struct found_queue {
-    char mailbox[NAME_BYTES_MAX + 1];
-    bool subscription; /* the name stands for one */
-    mr_settings settings;
-};
-
-/* With MR_ENOTFOUND, out->mailbox is the name for a new one. */
-static int find_queue(struct topology_request *r, struct found_queue *out) {
-    char address[ROUTE_ADDRESS_BYTES];
-    const mr_resolved *resolved;
-    *out = (struct found_queue){0};
-    route_address(r->prefix, r->queue, address);
-    if (mr_mailbox_resolve(r->client, address, RESOLVE_MS, &resolved, &r->error) != MR_OK)
-        return r->error.code;
-    name_copy(out->mailbox, resolved->mailbox);
-    out->subscription = resolved->subscription[0];
-    if (resolved->settings)
-        out->settings = *resolved->settings;
-    else
-        refuse(r, MR_ENOTFOUND, "no queue '%s' in vhost '%s'", r->queue, r->vhost);
-    mr_info_free(resolved);
-    if (out->subscription)
-        return refuse(r, MR_EINVALID, "'%s' is a subscription, not a queue", r->queue);
-    if (out->settings.owner[0] && !r->owns) {
-        log_event(LOG_WARN, EVENT_DENIED, r->user, "user '%s' may not use the exclusive queue '%s'", r->user,
-                  out->mailbox);
-        refuse(r, MR_EINUSE, "cannot obtain exclusive access to locked queue '%s'", r->queue);
-    }
-    return r->error.code;
+static bool owns(struct declarer *d, const struct queue_mailbox *q) {
+    return ((struct topology_request *)d)->owns;
 }
 
-static uint64_t count_ready(const mr_mailbox_info *m, uint32_t *consumers) {
-    uint64_t ready = 0;
-    for (size_t i = 0; i < m->partitions_count; i++)
-        for (size_t k = 0; k < m->partitions[i]->subscriptions_count; k++) {
-            const mr_subscription_state *s = m->partitions[i]->subscriptions[k];
-            if (strcmp(s->name, "default") == 0) {
-                ready += s->ready;
-                *consumers = (uint32_t)s->consumers_count;
-            }
-        }
-    return ready;
-}
-
-/* Arguments are not stored, so they are those of the request. */
-static int describe_queue(struct topology_request *r, const char *mailbox, int status) {
+/* The arguments are those of the request. */
+static bool describe_queue(struct topology_request *r) {
     const mr_mailbox_info *m;
     struct amqp_value arguments;
-    uint32_t consumers = 0;
-    if (mr_mailbox_show(r->client, mailbox, WAIT, &m, &r->error) != MR_OK)
-        return r->error.code;
+    if (mr_mailbox_show(r->by.client, r->q.queue.mailbox, MR_TIMEOUT_DEFAULT, &m, &r->by.error) != MR_OK)
+        return false;
+    struct queue_counts counts = queue_counts_of(m, &r->q.queue);
     size_t map = amqp_begin(&r->result, AMQP_MAP32);
-    amqp_write_string(field(r, "name"), r->queue);
+    amqp_write_string(field(r, "name"), r->q.queue.name);
     amqp_write_string(field(r, "vhost"), r->vhost);
     amqp_write_string(field(r, "type"), m->settings->quorum ? "quorum" : "classic");
     amqp_write_bool(field(r, "durable"), m->settings->durability == MR_SYNCED);
     amqp_write_bool(field(r, "auto_delete"), m->settings->auto_delete);
     amqp_write_bool(field(r, "exclusive"), m->settings->owner[0]);
-    amqp_write_wide(field(r, "message_count"), AMQP_ULONG, count_ready(m, &consumers));
-    amqp_write_uint(field(r, "consumer_count"), consumers);
+    amqp_write_wide(field(r, "message_count"), AMQP_ULONG, counts.messages);
+    amqp_write_uint(field(r, "consumer_count"), counts.consumers);
     amqp_write_string(field(r, "leader"), m->partitions[0]->leader);
     amqp_write_strings(field(r, "replicas"), m->partitions[0]->replicas, m->partitions[0]->replicas_count);
     size_t inner = amqp_begin(field(r, "arguments"), AMQP_MAP32);
@@ -111,195 +50,71 @@ static int describe_queue(struct topology_request *r, const char *mailbox, int s
     amqp_end(&r->result, inner, given ? arguments.count : 0);
     amqp_end(&r->result, map, 2 * 11);
     mr_info_free(m);
-    r->status = status;
-    return MR_OK;
+    r->status = r->q.created ? 201 : 200;
+    return true;
 }
 
-static int show_queue(struct topology_request *r) {
-    struct found_queue q;
-    return find_queue(r, &q) == MR_OK ? describe_queue(r, q.mailbox, 200) : r->error.code;
+static bool get_queue(struct topology_request *r) {
+    r->q.passive = true;
+    return declare_queue(&r->by, &r->q) && describe_queue(r);
 }
 
-static int declare_again(struct topology_request *r, const struct found_queue *q, const mr_settings *declared,
-                         bool exclusive) {
-    const char *differs = arguments_mismatch(declared, &q->settings);
-    if (exclusive && !q->settings.owner[0])
-        return refuse(r, MR_EINUSE, "cannot obtain exclusive access to queue '%s': it is shared", r->queue);
-    if (declared->durability == MR_SYNCED && q->settings.durability == MR_NONE)
-        return refuse(r, MR_EEXISTS, "inequivalent arg 'durable' for queue '%s': it has durability none",
-                      r->queue);
-    if (differs)
-        log_event(LOG_WARN, EVENT_DECLARE_MISMATCH, q->mailbox,
-                  "queue '%s' was declared with another '%s'; it keeps its settings", r->queue, differs);
-    return describe_queue(r, q->mailbox, 200);
-}
-
-static int declare_queue(struct topology_request *r) {
+static bool put_queue(struct topology_request *r) {
     amqp_queue_declare_t m = {.durable = flag(r, "durable", true),
                               .exclusive = flag(r, "exclusive", false),
                               .auto_delete = flag(r, "auto_delete", false),
                               .arguments = r->arguments};
-    struct found_queue q;
-    mr_settings s;
-    struct wrong_argument wrong = arguments_read(&m, r->prefix, &s);
-    if (wrong.name)
-        return refuse_argument(r, wrong);
-    if (strncmp(r->queue, "amq.", 4) == 0)
-        return refuse(r, MR_EDENIED, "queue '%s' has the reserved prefix 'amq.'", r->queue);
-    snprintf(s.declared_name, sizeof s.declared_name, "%s", r->queue);
-    int code = MR_EEXISTS; /* another client was faster */
-    for (int i = 0; i < DECLARE_TRIES && code == MR_EEXISTS; i++) {
-        code = find_queue(r, &q);
-        if (code == MR_OK)
-            return declare_again(r, &q, &s, m.exclusive);
-        if (code == MR_ENOTFOUND)
-            code = m.exclusive ? mr_temporary_open(r->client, q.mailbox, &s, WAIT, &r->created, &r->error)
-                               : mr_mailbox_create(r->client, q.mailbox, &s, WAIT, &r->error);
-    }
-    return code == MR_OK ? describe_queue(r, q.mailbox, 201) : code;
+    return queue_read(&r->by, &m, &r->q) && declare_queue(&r->by, &r->q) && describe_queue(r);
 }
 
-static int report_count(struct topology_request *r, uint64_t messages) {
+static bool report_count(struct topology_request *r) {
     size_t map = amqp_begin(&r->result, AMQP_MAP32);
-    amqp_write_wide(field(r, "message_count"), AMQP_ULONG, messages);
+    amqp_write_wide(field(r, "message_count"), AMQP_ULONG, r->q.counts.messages);
     amqp_end(&r->result, map, 2);
     r->status = 200;
-    return MR_OK;
+    return true;
 }
 
-static int purge_queue(struct topology_request *r) {
-    struct found_queue q;
-    uint64_t purged;
-    if (find_queue(r, &q) != MR_OK ||
-        mr_mailbox_purge_ready(r->client, q.mailbox, WAIT, &purged, &r->error) != MR_OK)
-        return r->error.code;
-    return report_count(r, purged);
+static bool remove_messages(struct topology_request *r) {
+    return purge_queue(&r->by, &r->q) && report_count(r);
 }
 
-static int delete_queue(struct topology_request *r) {
-    struct found_queue q;
-    const mr_mailbox_info *m;
-    uint64_t ready = 0;
-    uint32_t consumers;
-    if (find_queue(r, &q) == MR_OK && mr_mailbox_show(r->client, q.mailbox, WAIT, &m, &r->error) == MR_OK) {
-        ready = count_ready(m, &consumers);
-        mr_info_free(m);
-        mr_mailbox_delete(r->client, q.mailbox, WAIT, &r->error);
-    }
-    r->deleted = r->error.code == MR_OK || r->error.code == MR_ENOTFOUND;
-    return r->deleted ? report_count(r, ready) : r->error.code;
+static bool remove_queue(struct topology_request *r) {
+    return delete_queue(&r->by, &r->q) && report_count(r);
 }
 
-/* ---- exchanges ---- */
+/* ---- exchanges and bindings ---- */
 
-static const char *exchange_name(struct topology_request *r, const char *declared) {
-    char *name = pool_alloc(&r->pool, NAME_BYTES_MAX + 1);
-    route_exchange_name(r->prefix, declared, name);
-    return name;
-}
-
-static int declare_exchange(struct topology_request *r) {
+static bool put_exchange(struct topology_request *r) {
     amqp_exchange_declare_t m = {.type = bytes_text("direct"),
-                                 .passive = strncmp(r->exchange, "amq.", 4) == 0,
                                  .auto_delete = flag(r, "auto_delete", false),
                                  .internal = flag(r, "internal", false),
                                  .arguments = r->arguments};
     struct amqp_value type;
-    mr_exchange_options o;
     if (amqp_find(&r->body, "type", &type))
         m.type = (amqp_bytes_t){type.size, (void *)type.data};
-    struct wrong_argument wrong = arguments_exchange(&m, r->prefix, &r->pool, &o);
-    o.name = exchange_name(r, r->exchange);
-    int code = wrong.name ? refuse_argument(r, wrong) : mr_exchange_declare(r->client, &o, WAIT, &r->error);
-    if (code == MR_ENOTFOUND && m.passive)
-        return refuse(r, MR_EDENIED, "exchange '%s' has the reserved prefix 'amq.'", r->exchange);
-    return code;
+    return exchange_read(&r->by, &m, &r->pool, &r->x) && declare_exchange(&r->by, &r->x);
 }
 
-static int delete_exchange(struct topology_request *r) {
-    if (strncmp(r->exchange, "amq.", 4) == 0)
-        return refuse(r, MR_EDENIED, "exchange '%s' has the reserved prefix 'amq.'", r->exchange);
-    int code = mr_exchange_delete(r->client, exchange_name(r, r->exchange), WAIT, &r->error);
-    return code == MR_ENOTFOUND ? MR_OK : code;
+static bool remove_exchange(struct topology_request *r) {
+    return delete_exchange(&r->by, &r->x);
 }
 
-/* ---- bindings ---- */
-
-/* Without headers. */
-static int binding_of(struct topology_request *r, mr_binding_options *out) {
-    struct found_queue q;
-    *out = (mr_binding_options){.struct_size = sizeof *out,
-                                .exchange = exchange_name(r, r->exchange),
-                                .target = exchange_name(r, r->target_exchange),
-                                .to_exchange = !r->queue[0],
-                                .key = r->key};
-    if (!r->exchange[0] || !r->queue[0] == !r->target_exchange[0])
-        return refuse(r, MR_EINVALID, "a binding needs a source and one destination");
-    if (r->queue[0] && find_queue(r, &q) == MR_OK)
-        out->target = pool_text(&r->pool, bytes_text(q.mailbox));
-    return r->error.code;
+static bool prepare_binding(struct topology_request *r) {
+    struct exchange_request *x = &r->x;
+    x->queue = r->q.queue;
+    x->to_exchange = !x->queue.name[0];
+    if (!x->exchange.declared[0] || x->to_exchange == !x->other.declared[0])
+        return declare_fail(&r->by, AMQP_PRECONDITION_FAILED, "a binding needs a source and one destination");
+    return binding_read(&r->by, &r->arguments, &r->pool, x);
 }
 
-static int add_binding(struct topology_request *r) {
-    mr_binding_options o;
-    if (binding_of(r, &o) != MR_OK)
-        return r->error.code;
-    struct wrong_argument wrong = arguments_binding(&r->arguments, &r->pool, &o);
-    return wrong.name ? refuse_argument(r, wrong) : mr_binding_add(r->client, &o, WAIT, &r->error);
+static bool add_binding(struct topology_request *r) {
+    return prepare_binding(r) && declare_binding(&r->by, &r->x);
 }
 
-/* Tells bindings with the same ends and key apart; "" without headers. */
-static const char *hash_of(const mr_binding *b, char out[HASH_BYTES]) {
-    struct encoder e = {0};
-    encode_u8(&e, (uint8_t)b->match_any);
-    for (size_t i = 0; i < b->headers_count; i++) {
-        encode_string(&e, b->headers[i].name);
-        if (b->headers[i].value)
-            amqp_write_bytes(&e, AMQP_BINARY8, b->headers[i].value, b->headers[i].value_size);
-    }
-    snprintf(out, HASH_BYTES, "%08" PRIx32, crc32c(0, e.data, e.size));
-    encoder_free(&e);
-    return b->headers_count ? out : "";
-}
-
-typedef void binding_visit(struct topology_request *r, const mr_binding *b, mr_binding_options *o);
-
-/* Visits the bindings with the request's ends and key; returns their number. */
-static uint32_t each_binding(struct topology_request *r, binding_visit *visit) {
-    const mr_exchange_list *all = NULL;
-    mr_binding_options o;
-    uint32_t count = 0;
-    if (binding_of(r, &o) == MR_OK)
-        mr_binding_find(r->client, &o, WAIT, &all, &r->error);
-    for (size_t i = 0; all && i < all->count; i++) {
-        const mr_exchange *x = all->exchanges[i];
-        for (size_t k = 0; k < x->bindings_count && strcmp(x->name, o.exchange) == 0; k++) {
-            const mr_binding *b = x->bindings[k];
-            if (b->to_exchange == o.to_exchange && strcmp(b->mailbox, o.target) == 0 &&
-                strcmp(b->key, o.key) == 0) {
-                visit(r, b, &o);
-                count++;
-            }
-        }
-    }
-    mr_info_free(all);
-    if (r->error.code == MR_ENOTFOUND)
-        r->error.code = MR_OK;
-    return count;
-}
-
-static void remove_if_named(struct topology_request *r, const mr_binding *b, mr_binding_options *o) {
-    char hash[HASH_BYTES];
-    o->headers = b->headers;
-    o->headers_count = b->headers_count;
-    o->match_any = b->match_any;
-    if (strcmp(hash_of(b, hash), r->headers_hash) == 0)
-        mr_binding_remove(r->client, o, WAIT, &r->error);
-}
-
-static int remove_binding(struct topology_request *r) {
-    each_binding(r, remove_if_named);
-    return r->error.code;
+static bool remove_binding(struct topology_request *r) {
+    return prepare_binding(r) && delete_hashed_binding(&r->by, &r->x, r->headers_hash, NULL);
 }
 
 static void append_escaped(struct encoder *e, const char *lead, const char *text) {
@@ -312,19 +127,22 @@ static void append_escaped(struct encoder *e, const char *lead, const char *text
     }
 }
 
-static void describe_binding(struct topology_request *r, const mr_binding *b, mr_binding_options *o) {
-    const char *target = o->to_exchange ? r->target_exchange : r->queue;
+static void describe_binding(void *request, const mr_binding *b) {
+    struct topology_request *r = request;
+    const struct exchange_request *x = &r->x;
+    const char *target = x->to_exchange ? x->other.declared : x->queue.name;
     struct encoder location = {0};
-    char hash[HASH_BYTES];
-    append_escaped(&location, "/bindings/src=", r->exchange);
-    append_escaped(&location, o->to_exchange ? ";dste=" : ";dstq=", target);
-    append_escaped(&location, ";key=", r->key);
-    append_escaped(&location, ";args=", hash_of(b, hash));
+    char hash[BINDING_HASH_BYTES];
+    append_escaped(&location, "/bindings/src=", x->exchange.declared);
+    append_escaped(&location, x->to_exchange ? ";dste=" : ";dstq=", target);
+    append_escaped(&location, ";key=", x->key);
+    append_escaped(&location, ";args=", binding_hash(b->headers, b->headers_count, b->match_any, hash));
+    r->listed++;
     size_t map = amqp_begin(&r->result, AMQP_MAP32);
     amqp_write_bytes(field(r, "location"), AMQP_STRING8, location.data, location.size);
-    amqp_write_string(field(r, "source"), r->exchange);
-    amqp_write_string(field(r, o->to_exchange ? "destination_exchange" : "destination_queue"), target);
-    amqp_write_string(field(r, "binding_key"), r->key);
+    amqp_write_string(field(r, "source"), x->exchange.declared);
+    amqp_write_string(field(r, x->to_exchange ? "destination_exchange" : "destination_queue"), target);
+    amqp_write_string(field(r, "binding_key"), x->key);
     size_t inner = amqp_begin(field(r, "arguments"), AMQP_MAP32);
     for (size_t i = 0; i < b->headers_count; i++) {
         const mr_header *h = &b->headers[i];
@@ -340,11 +158,12 @@ static void describe_binding(struct topology_request *r, const mr_binding *b, mr
     encoder_free(&location);
 }
 
-static int list_bindings(struct topology_request *r) {
+static bool list_bindings(struct topology_request *r) {
     size_t list = amqp_begin(&r->result, AMQP_LIST32);
-    amqp_end(&r->result, list, each_binding(r, describe_binding));
+    bool done = prepare_binding(r) && bindings_visit(&r->by, &r->x, describe_binding, r);
+    amqp_end(&r->result, list, r->listed);
     r->status = 200;
-    return r->error.code;
+    return done;
 }
 
 /* ---- requests ---- */
@@ -355,6 +174,8 @@ static amqp_field_value_t field_of(struct topology_request *r, const struct amqp
     amqp_text(v, text);
     if (amqp_is_text(v))
         return field_of_text((amqp_bytes_t){v->size, (void *)v->data});
+    if (strcmp(text, "true") == 0 || strcmp(text, "false") == 0)
+        return (amqp_field_value_t){.kind = AMQP_FIELD_KIND_BOOLEAN, .value.boolean = amqp_is_true(v)};
     if (!strchr(text, '.') && amqp_integer(v, &n))
         return field_of_integer(n);
     if (text[0])
@@ -385,10 +206,10 @@ static bool read_binding(struct topology_request *r, char *parameters) {
     const struct {
         const char *parameter, *field;
         char *out;
-    } parts[] = {{"src=", "source", r->exchange},
-                 {"dstq=", "destination_queue", r->queue},
-                 {"dste=", "destination_exchange", r->target_exchange},
-                 {"key=", "binding_key", r->key},
+    } parts[] = {{"src=", "source", r->x.exchange.declared},
+                 {"dstq=", "destination_queue", r->q.queue.name},
+                 {"dste=", "destination_exchange", r->x.other.declared},
+                 {"key=", "binding_key", r->x.key},
                  {"args=", "", r->headers_hash}};
     struct amqp_value v;
     bool valid = true;
@@ -412,17 +233,18 @@ void topology_read(struct topology_request *r, const char *vhost, amqp_bytes_t m
         const char *method, *before;
         char *name; /* NULL: a binding follows */
         const char *after;
-        int (*run)(struct topology_request *r);
-    } routes[] = {{"GET", "/queues/", r->queue, "", show_queue},
-                  {"PUT", "/queues/", r->queue, "", declare_queue},
-                  {"DELETE", "/queues/", r->queue, "", delete_queue},
-                  {"DELETE", "/queues/", r->queue, "/messages", purge_queue},
-                  {"PUT", "/exchanges/", r->exchange, "", declare_exchange},
-                  {"DELETE", "/exchanges/", r->exchange, "", delete_exchange},
+        bool (*run)(struct topology_request *r);
+    } routes[] = {{"GET", "/queues/", r->q.queue.name, "", get_queue},
+                  {"PUT", "/queues/", r->q.queue.name, "", put_queue},
+                  {"DELETE", "/queues/", r->q.queue.name, "", remove_queue},
+                  {"DELETE", "/queues/", r->q.queue.name, "/messages", remove_messages},
+                  {"PUT", "/exchanges/", r->x.exchange.declared, "", put_exchange},
+                  {"DELETE", "/exchanges/", r->x.exchange.declared, "", remove_exchange},
                   {"POST", "/bindings", .run = add_binding},
                   {"GET", "/bindings", .run = list_bindings},
                   {"DELETE", "/bindings", .run = remove_binding}};
-    *r = (struct topology_request){.status = 204};
+    *r = (struct topology_request){.by = {.vhost = r->vhost, .prefix = r->prefix, .owns = owns},
+                                   .status = 204};
     init_amqp_pool(&r->pool, 4096);
     snprintf(r->vhost, sizeof r->vhost, "%s", vhost);
     route_prefix(r->vhost, r->prefix);
@@ -438,13 +260,17 @@ void topology_read(struct topology_request *r, const char *vhost, amqp_bytes_t m
             r->run = routes[i].run;
     }
     if (!r->run)
-        refuse(r, MR_EINVALID, "%.10s %.100s: %s", pool_text(&r->pool, method), pool_text(&r->pool, path),
-               valid ? "not supported, or a name is empty or longer than 255 bytes"
-                     : "the body is malformed, or larger than 64 KiB");
+        declare_fail(&r->by, AMQP_NOT_IMPLEMENTED, "%.10s %.100s: %s", pool_text(&r->pool, method),
+                     pool_text(&r->pool, path),
+                     valid ? "not supported, or a name is empty or longer than 255 bytes"
+                           : "the body is malformed, or larger than 64 KiB");
 }
 
-static int status_of(const mr_error *error) {
-    switch (error->code) {
+static int status_of(const struct declarer *d) {
+    const mr_error *error = &d->error;
+    if (d->code == AMQP_NOT_FOUND || d->code == AMQP_ACCESS_REFUSED) /* HTTP has the same numbers */
+        return d->code;
+    switch (d->inequivalent ? MR_EEXISTS : error->code) {
     case MR_ENOTFOUND:
         return 404;
     case MR_EDENIED:
@@ -452,18 +278,16 @@ static int status_of(const mr_error *error) {
         return 403;
     case MR_EEXISTS:
         return 409;
-    case MR_EINUSE:
-        return 400;
     default:
         return error->advice == MR_FATAL ? 400 : 503;
     }
 }
 
 void topology_run(struct topology_request *r) {
-    if (!r->run || r->run(r) != MR_OK) {
-        r->status = status_of(&r->error);
+    if (!r->run || !r->run(r)) {
+        r->status = status_of(&r->by);
         r->result.size = 0;
-        amqp_write_string(&r->result, r->error.text);
+        amqp_write_string(&r->result, r->by.error.text);
     } else if (!r->result.size) {
         amqp_write_null(&r->result);
     }

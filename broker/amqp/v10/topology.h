@@ -6,30 +6,27 @@
 #ifndef MAILROOM_AMQP_TOPOLOGY_H
 #define MAILROOM_AMQP_TOPOLOGY_H
 
-#include "amqp/table.h"
 #include "amqp/v10/terminus.h"
-#include "client/include/mailroom.h"
+#include "amqp/value.h"
+#include "front/declare.h"
 
 struct topology_request {
+    struct declarer by; /* first; the caller sets the client, the user, the peer and `strict` */
     /* from topology_read */
-    int (*run)(struct topology_request *r); /* returns MR_OK or the code of `error` */
+    bool (*run)(struct topology_request *r);
     char vhost[ROUTE_NAME_BYTES], prefix[ROUTE_PREFIX_BYTES];
-    char queue[ROUTE_NAME_BYTES], exchange[ROUTE_NAME_BYTES];      /* "": none */
-    char target_exchange[ROUTE_NAME_BYTES], key[ROUTE_NAME_BYTES]; /* of a binding */
+    struct queue_request q;
+    struct exchange_request x;
     char headers_hash[ROUTE_NAME_BYTES];
     struct amqp_value body;
     amqp_table_t arguments;
     amqp_pool_t pool;
     /* from the caller */
-    mr_client *client;
-    const char *user;
     bool owns; /* the queue is an exclusive one of this connection */
     /* from topology_run */
     int status;
     struct encoder result; /* one value */
-    mr_error error;
-    mr_temporary *created; /* a new exclusive queue; the caller closes it */
-    bool deleted;          /* the queue */
+    uint32_t listed;
 };
 
 /* Pure. `body` is one encoded value, or empty. An invalid request gets its error from topology_run. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The arguments of queue.declare as settings. */
-#include "amqp/arguments.h"
+#include "front/arguments.h"
 
 #include <criterion/criterion.h>
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "amqp/arguments.h"
+#include "front/arguments.h"
 
+#include <jansson.h>
 #include <string.h>
 
 #include "client/lib/settings_public.h"
@@ -28,39 +29,61 @@ struct wrong_argument arguments_read(const amqp_queue_declare_t *m, const char *
     return wrong;
 }
 
-static bool same_dead_letters(const mr_settings *declared, const mr_settings *existing) {
-    if (existing->dead_letter[0])
-        return strcmp(declared->dead_letter_key, existing->dead_letter) == 0;
-    return strcmp(declared->dead_letter_exchange, existing->dead_letter_exchange) == 0 &&
-           strcmp(declared->dead_letter_key, existing->dead_letter_key) == 0;
+const char *arguments_mismatch(const mr_settings *declared, const mr_settings *existing) {
+    struct mailbox_settings a, b;
+    struct queue_difference found[QUEUE_DIFFERENCES_MAX];
+    settings_from_public(declared, &a, NULL);
+    settings_from_public(existing, &b, NULL);
+    return queue_differences(&a, &b, found) ? found[0].name : NULL;
 }
 
-const char *arguments_mismatch(const mr_settings *declared, const mr_settings *existing) {
-    const mr_settings *a = declared, *b = existing;
-    const struct {
-        bool differs;
-        const char *name;
-    } rows[] = {
-        {(a->durability == MR_SYNCED) != (b->durability == MR_SYNCED), "durable"},
-        {a->auto_delete != b->auto_delete, "auto_delete"},
-        {a->ttl_ms != b->ttl_ms || a->ttl_zero != b->ttl_zero, "x-message-ttl"},
-        {a->expires_ms != b->expires_ms, "x-expires"},
-        {a->max_messages != b->max_messages || a->limit_zero != b->limit_zero, "x-max-length"},
-        {a->max_bytes != b->max_bytes, "x-max-length-bytes"},
-        {a->overflow != b->overflow, "x-overflow"},
-        {!same_dead_letters(a, b), "x-dead-letter-exchange"},
-        {a->max_deliveries != b->max_deliveries, "x-delivery-limit"},
-        {a->quorum != b->quorum && b->declared_name[0], "x-queue-type"},
-        {a->priorities != b->priorities && !a->quorum, "x-max-priority"},
-        {(a->dispatch == MR_DISPATCH_EXCLUSIVE) != (b->dispatch == MR_DISPATCH_EXCLUSIVE),
-         "x-single-active-consumer"},
-        {a->retry_min_ms != b->retry_min_ms || a->retry_max_ms != b->retry_max_ms, "x-delayed-retry-min"},
-        {a->dedup_window_ms != b->dedup_window_ms, "x-cache-ttl"},
-    };
-    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
-        if (rows[i].differs)
-            return rows[i].name;
-    return NULL;
+static json_t *table_json(const amqp_table_t *table, size_t *room);
+
+/* Each value takes a byte of *room at least, which bounds the work. NULL: no room, or not UTF-8. */
+static json_t *field_json(const amqp_field_value_t *v, size_t *room) {
+    int64_t n;
+    size_t size = field_is_text(v) ? v->value.bytes.len + 1 : 1;
+    if (size > *room)
+        return NULL;
+    *room -= size;
+    if (field_is_text(v))
+        return json_stringn(size > 1 ? v->value.bytes.bytes : "", size - 1);
+    if (field_integer(v, &n))
+        return json_integer(n);
+    if (v->kind == AMQP_FIELD_KIND_BOOLEAN)
+        return json_boolean(v->value.boolean);
+    if (v->kind == AMQP_FIELD_KIND_F32 || v->kind == AMQP_FIELD_KIND_F64)
+        return json_real(v->kind == AMQP_FIELD_KIND_F32 ? (double)v->value.f32 : v->value.f64);
+    if (v->kind == AMQP_FIELD_KIND_TABLE)
+        return table_json(&v->value.table, room);
+    json_t *json = v->kind == AMQP_FIELD_KIND_ARRAY ? json_array() : json_null();
+    for (int i = 0; json_is_array(json) && i < v->value.array.num_entries; i++)
+        if (json_array_append_new(json, field_json(&v->value.array.entries[i], room)) != 0) {
+            json_decref(json);
+            return NULL;
+        }
+    return json;
+}
+
+static json_t *table_json(const amqp_table_t *table, size_t *room) {
+    json_t *json = json_object();
+    for (int i = 0; i < table->num_entries; i++) {
+        char key[ROUTE_NAME_BYTES];
+        if (!bytes_copy(table->entries[i].key, key, sizeof key) ||
+            json_object_set_new(json, key, field_json(&table->entries[i].value, room)) != 0) {
+            json_decref(json);
+            return NULL;
+        }
+    }
+    return json;
+}
+
+void arguments_text(const amqp_table_t *arguments, char *out, size_t capacity) {
+    size_t room = capacity;
+    json_t *json = table_json(arguments, &room);
+    size_t size = json ? json_dumpb(json, out, capacity, JSON_COMPACT | JSON_SORT_KEYS) : 0;
+    out[size < capacity ? size : 0] = 0;
+    json_decref(json);
 }
 
 /* ---- exchanges ---- */
@@ -110,7 +133,7 @@ struct wrong_argument arguments_binding(const amqp_table_t *arguments, amqp_pool
         return (struct wrong_argument){"x-match", "all, any, all-with-x or any-with-x"};
     for (int i = 0; i < arguments->num_entries; i++) {
         const amqp_table_entry_t *e = &arguments->entries[i];
-        char buffer[AMQP_TEXT_BYTES];
+        char buffer[FIELD_TEXT_BYTES];
         amqp_bytes_t text = bytes_text("(no text)"); /* a table or array matches no message */
         if (with_x ? bytes_equal(e->key, "x-match") : bytes_start_with(e->key, "x-"))
             continue;

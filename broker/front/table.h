@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Field tables of AMQP 0-9-1, as librabbitmq decodes them: headers of messages, arguments of methods. Pure.
  */
-#ifndef MAILROOM_AMQP_TABLE_H
-#define MAILROOM_AMQP_TABLE_H
+#ifndef MAILROOM_FRONT_TABLE_H
+#define MAILROOM_FRONT_TABLE_H
 
 #if __has_include(<rabbitmq-c/amqp.h>) /* since librabbitmq 0.12, which warns about the old names */
 #include <rabbitmq-c/amqp.h>
@@ -12,7 +12,9 @@
 #include <amqp_framing.h>
 #endif
 
-#include "amqp/value.h"
+#include <stdbool.h>
+
+enum { FIELD_TEXT_BYTES = 64 /* enough for each number */ };
 
 amqp_bytes_t bytes_text(const char *text);
 /* Copy a name with a NUL. False: it does not fit, or contains a NUL. */
@@ -37,7 +39,7 @@ bool field_equals(const amqp_field_value_t *v, const char *text);
 bool field_is_true(const amqp_field_value_t *v);
 bool field_integer(const amqp_field_value_t *v, int64_t *out);
 /* A string, or a number or boolean written into `buffer`. Tables and arrays have no text. */
-bool field_as_text(const amqp_field_value_t *v, char buffer[AMQP_TEXT_BYTES], amqp_bytes_t *out);
+bool field_as_text(const amqp_field_value_t *v, char buffer[FIELD_TEXT_BYTES], amqp_bytes_t *out);
 
 amqp_field_value_t field_of_text(amqp_bytes_t text);
 amqp_field_value_t field_of_integer(int64_t n);

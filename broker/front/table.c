@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "amqp/table.h"
+#include "front/table.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -127,7 +127,7 @@ bool field_integer(const amqp_field_value_t *v, int64_t *out) {
     }
 }
 
-bool field_as_text(const amqp_field_value_t *v, char buffer[AMQP_TEXT_BYTES], amqp_bytes_t *out) {
+bool field_as_text(const amqp_field_value_t *v, char buffer[FIELD_TEXT_BYTES], amqp_bytes_t *out) {
     int64_t n;
     if (!v)
         return false;
@@ -136,15 +136,15 @@ bool field_as_text(const amqp_field_value_t *v, char buffer[AMQP_TEXT_BYTES], am
         return true;
     }
     if (v->kind == AMQP_FIELD_KIND_U64 || v->kind == AMQP_FIELD_KIND_TIMESTAMP)
-        snprintf(buffer, AMQP_TEXT_BYTES, "%" PRIu64, v->value.u64);
+        snprintf(buffer, FIELD_TEXT_BYTES, "%" PRIu64, v->value.u64);
     else if (field_integer(v, &n))
-        snprintf(buffer, AMQP_TEXT_BYTES, "%" PRId64, n);
+        snprintf(buffer, FIELD_TEXT_BYTES, "%" PRId64, n);
     else if (v->kind == AMQP_FIELD_KIND_BOOLEAN)
-        snprintf(buffer, AMQP_TEXT_BYTES, "%s", v->value.boolean ? "true" : "false");
+        snprintf(buffer, FIELD_TEXT_BYTES, "%s", v->value.boolean ? "true" : "false");
     else if (v->kind == AMQP_FIELD_KIND_F32)
-        snprintf(buffer, AMQP_TEXT_BYTES, "%.9g", (double)v->value.f32);
+        snprintf(buffer, FIELD_TEXT_BYTES, "%.9g", (double)v->value.f32);
     else if (v->kind == AMQP_FIELD_KIND_F64)
-        snprintf(buffer, AMQP_TEXT_BYTES, "%.17g", v->value.f64);
+        snprintf(buffer, FIELD_TEXT_BYTES, "%.17g", v->value.f64);
     else if (v->kind == AMQP_FIELD_KIND_VOID)
         buffer[0] = 0;
     else

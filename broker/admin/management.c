@@ -1,0 +1,267 @@
+// SPDX-License-Identifier: Apache-2.0
+/* From a request to its route, and from the result to the response. */
+#include "admin/management.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "admin/errors.h"
+#include "base/xalloc.h"
+#include "client/json/json.h"
+
+enum { ARGUMENTS_DEPTH_MAX = 16 };
+
+static bool list_nothing(struct inquiry *q) {
+    return true;
+}
+
+/* In a path, V is a virtual host, N a name of at most 255 bytes, K any text, and T is "q" or "e". */
+static const struct resource {
+    const char *path;
+    management_route *get, *put, *remove, *post;
+} routes[] = {
+    {"overview", overview_get},
+    {"nodes", nodes_list},
+    {"nodes/N", node_get},
+    {"nodes/N/memory", node_memory},
+    {"connections", connections_list},
+    {"aliveness-test/V", aliveness_get},
+    {"federation-links", list_nothing},
+    {"federation-links/V", list_nothing},
+    {"vhosts", vhosts_list},
+    {"vhosts/V", vhost_get, vhost_put, vhost_remove},
+    {"queues", queues_list},
+    {"queues/V", queues_list},
+    {"queues/V/N", queue_get, queue_put, queue_remove},
+    {"queues/V/N/contents", .remove = queue_empty},
+    {"queues/V/N/bindings", bindings_of_queue},
+    {"exchanges", exchanges_list},
+    {"exchanges/V", exchanges_list},
+    {"exchanges/V/N", exchange_get, exchange_put, exchange_remove},
+    {"exchanges/V/N/bindings/source", bindings_of_exchange},
+    {"exchanges/V/N/bindings/destination", bindings_of_exchange},
+    {"bindings", bindings_list},
+    {"bindings/V", bindings_list},
+    {"bindings/V/e/N/T/N", bindings_between, .post = binding_post},
+    {"bindings/V/e/N/T/N/K", binding_get, .remove = binding_remove},
+};
+
+/* ---- paths ---- */
+
+/* A slash at the end is ignored, so "queues//" has the empty virtual host, which is "/". */
+bool management_path_parse(const char *target, struct management_path *out) {
+    *out = (struct management_path){0};
+    if (strncmp(target, MANAGEMENT_PREFIX, strlen(MANAGEMENT_PREFIX)) != 0)
+        return false;
+    for (const char *at = target + strlen(MANAGEMENT_PREFIX); *at && *at != '?'; at += *at == '/') {
+        size_t size = strcspn(at, "/?");
+        if (out->count == MANAGEMENT_PARTS_MAX ||
+            !http_unescape(at, size, out->parts[out->count++], sizeof *out->parts))
+            return false;
+        at += size;
+    }
+    return true;
+}
+
+static bool part_matches(const char *pattern, size_t size, const char *part) {
+    if (*pattern == 'T')
+        return strcmp(part, "q") == 0 || strcmp(part, "e") == 0;
+    if (isupper(*pattern))
+        return *pattern == 'K' || strlen(part) < ROUTE_NAME_BYTES;
+    return strlen(part) == size && memcmp(part, pattern, size) == 0;
+}
+
+static const struct resource *route_of(const struct management_path *path) {
+    for (const struct resource *r = routes; r < routes + sizeof routes / sizeof *routes; r++) {
+        const char *at = r->path;
+        size_t i = 0;
+        for (; *at && i < path->count && part_matches(at, strcspn(at, "/"), path->parts[i]); i++) {
+            at += strcspn(at, "/");
+            at += *at == '/';
+        }
+        if (!*at && i == path->count)
+            return r;
+    }
+    return NULL;
+}
+
+/* ---- for the routes ---- */
+
+bool inquiry_flag(const struct inquiry *q, const char *argument) {
+    const char *value = http_argument(q->request, argument);
+    return value && strcmp(value, "true") == 0;
+}
+
+bool inquiry_not_found(struct inquiry *q) {
+    return declare_fail(&q->by, AMQP_NOT_FOUND, "Not Found");
+}
+
+bool inquiry_covers(const struct inquiry *q, const char *stored) {
+    size_t size = route_prefix_size(stored);
+    return !q->vhost || (size == strlen(q->prefix) && memcmp(stored, q->prefix, size) == 0);
+}
+
+json_t *inquiry_vhost(const struct inquiry *q, const char *stored) {
+    char vhost[ROUTE_NAME_BYTES];
+    route_vhost(stored, vhost);
+    return json_name(q->vhost ? q->vhost : vhost);
+}
+
+void text_add_escaped(struct text *t, const char *name) {
+    for (; *name; name++)
+        text_add(t, isalnum((uint8_t)*name) || strchr("-._", *name) ? "%c" : "%%%02X", (uint8_t)*name);
+}
+
+/* ---- the body of a change ---- */
+
+/* It points into the JSON value. What is nested too deeply has no effect on any queue or binding. */
+static amqp_field_value_t field_of(json_t *json, amqp_pool_t *pool, int depth) {
+    amqp_field_value_t v = {.kind = AMQP_FIELD_KIND_VOID};
+    const char *key;
+    json_t *item;
+    size_t i;
+    if (json_is_string(json))
+        return field_of_text(bytes_text(json_string_value(json)));
+    if (json_is_integer(json))
+        return field_of_integer(json_integer_value(json));
+    if (json_is_real(json))
+        return (amqp_field_value_t){.kind = AMQP_FIELD_KIND_F64, .value.f64 = json_real_value(json)};
+    if (json_is_boolean(json))
+        return (amqp_field_value_t){.kind = AMQP_FIELD_KIND_BOOLEAN, .value.boolean = json_is_true(json)};
+    if (json_is_object(json) && depth < ARGUMENTS_DEPTH_MAX) {
+        v = (amqp_field_value_t){.kind = AMQP_FIELD_KIND_TABLE, .value.table = amqp_empty_table};
+        table_reserve(&v.value.table, pool, json_object_size(json));
+        json_object_foreach(json, key, item) v.value.table.entries[v.value.table.num_entries++] =
+            (amqp_table_entry_t){bytes_text(key), field_of(item, pool, depth + 1)};
+    } else if (json_is_array(json) && depth < ARGUMENTS_DEPTH_MAX) {
+        v.kind = AMQP_FIELD_KIND_ARRAY;
+        v.value.array =
+            (amqp_array_t){(int)json_array_size(json), pool_alloc(pool, json_array_size(json) * sizeof v)};
+        json_array_foreach(json, i, item) v.value.array.entries[i] = field_of(item, pool, depth + 1);
+    }
+    return v;
+}
+
+/* Some tools send flags as text, and no arguments as an empty list. */
+static bool read_input(struct inquiry *q) {
+    static const char *const flags[] = {"durable", "auto_delete", "internal"};
+    const struct text *body = http_posted(q->request);
+    q->input = body->size ? json_loadb(body->data, body->size, JSON_REJECT_DUPLICATES, NULL) : json_object();
+    if (!json_is_object(q->input))
+        return declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "wrong body, expected a JSON object");
+    for (size_t i = 0; i < sizeof flags / sizeof *flags; i++) {
+        const json_t *flag = json_object_get(q->input, flags[i]);
+        const char *text = json_string_value(flag);
+        if (text && (strcmp(text, "true") == 0 || strcmp(text, "false") == 0))
+            json_object_set_new(q->input, flags[i], json_boolean(*text == 't'));
+        else if (flag && !json_is_boolean(flag))
+            return declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "wrong %s, expected true or false",
+                                flags[i]);
+    }
+    json_t *arguments = json_object_get(q->input, "arguments");
+    if (json_is_object(arguments))
+        q->arguments = field_of(arguments, &q->pool, 0).value.table;
+    else if (arguments && !json_is_null(arguments) &&
+             !(json_is_array(arguments) && !json_array_size(arguments)))
+        return declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "wrong arguments, expected a JSON object");
+    return true;
+}
+
+/* ---- requests ---- */
+
+static bool unsupported(struct inquiry *q) {
+    q->answer.status = 405;
+    return declare_fail(
+        &q->by, AMQP_NOT_IMPLEMENTED,
+        "%s %.100s is not supported: mailroom serves only a part of RabbitMQ's management API",
+        http_method(q->request), http_path(q->request));
+}
+
+static bool may_change(struct inquiry *q) {
+    if (!q->all->logins) {
+        q->answer.status = 403;
+        return declare_fail(&q->by, AMQP_ACCESS_REFUSED, ERROR_NEEDS_LOGIN);
+    }
+    if (http_given_up(q->request)) /* it must see no later effect */
+        return declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "the client has closed its connection");
+    return read_input(q);
+}
+
+static bool run(struct inquiry *q) {
+    const char *method = http_method(q->request);
+    if (!management_path_parse(http_target(q->request), &q->path))
+        return declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "the path is too long, or has a zero byte");
+    const struct resource *r = route_of(&q->path);
+    management_route *route = !r                              ? NULL
+                              : !http_posted(q->request)      ? r->get
+                              : strcmp(method, "PUT") == 0    ? r->put
+                              : strcmp(method, "DELETE") == 0 ? r->remove
+                                                              : r->post;
+    for (size_t i = 0; !r && i < q->path.count; i++)
+        if (strlen(q->path.parts[i]) >= ROUTE_NAME_BYTES)
+            return declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "a name is longer than 255 bytes");
+    if (!route)
+        return unsupported(q);
+    if (strstr(r->path, "/V")) {
+        q->by.vhost = q->vhost = q->path.parts[1][0] ? q->path.parts[1] : "/";
+        route_prefix(q->vhost, q->prefix);
+        struct access access = access_of(q->by.client, q->prefix);
+        if (!access.enters && !access.admin && !(access.observe && route == r->get))
+            return declare_fail(&q->by, AMQP_ACCESS_REFUSED, "access to vhost '%s' refused for user '%s'",
+                                q->vhost, q->by.user);
+    }
+    return (route == r->get ? listing_check(q) : may_change(q)) && route(q);
+}
+
+/* The statuses and words of RabbitMQ. */
+static void refuse(struct inquiry *q) {
+    const struct declarer *d = &q->by;
+    unsigned status = q->answer.status;
+    if (status < 400)
+        status = d->code == AMQP_NOT_FOUND                                       ? 404
+                 : d->code == AMQP_ACCESS_REFUSED || d->error.code == MR_EDENIED ? 401
+                 : d->error.code == MR_EEXISTS                                   ? 400
+                                                                                 : error_status(&d->error);
+    bool missing = status == 404 && strcmp(http_method(q->request), "POST") != 0; /* what the path names */
+    const char *word = missing                          ? "Object Not Found"
+                       : status == 404                  ? "not_found"
+                       : status == 401 || status == 403 ? "not_authorised"
+                       : status == 405                  ? "not_supported"
+                       : status < 500                   ? "bad_request"
+                                                        : "unavailable";
+    char *line = json_line(
+        json_pack("{s:s, s:o}", "error", word, "reason", json_name(missing ? "Not Found" : d->error.text)));
+    q->answer.status = status;
+    text_free(&q->answer.body);
+    text_free(&q->answer.location);
+    text_add(&q->answer.body, "%s", line);
+    free(line);
+}
+
+void management_reply(struct management *m, struct http_request *request) {
+    struct inquiry *q = xcalloc(1, sizeof *q);
+    char peer[CONFIG_HOST_BYTES_MAX + 9];
+    const char *user = http_user(request);
+    http_peer(request, peer, sizeof peer);
+    q->all = m;
+    q->request = request;
+    q->answer = (struct http_answer){.status = 200, .type = "application/json"};
+    q->by = (struct declarer){.user = user ? user : "",
+                              .peer = peer,
+                              .vhost = "/",
+                              .prefix = q->prefix,
+                              .strict = m->config->strict_declarations};
+    q->by.client =
+        m->logins ? logins_acquire(m->logins, user, http_password(request), &q->by.error) : m->client;
+    init_amqp_pool(&q->pool, AMQP_FRAME_MIN_SIZE);
+    bool done = q->by.client && run(q);
+    if (!listing_write(q) || !done)
+        refuse(q);
+    if (m->logins && q->by.client)
+        logins_release(m->logins, q->by.client, q->by.error.code);
+    http_reply(request, &q->answer);
+    json_decref(q->input);
+    empty_amqp_pool(&q->pool);
+    free(q);
+}

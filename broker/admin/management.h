@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * /api/: the part of RabbitMQ's management API that tools use. docs/management-api.md lists the routes. Each
+ * request runs on the connection of its user, and waits for the cluster.
+ */
+#ifndef MAILROOM_ADMIN_MANAGEMENT_H
+#define MAILROOM_ADMIN_MANAGEMENT_H
+
+#include <jansson.h>
+
+#include "admin/http.h"
+#include "admin/rates.h"
+#include "front/access.h"
+#include "front/declare.h"
+#include "front/logins.h"
+
+#define MANAGEMENT_PREFIX "/api/"
+/* This internal exchange keeps a virtual host in the list while it is empty. */
+#define MANAGEMENT_MARKER "mailroom.vhost"
+
+enum { MANAGEMENT_PARTS_MAX = 7, MANAGEMENT_PART_BYTES = 1024, MANAGEMENT_CALL_MS = 2000 };
+
+struct management {
+    const struct config *config;
+    mr_client *client;     /* the node's own, which may observe */
+    struct logins *logins; /* NULL: nobody has to log in */
+    struct rates rates;
+};
+
+void management_reply(struct management *m, struct http_request *request);
+
+/* ---- for the files of this API ---- */
+
+struct management_path {
+    char parts[MANAGEMENT_PARTS_MAX][MANAGEMENT_PART_BYTES]; /* decoded; "": missing */
+    size_t count;
+};
+
+/* Pure. target: as in the request line. False: too many parts, or one is too long or has a zero byte. */
+bool management_path_parse(const char *target, struct management_path *out);
+
+/* A reply that is a list. Items are kept as text, because a json_t takes several times as much. */
+struct listing {
+    struct listed *items;
+    size_t count, capacity;
+};
+
+struct inquiry {
+    struct declarer by; /* has the error */
+    struct management *all;
+    struct http_request *request;
+    struct management_path path;
+    const char *vhost; /* NULL: the path names none */
+    char prefix[ROUTE_PREFIX_BYTES];
+    json_t *input;          /* of a change */
+    amqp_table_t arguments; /* of the input */
+    amqp_pool_t pool;
+    struct http_answer answer;
+    json_t *object; /* the reply, unless it is a list or has no body */
+    struct listing list;
+};
+
+/* Returns false if there is an error. Sets `object`, or a status other than 200, or adds to the list. */
+typedef bool management_route(struct inquiry *q);
+
+/* management_list.c: with the arguments name, use_regex, sort, sort_reverse, columns, page and page_size */
+bool listing_check(struct inquiry *q);
+void listing_add(struct inquiry *q, json_t *item); /* takes ownership */
+bool listing_write(struct inquiry *q);             /* or the object; frees both */
+
+/* management.c */
+bool inquiry_flag(const struct inquiry *q, const char *argument);
+bool inquiry_not_found(struct inquiry *q);
+/* Does the stored name belong to the virtual host of the path, if that has one? */
+bool inquiry_covers(const struct inquiry *q, const char *stored);
+json_t *inquiry_vhost(const struct inquiry *q, const char *stored);
+void text_add_escaped(struct text *t, const char *name); /* for a URL */
+
+/* management_queues.c */
+struct totals {
+    struct queue_counts counts;
+    struct rate rate;
+    uint64_t queues;
+};
+void totals_add(struct totals *t, struct management *m, const mr_mailbox_stats *stats);
+void totals_set_messages(json_t *object, const struct totals *t);
+json_t *totals_message_stats(const struct totals *t);
+bool stats_get(struct inquiry *q, const mr_stats **stats); /* fails if they are not complete */
+bool is_listed_queue(const char *mailbox, const char *declared_name);
+management_route queues_list, queue_get, queue_put, queue_remove, queue_empty;
+
+/* management_exchanges.c */
+bool exchanges_count(struct inquiry *q, const json_t *vhosts, size_t *count);
+management_route exchanges_list, exchange_get, exchange_put, exchange_remove;
+management_route bindings_list, bindings_of_queue, bindings_of_exchange, bindings_between;
+management_route binding_get, binding_post, binding_remove;
+
+/* management_vhosts.c */
+/* Those that the user may use, as the keys of an object; NULL: error. */
+json_t *vhosts_known(struct inquiry *q);
+management_route vhosts_list, vhost_get, vhost_put, vhost_remove;
+
+/* management_cluster.c */
+management_route overview_get, nodes_list, node_get, node_memory, connections_list, aliveness_get;
+
+#endif

@@ -1,0 +1,217 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The routes of the management API for virtual hosts. A virtual host is only a prefix of names, so it counts
+ * as existing while a mailbox, an exchange or a permission has that prefix. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "admin/management.h"
+#include "base/exchanges.h"
+#include "base/xalloc.h"
+#include "client/json/json.h"
+
+/* What the user may see of the cluster. */
+struct contents {
+    const mr_stats *stats;
+    const mr_exchange_list *exchanges;
+    const mr_user_list *users; /* NULL: only administrators see them */
+};
+
+static bool contents_get(struct inquiry *q, struct contents *c) {
+    mr_client *client = q->by.client;
+    *c = (struct contents){0};
+    return stats_get(q, &c->stats) &&
+           mr_exchanges(client, 0, MANAGEMENT_CALL_MS, &c->exchanges, &q->by.error) == MR_OK &&
+           (!q->all->logins || !access_of(client, "").admin ||
+            mr_users(client, MANAGEMENT_CALL_MS, &c->users, &q->by.error) == MR_OK);
+}
+
+static void contents_free(struct contents *c) {
+    mr_info_free(c->stats);
+    mr_info_free(c->exchanges);
+    mr_info_free(c->users);
+}
+
+static void add_vhost(const struct inquiry *q, json_t *vhosts, const char *stored) {
+    char vhost[ROUTE_NAME_BYTES];
+    route_vhost(stored, vhost);
+    if (inquiry_covers(q, stored))
+        json_object_set_new_nocheck(vhosts, q->vhost ? q->vhost : vhost, json_null());
+}
+
+static json_t *vhosts_in(const struct inquiry *q, const struct contents *c) {
+    json_t *vhosts = json_object();
+    struct access root = access_of(q->by.client, ""), here = access_of(q->by.client, q->prefix);
+    char prefix[ROUTE_PREFIX_BYTES];
+    if (root.enters || root.observe || root.admin)
+        add_vhost(q, vhosts, "");
+    if (here.imported && here.enters)
+        add_vhost(q, vhosts, q->prefix);
+    for (size_t i = 0; i < c->stats->count; i++)
+        add_vhost(q, vhosts, c->stats->mailboxes[i]->name);
+    for (size_t i = 0; i < c->exchanges->count; i++)
+        add_vhost(q, vhosts, c->exchanges->exchanges[i]->name);
+    for (size_t i = 0; c->users && i < c->users->count; i++)
+        for (size_t k = 0; k < c->users->users[i]->permissions_count; k++) {
+            route_prefix(c->users->users[i]->permissions[k].vhost, prefix);
+            add_vhost(q, vhosts, prefix);
+        }
+    return vhosts;
+}
+
+json_t *vhosts_known(struct inquiry *q) {
+    struct contents c;
+    json_t *vhosts = contents_get(q, &c) ? vhosts_in(q, &c) : NULL;
+    contents_free(&c);
+    return vhosts;
+}
+
+/* ---- reading ---- */
+
+/* The mailboxes of a virtual host other than "/" follow each other. */
+static size_t first_from(const mr_stats *stats, const char *prefix) {
+    size_t low = 0, high = stats->count;
+    while (low < high) {
+        size_t middle = (low + high) / 2;
+        if (strcmp(stats->mailboxes[middle]->name, prefix) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static json_t *describe(struct inquiry *q, const mr_stats *stats, const char *vhost) {
+    char prefix[ROUTE_PREFIX_BYTES];
+    struct totals t = {0};
+    route_prefix(vhost, prefix);
+    size_t size = strlen(prefix);
+    for (size_t i = first_from(stats, prefix);
+         i < stats->count && strncmp(stats->mailboxes[i]->name, prefix, size) == 0; i++)
+        if (route_prefix_size(stats->mailboxes[i]->name) == size)
+            totals_add(&t, q->all, stats->mailboxes[i]);
+    json_t *json =
+        json_pack("{s:o, s:s, s:[], s:{s:s, s:[]}, s:s, s:b, s:o}", "name", json_name(vhost), "description",
+                  "", "tags", "metadata", "description", "", "tags", "default_queue_type", "classic",
+                  "tracing", false, "message_stats", totals_message_stats(&t));
+    totals_set_messages(json, &t);
+    return json;
+}
+
+bool vhosts_list(struct inquiry *q) {
+    struct contents c;
+    json_t *vhosts = contents_get(q, &c) ? vhosts_in(q, &c) : NULL, *unused;
+    const char *vhost;
+    json_object_foreach(vhosts, vhost, unused) {
+        if (q->vhost)
+            q->object = describe(q, c.stats, vhost);
+        else
+            listing_add(q, describe(q, c.stats, vhost));
+    }
+    json_decref(vhosts);
+    contents_free(&c);
+    return !q->by.error.code;
+}
+
+bool vhost_get(struct inquiry *q) {
+    return vhosts_list(q) && (q->object || inquiry_not_found(q));
+}
+
+/* ---- changing ---- */
+
+static bool begin_change(struct inquiry *q, struct contents *c, bool *exists) {
+    *c = (struct contents){0};
+    if (!access_of(q->by.client, q->prefix).admin)
+        return declare_fail(&q->by, AMQP_ACCESS_REFUSED, "only an administrator may change virtual hosts");
+    json_t *vhosts = contents_get(q, c) ? vhosts_in(q, c) : NULL;
+    *exists = json_object_size(vhosts);
+    json_decref(vhosts);
+    return !q->by.error.code;
+}
+
+/* Gives a user all permissions in the virtual host, or none. */
+static bool set_permission(struct inquiry *q, const char *name, bool all) {
+    const mr_user *before;
+    char prefix[ROUTE_PREFIX_BYTES];
+    if (mr_user_show(q->by.client, name, MR_TIMEOUT_DEFAULT, &before, &q->by.error) != MR_OK)
+        return false;
+    mr_user user = *before;
+    mr_user_permission *kept = xcalloc(before->permissions_count + 1, sizeof *kept);
+    user.struct_size = sizeof user;
+    user.permissions = kept;
+    user.permissions_count = 0;
+    for (size_t i = 0; i < before->permissions_count; i++) {
+        route_prefix(before->permissions[i].vhost, prefix);
+        if (strcmp(prefix, q->prefix) != 0)
+            kept[user.permissions_count++] = before->permissions[i];
+    }
+    if (all)
+        kept[user.permissions_count++] = (mr_user_permission){q->vhost, ".*", ".*", ".*"};
+    mr_user_update(q->by.client, &user, MR_TIMEOUT_DEFAULT, &q->by.error);
+    free(kept);
+    mr_info_free(before);
+    return !q->by.error.code;
+}
+
+/* An imported administrator gets all permissions in a new virtual host, as in RabbitMQ. */
+bool vhost_put(struct inquiry *q) {
+    struct contents c;
+    char marker[MR_NAME_BYTES_MAX + 1];
+    mr_exchange_options options = {.struct_size = sizeof options, .name = marker, .internal = 1};
+    const char *type = json_string_value(json_object_get(q->input, "default_queue_type"));
+    bool exists = false;
+    if (type && strcmp(type, "classic") != 0 && strcmp(type, "undefined") != 0)
+        return declare_fail(&q->by, AMQP_PRECONDITION_FAILED,
+                            "a default_queue_type other than classic is not supported");
+    route_exchange_name(q->prefix, MANAGEMENT_MARKER, marker);
+    if (begin_change(q, &c, &exists) && !exists) {
+        if (access_of(q->by.client, q->prefix).imported)
+            set_permission(q, q->by.user, true);
+        else
+            mr_exchange_declare(q->by.client, &options, MR_TIMEOUT_DEFAULT, &q->by.error);
+    }
+    contents_free(&c);
+    q->answer.status = exists ? 204 : 201;
+    return !q->by.error.code;
+}
+
+static bool goes_on(struct inquiry *q) {
+    if (q->by.error.code == MR_ENOTFOUND) /* it has ended by itself */
+        q->by.error.code = MR_OK;
+    return !q->by.error.code;
+}
+
+/* The permissions go last, because the caller may need its own. */
+static void remove_contents(struct inquiry *q, const struct contents *c) {
+    mr_client *client = q->by.client;
+    char prefix[ROUTE_PREFIX_BYTES];
+    for (size_t i = 0; goes_on(q) && i < c->stats->count; i++)
+        if (inquiry_covers(q, c->stats->mailboxes[i]->name))
+            mr_mailbox_delete(client, c->stats->mailboxes[i]->name, MR_TIMEOUT_DEFAULT, &q->by.error);
+    for (size_t i = 0; goes_on(q) && i < c->exchanges->count; i++) {
+        const char *name = c->exchanges->exchanges[i]->name;
+        if (inquiry_covers(q, name) && !exchange_is_built_in(name))
+            mr_exchange_delete(client, name, MR_TIMEOUT_DEFAULT, &q->by.error);
+    }
+    for (size_t i = 0; c->users && i < c->users->count; i++)
+        for (size_t k = 0; goes_on(q) && k < c->users->users[i]->permissions_count; k++) {
+            route_prefix(c->users->users[i]->permissions[k].vhost, prefix);
+            if (strcmp(prefix, q->prefix) == 0)
+                set_permission(q, c->users->users[i]->name, false);
+        }
+}
+
+bool vhost_remove(struct inquiry *q) {
+    struct contents c;
+    bool exists = false;
+    if (begin_change(q, &c, &exists)) {
+        if (!exists)
+            inquiry_not_found(q);
+        else if (!q->prefix[0])
+            declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "the virtual host '/' cannot be deleted");
+        else
+            remove_contents(q, &c);
+    }
+    contents_free(&c);
+    q->answer.status = 204;
+    return goes_on(q);
+}

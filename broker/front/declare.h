@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The rules for declaring and deleting queues, exchanges and bindings. AMQP 0-9-1, AMQP 1.0 and the
+ * management API only decode requests and encode results.
+ *
+ * The functions *_read are pure, and copy what they need. Those that take a `struct declarer` otherwise wait
+ * for the cluster. If one returns false, the declarer has the error.
+ */
+#ifndef MAILROOM_FRONT_DECLARE_H
+#define MAILROOM_FRONT_DECLARE_H
+
+#include "front/arguments.h"
+
+/* Prefixes of the names that the broker chooses. */
+#define QUEUE_NAMED    "amq.gen."
+#define QUEUE_REPLY_TO "amq.gen.reply-to."
+
+enum { QUEUE_ARGUMENTS_BYTES = 1025, BINDING_HASH_BYTES = 9 };
+
+struct queue_mailbox {
+    char name[ROUTE_NAME_BYTES]; /* of the queue; queue_resolve sets the other fields */
+    char mailbox[MR_NAME_BYTES_MAX + 1], subscription[MR_NAME_BYTES_MAX + 1]; /* "": the default one */
+    bool exists;
+    bool owned;           /* it is an exclusive queue of the declarer */
+    mr_settings settings; /* without its policies */
+    mr_settings ignored;  /* of the last declaration that had no effect; struct_size 0: none */
+};
+
+/* The client that sends a request, and why that has failed. */
+struct declarer {
+    mr_client *client;
+    const char *user, *peer, *vhost, *prefix;
+    const char *action; /* for events; NULL: "use" */
+    bool strict;        /* amqp.strict_declarations */
+    /* Called for each resolved queue, also a missing one. NULL: it owns none. */
+    bool (*owns)(struct declarer *d, const struct queue_mailbox *q);
+    mr_error error;
+    uint16_t code;     /* of AMQP 0-9-1; 0: it follows from `error` */
+    bool inequivalent; /* the object exists with other properties */
+};
+
+/* These two return false. kind: "queue" or "exchange". */
+bool declare_fail(struct declarer *d, uint16_t code, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+bool declare_not_found(struct declarer *d, const char *kind, const char *name);
+/* RabbitMQ's check of an imported user, also for requests that would change nothing. permissions: PERMIT_* */
+bool declare_permitted(struct declarer *d, unsigned permissions, const char *kind, const char *name);
+
+/* ---- queues ---- */
+
+struct queue_counts {
+    uint64_t messages; /* that wait for a consumer, also after a failed delivery */
+    uint64_t unacked, scheduled, published, delivered, acked;
+    uint32_t consumers;
+    bool subscribed; /* a partition has the subscription */
+    bool incomplete; /* a partition did not answer */
+};
+
+struct queue_request {
+    struct queue_mailbox queue; /* the caller sets its name */
+    bool server_named, if_unused, if_empty;
+    /* from queue_read */
+    bool passive, exclusive;
+    mr_settings settings;
+    char arguments[QUEUE_ARGUMENTS_BYTES]; /* as JSON; "": too long */
+    /* results */
+    struct queue_counts counts;
+    bool created, deleted;
+    mr_temporary *temporary; /* of a new exclusive queue; the caller closes it */
+};
+
+bool queue_resolve(struct declarer *d, struct queue_mailbox *q);
+/* Fails if it is the exclusive queue of another connection. */
+bool queue_unlocked(struct declarer *d, const struct queue_mailbox *q);
+/* Both; also fails if it does not exist. */
+bool queue_open(struct declarer *d, struct queue_mailbox *q);
+struct queue_counts queue_counts_of(const mr_mailbox_info *info, const struct queue_mailbox *q);
+/* Create the mailbox of a resolved queue. */
+bool queue_create(struct declarer *d, struct queue_request *r);
+
+bool queue_read(struct declarer *d, const amqp_queue_declare_t *m, struct queue_request *r);
+/* An existing mailbox keeps its settings, so that programs can use those that an operator has created. */
+bool declare_queue(struct declarer *d, struct queue_request *r);
+/* A missing queue is no error. */
+bool delete_queue(struct declarer *d, struct queue_request *r);
+bool purge_queue(struct declarer *d, struct queue_request *r);
+
+/* ---- exchanges and bindings ---- */
+
+struct exchange_name {
+    char declared[ROUTE_NAME_BYTES], stored[MR_NAME_BYTES_MAX + 1];
+};
+
+/* The caller sets the declared names, the key and the flags. It must not move after a *_read. */
+struct exchange_request {
+    struct exchange_name exchange; /* of a binding: its source */
+    bool if_unused;
+    bool to_exchange; /* a binding's destination is `other`, else `queue` */
+    struct exchange_name other;
+    struct queue_mailbox queue;
+    char key[ROUTE_NAME_BYTES];
+    /* from exchange_read or binding_read, with texts in their `pool` */
+    mr_exchange_options options;
+    mr_binding_options binding;
+};
+
+/* NULL: it is not in the list, which may be NULL. */
+const mr_exchange *exchange_in(const mr_exchange_list *list, const char *stored);
+
+bool exchange_read(struct declarer *d, const amqp_exchange_declare_t *m, amqp_pool_t *pool,
+                   struct exchange_request *x);
+bool declare_exchange(struct declarer *d, struct exchange_request *x);
+/* A missing exchange is no error. */
+bool delete_exchange(struct declarer *d, struct exchange_request *x);
+
+bool binding_read(struct declarer *d, const amqp_table_t *arguments, amqp_pool_t *pool,
+                  struct exchange_request *x);
+bool declare_binding(struct declarer *d, struct exchange_request *x);
+/* A missing binding is no error. */
+bool delete_binding(struct declarer *d, struct exchange_request *x);
+/* Tells bindings with the same ends and key apart; "" without headers. */
+const char *binding_hash(const mr_header *headers, size_t count, bool any, char out[BINDING_HASH_BYTES]);
+/* Visits the bindings with the ends and key of the request. */
+typedef void binding_visit(void *ctx, const mr_binding *b);
+bool bindings_visit(struct declarer *d, struct exchange_request *x, binding_visit *visit, void *ctx);
+/* Deletes the one of these that has this hash. *found may be NULL. */
+bool delete_hashed_binding(struct declarer *d, struct exchange_request *x, const char *hash, bool *found);
+
+#endif

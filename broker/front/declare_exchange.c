@@ -1,0 +1,255 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The client library's calls return when all nodes use the change, so later messages follow it. */
+#include "front/declare.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/crc.h"
+#include "base/exchange_table.h"
+#include "base/log.h"
+#include "front/access.h"
+
+static bool is_reserved(const struct exchange_name *name) {
+    return bytes_start_with(bytes_text(name->declared), "amq.");
+}
+
+static bool read_name(struct declarer *d, struct exchange_name *name) {
+    route_exchange_name(d->prefix, name->declared, name->stored);
+    return !route_is_default(name->stored) ||
+           declare_fail(d, AMQP_ACCESS_REFUSED, "operation not permitted on the default exchange");
+}
+
+static bool check_argument(struct declarer *d, const struct exchange_request *x,
+                           struct wrong_argument wrong) {
+    return !wrong.name || declare_fail(d, AMQP_PRECONDITION_FAILED,
+                                       "invalid arg '%s' for exchange '%s' in vhost '%s': expected %s",
+                                       wrong.name, x->exchange.declared, d->vhost, wrong.expected);
+}
+
+static bool exists(struct declarer *d, const struct exchange_name *name) {
+    mr_exchange_options options = {.struct_size = sizeof options, .name = name->stored, .passive = 1};
+    if (mr_exchange_declare(d->client, &options, MR_TIMEOUT_DEFAULT, &d->error) == MR_ENOTFOUND)
+        declare_not_found(d, "exchange", name->declared);
+    return !d->error.code;
+}
+
+const mr_exchange *exchange_in(const mr_exchange_list *list, const char *stored) {
+    for (size_t i = 0; list && i < list->count; i++)
+        if (strcmp(list->exchanges[i]->name, stored) == 0)
+            return list->exchanges[i];
+    return NULL;
+}
+
+/* ---- exchanges ---- */
+
+bool exchange_read(struct declarer *d, const amqp_exchange_declare_t *m, amqp_pool_t *pool,
+                   struct exchange_request *x) {
+    if (!read_name(d, &x->exchange))
+        return false;
+    struct wrong_argument wrong = arguments_exchange(m, d->prefix, pool, &x->options);
+    x->options.name = x->exchange.stored;
+    if (wrong.name && strcmp(wrong.name, "type") == 0)
+        return declare_fail(d, AMQP_PRECONDITION_FAILED, "unknown exchange type '%s'",
+                            pool_text(pool, m->type));
+    return check_argument(d, x, wrong);
+}
+
+/* NULL: they are the same, or differ only where that is accepted. An operator may have given the exchange an
+ * alternate that the program does not know. */
+static const char *mismatch(const mr_exchange_options *o, const mr_exchange *has, bool strict) {
+    if (has->type != o->type || has->delayed != o->delayed)
+        return "type";
+    if (has->internal != o->internal)
+        return "internal";
+    if ((o->alternate || strict) && strcmp(o->alternate ? o->alternate : "", has->alternate) != 0)
+        return "alternate-exchange";
+    return strict && has->auto_delete != o->auto_delete ? "auto_delete" : NULL;
+}
+
+/* After mr_exchange_declare, which accepts another auto_delete. */
+static bool compare(struct declarer *d, const struct exchange_request *x) {
+    const mr_exchange_options *o = &x->options;
+    const mr_binding_options none = {.struct_size = sizeof none, .exchange = o->name};
+    const mr_exchange_list *list;
+    const mr_error cause = d->error;
+    if (mr_binding_find(d->client, &none, MR_TIMEOUT_DEFAULT, &list, &d->error) != MR_OK)
+        return false;
+    const mr_exchange *has = exchange_in(list, o->name);
+    const char *differs = has ? mismatch(o, has, d->strict) : cause.code ? "type" : NULL;
+    mr_info_free(list);
+    d->inequivalent = differs;
+    if (differs)
+        return declare_fail(
+            d, AMQP_PRECONDITION_FAILED, "inequivalent arg '%s' for exchange '%s' in vhost '%s': %s", differs,
+            x->exchange.declared, d->vhost, cause.code ? cause.text : "it exists with another value");
+    if (cause.code)
+        log_event(LOG_WARN, EVENT_DECLARE_MISMATCH, o->name,
+                  "user '%s' declared exchange '%s' without its alternate, which it keeps", d->user, o->name);
+    return true;
+}
+
+/* Only the creation needs more than the permission to configure it. */
+static bool may_name_alternate(struct declarer *d, const struct exchange_request *x) {
+    char alternate[ROUTE_NAME_BYTES];
+    const mr_exchange_options passive = {
+        .struct_size = sizeof passive, .name = x->exchange.stored, .passive = 1};
+    if (!x->options.alternate || !access_of(d->client, d->prefix).imported ||
+        mr_exchange_declare(d->client, &passive, MR_TIMEOUT_DEFAULT, NULL) == MR_OK)
+        return true;
+    route_exchange_declared(x->options.alternate, alternate);
+    return declare_permitted(d, PERMIT_READ, "exchange", x->exchange.declared) &&
+           declare_permitted(d, PERMIT_WRITE, "exchange", alternate);
+}
+
+bool declare_exchange(struct declarer *d, struct exchange_request *x) {
+    const char *name = x->exchange.declared;
+    if (x->options.passive)
+        return exists(d, &x->exchange);
+    if (!declare_permitted(d, PERMIT_CONFIGURE, "exchange", name) || !may_name_alternate(d, x))
+        return false;
+    if (is_reserved(&x->exchange) && !exists(d, &x->exchange))
+        return d->code && declare_fail(d, AMQP_ACCESS_REFUSED,
+                                       "exchange name '%s' contains reserved prefix 'amq.*'", name);
+    int code = mr_exchange_declare(d->client, &x->options, MR_TIMEOUT_DEFAULT, &d->error);
+    return code == MR_EEXISTS || (code == MR_OK && d->strict) ? compare(d, x) : code == MR_OK;
+}
+
+bool delete_exchange(struct declarer *d, struct exchange_request *x) {
+    const char *name = x->exchange.declared;
+    if (!read_name(d, &x->exchange))
+        return false;
+    if (is_reserved(&x->exchange))
+        return declare_fail(d, AMQP_ACCESS_REFUSED,
+                            "deletion of system exchange '%s' in vhost '%s' not allowed", name, d->vhost);
+    if (!declare_permitted(d, PERMIT_CONFIGURE, "exchange", name))
+        return false;
+    int code = (x->if_unused ? mr_exchange_delete_unused : mr_exchange_delete)(d->client, x->exchange.stored,
+                                                                               MR_TIMEOUT_DEFAULT, &d->error);
+    if (code == MR_ENOTFOUND)
+        d->error.code = MR_OK;
+    else if (code == MR_EEXISTS)
+        declare_fail(d, AMQP_PRECONDITION_FAILED, "exchange '%s' in vhost '%s' in use", name, d->vhost);
+    return !d->error.code;
+}
+
+/* ---- bindings ---- */
+
+bool binding_read(struct declarer *d, const amqp_table_t *arguments, amqp_pool_t *pool,
+                  struct exchange_request *x) {
+    x->binding = (mr_binding_options){.struct_size = sizeof x->binding,
+                                      .exchange = x->exchange.stored,
+                                      .target = x->to_exchange ? x->other.stored : x->queue.mailbox,
+                                      .to_exchange = x->to_exchange,
+                                      .key = x->key};
+    return read_name(d, &x->exchange) && (!x->to_exchange || read_name(d, &x->other)) &&
+           check_argument(d, x, arguments_binding(arguments, pool, &x->binding));
+}
+
+static const char *target_kind(const struct exchange_request *x) {
+    return x->to_exchange ? "exchange" : "queue";
+}
+
+static const char *target_name(const struct exchange_request *x) {
+    return x->to_exchange ? x->other.declared : x->queue.name;
+}
+
+static bool may_change(struct declarer *d, struct exchange_request *x) {
+    return declare_permitted(d, PERMIT_WRITE, target_kind(x), target_name(x)) &&
+           declare_permitted(d, PERMIT_READ, "exchange", x->exchange.declared) &&
+           (x->to_exchange || (queue_resolve(d, &x->queue) && queue_unlocked(d, &x->queue)));
+}
+
+static bool lacks_queue(const struct exchange_request *x) {
+    return !x->to_exchange && !x->queue.exists;
+}
+
+/* Only the bindings of a headers exchange keep their arguments. So those of release 0.1, which stored none,
+ * are found again. */
+static int change(struct declarer *d, struct exchange_request *x,
+                  int (*call)(mr_client *, const mr_binding_options *, int64_t, mr_error *)) {
+    const mr_exchange_list *list = NULL;
+    enum exchange_type type = EXCHANGE_HEADERS;
+    if ((x->binding.headers_count || x->binding.match_any) &&
+        mr_binding_find(d->client, &x->binding, MR_TIMEOUT_DEFAULT, &list, &d->error) != MR_OK)
+        return d->error.code;
+    const mr_exchange *exchange = exchange_in(list, x->exchange.stored);
+    exchange_is_predeclared(x->exchange.stored, &type);
+    if (exchange ? exchange->type != MR_EXCHANGE_HEADERS : type != EXCHANGE_HEADERS) {
+        x->binding.headers_count = 0;
+        x->binding.match_any = 0;
+    }
+    mr_info_free(list);
+    return call(d->client, &x->binding, MR_TIMEOUT_DEFAULT, &d->error);
+}
+
+bool declare_binding(struct declarer *d, struct exchange_request *x) {
+    if (may_change(d, x) && (lacks_queue(x) || change(d, x, mr_binding_add) == MR_ENOTFOUND) &&
+        exists(d, &x->exchange))
+        declare_not_found(d, target_kind(x), target_name(x));
+    return !d->error.code;
+}
+
+bool delete_binding(struct declarer *d, struct exchange_request *x) {
+    if (may_change(d, x) && !lacks_queue(x) && change(d, x, mr_binding_remove) == MR_ENOTFOUND)
+        d->error.code = MR_OK;
+    return !d->error.code;
+}
+
+/* The order of the headers does not count. */
+const char *binding_hash(const mr_header *headers, size_t count, bool any, char out[BINDING_HASH_BYTES]) {
+    uint32_t sum = any;
+    for (const mr_header *h = headers; count && h < headers + count; h++) {
+        uint32_t name = crc32c(0, h->name, strlen(h->name) + (h->value != NULL));
+        sum += h->value ? crc32c(name, h->value, h->value_size) : name;
+    }
+    snprintf(out, BINDING_HASH_BYTES, "%08" PRIx32, sum);
+    return count || any ? out : "";
+}
+
+bool bindings_visit(struct declarer *d, struct exchange_request *x, binding_visit *visit, void *ctx) {
+    const mr_exchange_list *list = NULL;
+    const mr_binding_options *o = &x->binding;
+    if ((x->to_exchange || queue_resolve(d, &x->queue)) && !lacks_queue(x) &&
+        mr_binding_find(d->client, o, MR_TIMEOUT_DEFAULT, &list, &d->error) == MR_ENOTFOUND)
+        d->error.code = MR_OK;
+    const mr_exchange *exchange = exchange_in(list, o->exchange);
+    for (size_t i = 0; exchange && i < exchange->bindings_count; i++) {
+        const mr_binding *b = exchange->bindings[i];
+        if (b->to_exchange == o->to_exchange && strcmp(b->mailbox, o->target) == 0 &&
+            strcmp(b->key, o->key) == 0)
+            visit(ctx, b);
+    }
+    mr_info_free(list);
+    return !d->error.code;
+}
+
+struct removal {
+    struct declarer *declarer;
+    mr_binding_options binding;
+    const char *hash;
+    bool found;
+};
+
+static void remove_if_named(void *ctx, const mr_binding *b) {
+    struct removal *r = ctx;
+    char hash[BINDING_HASH_BYTES];
+    if (r->found || strcmp(binding_hash(b->headers, b->headers_count, b->match_any, hash), r->hash) != 0)
+        return;
+    r->found = true;
+    r->binding.headers = b->headers;
+    r->binding.headers_count = b->headers_count;
+    r->binding.match_any = b->match_any;
+    if (mr_binding_remove(r->declarer->client, &r->binding, MR_TIMEOUT_DEFAULT, &r->declarer->error) ==
+        MR_ENOTFOUND)
+        r->declarer->error.code = MR_OK;
+}
+
+bool delete_hashed_binding(struct declarer *d, struct exchange_request *x, const char *hash, bool *found) {
+    struct removal r = {d, x->binding, hash};
+    bool done = may_change(d, x) && bindings_visit(d, x, remove_if_named, &r);
+    if (found)
+        *found = r.found;
+    return done;
+}

@@ -1,0 +1,275 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "front/declare.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "client/lib/proxy.h"
+#include "front/access.h"
+
+enum {
+    DECLARE_ATTEMPTS = 8, /* others may create and delete the mailbox meanwhile */
+    RESOLVE_MS = 30000,   /* it waits for the end of an exclusive queue whose owner is lost */
+    NOTE_MS = 1000
+};
+
+/* ---- refusals ---- */
+
+bool declare_fail(struct declarer *d, uint16_t code, const char *format, ...) {
+    va_list args;
+    d->code = code;
+    d->error.code = MR_EINVALID;
+    d->error.advice = MR_FATAL;
+    va_start(args, format);
+    vsnprintf(d->error.text, sizeof d->error.text, format, args);
+    va_end(args);
+    return false;
+}
+
+bool declare_not_found(struct declarer *d, const char *kind, const char *name) {
+    return declare_fail(d, AMQP_NOT_FOUND, "no %s '%s' in vhost '%s'", kind, name, d->vhost);
+}
+
+bool declare_permitted(struct declarer *d, unsigned permissions, const char *kind, const char *name) {
+    if (access_permits(d->client, d->prefix, permissions, name))
+        return true;
+    declare_fail(d, AMQP_ACCESS_REFUSED, "%s access to %s '%s' in vhost '%s' refused for user '%s'",
+                 permissions & PERMIT_CONFIGURE ? "configure"
+                 : permissions & PERMIT_WRITE   ? "write"
+                                                : "read",
+                 kind, name, d->vhost, d->user);
+    log_event(LOG_WARN, EVENT_DENIED, d->user, "denied from %s: %s", d->peer, d->error.text);
+    return false;
+}
+
+/* ---- finding and counting ---- */
+
+bool queue_resolve(struct declarer *d, struct queue_mailbox *q) {
+    char address[ROUTE_ADDRESS_BYTES];
+    const mr_resolved *found;
+    route_address(d->prefix, q->name, address);
+    if (mr_mailbox_resolve(d->client, address, RESOLVE_MS, &found, &d->error) != MR_OK)
+        return false;
+    name_copy(q->mailbox, found->mailbox);
+    name_copy(q->subscription, found->subscription);
+    q->exists = found->settings;
+    if (q->exists) {
+        q->settings = *found->declared->own;
+        memcpy(q->settings.owner, found->settings->owner, sizeof q->settings.owner);
+        q->ignored = found->declared->ignored ? *found->declared->ignored : (mr_settings){0};
+    }
+    q->owned = d->owns && d->owns(d, q) && q->exists;
+    mr_info_free(found);
+    return true;
+}
+
+bool queue_unlocked(struct declarer *d, const struct queue_mailbox *q) {
+    if (!q->exists || !q->settings.owner[0] || q->owned)
+        return true;
+    log_event(LOG_WARN, EVENT_DENIED, d->user,
+              "user '%s' may not %s '%s', which is another connection's, from %s", d->user,
+              d->action ? d->action : "use", q->mailbox, d->peer);
+    return declare_fail(
+        d, AMQP_RESOURCE_LOCKED,
+        "cannot obtain exclusive access to locked queue '%s' in vhost '%s'. Another connection owns it",
+        q->name, d->vhost);
+}
+
+bool queue_open(struct declarer *d, struct queue_mailbox *q) {
+    return queue_resolve(d, q) && queue_unlocked(d, q) &&
+           (q->exists || declare_not_found(d, "queue", q->name));
+}
+
+struct queue_counts queue_counts_of(const mr_mailbox_info *info, const struct queue_mailbox *q) {
+    struct queue_counts n = {0};
+    for (size_t i = 0; i < info->partitions_count; i++) {
+        const mr_partition_info *p = info->partitions[i];
+        n.incomplete |= p->no_reply || strcmp(p->state, "ok") != 0;
+        n.scheduled += p->scheduled;
+        for (size_t j = 0; j < p->subscriptions_count; j++) {
+            const mr_subscription_state *s = p->subscriptions[j];
+            if (strcmp(s->name, q->subscription[0] ? q->subscription : "default") != 0)
+                continue;
+            n.subscribed = true;
+            n.messages += s->ready + s->delayed;
+            n.unacked += s->leased;
+            n.published += s->published;
+            n.delivered += s->delivered;
+            n.acked += s->acked;
+            if (n.consumers < s->consumers_count) /* each joins all partitions */
+                n.consumers = (uint32_t)s->consumers_count;
+        }
+    }
+    return n;
+}
+
+static bool count(struct declarer *d, struct queue_request *r) {
+    const mr_mailbox_info *info;
+    if (mr_mailbox_show(d->client, r->queue.mailbox, MR_TIMEOUT_DEFAULT, &info, &d->error) != MR_OK)
+        return false;
+    r->counts = queue_counts_of(info, &r->queue);
+    mr_info_free(info);
+    return true;
+}
+
+/* ---- declaring ---- */
+
+bool queue_read(struct declarer *d, const amqp_queue_declare_t *m, struct queue_request *r) {
+    r->passive = m->passive;
+    r->exclusive = m->exclusive;
+    if (m->passive)
+        return true;
+    if (field_equals(table_get(&m->arguments, "x-queue-type"), "stream"))
+        return declare_fail(d, AMQP_NOT_IMPLEMENTED,
+                            "x-queue-type of queue '%s': streams are not supported, use a mailbox with "
+                            "--retain and subscriptions",
+                            r->queue.name);
+    struct wrong_argument wrong = arguments_read(m, d->prefix, &r->settings);
+    if (wrong.name)
+        return declare_fail(d, AMQP_PRECONDITION_FAILED,
+                            "invalid arg '%s' for queue '%s' in vhost '%s': expected %s", wrong.name,
+                            r->queue.name, d->vhost, wrong.expected);
+    memcpy(r->settings.declared_name, r->queue.name, sizeof r->queue.name);
+    arguments_text(&m->arguments, r->arguments, sizeof r->arguments);
+    return true;
+}
+
+bool queue_create(struct declarer *d, struct queue_request *r) {
+    mr_settings s = r->settings;
+    const char *arguments = r->arguments[0] ? r->arguments : NULL;
+    mr_temporary **owner = r->exclusive ? &r->temporary : NULL;
+    memcpy(s.declared_name, r->queue.name, sizeof s.declared_name);
+    int code =
+        mr_mailbox_declare(d->client, r->queue.mailbox, &s, arguments, MR_TIMEOUT_DEFAULT, owner, &d->error);
+    if (code == MR_EDENIED && route_is_default(s.dead_letter_exchange) && !s.dead_letter_key[0]) {
+        /* the user may not publish to every queue that a message's own key could name */
+        memcpy(s.dead_letter_key, r->queue.name, sizeof s.dead_letter_key);
+        code = mr_mailbox_declare(d->client, r->queue.mailbox, &s, arguments, MR_TIMEOUT_DEFAULT, owner,
+                                  &d->error);
+    }
+    r->created = code == MR_OK;
+    return r->created;
+}
+
+static bool may_create(struct declarer *d, const struct queue_request *r) {
+    char exchange[ROUTE_NAME_BYTES];
+    if (!r->server_named && bytes_start_with(bytes_text(r->queue.name), "amq."))
+        return declare_fail(d, AMQP_ACCESS_REFUSED, "queue name '%s' contains reserved prefix 'amq.*'",
+                            r->queue.name);
+    if (!r->settings.dead_letter_exchange[0])
+        return true;
+    route_exchange_declared(r->settings.dead_letter_exchange, exchange);
+    return declare_permitted(d, PERMIT_READ, "queue", r->queue.name) &&
+           declare_permitted(d, PERMIT_WRITE, "exchange", exchange[0] ? exchange : "amq.default");
+}
+
+/* Release 0.1 gave durability none and one replica to each queue that was to end by itself. */
+static bool was_temporary(const struct queue_request *r) {
+    const mr_settings *has = &r->queue.settings;
+    return !has->declared_name[0] && has->replicas == 1 &&
+           (r->exclusive || r->settings.auto_delete || r->settings.expires_ms);
+}
+
+static bool compare(struct declarer *d, const struct queue_request *r) {
+    const struct queue_mailbox *q = &r->queue;
+    mr_settings wanted = r->settings;
+    memset(wanted.owner, r->exclusive ? '0' : 0, sizeof wanted.owner - 1);
+    const char *differs = arguments_mismatch(&wanted, &q->settings);
+    if (!differs)
+        return true;
+    bool loses = wanted.durability == MR_SYNCED && q->settings.durability == MR_NONE && !was_temporary(r);
+    d->inequivalent = loses || d->strict;
+    if (d->inequivalent)
+        return declare_fail(d, AMQP_PRECONDITION_FAILED,
+                            "inequivalent arg '%s' for queue '%s' in vhost '%s': %s", differs, q->name,
+                            d->vhost,
+                            loses ? "received 'true' but current is 'false' (durability none)"
+                                  : "it exists with another value, and amqp.strict_declarations is on");
+    log_event(LOG_WARN, EVENT_DECLARE_MISMATCH, q->mailbox,
+              "user '%s' declared queue '%s' with another value of '%s'; mailbox %s keeps its settings and "
+              "durability %s",
+              d->user, q->name, differs, q->mailbox, mr_durability_name(q->settings.durability));
+    /* some programs declare before each message, so only a new difference is stored */
+    if (!q->ignored.struct_size || arguments_mismatch(&wanted, &q->ignored))
+        proxy_note_ignored(d->client, q->mailbox, &wanted, NOTE_MS);
+    return true;
+}
+
+static bool is_reply_address(const struct queue_request *r) {
+    return bytes_start_with(bytes_text(r->queue.name), QUEUE_REPLY_TO);
+}
+
+static void declare_once(struct declarer *d, struct queue_request *r) {
+    struct queue_mailbox *q = &r->queue;
+    bool replies = is_reply_address(r); /* a responder may ask whether its caller still waits */
+    if (!queue_resolve(d, q))
+        return;
+    if (q->exists) {
+        if (replies || (queue_unlocked(d, q) && (r->passive || compare(d, r))))
+            count(d, r);
+        if (d->error.code == MR_EDENIED && replies) { /* it exists, and only its user may look at it */
+            d->error.code = MR_OK;
+            r->counts.consumers = 1;
+        }
+    } else if (r->passive || replies) {
+        declare_not_found(d, "queue", q->name);
+    } else if (may_create(d, r)) {
+        queue_create(d, r);
+    }
+    if (d->error.code || !q->subscription[0] || r->counts.subscribed)
+        return;
+    if (!r->passive)
+        mr_subscription_create(d->client, q->mailbox, q->subscription, MR_FROM_NEW, 0, MR_TIMEOUT_DEFAULT,
+                               &d->error);
+    else if (!r->counts.incomplete)
+        declare_not_found(d, "queue", q->name);
+}
+
+bool declare_queue(struct declarer *d, struct queue_request *r) {
+    int attempts = 0;
+    if (!is_reply_address(r) && !r->passive &&
+        !declare_permitted(d, PERMIT_CONFIGURE, "queue", r->queue.name))
+        return false;
+    do
+        declare_once(d, r);
+    while ((d->error.code == MR_EEXISTS || d->error.code == MR_ENOTFOUND) && ++attempts < DECLARE_ATTEMPTS);
+    return !d->error.code;
+}
+
+/* ---- deleting ---- */
+
+static bool may_delete(struct declarer *d, const struct queue_request *r) {
+    const struct queue_counts *n = &r->counts;
+    const char *obstacle = NULL;
+    if (r->if_empty && (n->messages || n->scheduled))
+        obstacle = "not empty";
+    else if (r->if_unused && n->consumers)
+        obstacle = "in use";
+    else if ((r->if_empty || r->if_unused) && n->incomplete)
+        obstacle = "has no leader that could count its messages and consumers";
+    return !obstacle || declare_fail(d, AMQP_PRECONDITION_FAILED, "queue '%s' in vhost '%s' %s",
+                                     r->queue.name, d->vhost, obstacle);
+}
+
+bool delete_queue(struct declarer *d, struct queue_request *r) {
+    struct queue_mailbox *q = &r->queue;
+    if (declare_permitted(d, PERMIT_CONFIGURE, "queue", q->name) && queue_resolve(d, q) && q->exists &&
+        queue_unlocked(d, q) && count(d, r) && may_delete(d, r))
+        r->deleted = (q->subscription[0]
+                          ? mr_subscription_delete(d->client, q->mailbox, q->subscription, MR_TIMEOUT_DEFAULT,
+                                                   &d->error)
+                          : mr_mailbox_delete(d->client, q->mailbox, MR_TIMEOUT_DEFAULT, &d->error)) == MR_OK;
+    if (d->error.code == MR_ENOTFOUND)
+        d->error.code = MR_OK;
+    return !d->error.code;
+}
+
+bool purge_queue(struct declarer *d, struct queue_request *r) {
+    char address[ROUTE_ADDRESS_BYTES];
+    route_address(d->prefix, r->queue.name, address);
+    return declare_permitted(d, PERMIT_READ, "queue", r->queue.name) && queue_open(d, &r->queue) &&
+           mr_mailbox_purge_ready(d->client, address, MR_TIMEOUT_DEFAULT, &r->counts.messages, &d->error) ==
+               MR_OK;
+}
