@@ -64,6 +64,8 @@ extern const struct command command_mailbox_create, command_mailbox_update, comm
     command_request, command_balance_pause, command_balance_resume, command_connection_list,
     command_connection_close, command_definitions_export, command_definitions_apply, command_completion;
 
+extern const struct command command_policy_set, command_policy_list, command_policy_delete;
+
 extern const struct command *const commands[]; /* ends with NULL */
 /* The command that argv starts with, and how many words its name has; NULL: none. */
 const struct command *command_find(char **argv, size_t *words);
@@ -228,6 +230,14 @@ enum { SETTINGS_ARGS = SETTINGS_COUNT };
 void settings_args_init(struct settings_args *s);
 /* Fill `out` with at most SETTINGS_ARGS rows. */
 void settings_args_table(struct settings_args *s, struct arg *out);
+/* Where dead letters go; NULL: not given. These may be declared names, which are found after connecting. */
+struct settings_targets {
+    const char *mailbox, *exchange;
+};
+/* Replaces their two rows in `args`. */
+void settings_targets_table(struct settings_targets *t, struct arg *args);
+/* cli_client; then puts the targets into *s. */
+int settings_connect(struct cli *cli, const struct settings_targets *t, mr_settings *s);
 /* After parsing: set s->settings, s->fields and s->fixed. */
 void settings_args_apply(struct settings_args *s);
 bool settings_args_any(const struct settings_args *s);
@@ -238,6 +248,8 @@ bool option_parse(const struct setting *row, const char *text, struct mailbox_se
 /* Warn if the value may not mean what it seems to. place: "mailbox orders", or "". */
 void option_warn(const struct setting *row, const char *text, const char *place);
 const char *option_expected(const struct setting *row, char out[SETTING_EXPECTED_BYTES]);
-void print_settings(const mr_settings *s);
+/* One line. True: it includes the next row. */
+bool print_setting(const struct setting *row, const struct mailbox_settings *s, const char *note);
+void print_settings(const mr_settings *s, const mr_declared *declared);
 
 #endif

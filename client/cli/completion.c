@@ -55,7 +55,8 @@ static const char *command_usage(const struct command *command) {
         return command->args;
     fputs(command->args, to);
     SETTINGS_FOREACH(row) {
-        if (!*row->help || (!row->update && command == &command_mailbox_update))
+        if (!*row->help ||
+            (!row->update && (command == &command_mailbox_update || command == &command_policy_set)))
             continue;
         const char *value = row->update == SETTINGS_DEAD_LETTER            ? " MAILBOX"
                             : row->update == SETTINGS_DEAD_LETTER_EXCHANGE ? " EXCHANGE"

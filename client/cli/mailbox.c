@@ -6,37 +6,21 @@
 
 #include "client/cli/cli.h"
 
-/* Where dead letters go; NULL: not given. These may be declared names, which are found after connecting. */
-struct targets {
-    const char *mailbox, *exchange;
-};
-
-static int settings_parse(struct cli *cli, char **argv, struct settings_args *s, struct targets *t,
+static int settings_parse(struct cli *cli, char **argv, struct settings_args *s, struct settings_targets *t,
                           struct positionals *p) {
     struct arg args[SETTINGS_ARGS + 1] = {0};
     settings_args_init(s);
     settings_args_table(s, args);
-    for (struct arg *a = args; a->kind != ARG_END; a++)
-        if (strcmp(a->name, "--dead-letter") == 0)
-            *a = (struct arg){a->name, ARG_MAILBOX, &t->mailbox, a->given, .may_be_missing = true};
-        else if (strcmp(a->name, "--dead-letter-exchange") == 0)
-            *a = (struct arg){a->name, ARG_EXCHANGE, &t->exchange, a->given, .may_be_missing = true};
+    settings_targets_table(t, args);
     int code = args_names(cli, args, argv, p, "NAME");
     settings_args_apply(s);
-    return code;
-}
-
-static int settings_connect(struct cli *cli, const struct targets *t, mr_settings *s) {
-    int code = cli_client(cli, 0);
-    name_copy(s->dead_letter, t->mailbox ? t->mailbox : "");
-    name_copy(s->dead_letter_exchange, t->exchange ? t->exchange : "");
     return code;
 }
 
 static int create(struct cli *cli, char **argv) {
     struct settings_args s;
     struct positionals p;
-    struct targets t = {0};
+    struct settings_targets t = {0};
     int code = settings_parse(cli, argv, &s, &t, &p);
     if (code == EXIT_DONE)
         code = settings_connect(cli, &t, &s.settings);
@@ -53,10 +37,24 @@ static int create(struct cli *cli, char **argv) {
     return cli_done(cli, "created", p.items[0]);
 }
 
+static void warn_of_policies(const struct cli *cli, const char *mailbox, const struct settings_args *s) {
+    const mr_resolved *now;
+    if (mr_mailbox_resolve(cli->client, mailbox, MR_TIMEOUT_DEFAULT, &now, NULL) != MR_OK)
+        return;
+    const mr_declared *d = now->declared;
+    SETTINGS_FOREACH(row) {
+        if (d && row->update & s->fields & (d->policy_fields | d->operator_fields) && s->options[row - settings_table].given)
+            cli_warn(cli, "%s is stored, but %spolicy '%s' goes before it", row->option,
+                     row->update & d->policy_fields ? "" : "operator ",
+                     row->update & d->policy_fields ? d->policy : d->operator_policy);
+    }
+    mr_info_free(now);
+}
+
 static int update(struct cli *cli, char **argv) {
     struct settings_args s;
     struct positionals p;
-    struct targets t = {0};
+    struct settings_targets t = {0};
     int code = settings_parse(cli, argv, &s, &t, &p);
     if (code != EXIT_DONE)
         return code;
@@ -77,6 +75,7 @@ static int update(struct cli *cli, char **argv) {
         mr_mailbox_resize(cli->client, p.items[0], s.settings.replicas, MR_TIMEOUT_DEFAULT,
                           &operation, &error) != MR_OK)
         return cli_fail(cli, &error);
+    warn_of_policies(cli, p.items[0], &s);
     return operation ? cli_operation(cli, NULL, operation) : cli_done(cli, "updated", p.items[0]);
 }
 
@@ -212,7 +211,7 @@ static int show_text(const mr_mailbox_info *m) {
     print_line(
         stdout, "%s%s", m->name,
         declared_note("queue", m->name, route_queue_declared(m->name, m->settings->declared_name), note));
-    print_settings(m->settings);
+    print_settings(m->settings, m->declared);
     for (size_t i = 0; i < m->partitions_count; i++) {
         const mr_partition_info *p = m->partitions[i];
         printf("  partition %u: %s, leader %s, replicas", p->partition, p->state,
@@ -285,6 +284,7 @@ const struct command command_mailbox_list = {
 const struct command command_mailbox_show = {
     "mailbox show", "NAME",
     "show the settings, partitions, subscriptions and consumers of a mailbox\n"
+    "A setting that a policy decides has that policy's name; the others are the mailbox's own.\n"
     "If messages are not delivered, the subscription shows the reason: no-consumer, no-credit,\n"
     "paused, ... 'mailroom explain' says what to do.\n",
     show};

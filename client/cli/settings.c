@@ -119,6 +119,21 @@ void settings_args_table(struct settings_args *a, struct arg *out) {
     }
 }
 
+void settings_targets_table(struct settings_targets *t, struct arg *args) {
+    for (struct arg *a = args; a->kind != ARG_END; a++)
+        if (strcmp(a->name, "--dead-letter") == 0)
+            *a = (struct arg){a->name, ARG_MAILBOX, &t->mailbox, a->given, .may_be_missing = true};
+        else if (strcmp(a->name, "--dead-letter-exchange") == 0)
+            *a = (struct arg){a->name, ARG_EXCHANGE, &t->exchange, a->given, .may_be_missing = true};
+}
+
+int settings_connect(struct cli *cli, const struct settings_targets *t, mr_settings *s) {
+    int code = cli_client(cli, 0);
+    name_copy(s->dead_letter, t->mailbox ? t->mailbox : "");
+    name_copy(s->dead_letter_exchange, t->exchange ? t->exchange : "");
+    return code;
+}
+
 void settings_args_apply(struct settings_args *a) {
     settings_to_public(&a->parsed, &a->settings);
     SETTINGS_FOREACH(row) {
@@ -134,17 +149,35 @@ bool settings_args_any(const struct settings_args *a) {
     return a->fields || a->fixed;
 }
 
-void print_settings(const mr_settings *public) {
-    struct mailbox_settings s;
+bool print_setting(const struct setting *row, const struct mailbox_settings *s, const char *note) {
+    char text[SETTING_EXPECTED_BYTES];
+    printf("  %-15s ", row->option + 2);
+    if (row->starts_range)
+        printf("%s..", setting_format(row, s, text));
+    print_line(stdout, "%s%s", setting_format(row + row->starts_range, s, text), note);
+    return row->starts_range;
+}
+
+void print_settings(const mr_settings *public, const mr_declared *d) {
+    struct mailbox_settings s, own;
     settings_from_public(public, &s, NULL);
+    settings_from_public(d->own, &own, NULL);
     s.partitions = 0; /* they are listed one by one */
+    if (d->policy[0])
+        print_line(stdout, "  %-15s %s", "policy", d->policy);
+    if (d->operator_policy[0])
+        print_line(stdout, "  %-15s %s", "operator-policy", d->operator_policy);
     SETTINGS_FOREACH(row) {
-        char text[SETTING_EXPECTED_BYTES];
+        char text[SETTING_EXPECTED_BYTES], note[3 * ROUTE_NAME_BYTES] = "";
+        bool has_own = row->type == SETTING_CHOICE || setting_is_on(row, &own);
         if (row->type != SETTING_CHOICE && !setting_is_on(row, &s))
             continue;
-        printf("  %-15s ", row->option + 2);
-        if (row->starts_range)
-            printf("%s..", setting_format(row++, &s, text));
-        print_line(stdout, "%s", setting_format(row, &s, text));
+        if (row->update & (d->policy_fields | d->operator_fields))
+            snprintf(note, sizeof note, " (from %spolicy '%s'%s%s)", row->update & d->policy_fields ? "" : "operator ",
+                     row->update & d->policy_fields ? d->policy : d->operator_policy, has_own ? "; its own: " : "",
+                     has_own ? setting_format(row, &own, text) : "");
+        else if (row->update == SETTINGS_OVERFLOW && s.overflow != own.overflow)
+            snprintf(note, sizeof note, " (as for any AMQP queue with a limit)");
+        row += print_setting(row, &s, note);
     }
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "client/json/declared.h"
+#include "client/json/policy.h"
 #include "client/lib/settings_public.h"
 
 static json_t *setting_json(const struct setting *row, const mr_settings *s) {
@@ -21,14 +22,21 @@ static json_t *setting_json(const struct setting *row, const mr_settings *s) {
     return words;
 }
 
-/* All but "partitions", which is a number in a list of mailboxes and an array in a single one. */
-static void set_settings(json_t *object, const mr_settings *s) {
+/* All but "partitions", which is a number in a list of mailboxes and an array in a single one. With
+ * `fields`, only those that it names. */
+static void set_settings(json_t *object, const mr_settings *s, const unsigned *fields) {
     SETTINGS_FOREACH(row) {
         char name[64];
         snprintf(name, sizeof name, "%s%s", row->name, row->type == SETTING_DURATION ? "_ms" : "");
-        if (row->place.offset != offsetof(struct mailbox_settings, partitions))
+        if (fields ? row->update & *fields : row->place.offset != offsetof(struct mailbox_settings, partitions))
             json_object_set_new(object, name, setting_json(row, s));
     }
+}
+
+json_t *json_settings(const mr_settings *s, unsigned fields) {
+    json_t *all = json_object();
+    set_settings(all, s, &fields);
+    return all;
 }
 
 json_t *json_mailboxes(const mr_mailbox_list *list, const char *vhost) {
@@ -40,7 +48,7 @@ json_t *json_mailboxes(const mr_mailbox_list *list, const char *vhost) {
         json_t *one =
             json_pack("{s:s, s:I}", "name", m->name, "partitions", (json_int_t)m->settings->partitions);
         json_set_queue(one, m->name, route_queue_declared(m->name, m->settings->declared_name));
-        set_settings(one, m->settings);
+        set_settings(one, m->settings, NULL);
         json_array_append_new(all, one);
     }
     return json_pack("{s:o}", "mailboxes", all);
@@ -101,7 +109,8 @@ json_t *json_mailbox(const mr_mailbox_info *m) {
         json_array_append_new(partitions, partition_json(m->partitions[i]));
     json_t *all = json_pack("{s:s, s:o}", "name", m->name, "partitions", partitions);
     json_set_queue(all, m->name, route_queue_declared(m->name, m->settings->declared_name));
-    set_settings(all, m->settings);
+    set_settings(all, m->settings, NULL);
+    json_set_origins(all, m->declared);
     return all;
 }
 

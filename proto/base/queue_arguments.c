@@ -3,9 +3,7 @@
 
 #include <string.h>
 
-/* RabbitMQ's default. AMQP clients cannot extend a lease. */
-#define ACK_TIMEOUT_US (USEC_S * 60 * 30)
-#define EMPTY_KEY      "\"\"" /* as dead_letter_key, where "" keeps the message's own key */
+#define EMPTY_KEY "\"\"" /* as dead_letter_key, where "" keeps the message's own key */
 
 /* The read_ functions return true if the argument is present and valid. */
 struct reader {
@@ -85,7 +83,7 @@ static void read_dispatch(struct reader *r, struct mailbox_settings *s) {
         s->priorities = MAILBOX_PRIORITIES_MAX;
     if (read_number(r, "x-max-priority", &n) && check(r, n <= UINT8_MAX, "0 to 255") && n)
         s->priorities = n < MAILBOX_PRIORITIES_MAX ? (uint32_t)n + 1 : MAILBOX_PRIORITIES_MAX;
-    s->ack_timeout = ACK_TIMEOUT_US;
+    s->ack_timeout = QUEUE_ACK_TIMEOUT_US;
     if (read_span(r, "x-consumer-timeout", &s->ack_timeout) && !s->ack_timeout)
         s->ack_timeout = USEC_MS;
 }
@@ -169,7 +167,7 @@ size_t queue_differences(const struct mailbox_settings *declared, const struct m
         {a->retry_min != b->retry_min || a->retry_max != b->retry_max,
          {"x-delayed-retry-min", SETTINGS_RETRY_BACKOFF}},
         {a->dedup_window != b->dedup_window, {"x-cache-ttl", SETTINGS_DEDUP_WINDOW}},
-        {a->ack_timeout != b->ack_timeout && a->ack_timeout != ACK_TIMEOUT_US,
+        {a->ack_timeout != b->ack_timeout && a->ack_timeout != QUEUE_ACK_TIMEOUT_US,
          {"x-consumer-timeout", SETTINGS_ACK_TIMEOUT}},
         {!a->owner[0] != !b->owner[0], {"exclusive"}},
     };

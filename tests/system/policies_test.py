@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""`definitions apply` gives RabbitMQ's policies the effect that they have in RabbitMQ 4.2, or says what differs."""
+"""Policies of the cluster. Those of RabbitMQ get the effect that they have in 4.2, or a note says what differs."""
 
 import json
 
+import earlier
 import harness
+import pika
 import yaml
 
 
@@ -16,7 +18,7 @@ def queue(name, kind='classic', **arguments):
                                         **{'x-' + key.replace('_', '-'): v for key, v in arguments.items()}}}
 
 
-class Policies(harness.Case):
+class FromRabbitMQ(harness.Case):
     shared = dict(count=1)
 
     def apply(self, policies, queues, operator=(), dump=json.dumps, **more):
@@ -27,9 +29,8 @@ class Policies(harness.Case):
 
     def settings(self, key):
         """Of this test's mailboxes, by queue."""
-        mailboxes = self.cluster.json('definitions export').get('mailboxes', {})
-        return {name.rsplit('.', 1)[1]: s.get(key) for name, s in mailboxes.items()
-                if self.name in name.replace('_5f', '_')}
+        mailboxes = self.cluster.json('mailbox list')['mailboxes']
+        return {m['declared_name']: m[key] or None for m in mailboxes if m['name'].startswith(f'vh.{self.name}.')}
 
     def expect_note(self, result, *words):
         notes = result['not_carried_over']
@@ -40,7 +41,7 @@ class Policies(harness.Case):
                              policy('lazy', '^l', {'queue-mode': 'lazy', 'max-length': 2}, 4),
                              policy('rest', '', {'max-length': 3})],
                             [queue('c'), queue('lc'), queue('lq', 'quorum')])
-        self.assertEqual(self.settings('max-messages'), {'c': 3, 'lc': 2, 'lq': 1})
+        self.assertEqual(self.settings('max_messages'), {'c': 3, 'lc': 2, 'lq': 1})
         self.expect_note(result, 'queue c ', 'policy jobs', 'delivery-limit')
         self.expect_note(result, 'queue lq ', 'policy lazy', 'queue-mode')
 
@@ -51,7 +52,7 @@ class Policies(harness.Case):
                        [queue('a', 'quorum', delivery_limit=-1), queue('b', 'quorum', delivery_limit=7),
                         queue('c', 'quorum', delivery_limit=5), queue('d', 'quorum'), queue('e', 'quorum')],
                        [policy('cap', '^d', {'delivery-limit': 9})], dump)
-            self.assertEqual(self.settings('max-deliveries'), {'a': 4, 'b': 4, 'c': 6, 'd': 10, 'e': None})
+            self.assertEqual(self.settings('max_deliveries'), {'a': 4, 'b': 4, 'c': 6, 'd': 10, 'e': None})
 
     def test_overflow(self):
         drops = dict(max_length=5, overflow='drop-head')
@@ -59,19 +60,19 @@ class Policies(harness.Case):
                     policy('x', '^x', {'overflow': 'reject-publish-dlx'})],
                    [queue('c', **drops), queue('q', 'quorum', **drops), queue('o', max_length=5),
                     queue('x', 'quorum', max_length=5)], [policy('op', '^o', {'overflow': 'reject-publish'})])
-        self.assertEqual(self.settings('overflow'), {'c': 'drop-oldest', 'q': None, 'o': None, 'x': 'drop-oldest'})
+        self.assertEqual(self.settings('overflow'), {'c': 'drop-oldest', 'q': 'reject', 'o': 'reject', 'x': 'reject'})
 
     def test_idle(self):
         result = self.apply([policy('p', '', {'dead-letter-routing-key': 'k', 'max-priority': 5})], [queue('q')])
-        self.assertEqual(self.settings('dead-letter-key'), {'q': None})
+        self.assertEqual(self.settings('dead_letter_key'), {'q': None})
         self.assertEqual(self.settings('priorities'), {'q': None})
-        self.expect_note(result, 'queue q ', 'max-priority')
+        self.expect_note(result, 'policy p ', 'max-priority')
 
     def test_patterns(self):
         result = self.apply([policy('all', '.*', {'max-length': 1}), policy('keep', '(?i)^audit', {'max-length': 2}, 9),
                              policy('ends', r'(?<!no)end\b', {'max-length': 3}, 9)],
                             [queue('Audit'), queue('noend'), queue('end'), queue('auditend')])
-        self.assertEqual(self.settings('max-messages'), {'Audit': 2, 'noend': 1, 'end': 3, 'auditend': 2})
+        self.assertEqual(self.settings('max_messages'), {'Audit': 2, 'noend': 1, 'end': 3, 'auditend': 2})
         self.expect_note(result, 'queue auditend', 'same priority')
 
     def test_errors(self):
@@ -79,7 +80,7 @@ class Policies(harness.Case):
                              (policy('p', '^(a+)+$', {}), 'match limit'), (policy('p', None, {}), 'pattern'),
                              (policy('p', '', {}, to='queue'), 'apply-to'), (policy('p', '', 5), 'definition')]:
             self.assertIn(cause, self.apply([wrong], [queue('a' * 40 + 'b')])['error']['text'])
-        self.assertEqual(self.settings('ttl'), {})
+        self.assertEqual(self.settings('ttl_ms'), {})
 
     def test_notes(self):
         result = self.apply([policy('p', r'^(amq\.topic|in|rest)$', {'alternate-exchange': 'rest'}, to='exchanges')],
@@ -88,6 +89,74 @@ class Policies(harness.Case):
         self.assertNotIn('error', result)
         self.expect_note(result, 'amq.topic', 'alternate-exchange')
         self.expect_note(result, 'queue work', 'delivery-limit of 20')
+
+    def test_later(self):
+        """A queue that is declared after the import gets its limit and its dead letters."""
+        file = [policy('work', '^work@', {'max-length': 1, 'dead-letter-exchange': '', 'dead-letter-routing-key': 'x'})]
+        self.assertTrue(self.apply(file, [queue('x')])['changes'])
+        self.assertEqual(self.apply(file, [queue('x')])['changes'], [])
+        with self.cluster['n1'].pika(virtual_host=self.name) as connection:
+            channel = connection.channel()
+            channel.confirm_delivery()
+            for body in 'old', 'new':
+                channel.queue_declare('work@1', durable=True)
+                channel.basic_publish('', 'work@1', body)
+            self.assertEqual(harness.until(lambda: channel.basic_get('x')[2], 'the dead letter'), b'old')
+            self.assertNotIn('differ', self.cluster.cli('explain vh.later.work_401', check=False).stdout)
+            channel.queue_declare('work@2', durable=True, arguments={'x-overflow': 'reject-publish'})
+            channel.basic_publish('', 'work@2', 'old')
+            with self.assertRaises(pika.exceptions.NackError):
+                channel.basic_publish('', 'work@2', 'new')
+
+
+class Kept(harness.Case):
+    def test_three_nodes(self):
+        cluster = self.start(3, tls=True)
+
+        def shown(name, key='max_messages'):
+            return cluster.json('mailbox show', name)[key]
+        cluster.cli('mailbox create a.early --ttl 1h')
+        cluster['n2'].cli('policy set a ^a[.] --priority -1 --max-messages 1 --ttl 2h --retain 1GiB')
+        cluster['n3'].cli('publish a.early fits')
+        self.assertIn('full', cluster['n1'].cli('publish a.early more', check=False).stderr)
+        cluster.cli('mailbox create a.early --ttl 1h')
+        self.assertIn("policy 'a'", cluster.cli('mailbox update a.early --max-messages 7').stderr)
+        self.assertRegex(cluster.cli('mailbox show a.early').stdout, r"max-messages +1 .*from policy 'a'.*own: 7")
+        self.assertEqual(shown('a.early', 'origins')['max_messages'], {'from': 'policy', 'name': 'a', 'own': 7})
+        self.assertEqual(shown('a.early', 'ttl_ms'), 3600000)
+        manager = cluster.user('manager', '--manage *')
+        for line, cause, user in [('set p a --partitions 2', 'fixed', None), ('set p (', 'parenthesis', None),
+                                  ('delete a --vhost shop', 'not exist', None), ('delete a', 'admin', manager)]:
+            self.assertIn(cause, cluster.cli(f'policy {line}', user=user, check=False).stderr)
+
+        cluster.cli('policy set cap . --operator --apply-to classic --priority 3 --max-bytes 1MiB')
+        exported = cluster.cli('definitions export').stdout
+        self.assertEqual(yaml.safe_load(exported)['mailboxes'], {'a.early': {'max-messages': 7, 'ttl': '1h'}})
+        cluster.restart()
+        cluster.cli('mailbox create a.late')
+        self.assertEqual((shown('a.late'), shown('a.late', 'max_bytes')), (1, 1 << 20))
+        listed = cluster.json('policy list')
+        cluster.cli('policy delete a')
+        cluster.cli('policy delete cap --operator')
+        self.assertEqual((shown('a.early'), shown('a.late'), shown('a.late', 'policy')), (7, 0, None))
+        self.assertIn('would create policy a', cluster.cli('definitions apply - --dry-run', input=exported).stdout)
+        self.assertEqual(cluster.json('policy list'), {'policies': []})
+        cluster.cli('definitions apply -', input=exported)
+        self.assertEqual(cluster.json('policy list'), listed)
+        cluster.cli('definitions apply -', input='policies: {a: {pattern: late, max-messages: 3}}')
+        self.assertEqual((shown('a.early'), shown('a.late')), (7, 3))
+
+    def test_refused_beside_an_earlier_release(self):
+        earlier.V0_2.build()
+        cluster = self.start(2, program=earlier.V0_2.mailroomd)
+        cluster['n1'].program = harness.MAILROOMD
+        cluster.restart()
+        file = json.dumps({'policies': [policy('p', '', {'max-length': 1})], 'queues': [queue('q')]})
+        for node in cluster.nodes:
+            self.assertIn('upgrade', node.cli('policy set p . --ttl 1h', check=False).stderr)
+            self.assertIn('nothing was changed', node.cli('definitions apply -', input=file, check=False).stderr)
+            node.cli('definitions apply -', input=json.dumps({'queues': [queue(node.name)]}))
+            self.assertNotIn('policies', node.json('definitions export'))
 
 
 if __name__ == '__main__':

@@ -33,6 +33,7 @@ class Rescue(harness.Case):
         *others, last = cluster.nodes
         cluster.cli('mailbox create orders --partitions 3')
         cluster.cli('mailbox create single --partitions 3 --replicas 1')
+        cluster.cli('policy set kept ^new --ttl 1h')
         others[1].kill()  # so that every receipt needs the last node
         cluster.cli('publish orders x --count 60')
         others[0].kill()
@@ -48,6 +49,8 @@ class Rescue(harness.Case):
         cluster.wait()
         last.cli('publish orders y --count 30')
         last.cli('publish single z --count 3')
+        last.cli('mailbox create new')
+        self.assertEqual(last.json('mailbox show new')['policy'], 'kept')
 
         for node in others:  # they were not lost after all, and go on as the old cluster
             node.start()

@@ -16,6 +16,18 @@ static int print_definitions(const struct cli *cli, json_t *root) {
     return cli_failed(cli, MR_EINVALID, "a name or key is not UTF-8, which only YAML can hold");
 }
 
+/* A cluster that is not upgraded has none. */
+static void add_policies(const struct cli *cli, json_t *root, mr_error *error) {
+    const mr_policy_list *list;
+    if (mr_policies(cli->client, MR_TIMEOUT_DEFAULT, &list, error) == MR_OK && list->count)
+        json_object_set_new(root, "policies", policies_export(list));
+    if (error->code == MR_EDENIED)
+        cli_warn(cli, "policies are left out: %s", error->text);
+    if (error->code == MR_EDENIED || error->code == MR_EVERSION)
+        error->code = MR_OK;
+    mr_info_free(list);
+}
+
 static int run_export(struct cli *cli, char **argv) {
     struct positionals p;
     const mr_mailbox_list *list;
@@ -27,6 +39,8 @@ static int run_export(struct cli *cli, char **argv) {
         return cli_fail(cli, &error);
     json_t *mailboxes = mailboxes_export(cli->client, list, &error);
     json_t *root = json_pack("{s:o}", "mailboxes", mailboxes);
+    if (!error.code)
+        add_policies(cli, root, &error);
     if (!error.code)
         json_object_set_new(root, "exchanges", exchanges_export(cli->client, mailboxes, &error));
     if (!error.code) {
@@ -75,11 +89,12 @@ static void run_pass(struct apply *a) {
     struct document *d = a->document;
     d->place[0] = 0;
     json_array_clear(a->changes);
-    document_keys(d, d->root, (const char *const[]){"mailboxes", "exchanges", "users", NULL});
+    document_keys(d, d->root, (const char *const[]){"mailboxes", "policies", "exchanges", "users", NULL});
     json_t *exchanges = document_named(d, d->root, "exchanges"), *users = document_named(d, d->root, "users");
     a->defined = document_named(d, d->root, "mailboxes");
     a->exchanges = (struct exchanges){0};
     exchanges_apply(a, exchanges);
+    policies_apply(a);
     mailboxes_apply(a);
     bindings_apply(a, exchanges);
     users_apply(a, users);
@@ -136,6 +151,7 @@ static int apply_text(struct cli *cli, const char *file, const struct input *in,
         run_pass(&a);
     int code = report(&a, dry_run);
     mr_info_free(a.mailboxes);
+    mr_info_free(a.policies);
     json_decref(a.changes);
     json_decref(a.skipped);
     document_free(&d);
@@ -168,7 +184,7 @@ static int run_apply(struct cli *cli, char **argv) {
 
 const struct command command_definitions_export = {
     "definitions export", "",
-    "print mailboxes, subscriptions, exchanges, bindings and users as YAML\n"
+    "print mailboxes, subscriptions, policies, exchanges, bindings and users as YAML\n"
     "Leaves out messages, temporary mailboxes and settings that have their default. Users come with\n"
     "their public keys, so their credentials and passwords stay valid.\n",
     run_export};

@@ -10,13 +10,16 @@
 #define MAILROOM_CLI_DEFINITIONS_H
 
 #include "base/exchanges.h"
+#include "base/queue_arguments.h"
 #include "client/cli/cli.h"
 #include "client/cli/definitions/document.h"
+#include "client/json/policy.h"
 
 struct apply {
     struct cli *cli;
     struct document *document;
     const mr_mailbox_list *mailboxes; /* of the cluster, before any change */
+    const mr_policy_list *policies;   /* the same; NULL: not fetched */
     json_t *defined;                  /* the mailboxes of the document, by name */
     struct exchanges exchanges;       /* of the cluster, with the changes so far */
     bool writes;                      /* the second pass */
@@ -31,13 +34,24 @@ void apply_note(struct apply *a, const char *verb, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Notes something at the document's place that is not carried over. */
 void apply_skip(struct apply *a, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* NULL: it is not in the list. */
+/* Its own settings, without policies. NULL: it is not in the list. */
 const mr_settings *mailboxes_find(const mr_mailbox_list *list, const char *name);
 
 /* Each kind has a file. The exports return an empty or partial mapping after an error. */
 json_t *mailboxes_export(mr_client *client, const mr_mailbox_list *list, mr_error *error);
-json_t *settings_export(const struct mailbox_settings *s);
+/* The settings that differ from their defaults, and those that `fields` names. */
+json_t *settings_export(const struct mailbox_settings *s, uint32_t fields);
+/* other_keys: that the mapping may have; at most 8, then NULL. With `fields`, fixed settings are an error,
+ * and it gets the settings that are given. False: there are errors. */
+bool settings_read(struct apply *a, json_t *mapping, const char *const *other_keys,
+                   struct mailbox_settings *s, unsigned *fields);
 void mailboxes_apply(struct apply *a);
+
+json_t *policy_export(const mr_policy *p);
+json_t *policies_export(const mr_policy_list *list);
+/* Adds an error if it is not. pattern: that of `source`; may be NULL. */
+bool pattern_valid(struct document *d, json_t *source, const char *pattern);
+void policies_apply(struct apply *a);
 
 /* mailboxes: bindings to others are left out. */
 json_t *exchanges_export(mr_client *client, json_t *mailboxes, mr_error *error);
@@ -55,6 +69,8 @@ bool rabbitmq_recognises(json_t *root);
 void rabbitmq_place(struct document *d, const char *kind, const char *name, const char *vhost);
 /* The `users` of the new document. vhost: for entries that name none. */
 json_t *rabbitmq_users(struct apply *a, const char *vhost);
+/* The value of a queue's argument. False: text is NULL. */
+bool argument_parse(const char *text, struct queue_argument *out);
 /* Replaces the root of the document. */
 void rabbitmq_translate(struct apply *a);
 

@@ -13,7 +13,7 @@ static int by_name(const void *name, const void *item) {
 const mr_settings *mailboxes_find(const mr_mailbox_list *list, const char *name) {
     const mr_mailbox_info *const *found =
         bsearch(name, list->mailboxes, list->count, sizeof(void *), by_name);
-    return found ? (*found)->settings : NULL;
+    return found ? (*found)->declared->own : NULL;
 }
 
 static const char *key_of(const struct setting *row) {
@@ -50,12 +50,13 @@ static json_t *setting_export(const struct setting *row, const struct mailbox_se
     return row->type == SETTING_SIZE ? json_sprintf("%sB", text) : json_integer((json_int_t)number);
 }
 
-json_t *settings_export(const struct mailbox_settings *s) {
+json_t *settings_export(const struct mailbox_settings *s, uint32_t fields) {
     json_t *all = json_object();
     struct mailbox_settings defaults;
     settings_default(&defaults);
     SETTINGS_FOREACH(row) {
-        if (differs(row, s, &defaults)) {
+        bool named = row->update & fields && !json_object_get(all, key_of(row));
+        if (differs(row, s, &defaults) || (named && (row->update != SETTINGS_RETAIN || !s->retain_bytes))) {
             json_t *value = setting_export(row, s), *other = json_object_get(all, key_of(row));
             json_object_set_new(all, key_of(row), other ? json_pack("[O, o]", other, value) : value);
         }
@@ -76,11 +77,13 @@ static json_t *subscription_export(const mr_subscription_info *s) {
     return json_pack("{s:o*, s:o*}", "from", from, "paused", s->paused ? json_true() : NULL);
 }
 
-static json_t *mailbox_export(const mr_settings *settings, const mr_subscription_list *list) {
+static json_t *mailbox_export(const mr_declared *declared, const mr_subscription_list *list) {
     struct mailbox_settings s;
-    settings_from_public(settings, &s, NULL);
+    settings_from_public(declared->own, &s, NULL);
     s.no_default |= !subscription_find(list, "default");
-    json_t *mailbox = settings_export(&s), *subscriptions = json_object();
+    json_t *mailbox = settings_export(&s, 0), *subscriptions = json_object();
+    if (declared->arguments[0] && strcmp(declared->arguments, "{}") != 0)
+        json_object_set_new(mailbox, "arguments", json_string(declared->arguments));
     for (size_t i = 0; i < list->count; i++) {
         const mr_subscription_info *one = list->subscriptions[i];
         if (s.no_default || one->paused || strcmp(one->name, "default") != 0)
@@ -99,7 +102,7 @@ json_t *mailboxes_export(mr_client *client, const mr_mailbox_list *list, mr_erro
         const mr_subscription_list *subscriptions = NULL;
         if (!m->settings->owner[0] &&
             mr_subscriptions(client, m->name, MR_TIMEOUT_DEFAULT, &subscriptions, error) == MR_OK)
-            json_object_set_new(all, m->name, mailbox_export(m->settings, subscriptions));
+            json_object_set_new(all, m->name, mailbox_export(m->declared, subscriptions));
         if (error->code == MR_ENOTFOUND) /* deleted meanwhile */
             error->code = MR_OK;
         mr_info_free(subscriptions);
@@ -137,20 +140,29 @@ static void setting_read(struct apply *a, json_t *mailbox, const struct setting 
         document_invalid(d, mailbox, key_of(row), option_expected(row, expected));
 }
 
-static bool settings_read(struct apply *a, json_t *mailbox, struct mailbox_settings *s) {
+bool settings_read(struct apply *a, json_t *mapping, const char *const *other_keys,
+                   struct mailbox_settings *s, unsigned *fields) {
     struct document *d = a->document;
-    const char *keys[SETTINGS_COUNT + 3] = {"subscriptions", "name"};
-    size_t count = 2, errors = d->errors_count;
+    const char *keys[SETTINGS_COUNT + 9] = {0};
+    size_t count = 0, errors = d->errors_count;
     struct err_detail detail;
+    for (; other_keys[count]; count++)
+        keys[count] = other_keys[count];
     SETTINGS_FOREACH(row) {
         if (row->type == SETTING_ID || strcmp(keys[count - 1], key_of(row)) == 0)
             continue;
         keys[count++] = key_of(row);
-        setting_read(a, mailbox, row, s);
+        setting_read(a, mapping, row, s);
+        json_t *given = fields ? document_get(mapping, key_of(row)) : NULL;
+        if (given && !row->update)
+            document_error(d, given, "%s is fixed when a mailbox is created, so a policy cannot set it",
+                           key_of(row));
+        if (given)
+            *fields |= row->update;
     }
-    document_keys(d, mailbox, keys);
+    document_keys(d, mapping, keys);
     if (d->errors_count == errors && settings_check(s, &detail) != ERR_OK)
-        document_error(d, mailbox, "%s", detail.text);
+        document_error(d, mapping, "%s", detail.text);
     return d->errors_count == errors;
 }
 
@@ -224,14 +236,27 @@ static void subscriptions_apply(struct apply *a, const char *mailbox, json_t *al
     mr_info_free(list);
 }
 
+/* JSON in a string, because YAML would lose the types. Free the result. NULL: there are none. */
+static char *arguments_read(struct document *d, json_t *mailbox) {
+    const char *text = document_text(d, mailbox, "arguments", NULL);
+    json_t *object = text ? json_loads(text, JSON_ALLOW_NUL, NULL) : NULL;
+    char *compact = json_is_object(object) ? json_dumps(object, JSON_COMPACT | JSON_SORT_KEYS) : NULL;
+    if (text && !compact)
+        document_invalid(d, mailbox, "arguments", "a JSON object in a string");
+    json_decref(object);
+    return compact;
+}
+
 static void mailbox_apply(struct apply *a, const char *name, json_t *mailbox) {
     const mr_settings *existing = mailboxes_find(a->mailboxes, name);
     struct mailbox_settings has, wanted;
     settings_from_public(existing, &has, NULL);
     wanted = has;
     document_place(a->document, "mailbox", name);
-    if (!settings_read(a, mailbox, &wanted))
+    if (!settings_read(a, mailbox, (const char *const[]){"subscriptions", "name", "arguments", NULL}, &wanted,
+                       NULL))
         return;
+    char *arguments = arguments_read(a->document, mailbox);
     if (!a->writes && wanted.dead_letter[0] && !json_object_get(a->defined, wanted.dead_letter) &&
         !mailboxes_find(a->mailboxes, wanted.dead_letter))
         cli_warn(a->cli, "mailbox %s: its dead-letter mailbox '%s' does not exist", name, wanted.dead_letter);
@@ -246,9 +271,11 @@ static void mailbox_apply(struct apply *a, const char *name, json_t *mailbox) {
         mr_settings settings;
         settings_to_public(&wanted, &settings);
         if (a->writes)
-            mr_mailbox_create(a->cli->client, name, &settings, MR_TIMEOUT_DEFAULT, &a->error);
+            mr_mailbox_declare(a->cli->client, name, &settings, arguments, MR_TIMEOUT_DEFAULT, NULL,
+                               &a->error);
         apply_note(a, "create", "%s", "");
     }
+    free(arguments);
     if (!a->error.code)
         subscriptions_apply(a, name, document_named(a->document, mailbox, "subscriptions"),
                             !existing && !wanted.no_default);

@@ -1,273 +1,145 @@
 // SPDX-License-Identifier: Apache-2.0
-/*
- * Of the policies that match an object, only the one with the highest priority applies. A policy with a key
- * that the queue's type does not support does not match at all. Operator policies are chosen in the same way,
- * and are merged into the policy. The result is merged with the queue's arguments, key by key.
- */
-#include "client/cli/definitions/policies.h"
-
-#define PCRE2_CODE_UNIT_WIDTH 8
-#include <pcre2.h>
+/* Policies: a list, because several virtual hosts may use one name. Each entry is a whole policy. */
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/queue_names.h"
+#include "base/expression.h"
+#include "base/policies.h"
 #include "base/xalloc.h"
+#include "client/cli/definitions/definitions.h"
+#include "client/lib/settings_public.h"
 
-enum { MATCH_STEPS_MAX = 1000000, MATCH_KIB_MAX = 16384, PCRE_TEXT_BYTES = 128 };
+json_t *policy_export(const mr_policy *p) {
+    struct mailbox_settings s;
+    settings_from_public(p->settings, &s, NULL);
+    json_t *out = json_object();
+    json_object_set_new(out, "name", json_string_nocheck(p->name));
+    if (strcmp(p->vhost, "/") != 0)
+        json_object_set_new(out, "vhost", json_string_nocheck(p->vhost));
+    json_object_set_new(out, "pattern", json_string_nocheck(p->pattern));
+    if (p->priority)
+        json_object_set_new(out, "priority", json_integer(p->priority));
+    if (p->flags & ~(unsigned)MR_POLICY_OPERATOR)
+        json_object_set_new(out, "apply-to", json_string(policy_target_word(p->flags)));
+    if (p->flags & MR_POLICY_OPERATOR)
+        json_object_set_new(out, "operator", json_true());
+    json_t *settings = settings_export(&s, p->fields);
+    json_object_update(out, settings);
+    json_decref(settings);
+    return out;
+}
 
-enum target { TO_ALL, TO_QUEUES, TO_CLASSIC, TO_QUORUM, TO_STREAMS, TO_EXCHANGES };
-static const char *const targets[] = {"all",       "queues", "classic_queues", "quorum_queues", "streams",
-                                      "exchanges", NULL};
+json_t *policies_export(const mr_policy_list *list) {
+    json_t *all = json_array();
+    for (size_t i = 0; i < list->count; i++)
+        json_array_append_new(all, policy_export(list->policies[i]));
+    return all;
+}
 
-struct policy {
-    const char *name, *vhost;
-    json_t *source, *definition;
-    pcre2_code *pattern; /* NULL: it has caused an error */
-    enum target target;
-    int64_t priority;
-    bool of_operator;
+/* ---- apply ---- */
+
+struct wanted {
+    mr_policy policy;
+    mr_settings settings;
+    size_t position;
 };
 
-/* ---- reading ---- */
-
-static const char *pcre_text(int code, char text[PCRE_TEXT_BYTES]) {
-    pcre2_get_error_message(code, (PCRE2_UCHAR *)text, PCRE_TEXT_BYTES);
-    return text;
+static void policy_place(struct document *d, const mr_policy *p) {
+    rabbitmq_place(d, p->flags & MR_POLICY_OPERATOR ? "operator policy" : "policy", p->name, p->vhost);
 }
 
-/* Like RabbitMQ, it matches bytes, and anywhere in the name. */
-static pcre2_code *compile(struct document *d, json_t *source, const char *pattern) {
-    char text[PCRE_TEXT_BYTES];
-    int error;
-    PCRE2_SIZE at;
-    pcre2_code *code = pcre2_compile((PCRE2_SPTR)pattern, PCRE2_ZERO_TERMINATED, 0, &error, &at, NULL);
-    if (!code)
-        document_error(d, document_get(source, "pattern"), "pattern '%.200s' is not valid: %s at offset %zu",
-                       pattern, pcre_text(error, text), at);
-    return code;
+static bool same_name(const mr_policy *a, const mr_policy *b) {
+    return strcmp(a->name, b->name) == 0 && strcmp(a->vhost, b->vhost) == 0 &&
+           !((a->flags ^ b->flags) & MR_POLICY_OPERATOR);
 }
 
-void policies_add(struct policies *all, json_t *source, const char *name, const char *vhost,
-                  bool of_operator) {
-    struct document *d = all->apply->document;
-    const char *pattern = document_text(d, source, "pattern", NULL);
-    int target = choice_parse(document_text(d, source, "apply-to", "all"), targets);
-    json_t *definition = document_get(source, "definition");
-    if (!pattern)
-        document_invalid(d, source, "pattern", "a regular expression");
-    if (target < 0)
-        document_invalid(d, source, "apply-to",
-                         "all, queues, classic_queues, quorum_queues, streams or exchanges");
-    if (!json_is_object(definition))
-        document_invalid(d, source, "definition", "keys with values, like {\"max-length\": 1000}");
-    if (!pattern || target < 0)
-        return;
-    xgrow(&all->items, &all->capacity, all->count + 1, sizeof *all->items);
-    all->items[all->count++] = (struct policy){.name = name,
-                                               .vhost = vhost,
-                                               .source = source,
-                                               .definition = definition,
-                                               .pattern = compile(d, source, pattern),
-                                               .target = (enum target)target,
-                                               .priority = document_integer(d, source, "priority", 0),
-                                               .of_operator = of_operator};
-    apply_skip(all->apply,
-               "its pattern '%s' applies to the queues and exchanges of this file, not to later ones",
-               pattern);
-}
-
-void policies_free(struct policies *all) {
-    for (size_t i = 0; i < all->count; i++)
-        pcre2_code_free(all->items[i].pattern);
-    free(all->items);
-}
-
-/* ---- choosing ---- */
-
-/* A match that reaches its limit is an error: without its result, another policy could apply by mistake. */
-static bool matches(struct document *d, struct policy *p, const char *name) {
-    char text[PCRE_TEXT_BYTES];
-    pcre2_match_context *limits = pcre2_match_context_create(NULL);
-    pcre2_match_data *data = pcre2_match_data_create(1, NULL);
-    int result = PCRE2_ERROR_NOMEMORY;
-    if (limits && data) {
-        pcre2_set_match_limit(limits, MATCH_STEPS_MAX);
-        pcre2_set_heap_limit(limits, MATCH_KIB_MAX);
-        result = pcre2_match(p->pattern, (PCRE2_SPTR)name, PCRE2_ZERO_TERMINATED, 0, 0, data, limits);
-    }
-    pcre2_match_data_free(data);
-    pcre2_match_context_free(limits);
-    if (result >= 0 || result == PCRE2_ERROR_NOMATCH)
-        return result >= 0;
-    document_error(d, document_get(p->source, "pattern"),
-                   "cannot tell whether the pattern of policy %.100s matches: %s; simplify the pattern",
-                   p->name, pcre_text(result, text));
-    pcre2_code_free(p->pattern);
-    p->pattern = NULL;
+bool pattern_valid(struct document *d, json_t *source, const char *pattern) {
+    char why[DOCUMENT_TEXT_BYTES / 2];
+    if (!pattern || strlen(pattern) > POLICY_PATTERN_BYTES_MAX)
+        document_invalid(d, source, "pattern", "a regular expression of at most 2048 bytes");
+    else if (!expression_check(pattern, why, sizeof why))
+        document_error(d, document_get(source, "pattern"), "pattern '%.200s' is not valid: %s", pattern, why);
+    else
+        return true;
     return false;
 }
 
-/* NULL: the type supports all keys of the policy. */
-static const char *unsupported_key(const struct policy *p, enum target kind) {
-    static const struct {
-        const char *key;
-        enum target only;
-    } keys[] = {{"delivery-limit", TO_QUORUM},
-                {"dead-letter-strategy", TO_QUORUM},
-                {"max-in-memory-length", TO_QUORUM},
-                {"max-in-memory-bytes", TO_QUORUM},
-                {"target-group-size", TO_QUORUM},
-                {"max-priority", TO_CLASSIC},
-                {"queue-mode", TO_CLASSIC},
-                {"queue-master-locator", TO_CLASSIC},
-                {"ha-mode", TO_CLASSIC},
-                {"ha-params", TO_CLASSIC},
-                {"ha-sync-mode", TO_CLASSIC},
-                {"ha-promote-on-shutdown", TO_CLASSIC},
-                {"ha-promote-on-failure", TO_CLASSIC},
-                {"max-age", TO_STREAMS},
-                {"stream-max-segment-size-bytes", TO_STREAMS},
-                {"initial-cluster-size", TO_STREAMS}};
-    for (size_t i = 0; kind != TO_EXCHANGES && i < sizeof keys / sizeof *keys; i++)
-        if (keys[i].only != kind && json_object_get(p->definition, keys[i].key))
-            return keys[i].key;
-    return NULL;
+/* name: NULL if the entry has it. */
+static void policy_read(struct apply *a, json_t *entry, const char *name, struct wanted *out) {
+    static const char *const keys[] = {"name", "vhost", "pattern", "priority", "apply-to", "operator", NULL};
+    struct document *d = a->document;
+    struct mailbox_settings s;
+    mr_policy *p = &out->policy;
+    *p = (mr_policy){.struct_size = sizeof *p,
+                     .name = name ? name : document_text(d, entry, "name", ""),
+                     .vhost = document_text(d, entry, "vhost", "/"),
+                     .flags = document_flag(d, entry, "operator", false) ? MR_POLICY_OPERATOR : 0};
+    policy_place(d, p);
+    if (!p->name[0] || strlen(p->name) > POLICY_NAME_BYTES_MAX)
+        document_invalid(d, entry, "name", "1 to 255 bytes");
+    if (!p->vhost[0] || strlen(p->vhost) >= ROUTE_NAME_BYTES)
+        document_invalid(d, entry, "vhost", "1 to 255 bytes");
+    p->pattern = document_text(d, entry, "pattern", NULL);
+    pattern_valid(d, entry, p->pattern);
+    p->priority = document_integer(d, entry, "priority", 0);
+    int target = choice_parse(document_text(d, entry, "apply-to", "all"), policy_targets);
+    if (target < 0)
+        document_invalid(d, entry, "apply-to", POLICY_TARGETS_EXPECTED);
+    p->flags |= policy_target_flags(target);
+    settings_default(&s);
+    settings_read(a, entry, keys, &s, &p->fields);
+    settings_to_public(&s, &out->settings);
 }
 
-/* The definition of the policy that applies. kind: TO_CLASSIC, TO_QUORUM or TO_EXCHANGES. */
-static json_t *choose(struct policies *all, const char *vhost, const char *name, enum target kind,
-                      bool of_operator) {
-    const struct policy *best = NULL, *rival = NULL, *unfit = NULL;
-    for (size_t i = 0; i < all->count; i++) {
-        struct policy *p = &all->items[i];
-        bool aims =
-            p->target == TO_ALL || p->target == kind || (p->target == TO_QUEUES && kind != TO_EXCHANGES);
-        if (!aims || !p->pattern || p->of_operator != of_operator || strcmp(p->vhost, vhost) != 0 ||
-            (best && p->priority < best->priority) || !matches(all->apply->document, p, name))
-            continue;
-        if (unsupported_key(p, kind)) {
-            unfit = unfit && unfit->priority >= p->priority ? unfit : p;
-        } else if (!best || p->priority > best->priority) {
-            best = p;
-            rival = NULL;
-        } else if (!json_equal(p->definition, best->definition)) {
-            rival = p;
-        }
+static void policy_apply(struct apply *a, const mr_policy *p) {
+    const mr_policy *old = NULL;
+    for (size_t i = 0; i < a->policies->count && !old; i++)
+        old = same_name(a->policies->policies[i], p) ? a->policies->policies[i] : NULL;
+    json_t *has = old ? policy_export(old) : NULL, *wanted = policy_export(p);
+    policy_place(a->document, p);
+    if (!json_equal(has, wanted)) {
+        if (a->writes)
+            mr_policy_set(a->cli->client, p, MR_TIMEOUT_DEFAULT, &a->error);
+        apply_note(a, old ? "replace" : "create", "%s", "");
     }
-    if (unfit && (!best || unfit->priority >= best->priority))
-        apply_skip(all->apply, "policy %s does not apply, as in RabbitMQ: a %s queue has no %s", unfit->name,
-                   kind == TO_QUORUM ? "quorum" : "classic", unsupported_key(unfit, kind));
-    if (rival)
-        apply_skip(all->apply,
-                   "policy %s: it has the same priority as %s, which applies; RabbitMQ uses either",
-                   rival->name, best->name);
-    return best ? best->definition : NULL;
+    json_decref(has);
+    json_decref(wanted);
 }
 
-/* ---- queues ---- */
+static int by_priority(const void *a, const void *b) {
+    const struct wanted *x = a, *y = b;
+    if (x->policy.priority != y->policy.priority)
+        return x->policy.priority > y->policy.priority ? -1 : 1;
+    return x->position < y->position ? -1 : 1;
+}
 
-/* Which of two values counts. */
-enum rule {
-    LOWER,
-    LOWER_LIMIT, /* a negative number means no limit */
-    ARGUMENT,
-    OVERFLOW /* an operator's before the policy's; that before the argument of a quorum queue only */
-};
-
-static const struct {
-    const char *key;
-    enum rule rule;
-} rules[] = {{"message-ttl", LOWER},
-             {"expires", LOWER},
-             {"max-length", LOWER},
-             {"max-length-bytes", LOWER},
-             {"consumer-timeout", LOWER},
-             {"delivery-limit", LOWER_LIMIT},
-             {"overflow", OVERFLOW},
-             {"dead-letter-exchange", ARGUMENT},
-             {"dead-letter-routing-key", ARGUMENT},
-             {"dead-letter-strategy", ARGUMENT},
-             {"delayed-retry-type", ARGUMENT}, /* these three exist from RabbitMQ 4.3 on */
-             {"delayed-retry-min", ARGUMENT},
-             {"delayed-retry-max", ARGUMENT}};
-
-/* Puts the policy's value into `values` under `name`, unless the value there goes first. */
-static void merge_value(struct document *d, json_t *values, const char *name, json_t *policy, size_t row,
-                        bool overflow_wins) {
-    const char *key = rules[row].key;
-    enum rule rule = rules[row].rule;
-    json_t *value = json_object_get(policy, key);
-    if (!value || json_is_null(value))
+/* The highest priority goes first. Otherwise, a policy could drop the messages of a mailbox in the moment
+ * before the one that protects it exists. */
+void policies_apply(struct apply *a) {
+    struct document *d = a->document;
+    json_t *named = document_get(d->root, "policies");
+    json_t *list = json_is_object(named) ? NULL : document_list(d, d->root, "policies");
+    size_t count = json_array_size(list) + json_object_size(named), errors = d->errors_count;
+    if (count > POLICIES_MAX)
+        document_error(d, named, "policies: a cluster has at most %d", POLICIES_MAX);
+    if (!count || count > POLICIES_MAX || a->error.code)
         return;
-    bool wins = !document_get(values, name) || (rule == OVERFLOW && overflow_wins);
-    if (!wins && (rule == LOWER || rule == LOWER_LIMIT)) {
-        int64_t ours = document_integer(d, policy, key, 0), theirs = document_integer(d, values, name, 0);
-        wins = rule == LOWER_LIMIT && (ours < 0 || theirs < 0) ? ours > theirs : ours < theirs;
+    struct wanted *all = xcalloc(count, sizeof *all);
+    void *at = json_object_iter(named);
+    for (size_t i = 0; i < count; i++, at = json_object_iter_next(named, at)) {
+        json_t *entry = at ? json_object_iter_value(at) : json_array_get(list, i);
+        all[i].position = i;
+        policy_read(a, entry, json_object_iter_key(at), &all[i]);
+        for (size_t k = 0; k < i; k++)
+            if (same_name(&all[k].policy, &all[i].policy))
+                document_error(d, entry, "it is given twice");
     }
-    if (wins)
-        json_object_set(values, name, value);
-}
-
-static void note_other_keys(struct apply *a, json_t *definition) {
-    const char *key;
-    json_t *value;
-    json_object_foreach(definition, key, value) {
-        bool known = strcmp(key, "alternate-exchange") == 0; /* only exchanges use it */
-        for (size_t i = 0; i < sizeof rules / sizeof *rules; i++)
-            known |= strcmp(key, rules[i].key) == 0;
-        if (!known)
-            apply_skip(a, "%s of its policy has no effect", key);
+    qsort(all, count, sizeof *all, by_priority);
+    if (!a->policies && d->errors_count == errors)
+        mr_policies(a->cli->client, MR_TIMEOUT_DEFAULT, &a->policies, &a->error);
+    for (size_t i = 0; i < count && d->errors_count == errors && !a->error.code; i++) {
+        all[i].policy.settings = &all[i].settings;
+        policy_apply(a, &all[i].policy);
     }
-}
-
-void policies_merge(struct policies *all, const char *vhost, const char *queue, bool quorum,
-                    json_t *arguments) {
-    struct document *d = all->apply->document;
-    enum target kind = quorum ? TO_QUORUM : TO_CLASSIC;
-    json_t *policy = json_object(), *of_operator = choose(all, vhost, queue, kind, true);
-    json_object_update(policy, choose(all, vhost, queue, kind, false));
-    note_other_keys(all->apply, policy);
-    note_other_keys(all->apply, of_operator);
-    for (size_t i = 0; i < sizeof rules / sizeof *rules; i++)
-        merge_value(d, policy, rules[i].key, of_operator, i, true);
-    if (!document_get(policy, "dead-letter-exchange") && !document_get(arguments, "x-dead-letter-exchange"))
-        json_object_del(policy, "dead-letter-routing-key"); /* as an argument, it would name a queue */
-    if (quorum && strcmp(document_text(d, policy, "overflow", ""), "reject-publish-dlx") == 0) {
-        apply_skip(all->apply,
-                   "overflow reject-publish-dlx acts as drop-head, as in RabbitMQ's quorum queues");
-        json_object_set_new(policy, "overflow", json_string("drop-head"));
-    }
-    for (size_t i = 0; i < sizeof rules / sizeof *rules; i++) {
-        char name[ROUTE_NAME_BYTES];
-        snprintf(name, sizeof name, "x-%s", rules[i].key);
-        merge_value(d, arguments, name, policy, i, quorum);
-    }
-    json_decref(policy);
-}
-
-/* ---- exchanges ---- */
-
-json_t *policies_of_exchange(struct policies *all, const char *vhost, const char *exchange) {
-    return choose(all, vhost, exchange, TO_EXCHANGES, false);
-}
-
-void policies_note_built_in(struct policies *all) {
-    static const char *const names[] = {"amq.direct", "amq.fanout", "amq.topic", "amq.headers", "amq.match"};
-    struct document *d = all->apply->document;
-    json_t *seen = json_object(), *value;
-    const char *key;
-    for (size_t i = 0; i < all->count; i++) {
-        const char *vhost = all->items[i].vhost;
-        for (size_t k = 0; !json_object_get(seen, vhost) && k < sizeof names / sizeof *names; k++) {
-            rabbitmq_place(d, "exchange", names[k], vhost);
-            json_t *definition = policies_of_exchange(all, vhost, names[k]);
-            json_object_foreach(definition, key, value) {
-                if (strstr(key, "federation") || strcmp(key, "alternate-exchange") == 0)
-                    apply_skip(all->apply, "%s of its policy: a built-in exchange has no settings", key);
-            }
-        }
-        json_object_set_new_nocheck(seen, vhost, json_true());
-    }
-    json_decref(seen);
+    free(all);
 }

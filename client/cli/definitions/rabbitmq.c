@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Translates RabbitMQ's definitions.json. A queue becomes the mailbox that an AMQP client would get by
- * declaring it (base/queue_arguments.h), with its policy added to its arguments.
+ * declaring it (base/queue_arguments.h).
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/queue_arguments.h"
-#include "client/cli/definitions/policies.h"
+#include "client/cli/definitions/rabbitmq_policies.h"
 
 struct translation {
     struct apply *apply;
     struct document *d;
     const char *vhost;      /* of an export of one virtual host */
     bool limits_deliveries; /* from RabbitMQ 4 on, quorum queues have a default limit */
-    struct policies policies;
+    struct rabbitmq_policies policies;
     json_t *mailboxes, *exchanges; /* of the new document */
     json_t *queues;                /* their mailboxes, by address; null: left out */
     json_t *left_out;              /* exchanges, as a set */
@@ -22,12 +22,12 @@ struct translation {
 
 /* Only mailroom's own files have mailboxes, and mappings from names. */
 bool rabbitmq_recognises(json_t *root) {
-    static const char *const signs[] = {"queues", "rabbit_version", "rabbitmq_version",
-                                        "vhosts", "policies",       "bindings"};
+    static const char *const signs[] = {"queues", "rabbit_version", "rabbitmq_version", "vhosts", "bindings"};
     json_t *exchanges = json_object_get(root, "exchanges");
     json_t *user = json_array_get(json_object_get(root, "users"), 0);
     bool found = json_object_get(json_array_get(exchanges, 0), "durable") ||
-                 json_object_get(root, "permissions") || json_object_get(user, "tags");
+                 json_object_get(root, "permissions") || json_object_get(user, "tags") ||
+                 json_object_get(json_array_get(json_object_get(root, "policies"), 0), "definition");
     for (size_t i = 0; i < sizeof signs / sizeof *signs; i++)
         found = found || json_object_get(root, signs[i]);
     return found && !document_get(root, "mailboxes") && !json_is_object(exchanges) &&
@@ -120,14 +120,18 @@ struct queue_arguments {
     json_t *all, *rest;
 };
 
-static bool argument_get(const void *arguments, const char *name, struct queue_argument *out) {
-    const struct queue_arguments *a = arguments;
-    const char *text = document_text(a->d, a->all, name, NULL);
-    json_object_del(a->rest, name);
+bool argument_parse(const char *text, struct queue_argument *out) {
     flag_parse(text, &out->is_true);
     out->is_integer = integer_parse(text, &out->integer);
     out->is_text = text && snprintf(out->text, sizeof out->text, "%s", text) < (int)sizeof out->text;
     return text;
+}
+
+static bool argument_get(const void *arguments, const char *name, struct queue_argument *out) {
+    const struct queue_arguments *a = arguments;
+    const char *text = document_text(a->d, a->all, name, NULL);
+    json_object_del(a->rest, name);
+    return argument_parse(text, out);
 }
 
 static void read_settings(struct translation *t, json_t *queue, const char *prefix, json_t *arguments,
@@ -201,8 +205,8 @@ static void read_queue(struct translation *t, json_t *queue) {
         t, queue,
         (const char *const[]){"name", "vhost", "type", "durable", "auto_delete", "arguments", NULL});
     json_object_set_new(arguments, "x-queue-type", json_string(quorum ? "quorum" : "classic"));
-    policies_merge(&t->policies, vhost_of(t, queue), name, quorum, arguments);
-    if (quorum && t->limits_deliveries && !document_get(arguments, "x-delivery-limit"))
+    bool limited = policies_note_queue(&t->policies, vhost_of(t, queue), name, quorum);
+    if (quorum && t->limits_deliveries && !limited && !document_get(arguments, "x-delivery-limit"))
         skip(t, "RabbitMQ's default delivery-limit of 20; see 'mailroom mailbox update --max-deliveries'");
     struct mailbox_settings s;
     read_settings(t, queue, prefix, arguments, &s);
@@ -211,7 +215,12 @@ static void read_queue(struct translation *t, json_t *queue) {
         s.declared_name[0] = 0;
         s.limit_ready = false;
     }
-    json_object_set_new(t->mailboxes, mailbox, settings_export(&s));
+    json_t *settings = settings_export(&s, 0), *declared = json_object_get(queue, "arguments");
+    char *text = json_is_object(declared) ? json_dumps(declared, JSON_COMPACT) : NULL;
+    if (text)
+        json_object_set_new(settings, "arguments", json_string_nocheck(text));
+    free(text);
+    json_object_set_new(t->mailboxes, mailbox, settings);
 }
 
 /* ---- exchanges and bindings ---- */
@@ -323,7 +332,7 @@ void rabbitmq_translate(struct apply *a) {
                             .vhost = a->cli->vhost ? a->cli->vhost
                                                    : document_text(d, d->root, "original_vhost_name", "/"),
                             .limits_deliveries = major_version(d) >= 4,
-                            .policies = {.apply = a},
+                            .policies = {.apply = a, .translated = document_keep(d, json_array(), 0)},
                             .mailboxes = json_object(),
                             .exchanges = json_object(),
                             .queues = document_keep(d, json_object(), 0),
@@ -334,9 +343,10 @@ void rabbitmq_translate(struct apply *a) {
             sections[i].read(&t, json_array_get(items, k));
     }
     policies_note_built_in(&t.policies);
-    policies_free(&t.policies);
+    free(t.policies.items);
     json_t *users = rabbitmq_users(a, t.vhost);
     d->root =
         document_keep(d, json_pack("{s:o, s:o}", "mailboxes", t.mailboxes, "exchanges", t.exchanges), 0);
     json_object_set_new(d->root, "users", users);
+    json_object_set(d->root, "policies", t.policies.translated);
 }

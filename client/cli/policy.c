@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: Apache-2.0
+/* policy set, list and delete. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/expression.h"
+#include "base/policies.h"
+#include "client/cli/cli.h"
+#include "client/json/policy.h"
+#include "client/lib/settings_public.h"
+
+static bool priority_parse(void *out, const char *text) {
+    bool negative = text[0] == '-';
+    uint64_t number;
+    if (!number_parse(text + negative, &number) || number > INT64_MAX)
+        return false;
+    *(int64_t *)out = negative ? -(int64_t)number : (int64_t)number;
+    return true;
+}
+
+static int name_check(const struct cli *cli, const char *name) {
+    return name[0] && strlen(name) <= POLICY_NAME_BYTES_MAX
+               ? EXIT_DONE
+               : args_wrong(cli, "NAME", "expected 1 to %d bytes", POLICY_NAME_BYTES_MAX);
+}
+
+static int set(struct cli *cli, char **argv) {
+    struct settings_args s;
+    struct positionals p;
+    mr_policy policy = {.struct_size = sizeof policy, .settings = &s.settings};
+    bool of_operator = false;
+    int target = 0;
+    char why[ERR_DETAIL_BYTES];
+    enum { OWN_ARGS = 3 };
+    struct arg args[OWN_ARGS + SETTINGS_ARGS + 1] = {
+        {"--priority", ARG_CUSTOM, &policy.priority, .expected = "an integer",
+         .parse_custom = priority_parse},
+        {"--apply-to", ARG_CHOICE, &target, .expected = POLICY_TARGETS_EXPECTED, .words = policy_targets},
+        {"--operator", ARG_FLAG, &of_operator}};
+    struct settings_targets targets = {0};
+    settings_args_init(&s);
+    settings_args_table(&s, args + OWN_ARGS);
+    settings_targets_table(&targets, args);
+    int code = args_parse(cli, args, argv, &p);
+    if (code == EXIT_DONE)
+        code = args_count(cli, &p, 2, 2, "NAME PATTERN");
+    if (code == EXIT_DONE)
+        code = name_check(cli, p.items[0]);
+    if (code != EXIT_DONE)
+        return code;
+    settings_args_apply(&s);
+    if (s.fixed)
+        return args_wrong(cli, s.fixed, "is fixed when a mailbox is created, so a policy cannot set it");
+    if (!expression_check(p.items[1], why, sizeof why))
+        return args_wrong(cli, "PATTERN", "'%.200s' is not a valid regular expression: %s", p.items[1], why);
+    if ((code = settings_connect(cli, &targets, &s.settings)) != EXIT_DONE)
+        return code;
+    policy.name = p.items[0];
+    policy.pattern = p.items[1];
+    policy.vhost = cli->vhost;
+    policy.fields = s.fields;
+    policy.flags = policy_target_flags(target) | (of_operator ? MR_POLICY_OPERATOR : 0);
+    mr_error error;
+    if (mr_policy_set(cli->client, &policy, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
+        return cli_fail(cli, &error);
+    return cli_done(cli, "set", policy.name);
+}
+
+static int delete_policy(struct cli *cli, char **argv) {
+    bool of_operator = false;
+    const struct arg args[] = {{"--operator", ARG_FLAG, &of_operator}, {.kind = ARG_END}};
+    struct positionals p;
+    mr_error error;
+    int code = args_parse(cli, args, argv, &p);
+    if (code == EXIT_DONE)
+        code = args_count(cli, &p, 1, 1, "NAME");
+    if (code == EXIT_DONE)
+        code = name_check(cli, p.items[0]);
+    if (code == EXIT_DONE)
+        code = cli_client(cli, 0);
+    if (code != EXIT_DONE)
+        return code;
+    if (mr_policy_delete(cli->client, cli->vhost, p.items[0], of_operator ? MR_POLICY_OPERATOR : 0,
+                         MR_TIMEOUT_DEFAULT, &error) != MR_OK)
+        return cli_fail(cli, &error);
+    return cli_done(cli, "deleted", p.items[0]);
+}
+
+static void print_policy(const mr_policy *p) {
+    struct mailbox_settings s;
+    settings_from_public(p->settings, &s, NULL);
+    print_line(stdout, "%s%s: virtual host '%s', pattern '%s', priority %" PRId64 "%s", p->name,
+               p->flags & MR_POLICY_OPERATOR ? " (operator)" : "", p->vhost, p->pattern, p->priority,
+               p->flags & MR_POLICY_ONLY_CLASSIC  ? ", not for quorum queues"
+               : p->flags & MR_POLICY_ONLY_QUORUM ? ", only for quorum queues"
+                                                  : "");
+    SETTINGS_FOREACH(row) {
+        if (row->update & p->fields && (row->update != SETTINGS_RETAIN || setting_is_on(row, &s)))
+            row += print_setting(row, &s, "");
+    }
+}
+
+static int list(struct cli *cli, char **argv) {
+    struct positionals p;
+    const mr_policy_list *all;
+    mr_error error;
+    int code = cli_begin(cli, NULL, argv, &p, "");
+    if (code != EXIT_DONE)
+        return code;
+    if (mr_policies(cli->client, MR_TIMEOUT_DEFAULT, &all, &error) != MR_OK)
+        return cli_fail(cli, &error);
+    if (cli->json)
+        code = json_print(json_policies(all, cli->vhost));
+    for (size_t i = 0; !cli->json && i < all->count; i++)
+        if (policy_in_vhost(all->policies[i], cli->vhost))
+            print_policy(all->policies[i]);
+    mr_info_free(all);
+    return code;
+}
+
+#define HELP(type, field, name, help, ...) help
+#define NO_HELP(...)
+
+/* clang-format off */
+const struct command command_policy_set = {
+    "policy set", "NAME PATTERN [--priority N] [--apply-to all|classic|quorum] [--operator] [OPTION]...",
+    "give settings to all mailboxes whose names match a pattern, also to later ones\n"
+    "PATTERN is a regular expression (PCRE2) that may match anywhere in a declared name, in the\n"
+    "virtual host / or that of --vhost. A policy of the same name is replaced. Of two limits, the\n"
+    "lower one counts; otherwise a mailbox's own settings go first. Limits apply to stored messages too.\n"
+    "  --priority N         only the matching policy with the highest one applies (default 0)\n"
+    "  --apply-to TYPE      quorum: only queues declared as quorum queues; classic: all others\n"
+    "  --operator           chosen apart from the other policies, and applied in addition\n"
+    SETTINGS_TABLE(NO_HELP, HELP),
+    set};
+/* clang-format on */
+const struct command command_policy_list = {
+    "policy list", "",
+    "list the policies, highest priority first\nWith --vhost, only those of that virtual host.\n", list};
+const struct command command_policy_delete = {
+    "policy delete", "NAME [--operator]",
+    "delete a policy\nIts mailboxes get the next matching policy, or return to their own settings.\n"
+    "  --operator  the operator policy of this name\n",
+    delete_policy};

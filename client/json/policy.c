@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/json/policy.h"
+
+const char *const policy_targets[] = {"all", "classic", "quorum", NULL};
+
+unsigned policy_target_flags(int target) {
+    return target == 1 ? MR_POLICY_ONLY_CLASSIC : target == 2 ? MR_POLICY_ONLY_QUORUM : 0;
+}
+
+const char *policy_target_word(unsigned flags) {
+    return policy_targets[flags & MR_POLICY_ONLY_CLASSIC ? 1 : flags & MR_POLICY_ONLY_QUORUM ? 2 : 0];
+}
+
+json_t *json_policies(const mr_policy_list *list, const char *vhost) {
+    json_t *all = json_array();
+    for (size_t i = 0; i < list->count; i++) {
+        const mr_policy *p = list->policies[i];
+        if (!policy_in_vhost(p, vhost))
+            continue;
+        json_array_append_new(
+            all, json_pack("{s:o, s:o, s:o, s:I, s:s, s:b, s:o}", "name", json_name(p->name), "vhost",
+                           json_name(p->vhost), "pattern", json_name(p->pattern), "priority",
+                           (json_int_t)p->priority, "apply_to", policy_target_word(p->flags), "operator",
+                           p->flags & MR_POLICY_OPERATOR, "settings", json_settings(p->settings, p->fields)));
+    }
+    return json_pack("{s:o}", "policies", all);
+}
+
+static json_t *name_or_null(const char *name) {
+    return name[0] ? json_name(name) : json_null();
+}
+
+void json_set_origins(json_t *mailbox, const mr_declared *d) {
+    const unsigned fields[] = {d->policy_fields, d->operator_fields};
+    static const char *const words[] = {"policy", "operator_policy"};
+    json_t *origins = json_object(), *value;
+    const char *key;
+    for (size_t i = 0; i < 2; i++) {
+        json_t *decided = json_settings(d->own, fields[i]);
+        json_object_foreach(decided, key, value) {
+            json_object_set_new(origins, key,
+                                json_pack("{s:s, s:o, s:O}", "from", words[i], "name",
+                                          json_name(i ? d->operator_policy : d->policy), "own", value));
+        }
+        json_decref(decided);
+    }
+    json_object_set_new(mailbox, "policy", name_or_null(d->policy));
+    json_object_set_new(mailbox, "operator_policy", name_or_null(d->operator_policy));
+    json_object_set_new(mailbox, "origins", origins);
+}

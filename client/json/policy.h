@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Policies as JSON, and their words. */
+#ifndef MAILROOM_JSON_POLICY_H
+#define MAILROOM_JSON_POLICY_H
+
+#include <string.h>
+
+#include "client/json/json.h"
+
+/* The values of apply-to; it ends with NULL. */
+extern const char *const policy_targets[];
+#define POLICY_TARGETS_EXPECTED "all, classic or quorum"
+unsigned policy_target_flags(int target);
+const char *policy_target_word(unsigned flags);
+
+/* vhost NULL: any. */
+static inline bool policy_in_vhost(const mr_policy *p, const char *vhost) {
+    return !vhost || strcmp(p->vhost, vhost) == 0;
+}
+json_t *json_policies(const mr_policy_list *list, const char *vhost);
+/* Sets "policy", "operator_policy", and "origins" for the settings that these decide. */
+void json_set_origins(json_t *mailbox, const mr_declared *declared);
+/* mailbox.c: the settings that `fields` (MR_UPDATE_*) names. */
+json_t *json_settings(const mr_settings *s, unsigned fields);
+
+#endif

@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Policies: their effect on one mailbox, and how the controller brings them to all. */
+#include <criterion/criterion.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "control_story.h"
+#include "fixture.h"
+
+#define POLICY(...) (&(struct policy){.name = "p", .vhost = "/", __VA_ARGS__})
+
+static struct declaration native(void) {
+    struct declaration d = {0};
+    settings_default(&d.own);
+    return d;
+}
+
+static struct declaration queue(const char *arguments) {
+    struct declaration d = native();
+    d.own.limit_ready = true;
+    d.own.ack_timeout = QUEUE_ACK_TIMEOUT_US;
+    strcpy(d.arguments, arguments);
+    return d;
+}
+
+static struct mailbox_settings settled(struct declaration *d, const struct policy *p,
+                                       const struct policy *op) {
+    struct mailbox_settings s;
+    policies_settle((const struct policy *[]){p, op}, "box", d, &s);
+    cr_assert_eq(settings_check(&s, NULL), ERR_OK);
+    return s;
+}
+
+Test(policies, the_lowest_limit_counts_and_has_its_origin) {
+    const uint32_t fields = SETTINGS_MAX_MESSAGES | SETTINGS_TTL | SETTINGS_MAX_BYTES;
+    struct declaration d = native();
+    d.own.max_messages = 5;
+    d.own.ttl = MS(9);
+    struct mailbox_settings s =
+        settled(&d, POLICY(.fields = fields, .settings = {.max_messages = 7, .ttl = MS(8), .max_bytes = 4}),
+                POLICY(.fields = fields, .settings = {.max_bytes = 3}));
+    cr_expect(s.max_messages == 5 && s.ttl == MS(8) && s.max_bytes == 3 && s.overflow == OVERFLOW_REJECT);
+    cr_expect_eq(d.policies[POLICY_ORDINARY].fields, SETTINGS_TTL);
+    cr_expect_eq(d.policies[POLICY_OF_OPERATOR].fields, SETTINGS_MAX_BYTES);
+    d = queue("");
+    d.own.limit_zero = true;
+    cr_expect_eq(settled(&d, POLICY(.fields = fields, .settings.max_messages = 7), NULL).max_messages, 0);
+}
+
+Test(policies, a_default_ack_timeout_may_be_raised) {
+    const struct policy *p = POLICY(.fields = SETTINGS_ACK_TIMEOUT, .settings.ack_timeout = 7200 * USEC_S);
+    struct declaration plain = queue("{}"), asked = queue("{\"x-consumer-timeout\":1800000}"), box = native();
+    cr_expect_eq(settled(&plain, p, NULL).ack_timeout, 7200 * USEC_S);
+    cr_expect_eq(settled(&asked, p, NULL).ack_timeout, QUEUE_ACK_TIMEOUT_US);
+    cr_expect_eq(settled(&box, p, NULL).ack_timeout, 7200 * USEC_S);
+    box.chosen = SETTINGS_ACK_TIMEOUT;
+    cr_expect_eq(settled(&box, p, NULL).ack_timeout, ACK_TIMEOUT_DEFAULT_US);
+}
+
+Test(policies, a_queue_drops_at_a_limit_unless_it_has_asked_otherwise) {
+    const struct policy *limit = POLICY(.fields = SETTINGS_MAX_MESSAGES, .settings.max_messages = 1);
+    struct declaration plain = queue("{}"), rejects = queue("{\"x-overflow\":\"reject-publish\"}");
+    cr_expect_eq(settled(&plain, NULL, NULL).overflow, plain.own.overflow);
+    cr_expect_eq(settled(&plain, limit, NULL).overflow, OVERFLOW_DROP_OLDEST);
+    cr_expect_eq(settled(&plain, limit, POLICY(.fields = SETTINGS_OVERFLOW)).overflow, OVERFLOW_REJECT);
+    cr_expect_eq(settled(&rejects, limit, NULL).overflow, OVERFLOW_REJECT);
+    plain.chosen = SETTINGS_OVERFLOW;
+    cr_expect_eq(settled(&plain, limit, NULL).overflow, OVERFLOW_REJECT);
+}
+
+Test(policies, dead_letters_and_conflicts) {
+    const struct policy *p =
+        POLICY(.fields = SETTINGS_DEAD_LETTER_EXCHANGE | SETTINGS_DEAD_LETTER_KEY,
+               .settings = {.dead_letter_exchange = "amq.default", .dead_letter_key = "dead"});
+    struct declaration d = native();
+    strcpy(d.own.dead_letter_key, "payroll");
+    cr_expect_str_eq((char *)memcpy(d.arguments, settled(&d, p, NULL).dead_letter_key, 5), "dead");
+    d = native();
+    strcpy(d.own.dead_letter, "own");
+    struct mailbox_settings s = settled(&d, p, NULL);
+    cr_expect(settings_equal(&s, &d.own));
+    d = native();
+    d.own.replicas = 1;
+    s = settled(&d,
+                POLICY(.fields = SETTINGS_EXPIRES | SETTINGS_DEAD_LETTER,
+                       .settings = {.expires = MS(1), .dead_letter = "box"}),
+                NULL);
+    cr_expect(settings_equal(&s, &d.own));
+}
+
+Test(policies, a_declaration_hides_the_owner_and_survives_no_cut) {
+    struct declaration d = queue("{\"a\":1}"), read;
+    struct encoder e = {0};
+    memset(d.own.owner, 'a', SETTINGS_ID_DIGITS);
+    struct mailbox_settings s = settled(&d, POLICY(.fields = SETTINGS_TTL, .settings.ttl = MS(1)), NULL);
+    declaration_encode(&d, &s, &e);
+    cr_expect_null(memmem(e.data, e.size, "aaaa", 4));
+    cr_assert(declaration_decode(e.data, e.size, &s, &read));
+    cr_expect(settings_equal(&read.own, &d.own) && strcmp(read.arguments, d.arguments) == 0);
+    for (size_t size = 1; size < e.size; size++)
+        cr_expect(!declaration_decode(e.data, size, &s, &read) && settings_equal(&read.own, &s));
+    encoder_free(&e);
+}
+
+static struct command change_of(const char *name, const char *pattern, int priority, uint64_t max_messages) {
+    struct command c = {.type = COMMAND_POLICY,
+                        .policy.item = {.vhost = "/", .priority = priority, .fields = SETTINGS_MAX_MESSAGES}};
+    strcpy(c.policy.item.name, name);
+    strcpy(c.policy.item.pattern, pattern);
+    settings_default(&c.policy.item.settings);
+    c.policy.item.settings.max_messages = max_messages;
+    return c;
+}
+
+static void run(struct story *s, struct command c) {
+    propose_command(s, &c);
+    world_run(s->world, MS(30));
+}
+
+static uint64_t limit_of(const struct metadata *m, const char *name) {
+    return metadata_mailbox_named(m, name)->settings.max_messages;
+}
+
+STORY(policies, they_reach_earlier_and_later_mailboxes_of_their_host, story_new(3, 1)) {
+    create(s, "a.early", 1, 3);
+    create(s, "vh.shop.a.other", 1, 3);
+    run(s, change_of("all", "", 0, 9));
+    run(s, change_of("a", "^a\\.", 1, 5));
+    run(s, change_of("younger", "^a", 1, 6));
+    create(s, "a.late", 1, 3);
+    create(s, "amq.gen.reply-to.1", 1, 3);
+    cr_expect(limit_of(s->m, "a.early") == 5 && limit_of(s->m, "a.late") == 5);
+    cr_expect(!limit_of(s->m, "vh.shop.a.other") && !limit_of(s->m, "amq.gen.reply-to.1"));
+    struct placing p = fixture_placing(3, (unsigned[]){1, 2, 3});
+    cr_expect_eq(fixture_create(s->m, "a.late", NULL, &p, 1).code, ERR_OK,
+                 "it has these settings of its own");
+    cr_expect_eq(fixture_create(s->m, "a.stale", NULL, &p, 1).code, ERR_STALE, "chosen before the policies");
+    struct command removal = change_of("a", "", 0, 0);
+    removal.policy.removed = true;
+    run(s, removal);
+    cr_expect_eq(limit_of(s->m, "a.early"), 6);
+    cr_expect_eq(fixture_apply(s->m, &removal, NULL).code, ERR_NOT_FOUND);
+}
+
+STORY(policies, a_new_controller_continues_the_walk_and_a_checkpoint_has_it, story_new(3, 2)) {
+    enum { COUNT = 40 }; /* two slices, because one pattern reaches the match limit */
+    char name[64];
+    for (int i = 0; i < COUNT; i++) {
+        snprintf(name, sizeof name, "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa-%d", i);
+        create(s, name, 1, 3);
+    }
+    struct command slow = change_of("slow", "^(a+)+$", 1, 1), all = change_of("all", "", 0, 2);
+    fixture_apply(s->m, &slow, NULL);
+    fixture_apply(s->m, &all, NULL);
+    struct command outdated = {.type = COMMAND_POLICIES_MATCHED, .matched = {.version = 1, .first = 1}};
+    cr_expect_eq(fixture_apply(s->m, &outdated, NULL).code, ERR_STALE);
+    cr_expect_eq(metadata_policy_walk(s->m).next, 1);
+    for (int round = 0; round < 2; round++) {
+        struct encoder first = {0}, second = {0};
+        struct metadata_changes changes = {0};
+        struct metadata *copy = metadata_new();
+        metadata_encode(s->m, &first);
+        struct decoder d = decoder_of(first.data, first.size);
+        cr_assert(metadata_restore(copy, &d, &changes));
+        metadata_encode(copy, &second);
+        cr_expect(first.size == second.size && memcmp(first.data, second.data, first.size) == 0);
+        cr_expect_eq(metadata_policy_walk(copy).next, round ? 0 : 1);
+        cr_expect_eq(limit_of(copy, name), round ? 2 : 0);
+        encoder_free(&first);
+        encoder_free(&second);
+        metadata_free(copy);
+        lead_metadata(s);
+        world_run(s->world, MS(200));
+    }
+}
