@@ -469,7 +469,7 @@ void api_handle(void *ctx, struct http_request *request) {
     }
     if (http_posted(request))
         w = &a->changer;
-    if (strncmp(path, API_PREFIX, strlen(API_PREFIX)) != 0)
+    if (management_serves(request))
         w = &a->managers;
     struct waiting *last = xcalloc(1, sizeof *last);
     last->request = request;

@@ -210,8 +210,7 @@ static bool is_ours(void *ctx, const char *host) {
 
 /* The management API answers with the caller's rights. All else shows the whole cluster. */
 static int check_access(struct logins *logins, struct http_request *request, mr_error *error) {
-    const char *path = http_path(request);
-    bool management = strncmp(path, MANAGEMENT_PREFIX, strlen(MANAGEMENT_PREFIX)) == 0 && strncmp(path, API_PREFIX, strlen(API_PREFIX)) != 0;
+    bool management = management_serves(request);
     mr_client *client = logins_acquire(logins, http_user(request), http_password(request), error);
     if (!client)
         return error->code;
@@ -234,6 +233,10 @@ static void on_login(void *request, const mr_error *error) {
         error = &denial;
     if (!error) {
         http_admit(request);
+        return;
+    }
+    if (management_serves(request)) {
+        management_refuse(request, error);
         return;
     }
     struct http_answer answer = {.status = error_status(error), .type = "application/json"};

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "admin/api.h"
 #include "admin/errors.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
@@ -237,6 +238,17 @@ static void refuse(struct inquiry *q) {
     text_free(&q->answer.location);
     text_add(&q->answer.body, "%s", line);
     free(line);
+}
+
+void management_refuse(struct http_request *request, const mr_error *error) {
+    struct inquiry q = {.by.error = *error, .request = request, .answer.type = "application/json"};
+    refuse(&q);
+    http_reply(request, &q.answer);
+}
+
+bool management_serves(const struct http_request *request) {
+    amqp_bytes_t path = bytes_text(http_path(request));
+    return bytes_start_with(path, MANAGEMENT_PREFIX) && !bytes_start_with(path, API_PREFIX);
 }
 
 void management_reply(struct management *m, struct http_request *request) {

@@ -27,7 +27,10 @@ struct management {
     struct rates rates;
 };
 
+bool management_serves(const struct http_request *request);
 void management_reply(struct management *m, struct http_request *request);
+/* The reply to a request that was not admitted. */
+void management_refuse(struct http_request *request, const mr_error *error);
 
 /* ---- for the files of this API ---- */
 

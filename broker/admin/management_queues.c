@@ -119,8 +119,7 @@ static json_t *describe(const struct inquiry *q, const mr_mailbox_info *m, const
     set_count(json, "consumers", t->counts.consumers);
     totals_set_messages(json, t);
     json_object_set_new(json, "message_stats", totals_message_stats(t));
-    if (t->rate.idle_since_us)
-        json_object_set_new(json, "idle_since", json_time(t->rate.idle_since_us));
+    json_object_set_new(json, "idle_since", json_time(t->rate.idle_since_us));
     return json;
 }
 

@@ -180,6 +180,20 @@ static bool goes_on(struct inquiry *q) {
     return !q->by.error.code;
 }
 
+/* A built-in exchange stays, but not its bindings. */
+static void remove_exchange(struct inquiry *q, const mr_exchange *x) {
+    bool stays = exchange_is_built_in(x->name);
+    if (!stays)
+        mr_exchange_delete(q->by.client, x->name, MR_TIMEOUT_DEFAULT, &q->by.error);
+    for (size_t i = 0; stays && goes_on(q) && i < x->bindings_count; i++) {
+        const mr_binding *b = x->bindings[i];
+        const mr_binding_options o = {sizeof o,     x->name, b->mailbox, b->to_exchange,
+                                      b->match_any, b->key,  b->headers, b->headers_count};
+        if (b->to_exchange) /* the others have ended with their queues */
+            mr_binding_remove(q->by.client, &o, MR_TIMEOUT_DEFAULT, &q->by.error);
+    }
+}
+
 /* The permissions go last, because the caller may need its own. */
 static void remove_contents(struct inquiry *q, const struct contents *c) {
     mr_client *client = q->by.client;
@@ -187,11 +201,9 @@ static void remove_contents(struct inquiry *q, const struct contents *c) {
     for (size_t i = 0; goes_on(q) && i < c->stats->count; i++)
         if (inquiry_covers(q, c->stats->mailboxes[i]->name))
             mr_mailbox_delete(client, c->stats->mailboxes[i]->name, MR_TIMEOUT_DEFAULT, &q->by.error);
-    for (size_t i = 0; goes_on(q) && i < c->exchanges->count; i++) {
-        const char *name = c->exchanges->exchanges[i]->name;
-        if (inquiry_covers(q, name) && !exchange_is_built_in(name))
-            mr_exchange_delete(client, name, MR_TIMEOUT_DEFAULT, &q->by.error);
-    }
+    for (size_t i = 0; goes_on(q) && i < c->exchanges->count; i++)
+        if (inquiry_covers(q, c->exchanges->exchanges[i]->name))
+            remove_exchange(q, c->exchanges->exchanges[i]);
     for (size_t i = 0; c->users && i < c->users->count; i++)
         for (size_t k = 0; goes_on(q) && k < c->users->users[i]->permissions_count; k++) {
             route_prefix(c->users->users[i]->permissions[k].vhost, prefix);

@@ -37,8 +37,8 @@ void rates_set(struct rates *r, const struct tally *t) {
         now->published = known(m->published_per_s);
         now->delivered = known(m->delivered_per_s);
         now->acked = known(m->acked_per_s);
-        if (now->published + now->delivered + now->acked == 0)
-            now->idle_since_us = since ? since : (int64_t)time(NULL) * USEC_S;
+        bool moves = now->published + now->delivered + now->acked > 0;
+        now->idle_since_us = moves ? (int64_t)time(NULL) * USEC_S : since;
     }
     pthread_mutex_lock(&r->lock);
     free(r->items);

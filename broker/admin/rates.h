@@ -10,7 +10,7 @@
 struct rate {
     char mailbox[MR_NAME_BYTES_MAX + 1];
     double published, delivered, acked; /* per second */
-    int64_t idle_since_us;              /* 0: messages move */
+    int64_t idle_since_us;              /* the last collection that saw messages move, or the first one */
 };
 
 struct rates {

@@ -102,6 +102,9 @@ class Strict(Protocols):
 
     def test_a_declaration_without_effect_is_refused(self):
         self.assertEqual(self.declare('queues', arguments={TTL: 5000}), (200, 200, 204))
+        self.cluster.cli(f'policy set limit ^{self.name}$ --ttl 1s --max-messages 5')
+        harness.until(lambda: json.loads(self.node.http(f'/api/queues/%2F/{self.name}')[1]).get('policy') == 'limit')
+        self.assertEqual(self.declare('queues', arguments={TTL: 5000}), (200, 200, 204))
         for other in dict(arguments={TTL: 1000}), dict(), dict(arguments={TTL: 5000}, durable=False):
             self.assertEqual(self.declare('queues', **other), (406, 409, 400), other)
         self.assertEqual(self.advice(), [])

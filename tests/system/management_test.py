@@ -56,7 +56,7 @@ class Management(harness.Case):
             permissions=[dict(user=user.name, vhost=self.name, configure=configure, write=write, read=read)])))
         self.cluster.cli('definitions apply', file)
         for node in self.cluster.nodes[:2]:
-            harness.until(lambda: node.http('/api/queues', user)[0] != 401, 'the login')
+            harness.until(lambda: node.http('/api/v1/node', user)[0] != 401, 'the login')
         return user
 
     def test_queue_numbers(self):
@@ -79,6 +79,17 @@ class Management(harness.Case):
         self.assertEqual(self.status('DELETE', path + '/contents'), 204)
         self.assertEqual(pick(self.get(path), *COUNTS), [2, 0, 2])
         self.assertEqual([self.status('DELETE', path) for _ in range(2)], [204, 404])
+
+    def test_rates(self):
+        channel = self.channel()
+        channel.queue_declare('q')
+
+        def moving():
+            channel.basic_publish('', 'q', 'x')
+            channel.basic_get('q', auto_ack=True)
+            stats = self.get('queues/@/q')['message_stats']
+            return stats['publish_details']['rate'] > 0 and stats['deliver_get_details']['rate'] > 0
+        harness.until(moving, 'the rates')
 
     def test_pages_and_columns(self):
         self.assertEqual([self.status('PUT', f'queues/@/{name}', {'durable': 'true'})
@@ -125,6 +136,8 @@ class Management(harness.Case):
         self.assertIn(self.name, self.names('vhosts'))
         for path in 'queues/@/q', 'exchanges/@/x', 'queues/@2/q':
             self.assertEqual(self.status('PUT', path), 201)
+        self.assertEqual([self.status('POST', f'bindings/@/e/amq.topic/{to}', {}) for to in ('q/q', 'e/amq.fanout')],
+                         [201, 201])
         self.assertEqual([self.status('DELETE', f'vhosts/{host}') for host in ('@', '@', '%2F')], [204, 404, 400])
         self.assertEqual((self.names('queues/@'), self.names('queues/@2')), ([], ['q']))
         self.assertEqual(self.ask('GET', 'exchanges/@/x'), MISSING)
@@ -155,7 +168,9 @@ class Management(harness.Case):
         self.assertEqual(self.names('queues', user), ['own'])
         self.assertEqual(self.get('overview', user)['object_totals']['queues'], 1)
         self.assertEqual(self.get('connections', user), [])
-        reader = self.imported('management', '^new$', '^$', '^own$')
+        status, reply = self.ask('GET', 'queues', user=self.imported('none', '.*', '.*', '.*'))
+        self.assertEqual((status, reply['error']), (401, 'not_authorised'))
+        reader = self.imported('management', '^(new|unread)$', '^$', '^own$')
         for method, path in (('GET', 'nodes'), ('GET', 'queues/@2/own'), ('GET', 'exchanges/@2'), ('PUT', 'vhosts/x'),
                              ('DELETE', 'vhosts/@'), ('DELETE', 'queues/@/own'), ('PUT', 'exchanges/@/x'),
                              ('DELETE', 'queues/@/other/contents'), ('POST', 'bindings/@/e/x/q/own')):
@@ -163,6 +178,8 @@ class Management(harness.Case):
         self.assertEqual([self.status(*request, user=reader) for request in (
             ('PUT', 'queues/@/own'), ('DELETE', 'queues/@/missing'), ('PUT', 'queues/@/new'),
             ('DELETE', 'queues/@/own/contents'))], [401, 401, 201, 204])
+        for name, argument in ('queues/@/unread', 'x-dead-letter-exchange'), ('exchanges/@/new', 'alternate-exchange'):
+            self.assertIn('read access', self.ask('PUT', name, {'arguments': {argument: 'x'}}, reader)[1]['reason'])
         with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, "403.*configure access to queue 'own'"):
             self.channel(reader).queue_declare('own', durable=True)
 
@@ -187,7 +204,8 @@ class Management(harness.Case):
 
     def test_every_route_is_documented(self):
         table = (harness.ROOT / 'broker/admin/management.c').read_text().split('routes[] = {')[1].split('};')[0]
-        rows = re.findall(r'^\| (`.*?) \|', (harness.ROOT / 'docs/management-api.md').read_text().split('\n## ')[1], re.M)
+        section = (harness.ROOT / 'docs/management-api.md').read_text().split('\n## ')[1]
+        rows = re.findall(r'^\| (`.*?) \|', section, re.M)
         self.assertEqual({re.sub(r'\b[A-Z]+\b', '*', path) for path in re.findall(r'\{"(.*?)"', table)},
                          {re.sub(r'\b[A-Z]+\b', '*', path) for row in rows for path in re.findall('`(.*?)`', row)})
 
