@@ -195,6 +195,8 @@ async function declaredNamesAreShownAndFound(page) {
     await page.getByLabel('Target').fill(queue);
     await press(page, 'Redrive');
     await page.getByText('Moved 1 message.').waitFor();
+    await mailroom(...host, 'policy', 'set', 'short', '^dead', '--ttl', '1h');
+    await page.locator('.settings').filter({ hasText: /ttl\s*1 h \(policy short\)/, hasNotText: 'object' }).waitFor();
     await photograph(page, 'declared');
     for (const name of [queue, 'dead\u202e'])
         await mailroom(...host, 'mailbox', 'delete', name);

@@ -175,7 +175,8 @@ class Names(harness.Case):
 
     def test_search(self):
         self.declare('search@web-1', 'other')
-        self.assertEqual([m['queue'] for m in self.get('mailboxes', search='SEARCH@web')['mailboxes']], ['search@web-1'])
+        found = self.get('mailboxes', search='SEARCH@web')['mailboxes']
+        self.assertEqual([m['queue'] for m in found], ['search@web-1'])
         self.assertEqual(self.get('mailboxes', search=self.vhost)['total'], 2)
         self.assertEqual(self.get('mailboxes', vhost=self.vhost)['total'], 2)
         self.assertEqual(self.get('mailboxes', vhost='none')['total'], 0)

@@ -2,7 +2,7 @@
 // The page of one mailbox: why messages are not delivered, its consumers, messages, settings and copies.
 import { Action, post } from './action.js';
 import { since } from './feed.js';
-import { brief, count, Host, Name, plural, queueText, rate, reason, size } from './format.js';
+import { brief, count, Host, Name, plural, printable, queueText, rate, reason, size } from './format.js';
 import { html } from './html.js';
 import { go } from './place.js';
 import { Section } from './section.js';
@@ -140,10 +140,14 @@ function settingText(field, value) {
     return `${value / ms} ${unit}`;
 }
 
+const noSettings = new Set(['name', 'vhost', 'queue', 'declared_name', 'partitions', 'policy', 'operator_policy', 'origins']);
+const originText = origin => (origin ? ` (${origin.from.replace('_', ' ')} ${printable(origin.name)})` : '');
+
 // Every setting that is on.
-const settingsOf = ({ name, vhost, queue, declared_name: declared, partitions, ...settings }) => Object.entries(settings)
-    .filter(([, value]) => value && value.length !== 0)
-    .map(([field, value]) => [field.replace(/_ms$/, '').replaceAll('_', '-'), settingText(field, value)]);
+const settingsOf = mailbox => Object.entries(mailbox)
+    .filter(([field, value]) => !noSettings.has(field) && value && value.length !== 0)
+    .map(([field, value]) => [field.replace(/_ms$/, '').replaceAll('_', '-'),
+        settingText(field, value) + originText(mailbox.origins?.[field])]);
 
 // ---- changes ----
 
