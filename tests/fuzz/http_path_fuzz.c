@@ -5,6 +5,9 @@
 
 #include "admin/management.h"
 #include "fuzz.h"
+#include "supervisor/child.h"
+
+const char mailroom_release[] = "fuzz";
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     static struct management_path first, second;
