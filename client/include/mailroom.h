@@ -758,7 +758,8 @@ typedef struct mr_origin_list {
     const mr_origin *const *origins;
 } mr_origin_list;
 /* The mailboxes in which unverified messages claim to have died: the first `most` (0: all) of
- * those that are ready. Free the list with mr_info_free. */
+ * those that are ready. RabbitMQ's header x-death names a queue in the virtual host of `mailbox`.
+ * Free the list with mr_info_free. */
 MR_API int mr_mailbox_origins(mr_client *client, const char *mailbox, uint64_t most, int64_t timeout_ms,
                               const mr_origin_list **list, mr_error *error);
 /* mr_mailbox_redrive without `to`; also moves the unverified messages that name one of `origins`. */
