@@ -91,6 +91,19 @@ static const char *fmt(struct explain *x, const char *format, ...) {
     return info_text(x->info, text);
 }
 
+/* The command that raises one of these limits. An update would stay behind a policy's lower value. */
+static const char *raising(struct explain *x, unsigned field) {
+    const mr_declared *d = x->mailbox->declared;
+    const char *option = field == MR_UPDATE_ACK_TIMEOUT    ? "--ack-timeout DURATION"
+                         : field == MR_UPDATE_MAX_MESSAGES ? "--max-messages N"
+                                                           : "--max-bytes SIZE";
+    if ((d->policy_fields | d->operator_fields) & field)
+        return fmt(x, "%s in the %spolicy '%s' ('mailroom policy list')", option,
+                   d->policy_fields & field ? "" : "operator ",
+                   d->policy_fields & field ? d->policy : d->operator_policy);
+    return fmt(x, "'mailroom mailbox update %s %s'", x->mailbox->name, option);
+}
+
 static void append(char text[TEXT_BYTES], const char *format, ...) __attribute__((format(printf, 2, 3)));
 static void append(char text[TEXT_BYTES], const char *format, ...) {
     size_t size = strlen(text);
@@ -243,9 +256,9 @@ static void explain_overdue(struct explain *x, const struct sum *s) {
     add_finding(
         x, "ack-timeout", info_text(x->info, text),
         fmt(x,
-            "Allow more time with 'mailroom mailbox update %s --ack-timeout DURATION', extend the lease "
+            "Allow more time with %s, extend the lease "
             "while a job runs, or lower the consumers' credit (prefetch)",
-            x->mailbox->name),
+            raising(x, MR_UPDATE_ACK_TIMEOUT)),
         s);
 }
 
@@ -382,8 +395,8 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
         advice = "Free space on that disk, or consume messages. 'mailroom events' names the node";
     } else if (strcmp(code, "mailbox-full") == 0) {
         text = fmt(x, "%s: publishes are refused because the mailbox has reached its limit", which);
-        advice = fmt(x, "Consume or purge messages, or raise the limit with 'mailroom mailbox update %s %s'",
-                     name, s->max_messages ? "--max-messages N" : "--max-bytes SIZE");
+        advice = fmt(x, "Consume or purge messages, or raise the limit with %s",
+                     raising(x, s->max_messages ? MR_UPDATE_MAX_MESSAGES : MR_UPDATE_MAX_BYTES));
     } else {
         text = p->leader[0] ? fmt(x, "%s: its leader on node %s does not reply", which, node)
                             : fmt(x, "%s: has no leader, the cluster is choosing one", which);

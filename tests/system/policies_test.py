@@ -102,7 +102,8 @@ class FromRabbitMQ(harness.Case):
                 channel.queue_declare('work@1', durable=True)
                 channel.basic_publish('', 'work@1', body)
             self.assertEqual(harness.until(lambda: channel.basic_get('x')[2], 'the dead letter'), b'old')
-            self.assertNotIn('differ', self.cluster.cli('explain vh.later.work_401', check=False).stdout)
+            findings = self.cluster.json('explain vh.later.work_401', check=False)['findings']
+            self.assertNotIn('declare-mismatch', [finding['code'] for finding in findings])
             channel.queue_declare('work@2', durable=True, arguments={'x-overflow': 'reject-publish'})
             channel.basic_publish('', 'work@2', 'old')
             with self.assertRaises(pika.exceptions.NackError):
@@ -119,6 +120,7 @@ class Kept(harness.Case):
         cluster['n2'].cli('policy set a ^a[.] --priority -1 --max-messages 1 --ttl 2h --retain 1GiB')
         cluster['n3'].cli('publish a.early fits')
         self.assertIn('full', cluster['n1'].cli('publish a.early more', check=False).stderr)
+        self.assertIn("policy 'a'", cluster.cli('explain a.early', check=False).stdout)
         cluster.cli('mailbox create a.early --ttl 1h')
         self.assertIn("policy 'a'", cluster.cli('mailbox update a.early --max-messages 7').stderr)
         self.assertRegex(cluster.cli('mailbox show a.early').stdout, r"max-messages +1 .*from policy 'a'.*own: 7")
