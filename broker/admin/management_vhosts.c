@@ -51,8 +51,8 @@ static json_t *vhosts_in(const struct inquiry *q, const struct contents *c) {
     for (size_t i = 0; i < c->exchanges->count; i++)
         add_vhost(q, vhosts, c->exchanges->exchanges[i]->name);
     for (size_t i = 0; c->users && i < c->users->count; i++)
-        for (size_t k = 0; k < c->users->users[i]->permissions_count; k++) {
-            route_prefix(c->users->users[i]->permissions[k].vhost, prefix);
+        for (size_t k = 0; k < mr_user_access(c->users->users[i])->permissions_count; k++) {
+            route_prefix(mr_user_access(c->users->users[i])->permissions[k].vhost, prefix);
             add_vhost(q, vhosts, prefix);
         }
     return vhosts;
@@ -134,19 +134,17 @@ static bool set_permission(struct inquiry *q, const char *name, bool all) {
     char prefix[ROUTE_PREFIX_BYTES];
     if (mr_user_show(q->by.client, name, MR_TIMEOUT_DEFAULT, &before, &q->by.error) != MR_OK)
         return false;
-    mr_user user = *before;
-    mr_user_permission *kept = xcalloc(before->permissions_count + 1, sizeof *kept);
-    user.struct_size = sizeof user;
-    user.permissions = kept;
-    user.permissions_count = 0;
-    for (size_t i = 0; i < before->permissions_count; i++) {
-        route_prefix(before->permissions[i].vhost, prefix);
+    const mr_access *old = mr_user_access(before);
+    mr_user_permission *kept = xcalloc(old->permissions_count + 1, sizeof *kept);
+    mr_access access = {.tags = old->tags, .permissions = kept};
+    for (size_t i = 0; i < old->permissions_count; i++) {
+        route_prefix(old->permissions[i].vhost, prefix);
         if (strcmp(prefix, q->prefix) != 0)
-            kept[user.permissions_count++] = before->permissions[i];
+            kept[access.permissions_count++] = old->permissions[i];
     }
     if (all)
-        kept[user.permissions_count++] = (mr_user_permission){q->vhost, ".*", ".*", ".*"};
-    mr_user_update(q->by.client, &user, MR_TIMEOUT_DEFAULT, &q->by.error);
+        kept[access.permissions_count++] = (mr_user_permission){q->vhost, ".*", ".*", ".*"};
+    mr_user_update_with(q->by.client, before, &access, MR_TIMEOUT_DEFAULT, &q->by.error);
     free(kept);
     mr_info_free(before);
     return !q->by.error.code;
@@ -205,8 +203,8 @@ static void remove_contents(struct inquiry *q, const struct contents *c) {
         if (inquiry_covers(q, c->exchanges->exchanges[i]->name))
             remove_exchange(q, c->exchanges->exchanges[i]);
     for (size_t i = 0; c->users && i < c->users->count; i++)
-        for (size_t k = 0; goes_on(q) && k < c->users->users[i]->permissions_count; k++) {
-            route_prefix(c->users->users[i]->permissions[k].vhost, prefix);
+        for (size_t k = 0; goes_on(q) && k < mr_user_access(c->users->users[i])->permissions_count; k++) {
+            route_prefix(mr_user_access(c->users->users[i])->permissions[k].vhost, prefix);
             if (strcmp(prefix, q->prefix) == 0)
                 set_permission(q, c->users->users[i]->name, false);
         }

@@ -140,6 +140,7 @@ static void rights_table(struct rights_args *r, struct arg *out) {
 
 struct draft {
     mr_user user; /* its arrays are below */
+    mr_access access;
     mr_user_key keys[USER_KEYS_MAX + 1];
     mr_user_rule rules[RIGHTS * USER_RULES_MAX + USER_RULES_MAX];
 };
@@ -200,8 +201,8 @@ static void rights_apply(struct draft *d, const struct rights_args *r) {
         }
     d->user.admin = (d->user.admin || r->admin) && !r->no_admin;
     d->user.observe = (d->user.observe || r->observe) && !r->no_observe;
-    d->user.tags |= (r->impersonate ? MR_USER_IMPERSONATE : 0) | (r->local ? MR_USER_LOCAL : 0);
-    d->user.tags &= ~((r->no_impersonate ? MR_USER_IMPERSONATE : 0u) | (r->no_local ? MR_USER_LOCAL : 0u));
+    d->access.tags |= (r->impersonate ? MR_USER_IMPERSONATE : 0) | (r->local ? MR_USER_LOCAL : 0);
+    d->access.tags &= ~((r->no_impersonate ? MR_USER_IMPERSONATE : 0u) | (r->no_local ? MR_USER_LOCAL : 0u));
     if (r->password)
         password_apply(d, r);
 }
@@ -324,7 +325,7 @@ static int create_with_key(struct cli *cli, struct draft *d, const char *path) {
     if (code != EXIT_DONE)
         return code;
     d->keys[d->user.keys_count++] = (mr_user_key){k.key, FIRST_LABEL, 0};
-    mr_user_create(cli->client, &d->user, MR_TIMEOUT_DEFAULT, &error);
+    mr_user_create_with(cli->client, &d->user, &d->access, MR_TIMEOUT_DEFAULT, &error);
     code = key_done(cli, &k, &error);
     if (code == EXIT_DONE && !cli->json && !d->user.rules_count && !d->user.admin && !d->user.observe)
         printf("The user has no rights yet: see 'mailroom user update --help'.\n");
@@ -354,7 +355,7 @@ static int create(struct cli *cli, char **argv) {
     if (!anonymous && (path || !rights.password))
         return create_with_key(cli, &d, path);
     mr_error error;
-    if (mr_user_create(cli->client, &d.user, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
+    if (mr_user_create_with(cli->client, &d.user, &d.access, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
         return cli_fail(cli, &error);
     return cli_done(cli, "user", p.items[0]);
 }
@@ -369,9 +370,10 @@ static int change(struct cli *cli, const char *name, int (*edit)(struct cli *cli
         if (mr_user_show(cli->client, name, MR_TIMEOUT_DEFAULT, &user, error) != MR_OK)
             break;
         draft_init(&d, user);
+        d.access = *mr_user_access(user);
         code = edit(cli, &d, ctx);
         if (code == EXIT_DONE)
-            mr_user_update(cli->client, &d.user, MR_TIMEOUT_DEFAULT, error);
+            mr_user_update_with(cli->client, &d.user, &d.access, MR_TIMEOUT_DEFAULT, error);
         mr_info_free(user);
         if (error->code != MR_ESTALE || now_ms() >= end)
             break;
@@ -519,6 +521,7 @@ static void print_limits(const mr_user_rule *r) {
 /* "publish orders.*, consume jobs" */
 static void print_rights(const mr_user *u) {
     static const char *const tags[] = {"imported", "management", "impersonate", "local"}; /* MR_USER_*, by bit */
+    const mr_access *a = mr_user_access(u);
     const char *between = "";
     if (u->admin || u->observe) {
         printf("%s", u->admin ? "admin" : "observe");
@@ -533,15 +536,15 @@ static void print_rights(const mr_user *u) {
                 between = ", ";
             }
     for (size_t i = 0; i < sizeof tags / sizeof *tags; i++)
-        if (u->tags >> i & 1) {
+        if (a->tags >> i & 1) {
             printf("%s%s", between, tags[i]);
             between = ", ";
         }
-    for (size_t i = 0; i < u->permissions_count; i++) {
+    for (size_t i = 0; i < a->permissions_count; i++) {
         printf("%s%s", i ? ", " : between, i ? "" : "permissions in ");
-        print_escaped(stdout, u->permissions[i].vhost, strlen(u->permissions[i].vhost), "");
+        print_escaped(stdout, a->permissions[i].vhost, strlen(a->permissions[i].vhost), "");
     }
-    printf("%s\n", *between || u->permissions_count ? "" : "none");
+    printf("%s\n", *between || a->permissions_count ? "" : "none");
 }
 
 static int list(struct cli *cli, char **argv) {
@@ -567,9 +570,10 @@ static int list(struct cli *cli, char **argv) {
 }
 
 static int show_text(const mr_user *u) {
+    const mr_access *a = mr_user_access(u);
     printf("%s\n  rights: ", u->name);
     print_rights(u);
-    for (const mr_user_permission *p = u->permissions; p < u->permissions + u->permissions_count; p++)
+    for (const mr_user_permission *p = a->permissions; p < a->permissions + a->permissions_count; p++)
         print_line(stdout, "  in %s: configure '%s', write '%s', read '%s'", p->vhost, p->configure, p->write, p->read);
     for (size_t i = 0; i < u->keys_count; i++) {
         const mr_user_key *k = &u->keys[i];

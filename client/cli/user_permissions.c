@@ -10,22 +10,20 @@
 
 /* Without expressions in `wanted`, the permission is removed. */
 static int update(struct cli *cli, const mr_user *has, const mr_user_permission *wanted, mr_error *error) {
-    mr_user_permission *all = xcalloc(has->permissions_count + 1, sizeof *all);
-    mr_user user = *has;
-    user.struct_size = sizeof user;
-    user.permissions = all;
-    user.permissions_count = 0;
-    for (size_t i = 0; i < has->permissions_count; i++)
-        if (strcmp(has->permissions[i].vhost, wanted->vhost) != 0)
-            all[user.permissions_count++] = has->permissions[i];
+    const mr_access *old = mr_user_access(has);
+    mr_user_permission *all = xcalloc(old->permissions_count + 1, sizeof *all);
+    mr_access access = {.tags = old->tags, .permissions = all};
+    for (size_t i = 0; i < old->permissions_count; i++)
+        if (strcmp(old->permissions[i].vhost, wanted->vhost) != 0)
+            all[access.permissions_count++] = old->permissions[i];
     if (wanted->configure)
-        all[user.permissions_count++] = *wanted;
-    if (!wanted->configure && user.permissions_count == has->permissions_count) {
+        all[access.permissions_count++] = *wanted;
+    if (!wanted->configure && access.permissions_count == old->permissions_count) {
         *error = (mr_error){.code = MR_ENOTFOUND};
         snprintf(error->text, sizeof error->text, "user '%.100s' has no permission in virtual host '%.100s'",
                  has->name, wanted->vhost);
     } else {
-        mr_user_update(cli->client, &user, MR_TIMEOUT_DEFAULT, error);
+        mr_user_update_with(cli->client, has, &access, MR_TIMEOUT_DEFAULT, error);
     }
     free(all);
     return error->code;

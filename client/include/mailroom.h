@@ -1279,6 +1279,13 @@ enum {
     MR_USER_LOCAL = 8        /* logs in only from a loopback address */
 };
 
+/* The tags and permissions of a user. */
+typedef struct mr_access {
+    uint64_t tags; /* MR_USER_* */
+    size_t permissions_count;
+    const mr_user_permission *permissions;
+} mr_access;
+
 /* A user logs in with one of its keys. The user "anonymous" has no keys: its rights apply to clients that do
  * not log in. */
 typedef struct mr_user {
@@ -1290,11 +1297,6 @@ typedef struct mr_user {
     const mr_user_key *keys;
     const mr_user_rule *rules;
     uint64_t version; /* as mr_users and mr_user_show return it; for mr_user_update */
-    /* Returned users have these three fields, but a struct_size that ends before them. An update with that size
-     * keeps them as they are. */
-    uint32_t tags; /* MR_USER_* */
-    size_t permissions_count;
-    const mr_user_permission *permissions;
 } mr_user;
 
 typedef struct mr_user_list {
@@ -1314,6 +1316,16 @@ MR_API int mr_user_create(mr_client *client, const mr_user *user, int64_t timeou
 /* Replace a user's keys and rights. The change also applies to open connections. MR_ENOTFOUND. MR_ESTALE: the
  * list of users has changed since `version`; read the user again. Version 0 replaces them in any case. */
 MR_API int mr_user_update(mr_client *client, const mr_user *user, int64_t timeout_ms, mr_error *error);
+
+/* The tags and permissions of a user that mr_users or mr_user_show has returned, not of a copy. */
+MR_API const mr_access *mr_user_access(const mr_user *user);
+
+/* Like mr_user_create and mr_user_update, with tags and permissions. Without `access`, a new user has none, and
+ * an update keeps them. */
+MR_API int mr_user_create_with(mr_client *client, const mr_user *user, const mr_access *access, int64_t timeout_ms,
+                               mr_error *error);
+MR_API int mr_user_update_with(mr_client *client, const mr_user *user, const mr_access *access, int64_t timeout_ms,
+                               mr_error *error);
 
 /* Delete a user. MR_ENOTFOUND. */
 MR_API int mr_user_delete(mr_client *client, const char *name, int64_t timeout_ms, mr_error *error);

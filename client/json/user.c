@@ -18,15 +18,17 @@ json_t *json_user(const mr_user *u) {
                                         (json_int_t)r->mailboxes_max, "max_bytes", (json_int_t)r->bytes_max));
     }
     json_t *permissions = json_array();
-    for (size_t i = 0; i < u->permissions_count; i++) {
-        const mr_user_permission *p = &u->permissions[i];
+    const mr_access *a = mr_user_access(u);
+    int tags = (int)a->tags;
+    for (size_t i = 0; i < a->permissions_count; i++) {
+        const mr_user_permission *p = &a->permissions[i];
         json_array_append_new(permissions, json_pack("{s:s, s:s, s:s, s:s}", "vhost", p->vhost, "configure",
                                                      p->configure, "write", p->write, "read", p->read));
     }
     return json_pack("{s:s, s:b, s:b, s:o, s:o, s:o, s:b, s:b, s:b, s:b}", "name", u->name, "admin", u->admin,
                      "observe", u->observe, "rules", rules, "keys", keys, "permissions", permissions, "imported",
-                     u->tags & MR_USER_IMPORTED, "management", u->tags & MR_USER_MANAGEMENT, "impersonate",
-                     u->tags & MR_USER_IMPERSONATE, "local", u->tags & MR_USER_LOCAL);
+                     tags & MR_USER_IMPORTED, "management", tags & MR_USER_MANAGEMENT, "impersonate",
+                     tags & MR_USER_IMPERSONATE, "local", tags & MR_USER_LOCAL);
 }
 
 json_t *json_users(const mr_user_list *list) {

@@ -14,7 +14,10 @@
 
 #define TEXT_NO_USER "user '%s' not found"
 
-enum { USER_BYTES_0_2 = offsetof(mr_user, tags) }; /* sizeof(mr_user) in releases 0.1 and 0.2 */
+struct shown_user {
+    mr_user user;
+    mr_access access;
+};
 
 static int user_name_check(const char *name, mr_error *error) {
     return name && user_name_valid(name)
@@ -48,7 +51,7 @@ static int table_read(mr_client *c, usec_t deadline, struct users *out, mr_error
     return code;
 }
 
-static void user_show(struct info *info, const struct user *u, uint64_t version, mr_user *out) {
+static void user_show(struct info *info, const struct user *u, uint64_t version, struct shown_user *out) {
     mr_user_key *keys = info_piece(info, u->keys_count * sizeof *keys);
     mr_user_rule *rules = info_piece(info, u->rules_count * sizeof *rules);
     for (uint32_t i = 0; i < u->keys_count; i++) {
@@ -65,8 +68,9 @@ static void user_show(struct info *info, const struct user *u, uint64_t version,
         permissions[i] = (mr_user_permission){info_text(info, u->permissions[i].vhost), info_text(info, texts[0]),
                                               info_text(info, texts[1]), info_text(info, texts[2])};
     }
-    *out = (mr_user){USER_BYTES_0_2, info_text(info, u->name), u->admin, u->observe, u->keys_count, u->rules_count,
-                     keys, rules, version, u->tags, u->permissions_count, permissions};
+    out->user = (mr_user){sizeof out->user, info_text(info, u->name), u->admin, u->observe, u->keys_count, u->rules_count,
+                     keys, rules, version};
+    out->access = (mr_access){u->tags, u->permissions_count, permissions};
 }
 
 int mr_users(mr_client *c, int64_t timeout_ms, const mr_user_list **list, mr_error *error) {
@@ -83,7 +87,7 @@ int mr_users(mr_client *c, int64_t timeout_ms, const mr_user_list **list, mr_err
         code = table_read(c, deadline, &table, error);
     if (code == MR_OK) {
         struct info *info = info_new(NULL, sizeof(mr_user_list));
-        mr_user **users = info_list(info, table.count, sizeof **users);
+        struct shown_user **users = info_list(info, table.count, sizeof **users);
         for (size_t i = 0; i < table.count; i++)
             user_show(info, &table.items[i], table.version, users[i]);
         mr_user_list *out = info_public(info);
@@ -110,7 +114,7 @@ int mr_user_show(mr_client *c, const char *name, int64_t timeout_ms, const mr_us
         code = table_read(c, deadline, &table, error);
     const struct user *found = code == MR_OK ? users_find(&table, name) : NULL;
     if (found) {
-        struct info *info = info_new(NULL, sizeof(mr_user));
+        struct info *info = info_new(NULL, sizeof(struct shown_user));
         user_show(info, found, table.version, info_public(info));
         *user = info_public(info);
     } else if (code == MR_OK) {
@@ -120,10 +124,14 @@ int mr_user_show(mr_client *c, const char *name, int64_t timeout_ms, const mr_us
     return code;
 }
 
+const mr_access *mr_user_access(const mr_user *user) {
+    return &((const struct shown_user *)user)->access;
+}
+
 /* --- changing it ---------------------------------------------------------------- */
 
 /* Free *out with user_free, also after an error. */
-static int user_from_public(const mr_user *in, struct user *out, mr_error *error) {
+static int user_from_public(const mr_user *in, const mr_access *access, struct user *out, mr_error *error) {
     struct err_detail detail;
     int code = user_name_check(in->name, error);
     if (code != MR_OK)
@@ -159,9 +167,9 @@ static int user_from_public(const mr_user *in, struct user *out, mr_error *error
                              from->pattern ? from->pattern : "NULL", NAME_BYTES_MAX);
         name_copy(to->pattern, from->pattern);
     }
-    out->tags = in->tags;
-    for (size_t i = 0; i < in->permissions_count && i <= USER_PERMISSIONS_MAX; i++) {
-        const mr_user_permission *p = &in->permissions[i];
+    out->tags = !access ? 0 : access->tags > USER_TAGS_ALL ? ~0u : (unsigned)access->tags;
+    for (size_t i = 0; access && i < access->permissions_count && i <= USER_PERMISSIONS_MAX; i++) {
+        const mr_user_permission *p = &access->permissions[i];
         user_permit(out, p->vhost ? p->vhost : "",
                     (const char *const[]){p->configure ? p->configure : "", p->write ? p->write : "",
                                           p->read ? p->read : ""});
@@ -255,8 +263,8 @@ static int change_run(mr_client *c, enum verb verb, struct user_change given, bo
     return code;
 }
 
-static int user_change(mr_client *c, enum verb verb, const mr_user *user, int64_t timeout_ms,
-                       mr_error *error) {
+static int user_change(mr_client *c, enum verb verb, const mr_user *user, const mr_access *access,
+                       int64_t timeout_ms, mr_error *error) {
     struct user_change change = {.removed = verb == DELETE};
     mr_user in;
     error_clear(error);
@@ -266,10 +274,10 @@ static int user_change(mr_client *c, enum verb verb, const mr_user *user, int64_
     if (code == MR_OK)
         code = options_copy(&in, sizeof in, user, "user", error);
     if (code == MR_OK)
-        code = user_from_public(&in, &change.user, error);
+        code = user_from_public(&in, access, &change.user, error);
     change.version = verb == UPDATE && code == MR_OK ? in.version : 0;
     if (code == MR_OK)
-        code = change_run(c, verb, change, user->struct_size < sizeof in, timeout_ms, error);
+        code = change_run(c, verb, change, !access, timeout_ms, error);
     user_free(&change.user);
     if (code == MR_OK)
         error_clear(error);
@@ -277,14 +285,24 @@ static int user_change(mr_client *c, enum verb verb, const mr_user *user, int64_
 }
 
 int mr_user_create(mr_client *c, const mr_user *user, int64_t timeout_ms, mr_error *error) {
-    return user_change(c, CREATE, user, timeout_ms, error);
+    return user_change(c, CREATE, user, NULL, timeout_ms, error);
 }
 
 int mr_user_update(mr_client *c, const mr_user *user, int64_t timeout_ms, mr_error *error) {
-    return user_change(c, UPDATE, user, timeout_ms, error);
+    return user_change(c, UPDATE, user, NULL, timeout_ms, error);
+}
+
+int mr_user_create_with(mr_client *c, const mr_user *user, const mr_access *access, int64_t timeout_ms,
+                        mr_error *error) {
+    return user_change(c, CREATE, user, access, timeout_ms, error);
+}
+
+int mr_user_update_with(mr_client *c, const mr_user *user, const mr_access *access, int64_t timeout_ms,
+                        mr_error *error) {
+    return user_change(c, UPDATE, user, access, timeout_ms, error);
 }
 
 int mr_user_delete(mr_client *c, const char *name, int64_t timeout_ms, mr_error *error) {
-    return user_change(c, DELETE, &(mr_user){.struct_size = sizeof(mr_user), .name = name}, timeout_ms,
+    return user_change(c, DELETE, &(mr_user){.struct_size = sizeof(mr_user), .name = name}, NULL, timeout_ms,
                        error);
 }

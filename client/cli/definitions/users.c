@@ -24,7 +24,7 @@ static json_t *rule_export(const mr_user_rule *r) {
                      r->bytes_max ? size_format(r->bytes_max, size) : NULL);
 }
 
-static json_t *user_export(const mr_user *u) {
+static json_t *user_export(const mr_user *u, const mr_access *a) {
     json_t *rules = json_array(), *keys = json_array();
     for (size_t i = 0; i < u->rules_count; i++)
         json_array_append_new(rules, rule_export(&u->rules[i]));
@@ -37,12 +37,12 @@ static json_t *user_export(const mr_user *u) {
     json_t *out = json_pack("{s:b, s:b, s:o, s:o}", "admin", u->admin, "observe", u->observe, "rules", rules,
                             "keys", keys);
     for (size_t i = 0; tags[i]; i++)
-        if (u->tags >> i & 1)
+        if (a->tags >> i & 1)
             json_object_set_new(out, tags[i], json_true());
-    if (u->permissions_count)
+    if (a->permissions_count)
         json_object_set_new(out, "permissions", json_array());
-    for (size_t i = 0; i < u->permissions_count; i++) {
-        const mr_user_permission *p = &u->permissions[i];
+    for (size_t i = 0; i < a->permissions_count; i++) {
+        const mr_user_permission *p = &a->permissions[i];
         json_array_append_new(json_object_get(out, "permissions"),
                               json_pack("{s:s, s:s, s:s, s:s}", "vhost", p->vhost, "configure", p->configure,
                                         "write", p->write, "read", p->read));
@@ -55,7 +55,8 @@ json_t *users_export(mr_client *client, mr_error *error) {
     json_t *all = json_object();
     mr_users(client, MR_TIMEOUT_DEFAULT, &list, error);
     for (size_t i = 0; list && i < list->count; i++)
-        json_object_set_new(all, list->users[i]->name, user_export(list->users[i]));
+        json_object_set_new(all, list->users[i]->name,
+                            user_export(list->users[i], mr_user_access(list->users[i])));
     mr_info_free(list);
     return all;
 }
@@ -112,10 +113,10 @@ static void permission_read(struct document *d, json_t *permission, struct user 
 }
 
 /* Those of the cluster and of the file, in the cluster's order. The result points into *all; free both. */
-static mr_user_permission *permissions_read(struct document *d, json_t *user, const mr_user *has,
+static mr_user_permission *permissions_read(struct document *d, json_t *user, const mr_access *has,
                                             struct user *all) {
     json_t *list = document_list(d, user, "permissions");
-    for (size_t i = 0; has && i < has->permissions_count; i++) {
+    for (size_t i = 0; i < has->permissions_count; i++) {
         const mr_user_permission *p = &has->permissions[i];
         user_permit(all, p->vhost, (const char *const[]){p->configure, p->write, p->read});
     }
@@ -133,6 +134,7 @@ struct wanted_user { /* with room for those of the file and of the cluster */
     mr_user user;
     mr_user_rule rules[2 * USER_RULES_MAX + 1];
     mr_user_key keys[2 * USER_KEYS_MAX + 2];
+    mr_access access;
     struct user permitted; /* has only the permissions */
 };
 
@@ -186,26 +188,27 @@ static int by_key(const void *a, const void *b) {
     return strcmp(((const mr_user_key *)a)->key, ((const mr_user_key *)b)->key);
 }
 
-static json_t *export_sorted(mr_user u) {
+static json_t *export_sorted(mr_user u, const mr_access *access) {
     mr_user_key keys[USER_KEYS_MAX];
     for (size_t i = 0; i < u.keys_count; i++)
         keys[i] = u.keys[i];
     qsort(keys, u.keys_count, sizeof *keys, by_key);
     u.keys = keys;
-    return user_export(&u);
+    return user_export(&u, access);
 }
 
-static bool users_equal(const mr_user *a, const mr_user *b) {
-    json_t *first = export_sorted(*a), *second = export_sorted(*b);
+static bool users_equal(const mr_user *a, const struct wanted_user *b) {
+    json_t *first = export_sorted(*a, mr_user_access(a)), *second = export_sorted(b->user, &b->access);
     bool equal = json_equal(first, second);
     json_decref(first);
     json_decref(second);
     return equal;
 }
 
-static void user_write(struct apply *a, json_t *source, const mr_user *wanted, bool exists) {
+static void user_write(struct apply *a, json_t *source, const struct wanted_user *w, bool exists) {
     if (a->writes)
-        (exists ? mr_user_update : mr_user_create)(a->cli->client, wanted, MR_TIMEOUT_DEFAULT, &a->error);
+        (exists ? mr_user_update_with : mr_user_create_with)(a->cli->client, &w->user, &w->access,
+                                                             MR_TIMEOUT_DEFAULT, &a->error);
     else if (!cli_credentials(a->cli))
         document_error(a->document, source,
                        "only an administrator can change users: use a cluster with tls, and --credentials");
@@ -236,17 +239,18 @@ static void user_apply(struct apply *a, const char *name, json_t *user, const mr
         if (strncmp(w.rules[i].pattern, ".*", 2) == 0)
             cli_warn(a->cli, "user %s: '.*' is no regular expression; '*' matches all names", name);
     w.user.keys_count += passwords_read(a, name, user, has, &w.keys[w.user.keys_count]);
+    const mr_access had = has ? *mr_user_access(has) : (mr_access){0};
     for (size_t i = 0; tags[i]; i++)
-        w.user.tags |= (unsigned)document_flag(d, user, tags[i], has && has->tags >> i & 1) << i;
-    mr_user_permission *permissions = permissions_read(d, user, has, &w.permitted);
-    w.user.permissions = permissions;
-    w.user.permissions_count = w.permitted.permissions_count;
+        w.access.tags |= (unsigned)document_flag(d, user, tags[i], had.tags >> i & 1) << i;
+    mr_user_permission *permissions = permissions_read(d, user, &had, &w.permitted);
+    w.access.permissions = permissions;
+    w.access.permissions_count = w.permitted.permissions_count;
     if (has)
         keep_others(&w, has);
     if (d->errors_count == errors)
         check_user(d, user, &w);
-    if (d->errors_count == errors && !(has && users_equal(has, &w.user)))
-        user_write(a, user, &w.user, has != NULL);
+    if (d->errors_count == errors && !(has && users_equal(has, &w)))
+        user_write(a, user, &w, has != NULL);
     free(permissions);
     user_free(&w.permitted);
 }
