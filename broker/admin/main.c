@@ -216,7 +216,8 @@ static int check_access(struct logins *logins, struct http_request *request, mr_
         return error->code;
     struct access access = access_of(client, "");
     logins_release(logins, client, MR_OK);
-    if (management ? access.management : access.observe)
+    bool metrics = strcmp(http_path(request), "/metrics") == 0; /* RabbitMQ shows these to everybody */
+    if (management ? access.management : access.observe && (metrics || !access.confined))
         return MR_OK;
     *error = (mr_error){.code = MR_EDENIED, .advice = MR_FATAL};
     snprintf(error->text, sizeof error->text, "user '%.64s' may not do this: the right '%s' is required",

@@ -208,11 +208,17 @@ static bool run(struct inquiry *q) {
         q->by.vhost = q->vhost = q->path.parts[1][0] ? q->path.parts[1] : "/";
         route_prefix(q->vhost, q->prefix);
         struct access access = access_of(q->by.client, q->prefix);
-        if (!access.enters && !access.admin && !(access.observe && route == r->get))
+        if (!access.enters && !access.admin && !(access.observe && !access.confined && route == r->get))
             return declare_fail(&q->by, AMQP_ACCESS_REFUSED, "access to vhost '%s' refused for user '%s'",
                                 q->vhost, q->by.user);
     }
-    return (route == r->get ? listing_check(q) : may_change(q)) && route(q);
+    mr_client *own = q->by.client;
+    if ((route == overview_get || route == vhosts_list) && access_of(own, "").observe &&
+        access_of(own, "").confined)
+        q->by.client = q->all->client; /* RabbitMQ's tag monitoring shows the totals of all virtual hosts */
+    bool done = (route == r->get ? listing_check(q) : may_change(q)) && route(q);
+    q->by.client = own;
+    return done;
 }
 
 /* The statuses and words of RabbitMQ. */

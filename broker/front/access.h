@@ -16,6 +16,7 @@ struct access {
     bool enters;     /* it has some right in the virtual host */
     bool management; /* it may use the management API */
     bool impersonate, imported, local;
+    bool confined; /* see user_is_confined */
 };
 
 struct access access_of(mr_client *client, const char *prefix);

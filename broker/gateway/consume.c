@@ -272,7 +272,7 @@ void consume_check_rights(struct session *s) {
     char text[ERR_DETAIL_BYTES];
     HASH_ITER(hh_handle, s->consumers, c, tmp) {
         const struct map_mailbox *box = map_find_id(&g->map, c->group->mailbox);
-        if (box && rights_lack(s, RIGHT_CONSUME, box->name, text))
+        if (box && !(c->mute && rights_only_owns(s, box)) && rights_lack(s, RIGHT_CONSUME, box->name, text))
             end_consumer(g, c, true, ERR_DENIED, text);
     }
 }
@@ -296,6 +296,12 @@ void consume_check_subscriptions(struct gateway *g, const struct map_mailbox *bo
 }
 
 /* ---- subscribe ---- */
+
+/* The consumer that keeps a temporary mailbox alive has the owner's id, and takes no message. */
+static bool is_owner(const Mr__Subscribe *m) {
+    return m->owner.len == CONSUMER_ID_BYTES && memcmp(m->owner.data, m->consumer_id.data, m->owner.len) == 0 &&
+           !m->credit && !m->n_held;
+}
 
 static void subscribe(struct session *s, const Mr__Subscribe *m, const struct map_mailbox *box,
                       const char *subscription) {
@@ -336,6 +342,7 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
     HASH_ADD(hh_handle, s->consumers, handle, sizeof c->handle, c);
     c->gate = &s->gate;
     snprintf(c->host, sizeof c->host, "%s", m->host);
+    c->mute = is_owner(m) && rights_only_owns(s, box);
     c->sole = m->flags & SUBSCRIBE_SOLE;
     c->passive = m->flags & SUBSCRIBE_PASSIVE;
     c->priority = m->priority;
@@ -371,7 +378,8 @@ void on_subscribe(void *ctx, struct link *link, const void *header, struct body 
         return;
     }
     char text[ERR_DETAIL_BYTES];
-    if (rights_lack_resolved(s, RIGHT_CONSUME, m->mailbox, &name, text)) {
+    if (!(is_owner(m) && rights_only_owns(s, box)) &&
+        rights_lack_resolved(s, RIGHT_CONSUME, m->mailbox, &name, text)) {
         frame_send_failure(link, m->request, ERR_DENIED, text);
         return;
     }
@@ -405,8 +413,8 @@ void on_credit(void *ctx, struct link *link, const void *header, struct body *bo
     struct session *s = ctx;
     const Mr__Credit *m = header;
     struct consumer *c = session_consumer(s, m->consumer);
-    if (!c)
-        return; /* it has ended, and ConsumerEnd was sent */
+    if (!c || c->mute)
+        return; /* without c, it has ended, and ConsumerEnd was sent */
     uint32_t before = c->credit;
     uint64_t credit = m->credit || !m->more ? m->credit : (uint64_t)c->credit + m->more;
     consumer_bytes_until(&s->gateway->consumers, c, m->bytes_until);

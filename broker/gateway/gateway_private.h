@@ -431,7 +431,9 @@ bool rights_lack_resolved(const struct session *s, unsigned right, const char *a
 /* The same for publishing through an exchange ("": none). ERR_NOT_FOUND: the mailbox is not bound to it. */
 enum err rights_publish(const struct session *s, const char *exchange, const char *mailbox,
                         char text[ERR_DETAIL_BYTES]);
-/* The same for reading a temporary mailbox. owner: as the client has sent it. */
+/* True: a permission lets it keep this temporary mailbox alive, but not read it. */
+bool rights_only_owns(const struct session *s, const struct map_mailbox *box);
+/* The same as rights_lack for reading a temporary mailbox. owner: as the client has sent it. */
 bool rights_not_owner(const struct session *s, const struct map_mailbox *box, ProtobufCBinaryData owner,
                       char text[ERR_DETAIL_BYTES]);
 /* The owner of a temporary mailbox, for shards; empty: it has none. */

@@ -33,7 +33,7 @@ static bool permitted(const struct session *s, unsigned right, const char *name,
     const struct user_permission *p = permission_find(u, name);
     unsigned usual = (right & RIGHT_PUBLISH ? PERMIT_WRITE : 0) | (right & RIGHT_CONSUME ? PERMIT_READ : 0) |
                      (right & RIGHT_MANAGE ? PERMIT_CONFIGURE : 0);
-    if (right == RIGHTS_ALL && u->tags & USER_MANAGEMENT)
+    if (right == RIGHTS_ALL && (u->tags & USER_MANAGEMENT || u->observe))
         return p != NULL;
     return permission_allows(p, right > RIGHTS_ALL ? right >> PERMIT_SHIFT : usual, declared);
 }
@@ -93,9 +93,13 @@ __attribute__((format(printf, 3, 4))) static bool deny(const struct session *s, 
     return true;
 }
 
+static bool sees_all(const struct session *s) {
+    return s->rights.observe && !(s->rights.user && user_is_confined(s->rights.user));
+}
+
 bool rights_by_rule(const struct session *s, unsigned right, const char *name) {
     const struct rights *r = &s->rights;
-    return r->all || (r->user && user_may(r->user, right & RIGHTS_ALL, name)) || (right == RIGHTS_ALL && r->observe);
+    return r->all || (r->user && user_may(r->user, right & RIGHTS_ALL, name)) || (right == RIGHTS_ALL && sees_all(s));
 }
 
 static bool has(const struct session *s, unsigned right, const char *mailbox, const char *declared) {
@@ -110,7 +114,7 @@ static const char *const verbs[] = {[RIGHT_PUBLISH] = "publish to",
 
 /* Users share the rights on generated names. Others may reply to such a mailbox, and observers may see it. */
 static bool is_foreign(const struct session *s, unsigned right, const char *mailbox) {
-    return !s->rights.all && right != RIGHT_PUBLISH && !(right == RIGHTS_ALL && s->rights.observe) &&
+    return !s->rights.all && right != RIGHT_PUBLISH && !(right == RIGHTS_ALL && sees_all(s)) &&
            route_name_is_foreign(mailbox, s->user);
 }
 
@@ -286,6 +290,11 @@ ProtobufCBinaryData rights_owner(const struct map_mailbox *box, uint8_t out[CONS
     return (ProtobufCBinaryData){id_parse(box->settings.owner, out) ? CONSUMER_ID_BYTES : 0, out};
 }
 
+bool rights_only_owns(const struct session *s, const struct map_mailbox *box) {
+    return by_permissions(s) && box && box->settings.owner[0] && !has(s, RIGHT_CONSUME, box->name, NULL) &&
+           has(s, RIGHT_MANAGE, box->name, NULL);
+}
+
 bool rights_not_owner(const struct session *s, const struct map_mailbox *box, ProtobufCBinaryData owner,
                       char text[ERR_DETAIL_BYTES]) {
     uint8_t wanted[CONSUMER_ID_BYTES], given[CONSUMER_ID_BYTES];
@@ -410,9 +419,10 @@ static bool request_lacks(const struct session *s, const Mr__Request *m, char te
     case MR__REQUEST__WHAT_STATS:          /* stats.c */
     case MR__REQUEST__WHAT_OPERATION_SHOW: /* rights_filter */
         return false;
-    case MR__REQUEST__WHAT_CLUSTER_STATUS:
     case MR__REQUEST__WHAT_POLICY_LIST:
     case MR__REQUEST__WHAT_NODE_EVENTS:
+        return lacks(s, r->all || sees_all(s), "observe", text);
+    case MR__REQUEST__WHAT_CLUSTER_STATUS:
     case MR__REQUEST__WHAT_CONNECTION_LIST:
     case MR__REQUEST__WHAT_NODE_DEATHS:
         return lacks(s, r->all || r->observe, "observe", text);
@@ -471,7 +481,7 @@ void rights_filter(const struct session *s, Mr__Response *m) {
     if (m->what_case == MR__RESPONSE__WHAT_USERS && link_level(s->link) < LEVEL_SAFETY)
         hide_newer_rules(&m->users);
     /* the text names nodes and mailboxes, and ids of operations can be guessed */
-    if (m->what_case == MR__RESPONSE__WHAT_OPERATION_SHOW && !s->rights.all && !s->rights.observe)
+    if (m->what_case == MR__RESPONSE__WHAT_OPERATION_SHOW && !s->rights.all && !sees_all(s))
         m->operation_show->text = m->operation_show->state;
 }
 

@@ -131,7 +131,8 @@ unsigned user_level(const struct user *u) {
 
 static void user_hide_newer(struct user *u) {
     uint32_t kept = 0;
-    u->admin &= !(u->tags & USER_IMPORTED); /* an export of this would give it all rights */
+    u->admin &= !(u->tags & USER_IMPORTED); /* an export of these would give it more rights */
+    u->observe &= !(u->tags & USER_IMPORTED);
     u->keys_count = u->tags & USER_LOCAL ? 0 : u->keys_count;
     u->tags = 0;
     permissions_free(u);
@@ -162,6 +163,10 @@ bool user_pattern_matches(const char *pattern, const char *name) {
         }
     }
     return pattern[strspn(pattern, "*")] == 0;
+}
+
+bool user_is_confined(const struct user *u) {
+    return u->tags & USER_IMPORTED && !u->admin;
 }
 
 bool user_may(const struct user *u, unsigned rights, const char *mailbox) {

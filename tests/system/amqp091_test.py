@@ -615,8 +615,8 @@ class WithUsers(Clients):
         self.send('k', 'm', to=exchange, on=self.ch, user_id='shop', reply_to=REPLY_TO)
         self.holds(queue, 'm')
         self.refused(404, self.ch.basic_get, outside)
-        self.refused(403, self.connect(user=user).basic_get, outside)
-        self.refused(403, self.queue, on=self.connect(user=user, virtual_host='shop.x'))
+        for other in '/', 'shop.x':
+            self.assertRaisesRegex(pika.exceptions.AMQPError, '530', self.connect, user=user, virtual_host=other)
 
     def test_existing_queues_need_no_right_to_manage(self):
         queue = self.queue()

@@ -104,7 +104,9 @@ class Imported(harness.Case):
             (403, 'queue_delete', 'mine_40q'), (403, 'queue_purge', 'mine@q'), (403, 'basic_get', 'mine@q'),
             (403, 'queue_declare', 'mine@dead', diverting), (403, 'queue_bind', 'mine@q', 'mine@x'),
             (0, 'exchange_declare', 'mine@y'), (403, 'exchange_bind', 'mine@y', 'mine@x'),
-            (403, 'basic_publish', 'mine@y', '', 'unroutable'), (403, 'queue_declare', '')])
+            (403, 'basic_publish', 'mine@y', '', 'unroutable'), (403, 'queue_declare', ''),
+            (0, 'queue_declare', 'mine@own', dict(exclusive=True)), (403, 'basic_get', 'mine@own'),
+            (403, 'basic_consume', 'mine@own', print)])
         self.expect(login('writer'), 'v', [
             (0, 'basic_publish', 'mine@x', '', 'one'), (403, 'basic_publish', 'other', '', 'two'),
             (403, 'basic_publish', '', 'mine@q', 'three'), (403, 'basic_get', 'mine@q'),
@@ -141,7 +143,11 @@ class Imported(harness.Case):
         self.expect(login('boss'), 'empty', [(403, 'queue_declare', 'q')])
         harness.until(lambda: not self.has_hash('boss'), 'a key in place of the hash')
         self.cluster.cli('user revoke boss --vhost empty', user=self.native('boss'))
-        self.assertEqual(self.node.http('/metrics', login('nobody'))[0], 200)
+        self.cluster.cli('mailbox create unseen')
+        for path, status in ('/metrics', 200), ('/api/nodes', 200), ('/api/queues/%2F', 401), ('/api/v1/mailboxes', 403):
+            self.assertEqual(self.node.http(path, login('nobody'))[0], status, path)
+        self.assertEqual(json.loads(self.node.http('/api/queues', login('nobody'))[1]), [])
+        self.assertTrue(json.loads(self.node.http('/api/overview', login('nobody'))[1])['object_totals']['queues'])
 
     def test_direct_reply_to_needs_no_permission(self):
         self.apply([hashed('caller')], [('caller', 'rpc', '^$', '.*', '^$')], queues=[dict(name='q', vhost='rpc')])

@@ -153,6 +153,7 @@ struct consumer {
     uint64_t choice_epoch; /* of partition 0, which has chosen it */
     char client[CONSUMER_CLIENT_BYTES + 1];
     char host[CONSUMER_CLIENT_BYTES + 1]; /* "": that of its session */
+    bool mute;                            /* it only owns its mailbox, and never gets credit */
     bool sole, passive;                   /* see Attach */
     bool newcomer, partial;               /* likewise */
     bool unseen, planned;                 /* see Detach */
