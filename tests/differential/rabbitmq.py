@@ -24,15 +24,12 @@ def install() -> Path:
     return prefix
 
 
-def start(cluster: harness.Cluster) -> int:
-    """Returns its AMQP port. It ends with the cluster."""
+def environment(cluster: harness.Cluster) -> dict[str, str]:
+    """For the node and for rabbitmqctl."""
     prefix, folder = install(), cluster.folder / 'rabbitmq'
-    amqp, distribution, names = cluster.free_ports()[:3]
-    folder.mkdir()
-    (folder / 'plugins').write_text('[].\n')
-    (folder / 'rabbitmq.conf').write_text(f'listeners.tcp.1 = 127.0.0.1:{amqp}\n')
-    env = {
-        'PATH': f'{prefix}/bin:{os.environ["PATH"]}', 'HOME': str(folder), 'ERL_EPMD_PORT': str(names),
+    distribution, names = cluster.free_ports()[:2]
+    return {
+        'PATH': f'{prefix}/bin:{cluster.plain_environment["PATH"]}', 'HOME': str(folder), 'ERL_EPMD_PORT': str(names),
         'ERL_EPMD_ADDRESS': '127.0.0.1', 'RUNNING_UNDER_SYSTEMD': '1',  # its script then becomes the server
         'RABBITMQ_NODENAME': 'reference@localhost', 'RABBITMQ_DIST_PORT': str(distribution),
         'RABBITMQ_MNESIA_BASE': str(folder / 'data'), 'RABBITMQ_LOG_BASE': str(folder),
@@ -40,8 +37,18 @@ def start(cluster: harness.Cluster) -> int:
         'RABBITMQ_ENABLED_PLUGINS_FILE': str(folder / 'plugins'),
         'RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS':
             '+sbwt none +sbwtdcpu none +sbwtdio none -kernel inet_dist_use_interface {127,0,0,1}'}
-    for program, port in ('bin/epmd', names), ('lib/rabbitmq/sbin/rabbitmq-server', amqp):
+
+
+def start(cluster: harness.Cluster, address: tuple[str, int] | None = None, plugins: str = '', config: str = '',
+          env: dict[str, str] | None = None) -> int:
+    """Returns its AMQP port. It ends with the cluster. `env` is the result of environment()."""
+    prefix, folder, env = install(), cluster.folder / 'rabbitmq', env or environment(cluster)
+    amqp, names = address or ('127.0.0.1', cluster.free_ports()[0]), ('127.0.0.1', int(env['ERL_EPMD_PORT']))
+    folder.mkdir()
+    (folder / 'plugins').write_text(f'[{plugins}].\n')
+    (folder / 'rabbitmq.conf').write_text(f'listeners.tcp.1 = {amqp[0]}:{amqp[1]}\n{config}')
+    for program, listener in ('bin/epmd', names), ('lib/rabbitmq/sbin/rabbitmq-server', amqp):
         cluster.spawn([prefix / program], env=env, stdout=subprocess.DEVNULL,
-                      stderr=subprocess.DEVNULL if port == names else None)
-        harness.until(lambda: socket.create_connection(('127.0.0.1', port)), program, 300).close()
-    return int(amqp)
+                      stderr=subprocess.DEVNULL if listener == names else None)
+        harness.until(lambda: socket.create_connection(listener), program, 300).close()
+    return int(amqp[1])
