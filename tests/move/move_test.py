@@ -192,7 +192,8 @@ class Move(Site):
         self.assertEqual(sender.wait(harness.PATIENCE), 0)
 
     def done(self):
-        return [report['done'] for name in ('w1', 'w2') for report in applications.reports((self.place.folder / name).read_text())]
+        return [report['done'] for name in ('w1', 'w2')
+                for report in applications.reports((self.place.folder / name).read_text())]
 
     def expect_tasks(self, more=0):
         count = len(self.tasks) + more

@@ -272,7 +272,8 @@ def outcomes(host, protocol):
     for vhost in *shop.VHOSTS, 'misspelt':
         with furnished(host, vhost) as admin:
             for user in shop.USERS:
-                pairs = amqp_outcomes(host, user, vhost, admin) if protocol == 'amqp' else http_outcomes(host, user, vhost)
+                pairs = (amqp_outcomes(host, user, vhost, admin) if protocol == 'amqp' else
+                         http_outcomes(host, user, vhost))
                 found.update(((user, vhost, name), outcome) for name, outcome in pairs)
     if protocol == 'http':
         found['monitor', '', 'a wrong password'] = shop.request(host, 'overview', 'monitor', password='wrong')[0]

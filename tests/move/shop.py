@@ -19,7 +19,8 @@ ALTERNATION = r'^(orders|invoices)\.|^amq\.gen'
 USERS = {
     'admin': ('an old admin password', ['administrator'], {'/': ALL, 'shop': ALL}),
     'celery': ('s3cr3t', [], {'shop': ALL}),
-    'app@corp': ('p@ss:w/rd für 2', ['management'], {'shop': (ALTERNATION, ALTERNATION + r'|^amq\.default$', ALTERNATION)}),
+    'app@corp': ('p@ss:w/rd für 2', ['management'],
+                 {'shop': (ALTERNATION, ALTERNATION + r'|^amq\.default$', ALTERNATION)}),
     'sender': ('sender', [], {'/': ('^$', r'^amq\.(default|topic)$', '^$'), 'shop': ('^$', r'^orders\..*', '^$')}),
     'reader': ('reader', ['management'], {'/': ('^$', '^$', '.*'), 'shop': ('', '', r'^other\.')}),
     'builder': ('builder', ['policymaker'], {'/': ('.*', '^$', '^$'), 'shop': ('rders', '^$', '.*')}),
@@ -63,7 +64,8 @@ def definitions():
         queues=[dict(vhost=vhost, name=name, durable=True, auto_delete=False, arguments=arguments)
                 for (vhost, name), (arguments, _) in BACKLOG.items()],
         exchanges=[exchange('invoices.new', 'topic'), exchange('invoices.failed', 'fanout')],
-        bindings=[binding('invoices.new', 'invoices.open', 'invoice.#'), binding('invoices.failed', 'invoices.dead', '')])
+        bindings=[binding('invoices.new', 'invoices.open', 'invoice.#'),
+                  binding('invoices.failed', 'invoices.dead', '')])
 
 
 def quote(text):

@@ -117,7 +117,8 @@ class Imported(harness.Case):
         with self.node.pika(virtual_host='v') as other, self.node.pika(login('reader'), virtual_host='v') as reader:
             other.channel().basic_consume('other', print)
             self.assertEqual(reader.channel().queue_declare('other', passive=True).method.consumer_count, 1)
-            self.assertNotIn('127.0.0.1', self.cluster.cli('mailbox show vh.v.other', user=self.native('reader')).stdout)
+            shown = self.cluster.cli('mailbox show vh.v.other', user=self.native('reader'))
+            self.assertNotIn('127.0.0.1', shown.stdout)
         self.assertNotIn('other', self.cluster.cli('mailbox list', user=self.native('reader')).stdout)
         self.assertEqual(self.cluster.cli('mailbox peek vh.v.other').stdout, 'one\n')
         self.cluster.cli('user permit writer --vhost v', '', r'^amq\.default$|^mine@', mine)
@@ -144,7 +145,8 @@ class Imported(harness.Case):
         harness.until(lambda: not self.has_hash('boss'), 'a key in place of the hash')
         self.cluster.cli('user revoke boss --vhost empty', user=self.native('boss'))
         self.cluster.cli('mailbox create unseen')
-        for path, status in ('/metrics', 200), ('/api/nodes', 200), ('/api/queues/%2F', 401), ('/api/v1/mailboxes', 403):
+        for path, status in (('/metrics', 200), ('/api/nodes', 200), ('/api/queues/%2F', 401),
+                             ('/api/v1/mailboxes', 403)):
             self.assertEqual(self.node.http(path, login('nobody'))[0], status, path)
         self.assertEqual(json.loads(self.node.http('/api/queues', login('nobody'))[1]), [])
         self.assertTrue(json.loads(self.node.http('/api/overview', login('nobody'))[1])['object_totals']['queues'])
@@ -152,7 +154,8 @@ class Imported(harness.Case):
     def test_direct_reply_to_needs_no_permission(self):
         self.apply([hashed('caller')], [('caller', 'rpc', '^$', '.*', '^$')], queues=[dict(name='q', vhost='rpc')])
         replies = []
-        with self.node.pika(login('caller'), virtual_host='rpc') as caller, self.node.pika(virtual_host='rpc') as server:
+        with self.node.pika(login('caller'), virtual_host='rpc') as caller, \
+                self.node.pika(virtual_host='rpc') as server:
             channel, served = caller.channel(), server.channel()
             channel.confirm_delivery()
             channel.basic_consume('amq.rabbitmq.reply-to', lambda *m: replies.append(m[3]), auto_ack=True)

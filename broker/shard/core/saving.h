@@ -20,10 +20,11 @@
 
 struct partition;
 
-enum { /* Stored in journals: never renumber. */
-       SAVED_FIRST = 1,
-       SAVED_LAST = 2,
-       SAVED_OVER = 4 /* the entries before are taken or given up */
+/* Stored in journals: never renumber. */
+enum {
+    SAVED_FIRST = 1,
+    SAVED_LAST = 2,
+    SAVED_OVER = 4 /* the entries before are taken or given up */
 };
 
 enum saving_stage { SAVING_IDLE, SAVING_COPIES, SAVING_FINISHED, SAVING_READS, SAVING_TAKES };
@@ -51,8 +52,8 @@ bool saving_loads(const struct partition *p); /* it leads, and will serve soon *
 void saving_apply(struct partition *p, const struct entry *e, usec_t now);
 void saving_pump(struct partition *p, usec_t now);
 usec_t saving_deadline(const struct partition *p);
-void saving_lead(struct partition *p,
-                 usec_t now);       /* the replica is active: serve, at once or after loading */
+/* The replica is active: serve, at once or after loading. */
+void saving_lead(struct partition *p, usec_t now);
 void saving_stop(struct saving *s); /* the replica no longer leads */
 uint64_t *saving_checkpoint(const struct saving *s, struct encoder *e, size_t *live_count);
 bool saving_restore(struct saving *s, struct decoder *d);
