@@ -116,7 +116,7 @@ void text_add_escaped(struct text *t, const char *name) {
 
 /* ---- the body of a change ---- */
 
-/* It points into the JSON value. What is nested too deeply has no effect on any queue or binding. */
+/* The result points into the JSON value. Deeply nested values are left out: no argument uses them. */
 static amqp_field_value_t field_of(json_t *json, amqp_pool_t *pool, int depth) {
     amqp_field_value_t v = {.kind = AMQP_FIELD_KIND_VOID};
     const char *key;

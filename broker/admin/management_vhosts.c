@@ -9,7 +9,7 @@
 #include "base/xalloc.h"
 #include "client/json/json.h"
 
-/* What the user may see of the cluster. */
+/* The part of the cluster that the user may see. */
 struct contents {
     const mr_stats *stats;
     const mr_exchange_list *exchanges;

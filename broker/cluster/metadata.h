@@ -159,7 +159,7 @@ const struct users *metadata_users(const struct metadata *m);
 const struct exchanges *metadata_exchanges(const struct metadata *m);
 const struct policies *metadata_policies(const struct metadata *m);
 struct policy_walk metadata_policy_walk(const struct metadata *m);
-/* What the mailbox of this MAILBOX_CREATE would get. */
+/* The settings that the mailbox of this MAILBOX_CREATE would get. */
 void metadata_settle_new(const struct metadata *m, const struct command *create, struct declaration *d,
                          struct mailbox_settings *in_force);
 

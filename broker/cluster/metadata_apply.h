@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What the files that apply commands share. */
+/* Functions shared by the files that apply commands. */
 #ifndef MAILROOM_CLUSTER_METADATA_APPLY_H
 #define MAILROOM_CLUSTER_METADATA_APPLY_H
 

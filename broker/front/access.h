@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * What the user of a client may do, as its gateway has last said. The gateway enforces the rights on
+ * The rights of a client's user, as its gateway last sent them. The gateway enforces the rights on
  * mailboxes and exchanges. These answers are for what only a front process sees: virtual hosts, user ids, its
  * own pages, and requests that change nothing. Any thread.
  */

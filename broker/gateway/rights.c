@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * What a session's user may do. Rights are checked once for each frame. A rule grants one by the name of the
+ * The rights of a session's user, checked once for each frame. A rule grants one by the name of the
  * mailbox or exchange, a permission by its declared name (base/users.h).
  */
 #include <assert.h>

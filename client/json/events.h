@@ -37,7 +37,7 @@ void events_free(struct events *e);
 void events_reader_free(struct events_reader *r);
 
 enum event_object { ABOUT_OTHER, ABOUT_MAILBOX, ABOUT_EXCHANGE };
-/* What the subject of an event is, and its stored name. */
+/* The kind of an event's subject, and its stored name. */
 enum event_object event_object(const mr_event *e, char name[NAME_BYTES_MAX + 1]);
 
 json_t *json_event(const struct node_event *e, struct declared_names *names);

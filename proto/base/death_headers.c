@@ -14,7 +14,7 @@ static size_t read_number(struct decoder *d, int bytes) {
     return number;
 }
 
-/* What follows a length of that many bytes. */
+/* Read a length of length_bytes bytes, and the value that follows it. */
 static struct decoder read_sized(struct decoder *d, int length_bytes) {
     size_t size = read_number(d, length_bytes);
     const uint8_t *data = decode_raw(d, size);

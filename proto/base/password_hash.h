@@ -23,7 +23,7 @@ struct password_hash {
 
 /* As in RabbitMQ's definitions: salt and hash in base64. The length tells the method. False: malformed. */
 bool password_hash_parse(const char *text, struct password_hash *out);
-/* What the user gets in place of a key. salt: its first bytes are replaced. */
+/* Store the hash in place of a user's key. The first bytes of salt are replaced. */
 void password_hash_store(const struct password_hash *h, uint8_t salt[PASSWORD_SALT_BYTES],
                          struct user_key *out);
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * What a user's permissions allow (base/users.h). Their expressions are matched against the names that AMQP
+ * Checks of a user's permissions (base/users.h). Their expressions are matched against the names that AMQP
  * clients declare. A match that reaches a limit allows nothing.
  */
 #ifndef MAILROOM_BASE_PERMISSIONS_H

@@ -200,7 +200,7 @@ class Move(Site):
         harness.until(lambda: set(self.done()) >= {f'task {number}' for number in range(count)}, f'{count} tasks')
 
     def look_at_rabbitmq(self):
-        """What the tools see once its statistics have caught up."""
+        """The tools' view of a broker, once its statistics have caught up."""
         waiting = sum(count for _, count in shop.BACKLOG.values())
 
         def settled():

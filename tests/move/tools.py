@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What KEDA, Flower, Telegraf and rabbitmqadmin learn from a broker. A missing field is a failure."""
+"""The requests of KEDA, Flower, Telegraf and rabbitmqadmin. A missing field is a failure."""
 
 import json
 import re
@@ -77,7 +77,7 @@ def rabbitmqadmin(host, *words):
 
 
 def administer(host):
-    """What rabbitmqadmin prints during the life of a queue, an exchange and a binding."""
+    """The output of rabbitmqadmin during the life of a queue, an exchange and a binding."""
     def run(line):
         printed.append((line, rabbitmqadmin(host, *line.split())))
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Translates the users and permissions of RabbitMQ's definitions. What would widen a right is left out. */
+/* Translates the users and permissions of RabbitMQ's definitions. No right is ever widened. */
 #include <ctype.h>
 #include <string.h>
 
