@@ -170,8 +170,7 @@ static enum err check_size(struct reader *r, const char *key, uint64_t value, ui
                          size_format(value, has), size_format(least, low), size_format(most, high));
 }
 
-/* By default, half of the cgroup's memory is left for the page cache and for what the limit does not count.
- */
+/* By default, half of the memory is left for the page cache and for what the limit does not count. */
 static void fit_memory(struct reader *r, bool given, uint64_t least) {
     uint64_t *memory = &r->out->memory_bytes_max, allowed = machine_share("").memory_bytes;
     char has[32], most[32];
@@ -179,7 +178,8 @@ static void fit_memory(struct reader *r, bool given, uint64_t least) {
         *memory = allowed / 2 > least ? allowed / 2 : least;
     if (*memory > allowed)
         config_warn(r, line_at(r, "limits", "memory"),
-                    "memory is %s, but the cgroup allows only %s: the kernel may kill processes of this node",
+                    "memory is %s, but the machine or its cgroup has only %s: the kernel may kill processes "
+                    "of this node",
                     size_format(*memory, has), size_format(allowed, most));
 }
 

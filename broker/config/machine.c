@@ -57,8 +57,22 @@ static void limit_by_line(struct machine *m, const char *root, char *line) {
     } while ((slash = strrchr(path, '/')));
 }
 
+static uint64_t installed_memory(const char *root) {
+    static const char label[] = "MemTotal:";
+    char line[PATH_MAX];
+    uint64_t kib = 0;
+    snprintf(line, sizeof line, "%s/proc/meminfo", root);
+    FILE *f = fopen(line, "re");
+    while (f && !kib && fgets(line, sizeof line, f))
+        if (strncmp(line, label, strlen(label)) == 0)
+            kib = strtoull(line + strlen(label), NULL, 10);
+    if (f)
+        fclose(f);
+    return kib ? kib * 1024 : UINT64_MAX;
+}
+
 struct machine machine_share(const char *root) {
-    struct machine m = {.cores = 1, .memory_bytes = UINT64_MAX};
+    struct machine m = {.cores = 1, .memory_bytes = installed_memory(root)};
     cpu_set_t sets[CPU_SETS];
     char line[PATH_MAX];
     if (sched_getaffinity(0, sizeof sets, sets) == 0)

@@ -7,7 +7,7 @@
 
 struct machine {
     unsigned cores;        /* at least 1; a quota is rounded up */
-    uint64_t memory_bytes; /* UINT64_MAX: no limit */
+    uint64_t memory_bytes; /* the machine's, or a cgroup's limit if that is lower; UINT64_MAX: unknown */
 };
 
 /* `root` is put before /proc and /sys: "" except in tests. */

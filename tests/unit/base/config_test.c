@@ -434,6 +434,16 @@ Test(config, the_lowest_limit_of_the_cgroups_counts) {
     cr_assert(m.cores == machine_share("/nowhere").cores && m.memory_bytes == UINT64_MAX);
 }
 
+Test(config, the_memory_of_a_small_machine_counts_like_a_cgroups_limit) {
+    const char *small = "printf 'MemTotal:  483328 kB\\nMemFree: 9 kB\\n' > ../../../proc/meminfo";
+    char files[200];
+    cr_assert_eq(share_with("0::/", small).memory_bytes, 472 * MIB);
+    snprintf(files, sizeof files, "%s; echo 999999999999 > memory.max", small);
+    cr_assert_eq(share_with("0::/", files).memory_bytes, 472 * MIB);
+    snprintf(files, sizeof files, "%s; echo 5000 > memory.max", small);
+    cr_assert_eq(share_with("0::/", files).memory_bytes, 5000);
+}
+
 /* The parser must return an error or a complete configuration for any truncated file. */
 Test(config, a_truncated_file_is_harmless) {
     for (size_t size = 0; size <= strlen(whole); size++) {
