@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <getopt.h>
 #include <limits.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -254,11 +255,18 @@ static int supervise(struct config *c, struct keys *keys, const char *file, cons
     return code;
 }
 
+static void stop_at_once(int number) {
+    _exit(EXIT_DONE);
+}
+
 static int run_node(const char *file, char *const *arguments) {
     struct config c;
     struct err_detail d = {0};
     char *text;
     size_t size;
+    /* Process 1 gets only the signals that it handles. These last until the supervisor blocks them. */
+    signal(SIGTERM, stop_at_once);
+    signal(SIGINT, stop_at_once);
     int lock = -1, code = load_config(file, &text, &size, &c);
     if (code)
         return code;

@@ -329,6 +329,25 @@ static void reap_outgoing(struct supervisor *s) {
     }
 }
 
+static bool is_own_child(const struct supervisor *s, pid_t pid) {
+    bool own = pid == s->renewal.checker || pid == s->upgrade.checker;
+    for (unsigned i = 0; i < s->o->children_count; i++)
+        own |= pid == s->processes[i].pid;
+    for (unsigned i = 0; i < OUTGOING_MAX; i++)
+        own |= pid == s->outgoing_processes[i].process.pid;
+    return own;
+}
+
+/* Process 1 inherits the orphans of its container, such as those of health checks. */
+static void reap_orphans(const struct supervisor *s) {
+    for (siginfo_t info = {0}; getpid() == 1; info.si_pid = 0) {
+        if (waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) != 0 || !info.si_pid ||
+            is_own_child(s, info.si_pid))
+            return;
+        waitpid(info.si_pid, NULL, WNOHANG);
+    }
+}
+
 /* ---- effects ---- */
 
 static void do_effect(struct supervisor *s, const struct tree_effect *e) {
@@ -413,6 +432,7 @@ static void on_signals(struct supervisor *s) {
             tree_stopped(&s->tree, i, change.si_code == CLD_STOPPED, supervisor_now());
     }
     reap_outgoing(s);
+    reap_orphans(s);
     renew_turn(s);
 }
 
@@ -522,16 +542,27 @@ static void turn(struct supervisor *s) {
 
 /* ---- opening ---- */
 
-/* SIGHUP renews certificates, even if the node was started with nohup. */
+/* False under nohup, and for a service: there a SIGHUP comes from someone who expects a reload. */
+static bool ends_with_terminal(void) {
+    struct sigaction hangup;
+    int terminal = open("/dev/tty", O_RDONLY | O_NOCTTY | O_NONBLOCK | O_CLOEXEC);
+    if (terminal < 0)
+        return false;
+    close(terminal);
+    return sigaction(SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler != SIG_IGN;
+}
+
+/* With TLS, SIGHUP always renews certificates. A blocked signal arrives even if it is ignored. */
 static int open_signals(const struct config *config) {
     sigset_t set;
-    struct sigaction hangup;
     sigemptyset(&set);
     sigaddset(&set, SIGCHLD);
     sigaddset(&set, SIGTERM);
     sigaddset(&set, SIGINT);
-    if (config->tls_folder[0] || (sigaction(SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler != SIG_IGN))
+    if (config->tls_folder[0] || ends_with_terminal())
         sigaddset(&set, SIGHUP);
+    else
+        signal(SIGHUP, SIG_IGN);
     signal(SIGPIPE, SIG_IGN);
     signal(SIGCHLD, SIG_DFL);
     if (sigprocmask(SIG_BLOCK, &set, NULL) != 0)

@@ -38,8 +38,8 @@ struct supervisor_options {
     const struct handover *handover; /* of the previous binary (handover.h); NULL: a first start */
 };
 
-/* Run until SIGTERM or SIGINT, or SIGHUP without `tls` (returns 0), until children restart too often
- * (1), or until a child needs an operator (CHILD_EXIT_OPERATOR). Returns the exit code; no child is
+/* Run until SIGTERM or SIGINT, or a terminal's SIGHUP without `tls` (returns 0), until children restart too
+ * often (1), or until a child needs an operator (CHILD_EXIT_OPERATOR). Returns the exit code; no child is
  * left. The process must have one thread. */
 int supervisor_run(const struct supervisor_options *options);
 

@@ -1,0 +1,74 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A node as a service, as process 1 of a container, and on a machine whose clock is wrong at boot."""
+
+import os
+import signal
+import socket
+import unittest
+from pathlib import Path
+
+import harness
+
+USER = ['--map-root-user'] if os.getuid() else []
+PROCESS_1 = ['unshare', *USER, '--pid', '--kill-child']
+
+
+def children_of(pid):
+    return [int(word) for word in Path(f'/proc/{pid}/task/{pid}/children').read_text().split()]
+
+
+class Hangup(harness.Case):
+    def test_a_service_goes_on(self):
+        cluster = self.start()
+        node = cluster['n1']
+        node.signal(signal.SIGHUP, 'supervisor')
+        cluster.cli('mailbox create q')
+        self.assertEqual(node.stop(), 0)
+        self.assertIn('received signal 15', node.log())
+        self.assertNotIn('received signal 1 ', node.log())
+
+    def test_a_node_ends_with_its_terminal(self):
+        cluster = self.start(start=False)
+        node = cluster['n1']
+        master, terminal = os.openpty()
+        self.addCleanup(os.close, terminal)
+        with os.fdopen(master, 'rb'):
+            # the first terminal that the leader of a session opens becomes its own
+            node.prefix = ['env', '--default-signal=HUP', 'sh', '-c', f'exec "$@" <> {os.ttyname(terminal)}', 'sh']
+            cluster.start()
+        self.assertEqual(node.process.wait(harness.PATIENCE), 0)
+        self.assertIn('received signal 1 ', node.log())
+
+
+@unittest.skipIf(harness.run([*PROCESS_1, 'true'], check=False).returncode, 'this system allows no pid namespace')
+class Process1(harness.Case):
+    def setUp(self):
+        self.cluster = self.start(start=False)
+        self.node = self.cluster['n1']
+        self.node.prefix = PROCESS_1
+
+    def supervisor(self):
+        return harness.until(lambda: children_of(self.node.process.pid), 'the supervisor')[0]
+
+    def test_sigterm_ends_the_wait_for_a_port(self):
+        with socket.create_server((self.node.address, self.node.client_port)):
+            self.node.start(wait=False)
+            harness.until((self.node.data / 'owner').exists, 'the data folder')
+            os.kill(self.supervisor(), signal.SIGTERM)
+            self.assertEqual(self.node.process.wait(harness.PATIENCE), 0, self.node.log())
+
+    def test_orphans_are_reaped(self):
+        self.cluster.start()
+        supervisor = self.supervisor()
+        own = set(children_of(supervisor))
+        enter = ['nsenter', f'--target={supervisor}', '--pid', *(['--user', '--preserve-credentials'] if USER else [])]
+        harness.run([*enter, 'sh', '-c', 'for i in 1 2 3 4 5; do sleep infinity > /dev/null 2>&1 & done'])
+        orphans = set(children_of(supervisor)) - own
+        self.assertEqual(len(orphans), 5)
+        for pid in orphans:
+            os.kill(pid, signal.SIGKILL)
+        harness.until(lambda: set(children_of(supervisor)) == own, 'the end of the zombies')
+
+
+if __name__ == '__main__':
+    harness.main()
