@@ -112,8 +112,9 @@ enum err security_check(const struct config *config, const char *set, const stru
     if (e)
         return e;
     int64_t until = tls_keys_certificate(s.clients.keys)->until;
-    if (tls_keys_check(s.nodes.keys, &why) != ERR_OK)
-        e = err_set(detail, ERR_UNTRUSTED, "%s.crt cannot be used: %.200s", set, why.text);
+    e = tls_keys_check(s.nodes.keys, &why);
+    if (e)
+        err_set(detail, e, "%s.crt cannot be used: %.200s", set, why.text);
     else if (until <= time(NULL))
         e = err_set(detail, ERR_UNTRUSTED, "tls.clients: the certificate expired on %s",
                     certificate_date(until, date));
@@ -147,13 +148,12 @@ void security_remind(struct security *s) {
         return;
     s->warn_at = now + DAY_S;
     if (until < tls_keys_certificate(s->nodes.keys)->until) {
-        log_warn("the certificate of tls.clients expires on %s: replace it and send the node a SIGHUP",
+        log_warn("the certificate of tls.clients expires on %s: replace its files",
                  certificate_date(until, date));
         return;
     }
     log_warn("the certificate of this process expires on %s, and no new connection is possible from then on: "
-             "renew it "
-             "('mailroom certificate renew') and send the node a SIGHUP",
+             "renew it ('mailroom certificate renew')",
              certificate_date(until, date));
 }
 

@@ -156,7 +156,8 @@ enum err tls_keys_check(const struct tls_keys *keys, struct err_detail *detail) 
     if (!status)
         return ERR_OK;
     explain_refusal(status, &keys->own, text, sizeof text);
-    return err_set(detail, ERR_UNTRUSTED, "%s", text);
+    bool early = (status & ~(unsigned)GNUTLS_CERT_INVALID) == GNUTLS_CERT_NOT_ACTIVATED;
+    return err_set(detail, early ? ERR_UNAVAILABLE : ERR_UNTRUSTED, "%s", text);
 }
 
 /* --- the peer's certificate --------------------------------------------------- */

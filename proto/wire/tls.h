@@ -61,7 +61,8 @@ void tls_keys_drop(struct tls_keys *keys); /* NULL is allowed */
 void tls_keys_unnamed(struct tls_keys *keys, struct tls_keys *others);
 /* The contents of our certificate. */
 const struct certificate *tls_keys_certificate(const struct tls_keys *keys);
-/* ERR_UNTRUSTED: a peer with the same authorities would not accept our certificate now. */
+/* ERR_UNTRUSTED: a peer with the same authorities would not accept our certificate.
+ * ERR_UNAVAILABLE: it is not valid yet, which may be the fault of the clock. */
 enum err tls_keys_check(const struct tls_keys *keys, struct err_detail *detail);
 
 /* ---- connections ---- */

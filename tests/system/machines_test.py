@@ -7,6 +7,7 @@ import socket
 import unittest
 from pathlib import Path
 
+import clocks
 import harness
 
 USER = ['--map-root-user'] if os.getuid() else []
@@ -68,6 +69,18 @@ class Process1(harness.Case):
         for pid in orphans:
             os.kill(pid, signal.SIGKILL)
         harness.until(lambda: set(children_of(supervisor)) == own, 'the end of the zombies')
+
+
+class WrongClock(harness.Case):
+    def test_a_new_certificate_is_worth_another_start(self):
+        cluster = self.start(tls=True, start=False)
+        node = cluster['n1']
+        clock = clocks.Clock(node, ahead=-2 * 86400)
+        node.start(wait=False)
+        self.assertEqual(node.process.wait(harness.PATIENCE), 1)  # systemd gives up after 2
+        self.assertIn('compare the clocks', node.log())
+        clock.set(0)
+        cluster.start()
 
 
 if __name__ == '__main__':

@@ -181,7 +181,7 @@ Test(tls, invalid_clients_are_refused_with_a_reason) {
         cr_assert(strstr(tls_failure(d.client)->text, bad->peer_error), "%s: %s", bad->what,
                   tls_failure(d.client)->text);
         struct err_detail why;
-        cr_assert_eq(tls_keys_check(keys, &why), ERR_UNTRUSTED);
+        cr_assert_eq(tls_keys_check(keys, &why), i == 1 ? ERR_UNAVAILABLE : ERR_UNTRUSTED, "%s", bad->what);
         cr_assert(strstr(why.text, bad->refused), "%s: %s", bad->what, why.text);
         duo_free(&d);
         tls_keys_drop(keys);
