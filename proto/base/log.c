@@ -5,7 +5,9 @@
 #include <pthread.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -28,6 +30,7 @@ static char log_role[LOG_NAME_BYTES_MAX] = "-";
 static int own_role = -1;                    /* enum log_role; -1: none of these */
 static uint32_t own_settings = 1 + LOG_INFO; /* log_shared */
 static const uint32_t *shared_settings;
+static bool to_journal;
 static char *last_words;
 static size_t last_words_size;
 static log_keeper keeper;
@@ -36,6 +39,7 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* everything below, an
 static unsigned dropped;                                 /* lines since the last one that was written */
 
 static const char *const level_names[] = {"debug", "info", "warn", "error", NULL};
+static const char *const level_priorities[] = {"<7>", "<6>", "<4>", "<3>"}; /* sd-daemon(3) */
 static const char *const format_names[] = {"text", "json", NULL};
 #define X(name) #name,
 static const char *const role_names[] = {LOG_ROLES(X)};
@@ -58,7 +62,19 @@ static int index_of(const char *word, size_t size, const char *const *names, int
     return i < count ? i : -1;
 }
 
+/* The variable may be inherited from a service whose standard error was another one (systemd.exec(5)). */
+static bool stderr_is_journal(void) {
+    const char *stream = getenv("JOURNAL_STREAM");
+    struct stat st;
+    char own[48];
+    if (!stream || fstat(STDERR_FILENO, &st) != 0)
+        return false;
+    snprintf(own, sizeof own, "%llu:%llu", (unsigned long long)st.st_dev, (unsigned long long)st.st_ino);
+    return strcmp(stream, own) == 0;
+}
+
 void log_open(const char *node, const char *role, struct log_settings settings) {
+    to_journal = stderr_is_journal();
     snprintf(log_node, sizeof log_node, "%s", node);
     snprintf(log_role, sizeof log_role, "%s", role);
     own_role = index_of(role, strcspn(role, "/"), role_names, LOG_ROLES_COUNT);
@@ -167,6 +183,8 @@ static void put_member(struct line *l, const char *name, const char *value) {
 
 static void write_line(int64_t at, const struct log_entry *e, enum log_format format) {
     struct line l = {0};
+    if (to_journal)
+        put_word(&l, level_priorities[e->level]);
     if (format == LOG_JSON) {
         put_word(&l, "{\"time\":\"");
         put_time(&l, at);

@@ -2,6 +2,7 @@
 """A node as a service, as process 1 of a container, and on a machine whose clock is wrong at boot."""
 
 import os
+import re
 import signal
 import socket
 import unittest
@@ -69,6 +70,29 @@ class Process1(harness.Case):
         for pid in orphans:
             os.kill(pid, signal.SIGKILL)
         harness.until(lambda: set(children_of(supervisor)) == own, 'the end of the zombies')
+
+
+class Journal(harness.Case):
+    def lines(self, other_inode):
+        cluster = self.start(start=False)
+        node = cluster['n1']
+        node.log_file.touch()
+        stream = node.log_file.stat()
+        node.env['JOURNAL_STREAM'] = f'{stream.st_dev}:{stream.st_ino + other_inode}'
+        cluster.start()
+        node.kill('gateway')
+        harness.until(lambda: ' supervisor error ' in node.log() or ' supervisor warn ' in node.log(), 'a report')
+        node.stop()
+        return re.findall(r'^(\S*?)\d{4}-\S+Z n1 (\S+) (\w+) ', node.log(), re.M)
+
+    def test_levels_become_priorities(self):
+        lines = self.lines(0)
+        self.assertLessEqual({'supervisor', 'controller'}, {role.split('/')[0] for _, role, _ in lines})
+        for prefix, _, level in lines:
+            self.assertEqual(prefix, {'info': '<6>', 'warn': '<4>', 'error': '<3>'}[level])
+
+    def test_an_inherited_variable_changes_nothing(self):
+        self.assertEqual({prefix for prefix, _, _ in self.lines(1)}, {''})
 
 
 class WrongClock(harness.Case):
