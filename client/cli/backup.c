@@ -6,7 +6,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <libgen.h>
 #include <limits.h>
 #include <pthread.h>
 #include <signal.h>
@@ -108,17 +107,6 @@ static FILE *output_open(const char *file) {
     return fd < 0 ? NULL : fdopen(fd, "w");
 }
 
-/* Give the synced temporary file its name, durably. Returns an errno value. */
-static int output_replace(void) {
-    if (rename(temporary, target) != 0)
-        return errno;
-    int folder = open(dirname(target), O_RDONLY | O_CLOEXEC); /* may be only writable */
-    int error = folder >= 0 && fsync(folder) != 0 && errno != EINVAL ? errno : 0;
-    if (folder >= 0)
-        close(folder);
-    return error;
-}
-
 static int run_export(struct cli *cli, char **argv) {
     const char *subscription = NULL, *file = "-";
     const struct arg args[] = {
@@ -143,7 +131,7 @@ static int run_export(struct cli *cli, char **argv) {
     if (!standard && fclose(w.to) != 0)
         w.error = errno;
     if (temporary[0] && !w.error && !error.code)
-        w.error = output_replace();
+        w.error = rename_durably(temporary, target);
     if (temporary[0] && (w.error || error.code))
         unlink(temporary);
     clearerr(stdout); /* reported here */

@@ -42,7 +42,7 @@ struct nodes {
 
 /* --- files -------------------------------------------------------------------- */
 
-/* Write the whole file or nothing, readable by its owner only. */
+/* Write the whole file or nothing, also across a power failure. Only its owner can read it. */
 static int write_file(const struct cli *cli, const char *folder, const char *name, const char *text) {
     char path[PATH_BYTES], temporary[PATH_BYTES + 8];
     size_t size = strlen(text);
@@ -50,8 +50,8 @@ static int write_file(const struct cli *cli, const char *folder, const char *nam
     snprintf(temporary, sizeof temporary, "%s.new", path);
     int fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     errno = ENOSPC; /* if only a part is written */
-    bool written = fd >= 0 && write(fd, text, size) == (ssize_t)size;
-    if (written && close(fd) == 0 && rename(temporary, path) == 0)
+    bool written = fd >= 0 && write(fd, text, size) == (ssize_t)size && fsync(fd) == 0;
+    if (written && close(fd) == 0 && (errno = rename_durably(temporary, path)) == 0)
         return EXIT_DONE;
     int code = cli_failed(cli, MR_EIO, "cannot write %.400s: %s", path, strerror(errno));
     if (fd >= 0)

@@ -167,6 +167,8 @@ int64_t now_ms(void); /* CLOCK_BOOTTIME */
 int64_t wall_us(void); /* since 1970 */
 /* The time since then, like "25s"; since_us: microseconds since 1970. */
 const char *age_text(int64_t since_us, char out[32]);
+/* Give a synced file its name, so that a power failure cannot undo it. Returns an errno value. */
+int rename_durably(const char *temporary, const char *target);
 
 /* "load 120, disk 3.5 GiB free, memory 20 of 1024 MiB"; "": not known (cluster.c). */
 enum { NODE_USAGE_BYTES = 160 };

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -12,6 +15,18 @@
 #include "base/units.h"
 #include "client/cli/cli.h"
 #include "proto/frames.h"
+
+int rename_durably(const char *temporary, const char *target) {
+    char path[PATH_MAX];
+    if (rename(temporary, target) != 0)
+        return errno;
+    snprintf(path, sizeof path, "%s", target);
+    int folder = open(dirname(path), O_RDONLY | O_CLOEXEC); /* may be only writable */
+    int error = folder >= 0 && fsync(folder) != 0 && errno != EINVAL ? errno : 0;
+    if (folder >= 0)
+        close(folder);
+    return error;
+}
 
 int64_t now_ms(void) {
     struct timespec t;

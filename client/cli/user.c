@@ -259,7 +259,7 @@ static int write_key(const struct cli *cli, struct key_file *k, const struct cre
     login_key_text(public, k->key);
     print_credentials(cli, f, own, k->user, &secret);
     login_secret_wipe(&secret);
-    bool written = fflush(f) == 0 && !ferror(f);
+    bool written = fflush(f) == 0 && !ferror(f) && fsync(fileno(f)) == 0;
     if (fclose(f) == 0 && written)
         return EXIT_DONE;
     int code = cli_failed(cli, MR_EIO, "cannot write %.200s: %s", k->beside, strerror(errno));
@@ -292,9 +292,10 @@ static int key_done(const struct cli *cli, const struct key_file *k, const mr_er
         unlink(k->beside);
         return cli_fail(cli, error);
     }
-    if (rename(k->beside, k->path) != 0)
+    int failure = rename_durably(k->beside, k->path);
+    if (failure)
         return cli_failed(cli, MR_EIO, "the credentials are in %.200s, which cannot be renamed: %s",
-                          k->beside, strerror(errno));
+                          k->beside, strerror(failure));
     if (unknown) {
         fprintf(stderr, "mailroom %s: 'mailroom user show %s' shows whether the key in %s was added\n",
                 cli->command->name, k->user, k->path);
