@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/json/json.h"
 
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -34,19 +35,8 @@ const char *time_text(int64_t us, int digits, char out[TIME_TEXT_BYTES]) {
 }
 
 static char *base64(const uint8_t *p, size_t size) {
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    char *text = xmalloc((size + 2) / 3 * 4 + 1), *at = text;
-    for (size_t i = 0; i < size; i += 3) {
-        uint32_t n = (uint32_t)p[i] << 16;
-        n |= i + 1 < size ? (uint32_t)p[i + 1] << 8 : 0;
-        n |= i + 2 < size ? p[i + 2] : 0;
-        *at++ = digits[n >> 18];
-        *at++ = digits[n >> 12 & 63];
-        *at++ = i + 1 < size ? digits[n >> 6 & 63] : '=';
-        *at++ = i + 2 < size ? digits[n & 63] : '=';
-    }
-    *at = 0;
-    return text;
+    size_t room = sodium_base64_encoded_len(size, sodium_base64_VARIANT_ORIGINAL);
+    return sodium_bin2base64(xmalloc(room), room, p, size, sodium_base64_VARIANT_ORIGINAL);
 }
 
 json_t *json_text(const char *text, size_t size) {
