@@ -33,7 +33,8 @@ enum err config_check_ports(const struct config *c, unsigned shards, struct err_
                 return err_set(detail, ERR_INVALID, "%s and %s port are both %u, expected different ports",
                                names[k], names[i], others[i]->port);
     }
-    for (size_t i = 0; i < c->initial_count; i++)
+    /* A wildcard cannot be advertised, which is reported elsewhere. It says nothing about other nodes. */
+    for (size_t i = 0; i < c->initial_count && !address_is_wildcard(c->advertise_cluster.host); i++)
         if (strcmp(c->initial[i].name, c->node) != 0 &&
             in_cluster_range(&c->advertise_cluster, &c->initial[i].address, shards))
             return err_set(

@@ -328,6 +328,15 @@ Test(config, nodes_on_other_hosts_may_use_the_same_ports) {
     config_free(&c);
 }
 
+Test(config, a_missing_advertise_is_no_conflict_with_other_nodes) {
+    static const char text[] = "node: n1\ndata: /d\ninsecure: true\nlisten: {cluster: 0.0.0.0:7410}\n"
+                               "cluster: {name: c, initial: {n1: 'mq1:7410', n2: 'mq2:7410'}}\n";
+    struct config c;
+    struct config_errors d;
+    cr_assert_neq(config_parse("m", text, strlen(text), &c, &d), ERR_OK);
+    cr_assert(strstr(d.text, "add 'advertise") && !strstr(d.text, "n2 has port"), "%s", d.text);
+}
+
 static struct config_errors notes;
 
 static struct config parsed(const char *text) {

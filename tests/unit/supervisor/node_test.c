@@ -88,6 +88,7 @@ STORY(node, a_folder_belongs_to_one_node_of_one_cluster) {
     cr_assert_eq(node_open(&c, &lock, &d), ERR_INVALID);
     cr_assert_eq(lock, -1);
     cr_assert_not_null(strstr(d.text, "belongs to node n1 of cluster c"), "%s", d.text);
+    cr_assert_not_null(strstr(d.text, "or an empty data folder"), "%s", d.text);
     cr_assert_eq(node_check(&c, &d), ERR_INVALID);
     strcpy(c.node, "n1");
     strcpy(c.cluster, "d");
