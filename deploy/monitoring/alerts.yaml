@@ -1,4 +1,5 @@
 # Alert rules for Prometheus. The limits are a start: adjust them to your mailboxes.
+# Give each cluster a job of its own, and name those jobs in the two rules that read `up`.
 groups:
   - name: mailroom
     rules:
@@ -10,8 +11,16 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           action: "Run 'mailroom cluster status'. Start the node, or replace it if its machine is lost."
+      # Nodes that are down have no metrics, so the other alerts cannot see this outage.
+      - alert: MailroomMostNodesDown
+        expr: avg by (job) (up{job="mailroom"}) <= 0.5
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Half of the nodes or more do not answer"
+          action: "Start the missing nodes. If they run, check the network and the login of Prometheus."
       - alert: MailroomNoController
-        expr: sum(mailroom_leads_cluster) == 0
+        expr: sum by (job) (mailroom_leads_cluster) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -24,7 +33,7 @@ groups:
           summary: "{{ $labels.instance }} has founded a second cluster, and confirms no messages"
           action: "Run 'mailroom cluster status' on that node: it says how to rejoin."
       - alert: MailroomPartitionsWithoutLeader
-        expr: sum(mailroom_partitions_without_leader) > 0
+        expr: sum by (job) (mailroom_partitions_without_leader) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -116,42 +125,45 @@ groups:
           action: "Consume or purge messages, or raise the limit."
 
       # ---- mailboxes ----
+      # Their series move to another instance with the controller, so each rule drops that label first.
       - alert: MailroomBacklog
-        expr: mailroom_mailbox_waiting_messages > 100000
+        expr: max without (instance) (mailroom_mailbox_waiting_messages) > 100000
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanize }} messages wait in {{ $labels.mailbox }} for {{ $labels.subscription }}"
           action: "Add consumers, or make them faster."
       - alert: MailroomOldMessages
-        expr: mailroom_mailbox_oldest_message_age_seconds > 600
+        expr: max without (instance) (mailroom_mailbox_oldest_message_age_seconds) > 600
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "The oldest message in {{ $labels.mailbox }} for {{ $labels.subscription }} is {{ $value | humanizeDuration }} old"
           action: "Run 'mailroom mailbox show {{ $labels.mailbox }}' to see what it waits for."
       - alert: MailroomNoConsumer
-        expr: mailroom_mailbox_blocked{reason="no-consumer"} == 1
+        expr: max without (instance) (mailroom_mailbox_blocked{reason="no-consumer"}) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Messages wait in {{ $labels.mailbox }}, and nobody consumes {{ $labels.subscription }}"
           action: "Start a consumer, or delete the subscription if it is no longer needed."
       - alert: MailroomJobsOutlastLease
-        expr: mailroom_mailbox_overdue_messages > 0
+        expr: max without (instance) (mailroom_mailbox_overdue_messages) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "Messages of {{ $labels.mailbox }} keep outlasting the ack timeout, so their work is repeated"
           action: "Run 'mailroom explain {{ $labels.mailbox }}'. Raise --ack-timeout, or extend the leases."
+      - record: mailbox:mailroom_mailbox_dead_messages_total:max
+        expr: max without (instance) (mailroom_mailbox_dead_messages_total)
       - alert: MailroomDeadLetters
-        expr: increase(mailroom_mailbox_dead_messages_total[15m]) > 0
+        expr: increase(mailbox:mailroom_mailbox_dead_messages_total:max[15m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.mailbox }} gave up {{ $value | humanize }} messages in 15 minutes"
           action: "Look at them in its dead-letter mailbox."
       - alert: MailroomRefusedMessages
-        expr: sum by (reason) (rate(mailroom_refused_messages_total[5m])) > 1
+        expr: sum by (job, reason) (rate(mailroom_refused_messages_total[5m])) > 1
         for: 5m
         labels: {severity: warning}
         annotations:

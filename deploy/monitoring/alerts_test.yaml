@@ -21,6 +21,7 @@ tests:
       - {series: 'mailroom_refused_messages_total{reason="full"}', values: '0x60'}
     alert_rule_test:
       - {eval_time: 25m, alertname: MailroomNodeDown}
+      - {eval_time: 25m, alertname: MailroomMostNodesDown}
       - {eval_time: 25m, alertname: MailroomNoController}
       - {eval_time: 25m, alertname: MailroomPartitionsWithoutLeader}
       - {eval_time: 25m, alertname: MailroomProcessRestarts}
@@ -112,6 +113,50 @@ tests:
             exp_annotations:
               summary: "No node leads the cluster: more than half of the controllers are missing"
               action: "Start the missing nodes. Until then, nothing can be created or moved."
+
+  - name: one node after the other is lost, until none answers
+    interval: 30s
+    input_series:
+      - {series: 'up{job="mailroom",instance="n1"}', values: '0x60'}
+      - {series: 'up{job="mailroom",instance="n2"}', values: '1x19 0x40'}
+      - {series: 'up{job="mailroom",instance="n3"}', values: '1x39 0x20'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: MailroomMostNodesDown}
+      - eval_time: 12m
+        alertname: MailroomMostNodesDown
+        exp_alerts: &most_nodes_down
+          - exp_labels: {severity: critical, job: mailroom}
+            exp_annotations:
+              summary: "Half of the nodes or more do not answer"
+              action: "Start the missing nodes. If they run, check the network and the login of Prometheus."
+      - {eval_time: 29m, alertname: MailroomMostNodesDown, exp_alerts: *most_nodes_down}
+
+  - name: a healthy cluster does not hide one without a controller
+    interval: 30s
+    input_series:
+      - {series: 'mailroom_leads_cluster{job="east",instance="e1"}', values: '1x10'}
+      - {series: 'mailroom_leads_cluster{job="west",instance="w1"}', values: '0x10'}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="MailroomNoController",alertstate="firing"})
+        eval_time: 4m
+        exp_samples: [{labels: '{job="west"}', value: 1}]
+
+  - name: the alerts of a mailbox outlast a change of the controller
+    interval: 30s
+    input_series:
+      - {series: 'mailroom_mailbox_waiting_messages{instance="n1",mailbox="q"}', values: '150000x29 stale'}
+      - {series: 'mailroom_mailbox_waiting_messages{instance="n3",mailbox="q"}', values: '_x30 150000x9'}
+      - {series: 'mailroom_mailbox_blocked{instance="n1",mailbox="q",reason="no-consumer"}', values: '1x29 stale'}
+      - {series: 'mailroom_mailbox_blocked{instance="n3",mailbox="q",reason="no-consumer"}', values: '_x30 1x9'}
+      - {series: 'mailroom_mailbox_dead_messages_total{instance="n1",mailbox="q"}', values: '2x29 stale'}
+      - {series: 'mailroom_mailbox_dead_messages_total{instance="n3",mailbox="q"}', values: '_x30 3x9'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{alertname="MailroomBacklog"}', value: 1}
+          - {labels: '{alertname="MailroomNoConsumer"}', value: 1}
+          - {labels: '{alertname="MailroomDeadLetters"}', value: 1}
 
   - name: a process that keeps dying, on a disk that fills up
     interval: 30s
