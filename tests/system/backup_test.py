@@ -205,6 +205,14 @@ class Files(harness.Case):
         for warning in 'doubt: --retain 3600 means bytes', "'typo' does not exist", 'like 2026-12-24':
             self.assertEqual(warnings.count(warning), 1, warnings)
 
+    def test_broken_json_gets_the_error_of_json(self):
+        for text, line in (('{\n  // exported\n  "queues": []\n}', 2), ('{{"queues": []}}', 1),
+                           ('{\n"queues": []\n"exchanges": []}', 3), ('{"queues": [', 1)):
+            result = self.cluster.cli('definitions apply -', input=text, check=False)
+            self.assertEqual(result.returncode, 1, text)
+            self.assertIn(f'line {line}: not valid JSON', result.stderr)
+        self.apply('{"mailboxes": {flow_style: {}}}  # valid YAML')
+
     def test_wrong_file_changes_nothing(self):
         self.apply('mailboxes: [existing]\nexchanges: {existing: {type: topic}}')
         before = self.cluster.cli('definitions export').stdout

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/cli/definitions/document.h"
 
+#include <ctype.h>
 #include <string.h>
 
 #include "base/users.h"
@@ -38,6 +39,27 @@ void document_place(struct document *d, const char *kind, const char *name) {
     snprintf(d->place, sizeof d->place, "%s %.400s", kind, name);
 }
 
+#ifdef HAVE_YAML
+/* It starts with { and then with a quote, a comment or another {. YAML is rarely written like that. */
+static bool looks_like_json(const char *text, size_t size) {
+    char first[2] = "";
+    for (size_t i = 0, count = 0; i < size && count < sizeof first; i++)
+        if (!isspace((unsigned char)text[i]))
+            first[count++] = text[i];
+    return first[0] == '{' && (first[1] == '"' || first[1] == '/' || first[1] == '{');
+}
+
+static void parse_yaml(struct document *d, const char *text, size_t size, const json_error_t *as_json) {
+    d->root = yaml_read(d, text, size);
+    if (!d->errors_count || !looks_like_json(text, size) ||
+        json_error_code(as_json) == json_error_duplicate_key)
+        return;
+    json_array_clear(d->errors);
+    d->errors_count = 0;
+    document_error(d, NULL, "line %d: not valid JSON: %s", as_json->line, as_json->text);
+}
+#endif
+
 bool document_parse(struct document *d, const char *text, size_t size) {
     json_error_t error;
     d->lines = json_object();
@@ -48,7 +70,7 @@ bool document_parse(struct document *d, const char *text, size_t size) {
         document_keep(d, d->root, 0);
     else
 #ifdef HAVE_YAML
-        d->root = yaml_read(d, text, size);
+        parse_yaml(d, text, size, &error);
 #else
         document_error(d, NULL, "line %d: %s; this build has no libyaml and reads only JSON", error.line,
                        error.text);
