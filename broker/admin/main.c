@@ -24,6 +24,7 @@
 #include "base/log.h"
 #include "base/users.h"
 #include "client/json/json.h"
+#include "client/lib/proxy.h"
 #include "front/access.h"
 #include "front/keyfile.h"
 #include "supervisor/child.h"
@@ -377,6 +378,7 @@ int admin_main(struct child *child) {
     static struct admin a; /* the board is large */
     struct err_detail detail = {0};
     loop_block_signals();
+    proxy_set_token(child_token());
     a.processes.child = a.child = child;
     if (!open_all(&a, &detail)) {
         log_error("admin cannot start: %s", detail.text);

@@ -19,6 +19,7 @@
 #include "config/memory.h"
 #include "base/counters.h"
 #include "base/log.h"
+#include "client/lib/proxy.h"
 #include "front/keyfile.h"
 #include "peering/security.h"
 
@@ -295,6 +296,7 @@ int amqp_main(struct child *child) {
     static struct amqp a;
     struct err_detail detail = {0};
     loop_block_signals();
+    proxy_set_token(child_token());
     a.child = a.server.child = child;
     a.config = *child_config(child);
     a.server.config = &a.config;

@@ -15,7 +15,7 @@ static void list_sessions(void *ctx, struct roster_page *page) {
         roster_add(page, NEW(connection, .id = first_id(g) + 2 * s->number, .protocol = (char *)"native",
                              .address = (char *)link_peer(s->link), .name = s->name, .user = s->user,
                              .since = loop_wall(g->loop) - (loop_now(g->loop) - s->opened),
-                             .consumers = HASH_CNT(hh_handle, s->consumers),
+                             .consumers = HASH_CNT(hh_handle, s->consumers), .internal = s->internal,
                              .tls = g->config->tls_folder[0] && !s->without_tls));
     }
 }

@@ -36,6 +36,7 @@ struct gateway_options {
     const struct config *config; /* must outlive the gateway */
     unsigned index; /* among the gateways of the node */
     uint32_t instance;           /* increases with each start */
+    uint64_t token;              /* child_token; 0: none */
     struct security *security;   /* peering/security.h; must outlive the links. NULL: no TLS */
     const char *client_url;      /* where to listen; NULL: from the configuration */
     void (*stopped)(void *ctx);  /* called when gateway_stop is done */

@@ -115,6 +115,7 @@ struct session {
     uint64_t number; /* never reused */
     bool greeted;
     bool held;        /* its large frame waits for memory */
+    bool internal;    /* of the node's own amqp or admin process */
     bool without_tls; /* although the node has certificates; counted */
     /* the user: logins.c */
     char user[NAME_BYTES_MAX + 1]; /* "": no login is required */

@@ -80,6 +80,7 @@ struct gateway_process *gateway_process_open(struct child *child, int *exit_code
                                                            .config = child_config(child),
                                                            .index = child_index(child),
                                                            .instance = child_instance(child),
+                                                           .token = child_token(),
                                                            .stopped = on_stopped,
                                                            .ctx = p},
                                  &detail);

@@ -418,6 +418,11 @@ uint32_t child_instance(const struct child *child) {
     return child->hello.instance;
 }
 
+uint64_t child_token(void) {
+    const char *text = getenv(CONTROL_TOKEN_VARIABLE);
+    return text ? strtoull(text, NULL, 16) : 0;
+}
+
 const char *child_own_path(const struct child *child) {
     return child->hello.path;
 }

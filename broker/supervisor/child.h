@@ -179,6 +179,8 @@ unsigned child_seat(const struct child *child);
 const char *child_role(const struct child *child);
 unsigned child_index(const struct child *child);
 uint32_t child_instance(const struct child *child);
+/* A random number that only the processes of this node know. It outlasts upgrades, and grants no rights. 0: none. */
+uint64_t child_token(void);
 /* Where this instance listens for the other processes of its node. */
 const char *child_own_path(const struct child *child);
 /* The configuration of this node; `shards` is the actual number. Lives as long as the child. */

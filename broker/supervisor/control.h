@@ -22,6 +22,9 @@
 #include "supervisor/events.h"
 #include "supervisor/tree.h"
 
+/* In the environment of the supervisor and its children: child_token. */
+#define CONTROL_TOKEN_VARIABLE "_MAILROOMD_TOKEN"
+
 /* The descriptors that a child inherits. */
 enum {
     CONTROL_FD = 3,

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/random.h>
 #include <unistd.h>
 
 #include "supervisor/control.h"
@@ -82,8 +83,18 @@ static _Noreturn void exec_role(const struct spawn *s, pid_t supervisor) {
     _exit(SPAWN_EXIT_EXEC);
 }
 
+static void set_token(void) {
+    unsigned long long token;
+    char text[2 * sizeof token + 1];
+    if (getenv(CONTROL_TOKEN_VARIABLE) || getrandom(&token, sizeof token, 0) != sizeof token)
+        return;
+    snprintf(text, sizeof text, "%llx", token);
+    setenv(CONTROL_TOKEN_VARIABLE, text, 0);
+}
+
 pid_t spawn_child(const struct spawn *s) {
     pid_t supervisor = getpid();
+    set_token();
     pid_t pid = fork();
     if (pid == 0)
         exec_role(s, supervisor);

@@ -10,14 +10,16 @@ static void print_connection(const mr_connection *c) {
     char id[MR_NAME_BYTES_MAX + 32], age[32], consumers[16];
     snprintf(id, sizeof id, "%s/%" PRIu64, c->node, c->id);
     snprintf(consumers, sizeof consumers, "%u", c->consumers);
-    print_line(stdout, COLUMNS "%s%s", id, c->protocol, c->address, c->user[0] ? c->user : "-",
-               age_text(c->since_us, age), consumers, c->name, c->blocked[0] ? ", blocked: " : "",
-               c->blocked);
+    print_line(stdout, COLUMNS "%s%s%s", id, c->protocol, c->address, c->user[0] ? c->user : "-",
+               age_text(c->since_us, age), c->internal ? "-" : consumers, c->name,
+               c->internal ? " (the node's own)" : "", c->blocked[0] ? ", blocked: " : "", c->blocked);
 }
 
 static int list(struct cli *cli, char **argv) {
     const char *node = NULL;
-    const struct arg args[] = {{"--node", ARG_NAME, &node}, {.kind = ARG_END}};
+    bool with_own = false;
+    const struct arg args[] = {
+        {"--node", ARG_NAME, &node}, {"--all", ARG_FLAG, &with_own}, {.kind = ARG_END}};
     const mr_connection_list *all;
     struct positionals p;
     mr_error error;
@@ -31,7 +33,8 @@ static int list(struct cli *cli, char **argv) {
     else
         print_line(stdout, COLUMNS, "ID", "PROTOCOL", "ADDRESS", "USER", "AGE", "CONSUMERS", "NAME");
     for (size_t i = 0; !cli->json && i < all->count; i++)
-        print_connection(all->connections[i]);
+        if (with_own || !all->connections[i]->internal)
+            print_connection(all->connections[i]);
     if (!all->complete)
         cli_warn(cli, "a node did not reply: its connections are missing");
     mr_info_free(all);
@@ -58,8 +61,11 @@ static int close_connection(struct cli *cli, char **argv) {
 }
 
 const struct command command_connection_list = {
-    "connection list", "[--node NAME]",
-    "list the connections of clients\n  --node NAME  only those of this node\n", list};
+    "connection list", "[--node NAME] [--all]",
+    "list the connections of clients\n"
+    "  --node NAME  only those of this node\n"
+    "  --all        also the nodes' own; JSON always has them, with \"internal\":true\n",
+    list};
 const struct command command_connection_close = {
     "connection close", "ID",
     "close the connection of a client\n"

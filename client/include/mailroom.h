@@ -1210,7 +1210,7 @@ MR_API int mr_node_upgrade_closing(mr_client *client, const char *node, const ch
 MR_API int mr_node_operation(mr_client *client, const char *node, uint64_t operation, const char *seen,
                              int64_t timeout_ms, const mr_operation_info **info, mr_error *error);
 
-/* A client's connection. A node's own processes "amqp" and "admin" are native clients, too. */
+/* A client's connection. */
 typedef struct mr_connection {
     uint64_t id; /* on its node */
     const char *node;
@@ -1223,6 +1223,9 @@ typedef struct mr_connection {
     int64_t since_us;
     uint32_t consumers;
     int tls;
+    /* Not 0: it belongs to the node's own process "amqp" or "admin". Its consumers are those of AMQP
+     * connections, which are listed too. */
+    int internal;
 } mr_connection;
 
 typedef struct mr_connection_list {

@@ -66,11 +66,12 @@ json_t *json_connections(const mr_connection_list *list) {
     for (size_t i = 0; i < list->count; i++) {
         const mr_connection *c = list->connections[i];
         json_array_append_new(
-            all, json_pack("{s:o, s:s, s:s, s:s, s:o, s:o, s:o, s:o, s:I, s:b, s:s}", "id",
+            all, json_pack("{s:o, s:s, s:s, s:s, s:o, s:o, s:o, s:o, s:I, s:b, s:s, s:b}", "id",
                            json_sprintf("%s/%llu", c->node, (unsigned long long)c->id), "node", c->node,
                            "protocol", c->protocol, "address", c->address, "name", json_name(c->name), "user",
                            json_name(c->user), "vhost", json_name(c->vhost), "since", json_time(c->since_us),
-                           "consumers", (json_int_t)c->consumers, "tls", c->tls, "blocked", c->blocked));
+                           "consumers", (json_int_t)c->consumers, "tls", c->tls, "blocked", c->blocked,
+                           "internal", c->internal));
     }
     return json_pack("{s:o, s:b}", "connections", all, "complete", list->complete);
 }

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "client/lib/client.h"
+#include "client/lib/proxy.h"
 
 /* Send a request and wait for its response. `what` is the message of that case. *response: free it with
  * mr__response__free_unpacked. Pass NULL if only the code matters. */
@@ -48,6 +49,10 @@ const mr_declared *declared_read(struct info *info, ProtobufCBinaryData bytes, c
 int temporary_open(mr_client *client, const char *name, const mr_settings *settings, const char *arguments,
                    int64_t timeout_ms, mr_temporary **temporary, mr_error *error);
 
+/* peek.c: see proxy_peek. */
+int peek_from(mr_client *c, const char *mailbox, const char *subscription, bool scheduled, struct proxy_place from,
+              uint32_t count, uint32_t payload_bytes, int64_t timeout_ms, const mr_peeked_list **list,
+              mr_error *error);
 void peeked_attributes(struct info *info, const Mr__PeekedMessage *in, mr_peeked *out);
 
 #endif

@@ -639,4 +639,6 @@ int client_check_loop(mr_client *c, mr_error *error); /* MR_EUSAGE if client_run
 /* The caller makes the turns of a borrowed loop. With the lock, which it may release for a moment. */
 bool client_runs_loop(mr_client *c);
 
+extern uint64_t session_token; /* see proxy_set_token */
+
 #endif

@@ -26,7 +26,8 @@ static void collect(struct collected *all, const char *node, const Mr__Connectio
                          .blocked = info_text(info, m->blocked),
                          .since_us = m->since,
                          .consumers = m->consumers,
-                         .tls = m->tls};
+                         .tls = m->tls,
+                         .internal = m->internal};
     xgrow(&all->items, &all->capacity, all->count + 1, sizeof(mr_connection *));
     all->items[all->count++] = k;
 }

@@ -18,10 +18,13 @@ struct peek {
     void *ctx;
     uint64_t end; /* visit: the first offset to leave out */
     uint8_t owner[16];
+    struct proxy_place start;
 };
 
 static int by_due(const void *one, const void *other) {
     const Mr__PeekedMessage *a = *(Mr__PeekedMessage *const *)one, *b = *(Mr__PeekedMessage *const *)other;
+    if (a->due == b->due && a->offset == b->offset)
+        return (a->partition > b->partition) - (a->partition < b->partition);
     return a->due != b->due ? (a->due > b->due) - (a->due < b->due) : (a->offset > b->offset) - (a->offset < b->offset);
 }
 
@@ -76,8 +79,10 @@ static int complete_last(struct peek *p, Mr__Response *page, mr_error *error) {
 static int peek_partition(struct peek *p, uint32_t partition, mr_error *error) {
     int code;
     p->what.partition = partition;
-    p->what.from = 0;
-    p->what.from_due = 0;
+    p->what.from = p->what.scheduled                 ? p->start.offset + (partition < p->start.partition)
+                   : partition == p->start.partition ? p->start.offset
+                                                     : 0;
+    p->what.from_due = p->start.due_us;
     do {
         Mr__Response *response;
         code = call_run(p->client, MR__REQUEST__WHAT_MAILBOX_PEEK, &p->what, p->timeout_ms, &response, error);
@@ -124,9 +129,11 @@ static int peek_begin(struct peek *p, const char *mailbox, const char *subscript
     return MR_OK;
 }
 
-static int peek(mr_client *c, const char *mailbox, const char *subscription, bool scheduled, uint32_t count,
-                uint32_t payload_bytes, int64_t timeout_ms, const mr_peeked_list **list, mr_error *error) {
-    struct peek p = {.client = c, .timeout_ms = timeout_ms};
+int peek_from(mr_client *c, const char *mailbox, const char *subscription, bool scheduled, struct proxy_place from,
+              uint32_t count, uint32_t payload_bytes, int64_t timeout_ms, const mr_peeked_list **list,
+              mr_error *error) {
+    struct peek p = {.client = c, .timeout_ms = timeout_ms, .start = from};
+    uint32_t first = scheduled ? 0 : from.partition;
     const mr_mailbox_info *info;
     if (argument_check(list, "list", error) != MR_OK)
         return MR_EINVALID;
@@ -136,8 +143,8 @@ static int peek(mr_client *c, const char *mailbox, const char *subscription, boo
     p.what.messages = count;
     p.what.bytes = payload_bytes;
     /* always ask the first one: it reports an unknown subscription */
-    for (uint32_t i = 0; code == MR_OK && p.what.messages && i < info->partitions_count; i++) {
-        if (i == 0 || scheduled || has_messages(info->partitions[i], p.what.subscription))
+    for (uint32_t i = first; code == MR_OK && p.what.messages && i < info->partitions_count; i++) {
+        if (i == first || scheduled || has_messages(info->partitions[i], p.what.subscription))
             code = peek_partition(&p, i, error);
         if (scheduled) /* any partition may have the earliest ones */
             p.what.messages = count;
@@ -159,12 +166,13 @@ static int peek(mr_client *c, const char *mailbox, const char *subscription, boo
 int mr_mailbox_peek(mr_client *c, const char *mailbox, const char *subscription, uint32_t count,
                     uint32_t payload_bytes, int64_t timeout_ms, const mr_peeked_list **list,
                     mr_error *error) {
-    return peek(c, mailbox, subscription, false, count, payload_bytes, timeout_ms, list, error);
+    return peek_from(c, mailbox, subscription, false, (struct proxy_place){0}, count, payload_bytes, timeout_ms, list,
+                     error);
 }
 
 int mr_mailbox_peek_scheduled(mr_client *c, const char *mailbox, uint32_t count, uint32_t payload_bytes,
                               int64_t timeout_ms, const mr_peeked_list **list, mr_error *error) {
-    return peek(c, mailbox, NULL, true, count, payload_bytes, timeout_ms, list, error);
+    return peek_from(c, mailbox, NULL, true, (struct proxy_place){0}, count, payload_bytes, timeout_ms, list, error);
 }
 
 /* Reads each partition up to the offset at which it ends now. */

@@ -27,6 +27,36 @@ int proxy_publish(mr_client *client, struct proxy_account *account, const char *
     return code;
 }
 
+void proxy_set_token(uint64_t token) {
+    session_token = token;
+}
+
+int proxy_peek(mr_client *client, const char *mailbox, const char *subscription, struct proxy_place from,
+               uint32_t count, uint32_t payload_bytes, int64_t timeout_ms, const mr_peeked_list **list,
+               mr_error *error) {
+    return peek_from(client, mailbox, subscription, !subscription, from, count, payload_bytes, timeout_ms,
+                     list, error);
+}
+
+int proxy_peek_one(mr_client *client, const char *mailbox, const char *subscription, struct proxy_place at,
+                   uint64_t body_from, int64_t timeout_ms, const mr_peeked_list **list, mr_error *error) {
+    Mr__Response *response;
+    Mr__MailboxPeek *what = NEW(mailbox_peek, .name = (char *)mailbox,
+                                .subscription = (char *)(subscription ? subscription : "default"),
+                                .scheduled = !subscription, .partition = at.partition, .from = at.offset,
+                                .from_due = at.due_us, .messages = 1, .whole = true, .body_from = body_from);
+    *list = NULL;
+    int code = name_check("mailbox", mailbox, error);
+    if (code == MR_OK)
+        code = call_run(client, MR__REQUEST__WHAT_MAILBOX_PEEK, what, timeout_ms, &response, error);
+    if (code != MR_OK)
+        return code;
+    if (response->n_peeked && response->peeked[0]->offset == at.offset)
+        return info_read(MR__REQUEST__WHAT_MAILBOX_PEEK, response, list, error);
+    mr__response__free_unpacked(response, NULL);
+    return error_set(error, MR_ENOTFOUND, "the message is not there any more");
+}
+
 void proxy_await_verdict(mr_client *client, int64_t ms) {
     client_lock(client);
     client->verdict_usec = ms * USEC_MS;

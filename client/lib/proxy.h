@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Calls for the amqp process, which serves many connections with one client. They are not part of the
- * installed library. README.md describes patient messages.
+ * Calls for the amqp and admin processes, which serve many connections with one client. They are not part
+ * of the installed library. README.md describes patient messages.
  */
 #ifndef MAILROOM_CLIENT_PROXY_H
 #define MAILROOM_CLIENT_PROXY_H
@@ -24,6 +24,28 @@ struct proxy_account {
 MR_API int proxy_publish(mr_client *client, struct proxy_account *account, const char *exchange,
                          const char *name, const mr_publication *message, mr_published published, void *ctx,
                          bool *stalled, mr_error *error);
+
+/* Before the first client is opened: with this token, the node's gateways know the sessions of this process
+ * as their node's own (mr_connection.internal). */
+MR_API void proxy_set_token(uint64_t token);
+
+/* A place among the messages of a mailbox. Scheduled ones are ordered by due time, offset and partition; the
+ * others by partition and offset. */
+struct proxy_place {
+    uint32_t partition;
+    uint64_t offset;
+    int64_t due_us;
+};
+
+/* mr_mailbox_peek, or mr_mailbox_peek_scheduled if `subscription` is NULL, from a place on. */
+MR_API int proxy_peek(mr_client *client, const char *mailbox, const char *subscription,
+                      struct proxy_place from, uint32_t count, uint32_t payload_bytes, int64_t timeout_ms,
+                      const mr_peeked_list **list, mr_error *error);
+/* The message at that place as a list of one, with whole headers and up to 1 MiB of its body from the byte
+ * `body_from` on. MR_ENOTFOUND also if it has been settled, or is not scheduled any more. */
+MR_API int proxy_peek_one(mr_client *client, const char *mailbox, const char *subscription,
+                          struct proxy_place at, uint64_t body_from, int64_t timeout_ms,
+                          const mr_peeked_list **list, mr_error *error);
 
 /* Until the first session is open, wait so much longer for a gateway's reply to the login. After many wrong
  * logins, it refuses the next ones so late that a client would take it for silent. */

@@ -274,6 +274,8 @@ static const frame_handler in_session[FRAME_TYPES] = {
     [FRAME_RIGHTS] = on_rights,
 };
 
+uint64_t session_token;
+
 /* --- handlers of the link: they lock the mutex --------------------------------- */
 
 static void send_hello(struct session *s, struct link *link) {
@@ -283,6 +285,7 @@ static void send_hello(struct session *s, struct link *link) {
     Mr__Hello m = MR__HELLO__INIT;
     Mr__Login login = MR__LOGIN__INIT;
     m.name = s->client->name;
+    m.token = session_token;
     if (k->user[0] && link_binding(link, binding)) {
         login_public(&k->secret, key);
         login_sign(&k->secret, binding, k->user, signature);

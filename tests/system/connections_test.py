@@ -2,6 +2,7 @@
 """Connections as an operator sees them, and AMQP connections when descriptors or memory run out."""
 
 import contextlib
+import ctypes
 import resource
 import socket
 import types
@@ -50,6 +51,31 @@ class Listing(harness.Case):
         with self.assertRaisesRegex(pika.exceptions.ConnectionClosedByBroker, '320.*administrator'):
             connection.sleep(harness.PATIENCE)
         self.assertEqual(len(self.cluster.consume(self.name, 2)), 2)
+
+    def test_only_the_own_connections_of_a_node_are_hidden(self):
+        node = self.cluster['n1']
+        with node.pika(client_properties={'connection_name': 'amqp'}) as connection:
+            channel = connection.channel()
+            channel.queue_declare(self.name)
+            channel.basic_consume(self.name, ignore)
+            self.one(name='amqp', protocol='amqp-0-9-1', consumers=1, internal=False)
+            own = [self.one(name=name, node='n1', internal=True)['id'] for name in ('amqp', 'dashboard')]
+            for option in '', '--all':
+                rows = [line.split() for line in node.cli('connection list --node n1 ' + option).stdout.splitlines()]
+                self.assertEqual([id for id in own if id in (row[0] for row in rows)], own if option else [])
+                self.assertEqual(sum(row[5] == '1' for row in rows), 1, rows)
+
+    def test_a_native_client_cannot_pass_for_the_node(self):
+        class Options(ctypes.Structure):
+            _fields_ = [('struct_size', ctypes.c_size_t), ('servers', ctypes.c_char_p), ('name', ctypes.c_char_p)]
+        node, library = self.cluster['n1'], ctypes.CDLL(harness.BUILD / 'client/lib/libmailroom.so')
+        for name in 'amqp', 'dashboard':
+            client = ctypes.c_void_p()
+            options = Options(ctypes.sizeof(Options), node.server.encode(), name.encode())
+            self.assertEqual(library.mr_client_open(ctypes.byref(options), ctypes.byref(client), None), 0)
+            self.addCleanup(library.mr_client_close, client, ctypes.c_int64(0), None)
+            entry = self.one(name=name, protocol='native', internal=False)
+            self.assertIn(entry['address'], node.cli('connection list').stdout)
 
     def test_a_long_name_is_cut_between_characters(self):
         for name in 'x' + 'ü' * 150, 'ü' * 150:
