@@ -93,7 +93,7 @@ const struct command command_mailbox_redrive = {
     "Takes the messages that are ready now, and keeps their bodies, keys and headers. Each is\n"
     "removed only after its copy is stored. Stops at a message that it cannot move. If the command\n"
     "is killed, some messages may be in both mailboxes. Messages whose origin no broker has recorded\n"
-    "stay: those that were published or imported here, or died before release 0.3.\n"
+    "stay: those that were published or imported here.\n"
     "  --to MAILBOX  move them to this mailbox; also works for messages that never died\n"
     "  --unverified  also trust the header mailroom-dead-mailbox, or x-death of messages from RabbitMQ\n"
     "                (within their virtual host). Any publisher can set these, so it lists the\n"

@@ -45,22 +45,6 @@ STORY(errors, a_configuration_is_checked_against_its_data_folder, .no_nodes = tr
     EXPECT_WORDS("created with 3");
 }
 
-/* An invalid key makes the program list all valid keys. Each must be in the manual page. */
-STORY(errors, the_manual_describes_every_configuration_key, .no_nodes = true) {
-    static const char *const sections[] = {"%s: 1", "listen: {%s: 1}", "cluster: {%s: 1}", "failure: {%s: 1}",
-                                           "limits: {%s: 1}"};
-    char yaml[64];
-    for (size_t i = 0; i < sizeof sections / sizeof *sections; i++) {
-        snprintf(yaml, sizeof yaml, sections[i], "nonsense");
-        SHELL(c, 0,
-              "keys=$(echo '%s' | $MAILROOMD --check-config /dev/stdin 2>&1 | "
-              "sed -n 's/.*nonsense.*expected one of //p' | tr -d ,); test -n \"$keys\" || exit 1; "
-              "for key in $keys; do grep -q \"\\b$key:\" $MAILROOM_SOURCE/client/man/mailroomd.8 || "
-              "{ echo $key; exit 1; }; done",
-              yaml);
-    }
-}
-
 /* Another process listens on the port for `ms` milliseconds; 0: until it is killed. */
 static pid_t occupy(int port, int ms) {
     int ready[2];

@@ -1,0 +1,55 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""The manual as a text: generated pages, configuration keys, links, and where history may stand."""
+
+import re
+
+import harness
+
+README = harness.ROOT / 'README.md'
+PAGES = [README, *sorted(harness.ROOT.glob('docs/*.md'))]
+FOR_DEVELOPERS = [path for top in ('broker', 'client', 'proto', 'tests')
+                  for path in harness.ROOT.glob(f'{top}/**/README.md') if 'node_modules' not in path.parts]
+
+
+def prose(path):
+    return re.sub(r'^```.*?^```', '', path.read_text(), flags=re.M | re.S)
+
+
+def anchors(path):
+    headings = re.findall(r'^#+ (.*)', prose(path), re.M)
+    return {re.sub(r'[^\w -]', '', heading.lower()).replace(' ', '-') for heading in headings}
+
+
+def keys(path=()):
+    """An unknown key makes the program list the valid ones of its section."""
+    text = ''.join(f'{{{name}: ' for name in (*path, 'nonsense')) + '1' + '}' * (len(path) + 1)
+    errors = harness.run([harness.MAILROOMD, '--check-config', '/dev/stdin'], input=text, check=False).stderr
+    listed = re.search(r"unknown key 'nonsense', expected one of (.*)", errors)
+    return [key for name in listed[1].split(', ') for key in keys((*path, name))] if listed else ['.'.join(path)]
+
+
+class Manual(harness.Case):
+    def test_generated_pages_are_current(self):
+        harness.run([harness.ROOT / 'client/man/write-pages', '--check', harness.MAILROOM])
+
+    def test_each_configuration_key_has_a_sentence(self):
+        rows = re.findall(r'^\| (`.*?`): .*? \| [^|]{20,}\. \|$', prose(harness.ROOT / 'docs/configuration.md'), re.M)
+        self.assertCountEqual(re.findall(r'`(.*?)`', ''.join(rows)), keys(), 'see client/man/mailroomd.8')
+
+    def test_links_lead_somewhere(self):
+        broken = []
+        for page in PAGES + FOR_DEVELOPERS:
+            for name, anchor in re.findall(r'\]\((?!\w+:)([^)#\s]*)#?([^)\s]*)\)', prose(page)):
+                target = page.parent / name if name else page
+                if not target.exists() or anchor and anchor not in anchors(target):
+                    broken.append(f'{page.relative_to(harness.ROOT)}: {name}#{anchor}')
+        self.assertEqual(broken, [])
+
+    def test_the_index_has_every_page(self):
+        index = README.read_text().split('## Manual')[1]
+        self.assertEqual([page.name for page in PAGES[1:] if f'(docs/{page.name})' not in index], [])
+
+
+if __name__ == '__main__':
+    harness.main()
