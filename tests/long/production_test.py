@@ -37,6 +37,10 @@ exec sleep infinity
 SCP = '''#!/bin/bash
 [[ ${!#} =~ ^root@([a-z0-9]+)[^:]*:(.*) ]] && exec cp "${@:1:$#-1}" "$HOME/../${BASH_REMATCH[1]}/${BASH_REMATCH[2]}"
 '''
+SYSTEMCTL = '''#!/bin/sh
+[ "$1" != enable ] || SYSTEMD_OFFLINE=1 exec /usr/bin/systemctl "$@"
+exec "${0%/*}/../systemctl" "$@"
+'''
 PROBE = '''
 import socket, sys
 for port in sys.argv[1:]:
@@ -54,7 +58,7 @@ class Machine:
         self.exports = ''
         self.environment = {**os.environ, 'HOME': str(self.home), 'PATH': f'{folder}/bin:/usr/bin:/usr/sbin',
                             'APT_CONFIG': f'{folder}/apt.conf', 'DEBIAN_FRONTEND': 'noninteractive',
-                            'DEB_BUILD_OPTIONS': 'noopt'}
+                            'MAILROOM_BUILD': str(harness.BUILD), 'DPKG_DEB_COMPRESSOR_TYPE': 'none'}
         self.holder = harness.spawn(['unshare', '--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc',
                                      'sh', '-ec', BOOT, 'sh', folder / 'copies'], stdout=subprocess.PIPE)
         assert self.holder.stdout.readline()
@@ -85,10 +89,11 @@ class Production(harness.Case):
         folder.chmod(0o755)
         for name in 'bin', 'copies':
             (folder / name).mkdir()
-        for name in 'systemctl', 'deb-systemd-invoke':
-            (folder / 'bin' / name).symlink_to(harness.ROOT / 'tests/cluster/packages')
-        (folder / 'bin/scp').write_text(SCP)
-        (folder / 'bin/scp').chmod(0o755)
+        for name in 'systemctl', 'bin/deb-systemd-invoke':
+            (folder / name).symlink_to(harness.ROOT / 'tests/cluster/packages')
+        for name, script in ('bin/scp', SCP), ('bin/systemctl', SYSTEMCTL):
+            (folder / name).write_text(script)
+            (folder / name).chmod(0o755)
         (folder / 'apt.conf').write_text(f'DPkg::Path "{folder}/bin:/usr/sbin:/usr/bin:/sbin:/bin"; Dpkg::Use-Pty "0";'
                                          'quiet "2"; DPkg::Options { "--force-unsafe-io"; };')
         machines = {}
@@ -127,7 +132,9 @@ class Production(harness.Case):
 
         network.sh(f'ip link set mq1 up; ip route add {HOSTS["mq1"]} dev mq1')
         mq1.run('systemctl start mailroom')
-        workstation.run('curl --fail --cacert ~/secure/ca.crt --noproxy "*" https://mq1.example.com:7480/readyz/started')
+        workstation.run('secret=$(sed -n "s/^secret //p" ~/secure/admin.credentials)\n'
+                        'curl -fsS --noproxy "*" --cacert ~/secure/ca.crt -u "admin:$secret" '
+                        'https://mq1.example.com:7480/')
 
 
 if __name__ == '__main__':
