@@ -14,14 +14,24 @@
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
+#include <utlist.h>
 
 #include "admin/http_tls.h"
 #include "config/address.h"
 #include "base/check.h"
 #include "base/xalloc.h"
 
+struct client {
+    int fd;
+    struct in6_addr address; /* IPv4: in its first bytes */
+    bool waits;              /* its request is with the guard or the async handler */
+    bool evicted;
+    struct client *prev, *next;
+};
+
 struct http {
     struct MHD_Daemon *daemon;
+    struct client *clients; /* the one that has been silent for the longest time is first */
     int all;     /* an epoll of the daemon's descriptor and `replies` */
     int replies; /* eventfd: http_reply was called */
     struct http_options o;
@@ -215,6 +225,64 @@ static bool post_is_valid(const struct http_request *r, struct http_answer *a) {
     return a->status == MHD_HTTP_OK;
 }
 
+/* ---- room for connections ---- */
+
+static struct client *client_of(struct MHD_Connection *connection) {
+    return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
+}
+
+/* If the others that wait, or those that do not, leave no room for `c`: the first one in its way. */
+static struct client *in_the_way(const struct http *h, const struct client *c, bool waits) {
+    struct client *first = NULL, *neighbour = NULL;
+    unsigned all = 0, neighbours = 0;
+    for (struct client *other = h->clients; other; other = other->next) {
+        if (other == c || other->evicted || other->waits != waits)
+            continue;
+        if (all++ == 0)
+            first = other;
+        if (memcmp(&other->address, &c->address, sizeof c->address) == 0 && neighbours++ == 0)
+            neighbour = other;
+    }
+    return neighbours >= HTTP_CONNECTIONS_ADDRESS_MAX ? neighbour : all >= HTTP_CONNECTIONS_MAX ? first : NULL;
+}
+
+static void on_connection(void *ctx, struct MHD_Connection *connection, void **state,
+                          enum MHD_ConnectionNotificationCode what) {
+    struct http *h = ctx;
+    struct client *c = *state;
+    if (what == MHD_CONNECTION_NOTIFY_CLOSED) {
+        DL_DELETE(h->clients, c);
+        free(c);
+        return;
+    }
+    const void *from = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
+    const struct sockaddr_in *four = from;
+    c = *state = xcalloc(1, sizeof *c);
+    c->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+    if (four->sin_family == AF_INET)
+        memcpy(&c->address, &four->sin_addr, sizeof four->sin_addr);
+    else
+        c->address = ((const struct sockaddr_in6 *)from)->sin6_addr;
+    DL_APPEND(h->clients, c);
+    for (struct client *victim; (victim = in_the_way(h, c, false)); victim->evicted = true)
+        shutdown(victim->fd, SHUT_RDWR); /* libmicrohttpd then closes it */
+}
+
+/* Until resume(). False: too many wait, and r->answer says so. */
+static bool suspend(struct http *h, struct http_request *r) {
+    struct client *c = client_of(r->connection);
+    if (!c->waits && in_the_way(h, c, true)) {
+        r->answer.status = MHD_HTTP_SERVICE_UNAVAILABLE;
+        r->answer.type = "application/json";
+        text_add(&r->answer.body, "{\"error\":{\"code\":\"BUSY\",\"text\":\"too many requests at the same "
+                                  "time\",\"retryable\":true}}\n");
+        return false;
+    }
+    c->waits = true;
+    MHD_suspend_connection(r->connection);
+    return true;
+}
+
 /* ---- requests ---- */
 
 static bool is_deferred(const struct http *h, const char *path) {
@@ -236,14 +304,16 @@ static bool answer(struct http *h, struct http_request *r, const char *method) {
         return true;
     if (!r->admitted && h->o.guard) { /* it decides; the connection is suspended until then */
         r->user = MHD_basic_auth_get_username_password(r->connection, &r->password);
-        MHD_suspend_connection(r->connection);
+        if (!suspend(h, r))
+            return true;
         h->o.guard(h->o.ctx, r);
         return false;
     }
     if (!r->post && h->o.page(h->o.ctx, r->path, a))
         return true;
     if (is_deferred(h, r->path)) {
-        MHD_suspend_connection(r->connection); /* until http_reply */
+        if (!suspend(h, r))
+            return true;
         h->async_handler(h->async_ctx, r);
         return false;
     }
@@ -268,6 +338,9 @@ static enum MHD_Result on_access(void *ctx, struct MHD_Connection *connection, c
                                  size_t *upload_size, void **state) {
     struct http *h = ctx;
     struct http_request *r = *state;
+    struct client *c = client_of(connection);
+    DL_DELETE(h->clients, c);
+    DL_APPEND(h->clients, c);
     if (!r->path) {
         r->path = xstrdup(path);
         snprintf(r->method, sizeof r->method, "%s", method);
@@ -285,6 +358,7 @@ static enum MHD_Result on_access(void *ctx, struct MHD_Connection *connection, c
     }
     if (!r->replied && !answer(h, r, method))
         return MHD_YES;
+    c->waits = false;
     return answer_with(connection, &r->answer);
 }
 
@@ -322,8 +396,8 @@ struct http *http_open(const struct http_options *options, struct err_detail *de
                      (found->ai_family == AF_INET6 ? MHD_USE_DUAL_STACK : 0);
     h->daemon = MHD_start_daemon(
         flags, 0, NULL, NULL, on_access, h, MHD_OPTION_SOCK_ADDR, found->ai_addr, MHD_OPTION_CONNECTION_LIMIT,
-        (unsigned)HTTP_CONNECTIONS_MAX, MHD_OPTION_PER_IP_CONNECTION_LIMIT,
-        (unsigned)HTTP_CONNECTIONS_ADDRESS_MAX, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
+        3u * HTTP_CONNECTIONS_MAX /* those that wait, the others, and evicted ones */,
+        MHD_OPTION_NOTIFY_CONNECTION, on_connection, h, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
         (size_t)HTTP_CONNECTION_BYTES_MAX, MHD_OPTION_NOTIFY_COMPLETED, on_completed, NULL,
         MHD_OPTION_URI_LOG_CALLBACK, on_target, h,
         MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)HTTP_IDLE_S, MHD_OPTION_HTTPS_PRIORITIES,

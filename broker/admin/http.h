@@ -5,6 +5,9 @@
  *
  * Pages of other web sites are refused: requests that they start (Origin), and requests for their own
  * host name with our address (Host). Only open pages are for everybody.
+ *
+ * A health probe always gets through: at a limit, a new connection replaces the one that has been silent for
+ * the longest time, and a request that would have to wait is refused.
  */
 #ifndef MAILROOM_ADMIN_HTTP_H
 #define MAILROOM_ADMIN_HTTP_H
@@ -20,6 +23,7 @@
 struct http;
 
 enum {
+    /* Both apply to requests that wait for their reply, and again to all other connections. */
     HTTP_CONNECTIONS_MAX = 64,
     HTTP_CONNECTIONS_ADDRESS_MAX = 16, /* per client address */
     HTTP_CONNECTION_BYTES_MAX = 32768, /* for request line and headers */

@@ -197,6 +197,44 @@ Test(http, silent_connections_do_not_block_others) {
     http_close(h);
 }
 
+static struct http_request *held[HTTP_CONNECTIONS_MAX];
+static int held_count;
+
+static void hold(void *ctx, struct http_request *request) {
+    cr_assert_lt(held_count, HTTP_CONNECTIONS_MAX);
+    held[held_count++] = request;
+}
+
+Test(http, a_probe_gets_through_beside_waiting_and_idle_connections, .timeout = 60) {
+    static const char slow[] = "GET /api/x HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+    static const char probe[] = "GET /open HTTP/1.1\r\nConnection: close\r\n\r\n";
+    struct http *h = open_any();
+    int waiting[HTTP_CONNECTIONS_MAX], idle[HTTP_CONNECTIONS_MAX];
+    http_defer(h, "/api/", hold, NULL);
+    for (int i = 0; i < HTTP_CONNECTIONS_MAX; i++) {
+        waiting[i] = dial(h, 1 + i / HTTP_CONNECTIONS_ADDRESS_MAX);
+        cr_assert_gt(send(waiting[i], slow, strlen(slow), MSG_NOSIGNAL), 0);
+        while (held_count <= i)
+            http_turn(h);
+    }
+    for (int i = 0; i < HTTP_CONNECTIONS_MAX; i++) {
+        idle[i] = dial(h, 1 + i / HTTP_CONNECTIONS_ADDRESS_MAX);
+        http_turn(h);
+    }
+    cr_assert(strstr(send_request_on(h, dial(h, 9), probe), "200 OK"), "from another address");
+    cr_assert(strstr(send_request_on(h, dial(h, 2), probe), "200 OK"), "from a crowded address");
+    cr_assert(strstr(send_request_on(h, dial(h, 9), slow), " 503 "));
+    cr_assert_eq(count_closed(waiting, HTTP_CONNECTIONS_MAX), 0);
+    for (int i = 0; i < HTTP_CONNECTIONS_MAX; i++)
+        http_reply(held[i], &(struct http_answer){.status = 200, .type = "text/plain"});
+    http_turn(h);
+    for (int i = 0; i < HTTP_CONNECTIONS_MAX; i++) {
+        close(waiting[i]);
+        close(idle[i]);
+    }
+    http_close(h);
+}
+
 Test(http, a_port_in_use_is_reported) {
     struct http *h = open_any();
     struct http_options options = {
