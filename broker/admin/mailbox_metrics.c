@@ -60,6 +60,7 @@ struct subscription_counters {
 
 struct row {
     const char *mailbox, *subscription, *reason;
+    const mr_verdict *verdict;                    /* NULL: the sum of the others */
     const char *declared;                         /* NULL or "": none */
     struct text labels;                           /* only of rows that are written */
     const struct subscription_counters *counters; /* NULL: unknown, or the sum of the others */
@@ -90,6 +91,11 @@ static uint64_t count(struct subscription_counters *c, const mr_mailbox_stats *m
     return traffic;
 }
 
+/* Its messages wait by design. */
+static bool needs_no_consumer(const mr_verdict *v) {
+    return strcmp(v->state, "dead-letters") == 0 || strcmp(v->state, "expiring") == 0;
+}
+
 static struct row row_of(struct mailbox_metrics *m, const mr_mailbox_stats *box,
                          const mr_subscription_stats *s, bool complete, int64_t now_us) {
     struct subscription_counters *c;
@@ -105,7 +111,8 @@ static struct row row_of(struct mailbox_metrics *m, const mr_mailbox_stats *box,
     struct row r = {.mailbox = box->name,
                     .declared = box->declared_name,
                     .subscription = s->name,
-                    .reason = s->reason,
+                    .reason = needs_no_consumer(s->verdict) ? "" : s->reason,
+                    .verdict = box->verdict->subscription[0] ? s->verdict : box->verdict,
                     .unsettled = s->ready + s->leased + s->delayed + s->dying};
     if (complete && !box->without_leader)
         r.traffic = count(c, box, s);
@@ -118,7 +125,7 @@ static struct row row_of(struct mailbox_metrics *m, const mr_mailbox_stats *box,
 }
 
 static bool is_stuck(const struct row *r) {
-    return r->reason[0] || r->gauges[GAUGE_overdue_messages];
+    return r->verdict->level == MR_LEVEL_ATTENTION;
 }
 
 static int by_rank(const void *a, const void *b) {
@@ -133,7 +140,7 @@ static int by_rank(const void *a, const void *b) {
     return order ? order : strcmp(x->subscription, y->subscription);
 }
 
-/* Sum up the remaining rows; the age is that of the oldest. */
+/* Sum up the remaining rows; the age is that of the oldest message that is not meant to wait. */
 static struct row sum_of(const struct row *rows, size_t count) {
     struct row sum = {.mailbox = "(others)", .subscription = "", .reason = ""};
     for (size_t i = 0; i < count; i++)
@@ -141,7 +148,7 @@ static struct row sum_of(const struct row *rows, size_t count) {
             uint64_t value = rows[i].gauges[k];
             if (k != GAUGE_oldest_message_age_seconds)
                 sum.gauges[k] += value;
-            else if (value > sum.gauges[k])
+            else if (value > sum.gauges[k] && !needs_no_consumer(rows[i].verdict))
                 sum.gauges[k] = value;
         }
     return sum;
@@ -199,6 +206,11 @@ static void add_rows(struct text *out, struct row *rows, size_t count) {
             add_value(out, #name, "_messages_total", &rows[i], rows[i].counters->exported[COUNT_##name]);
     COUNTS(X)
 #undef X
+    metrics_head(out, "mailroom_mailbox_state", "gauge", "1, with the state and its level");
+    for (size_t i = 0; i < count; i++)
+        if (rows[i].verdict)
+            text_add(out, "mailroom_mailbox_state{%s,state=\"%s\",level=\"%s\"} 1\n", rows[i].labels.data,
+                     rows[i].verdict->state, mr_level_name(rows[i].verdict->level));
     metrics_head(out, "mailroom_mailbox_blocked", "gauge",
                  "1 while messages are not delivered, with the reason");
     for (size_t i = 0; i < count; i++) {

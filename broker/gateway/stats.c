@@ -12,6 +12,7 @@
 
 #include "base/level.h"
 #include "base/xalloc.h"
+#include "gateway/dead_letter_roles.h"
 #include "gateway/gateway_private.h"
 #include "wire/shown_times.h"
 
@@ -39,6 +40,7 @@ struct stats_request {
     uint64_t client_request;
     usec_t deadline;
     char node[CONFIG_NAME_BYTES_MAX + 1]; /* "": all nodes */
+    char mailbox[NAME_BYTES_MAX + 1];     /* "": all mailboxes */
     size_t count, left;
     unsigned retries;
     usec_t retry_at; /* 0: no retry is due */
@@ -88,6 +90,11 @@ static void set_worse(char **text, const char *other) {
     *text = xstrdup(other);
 }
 
+/* 0 stands for none. */
+static int64_t earlier(int64_t a, int64_t b) {
+    return b && (!a || b < a) ? b : a;
+}
+
 static void add_subscription(Mr__SubscriptionShow *to, const Mr__SubscriptionShow *s) {
     set_worse(&to->reason, s->reason);
     to->published += s->published;
@@ -105,8 +112,13 @@ static void add_subscription(Mr__SubscriptionShow *to, const Mr__SubscriptionSho
     to->redelivered += s->redelivered;
     to->timed_out += s->timed_out;
     to->overdue += s->overdue;
-    if (s->oldest && (!to->oldest || s->oldest < to->oldest))
-        to->oldest = s->oldest;
+    to->oldest = earlier(to->oldest, s->oldest);
+    to->expires = earlier(to->expires, s->expires);
+    to->delayed_until = earlier(to->delayed_until, s->delayed_until);
+    to->idle_us = s->idle_us < to->idle_us ? s->idle_us : to->idle_us;
+    to->fetched |= s->fetched;
+    if (!to->dying_reason[0])
+        set_worse(&to->dying_reason, s->dying_reason);
     if (s->consumer_count > to->consumer_count)
         to->consumer_count = s->consumer_count; /* every partition knows all consumers: do not add */
 }
@@ -124,6 +136,7 @@ static Mr__SubscriptionShow *find_or_add_subscription(Mr__PartitionShow *sum, si
     Mr__SubscriptionShow *s = xmalloc(sizeof *s);
     mr__subscription_show__init(s);
     s->name = xstrdup(name);
+    s->idle_us = INT64_MAX;
     return sum->subscriptions[sum->n_subscriptions++] = s;
 }
 
@@ -161,14 +174,15 @@ static bool led_by(const struct gateway *g, const struct map_partition *p, const
     return s && strcmp(s->node, node) == 0;
 }
 
-/* Strings point into the sum and the map. False: the request concerns no partition of this mailbox. */
-static bool fill_mailbox(const struct gateway *g, const struct stats_request *r,
-                         const struct map_mailbox *box, Mr__MailboxStats *out, bool *incomplete) {
+/* Strings point into the sum and the map. Without `partitions`, the request does not concern the mailbox. */
+static void fill_mailbox(const struct gateway *g, const struct stats_request *r,
+                         const struct map_mailbox *box, Mr__MailboxStats *out) {
     const struct sum *sum;
     HASH_FIND(hh, r->sums, &box->id, sizeof box->id, sum);
     mr__mailbox_stats__init(out);
     out->name = (char *)(uintptr_t)box->name;
     out->declared_name = (char *)(uintptr_t)box->settings.declared_name;
+    out->ack_timeout_us = box->settings.ack_timeout;
     const char *state = sum ? sum->show->state : "ok";
     for (size_t i = 0; i < box->partition_count; i++) {
         const struct map_partition *p = box->partitions[i];
@@ -179,7 +193,7 @@ static bool fill_mailbox(const struct gateway *g, const struct stats_request *r,
         bool leads = strcmp(known, "ok") == 0 || strcmp(known, "activating") == 0;
         out->partitions++;
         out->without_leader += !replied && !leads;
-        *incomplete |= !replied && leads;
+        out->unanswered += !replied && leads;
         if (!replied || partition_state_differs(known, state))
             state = worse(state, known);
     }
@@ -193,7 +207,6 @@ static bool fill_mailbox(const struct gateway *g, const struct stats_request *r,
         out->subscriptions = sum->show->subscriptions;
         out->n_subscriptions = sum->show->n_subscriptions;
     }
-    return out->partitions > 0;
 }
 
 static void reply(struct gateway *g, const struct stats_request *r, Mr__MailboxStats *stats, size_t count,
@@ -218,12 +231,19 @@ static void reply(struct gateway *g, const struct stats_request *r, Mr__MailboxS
 static void finish(struct gateway *g, struct stats_request *r) {
     Mr__MailboxStats *stats = xcalloc(HASH_CNT(hh_id, g->map.by_id) + 1, sizeof *stats);
     usec_t now = loop_now(g->loop);
-    size_t count = 0;
+    size_t all = 0, count = 0;
     bool incomplete = false;
     const struct session *s = sessions_find(g, r->session);
     for (const struct map_mailbox *box = g->map.by_id; box && s; box = box->hh_id.next)
-        if (!rights_lack(s, RIGHTS_ALL, box->name, NULL))
-            count += fill_mailbox(g, r, box, &stats[count], &incomplete);
+        fill_mailbox(g, r, box, &stats[all++]);
+    dead_letter_roles(&g->map, &g->exchanges, stats, all);
+    for (const Mr__MailboxStats *m = stats; m < stats + all; m++) {
+        if (!m->partitions || (r->mailbox[0] && strcmp(r->mailbox, m->name) != 0) ||
+            rights_lack(s, RIGHTS_ALL, m->name, NULL))
+            continue;
+        incomplete |= m->unanswered > 0;
+        stats[count++] = *m;
+    }
     if (incomplete && r->left == 0 && r->retries < STATS_RETRIES_MAX && now < r->deadline) {
         r->retries++;
         r->retry_at = now + STATS_RETRY_US;
@@ -310,6 +330,7 @@ void stats_begin(struct session *s, const Mr__Request *m, usec_t deadline) {
     r->client_request = m->request;
     r->deadline = show_deadline < deadline ? show_deadline : deadline;
     snprintf(r->node, sizeof r->node, "%s", m->stats->node);
+    snprintf(r->mailbox, sizeof r->mailbox, "%s", m->stats->mailbox);
     s->requests++;
     DL_APPEND(g->stats, r);
     send_shows(g, r);

@@ -242,6 +242,8 @@ struct queue {
     int64_t served_total;       /* messages since a consumer attached or left */
     uint64_t delivered, redelivered, timed_out;
     usec_t delivered_at;
+    usec_t progress_at;      /* of the last delivery, or end of one; 0: none yet */
+    bool fetched;            /* the last delivery went to a passive consumer */
     bool dirty;              /* needs dispatch */
     bool handover;           /* exclusive: settlements of the previous consumer are in flight */
     enum wait_reason reason; /* why the last dispatch stopped */
@@ -567,6 +569,8 @@ void on_retention(struct dispatcher *d);
 /* expiry.c */
 /* Whether the first of these messages of b has expired. Cuts r to those for which the same holds. */
 bool expiry_reached(const struct queue *q, const struct stored_batch *b, struct range *r);
+/* The log time at which a message expires; 0: never. */
+int64_t expiry_time(const struct ledger *l, const struct stored_batch *b, uint64_t offset);
 void expiry_hurry(struct queue *q);   /* ordered dispatch has stopped at an expired message */
 void expiry_offered(struct queue *q); /* after a dispatch: a ttl of zero ends */
 void expiry_stored(struct dispatcher *d, uint64_t first, uint64_t end);

@@ -39,6 +39,13 @@ static int64_t expiry_of(const struct ledger *l, const struct stored_batch *b, u
     return ttl ? time_after(b->stamp, ttl) : INT64_MAX;
 }
 
+int64_t expiry_time(const struct ledger *l, const struct stored_batch *b, uint64_t offset) {
+    uint64_t end = offset + 1;
+    bool zero;
+    int64_t at = expiry_of(l, b, offset, &end, &zero);
+    return at == INT64_MAX ? 0 : at;
+}
+
 static int64_t expiry_in(const struct queue *q, const struct stored_batch *b, uint64_t offset,
                          uint64_t *end) {
     bool zero;

@@ -314,6 +314,8 @@ static void queue_stats(const struct queue *q, struct subscription_stats *out) {
     out->redelivered = q->redelivered;
     out->timed_out = q->timed_out;
     out->overdue = q->overdue.total;
+    out->progress_at = q->progress_at;
+    out->fetched = q->fetched;
     out->delayed_until = delay ? delay->key : 0;
     out->consumers = HASH_COUNT(q->consumers) - q->passive;
     enum err obstacle = d->letters.error != ERR_OK ? d->letters.error : d->letters.refusal;
@@ -353,6 +355,7 @@ bool mailbox_subscription_stats(const struct mailbox *m, size_t i, struct subscr
                                        .expired = s->expired,
                                        .dropped = s->dropped,
                                        .purged = s->purged,
+                                       .expires = oldest ? expiry_time(l, oldest, at) : 0,
                                        .oldest = oldest ? oldest->stamp : 0};
     if (m->dispatcher)
         queue_stats(queue_find(m->dispatcher, s->name), out);

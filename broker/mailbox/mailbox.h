@@ -512,6 +512,9 @@ struct subscription_stats {
     uint64_t overdue;                /* unsettled messages to which that has happened more than once */
     int64_t oldest;                  /* log time of the oldest unsettled message; 0: there is none */
     int64_t delayed_until;           /* log time when the next delayed message is due; 0: there is none */
+    int64_t expires;                 /* log time when the oldest unsettled message expires; 0: never */
+    usec_t progress_at;              /* `now` of the last delivery, or end of one; 0: none by this leader */
+    bool fetched;                    /* the last delivery went to a passive consumer */
     size_t consumers;
     const char *dying_reason; /* why the oldest dead letter was refused: an err_name, or "" */
 };

@@ -90,7 +90,10 @@ void messages_move(struct queue *q, const struct range *r, enum message_state to
     q->counts[to] += n;
     q->dirty = true;
     q->dispatcher->letters.due |= to == MESSAGE_DYING || to == MESSAGE_ROUTED || from == MESSAGE_DYING;
+    if ((to == MESSAGE_DELIVERED) != (from == MESSAGE_DELIVERED))
+        q->progress_at = q->dispatcher->now;
     if (to == MESSAGE_DELIVERED) {
+        q->fetched = lease->fetched;
         lease->consumer->unsettled += n;
         q->passive_held += lease->fetched ? n : 0;
     }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-#include <stdio.h>
+#include "client/cli/explain.h"
+
 #include <string.h>
 
 #include "client/cli/cli.h"
@@ -9,10 +10,20 @@ static const char *summary(const mr_explanation *e) {
         return "this node cannot tell";
     if (!e->moving)
         return "messages are stuck";
-    for (size_t i = 0; i < e->count; i++)
-        if (strstr(e->findings[i]->code, "-full"))
-            return "publishes are refused";
-    return "nothing is stuck";
+    return e->verdict->level == MR_LEVEL_ATTENTION ? "publishes are refused" : "nothing is stuck";
+}
+
+void explanation_print(FILE *to, const mr_explanation *e, struct declared_names *names) {
+    char note[DECLARED_NOTE_BYTES];
+    print_line(to, "%s%s: %s (%s)", e->mailbox,
+               declared_note("queue", e->mailbox, declared_queue(names, e->mailbox), note), summary(e),
+               e->verdict->state);
+    for (size_t i = 0; i < e->count; i++) {
+        const mr_finding *f = e->findings[i];
+        print_line(to, "  %s%s%s", f->subscription, f->subscription[0] ? ": " : "", f->text);
+        if (f->advice[0])
+            print_line(to, "    %s.", f->advice);
+    }
 }
 
 static int run(struct cli *cli, char **argv) {
@@ -28,15 +39,7 @@ static int run(struct cli *cli, char **argv) {
     if (cli->json) {
         code = json_print(json_explanation(e, &names));
     } else {
-        char note[DECLARED_NOTE_BYTES];
-        print_line(stdout, "%s%s: %s", e->mailbox,
-                   declared_note("queue", e->mailbox, declared_queue(&names, e->mailbox), note), summary(e));
-        for (size_t i = 0; i < e->count; i++) {
-            const mr_finding *f = e->findings[i];
-            print_line(stdout, "  %s%s%s", f->subscription, f->subscription[0] ? ": " : "", f->text);
-            if (f->advice[0])
-                print_line(stdout, "    %s.", f->advice);
-        }
+        explanation_print(stdout, e, &names);
     }
     declared_names_free(&names);
     mr_info_free(e);
@@ -46,6 +49,6 @@ static int run(struct cli *cli, char **argv) {
 const struct command command_explain = {
     "explain", "MAILBOX",
     "explain why messages of a mailbox are not delivered, and what to do\n"
-    "Watches the mailbox for up to a second to see whether it is busy or stuck. Also explains why\n"
+    "The first line has the mailbox's state, as in 'mailroom top' and the dashboard. Also explains why\n"
     "publishes are refused.\n",
     run};

@@ -135,24 +135,28 @@ static void print_name(const char *name, int width) {
 
 static void list_text(const mr_mailbox_list *all, const char *vhost) {
     size_t listed = 0;
-    int width = 24;
+    int width = 24, host_width = 12;
     bool declared = false;
+    char host[ROUTE_NAME_BYTES];
     for (size_t i = 0; i < all->count; i++) {
         const mr_mailbox_info *m = all->mailboxes[i];
         if (!declared_in_vhost(vhost, m->name))
             continue;
         listed++;
         declared |= strcmp(route_queue_declared(m->name, m->settings->declared_name), m->name) != 0;
-        if ((int)strlen(m->name) > width && strlen(m->name) <= 64)
+        if ((int)strlen(m->name) > width)
             width = (int)strlen(m->name);
+        route_vhost(m->name, host);
+        if (printable_width(host) > host_width)
+            host_width = printable_width(host);
     }
     if (listed)
-        printf("%-*s %10s %8s %-10s %-12s %s\n", width, "NAME", "PARTITIONS", "REPLICAS", "DURABILITY",
-               "ROUTE", declared ? "DISPATCH     VHOST        QUEUE" : "DISPATCH");
+        printf("%-*s %10s %8s %-10s %-12s %-*s%s\n", width, "NAME", "PARTITIONS", "REPLICAS", "DURABILITY",
+               "ROUTE", declared ? 14 + host_width : 0, declared ? "DISPATCH     VHOST" : "DISPATCH",
+               declared ? "QUEUE" : "");
     for (size_t i = 0; i < all->count; i++) {
         const char *name = all->mailboxes[i]->name;
         const mr_settings *s = all->mailboxes[i]->settings;
-        char host[ROUTE_NAME_BYTES];
         if (!declared_in_vhost(vhost, name))
             continue;
         printf("%-*s %10u %8u %-10s %-12s %-*s", width, name, s->partitions, s->replicas,
@@ -160,7 +164,7 @@ static void list_text(const mr_mailbox_list *all, const char *vhost) {
                mr_dispatch_name(s->dispatch));
         if (declared) {
             route_vhost(name, host);
-            print_name(host, 12);
+            print_name(host, host_width);
             print_name(route_queue_declared(name, s->declared_name), 0);
         }
         puts(s->owner[0] ? " " TEMPORARY : "");

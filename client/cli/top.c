@@ -14,9 +14,11 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include "base/check.h"
 #include "base/units.h"
 #include "base/xalloc.h"
 #include "client/cli/cli.h"
+#include "client/cli/explain.h"
 #include "client/json/json.h"
 #include "client/json/tally.h"
 
@@ -27,7 +29,8 @@ enum {
     TOP_KEY_MS = 100,
     TOP_LINE_BYTES = 4096, /* two names with an escape for each byte, and the rest */
     TOP_PIPE_COLUMNS = 512,
-    TOP_NODE_LINES = 6
+    TOP_NODE_LINES = 6,
+    KEY_ESCAPE = 27
 };
 
 struct picture {
@@ -35,7 +38,7 @@ struct picture {
     const mr_stats *stats;
     struct tally tally;
     int64_t at_ms;
-    int name_width,
+    int name_width, trouble_width,
         vhost_width; /* of the longest ones; 0: all are in the default virtual host, or in --vhost */
 };
 
@@ -44,11 +47,16 @@ struct top {
     int64_t every_ms;
     int sort; /* index in `orders` */
     pthread_t thread;
-    atomic_bool over;
+    atomic_bool over, hurry; /* hurry: ask now */
     pthread_mutex_t lock;
     struct picture newest; /* from the thread, not shown yet; stats NULL: none */
     mr_error error;        /* of the last request */
+    char explained[MR_NAME_BYTES_MAX + 1]; /* the mailbox whose explanation is open; "": none */
+    char *explanation;                     /* its text, from the thread; NULL: none yet */
     struct picture shown;
+    char chosen[MR_NAME_BYTES_MAX + 1]; /* the mailbox under the cursor; "": the first */
+    int skipped;                        /* lines of the explanation above the screen */
+    bool help;                          /* the last line names the orders */
     size_t first, page; /* first visible row; number of visible rows */
 };
 
@@ -64,6 +72,7 @@ static void picture_free(struct picture *p) {
 /* The words of tally_sort, and the key for each. */
 static const char *const orders[] = {"attention",       "ready",           "name", "oldest",
                                      "published_per_s", "delivered_per_s", NULL};
+static const char *const order_names[] = {"trouble", "ready", "name", "oldest", "published", "delivered"};
 static const char order_keys[] = "trnopd";
 
 static void sort(struct top *t) {
@@ -83,8 +92,9 @@ static const struct column {
     int width, rank;
 } table[] = {{"MAILBOX", -24, 0}, {"READY", 10, 1},     {"UNACKED", 9, 2},
              {"DELAYED", 8, 7},   {"PUB/s", 9, 5},      {"ACK/s", 9, 4},
-             {"OLDEST", 7, 3},    {"CONSUMERS", 10, 6}, {" TROUBLE", -14, 0}};
-enum { TABLE_COLUMNS = sizeof table / sizeof *table, TABLE_RANK_MAX = 7, CELL_BYTES = 32 };
+             {"OLDEST", 7, 3},    {"CONSUMERS", 10, 6}, {" TROUBLE", 0, 0}};
+enum { TABLE_COLUMNS = sizeof table / sizeof *table, TABLE_RANK_MAX = 7 };
+enum { CELL_BYTES = 32, TROUBLE_WIDTH_MIN = 14 };
 
 struct layout {
     int rank, name, vhost; /* widths; vhost 0: no such column */
@@ -105,22 +115,40 @@ static int within(int value, int least, int most) {
 static struct layout layout_of(const struct picture *p, int screen) {
     struct layout l = {TABLE_RANK_MAX};
     l.vhost = p->vhost_width ? within(p->vhost_width, (int)strlen("VHOST"), screen / 8) : 0;
-    screen -= l.vhost ? l.vhost + 1 : 0;
+    screen -= (l.vhost ? l.vhost + 1 : 0) + within(p->trouble_width, TROUBLE_WIDTH_MIN, CELL_BYTES);
     while (l.rank && table_width(l.rank) > screen)
         l.rank--;
     l.name = within(p->name_width, -table[0].width, screen - table_width(l.rank) - table[0].width);
     return l;
 }
 
+/* Like printable_cell, but a cut is marked. */
+static char *marked_cell(const char *text, int width) {
+    if (!width || printable_width(text) <= width)
+        return printable_cell(text, width);
+    char *cell = printable_cell(text, width - 1);
+    size_t size = strlen(cell);
+    cell = xrealloc(cell, size + sizeof "…");
+    memcpy(cell + size, "…", sizeof "…");
+    return cell;
+}
+
+/* A state that is no trouble stands in parentheses, and the usual ones are left out. Returns the width. */
+static int trouble_text(const mr_verdict *v, char out[CELL_BYTES]) {
+    bool usual = strcmp(v->state, "empty") == 0 || strcmp(v->state, "moving") == 0;
+    return snprintf(out, CELL_BYTES, usual || v->level == MR_LEVEL_ATTENTION ? " %s" : " (%s)",
+                    usual ? "" : v->state);
+}
+
 /* cells: NULL for the headings. The first one is not used. */
 static void table_line(struct layout l, const char *name, const char *vhost, char (*cells)[CELL_BYTES],
                        char out[TOP_LINE_BYTES]) {
-    char *first = printable_cell(name, l.name), *second = printable_cell(vhost, l.vhost);
+    char *first = marked_cell(name, l.name), *second = marked_cell(vhost, l.vhost);
     int size = snprintf(out, TOP_LINE_BYTES, "%s%s%s", first, l.vhost ? " " : "", second);
     for (size_t i = 1; i < TABLE_COLUMNS; i++)
         if (table[i].rank <= l.rank)
             size += snprintf(out + size, TOP_LINE_BYTES - (size_t)size, " %*s",
-                             i + 1 < TABLE_COLUMNS ? table[i].width : 0, cells ? cells[i] : table[i].heading);
+                             table[i].width, cells ? cells[i] : table[i].heading);
     free(first);
     free(second);
 }
@@ -148,7 +176,7 @@ static void row_text(const struct tally_mailbox *m, struct layout l, char out[TO
     rate_text(m->acked_per_s, *cell++);
     snprintf(*cell++, CELL_BYTES, "%s", age);
     snprintf(*cell++, CELL_BYTES, "%u", consumers);
-    snprintf(*cell, CELL_BYTES, " %s", m->trouble);
+    trouble_text(m->stats->verdict, *cell);
     route_vhost(m->stats->name, vhost);
     table_line(l, route_queue_declared(m->stats->name, m->stats->declared_name), vhost, cells, out);
 }
@@ -183,12 +211,43 @@ static int fetch(const struct cli *cli, struct picture *out, mr_error *error) {
     return error->code;
 }
 
+static void fetch_explanation(struct top *t) {
+    char mailbox[sizeof t->explained], *text;
+    struct declared_names names = {t->cli->client, TOP_ANSWER_MS};
+    const mr_explanation *e;
+    mr_error error;
+    size_t size;
+    pthread_mutex_lock(&t->lock);
+    memcpy(mailbox, t->explained, sizeof mailbox);
+    pthread_mutex_unlock(&t->lock);
+    if (!mailbox[0])
+        return;
+    FILE *to = open_memstream(&text, &size);
+    CHECK(to);
+    if (mr_mailbox_explain(t->cli->client, mailbox, TOP_ANSWER_MS, &e, &error) == MR_OK)
+        explanation_print(to, e, &names);
+    else
+        print_line(to, "%s: %s", mailbox, error.text);
+    CHECK(fclose(to) == 0);
+    declared_names_free(&names);
+    mr_info_free(e);
+    pthread_mutex_lock(&t->lock);
+    if (strcmp(mailbox, t->explained) == 0) {
+        free(t->explanation);
+        t->explanation = xstrdup(text);
+    }
+    pthread_mutex_unlock(&t->lock);
+    free(text);
+}
+
 static void *fetch_main(void *arg) {
     struct top *t = arg;
     while (!t->over) {
         struct picture p;
         mr_error error;
         int64_t began = now_ms();
+        t->hurry = false;
+        fetch_explanation(t);
         int code = fetch(t->cli, &p, &error);
         pthread_mutex_lock(&t->lock);
         t->error = error;
@@ -197,7 +256,7 @@ static void *fetch_main(void *arg) {
             t->newest = p;
         }
         pthread_mutex_unlock(&t->lock);
-        while (!t->over && now_ms() < began + t->every_ms)
+        while (!t->over && !t->hurry && now_ms() < began + t->every_ms)
             napms(TOP_KEY_MS / 2);
     }
     return NULL;
@@ -206,7 +265,8 @@ static void *fetch_main(void *arg) {
 static void measure_names(struct picture *p, bool with_vhosts) {
     for (size_t i = 0; i < p->tally.count; i++) {
         const mr_mailbox_stats *m = p->tally.mailboxes[i].stats;
-        char vhost[ROUTE_NAME_BYTES] = "";
+        char vhost[ROUTE_NAME_BYTES] = "", trouble[CELL_BYTES];
+        p->trouble_width = within(trouble_text(m->verdict, trouble), p->trouble_width, CELL_BYTES);
         if (with_vhosts && route_prefix_size(m->name))
             route_vhost(m->name, vhost);
         p->name_width = within(printable_width(route_queue_declared(m->name, m->declared_name)),
@@ -231,7 +291,7 @@ static void show(struct top *t, struct picture p) {
 static void put(int y, int attributes, const char *text) {
     if (y >= LINES)
         return;
-    char *line = printable_cell(text, COLS);
+    char *line = marked_cell(text, COLS);
     attrset(attributes);
     mvaddstr(y, 0, line);
     free(line);
@@ -260,17 +320,57 @@ static int draw_nodes(const mr_cluster_info *c, int y) {
     return y + 1;
 }
 
+/* The cursor stays with its mailbox while the order changes. */
+static size_t chosen_row(const struct top *t) {
+    for (size_t i = 0; t->chosen[0] && i < t->shown.tally.count; i++)
+        if (strcmp(t->shown.tally.mailboxes[i].stats->name, t->chosen) == 0)
+            return i;
+    return 0;
+}
+
+static void choose(struct top *t, size_t row) {
+    size_t count = t->shown.tally.count;
+    if (count)
+        snprintf(t->chosen, sizeof t->chosen, "%s",
+                 t->shown.tally.mailboxes[row < count ? row : count - 1].stats->name);
+}
+
 static void draw_rows(struct top *t, int y) {
     char text[TOP_LINE_BYTES];
     size_t count = t->shown.tally.count, room = y + 1 < LINES ? (size_t)(LINES - y - 1) : 0;
+    size_t row = chosen_row(t);
     t->page = room;
+    if (row < t->first || row >= t->first + room)
+        t->first = row < t->first ? row : row + 1 - room;
     if (t->first + room > count)
         t->first = count > room ? count - room : 0;
     for (size_t i = t->first; i < count && room; i++, room--) {
         const struct tally_mailbox *m = &t->shown.tally.mailboxes[i];
+        int look = m->stats->verdict->level == MR_LEVEL_ATTENTION ? A_BOLD | COLOR_PAIR(1) : A_NORMAL;
         row_text(m, layout_of(&t->shown, COLS), text);
-        put(y++, m->trouble[0] ? A_BOLD | COLOR_PAIR(1) : A_NORMAL, text);
+        put(y++, look | (i == row ? (int)A_REVERSE : 0), text);
     }
+}
+
+/* Long lines are broken at spaces, and keep their indentation. */
+static void draw_explanation(struct top *t, int y) {
+    char text[TOP_LINE_BYTES];
+    int lines = 0, room = LINES - y - 1;
+    pthread_mutex_lock(&t->lock);
+    for (const char *at = t->explanation ? t->explanation : "looking ...\n"; *at; at++) {
+        int indent = (int)strspn(at, " "), width = within(COLS - indent, 1, TOP_LINE_BYTES / 2);
+        for (at += indent; *at != '\n'; at += *at == ' ', lines++) {
+            int size = (int)strcspn(at, "\n");
+            const char *space = size > width ? memrchr(at, ' ', (size_t)width + 1) : NULL;
+            size = space ? (int)(space - at) : size < width ? size : width;
+            snprintf(text, sizeof text, "%*s%.*s", indent, "", size, at);
+            if (lines >= t->skipped && lines < t->skipped + room)
+                put(y++, indent ? A_NORMAL : A_BOLD, text);
+            at += size;
+        }
+    }
+    pthread_mutex_unlock(&t->lock);
+    t->skipped = within(t->skipped, 0, lines - room);
 }
 
 static void draw(struct top *t, const mr_error *error) {
@@ -294,41 +394,78 @@ static void draw(struct top *t, const mr_error *error) {
     } else if (!t->shown.stats) {
         put(y++, A_NORMAL, "connecting ...");
     }
-    if (t->shown.stats) {
+    if (t->explained[0]) {
+        draw_explanation(t, y + 1);
+    } else if (t->shown.stats) {
         headings_text(layout_of(&t->shown, COLS), text);
         put(y++, A_REVERSE, text);
         draw_rows(t, y);
     }
-    snprintf(text, sizeof text,
-             "by %s | sort: t trouble, r ready, n name, o oldest, p published, d delivered | arrows, "
-             "PgUp, PgDn: scroll | q: quit",
-             orders[t->sort]);
-    put(LINES - 1, A_REVERSE, text);
+    snprintf(text, sizeof text, "q quit | Enter explain | by %s: t r n o p d | ? keys", order_names[t->sort]);
+    put(LINES - 1, A_REVERSE,
+        t->explained[0] ? "q quit | Enter back | arrows scroll"
+        : t->help       ? "sort: t trouble, r ready, n name, o oldest, p published, d delivered | q quit"
+                        : text);
     refresh();
+}
+
+static bool is_enter(int key) {
+    return key == '\n' || key == '\r' || key == KEY_ENTER;
+}
+
+/* mailbox: "" to return to the table */
+static void ask_explanation(struct top *t, const char *mailbox) {
+    pthread_mutex_lock(&t->lock);
+    snprintf(t->explained, sizeof t->explained, "%s", mailbox);
+    free(t->explanation);
+    t->explanation = NULL;
+    pthread_mutex_unlock(&t->lock);
+    t->skipped = 0;
+    t->hurry = mailbox[0] != 0;
+}
+
+static void on_explanation_key(struct top *t, int key) {
+    if (is_enter(key) || key == KEY_ESCAPE)
+        ask_explanation(t, "");
+    else if (key == KEY_DOWN || key == 'j')
+        t->skipped++;
+    else if ((key == KEY_UP || key == 'k') && t->skipped)
+        t->skipped--;
 }
 
 /* False: quit. */
 static bool on_key(struct top *t, int key) {
-    size_t page = t->page ? t->page : 1;
+    if (key == ERR || key == 'q' || key == 'Q')
+        return key == ERR;
+    if (t->explained[0]) {
+        on_explanation_key(t, key);
+        return true;
+    }
+    size_t page = t->page ? t->page : 1, row = chosen_row(t);
+    t->help = key == '?' && !t->help;
     for (int i = 0; orders[i]; i++)
         if (order_keys[i] == key) {
             t->sort = i;
-            t->first = 0;
+            t->chosen[0] = 0;
             sort(t);
         }
     if (key == KEY_DOWN || key == 'j')
-        t->first++;
-    else if ((key == KEY_UP || key == 'k') && t->first)
-        t->first--;
+        choose(t, row + 1);
+    else if (key == KEY_UP || key == 'k')
+        choose(t, row ? row - 1 : 0);
     else if (key == KEY_NPAGE || key == ' ')
-        t->first += page;
+        choose(t, row + page);
     else if (key == KEY_PPAGE)
-        t->first -= t->first < page ? t->first : page;
+        choose(t, row > page ? row - page : 0);
     else if (key == KEY_HOME)
-        t->first = 0;
+        t->chosen[0] = 0;
     else if (key == KEY_END)
-        t->first = t->shown.tally.count;
-    return key != 'q' && key != 'Q' && key != 27;
+        choose(t, SIZE_MAX);
+    else if (is_enter(key) && t->shown.tally.count) {
+        choose(t, row);
+        ask_explanation(t, t->chosen);
+    }
+    return key != KEY_ESCAPE;
 }
 
 static void run_screen(struct top *t) {
@@ -443,6 +580,7 @@ static int run(struct cli *cli, char **argv) {
     if (code != EXIT_DONE)
         return code;
     code = only_once || cli->json ? once(&t) : live(&t);
+    free(t.explanation);
     picture_free(&t.newest);
     picture_free(&t.shown);
     return code;
@@ -456,7 +594,8 @@ const struct command command_top = {
     "  --every DUR   update interval (default 2s, at least 500ms)\n"
     "  --once        measure once, for --every, and print the result as text, or with --json as JSON\n"
     "READY messages wait for a consumer, UNACKED ones are held by a consumer. PUB and ACK\n"
-    "count messages per second. 'mailroom explain MAILBOX' explains a TROUBLE. DELAYED counts\n"
-    "scheduled messages and those that wait for a retry. A narrow terminal shows fewer columns.\n"
+    "count messages per second. DELAYED counts scheduled messages and those that wait for a retry.\n"
+    "TROUBLE is the state that 'mailroom explain' names; one in parentheses needs no attention.\n"
+    "Arrows choose a row, and Enter explains it. A narrow terminal shows fewer columns.\n"
     "Queues have the names that their clients declared. With --vhost, only its queues are listed.\n",
     run};

@@ -981,6 +981,20 @@ typedef struct mr_resolved {
 MR_API int mr_mailbox_resolve(mr_client *client, const char *address, int64_t timeout_ms,
                               const mr_resolved **resolved, mr_error *error);
 
+enum { MR_LEVEL_OK, MR_LEVEL_NOTE, MR_LEVEL_ATTENTION };
+/* "ok", "note" or "attention". */
+MR_API const char *mr_level_name(int level);
+
+/* The state of a mailbox or subscription, as `mailroom explain`, `top`, the dashboard and the metrics show it. */
+typedef struct mr_verdict {
+    const char *state;        /* "moving", "no-consumer", "dead-letters", and more (docs/monitoring.md) */
+    int level;                /* MR_LEVEL_* */
+    int stuck;                /* 1: it needs attention because messages are not processed */
+    const char *summary;      /* for people */
+    const char *advice;       /* what to do; "": nothing */
+    const char *subscription; /* the one that decides the state; "": none */
+} mr_verdict;
+
 /* One reason why messages wait, or publishes are refused. */
 typedef struct mr_finding {
     const char *code;   /* "no-consumer", "no-credit", "key-blocked", "delayed", "in-progress", "dead-letter",
@@ -995,9 +1009,10 @@ typedef struct mr_finding {
 
 typedef struct mr_explanation {
     const char *mailbox;
-    int moving; /* 0: messages wait and nothing happens to them, at least in one subscription or partition */
+    int moving; /* 0: messages are stuck, at least in one subscription or partition */
     size_t count; /* at least 1 */
     const mr_finding *const *findings;
+    const mr_verdict *verdict;
 } mr_explanation;
 
 /* Why the messages of a mailbox are not delivered, and what to do. Watches it for a second if nothing
@@ -1014,6 +1029,7 @@ typedef struct mr_subscription_stats {
     int64_t oldest_us; /* when the oldest unsettled message was stored; 0: there is none */
     int paused;
     uint64_t timed_out, overdue; /* as in mr_subscription_state */
+    const mr_verdict *verdict;
 } mr_subscription_stats;
 
 typedef struct mr_mailbox_stats {
@@ -1026,6 +1042,7 @@ typedef struct mr_mailbox_stats {
     const mr_subscription_stats *const *subscriptions;
     uint64_t scheduled;
     const char *declared_name; /* as in mr_settings; "": none */
+    const mr_verdict *verdict;
 } mr_mailbox_stats;
 
 typedef struct mr_stats {

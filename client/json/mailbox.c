@@ -114,6 +114,12 @@ json_t *json_mailbox(const mr_mailbox_info *m) {
     return all;
 }
 
+static json_t *verdict_json(const mr_verdict *v) {
+    return json_pack("{s:s, s:s, s:s, s:o, s:o}", "state", v->state, "level", mr_level_name(v->level),
+                     "subscription", v->subscription, "summary", json_name(v->summary), "advice",
+                     json_name(v->advice));
+}
+
 json_t *json_mailbox_stats(const mr_mailbox_stats *m) {
     json_t *subscriptions = json_array();
     for (size_t i = 0; i < m->subscriptions_count; i++) {
@@ -129,6 +135,7 @@ json_t *json_mailbox_stats(const mr_mailbox_stats *m) {
                             "state", m->state, "reason", m->reason, "messages", (json_int_t)m->messages,
                             "bytes", (json_int_t)m->bytes, "scheduled", (json_int_t)m->scheduled,
                             "subscriptions", subscriptions);
+    json_object_set_new(all, "verdict", verdict_json(m->verdict));
     json_set_queue(all, m->name, route_queue_declared(m->name, m->declared_name));
     return all;
 }
@@ -145,6 +152,7 @@ json_t *json_explanation(const mr_explanation *e, struct declared_names *names) 
     }
     json_t *all =
         json_pack("{s:s, s:b, s:o}", "mailbox", e->mailbox, "moving", e->moving, "findings", findings);
+    json_object_set_new(all, "verdict", verdict_json(e->verdict));
     json_set_queue(all, e->mailbox, declared_queue(names, e->mailbox));
     return all;
 }

@@ -12,7 +12,7 @@
 /* ---- counters and rates ---- */
 
 struct sums {
-    uint64_t published, delivered, acked, leased, dying, dead;
+    uint64_t published, delivered, acked, leased;
 };
 
 static struct sums sums_of(const mr_mailbox_stats *m) {
@@ -25,8 +25,6 @@ static struct sums sums_of(const mr_mailbox_stats *m) {
         s.delivered += k->delivered;
         s.acked += k->acked;
         s.leased += k->leased;
-        s.dying += k->dying;
-        s.dead += k->dead;
     }
     return s;
 }
@@ -38,20 +36,6 @@ static int by_name(const void *name, const void *item) {
 /* The counter restarted if it decreased: the partition has another leader, or the mailbox was recreated. */
 static double rate(uint64_t now, uint64_t before, double seconds) {
     return now >= before ? (double)(now - before) / seconds : NAN;
-}
-
-/* Busy consumers are not a problem while messages move. */
-static const char *trouble_of(const struct tally_mailbox *m, bool dying_stuck) {
-    const mr_mailbox_stats *s = m->stats;
-    bool moves = m->delivered_per_s > 0 || m->acked_per_s > 0;
-    if (strcmp(s->state, "ok") != 0)
-        return s->state;
-    if (dying_stuck && !s->reason[0])
-        return "dead-letter";
-    for (size_t i = 0; !s->reason[0] && !moves && i < s->subscriptions_count; i++)
-        if (s->subscriptions[i]->reason[0])
-            return s->subscriptions[i]->reason;
-    return s->reason;
 }
 
 static struct tally_mailbox mailbox_of(const mr_mailbox_stats *stats, const mr_stats *before,
@@ -68,7 +52,6 @@ static struct tally_mailbox mailbox_of(const mr_mailbox_stats *stats, const mr_s
         before && before->count
             ? bsearch(stats->name, before->mailboxes, before->count, sizeof *before->mailboxes, by_name)
             : NULL;
-    bool dying_stuck = false;
     if (found && seconds > 0 && (*found)->without_leader == stats->without_leader) {
         struct sums now = sums_of(stats), then = sums_of(*found);
         m.published_per_s = rate(now.published, then.published, seconds);
@@ -78,30 +61,24 @@ static struct tally_mailbox mailbox_of(const mr_mailbox_stats *stats, const mr_s
         double least = rate(now.acked + now.leased, then.acked + then.leased, seconds);
         if (isnan(m.delivered_per_s) || least > m.delivered_per_s)
             m.delivered_per_s = least;
-        dying_stuck = then.dying && now.dying >= then.dying && now.dead == then.dead;
     }
-    m.trouble = trouble_of(&m, dying_stuck);
     return m;
 }
 
 struct tally tally_of(const mr_stats *stats, const mr_stats *before, double seconds) {
     struct tally t = {.count = stats->count, .complete = stats->complete};
     t.mailboxes = xcalloc(t.count + 1, sizeof *t.mailboxes);
-    for (size_t i = 0; i < t.count; i++) {
+    for (size_t i = 0; i < t.count; i++)
         t.mailboxes[i] = mailbox_of(stats->mailboxes[i], before, seconds);
-        t.attention += t.mailboxes[i].trouble[0] != 0;
-    }
     return t;
 }
 
 void tally_keep(struct tally *t, const char *vhost) {
     size_t all = t->count;
-    t->count = t->attention = 0;
+    t->count = 0;
     for (size_t i = 0; i < all; i++)
-        if (declared_in_vhost(vhost, t->mailboxes[i].stats->name)) {
-            t->attention += t->mailboxes[i].trouble[0] != 0;
+        if (declared_in_vhost(vhost, t->mailboxes[i].stats->name))
             t->mailboxes[t->count++] = t->mailboxes[i];
-        }
 }
 
 void tally_free(struct tally *t) {
@@ -129,8 +106,9 @@ static int64_t age_order(int64_t oldest_us) {
 
 COMPARISON(compare_name, 0)
 COMPARISON(compare_ready, COMPARE(b->ready, a->ready))
-COMPARISON(compare_attention,
-           !a->trouble[0] != !b->trouble[0] ? !a->trouble[0] - !b->trouble[0] : COMPARE(b->ready, a->ready))
+COMPARISON(compare_attention, a->stats->verdict->level != b->stats->verdict->level
+                                  ? b->stats->verdict->level - a->stats->verdict->level
+                                  : COMPARE(b->ready, a->ready))
 COMPARISON(compare_oldest, COMPARE(age_order(a->oldest_us), age_order(b->oldest_us)))
 COMPARISON(compare_published, COMPARE(known(b->published_per_s), known(a->published_per_s)))
 COMPARISON(compare_delivered, COMPARE(known(b->delivered_per_s), known(a->delivered_per_s)))
@@ -181,20 +159,24 @@ json_t *tally_json(struct tally *t, const struct tally_query *query) {
     if (!tally_sort(t, query->sort, query->order))
         return NULL;
     json_t *list = json_array();
-    size_t total = 0;
+    size_t total = 0, attention = 0, dead_letters = 0;
     for (size_t i = 0; i < t->count; i++) {
         const struct tally_mailbox *m = &t->mailboxes[i];
+        const mr_verdict *v = m->stats->verdict;
+        attention += v->level == MR_LEVEL_ATTENTION;
+        dead_letters += strcmp(v->state, "dead-letters") == 0;
         if (query->search && !contains(m->stats, query->search))
             continue;
         if (total++ >= query->limit)
             continue;
         json_t *one = json_mailbox_stats(m->stats);
-        json_object_set_new(one, "trouble", json_string(m->trouble));
+        json_object_set_new(one, "trouble", json_string(v->level == MR_LEVEL_ATTENTION ? v->state : ""));
         json_object_set_new(one, "published_per_s", rate_json(m->published_per_s));
         json_object_set_new(one, "delivered_per_s", rate_json(m->delivered_per_s));
         json_object_set_new(one, "acked_per_s", rate_json(m->acked_per_s));
         json_array_append_new(list, one);
     }
-    return json_pack("{s:I, s:I, s:b, s:o}", "total", (json_int_t)total, "attention",
-                     (json_int_t)t->attention, "complete", t->complete, "mailboxes", list);
+    return json_pack("{s:I, s:I, s:I, s:b, s:o}", "total", (json_int_t)total, "attention",
+                     (json_int_t)attention, "dead_letters", (json_int_t)dead_letters, "complete", t->complete,
+                     "mailboxes", list);
 }

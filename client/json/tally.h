@@ -13,12 +13,10 @@ struct tally_mailbox {
     double published_per_s, delivered_per_s, acked_per_s; /* NAN: unknown */
     uint64_t ready;
     int64_t oldest_us;
-    const char *trouble; /* why a partition or subscription is stuck or publishes are refused: a state or
-                            reason; "": no problem */
 };
 
 struct tally {
-    size_t count, attention;
+    size_t count;
     bool complete;
     struct tally_mailbox *mailboxes;
 };
@@ -38,7 +36,7 @@ struct tally_query {
 /* Sort by a key of the HTTP API ("ready", ...; NULL: mailboxes with problems first). order: "asc",
  * "desc" or NULL for the key's default. False: unknown word, nothing changed. */
 bool tally_sort(struct tally *t, const char *sort, const char *order);
-/* {"total","attention","complete","mailboxes":[...]}; NULL: unknown `sort` or `order`. Sorts the tally. */
+/* {"total","attention","dead_letters","complete","mailboxes":[...]}; NULL: unknown `sort` or `order`. Sorts the tally. */
 json_t *tally_json(struct tally *t, const struct tally_query *query);
 
 #endif

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Explains why the messages of a mailbox are not delivered. It reads the mailbox's state twice, up to
- * a second apart. If counters moved in between, the mailbox is busy, otherwise it is stuck. The
- * findings follow from the second state.
+ * Explains the verdict of a mailbox (verdict.h) with details: nodes, consumers, commands. It watches the
+ * mailbox for up to a second, so that a consumer that has just taken a message is named too.
  */
 #include <inttypes.h>
 #include <poll.h>
@@ -14,17 +13,17 @@
 
 #include "base/queue_arguments.h"
 #include "base/xalloc.h"
-#include "client/lib/admin.h"
 #include "client/lib/settings_public.h"
+#include "client/lib/verdict.h"
+#include "wire/shown_times.h"
 
 enum { LOOK_MS = 1000, LOOK_EVERY_MS = 100, HOLDERS_NAMED = 3, TEXT_BYTES = 2048 };
 
 /* one subscription, over all partitions */
 struct sum {
-    const char *name, *reason, *dying_reason;
+    const char *name, *dying_reason;
     uint64_t ready, leased, delayed, dying, overdue, progress;
     int64_t delayed_until;
-    bool paused;
     uint32_t partition, partitions; /* with messages: the first, and how many */
 };
 
@@ -38,6 +37,10 @@ struct explain {
     size_t count, capacity;
 };
 
+static bool is(const char *a, const char *b) {
+    return strcmp(a, b) == 0;
+}
+
 /* ---- sums ---- */
 
 static struct sum *sum_of(struct explain *x, const char *name, size_t guess) {
@@ -47,7 +50,7 @@ static struct sum *sum_of(struct explain *x, const char *name, size_t guess) {
             return s;
     }
     x->sums = xrealloc(x->sums, (x->sums_count + 1) * sizeof *x->sums);
-    x->sums[x->sums_count] = (struct sum){.name = name, .reason = "", .dying_reason = ""};
+    x->sums[x->sums_count] = (struct sum){.name = name, .dying_reason = ""};
     return &x->sums[x->sums_count++];
 }
 
@@ -62,10 +65,7 @@ static void read_state(struct explain *x, const mr_mailbox_info *m) {
             s->delayed += in->delayed;
             s->dying += in->dying;
             s->overdue += in->overdue;
-            s->paused |= in->paused;
             s->progress += in->delivered + in->acked + in->dead + in->expired + in->dropped + in->purged;
-            if (in->reason[0])
-                s->reason = in->reason;
             if (in->dying_reason[0])
                 s->dying_reason = in->dying_reason;
             if (in->delayed_until_us && (!s->delayed_until || in->delayed_until_us < s->delayed_until))
@@ -111,12 +111,6 @@ static void append(char text[TEXT_BYTES], const char *format, ...) {
     va_start(args, format);
     vsnprintf(text + size, TEXT_BYTES - size, format, args);
     va_end(args);
-}
-
-/* "1 message waits", "2 messages wait"; verb: " wait", or "" for the messages alone */
-static const char *messages(uint64_t n, const char *verb, char out[40]) {
-    snprintf(out, 40, "%" PRIu64 " message%s%s%s", n, n == 1 ? "" : "s", verb, verb[0] && n == 1 ? "s" : "");
-    return out;
 }
 
 /* where: its name, partition and partitions are used */
@@ -176,7 +170,7 @@ static void append_holders(const struct explain *x, const struct sum *sum, char 
         if (named++ < HOLDERS_NAMED) {
             append(text, "%s%s at %s%s%s holds %s", named > 1 ? "; " : "", h->consumer->client,
                    h->consumer->host, h->consumer->user[0] ? " as user " : "", h->consumer->user,
-                   messages(h->leased, "", number));
+                   messages_text(h->leased, "", number));
             if (h->since != INT64_MAX)
                 append(text, ", the oldest for %s", duration_about(wall_now() - h->since, age));
         }
@@ -185,7 +179,7 @@ static void append_holders(const struct explain *x, const struct sum *sum, char 
     }
     if (!count && sum->leased)
         append(text, "consumers that have cancelled, or that fetch, hold %s",
-               messages(sum->leased, "", number));
+               messages_text(sum->leased, "", number));
     if (count > HOLDERS_NAMED)
         append(text, "; and %zu more consumers", count - HOLDERS_NAMED);
 }
@@ -211,7 +205,7 @@ static void explain_dying(struct explain *x, const struct sum *s) {
     else
         advice = fmt(x, "See why it accepts no messages: 'mailroom explain %s'", target);
     add_finding(x, "dead-letter",
-                fmt(x, "%s cannot be moved to the dead-letter %s '%s': %s", messages(s->dying, "", number),
+                fmt(x, "%s cannot be moved to the dead-letter %s '%s': %s", messages_text(s->dying, "", number),
                     exchange[0] ? "exchange" : "mailbox", target, why),
                 advice, s);
 }
@@ -219,29 +213,28 @@ static void explain_dying(struct explain *x, const struct sum *s) {
 static void explain_delayed(struct explain *x, const struct sum *s) {
     char text[TEXT_BYTES] = "", number[40], left[32];
     int64_t wait = s->delayed_until - wall_now();
-    append(text, "%s until %s is over; the next is due in %s", messages(s->delayed, " wait", number),
+    append(text, "%s until %s is over; the next is due in %s", messages_text(s->delayed, " wait", number),
            x->mailbox->settings->retry_min_ms ? "the back-off after a failed attempt" : "the delay of a nack",
            duration_about(wait > 0 ? wait : 0, left));
     if (s->ready)
-        append(text, ", and %s their order behind them", messages(s->ready, " keep", number));
+        append(text, ", and %s their order behind them", messages_text(s->ready, " keep", number));
     add_finding(x, "delayed", info_text(x->info, text), "", s);
 }
 
-static void explain_held(struct explain *x, const struct sum *s, const char *code) {
+static void explain_held(struct explain *x, const struct sum *s, const mr_verdict *v) {
     char text[TEXT_BYTES] = "", number[40];
-    const char *advice = "Check why these programs do not ack, or start more consumers";
-    if (strcmp(code, "key-blocked") == 0) {
-        append(text, "%s for earlier ones with the same key: ", messages(s->ready, " wait", number));
-        advice =
-            "Check why these programs do not ack; other consumers cannot take over a key while it is held";
+    const char *advice = v->advice;
+    if (is(v->state, "key-blocked")) {
+        append(text, "%s for earlier ones with the same key: ", messages_text(s->ready, " wait", number));
+        if (v->stuck)
+            advice = "Check why these programs do not ack; other consumers cannot take over a key while it is held";
     } else if (s->ready) {
-        append(text, "%s, and no consumer has credit for more: ", messages(s->ready, " wait", number));
+        append(text, "%s, and no consumer has credit for more: ", messages_text(s->ready, " wait", number));
     } else {
         append(text, "every message is being processed: ");
-        advice = "If that takes too long, check these programs";
     }
     append_holders(x, s, text);
-    add_finding(x, code, info_text(x->info, text), advice, s);
+    add_finding(x, v->state, info_text(x->info, text), advice, s);
 }
 
 /* Such messages are delivered all the time, so the counters look like progress. */
@@ -250,7 +243,7 @@ static void explain_overdue(struct explain *x, const struct sum *s) {
     append(
         text,
         "%s outlasting the ack timeout of %s: each time, the ack comes too late and the work is repeated%s",
-        messages(s->overdue, " keep", number),
+        messages_text(s->overdue, " keep", number),
         duration_about(x->mailbox->settings->ack_timeout_ms * USEC_MS, timeout), s->leased ? "; " : "");
     append_holders(x, s, text);
     add_finding(
@@ -262,34 +255,22 @@ static void explain_overdue(struct explain *x, const struct sum *s) {
         s);
 }
 
-/* For a subscription without deliveries or settlements for LOOK_MS. */
-static void explain_stuck(struct explain *x, const struct sum *s) {
-    char number[40];
-    bool key_blocked = strcmp(s->reason, "key-blocked") == 0;
-    if (strcmp(s->reason, "no-consumer") == 0)
-        add_finding(x, "no-consumer",
-                    fmt(x, "%s, and no consumer is connected", messages(s->ready, " wait", number)),
-                    strcmp(s->name, "default") == 0
-                        ? fmt(x, "Start a consumer, for example 'mailroom consume %s'", x->mailbox->name)
-                        : fmt(x, "Start a consumer, for example 'mailroom consume %s --subscription %s'",
-                              x->mailbox->name, s->name),
-                    s);
-    else if (strcmp(s->reason, "retry-limit") == 0)
-        add_finding(
-            x, "retry-limit",
-            fmt(x, "%s for a retry, so new ones are held back", messages(s->delayed, " wait", number)),
-            "Find out why the consumers fail, or limit the attempts with --max-deliveries", s);
-    else if (s->reason[0] && !(key_blocked && !s->leased))
-        explain_held(x, s, key_blocked ? "key-blocked" : "no-credit");
-    else if (s->delayed)
+/* The subscription's verdict, with details where there are some. */
+static void explain_subscription(struct explain *x, const struct sum *s, const Mr__MailboxStats *m,
+                                 const Mr__SubscriptionShow *counted) {
+    if (s->dying && s->dying_reason[0])
+        explain_dying(x, s);
+    if (s->overdue)
+        explain_overdue(x, s);
+    Mr__SubscriptionShow rest = *counted; /* those two may hide another problem */
+    rest.overdue = rest.dying = 0;
+    const mr_verdict *v = verdict_of_subscription(x->info, m, &rest, wall_now());
+    if (is(v->state, "no-credit") || is(v->state, "key-blocked") || is(v->state, "in-progress"))
+        explain_held(x, s, v);
+    else if (is(v->state, "delayed"))
         explain_delayed(x, s);
-    else if (s->leased)
-        explain_held(x, s, "in-progress");
-    else if (s->ready)
-        add_finding(
-            x, "no-leader",
-            "the leader does not deliver: it has just become the leader, or cannot reach the other replicas",
-            "If this lasts, see 'mailroom cluster status'", s);
+    else if (!is(v->state, "moving") && !is(v->state, "empty"))
+        add_finding(x, v->state, v->summary, v->advice, s);
 }
 
 /* ---- partitions ---- */
@@ -333,9 +314,7 @@ static const char *recover(struct explain *x, const mr_partition_info *p, const 
     for (size_t i = 0; i < p->copies_count; i++)
         nodes += p->copies[i]->node[0] != 0;
     if (p->copies_count && !nodes)
-        return fmt(
-            x, "The data is lost. Delete the mailbox with 'mailroom mailbox delete %s' and create it again",
-            x->mailbox->name);
+        return "The data is lost with its disks. Create another mailbox, and fill it from a backup";
     list_copies(p, true, usable);
     usable[strcspn(usable, ",")] = 0;
     return fmt(x,
@@ -347,20 +326,6 @@ static const char *recover(struct explain *x, const mr_partition_info *p, const 
                                  : "NODE");
 }
 
-/* Reasons whose text needs only the leader's node. */
-static const struct {
-    const char *code, *text, *advice;
-} plain_reasons[] = {
-    {"no-progress", "the leader cannot commit, because a majority of the replicas does not store its entries",
-     "Check the network between the nodes, also for large packets, and their disks. Another replica takes "
-     "over if it can do better"},
-    {"disk-stalled", "the leader's disk completes no writes",
-     "Check that disk. Another replica takes over if it can do better"},
-    {"memory-full", "publishes are refused because a node with a replica has reached limits.memory",
-     "Consume or purge messages, or raise limits.memory. 'mailroom events' names the node"},
-    {"ids-full", "messages with new ids are refused because the dedup window holds the most ids that it can",
-     "Shorten --dedup-window, or use a mailbox with more partitions"}};
-
 static void explain_partitions(struct explain *x, const char *code, const mr_partition_info *p,
                                uint32_t count) {
     const mr_settings *s = x->mailbox->settings;
@@ -369,13 +334,9 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
     char lost[TEXT_BYTES] = "", nodes[TEXT_BYTES] = "", which[64];
     snprintf(which, sizeof which, count > 1 ? "partition %u and %u more" : "partition %u", p->partition,
              count - 1);
-    size_t plain = 0, plain_count = sizeof plain_reasons / sizeof *plain_reasons;
-    while (plain < plain_count && strcmp(plain_reasons[plain].code, code) != 0)
-        plain++;
-    if (plain < plain_count) {
-        text = fmt(x, "%s, led by node %s: %s", which, node, plain_reasons[plain].text);
-        advice = plain_reasons[plain].advice;
-    } else if (strcmp(code, "quarantined") == 0) {
+    const mr_verdict plain = verdict_of_partitions(code);
+    advice = plain.advice;
+    if (strcmp(code, "quarantined") == 0) {
         text = fmt(x, "%s: stopped after crashing its process repeatedly", which);
         advice = fmt(x,
                      "See the crashes with 'mailroom node deaths %s', then restart it with 'mailroom mailbox "
@@ -392,26 +353,24 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
         list_copies(p, true, nodes);
         text = fmt(x, "%s: publishes are refused because the disk of %s %s is nearly full", which,
                    strchr(nodes, ',') ? "one of the nodes" : "node", nodes);
-        advice = "Free space on that disk, or consume messages. 'mailroom events' names the node";
     } else if (strcmp(code, "mailbox-full") == 0) {
-        text = fmt(x, "%s: publishes are refused because the mailbox has reached its limit", which);
-        advice = fmt(x, "Consume or purge messages, or raise the limit with %s",
+        text = fmt(x, "%s: %s", which, plain.summary);
+        advice = fmt(x, "Let the consumers catch up, or raise the limit with %s",
                      raising(x, s->max_messages ? MR_UPDATE_MAX_MESSAGES : MR_UPDATE_MAX_BYTES));
+    } else if (!is(code, "no-leader")) {
+        text = fmt(x, "%s, led by node %s: %s", which, node, plain.summary);
     } else {
         text = p->leader[0] ? fmt(x, "%s: its leader on node %s does not reply", which, node)
                             : fmt(x, "%s: has no leader, the cluster is choosing one", which);
-        advice = "If this lasts for more than some seconds, see 'mailroom cluster status'";
     }
     add_finding(x, code, text, advice,
                 &(struct sum){.name = "", .partition = p->partition, .partitions = count});
 }
 
-/* True: a partition cannot deliver messages. */
-static bool explain_all_partitions(struct explain *x) {
+static void explain_all_partitions(struct explain *x) {
     static const char *const codes[] = {"quarantined",  "no-majority",  "damaged",   "no-leader",
                                         "no-progress",  "disk-stalled", "disk-full", "memory-full",
                                         "mailbox-full", "ids-full"};
-    bool stuck = false;
     for (size_t c = 0; c < sizeof codes / sizeof *codes; c++) {
         const mr_partition_info *first = NULL;
         uint32_t count = 0;
@@ -424,9 +383,7 @@ static bool explain_all_partitions(struct explain *x) {
         }
         if (first)
             explain_partitions(x, codes[c], first, count);
-        stuck |= first && strstr(codes[c], "-full") == NULL;
     }
-    return stuck;
 }
 
 /* Notes about conditions that hold up no message. */
@@ -455,7 +412,7 @@ static void explain_notes(struct explain *x) {
                     fmt(x,
                         wait < 0 ? "%s scheduled; the next has been due for %s"
                                  : "%s scheduled; the next is due in %s",
-                        messages(scheduled.delayed, "", number), duration_about(llabs(wait), left)),
+                        messages_text(scheduled.delayed, "", number), duration_about(llabs(wait), left)),
                     fmt(x, "See them with 'mailroom mailbox peek %s --scheduled'", x->mailbox->name),
                     &scheduled);
     if (learner)
@@ -508,8 +465,7 @@ static void explain_ignored(struct explain *x, const struct sum *where) {
         if (names[fixed][0])
             add_finding(x, "declare-mismatch",
                         fmt(x, "a client has declared the queue with another value of %s, which had no effect", names[fixed]),
-                        fixed ? fmt(x, "That is fixed at creation: empty the queue, remove it with 'mailroom mailbox delete %s', and declare it again",
-                                    x->mailbox->name)
+                        fixed ? "That is fixed at creation: correct the client's declaration, or let it use a queue with a new name"
                               : fmt(x, "Apply the declaration with 'mailroom mailbox update %s%s'", x->mailbox->name, options),
                         where);
 }
@@ -527,22 +483,15 @@ static bool explain_warning(struct explain *x, const char *kind, const char *adv
     return false;
 }
 
-/* True: the node that answers is not part of the working cluster. */
-static bool explain_isolation(struct explain *x, const struct sum *where) {
-    return explain_warning(x, "second-cluster", "Ask another node, with --server", where) ||
-           explain_warning(x, "removed", "Ask another node, with --server", where) ||
-           explain_warning(x, "cut-off", "Choose the node with --server. If the others are down, start them",
-                           where);
+/* The node that answers may not be part of the working cluster. */
+static void explain_isolation(struct explain *x, const struct sum *where) {
+    if (!explain_warning(x, "second-cluster", "Ask another node, with --server", where) &&
+        !explain_warning(x, "removed", "Ask another node, with --server", where))
+        explain_warning(x, "cut-off", "Choose the node with --server. If the others are down, start them",
+                        where);
 }
 
 /* ---- the whole ---- */
-
-static bool any_reply(const mr_mailbox_info *m) {
-    for (size_t i = 0; i < m->partitions_count; i++)
-        if (!m->partitions[i]->no_reply)
-            return true;
-    return false;
-}
 
 static bool any_scheduled(const mr_mailbox_info *m) {
     for (size_t i = 0; i < m->partitions_count; i++)
@@ -564,42 +513,52 @@ static bool any_stuck(const struct explain *before, const struct explain *now) {
     return false;
 }
 
-/* before: the sums of the first reading. */
-static const mr_explanation *explain(struct explain *x, const struct explain *before) {
-    char number[40];
-    uint64_t left = 0;
-    const struct sum everywhere = {.name = "", .partitions = (uint32_t)x->mailbox->partitions_count};
-    bool stuck = explain_isolation(x, &everywhere) && !any_reply(x->mailbox);
-    stuck |= explain_all_partitions(x);
-    for (size_t i = 0; i < x->sums_count; i++) {
-        const struct sum *s = &x->sums[i];
-        left += unsettled(s);
-        if (s->dying && s->dying_reason[0])
-            explain_dying(x, s);
-        if (s->overdue)
-            explain_overdue(x, s);
-        stuck |= s->overdue > 0;
-        if (s->paused) {
-            add_finding(
-                x, "paused", fmt(x, "deliveries are paused; %s", messages(s->ready, " wait", number)),
-                fmt(x, "Resume them with 'mailroom subscription resume %s %s'", x->mailbox->name, s->name),
-                s);
-            stuck |= s->ready > 0;
-        } else if (is_stuck(before, x, i)) {
-            explain_stuck(x, s);
-            stuck = true;
-        }
+static Mr__SubscriptionShow *counted_as(const Mr__MailboxStats *m, const char *name, size_t guess) {
+    for (size_t i = 0; i < m->n_subscriptions; i++)
+        if (is(m->subscriptions[(guess + i) % m->n_subscriptions]->name, name))
+            return m->subscriptions[(guess + i) % m->n_subscriptions];
+    return NULL;
+}
+
+/* Nodes of earlier releases do not tell for how long a subscription has been idle, so the watch decides. */
+static void assume_idle(Mr__MailboxStats *m, const struct explain *before, const struct explain *now) {
+    for (size_t i = 0; i < now->sums_count; i++) {
+        Mr__SubscriptionShow *s = counted_as(m, now->sums[i].name, i);
+        if (s && !s->idle_us && is_stuck(before, now, i))
+            s->idle_us = INT64_MAX;
     }
-    if (x->sums_count == 0 && any_reply(x->mailbox))
-        add_finding(x, "no-subscription", "the mailbox has no subscription: nobody can consume its messages",
-                    fmt(x, "Create one with 'mailroom subscription create %s NAME'", x->mailbox->name),
-                    &everywhere);
-    if (x->count == 0 && (left || !any_scheduled(x->mailbox)))
-        add_finding(
-            x, left ? "moving" : "empty",
-            left ? fmt(x, "messages are being delivered; %s not settled yet", messages(left, "", number))
-                 : "no messages wait",
-            "", &everywhere);
+}
+
+/* The statistics that `top` would get. NULL: an error. */
+static Mr__MailboxStats *ask_stats(mr_client *c, const char *mailbox, int64_t timeout_ms,
+                                   Mr__Response **response, int *code, mr_error *error) {
+    Mr__StatsGet what = MR__STATS_GET__INIT;
+    what.mailbox = (char *)mailbox;
+    *code = call_run(c, MR__REQUEST__WHAT_STATS, &what, timeout_ms, response, error);
+    for (size_t i = 0; *code == MR_OK && i < (*response)->n_stats; i++) {
+        Mr__MailboxStats *m = (*response)->stats[i];
+        if (!is(m->name, mailbox))
+            continue;
+        shown_subscriptions_move(m->subscriptions, m->n_subscriptions, m->wall, wall_now());
+        return m;
+    }
+    if (*code == MR_OK)
+        *code = error_set(error, MR_ENOTFOUND, "mailbox '%s' has just been deleted", mailbox);
+    return NULL;
+}
+
+static const mr_explanation *explain(struct explain *x, const Mr__MailboxStats *m) {
+    const struct sum everywhere = {.name = "", .partitions = (uint32_t)x->mailbox->partitions_count};
+    const mr_verdict *v = verdict_of_mailbox(x->info, m, wall_now());
+    explain_isolation(x, &everywhere);
+    explain_all_partitions(x);
+    for (size_t i = 0; i < x->sums_count; i++) {
+        const Mr__SubscriptionShow *counted = counted_as(m, x->sums[i].name, i);
+        if (counted)
+            explain_subscription(x, &x->sums[i], m, counted);
+    }
+    if (is(v->state, "no-subscription") || (!x->count && !(is(v->state, "scheduled") && any_scheduled(x->mailbox))))
+        add_finding(x, v->state, v->summary, v->advice, &everywhere);
     explain_notes(x);
     explain_ignored(x, &everywhere);
     explain_warning(x, "clock", "Synchronise the clocks of the nodes", &everywhere);
@@ -607,8 +566,8 @@ static const mr_explanation *explain(struct explain *x, const struct explain *be
     mr_finding **list = info_piece(x->info, x->count * sizeof *list);
     memcpy(list, x->findings, x->count * sizeof *list);
     mr_explanation *out = info_public(x->info);
-    *out = (mr_explanation){info_text(x->info, x->mailbox->name), !stuck, x->count,
-                            (const mr_finding *const *)list};
+    *out = (mr_explanation){info_text(x->info, x->mailbox->name), !v->stuck, x->count,
+                            (const mr_finding *const *)list, v};
     return out;
 }
 
@@ -635,12 +594,16 @@ int mr_mailbox_explain(mr_client *c, const char *mailbox, int64_t timeout_ms,
             break;
         read_state(&now, last);
     }
-    if (code == MR_OK) {
+    Mr__Response *response = NULL;
+    Mr__MailboxStats *stats = code == MR_OK ? ask_stats(c, last->name, timeout_ms, &response, &code, error) : NULL;
+    if (stats) {
+        assume_idle(stats, &before, &now);
         if (!info_response(last)->mailbox_show->no_observe) /* a refusal would be an event */
             mr_cluster_status(c, 2 * LOOK_MS, &now.cluster, NULL);
         now.info = info_new(NULL, sizeof(mr_explanation));
-        *explanation = explain(&now, &before);
+        *explanation = explain(&now, stats);
     }
+    mr__response__free_unpacked(response, NULL);
     free(now.findings);
     free(now.sums);
     free(before.sums);

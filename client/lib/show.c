@@ -9,6 +9,7 @@
 
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
+#include "client/lib/verdict.h"
 #include "wire/settings_message.h"
 #include "wire/shown_times.h"
 
@@ -158,14 +159,17 @@ static bool mailbox_show_read(struct info *info, const Mr__Response *response, v
 
 static void mailbox_stats_read(struct info *info, const Mr__MailboxStats *in, mr_mailbox_stats *m) {
     mr_subscription_stats **list = info_list(info, in->n_subscriptions, sizeof **list);
-    shown_subscriptions_move(in->subscriptions, in->n_subscriptions, in->wall, wall_now());
+    int64_t now = wall_now();
+    shown_subscriptions_move(in->subscriptions, in->n_subscriptions, in->wall, now);
     for (size_t i = 0; i < in->n_subscriptions; i++)
         *list[i] = (mr_subscription_stats){SUBSCRIPTION_FIELDS(in->subscriptions[i]),
-                                           .consumers = in->subscriptions[i]->consumer_count};
+                                           .consumers = in->subscriptions[i]->consumer_count,
+                                           .verdict = verdict_of_subscription(info, in, in->subscriptions[i], now)};
     *m = (mr_mailbox_stats){.name = in->name,
                             .partitions = in->partitions,
                             .declared_name = in->declared_name,
                             .scheduled = in->scheduled,
+                            .verdict = verdict_of_mailbox(info, in, now),
                             .without_leader = in->without_leader,
                             .state = in->state,
                             .reason = in->reason,
@@ -416,3 +420,4 @@ int info_read(Mr__Request__WhatCase what_case, Mr__Response *response, void *out
     memcpy(out, &public, sizeof public); /* *out is a pointer to one of the structs */
     return MR_OK;
 }
+#include "client/lib/verdict.c"

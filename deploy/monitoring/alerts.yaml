@@ -11,9 +11,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           action: "Run 'mailroom cluster status'. Start the node, or replace it if its machine is lost."
-      # Nodes that are down have no metrics, so the other alerts cannot see this outage.
+      # Nodes that are down have no metrics, so the other alerts cannot see this outage. Service discovery may
+      # also drop their targets.
       - alert: MailroomMostNodesDown
-        expr: avg by (job) (up{job="mailroom"}) <= 0.5
+        expr: avg by (job) (up{job="mailroom"}) <= 0.5 or absent(up{job="mailroom"})
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -94,7 +95,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full: publishes are refused"
-          action: "Free space, or consume messages."
+          action: "Free space on that disk, or enlarge it."
       - alert: MailroomDiskFillsUp
         expr: mailroom_disk_free_bytes < 4 * mailroom_disk_reserved_bytes
         for: 5m
@@ -122,31 +123,47 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has reached limits.memory: publishes are refused"
-          action: "Consume or purge messages, or raise the limit."
+          action: "Raise the limit, or let the consumers catch up."
 
       # ---- mailboxes ----
       # Their series move to another instance with the controller, so each rule drops that label first.
+      # mailroom_mailbox_state is the verdict of 'mailroom explain'.
+      - record: mailbox:mailroom_mailbox_state:max
+        expr: max without (instance) (mailroom_mailbox_state)
+      # Two states have alerts of their own below. The state may change while the mailbox stays stuck.
+      - alert: MailroomMailboxNeedsAttention
+        expr: max without (state, level) (mailbox:mailroom_mailbox_state:max{level="attention", state!~"no-consumer|ack-timeout"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.mailbox }} needs attention: messages for {{ $labels.subscription }} are stuck or refused"
+          action: "Run 'mailroom explain {{ $labels.mailbox }}'."
       - alert: MailroomBacklog
-        expr: max without (instance) (mailroom_mailbox_waiting_messages) > 100000
+        expr: >
+          max without (instance) (mailroom_mailbox_waiting_messages) > 100000
+          unless ignoring (state, level) mailbox:mailroom_mailbox_state:max{state=~"dead-letters|expiring"}
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanize }} messages wait in {{ $labels.mailbox }} for {{ $labels.subscription }}"
           action: "Add consumers, or make them faster."
       - alert: MailroomOldMessages
-        expr: max without (instance) (mailroom_mailbox_oldest_message_age_seconds) > 600
+        expr: >
+          max without (instance) (mailroom_mailbox_oldest_message_age_seconds) > 600
+          unless ignoring (state, level)
+            mailbox:mailroom_mailbox_state:max{state=~"dead-letters|expiring|delayed|in-progress|paused", level!="attention"}
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "The oldest message in {{ $labels.mailbox }} for {{ $labels.subscription }} is {{ $value | humanizeDuration }} old"
-          action: "Run 'mailroom mailbox show {{ $labels.mailbox }}' to see what it waits for."
+          action: "Run 'mailroom explain {{ $labels.mailbox }}' to see what it waits for."
       - alert: MailroomNoConsumer
         expr: max without (instance) (mailroom_mailbox_blocked{reason="no-consumer"}) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Messages wait in {{ $labels.mailbox }}, and nobody consumes {{ $labels.subscription }}"
-          action: "Start a consumer, or delete the subscription if it is no longer needed."
+          action: "Start the program that processes them."
       - alert: MailroomJobsOutlastLease
         expr: max without (instance) (mailroom_mailbox_overdue_messages) > 0
         for: 1m
@@ -156,12 +173,15 @@ groups:
           action: "Run 'mailroom explain {{ $labels.mailbox }}'. Raise --ack-timeout, or extend the leases."
       - record: mailbox:mailroom_mailbox_dead_messages_total:max
         expr: max without (instance) (mailroom_mailbox_dead_messages_total)
+      # A retry queue passes its messages on as dead letters too.
       - alert: MailroomDeadLetters
-        expr: increase(mailbox:mailroom_mailbox_dead_messages_total:max[15m]) > 0
-        labels: {severity: warning}
+        expr: >
+          increase(mailbox:mailroom_mailbox_dead_messages_total:max[15m]) > 0
+          unless ignoring (state, level) max_over_time(mailbox:mailroom_mailbox_state:max{state="expiring"}[20m])
+        labels: {severity: info}
         annotations:
           summary: "{{ $labels.mailbox }} gave up {{ $value | humanize }} messages in 15 minutes"
-          action: "Look at them in its dead-letter mailbox."
+          action: "See them in its dead-letter mailbox with 'mailroom mailbox peek'. 'mailroom mailbox redrive' sends them back."
       - alert: MailroomRefusedMessages
         expr: sum by (job, reason) (rate(mailroom_refused_messages_total[5m])) > 1
         for: 5m

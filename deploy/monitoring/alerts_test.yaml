@@ -83,14 +83,14 @@ tests:
           - exp_labels: {severity: warning, mailbox: orders, subscription: default}
             exp_annotations:
               summary: "The oldest message in orders for default is 15m 0s old"
-              action: "Run 'mailroom mailbox show orders' to see what it waits for."
+              action: "Run 'mailroom explain orders' to see what it waits for."
       - eval_time: 10m
         alertname: MailroomNoConsumer
         exp_alerts:
           - exp_labels: {severity: warning, mailbox: orders, subscription: default, reason: no-consumer}
             exp_annotations:
               summary: "Messages wait in orders, and nobody consumes default"
-              action: "Start a consumer, or delete the subscription if it is no longer needed."
+              action: "Start the program that processes them."
 
   - name: two of three nodes are lost
     interval: 30s
@@ -151,12 +151,51 @@ tests:
       - {series: 'mailroom_mailbox_dead_messages_total{instance="n1",mailbox="q"}', values: '2x29 stale'}
       - {series: 'mailroom_mailbox_dead_messages_total{instance="n3",mailbox="q"}', values: '_x30 3x9'}
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing",mailbox="q"})
         eval_time: 16m
         exp_samples:
           - {labels: '{alertname="MailroomBacklog"}', value: 1}
           - {labels: '{alertname="MailroomNoConsumer"}', value: 1}
           - {labels: '{alertname="MailroomDeadLetters"}', value: 1}
+
+  - name: each of the worst outages is critical
+    interval: 30s
+    input_series:
+      - {series: 'up{job="mailroom",instance="n1"}', values: '1x4 stale'}  # service discovery has dropped it
+      - {series: 'mailroom_leads_cluster{job="a",instance="a1"}', values: '0x30'}
+      - {series: 'mailroom_reaches_cluster{job="a",instance="a1"}', values: '0x30'}
+      - {series: 'mailroom_partitions_without_leader{job="b",instance="b1"}', values: '2x30'}
+      - {series: 'mailroom_disk_full{job="c",instance="c1"}', values: '1x30'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{severity="critical",alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="MailroomMostNodesDown",job="mailroom"}', value: 1}
+          - {labels: '{alertname="MailroomNoController",job="a"}', value: 1}
+          - {labels: '{alertname="MailroomNodeCutOff",job="a"}', value: 1}
+          - {labels: '{alertname="MailroomPartitionsWithoutLeader",job="b"}', value: 1}
+          - {labels: '{alertname="MailroomDiskFull",job="c"}', value: 1}
+
+  - name: the alerts follow the state of a mailbox
+    interval: 30s
+    input_series:
+      - {series: 'mailroom_mailbox_state{instance="n1",mailbox="dead",state="dead-letters",level="note"}', values: '1x30'}
+      - {series: 'mailroom_mailbox_waiting_messages{instance="n1",mailbox="dead"}', values: '200000x30'}
+      - {series: 'mailroom_mailbox_oldest_message_age_seconds{instance="n1",mailbox="dead"}', values: '9000x30'}
+      - {series: 'mailroom_mailbox_state{instance="n1",mailbox="retry",state="expiring",level="ok"}', values: '1x30'}
+      - {series: 'mailroom_mailbox_waiting_messages{instance="n1",mailbox="retry"}', values: '200000x30'}
+      - {series: 'mailroom_mailbox_oldest_message_age_seconds{instance="n1",mailbox="retry"}', values: '900x30'}
+      - {series: 'mailroom_mailbox_dead_messages_total{instance="n1",mailbox="retry"}', values: '0+9x30'}
+      - {series: 'mailroom_mailbox_dead_messages_total{instance="n1",mailbox="work"}', values: '0+1x30'}
+      - {series: 'mailroom_mailbox_state{instance="n1",mailbox="long",state="in-progress",level="ok"}', values: '1x30'}
+      - {series: 'mailroom_mailbox_oldest_message_age_seconds{instance="n1",mailbox="long"}', values: '900x30'}
+      - {series: 'mailroom_mailbox_state{instance="n1",mailbox="hung",state="in-progress",level="attention"}', values: '1x30'}
+    promql_expr_test:
+      - expr: count by (alertname, mailbox, severity) (ALERTS{alertstate="firing",mailbox!=""})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="MailroomDeadLetters",mailbox="work",severity="info"}', value: 1}
+          - {labels: '{alertname="MailroomMailboxNeedsAttention",mailbox="hung",severity="warning"}', value: 1}
 
   - name: a process that keeps dying, on a disk that fills up
     interval: 30s
@@ -187,7 +226,7 @@ tests:
           - exp_labels: {severity: critical, instance: n1}
             exp_annotations:
               summary: "The disk of n1 is nearly full: publishes are refused"
-              action: "Free space, or consume messages."
+              action: "Free space on that disk, or enlarge it."
 
   - name: n1 has every partial failure, n2 has none, n3 has no TLS
     interval: 30s
@@ -256,4 +295,4 @@ tests:
           - exp_labels: {severity: critical, instance: n1}
             exp_annotations:
               summary: "n1 has reached limits.memory: publishes are refused"
-              action: "Consume or purge messages, or raise the limit."
+              action: "Raise the limit, or let the consumers catch up."

@@ -24,6 +24,7 @@ static inline void shown_subscriptions_move(Mr__SubscriptionShow *const *list, s
     for (size_t i = 0; i < count; i++) {
         shown_time_move(&list[i]->oldest, theirs, own);
         shown_time_move(&list[i]->delayed_until, theirs, own);
+        shown_time_move(&list[i]->expires, theirs, own);
         for (size_t k = 0; k < list[i]->n_consumers; k++)
             shown_time_move(&list[i]->consumers[k]->holds_since, theirs, own);
     }

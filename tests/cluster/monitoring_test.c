@@ -193,6 +193,11 @@ STORY_WITH_CLIENT(monitoring, top_updates_its_screen, .extra = "failure: { watch
     cr_assert_not(strstr(shell_output(), "\naaa"), "scrolled: %s", shell_output());
     SHELL(c, 0, "tmux -S tmux resize-window -t top -x 80 -y 24");
     UNTIL(c, screen_has("\naaa"));
+    SHELL(c, 0, "mailroom mailbox create %0100d && tmux -S tmux send-keys -t top Enter", 0);
+    UNTIL(c, screen_has("zzz: messages are stuck (no-consumer)"));
+    SHELL(c, 0, "tmux -S tmux send-keys -t top Enter");
+    UNTIL(c, screen_has("000… "));
+    cr_assert(strstr(shell_output(), "q quit | Enter explain | by name: t r n o p d | ? keys"));
     nodes_kill(c, SIGKILL);
     UNTIL(c, screen_has("still trying"));
     nodes_start(c);

@@ -88,7 +88,7 @@ class Lenient(Protocols):
             harness.run(['sh', '-c', re.search("'(mailroom .*)'", advice)[1]], env=self.cluster.environment())
             self.assertEqual(self.advice(), [])
         self.declare('queues', arguments={'x-max-priority': 5})
-        self.assertIn('mailbox delete', harness.until(self.advice, 'the finding')[0])
+        self.assertIn('a queue with a new name', harness.until(self.advice, 'the finding')[0])
 
     def test_the_header_of_older_clients(self):
         with socket.create_connection((self.node.address, self.node.amqp_port), harness.PATIENCE) as plain:

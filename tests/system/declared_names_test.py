@@ -113,7 +113,7 @@ class Names(harness.Case):
             self.assertNotIn('\x1b', text)
         self.assertNotIn('(temporary)', self.cli('mailbox list').stdout)
         stored = self.json('mailbox show', HOSTILE)['name']
-        self.assertIn(f"'mailroom consume {stored}'", self.cli('explain', HOSTILE).stdout)
+        self.assertIn(f"'mailroom mailbox peek {stored}'", self.cli('explain', HOSTILE).stdout)
         self.assertEqual(self.json('explain', HOSTILE)['queue'], HOSTILE)
         self.assertEqual({(e['subject'], e['queue'], e['vhost']) for e in self.events('--mailbox', HOSTILE)},
                          {(stored, HOSTILE, self.vhost)})

@@ -118,8 +118,8 @@ enum err budget_refusal(const struct hosted_partition *h, const char **text) {
     if (peers_disk_full(h))
         return ERR_DISK_FULL;
     if (peers_memory_full(h)) {
-        *text = "stored messages have reached a node's memory limit: consume or purge some, or raise "
-                "limits.memory";
+        *text = "stored messages have reached a node's memory limit: raise limits.memory, or let the "
+                "consumers catch up";
         return ERR_NO_MEMORY;
     }
     if (h->settings.durability != DURABILITY_NONE && budget_crowded(h->shard))

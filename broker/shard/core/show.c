@@ -25,7 +25,8 @@ static void free_show(Mr__PartitionShow *show) {
     free(show->copies);
 }
 
-static Mr__SubscriptionShow *show_subscription(const struct mailbox *m, size_t i, bool consumers) {
+static Mr__SubscriptionShow *show_subscription(const struct hosted_partition *h, size_t i, bool consumers) {
+    const struct mailbox *m = h->partition->mailbox;
     struct subscription_stats stats;
     if (!mailbox_subscription_stats(m, i, &stats))
         return NULL;
@@ -50,6 +51,9 @@ static Mr__SubscriptionShow *show_subscription(const struct mailbox *m, size_t i
     out->overdue = stats.overdue;
     out->oldest = mailbox_wall_time(m, stats.oldest);
     out->delayed_until = mailbox_wall_time(m, stats.delayed_until);
+    out->expires = mailbox_wall_time(m, stats.expires);
+    out->idle_us = stats.progress_at ? (uint64_t)(shard_now(h->shard) - stats.progress_at) + 1 : INT64_MAX;
+    out->fetched = stats.fetched;
     out->dying_reason = (char *)(uintptr_t)stats.dying_reason;
     out->consumer_count = (uint32_t)stats.consumers;
     if (!consumers)
@@ -132,7 +136,7 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
     show->bytes = stats.bytes;
     show->subscriptions = xcalloc(stats.subscriptions, sizeof *show->subscriptions);
     while (show->n_subscriptions < stats.subscriptions &&
-           (sub = show_subscription(m, show->n_subscriptions, details)))
+           (sub = show_subscription(h, show->n_subscriptions, details)))
         show->subscriptions[show->n_subscriptions++] = sub;
     if (details) {
         show_copies(h, &h->record.current, "follower", show);

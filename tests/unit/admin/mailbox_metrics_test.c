@@ -14,14 +14,20 @@ static mr_mailbox_stats mailboxes[MANY];
 static const mr_mailbox_stats *all[MANY];
 static char names[MANY][24];
 
+static const mr_verdict fine = {"moving", MR_LEVEL_OK, .subscription = "default"},
+                        stuck = {"no-consumer", MR_LEVEL_ATTENTION, .subscription = "default"},
+                        dead = {"dead-letters", MR_LEVEL_NOTE, .subscription = "default"};
+
 static mr_stats stats_of(size_t count) {
     for (size_t i = 0; i < count; i++) {
         snprintf(names[i], sizeof names[i], "m%04zu", i);
         subscriptions[i].name = "default";
         subscriptions[i].reason = "";
+        subscriptions[i].verdict = &fine;
         lists[i] = &subscriptions[i];
         mailboxes[i] = (mr_mailbox_stats){.name = names[i],
                                           .partitions = 2,
+                                          .verdict = &fine,
                                           .state = "ok",
                                           .reason = "",
                                           .subscriptions_count = 1,
@@ -68,6 +74,9 @@ Test(mailbox_metrics, in_a_large_cluster_only_the_most_important_mailboxes_are_l
     for (size_t i = 0; i < MANY; i++)
         subscriptions[i].ready = i + 1;
     subscriptions[0].reason = "no-consumer";
+    subscriptions[0].verdict = &stuck;
+    subscriptions[2].verdict = &dead; /* its age does not count */
+    subscriptions[2].oldest_us = 1;
     subscriptions[1].oldest_us = 40 * 1000000;
     cr_assert_eq(read_value(&s, "waiting_messages", "m0599"), 600);
     cr_assert_eq(read_value(&s, "blocked", "m0000"), 1);

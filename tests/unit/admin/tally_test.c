@@ -39,15 +39,19 @@ static const char *order(const mr_stats *now, const mr_stats *before, struct tal
     return text;
 }
 
+static const mr_verdict fine = {"moving", MR_LEVEL_OK, 0, "", "", ""},
+                        stuck = {"no-consumer", MR_LEVEL_ATTENTION, 1, "", "", ""};
 static const mr_mailbox_stats a = {
-    .name = "a", .state = "ok", .reason = "", SUBSCRIPTION(.reason = "", .published = 30, .ready = 9)};
+    .name = "a", .state = "ok", .reason = "", SUBSCRIPTION(.reason = "", .published = 30, .ready = 9),
+    .verdict = &fine};
 static const mr_mailbox_stats b = {
     .name = "b",
+    .verdict = &stuck,
     .state = "ok",
     .reason = "",
     SUBSCRIPTION(.reason = "no-consumer", .published = 10, .ready = 2, .oldest_us = 5)};
 static const mr_mailbox_stats c = {
-    .name = "c", .state = "no-majority", .reason = "", SUBSCRIPTION(.reason = "", .published = 0)};
+    .name = "c", .state = "no-majority", .verdict = &stuck, .reason = "", SUBSCRIPTION(.reason = "", .published = 0)};
 
 Test(tally, mailboxes_with_problems_come_first) {
     mr_stats now = STATS(&a, &b, &c);
@@ -79,19 +83,6 @@ Test(tally, the_rate_of_deliveries_survives_a_change_of_the_leader) {
     struct tally t = tally_of(&now, &before, 2);
     cr_assert_eq(t.mailboxes[0].delivered_per_s, 50);
     tally_free(&t);
-}
-
-Test(tally, dead_letters_that_do_not_move_are_trouble) {
-    const mr_mailbox_stats waiting = {
-        .name = "a", .state = "ok", .reason = "", SUBSCRIPTION(.reason = "", .dying = 3)};
-    const mr_mailbox_stats moving = {
-        .name = "a", .state = "ok", .reason = "", SUBSCRIPTION(.reason = "", .dying = 3, .dead = 9)};
-    mr_stats before = STATS(&waiting, &b, &c), now = STATS(&moving, &b, &c);
-    struct tally stuck = tally_of(&before, &before, 2), fine = tally_of(&now, &before, 2);
-    cr_assert_str_eq(stuck.mailboxes[0].trouble, "dead-letter");
-    cr_assert_str_eq(fine.mailboxes[0].trouble, "");
-    tally_free(&stuck);
-    tally_free(&fine);
 }
 
 Test(history, a_value_is_valid_since_the_previous_report) {

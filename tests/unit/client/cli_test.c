@@ -249,6 +249,7 @@ static void answer_explain(struct fake *f, struct link *link, const Mr__Request 
     Mr__PartitionShow partition = MR__PARTITION_SHOW__INIT, *partitions = &partition;
     Mr__MailboxShow show = MR__MAILBOX_SHOW__INIT;
     Mr__ClusterStatus status = MR__CLUSTER_STATUS__INIT;
+    Mr__MailboxStats counted = MR__MAILBOX_STATS__INIT, *stats = &counted;
     Mr__Response r = MR__RESPONSE__INIT;
     warning.kind = explained->warning;
     copy.state = explained->copy;
@@ -262,6 +263,11 @@ static void answer_explain(struct fake *f, struct link *link, const Mr__Request 
     partition.n_copies = partition.n_subscriptions = show.n_partitions = status.n_warnings = 1;
     r.request = m->request;
     r.mailbox_show = &show;
+    show.name = counted.name = "q";
+    counted.state = "ok";
+    counted.subscriptions = &subscriptions;
+    counted.n_subscriptions = r.n_stats = 1;
+    r.stats = &stats;
     r.what_case = MR__RESPONSE__WHAT_CLUSTER_STATUS;
     r.cluster_status = &status;
     frame_send_response(link, &r, NULL, 0);

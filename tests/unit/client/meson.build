@@ -25,6 +25,11 @@ test('client_cli',
     include_directories: root, dependencies: [mailroom, wire, dep_jansson, dep_criterion]),
   depends: mailroom_cli, suite: 'unit', timeout: 60)
 
+test('client_verdict',
+  executable('client_verdict_test', 'verdict_test.c', objects: libmailroom.extract_all_objects(recursive: false),
+    include_directories: root, dependencies: [base, batch, login, wire, dep_criterion]),
+  suite: 'unit', timeout: 60)
+
 test('client_histogram',
   executable('client_histogram_test', 'histogram_test.c', '../../../client/cli/histogram.c',
     include_directories: root, dependencies: [base, dep_criterion]),

@@ -1,0 +1,256 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/lib/verdict.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+
+/* Times without a delivery or settlement. */
+#define MOVING_US  USEC_S        /* below it, messages move */
+#define BLOCKED_US (10 * USEC_S) /* from then on, waiting messages need attention */
+#define HELD_US    (60 * USEC_S) /* and held ones, if the ack timeout is over too */
+
+#define EXPIRY_LATE_US (60 * USEC_S) /* more than clocks and a failover explain */
+
+enum { LINE_BYTES = 1024 };
+
+struct hearing {
+    struct info *info;
+    const Mr__MailboxStats *mailbox;
+    const Mr__SubscriptionShow *subscription;
+    int64_t now;
+};
+
+const char *messages_text(uint64_t n, const char *verb, char out[40]) {
+    snprintf(out, 40, "%" PRIu64 " message%s%s%s", n, n == 1 ? "" : "s", verb, verb[0] && n == 1 ? "s" : "");
+    return out;
+}
+
+const char *mr_level_name(int level) {
+    return level == MR_LEVEL_OK ? "ok" : level == MR_LEVEL_NOTE ? "note" : "attention";
+}
+
+static const char *line(const struct hearing *h, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+static const char *line(const struct hearing *h, const char *format, ...) {
+    char text[LINE_BYTES];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    return info_text(h->info, text);
+}
+
+static const char *number_of(const struct hearing *h, uint64_t n, const char *verb) {
+    char text[40];
+    return info_text(h->info, messages_text(n, verb, text));
+}
+
+static const char *time_of(const struct hearing *h, int64_t span) {
+    char text[32];
+    return info_text(h->info, duration_about(span > 0 ? span : 0, text));
+}
+
+static mr_verdict fine(const char *state, const char *summary) {
+    return (mr_verdict){state, MR_LEVEL_OK, 0, summary, "", ""};
+}
+
+static mr_verdict stuck(const char *state, const char *summary, const char *advice) {
+    return (mr_verdict){state, MR_LEVEL_ATTENTION, 1, summary, advice, ""};
+}
+
+/* ---- partitions ---- */
+
+mr_verdict verdict_of_partitions(const char *state) {
+    static const struct {
+        const char *state, *summary, *advice;
+    } rows[] = {
+        {"quarantined", "a partition was stopped after crashing its process repeatedly",
+         "See the crashes with 'mailroom node deaths NODE'"},
+        {"no-majority", "a partition has no majority of its replicas",
+         "Start the missing nodes. 'mailroom cluster status' names them"},
+        {"damaged", "the data of a partition is damaged",
+         "It is repaired from other replicas when they can be reached"},
+        {"no-progress",
+         "the leader cannot commit, because a majority of the replicas does not store its entries",
+         "Check the network between the nodes, also for large packets, and their disks. Another replica "
+         "takes over if it can do better"},
+        {"disk-stalled", "the leader's disk completes no writes",
+         "Check that disk. Another replica takes over if it can do better"},
+        {"disk-full", "publishes are refused because a disk is nearly full",
+         "Free space on that disk, or enlarge it. 'mailroom events' names the node"},
+        {"memory-full", "publishes are refused because a node with a replica has reached limits.memory",
+         "Raise limits.memory, or let the consumers catch up. 'mailroom events' names the node"},
+        {"mailbox-full", "publishes are refused because the mailbox has reached its limit",
+         "Raise the limit, or let the consumers catch up"},
+        {"ids-full",
+         "messages with new ids are refused because the dedup window holds the most ids that it can",
+         "Shorten --dedup-window, or use a mailbox with more partitions"}};
+    mr_verdict v = stuck(state, "a partition has no leader that replies",
+                         "If this lasts for more than some seconds, see 'mailroom cluster status'");
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
+        if (strcmp(rows[i].state, state) == 0)
+            v = stuck(state, rows[i].summary, rows[i].advice);
+    v.stuck = !strstr(state, "-full");
+    return v;
+}
+
+/* ---- subscriptions ---- */
+
+/* For how long nothing was delivered or settled, although there were messages. 0 if the node does not tell.
+ */
+static int64_t idle_of(const struct hearing *h) {
+    const Mr__SubscriptionShow *s = h->subscription;
+    int64_t age = s->oldest > 0 && s->oldest < h->now ? h->now - s->oldest : 0;
+    return s->idle_us < (uint64_t)age ? (int64_t)s->idle_us : age;
+}
+
+static mr_verdict of_dead_letters(const struct hearing *h) {
+    const char *name = h->mailbox->name, *subscription = h->subscription->name;
+    bool usual = strcmp(subscription, "default") == 0;
+    uint64_t n = h->subscription->ready;
+    mr_verdict v = fine("dead-letters", line(h, "holds %" PRIu64 " dead letter%s", n, n == 1 ? "" : "s"));
+    v.level = MR_LEVEL_NOTE;
+    v.advice = line(h,
+                    "See why they died with 'mailroom mailbox peek %s%s%s'. When the cause is fixed, send "
+                    "them back with 'mailroom mailbox redrive %s'",
+                    name, usual ? "" : " --subscription ", usual ? "" : subscription, name);
+    return v;
+}
+
+static mr_verdict of_expiring(const struct hearing *h) {
+    const Mr__SubscriptionShow *s = h->subscription;
+    const char *waiting = number_of(h, s->ready, " wait");
+    if (s->expires < h->now - EXPIRY_LATE_US)
+        return stuck("expiry-overdue",
+                     line(h, "%s, and the oldest should have expired %s ago", waiting,
+                          time_of(h, s->expires > 0 ? h->now - s->expires : 0)),
+                     "Check the nodes with 'mailroom cluster status', and the dead-letter target");
+    return fine("expiring", line(h, "%s to expire and move on; the next expiry is within %s", waiting,
+                                 time_of(h, s->expires - h->now)));
+}
+
+static mr_verdict of_paused(const struct hearing *h) {
+    const Mr__SubscriptionShow *s = h->subscription;
+    const char *summary = line(h, "deliveries are paused; %s", number_of(h, s->ready, " wait"));
+    mr_verdict v = s->ready ? stuck("paused", summary, "") : fine("paused", summary);
+    v.advice = line(h, "Resume them with 'mailroom subscription resume %s %s'", h->mailbox->name, s->name);
+    return v;
+}
+
+static mr_verdict of_unattended(const struct hearing *h) {
+    const Mr__SubscriptionShow *s = h->subscription;
+    bool usual = strcmp(s->name, "default") == 0;
+    return stuck("no-consumer", line(h, "%s, and no consumer is connected", number_of(h, s->ready, " wait")),
+                 line(h, "Start the program that processes them. 'mailroom mailbox peek %s%s%s' shows them",
+                      h->mailbox->name, usual ? "" : " --subscription ", usual ? "" : s->name));
+}
+
+/* Consumers have all that they take. That is normal for a while. */
+static mr_verdict of_held(const struct hearing *h) {
+    const Mr__SubscriptionShow *s = h->subscription;
+    const char *state = !s->reason[0]                           ? "in-progress"
+                        : strcmp(s->reason, "key-blocked") == 0 ? "key-blocked"
+                                                                : "no-credit";
+    int64_t idle = idle_of(h);
+    const char *summary = line(h, "consumers hold %s and have settled none for %s",
+                               number_of(h, s->leased, ""), time_of(h, idle));
+    if (s->reason[0])
+        summary = line(h, "%s; %s", number_of(h, s->ready, " wait"),
+                       s->leased ? summary : "no consumer has credit");
+    if (s->reason[0] ? idle < BLOCKED_US : idle < HELD_US || idle < h->mailbox->ack_timeout_us)
+        return fine(state, summary);
+    return stuck(state, summary,
+                 s->reason[0] ? "Check why these programs do not ack, or start more consumers"
+                              : "Check why these programs do not ack. If jobs take that long, raise "
+                                "--ack-timeout");
+}
+
+static mr_verdict of_messages(const struct hearing *h) {
+    const Mr__SubscriptionShow *s = h->subscription;
+    uint64_t unsettled = s->ready + s->leased + s->delayed + s->dying;
+    bool unattended = s->ready && !s->consumer_count && s->reason[0];
+    bool polled = s->fetched && s->idle_us < (uint64_t)BLOCKED_US;
+    if (s->dying && s->dying_reason[0])
+        return stuck("dead-letter",
+                     line(h, "%s cannot be moved to the dead-letter target", number_of(h, s->dying, "")),
+                     "Check that the target exists and has room");
+    if (s->overdue)
+        return stuck(
+            "ack-timeout", line(h, "%s outlasting the ack timeout", number_of(h, s->overdue, " keep")),
+            "Raise --ack-timeout, extend the lease while a job runs, or lower the consumers' credit");
+    if (unattended && h->mailbox->delays && s->expires)
+        return of_expiring(h);
+    if (unattended && h->mailbox->collects)
+        return of_dead_letters(h);
+    if (s->paused)
+        return of_paused(h);
+    if (!unsettled)
+        return fine("empty", "no messages wait");
+    if (strcmp(s->reason, "no-consumer") == 0 && !polled)
+        return of_unattended(h);
+    if (strcmp(s->reason, "retry-limit") == 0)
+        return stuck("retry-limit",
+                     line(h, "%s for a retry, so new ones are held back", number_of(h, s->delayed, " wait")),
+                     "Find out why the consumers fail");
+    bool moves = idle_of(h) < MOVING_US || (unattended && polled);
+    bool blocked = s->reason[0] && (s->leased || strcmp(s->reason, "key-blocked") != 0);
+    if (!moves && (blocked || s->leased))
+        return of_held(h);
+    if (s->delayed && !blocked && !s->leased)
+        return fine("delayed",
+                    line(h, "%s for a retry; the next is due in %s", number_of(h, s->delayed, " wait"),
+                         time_of(h, s->delayed_until > h->now ? s->delayed_until - h->now : 0)));
+    if (s->ready && !moves && idle_of(h) >= BLOCKED_US)
+        return stuck("no-leader",
+                     "the leader does not deliver: it has just become the leader, or cannot reach the other "
+                     "replicas",
+                     "If this lasts, see 'mailroom cluster status'");
+    return fine("moving",
+                line(h, "messages are being delivered; %s not settled yet", number_of(h, unsettled, "")));
+}
+
+static mr_verdict *kept(struct info *info, mr_verdict v) {
+    return memcpy(info_piece(info, sizeof v), &v, sizeof v);
+}
+
+const mr_verdict *verdict_of_subscription(struct info *info, const Mr__MailboxStats *m,
+                                          const Mr__SubscriptionShow *s, int64_t now) {
+    mr_verdict v = of_messages(&(struct hearing){info, m, s, now});
+    v.subscription = info_text(info, s->name);
+    return kept(info, v);
+}
+
+/* ---- mailboxes ---- */
+
+static int weight(const mr_verdict *v) {
+    return 3 * v->level + (strcmp(v->state, "empty") == 0 ? 0 : strcmp(v->state, "moving") == 0 ? 1 : 2);
+}
+
+static mr_verdict without_messages(const struct hearing *h) {
+    const Mr__MailboxStats *m = h->mailbox;
+    if (!m->n_subscriptions)
+        return (mr_verdict){"no-subscription",
+                            MR_LEVEL_NOTE,
+                            0,
+                            "the mailbox has no subscription: nobody can consume its messages",
+                            line(h, "Create one with 'mailroom subscription create %s NAME'", m->name),
+                            ""};
+    return m->scheduled ? fine("scheduled", line(h, "%s scheduled", number_of(h, m->scheduled, "")))
+                        : fine("empty", "no messages wait");
+}
+
+const mr_verdict *verdict_of_mailbox(struct info *info, const Mr__MailboxStats *m, int64_t now) {
+    const char *trouble = strcmp(m->state, "ok") != 0 ? m->state : m->unanswered ? "no-leader" : m->reason;
+    mr_verdict v = without_messages(&(struct hearing){info, m, NULL, now});
+    for (size_t i = 0; i < m->n_subscriptions; i++) {
+        const mr_verdict *other = verdict_of_subscription(info, m, m->subscriptions[i], now);
+        if (weight(other) > (v.subscription[0] ? weight(&v) : 0))
+            v = *other;
+    }
+    if (trouble[0]) {
+        int also_stuck = v.stuck;
+        v = verdict_of_partitions(info_text(info, trouble));
+        v.stuck |= also_stuck;
+    }
+    return kept(info, v);
+}

@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The verdicts that depend on time. tests/system/verdict_test.py has the others. */
+#include "client/lib/verdict.h"
+
+#include <criterion/criterion.h>
+
+#define NOW        (1000000 * USEC_S)
+#define IDLE(s)    .idle_us = (s)*USEC_S + 1
+#define BUSY(why)  .reason = why, .ready = 5, .leased = 1, .consumer_count = 1
+#define UNATTENDED .reason = "no-consumer", .ready = 1
+
+static const struct row {
+    const char *state;
+    int level;
+    Mr__SubscriptionShow subscription;
+    Mr__MailboxStats mailbox;
+} rows[] = {
+    {"moving", MR_LEVEL_OK, {.leased = 1, IDLE(0)}},
+    {"in-progress", MR_LEVEL_OK, {.leased = 1, IDLE(59)}},
+    {"in-progress", MR_LEVEL_ATTENTION, {.leased = 1, IDLE(180)}},
+    {"in-progress", MR_LEVEL_OK, {.leased = 1, IDLE(180)}, {.ack_timeout_us = 600 * USEC_S}},
+    {"moving", MR_LEVEL_OK, {BUSY("no-credit"), IDLE(0)}},
+    {"moving", MR_LEVEL_OK, {BUSY("no-credit")}}, /* a node of an earlier release */
+    {"no-credit", MR_LEVEL_OK, {BUSY("no-credit"), IDLE(9)}},
+    {"no-credit", MR_LEVEL_ATTENTION, {BUSY("no-credit"), IDLE(10)}},
+    {"no-credit", MR_LEVEL_OK, {BUSY("no-credit"), IDLE(900), .oldest = NOW - 2 * USEC_S}},
+    {"key-blocked", MR_LEVEL_ATTENTION, {BUSY("key-blocked"), IDLE(10)}},
+    {"delayed",
+     MR_LEVEL_OK,
+     {.reason = "key-blocked", .ready = 1, .delayed = 1, .consumer_count = 1, IDLE(90)}},
+    {"delayed", MR_LEVEL_OK, {.delayed = 1, IDLE(900)}},
+    {"no-consumer", MR_LEVEL_ATTENTION, {UNATTENDED, IDLE(0)}},
+    {"moving", MR_LEVEL_OK, {UNATTENDED, .fetched = true, IDLE(5)}},
+    {"no-consumer", MR_LEVEL_ATTENTION, {UNATTENDED, .fetched = true, IDLE(10)}},
+    {"no-consumer", MR_LEVEL_ATTENTION, {UNATTENDED}, {.delays = true}},
+    {"expiring", MR_LEVEL_OK, {UNATTENDED, .expires = NOW - USEC_S}, {.delays = true, .collects = true}},
+    {"expiry-overdue", MR_LEVEL_ATTENTION, {UNATTENDED, .expires = NOW - 61 * USEC_S}, {.delays = true}},
+    {"dead-letters", MR_LEVEL_NOTE, {UNATTENDED}, {.collects = true}},
+    {"mailbox-full", MR_LEVEL_ATTENTION, {UNATTENDED}, {.collects = true, .reason = "mailbox-full"}},
+    {"no-credit", MR_LEVEL_ATTENTION, {BUSY("no-credit"), IDLE(10)}, {.collects = true}},
+    {"moving", MR_LEVEL_OK, {.dying = 3, IDLE(900)}},
+    {"dead-letter", MR_LEVEL_ATTENTION, {.dying = 3, .dying_reason = "FULL"}},
+    {"no-leader", MR_LEVEL_ATTENTION, {.ready = 1, IDLE(10)}},
+    {"no-leader", MR_LEVEL_ATTENTION, {.ready = 0}, {.unanswered = 1}},
+};
+
+Test(verdict, follows_from_one_reading) {
+    struct info *info = info_new(NULL, 1);
+    for (const struct row *r = rows; r < rows + sizeof rows / sizeof *rows; r++) {
+        Mr__SubscriptionShow s = r->subscription, *list = &s;
+        Mr__MailboxStats m = r->mailbox;
+        s.name = m.name = "q";
+        s.reason = s.reason ? s.reason : "";
+        s.dying_reason = s.dying_reason ? s.dying_reason : "";
+        s.oldest = s.oldest ? s.oldest : 1;
+        m.state = "ok";
+        m.reason = m.reason ? m.reason : "";
+        m.subscriptions = &list;
+        m.n_subscriptions = 1;
+        const mr_verdict *v = verdict_of_mailbox(info, &m, NOW);
+        cr_expect(strcmp(v->state, r->state) == 0 && v->level == r->level, "row %td: %s at level %d",
+                  r - rows, v->state, v->level);
+    }
+    mr_info_free(info_public(info));
+}
