@@ -240,6 +240,9 @@ const char *child_own_path(const struct child *child) {
 const struct config *child_config(const struct child *child) {
     return &child->config;
 }
+uint64_t child_token(void) {
+    return 0;
+}
 const struct key_texts *child_keys(const struct child *child) {
     (void)child;
     return NULL;
