@@ -59,12 +59,13 @@ def unknown(name: str) -> Job:
     return Job(name, ['sh', '-c', f'echo {shlex.quote(text)}; exit 2'])
 
 
-def main_tests(names: list[str]) -> list[Job]:
-    jobs = [test_job('build', test, test['suite'], {}) for test in tests_of('build')]
+def main_tests(names: list[str], folder: str = 'build') -> list[Job]:
+    programs = {name: str(ROOT / folder / path) for name, path in zip(('MAILROOMD', 'MAILROOM'), NODES)}
+    jobs = [test_job(folder, test, test['suite'], {}) for test in tests_of(folder)]
     jobs += [Job(f'system:{path.name.removesuffix("_test.py")}', ['/usr/bin/python3', str(path)],
-                 timeout_s=900, rank=300)
+                 timeout_s=900, environment=programs, rank=300)
              for path in sorted(ROOT.glob('tests/system/*_test.py'))]
-    jobs += [Job(f'manual:{page.name}', ['tests/cluster/readme', 'build', str(page)], timeout_s=600, rank=150)
+    jobs += [Job(f'manual:{page.name}', ['tests/cluster/readme', folder, str(page)], timeout_s=600, rank=150)
              for page in [ROOT / 'README.md', *sorted(ROOT.glob('docs/*.md'))] if '<!-- run -->' in page.read_text()]
     chosen = []
     if '--quick' in names:

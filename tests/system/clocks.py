@@ -12,7 +12,7 @@ import struct
 
 import harness
 
-LIBRARY = harness.ROOT / 'build/tests/clock/clock.so'
+LIBRARY = harness.BUILD / 'tests/clock/clock.so'
 
 
 class Clock:
