@@ -24,6 +24,9 @@ with_broker = get_option('broker') in wanted
 with_cli = get_option('cli') in wanted
 
 dep_nng = cc.find_library('nng', has_headers: ['nng/nng.h'])
+if cc.get_define('NNG_MAJOR_VERSION', prefix: '#include <nng/nng.h>') != '1'
+  error('mailroom needs nng 1.x; nng 2 has another API')
+endif
 dep_protobuf = dependency('libprotobuf-c')
 dep_isal = dependency('libisal')
 dep_xxhash = dependency('libxxhash')
