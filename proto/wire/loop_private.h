@@ -45,6 +45,7 @@ struct loop {
     struct pool receive_pool;
     struct pool send_pool;
     struct nng_aio *direct; /* used by link_directly; NULL before the first link */
+    struct host_name *host_names; /* of resolver.c */
 };
 
 /* Post an event from the loop's thread. It fires in the next turn, which does not wait. */

@@ -3,8 +3,9 @@
  * The addresses of one url, to be tried in rounds. nng would dial only the first address of a name, and
  * would look it up within the deadline of the dial.
  *
- * Each round looks the name up again, on a thread and without a deadline. If the name server is slow or
- * fails, the round uses the last known addresses. A url without a name is its own only address.
+ * A round looks the name up again, on a thread and without a deadline. If the name server is slow or fails,
+ * the round uses the last known addresses. glibc caches nothing, so the resolvers of a loop share the lookups
+ * of a name, and their results. A url without a name is its own only address.
  *
  * Thread: the loop's.
  */
@@ -17,6 +18,7 @@ struct resolver;
 
 enum { RESOLVER_ADDRESSES_MAX = 16 };
 
+#define RESOLVER_REUSE_USEC (1 * USEC_S)    /* a result, also a failure, is used for this long */
 #define RESOLVER_FRESH_USEC (100 * USEC_MS) /* wait this long for a lookup if addresses are known */
 #define RESOLVER_FIRST_USEC (3 * USEC_S)    /* and if none is; the lookup goes on for a later round */
 
