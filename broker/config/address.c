@@ -43,7 +43,8 @@ bool address_name_matches(const char *pattern, const char *name) {
 
 void address_local(const struct config_address *listen, unsigned above, char *out, size_t size) {
     bool six = strchr(listen->host, ':');
-    const char *host = !address_is_wildcard(listen->host) ? listen->host : six ? "::1" : "127.0.0.1";
+    /* Not ::1, which nng refuses on a host with only IPv4. For ::, a link picks the family. */
+    const char *host = !address_is_wildcard(listen->host) ? listen->host : six ? "::" : "127.0.0.1";
     snprintf(out, size, six ? "[%s]:%u" : "%s:%u", host, listen->port + above);
 }
 

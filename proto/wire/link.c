@@ -238,7 +238,8 @@ static void on_dialled(struct loop_event *event) {
         link_free_if_ended(link);
     } else if (rv == NNG_EAGAIN) {
         dial_later(link);
-    } else if (wire_mapped_url(rv, link->peer, mapped) && nng_stream_dialer_alloc(&other, mapped) == 0) {
+    } else if ((wire_mapped_url(rv, link->peer, mapped) || wire_loopback_url(rv, link->peer, mapped)) &&
+               nng_stream_dialer_alloc(&other, mapped) == 0) {
         dialer_drop(link);
         link->dialer = other;
         memcpy(link->peer, mapped, sizeof mapped);

@@ -179,5 +179,7 @@ const char *wire_text(int nng_error);
 /* nng refuses an IPv4 address, even 127.0.0.1, on a host whose interfaces have only IPv6. True: this was the
  * error, and `out` is the same url with an IPv4-mapped address. */
 bool wire_mapped_url(int nng_error, const char *url, char out[LINK_PEER_BYTES]);
+/* The same for dialling the wildcard [::], which means this host, where the interfaces have only IPv4. */
+bool wire_loopback_url(int nng_error, const char *url, char out[LINK_PEER_BYTES]);
 
 #endif

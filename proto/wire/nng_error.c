@@ -20,6 +20,14 @@ bool wire_mapped_url(int nng_error, const char *url, char out[LINK_PEER_BYTES]) 
     return true;
 }
 
+bool wire_loopback_url(int nng_error, const char *url, char out[LINK_PEER_BYTES]) {
+    char port[6];
+    if (nng_error != NO_SUCH_FAMILY || sscanf(url, "tcp://[::]:%5[0-9]", port) != 1)
+        return false;
+    snprintf(out, LINK_PEER_BYTES, "tcp://127.0.0.1:%s", port);
+    return true;
+}
+
 /* NNG_ENOENT: an ipc path does not exist, so nothing listens there. */
 enum link_cause wire_cause(int nng_error) {
     switch (nng_error) {

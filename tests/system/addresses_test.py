@@ -6,6 +6,7 @@ import socket
 import struct
 import subprocess
 import threading
+import time
 import types
 from pathlib import Path
 
@@ -75,6 +76,35 @@ class Addresses(harness.Case):
         for node in cluster.nodes:
             node.kill('shard')
         self.expect_service(cluster, 'later')
+
+    def test_a_missing_name_is_looked_up_once_a_second(self):
+        cluster = self.start(2, config=by_name, network=self.net, start=False)
+        node, server = cluster['n1'], self.enterContext(socket.socket(type=socket.SOCK_DGRAM))
+        server.bind((node.host.router, 53))
+        server.settimeout(harness.PATIENCE)
+        self.replace(cluster, '/etc/resolv.conf', f'nameserver {node.host.router}\n')
+        node.start(wait=False)
+        times = []
+        while len(times) < 3:
+            query, sender = server.recvfrom(512)
+            if query[12:].startswith(b'\2n2\4test\0\0\1'):  # for its IPv4 address
+                times.append(time.monotonic())
+            server.sendto(query[:2] + struct.pack('>H', 0x8183) + query[4:], sender)
+        self.assertGreater(times[2] - times[0], 1.9)
+
+    def test_ipv6_wildcard_on_a_host_without_ipv6(self):
+        self.need_ipv6()
+        cluster = self.start(1, network=self.net, start=False)
+        node = cluster['n1']
+        node.host.sh('echo 1 > /proc/sys/net/ipv6/conf/eth0/disable_ipv6')
+        own = {kind: address for kind, address in node.config['listen'].items() if kind != 'amqp'}
+        node.configure({'advertise': own, 'listen': {kind: address.replace(node.address, '[::]')
+                                                     for kind, address in node.config['listen'].items()}})
+        cluster.start()
+        self.expect_service(cluster, 'q', '--server', f'[::]:{node.client_port}', prefix=node.host.prefix)
+        with node.pika() as connection:
+            connection.channel().queue_declare('q', passive=True)
+        harness.until(lambda: node.http('/readyz')[0] == 200, 'the admin port')
 
     def test_host_with_only_ipv6(self):
         self.need_ipv6()
