@@ -107,6 +107,19 @@ class Containers(Engine):
             harness.until(lambda: harness.run(check, env=self.place.plain_environment), 'the health check')
         self.expect_message_survives(services, start, 'n1')
 
+    def test_pod_with_an_ipv6_address(self):
+        if '::1' not in network.sh('ip addr show lo'):
+            self.skipTest('the kernel has no IPv6')
+        for name, change, environment in (
+                ('only', 'ip -4 addr flush dev eth0', {'MAILROOMD_ADVERTISE_CLUSTER': '[fd00::2]:7410'}),
+                ('first', 'true', {'MAILROOMD_ADVERTISE_CLUSTER': 'fd00::2:7410'})):
+            host = self.net.host()
+            host.sh(f'{change}; ip addr add fd00::2/64 dev eth0 nodad')
+            self.run_container(name, {'MAILROOMD_INSECURE': 'true', 'MAILROOMD_SHARDS': '1', **environment}, host=host)
+            probe = ['curl', '-gsSf', '--noproxy', '*', 'http://[fd00::2]:7480/readyz/serving']
+            harness.until(lambda: harness.run([*host.prefix, *probe]), name)
+            self.place.cli('--server [fd00::2] mailbox create q', prefix=host.prefix)
+
     def test_kubernetes(self):
         spec = list(yaml.safe_load_all((DEPLOY / 'kubernetes.yaml').read_text()))[-1]['spec']
         pod, names = spec['template']['spec'], [f'mailroom-{i}' for i in range(spec['replicas'])]
