@@ -293,9 +293,16 @@ struct stored {
     const uint8_t *behind_header, *behind_annotations;
 };
 
+/* What the wait has left of a ttl. Never 0, which many clients take for none. */
+static uint32_t ttl_left(int64_t ttl_ms, const mr_message *m, int64_t wall) {
+    int64_t stored = mr_message_time_us(m), due = mr_message_due_us(m);
+    int64_t waited_ms = (wall - (due > stored ? due : stored)) / USEC_MS;
+    return (uint32_t)(waited_ms <= 0 ? ttl_ms : waited_ms < ttl_ms ? ttl_ms - waited_ms : 1);
+}
+
 /* Keeps the first `kept` fields of `old`, whose code may be 0. */
-static void write_header(struct encoder *e, const struct amqp_value *old, uint32_t kept,
-                         const mr_message *m) {
+static void write_header(struct encoder *e, const struct amqp_value *old, uint32_t kept, const mr_message *m,
+                         int64_t wall) {
     struct amqp_cursor c = old->code ? amqp_elements(old) : (struct amqp_cursor){0};
     struct amqp_value v;
     amqp_write_descriptor(e, HEADER);
@@ -304,7 +311,10 @@ static void write_header(struct encoder *e, const struct amqp_value *old, uint32
         const uint8_t *from = c.at;
         bool given = i < old->count && amqp_read(&c, &v);
         bool counted = given && v.code != AMQP_NULL && mr_message_attempt(m) == 1 && !mr_message_death(m, 0);
-        if (i == DELIVERY_COUNT ? counted : i < kept && given)
+        int64_t ttl_ms;
+        if (i == TTL && i < kept && given && amqp_integer(&v, &ttl_ms) && ttl_ms > 0 && ttl_ms <= UINT32_MAX)
+            amqp_write_uint(e, ttl_left(ttl_ms, m, wall));
+        else if (i == DELIVERY_COUNT ? counted : i < kept && given)
             encode_raw(e, from, (size_t)(c.at - from));
         else if (i == DELIVERY_COUNT)
             amqp_write_uint(e, mr_message_attempt(m) - 1);
@@ -342,7 +352,7 @@ static void write_new_header(const mr_message *m, struct encoder *e) {
     uint8_t fields[] = {is_durable(m) ? AMQP_TRUE : AMQP_FALSE, AMQP_UBYTE,
                         (uint8_t)mr_message_priority(m)};
     write_header(e, &(struct amqp_value){AMQP_LIST8, fields, sizeof fields, 2}, fields[2] ? TTL : PRIORITY,
-                 m);
+                 m, 0);
 }
 
 /* With the names that RabbitMQ uses. */
@@ -518,7 +528,7 @@ static void write_application_properties(const mr_message *m, struct encoder *e)
         e->size = before;
 }
 
-void outgoing_head(const mr_message *m, struct encoder *e) {
+void outgoing_head(const mr_message *m, int64_t wall, struct encoder *e) {
     size_t size, payload_size;
     struct stored s;
     const uint8_t *head = mr_message_header_get(m, MESSAGE_AMQP_HEADER, &size);
@@ -526,7 +536,7 @@ void outgoing_head(const mr_message *m, struct encoder *e) {
     e->size = 0;
     if (head && is_message(head, size, payload, payload_size, &s)) {
         bool dead = mr_message_death(m, 0); /* a dead letter has lost its ttl */
-        write_header(e, &s.header, dead ? TTL : FIRST_ACQUIRER, m);
+        write_header(e, &s.header, dead ? TTL : FIRST_ACQUIRER, m, wall);
         const uint8_t *rest = write_annotations(m, &s.annotations, e) ? s.behind_annotations : s.behind_header;
         encode_raw(e, rest, size - (size_t)(rest - head));
         return;

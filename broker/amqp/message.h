@@ -62,7 +62,7 @@ void incoming_fit(struct incoming *in, bool routed);
 const char *incoming_parse(struct incoming *in, const void *data, size_t size);
 void incoming_free(struct incoming *in);
 
-/* Write everything before the payload into `head`, whose old contents are lost. */
-void outgoing_head(const mr_message *m, struct encoder *head);
+/* Write everything before the payload into `head`, whose old contents are lost. `wall`: the time now. */
+void outgoing_head(const mr_message *m, int64_t wall, struct encoder *head);
 
 #endif

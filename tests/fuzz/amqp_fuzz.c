@@ -19,7 +19,7 @@ static void check_message(const uint8_t *data, size_t size) {
     if (incoming_parse(&in, data, size))
         return;
     deliver(&d, &in.publication, 2);
-    outgoing_head(&d.message, &head);
+    outgoing_head(&d.message, 0, &head);
     encoder_free(&head);
     batch_builder_free(&d.batch);
 }

@@ -116,6 +116,16 @@ class Amqp10(harness.Case):
         partition, = self.cluster.json('mailbox show', self.name)['partitions']
         self.assertEqual((partition['messages'], partition['scheduled']), (0, 0))
 
+    def test_the_ttl_is_reduced_by_the_wait(self):
+        self.create()
+        before = time.time()
+        self.client.send(self.name, 'x', ttl=1000)
+        stored = time.time()
+        harness.until(lambda: time.time() > stored + 0.1, 'a wait')
+        message, = self.client.take(self.name)
+        self.assertLess(message.ttl, 999.95)
+        self.assertGreater(message.ttl, 999.95 - (time.time() - before))
+
     def test_an_expired_message_has_a_history(self):
         self.cluster.cli('mailbox create graveyard')
         self.create('--dead-letter graveyard --dead-letter-on expired')

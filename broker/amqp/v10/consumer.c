@@ -160,7 +160,7 @@ static void send_message(struct consumer *k, mr_message *m) {
     const char *payload = mr_message_payload(m, &size);
     k->tag++;
     pn_delivery_t *d = pn_delivery(k->link, pn_dtag((const char *)&k->tag, sizeof k->tag));
-    outgoing_head(m, &k->head);
+    outgoing_head(m, loop_wall(k->engine->connection->server->loop), &k->head);
     pn_link_send(k->link, (const char *)k->head.data, k->head.size);
     pn_link_send(k->link, payload, size);
     if (k->settled) {
