@@ -16,8 +16,6 @@
 #include "cluster/command.h"
 
 enum {
-    METADATA_MAILBOXES_MAX = 200000,
-    METADATA_PARTITIONS_MAX = 400000,
     METADATA_REQUESTS_MAX = 16384,   /* ids of commands whose results are remembered */
     METADATA_CRASHES_MAX = 3,        /* with so many crashes, a partition is quarantined */
     METADATA_RECORD_EPOCH_FIRST = 1, /* of a partition's first record */

@@ -201,10 +201,10 @@ static bool mailbox_new(struct apply *a, const struct command *c) {
     }
     if (slot || !mailbox_settings_valid(a, name, s))
         return false;
-    if (a->m->mailboxes_count >= METADATA_MAILBOXES_MAX ||
-        a->m->partitions_count + s->partitions > METADATA_PARTITIONS_MAX) {
+    if (a->m->mailboxes_count >= CLUSTER_MAILBOXES_MAX ||
+        a->m->partitions_count + s->partitions > CLUSTER_PARTITIONS_MAX) {
         refuse(a, ERR_FULL, "too many mailboxes or partitions: a cluster has at most %d and %d",
-               METADATA_MAILBOXES_MAX, METADATA_PARTITIONS_MAX);
+               CLUSTER_MAILBOXES_MAX, CLUSTER_PARTITIONS_MAX);
         return false;
     }
     return mailbox_within_limits(a, name, s, NULL) && mailbox_choice_current(a, c) && placing_valid(a, c);

@@ -13,6 +13,8 @@
 
 enum {
     NAME_BYTES_MAX = 128, /* mailbox, subscription, node names: [A-Za-z0-9._-]{1,128} */
+    CLUSTER_MAILBOXES_MAX = 200000,
+    CLUSTER_PARTITIONS_MAX = 400000,
     MAILBOX_PARTITIONS_MAX = 1024,
     MAILBOX_SUBSCRIPTIONS_MAX = 256,
     MAILBOX_REPLICAS_MAX = 7,

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
+#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client/cli/definitions/definitions.h"
 #include "client/cli/input.h"
@@ -137,9 +139,20 @@ static int report(struct apply *a, bool dry_run) {
     return exit_code_of(a->error.code);
 }
 
+/* Without memory, jansson would leave values out of the document. */
+static void *allocate_or_exit(size_t size) {
+    void *memory = malloc(size);
+    if (memory)
+        return memory;
+    fflush(stdout);
+    fputs("mailroom definitions apply: not enough memory for this file; divide it\n", stderr);
+    _exit(EXIT_FAILED);
+}
+
 static int apply_text(struct cli *cli, const char *file, const struct input *in, bool dry_run) {
     struct document d = {.file = file};
     struct apply a = {.cli = cli, .document = &d, .changes = json_array(), .skipped = json_array()};
+    json_set_alloc_funcs(allocate_or_exit, free);
     if (document_parse(&d, in->data, in->size))
         mr_mailboxes(cli->client, MR_TIMEOUT_DEFAULT, &a.mailboxes, &a.error);
     if (is_good(&a) && rabbitmq_recognises(d.root))

@@ -39,6 +39,33 @@ void document_place(struct document *d, const char *kind, const char *name) {
     snprintf(d->place, sizeof d->place, "%s %.400s", kind, name);
 }
 
+void document_check_total(struct document *d, const char *what, size_t total, size_t most) {
+    if (total <= most)
+        return;
+    d->place[0] = 0;
+    document_error(d, NULL, "there would be %zu %s, but a cluster has at most %zu", total, what, most);
+}
+
+/* A value takes far more memory than its text, so they are counted first. */
+static bool check_values(struct document *d, size_t count) {
+    if (count > DOCUMENT_VALUES_MAX)
+        document_error(d, NULL, "more than %d keys and values; divide the file", DOCUMENT_VALUES_MAX);
+    return count <= DOCUMENT_VALUES_MAX;
+}
+
+/* In JSON, each key and value but the first follows one of these signs. */
+static size_t json_count(const char *text, size_t size) {
+    size_t count = 1;
+    bool quoted = false;
+    for (size_t i = 0; i < size; i++) {
+        char c = text[i];
+        quoted ^= c == '"';
+        i += quoted && c == '\\';
+        count += !quoted && (c == ',' || c == ':' || c == '[' || c == '{');
+    }
+    return count;
+}
+
 #ifdef HAVE_YAML
 /* It starts with { and then with a quote, a comment or another {. YAML is rarely written like that. */
 static bool looks_like_json(const char *text, size_t size) {
@@ -50,6 +77,8 @@ static bool looks_like_json(const char *text, size_t size) {
 }
 
 static void parse_yaml(struct document *d, const char *text, size_t size, const json_error_t *as_json) {
+    if (size > DOCUMENT_VALUES_MAX / 2 && !check_values(d, yaml_count(text, size, DOCUMENT_VALUES_MAX)))
+        return;
     d->root = yaml_read(d, text, size);
     if (!d->errors_count || !looks_like_json(text, size) ||
         json_error_code(as_json) == json_error_duplicate_key)
@@ -65,6 +94,8 @@ bool document_parse(struct document *d, const char *text, size_t size) {
     d->lines = json_object();
     d->kept = json_array();
     d->errors = json_array();
+    if (!check_values(d, json_count(text, size)))
+        return false;
     d->root = json_loadb(text, size, JSON_REJECT_DUPLICATES, &error);
     if (d->root)
         document_keep(d, d->root, 0);

@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-enum { DOCUMENT_ERRORS_MAX = 20, DOCUMENT_TEXT_BYTES = 512 };
+enum { DOCUMENT_ERRORS_MAX = 20, DOCUMENT_TEXT_BYTES = 512, DOCUMENT_VALUES_MAX = 8000000 };
 
 struct document { /* set `file`; the rest starts as 0 */
     const char *file;
@@ -27,6 +27,8 @@ void document_free(struct document *d);
 void document_error(struct document *d, const json_t *value, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 void document_place(struct document *d, const char *kind, const char *name);
+/* Add an error if the cluster would have more than `most` of something. */
+void document_check_total(struct document *d, const char *what, size_t total, size_t most);
 
 /* These take NULL and null as a missing value. For a wrong one, they add an error and treat it as missing.
  * The document owns the results. */
@@ -50,6 +52,8 @@ json_t *document_named(struct document *d, json_t *object, const char *key);
 
 /* yaml.c, if the build has libyaml. All single values are read as strings. */
 json_t *yaml_read(struct document *d, const char *text, size_t size);
+/* The number of its keys and values, without building them. It stops above `most`, or at an error. */
+size_t yaml_count(const char *text, size_t size, size_t most);
 bool yaml_write(FILE *to, json_t *root);
 /* For yaml_read: the document takes the value and remembers its line. */
 json_t *document_keep(struct document *d, json_t *value, size_t line);

@@ -247,7 +247,8 @@ static char *arguments_read(struct document *d, json_t *mailbox) {
     return compact;
 }
 
-static void mailbox_apply(struct apply *a, const char *name, json_t *mailbox) {
+/* Returns the number of new partitions. */
+static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) {
     const mr_settings *existing = mailboxes_find(a->mailboxes, name);
     struct mailbox_settings has, wanted;
     settings_from_public(existing, &has, NULL);
@@ -255,7 +256,7 @@ static void mailbox_apply(struct apply *a, const char *name, json_t *mailbox) {
     document_place(a->document, "mailbox", name);
     if (!settings_read(a, mailbox, (const char *const[]){"subscriptions", "name", "arguments", NULL}, &wanted,
                        NULL))
-        return;
+        return 0;
     char *arguments = arguments_read(a->document, mailbox);
     if (!a->writes && wanted.dead_letter[0] && !json_object_get(a->defined, wanted.dead_letter) &&
         !mailboxes_find(a->mailboxes, wanted.dead_letter))
@@ -279,13 +280,20 @@ static void mailbox_apply(struct apply *a, const char *name, json_t *mailbox) {
     if (!a->error.code)
         subscriptions_apply(a, name, document_named(a->document, mailbox, "subscriptions"),
                             !existing && !wanted.no_default);
+    return existing ? 0 : wanted.partitions;
 }
 
 void mailboxes_apply(struct apply *a) {
     const char *name;
     json_t *mailbox;
+    size_t count = a->mailboxes->count, partitions = 0;
+    for (size_t i = 0; i < count; i++)
+        partitions += a->mailboxes->mailboxes[i]->settings->partitions;
     json_object_foreach(a->defined, name, mailbox) {
-        if (!a->error.code)
-            mailbox_apply(a, name, mailbox);
+        size_t added = a->error.code ? 0 : mailbox_apply(a, name, mailbox);
+        count += added > 0;
+        partitions += added;
     }
+    document_check_total(a->document, "mailboxes", count, CLUSTER_MAILBOXES_MAX);
+    document_check_total(a->document, "partitions", partitions, CLUSTER_PARTITIONS_MAX);
 }

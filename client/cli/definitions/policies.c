@@ -91,7 +91,8 @@ static void policy_read(struct apply *a, json_t *entry, const char *name, struct
     settings_to_public(&s, &out->settings);
 }
 
-static void policy_apply(struct apply *a, const mr_policy *p) {
+/* True: it is new. */
+static bool policy_apply(struct apply *a, const mr_policy *p) {
     const mr_policy *old = NULL;
     for (size_t i = 0; i < a->policies->count && !old; i++)
         old = same_name(a->policies->policies[i], p) ? a->policies->policies[i] : NULL;
@@ -104,6 +105,7 @@ static void policy_apply(struct apply *a, const mr_policy *p) {
     }
     json_decref(has);
     json_decref(wanted);
+    return !old;
 }
 
 static int by_priority(const void *a, const void *b) {
@@ -137,9 +139,11 @@ void policies_apply(struct apply *a) {
     qsort(all, count, sizeof *all, by_priority);
     if (!a->policies && d->errors_count == errors)
         mr_policies(a->cli->client, MR_TIMEOUT_DEFAULT, &a->policies, &a->error);
+    size_t total = a->policies ? a->policies->count : 0;
     for (size_t i = 0; i < count && d->errors_count == errors && !a->error.code; i++) {
         all[i].policy.settings = &all[i].settings;
-        policy_apply(a, &all[i].policy);
+        total += policy_apply(a, &all[i].policy);
     }
+    document_check_total(a->document, "policies", total, POLICIES_MAX);
     free(all);
 }

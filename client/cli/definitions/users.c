@@ -273,8 +273,13 @@ void users_apply(struct apply *a, json_t *users) {
     document_place(a->document, "the", "users");
     if (mr_users(a->cli->client, MR_TIMEOUT_DEFAULT, &list, &a->error) != MR_OK)
         return;
+    size_t total = list->count;
     json_object_foreach(users, name, user) {
-        if (!a->error.code)
+        total += !users_find_listed(list, name);
+    }
+    document_check_total(a->document, "users", total, USERS_MAX);
+    json_object_foreach(users, name, user) {
+        if (!a->error.code && total <= USERS_MAX)
             user_apply(a, name, user, users_find_listed(list, name));
     }
     mr_info_free(list);

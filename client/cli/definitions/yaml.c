@@ -113,6 +113,23 @@ static json_t *read_value(struct reader *r, int depth, bool is_key, size_t line)
     return value;
 }
 
+size_t yaml_count(const char *text, size_t size, size_t most) {
+    yaml_parser_t parser;
+    yaml_event_t e;
+    size_t count = 0;
+    int depth = 0;
+    yaml_parser_initialize(&parser);
+    yaml_parser_set_input_string(&parser, (const unsigned char *)text, size);
+    for (bool more = true; more && yaml_parser_parse(&parser, &e); yaml_event_delete(&e)) {
+        bool opens = e.type == YAML_SEQUENCE_START_EVENT || e.type == YAML_MAPPING_START_EVENT;
+        depth += opens - (e.type == YAML_SEQUENCE_END_EVENT || e.type == YAML_MAPPING_END_EVENT);
+        count += opens || e.type == YAML_SCALAR_EVENT || e.type == YAML_ALIAS_EVENT;
+        more = e.type != YAML_STREAM_END_EVENT && count <= most && depth <= DEPTH_MAX + 1;
+    }
+    yaml_parser_delete(&parser);
+    return count;
+}
+
 json_t *yaml_read(struct document *d, const char *text, size_t size) {
     struct reader r = {.document = d, .anchors = json_object()};
     json_t *root = NULL;
