@@ -1,6 +1,4 @@
 # child.h is what role folders use; the rest is the supervisor's own
-# Sanitizers call sysconf before instrumented code may run.
-nng_threads = get_option('b_sanitize') == 'none' and not get_option('fuzz') ? ['nng_threads.c'] : []
 supervisor = declare_dependency(
   link_with: static_library('supervisor',
     'adopt.c',

@@ -5,3 +5,6 @@ wire = declare_dependency(
     'listener.c', 'dialer.c', 'nng_error.c', 'frames.c', 'outbox.c', 'hello.c', 'refusal.c', 'settings_message.c',
     include_directories: root, dependencies: [base, certificate, batch, protocol, dep_nng, dep_threads], pic: true),
   dependencies: [base, certificate, batch, protocol, dep_nng, dep_threads])
+
+# For our own programs, not for the library. Sanitizers call sysconf before instrumented code may run.
+nng_threads = get_option('b_sanitize') == 'none' and not get_option('fuzz') ? files('nng_threads.c') : []

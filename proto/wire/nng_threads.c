@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * nng starts up to three threads for each online CPU in every process, whatever share of them the node may
- * use: over 1,600 for a node on a host with 64. A role needs hardly any, because its loop sends and receives
- * on its own thread. nng 1.5 has no setting for this, so mailroomd answers its question for the number of
- * CPUs. The node's real share is in config/machine.h.
+ * use: over 1,600 for a node on a host with 64. A loop needs hardly any, because it sends and receives on its
+ * own thread. nng 1.5 has no setting for this, so mailroomd and the command line answer its question for the
+ * number of CPUs. The node's real share is in config/machine.h.
  */
 #include <unistd.h>
 
