@@ -13,6 +13,9 @@ endif
 if with_cli
   subdir('cli')
   install_man('man/mailroomd.8')
+endif
+# The command line prints these files itself, which a cross build can do only with an exe_wrapper.
+if with_cli and meson.can_run_host_binaries()
   custom_target('mailroom.1', input: 'man/mailroom.1.in', output: 'mailroom.1', capture: true,
     command: [find_program('man/add-commands'), '@INPUT@', mailroom_cli],
     install: true, install_dir: get_option('mandir') / 'man1')

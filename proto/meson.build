@@ -6,7 +6,13 @@ batch = declare_dependency(
   dependencies: [base, dep_xxhash])
 
 # The headers of frames: common.pb-c.h and so on, seen through wire/frames.h.
-protoc_c = find_program('protoc-c')
+# protoc-c is deprecated, but works where protoc is not installed.
+protoc = find_program('protoc', native: true, required: false)
+if protoc.found()
+  protoc_c = [protoc, '--plugin=' + find_program('protoc-gen-c', native: true).full_path()]
+else
+  protoc_c = find_program('protoc-c', native: true)
+endif
 protocol_sources = []
 foreach name : ['common', 'client', 'peer', 'local']
   protocol_sources += custom_target(name + '_pb',
