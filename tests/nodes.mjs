@@ -61,9 +61,15 @@ export async function stopNode(name, signal) {
     running.delete(name);
 }
 
+const servers = () => names.map((_, i) => `127.0.0.1:${port(i, 0)}`).join(',');
+
+// A command that runs until it is killed. Its output is dropped.
+export const background = (...parameters) => spawn('setpriv', ['--pdeathsig', 'KILL', process.env.MAILROOM, '--server', servers(), ...parameters],
+    { stdio: ['pipe', 'ignore', 'inherit'] });
+
 export async function mailroom(...parameters) {
-    const servers = names.map((_, i) => `127.0.0.1:${port(i, 0)}`).join(',');
-    const { stdout } = await promisify(execFile)(process.env.MAILROOM, ['--server', servers, '--timeout', '30s', ...parameters]);
+    const { stdout } = await promisify(execFile)(process.env.MAILROOM, ['--server', servers(), '--timeout', '30s', ...parameters],
+        { maxBuffer: Infinity });
     return stdout;
 }
 
@@ -87,7 +93,17 @@ export async function eventually(what, check) {
 
 export const amqpPorts = () => names.map((_, i) => port(i, 2));
 
-// Returns the address of n1's dashboard, with user and secret.
+function dashboardOf(user) {
+    const [, secret] = readFileSync(`${folder}/secure/${user}.credentials`, 'utf8').match(/^secret (.*)$/m);
+    return `https://${user}:${secret}@127.0.0.1:${port(0, 1)}/`;
+}
+
+// These two return the address of n1's dashboard, with user and secret.
+export async function createUser(name, ...rights) {
+    await mailroom('user', 'create', name, ...rights, '--credentials', `${folder}/secure/${name}.credentials`);
+    return dashboardOf(name);
+}
+
 export async function startCluster() {
     await findPorts();
     await mailroom('certificate', 'create', `${folder}/secure`, '--cluster', 'test',
@@ -96,8 +112,7 @@ export async function startCluster() {
     names.forEach(configure);
     names.forEach(startNode);
     await mailroom('cluster', 'status', '--wait');
-    const [, secret] = readFileSync(process.env.MAILROOM_CREDENTIALS, 'utf8').match(/^secret (.*)$/m);
-    return `https://admin:${secret}@127.0.0.1:${port(0, 1)}/`;
+    return dashboardOf('admin');
 }
 
 export async function endCluster(passed) {

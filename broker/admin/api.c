@@ -13,12 +13,17 @@
 #include "admin/actions.h"
 #include "admin/errors.h"
 #include "admin/history.h"
+#include "admin/lists.h"
+#include "admin/mailbox_history.h"
 #include "admin/mailbox_metrics.h"
 #include "admin/management.h"
+#include "admin/messages.h"
+#include "base/settings.h"
 #include "base/xalloc.h"
 #include "client/json/events.h"
 #include "client/json/json.h"
 #include "client/json/tally.h"
+#include "supervisor/child.h"
 
 struct waiting {
     struct http_request *request;
@@ -26,7 +31,7 @@ struct waiting {
 };
 
 struct cached {
-    char *target; /* path and arguments */
+    char *target; /* user, method, path and arguments */
     unsigned status;
     char *text;
     int64_t at_ms;
@@ -38,6 +43,12 @@ struct worker {
     pthread_cond_t arrived;
     struct waiting *queue; /* under the api's lock; at most HTTP_CONNECTIONS_MAX */
     struct cached cached[API_CACHED_MAX];
+};
+
+struct snapshot {
+    char user[NAME_BYTES_MAX + 1]; /* "": it has all mailboxes */
+    const mr_stats *stats;         /* NULL: none */
+    int64_t at_ms;
 };
 
 struct api {
@@ -53,8 +64,9 @@ struct api {
     struct management management;
     _Atomic int64_t changed_ms; /* replies from before the last change are not used again */
     struct worker main;     /* for all other requests; only this thread uses the fields below */
-    const mr_stats *before; /* previous statistics for the history; NULL: none */
-    int64_t before_ms;
+    struct snapshot collected[2]; /* for the history: the last, and the one before */
+    struct snapshot snapshots[API_SNAPSHOTS]; /* for requests */
+    struct mailbox_history mailbox_history;
     struct history history;
     struct mailbox_metrics mailboxes;
 };
@@ -65,15 +77,17 @@ static int64_t now_ms(void) {
     return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
 }
 
+static bool is_current(const struct api *a, int64_t at_ms) {
+    return at_ms > a->changed_ms && now_ms() - at_ms <= API_CACHED_MS;
+}
+
+static bool sees_all(struct access access) {
+    return access.observe && !access.confined;
+}
+
 /* ---- paths; each function returns NULL and fills in *error if there is no reply ---- */
 
-struct call {
-    struct http_request *request;
-    mr_client *client;
-    char name[2 * MR_ERROR_TEXT_BYTES]; /* the NAME in the path */
-};
-
-static json_t *get_cluster(struct api *a, const struct call *c, mr_error *error) {
+static json_t *get_cluster(struct api *a, struct call *c, mr_error *error) {
     const mr_cluster_info *info;
     if (mr_cluster_status(c->client, API_CALL_MS, &info, error) != MR_OK)
         return NULL;
@@ -82,40 +96,40 @@ static json_t *get_cluster(struct api *a, const struct call *c, mr_error *error)
     return json;
 }
 
-static json_t *invalid(mr_error *error, const char *what, const char *expected) {
-    error_of(error, MR_EINVALID, "wrong %s, expected %s", what, expected);
-    return NULL;
+/* Everybody who sees all mailboxes shares the node's statistics, whatever they search for or sort by. */
+static const mr_stats *stats_of(struct api *a, struct call *c, mr_error *error) {
+    bool all = !a->logins || sees_all(access_of(c->client, ""));
+    const char *user = all ? "" : http_user(c->request);
+    struct snapshot *s = a->snapshots;
+    for (struct snapshot *other = s; other < a->snapshots + API_SNAPSHOTS && strcmp(s->user, user) != 0; other++)
+        if (strcmp(other->user, user) == 0 || other->at_ms < s->at_ms)
+            s = other;
+    if (strcmp(s->user, user) != 0 || !s->stats || !is_current(a, s->at_ms)) {
+        mr_info_free(s->stats);
+        *s = (struct snapshot){0};
+        if (mr_stats_get(all ? a->client : c->client, NULL, API_CALL_MS, &s->stats, error) != MR_OK)
+            return NULL;
+        name_copy(s->user, user);
+        s->at_ms = now_ms();
+    }
+    c->since_ms = s->at_ms;
+    return s->stats;
 }
 
-/* An argument as a number; 0 if it is invalid or out of range. */
-static uint32_t count_argument(const struct call *c, const char *name, uint32_t standard, uint32_t most) {
-    const char *text = http_argument(c->request, name);
-    char *end = NULL;
-    unsigned long value = text ? strtoul(text, &end, 10) : standard;
-    return (text && (end == text || *end)) || value > most ? 0 : (uint32_t)value;
+static json_t *get_mailboxes(struct api *a, struct call *c, mr_error *error) {
+    const mr_stats *stats = stats_of(a, c, error);
+    const struct snapshot *before = &a->collected[c->since_ms - a->collected[0].at_ms < API_RATE_MS_MIN &&
+                                                  a->collected[1].stats];
+    return stats ? lists_mailboxes(c, stats, before->stats, (double)(c->since_ms - before->at_ms) / 1000, error)
+                 : NULL;
 }
 
-static json_t *get_mailboxes(struct api *a, const struct call *c, mr_error *error) {
-    uint32_t count = count_argument(c, "limit", API_MAILBOXES_DEFAULT, API_MAILBOXES_MAX);
-    if (!count)
-        return invalid(error, "limit", "1 to 10000");
-    const mr_stats *stats;
-    if (mr_stats_get(c->client, NULL, API_CALL_MS, &stats, error) != MR_OK)
-        return NULL;
-    struct tally t = tally_of(stats, a->before, (double)(now_ms() - a->before_ms) / 1000);
-    tally_keep(&t, http_argument(c->request, "vhost"));
-    json_t *json = tally_json(&t, &(struct tally_query){http_argument(c->request, "sort"),
-                                                        http_argument(c->request, "order"),
-                                                        http_argument(c->request, "search"), count});
-    tally_free(&t);
-    mr_info_free(stats);
-    return json ? json
-                : invalid(
-                      error, "sort or order",
-                      "sort=attention|name|ready|oldest|published_per_s|delivered_per_s and order=asc|desc");
+static json_t *get_vhosts(struct api *a, struct call *c, mr_error *error) {
+    const mr_stats *stats = stats_of(a, c, error);
+    return stats ? lists_vhosts(stats) : NULL;
 }
 
-static json_t *get_mailbox(struct api *a, const struct call *c, mr_error *error) {
+static json_t *get_mailbox(struct api *a, struct call *c, mr_error *error) {
     const mr_mailbox_info *info;
     if (mr_mailbox_show(c->client, c->name, API_CALL_MS, &info, error) != MR_OK)
         return NULL;
@@ -124,7 +138,7 @@ static json_t *get_mailbox(struct api *a, const struct call *c, mr_error *error)
     return json;
 }
 
-static json_t *get_explanation(struct api *a, const struct call *c, mr_error *error) {
+static json_t *get_explanation(struct api *a, struct call *c, mr_error *error) {
     const mr_explanation *explanation;
     if (mr_mailbox_explain(c->client, c->name, API_CALL_MS, &explanation, error) != MR_OK)
         return NULL;
@@ -135,25 +149,20 @@ static json_t *get_explanation(struct api *a, const struct call *c, mr_error *er
     return json;
 }
 
-static json_t *get_messages(struct api *a, const struct call *c, mr_error *error) {
-    uint32_t most = count_argument(c, "count", API_MESSAGES_DEFAULT, API_MESSAGES_MAX);
-    const mr_peeked_list *list;
-    if (!most)
-        return invalid(error, "count", "1 to 100");
-    if ((http_argument(c->request, "scheduled")
-             ? mr_mailbox_peek_scheduled(c->client, c->name, most, API_MESSAGE_BYTES, API_CALL_MS, &list,
-                                         error)
-             : mr_mailbox_peek(c->client, c->name, http_argument(c->request, "subscription"), most,
-                               API_MESSAGE_BYTES, API_CALL_MS, &list, error)) != MR_OK)
-        return NULL;
-    json_t *messages = json_array();
-    for (size_t i = 0; i < list->count; i++)
-        json_array_append_new(messages, json_peeked(c->name, list->messages[i]));
-    mr_info_free(list);
-    return json_pack("{s:o}", "messages", messages);
+static json_t *get_messages(struct api *a, struct call *c, mr_error *error) {
+    return messages_get(c, error);
 }
 
-static json_t *get_deaths(struct api *a, const struct call *c, mr_error *error) {
+/* For those who may see the mailbox. */
+static json_t *get_mailbox_history(struct api *a, struct call *c, mr_error *error) {
+    const mr_mailbox_info *info;
+    if (mr_mailbox_show(c->client, c->name, API_CALL_MS, &info, error) != MR_OK)
+        return NULL;
+    mr_info_free(info);
+    return mailbox_history_json(&a->mailbox_history, c->name);
+}
+
+static json_t *get_deaths(struct api *a, struct call *c, mr_error *error) {
     const mr_death_list *list;
     if (mr_node_deaths(c->client, c->name, API_CALL_MS, &list, error) != MR_OK)
         return NULL;
@@ -162,12 +171,12 @@ static json_t *get_deaths(struct api *a, const struct call *c, mr_error *error) 
     return json;
 }
 
-static json_t *get_events(struct api *a, const struct call *c, mr_error *error) {
-    uint32_t most = count_argument(c, "limit", API_EVENTS_DEFAULT, EVENTS_COUNT_MAX);
+static json_t *get_events(struct api *a, struct call *c, mr_error *error) {
+    uint32_t most = call_count(c, "limit", API_EVENTS_DEFAULT, EVENTS_COUNT_MAX);
     struct events_reader reader = {0};
     struct events events;
     if (!most)
-        return invalid(error, "limit", "1 to 1000");
+        return call_invalid(error, "limit", "1 to 1000");
     int code = events_next(&reader, c->client, http_argument(c->request, "node"), most, 0, &events, error);
     struct declared_names names = {c->client, API_CALL_MS};
     json_t *list = json_array();
@@ -183,21 +192,11 @@ static json_t *get_events(struct api *a, const struct call *c, mr_error *error) 
     return NULL;
 }
 
-/* The list may be long, so the result is a string with the text of the reply. */
-static json_t *get_exchanges(struct api *a, const struct call *c, mr_error *error) {
-    const mr_exchange_list *list;
-    if (mr_exchanges(c->client, 0, API_CALL_MS, &list, error) != MR_OK)
-        return NULL;
-    struct declared_names names = {c->client, API_CALL_MS};
-    char *line = json_exchanges_line(list, http_argument(c->request, "vhost"), &names);
-    declared_names_free(&names);
-    mr_info_free(list);
-    json_t *json = json_string_nocheck(line);
-    free(line);
-    return json;
+static json_t *get_exchanges(struct api *a, struct call *c, mr_error *error) {
+    return lists_exchanges(c, error);
 }
 
-static json_t *get_connections(struct api *a, const struct call *c, mr_error *error) {
+static json_t *get_connections(struct api *a, struct call *c, mr_error *error) {
     const mr_connection_list *list;
     if (mr_connections(c->client, http_argument(c->request, "node"), API_CALL_MS, &list, error) != MR_OK)
         return NULL;
@@ -206,34 +205,51 @@ static json_t *get_connections(struct api *a, const struct call *c, mr_error *er
     return json;
 }
 
-static json_t *get_history(struct api *a, const struct call *c, mr_error *error) {
+static json_t *get_history(struct api *a, struct call *c, mr_error *error) {
     return history_json(&a->history);
 }
+
+/* It asks no other process. */
+static json_t *get_user(struct api *a, struct call *c, mr_error *error) {
+    struct access access = a->logins ? access_of(c->client, "") : (struct access){.observe = true};
+    return json_pack("{s:o, s:s, s:b, s:b, s:b}", "name", a->logins ? json_name(http_user(c->request)) : json_null(),
+                     "version", mailroom_release, "admin", access.admin, "observe", access.observe, "sees_all",
+                     sees_all(access));
+}
+
+enum audience {
+    SEEING_ALL, /* the node asks for them, so the reply may name any mailbox */
+    OBSERVERS,  /* the node asks for them */
+    AS_USER     /* the gateway decides what this user may see */
+};
 
 /* A path is BEFORE, or BEFORE NAME AFTER. */
 static const struct path {
     const char *before, *after; /* after NULL: no name */
-    json_t *(*get)(struct api *a, const struct call *c, mr_error *error);
-    bool as_user; /* the gateway decides whether this user may see it */
+    json_t *(*get)(struct api *a, struct call *c, mr_error *error);
+    enum audience audience;
     action *post; /* instead of `get` */
 } routes[] = {
-    {"cluster", NULL, get_cluster, false},
-    {"mailboxes", NULL, get_mailboxes, false},
-    {"history", NULL, get_history, false},
-    {"events", NULL, get_events, false},
-    {"nodes/", "/deaths", get_deaths, false},
-    {"mailboxes/", "", get_mailbox, true},
-    {"mailboxes/", "/explain", get_explanation, true},
-    {"mailboxes/", "/messages", get_messages, true},
-    {"exchanges", NULL, get_exchanges, true},
-    {"connections", NULL, get_connections, true},
-    {"connections/close", NULL, NULL, true, action_close},
-    {"mailboxes/", "/publish", NULL, true, action_publish},
-    {"mailboxes/", "/purge", NULL, true, action_purge},
-    {"mailboxes/", "/redrive", NULL, true, action_redrive},
-    {"mailboxes/", "/origins", NULL, true, action_origins},
-    {"mailboxes/", "/pause", NULL, true, action_pause},
-    {"mailboxes/", "/resume", NULL, true, action_resume},
+    {"cluster", NULL, get_cluster, OBSERVERS},
+    {"history", NULL, get_history, OBSERVERS},
+    {"nodes/", "/deaths", get_deaths, OBSERVERS},
+    {"events", NULL, get_events, SEEING_ALL},
+    {"user", NULL, get_user, AS_USER},
+    {"vhosts", NULL, get_vhosts, AS_USER},
+    {"mailboxes", NULL, get_mailboxes, AS_USER},
+    {"mailboxes/", "", get_mailbox, AS_USER},
+    {"mailboxes/", "/explain", get_explanation, AS_USER},
+    {"mailboxes/", "/history", get_mailbox_history, AS_USER},
+    {"mailboxes/", "/messages", get_messages, AS_USER},
+    {"exchanges", NULL, get_exchanges, AS_USER},
+    {"connections", NULL, get_connections, AS_USER},
+    {"connections/close", NULL, NULL, AS_USER, action_close},
+    {"mailboxes/", "/publish", NULL, AS_USER, action_publish},
+    {"mailboxes/", "/purge", NULL, AS_USER, action_purge},
+    {"mailboxes/", "/redrive", NULL, AS_USER, action_redrive},
+    {"mailboxes/", "/origins", NULL, AS_USER, action_origins},
+    {"mailboxes/", "/pause", NULL, AS_USER, action_pause},
+    {"mailboxes/", "/resume", NULL, AS_USER, action_resume},
 };
 
 static bool matches(const struct path *r, const char *path, struct call *c) {
@@ -249,6 +265,22 @@ static bool matches(const struct path *r, const char *path, struct call *c) {
     return true;
 }
 
+/* NULL: none. */
+static const struct path *route_of(struct call *c) {
+    const char *path = http_path(c->request) + strlen(API_PREFIX);
+    for (size_t i = 0; i < sizeof routes / sizeof *routes; i++)
+        if (matches(&routes[i], path, c))
+            return &routes[i];
+    return NULL;
+}
+
+bool api_admits(struct http_request *request, struct access access) {
+    const struct path *r = route_of(&(struct call){.request = request});
+    if (r && r->audience == AS_USER)
+        return true;
+    return r && r->audience == SEEING_ALL ? sees_all(access) : access.observe;
+}
+
 /* ---- replies ---- */
 
 static json_t *post(struct api *a, const struct path *r, const struct call *c, mr_error *error) {
@@ -261,7 +293,7 @@ static json_t *post(struct api *a, const struct path *r, const struct call *c, m
     else if (r->post != action_publish && http_given_up(c->request)) /* it must see no later effect */
         error_of(error, MR_ECANCELLED, "the client has closed its connection");
     else if (!json_is_object(input))
-        invalid(error, "body", "a JSON object");
+        call_invalid(error, "body", "a JSON object");
     else
         json = r->post(c->client, c->name, input, error);
     json_decref(input);
@@ -269,29 +301,26 @@ static json_t *post(struct api *a, const struct path *r, const struct call *c, m
     return json;
 }
 
-static char *answer_of(struct api *a, struct http_request *request, unsigned *status) {
-    const char *path = http_path(request) + strlen(API_PREFIX);
-    struct call call = {.request = request};
+static char *answer_of(struct api *a, struct call *c, unsigned *status) {
+    struct http_request *request = c->request;
     mr_error error = {.code = MR_ENOTFOUND, .advice = MR_FATAL, .text = "no such path below " API_PREFIX};
     json_t *json = NULL;
-    const struct path *r = routes, *end = routes + sizeof routes / sizeof *routes;
-    while (r < end && !matches(r, path, &call))
-        r++;
-    if (r < end && (r->post ? strcmp(http_method(request), "POST") != 0 : http_posted(request) != NULL)) {
-        invalid(&error, "method", r->post ? "POST" : "GET");
+    const struct path *r = route_of(c);
+    if (r && (r->post ? strcmp(http_method(request), "POST") != 0 : http_posted(request) != NULL)) {
+        call_invalid(&error, "method", r->post ? "POST" : "GET");
         *status = 405;
         return error_json(&error);
     }
-    if (r < end) {
-        bool as_user = r->as_user && a->logins;
+    if (r) {
+        bool as_user = r->audience == AS_USER && a->logins;
         error = (mr_error){0};
-        call.client = a->client;
+        c->client = a->client;
         if (as_user)
-            call.client = logins_acquire(a->logins, http_user(request), http_password(request), &error);
-        if (call.client)
-            json = r->post ? post(a, r, &call, &error) : r->get(a, &call, &error);
-        if (as_user && call.client)
-            logins_release(a->logins, call.client, error.code);
+            c->client = logins_acquire(a->logins, http_user(request), http_password(request), &error);
+        if (c->client)
+            json = r->post ? post(a, r, c, &error) : r->get(a, c, &error);
+        if (as_user && c->client)
+            logins_release(a->logins, c->client, error.code);
     }
     *status = error_status(&error);
     if (!json_is_string(json))
@@ -303,16 +332,9 @@ static char *answer_of(struct api *a, struct http_request *request, unsigned *st
 
 /* The cached reply for this request; else the oldest entry, emptied. */
 static struct cached *cached_of(struct worker *w, struct http_request *request) {
-    /* Requests with the same target have the same reply. */
-    static const char *const arguments[] = {"sort",  "order", "search",    "limit", "subscription",
-                                            "count", "node",  "scheduled", "vhost"};
     struct text target = {0};
-    text_add(&target, "%s %s", http_user(request) ? http_user(request) : "", http_path(request));
-    for (size_t i = 0; i < sizeof arguments / sizeof *arguments; i++) {
-        const char *value = http_argument(request, arguments[i]);
-        if (value)
-            text_add(&target, "?%s=%s", arguments[i], value);
-    }
+    text_add(&target, "%s\n%s %s", http_user(request) ? http_user(request) : "", http_method(request),
+             http_target(request));
     struct cached *oldest = w->cached;
     for (struct cached *c = w->cached; c < w->cached + API_CACHED_MAX; c++) {
         if (c->target && strcmp(c->target, target.data) == 0) {
@@ -327,6 +349,19 @@ static struct cached *cached_of(struct worker *w, struct http_request *request) 
     return oldest;
 }
 
+static void reply_with(struct http_request *request, unsigned status, const char *text) {
+    struct http_answer answer = {.status = status, .type = "application/json"};
+    text_add_bytes(&answer.body, text, strlen(text));
+    http_reply(request, &answer);
+}
+
+static void reply_uncached(struct api *a, struct http_request *request) {
+    unsigned status;
+    char *text = answer_of(a, &(struct call){.request = request}, &status);
+    reply_with(request, status, text);
+    free(text);
+}
+
 static void reply(struct worker *w, struct http_request *request) {
     if (w == &w->api->managers) {
         bool changes = http_posted(request);
@@ -335,16 +370,18 @@ static void reply(struct worker *w, struct http_request *request) {
             w->api->changed_ms = now_ms();
         return;
     }
-    struct cached *c = cached_of(w, request);
-    if (!c->text || http_posted(request) || c->at_ms <= w->api->changed_ms ||
-        now_ms() - c->at_ms > API_CACHED_MS) {
-        free(c->text);
-        c->text = answer_of(w->api, request, &c->status);
-        c->at_ms = now_ms();
+    if (http_posted(request) || http_argument(request, "at")) { /* a whole message is too large to keep */
+        reply_uncached(w->api, request);
+        return;
     }
-    struct http_answer answer = {.status = c->status, .type = "application/json"};
-    text_add_bytes(&answer.body, c->text, strlen(c->text));
-    http_reply(request, &answer);
+    struct cached *c = cached_of(w, request);
+    if (!c->text || !is_current(w->api, c->at_ms)) {
+        struct call call = {.request = request};
+        free(c->text);
+        c->text = answer_of(w->api, &call, &c->status);
+        c->at_ms = call.since_ms ? call.since_ms : now_ms();
+    }
+    reply_with(request, c->status, c->text);
 }
 
 /* ---- history and metrics ---- */
@@ -380,12 +417,13 @@ static void collect_metrics(struct api *a) {
     pthread_mutex_lock(&a->lock);
     memcpy(&values[HISTORY_receipt_p50_s], &a->latencies, sizeof a->latencies);
     pthread_mutex_unlock(&a->lock);
+    const struct snapshot *before = &a->collected[0];
     const mr_stats *stats = NULL;
     if (mr_stats_get(a->client, NULL, API_CALL_MS, &stats, NULL) == MR_OK)
         write_metrics(a, stats);
     if (stats && stats->complete) {
-        struct tally t = tally_of(stats, a->before, (double)(now_ms() - a->before_ms) / 1000);
-        for (int i = HISTORY_published_per_s; i < HISTORY_ready && a->before; i++)
+        struct tally t = tally_of(stats, before->stats, (double)(now_ms() - before->at_ms) / 1000);
+        for (int i = HISTORY_published_per_s; i < HISTORY_ready && before->stats; i++)
             values[i] = 0;
         values[HISTORY_ready] = 0;
         for (size_t i = 0; i < t.count; i++) {
@@ -397,14 +435,21 @@ static void collect_metrics(struct api *a) {
                 m->stats->without_leader ? NAN : (double)m->ready; /* only a leader knows */
         }
         rates_set(&a->management.rates, &t);
+        mailbox_history_add(&a->mailbox_history, time(NULL), &t);
         tally_free(&t);
     } else {
         rates_set(&a->management.rates, NULL);
+        mailbox_history_add(&a->mailbox_history, time(NULL), NULL);
     }
     history_add(&a->history, time(NULL), values);
-    mr_info_free(a->before);
-    a->before = stats;
-    a->before_ms = now_ms();
+    mr_info_free(a->collected[1].stats);
+    a->collected[1] = *before;
+    a->collected[0] = (struct snapshot){.stats = stats, .at_ms = now_ms()};
+    for (struct snapshot *s = a->snapshots; s < a->snapshots + API_SNAPSHOTS; s++)
+        if (!is_current(a, s->at_ms)) {
+            mr_info_free(s->stats);
+            *s = (struct snapshot){0};
+        }
 }
 
 /* ---- threads ---- */
@@ -459,12 +504,16 @@ static void *serve(void *worker) {
 void api_handle(void *ctx, struct http_request *request) {
     struct api *a = ctx;
     struct worker *w = &a->main;
-    const char *path = http_path(request);
-    size_t size = strlen(path), suffix = strlen("/explain"), sum = 0;
-    /* The same thread always explains the same mailbox, because it has the cached reply. */
-    if (size > suffix && strcmp(path + size - suffix, "/explain") == 0) {
-        for (size_t i = 0; i < size; i++)
-            sum += (unsigned char)path[i];
+    const struct path *r = management_serves(request) ? NULL : route_of(&(struct call){.request = request});
+    if (r && r->get == get_user) { /* the dashboard learns from it that the node is there */
+        reply_uncached(a, request);
+        return;
+    }
+    /* The same thread always gets the same path, because it has the cached reply. */
+    if (r && (r->get == get_explanation || r->get == get_messages)) {
+        size_t sum = 0;
+        for (const char *at = http_path(request); *at; at++)
+            sum += (unsigned char)*at;
         w = &a->explainers[sum % API_EXPLAINERS];
     }
     if (http_posted(request))

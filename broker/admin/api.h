@@ -3,17 +3,18 @@
  * /api/v1/: the cluster as JSON, as `mailroom --json` prints it. docs/monitoring.md lists the routes.
  *
  * One thread handles the requests one after the other; it asks the node's own gateway. It caches each
- * reply for a second, so many readers cost no more than one. Explanations and changes have their
- * own threads. If the gateway does not reply, the response is {"error":{...}} with status 503 or 504,
+ * reply for a second, so many readers cost no more than one. Explanations, messages and
+ * changes have their own threads. If the gateway does not reply, the response is {"error":{...}} with status 503 or 504,
  * never old data.
  *
- * If users log in, changes and requests about one mailbox, exchanges or connections are sent on their behalf.
- * All other data is for everybody who may use the admin port.
+ * If users log in, changes and requests about mailboxes, exchanges or connections are sent on their behalf.
+ * All other data is for observers.
  */
 #ifndef MAILROOM_ADMIN_API_H
 #define MAILROOM_ADMIN_API_H
 
 #include "admin/http.h"
+#include "front/access.h"
 #include "front/logins.h"
 
 enum {
@@ -21,6 +22,8 @@ enum {
     API_EXPLAINERS = 4,          /* threads */
     API_MANAGERS = 4,            /* threads for admin/management.h */
     API_CACHED_MS = 1000,        /* how long a reply is cached */
+    API_SNAPSHOTS = 4,           /* cached statistics, of users who see different mailboxes */
+    API_RATE_MS_MIN = 2000,      /* rates over a shorter time would jump */
     API_METRICS_MS = 15000,      /* the same for the metrics of mailboxes */
     API_COLLECT_PERCENT = 1,     /* at most this share of time is spent on collecting history and metrics, */
     API_COLLECT_MS_MAX = 12000,  /* but they are collected at least this often */
@@ -43,6 +46,8 @@ struct api *api_open(const struct config *config, const char *server, const char
 /* An http_async_handler for all paths below API_PREFIX and MANAGEMENT_PREFIX; ctx is the struct api. */
 void api_handle(void *ctx, struct http_request *request);
 #define API_PREFIX "/api/v1/"
+/* For a path below API_PREFIX. False: it needs the right to observe, which this user lacks. */
+bool api_admits(struct http_request *request, struct access access);
 /* Any thread: the latest metrics of the cluster's mailboxes (admin/mailbox_metrics.h), which are
  * collected every HISTORY_STEP_S. Nothing if the gateway has not replied for API_METRICS_MS. */
 void api_metrics(struct api *a, struct text *out);

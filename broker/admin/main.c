@@ -209,20 +209,21 @@ static bool is_ours(void *ctx, const char *host) {
     return keys && (names_host(keys->certificate, host) || names_host(keys->clients_certificate, host));
 }
 
-/* The management API answers with the caller's rights. All else shows the whole cluster. */
+/* The management API and most of the JSON API answer with the caller's rights. */
 static int check_access(struct logins *logins, struct http_request *request, mr_error *error) {
-    bool management = management_serves(request);
+    const char *path = http_path(request);
     mr_client *client = logins_acquire(logins, http_user(request), http_password(request), error);
     if (!client)
         return error->code;
     struct access access = access_of(client, "");
     logins_release(logins, client, MR_OK);
-    bool metrics = strcmp(http_path(request), "/metrics") == 0; /* RabbitMQ shows these to everybody */
-    if (management ? access.management : access.observe && (metrics || !access.confined))
+    bool shown = strncmp(path, API_PREFIX, strlen(API_PREFIX)) == 0 ? api_admits(request, access)
+                                                                    : access.observe || strcmp(path, "/metrics") != 0;
+    if (access.management && shown)
         return MR_OK;
     *error = (mr_error){.code = MR_EDENIED, .advice = MR_FATAL};
     snprintf(error->text, sizeof error->text, "user '%.64s' may not do this: the right '%s' is required",
-             http_user(request), management ? "management" : "observe");
+             http_user(request), shown ? "management" : "observe");
     log_event(LOG_WARN, EVENT_DENIED, http_user(request), "denied at the admin port: %s", error->text);
     return MR_EDENIED;
 }

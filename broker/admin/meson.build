@@ -1,7 +1,7 @@
 page = ['index.html', 'style.css', 'icon.svg',
   'action.js', 'connections.js', 'exchanges.js', 'table.js',
-  'main.js', 'chart.js', 'feed.js', 'format.js', 'health.js', 'html.js', 'mailbox.js', 'overview.js', 'place.js',
-  'section.js', 'timeline.js',
+  'main.js', 'chart.js', 'feed.js', 'format.js', 'health.js', 'html.js', 'mailbox.js', 'messages.js', 'overview.js',
+  'place.js', 'section.js', 'timeline.js',
   'vendor/htm/htm.mjs', 'vendor/htm/LICENSE.txt', 'vendor/preact/preact.mjs', 'vendor/preact/LICENSE.txt',
   'vendor/uPlot/uPlot.iife.min.js', 'vendor/uPlot/uPlot.min.css', 'vendor/uPlot/LICENSE.txt']
 page_inputs = []
@@ -14,7 +14,8 @@ page_files = custom_target('page_files', output: 'page_files.c', capture: true, 
 admin_dependencies = [wire, config, front, supervisor, client_json, dep_microhttpd, dep_gnutls, dep_threads]
 admin = declare_dependency(
   link_with: [
-    static_library('admin', 'actions.c', 'api.c', 'errors.c', 'history.c', 'http.c', 'http_tls.c', 'mailbox_metrics.c', 'main.c', 'metrics.c', 'page.c', 'processes.c', page_files,
+    static_library('admin', 'actions.c', 'api.c', 'call.c', 'errors.c', 'history.c', 'http.c', 'http_tls.c', 'lists.c',
+      'mailbox_history.c', 'mailbox_metrics.c', 'main.c', 'messages.c', 'metrics.c', 'page.c', 'processes.c', page_files,
       'management.c', 'management_cluster.c', 'management_exchanges.c', 'management_list.c', 'management_queues.c',
       'management_vhosts.c', 'rates.c',
       include_directories: root, dependencies: admin_dependencies),

@@ -45,6 +45,8 @@ static struct tally_mailbox mailbox_of(const mr_mailbox_stats *stats, const mr_s
     for (size_t i = 0; i < stats->subscriptions_count; i++) {
         const mr_subscription_stats *s = stats->subscriptions[i];
         m.ready += s->ready;
+        m.unacked += s->leased;
+        m.consumers += s->consumers;
         if (s->oldest_us && (!m.oldest_us || s->oldest_us < m.oldest_us))
             m.oldest_us = s->oldest_us;
     }
@@ -106,6 +108,8 @@ static int64_t age_order(int64_t oldest_us) {
 
 COMPARISON(compare_name, 0)
 COMPARISON(compare_ready, COMPARE(b->ready, a->ready))
+COMPARISON(compare_unacked, COMPARE(b->unacked, a->unacked))
+COMPARISON(compare_consumers, COMPARE(b->consumers, a->consumers))
 COMPARISON(compare_attention, a->stats->verdict->level != b->stats->verdict->level
                                   ? b->stats->verdict->level - a->stats->verdict->level
                                   : COMPARE(b->ready, a->ready))
@@ -120,6 +124,8 @@ static const struct sort {
 } sorts[] = {{"attention", compare_attention, "desc"},
              {"name", compare_name, "asc"},
              {"ready", compare_ready, "desc"},
+             {"unacked", compare_unacked, "desc"},
+             {"consumers", compare_consumers, "desc"},
              {"oldest", compare_oldest, "desc"},
              {"published_per_s", compare_published, "desc"},
              {"delivered_per_s", compare_delivered, "desc"}};

@@ -11,7 +11,7 @@
 struct tally_mailbox {
     const mr_mailbox_stats *stats;
     double published_per_s, delivered_per_s, acked_per_s; /* NAN: unknown */
-    uint64_t ready;
+    uint64_t ready, unacked, consumers;
     int64_t oldest_us;
 };
 

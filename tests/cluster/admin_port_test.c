@@ -86,7 +86,8 @@ STORY(admin_port, users_see_only_what_their_rights_allow, .nodes = 1, .tls = "re
         cr_assert_eq(status_for("ann", "/metrics"), 200);
     cr_assert_eq(status_for("ann", "/api/v1/mailboxes/orders"), 200);
     cr_assert_eq(status_for("ann", "/api/v1/mailboxes/orders/messages"), 403);
-    cr_assert_eq(status_for("bob", "/"), 403);
+    cr_assert_eq(status_for("bob", "/"), 200);
+    cr_assert_eq(status_for("bob", "/metrics"), 403);
     cr_assert_eq(status_for("eve", "/api/v1/mailboxes/orders/messages"), 200);
     SHELL(c, 0, "grep secret answer");
     cr_assert_eq(status_for("ann", "/api/v1/mailboxes/orders/messages"), 403,

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The dashboard of a real cluster in a real browser. Screenshots stay in the build folder.
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { chromium } from 'playwright-core';
-import { endCluster, eventually, mailroom, startCluster, startNode, step, stopNode } from './nodes.mjs';
+import { launch } from './browser.mjs';
+import { background, createUser, endCluster, eventually, mailroom, startCluster, startNode, step, stopNode } from './nodes.mjs';
 
 const WAIT_MS = 30000;
 
@@ -66,18 +66,33 @@ async function aMailboxIsExplained(page) {
     await page.locator('.finding').filter({ hasText: '3 messages wait, and no consumer is connected' }).waitFor();
     await page.locator('.counters').filter({ hasText: new RegExp(`Waiting\\s*${await ready('orders')}`) }).waitFor();
     await page.getByText('No consumer is connected.').waitFor();
-    await page.getByRole('table', { name: 'First messages' }).getByRole('row').nth(3).waitFor();
+    await page.getByRole('table', { name: 'Messages' }).getByRole('row').nth(3).waitFor();
 }
 
 const press = (page, name) => page.getByRole('button', { name, exact: true }).click();
 
+// In the page: the words of tables that run over two lines, except for those of users.
+function brokenWords() {
+    const broken = [], walker = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT), range = document.createRange();
+    for (let node; (node = walker.nextNode());)
+        for (const word of node.parentElement.closest('td, th')?.matches(':not(.name)') ? node.data.matchAll(/[\w.:]+/g) : []) {
+            range.setStart(node, word.index);
+            range.setEnd(node, word.index + word[0].length);
+            if (range.getClientRects().length > 1)
+                broken.push(word[0]);
+        }
+    return broken;
+}
+
 async function photograph(page, title) {
-    for (const [name, width, height, colorScheme] of [['phone', 390, 844, 'dark'], ['wide', 1600, 1000, 'light']]) {
+    for (const [name, width, height, colorScheme] of [['phone', 390, 844, 'dark'], ['middle', 980, 800, 'dark'], ['wide', 1600, 1000, 'light']]) {
         await page.setViewportSize({ width, height });
         await page.emulateMedia({ colorScheme });
         await page.screenshot({ path: `${title}-${name}.png`, fullPage: true });
-        const overflow = await page.evaluate(() => document.documentElement.scrollWidth - window.innerWidth);
+        const overflow = await page.evaluate(() => Math.max(...[document.documentElement, ...document.querySelectorAll('.values:has(table)')]
+            .map(box => box.scrollWidth - box.clientWidth)));
         assert.ok(overflow <= 0, `${title} on a ${name} screen is ${overflow} px too wide`);
+        assert.deepEqual(await page.evaluate(brokenWords), [], `${title} on a ${name} screen: only names break`);
     }
     const misaligned = await page.locator('table.details').evaluateAll(tables => tables.flatMap(({ rows }) =>
         [...rows[0].cells].filter((heading, i) => getComputedStyle(heading).textAlign !== getComputedStyle(rows[1].cells[i]).textAlign)
@@ -167,6 +182,11 @@ async function exchangesAndConnectionsAreListed(page) {
     await page.getByRole('link', { name: 'Connections' }).click();
     const own = page.getByRole('row').filter({ hasText: address });
     await own.waitFor();
+    const ofNodes = page.getByRole('row').filter({ hasText: 'dashboard' });
+    assert.equal(await ofNodes.count(), 0);
+    await page.getByLabel("Show the nodes' own").check();
+    await ofNodes.first().waitFor();
+    assert.equal(await ofNodes.getByRole('button').count(), 0);
     await photograph(page, 'connections');
     page.once('dialog', dialog => dialog.accept());
     await press(own, 'Close');
@@ -202,6 +222,107 @@ async function declaredNamesAreShownAndFound(page) {
         await mailroom(...host, 'mailbox', 'delete', name);
 }
 
+const LONG = `${'a.very.long.name'.repeat(6)}.end`, LONG_STORED = `vh.shop.${LONG}`;
+const visit = (page, place) => page.evaluate(hash => { location.hash = hash; }, String(new URLSearchParams(place)));
+
+async function oneVirtualHostWithLongNames(page) {
+    const shop = ['--vhost', 'shop'];
+    await mailroom(...shop, 'mailbox', 'create', LONG, '--ack-timeout', '1h');
+    await mailroom(...shop, 'exchange', 'create', LONG.slice(20), '--type', 'fanout');
+    await mailroom(...shop, 'exchange', 'bind', LONG.slice(20), LONG);
+    await mailroom(...shop, 'publish', LONG, ...Array.from({ length: 12 }, (_, i) => `job ${i}`));
+    const worker = background(...shop, 'consume', LONG, '--no-ack', '--credit', '2');
+    await visit(page, {});
+    for (const column of ['Unacked', 'Consumers']) {
+        await page.getByRole('button', { name: column }).click();
+        await page.locator('.mailboxes tbody tr:first-child').filter({ hasText: LONG }).waitFor();
+    }
+    await page.getByLabel('Virtual host').selectOption('shop');
+    await row(page, 'orders').waitFor({ state: 'detached' });
+    await row(page, LONG).filter({ has: page.locator('.unacked', { hasText: /^2$/ }) }).waitFor();
+    assert.deepEqual(await row(page, LONG).locator('.ready, .consumers').allInnerTexts(), ['10', '1']);
+    await photograph(page, 'long-list');
+    await page.getByRole('link', { name: 'Exchanges' }).click();
+    await page.getByRole('link', { name: LONG, exact: true }).waitFor();
+    assert.equal(await page.getByText('order.#').count(), 0, 'the filter stays');
+    await photograph(page, 'long-exchanges');
+    await page.getByRole('link', { name: LONG, exact: true }).click();
+    await page.getByRole('table', { name: 'Bindings' }).getByText('fanout').waitFor();
+    await page.locator('.legend').filter({ hasText: /Waiting\s*10\s*Unacked\s*2/ }).waitFor();
+    await page.locator('.finding').waitFor();
+    await photograph(page, 'long-mailbox');
+    worker.kill();
+}
+
+async function wholeMessagesAreShown(page) {
+    const text = `x${'€'.repeat(400000)}`, bytes = Buffer.from(Array.from({ length: 3000 }, (_, i) => i % 256));
+    writeFileSync('messages.jsonl', [{ body: text, headers: [{ name: 'note', value: `${'long '.repeat(400)}end` }] },
+        { body_base64: bytes.toString('base64') }].map(record => `${JSON.stringify(record)}\n`).join(''));
+    await mailroom('mailbox', 'import', LONG_STORED, 'messages.jsonl');
+    await page.getByRole('link', { name: 'Next page' }).click();
+    for (const [number, start, body] of [['0/12', /^x€+$/, Buffer.from(text)], ['0/13', /^00000000 {2}00 01 02/, bytes]]) {
+        await page.getByRole('link', { name: number }).click();
+        const first = await page.locator('.message pre').textContent();
+        assert.match(first, start);
+        assert.equal(await page.locator('.message dd').filter({ hasText: /long end$/ }).count(), body === bytes ? 0 : 1);
+        await page.locator('.message').screenshot({ path: `message-${number.slice(2)}.png` });
+        await press(page, 'Show more');
+        await page.waitForFunction(length => document.querySelector('.message pre').textContent.length > length, first.length);
+        const [download] = await Promise.all([page.waitForEvent('download'), press(page, 'Download')]);
+        assert.ok(readFileSync(await download.path()).equals(body));
+        await page.getByRole('link', { name: 'Back to the list' }).click();
+    }
+    await eventually('all messages', async () => await ready(LONG_STORED) === 14);
+}
+
+async function aUserSeesItsOwn(admins) {
+    const page = await open(await createUser('ann', '--consume', 'vh.shop.*')), refused = [];
+    page.on('response', reply => reply.status() === 403 && refused.push(reply.url()));
+    await sentence(page, /^1 mailbox needs attention\. *$/);
+    assert.deepEqual(await page.locator('nav a, h2, .mailboxes a').allInnerTexts(), ['Overview', 'Exchanges', 'Mailboxes', LONG]);
+    await page.screenshot({ path: 'user.png' });
+    await row(page, LONG).getByRole('link').click();
+    await page.locator('.finding').waitFor();
+    await page.getByText('job 0').waitFor();
+    assert.deepEqual(refused, []);
+    await visit(page, { mailbox: 'orders' });
+    await page.getByText('You may not see this mailbox.').waitFor();
+    await page.close();
+    await mailroom('mailbox', 'delete', LONG_STORED);
+    await visit(admins, {});
+}
+
+async function deadLettersAreNoTrouble(page) {
+    await mailroom('mailbox', 'create', 'failed');
+    await mailroom('mailbox', 'update', 'emails', '--dead-letter', 'failed');
+    await mailroom('publish', 'emails', 'bad');
+    await mailroom('consume', 'emails', '--count', '1', '--exec', 'exit 65');
+    await row(page, 'failed').locator('.state:not(.warn)').filter({ hasText: 'Dead letters' }).waitFor();
+    await page.getByText('1 mailbox holds dead letters.').waitFor();
+    await sentence(page, '1 mailbox needs attention.');
+    await row(page, 'failed').getByRole('link').click();
+    const { verdict } = JSON.parse(await mailroom('--json', 'explain', 'failed'));
+    await page.locator('.finding').filter({ hasText: verdict.advice }).waitFor();
+    assert.equal(await page.locator('main .warn').count(), 0);
+    await page.screenshot({ path: 'dead-letters.png' });
+    await visit(page, {});
+}
+
+async function namesDoNotReverseEvents(page) {
+    const url = new URL(page.url());
+    const refusal = await page.request.get(`${url.origin}/`,
+        { headers: { Authorization: `Basic ${Buffer.from('\u202e\u200f\u05d0\u05d1 12:x').toString('base64')}` } });
+    assert.equal(refusal.status(), 401);
+    const event = page.locator('.timeline p').filter({ hasText: 'at the admin port: unknown user' });
+    assert.doesNotMatch(await event.innerText(), /\p{Bidi_Control}/u);
+    const [word, next] = await event.locator('bdi').evaluate(bdi => {
+        const range = document.createRange();
+        range.selectNode(bdi.nextSibling);
+        return [bdi.getBoundingClientRect(), [...range.getClientRects()].at(-1)].map(box => box.toJSON());
+    });
+    assert.ok(next.left >= word.right - 1 || next.top > word.top, 'what follows the name stays behind it');
+}
+
 async function looksGoodEverywhere(page) {
     await page.getByRole('link', { name: 'Overview' }).click();
     await page.locator('.usage').filter({ hasText: /Load.*Disk.*free.*Memory.*of/ }).nth(2).waitFor();
@@ -232,13 +353,13 @@ async function test() {
     await mailroom('mailbox', 'create', 'orders', '--partitions', '2', '--ttl', '1h30m');
     await mailroom('mailbox', 'create', 'emails');
     await mailroom('publish', 'orders', 'two coffees', 'one tea', 'one cake');
-    browser = await chromium.launch({ executablePath: execFileSync('which', ['chromium'], { encoding: 'utf8' }).trim(),
-        args: ['--disable-gpu', '--disable-quic', '--disable-background-networking', '--disable-component-update', '--disable-sync'] });
+    browser = await launch();
     const page = await open(url);
     for (const check of [valuesMatchTheCommandLine, textIsNeverMarkup, keyboardIsEnough, aMailboxIsExplained,
         aMailboxCanBeChanged, unverifiedOriginsAreListedFirst,
         longTextOfAnotherSubscriptionIsShown, otherPagesChangeNothing,
-        exchangesAndConnectionsAreListed, declaredNamesAreShownAndFound, looksGoodEverywhere,
+        exchangesAndConnectionsAreListed, declaredNamesAreShownAndFound, oneVirtualHostWithLongNames, wholeMessagesAreShown,
+        aUserSeesItsOwn, deadLettersAreNoTrouble, namesDoNotReverseEvents, looksGoodEverywhere,
         aNodeDies, theNodeOfThePageDies]) {
         await check(page);
         step(check.name);

@@ -1,3 +1,3 @@
 # the dashboard of real nodes in chromium
 test('dashboard', run_node, args: [meson.project_build_root(), 'dashboard'],
-  suite: 'cluster', is_parallel: false, timeout: 150, env: cluster_env, depends: [mailroomd, mailroom_cli])
+  suite: 'cluster', is_parallel: false, timeout: 240, env: cluster_env, depends: [mailroomd, mailroom_cli])

@@ -23,6 +23,7 @@ if get_option('fuzz')
     'config': [config],
     'management': [amqp],
     'http_path': [admin],
+    'messages': [admin],
     'credentials': [login],
     'units': [base],
     'files': [client_json, mailroom, cli_yaml, declare_dependency(sources: files('../../client/cli/input.c',

@@ -146,7 +146,7 @@ class Imported(harness.Case):
         self.cluster.cli('user revoke boss --vhost empty', user=self.native('boss'))
         self.cluster.cli('mailbox create unseen')
         for path, status in (('/metrics', 200), ('/api/nodes', 200), ('/api/queues/%2F', 401),
-                             ('/api/v1/mailboxes', 403)):
+                             ('/api/v1/events', 403)):
             self.assertEqual(self.node.http(path, login('nobody'))[0], status, path)
         self.assertEqual(json.loads(self.node.http('/api/queues', login('nobody'))[1]), [])
         self.assertTrue(json.loads(self.node.http('/api/overview', login('nobody'))[1])['object_totals']['queues'])

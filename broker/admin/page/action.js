@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // A form that changes something in the cluster, and shows the result beside its button.
 import { address } from './feed.js';
+import { Text } from './format.js';
 import { Component, html } from './html.js';
 
 const REPLY_MS_MAX = 120000;
@@ -40,6 +41,6 @@ export class Action extends Component {
     render({ label, children }, { busy, failed, text }) {
         return html`<form class="action" onSubmit=${this.submit}>${children}
             <p><button disabled=${busy}>${label}</button>
-                <span aria-live="polite" class=${failed ? 'failed' : 'done'}>${text}</span></p></form>`;
+                <span aria-live="polite" class=${failed ? 'failed' : 'done'}><${Text} text=${text ?? ''} /></span></p></form>`;
     }
 }

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // A line chart of the last minutes with its own legend: the last values, or those under the pointer.
 import { Component, html } from './html.js';
-import { clock } from './format.js';
+import { clock, rate } from './format.js';
+
+const SPAN_S_MIN = 180;
 
 // In rem, as all text: the page grows with the screen.
 const HEIGHT = 9.5, AXIS_TEXT = 0.75, X_SIZE = 1.6, Y_SIZE = 3.6;
@@ -29,7 +31,7 @@ function markFailures(plot, times) {
     ctx.restore();
 }
 
-export class Chart extends Component {
+class Chart extends Component {
     state = { index: null };
 
     // props: title, times [s], lines [{label, colour, values, medians}], format, marks [s]
@@ -41,9 +43,10 @@ export class Chart extends Component {
             height: pixels(HEIGHT),
             legend: { show: false },
             cursor: { y: false, drag: { x: false, y: false }, points: { size: 7 } },
-            scales: { y: { range: (plot, low, high) => [0, high > 0 ? high * 1.15 : 1] } },
+            scales: { x: { range: (plot, low, high) => [Math.min(this.start, high - SPAN_S_MIN), high] },
+                y: { range: (plot, low, high) => [0, high > 0 ? high * 1.15 : 1] } },
             axes: [
-                { ...axis, grid: { show: false }, space: 80, size: pixels(X_SIZE),
+                { ...axis, grid: { show: false }, space: 80, incrs: [60, 120, 300, 600], size: pixels(X_SIZE),
                     values: (plot, splits) => splits.map(s => clock(s * 1000).slice(0, 5)) },
                 { ...axis, grid, size: pixels(Y_SIZE), space: 38, values: (plot, splits) => splits.map(this.props.format) },
             ],
@@ -55,6 +58,12 @@ export class Chart extends Component {
                 setCursor: [plot => plot.cursor.idx !== this.state.index && this.setState({ index: plot.cursor.idx })],
             },
         };
+    }
+
+    // The time of the first value, so that a young chart fills its frame.
+    get start() {
+        const { times, lines } = this.props;
+        return times.find((_, i) => lines.some(line => line.values[i] !== null)) ?? times[0];
     }
 
     get data() {
@@ -102,4 +111,21 @@ export class Chart extends Component {
                 <div class="plot" aria-hidden="true" ref=${element => { this.frame = element; }}></div>
             </figure>`;
     }
+}
+
+// title, format, lines: label, colour, series, series of the medians
+export const ratesChart = ['Messages per second', rate, [['Published', '--blue', 'published_per_s'],
+    ['Delivered', '--green', 'delivered_per_s'], ['Acknowledged', '--amber', 'acked_per_s']]];
+
+// history: a reply of the API. marks: times [s] of failures.
+export function Charts({ charts, history, marks = [] }) {
+    history.times ??= history.series.ready.map((_, i) => history.from + i * history.step_s);
+    const known = charts.filter(([, , lines]) => lines.some(([, , name]) => history.series[name]?.some(v => v !== null)));
+    if (!known.length)
+        return html`<p class="empty">The charts begin in a few seconds.</p>`;
+    return html`<div class="charts">${known.map(([title, format, lines]) => html`
+        <${Chart} key=${title} title=${title} format=${format} times=${history.times} marks=${marks}
+            lines=${lines.map(([label, colour, name, median]) => ({ label, colour, values: history.series[name],
+                medians: history.series[median] }))} />`)}
+    </div>`;
 }

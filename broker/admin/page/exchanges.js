@@ -1,17 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// The exchanges, with one row for each binding.
-import { Host, Name, printable } from './format.js';
+// The exchanges, with one row for each binding, and the bindings of one mailbox.
+import { Host, Name } from './format.js';
 import { html } from './html.js';
-import { link } from './place.js';
+import { link, query } from './place.js';
 import { Search, Section } from './section.js';
-import { Found, Pairs } from './table.js';
+import { Found, Pairs, ROWS_MAX } from './table.js';
 
-const kind = x => [x.type, x.auto_delete && 'auto-delete', x.internal && 'internal', x.delayed && 'delayed',
-    x.alternate && `alternate ${printable(x.alternate_declared_name || x.alternate)}`].filter(Boolean).join(', ');
+const kind = x => [x.type, x.auto_delete && 'auto-delete', x.internal && 'internal', x.delayed && 'delayed'].filter(Boolean).join(', ');
 
 function matches(b) {
     if (b.type !== 'headers')
-        return b.type === 'fanout' ? 'Every message' : html`<code>${b.key || '(empty key)'}</code>`;
+        return b.type === 'fanout' ? 'Every message' : html`<code><${Name} text=${b.key || '(empty key)'} /></code>`;
     const pairs = Object.entries(b.headers).map(([name, value]) => [name, value ?? '(any value)']);
     return html`${b.match === 'any' ? 'Any of' : 'All of'}<${Pairs} pairs=${pairs} />`;
 }
@@ -22,14 +21,21 @@ function target(b) {
         b.target_vhost !== b.vhost && html` <span class="quiet">in <${Name} text=${b.target_vhost} /></span>`}`;
 }
 
-const exchange = x => html`<${Name} text=${x.declared_name || x.name} /><${Host} vhost=${x.vhost} />`;
+const exchange = x => html`<${Name} text=${x.declared_name || x.name} /><${Host} vhost=${x.vhost} />${
+    x.alternate && html`<span class="quiet">, alternate <${Name} text=${x.alternate_declared_name || x.alternate} /></span>`}`;
 
-const columns = [['Exchange', exchange], ['Type', kind], ['Matches', b => b.target && matches(b)],
-    ['Goes to', b => (b.target ? target(b) : 'No binding')]];
+const columns = [['Exchange', exchange, 'name'], ['Type', kind], ['Matches', b => b.target && matches(b), 'name'],
+    ['Goes to', b => (b.target ? target(b) : 'No binding'), 'name']];
 
 const rowsOf = ({ bindings, ...x }) => (bindings.length ? bindings.map(b => ({ ...x, ...b })) : [x]);
 
+export const exchangesPath = selection => `api/v1/exchanges?${query({ ...selection, limit: ROWS_MAX })}`;
+
+export const Bindings = ({ feed }) => html`<${Section} title="Bindings" feed=${feed} body=${() => html`
+    <${Found} caption="Bindings" columns=${columns.slice(0, -1)} rows=${feed.value.exchanges.flatMap(rowsOf)} total=${feed.value.total}
+        empty="No exchange is bound to this mailbox." hint="Search the exchanges to see the others." />`} />`;
+
 export const Exchanges = ({ feeds: { exchanges: feed }, place }) => html`
     <${Section} title="Exchanges" feed=${feed} aside=${html`<${Search} place=${place} what="exchanges" />`} body=${() => html`
-        <${Found} caption="Exchanges" columns=${columns} rows=${feed.value.exchanges.flatMap(rowsOf)} search=${place.search}
-            empty="There is no exchange yet. Create one with: mailroom exchange create NAME --type topic" />`} />`;
+        <${Found} caption="Exchanges" columns=${columns} rows=${feed.value.exchanges.flatMap(rowsOf)} total=${feed.value.total}
+            search=${place.search} empty="There is no exchange yet. Create one with: mailroom exchange create NAME --type topic" />`} />`;

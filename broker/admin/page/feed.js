@@ -55,7 +55,9 @@ export class Feed {
             Object.assign(this, { value, at: Date.now(), error: null });
             return true;
         } catch (error) {
-            if (!abort.aborted)
+            if (abort.aborted)
+                this.asked = 0;
+            else
                 this.error = { code: 'offline', text: String(error) };
             return abort.aborted;
         }

@@ -44,6 +44,17 @@ export function list(names) {
 export const plural = (n, one, many = `${one}s`) => `${count(n)} ${n === 1 ? one : many}`;
 
 const reasons = {
+    empty: 'Empty',
+    moving: 'Moving',
+    'in-progress': 'Being processed',
+    scheduled: 'Scheduled',
+    delayed: 'Waits to retry',
+    expiring: 'Waits to expire',
+    'dead-letters': 'Dead letters',
+    'no-subscription': 'No subscription',
+    'ack-timeout': 'Acks time out',
+    'expiry-overdue': 'Expiry is overdue',
+    'no-leader': 'No leader',
     'no-consumer': 'No consumer',
     'no-credit': 'Consumers are busy',
     'key-blocked': 'Waits for its key',
@@ -65,12 +76,15 @@ const reasons = {
 
 export const reason = code => reasons[code] ?? code.replaceAll('-', ' ');
 
+// The class for the level of a verdict.
+export const tone = ({ level }) => ({ ok: 'ok', attention: 'warn' })[level] ?? 'note';
+
 // ---- queues and exchanges by the names that their clients declared ----
 
 // Controls are invisible, and some reverse the text around them.
-export const printable = text => text.replace(/[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu, c => {
+export const printable = text => text.replace(/[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu, c => {
     const code = c.codePointAt(0).toString(16);
-    return code.length > 2 ? `\\u${code}` : `\\x${code.padStart(2, '0')}`;
+    return code.length > 2 ? `\\u${code.padStart(4, '0')}` : `\\x${code.padStart(2, '0')}`;
 });
 
 const elsewhere = vhost => vhost && vhost !== '/';
@@ -79,6 +93,12 @@ const elsewhere = vhost => vhost && vhost !== '/';
 export const queueText = (stored, { queue, vhost }) => printable(`${queue ?? stored}${elsewhere(vhost) ? ` in ${vhost}` : ''}`);
 
 export const Name = ({ text }) => html`<bdi>${printable(text)}</bdi>`;
+
+const RIGHT_TO_LEFT = String.raw`[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc\u{10800}-\u{10fff}\u{1e800}-\u{1efff}]+`;
+const reversedWords = new RegExp(`(${RIGHT_TO_LEFT}(?: ${RIGHT_TO_LEFT})*)`, 'u');
+
+// A sentence with names in it. Words that run from right to left would take the numbers and signs after them along.
+export const Text = ({ text }) => printable(text).split(reversedWords).map((part, i) => (i % 2 ? html`<bdi>${part}</bdi>` : part));
 
 // Follows a name; the default virtual host is not mentioned.
 export const Host = ({ vhost }) => (elsewhere(vhost) ? html` <span class="quiet" title="Virtual host">in <${Name} text=${vhost} /></span>` : null);

@@ -27,22 +27,25 @@ function processes(cluster) {
     return ['warn', late.length > 2 ? `${late.length} processes are not ready.` : `Process ${list(late)}.`];
 }
 
-function mailboxes(feed) {
+function mailboxes(feed, vhost) {
     if (feed.old)
         return ['unknown', 'The state of the mailboxes is unknown.'];
-    const { attention, complete } = feed.value;
+    const { attention, complete } = feed.value, where = vhost ? ' in this virtual host' : '';
     if (!attention)
-        return complete ? ['ok', 'No mailbox needs attention.'] : ['warn', 'Some mailboxes do not answer.'];
-    return ['warn', `${plural(attention, 'mailbox needs', 'mailboxes need')} attention.`];
+        return complete ? ['ok', `No mailbox needs attention${where}.`] : ['warn', 'Some mailboxes do not answer.'];
+    return ['warn', `${plural(attention, 'mailbox needs', 'mailboxes need')} attention${where}.`];
 }
 
 const levels = ['ok', 'unknown', 'warn', 'bad'];
 
-export function health(cluster, mailboxFeed) {
-    const parts = [nodes(cluster), processes(cluster), mailboxes(mailboxFeed), [cluster.warnings.length ? 'warn' : 'ok']];
+// cluster null: the user may not see it.
+export function health(cluster, mailboxFeed, vhost) {
+    const warnings = cluster?.warnings ?? [], dead = !mailboxFeed.old && mailboxFeed.value.dead_letters;
+    const parts = [...cluster ? [nodes(cluster), processes(cluster)] : [], mailboxes(mailboxFeed, vhost), [warnings.length ? 'warn' : 'ok']];
     return {
         level: levels[Math.max(...parts.map(([level]) => levels.indexOf(level)))],
         text: parts.map(([, text]) => text).filter(Boolean).join(' '),
-        notes: [...cluster.warnings.map(w => w.text), ...cluster.balancing_paused ? ['balancing is paused'] : []],
+        more: dead ? `${plural(dead, 'mailbox holds', 'mailboxes hold')} dead letters.` : '',
+        notes: [...warnings.map(w => w.text), ...cluster?.balancing_paused ? ['balancing is paused'] : []],
     };
 }

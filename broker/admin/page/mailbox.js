@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// The page of one mailbox: why messages are not delivered, its consumers, messages, settings and copies.
+// The page of one mailbox: why messages are not delivered, its charts, consumers, messages, bindings, settings and copies.
 import { Action, post } from './action.js';
+import { Charts, ratesChart } from './chart.js';
+import { Bindings } from './exchanges.js';
 import { since } from './feed.js';
-import { brief, count, Host, Name, plural, printable, queueText, rate, reason, size } from './format.js';
+import { brief, count, Host, Name, plural, printable, queueText, reason, size, Text, tone } from './format.js';
 import { html } from './html.js';
-import { go } from './place.js';
+import { Messages } from './messages.js';
 import { Section } from './section.js';
 import { Pairs, Table } from './table.js';
 
@@ -12,16 +14,19 @@ const earliest = times => times.filter(Boolean).sort()[0];
 
 // ---- why messages are not delivered ----
 
-const calm = new Set(['moving', 'empty', 'in-progress', 'delayed', 'scheduled']);
+// The node decides the state and the advice. The findings add details.
+const Explanation = ({ explanation: { verdict, findings } }) => html`<div class=${`finding card ${tone(verdict)}`}>
+    <p><b>${reason(verdict.state)}:</b> <${Text} text=${verdict.summary} /></p>
+    ${verdict.advice && html`<p class="advice"><${Text} text=${verdict.advice} /></p>`}
+    <ul>${findings.filter(f => f.text !== verdict.summary).map(f => html`<li><${Text} text=${f.text} />${
+        f.advice && f.advice !== verdict.advice && html`<p class="advice"><${Text} text=${f.advice} /></p>`}</li>`)}</ul>
+</div>`;
 
-const Explanation = ({ explanation }) => html`<ul class="findings">${explanation.findings.map((f, i) => html`
-    <li key=${i} class=${`finding card ${calm.has(f.code) ? 'ok' : 'warn'}`}>
-        <p>${f.text}</p>${f.advice && html`<p class="advice">${f.advice}</p>`}</li>`)}
-</ul>`;
+const charts = [ratesChart, ['Messages', brief, [['Waiting', '--blue', 'ready'], ['Unacked', '--amber', 'unacked']]]];
 
 // ---- subscriptions: the sums over the partitions ----
 
-const counters = [['ready', 'Waiting'], ['leased', 'Being processed'], ['delayed', 'Delayed'], ['dying', 'Moving to dead letters'],
+const counters = [['ready', 'Waiting'], ['leased', 'Unacked'], ['delayed', 'Delayed'], ['dying', 'Moving to dead letters'],
     ['acked', 'Acknowledged'], ['dead', 'Dead letters'], ['expired', 'Expired'], ['dropped', 'Dropped'], ['purged', 'Purged']];
 const always = new Set(['ready', 'leased', 'acked']);
 
@@ -40,18 +45,17 @@ function subscriptionsOf(mailbox) {
     return [...new Set(all.map(s => s.name))].map(name => {
         const parts = all.filter(s => s.name === name);
         const sums = counters.map(([field]) => [field, parts.reduce((sum, s) => sum + s[field], 0)]);
-        return { name, ...Object.fromEntries(sums), reason: parts.find(s => s.reason)?.reason ?? '',
-            paused: parts.some(s => s.paused),
+        return { name, ...Object.fromEntries(sums), paused: parts.some(s => s.paused),
             oldest: earliest(parts.map(s => s.oldest)), consumers: mergeConsumers(parts.flatMap(s => s.consumers)) };
     });
 }
 
 const consumerColumns = [
-    ['Consumer', c => c.client || c.id.slice(0, 8)],
+    ['Consumer', c => c.client || c.id.slice(0, 8), 'name'],
     ['Host', c => c.host],
-    ['User', c => c.user],
+    ['User', c => c.user, 'name'],
     ['Credit', c => count(c.credit), 'number'],
-    ['Unacknowledged', c => count(c.leased), 'number'],
+    ['Unacked', c => count(c.leased), 'number'],
     ['Holds the oldest for', c => since(c.holds_since), 'number'],
     ['Delivered', c => count(c.delivered), 'number'],
 ];
@@ -60,7 +64,7 @@ const consumerColumns = [
 const Subscription = ({ subscription: s, path }) => html`
     <article class="card">
         <header>
-            <h3>${s.name} ${(s.paused || s.reason) && html`<span class="state warn">${reason(s.paused ? 'paused' : s.reason)}</span>`}</h3>
+            <h3>${s.name} ${s.paused && html`<span class="state">Paused</span>`}</h3>
             ${path && html`<${Action} label=${s.paused ? 'Resume' : 'Pause'} path=${`${path}/${s.paused ? 'resume' : 'pause'}`}
                 input=${() => ({ subscription: s.name })} />`}
         </header>
@@ -88,50 +92,21 @@ const partitionColumns = [
     ['Partition', p => p.partition],
     ['State', p => html`<span class=${`state ${p.state === 'ok' && !p.reason ? 'ok' : 'warn'}`}>
         ${p.state !== 'ok' ? reason(p.state) : p.reason ? reason(p.reason) : 'OK'}</span>`],
-    ['Copies', p => html`<ul class="copies">${p.copies.map(c => html`<${Copy} key=${c.node} copy=${c} />`)}</ul>`],
+    ['Copies', p => html`<ul class="copies">${p.copies.map(c => html`<${Copy} key=${c.node} copy=${c} />`)}</ul>`, 'wraps'],
     ['Scheduled', p => brief(p.scheduled), 'number'],
     ['Messages', p => brief(p.messages), 'number'],
     ['Size', p => size(p.bytes), 'number'],
 ];
 
-// ---- the first messages that wait; looking at them does not consume them ----
-
-const TEXT_MAX = 200;
-const cut = text => ([...text].length > TEXT_MAX ? `${[...text].slice(0, TEXT_MAX).join('')}…` : text);
-const bodyText = m => m.body ?? (m.body_base64 ? 'Not text' : '');
-
-const properties = m => [
-    ...['key', 'key_base64', 'id', 'priority', 'due'].filter(name => m[name]).map(name => [name, cut(String(m[name]))]),
-    ...m.deaths.map(d => ['died', `in ${d.mailbox}: ${d.reason}${d.count > 1 ? `, ${d.count} times` : ''}`]),
-    ...Object.entries(m.headers).map(([name, value]) => [name, cut(value)]),
-];
-
-const messageColumns = [
-    ['Message', m => `${m.partition}/${m.offset ?? '–'}`, 'short'],
-    ['State', m => `${m.state}${m.attempt > 1 ? `, attempt ${m.attempt}` : ''}`, 'short'],
-    ['Age', m => since(m.time), 'number'],
-    ['Size', m => size(m.body_size), 'number'],
-    ['Key and headers', m => html`<${Pairs} pairs=${properties(m)} />`],
-    ['Beginning', m => cut(bodyText(m))],
-];
-
-// The subscription whose messages are shown. mailbox: undefined until it has arrived.
+// The subscription whose messages are shown; undefined: the scheduled ones. mailbox: null until it has arrived.
 export function shownSubscription(place, mailbox) {
+    if (place.scheduled)
+        return undefined;
     const names = mailbox ? subscriptionsOf(mailbox).map(s => s.name) : [];
     return place.subscription ?? (names.length === 0 || names.includes('default') ? 'default' : names[0]);
 }
 
-const Which = ({ place: { mailbox, scheduled }, subscription, subscriptions }) => html`
-    <select aria-label="Which messages" value=${scheduled ? '' : subscription}
-        onChange=${e => go(e.target.value ? { mailbox, subscription: e.target.value } : { mailbox, scheduled: 1 })}>
-        ${subscriptions.map(s => html`<option value=${s.name}>Subscription ${s.name}</option>`)}
-        <option value="">Scheduled</option>
-    </select>`;
-
-// ---- rates and settings ----
-
-const Rates = ({ rates: r }) => html`<p class="quiet rates">Per second: ${
-    rate(r?.published_per_s)} published, ${rate(r?.delivered_per_s)} delivered, ${rate(r?.acked_per_s)} acknowledged</p>`;
+// ---- settings ----
 
 function settingText(field, value) {
     if (!field.endsWith('_ms'))
@@ -193,25 +168,23 @@ const Actions = ({ path, mailbox }) => html`<div class="actions">
 // ---- the page ----
 
 export const Mailbox = ({ feeds, place }) => {
-    const gone = feeds.mailbox.error?.code === 'NOT_FOUND';
+    const gone = { NOT_FOUND: 'There is no mailbox with this name (any more).', DENIED: 'You may not see this mailbox.' }[feeds.mailbox.error?.code];
     const subscriptions = feeds.mailbox.value ? subscriptionsOf(feeds.mailbox.value) : [];
-    const path = feeds.node.value?.logins && feeds.mailbox.path;
-    const rates = feeds.rates.old ? null : feeds.rates.value.mailboxes.find(m => m.name === place.mailbox);
+    const path = feeds.user.value?.name && feeds.mailbox.path;
     const { queue = place.mailbox, vhost } = feeds.mailbox.value ?? {};
     return html`
         <h1 class="name"><${Name} text=${queue} /><${Host} vhost=${vhost} />${
-            queue !== place.mailbox && html` <span class="quiet">(mailbox ${place.mailbox})</span>`}</h1>
-        ${gone ? html`<p class="finding card warn">There is no mailbox with this name (any more).</p>` : html`
-            <${Section} title="Delivery" feed=${feeds.explain} aside=${html`<${Rates} rates=${rates} />`}
-                body=${() => html`<${Explanation} explanation=${feeds.explain.value} />`} />
+            queue !== place.mailbox && html` <span class="quiet">(mailbox ${printable(place.mailbox)})</span>`}</h1>
+        ${gone ? html`<p class="finding card warn">${gone}</p>` : html`
+            <${Section} title="Delivery" feed=${feeds.explain} body=${() => html`<${Explanation} explanation=${feeds.explain.value} />`} />
+            <${Section} title="Last 15 minutes" feed=${feeds.chart}
+                body=${() => html`<${Charts} charts=${charts} history=${feeds.chart.value} />`} />
             <${Section} title="Subscriptions" feed=${feeds.mailbox} body=${() => subscriptions.length === 0
                 ? html`<p class="empty">There is no subscription, or no leader that could list them.</p>`
                 : subscriptions.map(s => html`<${Subscription} key=${s.name} subscription=${s} path=${path} />`)} />
-            <${Section} title="First messages" feed=${feeds.messages}
-                aside=${html`<${Which} place=${place} subscription=${shownSubscription(place, feeds.mailbox.value)}
-                    subscriptions=${subscriptions} />`}
-                body=${() => html`<${Table} caption="First messages" columns=${messageColumns}
-                    rows=${feeds.messages.value.messages} empty="No message waits." />`} />
+            <${Messages} feed=${feeds.messages} place=${place} subscriptions=${subscriptions}
+                subscription=${shownSubscription(place, feeds.mailbox.value)} />
+            <${Bindings} feed=${feeds.bindings} />
             <${Section} title="Settings" feed=${feeds.mailbox}
                 body=${() => html`<div class="card settings"><${Pairs} pairs=${settingsOf(feeds.mailbox.value)} /></div>`} />
             <${Section} title="Actions" feed=${feeds.mailbox} body=${() => path ? html`<${Actions} path=${path} mailbox=${feeds.mailbox.value} />`

@@ -1,71 +1,89 @@
 // SPDX-License-Identifier: Apache-2.0
 // Asks the node in rounds, one request after the other, and draws the page after each reply and once a second.
 import { Connections } from './connections.js';
-import { Exchanges } from './exchanges.js';
+import { Exchanges, exchangesPath } from './exchanges.js';
 import { connected, Feed, repliedAt } from './feed.js';
-import { clock, duration } from './format.js';
+import { clock, duration, Name, printable, Text } from './format.js';
 import { health } from './health.js';
 import { html, render } from './html.js';
 import { Mailbox, shownSubscription } from './mailbox.js';
+import { pagePath } from './messages.js';
 import { mailboxesPath, Overview } from './overview.js';
-import { link, place } from './place.js';
+import { go, link, place } from './place.js';
 
 const ROUND_MS = 2000;
 
 // By the `page` in the address: the title, the component, and its own feeds.
 const pages = new Map([
-    [undefined, ['Overview', Overview, ['events', 'history']]],
+    [undefined, ['Overview', Overview, ['history', 'events']]],
     ['exchanges', ['Exchanges', Exchanges, ['exchanges']]],
     ['connections', ['Connections', Connections, ['connections']]],
 ]);
-const pageAt = ({ mailbox, page }) => (mailbox ? [mailbox, Mailbox, ['mailbox', 'messages', 'rates', 'explain']]
+const pageAt = ({ mailbox, page }) => (mailbox ? [mailbox, Mailbox, ['mailbox', 'chart', 'messages', 'bindings', 'explain']]
     : pages.get(page) ?? pages.get(undefined));
 
 const feeds = {
-    node: new Feed('api/v1/node'),
-    cluster: new Feed('api/v1/cluster'),
-    mailboxes: new Feed(mailboxesPath(place())),
+    user: new Feed('api/v1/user', 1000),
+    node: new Feed('api/v1/node', 1000),
+    cluster: new Feed('api/v1/cluster', 1000),
+    vhosts: new Feed('api/v1/vhosts', 15000),
     events: new Feed('api/v1/events?limit=100', 5000),
     history: new Feed('api/v1/history', 5000),
-    exchanges: new Feed('api/v1/exchanges', 4000),
     connections: new Feed('api/v1/connections', 4000),
 };
+
+// What the user may not see is not asked for: each refusal would be an event.
+const needs = { node: 'observe', cluster: 'observe', history: 'observe', connections: 'observe', events: 'sees_all' };
+const permitted = name => !needs[name] || feeds.user.value?.[needs[name]];
+
 let at = place(); // what is shown; the address changes a moment before
 let abort = new AbortController();
 let wake = () => {};
 
 // ---- what is asked ----
 
-// A list that was searched or sorted anew is the old one until the new one is there.
+// stays: the old value is shown until the new one is there.
+function point(name, path, every, stays) {
+    const old = feeds[name];
+    if (old?.path !== path)
+        feeds[name] = Object.assign(new Feed(path, every), stays && old && { value: old.value, at: old.at });
+}
+
 function follow() {
-    const path = mailboxesPath(at);
-    if (!at.mailbox && feeds.mailboxes.path !== path)
-        feeds.mailboxes = Object.assign(new Feed(path), { value: feeds.mailboxes.value, at: feeds.mailboxes.at });
-    const own = at.mailbox && `api/v1/mailboxes/${encodeURIComponent(at.mailbox)}`;
-    if (own && feeds.mailbox?.path !== own)
-        Object.assign(feeds, { mailbox: new Feed(own), explain: new Feed(`${own}/explain`, 4000),
-            rates: new Feed(mailboxesPath({ search: at.mailbox, sort: 'name', limit: 1000 }), 4000) });
-    const which = at.scheduled ? 'scheduled=1'
-        : new URLSearchParams({ subscription: shownSubscription(at, feeds.mailbox?.value) });
-    const messages = `${own}/messages?count=5&${which}`;
-    if (own && feeds.messages?.path !== messages)
-        feeds.messages = new Feed(messages, 4000);
+    const { mailbox, page, vhost, search } = at;
+    point('mailboxes', mailboxesPath(mailbox || page ? { vhost, limit: 1 } : at), 0, true);
+    point('exchanges', exchangesPath({ vhost, search }), 4000, true);
+    if (!mailbox)
+        return;
+    const own = `api/v1/mailboxes/${encodeURIComponent(mailbox)}`, same = feeds.mailbox?.path === own;
+    point('mailbox', own);
+    point('explain', `${own}/explain`, 4000);
+    point('chart', `${own}/history`, 5000);
+    point('bindings', exchangesPath({ mailbox }), 15000);
+    point('messages', pagePath(at, shownSubscription(at, feeds.mailbox.value)), 4000, same && at.from);
 }
 
 async function round() {
-    const { signal } = abort;
-    const release = feeds.node.value?.version;
-    const shown = ['cluster', 'mailboxes', ...pageAt(at)[2]];
-    if (!await feeds.node.fetch(signal)) {
-        for (const feed of Object.values(feeds).filter(Boolean))
-            feed.error = feeds.node.error;
+    const { signal } = abort, { user } = feeds;
+    const release = user.value?.version;
+    if (user.due)
+        await user.fetch(signal);
+    if (user.error) {
+        for (const feed of Object.values(feeds))
+            feed.error = user.error;
         return;
     }
-    if (release && feeds.node.value.version !== release)
+    if (user.value && !permitted(at.page))
+        go({});
+    if (release && user.value.version !== release)
         location.reload(); // the node was upgraded, and this page with it
-    for (const name of shown.filter(name => feeds[name].due)) {
+    const own = pageAt(at)[2], frame = ['mailboxes', 'node', 'cluster', 'vhosts'];
+    const fresh = own.filter(name => (at.mailbox || at.page) && name !== 'explain' && !feeds[name].asked);
+    for (const name of new Set([...fresh, ...frame, ...own])) {
         if (signal.aborted)
             return;
+        if (!permitted(name) || !feeds[name].due)
+            continue;
         await feeds[name].fetch(signal);
         follow();
         draw();
@@ -99,35 +117,54 @@ function lastWords() {
 }
 
 function summary() {
-    const { node, cluster, mailboxes } = feeds;
+    const { user, node, cluster, mailboxes } = feeds;
     const name = node.value ? `node ${node.value.node}` : 'the node';
-    if (!node.asked || (!node.error && !cluster.value && !cluster.error))
+    const first = permitted('cluster') ? cluster : mailboxes;
+    if (!user.error && !first.value && !first.error)
         return { level: 'unknown', text: 'Connecting.' };
-    if (node.error?.code === 'offline' || !connected())
+    if (user.error?.code === 'offline' || !connected())
         return { level: 'bad', text: `No connection to ${name}.`, more: lastWords() };
+    if (user.error)
+        return { level: 'bad', text: 'The node does not admit you.', more: user.error.text };
+    if (!permitted('cluster'))
+        return health(null, mailboxes, at.vhost);
     if (cluster.old) {
         const late = (node.value?.processes ?? []).filter(p => p.state !== 'ready').map(p => `${p.role} is ${p.state}`);
         return { level: 'bad', text: 'The state of the cluster is unknown.',
             more: [name, ...late, cluster.error?.text].filter(Boolean).join(': ') };
     }
-    return health(cluster.value, mailboxes);
+    return health(cluster.value, mailboxes, at.vhost);
+}
+
+// Also offers those of the shown list: they may be new, or have no mailbox.
+function VirtualHosts() {
+    const list = at.page && pages.has(at.page) ? at.page : 'mailboxes';
+    const others = feeds[list].value?.[list];
+    const names = [...new Set([...feeds.vhosts.value?.vhosts ?? [], ...(others ?? []).map(x => x.vhost), at.vhost].filter(Boolean))];
+    return (at.vhost || names.length > 1) && html`
+        <select aria-label="Virtual host" value=${at.vhost ?? ''} onChange=${e => go({ ...!at.mailbox && at, vhost: e.target.value || undefined, limit: undefined })}>
+            <option value="">All virtual hosts</option>
+            ${names.map(name => html`<option key=${name} value=${name}>${printable(name)}</option>`)}
+        </select>`;
 }
 
 const Page = () => {
     const { level, text, more, notes = [] } = summary();
     const [title, Shown] = pageAt(at);
-    const cluster = feeds.cluster.value?.cluster;
+    const cluster = feeds.cluster.value?.cluster, user = feeds.user.value?.name;
     document.title = `${level === 'ok' ? '' : '! '}${text} ${cluster ?? 'mailroom'}`;
     return html`
         <a class="skip" href="#main" onClick=${e => { e.preventDefault(); document.querySelector('main').focus(); }}>Skip to content</a>
         <header class=${`health ${level}`}>
-            <p class="cluster">${cluster ? `Cluster ${cluster}` : 'mailroom'}</p>
-            <p class="sentence" role="status"><i class="light" aria-hidden="true"></i><span>${text}</span></p>
-            ${more && html`<p class="details">${more}</p>`}
-            ${notes.map(note => html`<p class="details warning">${note}</p>`)}
+            <p class="cluster">${cluster ? `Cluster ${cluster}` : 'mailroom'}${user && html`<span>User <${Name} text=${user} /></span>`}</p>
+            <p class="sentence" role="status"><i class="light" aria-hidden="true"></i><span>${
+                text.split(/(?<=\.) /).map(part => html`<span>${part}</span> `)}</span></p>
+            ${more && html`<p class="details"><${Text} text=${more} /></p>`}
+            ${notes.map(note => html`<p class="details warning"><${Text} text=${note} /></p>`)}
         </header>
-        <nav>${[...pages].map(([page, [label, component]]) => html`
-            <a href=${link({ page })} aria-current=${component === Shown ? 'page' : undefined}>${label}</a>`)}</nav>
+        <nav>${[...pages].filter(([page]) => permitted(page)).map(([page, [label, component]]) => html`
+            <a href=${link({ page })} aria-current=${component === Shown ? 'page' : undefined}>${label}</a>`)}
+            <${VirtualHosts} /></nav>
         <main tabindex="-1"><${Shown} key=${title} feeds=${feeds} place=${at} /></main>`;
 };
 
@@ -151,7 +188,7 @@ addEventListener('changed', () => {
 });
 addEventListener('keydown', event => {
     const search = document.getElementById('search');
-    if (event.key === '/' && search && !event.target.matches('input, select') && !event.ctrlKey && !event.metaKey) {
+    if (event.key === '/' && search && !event.target.matches('input, select, textarea') && !event.ctrlKey && !event.metaKey) {
         event.preventDefault();
         search.focus();
     }

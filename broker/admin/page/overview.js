@@ -1,44 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 // The first page: charts, nodes with their processes, mailboxes, and events.
-import { Chart } from './chart.js';
-import { brief, count, duration, Host, latency, Name, plural, rate, reason, size } from './format.js';
+import { Charts, ratesChart } from './chart.js';
+import { brief, count, duration, Host, latency, Name, plural, printable, rate, reason, size, Text, tone } from './format.js';
 import { nodeNow } from './feed.js';
 import { html } from './html.js';
-import { go, link } from './place.js';
+import { go, link, query } from './place.js';
 import { Search, Section } from './section.js';
 import { failureTimes, Timeline } from './timeline.js';
 
 const LIMIT = matchMedia('(max-width: 640px)').matches ? 15 : 50;
+const LIMIT_MAX = 800; // a longer table makes the page slow
 
 // ---- charts ----
 
-// title, format, lines: label, colour, series, series of the medians
 const charts = [
-    ['Messages per second', rate, [['Published', '--blue', 'published_per_s'], ['Delivered', '--green', 'delivered_per_s'],
-        ['Acknowledged', '--amber', 'acked_per_s']]],
+    ratesChart,
     ['Messages waiting', brief, [['Waiting', '--blue', 'ready']]],
     ['Latency of this node, 99\u00a0%', latency, [['Receipts', '--blue', 'receipt_p99_s', 'receipt_p50_s'],
         ['Deliveries', '--green', 'delivery_p99_s', 'delivery_p50_s']]],
 ];
-
-function timesOf({ from, step_s, series }) {
-    const start = typeof from === 'string' ? Date.parse(from) / 1000 : from;
-    return series.published_per_s.map((_, i) => start + i * step_s);
-}
-
-function Charts({ feed, events }) {
-    const history = feed.value;
-    history.times ??= timesOf(history);
-    const marks = failureTimes(events.value?.events ?? []);
-    const known = charts.filter(([, , lines]) => lines.some(([, , name]) => history.series[name]?.some(v => v !== null)));
-    if (!known.length)
-        return html`<p class="empty">The charts begin in a few seconds.</p>`;
-    return html`<div class="charts">${known.map(([title, format, lines]) => html`
-        <${Chart} key=${title} title=${title} format=${format} times=${history.times} marks=${marks}
-            lines=${lines.map(([label, colour, name, median]) => ({ label, colour, values: history.series[name],
-                medians: history.series[median] }))} />`)}
-    </div>`;
-}
 
 // ---- nodes ----
 
@@ -72,31 +52,31 @@ const Nodes = ({ cluster }) => html`<ul class="nodes">${cluster.nodes.map(n => h
 
 // ---- mailboxes ----
 
-// Only a leader knows how many messages wait.
-function waitingOf({ subscriptions, without_leader, partitions }) {
-    const known = brief(subscriptions.reduce((sum, s) => sum + s.ready, 0));
+// Only a leader knows these numbers.
+const sumOf = field => ({ subscriptions, without_leader, partitions }) => {
+    const known = brief(subscriptions.reduce((sum, s) => sum + s[field], 0));
     return without_leader === 0 ? known : without_leader === partitions ? '–' : `≥ ${known}`;
-}
+};
 
 function ageOf(mailbox) {
     const times = mailbox.subscriptions.filter(s => s.oldest).map(s => Date.parse(s.oldest));
     return times.length ? duration((nodeNow() - Math.min(...times)) / 1000) : '';
 }
 
-function Status({ mailbox: { trouble, subscriptions, scheduled } }) {
-    if (!trouble)
-        return html`<span class="state ok">OK${subscriptions.some(s => s.paused) && ', paused'}${
-            scheduled > 0 && `, ${brief(scheduled)} scheduled`}</span>`;
-    const stuck = subscriptions.find(s => s.reason === trouble && s.name !== 'default');
-    return html`<span class="state warn">${reason(trouble)}${stuck && ` (${stuck.name})`}</span>`;
-}
+const Status = ({ mailbox: { verdict, scheduled } }) => html`
+    <span class=${`state ${tone(verdict)}`} title=${printable([verdict.summary, verdict.advice].filter(Boolean).join('. '))}>${
+        reason(verdict.state)}</span>
+    ${verdict.level !== 'ok' && verdict.subscription && verdict.subscription !== 'default' && html`<small>${verdict.subscription}</small>`}
+    ${scheduled > 0 && html`<small>${brief(scheduled)} scheduled</small>`}`;
 
 // name, what the API sorts by, its natural direction, the cell
 const columns = [
     ['Mailbox', 'name', 'ascending', m => html`
         <a href=${link({ mailbox: m.name })} title=${m.name}><${Name} text=${m.queue} /></a><${Host} vhost=${m.vhost} />`],
     ['Status', 'attention', 'descending', m => html`<${Status} mailbox=${m} />`],
-    ['Waiting', 'ready', 'descending', waitingOf],
+    ['Waiting', 'ready', 'descending', sumOf('ready')],
+    ['Unacked', 'unacked', 'descending', sumOf('leased')],
+    ['Consumers', 'consumers', 'descending', sumOf('consumers')],
     ['Oldest', 'oldest', 'descending', ageOf],
     ['In /s', 'published_per_s', 'descending', m => rate(m.published_per_s)],
     ['Out /s', 'delivered_per_s', 'descending', m => rate(m.delivered_per_s)],
@@ -112,7 +92,7 @@ function Heading({ column: [label, sort, natural], place }) {
         <button onClick=${() => go({ ...place, sort, order: active ? other : undefined })}>${label}</button></th>`;
 }
 
-function Mailboxes({ feed, place }) {
+function Mailboxes({ feed, place, seesAll }) {
     const { mailboxes, total: all } = feed.value;
     const limit = Number(place.limit ?? LIMIT);
     return html`
@@ -125,33 +105,36 @@ function Mailboxes({ feed, place }) {
                 </tr>`)}
             </tbody>
         </table>
-        ${!all && html`<p class="empty">${place.search ? `No mailbox has "${place.search}" in its name.`
-            : 'There is no mailbox yet. Create one with: mailroom mailbox create NAME'}</p>`}
+        ${!all && html`<p class="empty"><${Text} text=${place.search ? `No mailbox has "${place.search}" in its name.`
+            : place.vhost || !seesAll ? 'There is no mailbox here that you may see.'
+                : 'There is no mailbox yet. Create one with: mailroom mailbox create NAME'} /></p>`}
         ${all > mailboxes.length && html`<p class="more">
             <span class="quiet">${count(mailboxes.length)} of ${count(all)}</span>
-            <button onClick=${() => go({ ...place, limit: limit * 4 })}>Show more</button></p>`}`;
+            ${limit < LIMIT_MAX ? html`<button onClick=${() => go({ ...place, limit: Math.min(limit * 4, LIMIT_MAX) })}>Show more</button>`
+                : html`<span class="quiet">Search or sort to see the others.</span>`}</p>`}`;
 }
 
-export function mailboxesPath(place) {
-    const query = new URLSearchParams({ sort: place.sort ?? 'attention', limit: place.limit ?? LIMIT });
-    for (const name of ['order', 'search'])
-        if (place[name])
-            query.set(name, place[name]);
-    return `api/v1/mailboxes?${query}`;
-}
+export const mailboxesPath = ({ sort = 'attention', limit = LIMIT, order, search, vhost }) =>
+    `api/v1/mailboxes?${query({ sort, limit, order, search, vhost })}`;
 
-export const Overview = ({ feeds, place }) => html`
-    <div class="overview">
+// Events about nodes belong to every virtual host.
+const eventsIn = (vhost, events) => events.filter(e => !vhost || !e.vhost || e.vhost === vhost);
+
+export function Overview({ feeds, place }) {
+    const { observe, sees_all } = feeds.user.value ?? {};
+    return html`<div class=${observe ? 'overview' : ''}>
         <div class="wide">
-            <${Section} title="Last 15 minutes" feed=${feeds.history}
-                body=${() => html`<${Charts} feed=${feeds.history} events=${feeds.events} />`} />
+            ${observe && html`<${Section} title=${`Last 15 minutes${place.vhost || !sees_all ? ', whole cluster' : ''}`} feed=${feeds.history}
+                body=${() => html`<${Charts} charts=${charts} history=${feeds.history.value}
+                    marks=${failureTimes(feeds.events.value?.events ?? [])} />`} />`}
             <${Section} title="Mailboxes" feed=${feeds.mailboxes} aside=${html`<${Search} place=${place} what="mailboxes by name" />`}
-                body=${() => html`<${Mailboxes} feed=${feeds.mailboxes} place=${place} />`} />
+                body=${() => html`<${Mailboxes} feed=${feeds.mailboxes} place=${place} seesAll=${sees_all} />`} />
         </div>
         <div class="narrow">
-            <${Section} title="Nodes" feed=${feeds.cluster}
-                body=${() => html`<${Nodes} cluster=${feeds.cluster.value} />`} />
-            <${Section} title="Events" feed=${feeds.events}
-                body=${() => html`<${Timeline} events=${feeds.events.value.events} />`} />
+            ${observe && html`<${Section} title="Nodes" feed=${feeds.cluster}
+                body=${() => html`<${Nodes} cluster=${feeds.cluster.value} />`} />`}
+            ${sees_all && html`<${Section} title="Events" feed=${feeds.events}
+                body=${() => html`<${Timeline} events=${eventsIn(place.vhost, feeds.events.value.events)} />`} />`}
         </div>
     </div>`;
+}

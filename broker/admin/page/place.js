@@ -3,10 +3,14 @@
 
 export const place = () => Object.fromEntries(new URLSearchParams(location.hash.slice(1)));
 
+// The chosen virtual host stays, unless `to` has its own.
 export function link(to) {
-    const given = Object.entries(to).filter(([, value]) => value !== undefined);
+    const given = Object.entries({ vhost: place().vhost, ...to }).filter(([, value]) => value !== undefined);
     return `#${new URLSearchParams(given)}`;
 }
+
+// The given values as the arguments of a request.
+export const query = values => new URLSearchParams(Object.entries(values).filter(([, value]) => value));
 
 // Without a new entry in the history: for what is typed and sorted.
 export function go(to) {

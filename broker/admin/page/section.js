@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A part of the page that shows one feed. Old values are greyed out and carry their time.
-import { clock } from './format.js';
+import { clock, Text } from './format.js';
 import { html } from './html.js';
 import { go } from './place.js';
 
@@ -12,7 +12,7 @@ function note(feed) {
 
 export const Section = ({ title, feed, aside, body }) => html`
     <section class=${feed.old ? 'old' : ''} aria-label=${title}>
-        <header><h2>${title}</h2><span class="note">${note(feed)}</span>${aside}</header>
+        <header><h2>${title}</h2><span class="note"><${Text} text=${note(feed)} /></span>${aside}</header>
         ${feed.value && html`<div class="values">${body()}</div>`}
     </section>`;
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // What happened in the cluster, newest first: lost nodes, failovers, crashes, moves.
 import { nodeNow } from './feed.js';
-import { clock, Host, Name, printable } from './format.js';
+import { clock, Host, Name, Text } from './format.js';
 import { html } from './html.js';
 
 const DAY_MS = 86400000;
@@ -28,6 +28,6 @@ export const Timeline = ({ events }) => events.length === 0 ? html`<p class="emp
     <ol class="timeline card">${events.toReversed().map(e => html`
         <li key=${`${e.node} ${e.time} ${e.text}`} class=${levels[e.level] ?? ''}>
             <time datetime=${e.time} title=${new Date(e.time).toLocaleString('en-GB')}>${when(e.time)}</time>
-            <p>${printable(e.text ?? '')}<${About} event=${e} /><span class="quiet"> ${e.node}, ${e.process}</span></p>
+            <p><${Text} text=${e.text ?? ''} /><${About} event=${e} /><span class="quiet"> ${e.node}, ${e.process}</span></p>
         </li>`)}
     </ol>`;

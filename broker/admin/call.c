@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/call.h"
+
+#include <stdlib.h>
+
+#include "admin/errors.h"
+
+json_t *call_invalid(mr_error *error, const char *what, const char *expected) {
+    error_of(error, MR_EINVALID, "wrong %s, expected %s", what, expected);
+    return NULL;
+}
+
+uint32_t call_count(const struct call *c, const char *name, uint32_t standard, uint32_t most) {
+    const char *text = http_argument(c->request, name);
+    char *end = NULL;
+    unsigned long value = text ? strtoul(text, &end, 10) : standard;
+    return (text && (end == text || *end)) || value > most ? 0 : (uint32_t)value;
+}

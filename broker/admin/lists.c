@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/lists.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "admin/api.h"
+#include "base/xalloc.h"
+#include "client/json/declared.h"
+#include "client/json/json.h"
+#include "client/json/tally.h"
+
+/* ---- virtual hosts ---- */
+
+/* Stored names come sorted, so most have the prefix of the one before. */
+struct host_filter {
+    const char *vhost; /* NULL: any */
+    const char *last;
+    bool passed;
+};
+
+static bool same_host(const char *a, const char *b) {
+    size_t size = route_prefix_size(a);
+    return size == route_prefix_size(b) && strncmp(a, b, size) == 0;
+}
+
+/* Also by the name that lists show, which may be shortened or have escapes. */
+static bool host_passes(struct host_filter *f, const char *stored) {
+    if (f->vhost && !(f->last && same_host(f->last, stored))) {
+        json_t *shown = json_vhost(stored);
+        f->passed = declared_in_vhost(f->vhost, stored) || strcmp(json_string_value(shown), f->vhost) == 0;
+        f->last = stored;
+        json_decref(shown);
+    }
+    return !f->vhost || f->passed;
+}
+
+json_t *lists_vhosts(const mr_stats *stats) {
+    json_t *names = json_array();
+    bool has_default = false;
+    for (size_t i = 0; i < stats->count; i++) {
+        const char *name = stats->mailboxes[i]->name;
+        if (!route_prefix_size(name))
+            has_default = true;
+        else if (!i || !same_host(stats->mailboxes[i - 1]->name, name))
+            json_array_append_new(names, json_vhost(name));
+    }
+    if (has_default)
+        json_array_insert_new(names, 0, json_string("/"));
+    return json_pack("{s:o}", "vhosts", names);
+}
+
+/* ---- mailboxes ---- */
+
+json_t *lists_mailboxes(const struct call *c, const mr_stats *stats, const mr_stats *before, double seconds,
+                        mr_error *error) {
+    struct tally_query query = {http_argument(c->request, "sort"), http_argument(c->request, "order"),
+                                http_argument(c->request, "search"),
+                                call_count(c, "limit", API_MAILBOXES_DEFAULT, API_MAILBOXES_MAX)};
+    struct host_filter host = {http_argument(c->request, "vhost")};
+    if (!query.limit)
+        return call_invalid(error, "limit", "1 to 10000");
+    const mr_mailbox_stats **items = xcalloc(stats->count + 1, sizeof(mr_mailbox_stats *));
+    mr_stats kept = {.mailboxes = items, .complete = stats->complete};
+    for (size_t i = 0; i < stats->count; i++)
+        if (host_passes(&host, stats->mailboxes[i]->name))
+            items[kept.count++] = stats->mailboxes[i];
+    struct tally t = tally_of(&kept, before, seconds);
+    json_t *json = tally_json(&t, &query);
+    tally_free(&t);
+    free(items);
+    return json ? json
+                : call_invalid(error, "sort or order",
+                               "sort=attention|name|ready|unacked|consumers|oldest|published_per_s|"
+                               "delivered_per_s and order=asc|desc");
+}
+
+/* ---- exchanges; a row is a binding, or an exchange without any ---- */
+
+struct selection {
+    const char *mailbox, *search; /* NULL: any */
+    size_t limit, total;          /* rows */
+    struct declared_names names;
+};
+
+static bool exchange_contains(const char *stored, const char *search) {
+    char name[ROUTE_NAME_BYTES], vhost[ROUTE_NAME_BYTES];
+    route_exchange_declared(stored, name);
+    route_vhost(stored, vhost);
+    return strcasestr(stored, search) || strcasestr(name, search) || strcasestr(vhost, search);
+}
+
+static bool binding_contains(struct selection *s, const mr_binding *b) {
+    return strcasestr(b->key, s->search) || strcasestr(b->mailbox, s->search) ||
+           (b->to_exchange ? exchange_contains(b->mailbox, s->search)
+                           : strcasestr(declared_queue(&s->names, b->mailbox), s->search) != NULL);
+}
+
+/* A copy with the selected bindings, in one allocation; NULL: it has no row within the limit. */
+static mr_exchange *select_rows(struct selection *s, const mr_exchange *x) {
+    bool found = !s->search || exchange_contains(x->name, s->search) ||
+                 strcasestr(exchange_type_word(x->type), s->search);
+    mr_exchange *copy = xmalloc(sizeof *copy + x->bindings_count * sizeof(mr_binding *));
+    const mr_binding **bindings = (void *)(copy + 1);
+    *copy = *x;
+    copy->bindings = bindings;
+    copy->bindings_count = 0;
+    for (size_t i = 0; i < x->bindings_count; i++) {
+        const mr_binding *b = x->bindings[i];
+        if ((!s->mailbox || (!b->to_exchange && strcmp(b->mailbox, s->mailbox) == 0)) &&
+            (found || binding_contains(s, b)) && s->total++ < s->limit)
+            bindings[copy->bindings_count++] = b;
+    }
+    if (copy->bindings_count || (found && !x->bindings_count && !s->mailbox && s->total++ < s->limit))
+        return copy;
+    free(copy);
+    return NULL;
+}
+
+json_t *lists_exchanges(const struct call *c, mr_error *error) {
+    struct selection s = {http_argument(c->request, "mailbox"), http_argument(c->request, "search"),
+                          call_count(c, "limit", UINT32_MAX, UINT32_MAX), .names = {c->client, API_CALL_MS}};
+    struct host_filter host = {http_argument(c->request, "vhost")};
+    const mr_exchange_list *list;
+    if (!s.limit)
+        return call_invalid(error, "limit", "a number above 0");
+    if (mr_exchanges(c->client, 0, API_CALL_MS, &list, error) != MR_OK)
+        return NULL;
+    size_t count = list ? list->count : 0;
+    mr_exchange **items = xcalloc(count + 1, sizeof(mr_exchange *));
+    mr_exchange_list kept = {.exchanges = (const mr_exchange *const *)items};
+    for (size_t i = 0; i < count; i++)
+        if (host_passes(&host, list->exchanges[i]->name) &&
+            (items[kept.count] = select_rows(&s, list->exchanges[i])))
+            kept.count++;
+    char *line = json_exchanges_line(&kept, NULL, &s.names);
+    json_t *json = http_argument(c->request, "limit") ? json_sprintf("{\"total\":%zu,%s", s.total, line + 1)
+                                                      : json_string_nocheck(line);
+    free(line);
+    while (kept.count)
+        free(items[--kept.count]);
+    free(items);
+    declared_names_free(&s.names);
+    mr_info_free(list);
+    return json;
+}

@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The lists of the JSON API that may be long, filtered and cut as the request asks. NULL: see *error. */
+#ifndef MAILROOM_ADMIN_LISTS_H
+#define MAILROOM_ADMIN_LISTS_H
+
+#include "admin/call.h"
+
+/* before: for the rates, statistics that are `seconds` older; or NULL. */
+json_t *lists_mailboxes(const struct call *c, const mr_stats *stats, const mr_stats *before, double seconds,
+                        mr_error *error);
+/* The virtual hosts that have mailboxes. */
+json_t *lists_vhosts(const mr_stats *stats);
+/* The result is a string with the text of the reply. */
+json_t *lists_exchanges(const struct call *c, mr_error *error);
+
+#endif

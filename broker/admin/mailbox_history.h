@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The last 15 minutes of each mailbox, in the steps of admin/history.h. Only changes are stored, so an idle
+ * mailbox takes one point. If so many mailboxes are busy that their points exceed MAILBOX_HISTORY_POINTS,
+ * each of them keeps a shorter time.
+ */
+#ifndef MAILROOM_ADMIN_MAILBOX_HISTORY_H
+#define MAILROOM_ADMIN_MAILBOX_HISTORY_H
+
+#include "admin/history.h"
+#include "client/json/tally.h"
+
+enum { MAILBOX_HISTORY_POINTS = 2000 * HISTORY_STEPS };
+
+/* Zeroed: empty. */
+struct mailbox_history {
+    struct track *tracks; /* by name */
+    int64_t step;         /* the latest */
+    size_t busy;          /* tracks with more than one point */
+};
+
+/* Add the values for the time since the last call, and forget mailboxes that are gone. t NULL: they are
+ * unknown. */
+void mailbox_history_add(struct mailbox_history *h, int64_t now_s, const struct tally *t);
+/* As history_json, with the series published_per_s, delivered_per_s, acked_per_s, ready and unacked. */
+json_t *mailbox_history_json(const struct mailbox_history *h, const char *mailbox);
+
+#endif
