@@ -29,6 +29,7 @@ enum {
     AT_PUBLISHED = 72,
     MESSAGE_FIXED_BYTES = BATCH_MESSAGE_OVERHEAD_BYTES,
     FIELD_FIXED_BYTES = 4,
+    LIST_SIZE_BYTES = 4,
     MESSAGE_FLAG_ATTRIBUTES = 1
 };
 
@@ -130,6 +131,19 @@ static enum err check_messages(const void *data, const struct batch_header *h, s
     return ERR_OK;
 }
 
+static bool restored_is_valid(const void *data, const struct batch_header *h) {
+    struct batch_cursor list = batch_settled_list(data, h->size);
+    struct batch_settled s;
+    if ((h->flags & ~BATCH_FLAG_SCHEDULED) != (BATCH_FLAG_RESTORED | BATCH_FLAG_ANY_ID) ||
+        h->sequence - h->after != h->count || h->sequence > INT64_MAX || list.end == (const uint8_t *)data + h->size)
+        return false;
+    while (batch_settled_next(&list, &s))
+        if (h->flags & BATCH_FLAG_SCHEDULED || s.first <= h->after || s.first > h->sequence ||
+            s.count > h->sequence - s.first + 1)
+            return false;
+    return list.at == list.end;
+}
+
 enum err batch_check(const void *data, size_t size, struct err_detail *detail) {
     const uint8_t *p = data;
     if (size < BATCH_HEADER_BYTES)
@@ -153,8 +167,10 @@ enum err batch_check(const void *data, size_t size, struct err_detail *detail) {
         return err_set(detail, ERR_INVALID, "batch: sequence %llu not above after %llu",
                        (unsigned long long)h.sequence, (unsigned long long)h.after);
     unsigned origin = h.flags & BATCH_FLAG_DEAD_LETTER ? BATCH_FLAG_ORIGIN : 0;
-    if (h.flags & ~(BATCH_FLAG_DEAD_LETTER | BATCH_FLAG_SCHEDULED | BATCH_FLAG_ANY_ID | origin))
+    if (h.flags & ~(BATCH_FLAG_DEAD_LETTER | BATCH_FLAG_SCHEDULED | BATCH_FLAG_ANY_ID | BATCH_FLAG_RESTORED | origin))
         return err_set(detail, ERR_INVALID, "batch: flags %02x are not allowed in a publish", h.flags);
+    if (h.flags & BATCH_FLAG_RESTORED && !restored_is_valid(data, &h))
+        return err_set(detail, ERR_INVALID, "batch: the numbers of restored messages are malformed");
     return check_messages(data, &h, detail);
 }
 
@@ -165,11 +181,31 @@ void batch_stamp(void *data, uint64_t base_offset, uint64_t epoch, int64_t stamp
     put_u64(p + AT_STAMP, (uint64_t)stamp);
 }
 
+struct batch_cursor batch_settled_list(const void *data, size_t size) {
+    const uint8_t *p = data, *end = p + size;
+    if (size < BATCH_HEADER_BYTES + LIST_SIZE_BYTES || !(flags_of(p) & BATCH_FLAG_RESTORED) ||
+        get_u32(end - LIST_SIZE_BYTES) > size - BATCH_HEADER_BYTES - LIST_SIZE_BYTES)
+        return (struct batch_cursor){end, end};
+    end -= LIST_SIZE_BYTES;
+    return (struct batch_cursor){end - get_u32(end), end};
+}
+
+bool batch_settled_next(struct batch_cursor *list, struct batch_settled *out) {
+    struct decoder d = decoder_of(list->at, (size_t)(list->end - list->at));
+    out->first = decode_varint(&d);
+    out->count = decode_varint(&d);
+    out->subscription.data = (const char *)decode_bytes(&d, &out->subscription.size);
+    list->at += d.failed ? 0 : d.position;
+    return !d.failed;
+}
+
 struct batch_cursor batch_messages(const void *data, size_t size) {
     const uint8_t *p = data;
     if (size >= BATCH_HEADER_BYTES && flags_of(p) & BATCH_FLAG_MOVED &&
         get_u64(p + AT_AFTER) <= size - BATCH_HEADER_BYTES)
         size -= get_u64(p + AT_AFTER);
+    else if (size >= BATCH_HEADER_BYTES && flags_of(p) & BATCH_FLAG_RESTORED)
+        size = (size_t)(batch_settled_list(data, size).at - p);
     return (struct batch_cursor){p + (size < BATCH_HEADER_BYTES ? size : BATCH_HEADER_BYTES), p + size};
 }
 
@@ -325,6 +361,11 @@ void batch_append(struct batch_builder *b, const void *data, size_t size, uint32
         b->attributes |= m.attributes.size > 0;
         b->timed |= b->count == 0 && attributes_read(m.attributes, &a) && attributes_timed(&a);
     }
+}
+
+void batch_append_settled(struct batch_builder *b, const void *list, size_t size) {
+    put_u32(put_bytes(reserve(b, size + LIST_SIZE_BYTES), list, size), (uint32_t)size);
+    b->size += size + LIST_SIZE_BYTES;
 }
 
 void batch_finish(struct batch_builder *b, const struct producer_id *producer, uint64_t sequence,

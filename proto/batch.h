@@ -32,6 +32,10 @@
  * or a due time, and it is SCHEDULED, or none. Leaders also write batches without messages, and MOVED ones:
  * there, `after` is the size of a list that follows the messages (mailbox/entries.h).
  *
+ * The messages of a RESTORED batch are numbered from after + 1 to `sequence`. A list follows them, and then the
+ * list's size as u32. Each item says that a subscription has settled some of them: varint first number,
+ * varint count, and the subscription's name with a varint length.
+ *
  * A publish is valid if magic and version are known, `size` equals the number of bytes, the checksum is
  * right, `count` messages fill it exactly, sequence > after, and no header name is empty. batch_check
  * names the rule that a batch violates. The client writes `size` and `crc`; they are in the first 32
@@ -65,7 +69,8 @@ enum {
     /* From LEVEL_SAFETY on: */
     BATCH_FLAG_WALL_TIME = 16, /* due times follow the wall clock, and none is before `published` */
     BATCH_FLAG_ORIGIN = 32,    /* dead letters: a broker has written the headers that say where they died */
-    BATCH_FLAG_ANY_ID = 64     /* no message is left out because its id is known */
+    BATCH_FLAG_ANY_ID = 64,    /* no message is left out because its id is known */
+    BATCH_FLAG_RESTORED = 128  /* with ANY_ID: from a backup, whose id is the producer */
 };
 
 struct batch_attributes;
@@ -129,6 +134,14 @@ void batch_header_next(const uint8_t **at, struct batch_string *name, struct bat
 bool batch_slice(const void *data, size_t size, uint32_t first, uint32_t count, size_t *offset,
                  size_t *bytes);
 
+struct batch_settled {
+    uint64_t first, count; /* numbers of messages; the first ones may have been left out of the batch */
+    struct batch_string subscription;
+};
+/* The list of a RESTORED batch; empty for any other. batch_settled_next ends like batch_next. */
+struct batch_cursor batch_settled_list(const void *data, size_t size);
+bool batch_settled_next(struct batch_cursor *list, struct batch_settled *out);
+
 /* Building a batch in the client: add messages, then finish. The buffer grows. */
 struct batch_builder {
     uint8_t *data;
@@ -163,6 +176,8 @@ bool batch_takes(const struct batch_builder *b, const struct batch_attributes *a
 size_t batch_fields(const struct batch_message *m, struct batch_field out[BATCH_HEADERS_MAX]);
 /* Appends bytes as they are: `count` messages of another batch, or the list of a MOVED batch. */
 void batch_append(struct batch_builder *b, const void *data, size_t size, uint32_t count);
+/* Appends the list of a RESTORED batch, and its size. */
+void batch_append_settled(struct batch_builder *b, const void *list, size_t size);
 /* Write the header and the checksum; the bytes are then a valid batch. It can be called again with
  * other values. */
 void batch_finish(struct batch_builder *b, const struct producer_id *producer, uint64_t sequence,

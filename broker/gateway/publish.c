@@ -89,6 +89,12 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
     /* leaders never forget the producer of a dead letter, so clients must not create such producers */
     if (!error && body->data[BATCH_FLAGS_AT] & BATCH_FLAG_DEAD_LETTER)
         error = "PUBLISH: only brokers may publish dead letters";
+    /* a restore is not held to the limits of a mailbox, and so not to a user's quota */
+    if (!error && body->data[BATCH_VERSION_AT] != BATCH_VERSION && body->data[BATCH_FLAGS_AT] & BATCH_FLAG_RESTORED &&
+        !s->rights.all && !s->rights.admin) {
+        code = ERR_DENIED;
+        error = "only an administrator may restore messages";
+    }
     if (!error && body->size > g->batch_bytes_max) {
         code = ERR_TOO_LARGE;
         error = TEXT_LARGE_BATCH;

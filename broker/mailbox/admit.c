@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Decides what is stored of a batch of version 2. Messages with a known id are left out. So are dead letters
- * that were stored before, or for which there is no room yet.
+ * that were stored before, or for which there is no room yet, and what an earlier attempt has restored.
  */
 #include <stdlib.h>
 
@@ -19,6 +19,9 @@ void message_repack(struct batch_builder *b, const struct batch_message *m,
 
 static void replace(struct admitted *a, struct batch_builder *b, uint8_t flags) {
     const struct batch_header *h = &a->header;
+    struct batch_cursor settled = batch_settled_list(a->body->data, a->body->size);
+    if (h->flags & BATCH_FLAG_RESTORED)
+        batch_append_settled(b, settled.at, (size_t)(settled.end - settled.at));
     batch_finish(b, &h->producer, h->sequence, h->after, h->published,
                  flags | (h->flags & ~BATCH_FLAG_SCHEDULED));
     body_drop(a->body);
@@ -154,6 +157,22 @@ static bool some_too_large(const struct dispatcher *d, const struct admitted *a,
     return false;
 }
 
+/* ---- a restore ---- */
+
+/* `last` is the number of the last message that is stored. An earlier attempt may have cut its batches
+ * elsewhere. */
+static void admit_restored(struct admitted *a, uint64_t last) {
+    struct batch_builder b = {0};
+    uint32_t missing = (uint32_t)(a->header.sequence - last);
+    size_t at, bytes;
+    if (missing >= a->header.count)
+        return;
+    CHECK(batch_slice(a->body->data, a->body->size, a->header.count - missing, missing, &at, &bytes));
+    batch_append(&b, a->body->data + at, bytes, missing);
+    a->header.after = last;
+    replace(a, &b, BATCH_FLAG_FILTERED);
+}
+
 enum err admit(struct dispatcher *d, struct admitted *a, uint64_t last, const char **text) {
     if (a->header.version == BATCH_VERSION)
         return ERR_OK;
@@ -167,6 +186,8 @@ enum err admit(struct dispatcher *d, struct admitted *a, uint64_t last, const ch
         admit_dead_letters(d, a, last);
         return ERR_OK;
     }
+    if (a->header.flags & BATCH_FLAG_RESTORED)
+        admit_restored(a, last);
     enum err err = a->header.flags & BATCH_FLAG_SCHEDULED ? admit_times(d, a, text) : ERR_OK;
     return err == ERR_OK && d->latest_settings.dedup_window ? admit_ids(d, a, text) : err;
 }

@@ -45,7 +45,7 @@ static void producer_unlist(struct ledger *l, struct producer *p) {
 }
 
 void producer_published(struct ledger *l, const struct batch_header *h) {
-    bool pinned = h->flags & BATCH_FLAG_DEAD_LETTER;
+    bool pinned = h->flags & (BATCH_FLAG_DEAD_LETTER | BATCH_FLAG_RESTORED);
     struct producer *p = ledger_producer(l, &h->producer);
     if (!p) {
         p = producer_new(l, &h->producer, pinned);

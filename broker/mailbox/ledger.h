@@ -97,7 +97,7 @@ struct producer {
     struct producer_id id;
     UT_hash_handle hh;
     struct producer *prev, *next; /* idle_producers or pinned_producers */
-    bool pinned;                  /* publishes dead letters: dropped only if there are too many producers */
+    bool pinned;                  /* of dead letters or a restore: dropped only if there are too many producers */
     uint64_t last;                /* sequence of its last batch */
     uint64_t last_base;           /* its first offset; UINT64_MAX if it was scheduled or filtered */
     int64_t stamp;                /* its log time */

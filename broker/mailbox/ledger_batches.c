@@ -197,6 +197,24 @@ static void skip_lost(struct ledger *l, uint64_t end, struct ledger_changes *cha
     l->next_offset = end;
 }
 
+/* Subscriptions had settled these messages when the backup was made. */
+static void settle_restored(struct ledger *l, const struct batch_header *h, const struct body *body,
+                            struct ledger_changes *changes) {
+    struct batch_cursor list = batch_settled_list(body->data, body->size);
+    char name[NAME_BYTES_MAX + 1];
+    for (struct batch_settled item; batch_settled_next(&list, &item);) {
+        uint64_t first = item.first > h->after ? item.first : h->after + 1, end = item.first + item.count;
+        uint64_t shift = h->base_offset - (h->after + 1);
+        if (first >= end || item.subscription.size >= sizeof name)
+            continue;
+        memcpy(name, item.subscription.data, item.subscription.size);
+        name[item.subscription.size] = 0;
+        struct subscription *s = ledger_subscription(l, name);
+        if (s)
+            s->acked += ledger_settle(l, s, first + shift, end + shift, changes);
+    }
+}
+
 void batches_store(struct ledger *l, const struct entry *entry, struct ledger_changes *changes) {
     struct batch_header h;
     CHECK(entry->body && entry->body->size >= BATCH_HEADER_BYTES);
@@ -238,4 +256,6 @@ void batches_store(struct ledger *l, const struct entry *entry, struct ledger_ch
         set_unsettled(l, r, r->count);
     else
         end_unless_retained(l, r, changes);
+    if (h.flags & BATCH_FLAG_RESTORED)
+        settle_restored(l, &h, entry->body, changes);
 }

@@ -412,6 +412,14 @@ struct mailbox_peeked mailbox_peek_scheduled(const struct mailbox *m, uint64_t i
     return (struct mailbox_peeked){0};
 }
 
+size_t mailbox_settled_by(const struct mailbox *m, uint64_t offset, const char *names[MAILBOX_SUBSCRIPTIONS_MAX]) {
+    size_t count = 0;
+    for (size_t i = 0; i < m->ledger.subscriptions_count && count < MAILBOX_SUBSCRIPTIONS_MAX; i++)
+        if (ranges_covered(&m->ledger.subscriptions[i]->settled, offset, offset + 1))
+            names[count++] = m->ledger.subscriptions[i]->name;
+    return count;
+}
+
 static struct mailbox_peeked peek_stored(const struct ledger *l, uint64_t from) {
     uint64_t first = UINT64_MAX, end = UINT64_MAX, stop;
     if (l->settings.retain_time || l->settings.retain_bytes)

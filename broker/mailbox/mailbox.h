@@ -560,6 +560,8 @@ enum err mailbox_peek(const struct mailbox *m, const char *subscription, uint64_
  * index. */
 struct mailbox_peeked mailbox_peek_scheduled(const struct mailbox *m, uint64_t index, struct due *from,
                                              struct due until);
+/* The names of the subscriptions that have settled this message, or that began after it. Returns their number. */
+size_t mailbox_settled_by(const struct mailbox *m, uint64_t offset, const char *names[MAILBOX_SUBSCRIPTIONS_MAX]);
 void mailbox_stats(const struct mailbox *m, struct mailbox_stats *out);
 /* Statistics of subscription i, and of its next consumer after *at (NULL: the first), which becomes *at.
  * False: there is none. Followers do not know leases: they count leased messages as ready. */

@@ -155,7 +155,7 @@ static bool producers_full(const struct dispatcher *d) {
            MAILBOX_PRODUCERS_MAX;
 }
 
-/* Is there room for one more producer? Producers of dead letters are dropped last, because a late retry is
+/* Is there room for one more producer? Pinned producers are dropped last, because a late retry is
  * then stored twice. */
 static bool producers_room(struct dispatcher *d) {
     int64_t before = log_time(d) - MAILBOX_PRODUCER_EVICT_IDLE_S * USEC_S;
@@ -274,14 +274,16 @@ static enum err store(struct dispatcher *d, struct publisher *p, struct mailbox_
                                 .ids = (uint32_t)a->ids.count,
                                 .messages = a->header.count,
                                 .bytes = weight(d, a->body)};
-    err = limits_fit(d, proposal.messages, proposal.bytes, a->header.flags);
+    /* A backup may hold more than the limits allow: retained messages, and those that arrived while it ran. */
+    uint64_t limited = a->header.flags & BATCH_FLAG_RESTORED ? 0 : proposal.messages;
+    err = limits_fit(d, limited, proposal.bytes, a->header.flags);
     if (err == ERR_TOO_LARGE)
         *text = "the message is larger than the mailbox's max-bytes for a partition";
     if (err == ERR_BUSY)
         *text = "too many dead letters are waiting for their target";
     if (err != ERR_OK)
         return err;
-    limits_make_room(d, proposal.messages, proposal.bytes);
+    limits_make_room(d, limited, proposal.bytes);
     proposal.publisher = p = p ? p : publisher_new(d, &a->header.producer, NULL);
     a->known = NULL;
     for (size_t i = 0; i < a->ids.count; i++)

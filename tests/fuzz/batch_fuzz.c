@@ -73,6 +73,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         EXPECT(h.size == bytes && h.sequence > h.after && h.count >= 1);
         EXPECT(read_messages(batch_messages(batch, bytes), batch, batch + bytes) == h.count);
         check_slices(batch, bytes, h.count, &in);
+        struct batch_cursor list = batch_settled_list(batch, bytes);
+        for (struct batch_settled item; batch_settled_next(&list, &item);)
+            EXPECT(item.first > h.after && item.first + item.count - 1 <= h.sequence);
         batch_stamp(batch, 7, 8, 9);
         EXPECT(batch_check(batch, bytes, NULL) == ERR_OK);
     }
@@ -88,9 +91,11 @@ void fuzz_seeds(void) {
     struct encoder deaths = {0};
     deaths_append(&deaths, &(struct batch_death){.reason = DEAD_LETTER_EXPIRED, .mailbox = {"jobs", 4}});
     struct batch_attributes a = {.ttl = 9, .id = {"id", 2}, .deaths = {(char *)deaths.data, deaths.size}};
-    for (int i = 0; i < 4; i++) {
+    for (int i = 0; i < 5; i++) {
         batch_add_with(&b, i == 3 ? &a : NULL, "key", (size_t)i, &field, (size_t)i / 2, "payload", 7);
-        batch_finish(&b, &id, 5, 4, 1000, 0);
+        if (i == 4)
+            batch_append_settled(&b, "\2\3\5audit", 8);
+        batch_finish(&b, &id, 5, i == 4 ? 0 : 4, 1000, i == 4 ? BATCH_FLAG_RESTORED | BATCH_FLAG_ANY_ID : 0);
         uint8_t *out = xmalloc(b.size + 1);
         out[0] = 1;
         memcpy(out + 1, b.data, b.size);

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Restored batches: stored once by their numbers, and settled as the backup says. */
+#include <criterion/criterion.h>
+#include <criterion/new/assert.h>
+
+#include "world.h"
+
+#define SAFE(...) WORLD(.level = LEVEL_SAFETY, __VA_ARGS__)
+
+/* Messages after + 1 .. last, of which "default" has settled `count` from number `first` on. */
+static struct batch_builder restored(uint64_t after, uint64_t last, uint64_t first, uint64_t count,
+                                     const struct batch_attributes *a) {
+    struct batch_builder b = {0};
+    struct encoder list = {0};
+    for (uint64_t n = after; n < last; n++)
+        batch_add_with(&b, a, "k", 1, NULL, 0, "body", 4);
+    for (int i = 0; count && i < 2; i++) {
+        encode_varint(&list, first);
+        encode_varint(&list, count);
+        encode_string(&list, i ? "default" : "deleted");
+    }
+    batch_append_settled(&b, list.data, list.size);
+    batch_finish(&b, &(struct producer_id){{'b'}}, last, after, WORLD_STAMP,
+                 BATCH_FLAG_RESTORED | BATCH_FLAG_ANY_ID);
+    encoder_free(&list);
+    return b;
+}
+
+static void restore(struct world *w, struct batch_builder b) {
+    cr_assert(eq(int, batch_check(b.data, b.size, NULL), ERR_OK));
+    world_publish_bytes(w, b.data, b.size);
+    world_turn(w);
+    batch_builder_free(&b);
+}
+
+static void expect_counts(struct world *w, uint64_t ready, uint64_t acked) {
+    cr_expect(eq(u64, world_stats(w).ready, ready));
+    cr_expect(eq(u64, world_stats(w).acked, acked));
+    cr_expect(eq(u64, world_stats(w).published, ready + acked));
+    world_clear_trace(w);
+}
+
+STORY(restore, a_waiting_consumer_gets_only_what_was_not_settled, SAFE()) {
+    world_attach(w, 'A', 10);
+    restore(w, restored(0, 5, 2, 3, NULL));
+    cr_expect(eq(u64, world_stats(w).leased, 2));
+    cr_expect(eq(u64, world_stats(w).delivered, 2));
+    cr_expect(eq(u64, world_stats(w).acked, 3));
+    world_clear_trace(w);
+}
+
+STORY(restore, another_attempt_with_other_batches_stores_only_the_rest, SAFE()) {
+    restore(w, restored(0, 4, 3, 2, NULL));
+    world_restart(w);
+    world_wait(w, (usec_t)30 * 86400 * USEC_S);
+    restore(w, restored(0, 2, 0, 0, NULL));
+    restore(w, restored(2, 8, 3, 4, NULL));
+    expect_counts(w, 4, 4);
+    const char *names[MAILBOX_SUBSCRIPTIONS_MAX];
+    for (uint64_t offset = 0; offset < 8; offset++)
+        cr_expect(eq(sz, mailbox_settled_by(w->leader, offset, names), offset >= 2 && offset < 6));
+}
+
+STORY(restore, a_gap_is_refused, SAFE()) {
+    restore(w, restored(2, 4, 0, 0, NULL));
+    restore(w, restored(0, 1, 0, 0, NULL));
+    restore(w, restored(2, 4, 0, 0, NULL));
+    expect_counts(w, 1, 0);
+}
+
+STORY(restore, limits_and_known_ids_leave_nothing_out,
+      SAFE(.settings = {.max_messages = 2, .dedup_window = USEC_S})) {
+    restore(w, restored(0, 5, 0, 0, &(struct batch_attributes){.id = {"same", 4}}));
+    expect_counts(w, 5, 0);
+}
+
+STORY(restore, a_batch_that_is_settled_as_a_whole_ends_at_once,
+      SAFE(.settings = {.dispatch = DISPATCH_KEY, .max_bytes = 1000, .ttl = USEC_S})) {
+    restore(w, restored(0, 3, 1, 3, &(struct batch_attributes){.ttl = 5}));
+    world_wait(w, 2 * USEC_S);
+    expect_counts(w, 0, 3);
+    cr_expect(eq(u64, world_totals(w).bytes, 0));
+}
+
+STORY(restore, scheduled_messages_are_stored_once, SAFE()) {
+    const struct batch_attributes later = {.due = WORLD_STAMP + 100 * USEC_S};
+    restore(w, restored(0, 2, 0, 0, &later));
+    restore(w, restored(0, 3, 0, 0, &later));
+    cr_expect(eq(u64, world_totals(w).scheduled, 3));
+    world_wait(w, 101 * USEC_S);
+    expect_counts(w, 3, 0);
+}
+
+STORY(restore, it_waits_for_the_upgrade, JOBS()) {
+    restore(w, restored(0, 2, 0, 0, NULL));
+    expect_counts(w, 0, 0);
+}
+
+Test(restore, a_list_must_name_messages_of_its_batch) {
+    struct batch_builder wrong[] = {restored(2, 4, 2, 1, NULL), restored(2, 4, 4, 2, NULL),
+                                    restored(2, 4, 3, UINT64_MAX, NULL),
+                                    restored(2, 4, 3, 1, &(struct batch_attributes){.delay = 1})};
+    for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
+        cr_expect(eq(int, batch_check(wrong[i].data, wrong[i].size, NULL), ERR_INVALID), "batch %zu", i);
+        batch_builder_free(&wrong[i]);
+    }
+}
