@@ -179,6 +179,8 @@ static void on_query(struct session *s, const Mr__Request *m, enum query_kind ki
         reply_resolved(s, m->request, box, name.mailbox, subscription);
     else if (code)
         request_reply(g, s->number, m->request, code, text);
+    else if (peek && peek->for_backup && g->map.level < LEVEL_SAFETY)
+        request_reply(g, s->number, m->request, ERR_VERSION, "a backup needs release 0.3 on all nodes");
     else if (peek && peek->partition >= box->partition_count)
         request_reply(g, s->number, m->request, ERR_INVALID, "the mailbox has no such partition");
     else
@@ -355,6 +357,7 @@ static void reply_show(struct gateway *g, struct partition_query *q, const struc
     m.mailbox_show = &show;
     show.name = (char *)(uintptr_t)box->name;
     show.mailbox_id = box->id;
+    show.cluster_id = g->cluster_id;
     show.settings = &settings;
     show.declaration = (ProtobufCBinaryData){box->declaration_size, box->declaration};
     show.no_observe = s && !s->rights.all && !s->rights.observe;

@@ -872,6 +872,8 @@ typedef struct mr_mailbox_info {
     size_t partitions_count; /* 0 in a mr_mailbox_list */
     const mr_partition_info *const *partitions;
     const mr_declared *declared;
+    /* A mailbox that is created again has another id. 0 in a mr_mailbox_list, or if it is not known. */
+    uint64_t id, cluster_id;
 } mr_mailbox_info;
 
 typedef struct mr_mailbox_list {
@@ -940,6 +942,9 @@ typedef struct mr_peeked {
     /* Not 0: no broker vouches for its headers mailroom-dead-*. It was published or imported, or it
      * died before all nodes had release 0.3. Until then, this is always 0. */
     int unverified;
+    /* When all stored messages are read: the subscriptions that have settled it, or began after it. */
+    size_t settled_count;
+    const char *const *settled;
 } mr_peeked;
 
 typedef struct mr_peeked_list {
@@ -967,6 +972,35 @@ typedef int (*mr_visit)(void *ctx, const mr_peeked *message);
  * MR_ENOTFOUND also if the mailbox was deleted meanwhile. */
 MR_API int mr_mailbox_read(mr_client *client, const char *mailbox, const char *subscription, mr_visit visit,
                            void *ctx, int64_t timeout_ms, mr_error *error);
+
+enum { MR_READ_SCHEDULED = 1 /* read the scheduled messages too, before the others */ };
+
+/* Read all stored messages from these offsets on, one for each partition, and advance the offsets
+ * to where the partitions end. So another call reads what has arrived since. MR_ENOTFOUND also if
+ * the mailbox has another number of partitions. MR_EVERSION until all nodes run release 0.3. */
+MR_API int mr_mailbox_read_from(mr_client *client, const char *mailbox, uint64_t *offsets, size_t partitions,
+                                unsigned flags, mr_visit visit, void *ctx, int64_t timeout_ms,
+                                mr_error *error);
+
+typedef struct mr_restore mr_restore;
+enum { MR_BACKUP_ID_BYTES = 16 };
+
+/* Begin to store the messages of a backup in a mailbox, whatever its limits. `backup` is random,
+ * and the same for each attempt: one that adds the same messages in the same order stores only
+ * those that earlier attempts have not. timeout_ms applies to each step. Use it from one thread,
+ * and close it before the client. MR_ENOTFOUND. */
+MR_API int mr_restore_open(mr_client *client, const char *mailbox, const uint8_t backup[MR_BACKUP_ID_BYTES],
+                           int64_t timeout_ms, mr_restore **restore, mr_error *error);
+
+/* Add the next message to a partition, modulo their number. The subscriptions in `settled` do not
+ * get it. It may wait for earlier messages, and return their error; all later calls then return
+ * that too. MR_EDENIED: only administrators may restore. MR_EVERSION until all nodes run release 0.3. */
+MR_API int mr_restore_add(mr_restore *restore, uint32_t partition, const mr_publication *message,
+                          const char *const *settled, size_t settled_count, mr_error *error);
+
+/* Wait until all added messages are stored, and free the restore. `known` may be NULL; it gets
+ * about how many of them an earlier attempt had stored. */
+MR_API int mr_restore_close(mr_restore *restore, uint64_t *known, mr_error *error);
 
 /* The queue address ":NAME" or "vh.HOST.:NAME" stands for the mailbox that an AMQP 0-9-1 client
  * reaches by NAME. You can publish to it, consume from it and resolve it. */

@@ -222,6 +222,8 @@ static unsigned request_level(const Mr__Request *m, const struct call_kind *kind
     case MR__REQUEST__WHAT_MAILBOX_UPDATE:
         return settings_read_message(m->mailbox_update->settings, &settings) ? settings_level(&settings) : 0;
     case MR__REQUEST__WHAT_MAILBOX_PEEK:
+        if (m->mailbox_peek->for_backup)
+            return LEVEL_SAFETY;
         return m->mailbox_peek->scheduled || m->mailbox_peek->whole ? LEVEL_JOBS : 0;
     case MR__REQUEST__WHAT_EXCHANGE_CHANGE:
         d = decoder_of(m->exchange_change->change.data, m->exchange_change->change.len);

@@ -83,12 +83,13 @@ static int peek_partition(struct peek *p, uint32_t partition, mr_error *error) {
                    : partition == p->start.partition ? p->start.offset
                                                      : 0;
     p->what.from_due = p->start.due_us;
+    const uint64_t first = p->what.from;
     do {
         Mr__Response *response;
         code = call_run(p->client, MR__REQUEST__WHAT_MAILBOX_PEEK, &p->what, p->timeout_ms, &response, error);
         if (code != MR_OK)
             return code;
-        if (!p->what.from && response->end > p->end) /* the end came from a leader that had been replaced */
+        if (p->what.from == first && response->end > p->end) /* the end came from a leader that had been replaced */
             p->end = response->end;
         p->what.from = response->next;
         if (response->n_peeked)
@@ -200,13 +201,13 @@ static bool clock_was_set(const Mr__MailboxShow *before, const Mr__MailboxShow *
 }
 
 /* Pages are asked for by name, so they end early if the name has passed to a new mailbox. */
-static int check_same_mailbox(const struct peek *p, const mr_mailbox_info *before, mr_error *error) {
+static int check_same_mailbox(const struct peek *p, const mr_mailbox_info *before, bool scheduled, mr_error *error) {
     const mr_mailbox_info *now = NULL;
     int code = mr_mailbox_show(p->client, p->what.name, p->timeout_ms, &now, error);
-    if (code == MR_OK &&
-        info_response(now)->mailbox_show->mailbox_id != info_response(before)->mailbox_show->mailbox_id)
+    if (code == MR_OK && now->id != before->id)
         code = error_set(error, MR_ENOTFOUND, "mailbox '%s' was deleted while it was being read", p->what.name);
-    if (code == MR_OK && clock_was_set(info_response(before)->mailbox_show, info_response(now)->mailbox_show))
+    if (code == MR_OK && scheduled &&
+        clock_was_set(info_response(before)->mailbox_show, info_response(now)->mailbox_show))
         code = error_set(error, MR_EUNAVAILABLE,
                          "a node's clock was set while the delayed messages of '%s' were being read: try again",
                          p->what.name);
@@ -215,6 +216,16 @@ static int check_same_mailbox(const struct peek *p, const mr_mailbox_info *befor
 }
 
 /* Scheduled messages come first: one that becomes due meanwhile is then read twice, rather than never. */
+static int read_scheduled(struct peek *p, size_t partitions, mr_error *error) {
+    int code = MR_OK;
+    p->what.messages = READ_PAGE_MESSAGES;
+    p->what.whole = p->what.scheduled = true;
+    for (uint32_t i = 0; code == MR_OK && i < partitions; i++)
+        code = peek_partition(p, i, error);
+    p->what.scheduled = false;
+    return code;
+}
+
 int mr_mailbox_read(mr_client *c, const char *mailbox, const char *subscription, mr_visit visit, void *ctx,
                     int64_t timeout_ms, mr_error *error) {
     NO_CANCEL;
@@ -223,16 +234,42 @@ int mr_mailbox_read(mr_client *c, const char *mailbox, const char *subscription,
     if (!visit)
         return argument_check(NULL, "visit", error);
     int code = peek_begin(&p, mailbox, subscription, &info, error);
-    p.what.messages = READ_PAGE_MESSAGES;
-    p.what.whole = p.what.scheduled = true;
-    for (uint32_t i = 0; code == MR_OK && i < info->partitions_count; i++)
-        code = peek_partition(&p, i, error);
-    p.what.scheduled = false;
+    if (code == MR_OK)
+        code = read_scheduled(&p, info->partitions_count, error);
     p.what.stored = !subscription;
     if (code == MR_OK)
         code = read_stored(&p, error);
     if (code == MR_OK)
-        code = check_same_mailbox(&p, info, error);
+        code = check_same_mailbox(&p, info, true, error);
+    mr_info_free(info);
+    return code;
+}
+
+int mr_mailbox_read_from(mr_client *c, const char *mailbox, uint64_t *offsets, size_t partitions, unsigned flags,
+                         mr_visit visit, void *ctx, int64_t timeout_ms, mr_error *error) {
+    NO_CANCEL;
+    struct peek p = {.client = c, .timeout_ms = timeout_ms, .visit = visit, .ctx = ctx};
+    const mr_mailbox_info *info;
+    if (!visit || !offsets)
+        return argument_check(NULL, visit ? "offsets" : "visit", error);
+    if (flags_check(flags, MR_READ_SCHEDULED, "flags", error) != MR_OK)
+        return MR_EINVALID;
+    int code = peek_begin(&p, mailbox, NULL, &info, error);
+    p.what.for_backup = true;
+    if (code == MR_OK && info->partitions_count != partitions)
+        code = error_set(error, MR_ENOTFOUND, "mailbox '%s' has %zu partitions, not %zu", mailbox,
+                         info->partitions_count, partitions);
+    if (code == MR_OK)
+        code = read_scheduled(&p, flags & MR_READ_SCHEDULED ? partitions : 0, error);
+    p.what.stored = true;
+    for (uint32_t i = 0; code == MR_OK && i < partitions; i++) {
+        p.start = (struct proxy_place){.partition = i, .offset = offsets[i]};
+        p.end = 0; /* the first reply has it */
+        code = peek_partition(&p, i, error);
+        offsets[i] = code == MR_OK ? p.end : offsets[i];
+    }
+    if (code == MR_OK)
+        code = check_same_mailbox(&p, info, flags & MR_READ_SCHEDULED, error);
     mr_info_free(info);
     return code;
 }

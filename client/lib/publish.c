@@ -377,7 +377,7 @@ int outgoing_wait(mr_client *c, const struct outgoing *o, size_t copies, mr_erro
 struct batch *lane_room(struct mailbox *m, struct lane *lane, size_t bytes, const struct batch_attributes *a) {
     struct batch *b = lane->batches ? lane->batches->prev : NULL;
     if (b && b->built.size + bytes <= PUBLISH_BATCH_BYTES && b->built.count < BATCH_MESSAGES_MAX &&
-        !b->asked && batch_takes(&b->built, a))
+        !b->asked && !b->restored && batch_takes(&b->built, a))
         return b;
     b = batch_new(m);
     lane_push(m, lane, b, false);
@@ -410,6 +410,25 @@ int outgoing_accept(mr_client *c, const char *exchange, const char *mailbox, con
         client_kick(c);
     }
     mailbox_watch_fresh(m);
+    sweep_by(c, e->deadline);
+    return MR_OK;
+}
+
+int publish_restored(mr_client *c, const char *mailbox, uint32_t partition, struct batch_builder *finished,
+                     const struct entry *e, mr_error *error) {
+    struct mailbox *m = c->stopping ? NULL : mailbox_find(c, "", mailbox, error);
+    if (!m)
+        return c->stopping ? error_set(error, MR_ECANCELLED, TEXT_CLOSING) : error->code;
+    struct batch *b = batch_new(m);
+    b->restored = true;
+    b->restored_partition = partition;
+    b->built = (struct batch_builder){.data = finished->data, .size = finished->size, .count = 1};
+    *finished = (struct batch_builder){0};
+    batch_entry(b, e, b->built.size);
+    c->buffered += b->buffered;
+    lane_push(m, &m->any, b, false);
+    mailbox_dirty(m);
+    client_kick(c);
     sweep_by(c, e->deadline);
     return MR_OK;
 }

@@ -38,6 +38,9 @@ void outgoing_encode(const struct outgoing *o, struct batch_builder *to);
 /* exchange: the one whose right is used, or "". */
 int outgoing_accept(mr_client *c, const char *exchange, const char *mailbox, const struct outgoing *o,
                     const struct entry *e, mr_error *error);
+/* Takes the bytes of a finished RESTORED batch, and sends them like a single message. `error` is not NULL. */
+int publish_restored(mr_client *c, const char *mailbox, uint32_t partition, struct batch_builder *finished,
+                     const struct entry *e, mr_error *error);
 /* exchange NULL: `name` is a mailbox. Without the lock. */
 int publish_start(mr_client *c, const char *exchange, const char *name, const mr_publication *message,
                   int64_t timeout_ms, unsigned flags, mr_published published, void *ctx, mr_error *error);

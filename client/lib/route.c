@@ -77,6 +77,11 @@ void route_by_key(struct mailbox *m) {
     DL_DELETE(m->lanes, &m->any);
     m->any.batches = NULL;
     DL_FOREACH_SAFE(list, b, next) {
+        if (b->restored) {
+            DL_DELETE(list, b);
+            lane_push(m, &m->any, b, false);
+            continue;
+        }
         struct batch_cursor cursor = batch_messages(b->built.data, b->built.size);
         struct batch_message view;
         for (uint32_t i = 0; batch_next(&cursor, &view); i++) {

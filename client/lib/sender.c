@@ -84,8 +84,9 @@ static void body_release(struct body *body) {
 /* Freeze the batch: the builder's bytes become its body. */
 static void batch_seal(struct batch *b) {
     bool any_id = b->mailbox->client->any_id && b->built.attributes && b->mailbox->level >= LEVEL_SAFETY;
-    batch_finish(&b->built, &b->mailbox->producer, b->sequence, b->after, b->published,
-                 any_id ? BATCH_FLAG_ANY_ID : 0);
+    if (!b->restored)
+        batch_finish(&b->built, &b->mailbox->producer, b->sequence, b->after, b->published,
+                     any_id ? BATCH_FLAG_ANY_ID : 0);
     b->body = xmalloc(sizeof *b->body);
     *b->body =
         (struct body){.data = b->built.data, .size = b->built.size, .release = body_release, .refs = 1};
@@ -206,6 +207,10 @@ static bool is_oversized(const struct batch *b) {
 
 void batch_requeue(struct batch *b, struct lane *lane, uint32_t most) {
     struct mailbox *m = b->mailbox;
+    if (b->restored) {
+        batch_complete(b, NULL, MR_ENOTFOUND, "the mailbox was deleted during the restore");
+        return;
+    }
     struct batch *parts[2] = {batch_new(m), batch_new(m)};
     struct batch_cursor cursor = batch_messages(b->built.data, b->built.size);
     struct batch_message view;
@@ -286,6 +291,10 @@ static bool lane_pump(struct mailbox *m, struct lane *lane, usec_t now) {
     while (m->state == MAILBOX_KNOWN && lane_ready(m, lane)) {
         struct batch *b = lane->batches;
         const struct session *session = m->client->session;
+        if (b->restored && m->level < LEVEL_SAFETY) {
+            batch_complete(b, NULL, MR_EVERSION, "a restore needs release 0.3 on all nodes: upgrade them first");
+            continue;
+        }
         if (b->built.attributes && m->level < LEVEL_JOBS) {
             if (b->asked)
                 batch_without_attributes(b);
@@ -299,13 +308,15 @@ static bool lane_pump(struct mailbox *m, struct lane *lane, usec_t now) {
             batch_requeue(b, lane, b->built.count / 2);
             continue;
         }
-        if (b->built.count == 1 && is_too_large(&b->built, session->message_bytes)) {
+        if (b->built.count == 1 && !b->restored && is_too_large(&b->built, session->message_bytes)) {
             batch_complete(b, NULL, MR_ETOOLARGE, "the message is larger than the cluster accepts");
             continue;
         }
         if (!window_has_room(b))
             return false;
-        struct partition *p = lane->partition ? lane->partition : route_choose(m);
+        struct partition *p = b->restored       ? &m->partitions[b->restored_partition % m->partitions_count]
+                              : lane->partition ? lane->partition
+                                                : route_choose(m);
         if (!p)
             return true;
         batch_place(b, p, now);
@@ -511,7 +522,9 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
         p->backoff = 0;
         partition_set_stalled(p, false);
     }
-    if ((r->code == ERR_OUT_OF_ORDER || r->code == ERR_FORGOTTEN) && b->sequence <= p->full_until &&
+    if ((r->code == ERR_OUT_OF_ORDER || r->code == ERR_FORGOTTEN) && b->restored) {
+        batch_complete(b, NULL, MR_ESTALE, "the partition has lost earlier messages of this restore");
+    } else if ((r->code == ERR_OUT_OF_ORDER || r->code == ERR_FORGOTTEN) && b->sequence <= p->full_until &&
         !may_fit(b, p)) {
         /* it was sent behind one that had no room */
         batch_complete(b, NULL, (int)p->full, err_text((int)p->full));

@@ -153,7 +153,8 @@ static bool mailbox_show_read(struct info *info, const Mr__Response *response, v
     const mr_settings *settings = settings_read(info, in->settings);
     *(mr_mailbox_info *)out = (mr_mailbox_info){in->name, settings, in->n_partitions,
                                                 (const mr_partition_info *const *)list,
-                                                declared_read(info, in->declaration, settings)};
+                                                declared_read(info, in->declaration, settings),
+                                                in->mailbox_id, in->cluster_id};
     return true;
 }
 
@@ -206,7 +207,9 @@ static void peeked_read(struct info *info, const Mr__PeekedMessage *in, mr_peeke
                      .payload_size = in->body_size,
                      .headers_count = in->n_headers,
                      .headers = headers,
-                     .unverified = in->unverified};
+                     .unverified = in->unverified,
+                     .settled_count = in->n_settled,
+                     .settled = (const char *const *)in->settled};
     peeked_attributes(info, in, m);
 }
 

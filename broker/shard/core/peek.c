@@ -25,7 +25,7 @@ enum {
     PEEK_VALUE_BYTES_MAX = 65536,
     PEEK_HEADER_BYTES_MAX = 1024, /* of a name or value */
     PEEK_REPLY_BYTES = 1048576,   /* a reply ends after this size */
-    PEEK_PART_BYTES = 64          /* counted for each message and header */
+    PEEK_PART_BYTES = 64          /* counted for each message, header and name */
 };
 
 struct found {
@@ -53,6 +53,16 @@ static ProtobufCBinaryData copy(struct found *f, struct batch_string s, size_t m
     size_t size = s.size < most ? s.size : most;
     f->bytes += size;
     return (ProtobufCBinaryData){size, size ? memcpy(xmalloc(size), s.data, size) : NULL};
+}
+
+static void copy_settled(struct found *f, const struct mailbox *box) {
+    const char *names[MAILBOX_SUBSCRIPTIONS_MAX];
+    size_t count = mailbox_settled_by(box, f->message.offset, names);
+    f->message.settled = count ? xmalloc(count * sizeof(char *)) : NULL;
+    for (size_t i = 0; i < count; i++) {
+        f->message.settled[f->message.n_settled++] = xstrdup(names[i]);
+        f->bytes += strlen(names[i]) + PEEK_PART_BYTES;
+    }
 }
 
 static struct found *found_new(const struct peek *p, const struct batch_message *m, struct due at) {
@@ -99,6 +109,9 @@ static void drop_last(struct peek *p) {
         free(m->headers[i]->value.data);
         free(m->headers[i]);
     }
+    for (size_t i = 0; i < m->n_settled; i++)
+        free(m->settled[i]);
+    free(m->settled);
     free(m->headers);
     free(m->key.data);
     free(m->attributes.data);
@@ -114,7 +127,7 @@ static bool is_full(const struct peek *p) {
     return p->count >= p->what.messages || p->count >= PEEK_MESSAGES_MAX || p->bytes >= PEEK_REPLY_BYTES;
 }
 
-static void add(struct peek *p, const struct batch_message *m, struct due at) {
+static void add(struct peek *p, const struct mailbox *box, const struct batch_message *m, struct due at) {
     size_t low = 0, high = p->count;
     while (low < high) {
         size_t middle = (low + high) / 2;
@@ -126,6 +139,8 @@ static void add(struct peek *p, const struct batch_message *m, struct due at) {
     if (low == p->count ? is_full(p) : !due_before(at, position(p, low)))
         return;
     struct found *f = found_new(p, m, at);
+    if (p->what.stored && !p->what.scheduled)
+        copy_settled(f, box);
     xgrow(&p->found, &p->capacity, p->count + 1, sizeof(Mr__PeekedMessage *));
     memmove(&p->found[low + 1], &p->found[low], (p->count++ - low) * sizeof(Mr__PeekedMessage *));
     p->found[low] = &f->message;
@@ -135,19 +150,19 @@ static void add(struct peek *p, const struct batch_message *m, struct due at) {
         drop_last(p);
 }
 
-static void collect(const struct shard *s, struct peek *p, const struct body *batch) {
+static void collect(const struct hosted_partition *hosted, struct peek *p, const struct body *batch) {
     struct batch_cursor cursor = batch_messages(batch->data, batch->size);
     struct batch_header h;
     struct batch_message m;
     uint64_t end = p->run.first - p->run.base + p->run.count;
     batch_read_header(batch->data, &h);
     p->run.stamp = h.stamp;
-    p->unverified = origin_unverified(s, batch);
+    p->unverified = origin_unverified(hosted->shard, batch);
     for (uint32_t i = 0; i < end && batch_next(&cursor, &m); i++) {
         struct due at = p->what.scheduled ? message_due(&h, i, &m) : (struct due){0, p->run.base + i};
         at.time += p->run.to_wall;
         if (!due_before(at, p->from))
-            add(p, &m, at);
+            add(p, hosted->partition->mailbox, &m, at);
     }
 }
 
@@ -200,7 +215,7 @@ static void proceed(struct hosted_partition *h, struct peek *p) {
             deliver_want(h, &p->batch);
             return;
         }
-        collect(h->shard, p, batch);
+        collect(h, p, batch);
     }
     reply(h->shard, p, code);
 }
@@ -208,8 +223,8 @@ static void proceed(struct hosted_partition *h, struct peek *p) {
 static void on_batch(struct wanted_batch *wanted, struct shard *shard, struct body *batch) {
     struct peek *p = (struct peek *)wanted;
     struct hosted_partition *h = wanted->index ? shard_leader(shard, p->partition) : NULL;
-    if (batch)
-        collect(shard, p, batch);
+    if (h && batch)
+        collect(h, p, batch);
     if (h && (batch || !mailbox_batch_live(h->partition->mailbox, wanted->index)))
         proceed(h, p);
     else

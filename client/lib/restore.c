@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Stores the messages of a backup, one batch at a time. The backup's id is their producer, and their places
+ * in the backup are their sequences (proto/batch.h). So a leader recognises what any earlier attempt has
+ * stored.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/settings.h"
+#include "base/xalloc.h"
+#include "client/lib/admin.h"
+#include "client/lib/publish.h"
+
+#define RESTORE_BATCH_BYTES (128 * KIB) /* every gateway accepts that */
+
+enum { ITEM_FIXED_BYTES = 16 /* of an item in the list of settled messages, at most */ };
+
+struct mr_restore {
+    mr_client *client;
+    char mailbox[NAME_BYTES_MAX + 1];
+    struct producer_id backup;
+    int64_t timeout_ms;
+    mr_error failure; /* the first; nothing is sent after it */
+    uint64_t known;   /* messages that were stored already */
+
+    /* the batch that is being filled */
+    struct batch_builder built;
+    uint32_t partition;
+    struct encoder list;
+    struct encoder names; /* the subscriptions that have settled its last `run` messages, each with a NUL */
+    uint32_t run;
+    size_t run_bytes; /* that they will add to the list */
+
+    uint32_t partitions_count;
+    uint64_t numbers[]; /* of the last message of each partition */
+};
+
+int mr_restore_open(mr_client *c, const char *mailbox, const uint8_t backup[MR_BACKUP_ID_BYTES],
+                    int64_t timeout_ms, mr_restore **restore, mr_error *error) {
+    _Static_assert(MR_BACKUP_ID_BYTES == sizeof(struct producer_id), "a backup is a producer");
+    const mr_mailbox_info *info;
+    if (argument_check(restore, "restore", error) != MR_OK)
+        return MR_EINVALID;
+    *restore = NULL;
+    int code = argument_check(backup, "backup", error);
+    if (code == MR_OK)
+        code = mr_mailbox_show(c, mailbox, timeout_ms, &info, error);
+    if (code != MR_OK)
+        return code;
+    uint32_t count = info->partitions_count ? (uint32_t)info->partitions_count : 1;
+    mr_restore *r = *restore = xcalloc(1, sizeof *r + count * sizeof *r->numbers);
+    r->client = c;
+    r->timeout_ms = timeout_ms;
+    r->partitions_count = count;
+    name_copy(r->mailbox, mailbox);
+    memcpy(r->backup.bytes, backup, sizeof r->backup.bytes);
+    mr_info_free(info);
+    return MR_OK;
+}
+
+static void run_end(mr_restore *r) {
+    for (size_t at = 0; r->run && at < r->names.size; at += strlen((char *)r->names.data + at) + 1) {
+        encode_varint(&r->list, r->numbers[r->partition] - r->run + 1);
+        encode_varint(&r->list, r->run);
+        encode_string(&r->list, (char *)r->names.data + at);
+    }
+    r->run = 0;
+    r->run_bytes = 0;
+}
+
+static void send_batch(mr_restore *r) {
+    mr_client *c = r->client;
+    uint64_t last = r->numbers[r->partition], count = r->built.count;
+    mr_receipt receipt = {0};
+    usec_t deadline;
+    if (!count || r->failure.code || client_wait_start(c, r->timeout_ms, &deadline, &r->failure) != MR_OK)
+        return;
+    run_end(r);
+    batch_append_settled(&r->built, r->list.data, r->list.size);
+    r->list.size = 0;
+    batch_finish(&r->built, &r->backup, last, last - count, wall_now(),
+                 BATCH_FLAG_RESTORED | BATCH_FLAG_ANY_ID);
+    struct waiter *w = waiter_new();
+    const struct entry e = {.published = publish_waited, .ctx = w, .deadline = deadline, .inner = true};
+    client_lock(c);
+    int code = publish_restored(c, r->mailbox, r->partition, &r->built, &e, &r->failure);
+    client_unlock(c);
+    if (publish_wait(w, code, deadline, &receipt, &r->failure) == MR_OK && receipt.duplicate)
+        r->known += count;
+}
+
+static int names_read(const char *const *settled, size_t count, const struct outgoing *o, struct encoder *out,
+                      mr_error *error) {
+    if (count > MAILBOX_SUBSCRIPTIONS_MAX || (count && !settled))
+        return error_set(error, MR_EINVALID, "settled is NULL, or has more than %d names",
+                         MAILBOX_SUBSCRIPTIONS_MAX);
+    if (count && attributes_timed(&o->attributes))
+        return error_set(error, MR_EINVALID, "a scheduled message cannot have been settled");
+    for (size_t i = 0; i < count; i++) {
+        if (name_check("subscription", settled[i], error) != MR_OK)
+            return MR_EINVALID;
+        encode_raw(out, settled[i], strlen(settled[i]) + 1);
+    }
+    return MR_OK;
+}
+
+static void append(mr_restore *r, uint32_t partition, const struct outgoing *o, struct encoder *names,
+                   size_t count) {
+    size_t run_bytes = names->size + count * ITEM_FIXED_BYTES;
+    size_t bytes = r->built.size + r->list.size + r->run_bytes + outgoing_bytes(o) + run_bytes;
+    if (partition != r->partition || bytes > RESTORE_BATCH_BYTES || !batch_takes(&r->built, &o->attributes))
+        send_batch(r);
+    if (r->failure.code)
+        return;
+    if (names->size != r->names.size ||
+        (names->size && memcmp(names->data, r->names.data, names->size) != 0)) {
+        struct encoder before = r->names;
+        run_end(r);
+        r->names = *names;
+        *names = before;
+    }
+    outgoing_encode(o, &r->built);
+    r->partition = partition;
+    r->numbers[partition]++;
+    r->run++;
+    r->run_bytes = run_bytes;
+}
+
+static int result(const mr_restore *r, mr_error *error) {
+    if (error)
+        *error = r->failure;
+    return r->failure.code;
+}
+
+int mr_restore_add(mr_restore *r, uint32_t partition, const mr_publication *message,
+                   const char *const *settled, size_t settled_count, mr_error *error) {
+    struct outgoing o;
+    struct encoder names = {0};
+    if (argument_check(r, "restore", error) != MR_OK)
+        return MR_EINVALID;
+    if (r->failure.code)
+        return result(r, error);
+    int code = outgoing_read(r->client, message, r->timeout_ms, 0, &o, &r->failure);
+    if (code == MR_OK) {
+        client_lock(r->client);
+        code = outgoing_fits(r->client, &o, &r->failure);
+        client_unlock(r->client);
+    }
+    if (code == MR_OK && names_read(settled, settled_count, &o, &names, &r->failure) == MR_OK)
+        append(r, partition % r->partitions_count, &o, &names, settled_count);
+    encoder_free(&names);
+    encoder_free(&o.deaths);
+    return result(r, error);
+}
+
+int mr_restore_close(mr_restore *r, uint64_t *known, mr_error *error) {
+    if (argument_check(r, "restore", error) != MR_OK)
+        return MR_EINVALID;
+    send_batch(r);
+    int code = result(r, error);
+    if (known)
+        *known = r->known;
+    batch_builder_free(&r->built);
+    encoder_free(&r->list);
+    encoder_free(&r->names);
+    free(r);
+    return code;
+}
