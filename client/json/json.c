@@ -73,3 +73,16 @@ json_t *json_time(int64_t us) {
     char text[TIME_TEXT_BYTES];
     return us ? json_string(time_text(us, 3, text)) : json_null();
 }
+
+/* In JSON, each key and value but the first follows one of these signs. */
+size_t json_count(const char *text, size_t size) {
+    size_t count = 1;
+    bool quoted = false;
+    for (size_t i = 0; i < size; i++) {
+        char c = text[i];
+        quoted ^= c == '"';
+        i += quoted && c == '\\';
+        count += !quoted && (c == ',' || c == ':' || c == '[' || c == '{');
+    }
+    return count;
+}

@@ -56,4 +56,7 @@ enum { TIME_TEXT_BYTES = 64 };
 /* Microseconds since 1970 as "2026-01-31T12:00:00.123Z", with 1 to 6 digits after the point. Returns out. */
 const char *time_text(int64_t us, int digits, char out[TIME_TEXT_BYTES]);
 
+/* The number of keys and values in a JSON text, at most, without parsing it. */
+size_t json_count(const char *text, size_t size);
+
 #endif

@@ -6,16 +6,26 @@
 #include "client/cli/definitions/definitions.h"
 #include "client/cli/input.h"
 
-#define DEFINITIONS_BYTES_MAX (64 * MIB)
-
-static int print_definitions(const struct cli *cli, json_t *root) {
+bool definitions_write(FILE *to, json_t *root, bool json) {
 #ifdef HAVE_YAML
-    if (!cli->json)
-        return yaml_write(stdout, root) ? EXIT_DONE : EXIT_FAILED;
+    if (!json)
+        return yaml_write(to, root);
 #endif
-    if (json_write(stdout, json_incref(root)) || ferror(stdout))
-        return EXIT_DONE;
-    return cli_failed(cli, MR_EINVALID, "a name or key is not UTF-8, which only YAML can hold");
+    return json_write(to, json_incref(root));
+}
+
+bool definitions_all_reachable(const struct cli *cli, mr_error *error) {
+    const mr_policy_list *policies = NULL;
+    const mr_user_list *users = NULL;
+    if (mr_policies(cli->client, MR_TIMEOUT_DEFAULT, &policies, error) == MR_OK && cli_credentials(cli))
+        mr_users(cli->client, MR_TIMEOUT_DEFAULT, &users, error);
+    if (error->code == MR_EDENIED || error->code == MR_EVERSION)
+        snprintf(error->text, sizeof error->text, "this needs %s",
+                 error->code == MR_EDENIED ? "an administrator"
+                                           : "release 0.3 on all nodes: upgrade them first");
+    mr_info_free(policies);
+    mr_info_free(users);
+    return !error->code;
 }
 
 /* A cluster that is not upgraded has none. */
@@ -30,32 +40,40 @@ static void add_policies(const struct cli *cli, json_t *root, mr_error *error) {
     mr_info_free(list);
 }
 
+json_t *definitions_collect(const struct cli *cli, mr_error *error) {
+    const mr_mailbox_list *list;
+    if (mr_mailboxes(cli->client, MR_TIMEOUT_DEFAULT, &list, error) != MR_OK)
+        return NULL;
+    json_t *mailboxes = mailboxes_export(cli->client, list, error);
+    json_t *root = json_pack("{s:o}", "mailboxes", mailboxes);
+    if (!error->code)
+        add_policies(cli, root, error);
+    if (!error->code)
+        json_object_set_new(root, "exchanges", exchanges_export(cli->client, mailboxes, error));
+    if (!error->code) {
+        json_object_set_new(root, "users", users_export(cli->client, error));
+        if (error->code == MR_EDENIED) {
+            if (cli_credentials(cli)) /* without TLS there are none */
+                cli_warn(cli, "users, and what this user may not see, are left out: %s", error->text);
+            error->code = MR_OK;
+        }
+    }
+    mr_info_free(list);
+    return root;
+}
+
 static int run_export(struct cli *cli, char **argv) {
     struct positionals p;
-    const mr_mailbox_list *list;
     mr_error error;
     int code = cli_begin(cli, NULL, argv, &p, "");
     if (code != EXIT_DONE)
         return code;
-    if (mr_mailboxes(cli->client, MR_TIMEOUT_DEFAULT, &list, &error) != MR_OK)
-        return cli_fail(cli, &error);
-    json_t *mailboxes = mailboxes_export(cli->client, list, &error);
-    json_t *root = json_pack("{s:o}", "mailboxes", mailboxes);
-    if (!error.code)
-        add_policies(cli, root, &error);
-    if (!error.code)
-        json_object_set_new(root, "exchanges", exchanges_export(cli->client, mailboxes, &error));
-    if (!error.code) {
-        json_object_set_new(root, "users", users_export(cli->client, &error));
-        if (error.code == MR_EDENIED) {
-            if (cli_credentials(cli)) /* without TLS there are none */
-                cli_warn(cli, "users, and what this user may not see, are left out: %s", error.text);
-            error.code = MR_OK;
-        }
-    }
-    code = error.code ? cli_fail(cli, &error) : print_definitions(cli, root);
+    json_t *root = definitions_collect(cli, &error);
+    if (error.code)
+        code = cli_fail(cli, &error);
+    else if (!definitions_write(stdout, root, cli->json))
+        code = ferror(stdout) ? EXIT_FAILED : cli_failed(cli, MR_EINVALID, DEFINITIONS_NOT_UTF8);
     json_decref(root);
-    mr_info_free(list);
     return code;
 }
 
@@ -69,7 +87,7 @@ void apply_note(struct apply *a, const char *verb, const char *format, ...) {
     va_end(args);
     snprintf(text, sizeof text, "%s %s%s", verb, a->document->place, details);
     json_array_append_new(a->changes, json_name(text));
-    if (a->writes && !a->cli->json)
+    if (a->writes && !a->cli->json && !a->quiet)
         print_line(stdout, "%s", text);
 }
 
@@ -109,8 +127,9 @@ static void print_all(FILE *to, const char *before, const json_t *texts) {
 }
 
 static int report(struct apply *a, bool dry_run) {
-    static const char program[] = "mailroom definitions apply: ";
     const struct document *d = a->document;
+    char program[64];
+    snprintf(program, sizeof program, "mailroom %s: ", a->cli->command->name);
     fflush(stdout);
     print_all(stderr, program, d->errors);
     if (d->errors_count > DOCUMENT_ERRORS_MAX)
@@ -127,6 +146,8 @@ static int report(struct apply *a, bool dry_run) {
                              : "nothing was changed");
     if (a->error.code && !a->writes)
         json_array_clear(a->changes);
+    if (a->quiet && !a->error.code)
+        return EXIT_DONE;
     if (a->cli->json) {
         json_print(json_pack("{s:O, s:O, s:b, s:o*}", "changes", a->changes, "not_carried_over", a->skipped,
                              "dry_run", dry_run, "error", a->error.code ? json_error(&a->error) : NULL));
@@ -145,17 +166,31 @@ static void *allocate_or_exit(size_t size) {
     if (memory)
         return memory;
     fflush(stdout);
-    fputs("mailroom definitions apply: not enough memory for this file; divide it\n", stderr);
+    fputs("mailroom: not enough memory for this definitions file; divide it\n", stderr);
     _exit(EXIT_FAILED);
 }
 
-static int apply_text(struct cli *cli, const char *file, const struct input *in, bool dry_run) {
-    struct document d = {.file = file};
-    struct apply a = {.cli = cli, .document = &d, .changes = json_array(), .skipped = json_array()};
+int definitions_read(const struct cli *cli, const char *path, struct document *d) {
+    struct input in = {.text = true, .limit = DEFINITIONS_BYTES_MAX};
+    enum input_result result = input_open(&in, path) ? input_next(&in) : INPUT_FAILED;
+    int code = EXIT_DONE;
     json_set_alloc_funcs(allocate_or_exit, free);
-    if (document_parse(&d, in->data, in->size))
+    if (result == INPUT_READ)
+        document_parse(d, in.data, in.size);
+    else if (result == INPUT_TOO_LARGE)
+        code = cli_failed(cli, MR_ETOOLARGE, "%.150s: larger than %zu MiB", d->file, in.limit / MIB);
+    else
+        code = cli_failed(cli, MR_EIO, "%.150s: %s", d->file, input_error(&in));
+    input_close(&in);
+    return code;
+}
+
+int definitions_apply(struct cli *cli, struct document *d, bool dry_run, size_t *changes) {
+    struct apply a = {
+        .cli = cli, .document = d, .quiet = changes, .changes = json_array(), .skipped = json_array()};
+    if (is_good(&a))
         mr_mailboxes(cli->client, MR_TIMEOUT_DEFAULT, &a.mailboxes, &a.error);
-    if (is_good(&a) && rabbitmq_recognises(d.root))
+    if (is_good(&a) && rabbitmq_recognises(d->root))
         rabbitmq_translate(&a);
     if (is_good(&a))
         run_pass(&a);
@@ -163,11 +198,12 @@ static int apply_text(struct cli *cli, const char *file, const struct input *in,
     if (a.writes)
         run_pass(&a);
     int code = report(&a, dry_run);
+    if (changes)
+        *changes = json_array_size(a.changes);
     mr_info_free(a.mailboxes);
     mr_info_free(a.policies);
     json_decref(a.changes);
     json_decref(a.skipped);
-    document_free(&d);
     return code;
 }
 
@@ -182,16 +218,11 @@ static int run_apply(struct cli *cli, char **argv) {
         code = cli_client(cli, 0);
     if (code != EXIT_DONE)
         return code;
-    struct input in = {.text = true, .limit = DEFINITIONS_BYTES_MAX};
-    const char *file = strcmp(p.items[0], "-") == 0 ? "standard input" : p.items[0];
-    enum input_result result = input_open(&in, p.items[0]) ? input_next(&in) : INPUT_FAILED;
-    if (result == INPUT_READ)
-        code = apply_text(cli, file, &in, dry_run);
-    else if (result == INPUT_TOO_LARGE)
-        code = cli_failed(cli, MR_ETOOLARGE, "%.150s: larger than %zu MiB", file, in.limit / MIB);
-    else
-        code = cli_failed(cli, MR_EIO, "%.150s: %s", file, input_error(&in));
-    input_close(&in);
+    struct document d = {.file = strcmp(p.items[0], "-") == 0 ? "standard input" : p.items[0]};
+    code = definitions_read(cli, p.items[0], &d);
+    if (code == EXIT_DONE)
+        code = definitions_apply(cli, &d, dry_run, NULL);
+    document_free(&d);
     return code;
 }
 

@@ -15,6 +15,20 @@
 #include "client/cli/definitions/document.h"
 #include "client/json/policy.h"
 
+#define DEFINITIONS_BYTES_MAX (64 * MIB)
+#define DEFINITIONS_NOT_UTF8  "a name or key is not UTF-8, which only YAML can hold"
+
+/* False: the user may not read and change all definitions, or the cluster is not upgraded. */
+bool definitions_all_reachable(const struct cli *cli, mr_error *error);
+/* After an error, the result is partial or NULL. */
+json_t *definitions_collect(const struct cli *cli, mr_error *error);
+/* False: a write error, or DEFINITIONS_NOT_UTF8. */
+bool definitions_write(FILE *to, json_t *root, bool json);
+/* These two print their errors, and return an exit code. The second also prints those in the document.
+ * changes: NULL prints them; otherwise it gets their number. */
+int definitions_read(const struct cli *cli, const char *path, struct document *d);
+int definitions_apply(struct cli *cli, struct document *d, bool dry_run, size_t *changes);
+
 struct apply {
     struct cli *cli;
     struct document *document;
@@ -23,6 +37,7 @@ struct apply {
     json_t *defined;                  /* the mailboxes of the document, by name */
     struct exchanges exchanges;       /* of the cluster, with the changes so far */
     bool writes;                      /* the second pass */
+    bool quiet;                       /* only errors are printed */
     json_t *changes;                  /* so far, as text */
     json_t *skipped;                  /* what a file from RabbitMQ has and the document has not */
     json_t *passwords;                /* passwords.c: keys by user; the document owns it */
@@ -55,6 +70,8 @@ void policies_apply(struct apply *a);
 
 /* mailboxes: bindings to others are left out. */
 json_t *exchanges_export(mr_client *client, json_t *mailboxes, mr_error *error);
+/* Fills an empty table with the cluster's. True: some exchange routes by headers. */
+bool exchanges_fetch(mr_client *client, struct exchanges *table, mr_error *error);
 void exchanges_apply(struct apply *a, json_t *exchanges);
 void bindings_apply(struct apply *a, json_t *exchanges);
 

@@ -53,19 +53,6 @@ static bool check_values(struct document *d, size_t count) {
     return count <= DOCUMENT_VALUES_MAX;
 }
 
-/* In JSON, each key and value but the first follows one of these signs. */
-static size_t json_count(const char *text, size_t size) {
-    size_t count = 1;
-    bool quoted = false;
-    for (size_t i = 0; i < size; i++) {
-        char c = text[i];
-        quoted ^= c == '"';
-        i += quoted && c == '\\';
-        count += !quoted && (c == ',' || c == ':' || c == '[' || c == '{');
-    }
-    return count;
-}
-
 #ifdef HAVE_YAML
 /* It starts with { and then with a quote, a comment or another {. YAML is rarely written like that. */
 static bool looks_like_json(const char *text, size_t size) {

@@ -70,26 +70,29 @@ static bool change_of(const char *exchange, const mr_binding *b, struct exchange
     return exchange_change_headers(c, headers, b->headers_count);
 }
 
-static void copy_table(struct apply *a) {
+bool exchanges_fetch(mr_client *client, struct exchanges *table, mr_error *error) {
+    bool by_headers = false;
     const mr_exchange_list *list = NULL;
-    mr_exchanges(a->cli->client, 0, MR_TIMEOUT_DEFAULT, &list, &a->error);
+    mr_exchanges(client, 0, MR_TIMEOUT_DEFAULT, &list, error);
     for (size_t i = 0; list && i < list->count; i++) {
         const mr_exchange *x = list->exchanges[i];
         struct exchange e = {.type = (enum exchange_type)x->type,
                              .auto_delete = x->auto_delete,
                              .internal = x->internal,
                              .delayed = x->delayed};
+        by_headers |= e.type == EXCHANGE_HEADERS && x->bindings_count;
         name_copy(e.name, x->name);
         name_copy(e.alternate, x->alternate);
-        exchanges_put(&a->exchanges, &e);
+        exchanges_put(table, &e);
     }
     for (size_t i = 0; list && i < list->count; i++)
         for (size_t k = 0; k < list->exchanges[i]->bindings_count; k++) {
             struct exchange_change c;
             if (change_of(list->exchanges[i]->name, list->exchanges[i]->bindings[k], &c))
-                exchanges_change(&a->exchanges, &c, NULL);
+                exchanges_change(table, &c, NULL);
         }
     mr_info_free(list);
+    return by_headers;
 }
 
 /* True: the cluster needs the change. */
@@ -148,7 +151,7 @@ static void exchange_apply(struct apply *a, const char *name, json_t *exchange) 
 void exchanges_apply(struct apply *a, json_t *exchanges) {
     const char *name;
     json_t *exchange;
-    copy_table(a);
+    exchanges_fetch(a->cli->client, &a->exchanges, &a->error);
     json_object_foreach(exchanges, name, exchange) {
         if (!a->error.code)
             exchange_apply(a, name, exchange);
