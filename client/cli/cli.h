@@ -64,7 +64,8 @@ extern const struct command command_mailbox_create, command_mailbox_update, comm
     command_request, command_balance_pause, command_balance_resume, command_connection_list,
     command_connection_close, command_definitions_export, command_definitions_apply, command_completion;
 
-extern const struct command command_policy_set, command_policy_list, command_policy_delete;
+extern const struct command command_policy_set, command_policy_list, command_policy_delete, command_backup,
+    command_restore;
 
 extern const struct command *const commands[]; /* ends with NULL */
 /* The command that argv starts with, and how many words its name has; NULL: none. */

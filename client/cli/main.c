@@ -46,6 +46,8 @@ const struct command *const commands[] = {
     &command_events,
     &command_connection_list,
     &command_connection_close,
+    &command_backup,
+    &command_restore,
     &command_definitions_export,
     &command_definitions_apply,
     &command_cluster_status,

@@ -1,8 +1,9 @@
 cli_sources = files(
-  'args.c', 'backup.c', 'bench.c', 'certificate.c', 'certificate_show.c', 'cluster.c', 'completion.c', 'connection.c',
+  'args.c', 'bench.c', 'certificate.c', 'certificate_show.c', 'cluster.c', 'completion.c', 'connection.c',
   'consume.c', 'events.c', 'exchange.c', 'exec.c', 'explain.c', 'guess.c', 'histogram.c', 'input.c', 'mailbox.c',
   'names.c', 'node.c', 'operation.c', 'output.c', 'policy.c', 'publish.c', 'redrive.c', 'request.c', 'settings.c',
   'subscription.c', 'top.c', 'user.c', 'user_permissions.c',
+  'backup/backup.c', 'backup/export.c', 'backup/folder.c', 'backup/import.c', 'backup/lines.c', 'backup/restore.c',
   'definitions/commands.c', 'definitions/document.c', 'definitions/exchanges.c', 'definitions/mailboxes.c',
   'definitions/passwords.c', 'definitions/policies.c', 'definitions/rabbitmq.c', 'definitions/users.c',
   'definitions/rabbitmq_policies.c', 'definitions/rabbitmq_users.c')

@@ -27,7 +27,7 @@ static uint32_t add_text(uint32_t crc, const char *text) {
     return add_bytes(crc, text, text ? strlen(text) : 0);
 }
 
-static uint32_t checksum(const mr_publication *m) {
+static uint32_t checksum(const mr_publication *m, const char *const *settled, size_t settled_count) {
     uint32_t crc = add_text(add_bytes(add_bytes(0, m->payload, m->payload_size), m->key, m->key_size), m->id);
     crc = add_number(add_number(add_number(crc, m->priority), (uint64_t)m->at_us), (uint64_t)m->ttl_ms);
     for (size_t i = 0; i < m->headers_count; i++)
@@ -38,12 +38,14 @@ static uint32_t checksum(const mr_publication *m) {
         crc = add_number(add_number(crc, d->count), (uint64_t)d->time_us);
         crc = add_number(add_text(crc, d->declared), d->ttl_ms > 0 ? (uint64_t)d->ttl_ms : 0);
     }
+    for (size_t i = 0; i < settled_count; i++)
+        crc = add_text(crc, settled[i]);
     return crc;
 }
 
 /* ---- writing ---- */
 
-json_t *record_write(const mr_peeked *m) {
+json_t *record_write(const mr_peeked *m, bool with_settled) {
     const mr_publication p = {.payload = m->payload,
                               .payload_size = m->payload_shown,
                               .key = m->key,
@@ -67,7 +69,12 @@ json_t *record_write(const mr_peeked *m) {
     json_object_del(record, "body_size");
     json_object_del(record, "attempt");
     json_object_del(record, "state");
-    json_object_set_new(record, "crc", json_integer(checksum(&p)));
+    size_t settled_count = with_settled ? m->settled_count : 0;
+    if (settled_count)
+        json_object_set_new(record, "settled", json_array());
+    for (size_t i = 0; i < settled_count; i++)
+        json_array_append_new(json_object_get(record, "settled"), json_name(m->settled[i]));
+    json_object_set_new(record, "crc", json_integer(checksum(&p, m->settled, settled_count)));
     return record;
 }
 
@@ -189,11 +196,19 @@ static void read_deaths(struct record *r, json_t *deaths) {
     }
 }
 
+static void read_settled(struct record *r, json_t *names) {
+    bool valid = !names || (json_is_array(names) && json_array_size(names) <= RECORD_SETTLED_MAX);
+    for (r->settled_count = 0; valid && r->settled_count < json_array_size(names); r->settled_count += valid)
+        valid = (r->settled[r->settled_count] = json_string_value(json_array_get(names, r->settled_count)));
+    if (!valid)
+        wrong(r, "settled", "a list with at most 256 names");
+}
+
 static const char *unknown_field(json_t *object) {
     static const char *const fields[] = {
         "body",  "body_base64", "key",    "key_base64", "id",        "id_base64", "priority", "ttl_ms",
         "due",   "headers",     "deaths", "mailbox",    "partition", "offset",    "time",     "attempt",
-        "state", "body_size",   "n",      "last",       "crc",       NULL};
+        "state", "body_size",   "n",      "last",       "crc",       "settled",   NULL};
     const char *name;
     json_t *value;
     json_object_foreach(object, name, value) {
@@ -224,9 +239,13 @@ bool record_read(json_t *object, struct record *out) {
     m->at_us = get_time(out, object, "due");
     read_headers(out, field_of(object, "headers"));
     read_deaths(out, field_of(object, "deaths"));
-    out->changed = field_of(object, "crc") && get_number(out, object, "crc", INT64_MAX) != checksum(m);
+    read_settled(out, field_of(object, "settled"));
+    out->partition = (uint32_t)json_integer_value(json_object_get(object, "partition"));
+    out->has_offset = field_of(object, "offset");
+    out->changed = field_of(object, "crc") &&
+                   get_number(out, object, "crc", INT64_MAX) != checksum(m, out->settled, out->settled_count);
     /* A message with an offset has left the schedule. Scheduling it again would change the order. */
-    if (field_of(object, "offset") && m->at_us / USEC_S <= time(NULL))
+    if (out->has_offset && m->at_us / USEC_S <= time(NULL))
         m->at_us = 0;
     return !out->error[0];
 }

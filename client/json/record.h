@@ -10,15 +10,20 @@
 
 #include "client/json/json.h"
 
-enum { RECORD_DEATHS_MAX = 64 };
+enum { RECORD_DEATHS_MAX = 64, RECORD_SETTLED_MAX = 256 };
 
-json_t *record_write(const mr_peeked *message);
+/* with_settled: also the subscriptions that have settled it. */
+json_t *record_write(const mr_peeked *message, bool with_settled);
 
 struct record {
     mr_publication message; /* points into the JSON object and into this struct */
     bool changed;           /* it has a checksum that does not match */
     const char *unknown;    /* the first field that no record has; NULL: none */
     char error[160];
+    uint32_t partition;
+    bool has_offset; /* it had left the schedule */
+    size_t settled_count;
+    const char *settled[RECORD_SETTLED_MAX];
     mr_header headers[MR_HEADERS_MAX];
     mr_dead deaths[RECORD_DEATHS_MAX];
     json_t *decoded; /* owns what was base64 */

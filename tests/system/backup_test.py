@@ -185,6 +185,12 @@ class Files(harness.Case):
         self.assertIn('was deleted', export.stderr.read())
         self.assertEqual(export.wait(), 1)
 
+    def test_a_line_with_too_many_values_is_refused(self):
+        self.cluster.cli('mailbox create crowded')
+        result = self.cluster.cli('mailbox import crowded', input='{"body":"","headers":[' + '{},' * 200000 + '{}]}',
+                                  check=False)
+        self.assertIn('line 1: more than 100000 values, but a message has at most 64 headers', result.stderr)
+
     def test_import_warns_of_what_it_cannot_keep(self):
         export = ''.join(self.exported('one'))
         consumed = self.cluster.cli('--json mailbox peek', self.name).stdout

@@ -148,6 +148,8 @@ class Release(release_test.Data):
             node.program = harness.MAILROOMD
         cluster.restart()
         self.store(cluster)
+        for node in cluster.nodes[1:]:
+            self.assertIn('needs release 0.3 on all nodes', node.cli('backup copy', check=False).stderr)
         for node in cluster.nodes:
             node.stop()
             node.program = self.release.mailroomd

@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+/* mailbox export. */
+#include <errno.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "client/cli/backup/lines.h"
+
+struct exporter {
+    struct writer writer;
+    uint64_t settled; /* messages that some subscription has settled */
+    bool cut;         /* a leader of release 0.1 has sent a part of a message */
+};
+
+static int on_message(void *ctx, const mr_peeked *message) {
+    struct exporter *e = ctx;
+    e->cut = message->payload_shown != message->payload_size;
+    e->settled += message->settled_count > 0;
+    return e->cut || !writer_add(&e->writer, message);
+}
+
+/* A regular file is replaced only by a complete export. `temporary` is its name until then; "": none. */
+static char target[PATH_MAX], temporary[PATH_MAX + sizeof ".XXXXXX"];
+
+static void on_interrupt(int number) {
+    unlink(temporary);
+    signal(number, SIG_DFL);
+    raise(number);
+}
+
+static FILE *output_open(const char *file) {
+    static const int interrupts[] = {SIGINT, SIGTERM, SIGHUP};
+    struct stat status;
+    bool exists = lstat(file, &status) == 0;
+    if (!exists)
+        snprintf(target, sizeof target, "%s", file);
+    else if (!realpath(file, target) || stat(target, &status) != 0 || !S_ISREG(status.st_mode))
+        return fopen(file, "we");
+    for (size_t i = 0; i < sizeof interrupts / sizeof *interrupts; i++)
+        if (signal(interrupts[i], on_interrupt) == SIG_IGN)
+            signal(interrupts[i], SIG_IGN);
+    snprintf(temporary, sizeof temporary, "%s.XXXXXX", target);
+    int fd = mkstemp(temporary);
+    if (fd >= 0 && exists && status.st_gid == getegid())
+        fchmod(fd, status.st_mode & ACCESSPERMS);
+    return fd < 0 ? NULL : fdopen(fd, "w");
+}
+
+static int run_export(struct cli *cli, char **argv) {
+    const char *subscription = NULL, *file = "-";
+    const struct arg args[] = {
+        {"--subscription", ARG_NAME, &subscription}, {"--file", ARG_TEXT, &file}, {.kind = ARG_END}};
+    struct positionals p;
+    int code = cli_begin(cli, args, argv, &p, "NAME");
+    if (code != EXIT_DONE)
+        return code;
+    bool standard = strcmp(file, "-") == 0;
+    struct progress progress = {.verb = "exported"};
+    struct exporter e = {.writer = {.to = standard ? stdout : output_open(file), .progress = &progress}};
+    struct writer *w = &e.writer;
+    if (!w->to)
+        return cli_failed(cli, MR_EIO, "%.150s: %s", file, strerror(errno));
+    progress.kind = isatty(STDERR_FILENO) && !isatty(fileno(w->to)) ? PROGRESS_TERMINAL : PROGRESS_NONE;
+    mr_error error;
+    writer_end(w, !mr_mailbox_read(cli->client, p.items[0], subscription, on_message, &e, MR_TIMEOUT_DEFAULT,
+                                   &error));
+    progress_end(&progress);
+    if (fflush(w->to) != 0 || (temporary[0] && fsync(fileno(w->to)) != 0))
+        w->error = errno;
+    if (!standard && fclose(w->to) != 0)
+        w->error = errno;
+    if (temporary[0] && !w->error && !error.code)
+        w->error = rename_durably(temporary, target);
+    if (temporary[0] && (w->error || error.code))
+        unlink(temporary);
+    clearerr(stdout); /* reported here */
+    if (w->error)
+        return cli_failed(cli, MR_EIO, "%.150s: %s", standard ? "standard output" : file, strerror(w->error));
+    if (e.cut)
+        return cli_failed(cli, MR_EVERSION, "an export needs release 0.2 on all nodes: upgrade them first");
+    if (error.code)
+        return cli_fail(cli, &error);
+    if (e.settled)
+        cli_warn(cli,
+                 "an import would deliver %" PRIu64 " settled messages again; 'mailroom backup' would not",
+                 e.settled);
+    return cli->json && !standard ? json_print(json_pack("{s:I}", "exported", (json_int_t)w->count))
+                                  : EXIT_DONE;
+}
+
+const struct command command_mailbox_export = {
+    "mailbox export", "NAME [--subscription S] [--file F]",
+    "write the stored messages of a mailbox as JSON lines\n"
+    "Changes nothing; publishers and consumers go on. Includes scheduled and retained messages.\n"
+    "  --subscription S  leave out the messages that this subscription has settled\n"
+    "  --file F          write to this file instead of standard output. It is replaced only if\n"
+    "                    the export succeeds\n",
+    run_export};
