@@ -198,6 +198,7 @@ STORY_WITH_CLIENT(monitoring, top_updates_its_screen, .extra = "failure: { watch
     SHELL(c, 0, "tmux -S tmux send-keys -t top Enter");
     UNTIL(c, screen_has("000… "));
     cr_assert(strstr(shell_output(), "q quit | Enter explain | by name: t r n o p d | ? keys"));
+    SHELL(c, 0, "mailroom mailbox delete %0100d", 0);
     nodes_kill(c, SIGKILL);
     UNTIL(c, screen_has("still trying"));
     nodes_start(c);
