@@ -217,6 +217,11 @@ static int check_access(struct logins *logins, struct http_request *request, mr_
         return error->code;
     struct access access = access_of(client, "");
     logins_release(logins, client, MR_OK);
+    if (access.stored && strcmp(path, "/metrics") != 0) {
+        error_of(error, MR_EUNAVAILABLE,
+                 "this node has reached no majority since its start, and serves only /metrics to its users");
+        return error->code;
+    }
     bool shown = strncmp(path, API_PREFIX, strlen(API_PREFIX)) == 0 ? api_admits(request, access)
                                                                     : access.observe || strcmp(path, "/metrics") != 0;
     if (access.management && shown)

@@ -18,7 +18,8 @@ struct access access_of(mr_client *client, const char *prefix) {
                             .impersonate = u->tags & USER_IMPERSONATE,
                             .imported = u->tags & USER_IMPORTED,
                             .local = u->tags & USER_LOCAL,
-                            .confined = user_is_confined(u)};
+                            .confined = user_is_confined(u),
+                            .stored = proxy_user_is_stored(client)};
         a.management = a.observe || !a.imported || u->tags & USER_MANAGEMENT;
         a.enters =
             (a.observe && !a.imported) || permission_find(u, prefix) || permission_rules_reach(u, prefix);

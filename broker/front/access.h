@@ -17,6 +17,7 @@ struct access {
     bool management; /* it may use the management API */
     bool impersonate, imported, local;
     bool confined; /* see user_is_confined */
+    bool stored;   /* all this may be outdated, and counts only for /metrics */
 };
 
 struct access access_of(mr_client *client, const char *prefix);

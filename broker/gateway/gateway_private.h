@@ -98,6 +98,7 @@ struct rights {
     bool admin;              /* nodes, users and policies */
     bool observe;            /* see the cluster and all mailboxes, but no messages */
     const struct user *user; /* the rules for mailboxes, in gateway.users; NULL: none */
+    const struct user *stored; /* instead of all the others, until gateway.users_current: only for /metrics */
 };
 
 /* passwords.c */
@@ -116,6 +117,7 @@ struct session {
     bool greeted;
     bool held;        /* its large frame waits for memory */
     bool internal;    /* of the node's own amqp or admin process */
+    bool of_admin;    /* the admin process has opened it for one of its users */
     bool without_tls; /* although the node has certificates; counted */
     /* the user: logins.c */
     char user[NAME_BYTES_MAX + 1]; /* "": no login is required */
@@ -278,6 +280,7 @@ struct gateway {
     struct confirmation oldest_change, newest_change;
 
     struct users users;                   /* from the map */
+    bool users_current;                   /* the node has reached a majority since its start */
     char *administrators;                 /* base/login.h; NULL: no TLS */
     uint8_t node_keys[2][USER_KEY_BYTES]; /* of the user "node", newest first */
     struct session *strangers[STRANGERS_MAX];
@@ -409,6 +412,7 @@ enum err rights_login(struct session *s, const Mr__Login *login);
 void rights_tell(struct session *s);
 /* The table of users in the map has changed. */
 void rights_set_users(struct gateway *g, const void *table, size_t size);
+void rights_users_current(struct gateway *g);
 /* Closes the session if its key has expired. */
 void rights_scan(struct session *s);
 

@@ -154,7 +154,7 @@ static void on_refusal(struct loop_timer *timer) {
     if (e == ERR_OK)
         send_welcome(s, s->hello);
     else if (e != ERR_CLOSED)
-        refuse(s, s->salt_unsure ? ERR_UNAVAILABLE : e);
+        refuse(s, s->salt_unsure && !s->of_admin ? ERR_UNAVAILABLE : e);
     free_hello(s);
 }
 

@@ -5,6 +5,9 @@
  *
  * When users change, all sessions are checked again in the same turn, so session.rights.user always points
  * into the current table.
+ *
+ * A node that has reached no majority since its start may have missed changes of any age. Its stored users
+ * get no rights here; only the admin process learns who they are, so that Prometheus can report the outage.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -48,11 +51,15 @@ static bool update_rights(struct session *s) {
         s->rights = (struct rights){.all = true, .admin = true};
     else if (s->has_key && is_own_node(g, s))
         s->rights.observe = true;
-    else if (u && key_valid(s, u) && (!(u->tags & USER_LOCAL) || address_is_local(link_peer(s->link))))
+    else if (!u || !key_valid(s, u) || (u->tags & USER_LOCAL && !address_is_local(link_peer(s->link))))
+        return false;
+    else if (g->users_current)
         s->rights = (struct rights){.all = u->admin && !(u->tags & USER_IMPORTED),
                                     .admin = u->admin,
                                     .observe = u->admin || u->observe,
                                     .user = u};
+    else if (s->of_admin)
+        s->rights.stored = u;
     else
         return false;
     return true;
@@ -67,6 +74,8 @@ static bool signature_valid(const struct session *s, const Mr__Login *l) {
 enum err rights_login(struct session *s, const Mr__Login *login) {
     s->rights = (struct rights){0};
     s->has_key = login != NULL;
+    s->of_admin = s->hello->token && s->hello->token == s->gateway->options.token &&
+                  strcmp(s->hello->name, "dashboard") == 0;
     s->user[0] = 0;
     if (!login && login_optional(s->gateway)) {
         s->rights.all = s->rights.admin = true;
@@ -83,15 +92,16 @@ enum err rights_login(struct session *s, const Mr__Login *login) {
         memcpy(s->digest, digest->key, USER_KEY_BYTES);
     if (update_rights(s))
         return ERR_OK;
-    /* this node may not know a new user yet */
-    return map_lacks(&s->gateway->map) == ERR_NOT_FOUND ? ERR_LOGIN : ERR_UNAVAILABLE;
+    /* This node may not know a new user yet. The admin port serves through an outage, so it cannot wait. */
+    bool certain = map_lacks(&s->gateway->map) == ERR_NOT_FOUND || (s->of_admin && s->gateway->users.count);
+    return certain ? ERR_LOGIN : ERR_UNAVAILABLE;
 }
 
 void rights_tell(struct session *s) {
     const struct rights *r = &s->rights;
-    struct user_change told = {.user = r->user ? *r->user
-                                               : (struct user){.admin = r->admin, .observe = r->observe}};
-    uint64_t digest = r->user ? r->user->digest : 1u + r->admin;
+    const struct user *u = r->stored ? r->stored : r->user;
+    struct user_change told = {.user = u ? *u : (struct user){.admin = r->admin, .observe = r->observe}};
+    uint64_t digest = u ? u->digest + (r->stored != NULL) : 1u + r->admin;
     struct encoder e = {0};
     if (!s->user[0] || link_level(s->link) < LEVEL_SAFETY || digest == s->rights_told)
         return;
@@ -99,7 +109,7 @@ void rights_tell(struct session *s) {
     name_copy(told.user.name, "user"); /* USER_NODE would not be decoded */
     told.user.keys_count = 0;
     user_change_encode(&told, &e);
-    SEND(s->link, rights, .user = {e.size, e.data});
+    SEND(s->link, rights, .user = {e.size, e.data}, .stored = r->stored != NULL);
     encoder_free(&e);
 }
 
@@ -131,7 +141,7 @@ static void recheck_sessions(struct gateway *g) {
 }
 
 void rights_scan(struct session *s) {
-    const struct user *u = s->rights.user;
+    const struct user *u = s->rights.stored ? s->rights.stored : s->rights.user;
     if (u && !key_valid(s, u))
         end_invalid_login(s);
 }
@@ -146,6 +156,11 @@ void rights_set_users(struct gateway *g, const void *table, size_t size) {
     users_free(&g->users);
     g->users = users;
     passwords_users_changed(g);
+    recheck_sessions(g);
+}
+
+void rights_users_current(struct gateway *g) {
+    g->users_current = true;
     recheck_sessions(g);
 }
 

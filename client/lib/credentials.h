@@ -22,6 +22,7 @@ struct credentials {
     struct tls_keys *system_keys; /* the system's authorities as they were read last; NULL: not needed yet */
     usec_t system_read_at;
     struct user told;    /* by the gateway, without keys; its name is "" until then */
+    bool told_stored;    /* see proxy_user_is_stored */
     bool forwards;       /* the password may be sent: base/password_hash.h */
     bool reading_system; /* a thread reads them again */
     bool stretching;     /* a thread stretches the password */

@@ -104,6 +104,10 @@ const struct user *proxy_user_lock(mr_client *client, bool *logs_in) {
     return client->credentials.told.name[0] ? &client->credentials.told : NULL;
 }
 
+bool proxy_user_is_stored(const mr_client *client) {
+    return client->credentials.told_stored;
+}
+
 void proxy_user_unlock(mr_client *client) {
     client_unlock(client);
 }

@@ -55,6 +55,8 @@ MR_API void proxy_await_verdict(mr_client *client, int64_t ms);
 MR_API int proxy_await_user(mr_client *client, int64_t timeout_ms, mr_error *error);
 /* That user (base/users.h), or NULL. Call nothing else until proxy_user_unlock. */
 MR_API const struct user *proxy_user_lock(mr_client *client, bool *logs_in);
+/* In between: the node has reached no majority since its start, and the session has no rights yet. */
+MR_API bool proxy_user_is_stored(const mr_client *client);
 MR_API void proxy_user_unlock(mr_client *client);
 
 /* Of several gateways behind its address, the client settles on this one, modulo their count. */

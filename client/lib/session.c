@@ -198,6 +198,7 @@ static void on_rights(void *ctx, struct link *link, const void *header, struct b
     }
     user_free(&s->client->credentials.told);
     s->client->credentials.told = told.user;
+    s->client->credentials.told_stored = m->stored;
     pthread_cond_broadcast(&s->client->changed);
 }
 

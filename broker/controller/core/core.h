@@ -257,6 +257,8 @@ struct controller {
     bool leads;   /* the replica is an active leader, so control runs */
     usec_t hand_over_at, seek_at;
     bool caught_up;       /* the metadata has caught up with the leader's commit index since startup */
+    bool users_unsaved;   /* they have changed since the last checkpoint */
+    usec_t users_save_at; /* the next checkpoint for them is written no earlier */
     bool set_back;        /* as last sent to the other controllers */
     uint32_t old_level;   /* see forming_old_level */
     bool members_changed; /* own shards need the member list: a shard has returned or has a new address */

@@ -63,6 +63,7 @@ static void metadata_changed(struct controller *c) {
         deleted |= !metadata_mailbox(c->metadata, m->mailboxes[i]);
     c->exchanges_differ |= m->exchanges || m->everything;
     c->settings_differ |= m->settings;
+    c->users_unsaved |= m->users;
     if (m->everything || !c->caught_up)
         exchanges_drop_edits(c);
     if (m->exchanges || m->everything || deleted)
@@ -368,6 +369,16 @@ void group_run(struct controller *c) {
     c->running = false;
 }
 
+/* A node that restarts without a majority knows only the users of its checkpoint, and they may read its metrics.
+ * An import changes thousands of users, so at most 1 MB per second is written for this. */
+static void save_users(struct controller *c, usec_t now) {
+    if (!c->users_unsaved || now < c->users_save_at)
+        return;
+    c->users_unsaved = false;
+    c->users_save_at = now + (usec_t)c->log->checkpoint_bytes;
+    c->log->checkpoint_due = c->log->applied;
+}
+
 void group_turn(struct controller *c) {
     usec_t now = controller_now(c);
     if (c->leads)
@@ -375,6 +386,7 @@ void group_turn(struct controller *c) {
     group_run(c);
     change_voters(c);
     transfer_leadership(c);
+    save_users(c, now);
     rlog_pump(c->log, now);
     rlogs_flush(&c->logs);
 }

@@ -80,6 +80,7 @@ static Mr__Map *map_new(struct controller_link *l, unsigned flags) {
                       .node = (char *)c->config->node, .version = metadata_index(c->metadata),
                       .level = metadata_level(c->metadata), .lease_until = c->lease_until);
     m->superseded = c->superseded[0];
+    m->stored = m->unconfirmed && !c->caught_up;
     m->nodes = controller_part(c, nodes * sizeof *m->nodes);
     for (; m->n_nodes < nodes; m->n_nodes++)
         m->nodes[m->n_nodes] = map_node(c, metadata_node_at(c->metadata, m->n_nodes));
