@@ -9,8 +9,6 @@
 
 #include "config/key_texts.h"
 
-#define HTTP_TLS_PRIORITIES http_tls_priorities()
-
 /* Accept TLS 1.2 beside 1.3. Call it before http_open. */
 void http_tls_allow_1_2(bool allowed);
 const char *http_tls_priorities(void);

@@ -8,17 +8,6 @@
 
 enum { TYPE_WITH_ID = 0x80 }; /* in the first byte: the id follows it */
 
-const char *command_name(enum command_type type) {
-    switch (type) {
-#define X(name, number)                                                                                      \
-    case COMMAND_##name:                                                                                     \
-        return #name;
-        COMMAND_LIST(X)
-#undef X
-    }
-    return "unknown";
-}
-
 /* Earlier releases cannot read that part of the command. */
 static bool has_declaration(const struct command *c) {
     return c->type == COMMAND_MAILBOX_CREATE &&

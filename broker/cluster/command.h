@@ -54,9 +54,6 @@ enum command_type {
     COMMAND_LIST(X)
 #undef X
 };
-/* "mailbox-create"; "unknown" for others. */
-const char *command_name(enum command_type type);
-
 enum {
     NODE_NAME_BYTES_MAX = 64,
     NODE_ADDRESS_BYTES_MAX = 264,

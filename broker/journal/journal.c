@@ -382,10 +382,6 @@ uint64_t journal_reserve(const struct journal *j) {
     return atomic_load(&j->store.reserve);
 }
 
-uint64_t journal_disk_bytes(const struct journal *j) {
-    return atomic_load(&j->store.disk_bytes);
-}
-
 size_t journal_memory(const struct journal *j, uint64_t partition) {
     const struct partition *p = partition_find(&j->state, partition);
     return p ? p->count * sizeof *p->entries + live_memory(&p->live) + live_memory(&p->staged) : 0;

@@ -280,7 +280,6 @@ void journal_carry(struct journal *j, uint64_t partition);
 uint64_t journal_space(const struct journal *j);
 void journal_measure(struct journal *j); /* again soon, for an owner that calls journal_reclaim rarely */
 uint64_t journal_reserve(const struct journal *j);
-uint64_t journal_disk_bytes(const struct journal *j); /* the size of the disk */
 bool journal_full(const struct journal *j);
 
 /* Memory for the positions of the partition's entries. */

@@ -442,10 +442,6 @@ void link_attach(struct link *link, const struct link_handlers *handlers, void *
     link->options.ctx = ctx;
 }
 
-void *link_ctx(const struct link *link) {
-    return link->options.ctx;
-}
-
 struct loop *link_loop(const struct link *link) {
     return link->loop;
 }

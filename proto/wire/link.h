@@ -114,7 +114,6 @@ struct link *link_dial(struct loop *loop, const char *url, const struct link_opt
 
 /* Replace the handlers. */
 void link_attach(struct link *link, const struct link_handlers *handlers, void *ctx);
-void *link_ctx(const struct link *link);
 struct loop *link_loop(const struct link *link);
 /* "127.0.0.1:7400"; "pid 1234 uid 0" for ipc; the url while it is dialled. */
 const char *link_peer(const struct link *link);
