@@ -14,6 +14,6 @@ if cli_yaml.found()
   cli_yaml = declare_dependency(sources: files('definitions/yaml.c'), compile_args: '-DHAVE_YAML', dependencies: cli_yaml)
 endif
 
-mailroom_cli = executable('mailroom', 'main.c', cli_sources, include_directories: root,
+mailroom_cli = executable('mailroom', 'main.c', cli_sources, nng_threads, include_directories: root,
   dependencies: [client_json, mailroom, base, certificate, expression, login, cli_yaml, dep_curses, dep_sodium, dep_threads],
   install: true, install_rpath: '$ORIGIN' / relative['bin to lib'])

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A node as a service, as process 1 of a container, and on a machine whose clock is wrong at boot."""
+"""A node as a service, as process 1 of a container, and on a machine with a wrong clock or many CPUs."""
 
 import os
 import re
@@ -93,6 +93,22 @@ class Journal(harness.Case):
 
     def test_an_inherited_variable_changes_nothing(self):
         self.assertEqual({prefix for prefix, _, _ in self.lines(1)}, {''})
+
+
+class ManyCpus(harness.Case):
+    def test_the_command_line_starts_few_threads(self):
+        cluster = self.start()
+        online = cluster.folder / 'online'
+        online.write_text('0-63\n')
+        large = ['unshare', *USER, '--mount', 'sh', '-ec',
+                 f'mount --bind {online} /sys/devices/system/cpu/online; exec "$@"', 'sh']
+        if harness.run([*large, 'getconf', '_NPROCESSORS_ONLN'], check=False).stdout != '64\n':
+            self.skipTest('this system cannot show more CPUs than it has')
+        cluster.cli('mailbox create q')
+        cluster.cli('publish q hello')
+        consumer = cluster.background('consume q', prefix=large)
+        self.assertEqual(consumer.stdout.readline(), 'hello\n')
+        self.assertLess(len(os.listdir(f'/proc/{consumer.pid}/task')), 20)
 
 
 class WrongClock(harness.Case):
