@@ -393,6 +393,21 @@ typedef void (*mr_found)(void *ctx, const mr_error *error);
 MR_API int mr_mailbox_find_async(mr_client *client, const char *mailbox, int64_t timeout_ms, mr_found found,
                                  void *ctx, mr_error *error);
 
+/* -------------------------------------------------- publish to an exchange */
+
+/* Like mr_publish: store one copy in each mailbox that the exchange routes to, with the headers
+ * "subject" (the key) and "mailroom-exchange". After an error, some copies may be stored. The
+ * receipt has no offset. "amq.default" routes to the mailbox that the key names.
+ *   MR_ENOROUTE   no mailbox matches
+ *   MR_ENOTFOUND  exchange not found */
+MR_API int mr_exchange_publish(mr_client *client, const char *exchange, const char *key,
+                               const mr_publication *message, int64_t timeout_ms, mr_error *error);
+/* mr_exchange_publish in the manner of mr_publish_async. Each error may come from this call or
+ * through `published`. */
+MR_API int mr_exchange_publish_async(mr_client *client, const char *exchange, const char *key,
+                                     const mr_publication *message, int64_t timeout_ms, unsigned flags,
+                                     mr_published published, void *ctx, mr_error *error);
+
 /* ----------------------------------------------------------------- consume */
 
 typedef struct mr_consumer mr_consumer;
@@ -1224,7 +1239,7 @@ typedef struct mr_event {
     int64_t at_us;       /* since 1970 */
     const char *level;   /* "info", "warn", "error" */
     const char *process; /* that reported it: "shard/0" */
-    const char *kind;    /* "failover", "disk-full", ...; mailroomd(8) lists them */
+    const char *kind;    /* "failover", "disk-full", ...; docs/monitoring.md lists them */
     const char *subject; /* what it is about, such as a node or "orders/0"; "": nothing in particular */
     const char *text;    /* for people */
 } mr_event;
@@ -1484,19 +1499,6 @@ MR_API int mr_binding_add_async(mr_client *client, const mr_binding_options *opt
                                 mr_done done, void *ctx, mr_error *error);
 MR_API int mr_binding_remove_async(mr_client *client, const mr_binding_options *options, int64_t timeout_ms,
                                    mr_done done, void *ctx, mr_error *error);
-
-/* Like mr_publish: store one copy in each mailbox that the exchange routes to, with the headers
- * "subject" (the key) and "mailroom-exchange". After an error, some copies may be stored. The
- * receipt has no offset. "amq.default" routes to the mailbox that the key names.
- *   MR_ENOROUTE   no mailbox matches
- *   MR_ENOTFOUND  exchange not found */
-MR_API int mr_exchange_publish(mr_client *client, const char *exchange, const char *key,
-                               const mr_publication *message, int64_t timeout_ms, mr_error *error);
-/* mr_exchange_publish in the manner of mr_publish_async. Each error may come from this call or
- * through `published`. */
-MR_API int mr_exchange_publish_async(mr_client *client, const char *exchange, const char *key,
-                                     const mr_publication *message, int64_t timeout_ms, unsigned flags,
-                                     mr_published published, void *ctx, mr_error *error);
 
 /* ----------------------------------------------------- temporary mailboxes */
 
