@@ -50,6 +50,15 @@ class Manual(harness.Case):
         index = README.read_text().split('## Manual')[1]
         self.assertEqual([page.name for page in PAGES[1:] if f'(docs/{page.name})' not in index], [])
 
+    def test_only_upgrading_speaks_of_earlier_releases(self):
+        current = re.escape(harness.run([harness.MAILROOM, '--version']).stdout.split()[1])
+        history = re.compile(rf'(?<![\d.])(?!{current})0\.\d+\.\d+(?!\.?\d)|'
+                             r'\b(releases?|before|until|since)\s+0\.\d\b(?! s)|'
+                             r'\b(earlier|older|previous)\s+(release|librar|version)', re.I)
+        found = [f'{page.name}: {match[0]}' for page in PAGES if page.name != 'upgrading.md'
+                 for match in history.finditer(page.read_text())]
+        self.assertEqual(found, [], 'move these remarks to docs/upgrading.md')
+
 
 if __name__ == '__main__':
     harness.main()
