@@ -2,6 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """AMQP clients that vanish or freeze lose their messages and queues; a slow one keeps them. Waits over two minutes."""
 
+import socket
 import sys
 from pathlib import Path
 
@@ -29,6 +30,17 @@ signal.pause()
 
 
 class Silent(harness.Case):
+    def test_a_client_that_never_logs_in_is_closed(self):
+        node = self.start()['n1']
+        clients, address = [], (node.address, node.amqp_port)
+        for greeting in b'', b'AMQP\0\0\x09\x01', b'AMQP\3\1\0\0':
+            clients.append(self.enterContext(socket.create_connection(address, harness.PATIENCE)))
+            clients[-1].sendall(greeting)
+        for client in clients:
+            while client.recv(4096):
+                pass
+        harness.until(lambda: 'no login within' in node.log(), 'the reason')
+
     def test_silent_clients(self):
         net = self.enterContext(network.Network())
         node, vanishing = self.start(network=net)['n1'], net.host()

@@ -172,6 +172,22 @@ class Generations(harness.Case):
         until(lambda: not old_processes(node), 'the end of the old process')
         self.assertEqual([(m['body'], m['attempt']) for m in node.consume('q', 1)], [('second', 1)])
 
+    def test_after_the_grace_amqp_1_0_may_still_settle(self):
+        node = self.start()['n1']
+        node.cli('mailbox create q')
+        node.cli('publish q held')
+        idle, busy = confirming(node), node.proton()
+        link = busy.create_receiver('q')
+        link.receive()
+        node.cli('node upgrade n1')
+        node.configure({'upgrade_grace': '0s'})
+        node.cli('node reload n1')
+        self.assert_closed(idle)
+        link.accept()
+        with self.assertRaises((proton.ConnectionException, proton.LinkException)):
+            busy.wait(lambda: False)
+        until(lambda: node.json('mailbox show q')['partitions'][0]['messages'] == 0, 'the acknowledgement')
+
     def test_a_crash_ends_only_the_connections_of_its_process(self):
         node = self.start()['n1']
         old = confirming(node)
