@@ -135,7 +135,8 @@ static bool restored_is_valid(const void *data, const struct batch_header *h) {
     struct batch_cursor list = batch_settled_list(data, h->size);
     struct batch_settled s;
     if ((h->flags & ~BATCH_FLAG_SCHEDULED) != (BATCH_FLAG_RESTORED | BATCH_FLAG_ANY_ID) ||
-        h->sequence - h->after != h->count || h->sequence > INT64_MAX || list.end == (const uint8_t *)data + h->size)
+        h->sequence - h->after != h->count || h->sequence > INT64_MAX ||
+        list.end == (const uint8_t *)data + h->size)
         return false;
     while (batch_settled_next(&list, &s))
         if (h->flags & BATCH_FLAG_SCHEDULED || s.first <= h->after || s.first > h->sequence ||
@@ -167,7 +168,8 @@ enum err batch_check(const void *data, size_t size, struct err_detail *detail) {
         return err_set(detail, ERR_INVALID, "batch: sequence %llu not above after %llu",
                        (unsigned long long)h.sequence, (unsigned long long)h.after);
     unsigned origin = h.flags & BATCH_FLAG_DEAD_LETTER ? BATCH_FLAG_ORIGIN : 0;
-    if (h.flags & ~(BATCH_FLAG_DEAD_LETTER | BATCH_FLAG_SCHEDULED | BATCH_FLAG_ANY_ID | BATCH_FLAG_RESTORED | origin))
+    unsigned allowed = BATCH_FLAG_DEAD_LETTER | BATCH_FLAG_SCHEDULED | BATCH_FLAG_ANY_ID | BATCH_FLAG_RESTORED;
+    if (h.flags & ~(allowed | origin))
         return err_set(detail, ERR_INVALID, "batch: flags %02x are not allowed in a publish", h.flags);
     if (h.flags & BATCH_FLAG_RESTORED && !restored_is_valid(data, &h))
         return err_set(detail, ERR_INVALID, "batch: the numbers of restored messages are malformed");

@@ -128,7 +128,8 @@ class Faults(harness.Case):
         self.cluster.cli('definitions apply -', input="""
             mailboxes: {jobs: {partitions: 2, max-messages: 6000}, other: }
             exchanges: {x: {type: fanout, bindings: [{mailbox: jobs}, {mailbox: other}]}}""")
-        self.jobs, self.other = publish(self.cluster, 'jobs', 5000, padding='.' * 200), publish(self.cluster, 'other', 3)
+        self.jobs = publish(self.cluster, 'jobs', 5000, padding='.' * 200)
+        self.other = publish(self.cluster, 'other', 3)
         self.cluster.cli('backup', self.folder)
 
     def test_an_interrupted_backup_leaves_the_earlier_one(self):
