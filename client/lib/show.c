@@ -423,4 +423,3 @@ int info_read(Mr__Request__WhatCase what_case, Mr__Response *response, void *out
     memcpy(out, &public, sizeof public); /* *out is a pointer to one of the structs */
     return MR_OK;
 }
-#include "client/lib/verdict.c"
