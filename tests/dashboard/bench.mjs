@@ -51,7 +51,8 @@ async function measure(browser, url) {
         page = await browser.newPage({ ignoreHTTPSErrors: true, viewport: { width: 1600, height: 1000 } });
         await page.goto(url, { waitUntil: 'commit' });
         rows.push(await timeTo(page, {}, '.mailboxes', 'jobs.1'));
-        paints.push(await page.evaluate(() => performance.getEntriesByName('first-contentful-paint')[0]?.startTime ?? performance.now()));
+        paints.push(await page.evaluate(() => new Promise(resolve => new PerformanceObserver(list =>
+            list.getEntriesByName('first-contentful-paint').forEach(e => resolve(e.startTime))).observe({ type: 'paint', buffered: true }))));
     }
     console.log(`first paint: ${times(paints)}\nmailboxes shown: ${times(rows)}`);
     await page.evaluate(() => performance.clearResourceTimings());

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { launch } from './browser.mjs';
 import { background, endCluster, mailroom, startCluster } from './nodes.mjs';
 
-const [path, minutes = 6] = process.argv.slice(2);
+const [path, minutes = 5] = process.argv.slice(2);
 const TICK_MS = 200;
 
 // name: partitions, messages per second, consumers, their options
@@ -42,7 +42,7 @@ try {
         }
     }
 } finally {
-    clients.forEach(client => client.kill());
+    clients.forEach(client => client.kill('SIGKILL'));
     await endCluster(true);
 }
 
