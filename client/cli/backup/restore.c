@@ -121,7 +121,8 @@ static void mailbox_failed(struct restore *r, const char *name, const char *plac
     json_array_append_new(r->failed, json_string(name));
     r->code = error->code;
     if (place[0] || error->code == MR_ETOOLARGE)
-        print_line(stderr, "mailroom restore: mailbox %s: %s%.*s", name, place, size, error->text);
+        print_line(stderr, "mailroom restore: mailbox %s: %s%.*s%s", name, place, size, error->text,
+                   error->code == MR_ETOOLARGE ? "; raise limits.message, and run it again" : "");
     else
         folder_fail(&r->folder, error->code, "%s", error->text);
 }
