@@ -17,7 +17,7 @@
 #include "client/lib/verdict.h"
 #include "wire/shown_times.h"
 
-enum { LOOK_MS = 1000, LOOK_EVERY_MS = 100, HOLDERS_NAMED = 3, TEXT_BYTES = 2048 };
+enum { LOOK_MS = 1000, LOOK_EVERY_MS = 100, HOLDERS_NAMED = 3, TEXT_BYTES = VERDICT_TEXT_BYTES };
 
 /* one subscription, over all partitions */
 struct sum {
@@ -81,15 +81,7 @@ static uint64_t unsettled(const struct sum *s) {
 
 /* ---- text ---- */
 
-static const char *fmt(struct explain *x, const char *format, ...) __attribute__((format(printf, 2, 3)));
-static const char *fmt(struct explain *x, const char *format, ...) {
-    char text[TEXT_BYTES];
-    va_list args;
-    va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
-    va_end(args);
-    return info_text(x->info, text);
-}
+#define fmt(x, ...) info_format((x)->info, __VA_ARGS__)
 
 /* The command that raises one of these limits. An update would stay behind a policy's lower value. */
 static const char *raising(struct explain *x, unsigned field) {

@@ -11,8 +11,6 @@
 
 #define EXPIRY_LATE_US (60 * USEC_S) /* more than clocks and a failover explain */
 
-enum { LINE_BYTES = 1024 };
-
 struct hearing {
     struct info *info;
     const Mr__MailboxStats *mailbox;
@@ -29,16 +27,16 @@ const char *mr_level_name(int level) {
     return level == MR_LEVEL_OK ? "ok" : level == MR_LEVEL_NOTE ? "note" : "attention";
 }
 
-static const char *line(const struct hearing *h, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
-static const char *line(const struct hearing *h, const char *format, ...) {
-    char text[LINE_BYTES];
+const char *info_format(struct info *info, const char *format, ...) {
+    char text[VERDICT_TEXT_BYTES];
     va_list args;
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    return info_text(h->info, text);
+    return info_text(info, text);
 }
+
+#define line(h, ...) info_format((h)->info, __VA_ARGS__)
 
 static const char *number_of(const struct hearing *h, uint64_t n, const char *verb) {
     char text[40];
@@ -125,7 +123,7 @@ static mr_verdict of_expiring(const struct hearing *h) {
                      line(h, "%s, and the oldest should have expired %s ago", waiting,
                           time_of(h, s->expires > 0 ? h->now - s->expires : 0)),
                      "Check the nodes with 'mailroom cluster status', and the dead-letter target");
-    return fine("expiring", line(h, "%s to expire and move on; the next expiry is within %s", waiting,
+    return fine("expiring", line(h, "%s to expire and move on; the next expiry is in about %s", waiting,
                                  time_of(h, s->expires - h->now)));
 }
 

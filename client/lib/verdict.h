@@ -17,6 +17,9 @@ const mr_verdict *verdict_of_mailbox(struct info *info, const Mr__MailboxStats *
 /* The words for a state of partitions, or for a reason why they refuse publishes. */
 mr_verdict verdict_of_partitions(const char *state);
 
+enum { VERDICT_TEXT_BYTES = 2048 };
+/* The text belongs to `info`, and is cut at that size. */
+const char *info_format(struct info *info, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* "1 message waits", "2 messages wait"; verb: " wait", or "" for the messages alone */
 const char *messages_text(uint64_t n, const char *verb, char out[40]);
 

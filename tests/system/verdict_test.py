@@ -50,20 +50,24 @@ class Verdicts(harness.Case):
         self.do('mailbox create dead', 'mailbox create work --dead-letter dead',
                 'mailbox create retry --ttl 1h --dead-letter work --dead-letter-on expired',
                 'publish work broken next', 'publish retry later',
-                'mailbox create expired', 'mailbox create orders --ttl 1h --dead-letter expired --dead-letter-on expired',
+                'mailbox create expired',
+                'mailbox create orders --ttl 1h --dead-letter expired --dead-letter-on expired',
                 'publish orders a b', 'consume orders --count 1', 'publish expired old',
                 'mailbox create later', 'publish later --delay 1h a',
                 'mailbox create stream --no-default --retain 1h', 'publish stream a',
                 'mailbox create resting', 'subscription pause resting default',
                 'mailbox create halted', 'subscription pause halted default', 'publish halted a')
-        self.cluster.cli('consume work --count 1 --exec', 'exit 65')
+        self.do('mailbox create p.work', 'mailbox create p.dead', 'exchange create p --type fanout',
+                'exchange bind p p.dead', 'policy set p ^p[.] --dead-letter-exchange p', 'publish p.work broken')
+        for name in 'work', 'p.work':
+            self.cluster.cli('consume --count 1', name, '--exec', 'exit 65')
         wanted = {'dead': ('dead-letters', 'note'), 'retry': ('expiring', 'ok'), 'work': ('no-consumer', 'attention'),
                   'orders': ('no-consumer', 'attention'), 'expired': ('dead-letters', 'note'),
                   'later': ('scheduled', 'ok'), 'stream': ('no-subscription', 'note'), 'resting': ('paused', 'ok'),
-                  'halted': ('paused', 'attention')}
+                  'halted': ('paused', 'attention'), 'p.dead': ('dead-letters', 'note')}
         explained = self.expect(wanted)
         self.assertRegex(explained['dead']['verdict']['advice'], 'mailbox peek dead.*mailbox redrive dead')
-        self.assertIn('the next expiry is within', explained['retry']['verdict']['summary'])
+        self.assertIn('the next expiry is in about', explained['retry']['verdict']['summary'])
 
         def metrics():
             page = self.cluster['n1'].http('/metrics')[1]
