@@ -12,9 +12,11 @@ groups:
           summary: "{{ $labels.instance }} does not answer"
           action: "Run 'mailroom cluster status'. Start the node, or replace it if its machine is lost."
       # Nodes that are down have no metrics, so the other alerts cannot see this outage. Service discovery may
-      # also drop their targets.
+      # also drop their targets: that is reported for a day.
       - alert: MailroomMostNodesDown
-        expr: avg by (job) (up{job="mailroom"}) <= 0.5 or absent(up{job="mailroom"})
+        expr: >
+          avg by (job) (up{job="mailroom"}) <= 0.5
+          or (max by (job) (max_over_time(up{job="mailroom"}[1d])) unless on (job) up)
         for: 1m
         labels: {severity: critical}
         annotations:

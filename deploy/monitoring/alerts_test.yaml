@@ -151,7 +151,7 @@ tests:
       - {series: 'mailroom_mailbox_dead_messages_total{instance="n1",mailbox="q"}', values: '2x29 stale'}
       - {series: 'mailroom_mailbox_dead_messages_total{instance="n3",mailbox="q"}', values: '_x30 3x9'}
     promql_expr_test:
-      - expr: count by (alertname) (ALERTS{alertstate="firing",mailbox="q"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 16m
         exp_samples:
           - {labels: '{alertname="MailroomBacklog"}', value: 1}
@@ -191,7 +191,7 @@ tests:
       - {series: 'mailroom_mailbox_oldest_message_age_seconds{instance="n1",mailbox="long"}', values: '900x30'}
       - {series: 'mailroom_mailbox_state{instance="n1",mailbox="hung",state="in-progress",level="attention"}', values: '1x30'}
     promql_expr_test:
-      - expr: count by (alertname, mailbox, severity) (ALERTS{alertstate="firing",mailbox!=""})
+      - expr: count by (alertname, mailbox, severity) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples:
           - {labels: '{alertname="MailroomDeadLetters",mailbox="work",severity="info"}', value: 1}
