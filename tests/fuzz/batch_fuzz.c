@@ -92,7 +92,7 @@ void fuzz_seeds(void) {
     deaths_append(&deaths, &(struct batch_death){.reason = DEAD_LETTER_EXPIRED, .mailbox = {"jobs", 4}});
     struct batch_attributes a = {.ttl = 9, .id = {"id", 2}, .deaths = {(char *)deaths.data, deaths.size}};
     for (int i = 0; i < 5; i++) {
-        batch_add_with(&b, i == 3 ? &a : NULL, "key", (size_t)i, &field, (size_t)i / 2, "payload", 7);
+        batch_add_with(&b, i == 3 ? &a : NULL, "key", (size_t)i, &field, i >= 2, "payload", 7);
         if (i == 4)
             batch_append_settled(&b, "\2\3\5audit", 8);
         batch_finish(&b, &id, 5, i == 4 ? 0 : 4, 1000, i == 4 ? BATCH_FLAG_RESTORED | BATCH_FLAG_ANY_ID : 0);
