@@ -310,12 +310,12 @@ static const char *recover(struct explain *x, const mr_partition_info *p, const 
     list_copies(p, true, usable);
     usable[strcspn(usable, ",")] = 0;
     return fmt(x,
-               "%s. Last resort, if the data is lost for good: 'mailroom mailbox recover %s --from %s "
-               "--accept-loss'",
-               first, x->mailbox->name,
+               "%s. If the data is lost for good, read 'mailroom mailbox recover --help'. The "
+               "node to continue with is %s",
+               first,
                usable[0]         ? usable
                : p->copies_count ? p->copies[0]->node
-                                 : "NODE");
+                                 : "the one with the last copy");
 }
 
 static void explain_partitions(struct explain *x, const char *code, const mr_partition_info *p,

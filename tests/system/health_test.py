@@ -14,7 +14,7 @@ from harness import until
 class Health(harness.Case):
     def expect_trouble(self, node, code, reason):
         until(lambda: code in [finding['code'] for finding in node.json('explain q')['findings']], code)
-        until(lambda: not re.search('nothing is stuck|accept-loss', node.cli('explain q').stdout), 'true advice')
+        until(lambda: not re.search('nothing is stuck|mailbox recover', node.cli('explain q').stdout), 'true advice')
         until(lambda: (reply := node.http('/readyz'))[0] == 503 and reason in reply[1], reason)
 
     def expect_ready(self, node):

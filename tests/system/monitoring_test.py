@@ -86,7 +86,7 @@ class Monitoring(harness.Case):
         for user in users:
             text = alone.cli('explain', self.name, user=user).stdout
             self.assertRegex(text, '(?s)(?=.*cut off).*another node')
-            self.assertNotRegex(text, 'accept-loss|nothing is stuck')
+            self.assertNotRegex(text, 'mailbox recover|nothing is stuck')
         self.assertNotIn("user 'consumer' may not", alone.log())
 
 

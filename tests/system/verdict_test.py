@@ -8,7 +8,7 @@ import unittest
 import harness
 
 DESTROYS = re.compile(r'mailroom (consume|mailbox (purge|delete)|subscription delete)|\b(purge|delete|empty the)\b'
-                      r'|\bconsume (or|the|messages|some)\b', re.I)
+                      r'|\bconsume (or|the|messages|some)\b|--accept-loss', re.I)
 STRING = re.compile(r'"(?:[^"\\\n]|\\.)*"(?:\s*"(?:[^"\\\n]|\\.)*")*')
 
 
