@@ -188,6 +188,9 @@ bool declare_binding(struct declarer *d, struct exchange_request *x) {
     if (may_change(d, x) && (lacks_queue(x) || change(d, x, mr_binding_add) == MR_ENOTFOUND) &&
         exists(d, &x->exchange))
         declare_not_found(d, target_kind(x), target_name(x));
+    struct declarer probe = *d; /* as in RabbitMQ, a missing exchange counts before a locked queue */
+    if (d->code == AMQP_RESOURCE_LOCKED && !exists(&probe, &x->exchange) && probe.code == AMQP_NOT_FOUND)
+        *d = probe;
     return !d->error.code;
 }
 

@@ -194,6 +194,7 @@ class Behaviour(Clients):
             for method, *more in (['queue_declare'], ['queue_delete'], ['queue_purge'], ['basic_get'],
                                   ['basic_consume', print], ['queue_bind', 'amq.topic']):
                 self.refused(405, getattr(other.channel(), method), queue, *more)
+            self.refused(404, other.channel().queue_bind, queue, 'missing')
         self.logged(f"may not basic.get '{queue}'")
         self.holds(queue, 'secret', on=self.plain())
         self.ch.connection.close()
