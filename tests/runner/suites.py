@@ -106,9 +106,12 @@ def sanitized(kind: str, names: list[str]) -> Job:
 
 
 def fuzz() -> Job:
-    """The targets run for a fixed time, so they do not get the lower priority."""
+    """The targets run for a fixed time, so they do not get the lower priority.
+
+    For so short a run, optimising the instrumented code would take longer than the fuzzing.
+    """
     names = sorted(path.name.removesuffix('_fuzz.c') for path in ROOT.glob('tests/fuzz/*_fuzz.c'))
-    return build('build-fuzz', [*LIGHT, '-Doptimization=1', '-Dfuzz=true', '-Db_sanitize=address,undefined'],
+    return build('build-fuzz', [*LIGHT, '-Doptimization=0', '-Dfuzz=true', '-Db_sanitize=address,undefined'],
                  lambda: [Job(f'fuzz:{name}', ['tests/fuzz/run', '--built', name], timeout_s=600) for name in names],
                  'clang', lambda: [f'tests/fuzz/{name}_fuzz' for name in names])
 
