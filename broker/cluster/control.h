@@ -92,6 +92,7 @@ struct control_report {
     X(SEND_DROP)            /* ask member to delete its data up to this epoch */                             \
     X(SEND_RESTORE_PROMISE) /* confirm to member that no decision relies on promises it gave before this     \
                                damage */                                                                     \
+    X(DIAL)                 /* dial member now; after a refusal, call control_member again */                \
     X(PROPOSE)              /* append the command to the metadata log; reply with control_proposed */        \
     X(SAY)                  /* write note to the log and the events */
 

@@ -220,6 +220,17 @@ static const struct vote *pick(const struct control *c, const struct op *op, con
     return best;
 }
 
+/* The old leader may deliver until it has promised or its process is gone. But if the process that died had
+ * not begun the epoch, the next one leads it, perhaps out of this controller's reach. So without a report
+ * that it has led, it must refuse after a majority has promised: from then on, its epoch gets no lease. */
+static bool may_deliver(const struct control *c, const struct op *op, const struct replica_record *r) {
+    if (granted_by(op, r->leader))
+        return false;
+    if (detector_member(c->d, r->leader) != DETECTOR_GONE)
+        return true;
+    return op->watch->led_epoch != r->epoch && !detector_refused_since(c->d, r->leader, op->majority_at);
+}
+
 static void decide(struct control *c, struct op *op, enum verdict v, usec_t now) {
     const struct replica_record *r = &control_partition(c, op->watch)->record;
     struct replica_record next = {.epoch = op->epoch, .current = r->current, .learners = {0}};
@@ -242,11 +253,9 @@ static void decide(struct control *c, struct op *op, enum verdict v, usec_t now)
     next.leader = best->member;
     next.last_epoch = best->last_epoch;
     next.last_index = best->last_index;
-    /* Wait until the old leader's lease has ended, unless it has promised or its process is gone. An even
-     * older leader may still deliver, too. */
+    /* An even older leader may still deliver, too. */
     usec_t lease = c->options.lease ? c->options.lease : REPLICA_LEASE_US;
-    next.wait_lease = (r->wait_lease && now - op->watch->epoch_at < 2 * lease) ||
-                      (!granted_by(op, r->leader) && detector_member(c->d, r->leader) != DETECTOR_GONE);
+    next.wait_lease = (r->wait_lease && now - op->watch->epoch_at < 2 * lease) || may_deliver(c, op, r);
     xgrow(&c->ready, &c->ready_capacity, c->ready_count + 1, sizeof *c->ready);
     c->ready[c->ready_count++] = (struct record_change){.partition = op->watch->partition,
                                                         .base_version = op->base_version,
@@ -258,13 +267,15 @@ static void decide(struct control *c, struct op *op, enum verdict v, usec_t now)
     control_count_leader(c, op->watch, next.leader);
 }
 
-static void count(struct control *c, struct op *op, usec_t now) {
+static void count(struct control *c, struct op *op, usec_t now, struct control_effects *fx) {
     const struct replica_record *r = &control_partition(c, op->watch)->record;
     for (uint32_t i = 0; i < op->votes_count; i++) /* a replaced disk has lost its log and its promise */
         op->votes[i].granted = op->votes[i].granted && metadata_node_of(c->m, op->votes[i].member, NULL);
     enum verdict v = verdict(c, op, r);
-    if (v == VERDICT_WAIT)
+    if (v == VERDICT_WAIT) {
+        op->majority_at = 0;
         return;
+    }
     bool lost = lossy(op, r);
     if (!op->majority_at)
         op->majority_at = now;
@@ -273,8 +284,13 @@ static void count(struct control *c, struct op *op, usec_t now) {
     usec_t linger = successor_missing ? control_wait(c, op->hand_over ? CONTROL_STALL_US : CONTROL_HOLD_US)
                                       : CONTROL_SEAL_LINGER_US;
     usec_t until = op->majority_at + (lost ? CONTROL_POWER_LINGER_US : linger);
-    bool may_deliver = !granted_by(op, r->leader) && detector_member(c->d, r->leader) != DETECTOR_GONE;
-    if (may_deliver && now < op->extended_until && !MUTATED(long_lease_not_waited)) {
+    bool delivers = may_deliver(c, op, r);
+    bool dials = delivers && detector_member(c->d, r->leader) == DETECTOR_GONE &&
+                 now < op->majority_at + CONTROL_SEAL_LINGER_US;
+    if (dials) { /* a refusal comes sooner than the end of a lease */
+        control_effect_add(fx, CONTROL_DIAL, r->leader, op->watch->partition);
+        until = op->majority_at + CONTROL_SEAL_LINGER_US;
+    } else if (delivers && now < op->extended_until && !MUTATED(long_lease_not_waited)) {
         until = op->extended_until;
     } else if (all_answered(c, op, lost) || now >= until) {
         op->lossy = lost;
@@ -327,7 +343,7 @@ void seal_on_reply(struct control *c, struct op *op, const struct replica_seal_r
         seal_tick(c, op, now, fx);
         return;
     }
-    count(c, op, now);
+    count(c, op, now, fx);
 }
 
 /* If no majority can reply, end the operation and wait for members. */
@@ -352,7 +368,7 @@ void seal_member(struct control *c, struct op *op, member_t member, usec_t now, 
         if (a->member == member && !a->granted && control_usable(c, member))
             vote_request(op, a, fx);
     }
-    count(c, op, now);
+    count(c, op, now, fx);
 }
 
 void seal_tick(struct control *c, struct op *op, usec_t now, struct control_effects *fx) {
@@ -364,5 +380,5 @@ void seal_tick(struct control *c, struct op *op, usec_t now, struct control_effe
             vote_request(op, a, fx);
     }
     op->deadline = now + control_wait(c, CONTROL_SEAL_RETRY_US);
-    count(c, op, now);
+    count(c, op, now, fx);
 }

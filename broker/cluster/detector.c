@@ -17,6 +17,8 @@ struct process {
     member_t member;
     enum detector_health health;
     usec_t heard_at;
+    usec_t refused_at; /* the latest refusal */
+    usec_t dialled_at; /* its attempt did not begin before */
     UT_hash_handle hh;
     UT_hash_handle by_member;
 };
@@ -227,6 +229,16 @@ void detector_gone(struct detector *d, uint32_t node, int index, usec_t now, str
     node_evaluate(d, node_find(d, node), now, out);
 }
 
+void detector_refused(struct detector *d, uint32_t node, int index, usec_t now,
+                      struct detector_changes *out) {
+    struct process *p = process_find(d, node, index);
+    if (!p)
+        return;
+    p->dialled_at = p->refused_at;
+    p->refused_at = now;
+    detector_gone(d, node, index, now, out);
+}
+
 void detector_tick(struct detector *d, usec_t now, struct detector_changes *out) {
     usec_t late = now - d->ticked_at - d->heartbeat;
     d->ticked_at = now;
@@ -266,6 +278,11 @@ enum detector_health detector_process(const struct detector *d, uint32_t node, i
 enum detector_health detector_member(const struct detector *d, member_t member) {
     const struct process *p = process_of(d, member);
     return p ? p->health : DETECTOR_UNKNOWN;
+}
+
+bool detector_refused_since(const struct detector *d, member_t member, usec_t since) {
+    const struct process *p = process_of(d, member);
+    return p && p->dialled_at > since;
 }
 
 bool detector_majority(const struct detector *d, const struct replica_set *set) {

@@ -74,6 +74,8 @@ void detector_forget_node(struct detector *d, uint32_t node);
 void detector_heard(struct detector *d, uint32_t node, int index, usec_t now, struct detector_changes *out);
 /* Its link was reset and its port refuses, or its supervisor reports that it is gone. */
 void detector_gone(struct detector *d, uint32_t node, int index, usec_t now, struct detector_changes *out);
+/* The same for a refused attempt to connect. The next attempt must not begin before this call. */
+void detector_refused(struct detector *d, uint32_t node, int index, usec_t now, struct detector_changes *out);
 /* Call this at least once per heartbeat. */
 void detector_tick(struct detector *d, usec_t now, struct detector_changes *out);
 usec_t detector_deadline(const struct detector *d);
@@ -82,6 +84,9 @@ enum detector_health detector_node(const struct detector *d, uint32_t node);
 enum detector_health detector_process(const struct detector *d, uint32_t node, int index);
 /* By member; UNKNOWN: no process has it. */
 enum detector_health detector_member(const struct detector *d, member_t member);
+/* Whether the member has refused an attempt that began after that time. GONE alone may be old news: a
+ * process that has started since, and cannot be reached from here, stays GONE. */
+bool detector_refused_since(const struct detector *d, member_t member, usec_t since);
 /* Whether a majority of the set is usable. */
 bool detector_majority(const struct detector *d, const struct replica_set *set);
 /* When the node became DEAD; USEC_NEVER: it is not. */

@@ -134,6 +134,7 @@ struct shard_peer {
     uint64_t *behind; /* own shards: partitions whose replicas have not caught up */
     size_t behind_count;
     bool behind_known; /* the list has arrived on this link */
+    bool refusal_wanted; /* `control` waits for the next one */
     struct dialer *dialer; /* owned by the host */
     struct shard_peer *next;
 };
@@ -438,6 +439,7 @@ void shards_own_gone(struct controller *c, unsigned index);
 bool shards_up(struct shard_peer *s, struct link *link, member_t member, uint32_t level);
 void shards_down(struct shard_peer *s);
 void shards_refused(struct shard_peer *s);
+void shards_dial_now(struct controller *c, member_t member);
 /* for the files of this folder */
 void shards_heard(struct controller *c, struct shard_peer *s);
 /* A shard's address for the map and for own shards, as a message part. Their sandbox cannot resolve host

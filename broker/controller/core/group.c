@@ -332,6 +332,9 @@ static void on_control_effect(struct controller *c, const struct control_effect 
     case CONTROL_SEND_RESTORE_PROMISE:
         shards_send(c, e);
         break;
+    case CONTROL_DIAL:
+        shards_dial_now(c, e->member);
+        break;
     case CONTROL_PROPOSE:
         propose_for_control(c, e);
         break;

@@ -383,14 +383,28 @@ void shards_refused(struct shard_peer *s) {
     struct controller *c = s->link.controller;
     uint32_t node = node_of(c, s);
     if (node)
-        detector_gone(c->detector, node, (int)s->index, controller_now(c), &c->detected);
+        detector_refused(c->detector, node, (int)s->index, controller_now(c), &c->detected);
+    if (s->refusal_wanted && c->leads)
+        control_member(c->control, s->member, DETECTOR_GONE, controller_now(c), &c->control_effects);
+    s->refusal_wanted = false;
     group_detected(c);
+}
+
+void shards_dial_now(struct controller *c, member_t member) {
+    SHARDS_EACH(c, s) {
+        if (s->member != member || s->refusal_wanted)
+            continue;
+        s->refusal_wanted = true;
+        c->calls->dial_shard(c->host, s);
+    }
 }
 
 void shards_own_gone(struct controller *c, unsigned index) {
     struct shard_peer *s = shards_find(c, 0, index, true);
-    if (s)
-        shards_refused(s);
+    if (!s)
+        return;
+    detector_gone(c->detector, node_of(c, s), (int)index, controller_now(c), &c->detected);
+    group_detected(c);
 }
 
 /* ---- links ---- */
@@ -415,6 +429,7 @@ bool shards_up(struct shard_peer *s, struct link *link, member_t member, uint32_
         c->introduced = false; /* new identity or release level: introduce this node again (forming_check) */
     s->member = member;
     s->level = level;
+    s->refusal_wanted = false;
     s->link.link = s->seals.link = link;
     shards_heard(c, s);
     if (s->own) {

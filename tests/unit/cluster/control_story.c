@@ -171,6 +171,22 @@ static void apply_proposal(void *ctx, void *argument) {
     control_call_end(s, &fx);
 }
 
+static void dial_ends(void *ctx, void *argument) {
+    struct story *s = ctx;
+    member_t member = *(const member_t *)argument;
+    struct detector_changes changes = {0};
+    struct control_effects fx = {0};
+    int shard;
+    const struct metadata_node *n = metadata_node_of(s->m, member, &shard);
+    s->dialling = false;
+    if (!n || s->out_of_reach == member || world_host(s->world, member)->alive)
+        return;
+    detector_refused(s->d, n->id, shard, world_now(s->world), &changes);
+    detector_changes_free(&changes);
+    control_member(s->control, member, DETECTOR_GONE, world_now(s->world), &fx);
+    control_call_end(s, &fx);
+}
+
 static void handle_effects(struct story *s, struct control_effects *fx) {
     for (size_t i = 0; i < fx->count; i++) {
         struct control_effect *e = &fx->items[i];
@@ -188,6 +204,10 @@ static void handle_effects(struct story *s, struct control_effects *fx) {
             world_later(s->world, PROPOSE_US, 0, apply_proposal, &proposal, sizeof proposal);
         } else if (e->type == CONTROL_SEND_RESTORE_PROMISE) {
             s->restored_promise = *e;
+        } else if (e->type == CONTROL_DIAL) {
+            if (!s->dialling)
+                world_later(s->world, 2 * WORLD_TRIP_US, 0, dial_ends, &e->member, sizeof e->member);
+            s->dialling = true;
         } else if (!s->isolated) {
             s->seals += e->type == CONTROL_SEND_SEAL;
             if (p)

@@ -39,6 +39,8 @@ struct story {
     bool can_save;                      /* them in the log */
     char events[4096];                  /* their texts, as far as they fit */
     member_t lacks_partitions; /* this shard reports every partition as unknown */
+    member_t out_of_reach;     /* this shard does not even refuse connections */
+    bool dialling;
     unsigned record_proposals, seals;
     struct control_effect restored_promise; /* the last SEND_RESTORE_PROMISE */
     uint64_t metadata_epoch;                /* epoch of the last control_start */

@@ -27,6 +27,30 @@ STORY(control, partitions_of_a_dead_node_have_new_leaders_within_milliseconds, s
     cr_expect_not(record(s, 1)->wait_lease, "a dead leader cannot deliver, so its lease does not matter");
 }
 
+/* The controller is elected after the leader's death, so it has no report of that leader. */
+static void take_over_without_leader(struct story *s) {
+    control_stop(s->control);
+    kill_node(s, metadata_node_of(s->m, record(s, 1)->leader, NULL)->id, true);
+    lead_metadata(s);
+}
+
+STORY(control, a_new_controller_skips_the_lease_of_a_leader_that_still_refuses, story_new(3, 2)) {
+    create(s, "orders", 1, 3);
+    take_over_without_leader(s);
+    world_run(s->world, MS(10));
+    expect_all_led(s, "10 ms after the election");
+    cr_expect_not(record(s, 1)->wait_lease);
+}
+
+STORY(control, an_old_refusal_does_not_end_the_lease_of_a_leader_that_may_have_restarted, story_new(3, 2)) {
+    create(s, "orders", 1, 3);
+    s->out_of_reach = record(s, 1)->leader;
+    take_over_without_leader(s);
+    world_run(s->world, MS(40));
+    expect_all_led(s, "40 ms after the election");
+    cr_expect(record(s, 1)->wait_lease);
+}
+
 STORY(control, a_silent_leader_is_replaced_after_the_timeout_and_its_lease, story_new(3, 3)) {
     create(s, "orders", 1, 3);
     unsigned n = metadata_node_of(s->m, record(s, 1)->leader, &(int){0})->id;
