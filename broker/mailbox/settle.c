@@ -83,15 +83,19 @@ static void settle_run(const struct settling *g, struct range r) {
 }
 
 /* An entry with these messages is in flight. Reply when the last entry in flight is committed. */
-static void answer_later(const struct settling *g, bool acking) {
+static void answer_later(const struct settling *g, bool ending) {
     struct dispatcher *d = g->q->dispatcher;
-    struct turn_list *turn = !acking ? &d->returns : d->settles.count ? &d->settles : &d->dying;
+    struct turn_list *turn = !ending               ? &d->returns
+                             : d->settles.count    ? &d->settles
+                             : d->overflowed.count ? &d->overflowed
+                             : d->expired.count    ? &d->expired
+                                                   : &d->dying;
     struct proposal *last = proposal_last(d);
     if (d->waiters >= MAILBOX_WAITERS_MAX || (!turn->count && !last))
         request_respond(&g->reply_to, SETTLE_UNKNOWN);
     else
         wait_settle(d, turn->count ? &turn->waiters : &last->waiters, &g->reply_to,
-                    acking ? SETTLE_ALREADY : SETTLE_TOO_LATE);
+                    ending ? SETTLE_ALREADY : SETTLE_TOO_LATE);
 }
 
 /* Settles those messages for which the token is valid. */
@@ -116,8 +120,10 @@ static void settle_item(const struct settling *g) {
             request_respond(&g->reply_to, SETTLE_ALREADY);
         else if (history.number != item->delivery_number && !any_token)
             request_respond(&g->reply_to, SETTLE_TOO_LATE);
-        else if (state == MESSAGE_ACKING || state == MESSAGE_REQUEUEING || state == MESSAGE_UNCLAIMED)
-            answer_later(g, state == MESSAGE_ACKING);
+        else if (state == MESSAGE_ACKING || state == MESSAGE_DROPPING)
+            answer_later(g, true);
+        else if (state == MESSAGE_REQUEUEING || state == MESSAGE_UNCLAIMED)
+            answer_later(g, false);
         else if (state == MESSAGE_DELIVERED && (l->epoch == item->epoch || any_token) &&
                  memcmp(&l->consumer->id, g->id, sizeof *g->id) == 0)
             settle_run(g, r);

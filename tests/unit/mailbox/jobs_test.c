@@ -213,6 +213,24 @@ STORY(ready, limits_count_only_waiting_bodies,
     cr_expect(eq(u64, world_stats(w).ready, 1));
 }
 
+/* After a reply, the consumer does not report the message to the next leader, which may not know the drop. */
+STORY(ready, the_ack_of_a_dropped_message_waits_for_the_drop,
+      JOBS(.settings = {.max_messages = 2,
+                        .overflow = OVERFLOW_DROP_OLDEST,
+                        .dead_letter = "dead",
+                        .dead_letter_on = DEAD_LETTER_ON_OVERFLOW})) {
+    world_attach(w, 'A', 2);
+    PUBLISH(w, {0}, {0});
+    w->manual_commit = true;
+    PUBLISH(w, {0});
+    world_commit(w, 1);
+    world_clear_trace(w);
+    world_ack(w, 'A', 0, 1);
+    EXPECT(w, "");
+    world_commit(w, 1);
+    EXPECT(w, "settled already\n");
+}
+
 STORY(ready, a_held_message_leaves_room, JOBS(.settings = {.limit_ready = true, .max_messages = 1})) {
     world_attach(w, 'A', 1);
     for (int i = 0; i < 3; i++)
