@@ -9,6 +9,7 @@
 #include <stdio.h>
 
 #include "base/xalloc.h"
+#include "check.h"
 #include "clients.h"
 #include "shard/process.h"
 #include "wire/request_kind.h"
@@ -58,15 +59,12 @@ static void check_leases(struct sim *s, const struct late *o) {
     }
 }
 
-static void check_metadata(struct sim *s, struct late *o, bool just_returned) {
+static void check_metadata(struct sim *s, const struct late *o) {
     for (int i = 0; i < s->nodes_count; i++) {
         const struct process *p = sim_controller(s, i);
         const struct metadata *m = p->up ? controller_metadata(p) : NULL;
-        if (!m || metadata_index(m) < o->index)
-            continue;
-        if (just_returned)
-            o->index = metadata_index(m);
-        else if ((exchanges_find(metadata_exchanges(m), name) != NULL) != o->exists)
+        if (m && metadata_index(m) >= o->index &&
+            (exchanges_find(metadata_exchanges(m), name) != NULL) != o->exists)
             sim_violation(s, "final", "%s has applied a request after its call had returned", p->name);
     }
 }
@@ -95,7 +93,7 @@ static void on_frame(struct session *c, const struct frame *frame) {
     sim_trace(s, "exchange %s is %s", name, o->exists ? "created" : "deleted");
     o->calling = false;
     o->next_at = s->now + sim_between(&o->rng, 0, PAUSE_US_MAX);
-    check_metadata(s, o, true);
+    o->index = check_log(s, 0)->applied; /* the controllers that know it may be down by now */
     check_leases(s, o);
     send_late_copy(s, o);
 }
@@ -114,7 +112,7 @@ static void on_tick(struct sim *s, struct event *e) {
     sim_at(s, s->now + TICK_US, on_tick);
     session_tick(&o->session);
     if (!o->calling && o->id)
-        check_metadata(s, o, false);
+        check_metadata(s, o);
     if (!o->session.open || o->request || s->now < o->next_at || (!o->calling && s->faults_over) ||
         s->level < LEVEL_SAFETY || link_level(o->session.link) < LEVEL_SAFETY)
         return;
