@@ -215,7 +215,7 @@ static void commit_subscribe(struct sim *s, uint64_t partition, const struct ent
         l->recreated[k] = true;
     CHECK(!d.failed);
     if (begins && !b) {
-        CHECK(l->starts_count < sizeof l->starts / sizeof l->starts[0]);
+        xgrow(&l->starts, &l->starts_capacity, l->starts_count + 1, sizeof *l->starts);
         b = &l->starts[l->starts_count++];
         strcpy(b->name, name);
         b->offset = l->next_offset;
@@ -666,6 +666,7 @@ void checker_free(struct checker *c) {
             free(l->sequences[k].base);
             free(l->sequences[k].ever);
         }
+        free(l->starts);
         free(l->losses);
         free(l->jobs.scheduled);
         free(l->sequences);

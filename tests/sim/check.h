@@ -81,8 +81,8 @@ struct log {
     uint64_t memory_epoch; /* durability none: the epoch of the current messages */
     struct loss *losses;
     size_t losses_count, losses_capacity;
-    struct subscription_start starts[2 * SIM_SUBSCRIPTIONS_MAX];
-    size_t starts_count;
+    struct subscription_start *starts;
+    size_t starts_count, starts_capacity;
     struct slot *slots; /* by log index */
     size_t slots_capacity;
     uint64_t applied;      /* highest index that a replica has applied */
