@@ -207,7 +207,7 @@ static void hold(void *ctx, struct http_request *request) {
 
 Test(http, a_probe_gets_through_beside_waiting_and_idle_connections, .timeout = 60) {
     static const char slow[] = "GET /api/x HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
-    static const char probe[] = "GET /open HTTP/1.1\r\nConnection: close\r\n\r\n";
+    static const char probe[] = "GET /open HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     struct http *h = open_any();
     int waiting[HTTP_CONNECTIONS_MAX], idle[HTTP_CONNECTIONS_MAX];
     http_defer(h, "/api/", hold, NULL);
