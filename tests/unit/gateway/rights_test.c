@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <time.h>
 
 #include "config/key_texts.h"
@@ -313,6 +314,10 @@ STORY_BETWEEN(begin, end, rights, silent_connections_do_not_block_logins) {
     static struct one crowd[CROWD];
     static const struct link_handlers handlers = {.closed = on_one_closed};
     unsigned closed;
+    struct rlimit files; /* both ends of the crowd need more than the 1,024 of a login */
+    cr_assert_eq(getrlimit(RLIMIT_NOFILE, &files), 0);
+    files.rlim_cur = files.rlim_max;
+    cr_assert_eq(setrlimit(RLIMIT_NOFILE, &files), 0);
     user("ann", RIGHTS_ALL, false);
     for (unsigned i = 0; i < CROWD; i++) {
         struct link_options options = {.handlers = &handlers, .ctx = &crowd[i], .security = &clients};
