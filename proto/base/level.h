@@ -45,13 +45,14 @@ enum {
                              new nodes replace removed ones */
     LEVEL_JOBS = 4,       /* release 0.2.0: attributes of messages, the schedule, lifetimes, pushed exchanges */
     LEVEL_SAFETY = 5,     /* release 0.3.0: ids of requests, leases on exchanges, log time, origins of dead letters */
-    RELEASE_LEVEL = LEVEL_SAFETY,
+    LEVEL_TENANTS = 6,    /* release 0.4.0 */
+    RELEASE_LEVEL = LEVEL_TENANTS,
     /* The lowest level of a node that may run beside this release. Data and clients of all levels work. A
      * cluster with older data does nothing until its controllers have committed this level. */
-    LEVEL_OLDEST = LEVEL_JOBS
+    LEVEL_OLDEST = LEVEL_SAFETY
 };
 
-#define TEXT_OLDEST_ADVICE "upgrade all nodes to 0.2.0 first, or stop all nodes and start them with this release"
+#define TEXT_OLDEST_ADVICE "upgrade all nodes to 0.3.0 first, or stop all nodes and start them with this release"
 
 /* The level of this process: RELEASE_LEVEL, unless a test simulates an earlier release. */
 extern unsigned mailroom_level;
