@@ -30,6 +30,7 @@
 #include "supervisor/child.h"
 #include "supervisor/process_block.h"
 #include "wire/loop.h"
+#include "wire/turn_meter.h"
 
 enum { ADMIN_USERS_MAX = 32 /* concurrent ones */, ADMIN_CLOCK_NOTE_US = 1000000 };
 
@@ -277,6 +278,7 @@ static bool renew_keys(struct admin *a) {
 }
 
 static void serve(struct port *p) {
+    turn_doing(p->loop, "HTTP requests", NULL);
     http_turn(p->http);
     usec_t wait = http_wait(p->http);
     if (wait == USEC_NEVER)
@@ -402,6 +404,7 @@ int admin_main(struct child *child) {
     on_latency(&a.latency_timer);
     child_ready(child);
     child_settled(child);
+    turn_meter_start(a.loop);
     loop_run(a.loop);
     return 0; /* the server stays open, because requests may still wait for the gateway */
 }

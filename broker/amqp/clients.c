@@ -8,6 +8,7 @@
 
 #include "base/xalloc.h"
 #include "client/lib/proxy.h"
+#include "wire/turn_meter.h"
 
 /* The first clients use the gateway with this process's index, so that a few busy ones do not meet on the
  * same gateway. Many are spread well enough by chance, and each try costs a login. */
@@ -23,6 +24,7 @@ struct used_client {
 };
 
 static void turn(struct used_client *u) {
+    turn_doing(u->loop, "routing and traffic with the gateway", NULL);
     int ms = mr_client_turn(u->client);
     if (ms < 0)
         loop_timer_stop(u->loop, &u->timer);

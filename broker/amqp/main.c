@@ -22,6 +22,7 @@
 #include "client/lib/proxy.h"
 #include "front/keyfile.h"
 #include "peering/security.h"
+#include "wire/turn_meter.h"
 
 enum { ACCEPTS = 64 /* in one turn */, SWEPT = 256 /* likewise */, BACKLOG = 1024 };
 #define SWEEP_USEC (10 * USEC_S)
@@ -314,6 +315,7 @@ int amqp_main(struct child *child) {
     on_sweep(&a.sweep_timer);
     child_ready(child);
     child_settled(child);
+    turn_meter_start(a.server.loop);
     loop_run(a.server.loop);
     if (a.server.held)
         log_warn("stopping with %zu bytes of AMQP messages that the cluster could not store yet", a.server.held);

@@ -11,6 +11,7 @@
 
 #include "amqp/server.h"
 #include "base/counters.h"
+#include "wire/turn_meter.h"
 
 #define LIGHT_USEC (USEC_MS / 4)
 #define HEAVY_USEC (1 * USEC_MS)
@@ -29,6 +30,7 @@ static usec_t serve(struct turns *t, struct connection **list, usec_t began) {
     DL_DELETE2(*list, c, prev_dirty, next_dirty);
     t->slice_end = began + (c->heavy ? HEAVY_USEC : LIGHT_USEC);
     t->advanced = c->yielded = c->again = false;
+    turn_doing(c->server->loop, "the AMQP connection", c->stream.peer);
     if (!c->closing)
         connection_turn(c);
     retire_connection(c);

@@ -22,6 +22,7 @@
 #include "controller/process.h"
 #include "journal/store.h"
 #include "supervisor/node.h"
+#include "wire/turn_meter.h"
 
 #define PROCESS_OF(timer, field)                                                                             \
     ((struct controller_process *)((char *)(timer)-offsetof(struct controller_process, field)))
@@ -292,6 +293,7 @@ int controller_main(struct child *child) {
     if (!p)
         return exit_code;
     child_ready(child);
+    turn_meter_start(p->loop);
     loop_run(p->loop);
     controller_process_close(p);
     return 0;

@@ -9,6 +9,7 @@
 #include "gateway/gateway_private.h"
 #include "supervisor/child.h"
 #include "wire/worker.h"
+#include "wire/turn_meter.h"
 
 #define MAIN_DRAIN_US (1 * USEC_S)
 
@@ -116,6 +117,7 @@ int gateway_main(struct child *child) {
     if (!p)
         return exit_code;
     child_ready(child);
+    turn_meter_start(p->loop);
     loop_run(p->loop);
     gateway_process_close(p);
     return 0;

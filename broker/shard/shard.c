@@ -16,6 +16,7 @@
 #include "base/xalloc.h"
 #include "shard/process.h"
 #include "supervisor/node.h"
+#include "wire/turn_meter.h"
 
 /* ---- the shard's host ---- */
 
@@ -28,7 +29,14 @@ static usec_t wall(void *host) {
 }
 
 static void working_on(void *host, uint64_t partition) {
-    child_working_on(((struct shard_process *)host)->child, partition);
+    struct shard_process *p = host;
+    child_working_on(p->child, partition);
+    turn_on_partition(p->loop, partition);
+}
+
+static const char *name_partition(void *shard, uint64_t partition) {
+    const struct hosted_partition *h = shard_find(shard, partition);
+    return h ? h->name : NULL;
 }
 
 static void say(void *host, const struct log_entry *e) {
@@ -136,6 +144,7 @@ static void on_tick(struct loop_timer *timer) {
     struct shard_process *p = PROCESS_OF(timer, tick_timer);
     struct shard *s = &p->shard;
     usec_t now = loop_now(p->loop);
+    turn_doing(p->loop, "periodic checks", NULL);
     peers_confirm(s);
     progress_check(s);
     budget_relieve(s);
@@ -147,6 +156,7 @@ static void on_tick(struct loop_timer *timer) {
     if (p->resting)
         journal_measure(s->journal);
     if (now >= p->reclaim_at) {
+        turn_doing(p->loop, "reclaiming the journal", NULL);
         p->reclaim_at = now + SHARD_RECLAIM_US;
         p->resting = !rlogs_reclaim(&s->logs) && p->settled && shard_idle(s);
         disk_statistics(p);
@@ -285,6 +295,8 @@ int shard_main(struct child *child) {
     if (!p)
         return exit_code;
     child_ready(child);
+    turn_meter_start(p->loop);
+    turn_meter_names(p->loop, name_partition, &p->shard);
     loop_run(p->loop);
     shard_process_close(p);
     return 0;

@@ -38,6 +38,8 @@
 #define COUNTERS(X)                                                                                          \
     X(logged_errors, COUNTER, "", "errors logged")                                                           \
     X(sandboxed, GAUGE, "", "1 if the process is in its sandbox")                                            \
+    X(longest_turn_seconds, GAUGE, "", "processor time of the longest turn of the event loop so far")        \
+    X(long_turns, COUNTER, "", "turns that took more than 100 ms of processor time")                         \
     X(links, GAUGE, "controller gateway shard", "open connections to other processes of the cluster")        \
     X(received_frames, COUNTER, "controller gateway shard", "frames received")                               \
     X(received_bytes, COUNTER, "controller gateway shard", "bytes received over the network")                \

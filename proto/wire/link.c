@@ -24,6 +24,7 @@
 #include "base/xalloc.h"
 #include "wire/descriptor.h"
 #include "wire/link_private.h"
+#include "wire/turn_meter.h"
 
 static const struct link_handlers no_handlers;
 
@@ -364,6 +365,7 @@ static void on_deferred(struct loop_deferred *deferred) {
     if (!link->reported) {
         link->reported = true;
         struct link_end end = end_of(link);
+        turn_doing(link->loop, "the end of the connection", link->peer);
         if (link->options.handlers->closed)
             link->options.handlers->closed(link->options.ctx, link, &end);
         link->options.handlers = &no_handlers;
@@ -470,7 +472,8 @@ usec_t link_since(const struct link *link) {
 }
 
 usec_t link_heard(const struct link *link) {
-    return link->rx.heard;
+    bool waits_for_turn = link->rx.readable || link->rx.unfinished;
+    return waits_for_turn ? loop_now(link->loop) : link->rx.heard;
 }
 
 void link_set_level(struct link *link, uint32_t level) {

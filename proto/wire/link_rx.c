@@ -25,7 +25,9 @@
 #include "base/check.h"
 #include "base/codec.h"
 #include "base/xalloc.h"
+#include "wire/frames.h"
 #include "wire/link_private.h"
+#include "wire/turn_meter.h"
 
 struct head {
     uint32_t length;
@@ -216,6 +218,7 @@ static void deliver(struct link *link, const struct head *h, struct body *body) 
                           .body = body};
     link->loop->stats->frames_in++;
     loop_charge(link->loop, body ? body->size : 0);
+    turn_doing(link->loop, frame_name(h->type), link->peer);
     if (link->options.handlers->frame)
         link->options.handlers->frame(link->options.ctx, link, &frame);
     arena_reset(&link->loop->arena);

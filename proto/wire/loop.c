@@ -18,6 +18,7 @@
 #include "base/xalloc.h"
 #include "wire/loop_private.h"
 #include "wire/timers.h"
+#include "wire/turn_meter.h"
 
 enum {
     RECEIVE_POOL_BYTES = 128 * 1024, /* receive buffer of a busy link */
@@ -95,6 +96,7 @@ void loop_free(struct loop *loop) {
     pool_free(&loop->send_pool);
     arena_free(&loop->arena);
     nng_aio_free(loop->direct);
+    free(loop->meter);
     free(loop->heap);
     free(loop->watches);
     free(loop);
@@ -161,12 +163,14 @@ static void inbox_fire(struct loop *loop) {
     }
     if (oldest) /* the last turn may have left events over; they come first */
         inbox_append(loop, oldest, newest);
-    while (loop->first && loop->turn_bytes < LOOP_TURN_BYTES_MAX) {
+    usec_t until = turn_meter_spent(loop) + TURN_STEP_USEC;
+    while (loop->first && loop->turn_bytes < LOOP_TURN_BYTES_MAX && turn_meter_spent(loop) < until) {
         event = loop->first;
         loop->first = event->next;
         if (!loop->first)
             loop->last = NULL;
         loop->stats->events++;
+        turn_doing(loop, "events", NULL);
         event->fire(event);
     }
 }
@@ -245,6 +249,7 @@ static void deferred_fire(struct loop *loop) {
         if (!loop->deferred_first)
             loop->deferred_last = NULL;
         deferred->queued = false;
+        turn_doing(loop, "sending", NULL);
         deferred->fire(deferred);
     }
 }
@@ -302,6 +307,7 @@ void loop_turn(struct loop *loop, usec_t wait) {
     if ((uint64_t)loop->late > stats->late_usec_max)
         stats->late_usec_max = (uint64_t)loop->late;
     loop->turn_bytes = 0;
+    turn_meter_begin(loop);
 
     for (int i = 0; i < count; i++) {
         int fd = ready[i].data.fd;
@@ -310,11 +316,14 @@ void loop_turn(struct loop *loop, usec_t wait) {
     }
     inbox_fire(loop);
     timers_fire(loop, loop->now);
+    turn_doing(loop, "writes and replies", NULL);
     if (loop->options.turn)
         loop->options.turn(loop->options.ctx, loop);
     deferred_fire(loop);
 
-    counters_time(HISTOGRAM_loop_turn_seconds, clock_now() - loop->now, 1);
+    usec_t took = clock_now() - loop->now;
+    counters_time(HISTOGRAM_loop_turn_seconds, took, 1);
+    turn_meter_end(loop, took);
     stats->turns++;
 }
 

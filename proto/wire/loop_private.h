@@ -40,6 +40,7 @@ struct loop {
     usec_t late;
     size_t turn_bytes; /* of the bodies handled in this turn */
     size_t attached;   /* current links and listeners */
+    struct turn_meter *meter; /* NULL: its turns are not measured */
     struct rng rng;
     struct arena arena; /* decoded headers; reset after each frame */
     struct pool receive_pool;

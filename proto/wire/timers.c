@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "base/xalloc.h"
 #include "wire/loop_private.h"
+#include "wire/turn_meter.h"
 
 static void place(struct loop *loop, struct loop_timer *timer, size_t slot) {
     loop->heap[slot] = timer;
@@ -67,9 +68,11 @@ usec_t timers_next(const struct loop *loop) {
 }
 
 void timers_fire(struct loop *loop, usec_t now) {
-    while (loop->timers && loop->heap[1]->from <= now) {
+    usec_t until = turn_meter_spent(loop) + TURN_STEP_USEC;
+    while (loop->timers && loop->heap[1]->from <= now && turn_meter_spent(loop) < until) {
         struct loop_timer *timer = loop->heap[1];
         loop_timer_stop(loop, timer);
+        turn_doing(loop, "timers", NULL);
         timer->fire(timer);
     }
 }
