@@ -126,9 +126,11 @@ class Faults(harness.Case):
         self.cluster = self.start()
         self.folder = self.cluster.folder / 'backup'
         self.cluster.cli('definitions apply -', input="""
-            mailboxes: {jobs: {partitions: 2, max-messages: 6000}, other: }
+            mailboxes: {jobs: {partitions: 2}, other: }
             exchanges: {x: {type: fanout, bindings: [{mailbox: jobs}, {mailbox: other}]}}""")
         self.jobs = publish(self.cluster, 'jobs', 5000, padding='.' * 200)
+        # Only now: each partition has half of the limit, and batches do not spread evenly.
+        self.cluster.cli('mailbox update jobs --max-messages 6000')
         self.other = publish(self.cluster, 'other', 3)
         self.cluster.cli('backup', self.folder)
 
