@@ -132,26 +132,21 @@ static enum err send_pieces(const struct session *s, Mr__Response *m, const stru
     return frame_send_response(s->link, m, NULL, 0);
 }
 
-/* A controller sends its changes before its response, which only says that the gateway's table is up to date.
- * One of an earlier release responds with its table, unless the client has that. */
+/* A controller sends its changes before its response, which only says that the gateway's table is up to date. */
 enum err exchange_list_send(const struct session *s, const Mr__ExchangeList *what, const Mr__Response *from) {
     struct gateway *g = s->gateway;
-    struct decoder d = decoder_of(from->exchanges.data, from->exchanges.len);
-    struct exchanges sent = {0};
     struct encoder table = {0};
     Mr__Response m = *from;
-    bool own = link_level(g->controller_link) >= LEVEL_SAFETY;
     if (!exchange_list_fits(s)) {
         m.code = ERR_TOO_LARGE;
         m.text = (char *)TEXT_TABLE_TOO_LARGE;
     } else if (routes_may_poll(s)) { /* it must not route by a filtered list */
         m.code = ERR_UNAVAILABLE;
         m.text = (char *)TEXT_CATCHING_UP;
-    } else if (own ? !what->version || what->version != g->exchanges.version : exchanges_decode(&d, &sent)) {
-        encode_seen(s, own ? &g->exchanges : &sent, what, &table);
+    } else if (!what->version || what->version != g->exchanges.version) {
+        encode_seen(s, &g->exchanges, what, &table);
     }
     enum err e = send_pieces(s, &m, &table);
     encoder_free(&table);
-    exchanges_free(&sent);
     return e;
 }

@@ -179,8 +179,6 @@ static void on_query(struct session *s, const Mr__Request *m, enum query_kind ki
         reply_resolved(s, m->request, box, name.mailbox, subscription);
     else if (code)
         request_reply(g, s->number, m->request, code, text);
-    else if (peek && peek->for_backup && g->map.level < LEVEL_SAFETY)
-        request_reply(g, s->number, m->request, ERR_VERSION, "a backup needs release 0.3 on all nodes");
     else if (peek && peek->partition >= box->partition_count)
         request_reply(g, s->number, m->request, ERR_INVALID, "the mailbox has no such partition");
     else

@@ -35,11 +35,7 @@ struct route_client {
 };
 
 usec_t routes_lease(const struct gateway *g) {
-    if (g->map.superseded)
-        return 0;
-    if (g->map.level >= LEVEL_SAFETY)
-        return g->lease_until;
-    return loop_now(g->loop) + config_routes_lease(g->config); /* earlier releases give none */
+    return g->map.superseded ? 0 : g->lease_until;
 }
 
 bool routes_may_poll(const struct session *s) {
@@ -80,7 +76,7 @@ static void push_table(struct route_client *r, struct encoder *whole) {
 
 static void end_older(const struct route_client *r) {
     struct session *s = r->view.session;
-    if (r->sent && s->gateway->map.level >= LEVEL_SAFETY && link_is_open(s->link))
+    if (r->sent && link_is_open(s->link))
         session_end(s, ERR_UNAVAILABLE, "the table of exchanges may be outdated");
 }
 
@@ -226,11 +222,8 @@ static bool renew(struct gateway *g, usec_t until) {
     bool had_none = g->lease_until <= loop_now(g->loop);
     if (until > g->lease_until && !g->map.receiving)
         g->lease_until = until;
-    /* when leases begin with an upgrade, the first one is on its way */
     if (g->lease_until)
         loop_timer_start(g->loop, &g->lease_timer, g->lease_until);
-    else if (g->map.level >= LEVEL_SAFETY && !loop_timer_started(&g->lease_timer))
-        loop_timer_start(g->loop, &g->lease_timer, loop_now(g->loop) + config_routes_lease(g->config));
     return had_none && g->lease_until > loop_now(g->loop);
 }
 
@@ -287,8 +280,6 @@ void routes_follow_news(struct gateway *g, struct link *link, const Mr__Map *m, 
 
 void routes_follow_map(struct gateway *g, const Mr__Map *m) {
     bool first = !g->routes_current && g->map.confirmed;
-    if (m->exchanges.len && !take_table(g, decoder_of(m->exchanges.data, m->exchanges.len)))
-        log_error("cluster map: the table of exchanges is malformed, the previous one stays in use");
     bool resumed = renew(g, m->lease_until);
     g->routes_current |= first;
     g->routes.changes += first || m->users.len;

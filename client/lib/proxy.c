@@ -63,39 +63,15 @@ void proxy_await_verdict(mr_client *client, int64_t ms) {
     client_unlock(client);
 }
 
-/* A gateway of release 0.2 says nothing. There, a request shows whether the user may observe. */
-static int guess_user(mr_client *client, int64_t timeout_ms, mr_error *error) {
-    static const struct user_rule any = {RIGHTS_ALL, "*"};
-    struct user *told = &client->credentials.told;
-    const mr_cluster_info *info = NULL;
-    int code = mr_cluster_status(client, timeout_ms, &info, error);
-    mr_info_free(info);
-    if (code != MR_OK && code != MR_EDENIED)
-        return code;
-    client_lock(client);
-    if (!told->name[0])
-        *told = user_copy(&(struct user){.name = "user",
-                                         .observe = code == MR_OK,
-                                         .keys = &(struct user_key){.expires = 0},
-                                         .rules = (struct user_rule *)&any,
-                                         .rules_count = 1});
-    client_unlock(client);
-    error_clear(error);
-    return MR_OK;
-}
-
 int proxy_await_user(mr_client *client, int64_t timeout_ms, mr_error *error) {
     usec_t deadline = clock_now() + timeout_ms * USEC_MS;
-    bool told, older;
+    bool told;
     client_lock(client);
-    do {
+    do
         told = client->credentials.told.name[0];
-        older = session_is_open(client) && link_level(client->session->link) < LEVEL_SAFETY;
-    } while (!told && !older && steady_wait(&client->changed, &client->lock, deadline));
+    while (!told && steady_wait(&client->changed, &client->lock, deadline));
     client_unlock(client);
-    return told    ? MR_OK
-           : older ? guess_user(client, timeout_ms, error)
-                   : error_set(error, MR_ETIMEOUT, "the gateway has not named the user's rights in time");
+    return told ? MR_OK : error_set(error, MR_ETIMEOUT, "the gateway has not named the user's rights in time");
 }
 
 const struct user *proxy_user_lock(mr_client *client, bool *logs_in) {

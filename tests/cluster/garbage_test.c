@@ -83,7 +83,7 @@ static size_t field(uint8_t *out, uint8_t number, const char *text) {
 
 /* The same with an identity, as the processes of a cluster send it. */
 static size_t hello_as(uint8_t *out, const char *cluster, const char *node, const char *role) {
-    uint8_t header[256] = {0x08, 1, 0x10, 4, 0x20, 0x80, 0x80, 0x04, 0x3a}; /* levels 1 to 4 */
+    uint8_t header[256] = {0x08, 1, 0x10, 5, 0x20, 0x80, 0x80, 0x04, 0x3a}; /* levels 1 to 5 */
     size_t size = 10;
     size += field(header + size, 1, cluster);
     size += field(header + size, 3, node);

@@ -3,7 +3,6 @@
 
 import json
 
-import earlier
 import harness
 import pika
 import yaml
@@ -147,18 +146,6 @@ class Kept(harness.Case):
         self.assertEqual(cluster.json('policy list'), listed)
         cluster.cli('definitions apply -', input='policies: {a: {pattern: late, max-messages: 3}}')
         self.assertEqual((shown('a.early'), shown('a.late')), (7, 3))
-
-    def test_refused_beside_an_earlier_release(self):
-        earlier.V0_2.build()
-        cluster = self.start(2, program=earlier.V0_2.mailroomd)
-        cluster['n1'].program = harness.MAILROOMD
-        cluster.restart()
-        file = json.dumps({'policies': [policy('p', '', {'max-length': 1})], 'queues': [queue('q')]})
-        for node in cluster.nodes:
-            self.assertIn('upgrade', node.cli('policy set p . --ttl 1h', check=False).stderr)
-            self.assertIn('nothing was changed', node.cli('definitions apply -', input=file, check=False).stderr)
-            node.cli('definitions apply -', input=json.dumps({'queues': [queue(node.name)]}))
-            self.assertNotIn('policies', node.json('definitions export'))
 
 
 if __name__ == '__main__':

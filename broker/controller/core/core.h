@@ -525,10 +525,9 @@ void requests_close(struct controller *c);
 
 /* ---- exchanges.c; for the files of this folder ---- */
 controller_handler on_applied;
-/* These send the table, or what the link lacks of it. Below LEVEL_SAFETY, they return it as a part for the next
- * message instead. */
-ProtobufCBinaryData exchanges_table(struct controller_link *l);
-ProtobufCBinaryData exchanges_update(struct controller_link *l);
+/* These send the table, or what the link lacks of it. */
+void exchanges_table(struct controller_link *l);
+void exchanges_update(struct controller_link *l);
 void exchanges_drop_edits(struct controller *c); /* links that lack them get the table */
 void exchanges_turn(struct controller *c);
 /* The metadata index up to which all changes have taken effect on this node. */
@@ -564,7 +563,7 @@ void status_map(struct controller_link *l);
 /* for the files of this folder */
 void status_map_changed(struct controller *c, const struct metadata_changes *changes);
 void status_map_turn(struct controller *c);
-void status_map_exchanges(struct controller_link *l, bool with_changes, uint64_t confirm);
+void status_map_exchanges(struct controller_link *l, uint64_t confirm);
 request_handler status_cluster, status_operation, status_mailboxes, status_subscriptions, status_users,
     status_exchanges;
 

@@ -27,25 +27,21 @@ static void send_news(struct controller_link *l, const struct exchange_news *new
     l->table_version = news->to;
 }
 
-ProtobufCBinaryData exchanges_table(struct controller_link *l) {
+void exchanges_table(struct controller_link *l) {
     const struct exchanges *x = metadata_exchanges(l->controller->metadata);
     struct exchange_news table = {.whole = true, .to = x->version};
     exchanges_encode_at(x, link_level(l->link), &table.bytes);
-    if (link_level(l->link) < LEVEL_SAFETY)
-        return controller_bytes(l->controller, &table.bytes);
     send_news(l, &table);
     encoder_free(&table.bytes);
-    return (ProtobufCBinaryData){0};
 }
 
-ProtobufCBinaryData exchanges_update(struct controller_link *l) {
+void exchanges_update(struct controller_link *l) {
     struct controller *c = l->controller;
     c->news.to = metadata_exchanges(c->metadata)->version;
-    if (link_level(l->link) < LEVEL_SAFETY || l->table_version < c->news.from)
-        return exchanges_table(l);
-    if (l->table_version != c->news.to)
+    if (l->table_version < c->news.from)
+        exchanges_table(l);
+    else if (l->table_version != c->news.to)
         send_news(l, &c->news);
-    return (ProtobufCBinaryData){0};
 }
 
 void exchanges_drop_edits(struct controller *c) {
@@ -67,11 +63,12 @@ static void ask_to_confirm(struct controller_link *l, bool with_changes) {
         l->confirm_by = c->lease_until;
     if (l->confirm_by < c->inherited_until)
         l->confirm_by = c->inherited_until;
+    if (with_changes)
+        exchanges_update(l);
     if (l->kind == LINK_GATEWAY)
-        status_map_exchanges(l, with_changes, l->exchanges_sent);
+        status_map_exchanges(l, l->exchanges_sent);
     else
-        SEND(l->link, records, .exchanges = with_changes ? exchanges_update(l) : (ProtobufCBinaryData){0},
-             .confirm = l->exchanges_sent);
+        SEND(l->link, records, .confirm = l->exchanges_sent);
     controller_sent(c);
 }
 

@@ -192,13 +192,13 @@ static uint32_t level_of(struct controller *c, const char *node) {
         return own_level(c);
     if (up && p->introduced)
         return p->introduction.level;
-    /* until it is known to be down, it may yet turn out to run 0.1.0 */
+    /* until it is known to be down, it may yet turn out to run a release before 0.3.0 */
     return n && detector_dead_since(c->detector, n->id) != USEC_NEVER ? LEVEL_OLDEST : LEVEL_FIRST;
 }
 
 void forming_met_oldest(struct controller *c, const char *node) {
     if (metadata_level(c->metadata) < LEVEL_OLDEST)
-        controller_give_up(c, "node %.64s runs release 0.1.0, which cannot run beside this one: " TEXT_OLDEST_ADVICE,
+        controller_give_up(c, "node %.64s runs a release before 0.3.0, which cannot run beside this one: " TEXT_OLDEST_ADVICE,
                            node);
 }
 

@@ -64,17 +64,6 @@ static bool creation_of(const struct controller *c, const Mr__MailboxCreate *m, 
     return name_fits(m->name, out->mailbox_create.name) && settings_of(m->settings, &out->mailbox_create.settings);
 }
 
-/* An earlier release that leads could not read the command, so it is refused here. */
-static bool has_level(const struct controller *c, struct err_detail *detail) {
-    if (metadata_level(c->metadata) >= LEVEL_SAFETY)
-        return true;
-    if (c->caught_up)
-        err_set(detail, ERR_VERSION, "all nodes must be upgraded first: policies need release 0.3");
-    else
-        err_set(detail, ERR_UNAVAILABLE, TEXT_CATCHING_UP);
-    return false;
-}
-
 static bool ignored_of(const Mr__MailboxCreate *m, struct command *out) {
     out->type = COMMAND_MAILBOX_IGNORED;
     out->mailbox_update.fields = m->settings != NULL;
@@ -107,9 +96,9 @@ static bool command_of(const struct controller *c, const Mr__Request *m, struct 
         fits = creation_of(c, m->mailbox_create, out);
         break;
     case MR__REQUEST__WHAT_MAILBOX_IGNORED:
-        return has_level(c, detail) && ignored_of(m->mailbox_ignored, out);
+        return ignored_of(m->mailbox_ignored, out);
     case MR__REQUEST__WHAT_POLICY_CHANGE:
-        return has_level(c, detail) && policy_of(m->policy_change, out, detail);
+        return policy_of(m->policy_change, out, detail);
     case MR__REQUEST__WHAT_MAILBOX_UPDATE:
         out->type = COMMAND_MAILBOX_UPDATE;
         fits = name_fits(m->mailbox_update->name, out->mailbox_update.name) &&
@@ -257,10 +246,9 @@ static void on_recover(struct controller_link *l, const Mr__Request *m) {
 }
 
 static void on_policy_list(struct controller_link *l, const Mr__Request *m) {
-    struct err_detail detail;
     struct encoder e = {0};
-    if (!has_level(l->controller, &detail)) {
-        controller_refuse(l, m->request, detail.code, detail.text);
+    if (metadata_level(l->controller->metadata) < LEVEL_OLDEST) {
+        controller_refuse(l, m->request, ERR_UNAVAILABLE, TEXT_CATCHING_UP);
         return;
     }
     policies_encode(metadata_policies(l->controller->metadata), &e);

@@ -38,7 +38,7 @@ void leases_renewed(struct controller *c, usec_t asked_at) {
     c->lease_until = until;
     LINKS_EACH(c, l) {
         if (l->kind == LINK_GATEWAY)
-            status_map_exchanges(l, false, 0);
+            status_map_exchanges(l, 0);
     }
     SHARDS_EACH(c, s) {
         if (s->own && s->link.link)

@@ -96,10 +96,8 @@ bool readiness_reaches(const struct controller *c, const struct peer *p) {
     return reached == n->info.shards_count;
 }
 
-/* Earlier releases do not say whom they reach. */
 static bool misses_this_node(const struct controller *c, const struct peer *p) {
-    return p->link && link_level(p->link->link) >= LEVEL_SAFETY && !p->reaches_us &&
-           detector_member(c->detector, p->member) == DETECTOR_UP;
+    return p->link && !p->reaches_us && detector_member(c->detector, p->member) == DETECTOR_UP;
 }
 
 /* Each of them may become the leading controller, and their gateways use the addresses that they found. */
@@ -136,7 +134,7 @@ static bool can_be_led(const struct controller *c, const struct metadata_partiti
 static bool waits_for_replicas(struct controller *c) {
     struct awaited a = {0};
     SHARDS_EACH(c, s) {
-        if (s->own && (!s->link.link || (s->level >= LEVEL_SAFETY && !s->behind_known)))
+        if (s->own && (!s->link.link || !s->behind_known))
             return waits(c, "shard/%u has not opened its partitions yet", s->index);
         c->readiness.check_at += (usec_t)s->behind_count * VISIT_US / 10;
         for (size_t i = 0; s->own && i < s->behind_count; i++) {
@@ -233,8 +231,7 @@ void readiness_tick(struct controller *c) {
         return;
     r->check_at = controller_now(c);
     r->reason[0] = 0;
-    r->reached |= controller_confirmed(c) && (c->leads || leader->reaches_us || is_removed(c, own) ||
-                                              link_level(leader->link->link) < LEVEL_SAFETY);
+    r->reached |= controller_confirmed(c) && (c->leads || leader->reaches_us || is_removed(c, own));
     bool behind = waits_for_metadata(c, own) || waits_to_be_reached(c) || waits_for_replicas(c);
     if (!behind && !r->restored && !waits_for_vote(c, own) && !waits_for_copies(c, own))
         r->restored = true;

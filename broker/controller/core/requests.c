@@ -502,7 +502,7 @@ static void mark_applied(struct controller *c, struct request *r, uint64_t index
     r->applied_at = controller_now(c);
     r->visible_index = index;
     r->visible_by = visible_by(c, r);
-    if (metadata_level(c->metadata) < LEVEL_SAFETY || !needs_confirmation(type))
+    if (!needs_confirmation(type))
         return;
     if (routes)
         r->leases_index = c->routes_index;

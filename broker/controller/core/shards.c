@@ -95,7 +95,7 @@ static void send_records(struct controller *c, struct shard_peer *s, const uint6
         }
         m.complete = complete && at == count;
         if (m.complete) {
-            m.exchanges = exchanges_table(&s->link);
+            exchanges_table(&s->link);
             m.lease_until = c->lease_until;
         }
         frame_send_records(s->link.link, &m, NULL, 0);

@@ -90,14 +90,12 @@ static Mr__Map *map_new(struct controller_link *l, unsigned flags) {
         m->users = controller_bytes(c, &e);
     }
     if (flags & MAP_COMPLETE)
-        m->exchanges = exchanges_table(l);
+        exchanges_table(l);
     return m;
 }
 
-void status_map_exchanges(struct controller_link *l, bool with_changes, uint64_t confirm) {
+void status_map_exchanges(struct controller_link *l, uint64_t confirm) {
     Mr__Map *m = map_new(l, 0);
-    if (with_changes)
-        m->exchanges = exchanges_update(l);
     m->confirm = confirm;
     frame_send_map(l->link, m, NULL, 0);
 }
@@ -328,18 +326,12 @@ static bool list_refused(struct controller_link *l, const Mr__Request *m) {
     return true;
 }
 
+/* The gateway lists its own copy of the table. */
 void status_exchanges(struct controller_link *l, const Mr__Request *m) {
-    const struct exchanges *x = metadata_exchanges(l->controller->metadata);
-    uint64_t known = m->exchange_list->version; /* the version that the client has */
-    struct encoder e = {0};
     if (list_refused(l, m))
         return;
-    if (link_level(l->link) >= LEVEL_SAFETY) /* the gateway lists its own copy */
-        exchanges_update(l);
-    else if (!known || x->version != known)
-        exchanges_encode_at(x, link_level(l->link), &e);
-    RESPOND(l, m->request, EXCHANGES, .exchanges = {e.size, e.data});
-    encoder_free(&e);
+    exchanges_update(l);
+    RESPOND(l, m->request, EXCHANGES, .exchanges = {0});
 }
 
 /* The gateway has received the map, and lists its mailboxes. */

@@ -39,7 +39,7 @@ bool behind_check(struct hosted_partition *h, usec_t now) {
 
 static struct shard_link *own_controller(struct shard *s) {
     LINKS_EACH(s, l)
-    if (l->kind == LINK_CONTROLLER && l->own_node && link_level(l->link) >= LEVEL_SAFETY)
+    if (l->kind == LINK_CONTROLLER && l->own_node)
         return l;
     return NULL;
 }

@@ -37,10 +37,6 @@ static void ask(struct shard *s, struct peer *p) {
     frame_send_clock(shard_out(p->link), &m, NULL, 0);
 }
 
-static bool has_clock(const struct peer *p) {
-    return p->link && link_level(p->link->link) >= LEVEL_SAFETY;
-}
-
 void shard_clock_turn(struct shard *s) {
     usec_t now = shard_now(s), steps = s->calls->wall(s->host) - now - s->clock.steady.offset;
     if (llabs(steps - s->logs.history.wall_steps) > CLOCK_TOLERANCE_US) {
@@ -51,7 +47,7 @@ void shard_clock_turn(struct shard *s) {
         return;
     s->clock.ask_at = USEC_NEVER;
     for (struct peer *p = s->peers; p; p = p->hh.next) {
-        if (!has_clock(p))
+        if (!p->link)
             continue;
         if (p->clock.ask_at <= now)
             ask(s, p);
@@ -63,7 +59,7 @@ void shard_clock_turn(struct shard *s) {
 /* ---- peers ---- */
 
 void shard_clock_ask(struct shard *s, struct peer *p) {
-    if (!has_clock(p))
+    if (!p->link)
         return;
     p->clock.pause = ASK_FIRST_US;
     ask(s, p);

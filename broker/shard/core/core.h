@@ -399,7 +399,7 @@ void dead_letters_gateway_down(struct shard *s);
 shard_handler_call on_forward_reply;
 void dead_letters_forward(struct hosted_partition *h, const struct mailbox_effect *e);
 /* No broker vouches for the headers that say where the messages of this batch died. */
-bool origin_unverified(const struct shard *s, const struct body *batch);
+bool origin_unverified(const struct body *batch);
 void dead_letters_forget(struct hosted_partition *h);
 
 #endif

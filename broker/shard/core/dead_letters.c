@@ -69,11 +69,10 @@ void on_forward_reply(struct shard_link *l, struct hosted_partition *none, const
         finish(l->shard, f, m->code);
 }
 
-/* Below LEVEL_SAFETY, no batch has the flag, so headers are trusted as before. */
-bool origin_unverified(const struct shard *s, const struct body *batch) {
+bool origin_unverified(const struct body *batch) {
     struct batch_header h;
     batch_read_header(batch->data, &h);
-    return s->cluster_level >= LEVEL_SAFETY && !(h.flags & BATCH_FLAG_ORIGIN);
+    return !(h.flags & BATCH_FLAG_ORIGIN);
 }
 
 /* The mailboxes send them again after a back-off. */

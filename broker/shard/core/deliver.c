@@ -70,7 +70,7 @@ static void send_run(struct hosted_partition *h, const struct mailbox_effect *e,
     d.attempt = e->deliver.attempt;
     d.unseen = d.delivery_number && !e->deliver.redelivered;
     d.stamp = mailbox_wall_time(h->partition->mailbox, e->deliver.stamp);
-    d.unverified = origin_unverified(h->shard, batch);
+    d.unverified = origin_unverified(batch);
     d.crc = crc32c(0, run->data, run->size);
     frame_send_shard_delivery(shard_out(l), &m, &run, 1);
     body_drop(run);

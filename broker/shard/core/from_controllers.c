@@ -342,10 +342,6 @@ static void on_records(struct shard_link *l, struct hosted_partition *none, cons
     struct shard *s = l->shard;
     if (m->exchange_news.len)
         follow_news(l, m->exchange_news);
-    if (m->exchanges.len) {
-        struct decoder d = decoder_of(m->exchanges.data, m->exchanges.len);
-        s->exchanges_known = exchanges_decode(&d, &s->exchanges);
-    }
     if (m->lease_until > s->exchanges_until)
         s->exchanges_until = m->lease_until;
     if (m->confirm)

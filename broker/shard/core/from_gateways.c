@@ -46,7 +46,7 @@ void gateways_prepare(struct hosted_partition *h) {
     deliver_waiting(h);
     p->pressure.disk_full = peers_disk_full(h);
     p->pressure.memory_full = peers_memory_full(h);
-    bool leased = h->shard->cluster_level < LEVEL_SAFETY || shard_now(h->shard) < h->shard->exchanges_until;
+    bool leased = shard_now(h->shard) < h->shard->exchanges_until;
     p->exchanges = h->shard->exchanges_known && leased ? &h->shard->exchanges : NULL;
     if (!h->desired_due)
         return;

@@ -157,7 +157,7 @@ static void collect(const struct hosted_partition *hosted, struct peek *p, const
     uint64_t end = p->run.first - p->run.base + p->run.count;
     batch_read_header(batch->data, &h);
     p->run.stamp = h.stamp;
-    p->unverified = origin_unverified(hosted->shard, batch);
+    p->unverified = origin_unverified(batch);
     for (uint32_t i = 0; i < end && batch_next(&cursor, &m); i++) {
         struct due at = p->what.scheduled ? message_due(&h, i, &m) : (struct due){0, p->run.base + i};
         at.time += p->run.to_wall;

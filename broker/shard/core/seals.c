@@ -68,8 +68,7 @@ static bool has_room(const struct hosted_partition *h) {
 /* Asks for the messages to be saved. False: there is nothing to wait for. */
 static bool request_saving(struct hosted_partition *h, usec_t until) {
     struct partition *p = h->partition;
-    if (h->settings.durability != DURABILITY_NONE || h->shard->cluster_level < LEVEL_SAFETY ||
-        (mailbox_leading(p->mailbox) && !has_room(h)))
+    if (h->settings.durability != DURABILITY_NONE || (mailbox_leading(p->mailbox) && !has_room(h)))
         return false;
     if (until > p->saving.wanted_until)
         p->saving.wanted_until = until;

@@ -560,7 +560,7 @@ Test(controller_core, a_restarted_controller_has_the_committed_metadata) {
 
 /* ---- two releases ---- */
 
-Test(controller_core, new_commands_are_refused_until_all_nodes_are_upgraded) {
+Test(controller_core, the_new_level_is_refused_until_all_nodes_are_upgraded) {
     struct world *w = world_new(3);
     struct command drain = {
         .type = COMMAND_NODE_STATE, .id = 7, .node_state = {.name = "n2", .state = NODE_DRAINING}};
@@ -568,10 +568,10 @@ Test(controller_core, new_commands_are_refused_until_all_nodes_are_upgraded) {
     world_form(w);
     struct host *leader = world_leader(w);
     cr_expect_eq(metadata_level(leader->core.metadata), LEVEL_OLDEST);
-    world_request(leader, 1, &drain, 0);
+    world_request(leader, 1, &(struct command){.type = COMMAND_LEVEL, .level = RELEASE_LEVEL}, 0);
     cr_assert_eq(leader->answers_count, 1);
-    cr_expect_eq(leader->answers[0].code, ERR_VERSION);
-    cr_expect_not_null(strstr(leader->answers[0].text, "n3 runs an earlier release"), "%s",
+    cr_expect_eq(leader->answers[0].code, ERR_STALE);
+    cr_expect_not_null(strstr(leader->answers[0].text, "n3 returned to an earlier release"), "%s",
                        leader->answers[0].text);
     world_kill(w, 2);
     world_run(w, USEC_S);
