@@ -165,22 +165,36 @@ static bool lacks_queue(const struct exchange_request *x) {
     return !x->to_exchange && !x->queue.exists;
 }
 
+/* Leaves *type if the exchange is not found. A user without a right on the exchange sees it only together with
+ * a binding of its own. */
+static int find_type(struct declarer *d, const struct exchange_request *x, enum exchange_type *type) {
+    const mr_binding_options none = {.struct_size = sizeof none, .exchange = x->exchange.stored};
+    const mr_binding_options *questions[] = {&none, &x->binding};
+    bool found = exchange_is_predeclared(x->exchange.stored, type);
+    for (size_t i = 0; i < 2 && !found; i++) {
+        const mr_exchange_list *list;
+        if (mr_binding_find(d->client, questions[i], MR_TIMEOUT_DEFAULT, &list, &d->error) != MR_OK)
+            return d->error.code;
+        const mr_exchange *exchange = exchange_in(list, x->exchange.stored);
+        found = exchange;
+        if (found)
+            *type = (enum exchange_type)exchange->type;
+        mr_info_free(list);
+    }
+    return MR_OK;
+}
+
 /* Only the bindings of a headers exchange keep their arguments. So those of release 0.1, which stored none,
  * are found again. */
 static int change(struct declarer *d, struct exchange_request *x,
                   int (*call)(mr_client *, const mr_binding_options *, int64_t, mr_error *)) {
-    const mr_exchange_list *list = NULL;
     enum exchange_type type = EXCHANGE_HEADERS;
-    if ((x->binding.headers_count || x->binding.match_any) &&
-        mr_binding_find(d->client, &x->binding, MR_TIMEOUT_DEFAULT, &list, &d->error) != MR_OK)
+    if ((x->binding.headers_count || x->binding.match_any) && find_type(d, x, &type) != MR_OK)
         return d->error.code;
-    const mr_exchange *exchange = exchange_in(list, x->exchange.stored);
-    exchange_is_predeclared(x->exchange.stored, &type);
-    if (exchange ? exchange->type != MR_EXCHANGE_HEADERS : type != EXCHANGE_HEADERS) {
+    if (type != EXCHANGE_HEADERS) {
         x->binding.headers_count = 0;
         x->binding.match_any = 0;
     }
-    mr_info_free(list);
     return call(d->client, &x->binding, MR_TIMEOUT_DEFAULT, &d->error);
 }
 
