@@ -27,7 +27,7 @@
 
 enum {
     TRANSIT_BYTES = 256, /* what this process and the library keep about a message */
-    UNROUTED_MAX = 32,   /* the library routes all that wait in one turn */
+    UNROUTED_MAX = 32,   /* the library looks at all that wait in each pass */
     HELD_SHARES_MAX = 3  /* with the little that each connection may add to a full share */
 };
 
@@ -77,7 +77,8 @@ static void on_look(struct loop_timer *timer) {
     struct connection *c = (struct connection *)((char *)timer - offsetof(struct connection, holding.timer));
     struct holding *h = &c->holding;
     usec_t now = loop_now(c->server->loop), before = now - patience(c);
-    while (h->flowing && h->flowing->since <= before) {
+    bool broadcast_advances = h->account.progress_at > before;
+    while (!broadcast_advances && h->flowing && h->flowing->since <= before) {
         struct transit *t = h->flowing;
         DL_DELETE(h->flowing, t);
         t->held = true;

@@ -167,6 +167,11 @@ struct batch {
     size_t buffered;   /* bytes counted in client.buffered */
     usec_t earliest;   /* first deadline of these */
     struct body *body; /* set when it is sent; never changes afterwards */
+    struct body *shared; /* not NULL: `built` is that of a shared_message, and `body` has only the header */
+    struct pacing_line *line;              /* not NULL: it may not be sent yet */
+    struct batch *paced_prev, *paced_next; /* in that line, or in pacing.admitted */
+    size_t admitted_bytes;                 /* 0: not in pacing.admitted */
+    usec_t admitted_at;
     uint64_t request;
     uint64_t sequence;
     uint64_t after;
@@ -178,6 +183,17 @@ struct batch {
     mr_receipt receipt;
     mr_error error; /* MR_OK: the receipt is valid */
     char *target;   /* after an error: as from target_text */
+};
+
+struct pacing_line { /* the batches of one publisher's broadcasts that wait to be sent */
+    struct pacing_line *prev, *next;
+    struct batch *batches;
+};
+
+struct pacing {
+    struct pacing_line *lines; /* those with batches, in the order of their turns */
+    struct batch *admitted;    /* oldest first */
+    size_t count, bytes;       /* of these */
 };
 
 struct lane {                    /* batches for one partition, or for any */
@@ -378,6 +394,8 @@ struct mr_client {
     struct mailbox *lookups;
     struct mailbox *dirty;
     struct batch *batches;  /* without those in `done` */
+    size_t batches_count;
+    struct pacing pacing;
     struct batch *requests; /* those sent, by request */
     struct batch *done;     /* completed, callbacks not yet called */
     size_t buffered;        /* sent in this session, no receipt yet */

@@ -56,15 +56,19 @@ bool mailbox_expire(struct mailbox *m, usec_t now) {
     return unused;
 }
 
-/* Forgets the oldest mailbox that is not in use. False: all are. */
-static bool make_room(mr_client *c) {
-    for (struct mailbox *m = c->mailboxes; m; m = m->hh.next) {
-        if (!mailbox_in_use(m)) {
+/* Forgets the oldest mailboxes that are not in use. Those in use go to the end, so that the next search does
+ * not meet them again. False: no room after so many tries. */
+static bool make_room(mr_client *c, size_t tries) {
+    for (; tries && HASH_COUNT(c->mailboxes) >= CLIENT_MAILBOXES_MAX; tries--) {
+        struct mailbox *m = c->mailboxes;
+        if (mailbox_in_use(m)) {
+            HASH_DEL(c->mailboxes, m);
+            HASH_ADD_KEYPTR(hh, c->mailboxes, m->name, strlen(m->name), m);
+        } else {
             mailbox_remove(m);
-            return true;
         }
     }
-    return false;
+    return HASH_COUNT(c->mailboxes) < CLIENT_MAILBOXES_MAX;
 }
 
 enum { JOINED_BYTES = NAME_BYTES_MAX + 1 + ROUTE_ADDRESS_BYTES };
@@ -85,6 +89,12 @@ bool mailbox_waits(const mr_client *c, const char *exchange, const char *target)
 }
 
 struct mailbox *mailbox_find(mr_client *c, const char *exchange, const char *target, mr_error *error) {
+    return mailbox_for(c, exchange, target, &(struct entry){0}, error);
+}
+
+struct mailbox *mailbox_for(mr_client *c, const char *exchange, const char *target, const struct entry *e,
+                            mr_error *error) {
+    enum { FEW_TRIES = 16 };
     char joined[JOINED_BYTES];
     const char *name = name_of(exchange, target, joined);
     struct mailbox *m;
@@ -93,7 +103,8 @@ struct mailbox *mailbox_find(mr_client *c, const char *exchange, const char *tar
         return m;
     if (address_check(target, error) != MR_OK)
         return NULL;
-    if (HASH_COUNT(c->mailboxes) >= CLIENT_MAILBOXES_MAX && !make_room(c)) {
+    bool may_exceed = e->account || e->inner;
+    if (!make_room(c, may_exceed ? FEW_TRIES : HASH_COUNT(c->mailboxes)) && !may_exceed) {
         error_set(error, MR_ENOMEMORY, "too many mailboxes with pending messages in one client, at most %d",
                   CLIENT_MAILBOXES_MAX);
         return NULL;

@@ -13,8 +13,9 @@
 
 /* The messages of one connection, which keep their order. It starts zeroed, and must outlive them. */
 struct proxy_account {
-    atomic_size_t unrouted; /* messages whose mailboxes are not chosen yet */
+    atomic_size_t unrouted; /* messages that have not reached all their mailboxes' lanes */
     atomic_size_t copied;   /* bytes of the second and further copies that exchanges have made */
+    _Atomic int64_t progress_at; /* when a copy of a broadcast last got its result */
     uint64_t skipped_in;    /* the router's last pass in which one of them had to stay */
 };
 

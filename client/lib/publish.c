@@ -25,6 +25,7 @@ struct batch *batch_new(struct mailbox *m) {
     b->earliest = USEC_NEVER;
     DL_APPEND2(m->client->batches, b, all_prev, all_next);
     m->batches++;
+    m->client->batches_count++;
     return b;
 }
 
@@ -42,11 +43,19 @@ void batch_copy(struct batch *b, const struct batch_message *m, const struct ent
     batch_entry(b, e, m->bytes);
 }
 
+/* The buffer also bounds how long a message with a deadline waits behind others, so there each copy counts. */
+void batch_share(struct batch *b, const struct batch_builder *built, struct body *shared, const struct entry *e) {
+    b->built = *built;
+    b->shared = body_keep(shared);
+    batch_entry(b, e, e->account ? 0 : shared->size);
+}
+
 static void batch_free(struct batch *b) {
     if (b->body)
         body_drop(b->body); /* frees the built bytes */
-    else
+    else if (!b->shared)
         batch_builder_free(&b->built);
+    body_drop(b->shared);
     free(b->entries);
     free(b->target);
     free(b);
@@ -61,6 +70,8 @@ static void batch_detach(struct batch *b) {
         lane_remove(b);
     DL_DELETE2(m->client->batches, b, all_prev, all_next);
     m->batches--;
+    m->client->batches_count--;
+    pacing_leave(b);
 }
 
 void batch_discard(struct batch *b) {
@@ -377,7 +388,7 @@ int outgoing_wait(mr_client *c, const struct outgoing *o, size_t copies, mr_erro
 struct batch *lane_room(struct mailbox *m, struct lane *lane, size_t bytes, const struct batch_attributes *a) {
     struct batch *b = lane->batches ? lane->batches->prev : NULL;
     if (b && b->built.size + bytes <= PUBLISH_BATCH_BYTES && b->built.count < BATCH_MESSAGES_MAX &&
-        !b->asked && !b->restored && batch_takes(&b->built, a))
+        !b->asked && !b->restored && !b->shared && batch_takes(&b->built, a))
         return b;
     b = batch_new(m);
     lane_push(m, lane, b, false);
@@ -390,13 +401,29 @@ void outgoing_encode(const struct outgoing *o, struct batch_builder *to) {
                          p->payload_size) == ERR_OK);
 }
 
+/* The lane has a new message. */
+static void lane_grown(struct mailbox *m, const struct lane *lane, usec_t deadline) {
+    mr_client *c = m->client;
+    c->joined_stalled |= lane_stalled(m, lane);
+    if (!m->dirty && lane_ready(m, lane)) {
+        mailbox_dirty(m);
+        client_kick(c);
+    }
+    mailbox_watch_fresh(m);
+    sweep_by(c, deadline);
+}
+
 int outgoing_accept(mr_client *c, const char *exchange, const char *mailbox, const struct outgoing *o,
                     const struct entry *e, mr_error *error) {
     mr_error why;
-    struct mailbox *m = mailbox_find(c, exchange, mailbox, &why);
+    struct mailbox *m = mailbox_for(c, exchange, mailbox, e, &why);
     if (!m)
         return error_set(error, why.code, "%s", why.text);
     struct lane *lane = lane_of(m, o->given.key, o->given.key_size, o->attributes.id);
+    if (lane->batches && lane->batches->prev->line) { /* it must not wait for the rest of a broadcast */
+        pacing_admit(lane->batches->prev);
+        client_kick(c);
+    }
     struct batch *b = lane_room(m, lane, outgoing_bytes(o), &o->attributes);
     size_t size = b->built.count ? b->built.size : BATCH_HEADER_BYTES;
     outgoing_encode(o, &b->built);
@@ -404,14 +431,47 @@ int outgoing_accept(mr_client *c, const char *exchange, const char *mailbox, con
     size_t before = b->buffered;
     batch_entry(b, e, bytes);
     c->buffered += b->buffered - before;
-    c->joined_stalled |= lane_stalled(m, lane);
-    if (!m->dirty && lane_ready(m, lane)) {
-        mailbox_dirty(m);
-        client_kick(c);
-    }
-    mailbox_watch_fresh(m);
-    sweep_by(c, e->deadline);
+    lane_grown(m, lane, e->deadline);
     return MR_OK;
+}
+
+static void shared_release(struct body *body) {
+    free(body->owner);
+    free(body);
+}
+
+void shared_encode(const struct outgoing *o, bool by_reference, struct shared_message *out) {
+    *out = (struct shared_message){.body = xmalloc(sizeof *out->body), .by_reference = by_reference};
+    outgoing_encode(o, &out->built);
+    *out->body = (struct body){.data = out->built.data + BATCH_HEADER_BYTES,
+                               .size = out->built.size - BATCH_HEADER_BYTES,
+                               .release = shared_release,
+                               .owner = out->built.data,
+                               .refs = 1};
+    struct batch_cursor cursor = batch_run(out->body->data, out->body->size);
+    CHECK(batch_next(&cursor, &out->view));
+    attributes_read(out->view.attributes, &out->attributes);
+}
+
+void shared_accept(struct mailbox *m, const struct shared_message *message, const struct entry *e,
+                   struct pacing_line *line) {
+    const struct batch_message *view = &message->view;
+    struct lane *lane = lane_of(m, view->key.data, view->key.size, message->attributes.id);
+    struct batch *b =
+        message->by_reference ? batch_new(m) : lane_room(m, lane, view->bytes, &message->attributes);
+    size_t before = b->buffered;
+    if (message->by_reference) {
+        lane_push(m, lane, b, false);
+        batch_share(b, &message->built, message->body, e);
+    } else {
+        batch_copy(b, view, e);
+    }
+    if (b->built.count == 1) {
+        b->built.absolute = message->built.absolute;
+        pacing_join(line, b);
+    }
+    m->client->buffered += b->buffered - before;
+    lane_grown(m, lane, e->deadline);
 }
 
 int publish_restored(mr_client *c, const char *mailbox, uint32_t partition, struct batch_builder *finished,

@@ -23,6 +23,15 @@ struct outgoing {
     struct batch_field headers[MR_HEADERS_MAX + OUTGOING_OWN_HEADERS];
 };
 
+/* An encoded message for many mailboxes. All members point into the memory of `body`. */
+struct shared_message {
+    struct body *body;          /* the message */
+    struct batch_builder built; /* the same, after room in which each batch makes its header */
+    struct batch_message view;
+    struct batch_attributes attributes;
+    bool by_reference; /* each copy is a batch of its own, which uses these bytes */
+};
+
 /* publish.c */
 /* Without the lock. Free out->deaths, also after an error. */
 int outgoing_read(mr_client *c, const mr_publication *message, int64_t timeout_ms, unsigned flags,
@@ -38,6 +47,10 @@ void outgoing_encode(const struct outgoing *o, struct batch_builder *to);
 /* exchange: the one whose right is used, or "". */
 int outgoing_accept(mr_client *c, const char *exchange, const char *mailbox, const struct outgoing *o,
                     const struct entry *e, mr_error *error);
+void shared_encode(const struct outgoing *o, bool by_reference, struct shared_message *out);
+/* A new batch for the copy waits in `line`. */
+void shared_accept(struct mailbox *m, const struct shared_message *message, const struct entry *e,
+                   struct pacing_line *line);
 /* Takes the bytes of a finished RESTORED batch, and sends them like a single message. `error` is not NULL. */
 int publish_restored(mr_client *c, const char *mailbox, uint32_t partition, struct batch_builder *finished,
                      const struct entry *e, mr_error *error);
@@ -61,6 +74,8 @@ void batch_complete(struct batch *b, const mr_receipt *receipt, int code, const 
 void batch_discard(struct batch *b);
 /* Copy a message from another batch, with its encoding. */
 void batch_copy(struct batch *b, const struct batch_message *m, const struct entry *e);
+/* Give an empty batch the bytes of a shared_message. */
+void batch_share(struct batch *b, const struct batch_builder *built, struct body *shared, const struct entry *e);
 /* The batch, new or being filled, for such a message. */
 struct batch *lane_room(struct mailbox *m, struct lane *lane, size_t bytes, const struct batch_attributes *a);
 
@@ -74,6 +89,9 @@ void batch_sort(struct batch *b);
 
 /* mailboxes.c */
 struct mailbox *mailbox_find(mr_client *c, const char *exchange, const char *target, mr_error *error);
+/* The same for a message. Patient ones and copies have their own limits, and may exceed CLIENT_MAILBOXES_MAX. */
+struct mailbox *mailbox_for(mr_client *c, const char *exchange, const char *target, const struct entry *e,
+                            mr_error *error);
 /* True: the client knows that its messages for this mailbox wait for long. */
 bool mailbox_waits(const mr_client *c, const char *exchange, const char *target);
 void mailbox_stale(struct mailbox *m); /* look it up before the next batch */
@@ -97,6 +115,12 @@ void partition_remove(struct batch *b); /* from its queue and the requests */
 /* Replace a batch by two at the front of the lane: its first `most` messages, and the others. Abandoned
  * messages are dropped. */
 void batch_requeue(struct batch *b, struct lane *lane, uint32_t most);
+
+/* pacing.c */
+void pacing_join(struct pacing_line *line, struct batch *b);
+void pacing_admit(struct batch *b); /* at once, with the batches before it in its lane */
+void pacing_leave(struct batch *b);
+void pacing_pump(mr_client *c, usec_t now);
 
 /* stalled.c */
 bool batch_is_patient(const struct batch *b);

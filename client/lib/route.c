@@ -84,14 +84,19 @@ void route_by_key(struct mailbox *m) {
         }
         struct batch_cursor cursor = batch_messages(b->built.data, b->built.size);
         struct batch_message view;
+        bool moves_whole = b->shared || (b->built.count == 1 && (b->line || b->admitted_bytes));
+        DL_DELETE(list, b);
+        b->lane = NULL;
         for (uint32_t i = 0; batch_next(&cursor, &view); i++) {
             struct batch_attributes a;
             attributes_read(view.attributes, &a);
             struct lane *lane = lane_of(m, view.key.data, view.key.size, a.id);
-            batch_copy(lane_room(m, lane, view.bytes, &a), &view, &b->entries[i]);
+            if (moves_whole)
+                lane_push(m, lane, b, false);
+            else
+                batch_copy(lane_room(m, lane, view.bytes, &a), &view, &b->entries[i]);
         }
-        DL_DELETE(list, b);
-        b->lane = NULL;
-        batch_discard(b);
+        if (!moves_whole)
+            batch_discard(b);
     }
 }

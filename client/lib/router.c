@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Publishing through exchanges. The client routes each message with its own copy of the table, and publishes
- * one copy to each mailbox.
+ * one copy to each mailbox. broadcast.c takes over if the copies are many or large.
  *
  * Until the copy has the exchange and a lease (router_table.c), messages are held back, with all later ones,
  * so that their order stays.
@@ -15,6 +15,8 @@
 #define DELAY_HEADER "x-delay"
 
 #define ROUTER_PASS_USEC (20 * USEC_MS) /* between two looks at patient messages whose copies did not fit */
+#define ROUTER_TURN_USEC  (5 * USEC_MS) /* for the messages that wait, in one turn */
+#define ROUTER_SHARE_USEC (1 * USEC_MS) /* after a message that took so long, other accounts go first */
 
 enum { ROUTER_MORE_KEYS_MAX = 1024 };
 
@@ -37,35 +39,26 @@ struct router *router_of(mr_client *c) {
 
 /* --- the copies of one message --------------------------------------------------- */
 
-struct copies {
-    mr_client *client;
-    struct entry entry;
-    size_t waiting, stored, bytes;
-    int duplicate;  /* the lowest of the receipts */
-    mr_error error; /* the first */
-    char *target;   /* of that error */
-};
-
 static int no_route(mr_error *error, const char *exchange, const char *key) {
     return error_set(error, MR_ENOROUTE,
                      "no route: exchange '%.100s' has no binding that matches (key '%.80s')", exchange, key);
 }
 
 /* A bound mailbox that was deleted is skipped. */
-static void on_copy(void *ctx, const mr_receipt *receipt, const mr_error *error) {
-    struct copies *all = ctx;
+void copies_note(struct copies *all, const mr_receipt *receipt, const mr_error *error) {
     if (receipt && (!all->stored++ || receipt->duplicate < all->duplicate))
         all->duplicate = receipt->duplicate;
     if (error && error->code != MR_ENOTFOUND && !all->error.code) {
         all->error = *error;
         all->target = xstrdup(all->client->completions.target);
     }
-    if (all->waiting > 1 && all->entry.account)
-        all->entry.account->copied -= all->bytes;
-    if (--all->waiting)
-        return;
-    if (error && !all->stored && !all->error.code)
-        error_set(&all->error, MR_ENOROUTE, "no route: %.200s", error->text);
+    if (error && error->advice == MR_MAYBE)
+        all->error.advice = MR_MAYBE;
+}
+
+void copies_end(struct copies *all, const mr_error *last) {
+    if (last && !all->stored && !all->error.code)
+        error_set(&all->error, MR_ENOROUTE, "no route: %.200s", last->text);
     if (all->error.code && all->stored)
         all->error.advice = MR_MAYBE;
     mr_receipt joined = {.offset = UINT64_MAX, .duplicate = all->duplicate};
@@ -74,6 +67,15 @@ static void on_copy(void *ctx, const mr_receipt *receipt, const mr_error *error)
                    all->target ? all->target : all->client->completions.target);
     free(all->target);
     free(all);
+}
+
+static void on_copy(void *ctx, const mr_receipt *receipt, const mr_error *error) {
+    struct copies *all = ctx;
+    copies_note(all, receipt, error);
+    if (!--all->waiting)
+        copies_end(all, error);
+    else if (all->entry.account)
+        all->entry.account->copied -= all->bytes;
 }
 
 static void accept_copies(mr_client *c, const char *exchange, struct outgoing *o) {
@@ -159,6 +161,7 @@ static int find_routes(mr_client *c, const char *exchange, const char *key, stru
 /* After find_routes. */
 static int accept_routed(mr_client *c, const char *exchange, const char *key, struct outgoing *o,
                          mr_error *error) {
+    bool is_broadcast = broadcast_needed(c, o);
     if (!route_is_default(exchange)) {
         outgoing_header(o, ROUTE_KEY_HEADER, key, strlen(key));
         outgoing_header(o, ROUTE_EXCHANGE_HEADER, exchange, strlen(exchange));
@@ -166,7 +169,9 @@ static int accept_routed(mr_client *c, const char *exchange, const char *key, st
     if (c->router->delay)
         o->attributes.delay = c->router->delay;
     int code = outgoing_fits(c, o, error);
-    if (code == MR_OK)
+    if (code == MR_OK && is_broadcast)
+        broadcast_start(c, exchange, o);
+    else if (code == MR_OK)
         accept_copies(c, exchange, o);
     return code;
 }
@@ -191,12 +196,26 @@ static bool copies_fit(const mr_client *c, const char *exchange, const struct ou
     return !o->entry.account->copied && c->buffered <= 4 * c->buffer_max && !routes_wait(c, exchange);
 }
 
+/* After find_routes, if there is an exchange. */
+static bool must_wait(const mr_client *c, const char *exchange, const char *name, const struct outgoing *o) {
+    if (broadcast_goes_first(c, o->entry.account, exchange, name))
+        return true;
+    return exchange && o->entry.account && !broadcast_needed(c, o) && !copies_fit(c, exchange, o);
+}
+
+/* After must_wait. */
+static int accept_now(mr_client *c, const char *exchange, const char *name, struct outgoing *o,
+                      mr_error *error) {
+    return exchange ? accept_routed(c, exchange, name, o, error)
+                    : outgoing_accept(c, "", name, o, &o->entry, error);
+}
+
 static const char *held_exchange(const struct held *h) {
     return h->names.data[0] ? (const char *)h->names.data : NULL;
 }
 
 static void hold(mr_client *c, const char *exchange, const char *name, const struct outgoing *o,
-                 bool request) {
+                 size_t copies, bool request) {
     struct router *r = router_of(c);
     struct held *h = xmalloc(sizeof *h);
     *h = (struct held){.entry = o->entry, .since = clock_now(), .request = request};
@@ -206,7 +225,7 @@ static void hold(mr_client *c, const char *exchange, const char *name, const str
     h->more_keys_count = exchange ? o->given.more_keys_count : 0;
     for (size_t i = 0; i < h->more_keys_count; i++)
         encode_raw(&h->names, o->given.more_keys[i], strlen(o->given.more_keys[i]) + 1);
-    h->buffered = sizeof *h + h->message.size + h->names.size;
+    h->buffered = sizeof *h + copies * h->message.size + h->names.size;
     c->buffered += h->buffered;
     c->held_back++;
     if (h->entry.account)
@@ -248,10 +267,10 @@ void router_publish_again(mr_client *c, const char *exchange, const char *key,
                           const struct batch_builder *message, const struct entry *e) {
     struct outgoing o = {.entry = *e};
     outgoing_decode(message, &o);
-    hold(c, exchange, key, &o, false);
+    hold(c, exchange, key, &o, 1, false);
 }
 
-/* False: the message is patient, and its copies do not fit yet. */
+/* False: the message has to stay. */
 static bool held_accept(mr_client *c, struct held *h) {
     const char *exchange = held_exchange(h), *names[1 + ROUTER_MORE_KEYS_MAX];
     struct outgoing o = {.entry = h->entry};
@@ -261,12 +280,11 @@ static bool held_accept(mr_client *c, struct held *h) {
         names[i] = strchr(i ? names[i - 1] : (const char *)h->names.data, 0) + 1;
     o.given.more_keys = names + 1;
     o.given.more_keys_count = h->more_keys_count;
-    int code = exchange ? find_routes(c, exchange, names[0], &o, &error)
-                        : outgoing_accept(c, "", names[0], &o, &o.entry, &error);
-    if (exchange && code == MR_OK && o.entry.account && !copies_fit(c, exchange, &o))
+    int code = exchange ? find_routes(c, exchange, names[0], &o, &error) : MR_OK;
+    if (code == MR_OK && must_wait(c, exchange, names[0], &o))
         return false;
-    if (exchange && code == MR_OK)
-        code = accept_routed(c, exchange, names[0], &o, &error);
+    if (code == MR_OK)
+        code = accept_now(c, exchange, names[0], &o, &error);
     held_end(c, h, code == MR_OK ? NULL : &error);
     return true;
 }
@@ -279,6 +297,7 @@ void router_tick(mr_client *c, usec_t now) {
     mr_error error;
     if (!c->held_back)
         return;
+    broadcasts_fail(c, now, MR_ETIMEOUT, "publish timed out before all copies were sent");
     error_set(&error, MR_ETIMEOUT, "publish timed out before the message was routed: %s",
               waiting_for(c, c->router->asked_at ? &no_lease : &no_refusal));
     DL_FOREACH_SAFE(c->router->held, h, next) {
@@ -294,6 +313,8 @@ void router_fail(mr_client *c, bool only_requests, int code, const char *text) {
     mr_error error;
     if (!c->held_back)
         return;
+    if (!only_requests)
+        broadcasts_fail(c, USEC_NEVER, code, text);
     error_set(&error, code, "%s", text);
     DL_FOREACH_SAFE(c->router->held, h, next) {
         if (h->request || !only_requests)
@@ -313,41 +334,64 @@ static void ask_for_held(mr_client *c, const struct held *h) {
         router_ask(c);
 }
 
-void router_pump(mr_client *c, usec_t now) {
+/* Accepts the messages that can go now. A pass may take several turns, and gives each account a share. */
+static void pass_over_held(mr_client *c, usec_t now) {
     struct router *r = c->router;
-    if (r)
-        router_renew(c, now);
-    if (!c->held_back)
-        return;
-    if (now < r->next_pass) {
-        client_wake(c, r->next_pass);
-        return;
+    usec_t until = clock_now() + ROUTER_TURN_USEC;
+    if (!r->pass_is_cut) {
+        r->passes++;
+        r->some_stay = r->some_yield = false;
     }
-    r->passes++;
-    for (struct held *h = r->held, *next; h; h = next) {
+    r->pass_is_cut = false;
+    for (struct held *h = r->held, *next; h && !r->pass_is_cut; h = next) {
         struct proxy_account *account = h->entry.account;
         next = h->next;
-        if (!account && c->buffered > c->buffer_max && c->batches) /* the copies count against it too */
-            return;
+        if (account && account->skipped_in == r->passes)
+            continue;
+        if (!account && c->buffered > c->buffer_max && c->batches) /* the copies count r->some_yieldst it too */
+            break;
         bool lacks = router_lacks(c, held_exchange(h), h->since);
         if (lacks)
             ask_for_held(c, h);
         if (lacks || (h->request && !replies_open(c)))
-            return;
-        if (!account) {
-            held_accept(c, h);
-        } else if (account->skipped_in != r->passes && !held_accept(c, h)) {
+            break;
+        usec_t began = clock_now();
+        bool stays = broadcast_spreads(c, account) || !held_accept(c, h);
+        usec_t ended = clock_now();
+        bool had_share = !stays && ended - began >= ROUTER_SHARE_USEC;
+        r->some_stay |= stays;
+        r->some_yield |= had_share;
+        if (stays && !account)
+            break;
+        if (account && (stays || had_share))
             account->skipped_in = r->passes;
-            r->next_pass = now + ROUTER_PASS_USEC;
-            client_wake(c, r->next_pass);
-        }
+        r->pass_is_cut = ended >= until;
     }
+    if (r->pass_is_cut || r->some_yield) {
+        client_kick(c);
+    } else if (r->some_stay) {
+        r->next_pass = now + ROUTER_PASS_USEC;
+        client_wake(c, r->next_pass);
+    }
+}
+
+void router_pump(mr_client *c, usec_t now) {
+    struct router *r = c->router;
+    if (!r)
+        return;
+    router_renew(c, now);
+    broadcasts_pump(c);
+    if (r->held && now < r->next_pass)
+        client_wake(c, r->next_pass);
+    else if (r->held)
+        pass_over_held(c, now);
 }
 
 void router_free(mr_client *c) {
     if (!c->router)
         return;
     router_lost(c);
+    broadcasts_free(c->router);
     exchanges_free(&c->router->table);
     routes_free(&c->router->routes);
     free(c->router);
@@ -376,7 +420,7 @@ bool router_would_wait(mr_client *c, const char *exchange, const char *name) {
         return mailbox_waits(c, "", name);
     struct router *r = router_of(c);
     if (router_lacks(c, exchange, 0))
-        return c->held_back; /* otherwise nobody asks for the table */
+        return r->held; /* otherwise nobody asks for the table */
     return route_targets(&r->table, exchange, &message, &r->routes) && routes_wait(c, exchange);
 }
 
@@ -387,39 +431,40 @@ static int publish_patient(mr_client *c, const char *exchange, const char *name,
         return error_set(error, MR_ECANCELLED, TEXT_CLOSING);
     o->entry.round = entry_round(c);
     if (!o->entry.account->unrouted && !router_lacks(c, exchange, 0)) {
-        if (!exchange)
-            return outgoing_accept(c, "", name, o, &o->entry, error);
-        int code = find_routes(c, exchange, name, o, error);
+        int code = exchange ? find_routes(c, exchange, name, o, error) : MR_OK;
         if (code != MR_OK)
             return code;
-        if (copies_fit(c, exchange, o))
-            return accept_routed(c, exchange, name, o, error);
+        if (!must_wait(c, exchange, name, o))
+            return accept_now(c, exchange, name, o, error);
     }
-    hold(c, exchange, name, o, false);
+    hold(c, exchange, name, o, 1, false);
     return MR_OK;
 }
 
 static int publish_timed(mr_client *c, const char *exchange, const char *name, struct outgoing *o,
                          bool request, mr_error *error) {
-    int code = MR_OK;
     /* The table may change during a wait, so route again after it. */
-    for (size_t copies = 1; code == MR_OK; copies = c->router->routes.count) {
-        code = outgoing_wait(c, o, copies, error);
+    for (size_t copies = 1;;) {
+        int code = outgoing_wait(c, o, copies, error);
         if (code != MR_OK)
-            break;
+            return code;
         o->entry.round = entry_round(c);
-        if (c->held_back || router_lacks(c, exchange, 0) || (request && !replies_open(c))) {
-            hold(c, exchange, name, o, request);
-            break;
+        bool lacks = router_lacks(c, exchange, 0), routes = exchange && !lacks;
+        bool waits = c->held_back || lacks || (request && !replies_open(c));
+        code = routes ? find_routes(c, exchange, name, o, error) : MR_OK;
+        if (code != MR_OK && !waits)
+            return code;
+        size_t count = routes && code == MR_OK ? c->router->routes.count : 1;
+        if (count > copies && c->buffered + count * outgoing_bytes(o) > c->buffer_max) {
+            copies = count;
+        } else if (waits || must_wait(c, exchange, name, o)) {
+            error_clear(error);
+            hold(c, exchange, name, o, count, request);
+            return MR_OK;
+        } else {
+            return accept_now(c, exchange, name, o, error);
         }
-        if (!exchange)
-            return outgoing_accept(c, "", name, o, &o->entry, error);
-        code = find_routes(c, exchange, name, o, error);
-        size_t count = c->router->routes.count;
-        if (code == MR_OK && (count <= copies || c->buffered + count * outgoing_bytes(o) <= c->buffer_max))
-            return accept_routed(c, exchange, name, o, error);
     }
-    return code;
 }
 
 int router_publish(mr_client *c, const char *exchange, const char *name, struct outgoing *o, bool request,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Shared by router.c and router_table.c. The caller holds the client's lock. */
+/* Shared by router.c, router_table.c and broadcast.c. The caller holds the client's lock. */
 #ifndef MAILROOM_CLIENT_LIB_ROUTER_H
 #define MAILROOM_CLIENT_LIB_ROUTER_H
 
@@ -26,8 +26,26 @@ struct router {
     struct encoder edits; /* of frames that the next one continues */
     struct held *held;
     uint64_t passes; /* over `held` */
+    bool pass_is_cut;           /* the next turn continues the pass */
+    bool some_stay, some_yield; /* in this pass, an account could not go on; one has had its share */
     usec_t next_pass;
+    struct publisher *publishers; /* of broadcasts, by account */
+    size_t broadcast_bytes;       /* of their copies without a result */
 };
+
+/* The results of one message's copies. */
+struct copies {
+    mr_client *client;
+    struct entry entry;
+    size_t waiting, stored, bytes;
+    int duplicate;  /* the lowest of the receipts */
+    mr_error error; /* the first */
+    char *target;   /* of that error */
+};
+
+/* These two run in the callback of a copy, without the lock. */
+void copies_note(struct copies *all, const mr_receipt *receipt, const mr_error *error);
+void copies_end(struct copies *all, const mr_error *last); /* completes the message, and frees `all` */
 
 struct router *router_of(mr_client *c);
 
@@ -38,5 +56,18 @@ bool router_need(struct router *r, const char *exchange);
 bool router_has_room(const struct router *r);
 void router_ask(mr_client *c); /* for what is needed, and for a lease */
 void router_renew(mr_client *c, usec_t now);
+
+/* broadcast.c. A message through an exchange has the router's current routes. */
+bool broadcast_needed(const mr_client *c, const struct outgoing *o);
+void broadcast_start(mr_client *c, const char *exchange, struct outgoing *o); /* unless broadcast_spreads */
+/* True: the account's (NULL: the client's) next message must wait, because copies are still to be made. */
+bool broadcast_spreads(const mr_client *c, const struct proxy_account *account);
+/* True: this message must wait, because it could overtake a copy by another name of the same mailbox. */
+bool broadcast_goes_first(const mr_client *c, const struct proxy_account *account, const char *exchange,
+                          const char *mailbox);
+void broadcasts_pump(mr_client *c);
+/* Fails the copies that are not made yet, of the messages with this deadline or an earlier one. */
+void broadcasts_fail(mr_client *c, usec_t deadline, int code, const char *text);
+void broadcasts_free(struct router *r);
 
 #endif

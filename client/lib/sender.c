@@ -51,6 +51,8 @@ void lane_remove(struct batch *b) {
 }
 
 bool lane_ready(const struct mailbox *m, const struct lane *lane) {
+    if (lane->batches && lane->batches->line)
+        return false;
     if (m->state != MAILBOX_KNOWN)
         return m->state == MAILBOX_STALE;
     if (!lane->batches)
@@ -87,6 +89,10 @@ static void batch_seal(struct batch *b) {
     if (!b->restored)
         batch_finish(&b->built, &b->mailbox->producer, b->sequence, b->after, b->published,
                      any_id ? BATCH_FLAG_ANY_ID : 0);
+    if (b->shared) {
+        b->body = body_copy(b->built.data, BATCH_HEADER_BYTES);
+        return;
+    }
     b->body = xmalloc(sizeof *b->body);
     *b->body =
         (struct body){.data = b->built.data, .size = b->built.size, .release = body_release, .refs = 1};
@@ -101,8 +107,8 @@ static void batch_unmark_fresh(struct batch *b) {
 static void batch_leave_flight(struct batch *b) {
     if (b->state != BATCH_IN_FLIGHT)
         return;
-    b->mailbox->client->unreceipted -= b->body->size;
-    b->mailbox->unreceipted -= b->body->size;
+    b->mailbox->client->unreceipted -= b->built.size;
+    b->mailbox->unreceipted -= b->built.size;
     if (b->fresh)
         batch_unmark_fresh(b);
     else
@@ -133,7 +139,7 @@ void partition_remove(struct batch *b) {
     DL_DELETE(p->queue, b);
     HASH_DEL(b->mailbox->client->requests, b);
     p->queued--;
-    p->bytes -= b->body->size;
+    p->bytes -= b->built.size;
     if (!p->queue)
         partition_set_stalled(p, false);
     mailbox_dirty(b->mailbox);
@@ -147,7 +153,7 @@ static void batch_send(struct batch *b, usec_t now) {
     m.partition = b->partition->number;
     m.exchange = b->mailbox->exchange;
     m.return_after_ms = batch_return_after_ms(b);
-    enum err e = frame_send_publish(c->session->link, &m, &b->body, 1);
+    enum err e = frame_send_publish(c->session->link, &m, (struct body *[]){b->body, b->shared}, 2);
     if (e == ERR_TOO_LARGE) {
         batch_complete(b, NULL, MR_ETOOLARGE, TEXT_LARGE_BATCH);
         return;
@@ -160,8 +166,8 @@ static void batch_send(struct batch *b, usec_t now) {
     b->fresh = true;
     DL_APPEND2(b->mailbox->fresh, b, fresh_prev, fresh_next);
     b->mailbox->fresh_count++;
-    c->unreceipted += b->body->size;
-    b->mailbox->unreceipted += b->body->size;
+    c->unreceipted += b->built.size;
+    b->mailbox->unreceipted += b->built.size;
 }
 
 /* Patient messages come from many connections, so one mailbox gets only half of the window. The last eighth is
@@ -193,7 +199,7 @@ static void batch_place(struct batch *b, struct partition *p, usec_t now) {
     DL_APPEND(p->queue, b);
     HASH_ADD(hh, c->requests, request, sizeof b->request, b);
     p->queued++;
-    p->bytes += b->body->size;
+    p->bytes += b->built.size;
     batch_send(b, now);
 }
 
@@ -215,7 +221,9 @@ void batch_requeue(struct batch *b, struct lane *lane, uint32_t most) {
     struct batch_cursor cursor = batch_messages(b->built.data, b->built.size);
     struct batch_message view;
     uint32_t taken = 0;
-    for (uint32_t i = 0; batch_next(&cursor, &view); i++)
+    if (b->shared)
+        batch_share(parts[0], &b->built, b->shared, b->entries);
+    for (uint32_t i = 0; !b->shared && batch_next(&cursor, &view); i++)
         if (b->entries[i].deadline)
             batch_copy(parts[taken++ >= most], &view, &b->entries[i]);
     parts[0]->buffered += b->buffered - parts[0]->buffered - parts[1]->buffered;
@@ -379,6 +387,7 @@ static void mailbox_pump(struct mailbox *m, usec_t now) {
 }
 
 void sender_pump(mr_client *c, usec_t now) {
+    pacing_pump(c, now);
     struct mailbox *m = c->dirty, *next;
     c->dirty = NULL;
     for (; m; m = next) {
@@ -475,11 +484,11 @@ static void partition_relink(struct partition *p, uint64_t taken, uint64_t upto)
             continue;
         batch_mark_resend(b);
         if (b->after > before) { /* change it in a copy, because the link may still use the old bytes */
-            uint8_t *copy = xmalloc(b->built.size);
-            memcpy(copy, b->built.data, b->built.size);
+            if (!b->shared) {
+                b->built.data = memcpy(xmalloc(b->built.size), b->built.data, b->built.size);
+                b->built.capacity = b->built.size;
+            }
             body_drop(b->body);
-            b->built.data = copy;
-            b->built.capacity = b->built.size;
             b->after = before;
             batch_seal(b);
         }

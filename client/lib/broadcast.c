@@ -1,0 +1,268 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * A broadcast is a routed message whose copies are too many or too large to be made and sent at once.
+ *
+ * Its copies enter their lanes in slices, while there is room. Later messages of its publisher wait in the
+ * router until the last copy is in its lane. The copies of a large message share their bytes, so a target
+ * that is stuck costs little memory. pacing.c decides when each copy is sent.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/xalloc.h"
+#include "client/lib/router.h"
+
+#define AT_ONCE_BYTES_MAX (1 * MIB) /* of all copies of a message that is no broadcast */
+#define SHARED_BYTES_MIN  (8 * KIB) /* smaller copies are worth packing into batches with others */
+#define ROOM_BYTES        (8 * MIB) /* for the copies of all broadcasts of a client */
+#define STUCK_USEC        (1 * USEC_S)
+
+enum {
+    AT_ONCE_COPIES_MAX = 256,
+    SLICE_COPIES = 1024,
+    ROOM_BATCHES = CLIENT_MAILBOXES_MAX / 2,
+    OWN_COPIES = 32, /* that each publisher may have although others have used up the room, */
+    CROWDED_BATCHES = CLIENT_MAILBOXES_MAX / 4 * 3 /* unless the client has so many batches */
+};
+
+enum { TARGET_FOREIGN = 1, TARGET_DELAYED = 2 };
+
+/* An account, or the whole client, while it has broadcasts without a result. */
+struct publisher {
+    struct proxy_account *account;
+    UT_hash_handle hh; /* in router.publishers, in the order of their turns */
+    struct pacing_line line;
+    struct broadcast *spreading; /* some of its copies are not made yet */
+    size_t open;                 /* copies without a result */
+    uint64_t naming;             /* of its last broadcast */
+    usec_t progress_at;
+};
+
+struct broadcast {
+    struct copies copies; /* first: its end frees the broadcast */
+    struct publisher *publisher;
+    char exchange[NAME_BYTES_MAX + 1];
+    struct body *targets; /* for each, a byte of flags and the name with its NUL */
+    size_t at, left;      /* in `targets`; copies to be made */
+    size_t reserved;      /* in client.buffered, for each of these */
+    struct shared_message plain, delayed;
+};
+
+bool broadcast_needed(const mr_client *c, const struct outgoing *o) {
+    size_t count = c->router->routes.count;
+    return count > 1 && (count > AT_ONCE_COPIES_MAX || count * outgoing_bytes(o) > AT_ONCE_BYTES_MAX ||
+                         c->batches_count >= CROWDED_BATCHES);
+}
+
+/* --- order ----------------------------------------------------------------------- */
+
+static struct publisher *publisher_find(const mr_client *c, const struct proxy_account *account) {
+    struct publisher *p = NULL;
+    if (c->router)
+        HASH_FIND_PTR(c->router->publishers, &account, p);
+    return p;
+}
+
+/* Messages with the same naming use the same lanes for a mailbox: see mailbox.alias. */
+static uint64_t naming_of(const mr_client *c, const char *exchange, const char *mailbox) {
+    enum { BY_NAME, BY_ADDRESS };
+    const struct routes *routes = &c->router->routes;
+    if (!exchange)
+        return name_valid(mailbox) ? BY_NAME : BY_ADDRESS;
+    bool has_addresses = route_is_default(exchange);
+    for (size_t i = 0; i < routes->count; i++) {
+        if (routes->items[i].foreign)
+            return batch_key_hash(exchange, strlen(exchange));
+        if (has_addresses && !name_valid(routes->items[i].mailbox))
+            return BY_ADDRESS;
+    }
+    return BY_NAME;
+}
+
+bool broadcast_spreads(const mr_client *c, const struct proxy_account *account) {
+    const struct publisher *p = publisher_find(c, account);
+    return p && p->spreading;
+}
+
+bool broadcast_goes_first(const mr_client *c, const struct proxy_account *account, const char *exchange,
+                          const char *mailbox) {
+    const struct publisher *p = publisher_find(c, account);
+    if (!p || !p->open || p->naming == naming_of(c, exchange, mailbox))
+        return false;
+    return p->line.batches || clock_now() - p->progress_at < STUCK_USEC;
+}
+
+/* --- making copies --------------------------------------------------------------- */
+
+static void on_copy(void *ctx, const mr_receipt *receipt, const mr_error *error) {
+    struct broadcast *b = ctx;
+    struct publisher *p = b->publisher;
+    mr_client *c = b->copies.client;
+    client_lock(c);
+    p->progress_at = loop_now(c->loop);
+    if (p->account) {
+        p->account->copied -= b->copies.bytes;
+        p->account->progress_at = p->progress_at;
+    }
+    c->router->broadcast_bytes -= b->copies.bytes;
+    if (!--p->open)
+        c->router->next_pass = 0;
+    bool last = !--b->copies.waiting && !b->left;
+    client_kick(c);
+    client_unlock(c);
+    copies_note(&b->copies, receipt, error);
+    if (last)
+        copies_end(&b->copies, error);
+}
+
+/* Counts one more copy, and returns its entry. */
+static struct entry copy_open(struct broadcast *b) {
+    struct entry e = b->copies.entry;
+    e.inner = true;
+    e.published = on_copy;
+    e.ctx = b;
+    b->copies.waiting++;
+    b->copies.client->router->broadcast_bytes += b->copies.bytes;
+    b->publisher->open++;
+    if (e.account)
+        e.account->copied += b->copies.bytes;
+    return e;
+}
+
+static void spreading_end(mr_client *c, struct broadcast *b) {
+    c->buffered -= b->left * b->reserved;
+    b->left = 0;
+    body_drop(b->targets);
+    body_drop(b->plain.body);
+    body_drop(b->delayed.body);
+    b->publisher->spreading = NULL;
+    if (b->publisher->account)
+        b->publisher->account->unrouted--;
+    c->held_back--;
+    c->router->next_pass = 0;
+}
+
+static bool has_room(const mr_client *c, const struct publisher *p) {
+    if (c->batches_count < ROOM_BATCHES && c->router->broadcast_bytes < ROOM_BYTES)
+        return true;
+    return p->open < (c->batches_count < CROWDED_BATCHES ? OWN_COPIES : 1);
+}
+
+/* Returns the number of copies that were made. */
+static size_t spread(mr_client *c, struct broadcast *b) {
+    size_t made = 0;
+    for (; b->left && made < SLICE_COPIES && has_room(c, b->publisher); b->left--, made++) {
+        uint8_t flags = b->targets->data[b->at];
+        const char *target = (const char *)b->targets->data + b->at + 1;
+        struct entry e = copy_open(b);
+        mr_error error;
+        b->at += strlen(target) + 2;
+        c->buffered -= b->reserved;
+        struct mailbox *m = mailbox_for(c, flags & TARGET_FOREIGN ? b->exchange : "", target, &e, &error);
+        if (m)
+            shared_accept(m, flags & TARGET_DELAYED ? &b->delayed : &b->plain, &e, &b->publisher->line);
+        else
+            entry_fail(c, &e, "mailbox", target, &error);
+    }
+    if (!b->left)
+        spreading_end(c, b);
+    if (made)
+        client_kick(c);
+    return made;
+}
+
+/* Many connections may publish to one exchange at the same time, so equal lists are kept once. */
+static struct body *targets_of(const struct router *r) {
+    struct encoder list = {0};
+    for (size_t i = 0; i < r->routes.count; i++) {
+        const struct route_target *t = &r->routes.items[i];
+        encode_u8(&list, (t->foreign ? TARGET_FOREIGN : 0) | (t->delayed && r->delay ? TARGET_DELAYED : 0));
+        encode_raw(&list, t->mailbox, strlen(t->mailbox) + 1);
+    }
+    for (const struct publisher *p = r->publishers; p; p = p->hh.next) {
+        struct body *other = p->spreading ? p->spreading->targets : NULL;
+        if (other && list.data && other->size == list.size && memcmp(other->data, list.data, list.size) == 0) {
+            encoder_free(&list);
+            return body_keep(other);
+        }
+    }
+    return encoder_body(&list);
+}
+
+void broadcast_start(mr_client *c, const char *exchange, struct outgoing *o) {
+    struct router *r = c->router;
+    struct publisher *p = publisher_find(c, o->entry.account);
+    if (!p) {
+        p = xcalloc(1, sizeof *p);
+        p->account = o->entry.account;
+        HASH_ADD_PTR(r->publishers, account, p);
+    }
+    size_t bytes = outgoing_bytes(o);
+    bool large = bytes >= SHARED_BYTES_MIN;
+    struct broadcast *b = xmalloc(sizeof *b);
+    *b = (struct broadcast){
+        .copies = {.client = c, .entry = o->entry, .bytes = sizeof o->entry + (large ? 0 : bytes)},
+        .publisher = p,
+        .targets = targets_of(r),
+        .left = r->routes.count,
+        .reserved = p->account ? 0 : bytes};
+    name_copy(b->exchange, exchange);
+    if (r->delay) {
+        shared_encode(o, large, &b->delayed);
+        o->attributes.delay = 0;
+    }
+    shared_encode(o, large, &b->plain);
+    p->spreading = b;
+    p->naming = naming_of(c, exchange, NULL);
+    p->progress_at = clock_now();
+    if (p->account)
+        p->account->unrouted++;
+    c->held_back++;
+    c->buffered += b->left * b->reserved;
+    client_wake(c, o->entry.deadline);
+    spread(c, b);
+}
+
+/* --- each turn ------------------------------------------------------------------- */
+
+void broadcasts_pump(mr_client *c) {
+    struct router *r = c->router;
+    struct publisher *p = r->publishers;
+    for (size_t left = HASH_COUNT(r->publishers), made = 0; p && left && made < SLICE_COPIES; left--) {
+        struct publisher *next = p->hh.next;
+        size_t own = p->spreading ? spread(c, p->spreading) : 0;
+        bool idle = !p->spreading && !p->open;
+        if (own || idle)
+            HASH_DEL(r->publishers, p);
+        if (idle)
+            free(p);
+        else if (own)
+            HASH_ADD_PTR(r->publishers, account, p);
+        made += own;
+        p = next;
+    }
+}
+
+void broadcasts_fail(mr_client *c, usec_t deadline, int code, const char *text) {
+    for (const struct publisher *p = c->router->publishers; p; p = p->hh.next) {
+        struct broadcast *b = p->spreading;
+        if (b && b->copies.entry.deadline <= deadline) {
+            struct entry rest = copy_open(b);
+            mr_error error;
+            error_set(&error, code, "%s", text);
+            entry_fail(c, &rest, "exchange", b->exchange, &error);
+            spreading_end(c, b);
+        } else if (b) {
+            client_wake(c, b->copies.entry.deadline);
+        }
+    }
+}
+
+void broadcasts_free(struct router *r) {
+    struct publisher *p = r->publishers;
+    HASH_CLEAR(hh, r->publishers);
+    for (struct publisher *next; p; p = next) {
+        next = p->hh.next;
+        free(p);
+    }
+}

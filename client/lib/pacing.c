@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Lets the batches of broadcasts leave a few at a time, so that the session's window and the queues of gateway
+ * and shards stay short for other messages.
+ *
+ * Such a batch has its place in its lane, but waits in the line of its publisher. The lines take turns. An
+ * admitted batch counts against the limits below until it ends, or for PACING_STUCK_USEC: targets that do not
+ * answer must not stop the others.
+ */
+#include "client/lib/publish.h"
+
+#define PACING_BYTES_MAX  (8 * MIB) /* the last batch may exceed it */
+#define PACING_STUCK_USEC (500 * USEC_MS)
+
+enum { PACING_BATCHES_MAX = 256 };
+
+void pacing_join(struct pacing_line *line, struct batch *b) {
+    if (!line->batches)
+        DL_APPEND(b->mailbox->client->pacing.lines, line);
+    DL_APPEND2(line->batches, b, paced_prev, paced_next);
+    b->line = line;
+}
+
+void pacing_leave(struct batch *b) {
+    struct pacing *all = &b->mailbox->client->pacing;
+    if (b->line) {
+        DL_DELETE2(b->line->batches, b, paced_prev, paced_next);
+        if (!b->line->batches)
+            DL_DELETE(all->lines, b->line);
+        b->line = NULL;
+    } else if (b->admitted_bytes) {
+        DL_DELETE2(all->admitted, b, paced_prev, paced_next);
+        all->count--;
+        all->bytes -= b->admitted_bytes;
+        b->admitted_bytes = 0;
+    }
+}
+
+static void admit_one(struct batch *b) {
+    struct mailbox *m = b->mailbox;
+    struct pacing *all = &m->client->pacing;
+    pacing_leave(b);
+    mailbox_dirty(m);
+    if (lane_stalled(m, b->lane) || m->refusal.code)
+        return;
+    DL_APPEND2(all->admitted, b, paced_prev, paced_next);
+    b->admitted_at = clock_now();
+    b->admitted_bytes = b->built.size;
+    all->count++;
+    all->bytes += b->admitted_bytes;
+}
+
+void pacing_admit(struct batch *b) {
+    for (; b && b->line; b = b == b->lane->batches ? NULL : b->prev)
+        admit_one(b);
+}
+
+void pacing_pump(mr_client *c, usec_t now) {
+    struct pacing *all = &c->pacing;
+    size_t most = c->session->window / 4 < PACING_BYTES_MAX ? c->session->window / 4 : PACING_BYTES_MAX;
+    while (all->admitted && all->admitted->admitted_at + PACING_STUCK_USEC <= now)
+        pacing_leave(all->admitted);
+    while (all->lines && all->count < PACING_BATCHES_MAX && all->bytes <= most) {
+        struct pacing_line *line = all->lines;
+        DL_DELETE(all->lines, line);
+        DL_APPEND(all->lines, line);
+        pacing_admit(line->batches);
+    }
+    if (all->lines && all->admitted)
+        client_wake(c, all->admitted->admitted_at + PACING_STUCK_USEC);
+}
