@@ -189,6 +189,19 @@ static void remind_owners(struct queue *q) {
             announce(c);
 }
 
+/* A gateway remembers READY until its consumer has room, and room comes with an event that causes a dispatch. So READY
+ * is repeated only for a consumer that has room and lends nothing, with a pause that doubles. */
+static void repeat_later(struct queue *q) {
+    struct dispatcher *d = q->dispatcher;
+    usec_t quiet = d->now - q->dispatched_at;
+    const struct consumer *c = q->attached;
+    while (c && quiet >= MAILBOX_READY_AGAIN_US && !has_room(c))
+        c = c->next;
+    if (c)
+        heap_put(&d->timers, &q->credit_timer,
+                 d->now + (quiet > MAILBOX_READY_AGAIN_US ? quiet : MAILBOX_READY_AGAIN_US));
+}
+
 void on_credit_timer(struct queue *q) {
     struct dispatcher *d = q->dispatcher;
     usec_t idle_at = q->delivered_at + MAILBOX_CREDIT_LINGER_US;
@@ -207,6 +220,6 @@ void on_credit_timer(struct queue *q) {
         remind_owners(q);
     if (q->reason == WAIT_CREDIT || (q->counts[MESSAGE_BLOCKED] && q->attached)) {
         announce_all(q);
-        heap_put(&d->timers, &q->credit_timer, d->now + MAILBOX_READY_AGAIN_US);
+        repeat_later(q);
     }
 }

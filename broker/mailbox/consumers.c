@@ -159,7 +159,7 @@ void on_lease_timer(struct lease *l) {
     struct consumer *c = l->consumer;
     struct dispatcher *d = c->queue->dispatcher;
     if (d->now >= d->allowed_until || d->now < d->excused_until) {
-        heap_put(&d->timers, &l->timer, d->now + LEASE_EXCUSE_US);
+        heap_put(&d->timers, &l->timer, d->now + MAILBOX_LEASE_EXCUSE_US);
         return;
     }
     lease_time_out(l);
@@ -528,6 +528,9 @@ void mailbox_total_credit(struct mailbox *m, const struct consumer_id *consumer,
     struct consumer *c = consumer_at(m->dispatcher, consumer, subscription);
     if (!c)
         return;
+    bool messages_wait = c->queue->reason == WAIT_CREDIT || c->queue->counts[MESSAGE_BLOCKED];
+    if (messages_wait && credit > c->total_credit)
+        m->dispatcher->work = c->queue->dirty = true;
     c->total_credit = credit;
     asking_update(c);
 }

@@ -234,6 +234,7 @@ static void dispatch(struct queue *q) {
     limits_trim(q);
     drains_answer(q);
     q->dirty = false;
+    q->dispatched_at = d->now;
     usec_t at =
         d->now + (waits || q->counts[MESSAGE_BLOCKED] ? MAILBOX_READY_AGAIN_US : MAILBOX_CREDIT_LINGER_US);
     bool returnable =

@@ -256,12 +256,18 @@ void mailbox_allow(struct mailbox *m, usec_t until, usec_t now, struct mailbox_e
     struct dispatcher *d = dispatcher_at(m, now, fx);
     if (!d)
         return;
-    if (until > now && d->lapses_at && now - LEASE_EXCUSE_US >= d->lapses_at)
-        d->excused_until = now + LEASE_EXCUSE_US;
+    if (until > now && d->lapses_at && now - MAILBOX_LEASE_EXCUSE_US >= d->lapses_at)
+        d->excused_until = now + MAILBOX_LEASE_EXCUSE_US;
     if (until > now)
         d->lapses_at = until;
     d->allowed_until = until;
     dispatch_all(d);
+}
+
+void mailbox_lease_lasted(struct mailbox *m, usec_t until) {
+    struct dispatcher *d = m->dispatcher;
+    if (d && d->lapses_at && until > d->lapses_at)
+        d->lapses_at = until;
 }
 
 void mailbox_surroundings(struct mailbox *m, struct mailbox_pressure pressure, usec_t wall_offset,

@@ -22,9 +22,6 @@
 #include "mailbox/ledger.h"
 #include "mailbox/ranges.h"
 
-/* After a leader has refused settlements for so long, consumers get this time to repeat them. */
-#define LEASE_EXCUSE_US USEC_S
-
 enum { LOCAL_INDEX_BITS = 40 }; /* durability none: counter of a leader's entries */
 
 enum message_state {
@@ -241,6 +238,7 @@ struct queue {
     int64_t served;             /* round-robin: `served` of the last consumer that got messages */
     int64_t served_total;       /* messages since a consumer attached or left */
     uint64_t delivered, redelivered, timed_out;
+    usec_t dispatched_at;
     usec_t delivered_at;
     usec_t progress_at;      /* of the last delivery, or end of one; 0: none yet */
     bool fetched;            /* the last delivery went to a passive consumer */

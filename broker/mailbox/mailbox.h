@@ -46,7 +46,8 @@ enum {
     MAILBOX_RETRY_RUNS_MAX = 100000,   /* delayed runs of a subscription; then it makes no first deliveries */
     MAILBOX_OWNER_GRACE_US = 10000000, /* a temporary or auto-delete mailbox waits for a lost consumer */
     MAILBOX_CREDIT_LINGER_US = 5000,   /* unused credit is returned if there was no delivery for this long */
-    MAILBOX_READY_AGAIN_US = 1000000,  /* READY is repeated while messages wait for credit */
+    MAILBOX_READY_AGAIN_US = 1000000,  /* READY is first repeated after this time if messages wait for credit */
+    MAILBOX_LEASE_EXCUSE_US = 1000000, /* after so long without a leader lease, consumers get as long to settle */
 };
 
 struct mailbox;
@@ -340,6 +341,8 @@ size_t mailbox_consumers(const struct mailbox *m);
 /* The leader may deliver and settle until then: the end of its lease, or USEC_NEVER. Call it whenever the
  * lease changes; it sends waiting deliveries. */
 void mailbox_allow(struct mailbox *m, usec_t until, usec_t now, struct mailbox_effects *fx);
+/* The lease was renewed up to then while the mailbox rested, so the rest excuses no late ack. Allows nothing. */
+void mailbox_lease_lasted(struct mailbox *m, usec_t until);
 
 struct mailbox_refusal { /* why the host cannot store a batch; NULL or ERR_OK: it can */
     enum err code;

@@ -145,7 +145,7 @@ static void on_tick(struct loop_timer *timer) {
     struct shard *s = &p->shard;
     usec_t now = loop_now(p->loop);
     turn_doing(p->loop, "periodic checks", NULL);
-    peers_confirm(s);
+    leases_tick(s);
     progress_check(s);
     budget_relieve(s);
     shard_send_loads(s);

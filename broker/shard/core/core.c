@@ -64,6 +64,7 @@ static void on_long_step(void *host) {
 void shard_touch(struct hosted_partition *h) {
     struct shard *s = h->shard;
     shard_working_on(s, h->id);
+    leases_read(h);
     if (h->dirty)
         return;
     if (h->memory.backlog_bytes >= LARGE_BACKLOG_BYTES) /* a purge or a new subscription visits all of it */
@@ -80,6 +81,14 @@ void shard_touch(struct hosted_partition *h) {
 struct hosted_partition *shard_leader(struct shard *s, uint64_t partition) {
     struct hosted_partition *h = shard_find(s, partition);
     return h && h->partition && mailbox_leading(h->partition->mailbox) ? h : NULL;
+}
+
+/* A partition that has rested needs the time and its lease before its mailbox handles an event. */
+static void wake_mailbox(struct hosted_partition *h) {
+    struct shard *s = h->shard;
+    partition_time(h->partition, shard_now(s), s->calls->wall(s->host));
+    if (h->partition->allowed_until <= shard_now(s))
+        partition_run(h->partition, shard_now(s));
 }
 
 /* ---- messages ---- */
@@ -105,7 +114,7 @@ void shard_receive(struct shard_link *l, const struct frame *frame) {
     if (h)
         shard_touch(h);
     if (h && l->kind == LINK_GATEWAY)
-        partition_time(h->partition, shard_now(s), s->calls->wall(s->host));
+        wake_mailbox(h);
     handler->call(l, h, message, frame->body);
     if (h && h->partition)
         partition_run(h->partition, shard_now(s));
@@ -363,6 +372,7 @@ void shard_tick(struct hosted_partition *h) {
     if (!h->partition)
         return;
     shard_touch(h);
+    wake_mailbox(h);
     partition_tick(h->partition, shard_now(h->shard));
     shard_working_on(h->shard, 0);
 }
@@ -429,6 +439,7 @@ void shard_turn(struct shard *s) {
     shard_clock_turn(s);
     budget_turn(s);
     peeks_turn(s);
+    leases_wake(s);
     pump_partitions(s, now);
     set_back_turn(s);
     rlogs_flush(&s->logs);
@@ -440,6 +451,7 @@ void shard_turn(struct shard *s) {
             s->active[s->active_count++] = h;
         }
         budget_count(h);
+        leases_update(h);
         progress_watch(h);
         if (!h->partition)
             continue;
@@ -452,8 +464,7 @@ void shard_turn(struct shard *s) {
     }
     s->pumped_count = 0;
     free_forgotten(s);
-    if (s->lease_wanted)
-        peers_send_confirms(s);
+    leases_send(s);
     /* Send what the turn has collected. Followers first, because commits wait for them. */
     for (struct peer *p = s->peers; p; p = p->hh.next)
         if (p->link)
@@ -469,7 +480,7 @@ void shard_turn(struct shard *s) {
 
 bool shard_idle(const struct shard *s) {
     for (const struct peer *p = s->peers; p; p = p->hh.next)
-        if (p->paused || (p->link && link_partial_bytes(p->link->link)))
+        if (p->paused || p->lease.asked || (p->link && link_partial_bytes(p->link->link)))
             return false;
     return !s->active_count && !s->progress.watched_count && !s->progress.stalled && !s->progress.probing &&
            !journal_unwritten(s->journal) && !journal_full(s->journal);

@@ -23,6 +23,7 @@
 #include "shard/core/behind.h"
 #include "shard/core/budget.h"
 #include "shard/core/clocks.h"
+#include "shard/core/leases.h"
 #include "shard/core/load.h"
 #include "shard/core/partition.h"
 #include "shard/core/progress.h"
@@ -102,14 +103,12 @@ struct peer {
     member_t member;
     struct shard_link *link; /* NULL: down */
     struct fence *fences;    /* the promises that it has sent on this link, by partition */
-    bool confirming;         /* it confirms leases of partitions that are led here and have consumers */
     bool sibling;            /* on this node; set by the host */
     bool shares;             /* a record has named both shards since the start */
     bool paused;             /* some partitions send it nothing for now */
     bool met;                /* a link to it was checked since the start */
     usec_t extended_until;   /* see peers_extension */
-    usec_t extension_wanted; /* its confirmations take so long, */
-    usec_t slow_since;       /* since then; 0: they are quick */
+    struct peer_lease lease;
     struct resources resources;
     struct peer_progress progress;
     struct peer_clock clock;
@@ -201,6 +200,7 @@ struct hosted_partition {
     usec_t sample_at;
     usec_t commit_us; /* smoothed */
     uint64_t load_sent;
+    struct partition_lease lease;
     struct partition_work work;
     struct partition_memory memory;
     struct partition_progress progress;
@@ -230,14 +230,15 @@ struct shard {
     struct hosted_partition *dirty_first, *dirty_last;
     struct hosted_partition **pumped; /* partitions that were pumped in this turn */
     size_t pumped_count, pumped_capacity;
-    /* Partitions that had an event since the last shard_send_loads, or that are led here and have consumers
-     * or a publish whose commit time is being measured. Periodic work skips all others. */
+    /* Partitions that had an event since the last shard_send_loads, or that are led here and have
+     * a publish whose commit time is being measured. Periodic work skips all others. */
     struct hosted_partition **active;
     size_t active_count, active_capacity;
     struct peer *peers; /* by member */
     usec_t lease_extension; /* see peers_extension */
     usec_t opened_at; /* see shard_may_promise */
     struct shard_clock clock;
+    struct shard_leases leases;
     struct budget budget;
     struct progress progress;
     struct shard_link *links;
@@ -258,7 +259,6 @@ struct shard {
     struct peek *peeks;     /* that wait for the confirmation of their leader */
     struct hosted_partition **forgotten; /* freed as soon as no list has them */
     size_t forgotten_count, forgotten_capacity;
-    bool lease_wanted;     /* a partition has its first consumer: request lease confirmations at once */
     bool records_complete; /* this node's controller has sent the records of all partitions here */
 };
 
@@ -303,10 +303,6 @@ void peers_remove(struct shard *s, struct peer *p);
 struct peer *peers_find(struct shard *s, member_t member);
 void peers_up(struct shard_link *l, struct peer *p); /* replaces the previous link, if any */
 void peers_down(struct shard_link *l);
-void peers_confirm(struct shard *s); /* call every SHARD_CONFIRM_US */
-/* The partition's other replicas are asked at the end of this turn, by peers_send_confirms. */
-void peers_want_lease(const struct hosted_partition *h);
-void peers_send_confirms(struct shard *s);
 /* Log entries that the slowest follower of a partition led here has not stored. */
 uint64_t peers_lag(const struct shard *s);
 /* for the files of this folder */
@@ -320,7 +316,6 @@ void peers_forget(struct shard *s, uint64_t partition); /* its mailbox is delete
  * while confirmations wait behind other frames. But a new leader waits only for
  * REPLICA_LEASE_US. This is what remains of the difference: the controller waits for it during a seal. */
 usec_t peers_extension(const struct hosted_partition *h);
-bool wants_lease(const struct hosted_partition *h); /* it is led here, and has consumers or waiting peeks */
 
 /* ---- set_back.c; for the files of this folder ---- */
 

@@ -174,8 +174,6 @@ static void on_attach(struct shard_link *l, struct hosted_partition *h, const vo
     reply_attach(l, m, err);
     if (err != ERR_OK)
         return;
-    if (mailbox_consumers(box) == 1)
-        peers_want_lease(h);
     struct mailbox_hold *held = xcalloc(m->n_held, sizeof *held);
     for (size_t i = 0; i < m->n_held; i++) {
         const Mr__Held *in = m->held[i];

@@ -193,37 +193,6 @@ void peers_forget(struct shard *s, uint64_t partition) {
     }
 }
 
-bool wants_lease(const struct hosted_partition *h) {
-    return h->partition && (mailbox_consumers(h->partition->mailbox) > 0 || peeks_wait(h)) &&
-           mailbox_leading(h->partition->mailbox);
-}
-
-void peers_want_lease(const struct hosted_partition *h) {
-    for (struct peer *p = h->shard->peers; p; p = p->hh.next)
-        if (in_sets(h, p->member))
-            p->confirming = h->shard->lease_wanted = true;
-}
-
-void peers_confirm(struct shard *s) {
-    for (struct peer *p = s->peers; p; p = p->hh.next)
-        p->confirming = false;
-    for (size_t i = 0; i < s->active_count && s->peers; i++)
-        if (wants_lease(s->active[i]))
-            peers_want_lease(s->active[i]);
-    peers_send_confirms(s);
-}
-
-void peers_send_confirms(struct shard *s) {
-    Mr__Confirm m = MR__CONFIRM__INIT;
-    m.sent_at = shard_now(s);
-    s->lease_wanted = false;
-    for (struct peer *p = s->peers; p; p = p->hh.next) {
-        m.extension_us = p->extension_wanted;
-        if (p->confirming && p->link)
-            frame_send_confirm(shard_out(p->link), &m, NULL, 0);
-    }
-}
-
 /* The journal may have lost promises of partitions that it cannot name. Then they cannot be fenced, and this
  * shard confirms nothing. */
 static void on_confirm(struct shard_link *l, struct hosted_partition *none, const void *message,
@@ -253,15 +222,6 @@ usec_t peers_extension(const struct hosted_partition *h) {
     return until > shard_now(s) ? until - shard_now(s) : 0;
 }
 
-/* A longer lease can delay a failover, so one late reply is no reason for it. */
-static void time_confirmation(struct peer *p, usec_t took, usec_t now) {
-    if (took < REPLICA_LEASE_US - SHARD_CONFIRM_US)
-        p->slow_since = 0;
-    else if (!p->slow_since)
-        p->slow_since = now;
-    p->extension_wanted = p->slow_since && now - p->slow_since >= REPLICA_LEASE_US ? took + took / 2 : 0;
-}
-
 static void on_confirm_reply(struct shard_link *l, struct hosted_partition *none, const void *message,
                              struct body *body) {
     const Mr__ConfirmReply *m = message;
@@ -269,21 +229,8 @@ static void on_confirm_reply(struct shard_link *l, struct hosted_partition *none
     if (m->sent_at > shard_now(s) || m->extension_us < 0 || m->extension_us > SHARD_LEASE_US_MAX)
         return;
     l->peer->progress.probed &= !body;
-    time_confirmation(l->peer, shard_now(s) - m->sent_at, shard_now(s));
-    for (size_t i = 0; i < s->active_count; i++) {
-        struct hosted_partition *h = s->active[i];
-        if (!wants_lease(h) || !in_sets(h, l->peer->member))
-            continue;
-        struct fence *f; /* the peer's latest promise, as reported on this link */
-        HASH_FIND(hh, l->peer->fences, &h->id, sizeof h->id, f);
-        if (f && f->promise > replica_epoch(h->partition->replica) && !MUTATED(fences_ignored))
-            continue;
-        shard_touch(h);
-        /* the peer reports an extension only for the leader that it follows */
-        bool follows = replica_match(h->partition->replica, l->peer->member) > 0;
-        replica_confirm(h->partition->replica, l->peer->member, m->sent_at, follows ? m->extension_us : 0);
-        partition_run(h->partition, shard_now(s));
-    }
+    if (l == l->peer->link)
+        leases_confirmed(s, l->peer, m->sent_at, m->extension_us);
 }
 
 static void send_fence(struct shard_link *l, uint64_t partition, uint64_t promise) {
@@ -389,6 +336,7 @@ void peers_note_shared(const struct hosted_partition *h) {
 
 void peers_remove(struct shard *s, struct peer *p) {
     HASH_DEL(s->peers, p);
+    s->leases.outdated = true;
     fences_clear(p);
 }
 
@@ -417,6 +365,7 @@ void peers_up(struct shard_link *l, struct peer *p) {
     shard_clock_ask(s, p);
     budget_received(s, p, NULL);
     fences_clear(p);
+    leases_peer_up(s, p);
     if (!MUTATED(fences_not_repeated))
         journal_each(s->journal, fence_promised, l);
     budget_send(s, p, false);

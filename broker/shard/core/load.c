@@ -127,7 +127,7 @@ void shard_send_loads(struct shard *s) {
             measure_work(h, &stats);
         }
         update_load(h, leads, stats.messages, now);
-        h->active = leads && (h->sample_index || mailbox_consumers(h->partition->mailbox) > 0);
+        h->active = leads && h->sample_index;
         h->active |= behind_check(h, now);
         if (h->active)
             s->active[kept++] = h;

@@ -242,10 +242,10 @@ void peeks_turn(struct shard *s) {
     struct peek *p, *next;
     DL_FOREACH_SAFE(s->peeks, p, next) {
         struct hosted_partition *h = shard_leader(s, p->partition);
+        if (h)
+            shard_touch(h); /* reads the confirmations */
         bool confirmed = h && replica_led_at(h->partition->replica, p->arrived);
         struct mailbox_stats stats;
-        if (h)
-            shard_touch(h); /* only active partitions are confirmed */
         if (h && !confirmed && shard_now(s) - p->arrived < PEEK_CONFIRM_US)
             continue;
         DL_DELETE(s->peeks, p);
@@ -292,5 +292,5 @@ void peek_partition(struct shard_link *l, struct hosted_partition *h, const Mr__
         return;
     }
     DL_APPEND(l->shard->peeks, p);
-    peers_want_lease(h);
+    leases_ask(h);
 }

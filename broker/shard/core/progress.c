@@ -55,7 +55,7 @@ static bool majority_receives(const struct hosted_partition *h) {
 
 static bool has_work(const struct hosted_partition *h) {
     const struct replica *r = h->partition ? h->partition->replica : NULL;
-    return r && replica_leading(r) && (replica_commit(r) < replica_last_index(r) || wants_lease(h));
+    return r && replica_leading(r) && (replica_commit(r) < replica_last_index(r) || lease_in_doubt(h));
 }
 
 void progress_watch(struct hosted_partition *h) {
@@ -74,7 +74,7 @@ static void check_leader(struct hosted_partition *h, bool report) {
     bool excused = p->epoch != replica_epoch(r) || majority_receives(h), was_stuck = p->stuck;
     if (excused || p->commit != replica_commit(r) || p->commit == replica_last_index(r))
         p->committed_at = s->progress.awake;
-    if (excused || p->commit != replica_commit(r) || !wants_lease(h) || replica_lease_until(r, shard_now(s)))
+    if (excused || p->commit != replica_commit(r) || !lease_in_doubt(h) || replica_lease_until(r, shard_now(s)))
         p->leased_at = s->progress.awake;
     p->epoch = replica_epoch(r);
     p->commit = replica_commit(r);
@@ -92,6 +92,7 @@ static void check_leaders(struct shard *s, bool report) {
         struct hosted_partition *h = shard_find(s, g->watched[i]);
         if (h && has_work(h)) {
             g->watched[kept++] = h->id;
+            leases_read(h);
             check_leader(h, report);
             g->stuck += h->progress.stuck;
             example = h->progress.stuck ? h : example;

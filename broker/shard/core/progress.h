@@ -47,7 +47,7 @@ struct progress {
     usec_t ticket_at, overdue_at;
     bool stalled, probing;
     usec_t probed_at;
-    uint64_t *watched; /* ids of partitions that are led here, and have consumers or uncommitted entries */
+    uint64_t *watched; /* ids of partitions that are led here, and wait for a lease or a commit */
     size_t watched_count, watched_capacity;
     size_t stuck;
 };
