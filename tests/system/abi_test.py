@@ -12,7 +12,7 @@ import release_test
 
 LIBRARY = release_test.NEW_LIBRARY
 HEADER = harness.ROOT / 'client/include/mailroom.h'
-RELEASES = (earlier.V0_1, earlier.V0_2)
+RELEASES = earlier.ALL
 # In structs that programs pass, padding follows these fields. The list must not grow.
 PADDED = {'mr_publication.priority', 'mr_consumer_options.credit', 'mr_consumer_options.threads',
           'mr_exchange_options.passive', 'mr_client_counters.server', 'mr_settings.dead_letter',
@@ -151,6 +151,10 @@ class Programs(Case):
 
     def test_a_program_of_0_2_passes_copied_settings_back(self):
         found = self.copies_settings(earlier.V0_2, '-DPRIORITIES=4', earlier.V0_2.built / 'client/lib/libmailroom.so')
+        self.assertEqual(found, [(3600000, 4)] * 3)
+
+    def test_a_program_of_0_3_passes_copied_settings_back(self):
+        found = self.copies_settings(earlier.V0_3, '-DPRIORITIES=4', earlier.V0_3.built / 'client/lib/libmailroom.so')
         self.assertEqual(found, [(3600000, 4)] * 3)
 
     def test_an_object_of_0_1_links_with_the_static_library(self):

@@ -41,10 +41,12 @@ class Release:
 
 V0_1 = Release('0.1.0', '8c52574')
 V0_2 = Release('0.2.0', '245fcf9')
+V0_3 = Release('0.3.0', 'ed6234dd')
+ALL = V0_1, V0_2, V0_3
 
 if __name__ == '__main__':
     try:
-        V0_1.build()
-        V0_2.build()
+        for release in ALL:
+            release.build()
     except unittest.SkipTest as reason:
         print(reason)

@@ -2,11 +2,8 @@
 """Release 0.2.0 keeps working: the tests of release_test.py, and all features that it added."""
 
 import json
-import shutil
-import signal
 
 import pika
-import proton
 
 import earlier
 import harness
@@ -56,25 +53,6 @@ class Release(release_test.Data):
                  for name in ('mail', 'failed', 'grave', 'stuck', 'vh.shop.tot_40shop')}
         return {name: [json.loads(line) for line in lines[name]] for name in lines}
 
-    def test_a_node_goes_back_from_several_and_old_amqp_processes(self):
-        cluster = self.old_cluster(2)
-        node = cluster['n1']
-        shutil.copy(self.release.mailroomd, cluster.folder / 'previous')
-        # as on a large machine; the keys would be unknown to 0.2.0
-        node.env.update(MAILROOMD_PROCESSES_AMQP='3', MAILROOMD_PROCESSES_GATEWAY='3')
-        cluster.restart()
-        node.cli('node upgrade n1 --binary next')
-        kept = node.pika()
-        node.cli('node upgrade n1 --binary next')
-        kept.channel().queue_declare('q')
-        harness.until(lambda: len(node.pids('amqp')) == 4, 'three new processes and an old one')
-        node.cli('node upgrade n1 --binary previous')
-        self.assertEqual(len(node.pids('amqp')), 1)
-        harness.until(lambda: len(node.pids('gateway')) == 1, 'one gateway')
-        with self.assertRaisesRegex(pika.exceptions.ConnectionClosedByBroker, '320'):
-            kept.sleep(harness.PATIENCE)
-        node.pika().channel().queue_declare('q', passive=True)
-
     def store(self, cluster):
         for line in SETUP.strip().splitlines():
             cluster.cli(line, **self.old)
@@ -96,65 +74,6 @@ class Release(release_test.Data):
         super().store(cluster)
         self.messages = self.exported(cluster, **self.old)
         self.declared = cluster.cli('definitions export', **self.old).stdout
-
-    def before_upgrade(self, cluster, node):
-        """Nothing that worked is refused while the nodes have different releases."""
-        for through in cluster.nodes:
-            for how in (self.old, {}):
-                for line in ('mailbox create passing --priorities 3', 'exchange bind front passing --key pass',
-                             'publish pass x --exchange front --id a --delay 1ms', 'mailbox export passing',
-                             'mailbox purge passing', 'mailbox delete passing'):
-                    through.cli(line, **how)
-
-    def use_amqp_1_0(self, node):
-        connection = node.proton()
-        replies = connection.create_receiver(None, dynamic=True)
-        connection.create_sender(replies.remote_source.address).send(proton.Message('x', priority=7, ttl=3600))
-        replies.drain(5)
-        connection.wait(lambda: not replies.credit)
-        self.assertEqual(replies.receive().priority, 7)
-        connection.close()
-        harness.until(lambda: 'reply.' not in node.cli('mailbox list').stdout, 'the end of the dynamic node')
-
-    def test_three_nodes_upgrade_under_load(self):
-        cluster = self.old_cluster(3)
-        self.store(cluster)
-        loads = {name: cluster.background(f'bench both {name} --partitions 3 --rate 40 --verify', program=program)
-                 for name, program in (('old', self.release.mailroom), ('new', harness.MAILROOM))}
-
-        def acked(name):
-            return sum(s['acked'] for p in cluster.json('mailbox show', name)['partitions'] for s in p['subscriptions'])
-        for node in cluster.nodes:
-            for name in loads:
-                before = harness.until(lambda: acked(name), 'the load')
-                harness.until(lambda: acked(name) > before, 'more load')
-            self.before_upgrade(cluster, node)
-            cluster.cli('node upgrade --binary next', node.name, **self.old)
-            node.program = harness.MAILROOMD
-            self.publish(node, node.name)
-            self.use_amqp_1_0(node)
-        self.wait_for_new_features(cluster)
-        for load in loads.values():
-            load.send_signal(signal.SIGINT)
-            result = json.loads(load.communicate(timeout=harness.PATIENCE)[0])
-            self.assertEqual((result['failed'], result['lost'], result['duplicates']), (0, 0, 0))
-            self.assertEqual(result['delivered'], result['receipted'])
-        cluster.restart()
-        self.read_back(cluster, ['before', 'n1', 'n2', 'n3'])
-
-    def test_a_node_can_go_back_until_all_are_upgraded(self):
-        cluster = self.old_cluster(3)
-        for node in cluster.nodes[:2]:
-            node.program = harness.MAILROOMD
-        cluster.restart()
-        self.store(cluster)
-        for node in cluster.nodes[1:]:
-            self.assertIn('needs release 0.3 on all nodes', node.cli('backup copy', check=False).stderr)
-        for node in cluster.nodes:
-            node.stop()
-            node.program = self.release.mailroomd
-        cluster.start()
-        self.read_back(cluster, ['before'])
 
     def read_back(self, cluster, routed):
         self.assertEqual(self.exported(cluster, **self.old), self.messages)

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Release 0.1.0 keeps working: its data, its programs and its command line.
 
-release_0_2_test.py runs most of these tests for 0.2.0.
+release_0_2_test.py and release_0_3_test.py run most of these tests for their releases.
 """
 
 import re
@@ -13,7 +13,7 @@ import earlier
 import harness
 
 NEW_LIBRARY = harness.BUILD / 'client/lib'
-LEVEL = '5'
+LEVEL = '6'
 NUMBERS = [str(i) for i in range(300)]
 PROPERTIES = dict(delivery_mode=2, priority=5, expiration='86400000', headers={'n': 7, 'list': [1, 'two']})
 
@@ -131,17 +131,13 @@ class Data(Case):
         self.assertNotEqual(node.process.wait(harness.PATIENCE), 0)
         self.assertIn('too old for data folder', node.log())
 
-
-class Cluster(Data):
-    test_data_of_a_killed_node_opens = None
-
     def test_a_rolling_upgrade_is_refused_and_a_stop_of_all_works(self):
-        advice = 'upgrade all nodes to 0.2.0 first, or stop all nodes'
+        advice = 'upgrade all nodes to 0.3.0 first, or stop all nodes'
         cluster = self.old_cluster(3)
         self.store(cluster)
         node = cluster['n1']
         refusal = cluster.cli('node upgrade --binary next n1', check=False, **self.old).stderr
-        self.assertRegex(refusal, 'nothing has changed.*upgrade all nodes to 0.2.0 first')
+        self.assertRegex(refusal, 'nothing has changed.*upgrade all nodes to 0.3.0 first')
         node.stop()
         node.program = harness.MAILROOMD
         node.start(wait=False)
