@@ -95,6 +95,8 @@ struct peer {
     usec_t retry_at;   /* something is in flight: send a probe then */
     usec_t notice_at;  /* when to send a commit index that no append has carried */
     usec_t report_at;  /* when to repeat CAUGHT_UP */
+    uint64_t round_to; /* a learner: the commit index at round_at */
+    usec_t round_at;
     usec_t copying_at; /* no COPYING before */
     uint64_t copied;   /* most chunks stored there of any snapshot since the last complete one */
     usec_t confirmed;  /* latest sent_at that it has replied to, for the lease */

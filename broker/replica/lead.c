@@ -10,6 +10,8 @@
 
 #include "replica/core.h"
 
+enum { SHORT_ROUND_US = 500000 };
+
 /* ---- reports ---- */
 
 void report_again(struct replica *r, usec_t now, struct replica_effects *fx) {
@@ -228,6 +230,17 @@ void lead_copying(struct peer *p, usec_t now, struct replica_effects *fx) {
     fx_push(fx, REPLICA_REPORT_COPYING)->peer = p->id;
 }
 
+/* Under steady load, a distant learner never has the latest commit. So it catches up in rounds, each up to the commit
+ * index at its start, until a round is short. */
+static bool has_caught_up(const struct replica *r, struct peer *p, usec_t now) {
+    if (p->match < p->round_to)
+        return false;
+    bool round_was_short = p->round_to && now - p->round_at <= SHORT_ROUND_US;
+    p->round_to = r->commit;
+    p->round_at = now;
+    return round_was_short || p->match >= r->commit;
+}
+
 static void on_stored(struct replica *r, struct peer *p, const struct replica_append_reply *m, usec_t now,
                       struct replica_effects *fx) {
     bool more = m->verified > p->match;
@@ -250,7 +263,7 @@ static void on_stored(struct replica *r, struct peer *p, const struct replica_ap
     lead_commit(r, now, fx);
     bool voter = replica_set_has(replica_voters(r), p->id) ||
                  (r->record.activating && replica_set_has(&r->record.previous, p->id));
-    if (!p->caught_up && !voter && !p->damaged && p->match >= r->commit && r->commit >= r->epoch_index) {
+    if (!p->caught_up && !voter && !p->damaged && r->commit >= r->epoch_index && has_caught_up(r, p, now)) {
         p->caught_up = true;
         p->report_at = p->learner ? now + REPLICA_RETRY_US : USEC_NEVER;
         fx_push(fx, REPLICA_REPORT_CAUGHT_UP)->peer = p->id;

@@ -147,7 +147,7 @@ void peer_fetched(struct replica *r, struct peer *p, const struct entry *entries
     if (p->mode != PEER_STREAM || !p->up || count == 0 || entries[0].index != p->next)
         return;
     size_t good = 0, bytes = 0;
-    while (good < count && entries[good].index <= r->log.last_index &&
+    while (good < count && entries[good].index == p->next + good && entries[good].index <= r->log.last_index &&
            log_epoch_at(&r->log, entries[good].index) == entries[good].epoch)
         bytes += body_cost(entries[good++].body);
     if (good)

@@ -234,9 +234,16 @@ uint64_t replica_config_index(const struct replica *r) {
     return log->configs_count ? log->configs[log->configs_count - 1].index : 0;
 }
 
-bool replica_transferring(const struct replica *r) {
+static bool needs_log(const struct replica *r, const struct peer *p, uint64_t base) {
+    if (p->mode == PEER_SNAPSHOT)
+        return p->snapshot_send.base_index >= base;
+    bool is_behind = p->match && p->next <= r->applied;
+    return is_behind && p->next > base && !replica_accepts_loss(r, p->next);
+}
+
+bool replica_feeds_from_log(const struct replica *r, uint64_t base) {
     for (size_t i = 0; i < r->peers_count; i++)
-        if (r->peers[i].up && r->peers[i].mode == PEER_SNAPSHOT)
+        if (r->peers[i].up && needs_log(r, &r->peers[i], base))
             return true;
     return false;
 }

@@ -437,9 +437,9 @@ bool replica_was_voter(const struct replica *r);
 /* The index of that CONFIG entry; 0: before the log. Propose a change of voters only when this entry
  * is committed and an entry of our own epoch is too. */
 uint64_t replica_config_index(const struct replica *r);
-/* Leader: a snapshot is being sent. Do not write a new checkpoint until it is complete, because the
- * peer needs the entries after the snapshot. */
-bool replica_transferring(const struct replica *r);
+/* Leader: a peer is catching up, and needs applied entries that follow the checkpoint at `base`, now or after its
+ * snapshot. A new checkpoint would make that peer start again. */
+bool replica_feeds_from_log(const struct replica *r, uint64_t base);
 /* The entry's body if it is in the cache, else NULL. Takes no reference. */
 struct body *replica_cached(const struct replica *r, uint64_t index);
 /* Memory of the cache, and the part of it that is not committed. */

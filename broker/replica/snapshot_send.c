@@ -10,6 +10,8 @@
 
 #include "replica/core.h"
 
+enum { FETCH_GAP_MAX = 16 };
+
 void snapshot_send_free(struct snapshot_send *g) {
     body_drop(g->state);
     free(g->live);
@@ -83,12 +85,12 @@ static uint64_t next_live(const struct snapshot_send *g) {
     return g->next < g->states ? 0 : g->live[g->next - g->states];
 }
 
-/* Fetch consecutive live batches together. */
+/* Fetch neighbouring live batches together. In a busy mailbox, settlements lie between them. */
 static void fetch(struct peer *p, struct replica_effects *fx) {
     const struct snapshot_send *g = &p->snapshot_send;
     uint64_t i = g->next - g->states, from = g->live[i], to = from;
-    while (++i < g->live_count && g->live[i] == to + 1 && to - from + 1 < REPLICA_APPEND_ENTRIES_MAX)
-        to++;
+    while (++i < g->live_count && g->live[i] <= to + FETCH_GAP_MAX && g->live[i] - from < REPLICA_APPEND_ENTRIES_MAX)
+        to = g->live[i];
     peer_fetch(p, from, to, fx);
 }
 
@@ -138,6 +140,7 @@ void replica_on_chunk_reply(struct replica *r, const struct replica_chunk_reply 
         if (g->base_index > p->match)
             p->match = g->base_index;
         p->copied = 0;
+        p->probe_at = now; /* a mismatch from before would start another snapshot */
         peer_probe(r, p, p->match + 1); /* at once: it informs a damaged peer how far it has to catch up */
         return;
     }

@@ -154,6 +154,7 @@ void rlog_drop(struct rlog *l) {
 void rlog_close(struct rlog *l) {
     if (!l)
         return;
+    keep_end(l);
     HASH_DEL(l->logs->open, l);
     replica_free(l->replica);
     l->replica = NULL;

@@ -43,11 +43,13 @@ void rlog_read(struct rlog *l, uint64_t from, uint64_t to, member_t reader,
     job->at = xcalloc(room, sizeof *job->at);
     job->bodies = xcalloc(room, sizeof *job->bodies);
     job->errs = xcalloc(room, sizeof *job->errs);
-    for (size_t bytes = 0; job->count < room && bytes < RLOG_FETCH_BYTES; job->count++) {
-        struct journal_location *at = &job->at[job->count];
-        if (journal_locate(l->logs->journal, l->id, from + job->count, at) != ERR_OK)
+    for (uint64_t index = from, bytes = 0; index < from + room && bytes < RLOG_FETCH_BYTES; index++) {
+        enum err err = journal_locate(l->logs->journal, l->id, index, &job->at[job->count]);
+        bool between_live_batches = err == ERR_NOT_FOUND && reader && job->count;
+        if (err == ERR_OK)
+            bytes += job->at[job->count++].bytes;
+        else if (!between_live_batches)
             break;
-        bytes += at->bytes;
     }
     if (l->logs->read) {
         l->logs->read(l->logs->host, job);

@@ -30,6 +30,7 @@ struct rlog_flush {
     uint64_t ticket;
     struct rlog_flush *next;
     size_t count;
+    size_t written, synced; /* items that were reported as such */
     struct {
         struct rlog *log;
         uint64_t mark;
@@ -71,6 +72,7 @@ static struct journal_live staged_at(const void *list, size_t i) {
 
 bool rlog_checkpoint(struct rlog *l) {
     uint64_t base = MUTATED(checkpoint_ahead) ? replica_last_index(l->replica) : l->applied;
+    keep_end(l);
     if (base <= l->checkpoint_base || !replica_counts(l->replica))
         return false;
     struct encoder e = {0};
@@ -160,6 +162,7 @@ static void carry_out(struct rlog *l, const struct replica_effect *e, usec_t now
     l->machine->effect(l->owner, e, now);
     switch (e->type) {
     case REPLICA_WRITE:
+        keep_count(l, &e->entry);
         (replica_needs_sync(l->replica, e->entry.type) ? journal_write_entry : journal_write_entry_late)(
             j, l->id, e->entry.epoch, e->entry.index, e->entry.type, e->entry.body);
         break;
@@ -224,10 +227,11 @@ void rlog_pump(struct rlog *l, usec_t now) {
         replica_pump(l->replica, now, l->effects);
     l->machine->run(l->owner, now);
     uint64_t entries = l->checkpoint_entries + l->checkpoint_bytes / RLOG_CHECKPOINT_BYTES_PER_ENTRY;
-    bool due = l->applied >= l->checkpoint_base + entries ||
+    bool due = l->kept.prev || l->applied >= l->checkpoint_base + entries ||
                (l->checkpoint_due && l->applied >= l->checkpoint_due);
-    if (due && !replica_transferring(l->replica)) {
-        l->checkpoint_due = 0;
+    if (due && !keep_log(l)) {
+        if (l->applied >= l->checkpoint_due)
+            l->checkpoint_due = 0;
         rlog_checkpoint(l);
     }
 }
@@ -262,8 +266,16 @@ void rlogs_flush(struct rlogs *s) {
         s->written_next = f;
 }
 
-static void report_stored(struct rlogs *s, struct rlog_flush *f, bool synced, usec_t now) {
-    for (size_t i = 0; i < f->count; i++) {
+static usec_t spent(const struct rlogs *s) {
+    return s->spent ? s->spent(s->host) : 0;
+}
+
+/* False: the slice has ended first. */
+static bool report_stored(struct rlogs *s, struct rlog_flush *f, bool synced, usec_t until, usec_t now) {
+    for (size_t *done = synced ? &f->synced : &f->written; *done < f->count;) {
+        if (spent(s) >= until)
+            return false;
+        size_t i = (*done)++;
         struct rlog *l = f->items[i].log;
         if (!l->replica)
             continue; /* closed meanwhile */
@@ -274,11 +286,7 @@ static void report_stored(struct rlogs *s, struct rlog_flush *f, bool synced, us
         l->machine->run(l->owner, now);
         rlog_working_on(s, NULL);
     }
-}
-
-void rlogs_written(struct rlogs *s, uint64_t ticket, usec_t now) {
-    for (; s->written_next && s->written_next->ticket <= ticket; s->written_next = s->written_next->next)
-        report_stored(s, s->written_next, false, now);
+    return true;
 }
 
 static void free_first(struct rlogs *s) {
@@ -293,12 +301,27 @@ static void free_first(struct rlogs *s) {
     free(f);
 }
 
+/* False: some logs are left for the next turn. */
+static bool report_completed(struct rlogs *s, usec_t now) {
+    usec_t until = spent(s) + RLOG_SLICE_US;
+    for (; s->flushes && s->flushes->ticket <= s->synced; free_first(s))
+        if (!report_stored(s, s->flushes, true, until, now))
+            return false;
+    for (; s->written_next && s->written_next->ticket <= s->written; s->written_next = s->written_next->next)
+        if (!report_stored(s, s->written_next, false, until, now))
+            return false;
+    return true;
+}
+
+void rlogs_written(struct rlogs *s, uint64_t ticket, usec_t now) {
+    s->written = ticket;
+    report_completed(s, now);
+}
+
 void rlogs_synced(struct rlogs *s, uint64_t ticket, usec_t now) {
     journal_completed(s->journal, ticket);
-    while (s->flushes && s->flushes->ticket <= ticket) {
-        report_stored(s, s->flushes, true, now);
-        free_first(s);
-    }
+    s->synced = ticket;
+    report_completed(s, now);
 }
 
 void rlogs_free(struct rlogs *s) {
@@ -317,19 +340,41 @@ void rlog_batch_dead(struct rlog *l, uint64_t index) {
     l->dead++;
 }
 
+static bool may_reclaim(struct rlogs *s) {
+    s->reclaim_unfinished = spent(s) >= s->reclaim_until;
+    return !s->reclaim_unfinished;
+}
+
+/* A kept log must give way to a filling disk even if it has no event. */
+static void review_kept(struct rlogs *s) {
+    for (struct rlog *l = s->keeping, *next; l; l = next) {
+        next = l->kept.next;
+        if (keep_log(l) || !may_reclaim(s))
+            continue;
+        rlog_working_on(s, l->owner);
+        rlog_checkpoint(l);
+    }
+}
+
 static void needs_checkpoint(void *ctx, uint64_t id) {
     struct rlogs *s = ctx;
     struct rlog *l;
+    if (!may_reclaim(s))
+        return;
     HASH_FIND(hh, s->open, &id, sizeof id, l);
     rlog_working_on(s, l ? l->owner : NULL); /* this encodes its whole state */
-    if (!l || !rlog_checkpoint(l))
+    if (l && !l->kept.prev && keep_log(l))
+        return; /* most peers lag only for a moment, and then rlog_pump writes the checkpoint */
+    if (!l || keep_log(l) || !rlog_checkpoint(l))
         journal_carry(s->journal, id);
 }
 
 bool rlogs_reclaim(struct rlogs *s) {
     enum journal_progress progress = JOURNAL_WORKED;
+    s->reclaim_until = spent(s) + RLOG_SLICE_US;
+    review_kept(s);
     rlog_working_on(s, NULL);
-    for (int i = 0; i < RLOG_RECLAIM_STEPS && progress == JOURNAL_WORKED; i++) {
+    for (int i = 0; i < RLOG_RECLAIM_STEPS && progress == JOURNAL_WORKED && may_reclaim(s); i++) {
         progress = journal_reclaim(s->journal);
         if (progress == JOURNAL_WAITS)
             journal_needs_checkpoint(s->journal, needs_checkpoint, s);
@@ -340,4 +385,12 @@ bool rlogs_reclaim(struct rlogs *s) {
     if (quiet && journal_in_flight(s->journal) == 0)
         journal_prove(s->journal);
     return progress != JOURNAL_IDLE || !quiet;
+}
+
+bool rlogs_continue(struct rlogs *s, usec_t now) {
+    if (!report_completed(s, now))
+        return true;
+    if (s->reclaim_unfinished)
+        rlogs_reclaim(s);
+    return s->reclaim_unfinished;
 }

@@ -31,6 +31,7 @@ enum {
      */
     RLOG_CHECKPOINT_BYTES_PER_ENTRY = 256,
     RLOG_LONG_STEP_BYTES = 1048576, /* of a checkpoint */
+    RLOG_SLICE_US = 10000,          /* of processor time */
     RLOG_RECLAIM_STEPS = 8          /* in one call, each of at most 1 MiB */
 };
 
@@ -60,6 +61,13 @@ struct machine {
     void (*problem)(void *owner, enum rlog_problem problem, uint64_t index);
 };
 
+/* A log whose checkpoint is postponed for a peer (keep.c). */
+struct kept_log {
+    uint64_t bytes;   /* written since then */
+    uint64_t allowed; /* for rlogs.kept_bytes */
+    struct rlog *prev, *next;
+};
+
 struct rlog {
     uint64_t id; /* in the journal */
     struct rlogs *logs;
@@ -75,6 +83,7 @@ struct rlog {
     uint64_t checkpoint_due;       /* write one when this entry is applied; 0: none */
     uint64_t checkpoint_unflushed; /* base of a checkpoint written in this turn; 0: none */
     bool unflushed;                /* it wrote something in this turn */
+    struct kept_log kept;
     bool check_boot;
     unsigned references;
     UT_hash_handle hh;
@@ -94,7 +103,16 @@ struct rlogs {
     void (*long_step)(void *host);
     /* Run the job on another thread: see struct rlog_read. NULL: read at once. */
     void (*read)(void *host, struct rlog_read *job);
+    /* The processor time of this turn so far, by which work on many logs is sliced. NULL: no slices. */
+    usec_t (*spent)(void *host);
+    uint64_t kept_memory_max; /* for dead batches that are kept for peers; 0: memory is not scarce */
 
+    struct rlog *keeping;
+    size_t keeping_count;
+    uint64_t kept_bytes;
+    uint64_t written, synced; /* tickets that the journal has completed */
+    usec_t reclaim_until;     /* by `spent` */
+    bool reclaim_unfinished;
     struct disk_history history;
     struct rlog *open; /* by id */
     struct rlog **unflushed;
@@ -138,6 +156,9 @@ void rlogs_flush(struct rlogs *s);
 /* All flushes up to this ticket are written, or synced. */
 void rlogs_written(struct rlogs *s, uint64_t ticket, usec_t now);
 void rlogs_synced(struct rlogs *s, uint64_t ticket, usec_t now);
+/* With rlogs.spent, once per turn: continues what rlogs_written, rlogs_synced and rlogs_reclaim had no time for. True:
+ * it needs another turn. */
+bool rlogs_continue(struct rlogs *s, usec_t now);
 /* Write a checkpoint now. False: there is nothing new, or the replica is incomplete. */
 bool rlog_checkpoint(struct rlog *l);
 /* The state machine no longer needs this batch. */
@@ -173,6 +194,9 @@ void rlog_unreadable(struct rlog *l, uint64_t index, usec_t now);
 enum err rlog_read_entry(struct rlog *l, uint64_t index, struct entry *out);
 
 /* for the files of this folder */
+bool keep_log(struct rlog *l); /* a checkpoint is wanted. True: postpone it for a peer */
+void keep_count(struct rlog *l, const struct entry *entry);
+void keep_end(struct rlog *l);
 void rlog_fetch(struct rlog *l, uint64_t from, uint64_t to, member_t reader, usec_t now);
 void rlog_announce(struct rlog *l, size_t bytes); /* of a state: see rlogs.long_step */
 void rlog_drop(struct rlog *l);                     /* a reference */

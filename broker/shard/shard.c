@@ -28,6 +28,10 @@ static usec_t wall(void *host) {
     return loop_wall(((struct shard_process *)host)->loop);
 }
 
+static usec_t spent(void *host) {
+    return turn_meter_spent(((struct shard_process *)host)->loop);
+}
+
 static void working_on(void *host, uint64_t partition) {
     struct shard_process *p = host;
     child_working_on(p->child, partition);
@@ -94,6 +98,7 @@ static unsigned crashes(void *host, uint64_t partition, bool *last) {
 
 static const struct shard_calls calls = {.now = now,
                                          .wall = wall,
+                                         .spent = spent,
                                          .working_on = working_on,
                                          .say = say,
                                          .give_up = give_up,
@@ -279,7 +284,6 @@ void shard_process_close(struct shard_process *p) {
     stop_timers(p);
     peer_links_close(p);
     links_close(p);
-    dead_letters_gateway_down(&p->shard);
     loop_drain(p->loop, PROCESS_STOP_US); /* links refer to their peers until they are closed */
     peer_links_free(p);
     security_close(&p->security);

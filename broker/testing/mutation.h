@@ -114,6 +114,7 @@
     X(checkpoint_not_atomic, "the old log stays until the whole snapshot is stored: a crash in between leaves neither") \
     X(checkpoint_before_sync, "a received snapshot counts after its sync: a power failure loses it") \
     X(checkpoint_ahead, "a checkpoint covers applied entries only: the others are lost") \
+    X(log_not_kept, "a leader keeps the log for a peer that catches up: it sends one snapshot after another") \
     X(reclaimed_unsaid, "a segment is deleted after newer records repeat what it says: promises and truncations are lost") \
     X(reclaimed_unsynced, "a segment is deleted after those records are synced: a power failure loses replicas")
 /* clang-format on */

@@ -460,6 +460,8 @@ void faults_start(struct sim *s) {
     scripts_start(s);
     if (s->lasting)
         lasting_start(s);
+    if (s->swarm.theme == THEME_catch_up)
+        catch_up_start(s);
 }
 
 /* Suspended processes are not resumed early: new messages would overtake those in their inbox. */

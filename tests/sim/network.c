@@ -296,6 +296,8 @@ void stream_transmit(struct stream *st, int to, struct packet *packets) {
         DL_APPEND(st->waiting[to], a);
         return;
     }
+    for (const struct packet *p = packets; p; p = p->next)
+        s->append_bytes += p->type == FRAME_APPENDS ? packet_bytes(p) : 0;
     usec_t at = s->now + stream_trip_time(st, to);
     packets = apply_faults(st, to, packets, at);
     if (!packets)

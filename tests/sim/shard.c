@@ -9,6 +9,8 @@
 
 enum { JOBS_CHECKPOINT_ENTRIES = 50 }; /* so that restarts read schedules and ids from checkpoints */
 
+enum { SLICED_SEEDS = 4, LOOK_US = 3000 };
+
 static struct process *process_at(const struct shard *s) {
     return child_process(((struct shard_process *)s->host)->child);
 }
@@ -93,6 +95,13 @@ static void on_timer(void *host, struct hosted_partition *h, usec_t at) {
     calls->timer(host, h, at);
 }
 
+/* A turn takes no simulated time. In some seeds, each look at the processor time costs some, so that slices end. */
+static usec_t processor_time;
+
+static usec_t on_spent(void *host) {
+    return processor_time += process_at(host)->sim->seed % SLICED_SEEDS == 0 ? LOOK_US : 0;
+}
+
 void shard_configure(struct process *p) {
     static struct partition_host watched;
     static struct shard_calls watched_calls;
@@ -110,6 +119,7 @@ void shard_configure(struct process *p) {
     calls = s->calls;
     watched_calls = *calls;
     watched_calls.timer = on_timer;
+    watched_calls.spent = on_spent;
     s->calls = &watched_calls;
 }
 

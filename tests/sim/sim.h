@@ -169,6 +169,7 @@ enum sim_cut { CUT_ALL, CUT_SHARDS, CUT_ORDERS, CUT_CLIENTS, CUTS };
     X(big)       /* more clients and a longer run, all kinds of faults */                                    \
     /* the following ones run a script (scripts.c) */                                                        \
     X(lasting)      /* one partial failure lasts, and work must go on meanwhile (lasting.c) */               \
+    X(catch_up)     /* a follower returns over a narrow path while publishers go on (catch_up.c) */          \
     X(figure8)      /* an entry of an older epoch reaches a majority (Raft paper, figure 8) */               \
     X(two_sets)     /* replicas move; only some of both sets receive entries, and these crash */             \
     X(late_fence)   /* a replaced leader reaches replicas that have promised a newer epoch */                \
@@ -251,6 +252,7 @@ struct sim {
     usec_t failure_timeout, rebuild_grace;
     void (*on_event)(struct sim *s, struct process *p, struct event *e); /* instead of fire; may be NULL */
     uint64_t frames[FRAME_TYPES];                                        /* sent, by type */
+    uint64_t append_bytes;                                               /* of the APPENDS that were carried */
     struct clients *clients;
     struct checker *checker;
     struct branches *branches; /* NULL: not counted */
@@ -459,13 +461,15 @@ void faults_new_leader(struct process *p); /* a shard has become the leader of a
 void faults_stop(struct sim *s);           /* no more faults; repairs the network and the disks */
 bool faults_settled(struct sim *s, char *reason, size_t size); /* all nodes and replicas have recovered */
 
-/* ---- partial.c, lasting.c, set_back.c: more faults ---- */
+/* ---- partial.c, lasting.c, catch_up.c, set_back.c: more faults ---- */
 void partial_disk_stall(struct sim *s);
 void partial_slow_path(struct sim *s);
 void partial_memory_full(struct sim *s);
 void partial_written(struct process *p, struct partition *at, const struct entry *e); /* checks `bounded` */
 void lasting_draw(struct sim *s);
 void lasting_start(struct sim *s);
+void catch_up_draw(struct sim *s);
+void catch_up_start(struct sim *s);
 void set_back_disks(struct sim *s);
 
 /* ---- mutation.c ---- */

@@ -256,6 +256,8 @@ void swarm_draw(struct sim *s) {
         draw_rates(s);
     if (w->theme == THEME_lasting)
         lasting_draw(s);
+    else if (w->theme == THEME_catch_up)
+        catch_up_draw(s);
     else if (w->theme == THEME_leases || w->theme == THEME_late_fence || w->theme == THEME_partial)
         w->timeouts_differ = sim_chance(&s->rng, 4000);
 }

@@ -10,6 +10,7 @@ enum {
     BACKLOG_PERCENT = 58,       /* of the rest; writing a checkpoint needs another third of it */
     TRANSIT_PART = 8,
     CACHE_PART = 16,
+    KEPT_PART = 16,      /* of the backlog limit, if memory is short: see rlogs.kept_memory_max */
     LINK_QUEUE_PART = 4, /* of the transit limit, for one peer */
     LINK_QUEUE_BYTES_MAX = 64 << 20,
     RESUME_PERCENT = 95,    /* a full backlog accepts batches again below this */
@@ -65,6 +66,7 @@ void budget_relieve(struct shard *s) {
     struct budget *b = &s->budget;
     bool caches = b->cache_bytes > b->cache_limit / 4 * 3,
          backlog = node_backlog(b) > b->backlog_limit / 4 * 3;
+    s->logs.kept_memory_max = backlog ? b->backlog_limit / KEPT_PART / b->shards : 0;
     if (!b->limit || !(caches || backlog) || shard_now(s) < b->relieve_at)
         return;
     b->relieve_at = shard_now(s) + RELIEVE_US;
@@ -163,10 +165,7 @@ static bool is_full(const struct resources *r) {
 static void wake_leaders(struct shard *s, const struct resources *before, const struct resources *now) {
     if (before->disk_full <= now->disk_full && before->memory_full <= now->memory_full)
         return;
-    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next)
-        if (h->partition && replica_leading(h->partition->replica))
-            shard_touch(h);
-    shard_working_on(s, 0);
+    sweep_add(s, NULL, 0);
 }
 
 void budget_send(struct shard *s, struct peer *p, bool receiving) {

@@ -14,13 +14,6 @@ enum {
 
 static_assert(3 * REPLICA_SET_MAX <= CLOCKS_MAX, "current and previous replicas, and learners");
 
-static void inform_leaders(struct shard *s) {
-    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next)
-        if (h->partition && mailbox_leading(h->partition->mailbox))
-            shard_touch(h);
-    shard_working_on(s, 0);
-}
-
 /* ---- this shard ---- */
 
 void shard_clock_open(struct shard *s) {
@@ -41,7 +34,7 @@ void shard_clock_turn(struct shard *s) {
     usec_t now = shard_now(s), steps = s->calls->wall(s->host) - now - s->clock.steady.offset;
     if (llabs(steps - s->logs.history.wall_steps) > CLOCK_TOLERANCE_US) {
         history_wall_steps(&s->logs, steps, now);
-        inform_leaders(s);
+        sweep_add(s, NULL, 0);
     }
     if (now < s->clock.ask_at)
         return;
@@ -80,7 +73,7 @@ static void measured(struct shard *s, struct peer *p, const Mr__Clock *m) {
     if (same_start && llabs(high - p->clock.told) <= CLOCK_TOLERANCE_US / 2)
         return;
     p->clock.told = high;
-    inform_leaders(s);
+    sweep_add(s, NULL, 0);
 }
 
 void on_clock(struct shard_link *l, struct hosted_partition *none, const void *message, struct body *body) {

@@ -15,7 +15,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 
-enum { SAY_BYTES_MAX = 512, LARGE_BACKLOG_BYTES = 16 << 20 };
+enum { SAY_BYTES_MAX = 512, LARGE_BACKLOG_BYTES = 16 << 20, PUMP_SLICE_US = 15000 };
 
 void shard_event(struct shard *s, enum log_level level, enum event_kind event, const char *subject,
                  const char *format, ...) {
@@ -65,6 +65,7 @@ void shard_touch(struct hosted_partition *h) {
     struct shard *s = h->shard;
     shard_working_on(s, h->id);
     leases_read(h);
+    sweep_catch_up(h);
     if (h->dirty)
         return;
     if (h->memory.backlog_bytes >= LARGE_BACKLOG_BYTES) /* a purge or a new subscription visits all of it */
@@ -310,6 +311,10 @@ static void on_read(void *host, struct rlog_read *job) {
     s->calls->read(s->host, job);
 }
 
+static usec_t on_spent(void *host) {
+    return shard_spent(host);
+}
+
 void shard_open(struct shard *s, struct journal *journal, member_t self, uint64_t starts, uint64_t boot) {
     s->journal = journal;
     s->self = self;
@@ -320,6 +325,7 @@ void shard_open(struct shard *s, struct journal *journal, member_t self, uint64_
                              .host = s,
                              .working_on = on_working_on,
                              .long_step = on_long_step,
+                             .spent = on_spent,
                              .read = on_read};
     usec_t lease = s->failure_timeout / 3 < SHARD_LEASE_US_MAX ? s->failure_timeout / 3 : SHARD_LEASE_US_MAX;
     s->opened_at = shard_now(s);
@@ -332,6 +338,7 @@ void shard_open_partition(struct hosted_partition *h, bool only_copy) {
     struct shard *s = h->shard;
     char name[NAME_BYTES_MAX + 16];
     shard_working_on(s, h->id);
+    h->swept = s->sweep.latest;
     h->partition =
         partition_new(&(struct partition_options){.id = h->id,
                                                   .number = h->number,
@@ -377,18 +384,18 @@ void shard_tick(struct hosted_partition *h) {
     shard_working_on(h->shard, 0);
 }
 
-/* Pumps every partition that had an event; this can cause events for others. s->pumped lists them for the
- * next steps of the turn. */
+/* Pumps the partitions that had an event, as many as fit into a slice; this can cause events for others. s->pumped
+ * lists them for the next steps of the turn. */
 static void pump_partitions(struct shard *s, usec_t now) {
     usec_t wall = s->calls->wall(s->host);
     s->pumped_count = 0;
-    while (s->dirty_first) {
+    for (usec_t until = shard_spent(s) + PUMP_SLICE_US; s->dirty_first && shard_spent(s) < until;) {
         struct hosted_partition *h = s->dirty_first;
         s->dirty_first = h->next_dirty;
         if (!s->dirty_first)
             s->dirty_last = NULL;
         if (h->partition) {
-            shard_working_on(s, h->id);
+            shard_touch(h);
             partition_time(h->partition, now, wall);
             mailbox_use_level(h->partition->mailbox, s->cluster_level);
             gateways_prepare(h);
@@ -417,6 +424,7 @@ void shard_forget(struct hosted_partition *h) {
     struct shard *s = h->shard;
     CHECK(!h->partition);
     shard_touch(h);
+    sweep_forget(h);
     HASH_DEL(s->partitions, h);
     peers_forget(s, h->id);
     xgrow(&s->forgotten, &s->forgotten_capacity, s->forgotten_count + 1, sizeof *s->forgotten);
@@ -440,7 +448,11 @@ void shard_turn(struct shard *s) {
     budget_turn(s);
     peeks_turn(s);
     leases_wake(s);
+    bool unfinished = rlogs_continue(&s->logs, now);
+    unfinished |= sweep_turn(s);
     pump_partitions(s, now);
+    if (unfinished || s->dirty_first)
+        s->calls->timer(s->host, NULL, now);
     set_back_turn(s);
     rlogs_flush(&s->logs);
     for (size_t i = 0; i < s->pumped_count; i++) {
@@ -500,6 +512,7 @@ void shard_free(struct shard *s) {
     exchanges_free(&s->exchanges);
     encoder_free(&s->news.bytes);
     peeks_free(s);
+    free(s->sweep.changes);
     free(s->pumped);
     free(s->active);
     rlogs_free(&s->logs);

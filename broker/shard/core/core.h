@@ -27,6 +27,7 @@
 #include "shard/core/load.h"
 #include "shard/core/partition.h"
 #include "shard/core/progress.h"
+#include "shard/core/sweep.h"
 #include "wire/frames.h"
 #include "wire/outbox.h"
 
@@ -119,6 +120,7 @@ struct peer {
 struct shard_calls {
     usec_t (*now)(void *host);  /* CLOCK_BOOTTIME */
     usec_t (*wall)(void *host); /* CLOCK_REALTIME */
+    usec_t (*spent)(void *host); /* see rlogs.spent; may be NULL */
     /* The partition to blame if the process crashes now; 0: none. */
     void (*working_on)(void *host, uint64_t partition);
     void (*say)(void *host, const struct log_entry *e);
@@ -187,6 +189,8 @@ struct hosted_partition {
     void *user;             /* for the host; freed with free() */
 
     struct hosted_partition *next_dirty;
+    uint64_t swept;           /* the last change of shard.sweep that it has got */
+    struct forward *forwards; /* its part of shard.forwards */
     bool dirty;
     bool removed;             /* its mailbox is deleted; ids are never used twice */
     struct waiting_run *runs; /* ring */
@@ -239,6 +243,7 @@ struct shard {
     usec_t opened_at; /* see shard_may_promise */
     struct shard_clock clock;
     struct shard_leases leases;
+    struct sweep sweep;
     struct budget budget;
     struct progress progress;
     struct shard_link *links;
@@ -291,6 +296,9 @@ void shard_event(struct shard *s, enum log_level level, enum event_kind event, c
 void shard_open_partition(struct hosted_partition *h, bool only_copy);
 static inline usec_t shard_now(const struct shard *s) {
     return s->calls->now(s->host);
+}
+static inline usec_t shard_spent(const struct shard *s) {
+    return s->calls->spent ? s->calls->spent(s->host) : 0;
 }
 static inline void shard_working_on(struct shard *s, uint64_t partition) {
     s->calls->working_on(s->host, partition);
@@ -389,8 +397,8 @@ void deliver_want(struct hosted_partition *h, struct wanted_batch *wanted);
 struct body *deliver_body(struct hosted_partition *h, uint64_t index);
 
 /* ---- dead_letters.c ---- */
-void dead_letters_gateway_down(struct shard *s);
 /* for the files of this folder */
+void dead_letters_gateway_down(struct hosted_partition *h, uint64_t gateway);
 shard_handler_call on_forward_reply;
 void dead_letters_forward(struct hosted_partition *h, const struct mailbox_effect *e);
 /* No broker vouches for the headers that say where the messages of this batch died. */

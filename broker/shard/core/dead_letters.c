@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include <uthash.h>
+#include <utlist.h>
 
 #include "base/body.h"
 #include "base/level.h"
@@ -15,19 +16,26 @@
 
 struct forward {
     uint64_t request;
-    uint64_t partition;
+    struct hosted_partition *partition;
+    uint64_t gateway;
     uint64_t intent;
     uint32_t copy;
+    struct forward *prev, *next;
     UT_hash_handle hh;
 };
 
+static void forward_free(struct forward *f) {
+    HASH_DEL(f->partition->shard->forwards, f);
+    DL_DELETE(f->partition->forwards, f);
+    free(f);
+}
+
 static void finish(struct shard *s, struct forward *f, enum err code) {
-    struct hosted_partition *h = shard_find(s, f->partition);
+    struct hosted_partition *h = f->partition;
     uint64_t intent = f->intent;
     uint32_t copy = f->copy;
-    HASH_DEL(s->forwards, f);
-    free(f);
-    if (!h || !h->partition || !mailbox_leading(h->partition->mailbox))
+    forward_free(f);
+    if (!h->partition || !mailbox_leading(h->partition->mailbox))
         return;
     shard_touch(h);
     mailbox_dead_lettered(h->partition->mailbox, intent, copy, code, shard_now(s),
@@ -49,10 +57,12 @@ void dead_letters_forward(struct hosted_partition *h, const struct mailbox_effec
     struct forward *f = xcalloc(1, sizeof *f);
     Mr__ForwardPublish out = MR__FORWARD_PUBLISH__INIT;
     *f = (struct forward){.request = s->next_request++,
-                          .partition = h->id,
+                          .partition = h,
+                          .gateway = l ? l->id : 0,
                           .intent = e->dead_letter.intent,
                           .copy = e->dead_letter.copy};
     HASH_ADD(hh, s->forwards, request, sizeof f->request, f);
+    DL_APPEND(h->forwards, f);
     out.request = f->request;
     out.mailbox = e->dead_letter.target;
     out.partition = e->dead_letter.target_partition;
@@ -75,19 +85,19 @@ bool origin_unverified(const struct body *batch) {
     return !(h.flags & BATCH_FLAG_ORIGIN);
 }
 
-/* The mailboxes send them again after a back-off. */
-void dead_letters_gateway_down(struct shard *s) {
-    while (s->forwards)
-        finish(s, s->forwards, ERR_UNAVAILABLE);
+/* The mailbox sends them again after a back-off. */
+void dead_letters_gateway_down(struct hosted_partition *h, uint64_t gateway) {
+    struct forward *f, *next;
+    DL_FOREACH_SAFE(h->forwards, f, next) {
+        if (f->gateway != gateway)
+            continue;
+        mailbox_dead_lettered(h->partition->mailbox, f->intent, f->copy, ERR_UNAVAILABLE, shard_now(h->shard),
+                              &h->partition->mailbox_effects);
+        forward_free(f);
+    }
 }
 
 void dead_letters_forget(struct hosted_partition *h) {
-    struct shard *s = h->shard;
-    struct forward *f, *next;
-    HASH_ITER(hh, s->forwards, f, next) {
-        if (f->partition != h->id)
-            continue;
-        HASH_DEL(s->forwards, f);
-        free(f);
-    }
+    while (h->forwards)
+        forward_free(h->forwards);
 }

@@ -577,17 +577,13 @@ void gateways_up(struct shard_link *l) {
             send_led(l, h, replica_epoch(h->partition->replica));
 }
 
+static void tell_gateway_lost(struct hosted_partition *h, uint64_t gateway) {
+    mailbox_gateway_lost(h->partition->mailbox, gateway, shard_now(h->shard), &h->partition->mailbox_effects);
+    dead_letters_gateway_down(h, gateway);
+}
+
 void gateways_down(struct shard_link *l) {
-    struct shard *s = l->shard;
-    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next) {
-        if (!h->partition || !mailbox_leading(h->partition->mailbox))
-            continue;
-        shard_touch(h);
-        mailbox_gateway_lost(h->partition->mailbox, l->id, shard_now(s), &h->partition->mailbox_effects);
-        partition_run(h->partition, shard_now(s));
-    }
-    if (l->own_node)
-        dead_letters_gateway_down(s);
+    sweep_add(l->shard, tell_gateway_lost, l->id);
     free(l->purges);
     show_free(l);
 }

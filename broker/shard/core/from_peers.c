@@ -289,11 +289,17 @@ static void on_fenced(struct shard_link *l, struct hosted_partition *none, const
     }
 }
 
-static void report_link(struct shard *s, member_t member, bool up);
+static void tell_link_up(struct hosted_partition *h, member_t member) {
+    replica_peer_up(h->partition->replica, member, shard_now(h->shard), &h->partition->replica_effects);
+}
+
+static void tell_link_down(struct hosted_partition *h, member_t member) {
+    replica_peer_down(h->partition->replica, member, shard_now(h->shard), &h->partition->replica_effects);
+}
 
 static void link_checked(struct shard_link *l) {
     l->checked = l->peer->met = true;
-    report_link(l->shard, l->peer->member, true);
+    sweep_add(l->shard, tell_link_up, l->peer->member);
 }
 
 static void on_history(struct shard_link *l, struct hosted_partition *none, const void *message,
@@ -338,22 +344,6 @@ void peers_remove(struct shard *s, struct peer *p) {
     HASH_DEL(s->peers, p);
     s->leases.outdated = true;
     fences_clear(p);
-}
-
-/* Informs the replicas of all partitions. */
-static void report_link(struct shard *s, member_t member, bool up) {
-    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next) {
-        if (!h->partition)
-            continue;
-        struct replica *r = h->partition->replica;
-        struct replica_effects *fx = &h->partition->replica_effects;
-        shard_touch(h);
-        if (up)
-            replica_peer_up(r, member, shard_now(s), fx);
-        else
-            replica_peer_down(r, member, shard_now(s), fx);
-        partition_run(h->partition, shard_now(s));
-    }
 }
 
 void peers_up(struct shard_link *l, struct peer *p) {
@@ -405,7 +395,7 @@ void peers_down(struct shard_link *l) {
         return; /* replaced already */
     p->link = NULL;
     budget_received(s, p, NULL);
-    report_link(s, p->member, false);
+    sweep_add(s, tell_link_down, p->member);
 }
 
 uint64_t peers_lag(const struct shard *s) {

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Keeps the log for a peer that is catching up. A checkpoint would delete the entries that follow the peer's snapshot,
+ * so the peer would need another snapshot, and another. The leader therefore postpones its checkpoints.
+ *
+ * If publishers take 70 % of a link, they add 7/3 of the copied data before the peer is current. So the logs of one
+ * journal may together grow by KEPT_FACTOR times the data that the journal needs. Beyond that, and when disk or memory
+ * become scarce, the checkpoint is written, and the peer starts again.
+ */
+#include <utlist.h>
+
+#include "rlog/rlog.h"
+#include "testing/mutation.h"
+
+enum {
+    KEPT_FACTOR = 4,
+    IN_FLIGHT_BYTES = 4 * REPLICA_WINDOW_BYTES_MAX, /* allowance for what waits in the links */
+    ENTRY_DISK_BYTES = 48,                          /* beside the body */
+    ENTRY_MEMORY_BYTES = 24
+};
+
+static void keep_begin(struct rlog *l) {
+    struct rlogs *s = l->logs;
+    struct journal_statistics journal;
+    journal_statistics(s->journal, &journal);
+    l->kept.allowed = KEPT_FACTOR * (journal.live_bytes + l->checkpoint_bytes + IN_FLIGHT_BYTES);
+    DL_APPEND2(s->keeping, l, kept.prev, kept.next);
+    s->keeping_count++;
+}
+
+void keep_end(struct rlog *l) {
+    struct rlogs *s = l->logs;
+    if (!l->kept.prev)
+        return;
+    DL_DELETE2(s->keeping, l, kept.prev, kept.next);
+    s->keeping_count--;
+    s->kept_bytes -= l->kept.bytes;
+    l->kept = (struct kept_log){0};
+}
+
+void keep_count(struct rlog *l, const struct entry *entry) {
+    if (!l->kept.prev)
+        return;
+    uint64_t bytes = ENTRY_DISK_BYTES + (entry->body ? entry->body->size : 0);
+    l->kept.bytes += bytes;
+    l->logs->kept_bytes += bytes;
+}
+
+static bool must_give_way(const struct rlog *l) {
+    const struct rlogs *s = l->logs;
+    uint64_t reserve = journal_reserve(s->journal), margin = s->kept_bytes < reserve ? s->kept_bytes : reserve;
+    bool disk_fills = journal_full(s->journal) || journal_space(s->journal) < reserve + margin;
+    bool too_long = s->kept_bytes > l->kept.allowed && l->kept.bytes > l->kept.allowed / s->keeping_count;
+    bool memory_fills = s->kept_memory_max && l->dead * ENTRY_MEMORY_BYTES > s->kept_memory_max / s->keeping_count;
+    return disk_fills || too_long || memory_fills;
+}
+
+bool keep_log(struct rlog *l) {
+    if (!replica_feeds_from_log(l->replica, l->checkpoint_base) || MUTATED(log_not_kept))
+        return false;
+    if (!l->kept.prev)
+        keep_begin(l);
+    return !must_give_way(l);
+}
