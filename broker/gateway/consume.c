@@ -147,13 +147,20 @@ static void attach_everywhere(struct gateway *g, struct consumer *c, const struc
     }
 }
 
-static void answer_subscribe(struct gateway *g, struct consumer *c, const struct map_mailbox *box) {
-    const struct session *s = c->answer_at ? sessions_find(g, c->session) : NULL;
-    c->answer_at = 0;
+static void send_subscribed(struct gateway *g, struct consumer *c, const struct map_mailbox *box,
+                            uint64_t request) {
+    const struct session *s = sessions_find(g, c->session);
+    c->ack_timeout = box->settings.ack_timeout;
     if (s)
-        SEND(s->link, subscribed, .request = c->unanswered, .consumer = c->handle, .mailbox_id = box->id,
+        SEND(s->link, subscribed, .request = request, .consumer = c->handle, .mailbox_id = box->id,
              .mailbox = (char *)(uintptr_t)box->name, .partitions = (uint32_t)box->partition_count,
-             .ack_timeout_us = box->settings.ack_timeout, .any_order = c->any_order);
+             .ack_timeout_us = c->ack_timeout, .any_order = c->any_order);
+}
+
+static void answer_subscribe(struct gateway *g, struct consumer *c, const struct map_mailbox *box) {
+    if (c->answer_at)
+        send_subscribed(g, c, box, c->unanswered);
+    c->answer_at = 0;
 }
 
 static void end_consumer(struct gateway *g, struct consumer *c, bool clean, enum err code, const char *text);
@@ -285,12 +292,22 @@ static void end_group(struct gateway *g, struct group *group, enum err code, con
     }
 }
 
+/* Clients renew their leases by the ack timeout. Request 0 marks the frame as news; libraries before 0.4.0
+ * ignore it. */
+static void announce_ack_timeout(struct gateway *g, const struct group *group, const struct map_mailbox *box) {
+    for (struct consumer *c = group->consumers; c; c = c->next)
+        if (!c->answer_at && c->ack_timeout != box->settings.ack_timeout)
+            send_subscribed(g, c, box, 0);
+}
+
 void consume_check_subscriptions(struct gateway *g, const struct map_mailbox *box) {
     struct group *group = consumers_groups(&g->consumers, box->id);
     while (group) {
         struct group *next = group->next_of_mailbox;
         if (!map_has_subscription(box, group->subscription))
             end_group(g, group, map_lacks(&g->map), "the subscription was deleted");
+        else
+            announce_ack_timeout(g, group, box);
         group = next;
     }
 }

@@ -35,6 +35,7 @@ static bool send_part(void *ctx, const struct ack_part *part) {
         items[i].delay_us = from->delay;
         items[i].unseen = from->unseen;
         items[i].stalled = from->stalled;
+        items[i].strict = from->strict;
         m.items[m.n_items++] = &items[i];
     }
     m.request = part->number;
@@ -109,7 +110,8 @@ void on_settle(void *ctx, struct link *link, const void *header, struct body *bo
                                                  .number = in->delivery_number},
                                        .delay = in->delay_us,
                                        .unseen = in->unseen,
-                                       .stalled = in->stalled};
+                                       .stalled = in->stalled,
+                                       .strict = in->strict};
         valid &= in->kind <= SETTLEMENT_RELEASE && in->partition < box->partition_count && in->count > 0 &&
                  in->delay_us >= 0 && in->first_offset <= UINT64_MAX - in->count;
     }

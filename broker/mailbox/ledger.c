@@ -143,7 +143,10 @@ uint64_t ledger_settle(struct ledger *l, struct subscription *s, uint64_t first,
         end = l->next_offset;
     for (; ranges_gap(&s->settled, &at, end, &stop); at = stop) {
         for (run = at; s->returned.total && run < stop;) {
-            run = returned_run(s, run, stop, &history);
+            uint64_t from = run;
+            run = returned_run(s, from, stop, &history);
+            if (history.seen)
+                last_delivery_note(s, from, run, history.number);
             if (history.dead_letter)
                 dead_letter_settled(l, history.dead_letter, at, stop, changes);
         }
@@ -230,6 +233,7 @@ static void subscription_free(struct subscription *s) {
     }
     ranges_free(&s->settled);
     ranges_free(&s->returned);
+    free(s->last_deliveries);
     free(s);
 }
 

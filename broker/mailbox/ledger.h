@@ -130,6 +130,7 @@ struct subscription {
     uint64_t absent;       /* messages above `start` that had been deleted before its creation */
     struct ranges settled; /* includes [0, start) and absent messages */
     struct ranges returned; /* value: struct returned, see returned_run */
+    struct last_deliveries *last_deliveries; /* NULL: none; not in checkpoints */
     uint64_t acked, dead, expired, dropped, purged;
     struct holder *holders;             /* hash, in the order of their entries */
     const struct holder *sole, *active; /* those with a role (enum holder_roles), or NULL */
@@ -212,6 +213,11 @@ uint64_t subscription_published(const struct ledger *l, const struct subscriptio
 uint64_t subscription_settled(const struct subscription *s);                           /* since its start */
 /* *out: the history of the message at `offset`. Returns the end of the messages up to `end` that share it. */
 uint64_t returned_run(const struct subscription *s, uint64_t offset, uint64_t end, struct returned *out);
+
+/* ledger_last_deliveries.c */
+void last_delivery_note(struct subscription *s, uint64_t first, uint64_t end, uint32_t number);
+/* True: one of these messages is known to have been settled with a higher delivery number. */
+bool last_delivery_is_later(const struct subscription *s, uint64_t first, uint64_t end, uint32_t number);
 
 uint8_t holder_roles(const struct subscription *s, const struct holder *h);
 

@@ -600,6 +600,7 @@ void lease_handed(mr_message *m, usec_t now);
 usec_t lease_asked(mr_message *m, usec_t length); /* the program extends it; returns the length to send */
 void lease_answered(const struct settlement *extension, int result);
 void leases_resume(mr_consumer *k); /* it has subscribed again: find out which leases have lasted */
+void leases_set_timeout(mr_consumer *k, usec_t timeout); /* the mailbox's ack timeout, which may have changed */
 void leases_drop_ended(mr_consumer *k, usec_t now); /* release the next waiting messages if their lease is over */
 void leases_tick(mr_consumer *k, usec_t now);
 
@@ -612,6 +613,11 @@ void credit_taken(mr_consumer *k, usec_t now); /* the program took a message */
 void credit_settled(mr_consumer *k);           /* the program settled a message */
 void credit_used_up(mr_consumer *k);           /* the program wants a message and there is none */
 void credit_check(mr_consumer *k, usec_t now); /* reduce it if the program has become slow */
+
+/* surplus.c */
+void surplus_check(mr_consumer *k, usec_t now);
+void surplus_credit_changed(mr_consumer *k, uint32_t before);
+void surplus_resume(mr_consumer *k); /* the program wants a message and there is none */
 
 /* delivery.c: runs and messages */
 void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body);

@@ -207,6 +207,10 @@ void consumers_close(mr_client *c) {
 
 /* --- subscribing ------------------------------------------------------------ */
 
+static uint32_t credit_offered(const mr_consumer *k) {
+    return k->pause == PAUSE_NONE ? k->credit : 0;
+}
+
 static void subscribe(mr_consumer *k) {
     mr_client *c = k->client;
     Mr__Subscribe m = MR__SUBSCRIBE__INIT;
@@ -235,7 +239,7 @@ static void subscribe(mr_consumer *k) {
     m.host = k->host;
     k->passive_sent = k->flags & MR_CONSUMER_PASSIVE;
     k->fetch_sent = false;
-    m.credit = k->credit_sent = k->credit_sent_max = k->credit;
+    m.credit = k->credit_sent = k->credit_sent_max = credit_offered(k);
     k->received_bytes = 0;
     m.bytes_until = k->bytes_until_sent = consumer_bytes_until(k);
     m.client = k->name;
@@ -260,11 +264,11 @@ void consumer_send_credit(mr_consumer *k, uint32_t fetch) {
     m.fetch = fetch;
     m.passive = k->passive_sent = k->flags & MR_CONSUMER_PASSIVE;
     m.consumer = k->handle;
-    m.credit = k->credit_sent = k->credit;
+    m.credit = k->credit_sent = credit_offered(k);
     m.bytes_until = k->bytes_until_sent = consumer_bytes_until(k);
-    if (k->credit > k->credit_sent_max) {
-        m.more = k->credit - k->credit_sent_max;
-        k->credit_sent_max = k->credit;
+    if (m.credit > k->credit_sent_max) {
+        m.more = m.credit - k->credit_sent_max;
+        k->credit_sent_max = m.credit;
     }
     frame_send_credit(k->client->session->link, &m, NULL, 0);
 }
@@ -278,7 +282,8 @@ static void consumer_pump(mr_consumer *k, usec_t now) {
     } else if (k->state == CONSUMER_STALE && !k->retry_at) {
         subscribe(k);
     } else if (k->state == CONSUMER_READY) {
-        if (k->credit != k->credit_sent || consumer_bytes_due(k) ||
+        surplus_check(k, now);
+        if (credit_offered(k) != k->credit_sent || consumer_bytes_due(k) ||
             (k->flags & MR_CONSUMER_PASSIVE && !k->passive_sent))
             consumer_send_credit(k, 0);
         settle_pump(k, now);
@@ -358,6 +363,8 @@ static mr_consumer *consumer_find(mr_client *c, uint32_t handle) {
 
 void on_subscribed(struct session *s, const Mr__Subscribed *m) {
     mr_consumer *k = consumer_find(s->client, m->consumer);
+    if (k && k->state == CONSUMER_READY && m->request == 0) /* the mailbox's settings have changed */
+        leases_set_timeout(k, m->ack_timeout_us);
     if (!k || k->state != CONSUMER_SUBSCRIBING || k->request != m->request)
         return;
     set_state(k, CONSUMER_READY);
@@ -366,7 +373,7 @@ void on_subscribed(struct session *s, const Mr__Subscribed *m) {
     if (m->mailbox[0] && !k->resolved)
         k->resolved = xstrdup(m->mailbox);
     opening_done(k, NULL);
-    k->lease = m->ack_timeout_us;
+    leases_set_timeout(k, m->ack_timeout_us);
     k->any_order = m->any_order;
     k->backoff = 0;
     leases_resume(k);
@@ -572,6 +579,7 @@ static int next_locked(mr_consumer *k, usec_t deadline, mr_message **message, mr
         }
         k->takers++;
         credit_used_up(k);
+        surplus_resume(k);
         bool in_time = steady_wait(&k->available, &k->client->lock, deadline);
         k->takers--;
         if (!in_time)

@@ -65,6 +65,8 @@ struct settlement { /* consecutive messages of one run, settled in the same way 
     void *ctx;
     bool renewal; /* an extension that the library has made by itself */
     bool stalled; /* see Settlement */
+    bool strict;  /* see proxy_settle */
+    bool overdue; /* strict, and the lease had ended before the program settled */
     usec_t sent_at;
     uint32_t round; /* in consumer.backlog */
 };
@@ -124,6 +126,9 @@ struct mr_consumer {
     uint32_t credit_sent, credit_sent_max; /* last value sent to the gateway; highest one in this session */
     bool adapts;                           /* see credit.c */
     bool any_order;                        /* messages may be released in any order */
+    bool lowered;                          /* the program has lowered the credit, and not fetched since */
+    enum { PAUSE_NONE, PAUSE_PAUSED, PAUSE_RESUMING } pause; /* see surplus.c */
+    usec_t paused_at;
     struct credit_round round;
     uint32_t message_bytes;         /* recent average */
     uint64_t taken, taken_at_check; /* messages handed out: now, and at the last check */

@@ -144,9 +144,7 @@ int mr_consumer_credit(mr_consumer *k, uint32_t credit, mr_error *error) {
     uint32_t before = k->credit;
     credit_init(k, k->stopped ? MR_CREDIT_NONE : credit);
     if (k->credit != before) {
-        uint32_t working = k->held > k->queued ? k->held - k->queued : 0;
-        if (k->any_order && k->held > k->credit)
-            runs_release(k, k->credit > working ? k->credit - working : 0);
+        surplus_credit_changed(k, before);
         consumer_dirty(k);
         client_kick(k->client);
     }

@@ -90,8 +90,7 @@ void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body) {
                        body->size);
         return;
     }
-    if (m->ack_timeout_us > 0)
-        k->lease = m->ack_timeout_us;
+    leases_set_timeout(k, m->ack_timeout_us);
     lease_delivered(r);
     DL_APPEND(k->runs, r);
     DL_APPEND2(k->queue, r, queue_prev, queue_next);
@@ -101,12 +100,14 @@ void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body) {
     k->received_bytes += r->bytes;
     k->unsettled += r->count;
     credit_delivered(k, r->count, body->size);
+    bool overtakes = (k->returning && !r->delivery_number) || (k->pause != PAUSE_NONE && !k->fetch);
     if (k->role == ROLE_REPLIES)
         replies_take(k);
-    else if (!k->orphan && (k->stopped || (k->returning && !r->delivery_number)))
+    else if (!k->orphan && (k->stopped || overtakes))
         run_release(r);
     else if (k->flags & MR_CONSUMER_PASSIVE && !k->credit && !(k->fetch && k->fetch_most))
         runs_release(k, k->queued - r->count); /* it was on its way at a cancel, or its fetch has timed out */
+    surplus_check(k, r->received);
     consumer_notify(k);
 }
 

@@ -75,6 +75,7 @@ int mr_consumer_fetch_async(mr_consumer *consumer, uint32_t most, int64_t timeou
     } else {
         consumer->fetch = xmalloc(sizeof *consumer->fetch);
         *consumer->fetch = (struct callback){.fetched = fetched, .ctx = ctx, .until = deadline};
+        consumer->lowered = false;
         consumer->fetch_most = most < MR_CREDIT_MAX ? most : MR_CREDIT_MAX;
         consumer_dirty(consumer);
         c->fetches++;

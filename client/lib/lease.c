@@ -73,6 +73,8 @@ void lease_answered(const struct settlement *item, int result) {
     mr_consumer *k = item->run->consumer;
     if (result != MR_SETTLE_DONE)
         l->until = 0;
+    else if (item->renewal && !l->outlasts) /* the timeout may have been lowered meanwhile */
+        l->until = after(item->sent_at, earlier(item->delay, k->lease));
     else if (item->delay || k->lease)
         l->until = after(item->sent_at, item->delay ? item->delay : k->lease);
     if (!item->renewal)
@@ -87,6 +89,27 @@ void leases_resume(mr_consumer *k) {
             r->messages[i].lease.renew_at = 0;
     if (k->runs)
         look_at(k, 0);
+}
+
+/* A new leader grants only the new timeout, whatever its predecessor has granted. */
+void leases_set_timeout(mr_consumer *k, usec_t timeout) {
+    if (timeout <= 0)
+        return;
+    bool shorter = timeout < k->lease;
+    k->lease = timeout;
+    if (!shorter)
+        return;
+    usec_t now = loop_now(k->client->loop), granted_until = after(now, timeout);
+    for (struct run *r = k->runs; r; r = r->next) {
+        for (mr_message *m = r->messages; m < r->messages + r->end; m++) {
+            if (m->state == MESSAGE_QUEUED || m->lease.renew_until > now)
+                m->lease.until = earlier(m->lease.until, granted_until);
+            m->lease.outlasts |= m->lease.asked_until > granted_until;
+            m->lease.renew_at = 0;
+        }
+    }
+    k->extend_at = 0;
+    look_at(k, 0);
 }
 
 int64_t mr_message_lease_ms(const mr_message *m) {

@@ -1,7 +1,8 @@
 mailroom_sources = files(
   'abi.c', 'broadcast.c', 'pacing.c', 'drain.c', 'flush.c', 'notices.c', 'connections.c', 'fork.c', 'host.c',
   'attributes.c', 'fetch.c', 'lease.c', 'mailboxes.c', 'origins.c', 'redrive.c', 'reply.c', 'router.c', 'temporary.c', 'turns.c',
-  'admin.c', 'client.c', 'connect.c', 'consumer.c', 'credentials.c', 'credit.c', 'delivery.c', 'error.c', 'find.c',
+  'admin.c', 'client.c', 'connect.c', 'consumer.c', 'credentials.c', 'credit.c', 'surplus.c',
+  'delivery.c', 'error.c', 'find.c',
   'exchanges.c', 'explain.c', 'peek.c', 'policies.c', 'publish.c', 'requests.c', 'restore.c',
   'route.c', 'router_table.c', 'sender.c', 'session.c', 'settle.c', 'show.c', 'stalled.c', 'users.c', 'verdict.c', 'waiter.c', 'worker.c')
 

@@ -70,8 +70,17 @@ MR_API bool proxy_would_wait(mr_client *client, const char *exchange, const char
 MR_API bool proxy_is_stalled(mr_client *client);
 
 /* Instead of mr_consumer_fd: calls `readable` whenever that descriptor would become readable. It runs on any
- * thread, with the client locked. NULL: no further call. */
+ * thread, with the client locked. NULL: no further call. Messages that the caller then leaves waiting go to
+ * other consumers (surplus.c), and no more arrive until its next mr_consumer_next. */
 MR_API void proxy_watch(mr_consumer *consumer, void (*readable)(void *ctx), void *ctx);
+
+/* True from such a return until the next mr_consumer_next. */
+MR_API bool proxy_has_returned(mr_consumer *consumer);
+
+/* Like mr_settle_async with a callback. But if a later delivery has settled the message, the result of an ack or
+ * reject is MR_SETTLE_TOO_LATE, not MR_SETTLE_ALREADY. */
+MR_API int proxy_settle(mr_message *message, int kind, int64_t delay_ms, mr_settled settled, void *ctx,
+                        mr_error *error);
 
 /* Stores the settings of a declaration that had no effect, as mr_declared.ignored. NULL, or the mailbox's own
  * settings, removes them. Each call is a change of the metadata. */

@@ -11,6 +11,7 @@
 
 #include "base/xalloc.h"
 #include "client/lib/client.h"
+#include "client/lib/proxy.h"
 
 #define SETTLE_GATHER_USEC    (5 * USEC_MS)
 #define SETTLE_PAUSE_MIN_USEC (5 * USEC_MS)
@@ -129,6 +130,19 @@ int mr_settle_async(mr_message *m, int kind, int64_t delay_ms, mr_settled settle
     client_lock(c);
     code = settle_add(m, kind, delay_ms * USEC_MS, settled, ctx, error);
     client_unlock(c);
+    return code;
+}
+
+int proxy_settle(mr_message *m, int kind, int64_t delay_ms, mr_settled settled, void *ctx, mr_error *error) {
+    mr_consumer *k = m->run->consumer;
+    client_lock(k->client);
+    int code = settle_add(m, kind, delay_ms * USEC_MS, settled, ctx, error);
+    if (code == MR_OK && (kind == MR_ACK || kind == MR_REJECT)) {
+        struct settlement *item = &k->pending[k->pending_count - 1];
+        item->strict = true;
+        item->overdue = m->lease.until <= clock_now();
+    }
+    client_unlock(k->client);
     return code;
 }
 
@@ -255,6 +269,7 @@ static void settle_send(mr_consumer *k, usec_t now) {
         out->delay_us = item->delay;
         out->unseen = item->first >= item->run->end;
         out->stalled = item->stalled;
+        out->strict = item->strict;
     }
     Mr__Settle m = MR__SETTLE__INIT;
     m.request = f->request;
@@ -373,6 +388,15 @@ static void settle_retry_later(mr_consumer *k) {
     consumer_wake(k, k->settle_at);
 }
 
+/* "Already settled" does not say by whom: a leader remembers only the latest redeliveries. */
+static int result_for_program(const struct settlement *item, int result) {
+    if (result != MR_SETTLE_ALREADY)
+        return result;
+    if (item->overdue)
+        return MR_SETTLE_TOO_LATE;
+    return item->resent ? MR_SETTLE_DONE : result; /* by an earlier attempt of ours */
+}
+
 void on_settled(struct session *s, const Mr__Settled *m) {
     struct settle_frame *f;
     HASH_FIND(hh, s->client->settles, &m->request, sizeof m->request, f);
@@ -393,11 +417,10 @@ void on_settled(struct session *s, const Mr__Settled *m) {
             k->renewals |= item->renewal;
             settle_push(k, item);
             again = true;
-        } else { /* already settled: by an earlier attempt of ours */
+        } else {
             if (item->kind == MR_EXTEND)
                 lease_answered(item, result);
-            item_done(k->client, item, result == MR_SETTLE_ALREADY && item->resent ? MR_SETTLE_DONE : result,
-                      NULL);
+            item_done(k->client, item, result_for_program(item, result), NULL);
         }
     }
     free(f);

@@ -1,10 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/*
- * Consumers of an AMQP 0-9-1 client.
- *
- * The prefetch count is the consumer's credit. It also applies to existing consumers of the channel, as
- * in the standard (RabbitMQ: only to later ones), because Celery changes it while it consumes.
- */
+/* Consumers of an AMQP 0-9-1 client. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,8 +11,7 @@
 #include "base/xalloc.h"
 #include "front/access.h"
 
-/* Without a prefetch limit, so many messages may be on their way to the client. */
-enum { WINDOW_MIN = 2, WINDOW_FIRST = 64, WINDOW_MAX = 8192, WINDOW_BYTES = 8 << 20 };
+enum { WINDOW_FIRST = 64 }; /* see subscriber.window */
 
 /* ---- the consumers that a turn visits ---- */
 
@@ -41,56 +35,26 @@ static void wake_all(struct channel *ch) {
 }
 
 void subscriber_wake(struct subscriber *k) {
-    if (k->channel->prefetch_channel)
+    if (prefetch_shared(k->channel))
         wake_all(k->channel);
     else
         add_due(k);
 }
 
-/* ---- credit ---- */
+/* ---- limits ---- */
 
-static void adapt_window(struct subscriber *k) {
-    while (k->window > WINDOW_MIN && k->window * k->message_bytes > WINDOW_BYTES)
-        k->window /= 2;
-    while (k->window < WINDOW_MAX && k->message_bytes && k->window * k->message_bytes <= WINDOW_BYTES / 4)
-        k->window *= 2;
-}
-
-/* How many messages the subscriber may hold. */
-static uint32_t credit_of(const struct subscriber *k) {
-    const struct channel *ch = k->channel;
-    uint32_t credit = ch->prefetch;
-    if (k->gets)
-        return MR_CREDIT_NONE;
-    if (!credit || k->no_ack) /* grows in steps, so that it does not change with each message */
-        credit = (k->unacked / k->window + 2) * k->window;
-    if (ch->prefetch_channel && !k->no_ack) {
-        uint32_t left = ch->prefetch_channel > ch->consumed ? ch->prefetch_channel - ch->consumed : 0;
-        if (credit > k->unacked + left)
-            credit = k->unacked + left;
-    }
-    return credit == 0 ? MR_CREDIT_NONE : credit < MR_CREDIT_MAX ? credit : MR_CREDIT_MAX;
-}
-
-static void set_credit(struct subscriber *k) {
-    adapt_window(k);
-    uint32_t credit = credit_of(k);
-    if (credit == k->credit)
-        return;
-    k->credit = credit;
-    mr_consumer_credit(k->consumer, credit, NULL);
-}
-
-static bool may_send(const struct subscriber *k) {
+static bool may_send(struct subscriber *k) {
     const struct channel *ch = k->channel;
     if (ch->all->out.size >= CHANNELS_OUT_BYTES) {
         ch->all->congested = true;
         return false;
     }
-    if (!connection_may_deliver(ch->all->connection, k->unacked))
+    if (!connection_may_deliver(ch->all->connection, k->unacked) || !prefetch_has_place(k))
         return false;
-    return k->no_ack || ((!ch->prefetch || k->unacked < ch->prefetch) &&
-                         (!ch->prefetch_channel || ch->consumed < ch->prefetch_channel));
+    if (!prefetch_gives_way(k))
+        return true;
+    add_due(k);
+    return false;
 }
 
 void basic_qos(struct channel *ch, const amqp_basic_qos_t *m) {
@@ -122,6 +86,8 @@ void subscriber_retire(struct subscriber *k) {
         c->consumers--;
         HASH_DEL(ch->by_tag, k);
     }
+    if (ch->favoured == k)
+        ch->favoured = NULL;
     k->cancelled = true;
     remove_due(k);
     bell_stop(&k->bell);
@@ -201,7 +167,7 @@ static bool subscriber_turn(struct subscriber *k) {
         subscriber_retire(k);
         return false;
     }
-    set_credit(k);
+    prefetch_set_credit(k);
     return true;
 }
 
@@ -217,7 +183,7 @@ void basic_consume_turn(struct channels *a) {
         remove_due(k);
         if (!subscriber_turn(k))
             continue;
-        if (ch->prefetch_channel && ch->consumed != consumed) { /* the others get the next free place */
+        if (prefetch_shared(ch) && ch->consumed != consumed) { /* the others get the next free place */
             DL_DELETE(ch->subscribers, k);
             DL_APPEND(ch->subscribers, k);
             for (struct subscriber *other = ch->subscribers; other != k; other = other->next)
@@ -300,6 +266,7 @@ static void on_opened(struct channel *ch, struct call *call) {
     DL_APPEND(ch->subscribers, k);
     HASH_ADD_STR(ch->by_tag, tag, k);
     ch->all->connection->consumers++;
+    prefetch_consuming(k);
     k->bell = bell_new(ch->all->connection->server->loop, k->consumer, on_readable, k);
     k->readable = true; /* it stays set until the consumer has no more messages */
     add_due(k);
@@ -315,7 +282,7 @@ static struct opening *opening_new(struct channel *ch, amqp_method_number_t meth
         (struct call){.method = method, .run = run_open, .reply = on_opened, .release = release_opening};
     *k = (struct subscriber){
         .channel = ch, .window = WINDOW_FIRST, .no_ack = no_ack, .gets = method == AMQP_BASIC_GET_METHOD};
-    k->credit = credit_of(k);
+    k->credit = prefetch_credit(k);
     snprintf(k->queue, sizeof k->queue, "%s", queue);
     memcpy(o->queue.name, k->queue, sizeof k->queue);
     o->options = (mr_consumer_options){.struct_size = sizeof o->options, .credit = k->credit};

@@ -102,6 +102,9 @@ struct channel {
     uint32_t consumed;         /* deliveries that count against prefetch_channel */
     uint32_t prefetch;         /* for each consumer; 0: no limit */
     uint32_t prefetch_channel; /* for all of them together */
+    bool celery;               /* `prefetch` is for all of them together, too */
+    struct subscriber *favoured; /* the last free place of a shared limit is kept for it; NULL: for none */
+    usec_t favoured_until;
 };
 
 /* A queue that ends with its connection. */
@@ -130,6 +133,7 @@ struct channels {
     bool congested;                  /* messages or replies wait until the client reads */
     bool cancel_notify;              /* inform the client when its consumer ends */
     bool blocked_notify, blocked;    /* the client wants connection.blocked; it has got it */
+    bool py_amqp, pidbox;            /* signs of Celery: see prefetch.c */
     uint32_t frame_max;
     usec_t heartbeat; /* interval; 0: none */
     usec_t alive_at, sent_at, closed_at;
@@ -266,6 +270,16 @@ void basic_consume_close(struct channel *ch);
 void subscriber_open_for_get(struct channel *ch, const char *queue, bool no_ack);
 /* It takes no more messages, and is freed when it holds none: perhaps now. */
 void subscriber_retire(struct subscriber *k);
+
+/* prefetch.c */
+uint32_t prefetch_shared(const struct channel *ch);   /* the limit for all its consumers together; 0: none */
+uint32_t prefetch_credit(const struct subscriber *k); /* how many messages it may hold */
+void prefetch_set_credit(struct subscriber *k);
+bool prefetch_has_place(const struct subscriber *k);
+/* True: the free place is kept for another consumer for a moment. The connection gets a turn after that. */
+bool prefetch_gives_way(struct subscriber *k);
+void prefetch_consuming(const struct subscriber *k);
+void prefetch_sending(const struct subscriber *k, const mr_message *m);
 
 /* basic_get.c */
 void basic_get(struct channel *ch, const amqp_basic_get_t *m);

@@ -29,6 +29,7 @@ void delivery_send(struct subscriber *k, mr_message *m, uint64_t left) {
     bool again = mr_message_redelivered(m);
     recycle_amqp_pool(&a->pool);
     content_of(m, &reader, &a->pool, &a->scratch, &c);
+    prefetch_sending(k, m);
     ch->tag++;
     if (k->gets) {
         amqp_basic_get_ok_t ok = {.delivery_tag = ch->tag,
@@ -126,6 +127,8 @@ void deliveries_commit(struct channel *ch) {
     }
     ch->settlements = NULL;
     LL_FOREACH_SAFE(in_order, d, next) {
+        int end = mr_consumer_error(d->subscriber->consumer, NULL);
+        ch->all->step_failed |= end != MR_OK && end != MR_ENOTFOUND; /* its messages have gone to others */
         settle(ch, d, d->kind);
     }
 }

@@ -146,8 +146,10 @@ static void on_start_ok(struct channels *a, const amqp_connection_start_ok_t *m)
         a->cancel_notify = field_is_true(table_get(&can->value.table, "consumer_cancel_notify"));
         a->blocked_notify = field_is_true(table_get(&can->value.table, "connection.blocked"));
     }
+    const amqp_field_value_t *product = table_get(&m->client_properties, "product");
+    a->py_amqp = field_is_text(product) && bytes_equal(product->value.bytes, "py-amqp");
     if (!field_is_text(name))
-        name = table_get(&m->client_properties, "product");
+        name = product;
     if (field_is_text(name))
         utf8_copy(a->connection->name, sizeof a->connection->name, pool_text(&a->pool, name->value.bytes));
     a->waits = true;

@@ -9,6 +9,7 @@ v091_sources = files(
   'framing.c',
   'handshake.c',
   'mailboxes.c',
+  'prefetch.c',
   'queue.c',
   'session.c',
   'tx.c',

@@ -161,6 +161,7 @@ struct consumer {
     int32_t priority;
     uint64_t unanswered; /* its Subscribe, which waits for the leader of partition 0, */
     usec_t answer_at;    /* until then; 0: it is answered */
+    usec_t ack_timeout; /* in the last Subscribed */
     struct fetch fetch;
     uint32_t credit;
     bool credit_changed; /* not yet sent to all partitions */

@@ -40,7 +40,7 @@ struct settlement {
     uint32_t partition;         /* its number in the mailbox */
     struct unacked_range range; /* offsets and token */
     usec_t delay;
-    bool unseen, stalled; /* see Settlement */
+    bool unseen, stalled, strict; /* see Settlement */
 };
 
 struct pending_ack;

@@ -280,3 +280,13 @@ STORY(lease, messages_that_wait_in_order_keep_it_while_the_program_works, f->ack
     FAKE_WAIT(f, seen(f, MR_RELEASE, waiting));
     mr_message_free(m);
 }
+
+STORY(worker, what_was_on_its_way_when_the_credit_was_lowered_is_returned, ANY_ORDER, f->ack_timeout_us = 3600 * USEC_S) {
+    mr_consumer *k = OPEN(.credit = 3);
+    cr_assert(mr_consumer_credit(k, 1, NULL) == MR_OK);
+    DELIVER(0, .count = 3);
+    FAKE_WAIT(f, seen(f, MR_RELEASE, 1) && seen(f, MR_RELEASE, 2));
+    mr_message *m = next(k);
+    cr_assert(mr_message_offset(m) == 0);
+    mr_message_free(m);
+}

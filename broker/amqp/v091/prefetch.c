@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The limits of basic.qos. The prefetch count is the consumer's credit. It also applies to existing consumers of
+ * the channel, as in the standard (RabbitMQ: only to later ones), because Celery changes it while it consumes.
+ *
+ * Under a limit that a channel's consumers share, each has credit for all free places, because any queue may get
+ * the next message. The client library returns the messages that find no place (client/lib/surplus.c).
+ */
+#include <string.h>
+
+#include "amqp/v091/channel.h"
+
+#define FAVOURED_USEC (50 * USEC_MS)
+
+/* Without a prefetch limit, so many messages may be on their way to the client. */
+enum { WINDOW_MIN = 2, WINDOW_MAX = 8192, WINDOW_BYTES = 8 << 20 };
+
+/* ---- Celery ----
+ *
+ * A Celery worker means the whole channel, but sets `global` only if the server is called RabbitMQ, and not for
+ * quorum queues. Other programs use its library too, so a worker is known by its queue for remote control, or by
+ * the headers of a task. */
+
+void prefetch_consuming(const struct subscriber *k) {
+    const char *ending = strrchr(k->queue, '.');
+    k->channel->all->pidbox |= ending && strcmp(ending, ".pidbox") == 0;
+}
+
+static bool is_celery_task(const struct subscriber *k, const mr_message *m) {
+    const struct channels *a = k->channel->all;
+    if (!a->py_amqp || k->gets || k->quorum)
+        return false;
+    return a->pidbox || (mr_message_header_get(m, "task", NULL) && mr_message_header_get(m, "id", NULL));
+}
+
+/* ---- places ---- */
+
+uint32_t prefetch_shared(const struct channel *ch) {
+    return ch->celery && !ch->prefetch_channel ? ch->prefetch : ch->prefetch_channel;
+}
+
+bool prefetch_has_place(const struct subscriber *k) {
+    const struct channel *ch = k->channel;
+    uint32_t shared = prefetch_shared(ch);
+    return k->no_ack || ((!ch->prefetch || k->unacked < ch->prefetch) && (!shared || ch->consumed < shared));
+}
+
+/* The first consumer in line that had to return a message gets time to fetch one again. Otherwise the queue
+ * with the nearest leader would win every place. */
+bool prefetch_gives_way(struct subscriber *k) {
+    struct channel *ch = k->channel;
+    uint32_t shared = prefetch_shared(ch);
+    if (!shared || k->no_ack)
+        return false;
+    usec_t now = loop_now(ch->all->connection->server->loop);
+    if (!ch->favoured && proxy_has_returned(k->consumer)) {
+        ch->favoured = k;
+        ch->favoured_until = now + FAVOURED_USEC;
+    }
+    bool kept = ch->favoured && now < ch->favoured_until;
+    bool gives_way = kept && ch->favoured != k && ch->consumed + 1 == shared;
+    if (gives_way)
+        connection_wake(ch->all->connection, ch->favoured_until);
+    return gives_way;
+}
+
+void prefetch_sending(const struct subscriber *k, const mr_message *m) {
+    struct channel *ch = k->channel;
+    ch->celery = ch->celery || is_celery_task(k, m);
+    if (ch->favoured == k || loop_now(ch->all->connection->server->loop) >= ch->favoured_until)
+        ch->favoured = NULL;
+}
+
+/* ---- credit ---- */
+
+static void adapt_window(struct subscriber *k) {
+    while (k->window > WINDOW_MIN && k->window * k->message_bytes > WINDOW_BYTES)
+        k->window /= 2;
+    while (k->window < WINDOW_MAX && k->message_bytes && k->window * k->message_bytes <= WINDOW_BYTES / 4)
+        k->window *= 2;
+}
+
+uint32_t prefetch_credit(const struct subscriber *k) {
+    const struct channel *ch = k->channel;
+    uint32_t credit = ch->prefetch, shared = prefetch_shared(ch);
+    if (k->gets)
+        return MR_CREDIT_NONE;
+    if (!credit || k->no_ack) /* grows in steps, so that it does not change with each message */
+        credit = (k->unacked / k->window + 2) * k->window;
+    if (shared && !k->no_ack) {
+        uint32_t left = shared > ch->consumed ? shared - ch->consumed : 0;
+        if (credit > k->unacked + left)
+            credit = k->unacked + left;
+    }
+    return credit == 0 ? MR_CREDIT_NONE : credit < MR_CREDIT_MAX ? credit : MR_CREDIT_MAX;
+}
+
+void prefetch_set_credit(struct subscriber *k) {
+    adapt_window(k);
+    uint32_t credit = prefetch_credit(k);
+    if (credit == k->credit)
+        return;
+    k->credit = credit;
+    mr_consumer_credit(k->consumer, credit, NULL);
+}
