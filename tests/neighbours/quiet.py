@@ -1,0 +1,94 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The quiet client. It has a process of its own, so that the tenant's threads do not add to its waits."""
+
+import concurrent.futures
+import itertools
+import multiprocessing
+import time
+
+import harness
+import lean
+from pika import spec
+
+VHOST = 'quiet'
+PAUSE = 0.1  # seconds between the steps of one kind on one node
+
+
+def connect(node, user):
+    return lean.Connection((node.address, node.amqp_port), user, node.cluster.ssl_context(), VHOST, harness.PATIENCE)
+
+
+def message(node, user):
+    publisher, consumer, numbers = connect(node, user), connect(node, user), itertools.count()
+    publisher.call(spec.Confirm.Select())
+    consumer.call(spec.Queue.Declare(queue=node.name, durable=True))
+    consumer.call(spec.Queue.Bind(queue=node.name, exchange='amq.direct', routing_key=node.name))
+    consumer.call(spec.Basic.Consume(queue=node.name))
+
+    def step():
+        body = b'%d' % next(numbers)
+        publisher.publish('amq.direct', node.name, body=body, delivery_mode=2)
+        publisher.await_confirms()
+        delivery = consumer.reply()
+        if delivery.body != body:
+            raise harness.Failed(f'got {delivery.body!r} instead of {body!r}')
+        consumer.send(spec.Basic.Ack(delivery.delivery_tag))
+    return step
+
+
+def declaration(node, user):
+    def step():
+        connection, queue = connect(node, user), f'{node.name}.brief'
+        connection.call(spec.Queue.Declare(queue=queue, durable=True))
+        connection.call(spec.Queue.Bind(queue=queue, exchange='amq.topic', routing_key='#'))
+        connection.call(spec.Queue.Delete(queue=queue))
+        connection.drop()
+    return step
+
+
+def request(node, user):
+    def step():
+        status, text = node.http(f'/api/queues/{VHOST}/{node.name}', user)
+        if status != 200:
+            raise harness.Failed(f'{status} {text[:200]}')
+    return step
+
+
+KINDS = message, declaration, request
+
+
+class Quiet:
+    """Repeats each kind of step on each node."""
+
+    def __init__(self, cluster, user):
+        context = multiprocessing.get_context('fork')
+        self.stop = context.Event()
+        self.pipe, other_end = context.Pipe()
+        self.process = context.Process(target=self._run, args=(cluster, user, other_end), daemon=True)
+        self.process.start()
+        other_end.close()
+        cluster.cleanup.callback(self.process.kill)
+        self.pipe.recv()
+
+    def _run(self, cluster, user, pipe):
+        def repeat(kind, node, step):
+            try:
+                while not self.stop.wait(PAUSE):
+                    began = time.monotonic()
+                    step()
+                    waits[kind].append(time.monotonic() - began)
+            except Exception as error:
+                errors.append(f"the quiet client's {kind} on {node.name}: {error!r}")
+
+        waits, errors = {kind.__name__: [] for kind in KINDS}, []
+        steps = [(kind.__name__, node, kind(node, user)) for kind in KINDS for node in cluster.nodes]
+        with concurrent.futures.ThreadPoolExecutor(len(steps)) as pool:
+            for step in steps:
+                pool.submit(repeat, *step)
+            pipe.send('ready')
+        pipe.send((waits, errors))
+
+    def end(self):
+        """The waits in seconds for each kind, and the errors."""
+        self.stop.set()
+        return self.pipe.recv()

@@ -1,0 +1,50 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What must not happen to the nodes: a death, a failover, too much memory, a long turn."""
+
+import contextlib
+import re
+import threading
+
+MEMORY_MIB = 512
+TURN_MS = 100
+ROLES = 'controller', 'gateway', 'shard', 'admin', 'amqp'
+
+
+class Watch:
+    def __init__(self, cluster):
+        self.cluster, self.stop = cluster, threading.Event()
+        self.peak_mib, self.at_peak, self.turn = 0, '', (0, 'not exported')
+        self.pids, self.counts = self._pids(), self._counts()
+        cluster.cleanup.callback(self.stop.set)
+        threading.Thread(target=self._sample, daemon=True).start()
+
+    def _pids(self):
+        return {f'{node.name} {role}': node.pids(role) for node in self.cluster.nodes for role in ROLES}
+
+    def _counts(self):
+        return {what: sum(node.metric(f'mailroom_{name}') or 0 for node in self.cluster.nodes)
+                for what, name in (('failovers', 'failover_seconds_count'), ('elections', 'elections_total'))}
+
+    def _sample(self):
+        while not self.stop.wait(0.05):
+            for node in self.cluster.nodes:
+                with contextlib.suppress(OSError, IndexError):  # a process has just died
+                    if (mib := node.memory() >> 20) > self.peak_mib:
+                        self.peak_mib = mib
+                        self.at_peak = ', '.join(f'{role} {node.memory(role) >> 20}' for role in ROLES)
+
+    def faults(self, timed):
+        """With `timed`, long turns are faults too."""
+        self.stop.set()
+        yield from (f'{name} has died' for name, pids in self._pids().items() if pids != self.pids[name])
+        if self.peak_mib > MEMORY_MIB:
+            yield f'a node took {self.peak_mib} MiB of {MEMORY_MIB}: {self.at_peak}'
+        for what, count in self._counts().items():
+            if count > self.counts[what]:
+                yield f'{count - self.counts[what]:.0f} {what}'
+        for node in self.cluster.nodes:
+            series = re.findall(r'^mailroom_longest_turn_seconds{role="(\w+)".* (\S+)$', node.http('/metrics')[1], re.M)
+            self.turn = max([self.turn, *((1000 * float(seconds), role) for role, seconds in series)])
+        if timed and self.turn[0] > TURN_MS:
+            lines = [line for node in self.cluster.nodes for line in re.findall(r'.*long turn.*', node.log())[:3]]
+            yield '\n    '.join([f'a turn of {self.turn[0]:.0f} ms', *lines])
