@@ -451,10 +451,3 @@ uint32_t metadata_replicas(const struct metadata *m, const struct mailbox_settin
         return 1;
     return s->replicas < usable ? s->replicas : (uint32_t)usable;
 }
-
-uint32_t metadata_dead_letter_partitions(const struct metadata *m, const struct metadata_mailbox *b) {
-    if (b->settings.dead_letter[0] == 0)
-        return 0;
-    const struct metadata_mailbox *target = metadata_mailbox_named(m, b->settings.dead_letter);
-    return target ? target->partitions_count : 0;
-}

@@ -202,7 +202,5 @@ const struct metadata_drop *metadata_drop_find(const struct metadata *m, uint64_
 /* How many replicas a partition of this mailbox should have now: the wanted number, but at most the
  * usable nodes, and 1 while the cluster has fewer than three nodes. */
 uint32_t metadata_replicas(const struct metadata *m, const struct mailbox_settings *s);
-/* Partitions of the mailbox's dead-letter mailbox; 0: none, or it does not exist. */
-uint32_t metadata_dead_letter_partitions(const struct metadata *m, const struct metadata_mailbox *b);
 
 #endif

@@ -7,8 +7,7 @@
  *                        in the log: a retry that is routed anew could pass as a duplicate and be lost
  *   DEAD_LETTER_DONE     every target has stored them
  *
- * Below LEVEL_JOBS, one DEAD_LETTER_STARTED entry for each message takes the place of the first two. Only
- * tests lead at such a level, to write the logs of release 0.1 that this one must continue.
+ * In logs of release 0.1, one DEAD_LETTER_STARTED entry for each message takes the place of the first two.
  *
  * lanes.c sends the intents and ends them.
  */
@@ -41,20 +40,9 @@ void dead_letters_start(struct queue *q, const struct range *r, enum dead_letter
     struct dispatcher *d = q->dispatcher;
     bool wanted = dead_letters_wanted(&d->latest_settings);
     messages_move(q, r, MESSAGE_ACKING, NULL);
-    if (!wanted || has_level(d, LEVEL_JOBS)) {
-        struct turn_list *list = wanted ? &d->dying : &d->settles;
-        turn_add(list, q, r, wanted ? (uint8_t)reason : SETTLED_DROPPED, 0);
-        wait_settle(d, &list->waiters, reply_to, SETTLE_DONE);
-        return;
-    }
-    struct entry_dead_letter l = {.subscription = q->id, .reason = (uint8_t)reason};
-    memcpy(l.target, d->latest_settings.dead_letter, sizeof l.target);
-    l.target_partition = d->letters.partitions ? d->mailbox->options.partition % d->letters.partitions : 0;
-    for (l.offset = r->first; l.offset < r->end; l.offset++) {
-        struct proposal p = {.type = ENTRY_DEAD_LETTER_STARTED};
-        wait_settle(d, &p.waiters, reply_to, SETTLE_DONE);
-        propose(d, p, entry_encode_dead_letter(&l));
-    }
+    struct turn_list *list = wanted ? &d->dying : &d->settles;
+    turn_add(list, q, r, wanted ? (uint8_t)reason : SETTLED_DROPPED, 0);
+    wait_settle(d, &list->waiters, reply_to, SETTLE_DONE);
 }
 
 void dead_letters_wake(struct dispatcher *d, usec_t at) {
@@ -285,11 +273,6 @@ void dead_letters_turn(struct dispatcher *d) {
 void dead_letters_retry(struct dispatcher *d) {
     lanes_retry(d);
     d->letters.due = true;
-}
-
-void mailbox_dead_letter_partitions(struct mailbox *m, uint32_t partitions) {
-    if (m->dispatcher)
-        m->dispatcher->letters.partitions = partitions;
 }
 
 void dead_letters_free(struct dispatcher *d) {

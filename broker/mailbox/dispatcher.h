@@ -256,8 +256,7 @@ struct letters { /* dead_letters.c */
     size_t fetched_bytes;
     size_t proposed; /* intents in flight */
     size_t next_queue;
-    bool due;            /* something has changed */
-    uint32_t partitions; /* of the dead-letter mailbox */
+    bool due; /* something has changed */
     struct heap_node timer;
     usec_t pause, retry_at;
     enum err error; /* of reading or routing */

@@ -130,16 +130,6 @@ struct entry_subscribe entry_read_subscribe(const struct entry *entry) {
     return s;
 }
 
-struct body *entry_encode_dead_letter(const struct entry_dead_letter *l) {
-    struct encoder e = {0};
-    encode_varint(&e, l->subscription);
-    encode_varint(&e, l->offset);
-    encode_u8(&e, l->reason);
-    encode_string(&e, l->target);
-    encode_varint(&e, l->target_partition);
-    return encoder_body(&e);
-}
-
 void entry_write_intent(const struct entry_intent *in, struct encoder *e) {
     encode_varint(e, in->subscription);
     encode_u8(e, (uint8_t)(in->direct_reason | (in->epoch ? INTENT_HAS_EPOCH : 0)));

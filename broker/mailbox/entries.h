@@ -94,7 +94,6 @@ struct entry_dead_letter {
     char target[NAME_BYTES_MAX + 1];
     uint32_t target_partition;
 };
-struct body *entry_encode_dead_letter(const struct entry_dead_letter *l);
 
 enum {
     INTENT_ASIDE = 1,        /* a target has refused its message as too large */

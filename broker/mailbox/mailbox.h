@@ -440,9 +440,6 @@ bool mailbox_delivery_stands(const struct mailbox *m, const struct mailbox_effec
 /* Ordered dispatch has passed messages whose removal is not committed yet, so a new leader could still
  * deliver them. Send neither this DELIVER effect nor later ones until that has changed. */
 bool mailbox_delivery_waits(const struct mailbox *m, const struct mailbox_effect *deliver);
-/* The number of partitions of the dead-letter mailbox (0: unknown). New dead letters go to partition (our
- * number modulo that), so that they stay in order. Those already in flight keep their partition. */
-void mailbox_dead_letter_partitions(struct mailbox *m, uint32_t partitions);
 /* The target has stored the dead letter of `intent` (ERR_OK) or refused it. After a refusal, it is sent again
  * later, and the statistics show the reason. */
 void mailbox_dead_lettered(struct mailbox *m, uint64_t intent, uint32_t copy, enum err code, usec_t now,

@@ -68,7 +68,6 @@ static Mr__PartitionRecord *record_of(struct controller *c, uint64_t partition) 
     settings_encode(&b->settings, &settings);
     return PART(c, partition_record, .partition = partition, .mailbox = (char *)b->name, .number = p->number,
                 .crashes = p->crashes, .used = b->used, .settings = controller_bytes(c, &settings),
-                .dead_letter_partitions = metadata_dead_letter_partitions(c->metadata, b),
                 .subscriptions = shards_subscriptions(c, b), .n_subscriptions = b->subscriptions_count,
                 .version = r->version, .epoch = r->epoch, .leader = r->leader, .activating = r->activating,
                 .last_epoch = r->last_epoch, .last_index = r->last_index, .wait_lease = r->wait_lease,

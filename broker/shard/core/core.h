@@ -179,7 +179,6 @@ struct hosted_partition {
     size_t desired_count;
     char name[NAME_BYTES_MAX + 1];
     uint32_t number;
-    uint32_t dead_letter_partitions;
     unsigned crashes; /* in a row, by this or another shard, when this process started; 0 after a release */
     bool crashed;     /* the latest of these crashes is not reported yet */
     bool quarantined;

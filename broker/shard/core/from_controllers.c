@@ -105,7 +105,6 @@ void reconcile_subscriptions(struct hosted_partition *h) {
     size_t effects = p->mailbox_effects.count;
     h->desired_due = waits; /* called again when they are applied */
     mailbox_settings(p->mailbox, &h->settings, &p->mailbox_effects);
-    mailbox_dead_letter_partitions(p->mailbox, h->dead_letter_partitions);
     h->desired_due |= !subscribe_from(h, waits ? h->desired_made + 1 : 0);
     if (!waits)
         unsubscribe_others(h);
@@ -179,7 +178,6 @@ static void apply_record(struct hosted_partition *h, const Mr__PartitionRecord *
     h->record = *record;
     peers_note_shared(h);
     h->settings = *settings;
-    h->dead_letter_partitions = m->dead_letter_partitions;
     h->used = m->used;
     free(h->desired);
     h->desired = xcalloc(m->n_subscriptions, sizeof *h->desired);

@@ -25,7 +25,8 @@ static struct world *filled(void) {
     world_publish(w, 'q', 1, 0, 1);
     world_ack(w, 'A', 3, 9);
     world_settle(w, 'A', SETTLE_NACK, 1, 1, 0);
-    world_settle(w, 'A', SETTLE_REJECT, 2, 1, 0);
+    world_old_reject(w, 2, 0);
+    world_fail_over(w, (uint64_t[]){1}, 1);
     world_settle_with(w, 'A',
                       (struct mailbox_settlement){
                           .kind = SETTLE_NACK, .first_offset = 14, .count = 3, .epoch = 1, .delay = USEC_S});

@@ -125,18 +125,20 @@ STORY(deaths, targets_stay_as_routed_unless_they_are_deleted,
 }
 
 STORY(deaths, dying_messages_of_both_releases_follow_a_corrected_setting,
-      WORLD(.level = LEVEL_PARTITIONS, .settings = {.dead_letter = "typo"})) {
-    PUBLISH(w, {0}, {0});
-    reject(w, 0, 1);
+      WORLD(.level = LEVEL_PARTITIONS, .settings = {.dead_letter = "dlq"})) {
+    PUBLISH(w, {0});
+    world_old_reject(w, 0, 0);
+    world_fail_over(w, NULL, 0);
     answer(w, 0, ERR_NOT_FOUND);
     mailbox_use_level(w->leader, LEVEL_JOBS);
+    PUBLISH(w, {0});
     reject(w, 1, 1);
     answer(w, 0, ERR_NOT_FOUND);
     world_clear_trace(w);
-    name_copy(w->settings.dead_letter, "dlq");
+    name_copy(w->settings.dead_letter, "right");
     mailbox_settings(w->leader, &w->settings, &w->fx);
     world_turn(w);
-    EXPECT(w, "dead letter 0 1 to dlq, attempts 1, rejected\n");
+    EXPECT(w, "dead letter 0 1 to right, attempts 1, rejected\n");
 }
 
 /* If the cancellation is lost, the first would be sent again and pass as a duplicate. */

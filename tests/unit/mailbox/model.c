@@ -175,14 +175,25 @@ static void read_subscribe(struct model *m, const struct entry *e, struct decode
             s->messages[o].state = M_ABSENT;
 }
 
-static void read_dying(struct model *m, const struct entry *e, struct decoder *d) {
-    struct model_subscription *s = by_id(m, decode_varint(d));
-    uint64_t offset = decode_varint(d);
-    if (!s || s->messages[offset].state != M_OPEN || s->messages[offset].dying)
-        return;
-    s->messages[offset].dying = true;
-    s->messages[offset].holder = -1;
-    m->dying[m->dying_count++] = (struct model_dying){e->index, offset, s};
+static void read_dying(struct model *m, const struct entry *e) {
+    for (struct entry_ranges in = entry_ranges(e); entry_ranges_next(&in);) {
+        struct model_subscription *s = by_id(m, in.range.subscription);
+        for (uint64_t o = in.range.first; s && o < in.range.end; o++) {
+            if (o < s->start || s->messages[o].state != M_OPEN)
+                continue;
+            s->messages[o].dying = true;
+            s->messages[o].holder = -1;
+        }
+    }
+}
+
+static void read_routed(struct model *m, const struct entry *e) {
+    struct entry_intent in = entry_read_intent(e);
+    struct model_subscription *s = by_id(m, in.subscription);
+    for (size_t i = 0; s && i < in.count; i++)
+        if (s->messages[in.offsets[i]].dying)
+            m->dying[m->dying_count++] = (struct model_dying){e->index, in.offsets[i], s};
+    entry_intent_free(&in);
 }
 
 static void read_dead(struct model *m, struct decoder *d) {
@@ -206,8 +217,10 @@ void model_apply(struct model *m, const struct entry *e) {
         read_drop(m, e);
     else if (e->type == ENTRY_SUBSCRIBE)
         read_subscribe(m, e, &d);
-    else if (e->type == ENTRY_DEAD_LETTER_STARTED)
-        read_dying(m, e, &d);
+    else if (e->type == ENTRY_DYING)
+        read_dying(m, e);
+    else if (e->type == ENTRY_DEAD_LETTER_ROUTED)
+        read_routed(m, e);
     else if (e->type == ENTRY_DEAD_LETTER_DONE)
         read_dead(m, &d);
     cr_assert(not(d.failed));
@@ -254,10 +267,11 @@ void model_check_states(const struct mailbox *leader) {
         for (struct range r; messages_next(q, &at, UINT64_MAX, &r);) {
             struct returned past;
             at = r.end = returned_run(s, r.first, r.end, &past);
+            bool dying = state_of(&r) == MESSAGE_DYING || state_of(&r) == MESSAGE_ROUTED;
             counts[state_of(&r)] += r.end - r.first;
             cr_assert(zero(u64, ranges_covered(&s->settled, r.first, r.end)),
                       "a settled message is in the queue");
-            cr_assert(eq(int, past.dead_letter != 0, state_of(&r) == MESSAGE_ROUTED));
+            cr_assert(eq(int, past.dead_letter != 0, dying));
             cr_assert(state_of(&r) != MESSAGE_READY || r.first >= q->levels[0].from,
                       "ready_from is too high");
         }

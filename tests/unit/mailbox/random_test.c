@@ -363,7 +363,7 @@ static void start_leading(struct sim *s) {
     choose_clock(s);
     model_new_leader(s->model);
     mailbox_lead(leader(s), s->epoch, gateways, GATEWAYS, 600000, s->now, stamp(s), &s->fx);
-    mailbox_use_level(leader(s), LEVEL_PARTITIONS);
+    mailbox_use_level(leader(s), LEVEL_JOBS);
     mailbox_allow(leader(s), USEC_NEVER, s->now, &s->fx);
     handle_effects(s);
 }

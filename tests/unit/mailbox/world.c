@@ -420,6 +420,17 @@ void world_fail_over(struct world *w, const uint64_t *gateways, size_t count) {
     world_turn(w);
 }
 
+void world_old_reject(struct world *w, uint8_t offset, uint8_t target_partition) {
+    const uint8_t sample[] = {1, offset, DEAD_LETTER_REJECTED, 3, 'd', 'l', 'q', target_partition};
+    struct mailbox_effect e = {.type = MAILBOX_PROPOSE};
+    e.propose.type = ENTRY_DEAD_LETTER_STARTED;
+    e.propose.body = body_copy(sample, sizeof sample);
+    mailbox_unlead(w->leader, &w->fx);
+    trace_effect(w, &e);
+    body_drop(e.propose.body);
+    world_commit(w, 1);
+}
+
 void world_restart(struct world *w) {
     struct encoder e = world_checkpoint(w->follower);
     struct decoder d = decoder_of(e.data, e.size);

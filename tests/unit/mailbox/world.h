@@ -86,6 +86,8 @@ void world_settle_with(struct world *w, char consumer, struct mailbox_settlement
 void world_ack(struct world *w, char consumer, uint64_t first, uint32_t count);
 /* The follower becomes the leader of the next epoch. */
 void world_fail_over(struct world *w, const uint64_t *gateways, size_t count);
+/* Commits what release 0.1 wrote for a rejected message of "default". world_fail_over must follow. */
+void world_old_reject(struct world *w, uint8_t offset, uint8_t target_partition);
 void world_restart(struct world *w); /* the same, from the follower's checkpoint */
 struct mailbox_stats world_totals(struct world *w);
 struct encoder world_checkpoint(const struct mailbox *m); /* the caller frees it */
