@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { connect as connectTls } from 'node:tls';
 import { promisify } from 'node:util';
 import rhea from 'rhea';
-import { amqpPorts, endCluster, eventually, mailroom, startCluster, startNode, step, stopNode, WAIT_MS } from './nodes.mjs';
+import { amqpPorts, endCluster, eventually, mailroom, startCluster, startNode, step, killNode, WAIT_MS } from './nodes.mjs';
 
 const { accepted, modified, rejected, released } = rhea.message;
 let login;
@@ -309,10 +309,10 @@ async function clientsSurviveNodeFailures() {
     for (const name of ['n2', 'n1']) { // n1 has the connections at first
         const before = kept.size;
         await eventually('messages to flow', () => kept.size > before + 500);
-        await stopNode(name, 'SIGKILL');
+        await killNode(name);
         const dead = kept.size;
         await eventually(`messages to flow without ${name}`, () => kept.size > dead + 500);
-        startNode(name);
+        await startNode(name);
         await mailroom('cluster', 'status', '--wait');
     }
     stopping = true;

@@ -7,7 +7,7 @@ import { connect as connectTls } from 'node:tls';
 import { promisify } from 'node:util';
 import amqplib from 'amqplib';
 import rhea from 'rhea';
-import { amqpPorts, endCluster, eventually, mailroom, startCluster, startNode, step, stopNode } from './nodes.mjs';
+import { amqpPorts, endCluster, eventually, mailroom, startCluster, startNode, step, killNode } from './nodes.mjs';
 
 let login;
 
@@ -271,12 +271,12 @@ async function clientsSurviveNodeFailures() {
     await publish(ch, 'jobs', 'do', 'a job');
     const closed = new Promise(resolve => first.on('close', resolve)); // after an 'error'
     await take(ch, 'work', 1, () => {});
-    await stopNode('n1', 'SIGKILL');
+    await killNode('n1');
     await closed;
     const again = await channelOf(await connect(1));
     const [m] = await take(again, 'work', 1);
     assert.equal(String(m.content), 'a job');
-    startNode('n1');
+    await startNode('n1');
     await mailroom('cluster', 'status', '--wait');
     const restarted = await eventually('the port', () => connect(0).catch(() => null));
     await publish(await channelOf(restarted), 'jobs', 'do', 'another');

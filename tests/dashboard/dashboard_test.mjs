@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { launch } from './browser.mjs';
-import { background, createUser, endCluster, eventually, mailroom, startCluster, startNode, step, stopNode } from './nodes.mjs';
+import { background, createUser, endCluster, eventually, mailroom, startCluster, startNode, step, killNode } from './nodes.mjs';
 
 const WAIT_MS = 30000;
 
@@ -331,18 +331,18 @@ async function looksGoodEverywhere(page) {
 }
 
 async function aNodeDies(page) {
-    await stopNode('n2', 'SIGKILL');
+    await killNode('n2');
     await sentence(page, 'Node n2 is down, 2 of 3 are up.');
-    startNode('n2');
+    await startNode('n2');
     await sentence(page, 'All 3 nodes are up.');
 }
 
 async function theNodeOfThePageDies(page) {
-    await stopNode('n1', 'SIGKILL');
+    await killNode('n1');
     await sentence(page, 'No connection to node n1.');
     const sections = await page.locator('section').evaluateAll(all => all.map(s => s.className));
     assert.deepEqual(new Set(sections), new Set(['old']), 'nothing looks current');
-    startNode('n1');
+    await startNode('n1');
     await sentence(page, 'All 3 nodes are up. 1 mailbox needs attention.');
     await page.waitForFunction(() => !document.querySelector('.old'));
 }
