@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import os
 import re
+import select
 import signal
 import subprocess
 import tempfile
@@ -22,7 +23,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 LOGS = ROOT / 'build-logs'
 CORES = len(os.sched_getaffinity(0))
-LANE_WIDTHS = {'waits': min(CORES + 1, 8), 'computes': 2}
+LANE_WIDTHS = {'waits': min(3 * CORES, 12), 'computes': 2}
 DEADLINE_S = 80 * 60
 EXIT_SKIPPED = 77
 REASON_LINES = 50
@@ -54,6 +55,7 @@ class Result:
     state: str  # ok, skipped or FAILED
     output: str
     seconds: float
+    cpu_seconds: float  # without processes that were killed together with their parent
 
 
 def environment_of(job: Job, home: str) -> dict[str, str]:
@@ -66,6 +68,12 @@ def environment_of(job: Job, home: str) -> dict[str, str]:
             **job.environment}
 
 
+def ends_within(process: subprocess.Popen[bytes], seconds: float) -> bool:
+    """Does not reap the process, so that its usage can be read."""
+    with open(os.pidfd_open(process.pid), 'rb') as ended:
+        return bool(select.select([ended], [], [], max(0, seconds))[0])
+
+
 def run(job: Job, deadline: float) -> Result:
     started = time.monotonic()
     log = LOGS / (re.sub(r'\W', '_', job.name) + '.log')
@@ -73,18 +81,17 @@ def run(job: Job, deadline: float) -> Result:
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as home, log.open('wb', buffering=0) as output:
         job.process = subprocess.Popen([*nice, *job.command], cwd=job.folder, env=environment_of(job, home),
                                        stdin=subprocess.DEVNULL, stdout=output, stderr=output, process_group=0)
-        try:
-            code = job.process.wait(min(job.timeout_s, deadline - started))
-        except subprocess.TimeoutExpired:
-            code = 1
+        in_time = ends_within(job.process, min(job.timeout_s, deadline - started))
+        if not in_time:
             job.signal(signal.SIGTERM)
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                job.process.wait(10)
+            ends_within(job.process, 10)
             output.write(b'\n[FAIL] out of time\n')
         job.signal(signal.SIGKILL)
-        job.process.wait()
+        _, status, usage = os.wait4(job.process.pid, 0)
+        code = job.process.returncode = os.waitstatus_to_exitcode(status) if in_time else 1
     state = {0: 'ok', EXIT_SKIPPED: 'skipped'}.get(code, 'FAILED')
-    return Result(job.name, state, log.read_text(errors='replace'), time.monotonic() - started)
+    return Result(job.name, state, log.read_text(errors='replace'), time.monotonic() - started,
+                  usage.ru_utime + usage.ru_stime)
 
 
 def run_all(waiting: list[Job]) -> list[Result]:
@@ -105,7 +112,8 @@ def run_all(waiting: list[Job]) -> list[Result]:
                     job, result = running.pop(future), future.result()
                     results.append(result)
                     minutes, seconds = divmod(int(time.monotonic() - started), 60)
-                    print(f'{minutes:2}:{seconds:02}  {result.state:8}{job.name} ({result.seconds:.0f} s)', flush=True)
+                    print(f'{minutes:2}:{seconds:02}  {result.state:8}{job.name} '
+                          f'({result.seconds:.0f} s, CPU {result.cpu_seconds:.0f} s)', flush=True)
                     if job.then and result.state == 'ok':
                         waiting += job.then()
         finally:
@@ -121,8 +129,19 @@ def reason_of(output: str) -> str:
     return '\n'.join((told if len(told) > 1 else lines)[-REASON_LINES:])
 
 
+def print_costs(results: list[Result]) -> None:
+    suites: dict[str, list[Result]] = {}
+    for result in results:
+        suites.setdefault(result.name.split(':')[0], []).append(result)
+    print(f'\n{"":28}jobs  seconds   of CPU')
+    for name, parts in suites.items():
+        seconds, cpu = sum(r.seconds for r in parts), sum(r.cpu_seconds for r in parts)
+        print(f'{name:28}{len(parts):4}{seconds:9.0f}{cpu:9.0f}')
+
+
 def summary(results: list[Result]) -> int:
-    """Print why tests failed or were skipped, and the totals. Returns the exit code."""
+    """Print what each suite took, why tests failed or were skipped, and the totals. Returns the exit code."""
+    print_costs(results)
     failed = [r for r in results if r.state == 'FAILED']
     for result in failed:
         print(f'\n== why {result.name} failed (all output is in {LOGS.name}/)\n{reason_of(result.output)}')

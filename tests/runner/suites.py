@@ -5,12 +5,18 @@ import json
 import shlex
 import sys
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 from .jobs import CORES, ROOT, Job
 
-IN_MAIN_BUILD = ['unit', 'sim', 'cluster', 'system', 'manual', 'torture']
-ALL = [*IN_MAIN_BUILD, 'lint', 'clang', 'asan', 'tsan', 'fuzz']
+ALL = ['unit', 'sim', 'cluster', 'system', 'manual', 'torture', 'neighbours', 'lint', 'clang', 'asan', 'tsan', 'fuzz']
+DEFAULT = ['unit', 'short-sim', 'nodes', 'lint']
+SELECTIONS = {'--all': ALL, '--quick': ['unit', 'short-sim', 'cluster:story']}
+# "nodes" has the tests of these suites, except those that need an earlier release, and those that take long.
+NODE_SUITES = ('cluster', 'system', 'manual')
+TAKE_LONG = ('system:installed', 'cluster:packages')
+MUTATED = 'tests/sim/sim_mutated'
 # The other builds compile quickly: little optimisation, and line numbers as the only debug information.
 LIGHT = ['-Ddebug=false', '-Dc_args=-g1', '-Db_lundef=false']
 SANITIZERS = {
@@ -42,21 +48,41 @@ def test_job(folder: str, test: Test, prefix: str, environment: dict[str, str]) 
                test['timeout'])
 
 
+def targets_of(folder: str) -> dict[str, dict[str, Any]]:
+    """By their names for ninja."""
+    known = json.loads((ROOT / folder / 'meson-info/intro-targets.json').read_text())
+    return {target['filename'][0].removeprefix(f'{ROOT / folder}/'): target for target in known}
+
+
+def ninja(folder: str, targets: list[str]) -> list[str]:
+    return ['ninja', '-C', folder, '--quiet', f'-j{CORES}', '-k', '10', *targets]
+
+
 def build(folder: str, options: list[str], then: Callable[[], list[Job]], compiler: str = 'cc',
-          targets: Callable[[], list[str]] = list, rank: int = BUILDS_FIRST) -> Job:
+          targets: Callable[[], list[str]] = list) -> Job:
     """Configure, then compile `targets` (none: everything)."""
     def compile_job() -> list[Job]:
-        return [Job(f'compile {folder}', ['ninja', '-C', folder, '--quiet', f'-j{CORES}', '-k', '10', *targets()],
-                    'computes', rank=rank + 1, then=then)]
+        return [Job(f'compile {folder}', ninja(folder, targets()), 'computes', rank=BUILDS_FIRST + 1, then=then)]
 
     again = ['--reconfigure'] if (ROOT / folder / 'build.ninja').exists() else []
     return Job(f'configure {folder}', ['meson', 'setup', *again, folder, '-Dwerror=true', '-Dtests=enabled', *options],
-               'computes', environment={'CC': compiler}, rank=rank, then=compile_job)
+               'computes', environment={'CC': compiler}, rank=BUILDS_FIRST, then=compile_job)
 
 
 def unknown(name: str) -> Job:
     text = f'there is no suite or test "{name}"; the suites are {", ".join(ALL)}'
     return Job(name, ['sh', '-c', f'echo {shlex.quote(text)}; exit 2'])
+
+
+def needs_releases(job: Job) -> bool:
+    return job.name.startswith('system:') and '\nimport earlier\n' in Path(job.command[-1]).read_text()
+
+
+def after_build(jobs: list[Job], needs: Callable[[Job], bool], name: str, command: list[str]) -> list[Job]:
+    """The jobs that need a further build wait for it without holding a place in their lane."""
+    later = [job for job in jobs if needs(job)]
+    first = [Job(f'compile {name}', command, 'computes', rank=BUILDS_FIRST + 2, then=lambda: later)] if later else []
+    return first + [job for job in jobs if job not in later]
 
 
 def main_tests(names: list[str], folder: str = 'build') -> list[Job]:
@@ -67,14 +93,27 @@ def main_tests(names: list[str], folder: str = 'build') -> list[Job]:
              for path in sorted(ROOT.glob('tests/system/*_test.py'))]
     jobs += [Job(f'manual:{page.name}', ['tests/cluster/readme', folder, str(page)], timeout_s=600, rank=150)
              for page in [ROOT / 'README.md', *sorted(ROOT.glob('docs/*.md'))] if '<!-- run -->' in page.read_text()]
-    chosen = []
-    if '--quick' in names:
-        chosen.append(Job('sim:short', ['build/tests/sim/sim', '--seeds', '200'], 'computes'))
-        names = [*(name for name in names if name != '--quick'), 'unit', 'cluster:story']
+    jobs.append(Job('neighbours', ['tests/neighbours/run', '--busy', '--scale', '0.1', '--rounds', '8'],
+                    timeout_s=900, environment=programs, rank=400))
+    groups = {'short-sim': [Job('sim:short', [f'{folder}/tests/sim/sim', '--seeds', '200'], 'computes')],
+              'nodes': [job for job in jobs if job.name.startswith(NODE_SUITES)
+                        and job.name not in TAKE_LONG and not needs_releases(job)]}
+    chosen: list[Job] = []
     for name in names:
-        named = [job for job in jobs if name in (job.name, *job.name.split(':'))] or [unknown(name)]
-        chosen += [job for job in named if job not in chosen]
+        named = groups.get(name) or [job for job in jobs if name in (job.name, *job.name.split(':'))]
+        chosen += [job for job in named or [unknown(name)] if job not in chosen]
     return chosen
+
+
+def main_build(names: list[str], others: list[Job]) -> Job:
+    def tests() -> list[Job]:
+        jobs = after_build(main_tests(names), needs_releases, 'releases', [sys.executable, 'tests/system/earlier.py'])
+        return after_build(jobs, lambda job: job.name == 'sim:mutate', 'mutations', ninja('build', [MUTATED])) + others
+
+    def targets() -> list[str]:
+        return [name for name, target in targets_of('build').items() if target['build_by_default'] and name != MUTATED]
+
+    return build('build', [], tests, targets=targets)
 
 
 def sanitized(kind: str, names: list[str]) -> Job:
@@ -93,8 +132,7 @@ def sanitized(kind: str, names: list[str]) -> Job:
 
     def targets() -> list[str]:
         needed = {target for test in filter(wanted, tests_of(folder)) for target in test['depends']}
-        known = json.loads((ROOT / folder / 'meson-info/intro-targets.json').read_text())
-        return [target['filename'][0].removeprefix(f'{ROOT / folder}/') for target in known if target['id'] in needed]
+        return [name for name, target in targets_of(folder).items() if target['id'] in needed]
 
     def jobs() -> list[Job]:
         found = [test_job(folder, test, kind, environment) for test in filter(wanted, tests_of(folder))]
@@ -123,13 +161,13 @@ def plan(names: list[str]) -> list[Job]:
     if 'fuzz' in names:
         others.append(fuzz())
     if 'clang' in names:
-        others.append(build('build-clang', ['-Ddebug=false', '-Doptimization=0'], list, 'clang', rank=0))
+        others.append(Job('clang', [sys.executable, 'tests/runner/syntax.py'], 'computes'))
     if 'lint' in names:
         others.append(Job('lint', [sys.executable, 'tests/lint'], 'computes'))
         others.append(Job('lint:planted', [sys.executable, 'tests/linters/planted_test.py'], 'computes'))
     main = [name for name in names if name not in ('fuzz', 'clang', 'lint') and name.split(':')[0] not in SANITIZERS]
-    if main or 'lint' in names:
-        return [build('build', [], lambda: main_tests(main) + others)]
+    if main or 'lint' in names or 'clang' in names:
+        return [main_build(main, others)]
     if any(name in SANITIZERS or name.split(':')[-1] in WITH_NODES for name in names):
         return [build('build', [], lambda: others, targets=lambda: NODES)]
     return others
