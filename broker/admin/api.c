@@ -1,18 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/api.h"
 
-#include <errno.h>
 #include <math.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-#include <utlist.h>
 
 #include "admin/actions.h"
 #include "admin/errors.h"
 #include "admin/history.h"
+#include "admin/lane.h"
 #include "admin/lists.h"
 #include "admin/mailbox_history.h"
 #include "admin/mailbox_metrics.h"
@@ -23,12 +22,8 @@
 #include "client/json/events.h"
 #include "client/json/json.h"
 #include "client/json/tally.h"
+#include "client/lib/proxy.h"
 #include "supervisor/child.h"
-
-struct waiting {
-    struct http_request *request;
-    struct waiting *next;
-};
 
 struct cached {
     char *target; /* user, method, path and arguments */
@@ -40,8 +35,7 @@ struct cached {
 /* A thread that handles one request after the other. */
 struct worker {
     struct api *api;
-    pthread_cond_t arrived;
-    struct waiting *queue; /* under the api's lock; at most HTTP_CONNECTIONS_MAX */
+    struct lane *lane;
     struct cached cached[API_CACHED_MAX];
 };
 
@@ -60,7 +54,7 @@ struct api {
     struct api_latencies latencies; /* under the lock */
     struct worker explainers[API_EXPLAINERS];
     struct worker changer;
-    struct worker managers; /* API_MANAGERS threads share it, without its cache */
+    struct worker managers, listers; /* several threads share each, without its cache */
     struct management management;
     _Atomic int64_t changed_ms; /* replies from before the last change are not used again */
     struct worker main;     /* for all other requests; only this thread uses the fields below */
@@ -337,6 +331,10 @@ static struct cached *cached_of(struct worker *w, struct http_request *request) 
              http_target(request));
     struct cached *oldest = w->cached;
     for (struct cached *c = w->cached; c < w->cached + API_CACHED_MAX; c++) {
+        if (!is_current(w->api, c->at_ms)) {
+            free(c->text);
+            c->text = NULL;
+        }
         if (c->target && strcmp(c->target, target.data) == 0) {
             text_free(&target);
             return c;
@@ -349,39 +347,37 @@ static struct cached *cached_of(struct worker *w, struct http_request *request) 
     return oldest;
 }
 
-static void reply_with(struct http_request *request, unsigned status, const char *text) {
+static struct http_answer reply_with(unsigned status, const char *text) {
     struct http_answer answer = {.status = status, .type = "application/json"};
     text_add_bytes(&answer.body, text, strlen(text));
-    http_reply(request, &answer);
+    return answer;
 }
 
-static void reply_uncached(struct api *a, struct http_request *request) {
+static struct http_answer reply_uncached(struct api *a, struct http_request *request) {
     unsigned status;
     char *text = answer_of(a, &(struct call){.request = request}, &status);
-    reply_with(request, status, text);
+    struct http_answer answer = reply_with(status, text);
     free(text);
+    return answer;
 }
 
-static void reply(struct worker *w, struct http_request *request) {
-    if (w == &w->api->managers) {
-        bool changes = http_posted(request);
-        management_reply(&w->api->management, request);
-        if (changes)
+static struct http_answer reply(void *worker, struct http_request *request) {
+    struct worker *w = worker;
+    if (management_serves(request)) {
+        struct http_answer answer = management_answer(&w->api->management, request);
+        if (http_posted(request))
             w->api->changed_ms = now_ms();
-        return;
+        return answer;
     }
-    if (http_posted(request) || http_argument(request, "at")) { /* a whole message is too large to keep */
-        reply_uncached(w->api, request);
-        return;
-    }
+    if (http_posted(request) || http_argument(request, "at")) /* a whole message is too large to keep */
+        return reply_uncached(w->api, request);
     struct cached *c = cached_of(w, request);
-    if (!c->text || !is_current(w->api, c->at_ms)) {
+    if (!c->text) {
         struct call call = {.request = request};
-        free(c->text);
         c->text = answer_of(w->api, &call, &c->status);
         c->at_ms = call.since_ms ? call.since_ms : now_ms();
     }
-    reply_with(request, c->status, c->text);
+    return reply_with(c->status, c->text);
 }
 
 /* ---- history and metrics ---- */
@@ -454,32 +450,13 @@ static void collect_metrics(struct api *a) {
 
 /* ---- threads ---- */
 
-/* The next request; NULL: none came before `until`. */
-static struct http_request *next_request(struct worker *w, int64_t until_ms) {
-    struct timespec until = {until_ms / 1000, until_ms % 1000 * 1000000};
-    struct http_request *request = NULL;
-    pthread_mutex_lock(&w->api->lock);
-    while (!w->queue && pthread_cond_timedwait(&w->arrived, &w->api->lock, &until) != ETIMEDOUT)
-        ;
-    struct waiting *first = w->queue;
-    if (first) {
-        LL_DELETE(w->queue, first);
-        request = first->request;
-        free(first);
-    }
-    pthread_mutex_unlock(&w->api->lock);
-    return request;
-}
-
 _Static_assert(API_COLLECT_MS_MAX + API_CALL_MS < API_METRICS_MS,
                "metrics are replaced before they are too old");
 
 static void *run(void *worker) {
     struct worker *w = worker;
     for (int64_t next_ms = now_ms();;) {
-        struct http_request *request = next_request(w, next_ms);
-        if (request)
-            reply(w, request);
+        lane_serve(w->lane, next_ms);
         if (now_ms() < next_ms)
             continue;
         int64_t start = now_ms();
@@ -493,11 +470,8 @@ static void *run(void *worker) {
 
 static void *serve(void *worker) {
     struct worker *w = worker;
-    for (;;) {
-        struct http_request *request = next_request(w, now_ms() + API_COLLECT_MS_MAX);
-        if (request)
-            reply(w, request);
-    }
+    for (;;)
+        lane_serve(w->lane, now_ms() + API_COLLECT_MS_MAX);
     return NULL;
 }
 
@@ -506,7 +480,8 @@ void api_handle(void *ctx, struct http_request *request) {
     struct worker *w = &a->main;
     const struct path *r = management_serves(request) ? NULL : route_of(&(struct call){.request = request});
     if (r && r->get == get_user) { /* the dashboard learns from it that the node is there */
-        reply_uncached(a, request);
+        struct http_answer answer = reply_uncached(a, request);
+        http_reply(request, &answer);
         return;
     }
     /* The same thread always gets the same path, because it has the cached reply. */
@@ -519,22 +494,18 @@ void api_handle(void *ctx, struct http_request *request) {
     if (http_posted(request))
         w = &a->changer;
     if (management_serves(request))
-        w = &a->managers;
-    struct waiting *last = xcalloc(1, sizeof *last);
-    last->request = request;
-    pthread_mutex_lock(&a->lock);
-    LL_APPEND(w->queue, last);
-    pthread_cond_signal(&w->arrived);
-    pthread_mutex_unlock(&a->lock);
+        w = management_reads_all(request) ? &a->listers : &a->managers;
+    lane_add(w->lane, request);
 }
 
-static int start(struct api *a, struct worker *w, void *(*work)(void *worker), int threads) {
+static int start(struct api *a, struct worker *w, void *(*work)(void *worker), unsigned threads) {
     pthread_t thread;
-    pthread_condattr_t clock;
     w->api = a;
-    pthread_condattr_init(&clock);
-    pthread_condattr_setclock(&clock, CLOCK_MONOTONIC);
-    pthread_cond_init(&w->arrived, &clock);
+    w->lane = lane_new(&(struct lane_options){.threads = threads,
+                                              .unsent_bytes = a->management.config->memory_bytes_max / API_UNSENT_SHARE,
+                                              .costly = w == &a->listers,
+                                              .answer = reply,
+                                              .ctx = w});
     int e = 0;
     while (threads-- && !e)
         e = pthread_create(&thread, NULL, work, w);
@@ -553,6 +524,8 @@ struct api *api_open(const struct config *config, const char *server, const char
         free(a);
         return NULL;
     }
+    if (logins) /* only this node knows its own key */
+        proxy_stay_home(a->client);
     pthread_mutex_init(&a->lock, NULL);
     a->management = (struct management){config, a->client, logins, {.lock = PTHREAD_MUTEX_INITIALIZER}};
     int e = start(a, &a->main, run, 1);
@@ -562,6 +535,8 @@ struct api *api_open(const struct config *config, const char *server, const char
         e = start(a, &a->changer, serve, 1);
     if (!e)
         e = start(a, &a->managers, serve, API_MANAGERS);
+    if (!e)
+        e = start(a, &a->listers, serve, API_LISTERS);
     if (!e)
         return a;
     err_set(detail, ERR_IO, "cannot start a thread: %s", strerror(e));

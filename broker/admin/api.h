@@ -20,7 +20,9 @@
 enum {
     API_CACHED_MAX = 32,         /* cached replies per thread */
     API_EXPLAINERS = 4,          /* threads */
-    API_MANAGERS = 4,            /* threads for admin/management.h */
+    API_MANAGERS = 6,            /* threads for admin/management.h, */
+    API_LISTERS = 4,             /* and for those of its routes that read all queues or exchanges */
+    API_UNSENT_SHARE = 16,       /* of limits.memory, for the replies of a lane that are being sent */
     API_CACHED_MS = 1000,        /* how long a reply is cached */
     API_SNAPSHOTS = 4,           /* cached statistics, of users who see different mailboxes */
     API_RATE_MS_MIN = 2000,      /* rates over a shorter time would jump */

@@ -14,24 +14,29 @@
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
-#include <utlist.h>
 
+#include "admin/http_room.h"
 #include "admin/http_tls.h"
 #include "config/address.h"
 #include "base/check.h"
 #include "base/xalloc.h"
+#include "wire/loop.h"
 
-struct client {
-    int fd;
-    struct in6_addr address; /* IPv4: in its first bytes */
-    bool waits;              /* its request is with the guard or the async handler */
-    bool evicted;
-    struct client *prev, *next;
+/* Closing a connection with unread bytes resets it, so a client that is still sending would miss its 413. */
+#define DRAINED_BYTES_MAX (4 * MIB)
+
+/* One answer, for one or more requests. Once they are resumed, only the server's thread uses it. */
+struct reply {
+    struct http_answer answer;
+    unsigned holders;
 };
 
 struct http {
     struct MHD_Daemon *daemon;
-    struct client *clients; /* the one that has been silent for the longest time is first */
+    struct room room;
+    size_t uploads_bytes;
+    struct reply *page; /* the last large page of this turn, for further requests; NULL: none */
+    char *page_path;
     int all;     /* an epoll of the daemon's descriptor and `replies` */
     int replies; /* eventfd: http_reply was called */
     struct http_options o;
@@ -46,9 +51,11 @@ struct http_request {
     char *target, *path; /* path NULL: its head is not complete */
     char method[8];
     char *user, *password; /* allocated by libmicrohttpd; NULL: none */
-    struct http_answer answer;
+    struct reply *reply;   /* NULL: none yet */
+    struct http_request *joined; /* the next one that shares the reply */
+    usec_t arrived;
     struct text upload;
-    bool admitted, replied, post, too_large;
+    bool admitted, post, too_large, no_room;
 };
 
 static const char plain[] = "text/plain; charset=utf-8";
@@ -63,15 +70,34 @@ static const char *const headers[][2] = {
     {"Referrer-Policy", "no-referrer"},
 };
 
-static enum MHD_Result answer_with(struct MHD_Connection *connection, struct http_answer *a) {
+static struct reply *reply_new(const struct http_answer *answer) {
+    struct reply *reply = xmalloc(sizeof *reply);
+    *reply = (struct reply){*answer, 1};
+    return reply;
+}
+
+static struct reply *reply_keep(struct reply *reply) {
+    reply->holders++;
+    return reply;
+}
+
+static void reply_drop(struct reply *reply) {
+    if (!reply || --reply->holders)
+        return;
+    if (reply->answer.sent)
+        reply->answer.sent(reply->answer.sent_ctx, reply->answer.body.size);
+    text_free(&reply->answer.body);
+    text_free(&reply->answer.location);
+    free(reply);
+}
+
+/* The body must stay until the request is completed. */
+static enum MHD_Result answer_with(struct MHD_Connection *connection, const struct http_answer *a) {
     const char *known =
         MHD_lookup_connection_value(connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_IF_NONE_MATCH);
-    if (a->etag && known && strstr(known, a->etag)) { /* the browser has this body already */
-        a->status = MHD_HTTP_NOT_MODIFIED;
-        text_free(&a->body);
-    }
+    bool browser_has_it = a->etag && known && strstr(known, a->etag);
     struct MHD_Response *response =
-        MHD_create_response_from_buffer(a->body.size, a->body.data, MHD_RESPMEM_MUST_COPY);
+        MHD_create_response_from_buffer(browser_has_it ? 0 : a->body.size, a->body.data, MHD_RESPMEM_PERSISTENT);
     if (!response)
         return MHD_NO;
     MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, a->type);
@@ -86,7 +112,8 @@ static enum MHD_Result answer_with(struct MHD_Connection *connection, struct htt
     if (a->status == MHD_HTTP_UNAUTHORIZED)
         MHD_add_response_header(response, MHD_HTTP_HEADER_WWW_AUTHENTICATE,
                                 "Basic realm=\"mailroom\", charset=\"UTF-8\"");
-    enum MHD_Result result = MHD_queue_response(connection, a->status, response);
+    enum MHD_Result result =
+        MHD_queue_response(connection, browser_has_it ? MHD_HTTP_NOT_MODIFIED : a->status, response);
     MHD_destroy_response(response);
     return result;
 }
@@ -105,9 +132,27 @@ static void resume(struct http_request *r) {
 }
 
 void http_reply(struct http_request *r, const struct http_answer *answer) {
-    r->answer = *answer;
-    r->replied = true;
-    resume(r);
+    r->reply = reply_new(answer);
+    for (struct http_request *other = r->joined; other; other = other->joined)
+        other->reply = reply_keep(r->reply);
+    for (struct http_request *next; r; r = next) {
+        next = r->joined;
+        resume(r);
+    }
+}
+
+static bool same_text(const char *a, const char *b) {
+    return a && b ? strcmp(a, b) == 0 : a == b;
+}
+
+bool http_join(struct http_request *r, struct http_request *other) {
+    bool same = !r->post && !other->post && same_text(r->target, other->target) &&
+                same_text(r->user, other->user) && same_text(r->password, other->password);
+    if (same) {
+        other->joined = r->joined;
+        r->joined = other;
+    }
+    return same;
 }
 
 void http_admit(struct http_request *r) {
@@ -160,6 +205,12 @@ bool http_given_up(const struct http_request *r) {
     return poll(&p, 1, 0) > 0;
 }
 
+bool http_abandoned(const struct http_request *r) {
+    while (r && clock_now() - r->arrived > USEC_S && http_given_up(r))
+        r = r->joined;
+    return !r;
+}
+
 void http_peer(const struct http_request *r, char *out, size_t size) {
     const union MHD_ConnectionInfo *info =
         MHD_get_connection_info(r->connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
@@ -203,6 +254,18 @@ static bool is_same_site(const struct http *h, struct MHD_Connection *connection
     return a->status == MHD_HTTP_OK;
 }
 
+static void refuse_too_large(struct http_answer *a) {
+    a->status = MHD_HTTP_CONTENT_TOO_LARGE;
+    text_add(&a->body, "the request is larger than %d bytes\n", HTTP_UPLOAD_BYTES_MAX);
+}
+
+void http_busy(struct http_answer *a) {
+    a->status = MHD_HTTP_SERVICE_UNAVAILABLE;
+    a->type = "application/json";
+    text_add(&a->body, "{\"error\":{\"code\":\"BUSY\",\"text\":\"too many requests at the same "
+                       "time\",\"retryable\":true}}\n");
+}
+
 /* A browser sends its saved login also with the requests of other pages. But a form cannot send JSON, and a
  * script may do so only after a preflight request, which is refused. PUT and DELETE always need one.
  * False: the request was refused. */
@@ -219,68 +282,37 @@ static bool post_is_valid(const struct http_request *r, struct http_answer *a) {
         a->status = MHD_HTTP_UNSUPPORTED_MEDIA_TYPE;
         text_add(&a->body, "expected the header 'Content-Type: application/json'\n");
     } else if (r->too_large) {
-        a->status = MHD_HTTP_CONTENT_TOO_LARGE;
-        text_add(&a->body, "the request is larger than %d bytes\n", HTTP_UPLOAD_BYTES_MAX);
+        refuse_too_large(a);
+    } else if (r->no_room) {
+        http_busy(a);
     }
     return a->status == MHD_HTTP_OK;
 }
 
 /* ---- room for connections ---- */
 
-static struct client *client_of(struct MHD_Connection *connection) {
+static struct guest *guest_of(struct MHD_Connection *connection) {
     return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
-}
-
-/* If the others that wait, or those that do not, leave no room for `c`: the first one in its way. */
-static struct client *in_the_way(const struct http *h, const struct client *c, bool waits) {
-    struct client *first = NULL, *neighbour = NULL;
-    unsigned all = 0, neighbours = 0;
-    for (struct client *other = h->clients; other; other = other->next) {
-        if (other == c || other->evicted || other->waits != waits)
-            continue;
-        if (all++ == 0)
-            first = other;
-        if (memcmp(&other->address, &c->address, sizeof c->address) == 0 && neighbours++ == 0)
-            neighbour = other;
-    }
-    return neighbours >= HTTP_CONNECTIONS_ADDRESS_MAX ? neighbour : all >= HTTP_CONNECTIONS_MAX ? first : NULL;
 }
 
 static void on_connection(void *ctx, struct MHD_Connection *connection, void **state,
                           enum MHD_ConnectionNotificationCode what) {
     struct http *h = ctx;
-    struct client *c = *state;
     if (what == MHD_CONNECTION_NOTIFY_CLOSED) {
-        DL_DELETE(h->clients, c);
-        free(c);
+        room_leave(&h->room, *state);
         return;
     }
-    const void *from = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
-    const struct sockaddr_in *four = from;
-    c = *state = xcalloc(1, sizeof *c);
-    c->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
-    if (four->sin_family == AF_INET)
-        memcpy(&c->address, &four->sin_addr, sizeof four->sin_addr);
-    else
-        c->address = ((const struct sockaddr_in6 *)from)->sin6_addr;
-    DL_APPEND(h->clients, c);
-    for (struct client *victim; (victim = in_the_way(h, c, false)); victim->evicted = true)
-        shutdown(victim->fd, SHUT_RDWR); /* libmicrohttpd then closes it */
+    int fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+    *state = room_enter(&h->room, fd,
+                        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr);
 }
 
-/* Until resume(). False: too many wait, and r->answer says so. */
-static bool suspend(struct http *h, struct http_request *r) {
-    struct client *c = client_of(r->connection);
-    if (!c->waits && in_the_way(h, c, true)) {
-        r->answer.status = MHD_HTTP_SERVICE_UNAVAILABLE;
-        r->answer.type = "application/json";
-        text_add(&r->answer.body, "{\"error\":{\"code\":\"BUSY\",\"text\":\"too many requests at the same "
-                                  "time\",\"retryable\":true}}\n");
-        return false;
-    }
-    c->waits = true;
-    MHD_suspend_connection(r->connection);
-    return true;
+/* Until resume(). False: too many wait. */
+static bool suspend(struct http *h, struct http_request *r, enum guest_state state) {
+    bool fits = room_move(&h->room, guest_of(r->connection), state);
+    if (fits)
+        MHD_suspend_connection(r->connection);
+    return fits;
 }
 
 /* ---- requests ---- */
@@ -289,37 +321,78 @@ static bool is_deferred(const struct http *h, const char *path) {
     return h->deferred && strncmp(path, h->deferred, strlen(h->deferred)) == 0;
 }
 
-/* True: r->answer is filled in. False: later, or the function will be called again. */
-static bool answer(struct http *h, struct http_request *r, const char *method) {
-    struct http_answer *a = &r->answer;
-    *a = (struct http_answer){.status = MHD_HTTP_OK, .type = plain};
+static void forget_page(struct http *h) {
+    reply_drop(h->page);
+    free(h->page_path);
+    h->page = NULL;
+    h->page_path = NULL;
+}
+
+/* NULL: there is no such page. A turn writes a large page, such as the metrics, only once. */
+static struct reply *page_of(struct http *h, const char *path) {
+    struct http_answer a = {.status = MHD_HTTP_OK, .type = plain};
+    if (same_text(h->page_path, path))
+        return reply_keep(h->page);
+    if (!h->o.page(h->o.ctx, path, &a))
+        return NULL;
+    struct reply *page = reply_new(&a);
+    if (!a.etag && a.body.size > HTTP_SMALL_BYTES) {
+        forget_page(h);
+        h->page = reply_keep(page);
+        h->page_path = xstrdup(path);
+    }
+    return page;
+}
+
+/* NULL: the request is suspended, and belongs to the guard or the async handler. */
+static struct reply *answer(struct http *h, struct http_request *r, const char *method) {
+    struct http_answer a = {.status = MHD_HTTP_OK, .type = plain};
     if (!r->post && strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0) {
-        a->status = MHD_HTTP_METHOD_NOT_ALLOWED;
-        text_add(&a->body, "method %s is not allowed, expected GET\n", method);
-        return true;
+        a.status = MHD_HTTP_METHOD_NOT_ALLOWED;
+        text_add(&a.body, "method %s is not allowed, expected GET\n", method);
+        return reply_new(&a);
     }
-    if (!r->admitted && (h->o.open(h->o.ctx, r->path, a) || !is_same_site(h, r->connection, a)))
-        return true;
-    if (r->post && !post_is_valid(r, a))
-        return true;
-    if (!r->admitted && h->o.guard) { /* it decides; the connection is suspended until then */
+    if (!r->admitted && (h->o.open(h->o.ctx, r->path, &a) || !is_same_site(h, r->connection, &a)))
+        return reply_new(&a);
+    if (r->post && !post_is_valid(r, &a))
+        return reply_new(&a);
+    if (!r->admitted && h->o.guard) {
         r->user = MHD_basic_auth_get_username_password(r->connection, &r->password);
-        if (!suspend(h, r))
-            return true;
+        suspend(h, r, GUEST_LOGIN);
         h->o.guard(h->o.ctx, r);
-        return false;
+        return NULL;
     }
-    if (!r->post && h->o.page(h->o.ctx, r->path, a))
-        return true;
-    if (is_deferred(h, r->path)) {
-        if (!suspend(h, r))
-            return true;
+    struct reply *page = r->post ? NULL : page_of(h, r->path);
+    if (page)
+        return page;
+    if (!is_deferred(h, r->path)) {
+        a.status = MHD_HTTP_NOT_FOUND;
+        text_add(&a.body, "page not found\n");
+    } else if (!suspend(h, r, GUEST_SERVED)) {
+        http_busy(&a);
+    } else {
         h->async_handler(h->async_ctx, r);
-        return false;
+        return NULL;
     }
-    a->status = MHD_HTTP_NOT_FOUND;
-    text_add(&a->body, "page not found\n");
-    return true;
+    return reply_new(&a);
+}
+
+/* True: the head announces a body that is refused without reading it. */
+static bool announces_too_much(struct MHD_Connection *connection) {
+    const char *length = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_CONTENT_LENGTH);
+    bool asks_first = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_EXPECT);
+    uint64_t bytes;
+    return length && number_parse(length, &bytes) && bytes > HTTP_UPLOAD_BYTES_MAX &&
+           (asks_first || bytes > DRAINED_BYTES_MAX);
+}
+
+static void take_upload(struct http *h, struct http_request *r, const char *piece, size_t size) {
+    r->too_large |= r->upload.size + size > HTTP_UPLOAD_BYTES_MAX;
+    r->no_room |= r->upload.size + size > HTTP_SMALL_BYTES && h->uploads_bytes > HTTP_UPLOADS_BYTES_MAX;
+    if (r->post && !r->too_large && !r->no_room) {
+        text_add_bytes(&r->upload, piece, size);
+        h->uploads_bytes += size;
+    }
 }
 
 /* The result is the request's state. Only here the target still has its escapes. */
@@ -327,6 +400,7 @@ static void *on_target(void *ctx, const char *target, struct MHD_Connection *con
     struct http_request *r = xcalloc(1, sizeof *r);
     r->connection = connection;
     r->http = ctx;
+    r->arrived = clock_now();
     r->target = xstrdup(target ? target : "");
     return r;
 }
@@ -338,28 +412,31 @@ static enum MHD_Result on_access(void *ctx, struct MHD_Connection *connection, c
                                  size_t *upload_size, void **state) {
     struct http *h = ctx;
     struct http_request *r = *state;
-    struct client *c = client_of(connection);
-    DL_DELETE(h->clients, c);
-    DL_APPEND(h->clients, c);
+    room_move(&h->room, guest_of(connection), GUEST_SILENT);
     if (!r->path) {
         r->path = xstrdup(path);
         snprintf(r->method, sizeof r->method, "%s", method);
         r->post = is_deferred(h, path) &&
                   (strcmp(method, MHD_HTTP_METHOD_POST) == 0 || strcmp(method, MHD_HTTP_METHOD_PUT) == 0 ||
                    strcmp(method, MHD_HTTP_METHOD_DELETE) == 0);
-        return MHD_YES;
+        if (!announces_too_much(connection))
+            return MHD_YES;
+        r->reply = reply_new(&(struct http_answer){.type = plain});
+        refuse_too_large(&r->reply->answer);
     }
     if (*upload_size > 0) {
-        r->too_large |= r->upload.size + *upload_size > HTTP_UPLOAD_BYTES_MAX;
-        if (r->post && !r->too_large)
-            text_add_bytes(&r->upload, upload, *upload_size);
+        take_upload(h, r, upload, *upload_size);
         *upload_size = 0;
         return MHD_YES;
     }
-    if (!r->replied && !answer(h, r, method))
+    struct reply *reply = r->reply ? r->reply : answer(h, r, method);
+    if (!reply)
         return MHD_YES;
-    c->waits = false;
-    return answer_with(connection, &r->answer);
+    r->reply = reply;
+    bool trusted = r->admitted || !h->o.guard;
+    if (trusted)
+        room_move(&h->room, guest_of(connection), GUEST_SERVED);
+    return answer_with(connection, &reply->answer);
 }
 
 static void on_completed(void *ctx, struct MHD_Connection *connection, void **state,
@@ -367,13 +444,14 @@ static void on_completed(void *ctx, struct MHD_Connection *connection, void **st
     struct http_request *r = *state;
     if (!r)
         return;
+    room_move(&r->http->room, guest_of(connection), GUEST_SILENT);
+    r->http->uploads_bytes -= r->upload.size;
     text_free(&r->upload);
-    text_free(&r->answer.body);
+    reply_drop(r->reply);
     if (r->password)
         explicit_bzero(r->password, strlen(r->password));
     MHD_free(r->user);
     MHD_free(r->password);
-    text_free(&r->answer.location);
     free(r->target);
     free(r->path);
     free(r);
@@ -396,7 +474,7 @@ struct http *http_open(const struct http_options *options, struct err_detail *de
                      (found->ai_family == AF_INET6 ? MHD_USE_DUAL_STACK : 0);
     h->daemon = MHD_start_daemon(
         flags, 0, NULL, NULL, on_access, h, MHD_OPTION_SOCK_ADDR, found->ai_addr, MHD_OPTION_CONNECTION_LIMIT,
-        3u * HTTP_CONNECTIONS_MAX /* those that wait, the others, and evicted ones */,
+        5 * room_size() /* more than the room admits */,
         MHD_OPTION_NOTIFY_CONNECTION, on_connection, h, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
         (size_t)HTTP_CONNECTION_BYTES_MAX, MHD_OPTION_NOTIFY_COMPLETED, on_completed, NULL,
         MHD_OPTION_URI_LOG_CALLBACK, on_target, h,
@@ -438,6 +516,7 @@ void http_turn(struct http *h) {
     eventfd_t count;
     eventfd_read(h->replies, &count);
     MHD_run(h->daemon);
+    forget_page(h);
 }
 
 uint16_t http_port(const struct http *h) {

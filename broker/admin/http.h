@@ -6,8 +6,7 @@
  * Pages of other web sites are refused: requests that they start (Origin), and requests for their own
  * host name with our address (Host). Only open pages are for everybody.
  *
- * A health probe always gets through: at a limit, a new connection replaces the one that has been silent for
- * the longest time, and a request that would have to wait is refused.
+ * A request that has arrived gets a reply, and a health probe always gets through (admin/http_room.h).
  */
 #ifndef MAILROOM_ADMIN_HTTP_H
 #define MAILROOM_ADMIN_HTTP_H
@@ -23,11 +22,10 @@
 struct http;
 
 enum {
-    /* Both apply to requests that wait for their reply, and again to all other connections. */
-    HTTP_CONNECTIONS_MAX = 64,
-    HTTP_CONNECTIONS_ADDRESS_MAX = 16, /* per client address */
     HTTP_CONNECTION_BYTES_MAX = 32768, /* for request line and headers */
     HTTP_UPLOAD_BYTES_MAX = 262144,    /* the body of a request */
+    HTTP_SMALL_BYTES = 16384,          /* a body up to this size always has room */
+    HTTP_UPLOADS_BYTES_MAX = 64 << 20, /* the bodies of all requests */
     HTTP_IDLE_S = 5                    /* an idle connection is closed after this time */
 };
 
@@ -37,7 +35,13 @@ struct http_answer {
     const char *etag; /* in quotes: the browser caches the body until it changes; NULL: no caching */
     struct text body;
     struct text location; /* of what a POST has created; empty: none */
+    /* Called with the body's size when the server no longer holds the body; may be NULL. */
+    void (*sent)(void *ctx, size_t bytes);
+    void *sent_ctx;
 };
+
+/* Makes an empty answer the refusal for too many requests. */
+void http_busy(struct http_answer *answer);
 
 /* Fill in *answer, which starts with status 200 and text/plain. False: no such path. */
 typedef bool (*http_handler)(void *ctx, const char *path, struct http_answer *answer);
@@ -67,6 +71,9 @@ void http_close(struct http *h);
 void http_defer(struct http *h, const char *prefix, http_async_handler async_handler, void *ctx);
 /* Any thread. Takes ownership of the answer's body; the request is invalid afterwards. */
 void http_reply(struct http_request *request, const struct http_answer *answer);
+/* Any thread. If both requests read the same with the same login, `other` will share the reply to `request`,
+ * and the result is true. */
+bool http_join(struct http_request *request, struct http_request *other);
 /* Any thread. Serve the request. */
 void http_admit(struct http_request *request);
 const char *http_path(const struct http_request *request);
@@ -82,6 +89,9 @@ const char *http_user(const struct http_request *request);
 const char *http_password(const struct http_request *request);
 /* The client has closed its connection. */
 bool http_given_up(const struct http_request *request);
+/* Nobody waits for the reply any more. Never true in a request's first second, because some clients close
+ * their sending side and then read. */
+bool http_abandoned(const struct http_request *request);
 /* "host:port" of the client. */
 void http_peer(const struct http_request *request, char *out, size_t size);
 /* NULL: missing. */

@@ -13,6 +13,7 @@
 #include "admin/errors.h"
 #include "admin/history.h"
 #include "admin/http.h"
+#include "admin/http_room.h"
 #include "admin/http_tls.h"
 #include "admin/management.h"
 #include "admin/metrics.h"
@@ -32,7 +33,7 @@
 #include "wire/loop.h"
 #include "wire/turn_meter.h"
 
-enum { ADMIN_USERS_MAX = 32 /* concurrent ones */, ADMIN_CLOCK_NOTE_US = 1000000 };
+enum { ADMIN_USERS_MAX = 256 /* concurrent ones */, ADMIN_CLOCK_NOTE_US = 1000000 };
 
 struct port {
     struct http *http; /* NULL: the node does not have this port */
@@ -255,6 +256,10 @@ static void on_login(void *request, const mr_error *error) {
     http_reply(request, &answer);
 }
 
+static bool has_left(void *request) {
+    return http_abandoned(request);
+}
+
 static void check_login(void *ctx, struct http_request *request) {
     struct admin *a = ctx;
     char peer[CONFIG_HOST_BYTES_MAX + 9];
@@ -366,7 +371,9 @@ static bool open_all(struct admin *a, struct err_detail *detail) {
                                                         .cluster = config->cluster,
                                                         .name = "dashboard",
                                                         .port = "admin",
-                                                        .users_max = ADMIN_USERS_MAX});
+                                                        .users_max = ADMIN_USERS_MAX,
+                                                        .clients_max = room_size(),
+                                                        .has_left = has_left});
     if (tls && !(keyfile_open(&a->credentials) && renew_keys(a))) {
         err_set(detail, ERR_IO, "cannot store credentials in memory: %s", strerror(errno));
         return false;

@@ -21,30 +21,31 @@ static bool list_nothing(struct inquiry *q) {
 static const struct resource {
     const char *path;
     management_route *get, *put, *remove, *post;
+    bool reads_all; /* except for a POST */
 } routes[] = {
-    {"overview", overview_get},
+    {"overview", overview_get, .reads_all = true},
     {"nodes", nodes_list},
     {"nodes/N", node_get},
     {"nodes/N/memory", node_memory},
-    {"connections", connections_list},
+    {"connections", connections_list, .reads_all = true},
     {"aliveness-test/V", aliveness_get},
     {"federation-links", list_nothing},
     {"federation-links/V", list_nothing},
-    {"vhosts", vhosts_list},
-    {"vhosts/V", vhost_get, vhost_put, vhost_remove},
-    {"queues", queues_list},
-    {"queues/V", queues_list},
+    {"vhosts", vhosts_list, .reads_all = true},
+    {"vhosts/V", vhost_get, vhost_put, vhost_remove, .reads_all = true},
+    {"queues", queues_list, .reads_all = true},
+    {"queues/V", queues_list, .reads_all = true},
     {"queues/V/N", queue_get, queue_put, queue_remove},
     {"queues/V/N/contents", .remove = queue_empty},
-    {"queues/V/N/bindings", bindings_of_queue},
-    {"exchanges", exchanges_list},
-    {"exchanges/V", exchanges_list},
+    {"queues/V/N/bindings", bindings_of_queue, .reads_all = true},
+    {"exchanges", exchanges_list, .reads_all = true},
+    {"exchanges/V", exchanges_list, .reads_all = true},
     {"exchanges/V/N", exchange_get, exchange_put, exchange_remove},
-    {"exchanges/V/N/bindings/source", bindings_of_exchange},
-    {"exchanges/V/N/bindings/destination", bindings_of_exchange},
-    {"bindings", bindings_list},
-    {"bindings/V", bindings_list},
-    {"bindings/V/e/N/T/N", bindings_between, .post = binding_post},
+    {"exchanges/V/N/bindings/source", bindings_of_exchange, .reads_all = true},
+    {"exchanges/V/N/bindings/destination", bindings_of_exchange, .reads_all = true},
+    {"bindings", bindings_list, .reads_all = true},
+    {"bindings/V", bindings_list, .reads_all = true},
+    {"bindings/V/e/N/T/N", bindings_between, .post = binding_post, .reads_all = true},
     {"bindings/V/e/N/T/N/K", binding_get, .remove = binding_remove},
 };
 
@@ -257,7 +258,13 @@ bool management_serves(const struct http_request *request) {
     return bytes_start_with(path, MANAGEMENT_PREFIX) && !bytes_start_with(path, API_PREFIX);
 }
 
-void management_reply(struct management *m, struct http_request *request) {
+bool management_reads_all(const struct http_request *request) {
+    struct management_path path;
+    const struct resource *r = management_path_parse(http_target(request), &path) ? route_of(&path) : NULL;
+    return r && r->reads_all && strcmp(http_method(request), "POST") != 0;
+}
+
+struct http_answer management_answer(struct management *m, struct http_request *request) {
     struct inquiry *q = xcalloc(1, sizeof *q);
     char peer[CONFIG_HOST_BYTES_MAX + 9];
     const char *user = http_user(request);
@@ -278,8 +285,9 @@ void management_reply(struct management *m, struct http_request *request) {
         refuse(q);
     if (m->logins && q->by.client)
         logins_release(m->logins, q->by.client, q->by.error.code);
-    http_reply(request, &q->answer);
+    struct http_answer answer = q->answer;
     json_decref(q->input);
     empty_amqp_pool(&q->pool);
     free(q);
+    return answer;
 }

@@ -28,7 +28,9 @@ struct management {
 };
 
 bool management_serves(const struct http_request *request);
-void management_reply(struct management *m, struct http_request *request);
+/* True: the work grows with the number of queues, bindings or connections. */
+bool management_reads_all(const struct http_request *request);
+struct http_answer management_answer(struct management *m, struct http_request *request);
 /* The reply to a request that was not admitted. */
 void management_refuse(struct http_request *request, const mr_error *error);
 
@@ -46,6 +48,8 @@ bool management_path_parse(const char *target, struct management_path *out);
 struct listing {
     struct listed *items;
     size_t count, capacity;
+    size_t total;     /* with those that the filter has removed */
+    usec_t looked_at; /* whether the client still waits */
 };
 
 struct inquiry {
@@ -68,7 +72,10 @@ typedef bool management_route(struct inquiry *q);
 
 /* management_list.c: with the arguments name, use_regex, sort, sort_reverse, columns, page and page_size */
 bool listing_check(struct inquiry *q);
-void listing_add(struct inquiry *q, json_t *item); /* takes ownership */
+/* Counts an item; name NULL: it has none. False: the filter removes it, or the request has failed. */
+bool listing_wants(struct inquiry *q, const char *name);
+void listing_keep(struct inquiry *q, json_t *item); /* a wanted one; takes ownership */
+void listing_add(struct inquiry *q, json_t *item); /* both */
 bool listing_write(struct inquiry *q);             /* or the object; frees both */
 
 /* management.c */

@@ -7,11 +7,14 @@
 #include "base/expression.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
+#include "wire/loop.h"
+
+#define LOOK_US (10 * USEC_MS)
 
 enum { PAGE_SIZE_DEFAULT = 100, PAGE_SIZE_MAX = 500, FIELDS_BYTES_MAX = 2048 };
 
 struct listed {
-    char *text; /* NULL: the filter has removed it */
+    char *text;
     char *name; /* to sort by, after `number` */
     double number;
     size_t position;
@@ -77,8 +80,8 @@ static char *text_of(const struct inquiry *q, json_t *item) {
     return json_line(chosen);
 }
 
-static bool passes(struct inquiry *q, const json_t *item) {
-    const char *filter = filter_of(q), *name = json_string_value(json_object_get(item, "name"));
+static bool passes(struct inquiry *q, const char *name) {
+    const char *filter = filter_of(q);
     if (!*filter || !name)
         return true;
     if (!inquiry_flag(q, "use_regex"))
@@ -88,19 +91,35 @@ static bool passes(struct inquiry *q, const json_t *item) {
     enum expression_result result = expression_match(caseless.data, name);
     text_free(&caseless);
     if (result == EXPRESSION_UNDECIDED)
-        declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "the regular expression in name takes too many steps");
+        declare_fail(&q->by, AMQP_PRECONDITION_FAILED,
+                     "the regular expression in name takes too many steps: it reaches the match limit on '%.100s'",
+                     name);
     return result == EXPRESSION_YES;
 }
 
+bool listing_wants(struct inquiry *q, const char *name) {
+    struct listing *l = &q->list;
+    l->total++;
+    if (clock_now() - l->looked_at > LOOK_US) {
+        l->looked_at = clock_now();
+        if (http_abandoned(q->request))
+            declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "the client has closed its connection");
+    }
+    return !q->by.error.code && passes(q, name);
+}
+
 void listing_add(struct inquiry *q, json_t *item) {
+    if (listing_wants(q, json_string_value(json_object_get(item, "name"))))
+        listing_keep(q, item);
+    else
+        json_decref(item);
+}
+
+void listing_keep(struct inquiry *q, json_t *item) {
     struct listing *l = &q->list;
     xgrow(&l->items, &l->capacity, l->count + 1, sizeof *l->items);
     struct listed *new = &l->items[l->count];
     *new = (struct listed){.position = l->count++};
-    if (q->by.error.code || !passes(q, item)) {
-        json_decref(item);
-        return;
-    }
     const char *sort = argument(q, "sort");
     const json_t *key = *sort ? follow(item, sort, strlen(sort), NULL) : NULL;
     const char *vhost = json_string_value(key ? key : json_object_get(item, "vhost"));
@@ -112,11 +131,8 @@ void listing_add(struct inquiry *q, json_t *item) {
     new->text = text_of(q, item);
 }
 
-/* Those without a text come last. */
 static int compare(const void *left, const void *right) {
     const struct listed *a = left, *b = right;
-    if (!a->text || !b->text)
-        return !a->text - !b->text;
     int order = a->number != b->number ? (a->number < b->number ? -1 : 1) : strcmp(a->name, b->name);
     return order ? order : a->position < b->position ? -1 : 1;
 }
@@ -124,11 +140,9 @@ static int compare(const void *left, const void *right) {
 static void write_list(struct inquiry *q) {
     struct listing *l = &q->list;
     struct text *out = &q->answer.body;
-    size_t count = 0;
+    size_t count = l->count;
     if (l->count)
         qsort(l->items, l->count, sizeof *l->items, compare);
-    while (count < l->count && l->items[count].text)
-        count++;
     size_t page = count_argument(q, "page", 0), size = count_argument(q, "page_size", PAGE_SIZE_DEFAULT);
     size_t from = page ? (page - 1) * size : 0, to = page && from + size < count ? from + size : count;
     if (from && from >= count) {
@@ -140,7 +154,7 @@ static void write_list(struct inquiry *q) {
             out,
             "{\"filtered_count\":%zu,\"item_count\":%zu,\"page\":%zu,\"page_count\":%zu,\"page_size\":%zu,"
             "\"total_count\":%zu,\"items\":",
-            count, to - from, page, (count + size - 1) / size, size, l->count);
+            count, to - from, page, (count + size - 1) / size, size, l->total);
     bool reverse = inquiry_flag(q, "sort_reverse");
     text_add(out, "[");
     for (size_t i = from; i < to; i++)

@@ -141,8 +141,13 @@ bool queues_list(struct inquiry *q) {
         struct totals t = {0};
         if (!found || !inquiry_covers(q, m->name) || !is_listed_queue(m->name, m->settings->declared_name))
             continue;
-        totals_add(&t, q->all, *found);
-        listing_add(q, describe(q, m, route_queue_declared(m->name, m->settings->declared_name), &t));
+        const char *name = route_queue_declared(m->name, m->settings->declared_name);
+        json_t *shown = json_name(name);
+        if (listing_wants(q, json_string_value(shown))) {
+            totals_add(&t, q->all, *found);
+            listing_keep(q, describe(q, m, name, &t));
+        }
+        json_decref(shown);
     }
     mr_info_free(list);
     mr_info_free(stats);

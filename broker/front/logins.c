@@ -17,6 +17,21 @@
 #include "front/access.h"
 #include "front/keyfile.h"
 
+enum {
+    REFUSALS = 4096,     /* that are remembered, */
+    REFUSAL_MS = 120000, /* for this time */
+    RESERVED_CHECKS = 2, /* each step of doubt leaves so many more places to others */
+    LEFT_SWEEP_MS = 200
+};
+
+/* How likely a check is to end in a refusal, which keeps its place for up to 10 s. */
+enum doubt { DOUBT_NONE, DOUBT_USER, DOUBT_PASSWORD };
+
+struct refusal {
+    uint64_t hash;
+    int64_t until_ms;
+};
+
 struct login {
     char user[NAME_BYTES_MAX + 1], secret[PASSWORD_BYTES_MAX + 1];
     struct keyfile credentials;
@@ -39,6 +54,7 @@ struct check {
     struct config_address peer; /* the first client that waits */
     uint64_t network;           /* of that client */
     int64_t start_by_ms;
+    uint64_t user_hash, login_hash; /* of the name; of name and secret */
     bool local; /* the result: the user is for loopback addresses only */
     struct waiting *waiting;
     struct check *prev, *next; /* in logins.running or logins.queued */
@@ -51,6 +67,9 @@ struct logins {
     struct login **items; /* o.users_max; NULL: unused */
     struct check *running, *queued; /* a running one has a thread; oldest first */
     unsigned clients;               /* that wait for them */
+    int64_t swept_ms;               /* for clients that have left */
+    uint8_t hash_key[crypto_shorthash_KEYBYTES];
+    struct refusal refusals[REFUSALS];
 };
 
 static const mr_error busy = {
@@ -73,6 +92,8 @@ struct logins *logins_new(const struct logins_options *options) {
     l->o.cluster = xstrdup(options->cluster);
     l->o.name = xstrdup(options->name);
     l->o.port = xstrdup(options->port);
+    l->o.clients_max = options->clients_max ? options->clients_max : LOGINS_CLIENTS_MAX;
+    crypto_shorthash_keygen(l->hash_key);
     l->items = xcalloc(options->users_max, sizeof(struct login *));
     pthread_mutex_init(&l->lock, NULL);
     return l;
@@ -190,9 +211,35 @@ static void check_end(struct check *c, const mr_error *error) {
     free(c);
 }
 
+/* ---- recent refusals; call these with the lock ---- */
+
+static uint64_t hash_of(const struct logins *l, const char *text) {
+    uint64_t hash;
+    crypto_shorthash((uint8_t *)&hash, (const uint8_t *)text, strlen(text), l->hash_key);
+    return hash;
+}
+
+static void note_refusal(struct logins *l, uint64_t hash) {
+    l->refusals[hash % REFUSALS] = (struct refusal){hash, now_ms() + REFUSAL_MS};
+}
+
+static bool was_refused(const struct logins *l, uint64_t hash) {
+    const struct refusal *r = &l->refusals[hash % REFUSALS];
+    return r->hash == hash && now_ms() < r->until_ms;
+}
+
+static enum doubt doubt_of(const struct logins *l, const struct check *c) {
+    if (was_refused(l, c->login_hash))
+        return DOUBT_PASSWORD;
+    for (const struct check *other = l->running; other; other = other->next)
+        if (other->user_hash == c->user_hash)
+            return DOUBT_USER;
+    return was_refused(l, c->user_hash) ? DOUBT_USER : DOUBT_NONE;
+}
+
 /* ---- the queue ---- */
 
-/* With the lock, like the next two. */
+/* With the lock, like the next three. */
 static void check_remove(struct check **list, struct check *c) {
     for (const struct waiting *w = c->waiting; w; w = w->next)
         c->logins->clients--;
@@ -206,18 +253,28 @@ static unsigned count_from(const struct check *list, uint64_t network) {
     return count;
 }
 
+/* How many more checks like this one may run now. */
+static int places_for(const struct logins *l, const struct check *c) {
+    const struct check *other;
+    int running, reserved = RESERVED_CHECKS * (int)doubt_of(l, c);
+    DL_COUNT(l->running, other, running);
+    if (running + reserved >= LOGINS_CHECKS_MAX)
+        return 0;
+    return LOGINS_CHECKS_PEER_MAX - reserved - (int)count_from(l->running, c->network);
+}
+
 /* The check that runs next; NULL: none may. Those that have waited for too long move to *late. */
 static struct check *take_queued(struct logins *l, struct check **late) {
     struct check *c, *best = NULL;
-    unsigned fewest = LOGINS_CHECKS_PEER_MAX;
+    int most = 0;
     while ((c = l->queued) && c->start_by_ms < now_ms()) {
         check_remove(&l->queued, c);
         DL_APPEND(*late, c);
     }
-    for (; c && fewest; c = c->next) {
-        unsigned running = count_from(l->running, c->network);
-        if (running < fewest) {
-            fewest = running;
+    for (; c && most < LOGINS_CHECKS_PEER_MAX; c = c->next) {
+        int places = places_for(l, c);
+        if (places > most) {
+            most = places;
             best = c;
         }
     }
@@ -235,9 +292,15 @@ static struct check *run_check(struct check *c) {
     mr_error error = {0};
     int code = ask_gateway(l, c->login, &error);
     c->local = code == MR_OK && access_of(c->login->client, "").local;
+    if (c->local) /* other nodes would refuse the user */
+        proxy_stay_home(c->login->client);
     if (code == MR_ELOGIN)
         log_refusal(l, c->login->user, c->peer.text);
     pthread_mutex_lock(&l->lock);
+    if (code == MR_ELOGIN) {
+        note_refusal(l, c->user_hash);
+        note_refusal(l, c->login_hash);
+    }
     bool admitted = code == MR_OK && admit(l, c->login, &c->login);
     check_remove(&l->running, c);
     struct check *next = take_queued(l, &late);
@@ -261,7 +324,8 @@ static struct check *find_check(struct logins *l, const char *user, const char *
     uint64_t network = address_network(peer);
     struct check *c;
     pthread_t thread;
-    if (l->clients >= LOGINS_CLIENTS_MAX)
+    uint64_t user_hash = hash_of(l, user), login_hash = user_hash + hash_of(l, secret);
+    if (l->clients >= (was_refused(l, login_hash) ? l->o.clients_max / 2 : l->o.clients_max))
         return NULL;
     for (c = l->running; c; c = c->next, running++)
         if (is_of(c->login, user, secret))
@@ -276,12 +340,14 @@ static struct check *find_check(struct logins *l, const char *user, const char *
     *c = (struct check){.logins = l,
                         .login = xcalloc(1, sizeof *c->login),
                         .network = network,
+                        .user_hash = user_hash,
+                        .login_hash = login_hash,
                         .start_by_ms = now_ms() + LOGINS_QUEUE_MS};
     address_parse(peer, &c->peer);
     snprintf(c->login->user, sizeof c->login->user, "%s", user);
     snprintf(c->login->secret, sizeof c->login->secret, "%s", secret);
     c->login->credentials.fd = -1;
-    if (running >= LOGINS_CHECKS_MAX || same >= LOGINS_CHECKS_PEER_MAX) {
+    if (places_for(l, c) <= 0) {
         DL_APPEND(l->queued, c);
         return c;
     }
@@ -292,6 +358,37 @@ static struct check *find_check(struct logins *l, const char *user, const char *
     pthread_detach(thread);
     DL_APPEND(l->running, c);
     return c;
+}
+
+/* With the lock. Moves the clients that have left to *left. */
+static void collect_left(struct logins *l, struct check *c, struct waiting **left) {
+    for (struct waiting **at = &c->waiting, *w; (w = *at);) {
+        if (l->o.has_left(w->ctx)) {
+            *at = w->next;
+            LL_PREPEND(*left, w);
+            l->clients--;
+        } else {
+            at = &w->next;
+        }
+    }
+}
+
+/* The checks themselves go on. Otherwise a client could guess faster by leaving. */
+static void release_left(struct logins *l) {
+    struct waiting *left = NULL, *w, *next;
+    pthread_mutex_lock(&l->lock);
+    if (l->o.has_left && now_ms() - l->swept_ms >= LEFT_SWEEP_MS) {
+        l->swept_ms = now_ms();
+        for (struct check *c = l->running; c; c = c->next)
+            collect_left(l, c, &left);
+        for (struct check *c = l->queued; c; c = c->next)
+            collect_left(l, c, &left);
+    }
+    pthread_mutex_unlock(&l->lock);
+    LL_FOREACH_SAFE(left, w, next) {
+        w->checked(w->ctx, &busy);
+        free(w);
+    }
 }
 
 void logins_check(struct logins *l, const char *user, const char *secret, const char *peer,
@@ -306,9 +403,13 @@ void logins_check(struct logins *l, const char *user, const char *secret, const 
         checked(ctx, &none);
         return;
     }
+    release_left(l);
     pthread_mutex_lock(&l->lock);
-    const struct login *known = find(l, user, secret);
-    bool good = known && known->until_ms > now_ms() && mr_client_wait(known->client, 0, NULL) != MR_ELOGIN;
+    struct login *known = find(l, user, secret);
+    int state = known && known->until_ms ? mr_client_wait(known->client, 0, NULL) : MR_ELOGIN;
+    if (state == MR_OK) /* the gateway closes the connection of a login that has become invalid */
+        known->until_ms = now_ms() + LOGINS_KEPT_MS;
+    bool good = state != MR_ELOGIN && known->until_ms > now_ms();
     bool remote = !address_is_local(peer), barred = good && remote && access_of(known->client, "").local;
     struct check *c = good ? NULL : find_check(l, user, secret, peer);
     if (c) {

@@ -8,6 +8,7 @@
  *
  * Wrong logins are not cached. The gateway delays its refusals, and the number of concurrent checks is
  * limited. Further checks wait in a queue, in which the address with the fewest running checks goes first.
+ * Users and passwords that were refused recently cannot take all places, so others do not wait behind them.
  */
 #ifndef MAILROOM_FRONT_LOGINS_H
 #define MAILROOM_FRONT_LOGINS_H
@@ -18,7 +19,7 @@
 #include "client/include/mailroom.h"
 
 enum {
-    LOGINS_KEPT_MS = 300000, /* time until a user is checked again */
+    LOGINS_KEPT_MS = 300000, /* time until a user without an open connection is checked again */
     LOGINS_REST_MS = 60000,  /* after that, requests in progress can use the old connection for this time */
     LOGINS_CHECKS_MAX = 32,  /* concurrent checks, */
     LOGINS_CHECKS_PEER_MAX = 12, /* and those for one client address (IPv6: /64) */
@@ -37,6 +38,9 @@ struct logins_options {
     const char *name;    /* of the connections, as `mailroom mailbox show` lists them */
     const char *port;    /* for the log: "admin" */
     size_t users_max;    /* concurrent users */
+    unsigned clients_max; /* that wait for a check; 0: LOGINS_CLIENTS_MAX */
+    /* Any thread; may be NULL. True: the client with this ctx of logins_check no longer waits. */
+    bool (*has_left)(void *ctx);
 };
 
 struct logins *logins_new(const struct logins_options *options); /* copied */

@@ -160,7 +160,9 @@ static void connector_wait(mr_client *c, usec_t now) {
 
 static void connector_advance(struct connector *k) {
     k->begun = false;
-    if (!k->indirect)
+    if (k->stays_home)
+        k->at = (k->at + 1) % k->configured;
+    else if (!k->indirect)
         k->at = (k->at + 1) % k->count;
     else if (k->tried < k->configured || k->count == k->configured)
         k->at = (k->worked + 1 + k->tried) % k->configured;
@@ -204,7 +206,7 @@ void connector_failed(mr_client *c, usec_t now) {
         return;
     }
     bool out_of_reach = k->indirect && k->at >= k->configured && now - k->dialled_at >= k->patience;
-    if (++k->tried >= k->count || out_of_reach) {
+    if (++k->tried >= (k->stays_home ? k->configured : k->count) || out_of_reach) {
         notice_disconnected(c, MR_ECLOSED);
         connector_wait(c, now);
     }

@@ -57,6 +57,12 @@ int proxy_peek_one(mr_client *client, const char *mailbox, const char *subscript
     return error_set(error, MR_ENOTFOUND, "the message is not there any more");
 }
 
+void proxy_stay_home(mr_client *client) {
+    client_lock(client);
+    client->connector.stays_home = true;
+    client_unlock(client);
+}
+
 void proxy_await_verdict(mr_client *client, int64_t ms) {
     client_lock(client);
     client->verdict_usec = ms * USEC_MS;

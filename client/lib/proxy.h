@@ -60,6 +60,10 @@ MR_API const struct user *proxy_user_lock(mr_client *client, bool *logs_in);
 MR_API bool proxy_user_is_stored(const mr_client *client);
 MR_API void proxy_user_unlock(mr_client *client);
 
+/* The client connects only to its configured address, because other nodes would refuse its login. A client of
+ * a process with a token also learns this from the first such refusal. */
+MR_API void proxy_stay_home(mr_client *client);
+
 /* Of several gateways behind its address, the client settles on this one, modulo their count. */
 MR_API void proxy_prefer_gateway(mr_client *client, unsigned number);
 

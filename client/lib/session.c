@@ -137,6 +137,11 @@ static void session_denied(struct session *s, int code, const char *text) {
     mr_client *c = s->client;
     if (s == c->next && c->connector.returning)
         return;
+    bool proxy_away = session_token && s == c->next && c->connector.at >= c->connector.configured;
+    if (proxy_away && code == MR_ELOGIN) { /* its own node may still accept the login */
+        c->connector.stays_home = true;
+        return;
+    }
     trouble(c, s->address, text);
     if (err_advice(code) == ERR_ADVICE_FATAL)
         notice_disconnected(c, code);

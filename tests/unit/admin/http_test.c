@@ -3,14 +3,32 @@
 
 #include <arpa/inet.h>
 #include <criterion/criterion.h>
+#include <fcntl.h>
 #include <netinet/in.h>
 #include <poll.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
+
+#include "admin/http_room.h"
+
+enum { ROOM = 64, SERVED = 2 * ROOM, PER_ADDRESS = 16 };
+
+/* The test's own ends of the connections lie above the limit from which the server takes the room's size. */
+static int beyond_small_room(int fd) {
+    struct rlimit limit;
+    getrlimit(RLIMIT_NOFILE, &limit);
+    setrlimit(RLIMIT_NOFILE, &(struct rlimit){limit.rlim_max, limit.rlim_max});
+    int moved = fcntl(fd, F_DUPFD, 5 * ROOM);
+    close(fd);
+    setrlimit(RLIMIT_NOFILE, &(struct rlimit){(rlim_t)5 * ROOM, limit.rlim_max});
+    cr_assert_eq(room_size(), ROOM);
+    return moved;
+}
 
 static bool page(void *ctx, const char *path, struct http_answer *answer) {
     if (strcmp(path, "/page") != 0)
@@ -175,16 +193,16 @@ static int count_closed(const int *fds, int count) {
 }
 
 Test(http, silent_connections_do_not_block_others) {
-    enum { SILENT = HTTP_CONNECTIONS_MAX + 1 };
+    enum { SILENT = 2 * ROOM };
     static const char request[] = "GET /page HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     struct http *h = open_any();
     int silent[SILENT];
     for (int i = 0; i < SILENT; i++) {
-        silent[i] = dial(h, 1);
+        silent[i] = beyond_small_room(dial(h, 1));
         http_turn(h);
     }
     cr_assert(strstr(send_request_on(h, dial(h, 2), request), "200 OK"), "from another address");
-    cr_assert_eq(count_closed(silent, SILENT), SILENT - HTTP_CONNECTIONS_ADDRESS_MAX);
+    cr_assert_eq(count_closed(silent, SILENT), SILENT - ROOM + 1);
     while (count_closed(silent, SILENT) < SILENT) { /* limited by the test's timeout */
         struct pollfd fd = {.fd = http_fd(h), .events = POLLIN};
         poll(&fd, 1, (int)(http_wait(h) / USEC_MS) + 1);
@@ -197,11 +215,11 @@ Test(http, silent_connections_do_not_block_others) {
     http_close(h);
 }
 
-static struct http_request *held[HTTP_CONNECTIONS_MAX];
+static struct http_request *held[SERVED];
 static int held_count;
 
 static void hold(void *ctx, struct http_request *request) {
-    cr_assert_lt(held_count, HTTP_CONNECTIONS_MAX);
+    cr_assert_lt(held_count, SERVED);
     held[held_count++] = request;
 }
 
@@ -209,26 +227,26 @@ Test(http, a_probe_gets_through_beside_waiting_and_idle_connections, .timeout = 
     static const char slow[] = "GET /api/x HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     static const char probe[] = "GET /open HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     struct http *h = open_any();
-    int waiting[HTTP_CONNECTIONS_MAX], idle[HTTP_CONNECTIONS_MAX];
+    int waiting[SERVED], idle[SERVED];
     http_defer(h, "/api/", hold, NULL);
-    for (int i = 0; i < HTTP_CONNECTIONS_MAX; i++) {
-        waiting[i] = dial(h, 1 + i / HTTP_CONNECTIONS_ADDRESS_MAX);
+    for (int i = 0; i < SERVED; i++) {
+        waiting[i] = beyond_small_room(dial(h, 1 + i / PER_ADDRESS));
         cr_assert_gt(send(waiting[i], slow, strlen(slow), MSG_NOSIGNAL), 0);
         while (held_count <= i)
             http_turn(h);
     }
-    for (int i = 0; i < HTTP_CONNECTIONS_MAX; i++) {
-        idle[i] = dial(h, 1 + i / HTTP_CONNECTIONS_ADDRESS_MAX);
+    for (int i = 0; i < SERVED; i++) {
+        idle[i] = beyond_small_room(dial(h, 1 + i / PER_ADDRESS));
         http_turn(h);
     }
     cr_assert(strstr(send_request_on(h, dial(h, 9), probe), "200 OK"), "from another address");
     cr_assert(strstr(send_request_on(h, dial(h, 2), probe), "200 OK"), "from a crowded address");
     cr_assert(strstr(send_request_on(h, dial(h, 9), slow), " 503 "));
-    cr_assert_eq(count_closed(waiting, HTTP_CONNECTIONS_MAX), 0);
-    for (int i = 0; i < HTTP_CONNECTIONS_MAX; i++)
+    cr_assert_eq(count_closed(waiting, SERVED), 0);
+    for (int i = 0; i < SERVED; i++)
         http_reply(held[i], &(struct http_answer){.status = 200, .type = "text/plain"});
     http_turn(h);
-    for (int i = 0; i < HTTP_CONNECTIONS_MAX; i++) {
+    for (int i = 0; i < SERVED; i++) {
         close(waiting[i]);
         close(idle[i]);
     }
