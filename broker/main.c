@@ -15,6 +15,7 @@
 #include "amqp/amqp.h"
 #include "base/level.h"
 #include "base/log.h"
+#include "base/matcher.h"
 #include "base/xalloc.h"
 #include "config/config.h"
 #include "config/memory.h"
@@ -404,6 +405,7 @@ static int run_role(const char *name, unsigned index) {
     const struct config *c = child_config(child);
     /* Together, the processes of the node retain at most a quarter of its memory limit. */
     memory_keep(c->memory_bytes_max / KEPT_PART / (c->shards + OTHER_ROLES + c->gateways + node_amqp_processes(c)));
+    matcher_start();
     if (c->gateways > 1 && strcmp(name, "gateway") == 0)
         ports_share();
     if (wait_for_ports(child, &d) == ERR_OK) {

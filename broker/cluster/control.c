@@ -616,7 +616,7 @@ void control_pump(struct control *c, usec_t now, struct control_effects *fx) {
 usec_t control_deadline(const struct control *c) {
     if (!c->running)
         return USEC_NEVER;
-    usec_t at = c->sweep_at;
+    usec_t at = c->match_again_at && c->match_again_at < c->sweep_at ? c->match_again_at : c->sweep_at;
     struct op *op;
     DL_FOREACH(c->ops, op) {
         if (op->deadline < at)
@@ -666,6 +666,8 @@ static void sweep(struct control *c, usec_t now, struct control_effects *fx) {
 }
 
 void control_tick(struct control *c, usec_t now, struct control_effects *fx) {
+    if (now >= c->match_again_at)
+        c->match_again_at = 0;
     if (!c->running)
         return;
     struct op *op, *next;

@@ -203,6 +203,18 @@ void control_round_trip(struct control *c, usec_t longest);
 
 /* ---- requests ---- */
 
+/* How far the choice of one mailbox's policies has come. It starts zeroed. */
+struct policy_search {
+    uint64_t version; /* of the policies */
+    size_t next;      /* the policy to match next */
+    struct policy_choice choice;
+};
+
+/* For a MAILBOX_CREATE, before control_prepare: fill in its policies. False: the patterns need more time; call
+ * again at control_deadline. */
+bool control_choose_policies(struct control *c, struct command *create, struct policy_search *search, usec_t now,
+                             struct control_effects *fx);
+
 /* Turn a request into a command to propose: fill in what only the leading controller may decide, the
  * placement. ERR_UNAVAILABLE: no node for it; ERR_INVALID. Changes the command in place. */
 enum err control_prepare(struct control *c, struct command *request, struct err_detail *detail);

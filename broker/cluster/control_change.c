@@ -476,7 +476,8 @@ enum err control_prepare(struct control *c, struct command *request, struct err_
                            "the controller has just started and not yet heard from all nodes");
     }
     struct mailbox_settings in_force;
-    control_choose_policies(c, request, &in_force);
+    struct declaration declared;
+    metadata_settle_new(c->m, request, &declared, &in_force);
     s = &in_force;
     struct placement_view v;
     control_view(c, &v, c->plan_at);

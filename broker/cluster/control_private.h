@@ -155,6 +155,9 @@ struct control {
 
     struct policy_walk walk; /* where the slice that was proposed last begins */
     usec_t walk_again_at;
+    uint64_t searched;           /* the mailbox at which the walk stands, */
+    struct policy_search search; /* and its policies so far */
+    usec_t match_again_at;       /* a search has paused until then; 0: none has */
 
     /* control_report.c */
     struct tally tallies[OP_CHANGE + 1]; /* by kind of operation */
@@ -226,8 +229,6 @@ void restore_promise_all(struct watch *w, const struct metadata_partition *p, st
 void restore_promise_free(struct watch *w);
 
 /* ---- control_policies.c ---- */
-/* Completes a MAILBOX_CREATE. */
-void control_choose_policies(struct control *c, struct command *create, struct mailbox_settings *in_force);
 /* Proposes the next slice, if there is one and it is not on its way. */
 void control_walk_policies(struct control *c, usec_t now, struct control_effects *fx);
 

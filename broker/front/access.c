@@ -28,12 +28,14 @@ struct access access_of(mr_client *client, const char *prefix) {
     return a;
 }
 
-bool access_permits(mr_client *client, const char *prefix, unsigned permits, const char *declared_name) {
+enum expression_result access_permits(mr_client *client, const char *prefix, unsigned permits,
+                                      const char *declared_name) {
     bool logs_in;
     const struct user *u = proxy_user_lock(client, &logs_in);
     bool permitted = !u || !(u->permissions_count || u->tags & USER_IMPORTED) || may_do_all(u) ||
-                     permission_rules_reach(u, prefix) ||
-                     permission_allows(permission_find(u, prefix), permits, declared_name);
+                     permission_rules_reach(u, prefix);
+    enum expression_result result =
+        permitted ? EXPRESSION_YES : permission_match(permission_find(u, prefix), permits, declared_name);
     proxy_user_unlock(client);
-    return permitted;
+    return result;
 }

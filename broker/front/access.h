@@ -7,7 +7,7 @@
 #ifndef MAILROOM_FRONT_ACCESS_H
 #define MAILROOM_FRONT_ACCESS_H
 
-#include "base/users.h"
+#include "base/permissions.h"
 #include "client/include/mailroom.h"
 
 /* Without logins, the first four are true. */
@@ -21,8 +21,9 @@ struct access {
 };
 
 struct access access_of(mr_client *client, const char *prefix);
-/* False: only permissions could allow this, and none of these (enum permission_kind) does. The default
+/* EXPRESSION_YES if more than permissions could allow this; otherwise the result of permission_match. The default
  * exchange is "amq.default". */
-bool access_permits(mr_client *client, const char *prefix, unsigned permits, const char *declared_name);
+enum expression_result access_permits(mr_client *client, const char *prefix, unsigned permits,
+                                      const char *declared_name);
 
 #endif

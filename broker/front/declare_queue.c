@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/log.h"
 #include "client/lib/proxy.h"
@@ -12,6 +13,7 @@
 enum {
     DECLARE_ATTEMPTS = 8, /* others may create and delete the mailbox meanwhile */
     RESOLVE_MS = 30000,   /* it waits for the end of an exclusive queue whose owner is lost */
+    MATCH_MS = 60000,     /* for a slow expression of a permission */
     NOTE_MS = 1000
 };
 
@@ -33,9 +35,19 @@ bool declare_not_found(struct declarer *d, const char *kind, const char *name) {
 }
 
 bool declare_permitted(struct declarer *d, unsigned permissions, const char *kind, const char *name) {
-    if (access_permits(d->client, d->prefix, permissions, name))
+    usec_t deadline = expression_clock() + MATCH_MS * USEC_MS;
+    enum expression_result result;
+    while ((result = access_permits(d->client, d->prefix, permissions, name)) == EXPRESSION_PENDING &&
+           expression_clock() < deadline)
+        usleep(MATCHER_AGAIN_US);
+    if (result == EXPRESSION_PENDING) {
+        d->error = (mr_error){.code = MR_ETIMEOUT, .advice = MR_RETRYABLE, .text = PERMISSION_TEXT_PENDING};
+        return false;
+    }
+    if (result == EXPRESSION_YES)
         return true;
-    declare_fail(d, AMQP_ACCESS_REFUSED, "%s access to %s '%s' in vhost '%s' refused for user '%s'",
+    declare_fail(d, AMQP_ACCESS_REFUSED, "%s%s access to %s '%s' in vhost '%s' refused for user '%s'",
+                 result == EXPRESSION_UNDECIDED ? PERMISSION_TEXT_LIMIT : "",
                  permissions & PERMIT_CONFIGURE ? "configure"
                  : permissions & PERMIT_WRITE   ? "write"
                                                 : "read",

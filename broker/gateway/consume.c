@@ -279,7 +279,13 @@ void consume_check_rights(struct session *s) {
     char text[ERR_DETAIL_BYTES];
     HASH_ITER(hh_handle, s->consumers, c, tmp) {
         const struct map_mailbox *box = map_find_id(&g->map, c->group->mailbox);
-        if (box && !(c->mute && rights_only_owns(s, box)) && rights_lack(s, RIGHT_CONSUME, box->name, text))
+        rights_begin(s);
+        bool lacks = box && !(c->mute && rights_only_owns(s, box)) && rights_lack(s, RIGHT_CONSUME, box->name, text);
+        if (rights_pending(s)) {
+            rights_check_later(s);
+            return;
+        }
+        if (lacks)
             end_consumer(g, c, true, ERR_DENIED, text);
     }
 }
@@ -321,7 +327,7 @@ static bool is_owner(const Mr__Subscribe *m) {
 }
 
 static void subscribe(struct session *s, const Mr__Subscribe *m, const struct map_mailbox *box,
-                      const char *subscription) {
+                      const char *subscription, bool mute) {
     struct gateway *g = s->gateway;
     uint8_t id[CONSUMER_ID_BYTES];
     rights_consumer_id(s, m->consumer_id.data, id);
@@ -359,7 +365,7 @@ static void subscribe(struct session *s, const Mr__Subscribe *m, const struct ma
     HASH_ADD(hh_handle, s->consumers, handle, sizeof c->handle, c);
     c->gate = &s->gate;
     snprintf(c->host, sizeof c->host, "%s", m->host);
-    c->mute = is_owner(m) && rights_only_owns(s, box);
+    c->mute = mute;
     c->sole = m->flags & SUBSCRIBE_SOLE;
     c->passive = m->flags & SUBSCRIBE_PASSIVE;
     c->priority = m->priority;
@@ -395,9 +401,9 @@ void on_subscribe(void *ctx, struct link *link, const void *header, struct body 
         return;
     }
     char text[ERR_DETAIL_BYTES];
-    if (!(is_owner(m) && rights_only_owns(s, box)) &&
-        rights_lack_resolved(s, RIGHT_CONSUME, m->mailbox, &name, text)) {
-        frame_send_failure(link, m->request, ERR_DENIED, text);
+    bool mute = is_owner(m) && rights_only_owns(s, box);
+    if (!mute && rights_lack_resolved(s, RIGHT_CONSUME, m->mailbox, &name, text)) {
+        frame_send_failure(link, m->request, rights_refusal(s), text);
         return;
     }
     enum err code = map_missing(&s->gateway->map, name.mailbox, subscription, text);
@@ -423,7 +429,7 @@ void on_subscribe(void *ctx, struct link *link, const void *header, struct body 
     if (HASH_CNT(hh_handle, s->consumers) >= SESSION_CONSUMERS_MAX)
         frame_send_failure(link, m->request, ERR_BUSY, "too many consumers in this session");
     else
-        subscribe(s, m, box, subscription);
+        subscribe(s, m, box, subscription, mute);
 }
 
 void on_credit(void *ctx, struct link *link, const void *header, struct body *body) {

@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
+#include "gateway/lists.h"
 
 /* ---- administration ---- */
 
@@ -70,22 +71,21 @@ void controller_ponged(const struct session *s, usec_t sent_at) {
 
 /* Lists the mailboxes of the map. The controller sends the map before its response, which only says that the
  * map is up to date. */
-static enum err send_mailboxes(const struct session *s, Mr__Response *m) {
-    const struct map *map = &s->gateway->map;
-    size_t most = HASH_CNT(hh_id, map->by_id) + 1, used = 0, bytes = 0;
+static enum err send_mailboxes(void *ctx, const struct session *s, Mr__Response *m,
+                               const struct map_mailbox **boxes, size_t count) {
+    size_t most = count + 1, bytes = 0;
     Mr__MailboxBrief *briefs = xcalloc(most, sizeof *briefs);
     Mr__Settings *settings = xcalloc(most, sizeof *settings);
     Mr__MailboxList list = MR__MAILBOX_LIST__INIT;
     list.mailboxes = xcalloc(most, sizeof *list.mailboxes);
     m->mailbox_list = &list;
-    for (const struct map_mailbox *box = map->by_id; box; box = box->hh_id.next) {
-        if (rights_lack(s, RIGHTS_ALL, box->name, NULL))
-            continue;
-        Mr__MailboxBrief *brief = &briefs[used];
+    for (size_t i = 0; i < count; i++) {
+        const struct map_mailbox *box = boxes[i];
+        Mr__MailboxBrief *brief = &briefs[i];
         mr__mailbox_brief__init(brief);
         brief->id = box->id;
         brief->name = (char *)(uintptr_t)box->name;
-        brief->settings = &settings[used++];
+        brief->settings = &settings[i];
         brief->declaration = (ProtobufCBinaryData){box->declaration_size, box->declaration};
         rights_show_settings(box, brief->settings);
         if (response_split(s, m, &bytes, mr__mailbox_brief__get_packed_size(brief)))
@@ -98,6 +98,8 @@ static enum err send_mailboxes(const struct session *s, Mr__Response *m) {
     free(briefs);
     return e;
 }
+
+static const struct list_kind of_mailboxes = {.send = send_mailboxes};
 
 static void on_response(void *ctx, struct link *link, const void *header, struct body *body) {
     struct gateway *g = ctx;
@@ -124,11 +126,11 @@ static void on_response(void *ctx, struct link *link, const void *header, struct
     bool exchanges = what == MR__REQUEST__WHAT_EXCHANGE_LIST && m->what_case == MR__RESPONSE__WHAT_EXCHANGES;
     if (s)
         rights_filter(s, m);
-    enum err e = !s                ? ERR_OK
-                 : m->mailbox_list ? send_mailboxes(s, m)
-                 : exchanges       ? exchange_list_send(s, r->message->exchange_list, m)
-                                   : frame_send_response(s->link, m, NULL, 0);
-    if (e == ERR_TOO_LARGE)
+    if (s && m->mailbox_list)
+        lists_add(s, m->request, r->deadline, "", &of_mailboxes, NULL);
+    else if (s && exchanges)
+        exchange_list_begin(s, m->request, r->deadline, r->message->exchange_list);
+    else if (s && frame_send_response(s->link, m, NULL, 0) == ERR_TOO_LARGE)
         request_reply(g, r->session, r->client_request, ERR_TOO_LARGE, TEXT_LARGE_REPLY);
     request_free(g, r);
 }

@@ -4,9 +4,11 @@
  * earlier releases, which route by all of it. The copy for routing has every binding, but it names only the
  * mailboxes that the user can reach.
  */
+#include <stdlib.h>
 #include <string.h>
 
-#include "gateway/gateway_private.h"
+#include "base/xalloc.h"
+#include "gateway/lists.h"
 
 enum { LIST_PIECE_BYTES = 2 << 20 }; /* a small table is never cut */
 
@@ -90,35 +92,73 @@ static bool sees_binding(const struct session *s, const struct binding *b, bool 
                           : !rights_lack(s, RIGHTS_ALL, b->mailbox, NULL);
 }
 
-/* only NULL: with all bindings; otherwise with those that have its key and target. */
-static void add_seen(const struct session *s, const struct exchange *e, const struct binding *only,
-                     struct exchanges *seen) {
-    bool whole = sees_whole(s, e);
-    if (whole)
-        exchanges_put(seen, e);
-    for (const struct binding *b = only ? exchange_binding_from(e, only) : exchange_first_binding(e, ""); b;
-         b = binding_next(b)) {
-        if (only && (strcmp(b->key, only->key) != 0 || strcmp(b->mailbox, only->mailbox) != 0))
-            break;
-        if (sees_binding(s, b, whole))
-            exchanges_put_binding(seen, exchanges_put(seen, e), b);
-    }
+/* The copy of what a user may see. The table can change between two steps, so the position is kept by value. */
+struct survey {
+    const struct session *session;
+    Mr__ExchangeList *what;
+    struct exchanges seen;
+    char exchange[NAME_BYTES_MAX + 1]; /* the next step begins with this one, */
+    struct exchanges mark;             /* at the only binding that it has here, or else at its first */
+};
+
+static void stop_at(struct survey *v, const struct exchange *e, const struct binding *b) {
+    name_copy(v->exchange, e->name);
+    exchanges_free(&v->mark);
+    v->mark = (struct exchanges){0};
+    if (b)
+        exchanges_put_binding(&v->mark, exchanges_put(&v->mark, e), b);
 }
 
-static void encode_seen(const struct session *s, const struct exchanges *x, const Mr__ExchangeList *what,
-                        struct encoder *out) {
-    struct exchanges seen = {.version = x->version};
-    const struct exchange *named = exchanges_find(x, what->exchange);
-    bool all = s->rights.all && !what->exchange[0];
-    if (named) {
-        add_seen(s, named, &(struct binding){.key = what->key, .mailbox = what->target}, &seen);
-    } else if (!all && !what->exchange[0]) {
-        EXCHANGES_EACH(x, e) {
-            add_seen(s, e, NULL, &seen);
+/* only NULL: with all bindings; otherwise with those that have its key and target. */
+static enum list_step add_seen(struct survey *v, const struct exchange *e, const struct binding *only, usec_t until) {
+    const struct session *s = v->session;
+    const struct exchange *marked = exchanges_find(&v->mark, e->name);
+    const struct binding *from = marked ? exchange_first_binding(marked, "") : only;
+    bool whole = sees_whole(s, e);
+    if (rights_pending(s))
+        return LIST_PAUSE;
+    if (whole)
+        exchanges_put(&v->seen, e);
+    const struct binding *first = from ? exchange_binding_from(e, from) : exchange_first_binding(e, "");
+    for (const struct binding *b = first; b; b = binding_next(b)) {
+        if (only && (strcmp(b->key, only->key) != 0 || strcmp(b->mailbox, only->mailbox) != 0))
+            break;
+        bool visible = sees_binding(s, b, whole);
+        if (rights_pending(s) || (b != first && clock_now() >= until)) {
+            stop_at(v, e, b);
+            return rights_pending(s) ? LIST_PAUSE : LIST_GO_ON;
         }
+        if (visible)
+            exchanges_put_binding(&v->seen, exchanges_put(&v->seen, e), b);
     }
-    exchanges_encode_at(all ? x : &seen, link_level(s->link), out);
-    exchanges_free(&seen);
+    return LIST_READY;
+}
+
+static bool client_has_it(const struct survey *v) {
+    return v->what->version && v->what->version == v->seen.version;
+}
+
+static bool is_whole_table(const struct survey *v) {
+    return v->session->rights.all && !v->what->exchange[0];
+}
+
+static enum list_step gather(void *ctx, usec_t until) {
+    struct survey *v = ctx;
+    const struct exchanges *x = &v->session->gateway->exchanges;
+    rights_begin(v->session);
+    if (client_has_it(v) || is_whole_table(v))
+        return LIST_READY;
+    if (v->what->exchange[0]) {
+        const struct exchange *named = exchanges_find(x, v->what->exchange);
+        const struct binding only = {.key = v->what->key, .mailbox = v->what->target};
+        return named ? add_seen(v, named, &only, until) : LIST_READY;
+    }
+    const struct exchange *e = exchanges_from(x, v->exchange);
+    enum list_step result = e ? add_seen(v, e, NULL, until) : LIST_READY;
+    if (!e || result != LIST_READY || !exchange_next(e))
+        return result;
+    stop_at(v, exchange_next(e), NULL);
+    return LIST_GO_ON;
 }
 
 static enum err send_pieces(const struct session *s, Mr__Response *m, const struct encoder *table) {
@@ -132,21 +172,38 @@ static enum err send_pieces(const struct session *s, Mr__Response *m, const stru
     return frame_send_response(s->link, m, NULL, 0);
 }
 
-/* A controller sends its changes before its response, which only says that the gateway's table is up to date. */
-enum err exchange_list_send(const struct session *s, const Mr__ExchangeList *what, const Mr__Response *from) {
-    struct gateway *g = s->gateway;
+static enum err send_seen(void *ctx, const struct session *s, Mr__Response *m, const struct map_mailbox **none,
+                          size_t count) {
+    const struct survey *v = ctx;
     struct encoder table = {0};
-    Mr__Response m = *from;
+    m->what_case = MR__RESPONSE__WHAT_EXCHANGES;
     if (!exchange_list_fits(s)) {
-        m.code = ERR_TOO_LARGE;
-        m.text = (char *)TEXT_TABLE_TOO_LARGE;
+        m->code = ERR_TOO_LARGE;
+        m->text = (char *)TEXT_TABLE_TOO_LARGE;
     } else if (routes_may_poll(s)) { /* it must not route by a filtered list */
-        m.code = ERR_UNAVAILABLE;
-        m.text = (char *)TEXT_CATCHING_UP;
-    } else if (!what->version || what->version != g->exchanges.version) {
-        encode_seen(s, &g->exchanges, what, &table);
+        m->code = ERR_UNAVAILABLE;
+        m->text = (char *)TEXT_CATCHING_UP;
+    } else if (!client_has_it(v)) {
+        exchanges_encode_at(is_whole_table(v) ? &s->gateway->exchanges : &v->seen, link_level(s->link), &table);
     }
-    enum err e = send_pieces(s, &m, &table);
+    enum err e = send_pieces(s, m, &table);
     encoder_free(&table);
     return e;
+}
+
+static void survey_free(void *ctx) {
+    struct survey *v = ctx;
+    mr__exchange_list__free_unpacked(v->what, NULL);
+    exchanges_free(&v->seen);
+    exchanges_free(&v->mark);
+    free(v);
+}
+
+/* A controller sends its changes before its response, which only says that the gateway's table is up to date. */
+void exchange_list_begin(struct session *s, uint64_t request, usec_t deadline, const Mr__ExchangeList *what) {
+    static const struct list_kind kind = {
+        .prepare = gather, .send = send_seen, .end = survey_free, .without_mailboxes = true};
+    struct survey *v = xmalloc(sizeof *v);
+    *v = (struct survey){.session = s, .what = message_copy(what), .seen.version = s->gateway->exchanges.version};
+    lists_add(s, request, deadline, "", &kind, v);
 }

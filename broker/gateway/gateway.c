@@ -182,6 +182,8 @@ void gateway_free(struct gateway *g) {
     loop_timer_stop(g->loop, &g->stop_timer);
     loop_timer_stop(g->loop, &g->lease_timer);
     sessions_close(g);
+    loop_timer_stop(g->loop, &g->list_timer);
+    loop_timer_stop(g->loop, &g->rights_timer);
     shards_close(g);
     controller_close(g);
     inflight_free(&g->inflight);

@@ -126,6 +126,7 @@ struct session {
     bool has_digest; /* it has logged in with the password of this imported hash: */
     uint8_t digest[USER_KEY_BYTES];
     struct rights rights;
+    bool rights_due;      /* see rights_check_later */
     uint64_t rights_told; /* user.digest */
     const char *action; /* the request that is being denied; NULL: none */
     /* before WELCOME: greeting.c */
@@ -283,6 +284,10 @@ struct gateway {
     bool users_current;                   /* the node has reached a majority since its start */
     char *administrators;                 /* base/login.h; NULL: no TLS */
     uint8_t node_keys[2][USER_KEY_BYTES]; /* of the user "node", newest first */
+    struct list_party *list_parties; /* lists.c; the one whose turn is next is first */
+    struct loop_timer list_timer;
+    bool match_pending, match_limited; /* since rights_begin */
+    struct loop_timer rights_timer;    /* see rights_check_later */
     struct session *strangers[STRANGERS_MAX];
     unsigned strangers_count;
     unsigned failures[1 << LOGIN_COUNTERS_BITS]; /* wrong logins since failures_since, by network */
@@ -415,6 +420,13 @@ void rights_set_users(struct gateway *g, const void *table, size_t size);
 void rights_users_current(struct gateway *g);
 /* Closes the session if its key has expired. */
 void rights_scan(struct session *s);
+/* Checks the session's consumers and routes again soon, because a match was pending. */
+void rights_check_later(struct session *s);
+/* A slow expression grants nothing until its match has ended (base/matcher.h). rights_pending: a check since
+ * rights_begin has met such a match, so its answer is not final. Each frame starts with rights_begin. */
+void rights_begin(const struct session *s);
+bool rights_pending(const struct session *s);
+enum err rights_refusal(const struct session *s); /* ERR_DENIED; if pending, a code that makes the client retry */
 
 /* ---- passwords.c ---- */
 /* The user's imported hash, if the login has its password; otherwise NULL. */
@@ -465,6 +477,7 @@ void routes_confirm(struct gateway *g, uint64_t confirm); /* Map.confirm; 0: onl
 usec_t routes_lease(const struct gateway *g);
 void on_lease_end(struct loop_timer *timer);
 bool routes_may_poll(const struct session *s);
+void routes_retry(struct session *s); /* after a pending match */
 void routes_forget_session(struct session *s);
 
 /* ---- exchange_list.c ---- */
@@ -472,8 +485,6 @@ void routes_forget_session(struct session *s);
     "the cluster has more than 1 MiB of exchanges and bindings: upgrade this client's library to 0.3"
 bool exchange_list_fits(const struct session *s); /* its library can read the whole table */
 void exchange_list_for_routing(const struct session *s, struct encoder *out);
-/* Sends the controller's response with what the session may see of the table. */
-enum err exchange_list_send(const struct session *s, const Mr__ExchangeList *what, const Mr__Response *from);
 
 /* ---- fetch.c ---- */
 void fetch_begin(struct session *s, struct consumer *c, uint32_t most);

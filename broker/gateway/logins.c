@@ -140,6 +140,25 @@ static void recheck_sessions(struct gateway *g) {
     }
 }
 
+static void on_rights_due(struct loop_timer *timer) {
+    struct gateway *g = (struct gateway *)((char *)timer - offsetof(struct gateway, rights_timer));
+    for (struct session *s = g->sessions; s; s = s->hh.next) {
+        if (!s->rights_due)
+            continue;
+        s->rights_due = false;
+        consume_check_rights(s);
+        routes_retry(s);
+    }
+}
+
+void rights_check_later(struct session *s) {
+    struct gateway *g = s->gateway;
+    s->rights_due = true;
+    g->rights_timer.fire = on_rights_due;
+    if (!loop_timer_started(&g->rights_timer))
+        loop_timer_start(g->loop, &g->rights_timer, loop_now(g->loop) + GATEWAY_TICK_US);
+}
+
 void rights_scan(struct session *s) {
     const struct user *u = s->rights.stored ? s->rights.stored : s->rights.user;
     if (u && !key_valid(s, u))

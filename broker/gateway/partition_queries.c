@@ -31,13 +31,14 @@ void request_reply(struct gateway *g, uint64_t session, uint64_t request, enum e
 bool response_split(const struct session *s, Mr__Response *m, size_t *bytes, size_t item) {
     bool full = *bytes && *bytes + item > RESPONSE_FRAME_BYTES && link_level(s->link) >= LEVEL_PARTITIONS;
     if (full && !m->code) {
+        bool more = m->more;
         m->more = true;
         if (link_queued_bytes(s->link) > RESPONSES_QUEUED_MAX ||
             frame_send_response(s->link, m, NULL, 0) == ERR_TOO_LARGE) {
             m->code = ERR_TOO_LARGE;
             m->text = (char *)TEXT_LARGE_REPLY;
         }
-        m->more = false;
+        m->more = more && !m->code;
     }
     *bytes = full ? item : *bytes + item;
     return full;
@@ -236,7 +237,8 @@ void on_request(void *ctx, struct link *link, const void *header, struct body *b
     else if (m->what_case == MR__REQUEST__WHAT__NOT_SET)
         request_reply(s->gateway, s->number, m->request, ERR_INVALID, TEXT_NEWER_REQUEST);
     else if (rights_refuse(s, m, text))
-        request_reply(s->gateway, s->number, m->request, ERR_DENIED, text);
+        SEND(link, response, .request = m->request, .code = rights_refusal(s), .text = text, .not_begun = true,
+             .clock = loop_now(s->gateway->loop));
     else if (m->what_case == MR__REQUEST__WHAT_MAILBOX_SHOW)
         on_query(s, m, QUERY_SHOW, m->mailbox_show->name, deadline);
     else if (m->what_case == MR__REQUEST__WHAT_MAILBOX_PURGE)
@@ -359,6 +361,8 @@ static void reply_show(struct gateway *g, struct partition_query *q, const struc
     show.settings = &settings;
     show.declaration = (ProtobufCBinaryData){box->declaration_size, box->declaration};
     show.no_observe = s && !s->rights.all && !s->rights.observe;
+    if (s)
+        rights_begin(s);
     show.partitions = xcalloc(q->count, sizeof *show.partitions);
     for (size_t i = 0; i < q->count; i++) {
         merge(g, box->partitions[i], &q->parts[i], &parts[i]);

@@ -23,6 +23,18 @@ enum { PERMIT_SHIFT = 3, BY_WRITE = PERMIT_WRITE << PERMIT_SHIFT, BY_READ = PERM
 
 /* ---- permissions ---- */
 
+void rights_begin(const struct session *s) {
+    s->gateway->match_pending = s->gateway->match_limited = false;
+}
+
+bool rights_pending(const struct session *s) {
+    return s->gateway->match_pending;
+}
+
+enum err rights_refusal(const struct session *s) {
+    return rights_pending(s) ? ERR_UNAVAILABLE : ERR_DENIED;
+}
+
 static bool by_permissions(const struct session *s) {
     return !s->rights.all && s->rights.user && s->rights.user->permissions_count;
 }
@@ -35,7 +47,12 @@ static bool permitted(const struct session *s, unsigned right, const char *name,
                      (right & RIGHT_MANAGE ? PERMIT_CONFIGURE : 0);
     if (right == RIGHTS_ALL && (u->tags & USER_MANAGEMENT || u->observe))
         return p != NULL;
-    return permission_allows(p, right > RIGHTS_ALL ? right >> PERMIT_SHIFT : usual, declared);
+    if (rights_pending(s)) /* the whole check will be repeated */
+        return false;
+    enum expression_result result = permission_match(p, right > RIGHTS_ALL ? right >> PERMIT_SHIFT : usual, declared);
+    s->gateway->match_pending = result == EXPRESSION_PENDING;
+    s->gateway->match_limited |= result == EXPRESSION_UNDECIDED;
+    return result == EXPRESSION_YES;
 }
 
 /* For a mailbox that is not in the map. NULL: its name may be the escape of another one. */
@@ -83,7 +100,12 @@ __attribute__((format(printf, 3, 4))) static bool deny(const struct session *s, 
     va_list args;
     if (!text)
         return true;
-    int used = snprintf(text, ERR_DETAIL_BYTES, "user '%.64s' may not ", s->user[0] ? s->user : USER_ANONYMOUS);
+    if (rights_pending(s)) {
+        snprintf(text, ERR_DETAIL_BYTES, PERMISSION_TEXT_PENDING);
+        return true;
+    }
+    int used = snprintf(text, ERR_DETAIL_BYTES, "%suser '%.64s' may not ",
+                        s->gateway->match_limited ? PERMISSION_TEXT_LIMIT : "", s->user[0] ? s->user : USER_ANONYMOUS);
     va_start(args, format);
     vsnprintf(text + used, ERR_DETAIL_BYTES - (size_t)used, format, args);
     va_end(args);
@@ -182,9 +204,9 @@ enum err rights_publish(const struct session *s, const char *exchange, const cha
         return ERR_DENIED;
     }
     if (!exchange[0])
-        return rights_lack(s, RIGHT_PUBLISH, mailbox, text) ? ERR_DENIED : ERR_OK;
+        return rights_lack(s, RIGHT_PUBLISH, mailbox, text) ? rights_refusal(s) : ERR_OK;
     if (exchange_lacks(s, RIGHT_PUBLISH, exchange, text))
-        return ERR_DENIED;
+        return rights_refusal(s);
     const struct exchange *e = exchanges_find(&s->gateway->exchanges, exchange);
     if (e && e->internal && deny(s, text, "publish to internal exchange '%s'", exchange))
         return ERR_DENIED;
@@ -292,7 +314,7 @@ ProtobufCBinaryData rights_owner(const struct map_mailbox *box, uint8_t out[CONS
 
 bool rights_only_owns(const struct session *s, const struct map_mailbox *box) {
     return by_permissions(s) && box && box->settings.owner[0] && !has(s, RIGHT_CONSUME, box->name, NULL) &&
-           has(s, RIGHT_MANAGE, box->name, NULL);
+           has(s, RIGHT_MANAGE, box->name, NULL) && !rights_pending(s);
 }
 
 bool rights_not_owner(const struct session *s, const struct map_mailbox *box, ProtobufCBinaryData owner,
@@ -403,7 +425,8 @@ static bool request_lacks(const struct session *s, const Mr__Request *m, char te
     case MR__REQUEST__WHAT_MAILBOX_PEEK:
         return rights_lack(s, RIGHT_CONSUME, m->mailbox_peek->name, text);
     case MR__REQUEST__WHAT_MAILBOX_SHOW:
-        return (!may_count(s, m->mailbox_show->name) || is_foreign(s, RIGHTS_ALL, m->mailbox_show->name)) &&
+        return rights_lack(s, RIGHTS_ALL, m->mailbox_show->name, NULL) && /* the reply will depend on it */
+               (!may_count(s, m->mailbox_show->name) || is_foreign(s, RIGHTS_ALL, m->mailbox_show->name)) &&
                rights_lack(s, RIGHTS_ALL, m->mailbox_show->name, text);
     case MR__REQUEST__WHAT_SUBSCRIPTION_LIST:
         return rights_lack(s, RIGHTS_ALL, m->subscription_list->name, text);
@@ -453,8 +476,9 @@ static void describe(const Mr__Request *m, char *out, size_t size) {
 
 bool rights_refuse(struct session *s, const Mr__Request *m, char text[ERR_DETAIL_BYTES]) {
     char action[NAME_BYTES_MAX + 32];
-    if (!request_lacks(s, m, NULL))
+    if (!request_lacks(s, m, NULL) && !rights_pending(s))
         return false;
+    snprintf(text, ERR_DETAIL_BYTES, PERMISSION_TEXT_PENDING);
     describe(m, action, sizeof action);
     s->action = action;
     request_lacks(s, m, text);

@@ -67,8 +67,14 @@ static void push_table(struct route_client *r, struct encoder *whole) {
     if (r->sent == g->routes.changes || r->seen < r->sent ||
         (!r->sent && routes_lease(g) <= loop_now(g->loop)))
         return;
+    rights_begin(s);
     if (!table->size)
         exchange_list_for_routing(s, table);
+    if (rights_pending(s)) {
+        rights_check_later(s);
+        encoder_free(&own);
+        return;
+    }
     r->sent = g->routes.changes;
     SEND(s->link, routes, .number = r->sent, .table = {table->size, table->data});
     encoder_free(&own);
@@ -129,8 +135,12 @@ static bool has_room(const struct gateway *g) {
 /* A large update waits while those of other sessions use too much memory. */
 static void update_begin(struct route_client *r) {
     struct gateway *g = r->view.session->gateway;
+    rights_begin(r->view.session);
     r->updating = view_update(&r->view, !has_room(g));
-    set_waiting(r, !r->updating);
+    bool matching = rights_pending(r->view.session);
+    if (matching)
+        rights_check_later(r->view.session);
+    set_waiting(r, !r->updating && !matching);
     if (!r->updating)
         return;
     r->update = r->view.update;
@@ -181,6 +191,15 @@ static void push_edits(struct route_client *r) {
         frame_send_routes(s->link, &m, NULL, 0);
     if (piece && !m.more)
         update_end(r);
+}
+
+void routes_retry(struct session *s) {
+    struct encoder whole = {0};
+    if (s->router && s->router->older)
+        push_table(s->router, &whole);
+    else if (s->router)
+        push_edits(s->router);
+    encoder_free(&whole);
 }
 
 static void push_waiting(struct gateway *g) {

@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
+#include "gateway/lists.h"
 #include "wire/refusal.h"
 
 struct session *sessions_find(const struct gateway *g, uint64_t number) {
@@ -124,6 +125,7 @@ static const frame_handler from_client[FRAME_TYPES] = {
 
 void session_handle(struct session *s, const struct frame *frame) {
     s->frame = frame;
+    rights_begin(s);
     frame_dispatch(s->greeted ? from_client : before_welcome, s, s->link, frame);
     s->frame = NULL;
 }
@@ -162,6 +164,7 @@ static void session_free(struct session *s) {
     pending_acks_forget(&g->pending_acks, s->number);
     consume_session_ended(s);
     if (s->requests) {
+        lists_forget_session(s);
         controller_forget_session(g, s);
         partition_queries_forget_session(g, s);
         stats_forget_session(g, s);

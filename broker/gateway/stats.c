@@ -14,10 +14,11 @@
 #include "base/xalloc.h"
 #include "gateway/dead_letter_roles.h"
 #include "gateway/gateway_private.h"
+#include "gateway/lists.h"
 #include "wire/shown_times.h"
 
 enum {
-    STATS_REQUESTS_MAX = 8, /* at once; others get ERR_BUSY */
+    STATS_REQUESTS_MAX = 8, /* at once; twice as many for users who have none. Others get ERR_BUSY */
     STATS_RETRIES_MAX = 3   /* after the first attempt */
 };
 
@@ -26,6 +27,7 @@ enum {
 struct sum {
     uint64_t mailbox;
     Mr__PartitionShow *show; /* the sum; its strings are the worst state and reason */
+    bool delays, collects;   /* see dead_letter_roles; for these, a sum may have no `show` */
     bool *replied;           /* by partition */
     UT_hash_handle hh;
 };
@@ -36,9 +38,13 @@ struct stats_shard {
 };
 
 struct stats_request {
+    struct gateway *gateway;
     uint64_t session;
     uint64_t client_request;
-    usec_t deadline;
+    usec_t deadline;        /* for the shards; it moves on while they reply */
+    usec_t client_deadline;
+    bool listing;           /* lists.c has it */
+    bool incomplete;
     char node[CONFIG_NAME_BYTES_MAX + 1]; /* "": all nodes */
     char mailbox[NAME_BYTES_MAX + 1];     /* "": all mailboxes */
     size_t count, left;
@@ -49,16 +55,33 @@ struct stats_request {
     struct stats_request *prev, *next;
 };
 
+static void sum_free(struct stats_request *r, struct sum *sum) {
+    HASH_DEL(r->sums, sum);
+    if (sum->show)
+        mr__partition_show__free_unpacked(sum->show, NULL);
+    free(sum->replied);
+    free(sum);
+}
+
+static struct sum *sum_of(struct stats_request *r, const struct map_mailbox *box) {
+    struct sum *sum;
+    HASH_FIND(hh, r->sums, &box->id, sizeof box->id, sum);
+    if (!sum) {
+        sum = xcalloc(1, sizeof *sum);
+        sum->mailbox = box->id;
+        sum->replied = xcalloc(box->partition_count, sizeof *sum->replied);
+        HASH_ADD(hh, r->sums, mailbox, sizeof sum->mailbox, sum);
+    }
+    return sum;
+}
+
 static void request_free(struct gateway *g, struct stats_request *r) {
     struct session *s = sessions_find(g, r->session);
     struct sum *sum, *tmp;
     if (s)
         s->requests--;
     HASH_ITER(hh, r->sums, sum, tmp) {
-        HASH_DEL(r->sums, sum);
-        mr__partition_show__free_unpacked(sum->show, NULL);
-        free(sum->replied);
-        free(sum);
+        sum_free(r, sum);
     }
     DL_DELETE(g->stats, r);
     free(r->shards);
@@ -142,14 +165,7 @@ static Mr__SubscriptionShow *find_or_add_subscription(Mr__PartitionShow *sum, si
 
 static void add_partition(struct stats_request *r, const struct map_partition *p,
                           const Mr__PartitionShow *show) {
-    struct sum *sum;
-    HASH_FIND(hh, r->sums, &p->mailbox->id, sizeof p->mailbox->id, sum);
-    if (!sum) {
-        sum = xcalloc(1, sizeof *sum);
-        sum->mailbox = p->mailbox->id;
-        sum->replied = xcalloc(p->mailbox->partition_count, sizeof *sum->replied);
-        HASH_ADD(hh, r->sums, mailbox, sizeof sum->mailbox, sum);
-    }
+    struct sum *sum = sum_of(r, p->mailbox);
     if (sum->replied[p->number])
         return; /* the partition has moved, and both leaders have counted it */
     sum->replied[p->number] = true;
@@ -183,6 +199,9 @@ static void fill_mailbox(const struct gateway *g, const struct stats_request *r,
     out->name = (char *)(uintptr_t)box->name;
     out->declared_name = (char *)(uintptr_t)box->settings.declared_name;
     out->ack_timeout_us = box->settings.ack_timeout;
+    out->delays = sum && sum->delays;
+    out->collects = sum && sum->collects;
+    sum = sum && sum->show ? sum : NULL;
     const char *state = sum ? sum->show->state : "ok";
     for (size_t i = 0; i < box->partition_count; i++) {
         const struct map_partition *p = box->partitions[i];
@@ -209,49 +228,91 @@ static void fill_mailbox(const struct gateway *g, const struct stats_request *r,
     }
 }
 
-static void reply(struct gateway *g, const struct stats_request *r, Mr__MailboxStats *stats, size_t count,
-                  bool incomplete) {
-    const struct session *s = sessions_find(g, r->session);
-    Mr__Response m = MR__RESPONSE__INIT;
-    size_t bytes = 0;
-    m.request = r->client_request;
-    m.stats = xcalloc(count + 1, sizeof *m.stats);
-    for (size_t i = 0; s && i < count; i++) {
-        if (response_split(s, &m, &bytes, mr__mailbox_stats__get_packed_size(&stats[i])))
-            m.n_stats = 0;
-        m.stats[m.n_stats++] = &stats[i];
+static bool has_dead_letters(const struct map *map) {
+    for (const struct map_mailbox *box = map->by_id; box; box = box->hh_id.next)
+        if (box->settings.dead_letter[0] || box->settings.dead_letter_exchange[0])
+            return true;
+    return false;
+}
+
+static void find_roles(struct stats_request *r) {
+    const struct gateway *g = r->gateway;
+    Mr__MailboxStats *stats = xcalloc(HASH_CNT(hh_id, g->map.by_id) + 1, sizeof *stats), *m = stats;
+    for (const struct map_mailbox *box = g->map.by_id; box; box = box->hh_id.next)
+        fill_mailbox(g, r, box, m++);
+    dead_letter_roles(&g->map, &g->exchanges, stats, (size_t)(m - stats));
+    m = stats;
+    for (const struct map_mailbox *box = g->map.by_id; box; box = box->hh_id.next, m++) {
+        if (m->delays || m->collects) {
+            struct sum *sum = sum_of(r, box);
+            sum->delays = m->delays;
+            sum->collects = m->collects;
+        }
     }
-    m.incomplete = incomplete;
-    if (s && frame_send_response(s->link, &m, NULL, 0) == ERR_TOO_LARGE)
-        request_reply(g, r->session, r->client_request, ERR_TOO_LARGE, TEXT_LARGE_REPLY);
-    free(m.stats);
+    free(stats);
+}
+
+static void look_at(void *ctx, const struct map_mailbox *box) {
+    struct stats_request *r = ctx;
+    Mr__MailboxStats m;
+    fill_mailbox(r->gateway, r, box, &m);
+    r->incomplete |= m.unanswered > 0;
 }
 
 /* If a partition moves during the request, both leaders may omit it. Then ask all shards again. */
-static void finish(struct gateway *g, struct stats_request *r) {
-    Mr__MailboxStats *stats = xcalloc(HASH_CNT(hh_id, g->map.by_id) + 1, sizeof *stats);
-    usec_t now = loop_now(g->loop);
-    size_t all = 0, count = 0;
-    bool incomplete = false;
-    const struct session *s = sessions_find(g, r->session);
-    for (const struct map_mailbox *box = g->map.by_id; box && s; box = box->hh_id.next)
-        fill_mailbox(g, r, box, &stats[all++]);
-    dead_letter_roles(&g->map, &g->exchanges, stats, all);
-    for (const Mr__MailboxStats *m = stats; m < stats + all; m++) {
-        if (!m->partitions || (r->mailbox[0] && strcmp(r->mailbox, m->name) != 0) ||
-            rights_lack(s, RIGHTS_ALL, m->name, NULL))
-            continue;
-        incomplete |= m->unanswered > 0;
-        stats[count++] = *m;
-    }
-    if (incomplete && r->left == 0 && r->retries < STATS_RETRIES_MAX && now < r->deadline) {
+static enum list_step prepare(void *ctx, usec_t until) {
+    struct stats_request *r = ctx;
+    usec_t now = loop_now(r->gateway->loop);
+    if (r->incomplete && r->left == 0 && r->retries < STATS_RETRIES_MAX && now < r->deadline) {
         r->retries++;
         r->retry_at = now + STATS_RETRY_US;
-    } else {
-        reply(g, r, stats, count, incomplete);
-        request_free(g, r);
+        return LIST_END;
     }
+    if (has_dead_letters(&r->gateway->map))
+        find_roles(r);
+    return LIST_READY;
+}
+
+static enum err send_piece(void *ctx, const struct session *s, Mr__Response *m, const struct map_mailbox **boxes,
+                           size_t count) {
+    struct stats_request *r = ctx;
+    Mr__MailboxStats *stats = xcalloc(count + 1, sizeof *stats);
+    size_t bytes = 0;
+    m->stats = xcalloc(count + 1, sizeof *m->stats);
+    for (size_t i = 0; i < count; i++) {
+        fill_mailbox(r->gateway, r, boxes[i], &stats[i]);
+        if (!stats[i].partitions)
+            continue;
+        r->incomplete |= stats[i].unanswered > 0;
+        if (response_split(s, m, &bytes, mr__mailbox_stats__get_packed_size(&stats[i])))
+            m->n_stats = 0;
+        m->stats[m->n_stats++] = &stats[i];
+    }
+    m->incomplete = r->incomplete;
+    enum err e = frame_send_response(s->link, m, NULL, 0);
+    for (size_t i = 0; i < count; i++)
+        sum_free(r, sum_of(r, boxes[i]));
+    free(m->stats);
     free(stats);
+    return e;
+}
+
+static void on_list_end(void *ctx) {
+    struct stats_request *r = ctx;
+    r->listing = false;
+    if (!r->retry_at)
+        request_free(r->gateway, r);
+}
+
+static void finish(struct gateway *g, struct stats_request *r) {
+    static const struct list_kind kind = {look_at, prepare, send_piece, on_list_end};
+    usec_t least = loop_now(g->loop) + SHOW_TIMEOUT_US; /* an incomplete reply is better than none */
+    r->listing = true;
+    r->incomplete = false;
+    r->retry_at = 0;
+    r->count = 0; /* no shard's reply counts any more */
+    lists_add(sessions_find(g, r->session), r->client_request, r->client_deadline > least ? r->client_deadline : least,
+              r->mailbox, &kind, r);
 }
 
 /* ---- queries ---- */
@@ -300,32 +361,39 @@ static void send_shows(struct gateway *g, struct stats_request *r) {
 }
 
 /* ERR_OK, or why the request is refused. */
-static enum err check_request(const struct gateway *g, const char *node, char text[ERR_DETAIL_BYTES]) {
+static enum err check_request(const struct session *s, const char *node, char text[ERR_DETAIL_BYTES]) {
+    const struct gateway *g = s->gateway;
     const struct stats_request *r;
     const struct map_node *n;
-    size_t count;
-    DL_COUNT(g->stats, r, count);
+    int count = 0, most = 2 * STATS_REQUESTS_MAX;
+    DL_FOREACH(g->stats, r) {
+        count++;
+        if (lists_same_party(sessions_find(g, r->session), s))
+            most = STATS_REQUESTS_MAX;
+    }
     HASH_FIND_STR(g->map.nodes, node, n);
-    if (count >= STATS_REQUESTS_MAX)
+    if (count >= most)
         snprintf(text, ERR_DETAIL_BYTES, "too many requests for statistics at once, at most %d",
                  STATS_REQUESTS_MAX);
     else if (*node && !n)
         snprintf(text, ERR_DETAIL_BYTES, TEXT_NO_NODE, node);
     else
         return ERR_OK;
-    return count >= STATS_REQUESTS_MAX ? ERR_BUSY : map_lacks(&g->map);
+    return count >= most ? ERR_BUSY : map_lacks(&g->map);
 }
 
 void stats_begin(struct session *s, const Mr__Request *m, usec_t deadline) {
     struct gateway *g = s->gateway;
     usec_t show_deadline = loop_now(g->loop) + SHOW_TIMEOUT_US;
     char text[ERR_DETAIL_BYTES];
-    enum err e = check_request(g, m->stats->node, text);
+    enum err e = check_request(s, m->stats->node, text);
     if (e) {
         request_reply(g, s->number, m->request, e, text);
         return;
     }
     struct stats_request *r = xcalloc(1, sizeof *r);
+    r->gateway = g;
+    r->client_deadline = deadline;
     r->session = s->number;
     r->client_request = m->request;
     r->deadline = show_deadline < deadline ? show_deadline : deadline;
@@ -347,6 +415,9 @@ void on_show_led_reply(void *ctx, struct link *link, const void *header, struct 
         l->show_request = 0;
     DL_FOREACH_SAFE(g->stats, r, tmp) {
         struct stats_shard *part = find_shard(r, l);
+        usec_t patient_until = loop_now(g->loop) + SHOW_TIMEOUT_US;
+        if (part && part->state != QUERY_DONE && !m->last)
+            r->deadline = patient_until < r->client_deadline ? patient_until : r->client_deadline;
         if (!part || part->state != QUERY_SENT)
             continue;
         for (size_t i = 0; i < m->n_shown; i++) {
@@ -381,6 +452,8 @@ void stats_tick(struct gateway *g) {
     struct stats_request *r, *tmp;
     DL_FOREACH_SAFE(g->stats, r, tmp) {
         usec_t now = loop_now(g->loop);
+        if (r->listing)
+            continue;
         skip_disconnected(g, r);
         if (r->retry_at && r->retry_at <= now && now < r->deadline)
             send_shows(g, r);

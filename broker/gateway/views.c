@@ -40,6 +40,7 @@ struct watch {
     struct watched *of;
     uint64_t position; /* in the log; 0: the client lacks the exchange */
     bool asked;
+    bool may_publish; /* as of its last update */
     bool open; /* all its mailboxes are named */
     bool outdated;
     struct watch *prev, *next; /* in view.outdated, or else in watched.current */
@@ -78,17 +79,13 @@ static struct watched *watched_of(struct gateway *g, const char *name) {
     return of;
 }
 
-static bool may_publish(const struct view *v, const char *exchange) {
-    return rights_on_exchange(v->session, RIGHT_PUBLISH, exchange);
-}
-
 static struct watch *watch_of(struct view *v, const char *name) {
     struct watched *of = watched_of(v->session->gateway, name);
     struct watch *w;
     HASH_FIND(hh, v->watches, &of, sizeof(void *), w);
     if (!w) {
         w = xmalloc(sizeof *w);
-        *w = (struct watch){.view = v, .of = of, .open = may_publish(v, name), .outdated = true};
+        *w = (struct watch){.view = v, .of = of, .outdated = true};
         HASH_ADD(hh, v->watches, of, sizeof(void *), w);
         DL_APPEND(v->outdated, w);
         of->watches++;
@@ -121,7 +118,7 @@ void view_restart(struct view *v) {
     HASH_ITER(hh, v->watches, w, next) {
         outdate(w);
         w->position = 0;
-        w->open = may_publish(v, w->of->name);
+        w->open = false;
         if (!w->asked)
             watch_free(v, w);
     }
@@ -184,7 +181,8 @@ static void lead_to(const struct watch *from, const char *name) {
     struct watch *w = watch_of(from->view, name);
     if (!from->open || w->open)
         return;
-    w->open = from->view->inherits = true;
+    w->open = true;
+    from->view->inherits |= !rights_on_exchange(from->view->session, RIGHT_PUBLISH, name);
     w->position = 0;
     outdate(w);
 }
@@ -203,7 +201,7 @@ static void add_edit(const struct watch *w, struct exchange_change *edit) {
     struct view *v = w->view;
     char *target = edit->binding.mailbox;
     if (edit->action == EXCHANGE_CREATE) {
-        edit->binding.foreign = !may_publish(v, edit->exchange);
+        edit->binding.foreign = !w->may_publish;
         if (edit->alternate[0])
             lead_to(w, edit->alternate);
     } else if (edit->action == EXCHANGE_BIND && edit->binding.to_exchange) {
@@ -264,6 +262,10 @@ bool view_update(struct view *v, bool only_small) {
         uint64_t position = w->position;
         if (only_small && v->update.size + missing_bytes(w) > SMALL_UPDATE_BYTES)
             return false;
+        w->may_publish = rights_on_exchange(v->session, RIGHT_PUBLISH, w->of->name);
+        if (rights_pending(v->session))
+            return false;
+        w->open |= w->may_publish;
         DL_DELETE(v->outdated, w);
         DL_APPEND(w->of->current, w);
         w->outdated = false;

@@ -2,6 +2,9 @@
 /*
  * Regular expressions of permissions and policies (PCRE2). As in RabbitMQ, they match bytes, and anywhere in
  * a name. Any thread may call these functions. Recently used expressions stay compiled.
+ *
+ * PCRE2 counts its limit anew at each start position, so one match can take seconds. An event loop uses
+ * base/matcher.h instead.
  */
 #ifndef MAILROOM_BASE_EXPRESSION_H
 #define MAILROOM_BASE_EXPRESSION_H
@@ -9,14 +12,21 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "base/units.h"
+
 enum expression_result {
     EXPRESSION_NO,
     EXPRESSION_YES,
-    EXPRESSION_UNDECIDED /* the expression is not valid, or the match has reached a limit */
+    EXPRESSION_UNDECIDED, /* the expression is not valid, or the match has reached a limit */
+    EXPRESSION_PENDING    /* not known yet; never from expression_match */
 };
 
 /* False: it is not valid, and `why` has the cause and its offset. */
 bool expression_check(const char *text, char *why, size_t size);
 enum expression_result expression_match(const char *text, const char *subject);
+/* The result of expression_match, or EXPRESSION_PENDING if finding it takes more than about `allowed`. */
+enum expression_result expression_try(const char *text, const char *subject, usec_t allowed);
+/* The clock by which that time is measured. */
+usec_t expression_clock(void);
 
 #endif

@@ -42,7 +42,7 @@ login = declare_dependency(
 if with_broker or with_cli
   dep_pcre = dependency('libpcre2-8', version: '>= 10.30')
   expression = declare_dependency(
-    link_with: static_library('expression', 'expression.c', 'permissions.c',
-      include_directories: root, dependencies: [base, dep_pcre, dep_threads], pic: true),
-    include_directories: root, dependencies: [base, dep_pcre, dep_threads])
+    link_with: static_library('expression', 'expression.c', 'matcher.c', 'permissions.c',
+      include_directories: root, dependencies: [base, dep_pcre, dep_sodium, dep_threads, dep_xxhash], pic: true),
+    include_directories: root, dependencies: [base, dep_pcre, dep_sodium, dep_threads, dep_xxhash])
 endif

@@ -5,8 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/expression.h"
-
 #define GENERATED "amq.gen."
 
 static int by_prefix(const void *prefix, const void *item) {
@@ -25,7 +23,8 @@ bool permission_is_for_all(const char *expression) {
     return strcmp(expression + (expression[0] == '^'), ".*") == 0;
 }
 
-bool permission_allows(const struct user_permission *p, unsigned permits, const char *declared) {
+enum expression_result permission_match(const struct user_permission *p, unsigned permits, const char *declared) {
+    enum expression_result result = EXPRESSION_NO;
     char generated[ROUTE_NAME_BYTES];
     if (declared && strncmp(declared, GENERATED, strlen(GENERATED)) == 0) { /* as RabbitMQ would name it */
         snprintf(generated, sizeof generated, "amq.gen-%s", declared + strlen(GENERATED));
@@ -35,11 +34,15 @@ bool permission_allows(const struct user_permission *p, unsigned permits, const 
         const char *expression = p->expressions[i];
         if (!(permits >> i & 1) || !expression[0])
             continue;
-        if (permission_is_for_all(expression) ||
-            (declared && expression_match(expression, declared) == EXPRESSION_YES))
-            return true;
+        enum expression_result one = permission_is_for_all(expression) ? EXPRESSION_YES
+                                     : declared                        ? matcher_ask(expression, declared)
+                                                                       : EXPRESSION_NO;
+        if (one == EXPRESSION_YES)
+            return one;
+        if (one != EXPRESSION_NO && result != EXPRESSION_PENDING)
+            result = one;
     }
-    return false;
+    return result;
 }
 
 static bool pattern_reaches(const char *pattern, const char *prefix) {

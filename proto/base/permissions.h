@@ -6,15 +6,18 @@
 #ifndef MAILROOM_BASE_PERMISSIONS_H
 #define MAILROOM_BASE_PERMISSIONS_H
 
+#include "base/matcher.h"
 #include "base/users.h"
 
 #define PERMISSION_DEFAULT_EXCHANGE "amq.default"
+#define PERMISSION_TEXT_LIMIT       "a permission reaches the match limit: " /* first, because texts are cut */
+#define PERMISSION_TEXT_PENDING     "a slow expression of the user's permissions is still being matched"
 
 /* For the virtual host of a mailbox, an exchange or a prefix; NULL: the user has none. */
 const struct user_permission *permission_find(const struct user *u, const char *stored_name);
-/* True: one of these expressions (enum permission_kind) matches. declared NULL: the name is not known, so
- * only an expression for all names does. */
-bool permission_allows(const struct user_permission *p, unsigned permits, const char *declared);
+/* Whether one of these expressions (enum permission_kind) matches. declared NULL: the name is not known, so
+ * only an expression for all names does. It does not block, so the result may be EXPRESSION_PENDING. */
+enum expression_result permission_match(const struct user_permission *p, unsigned permits, const char *declared);
 bool permission_is_for_all(const char *expression);
 /* True: one of its rules can match a name in the virtual host with this prefix. */
 bool permission_rules_reach(const struct user *u, const char *prefix);

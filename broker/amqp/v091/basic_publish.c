@@ -264,13 +264,16 @@ static void on_complete(struct channel *ch) {
                      (int)(UNCOMMITTED_BYTES_MAX / MIB));
     /* the gateway does not see a message that has no route */
     const char *exchange = in->exchange[0] ? in->exchange : PERMISSION_DEFAULT_EXCHANGE;
-    if (!ch->closing && a->connection->server->logins &&
-        !access_permits(a->connection->client, a->prefix, PERMIT_WRITE, exchange)) {
+    enum expression_result permitted = !ch->closing && a->connection->server->logins
+                                           ? access_permits(a->connection->client, a->prefix, PERMIT_WRITE, exchange)
+                                           : EXPRESSION_YES;
+    if (permitted == EXPRESSION_NO || permitted == EXPRESSION_UNDECIDED) { /* if pending, the gateway decides */
+        const char *cause = permitted == EXPRESSION_UNDECIDED ? PERMISSION_TEXT_LIMIT : "";
         log_event(LOG_WARN, EVENT_DENIED, a->connection->user,
-                  "user '%s' may not publish to exchange '%s', from %s", a->connection->user, exchange,
+                  "%suser '%s' may not publish to exchange '%s', from %s", cause, a->connection->user, exchange,
                   a->connection->stream.peer);
         channel_fail(ch, AMQP_ACCESS_REFUSED, AMQP_BASIC_PUBLISH_METHOD,
-                     "write access to exchange '%s' in vhost '%s' refused for user '%s'", exchange,
+                     "%swrite access to exchange '%s' in vhost '%s' refused for user '%s'", cause, exchange,
                      a->connection->vhost, a->connection->user);
     }
     if (ch->closing || !parse(ch, &arrived))

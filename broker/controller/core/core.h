@@ -160,6 +160,8 @@ struct request {
     struct body *command; /* encoded; NULL: a recovery, a request to a node, or one to catch up */
     bool catch_up;        /* reply when this node has all that was committed at started_at */
     usec_t started_at;
+    struct policy_search search; /* of a new mailbox */
+    bool matching;               /* that search has paused */
     char recover_mailbox[NAME_BYTES_MAX + 1];
     char recover_node[NODE_NAME_BYTES_MAX + 1];
     bool to_node;          /* forwarded to the controller of the node that it names */

@@ -20,6 +20,7 @@
 #include "testing/mutation.h"
 
 #define REQUEST_TIMEOUT_DEFAULT_US (10 * USEC_S)
+#define TEXT_MATCHING      "the patterns of the policies are still being matched against the name"
 #define TEXT_NO_CONTROLLER "the cluster has no controller: a majority of its nodes must be up and connected"
 
 static void unlink_request(struct controller *c, struct request *r) {
@@ -222,6 +223,12 @@ static void propose_here(struct controller *c, struct request *r) {
         answer(c, r, ERR_OK, "");
         return;
     }
+    r->matching = command.type == COMMAND_MAILBOX_CREATE &&
+                  !control_choose_policies(c->control, &command, &r->search, controller_now(c), &c->control_effects);
+    if (r->matching) {
+        command_free(&command);
+        return; /* a later tick goes on */
+    }
     if (command.type == COMMAND_MAILBOX_CREATE)
         command.mailbox_create.near = origin_of(c, r);
     if (command.type == COMMAND_NODE_SET)
@@ -265,7 +272,7 @@ static void process_request(struct controller *c, struct request *r) {
         return; /* the deadline can be over if the process was suspended; requests_tick() replies */
     if (has_expired(c, &r->terms)) { /* the client sends a new copy */
         answer(c, r, r->passed_on || r->terms.from != FROM_GATEWAY ? ERR_TIMEOUT : ERR_UNAVAILABLE,
-               controller_confirmed(c) ? TEXT_REQUEST_EXPIRED : TEXT_NO_CONTROLLER);
+               r->matching ? TEXT_MATCHING : controller_confirmed(c) ? TEXT_REQUEST_EXPIRED : TEXT_NO_CONTROLLER);
         return;
     }
     if (c->leads && election_proposable(c->election)) {
@@ -535,6 +542,7 @@ void requests_tick(struct controller *c) {
         if (now >= r->deadline)
             answer(c, r, ERR_TIMEOUT,
                    r->to_node   ? "no reply from the node in time: the request may have been carried out"
+                   : r->matching ? TEXT_MATCHING
                    : r->walks ? "the policy is changed, but has not reached all mailboxes yet"
                    : r->applied ? "the change is made, but a node that does not answer may not use it yet"
                                 : TEXT_NO_CONTROLLER);

@@ -3,6 +3,7 @@ foreach name, uses : {
   'settings': [wire],
   'units': [base],
   'users': [base],
+  'matcher': [expression],
   'permissions': [expression, login],
   'exchanges': [base],
   'exchange_table': [base],

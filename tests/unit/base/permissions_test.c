@@ -12,6 +12,10 @@ static void permit(struct user *u, const char *vhost, const char *configure, con
     user_permit(u, vhost, (const char *const[]){configure, write, read});
 }
 
+static bool permission_allows(const struct user_permission *p, unsigned permits, const char *declared) {
+    return permission_match(p, permits, declared) == EXPRESSION_YES;
+}
+
 Test(permissions, each_virtual_host_has_its_own_three_expressions) {
     struct user u = {.name = "app@corp"};
     permit(&u, "shop", "", "x", "x");

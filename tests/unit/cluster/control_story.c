@@ -405,6 +405,10 @@ void create(struct story *s, const char *name, uint32_t partitions, uint32_t rep
     settings_default(&c.mailbox_create.settings);
     c.mailbox_create.settings.partitions = partitions;
     c.mailbox_create.settings.replicas = replicas;
+    struct control_effects logged = {0};
+    if (c.type == COMMAND_MAILBOX_CREATE)
+        cr_assert(control_choose_policies(s->control, &c, &(struct policy_search){0}, 0, &logged));
+    control_effects_free(&logged);
     cr_assert_eq(control_prepare(s->control, &c, NULL), ERR_OK);
     propose_command(s, &c);
     command_free(&c);

@@ -1,0 +1,94 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A request that has arrived is answered, however many come with it."""
+
+import base64
+import collections
+import concurrent.futures
+import functools
+import http.client
+import signal
+import socket
+import types
+
+import harness
+from login_queue_test import SASL_OK, sasl_outcome
+
+CROWD = 200
+PATHS = '/api/queues/%2F/q', '/api/queues', '/api/overview', '/api/v1/mailboxes', '/api/v1/mailboxes/q', '/metrics'
+ssl_context = functools.cache(harness.Cluster.ssl_context)
+
+
+def connect(node):
+    link = socket.create_connection((node.address, node.admin_port), harness.PATIENCE)
+    return ssl_context(node.cluster).wrap_socket(link, server_hostname=node.address) if node.cluster.tls else link
+
+
+def send(node, path, user=None, method='GET', headers=''):
+    """Sends the head of a request on a new connection, and returns that."""
+    if user:
+        headers += f'Authorization: Basic {base64.b64encode(f"{user.name}:{user.secret}".encode()).decode()}\r\n'
+    link = connect(node)
+    link.sendall(f'{method} {path} HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n'.encode())
+    return link
+
+
+def status_of(link):
+    with link, http.client.HTTPResponse(link) as response:
+        response.begin()
+        response.read()
+        return response.status
+
+
+def at_once(call):
+    with concurrent.futures.ThreadPoolExecutor(CROWD) as pool:
+        return collections.Counter(pool.map(call, range(CROWD)))
+
+
+class Plain(harness.Case):
+    shared = dict(tls=False)
+
+    def setUp(self):
+        super().setUp()
+        self.node = self.cluster['n1']
+        self.cluster.cli('mailbox create q')
+        self.cluster.wait()
+
+    def crowd(self, user):
+        return at_once(lambda n: status_of(send(self.node, f'{PATHS[n % len(PATHS)]}?n={n % 35}', user)))
+
+    def test_all_of_a_crowd_are_answered(self):
+        self.assertEqual(self.crowd(self.cluster.admin), {200: CROWD})
+
+    def test_a_large_body_is_refused_before_it_is_sent(self):
+        for headers in 'Content-Length: 300000\r\nExpect: 100-continue\r\n', 'Content-Length: 300000000\r\n':
+            with send(self.node, '/api/queues/%2F/x', method='PUT', headers=headers) as link:
+                self.assertEqual(link.recv(12), b'HTTP/1.1 413')
+
+
+class Secure(Plain):
+    shared = dict(tls=True)
+
+    def test_wrong_passwords_leave_room_for_a_new_login(self):
+        user, stale = self.cluster.user('new', '--admin'), self.cluster.user('stale')
+        for n in range(60):  # the gateway needs longer for these than a login may wait
+            secret = stale.secret[:-9] + f'{n:02}' + stale.secret[-7:]
+            self.enterContext(send(self.node, '/api/overview', types.SimpleNamespace(name='stale', secret=secret)))
+        self.assertEqual(self.crowd(user), {200: CROWD})
+
+    def test_all_of_a_crowd_log_in_with_amqp(self):
+        self.assertEqual(at_once(lambda n: sasl_outcome(self.node, self.cluster.admin)), {SASL_OK: CROWD})
+
+
+class Gateway(harness.Case):
+    def test_the_admin_process_returns_to_its_own_gateway(self):
+        cluster = self.start(3, tls=True)
+        node = cluster['n1']
+        harness.until(lambda: node.http('/api/v1/cluster')[0] == 200, 'the API')
+        node.signal(signal.SIGKILL, 'gateway')
+        harness.until(lambda: node.http('/api/v1/cluster?again')[0] == 200, 'the API')
+        for other in cluster.nodes:
+            self.assertNotIn("of user 'node'", other.log())
+
+
+if __name__ == '__main__':
+    harness.main()
