@@ -16,6 +16,7 @@
 #include "base/utf8.h"
 #include "base/xalloc.h"
 #include "front/access.h"
+#include "front/unbound.h"
 #include "peering/roster.h"
 
 static const struct protocol *const protocols[] = {&protocol_1, &protocol_1_sasl, &protocol_091};
@@ -34,6 +35,7 @@ void connection_drop(struct connection *c) {
         clients_release(c->server, c->client);
         logins_release(c->server->logins, c->client, MR_OK);
     }
+    unbound_forget(&c->unbound, NULL);
     free(c);
 }
 

@@ -138,6 +138,7 @@ struct connection {
     bool heavy;    /* see turns.c */
     bool yielded;  /* connection_yields has returned true in this turn */
     bool planned;  /* the node or an operator closes it: what the client holds uses up no attempt */
+    struct unbound *unbound; /* see front/unbound.h */
     bool stranger; /* it counts in server.strangers */
     bool plain;    /* it came through listen.amqp_plain: no TLS, and never anonymous */
     bool checked;  /* its login is or was being checked */

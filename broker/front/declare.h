@@ -10,6 +10,7 @@
 #define MAILROOM_FRONT_DECLARE_H
 
 #include "front/arguments.h"
+#include "front/unbound.h"
 
 /* Prefixes of the names that the broker chooses. */
 #define QUEUE_NAMED    "amq.gen."
@@ -34,6 +35,7 @@ struct declarer {
     bool strict;        /* amqp.strict_declarations */
     /* Called for each resolved queue, also a missing one. NULL: it owns none. */
     bool (*owns)(struct declarer *d, const struct queue_mailbox *q);
+    struct unbound **unbound; /* of its connection; NULL: none */
     mr_error error;
     uint16_t code;     /* of AMQP 0-9-1; 0: it follows from `error` */
     bool inequivalent; /* the object exists with other properties */

@@ -113,6 +113,8 @@ bool declare_exchange(struct declarer *d, struct exchange_request *x) {
         return d->code && declare_fail(d, AMQP_ACCESS_REFUSED,
                                        "exchange name '%s' contains reserved prefix 'amq.*'", name);
     int code = mr_exchange_declare(d->client, &x->options, MR_TIMEOUT_DEFAULT, &d->error);
+    if (code == MR_OK)
+        unbound_declared(d->unbound, &x->options);
     return code == MR_EEXISTS || (code == MR_OK && d->strict) ? compare(d, x) : code == MR_OK;
 }
 
@@ -125,6 +127,7 @@ bool delete_exchange(struct declarer *d, struct exchange_request *x) {
                             "deletion of system exchange '%s' in vhost '%s' not allowed", name, d->vhost);
     if (!declare_permitted(d, PERMIT_CONFIGURE, "exchange", name))
         return false;
+    unbound_forget(d->unbound, x->exchange.stored);
     int code = (x->if_unused ? mr_exchange_delete_unused : mr_exchange_delete)(d->client, x->exchange.stored,
                                                                                MR_TIMEOUT_DEFAULT, &d->error);
     if (code == MR_ENOTFOUND)
@@ -198,8 +201,21 @@ static int change(struct declarer *d, struct exchange_request *x,
     return call(d->client, &x->binding, MR_TIMEOUT_DEFAULT, &d->error);
 }
 
+static int add_binding(struct declarer *d, struct exchange_request *x) {
+    int code = change(d, x, mr_binding_add);
+    if (code == MR_ENOTFOUND) {
+        bool has_source = unbound_restore(d->unbound, d->client, x->exchange.stored);
+        bool has_target = x->to_exchange && unbound_restore(d->unbound, d->client, x->other.stored);
+        if (has_source || has_target)
+            code = change(d, x, mr_binding_add);
+    }
+    if (code == MR_OK)
+        unbound_forget(d->unbound, x->exchange.stored);
+    return code;
+}
+
 bool declare_binding(struct declarer *d, struct exchange_request *x) {
-    if (may_change(d, x) && (lacks_queue(x) || change(d, x, mr_binding_add) == MR_ENOTFOUND) &&
+    if (may_change(d, x) && (lacks_queue(x) || add_binding(d, x) == MR_ENOTFOUND) &&
         exists(d, &x->exchange))
         declare_not_found(d, target_kind(x), target_name(x));
     struct declarer probe = *d; /* as in RabbitMQ, a missing exchange counts before a locked queue */
@@ -209,6 +225,7 @@ bool declare_binding(struct declarer *d, struct exchange_request *x) {
 }
 
 bool delete_binding(struct declarer *d, struct exchange_request *x) {
+    unbound_forget(d->unbound, x->exchange.stored);
     if (may_change(d, x) && !lacks_queue(x) && change(d, x, mr_binding_remove) == MR_ENOTFOUND)
         d->error.code = MR_OK;
     return !d->error.code;

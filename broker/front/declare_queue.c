@@ -162,6 +162,8 @@ bool queue_create(struct declarer *d, struct queue_request *r) {
                                   &d->error);
     }
     r->created = code == MR_OK;
+    if (r->created && (r->exclusive || s.auto_delete))
+        unbound_queue_created(d->unbound);
     return r->created;
 }
 
@@ -273,6 +275,8 @@ bool delete_queue(struct declarer *d, struct queue_request *r) {
                           ? mr_subscription_delete(d->client, q->mailbox, q->subscription, MR_TIMEOUT_DEFAULT,
                                                    &d->error)
                           : mr_mailbox_delete(d->client, q->mailbox, MR_TIMEOUT_DEFAULT, &d->error)) == MR_OK;
+    if (r->deleted) /* an exchange that ends with this queue is meant to end */
+        unbound_forget(d->unbound, NULL);
     if (d->error.code == MR_ENOTFOUND)
         d->error.code = MR_OK;
     return !d->error.code;

@@ -15,12 +15,13 @@
 /* ---- calls ---- */
 
 struct declarer channels_declarer(const struct channels *a) {
-    const struct connection *c = a->connection;
+    struct connection *c = a->connection;
     return (struct declarer){.client = c->client,
                              .user = c->user,
                              .peer = c->stream.peer,
                              .vhost = c->vhost,
                              .prefix = a->prefix,
+                             .unbound = &c->unbound,
                              .strict = c->server->config->strict_declarations};
 }
 

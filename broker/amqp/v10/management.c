@@ -133,6 +133,7 @@ int management_request(struct engine *e, pn_link_t *link, mr_error *error) {
     const struct owned *o = owned_find(e, &m->queue);
     m->request.owns = o && o->handle && mr_temporary_error(o->handle, NULL) == MR_OK;
     m->request.by.client = c->client;
+    m->request.by.unbound = &c->unbound;
     m->request.by.user = c->user;
     m->request.by.peer = c->stream.peer;
     m->request.by.strict = c->server->config->strict_declarations;
