@@ -13,6 +13,7 @@
 enum {
     SLICE_WORK = 2048,      /* a partition counts 1, */
     POLICIES_PER_WORK = 64, /* and so does looking at this many policies */
+    WARNING_WORK = 64,      /* a warning about the match limit */
     MATCHES_MIN = 8         /* of a search, also while others have used up the time */
 };
 
@@ -72,9 +73,11 @@ void control_walk_policies(struct control *c, usec_t now, struct control_effects
         if (c->searched != b->id)
             c->search = (struct policy_search){0};
         c->searched = b->id;
+        size_t effects = fx->count;
         if ((command.matched.count && matcher_is_spent()) || !choose(c, b->name, &b->settings, &c->search, fx))
             break;
         work += b->partitions_count + (unsigned)(metadata_policies(c->m)->count / POLICIES_PER_WORK);
+        work += WARNING_WORK * (unsigned)(fx->count - effects);
         matches[command.matched.count++] = (struct policy_match){b->id, c->search.choice};
     }
     if (b && !command.matched.count) {

@@ -143,7 +143,7 @@ STORY(policies, they_reach_earlier_and_later_mailboxes_of_their_host, story_new(
 }
 
 STORY(policies, a_new_controller_continues_the_walk_and_a_checkpoint_has_it, story_new(3, 2)) {
-    enum { COUNT = COMMAND_MATCHES_MAX + 1 }; /* two slices */
+    enum { COUNT = 40 }; /* two slices, because one pattern reaches the match limit */
     char name[64];
     for (int i = 0; i < COUNT; i++) {
         snprintf(name, sizeof name, "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa-%d", i);
