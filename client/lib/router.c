@@ -140,6 +140,10 @@ static int find_routes(mr_client *c, const char *exchange, const char *key, stru
         return error_set(error, MR_EDENIED, "cannot publish to internal exchange '%s'", exchange);
     if (!route_targets(&r->table, exchange, &message, &r->routes))
         return error_set(error, MR_ENOTFOUND, "exchange '%s' not found", exchange);
+    if (r->routes.too_costly)
+        return error_set(error, MR_ETOOLARGE,
+                         "%zu further routing keys take too long to match in exchange '%.100s': use fewer",
+                         message.more_keys_count, exchange);
     if (!r->routes.count)
         return no_route(error, exchange, key);
     /* If the gateway will deny one copy, send only that: nothing is stored, and the denial has its event. */

@@ -4,6 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <uthash.h>
+#define XXH_INLINE_ALL /* so that base/ needs no further library */
+#include <xxhash.h>
+
+#include "base/check.h"
 #include "base/topics.h"
 #include "base/xalloc.h"
 
@@ -13,31 +18,64 @@ static bool same_bytes(const char *a, size_t a_size, const char *b, size_t b_siz
     return a_size == b_size && (!a_size || memcmp(a, b, a_size) == 0);
 }
 
-static bool has_header(const struct route_message *m, const struct route_header *wanted) {
-    for (size_t i = 0; i < m->headers_count; i++) {
-        const struct route_header *h = &m->headers[i];
-        if (same_bytes(h->name, h->name_size, wanted->name, wanted->name_size) &&
-            (!wanted->value || same_bytes(h->value, h->value_size, wanted->value, wanted->value_size)))
-            return true;
+enum { HEADER_SLOTS = 512 }; /* many more than a message has headers */
+
+/* A hash table of a message's headers. Each has a slot for its name, and one for name and value. */
+struct header_index {
+    const struct route_message *message;
+    uint8_t slots[2][HEADER_SLOTS]; /* the header's number, from 1 */
+};
+
+/* The slot of a header that matches, or the empty one where it would be. */
+static uint8_t *header_slot(struct header_index *index, const struct route_header *wanted, bool by_value) {
+    uint64_t at = XXH3_64bits(wanted->name, wanted->name_size);
+    if (by_value)
+        at = XXH3_64bits_withSeed(wanted->value, wanted->value_size, at);
+    for (;; at++) {
+        uint8_t *slot = &index->slots[by_value][at % HEADER_SLOTS];
+        const struct route_header *h = *slot ? &index->message->headers[*slot - 1] : NULL;
+        if (!h || (same_bytes(h->name, h->name_size, wanted->name, wanted->name_size) &&
+                   (!by_value || same_bytes(h->value, h->value_size, wanted->value, wanted->value_size))))
+            return slot;
     }
-    return false;
 }
 
-static bool headers_match(const struct binding *b, const struct route_message *m) {
+static struct header_index *header_index_new(const struct route_message *m) {
+    struct header_index *index = xcalloc(1, sizeof *index);
+    CHECK(m->headers_count <= UINT8_MAX);
+    index->message = m;
+    for (size_t i = 0; i < m->headers_count; i++) {
+        *header_slot(index, &m->headers[i], false) = (uint8_t)(i + 1);
+        *header_slot(index, &m->headers[i], true) = (uint8_t)(i + 1);
+    }
+    return index;
+}
+
+static bool headers_match(const struct binding *b, struct header_index *index, size_t *steps) {
     struct decoder d = decoder_of(b->headers, b->headers_size);
     struct route_header wanted;
-    while (binding_header_next(&d, &wanted))
-        if (has_header(m, &wanted) == b->match_any)
+    while (binding_header_next(&d, &wanted)) {
+        bool has = *header_slot(index, &wanted, wanted.value != NULL);
+        ++*steps;
+        if (has == b->match_any)
             return b->match_any;
+    }
     return !b->match_any;
 }
 
 /* ---- from exchange to exchange ---- */
 
+enum { TARGET_STEPS = 4, STOP_STEPS = 32 };
+
 struct stop {
     struct avl_node node;
     const struct exchange *exchange;
     struct stop *next;
+};
+
+struct followed {
+    const struct binding *first;
+    UT_hash_handle hh;
 };
 
 struct walk {
@@ -50,6 +88,9 @@ struct walk {
     struct stop *later_delayed; /* delayed exchanges are visited last */
     bool delayed;               /* one of them was visited */
     bool matched;               /* a binding of the current exchange */
+    struct followed *followed;  /* in the current exchange */
+    struct header_index *headers; /* NULL: not needed yet */
+    size_t further_steps;
 };
 
 static int stop_compare(const void *name, const struct avl_node *node) {
@@ -91,32 +132,68 @@ static const char *key_at(const struct route_message *m, size_t i) {
 static void follow(void *walk, const struct binding *b) {
     struct walk *w = walk;
     w->matched = true;
+    w->out->steps += b->to_exchange ? STOP_STEPS : TARGET_STEPS;
     if (b->to_exchange)
         visit_later(w, exchanges_find(w->table, b->mailbox));
     else
         add_target(w->out, b->mailbox, b->foreign, w->delayed);
 }
 
-static void follow_key(struct walk *w, const struct exchange *e, const char *key) {
-    if (e->type == EXCHANGE_TOPIC) {
-        topics_match(e, key, follow, w);
-        return;
+/* Follows a binding and the next ones with its key, unless another key of the message has led to them. */
+static void follow_equal(void *walk, const struct binding *first) {
+    struct walk *w = walk;
+    if (w->message->more_keys_count) {
+        struct followed *f;
+        HASH_FIND_PTR(w->followed, &first, f);
+        if (f)
+            return;
+        f = xmalloc(sizeof *f);
+        f->first = first;
+        HASH_ADD_PTR(w->followed, first, f);
     }
-    for (const struct binding *b = exchange_first_binding(e, key); b && strcmp(b->key, key) == 0;
-         b = binding_next(b))
+    for (const struct binding *b = first; b && strcmp(b->key, first->key) == 0; b = binding_next(b))
         follow(w, b);
+}
+
+/* Returns the steps of the search. */
+static size_t follow_key(struct walk *w, const struct exchange *e, const char *key) {
+    if (e->type == EXCHANGE_TOPIC)
+        return topics_match(e, key, follow_equal, w);
+    const struct binding *b = exchange_first_binding(e, key);
+    if (b && strcmp(b->key, key) == 0)
+        follow_equal(w, b);
+    return 1;
+}
+
+static void follow_keys(struct walk *w, const struct exchange *e) {
+    w->out->by_key = true;
+    for (size_t i = 0; i <= w->message->more_keys_count && !w->out->too_costly; i++) {
+        size_t steps = follow_key(w, e, key_at(w->message, i));
+        w->out->steps += steps;
+        w->further_steps += i ? steps : 0;
+        w->out->too_costly = w->further_steps > ROUTE_STEPS_MAX;
+    }
+    struct followed *f = w->followed;
+    HASH_CLEAR(hh, w->followed);
+    for (struct followed *next; f; f = next) {
+        next = f->hh.next;
+        free(f);
+    }
 }
 
 static void visit(struct walk *w, const struct exchange *e) {
     const struct route_message *m = w->message;
+    bool by_headers = m && e->type == EXCHANGE_HEADERS;
     w->delayed |= e->delayed;
     w->matched = false;
+    w->out->by_headers |= by_headers;
+    if (by_headers && !w->headers)
+        w->headers = header_index_new(m);
     if (m && (e->type == EXCHANGE_DIRECT || e->type == EXCHANGE_TOPIC)) {
-        for (size_t i = 0; i <= m->more_keys_count; i++)
-            follow_key(w, e, key_at(m, i));
+        follow_keys(w, e);
     } else {
         BINDINGS_EACH(e, b) {
-            if (!m || e->type == EXCHANGE_FANOUT || headers_match(b, m))
+            if (!by_headers || headers_match(b, w->headers, &w->out->steps))
                 follow(w, b);
         }
     }
@@ -129,10 +206,13 @@ static int target_compare(const void *a, const void *b) {
 }
 
 static void keep_each_once(struct routes *r) {
-    size_t kept = 1;
+    size_t kept = 1, sorted = 1;
     if (r->count < 2)
         return;
-    qsort(r->items, r->count, sizeof *r->items, target_compare);
+    while (sorted < r->count && target_compare(&r->items[sorted - 1], &r->items[sorted]) <= 0)
+        sorted++;
+    if (sorted < r->count)
+        qsort(r->items, r->count, sizeof *r->items, target_compare);
     for (size_t i = 1; i < r->count; i++)
         if (target_compare(&r->items[kept - 1], &r->items[i]) != 0)
             r->items[kept++] = r->items[i];
@@ -143,8 +223,10 @@ static void keep_each_once(struct routes *r) {
 
 bool route_targets(const struct exchanges *x, const char *exchange, const struct route_message *message,
                    struct routes *out) {
-    out->count = 0;
+    out->count = out->steps = 0;
+    out->by_key = out->by_headers = out->too_costly = false;
     if (message && route_is_default(exchange)) {
+        out->by_key = true;
         xgrow(&out->addresses, &out->addresses_capacity, message->more_keys_count + 1,
               sizeof *out->addresses);
         for (size_t i = 0; i <= message->more_keys_count; i++)
@@ -156,6 +238,7 @@ bool route_targets(const struct exchanges *x, const char *exchange, const struct
             return exchange_is_built_in(exchange);
         for (const struct exchange *e = w.first; e; e = next_stop(&w))
             visit(&w, e);
+        free(w.headers);
         avl_clear(&w.seen, stop_free);
     }
     keep_each_once(out);

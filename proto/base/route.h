@@ -12,6 +12,9 @@
 /* Headers with this prefix describe the last death of a dead letter. */
 #define DEAD_PREFIX "mailroom-dead-"
 
+/* For the further keys of one message. The size of the table bounds the work for its first key. */
+enum { ROUTE_STEPS_MAX = 3000000 };
+
 struct route_message {
     const char *key;
     const char *const *more_keys;
@@ -32,6 +35,9 @@ struct routes {
     size_t count, capacity;
     char (*addresses)[ROUTE_ADDRESS_BYTES]; /* the targets of a default exchange */
     size_t addresses_capacity;
+    size_t steps;            /* the work of finding them; a step is about one look at a binding or word */
+    bool by_key, by_headers; /* these parts of the message have had a say */
+    bool too_costly;         /* the message has further keys, and some were not tried: see ROUTE_STEPS_MAX */
 };
 
 void routes_free(struct routes *r);

@@ -6,14 +6,24 @@
  * The search extends a pattern word by word, with '#', '*' or a word of the routing key, as long as some
  * binding starts with it. It carries the set of all places in the routing key at which the pattern may end.
  * So it tries each pattern once, however many '#' there are.
+ *
+ * With long keys and many wildcards, that search costs more than a look at each pattern. Then it gives up, and a
+ * scan takes one step for each word of each pattern.
  */
 #include "base/topics.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/exchange_table.h"
+#include "base/xalloc.h"
 
-enum { WORDS_MAX = EXCHANGE_KEY_BYTES_MAX + 1 };
+enum {
+    WORDS_MAX = EXCHANGE_KEY_BYTES_MAX + 1,
+    WORD_SLOTS = 4 * WORDS_MAX,
+    EXTEND_STEPS = 8,
+    SEARCH_STEPS = 512 /* that the search may take, and EXTEND_STEPS for each binding */
+};
 
 struct word {
     const char *text;
@@ -29,8 +39,9 @@ struct search {
     struct word words[WORDS_MAX];
     size_t count;
     char pattern[EXCHANGE_KEY_BYTES_MAX + 1];
-    void (*found)(void *ctx, const struct binding *b);
-    void *ctx;
+    size_t steps, steps_max;
+    const struct binding **found;
+    size_t found_count, found_capacity;
 };
 
 static const struct word ANY_WORDS = {"#", 1}, ONE_WORD = {"*", 1};
@@ -52,11 +63,17 @@ static int by_start(const void *key, const struct avl_node *node) {
     return strncmp(start->text, stored_binding_of(node)->key, start->size);
 }
 
+static void note_found(struct search *s, const struct binding *first) {
+    xgrow(&s->found, &s->found_capacity, s->found_count + 1, sizeof(const struct binding *));
+    s->found[s->found_count++] = first;
+}
+
 static void report(struct search *s, struct avl_node *top, size_t size) {
     struct word whole = {s->pattern, size + 1};
     s->pattern[size] = '\0';
-    for (struct avl_node *n = avl_from(top, by_start, &whole); n && by_start(&whole, n) == 0; n = avl_next(n))
-        s->found(s->ctx, &stored_binding_of(n)->binding);
+    struct avl_node *n = avl_from(top, by_start, &whole);
+    if (n && by_start(&whole, n) == 0)
+        note_found(s, &stored_binding_of(n)->binding);
 }
 
 static void branch(struct search *s, struct avl_node *top, size_t size, const struct places *at);
@@ -65,7 +82,8 @@ static void branch(struct search *s, struct avl_node *top, size_t size, const st
 // NOLINTNEXTLINE(misc-no-recursion): each level adds a byte to the pattern
 static void extend(struct search *s, struct avl_node *top, size_t size, struct word w,
                    const struct places *at) {
-    if (size + w.size > EXCHANGE_KEY_BYTES_MAX)
+    s->steps += EXTEND_STEPS;
+    if (size + w.size > EXCHANGE_KEY_BYTES_MAX || s->steps > s->steps_max)
         return;
     memcpy(s->pattern + size, w.text, w.size);
     size += w.size;
@@ -83,6 +101,7 @@ static void extend(struct search *s, struct avl_node *top, size_t size, struct w
 static void branch(struct search *s, struct avl_node *top, size_t size, const struct places *at) {
     struct places after_any = {0}, after_one = {0}, tried = {0};
     size_t first = 0;
+    s->steps += s->count / 2;
     while (!has(at, first))
         first++;
     for (size_t i = first; i <= s->count; i++) {
@@ -93,10 +112,11 @@ static void branch(struct search *s, struct avl_node *top, size_t size, const st
     extend(s, top, size, ANY_WORDS, &after_any);
     if (first < s->count)
         extend(s, top, size, ONE_WORD, &after_one);
-    for (size_t i = first; i < s->count; i++) {
+    for (size_t i = first; i < s->count && s->steps <= s->steps_max; i++) {
         struct places after = {0};
         if (!has(at, i) || has(&tried, i + 1) || same(s->words[i], ANY_WORDS) || same(s->words[i], ONE_WORD))
             continue;
+        s->steps += (s->count - i) / 2;
         for (size_t k = i; k < s->count; k++)
             if (has(at, k) && same(s->words[i], s->words[k])) {
                 add(&after, k + 1);
@@ -106,15 +126,85 @@ static void branch(struct search *s, struct avl_node *top, size_t size, const st
     }
 }
 
-void topics_match(const struct exchange *e, const char *key,
-                  void (*found)(void *ctx, const struct binding *b), void *ctx) {
+/* ---- the scan ---- */
+
+/* A hash table of the routing key's words. */
+struct word_index {
+    uint16_t slots[WORD_SLOTS];          /* the place after the word's first use; 0: empty */
+    struct places before[WORDS_MAX + 1]; /* for each value of a slot: the places before that word */
+    struct places before_any;
+};
+
+static uint16_t *word_slot(const struct search *s, struct word_index *index, struct word w) {
+    size_t at = 0;
+    for (size_t i = 0; i < w.size; i++)
+        at = (at + (uint8_t)w.text[i]) * 167;
+    while (index->slots[at % WORD_SLOTS] && !same(s->words[index->slots[at % WORD_SLOTS] - 1], w))
+        at++;
+    return &index->slots[at % WORD_SLOTS];
+}
+
+/* Moves the places over one word of a pattern. False: none is left. */
+static bool advance(const struct search *s, struct word_index *index, struct word w, struct places *at) {
+    size_t used = s->count / 64 + 1;
+    uint64_t carry = 0, any = 0;
+    if (w.size == 1 && *w.text == '#') { /* the first place and all later ones */
+        for (size_t i = 0; i < used; i++)
+            any = at->bits[i] = any ? UINT64_MAX : at->bits[i] | (0 - at->bits[i]);
+        return true;
+    }
+    const struct places *before =
+        w.size == 1 && *w.text == '*' ? &index->before_any : &index->before[*word_slot(s, index, w)];
+    for (size_t i = 0; i < used; i++) {
+        uint64_t moving = at->bits[i] & before->bits[i];
+        any |= at->bits[i] = moving << 1 | carry;
+        carry = moving >> 63;
+    }
+    return any;
+}
+
+static bool matches(struct search *s, struct word_index *index, const char *pattern) {
+    struct places at = {{1}};
+    if (!*pattern)
+        return !s->count;
+    for (bool more = true; more; more = *pattern++) {
+        const char *word = pattern;
+        while (*pattern && *pattern != '.')
+            pattern++;
+        s->steps++;
+        if (!advance(s, index, (struct word){word, (size_t)(pattern - word)}, &at))
+            return false;
+    }
+    return has(&at, s->count);
+}
+
+static void scan(struct search *s, const struct exchange *e) {
+    struct word_index index = {0};
+    const char *last = NULL;
+    for (size_t i = 0; i < s->count; i++) {
+        uint16_t *slot = word_slot(s, &index, s->words[i]);
+        if (!*slot)
+            *slot = (uint16_t)(i + 1);
+        add(&index.before[*slot], i);
+        add(&index.before_any, i);
+    }
+    s->found_count = 0;
+    BINDINGS_EACH(e, b) {
+        if ((!last || strcmp(last, b->key) != 0) && matches(s, &index, b->key))
+            note_found(s, b);
+        last = b->key;
+    }
+}
+
+size_t topics_match(const struct exchange *e, const char *key,
+                    void (*found)(void *ctx, const struct binding *first), void *ctx) {
     struct search s; /* too large to be zeroed for each message */
-    s.count = 0;
-    s.found = found;
-    s.ctx = ctx;
+    s.count = s.steps = s.found_count = s.found_capacity = 0;
+    s.steps_max = SEARCH_STEPS + e->count * EXTEND_STEPS;
+    s.found = NULL;
     for (bool more = *key; more; key++) {
         if (s.count == WORDS_MAX)
-            return;
+            return s.count;
         size_t size = strcspn(key, ".");
         s.words[s.count++] = (struct word){key, size};
         key += size;
@@ -123,4 +213,10 @@ void topics_match(const struct exchange *e, const char *key,
     if (!s.count)
         report(&s, e->bindings.root, 0);
     branch(&s, e->bindings.root, 0, &(struct places){{1}});
+    if (s.steps > s.steps_max)
+        scan(&s, e);
+    for (size_t i = 0; i < s.found_count; i++)
+        found(ctx, s.found[i]);
+    free((void *)s.found);
+    return s.steps;
 }

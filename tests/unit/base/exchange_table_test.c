@@ -67,7 +67,8 @@ struct found {
 
 static void on_found(void *ctx, const struct binding *b) {
     struct found *f = ctx;
-    f->count++;
+    for (const struct binding *equal = b; equal && !strcmp(equal->key, b->key); equal = binding_next(equal))
+        f->count++;
     f->wrong += !matches(*b->key ? b->key : NULL, f->key);
 }
 
@@ -94,6 +95,61 @@ static size_t count_targets(const char *exchange, const char *key) {
     size_t count = routes.count;
     routes_free(&routes);
     return count;
+}
+
+/* Words from `choices`, with a '#' at about two places if `wild`. */
+static const char *long_key(const char *choices, size_t words, bool wild) {
+    static char key[EXCHANGE_KEY_BYTES_MAX + 1];
+    for (size_t i = 0; i < words; i++) {
+        key[2 * i] = choices[rng_below(&rng, strlen(choices))];
+        key[2 * i + 1] = i + 1 < words ? '.' : '\0';
+    }
+    for (int i = 0; wild && i < 2; i++)
+        key[2 * rng_below(&rng, words)] = '#';
+    return key;
+}
+
+Test(exchange_table, costly_patterns_are_scanned_with_the_same_result) {
+    size_t matched = 0;
+    for (unsigned round = 0; round < 150; round++) {
+        bind("amq.topic", long_key("********************ab", 1 + rng_below(&rng, 128), true), "long");
+        bind("amq.topic", random_key(), "short");
+    }
+    const struct exchange *e = exchanges_find(&table, "amq.topic");
+    for (size_t words = 23; words <= 128; words += words < 60 ? 40 : words < 65 ? 1 : 21) {
+        struct found f = {.key = long_key("aaabbc*#", words, false)};
+        size_t expected = 0, before = exchanges_visits;
+        topics_match(e, f.key, on_found, &f);
+        cr_assert_lt(exchanges_visits - before, 20 * e->count);
+        BINDINGS_EACH(e, b) {
+            expected += matches(*b->key ? b->key : NULL, f.key);
+        }
+        cr_assert(f.count == expected && !f.wrong, "key '%s'", f.key);
+        matched += expected;
+    }
+    cr_assert_gt(matched, 100);
+}
+
+Test(exchange_table, further_keys_do_not_multiply_the_work) {
+    enum { KEYS = 1024, BINDINGS = 1000 };
+    const char *keys[KEYS];
+    struct routes routes = {0};
+    char name[16];
+    for (unsigned i = 0; i < BINDINGS; i++) {
+        snprintf(name, sizeof name, "m%u", i);
+        bind("amq.topic", "#", name);
+    }
+    for (size_t i = 0; i < KEYS; i++)
+        keys[i] = "a";
+    route_targets(&table, "amq.topic", &(struct route_message){"a", keys, KEYS}, &routes);
+    cr_assert(routes.count == BINDINGS && routes.capacity / 2 < BINDINGS && !routes.too_costly);
+    for (unsigned i = 0; i < BINDINGS; i++)
+        bind("amq.topic", long_key("#*", 128, false), "costly");
+    for (size_t i = 0; i < KEYS; i++)
+        keys[i] = long_key("ab", 128, false);
+    route_targets(&table, "amq.topic", &(struct route_message){"a", keys, KEYS}, &routes);
+    cr_assert(routes.too_costly && routes.steps / 2 < ROUTE_STEPS_MAX);
+    routes_free(&routes);
 }
 
 Test(exchange_table, the_longest_keys_match_and_each_pattern_is_tried_once) {
