@@ -20,6 +20,9 @@
 enum {
     PAUSE_FIRST_US = 100000,
     PAUSE_US_MAX = 2000000,
+    ROUTING_STEPS_MAX = 200000, /* in one turn; the last message may exceed it */
+    TARGET_STEPS = 16,          /* for writing a target to the log, and for its lane */
+    OPEN_COPIES_MAX = 65536,    /* pairs of intent and target; the last intent may exceed it */
     INTENT_BYTES = 1 << 20, /* of its messages; the first may be larger */
     GATHER_BYTES = 4 << 20  /* of the batches that are read for one intent */
 };
@@ -28,6 +31,7 @@ struct fetched { /* a batch with dying messages */
     uint64_t index;
     UT_hash_handle hh;
     struct body *body; /* NULL: being read */
+    uint32_t bytes;
     bool needed;       /* in this turn */
 };
 
@@ -81,6 +85,8 @@ static const struct body *fetch(struct dispatcher *d, const struct stored_batch 
     if (!f) {
         f = xcalloc(1, sizeof *f);
         f->index = b->index;
+        f->bytes = b->bytes;
+        d->letters.reading_bytes += f->bytes;
         HASH_ADD(hh, d->letters.fetched, index, sizeof f->index, f);
         effect_add(d->fx, MAILBOX_READ)->index = b->index;
     }
@@ -90,6 +96,7 @@ static const struct body *fetch(struct dispatcher *d, const struct stored_batch 
 
 static void fetched_free(struct letters *all, struct fetched *f) {
     all->fetched_bytes -= f->body ? f->body->size : 0;
+    all->reading_bytes -= f->body ? 0 : f->bytes;
     HASH_DEL(all->fetched, f);
     body_drop(f->body);
     free(f);
@@ -102,6 +109,7 @@ void dead_letters_read(struct dispatcher *d, uint64_t index, struct body *body) 
         return;
     if (body) {
         f->body = body_keep(body);
+        d->letters.reading_bytes -= f->bytes;
         d->letters.fetched_bytes += body->size;
         d->letters.due = true;
         if (d->letters.error == ERR_DAMAGED)
@@ -166,10 +174,29 @@ static bool same_targets(const struct routes *a, const struct routes *b) {
     return a->count == b->count;
 }
 
+bool dying_may_route(struct dispatcher *d) {
+    struct letters *all = &d->letters;
+    if (all->routed_at != d->now)
+        all->steps = 0;
+    all->routed_at = d->now;
+    if (all->steps >= ROUTING_STEPS_MAX)
+        dead_letters_wake(d, d->now + USEC_MS);
+    return all->steps < ROUTING_STEPS_MAX;
+}
+
+bool dying_route(struct dispatcher *d, const struct entry_intent *plan, const struct dying_message *m,
+                 struct routes *out) {
+    bool found = death_targets(d, plan, m, out);
+    d->letters.steps += out->steps;
+    return found;
+}
+
 void intent_propose(struct dispatcher *d, struct entry_intent plan) {
     struct encoder e = {0};
     plan.epoch = has_level(d, LEVEL_SAFETY) ? d->epoch : 0;
     entry_write_intent(&plan, &e);
+    d->letters.proposed_copies = (d->letters.proposed ? d->letters.proposed_copies : 0) + plan.targets_count;
+    d->letters.steps += plan.targets_count * TARGET_STEPS;
     d->letters.proposed++;
     propose(d, (struct proposal){.type = ENTRY_DEAD_LETTER_ROUTED}, encoder_body(&e));
 }
@@ -196,6 +223,8 @@ static void route_to(struct queue *q, struct entry_intent plan, const struct rou
 /* Intents that wait for their target leave room for those of other targets. */
 static bool has_room(const struct dispatcher *d) {
     const struct letters *all = &d->letters;
+    if (all->copies + (all->proposed ? all->proposed_copies : 0) >= OPEN_COPIES_MAX)
+        return false;
     if (all->overtaking && all->proposed < MAILBOX_DEAD_LETTERS_MAX && all->copies < MAILBOX_DEAD_COPIES_MAX)
         return true;
     return HASH_COUNT(d->ledger->dead_letters_by_intent) + all->proposed < MAILBOX_DEAD_LETTERS_MAX;
@@ -218,9 +247,9 @@ static bool route(struct queue *q) {
         return false;
     memcpy(plan.exchange, d->latest_settings.dead_letter_exchange, sizeof plan.exchange);
     memcpy(plan.key, d->latest_settings.dead_letter_key, sizeof plan.key);
-    for (; at < count && has_room(d); at += plan.count) {
+    for (; at < count && has_room(d) && dying_may_route(d); at += plan.count) {
         size_t bytes = messages[at].message.bytes;
-        if (!death_targets(d, &plan, &messages[at], &targets)) {
+        if (!dying_route(d, &plan, &messages[at], &targets)) {
             back_off(d, ERR_NOT_FOUND);
             break;
         }
@@ -228,8 +257,11 @@ static bool route(struct queue *q) {
         for (plan.count = 1; at + plan.count < count; plan.count++) {
             const struct dying_message *next = &messages[at + plan.count];
             bytes += next->message.bytes;
-            if (bytes > INTENT_BYTES || !death_targets(d, &plan, next, &others) ||
-                !same_targets(&targets, &others))
+            if (bytes > INTENT_BYTES)
+                break;
+            if (death_goes_along(d->mailbox, &plan, &messages[at], &targets, next))
+                continue;
+            if (!dying_may_route(d) || !dying_route(d, &plan, next, &others) || !same_targets(&targets, &others))
                 break;
         }
         route_to(q, plan, &targets);
@@ -251,6 +283,7 @@ void dead_letters_turn(struct dispatcher *d) {
     all->due = false;
     if (all->retry_at > d->now)
         dead_letters_wake(d, all->retry_at);
+    lanes_add_intents(d);
     bool had_room = has_room(d);
     for (size_t i = 0; i < d->queues_count && has_room(d); i++) { /* the queues take turns */
         struct queue *q = d->queues[all->next_queue % d->queues_count];

@@ -9,6 +9,11 @@
 /* The messages of the plan. False: some of them have to be read first. */
 bool dying_gather(struct dispatcher *d, const struct subscription *s, const struct entry_intent *plan,
                   struct dying_message *out);
+/* death_targets, counted against the work of this turn. */
+bool dying_route(struct dispatcher *d, const struct entry_intent *plan, const struct dying_message *m,
+                 struct routes *out);
+/* False: this turn has routed enough. There will be another one. */
+bool dying_may_route(struct dispatcher *d);
 void intent_propose(struct dispatcher *d, struct entry_intent plan);
 /* Doubles the pause, and returns when it ends. There is a turn for dead letters then. */
 usec_t dead_letters_pause(struct dispatcher *d, usec_t *pause);
@@ -16,6 +21,7 @@ void dead_letters_wake(struct dispatcher *d, usec_t at);
 
 /* lanes.c */
 void lanes_propose(struct dispatcher *d); /* the entries that end intents */
+void lanes_add_intents(struct dispatcher *d); /* those that were committed since */
 void lanes_send(struct dispatcher *d);
 void lanes_retry(struct dispatcher *d); /* without waiting for the end of their pauses */
 void lanes_free(struct dispatcher *d);

@@ -106,6 +106,28 @@ bool death_targets(const struct dispatcher *d, const struct entry_intent *plan, 
     return true;
 }
 
+static bool same_string(struct batch_string a, struct batch_string b) {
+    return a.size == b.size && (!a.size || memcmp(a.data, b.data, a.size) == 0);
+}
+
+/* True: closes_cycle gives the same results for both. */
+static bool same_cycles(const struct dying_message *m, const struct dying_message *other) {
+    struct batch_attributes a, b;
+    if (!unattended(m->reason) || !unattended(other->reason))
+        return unattended(m->reason) == unattended(other->reason);
+    attributes_read(m->message.attributes, &a);
+    attributes_read(other->message.attributes, &b);
+    return a.unattended == b.unattended && same_string(a.deaths, b.deaths);
+}
+
+bool death_goes_along(const struct mailbox *box, const struct entry_intent *plan, const struct dying_message *m,
+                      const struct routes *targets, const struct dying_message *other) {
+    if (targets->by_headers || !same_cycles(m, other))
+        return false;
+    return !targets->by_key ||
+           same_string(routing_key(box, plan, &m->message), routing_key(box, plan, &other->message));
+}
+
 /* ---- the dead letter ---- */
 
 static void write_history(const struct mailbox *box, const struct entry_intent *plan,

@@ -253,8 +253,11 @@ struct queue {
 
 struct letters { /* dead_letters.c */
     struct fetched *fetched; /* hash */
-    size_t fetched_bytes;
+    size_t fetched_bytes, reading_bytes;
     size_t proposed; /* intents in flight */
+    size_t proposed_copies; /* of these, at most */
+    size_t steps;           /* of routing, in the turn at `routed_at` */
+    usec_t routed_at;
     size_t next_queue;
     bool due; /* something has changed */
     struct heap_node timer;
@@ -264,6 +267,13 @@ struct letters { /* dead_letters.c */
     struct letter *open; /* hash */
     struct lane *lanes;  /* hash */
     size_t copies, packed_bytes;
+    size_t recent, recent_bytes; /* copies without a reply that were sent in this period */
+    usec_t period_end;
+    struct { /* over all lanes; it may take several turns */
+        struct lane *next; /* NULL: none is in progress */
+        enum err refusal;
+        bool overtaking;
+    } pass;
     struct encoder done, cancelled, splitting; /* intents for the next entries */
     enum err refusal;                          /* of some target */
     bool overtaking;                           /* later intents could pass some that wait */
@@ -546,6 +556,7 @@ void scheduler_lose(struct dispatcher *d, uint64_t index);
 void scheduler_wall_changed(struct dispatcher *d);
 bool scheduler_behind(const struct dispatcher *d); /* publishers have to wait for merging */
 int64_t scheduler_next(const struct dispatcher *d);
+size_t scheduler_reading_bytes(const struct dispatcher *d);
 size_t scheduler_memory(const struct dispatcher *d);
 void scheduler_free(struct dispatcher *d);
 void propose_empty_batch(struct dispatcher *d); /* its stamp expires ids */
@@ -602,6 +613,9 @@ struct dying_message {
 /* False: the exchange does not exist, or the table is not known yet. */
 bool death_targets(const struct dispatcher *d, const struct entry_intent *plan, const struct dying_message *m,
                    struct routes *out);
+/* True: `other` is sure to have the targets that death_targets has found for `m`. */
+bool death_goes_along(const struct mailbox *box, const struct entry_intent *plan, const struct dying_message *m,
+                      const struct routes *targets, const struct dying_message *other);
 void death_pack(const struct mailbox *box, const struct dead_letter *letter, const struct dying_message *m,
                 struct batch_builder *out);
 

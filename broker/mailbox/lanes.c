@@ -24,8 +24,11 @@
 enum {
     PARTIAL_PAUSE_US = 5000,
     LANE_BYTES = 4 << 20,   /* in flight; the last copy may exceed it, like the next two */
-    LETTER_BYTES = 4 << 20, /* of the copies of one intent in flight */
-    PACKED_BYTES_MAX = 8 << 20
+    RECENT_BYTES_MAX = 4 << 20, /* in flight on all lanes */
+    PACKED_BYTES_MAX = 8 << 20,
+    RECENT_COPIES_MAX = 256,
+    PERIOD_US = 1000000,      /* copies of earlier periods do not count: their targets may be stuck */
+    KEPT_BYTES_MAX = 16 << 10 /* of a packed intent that waits for a target which refuses */
 };
 
 enum copy_state { COPY_UNSENT, COPY_SENT, COPY_STORED, COPY_SKIPPED, COPY_TO_SPLIT, COPY_STATES };
@@ -35,6 +38,8 @@ struct copy {
     struct lane *lane; /* NULL: it has left */
     struct copy *prev, *next;
     enum copy_state state;
+    uint32_t bytes;
+    usec_t period_end;       /* of the period in which it was sent */
     uint64_t routes_checked; /* a version of the exchanges by which it still has this target */
 };
 
@@ -42,6 +47,7 @@ struct letter { /* what this leader has done for an intent */
     uint64_t intent, sequence;
     UT_hash_handle hh;
     struct batch_builder packed;
+    size_t skipped_left; /* skipped copies that have left their lanes */
     bool ended; /* the entry that ends it is due or proposed */
     size_t count, in_state[COPY_STATES];
     struct copy copies[]; /* one for each target */
@@ -121,7 +127,7 @@ static void letter_new(struct dispatcher *d, const struct dead_letter *l) {
     }
 }
 
-static void add_new_intents(struct dispatcher *d) {
+void lanes_add_intents(struct dispatcher *d) {
     const struct dead_letter *oldest = d->ledger->dead_letters, *from = NULL;
     for (const struct dead_letter *l = oldest ? oldest->prev : NULL;
          from != oldest && !letter_find(d, l->intent); l = l->prev)
@@ -171,12 +177,17 @@ static void letter_end(struct dispatcher *d, struct letter *l, struct encoder *l
 }
 
 /* An intent is done when its targets have stored it, and cancelled if it has skipped them all. */
-static void end_if_complete(struct dispatcher *d, const struct dead_letter *l, struct letter *sent) {
+static void end_if_complete(struct dispatcher *d, const struct dead_letter *l, const struct copy *c) {
+    struct letter *sent = c->letter;
     bool stored = sent->in_state[COPY_STORED] || l->plan.flags & INTENT_STORED_BEFORE;
     bool all = sent->in_state[COPY_STORED] + sent->in_state[COPY_SKIPPED] == sent->count;
-    for (size_t i = 0; stored && sent->in_state[COPY_SKIPPED] && i < sent->count; i++)
-        if (sent->copies[i].state == COPY_SKIPPED) /* a false "duplicate" can no longer lose it */
-            copy_leave(&sent->copies[i]);
+    for (size_t i = number_of(c); stored && sent->skipped_left < sent->in_state[COPY_SKIPPED]; i++) {
+        struct copy *other = &sent->copies[i % sent->count];
+        if (other->state == COPY_SKIPPED && other->lane) { /* a false "duplicate" can no longer lose it */
+            copy_leave(other);
+            sent->skipped_left++;
+        }
+    }
     if (stored && (all || MUTATED(done_after_one_target))) {
         letter_end(d, sent, &d->letters.done);
         effect_notice(d, NOTICE_DEAD_LETTERED, l->plan.count);
@@ -201,8 +212,10 @@ static void cancel_outdated(struct dispatcher *d, const struct lane *lane) {
 
 /* First, the other targets store it or refuse: they would take the new intents for new messages. */
 static void split_if_possible(struct dispatcher *d, struct letter *l) {
-    for (const struct copy *c = l->copies; c < l->copies + l->count; c++)
-        if (c->state == COPY_SENT || (c->state == COPY_UNSENT && c->lane->error == ERR_OK))
+    if (l->in_state[COPY_SENT])
+        return;
+    for (size_t i = l->count; i--;)
+        if (l->copies[i].state == COPY_UNSENT && l->copies[i].lane->error == ERR_OK)
             return;
     letter_end(d, l, &d->letters.splitting);
 }
@@ -257,7 +270,7 @@ static bool deleted(const struct dispatcher *d, const struct entry_intent *plan,
 }
 
 /* Its target refuses: have the messages other targets now? Without any, this one is their only way to arrive.
- * False: they have to be read first. */
+ * False: they have to be read first, or wait for another turn. */
 static bool check_routes(struct dispatcher *d, struct copy *c) {
     const struct dead_letter *l = intent_of(d, c);
     struct dying_message messages[MAILBOX_INTENT_MESSAGES_MAX];
@@ -265,17 +278,26 @@ static bool check_routes(struct dispatcher *d, struct copy *c) {
     size_t elsewhere = 0;
     if (!l->plan.exchange[0] || !d->exchanges || d->exchanges->version <= c->routes_checked)
         return true;
-    if (!dying_gather(d, l->subscription, &l->plan, messages))
+    const struct exchange *e = exchanges_find(d->exchanges, l->plan.exchange);
+    if (e && e->type == EXCHANGE_FANOUT && exchange_binds(d->exchanges, e, l->plan.targets[number_of(c)], false)) {
+        c->routes_checked = d->exchanges->version;
+        return true;
+    }
+    if (!dying_gather(d, l->subscription, &l->plan, messages) || !dying_may_route(d))
         return false;
     bool stored = c->letter->in_state[COPY_STORED] || l->plan.flags & INTENT_STORED_BEFORE;
-    for (size_t i = 0; i < l->plan.count; i++)
-        elsewhere += death_targets(d, &l->plan, &messages[i], &now) && (now.count || stored) &&
-                     !routes_have(&now, l->plan.targets[number_of(c)]);
+    bool moved = false;
+    for (size_t i = 0; i < l->plan.count; i++) {
+        if (!i || !death_goes_along(d->mailbox, &l->plan, &messages[i - 1], &now, &messages[i]))
+            moved = dying_route(d, &l->plan, &messages[i], &now) && (now.count || stored) &&
+                    !routes_have(&now, l->plan.targets[number_of(c)]);
+        elsewhere += moved;
+    }
     routes_free(&now);
     c->routes_checked = d->exchanges->version;
     if (elsewhere == l->plan.count) {
         copy_set(c, COPY_SKIPPED);
-        end_if_complete(d, l, c->letter);
+        end_if_complete(d, l, c);
     } else if (elsewhere && has_level(d, LEVEL_SAFETY)) {
         copy_set(c, COPY_TO_SPLIT);
     }
@@ -322,6 +344,14 @@ static void send_copy(struct dispatcher *d, const struct dead_letter *l, struct 
     e->dead_letter.target_partition = l->plan.target_partition;
     e->dead_letter.body = body_copy(sent->packed.data, sent->packed.size);
     copy_set(c, COPY_SENT);
+    c->bytes = (uint32_t)sent->packed.size;
+    c->period_end = d->letters.period_end;
+    d->letters.recent++;
+    d->letters.recent_bytes += c->bytes;
+}
+
+static bool window_is_full(const struct letters *all) {
+    return all->recent >= RECENT_COPIES_MAX || all->recent_bytes > RECENT_BYTES_MAX;
 }
 
 /* False: a batch is being read, or too much is packed. */
@@ -340,7 +370,7 @@ static bool lane_send(struct dispatcher *d, struct lane *lane) {
         struct letter *sent = c->letter;
         if (c->state == COPY_UNSENT) {
             const struct dead_letter *l = intent_of(d, c);
-            if (sent->in_state[COPY_SENT] * sent->packed.size > LETTER_BYTES)
+            if (window_is_full(&d->letters))
                 return true;
             if (!pack(d, l, sent))
                 return false;
@@ -351,14 +381,12 @@ static bool lane_send(struct dispatcher *d, struct lane *lane) {
     return true;
 }
 
-void lanes_send(struct dispatcher *d) {
+/* Visits the lanes from `lane` on, until the window is full. Returns the next one. */
+static struct lane *pass_on(struct dispatcher *d, struct lane *lane) {
     struct letters *all = &d->letters;
-    struct lane *lane, *next;
     bool may_send = true;
-    add_new_intents(d);
-    all->refusal = ERR_OK;
-    all->overtaking = false;
-    HASH_ITER(hh, all->lanes, lane, next) {
+    for (struct lane *next; lane && !window_is_full(all); lane = next) {
+        next = lane->hh.next;
         if (!lane->copies) {
             HASH_DEL(all->lanes, lane);
             free(lane);
@@ -367,11 +395,33 @@ void lanes_send(struct dispatcher *d) {
         may_send = may_send && lane_send(d, lane);
         if (lane->retry_at > d->now)
             dead_letters_wake(d, lane->retry_at);
-        if (all->refusal == ERR_OK)
-            all->refusal = lane->error;
-        all->overtaking |=
+        if (all->pass.refusal == ERR_OK)
+            all->pass.refusal = lane->error;
+        all->pass.overtaking |=
             lane->key.aside || (lane->error != ERR_OK && d->latest_settings.dead_letter_exchange[0]);
     }
+    if (!lane) {
+        all->refusal = all->pass.refusal;
+        all->overtaking = all->pass.overtaking;
+        all->pass.refusal = ERR_OK;
+        all->pass.overtaking = false;
+    }
+    return lane;
+}
+
+void lanes_send(struct dispatcher *d) {
+    struct letters *all = &d->letters;
+    lanes_add_intents(d);
+    if (d->now >= all->period_end) {
+        all->period_end = d->now + PERIOD_US;
+        all->recent = all->recent_bytes = 0;
+    }
+    if (all->pass.next)
+        all->pass.next = pass_on(d, all->pass.next);
+    if (!all->pass.next)
+        all->pass.next = pass_on(d, all->lanes);
+    if (window_is_full(all))
+        dead_letters_wake(d, all->period_end);
 }
 
 /* ---- replies ---- */
@@ -401,6 +451,10 @@ void mailbox_dead_lettered(struct mailbox *m, uint64_t intent, uint32_t copy, en
         return;
     struct copy *c = &sent->copies[copy];
     const struct dead_letter *l = intent_of(d, c);
+    if (c->period_end == d->letters.period_end) {
+        d->letters.recent--;
+        d->letters.recent_bytes -= c->bytes;
+    }
     if (code == ERR_OK) {
         c->lane->error = ERR_OK;
         copy_set(c, COPY_STORED);
@@ -413,8 +467,9 @@ void mailbox_dead_lettered(struct mailbox *m, uint64_t intent, uint32_t copy, en
     } else {
         refused(d, c, code);
     }
-    end_if_complete(d, l, sent);
-    if (!sent->in_state[COPY_SENT] && d->letters.packed_bytes > PACKED_BYTES_MAX / 2)
+    end_if_complete(d, l, c);
+    bool waits_large = code != ERR_OK && !d->letters.pass.next && sent->packed.size > KEPT_BYTES_MAX;
+    if (!sent->in_state[COPY_SENT] && (waits_large || d->letters.packed_bytes > PACKED_BYTES_MAX / 2))
         unpack(d, sent);
     d->letters.due = true;
 }

@@ -257,6 +257,14 @@ size_t mailbox_memory(const struct mailbox *m) {
     return sum + (m->dispatcher ? dispatcher_memory(m->dispatcher) : 0);
 }
 
+size_t mailbox_work_bytes(const struct mailbox *m) {
+    const struct dispatcher *d = m->dispatcher;
+    if (!d)
+        return 0;
+    return scheduler_reading_bytes(d) + d->moving_bytes + d->letters.reading_bytes + d->letters.fetched_bytes +
+           d->letters.packed_bytes;
+}
+
 uint64_t mailbox_next_offset(const struct mailbox *m) {
     return m->ledger.next_offset;
 }

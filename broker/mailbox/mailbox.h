@@ -305,6 +305,8 @@ uint64_t mailbox_live_from(const struct mailbox *m, uint64_t index);
 uint64_t mailbox_batch_index(const struct mailbox *m, uint64_t offset);
 /* Bytes of memory that grow with its messages, producers and ids. Quick enough for every turn. */
 size_t mailbox_memory(const struct mailbox *m);
+/* Bytes of scheduled messages and dead letters that the leader is reading, moving or sending. */
+size_t mailbox_work_bytes(const struct mailbox *m);
 uint64_t mailbox_next_offset(const struct mailbox *m);
 int64_t mailbox_last_stamp(const struct mailbox *m); /* latest log time of the applied entries */
 

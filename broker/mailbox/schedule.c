@@ -214,6 +214,17 @@ static void request(struct dispatcher *d, struct source *s) {
     effect_add(d->fx, MAILBOX_READ)->index = s->batch.index;
 }
 
+static bool promotion_is_pressed(const struct dispatcher *d) {
+    return (d->pressure.disk_full || d->pressure.memory_full) &&
+           d->ledger->bytes + d->moving_bytes >= PRESSED_BACKLOG_BYTES;
+}
+
+/* Many mailboxes may have a copy of a large message, so it is read only when it can be promoted. */
+static bool is_read_later(const struct dispatcher *d, const struct source *s) {
+    bool large = s->batch.count == 1 && s->batch.bytes > SMALL_BATCH_BYTES;
+    return large && (s->due.key > log_time(d) || promotion_is_pressed(d));
+}
+
 /* Requests the first batch of the heap, and some of those near it that are due by `until`. */
 static void read_ahead(struct dispatcher *d, const struct heap *h, int64_t until) {
     const struct scheduler *t = d->scheduler;
@@ -221,8 +232,9 @@ static void read_ahead(struct dispatcher *d, const struct heap *h, int64_t until
         struct heap_node *n = h->items[i];
         if (i && (d->pressure.memory_full || t->cached_bytes + t->reading_bytes > CACHE_BYTES_MAX * 3 / 4))
             return;
-        if (n->key <= until)
-            request(d, h == &t->due ? OWNER_OF(n, struct source, due) : OWNER_OF(n, struct source, merging));
+        struct source *s = h == &t->due ? OWNER_OF(n, struct source, due) : OWNER_OF(n, struct source, merging);
+        if (n->key <= until && !(h == &t->due && is_read_later(d, s)))
+            request(d, s);
     }
 }
 
@@ -382,8 +394,7 @@ static bool promote_step(struct dispatcher *d) {
     struct move move = {0};
     struct heap_node *n;
     bool full = false;
-    if (d->now < t->promote_at || ((d->pressure.disk_full || d->pressure.memory_full) &&
-                                   d->ledger->bytes + d->moving_bytes >= PRESSED_BACKLOG_BYTES))
+    if (d->now < t->promote_at || promotion_is_pressed(d))
         return false;
     while (!full && (n = heap_first(&t->due)) && n->key <= promoted_until(d)) {
         struct source *s = OWNER_OF(n, struct source, due);
@@ -496,6 +507,10 @@ void scheduler_wall_changed(struct dispatcher *d) {
 int64_t scheduler_next(const struct dispatcher *d) {
     const struct heap_node *n = d->scheduler ? heap_first(&d->scheduler->due) : NULL;
     return n ? n->key : 0;
+}
+
+size_t scheduler_reading_bytes(const struct dispatcher *d) {
+    return d->scheduler ? d->scheduler->reading_bytes : 0;
 }
 
 size_t scheduler_memory(const struct dispatcher *d) {

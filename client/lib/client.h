@@ -408,6 +408,7 @@ struct mr_client {
     mr_consumer *consumers_asking; /* those that are subscribing or unsubscribing, by request */
     uint32_t consumers_live;       /* those that have not ended */
     uint32_t fetches;              /* in progress */
+    struct equal_bodies *equal_bodies; /* may be NULL */
     struct settle_frame *settles;
     usec_t acks_at; /* acks that are not urgent gather until then */
     uint32_t handles;
@@ -637,6 +638,12 @@ void runs_detach(mr_consumer *k); /* the consumer has ended, so nothing can be s
 /* The unsettled messages, for Subscribe; the oldest ones if there are too many ranges. Free the result with
  * one free(). */
 Mr__Held **runs_held(mr_consumer *k, size_t *count);
+
+/* equal_bodies.c */
+/* This body of a delivery, or an equal one that is in use. The caller gets no reference. */
+struct body *equal_body(mr_client *c, struct body *body, uint32_t crc);
+void equal_bodies_tick(mr_client *c, usec_t now);
+void equal_bodies_free(mr_client *c);
 
 /* settle.c */
 int settle_add(mr_message *m, int kind, usec_t delay, mr_settled settled, void *ctx, mr_error *error);

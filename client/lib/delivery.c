@@ -84,7 +84,7 @@ void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body) {
         session_refuse(s, "DELIVERY of %u messages: %s", m->count, wrong);
         return;
     }
-    struct run *r = run_new(k, m, body);
+    struct run *r = run_new(k, m, k->buffer_bytes ? equal_body(s->client, body, m->crc) : body);
     if (!r) {
         session_refuse(s, "DELIVERY of %u messages: they do not add up to its %zu bytes", m->count,
                        body->size);

@@ -111,6 +111,12 @@ void proxy_watch(mr_consumer *consumer, void (*readable)(void *ctx), void *ctx) 
     client_unlock(consumer->client);
 }
 
+struct body *proxy_payload(const mr_message *message) {
+    struct body *run = message->run->body;
+    const uint8_t *start = (const uint8_t *)message->view.payload.data;
+    return body_slice(run, (size_t)(start - run->data), message->view.payload.size);
+}
+
 bool proxy_would_wait(mr_client *client, const char *exchange, const char *name) {
     client_lock(client);
     bool waits = !session_is_open(client) || router_would_wait(client, exchange, name);

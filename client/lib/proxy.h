@@ -86,6 +86,9 @@ MR_API bool proxy_has_returned(mr_consumer *consumer);
 MR_API int proxy_settle(mr_message *message, int kind, int64_t delay_ms, mr_settled settled, void *ctx,
                         mr_error *error);
 
+/* The payload of a message that is not trimmed, as a body (base/body.h) that may outlive the message. */
+MR_API struct body *proxy_payload(const mr_message *message);
+
 /* Stores the settings of a declaration that had no effect, as mr_declared.ignored. NULL, or the mailbox's own
  * settings, removes them. Each call is a change of the metadata. */
 MR_API int proxy_note_ignored(mr_client *client, const char *mailbox, const mr_settings *declared,

@@ -88,6 +88,27 @@ class Large(Broadcasts):
             connection.create_sender('/exchanges/amq.fanout').send(proton.Message(LARGE, inferred=True))
         self.expect_arrival()
 
+    def test_a_delayed_exchange(self):
+        self.channel.exchange_declare('later', 'x-delayed-message', arguments={'x-delayed-type': 'fanout'})
+        self.channel.exchange_bind('amq.fanout', 'later')
+        self.channel.basic_publish('later', '', LARGE, pika.BasicProperties(headers={'x-delay': 1500}))
+        self.expect_arrival()
+
+    def test_a_dead_letter(self):
+        self.channel.queue_declare('source', arguments={'x-message-ttl': 0, 'x-dead-letter-exchange': 'amq.fanout'})
+        self.channel.basic_publish('', 'source', LARGE)
+        self.expect_arrival()
+
+    def test_consumers_that_read_late(self):
+        connection, got = self.node.pika(), []
+        channel = connection.channel()
+        for queue in self.queues:
+            channel.basic_consume(queue, lambda *delivery: got.append(delivery[3] == LARGE))
+        self.channel.basic_publish('amq.fanout', '', LARGE)
+        until(lambda: connection.sleep(0.2) or len(got) == len(self.queues), 'all deliveries')
+        self.assertTrue(all(got))
+        self.assertLess(peak(self.node), MEMORY)
+
     def test_a_full_queue_refuses_only_its_copy(self):
         self.channel.queue_declare('full', arguments={'x-max-length-bytes': 9, 'x-overflow': 'reject-publish'})
         self.channel.queue_bind('full', 'amq.fanout')

@@ -45,7 +45,7 @@ void subscriber_wake(struct subscriber *k) {
 
 static bool may_send(struct subscriber *k) {
     const struct channel *ch = k->channel;
-    if (ch->all->out.size >= CHANNELS_OUT_BYTES) {
+    if (output_is_full(ch->all) || ch->all->large.payload) {
         ch->all->congested = true;
         return false;
     }

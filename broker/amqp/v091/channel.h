@@ -139,6 +139,12 @@ struct channels {
     usec_t alive_at, sent_at, closed_at;
     struct encoder in, out;
     size_t sent; /* of `out` */
+    struct large_output {
+        struct body *payload; /* NULL: none */
+        uint16_t channel;
+        size_t place;    /* in `out`, where its frames belong */
+        size_t at, sent; /* where the current piece starts; what is sent of that piece's frames */
+    } large;
     amqp_pool_t pool;
     struct channel *channels; /* by number */
     /* A turn visits only what is in these lists: */
@@ -311,5 +317,11 @@ void exchange_declare(struct channel *ch, const amqp_exchange_declare_t *m);
 void exchange_delete(struct channel *ch, const amqp_exchange_delete_t *m);
 /* bind and unbind, of a queue or an exchange */
 void exchange_binding(struct channel *ch, amqp_method_number_t method, const void *fields);
+
+/* output.c */
+void output_message(struct channel *ch, const void *properties, size_t properties_size, const mr_message *m);
+bool output_is_full(const struct channels *a);
+bool output_write(struct channels *a); /* true: the stream accepts no more now */
+void output_free(struct channels *a);
 
 #endif

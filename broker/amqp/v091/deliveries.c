@@ -25,7 +25,7 @@ void delivery_send(struct subscriber *k, mr_message *m, uint64_t left) {
         .queue = k->queue, .counts_deliveries = k->quorum, .frame_max = a->frame_max};
     struct content c;
     size_t size;
-    const void *body = mr_message_payload(m, &size);
+    mr_message_payload(m, &size);
     bool again = mr_message_redelivered(m);
     recycle_amqp_pool(&a->pool);
     content_of(m, &reader, &a->pool, &a->scratch, &c);
@@ -46,7 +46,7 @@ void delivery_send(struct subscriber *k, mr_message *m, uint64_t left) {
                                         .routing_key = c.key};
         channel_send(ch, AMQP_BASIC_DELIVER_METHOD, &deliver);
     }
-    framing_content(&a->out, ch->number, a->frame_max, c.properties, c.size, body, size);
+    output_message(ch, c.properties, c.size, m);
     size += c.size;
     k->message_bytes = size > k->message_bytes ? size : (k->message_bytes * 63 + size) / 64;
     if (k->no_ack) {

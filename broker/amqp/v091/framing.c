@@ -70,22 +70,32 @@ void framing_method(struct encoder *out, uint16_t channel, amqp_method_number_t 
     end_frame(out, begun);
 }
 
-void framing_content(struct encoder *out, uint16_t channel, size_t frame_max, const void *properties,
-                     size_t properties_size, const void *body, size_t size) {
+void framing_header(struct encoder *out, uint16_t channel, const void *properties, size_t properties_size,
+                    size_t size) {
     uint8_t header[FRAMING_CONTENT_BYTES] = {0};
-    size_t begun = begin_frame(out, AMQP_FRAME_HEADER, channel), most = frame_max - FRAMING_BYTES;
+    size_t begun = begin_frame(out, AMQP_FRAME_HEADER, channel);
     put_be16(header, AMQP_BASIC_CLASS);
     put_be32(header + 4, (uint32_t)((uint64_t)size >> 32));
     put_be32(header + 8, (uint32_t)size);
     encode_raw(out, header, sizeof header);
     encode_raw(out, properties, properties_size);
     end_frame(out, begun);
+}
+
+void framing_body(struct encoder *out, uint16_t channel, size_t frame_max, const void *body, size_t size) {
+    size_t most = frame_max - FRAMING_BYTES;
     for (size_t at = 0, part; at < size; at += part) {
         part = size - at < most ? size - at : most;
-        begun = begin_frame(out, AMQP_FRAME_BODY, channel);
+        size_t begun = begin_frame(out, AMQP_FRAME_BODY, channel);
         encode_raw(out, (const uint8_t *)body + at, part);
         end_frame(out, begun);
     }
+}
+
+void framing_content(struct encoder *out, uint16_t channel, size_t frame_max, const void *properties,
+                     size_t properties_size, const void *body, size_t size) {
+    framing_header(out, channel, properties, properties_size, size);
+    framing_body(out, channel, frame_max, body, size);
 }
 
 void framing_reason(char out[FRAMING_NAME_BYTES], uint16_t code, const char *format, va_list args) {

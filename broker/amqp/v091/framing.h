@@ -42,6 +42,10 @@ void framing_method(struct encoder *out, uint16_t channel, amqp_method_number_t 
 /* The header and body frames of a message. */
 void framing_content(struct encoder *out, uint16_t channel, size_t frame_max, const void *properties,
                      size_t properties_size, const void *body, size_t size);
+/* The same in two steps. The body may come in pieces. */
+void framing_header(struct encoder *out, uint16_t channel, const void *properties, size_t properties_size,
+                    size_t size);
+void framing_body(struct encoder *out, uint16_t channel, size_t frame_max, const void *body, size_t size);
 
 /* The text of a close, as RabbitMQ writes it: "NOT_FOUND - ...". It is cut between characters. */
 void framing_reason(char out[FRAMING_NAME_BYTES], uint16_t code, const char *format, va_list args)

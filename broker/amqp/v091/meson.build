@@ -4,7 +4,7 @@ v091_sources = files(
   'basic_publish.c',
   'channel.c',
   'content.c',
-  'deliveries.c',
+  'deliveries.c', 'output.c',
   'exchange.c',
   'framing.c',
   'handshake.c',

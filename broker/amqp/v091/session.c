@@ -77,7 +77,7 @@ static bool waits_for_cluster(const struct channels *a) {
 
 /* Limits the memory for messages without a receipt, and for replies that the client does not read. */
 static bool is_paused(struct channels *a) {
-    bool full = a->out.size >= CHANNELS_OUT_BYTES;
+    bool full = output_is_full(a);
     a->congested |= full;
     return full || a->finished || waits_for_cluster(a);
 }
@@ -149,23 +149,6 @@ static void read_turn(struct channels *a) {
         encoder_free(&a->in);
 }
 
-/* True: the stream accepts no more now. */
-static bool write_all(struct channels *a) {
-    struct stream *s = &a->connection->stream;
-    while (a->sent < a->out.size) {
-        size_t n = stream_write(s, a->out.data + a->sent, a->out.size - a->sent);
-        a->sent += n;
-        if (s->failed || n == 0)
-            return !s->failed;
-        a->sent_at = loop_now(a->connection->server->loop);
-        if (a->out.size >= CHANNELS_OUT_BYTES)
-            a->alive_at = a->sent_at;
-    }
-    a->sent = 0;
-    encoder_free(&a->out);
-    return false;
-}
-
 /* ---- turns ---- */
 
 /* Send something at least every half interval. Close the connection after two intervals in which the client
@@ -226,7 +209,7 @@ static void channels_turn(struct connection *c) {
     serve_unread(a);
     handshake_turn(a);
     beat(a);
-    bool full = write_all(a);
+    bool full = output_write(a);
     /* a client may publish and leave without waiting for anything */
     bool drained = c->stream.ended && (!a->in.size || !waits_for_cluster(a));
     if (a->finished || (!c->yielded && (c->stream.failed || drained || is_abandoned(a)))) {
@@ -255,7 +238,7 @@ void channels_free(struct channels *a) {
     empty_amqp_pool(&a->pool);
     incoming_free(&a->incoming);
     encoder_free(&a->in);
-    encoder_free(&a->out);
+    output_free(a);
     encoder_free(&a->scratch);
     free(a->unchecked);
     free(a);

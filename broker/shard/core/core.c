@@ -463,6 +463,7 @@ void shard_turn(struct shard *s) {
             s->active[s->active_count++] = h;
         }
         budget_count(h);
+        own_reads_count(h);
         leases_update(h);
         progress_watch(h);
         if (!h->partition)
@@ -476,6 +477,7 @@ void shard_turn(struct shard *s) {
     }
     s->pumped_count = 0;
     free_forgotten(s);
+    own_reads_turn(s);
     leases_send(s);
     /* Send what the turn has collected. Followers first, because commits wait for them. */
     for (struct peer *p = s->peers; p; p = p->hh.next)
@@ -495,7 +497,7 @@ bool shard_idle(const struct shard *s) {
         if (p->paused || p->lease.asked || (p->link && link_partial_bytes(p->link->link)))
             return false;
     return !s->active_count && !s->progress.watched_count && !s->progress.stalled && !s->progress.probing &&
-           !journal_unwritten(s->journal) && !journal_full(s->journal);
+           !journal_unwritten(s->journal) && !journal_full(s->journal) && !s->own_reads.waiting.count;
 }
 
 void shard_free(struct shard *s) {
@@ -513,6 +515,7 @@ void shard_free(struct shard *s) {
     encoder_free(&s->news.bytes);
     peeks_free(s);
     free(s->sweep.changes);
+    own_reads_free(&s->own_reads);
     free(s->pumped);
     free(s->active);
     rlogs_free(&s->logs);

@@ -25,6 +25,7 @@
 #include "shard/core/clocks.h"
 #include "shard/core/leases.h"
 #include "shard/core/load.h"
+#include "shard/core/own_reads.h"
 #include "shard/core/partition.h"
 #include "shard/core/progress.h"
 #include "shard/core/sweep.h"
@@ -196,6 +197,7 @@ struct hosted_partition {
     size_t runs_head, runs_count, runs_capacity;
     bool reading;
     uint64_t checking; /* after a loss was accepted: index of the batch that deliver_check reads; 0: none */
+    struct own_reader *own_reader; /* may be NULL */
     struct read_batch cached[SHARD_CACHED_READS];
     unsigned cached_next;
 
@@ -244,6 +246,7 @@ struct shard {
     struct shard_leases leases;
     struct sweep sweep;
     struct budget budget;
+    struct own_reads own_reads;
     struct progress progress;
     struct shard_link *links;
     uint32_t cluster_level; /* the cluster's release level, which all nodes can read; 0: not known yet */

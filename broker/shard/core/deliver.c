@@ -297,6 +297,7 @@ void read_batch(struct hosted_partition *h, uint64_t index) {
 
 void deliver_forget(struct hosted_partition *h) {
     finish_wanted(h, 0, NULL);
+    own_reads_forget(h);
     while (h->runs_count > 0)
         pop_run(h);
     free(h->runs);

@@ -461,14 +461,6 @@ static void on_notice(struct hosted_partition *h, enum mailbox_notice kind, uint
     }
 }
 
-static void read_for_mailbox(struct hosted_partition *h, uint64_t index) {
-    struct body *body = deliver_body(h, index);
-    if (body)
-        mailbox_read(h->partition->mailbox, index, body, shard_now(h->shard), &h->partition->mailbox_effects);
-    else
-        read_batch(h, index);
-}
-
 void gateways_effect(struct hosted_partition *h, const struct mailbox_effect *e) {
     struct shard_link *l;
     switch (e->type) {
@@ -502,7 +494,7 @@ void gateways_effect(struct hosted_partition *h, const struct mailbox_effect *e)
         on_notice(h, e->notice.kind, e->notice.messages);
         break;
     case MAILBOX_READ:
-        read_for_mailbox(h, e->index);
+        own_reads_ask(h, e->index);
         break;
     case MAILBOX_CREDIT_BACK:
         if (e->credit_back.drained)
