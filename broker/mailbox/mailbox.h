@@ -88,6 +88,7 @@ struct mailbox_settlement {
     usec_t delay; /* NACK: before the next delivery; EXTEND: length of the new lease */
     bool unseen;  /* RELEASE: the delivery has not reached the program */
     bool stalled; /* RELEASE: the program takes no messages, so a standby is to take over */
+    bool strict;  /* TOO_LATE instead of ALREADY if a later delivery has settled the message */
 };
 
 struct mailbox_place {   /* a consumer's connection */

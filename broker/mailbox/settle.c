@@ -110,14 +110,17 @@ static void settle_item(const struct settling *g) {
         return;
     }
     recovery_fill(q, at, end);
+    if (item->strict && last_delivery_is_later(q->subscription, at, end, item->delivery_number))
+        request_respond(&g->reply_to, SETTLE_TOO_LATE);
     /* The result starts as ALREADY, which is right for settled messages. */
     for (struct range r; messages_next(q, &at, end, &r);) {
         struct returned history;
         at = r.end = returned_run(q->subscription, r.first, r.end, &history);
         enum message_state state = state_of(&r);
         const struct lease *l = lease_of(&r);
+        bool superseded = item->strict && history.number > item->delivery_number;
         if (state == MESSAGE_DYING || state == MESSAGE_ROUTED)
-            request_respond(&g->reply_to, SETTLE_ALREADY);
+            request_respond(&g->reply_to, superseded ? SETTLE_TOO_LATE : SETTLE_ALREADY);
         else if (history.number != item->delivery_number && !any_token)
             request_respond(&g->reply_to, SETTLE_TOO_LATE);
         else if (state == MESSAGE_ACKING || state == MESSAGE_DROPPING)

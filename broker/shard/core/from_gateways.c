@@ -247,7 +247,8 @@ static bool read_settlement(const struct hosted_partition *h, const Mr__Settleme
                                        .delivery_number = in->delivery_number,
                                        .delay = in->delay_us,
                                        .unseen = in->unseen,
-                                       .stalled = in->stalled};
+                                       .stalled = in->stalled,
+                                       .strict = in->strict};
     if (in->kind > SETTLE_RELEASE || in->count == 0 || in->delay_us < 0 ||
         in->first_offset > UINT64_MAX - in->count)
         return false;

@@ -21,6 +21,21 @@ STORY(settle, an_ack_is_answered_when_it_is_committed, leased(3)) {
     EXPECT(w, "settled done\nsettled already\n");
 }
 
+STORY(settle, a_strict_ack_is_too_late_if_a_later_delivery_has_settled_the_message, leased(1)) {
+    struct mailbox_settlement strict = {.kind = SETTLE_ACK, .count = 1, .epoch = w->epoch, .strict = true};
+    world_credit(w, 'A', 1);
+    world_settle(w, 'A', SETTLE_NACK, 0, 1, 0);
+    world_settle(w, 'A', SETTLE_ACK, 0, 1, 1);
+    world_fail_over(w, NULL, 0);
+    world_clear_trace(w);
+    world_settle_with(w, 'A', strict);
+    EXPECT(w, "settled too-late\n");
+    world_ack(w, 'A', 0, 1);
+    strict.delivery_number = 1;
+    world_settle_with(w, 'A', strict);
+    EXPECT(w, "settled already\nsettled already\n");
+}
+
 STORY(settle, a_nacked_message_is_delivered_again_after_the_commit, leased(3)) {
     world_credit(w, 'A', 10);
     w->manual_commit = true;
