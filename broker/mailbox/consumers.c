@@ -158,6 +158,7 @@ void consumer_stalled(struct consumer *c) {
 void on_lease_timer(struct lease *l) {
     struct consumer *c = l->consumer;
     struct dispatcher *d = c->queue->dispatcher;
+    d->steps++;
     if (d->now >= d->allowed_until || d->now < d->excused_until) {
         heap_put(&d->timers, &l->timer, d->now + MAILBOX_LEASE_EXCUSE_US);
         return;
@@ -263,11 +264,25 @@ void consumer_free(struct consumer *c) {
     free(c);
 }
 
+/* Until then, the consumer counts as lost. */
+static void remove_at(struct consumer *c, usec_t at) {
+    heap_put(&c->queue->dispatcher->timers, &c->timer, at);
+    forget_terms(c);
+    c->credit = 0;
+    consumer_reorder(c);
+}
+
 void consumer_remove(struct consumer *c, enum return_kind kind) {
     struct queue *q = c->queue;
     q->handover |= q->attached == c || c->leases;
-    while (c->leases)
+    for (; c->leases && !turn_is_full(q->dispatcher); q->dispatcher->steps++)
         lease_end(c->leases, kind);
+    if (c->leases) {
+        c->leaving = true;
+        c->leaves_as = kind;
+        remove_at(c, q->dispatcher->now + 1);
+        return;
+    }
     holder_end(c);
     if (exclusive(q) && q->ranked && q->attached == c)
         pass_on(q);
@@ -286,11 +301,8 @@ static void consumer_lost(struct consumer *c) {
     struct dispatcher *d = c->queue->dispatcher;
     if (is_lost(c))
         return;
-    heap_put(&d->timers, &c->timer, d->now + MAILBOX_LOST_GRACE_US);
-    forget_terms(c);
+    remove_at(c, d->now + MAILBOX_LOST_GRACE_US);
     lifetime_consumer(d, c, CONSUMER_LOST);
-    c->credit = 0;
-    consumer_reorder(c);
 }
 
 void consumers_await(struct queue *q) {
@@ -423,7 +435,7 @@ static enum err attach(struct dispatcher *d, const struct consumer_id *consumer,
     forget_terms(c);
     c->place = place;
     asking_begin(c);
-    c->sent_away = false;
+    c->sent_away = c->leaving = false;
     q->unreported |= c->awaited && role->partial;
     q->dirty |= role->sole;
     c->credit = 0; /* credit of its previous session is invalid */

@@ -11,7 +11,6 @@ enum {
     QUANTUM_MAX = 256,          /* messages to one consumer before the next one's turn */
     QUANTUM_SHARE = 32,         /* and at most 1/32 of the messages that each has got, for fairness */
     LAG_MAX = QUANTUM_MAX,      /* messages by which a consumer catches up after it had no credit */
-    SKIPS_PER_TURN = 16384,     /* runs of expired messages */
 };
 
 /* ---- the next consumer ---- */
@@ -142,18 +141,15 @@ static enum wait_reason dispatch_runs(struct queue *q) {
     struct dispatcher *d = q->dispatcher;
     const struct stored_batch *b;
     struct returned history;
-    size_t skips = 0;
     /* a short burst is shared evenly */
     int64_t part = q->eligible.count ? (int64_t)(q->counts[MESSAGE_READY] / q->eligible.count) : 0;
-    for (struct range r; next_ready(q, 0, &r, &b, &history);) {
+    for (struct range r; !turn_is_full(d) && next_ready(q, 0, &r, &b, &history); d->steps++) {
         if (expiry_reached(q, b, &r)) {
             if (d->ledger->settings.dispatch == DISPATCH_EXCLUSIVE) {
                 expiry_hurry(q);
                 return WAIT_NOTHING;
             }
             messages_drop(q, &r, DEAD_LETTER_EXPIRED);
-            if (++skips == SKIPS_PER_TURN)
-                return WAIT_NOTHING;
             continue;
         }
         if (retries_full(q, &history))
@@ -225,6 +221,11 @@ static void dispatch(struct queue *q) {
                               : ordering                 ? WAIT_NOTHING
                               : ledger_by_key(d->ledger) ? keys_dispatch(q)
                                                          : dispatch_runs(q);
+    if (turn_is_full(d)) {
+        q->reason = WAIT_NOTHING; /* so that READY is sent if the next turn finds no credit */
+        d->interrupted = q->dirty = true;
+        return;
+    }
     bool announced = q->reason == WAIT_CREDIT, waits = reason == WAIT_CREDIT;
     q->reason = reason;
     if (waits && !announced)
@@ -244,6 +245,7 @@ static void dispatch(struct queue *q) {
 }
 
 void dispatch_all(struct dispatcher *d) {
+    d->interrupted = false;
     for (size_t i = 0; i < d->queues_count; i++) {
         struct queue *q = d->queues[i];
         if (d->now < d->allowed_until && (q->dirty || q->draining)) {

@@ -9,11 +9,12 @@
 
 #include <utlist.h>
 
-enum { TURN_RANGES_MAX = 16384 };
+enum { TURN_RANGES_MAX = 16384, TURN_STEPS_MAX = 4096 };
 
 struct dispatcher *dispatcher_at(const struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
     struct dispatcher *d = m->dispatcher;
     if (d) {
+        d->steps = now == d->now ? d->steps : 0;
         d->now = now;
         d->fx = fx;
     }
@@ -22,6 +23,10 @@ struct dispatcher *dispatcher_at(const struct mailbox *m, usec_t now, struct mai
 
 bool has_level(const struct dispatcher *d, uint32_t level) {
     return d->ledger->level >= level || d->mailbox->usable_level >= level;
+}
+
+bool turn_is_full(const struct dispatcher *d) {
+    return d->steps >= TURN_STEPS_MAX;
 }
 
 /* ---- queues ---- */
@@ -375,6 +380,8 @@ void mailbox_pump(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
 /* ---- time ---- */
 
 usec_t mailbox_deadline(const struct mailbox *m) {
+    if (m->dispatcher && m->dispatcher->interrupted)
+        return m->dispatcher->now + 1;
     const struct heap_node *n = m->dispatcher ? heap_first(&m->dispatcher->timers) : NULL;
     return n ? n->key : USEC_NEVER;
 }
@@ -384,7 +391,7 @@ void mailbox_tick(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
     struct heap_node *n;
     if (!d)
         return;
-    while ((n = heap_first(&d->timers)) && n->key <= now) {
+    while ((n = heap_first(&d->timers)) && n->key <= now && !turn_is_full(d)) {
         heap_remove(&d->timers, n);
         switch ((enum timer_kind)n->kind) {
         case TIMER_LEASE:
@@ -398,7 +405,7 @@ void mailbox_tick(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
             break;
         case TIMER_CONSUMER: {
             struct consumer *c = OWNER_OF(n, struct consumer, timer);
-            consumer_remove(c, c->sent_away ? RETURN_RELEASED : RETURN_FAILED);
+            consumer_remove(c, c->leaving ? c->leaves_as : c->sent_away ? RETURN_RELEASED : RETURN_FAILED);
             break;
         }
         case TIMER_RECOVERY:

@@ -159,6 +159,8 @@ struct consumer {
     bool awaited;               /* may hold messages of an earlier epoch, and has not reported them yet */
     bool announced;             /* by key: READY was sent because it lacks credit */
     bool inherited;             /* an earlier leader made it a holder */
+    bool leaving; /* it is being removed, over several turns */
+    enum return_kind leaves_as;
     bool sent_away;             /* it is lost because its node stops, so it uses up no attempt */
     bool holder;                /* its HOLDER entry is committed or in flight .. */
     uint64_t holder_connection; /* .. and names this connection .. */
@@ -301,6 +303,8 @@ struct dispatcher {
     int64_t clock_offset; /* log time minus now */
     struct replica_clocks clocks; /* of the latest CLOCK entry, */
     bool clocks_due;              /* which has yet to be proposed */
+    size_t steps;         /* at the time `now`: see turn_is_full */
+    bool interrupted;     /* the last dispatch_all met a full turn */
     usec_t allowed_until; /* see mailbox_allow */
     usec_t lapses_at;     /* the last value of it that was in the future; 0: none yet */
     usec_t excused_until; /* no lease of a message ends before */
@@ -399,6 +403,9 @@ void dispatcher_change(struct dispatcher *d, const struct ledger_change *c); /* 
 void dispatcher_committed(struct dispatcher *d, const struct entry *e);      /* after its changes */
 struct queue *queue_find(const struct dispatcher *d, const char *subscription);
 bool has_level(const struct dispatcher *d, uint32_t level); /* all nodes can read its formats */
+/* Work that grows with the backlog adds to dispatcher.steps, about one for each run of messages. True: the rest of
+ * such work waits for the next turn. */
+bool turn_is_full(const struct dispatcher *d);
 void turn_propose_drops(struct dispatcher *d);
 void turn_propose(struct dispatcher *d, struct turn_list *t, uint8_t type);
 /* Adds messages to an entry of this turn. */

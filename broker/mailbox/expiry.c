@@ -11,7 +11,8 @@
 enum {
     EXPIRE_PACE_US = 10000,
     WATCH_MESSAGES = 256,
-    WATCHES_PER_TURN = 64,
+    FEW_WATCHES = 16, /* their memory is not worth waking a mailbox that rests */
+    FEW_WATCHES_S_MAX = 86400,
     WATCH_US_MAX = 60000000 /* then it is freed, if its messages were consumed */
 };
 
@@ -108,7 +109,8 @@ void expiry_arm(struct dispatcher *d) {
 
 static void watch_until(struct dispatcher *d, struct watch *w, int64_t at) {
     w->node.tie = (int64_t)w->first;
-    heap_put(&d->watches, &w->node, at < log_time(d) + WATCH_US_MAX ? at : log_time(d) + WATCH_US_MAX);
+    int64_t latest = log_time(d) + (d->watches.count > FEW_WATCHES ? WATCH_US_MAX : FEW_WATCHES_S_MAX * USEC_S);
+    heap_put(&d->watches, &w->node, at < latest ? at : latest);
 }
 
 static struct watch *watch_new(struct dispatcher *d, uint64_t first, uint64_t end, bool once, int64_t at) {
@@ -176,6 +178,7 @@ static int64_t visit(struct dispatcher *d, struct watch *w) {
         d->last_watch = d->last_watch == w ? rest : d->last_watch;
         w->end = rest->first;
     }
+    d->steps += d->queues_count * (w->end - w->first + 1) / 2;
     for (size_t i = 0; i < d->queues_count; i++) {
         int64_t at = expire(d->queues[i], w->first, w->end);
         next = at < next ? at : next;
@@ -185,14 +188,14 @@ static int64_t visit(struct dispatcher *d, struct watch *w) {
 
 void on_ttl(struct dispatcher *d) {
     struct heap_node *n;
-    size_t visits = 0;
     /* While recovering, consumers may hold messages that they have not claimed yet. */
     while (!recovering(d) && (n = heap_first(&d->watches)) && n->key <= log_time(d)) {
         struct watch *w = OWNER_OF(n, struct watch, node);
-        if (visits++ == WATCHES_PER_TURN) {
+        if (turn_is_full(d)) {
             heap_put(&d->timers, &d->ttl_timer, d->now + 1);
             return;
         }
+        d->steps++;
         int64_t next = visit(d, w);
         if (next == INT64_MAX || w->once)
             watch_free(d, w);

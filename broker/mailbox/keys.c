@@ -317,14 +317,15 @@ enum wait_reason keys_dispatch(struct queue *q) {
     struct range r = {0};
     uint64_t limit = ready_limit(q);
     dispatch_blocked(&run, limit);
-    while (reason == WAIT_NOTHING && next_ready(q, r.end, &r, &run.batch, &run.history)) {
+    while (reason == WAIT_NOTHING && !turn_is_full(q->dispatcher) &&
+           next_ready(q, r.end, &r, &run.batch, &run.history)) {
         if (expiry_reached(q, run.batch, &r)) {
             expiry_hurry(q);
             break;
         }
         if (retries_full(q, &run.history))
             reason = WAIT_RETRIES;
-        for (uint64_t at = r.first; at < r.end && reason == WAIT_NOTHING; at++)
+        for (uint64_t at = r.first; at < r.end && reason == WAIT_NOTHING; at++, q->dispatcher->steps++)
             reason = deliver_or_block(
                 &run, at, batch_trait(&q->dispatcher->ledger->batches, run.batch, TRAIT_KEY, at, NULL));
         run_deliver(&run);

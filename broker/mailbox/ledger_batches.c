@@ -159,16 +159,35 @@ static void end_unless_retained(struct ledger *l, struct stored_batch *r, struct
     l->batches.dead++;
 }
 
-void batches_settled(struct ledger *l, uint64_t first, uint64_t end, struct ledger_changes *changes) {
-    struct stored_batch *r = batches_from(&l->batches, first);
-    for (; r && r->base < end; r = batches_next(&l->batches, r)) {
+static void count_settled(struct ledger *l, uint64_t first, uint64_t end, struct ledger_changes *changes) {
+    struct batches *all = &l->batches;
+    for (size_t i = position_from(all, first); i < all->count && all->items[all->head + i].base < end; i++) {
+        struct stored_batch *r = &all->items[all->head + i];
         uint64_t low = r->base > first ? r->base : first, high = batch_end(r) < end ? batch_end(r) : end;
-        uint64_t settled = l->subscriptions_count == 1 ? high - low : settled_by_all(l, 0, low, high);
-        CHECK(settled <= r->unsettled);
-        set_unsettled(l, r, r->unsettled - (uint32_t)settled);
-        if (settled && r->unsettled == 0)
+        if (r->dead || low >= high)
+            continue;
+        CHECK(high - low <= r->unsettled);
+        set_unsettled(l, r, r->unsettled - (uint32_t)(high - low));
+        if (r->unsettled == 0)
             end_unless_retained(l, r, changes);
     }
+}
+
+/* Counts the parts of [first, end) that the first `left` subscriptions have settled too. The last one is asked first,
+ * because an entry for several subscriptions reaches it last. */
+static void count_common(struct ledger *l, size_t left, uint64_t first, uint64_t end, struct ledger_changes *changes) {
+    if (left == 0) {
+        count_settled(l, first, end, changes);
+        return;
+    }
+    const struct ranges *settled = &l->subscriptions[left - 1]->settled;
+    const struct range *r;
+    for (uint64_t at = first; at < end && (r = ranges_from(settled, at)) && r->first < end; at = r->end)
+        count_common(l, left - 1, r->first > at ? r->first : at, r->end < end ? r->end : end, changes);
+}
+
+void batches_settled(struct ledger *l, uint64_t first, uint64_t end, struct ledger_changes *changes) {
+    count_common(l, l->subscriptions_count > 1 ? l->subscriptions_count : 0, first, end, changes);
 }
 
 void batches_count(struct ledger *l, uint64_t first) {

@@ -17,7 +17,6 @@
 
 #include "mailbox/dispatcher.h"
 
-enum { DELAYS_PER_TURN = 16384 };
 _Static_assert(MESSAGE_STATES + MAILBOX_PRIORITIES_MAX <= 64, "ranges_find knows 64 kinds");
 
 enum message_state state_of(const struct range *r) {
@@ -237,7 +236,7 @@ void lease_time_out(struct lease *l) {
 void on_delay_timer(struct queue *q) {
     struct dispatcher *d = q->dispatcher;
     struct heap_node *n;
-    for (size_t i = 0; (n = heap_first(&q->delayed)) && n->key <= log_time(d) && i < DELAYS_PER_TURN; i++)
+    for (; (n = heap_first(&q->delayed)) && n->key <= log_time(d) && !turn_is_full(d); d->steps++)
         lease_end(OWNER_OF(n, struct lease, timer), RETURN_RELEASED);
     if (n)
         heap_put(&d->timers, &q->delay_timer, n->key > log_time(d) ? n->key - d->clock_offset : d->now + 1);
