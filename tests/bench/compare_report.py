@@ -14,6 +14,7 @@ COLUMNS = {
              'pss': 'PSS, MB', 'anonymous': 'anonymous, MB'},
     'Load': {'rate': 'per second', 'cpu': 'server CPU, us each', 'p50': 'median ms', 'p99': 'p99 ms'},
     'Scale': {'few': 'server CPU beside few, us', 'many': 'beside many, us', 'growth': 'growth'},
+    'Wide fan-out': {'ms': 'until the confirm, ms', 'cpu': 'server CPU, ms', 'memory': 'most anonymous memory, MB'},
     'Clients that lose their node': {'first': 'server CPU at first, s', 'again': 'again, s', 'growth': 'growth'},
     'Front processes': {'busiest': 'CPU of the busiest, us a message', 'all': 'of all, us'},
     'Neighbours': {'p50': 'median wait, ms', 'longest': 'longest, ms'},

@@ -10,76 +10,33 @@ import re
 import resource
 import secrets
 import selectors
-import socket
 import statistics
 import threading
 import time
 import uuid
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 import brokers
 import harness
-from pika import frame, spec
+import lean
+from lean import together
+from pika import spec
 
 Steps = dict[str, Callable[[], object]]
 AT_ONCE = 50  # connections that set something up together
-BODY = bytes(256)
+FAN_OUTS = [('1 MB', 1_000_000, 1500), ('16 MiB', 16 << 20, 100), ('100 B', 100, 10_000)]  # bytes, queues
 FLOOD = 'a confirm, while another connection floods'
 STUCK = 'a confirm, while another connection floods a queue without a leader'
 LOGINS = 'logins with passwords at once'
 
 
-class Amqp:
-    """A connection on one descriptor and without a thread, so that a process can have 10,000. pika codes the frames."""
-
+class Amqp(lean.Connection):
     def __init__(self, broker: brokers.Broker, node: int = 0, user: harness.User | None = None) -> None:
-        self.socket = socket.create_connection((brokers.HOST, broker.ports['amqp'][node]), 2 * harness.PATIENCE)
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        broker.place.cleanup.callback(lambda: self.socket.close())
-        if user and isinstance(broker, brokers.Mailroom):
-            self.socket = broker.cluster.ssl_context().wrap_socket(self.socket, server_hostname=brokers.HOST)
-        self.buffer = b''
-        self.socket.sendall(frame.ProtocolHeader().marshal())
-        self.reply()
-        login = f'\0{user.name}\0{user.secret}' if user else '\0guest\0guest'
-        self.call(spec.Connection.StartOk({}, response=login), 0)
-        self.send(spec.Connection.TuneOk(2047, 131072, 0), 0)
-        self.call(spec.Connection.Open(), 0)
-        self.call(spec.Channel.Open())
-
-    def send(self, method: Any, channel: int = 1) -> None:
-        self.socket.sendall(frame.Method(channel, method).marshal())
-
-    def read(self) -> Any:
-        while True:
-            used, one = frame.decode_frame(self.buffer) if self.buffer else (0, None)
-            if one:
-                self.buffer = self.buffer[used:]
-                return one
-            data = self.socket.recv(65536)
-            if not data:
-                raise harness.Failed('the connection was closed')
-            self.buffer += data
-
-    def reply(self) -> Any:
-        """The next method; of a delivery, also its content is read."""
-        method = self.read().method
-        if isinstance(method, (spec.Connection.Close, spec.Channel.Close, spec.Basic.Nack)):
-            raise harness.Failed(str(method))
-        if isinstance(method, spec.Basic.Deliver) and self.read().body_size:
-            self.read()
-        return method
-
-    def call(self, method: Any, channel: int = 1) -> Any:
-        self.send(method, channel)
-        return self.reply()
-
-    def publish(self, exchange: str, key: str, count: int = 1) -> None:
-        parts = [frame.Method(1, spec.Basic.Publish(exchange=exchange, routing_key=key)),
-                 frame.Header(1, len(BODY), spec.BasicProperties()), frame.Body(1, BODY)]
-        self.socket.sendall(count * b''.join(part.marshal() for part in parts))
+        tls = broker.cluster.ssl_context() if isinstance(broker, brokers.Mailroom) else None
+        super().__init__((brokers.HOST, broker.ports['amqp'][node]), user, tls)
+        broker.place.cleanup.callback(self.drop)
 
     def own_queue(self) -> str:
         name = str(self.call(spec.Queue.Declare(exclusive=True)).queue)
@@ -100,14 +57,6 @@ def consume(queue: str) -> Any:
 
 def durable(queue: str) -> Any:
     return spec.Queue.Declare(queue=queue, durable=True)
-
-
-def together(connections: Sequence[Amqp], methods: Iterator[Any]) -> None:
-    while pairs := list(zip(connections, methods)):
-        for connection, method in pairs:
-            connection.send(method)
-        for connection, _ in pairs:
-            connection.reply()
 
 
 # Each of these adds to a population until it has the next size, and then yields the steps to measure beside it.
@@ -134,6 +83,16 @@ def connections(broker: brokers.Broker, sizes: list[int]) -> Iterator[Steps]:
         for i in range(begin, end):
             Amqp(broker).call(consume(f'quiet{i % AT_ONCE}'))
         yield {'a message': step}
+
+
+def waiting_consumers(broker: brokers.Broker, sizes: list[int]) -> Iterator[Steps]:
+    """All queues exist from the start."""
+    one, several = Amqp(broker), [Amqp(broker) for _ in range(AT_ONCE)]
+    together(several, (durable(f'quiet{i}') for i in range(sizes[-1])))
+    step = one.echo('', one.own_queue())
+    for begin, end in itertools.pairwise([0, *sizes]):
+        together(several, (consume(f'quiet{i}') for i in range(begin, end)))
+        yield {'an idle second': lambda: time.sleep(1), 'a message': step}
 
 
 def channels(broker: brokers.Broker, sizes: list[int]) -> Iterator[Steps]:
@@ -199,6 +158,7 @@ def bindings(broker: brokers.Broker, sizes: list[int]) -> Iterator[Steps]:
 POPULATIONS: list[tuple[str, Callable[..., Iterator[Steps]], int, int, bool]] = [
     ('idle native clients', native_clients, 1000, 10_000, False),
     ('connections with consumers', connections, 1000, 10_000, True),
+    ('waiting consumers, each on its own queue', waiting_consumers, 0, 10_000, True),
     ('channels', channels, 200, 2000, True),
     ('workers', workers, 100, 1000, True),
     ('users, with TLS', users, 100, 1000, False),
@@ -213,7 +173,7 @@ class Scale:
         self.names = [name for name in options.brokers if name in ('mailroom', 'RabbitMQ')]
 
     def size(self, count: int) -> int:
-        return max(4, round(count * float(self.options.population)))
+        return max(4, round(count * float(self.options.population))) if count else 0
 
     def repeat(self, step: Callable[[], object]) -> list[float]:
         """For the length of a run; returns how long each step took."""
@@ -255,6 +215,30 @@ class Scale:
             for first, last in zip(runs, runs[self.options.rounds:]):
                 self.note('Scale', f'{title} beside {sizes[0]:,} and {sizes[1]:,} {what}', name, few=first, many=last,
                           growth=last / first, score=1 / last)
+
+    def broadcast(self, title: str, name: str, broker: brokers.Broker, one: Amqp, body: bytes) -> None:
+        before, began, memory = broker.cpu_seconds(), time.monotonic(), []
+        one.publish('amq.fanout', '', body=body, delivery_mode=2)
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            confirm = pool.submit(one.await_confirms)
+            while concurrent.futures.wait([confirm], 0.02).not_done:
+                memory.append(broker.megabytes('status', 'RssAnon'))
+            confirm.result()
+        seconds = time.monotonic() - began
+        self.note('Wide fan-out', title, name, ms=1000 * seconds, cpu=1000 * (broker.cpu_seconds() - before),
+                  memory=max([*memory, broker.megabytes('status', 'RssAnon')]), score=1 / seconds)
+
+    def fan_out(self, cleanup: contextlib.ExitStack, what: str, size: int, count: int) -> None:
+        running = {name: brokers.ALL[name](1, cleanup) for name in self.names}
+        several = {name: [Amqp(broker) for _ in range(AT_ONCE)] for name, broker in running.items()}
+        queues = [f'q{i}' for i in range(self.size(count))]
+        for name in running:
+            together(several[name], map(durable, queues))
+            together(several[name], (spec.Queue.Bind(queue=queue, exchange='amq.fanout') for queue in queues))
+            several[name][0].call(spec.Confirm.Select())
+        for _, (name, broker) in itertools.product(range(self.options.rounds), running.items()):
+            self.broadcast(f'{what} to {len(queues):,} queues', name, broker, several[name][0],
+                           secrets.token_bytes(size))
 
     def lost_node(self, cleanup: contextlib.ExitStack) -> None:
         """The second figure includes the failover."""
@@ -339,6 +323,8 @@ class Scale:
         resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
         for row in POPULATIONS:
             self.attempt(row[0], self.beside, *row)
+        for wide in FAN_OUTS:
+            self.attempt(f'fan-out of {wide[0]}', self.fan_out, *wide)
         if 'mailroom' in self.names:
             self.attempt('clients that lose their node', self.lost_node)
             self.attempt(LOGINS, self.logins)
