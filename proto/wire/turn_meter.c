@@ -120,7 +120,8 @@ static void log_long_turn(const struct turn_meter *m) {
     bool one_partition = m->name && c->partition && c->longest > c->spent / 2;
     const char *partition = one_partition ? m->name(m->ctx, c->partition) : NULL;
     log_warn("long turn: %" PRId64 " ms of CPU, of which %" PRId64 " ms for %s%s%s%s%s", m->spent / USEC_MS,
-             c->spent / USEC_MS, c->what, c->client[0] ? " from " : "", c->client, partition ? " in mailbox " : "", partition ? partition : "");
+             c->spent / USEC_MS, c->what, c->client[0] ? " from " : "", c->client,
+             partition ? " in mailbox " : "", partition ? partition : "");
 }
 
 void turn_meter_end(struct loop *loop, usec_t by_the_clock) {

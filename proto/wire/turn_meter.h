@@ -4,8 +4,8 @@
  * with the work that took most of it. A metered loop also limits the time that one turn spends on events, and
  * the time that it spends on timers; the rest follows in the next turn.
  *
- * Reading the thread's processor time is a system call. So the meter samples: it reads that time only when the
- * kernel's coarse clock has advanced, and may be wrong by one tick of that clock (1 to 10 ms).
+ * Reading the thread's processor time is a system call. So the meter samples: it reads that time only when
+ * the kernel's coarse clock has advanced, and may be wrong by one tick of that clock (1 to 10 ms).
  */
 #ifndef MAILROOM_WIRE_TURN_METER_H
 #define MAILROOM_WIRE_TURN_METER_H
@@ -21,8 +21,8 @@ void turn_meter_start(struct loop *loop);
 typedef const char *(*turn_namer)(void *ctx, uint64_t partition);
 void turn_meter_names(struct loop *loop, turn_namer name, void *ctx);
 
-/* Name the work that follows, until the next call. what: a string that is never freed. client: who has caused the
- * work; copied; may be NULL. */
+/* Name the work that follows, until the next call. what: a string that is never freed. client: who has caused
+ * the work; copied; may be NULL. */
 void turn_doing(struct loop *loop, const char *what, const char *client);
 /* That work now concerns this partition; 0: none. */
 void turn_on_partition(struct loop *loop, uint64_t partition);

@@ -117,7 +117,7 @@ class Tenant:
 
     def route(self):
         self.publish(self.connect(1, confirms=True), 'table', '.'.join('a' * (self.mix.names // 2)),
-                     self.mix.fitting(50), headers={'kind': 'a', 'id': 'none'})
+                     5 if 'size' in self.mix.large else 50, headers={'kind': 'a', 'id': 'none'})
 
     def set_policies(self):
         patterns = [f'^q{i}_' for i in range(self.mix.policies)] + [BACKTRACKS] * self.mix.patterns
@@ -185,8 +185,12 @@ class Tenant:
         in_parallel([lambda path=path: get(path) for path in chosen])
 
     def work(self):
-        in_parallel([self.broadcast, self.route, self.set_policies, self.hold, self.delay, self.bury, self.churn,
-                     self.ask])
+        jobs = [self.broadcast, self.route, self.set_policies, self.hold, self.churn, self.ask]
+        copies_take_long = {'size', 'fanout'} <= set(self.mix.large)
+        for name, job in (('delayed', self.delay), ('dead', self.bury)):
+            if name in self.mix.large or not copies_take_long:
+                jobs.append(job)
+        in_parallel(jobs)
 
     # ---- the end ----
 
