@@ -23,7 +23,8 @@ struct router {
     struct needed *needed, *unasked;                          /* the latter: the first without a question */
     uint64_t question, answered;
     uint64_t number;      /* of the last Routes */
-    struct encoder edits; /* of frames that the next one continues */
+    struct encoder edits; /* the start of an edit that the next frame continues */
+    bool updating;        /* the table has only a part of an update */
     struct held *held;
     uint64_t passes; /* over `held` */
     bool pass_is_cut;           /* the next turn continues the pass */

@@ -39,7 +39,7 @@ bool router_lacks(const mr_client *c, const char *exchange, usec_t since) {
     const struct router *r = c->router;
     if (!exchange || route_is_default(exchange))
         return false;
-    if (!r || (r->valid_until != USEC_NEVER && r->valid_until <= (since ? since : clock_now())))
+    if (!r || r->updating || (r->valid_until != USEC_NEVER && r->valid_until <= (since ? since : clock_now())))
         return true;
     const struct needed *n = r->partial ? needed_find(r, exchange) : NULL;
     return r->partial && (!n || !n->question || n->question > r->answered);
@@ -73,22 +73,30 @@ static bool release_lease(mr_client *c) {
     return idle;
 }
 
+/* Applies each piece of an update when it arrives, so that a large table makes no long turn. A piece may end
+ * within an edit. */
 static void edits_read(struct session *s, const Mr__Routes *m) {
     struct router *r = s->client->router;
+    struct encoder rest = {0};
+    size_t applied = 0;
+    if (m->replaces && !r->updating)
+        exchanges_free(&r->table);
+    r->updating = m->more;
     encode_raw(&r->edits, m->edits.data, m->edits.len);
-    if (!m->more) {
-        struct decoder d = decoder_of(r->edits.data, r->edits.size);
-        if (m->replaces)
-            exchanges_free(&r->table);
-        bool fine = exchange_edits_apply(&r->table, &d);
-        encoder_free(&r->edits);
-        if (!fine) {
-            r->valid_until = r->asked_at = 0;
-            session_refuse(s, "ROUTES: the edits are malformed");
-            return;
-        }
-        r->answered = m->question;
+    struct decoder d = decoder_of(r->edits.data, r->edits.size);
+    for (struct exchange_change edit; exchange_edit_next(&d, &edit); applied = d.position)
+        exchanges_edit(&r->table, &edit);
+    if (applied < r->edits.size)
+        encode_raw(&rest, r->edits.data + applied, r->edits.size - applied);
+    encoder_free(&r->edits);
+    r->edits = rest;
+    if (rest.size > (m->more ? 2 * sizeof(struct exchange_change) : 0)) {
+        r->valid_until = r->asked_at = 0;
+        session_refuse(s, "ROUTES: the edits are malformed");
+        return;
     }
+    if (!m->more)
+        r->answered = m->question;
     SEND(s->link, routes_seen, .number = m->number, .releases = !m->more && release_lease(s->client));
 }
 
@@ -220,6 +228,7 @@ void router_lost(mr_client *c) {
     r->state = ROUTER_NEW;
     r->valid_until = r->asked_at = r->renew_at = 0;
     r->number = 0;
+    r->updating = false;
     need_none(r);
     encoder_free(&r->edits);
 }

@@ -13,6 +13,8 @@
 #include "base/exchange_news.h"
 #include "base/xalloc.h"
 
+enum { FEW_BINDINGS = 64 };
+
 _Thread_local uint64_t exchanges_visits;
 
 struct stored_exchange {
@@ -26,6 +28,7 @@ struct target {
     struct avl_node node;
     struct stored_exchange *source;
     struct stored_binding *bindings;
+    uint32_t count;
     bool is_exchange;
     char name[];
 };
@@ -233,6 +236,7 @@ static const struct binding *binding_insert(struct exchanges *x, struct exchange
     added->binding.headers =
         b->headers_size ? memcpy(added->key + key_size, b->headers, b->headers_size) : NULL;
     DL_APPEND(t->bindings, added);
+    t->count++;
     avl_insert(&e->bindings, &added->node, next);
     e->count++;
     x->bindings_count++;
@@ -255,24 +259,55 @@ const struct binding *exchanges_append_binding(struct exchanges *x, struct excha
 
 /* ---- removing ---- */
 
-/* Returns the binding's exchange. */
-static struct stored_exchange *binding_remove(struct exchanges *x, struct stored_binding *b) {
+/* The binding has left the tree of its exchange. */
+static void binding_release(struct exchanges *x, struct stored_binding *b) {
     struct target *t = target_of(&b->binding);
-    struct stored_exchange *source = t->source;
-    note_edit(x, &source->exchange, &b->binding, false);
     x->bytes -= binding_bytes(&b->binding);
     x->memory -= binding_memory(&b->binding);
     x->bindings_count--;
-    source->exchange.count--;
-    avl_remove(&source->exchange.bindings, &b->node);
+    t->source->exchange.count--;
     DL_DELETE(t->bindings, b);
+    t->count--;
     free(b);
     if (!t->bindings) {
         avl_remove(&x->targets, &t->node);
         x->memory -= target_memory(t);
         free(t);
     }
+}
+
+/* Returns the binding's exchange. */
+static struct stored_exchange *binding_remove(struct exchanges *x, struct stored_binding *b) {
+    struct stored_exchange *source = target_of(&b->binding)->source;
+    note_edit(x, &source->exchange, &b->binding, false);
+    avl_remove(&source->exchange.bindings, &b->node);
+    binding_release(x, b);
     return source;
+}
+
+/* Takes a subtree apart. Its bindings to `gone` (NULL: all) end; the others are appended to their exchange. */
+// NOLINTNEXTLINE(misc-no-recursion): the tree is balanced
+static void sift(struct exchanges *x, struct avl_node *node, const char *gone, bool to_exchange) {
+    if (!node)
+        return;
+    struct avl_node *later = node->child[1];
+    struct stored_binding *b = stored_binding_of(node);
+    sift(x, node->child[0], gone, to_exchange);
+    if (!gone || (b->binding.to_exchange == to_exchange && strcmp(b->binding.mailbox, gone) == 0)) {
+        binding_release(x, b);
+    } else {
+        struct exchange *e = &target_of(&b->binding)->source->exchange;
+        avl_insert(&e->bindings, node, NULL);
+        note_edit(x, e, &b->binding, true);
+    }
+    sift(x, later, gone, to_exchange);
+}
+
+/* Removes most or all bindings of an exchange. The caller notes an edit that empties the exchange. */
+static void rebuild_without(struct exchanges *x, struct exchange *e, const char *gone, bool to_exchange) {
+    struct avl_node *root = e->bindings.root;
+    e->bindings.root = NULL;
+    sift(x, root, gone, to_exchange);
 }
 
 /* A built-in exchange without bindings is not in the table. */
@@ -286,17 +321,17 @@ static void unbind_target(struct exchanges *x, const char *name, bool is_exchang
     const struct edge edge = {name, is_exchange, ""};
     for (struct target *t = target_from(x, &edge, false); t; t = target_from(x, &edge, false)) {
         struct stored_exchange *source = t->source;
-        while (t->bindings->next)
-            binding_remove(x, t->bindings->next);
-        binding_remove(x, t->bindings);
+        if (t->count > FEW_BINDINGS && t->count > source->exchange.count / 2) {
+            note_edit(x, &source->exchange, NULL, true);
+            rebuild_without(x, &source->exchange, name, is_exchange);
+        } else {
+            while (t->bindings->next)
+                binding_remove(x, t->bindings->next);
+            binding_remove(x, t->bindings);
+        }
         if (has_ended(&source->exchange))
             LL_PREPEND2(*ended, source, next_ended);
     }
-}
-
-static void unbind_source(struct exchanges *x, const struct exchange *e) {
-    while (e->bindings.root)
-        binding_remove(x, stored_binding_of(e->bindings.root));
 }
 
 /* It has no bindings. */
@@ -323,7 +358,7 @@ static void remove_ended(struct exchanges *x, struct stored_exchange *ended) {
 }
 
 void exchanges_remove(struct exchanges *x, const struct exchange *e) {
-    unbind_source(x, e);
+    rebuild_without(x, &stored(e)->exchange, NULL, false);
     remove_ended(x, stored(e));
 }
 
@@ -349,7 +384,7 @@ static void edit_exchange(struct exchanges *x, const struct exchange *old,
     name_copy(added.name, edit->exchange);
     name_copy(added.alternate, edit->alternate);
     if (old) {
-        unbind_source(x, old);
+        rebuild_without(x, &stored(old)->exchange, NULL, false);
         exchange_remove(x, stored(old));
     }
     if (edit->action == EXCHANGE_CREATE)

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/exchange_news.h"
 #include "base/level.h"
 #include "base/rng.h"
 #include "base/route.h"
@@ -25,6 +26,30 @@ static enum err change(enum exchange_action action, const char *exchange, const 
 
 static void bind(const char *exchange, const char *key, const char *mailbox) {
     cr_assert_eq(change(EXCHANGE_BIND, exchange, key, mailbox, false), ERR_OK);
+}
+
+Test(exchange_table, a_deletion_with_many_bindings_makes_few_edits) {
+    struct encoder edits = {0};
+    struct exchanges copy = {0};
+    char key[16];
+    table.edits = &edits;
+    for (unsigned i = 0; i < 1000; i++) {
+        snprintf(key, sizeof key, "k%u", i);
+        bind("amq.direct", key, i % 100 ? "many" : "few");
+        bind("amq.topic", key, key);
+    }
+    size_t before = edits.size;
+    exchanges_forget(&table, "many");
+    cr_assert_eq(change(EXCHANGE_DELETE, "amq.topic", "", "", false), ERR_OK);
+    cr_assert_lt(edits.size - before, before / 100);
+    struct decoder d = decoder_of(edits.data, edits.size);
+    cr_assert(exchange_edits_apply(&copy, &d));
+    cr_assert(table.bindings_count == 10 && copy.bindings_count == 10 && copy.memory == table.memory);
+    BINDINGS_EACH(exchanges_find(&copy, "amq.direct"), b) {
+        cr_assert(exchange_find_binding(exchanges_find(&table, "amq.direct"), b));
+    }
+    exchanges_free(&copy);
+    encoder_free(&edits);
 }
 
 /* ---- topics ---- */

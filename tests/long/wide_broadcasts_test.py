@@ -1,0 +1,50 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: Apache-2.0
+"""Broadcasts at full size, each beside another connection of the same user.
+
+    tests/long/wide_broadcasts_test.py
+"""
+
+import select
+import sys
+from pathlib import Path
+
+from pika import spec
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / 'system'))
+
+import harness  # noqa: E402
+from broadcast_test import MIB, Broadcasts, peak  # noqa: E402
+from holding_test import frames  # noqa: E402
+
+
+class FullSize(Broadcasts):
+    def broadcast(self, size, queues, nodes, mib):
+        self.fan_out(queues, nodes=nodes, config={'limits': {'memory': f'{mib}MiB'}, 'failure': {'timeout': '3s'}})
+        self.channel.queue_declare('other')
+        wire, body, others = self.wire(spec.Tx.Select()), bytes(size), 0
+        wire.socket.sendall(frames('', body, exchange='amq.fanout') + frames(self.queues[-1], b'later'))
+        wire.send(1, spec.Tx.Commit())
+        while not select.select([wire.socket], [], [], 0)[0]:
+            self.channel.basic_publish('', 'other', 'x')
+            others += 1
+        self.assertEqual(wire.methods(1), ['Tx.CommitOk'])
+        self.assertTrue(self.take(self.queues.pop(), 2) == [body, b'later'])
+        self.expect_everywhere(1)
+        most = max(map(peak, self.node.cluster.nodes))
+        print(f'{most // MIB} MiB; {others} other messages meanwhile', flush=True)
+        self.assertLess(most, mib * MIB)
+        self.assertGreater(others, 10)
+
+    def test_1_mb_to_1500(self):
+        self.broadcast(1000000, 1500, nodes=3, mib=256)
+
+    def test_16_mib_to_100(self):
+        self.broadcast(16 * MIB - 100, 100, nodes=3, mib=512)
+
+    def test_100_bytes_to_50000(self):
+        self.broadcast(100, 50000, nodes=1, mib=2048)
+
+
+if __name__ == '__main__':
+    harness.main()
