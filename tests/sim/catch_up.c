@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * The theme `catch_up`: a follower of a mailbox that retains messages is cut off until it needs a snapshot. It returns
- * over paths of which the publishers take up to 70 %, and must become current while they go on (live).
+ * over paths of which the publishers take up to 70 %, and must become current while they go on (live). Then the
+ * publishers stop, and the partition must rest although its consumers stay (isolated).
  */
 #include "check.h"
 #include "shard/process.h"
@@ -10,13 +11,16 @@ enum {
     BEGIN_US = 1000000,
     AWAY_US = 3000000,
     RETURN_US_MAX = 14000000,
+    CALM_US = 4000000,
+    REST_US = 2000000,
+    REST_PUMPS_MAX = 4, /* a new measurement of a peer's clock causes one */
     POLL_US = 20000,
     RETAINED_BYTES = 300000,
     CURRENT_ENTRIES = 20 /* a follower that lacks fewer entries is current */
 };
 
 void catch_up_draw(struct sim *s) {
-    s->swarm.faults_duration = BEGIN_US + AWAY_US + RETURN_US_MAX + USEC_S;
+    s->swarm.faults_duration = BEGIN_US + AWAY_US + RETURN_US_MAX + CALM_US + REST_US;
     s->swarm.append_entries = 0;
     s->swarm.large_payloads = 10000;
     s->swarm.slow_percent = 0;
@@ -49,6 +53,16 @@ static void cut_off(struct sim *s, int node, bool cut) {
         }
 }
 
+/* e->b: sim.pumps before the rest. */
+static void on_rested(struct sim *s, struct event *e) {
+    if (s->pumps - e->b > REST_PUMPS_MAX)
+        sim_violation(s, "isolated", "a partition without events was pumped %d times", (int)(s->pumps - e->b));
+}
+
+static void on_calm(struct sim *s, struct event *e) {
+    schedule(s, REST_US, on_rested, 0, s->pumps);
+}
+
 /* e->b: the deadline. */
 static void on_poll(struct sim *s, struct event *e) {
     const struct replica *follower = shard_partition(sim_shard(s, (int)e->a, 0), 1)->replica;
@@ -56,6 +70,7 @@ static void on_poll(struct sim *s, struct event *e) {
     if (replica_counts(follower) && replica_last_index(follower) + CURRENT_ENTRIES > commit) {
         sim_trace(s, "the follower has caught up");
         s->publishers_stopped = true;
+        schedule(s, CALM_US, on_calm, 0, 0);
     } else if (s->now > (usec_t)e->b) {
         sim_violation(s, "live", "a follower does not catch up under steady load: it has %llu of %llu entries",
                       (unsigned long long)replica_last_index(follower), (unsigned long long)commit);

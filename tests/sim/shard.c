@@ -92,6 +92,7 @@ static void on_timer(void *host, struct hosted_partition *h, usec_t at) {
         h->partition->log->checkpoint_entries = JOBS_CHECKPOINT_ENTRIES;
     if (h)
         checker_turn(process_at(h->shard), h->partition);
+    sim_world()->pumps += h != NULL;
     calls->timer(host, h, at);
 }
 

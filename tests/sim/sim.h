@@ -253,6 +253,7 @@ struct sim {
     void (*on_event)(struct sim *s, struct process *p, struct event *e); /* instead of fire; may be NULL */
     uint64_t frames[FRAME_TYPES];                                        /* sent, by type */
     uint64_t append_bytes;                                               /* of the APPENDS that were carried */
+    uint64_t pumps;                                                      /* of all partitions */
     struct clients *clients;
     struct checker *checker;
     struct branches *branches; /* NULL: not counted */

@@ -241,6 +241,41 @@ STORY(dispatch, ready_is_repeated_while_messages_wait, WORLD()) {
     EXPECT(w, "A gets 1\nA returns 1\n");
 }
 
+STORY(dispatch, ready_rests_until_a_consumer_has_room, WORLD()) {
+    struct consumer_id a = world_consumer('A');
+    world_attach(w, 'A', 1);
+    mailbox_total_credit(w->leader, &a, "default", 1);
+    world_publish(w, 'p', 1, 0, 2);
+    world_wait(w, 2 * USEC_S);
+    world_clear_trace(w);
+    world_wait(w, 10 * USEC_S);
+    EXPECT(w, "");
+    mailbox_total_credit(w->leader, &a, "default", 2);
+    world_turn(w);
+    world_wait(w, 7 * USEC_S);
+    EXPECT(w, "ready 1: 1\nready 1: 1\nready 1: 1\n"); /* after 1, 2 and 4 s */
+}
+
+STORY(dispatch, many_single_messages_are_delivered_and_released_over_several_turns, WORLD()) {
+    enum { MANY = 10000 };
+    for (int i = 0; i < MANY; i++)
+        world_publish_next(w, 1);
+    world_attach(w, 'A', MANY);
+    cr_expect(lt(u64, world_stats(w).leased, MANY));
+    world_wait(w, USEC_MS);
+    cr_expect(eq(u64, world_stats(w).leased, MANY));
+    world_detach(w, 'A', DETACH_CLEAN);
+    world_turn(w);
+    cr_expect(lt(u64, world_stats(w).ready, MANY));
+    world_wait(w, USEC_MS);
+    cr_expect(eq(u64, world_stats(w).ready, MANY));
+    cr_expect(eq(u64, world_stats(w).consumers, 0));
+    world_attach(w, 'B', MANY);
+    world_wait(w, USEC_MS);
+    cr_expect(eq(u64, world_stats(w).redelivered, 0), "a release is no failed attempt");
+    world_clear_trace(w);
+}
+
 STORY(dispatch, statistics_give_the_reason_why_nothing_is_delivered, WORLD()) {
     world_publish(w, 'p', 1, 0, 2);
     cr_expect(eq(str, (char *)world_stats(w).reason, "no-consumer"));

@@ -250,6 +250,16 @@ STORY(settle, a_lease_outlasts_the_time_without_a_leader_lease, leased(1)) {
     EXPECT(w, "dead batch 1\nsettled done\n");
 }
 
+STORY(settle, a_rest_with_a_leader_lease_does_not_delay_the_ack_timeout, leased(1)) {
+    mailbox_allow(w->leader, w->now + 200000, w->now, &w->fx);
+    w->now += w->settings.ack_timeout;
+    mailbox_lease_lasted(w->leader, w->now + 150000);
+    mailbox_allow(w->leader, w->now + 150000, w->now, &w->fx);
+    world_wait(w, 1);
+    cr_expect(eq(u64, world_stats(w).timed_out, 1));
+    world_clear_trace(w);
+}
+
 /* The delivery of message 0 that A holds is outdated: the newer one, number 1, was lost. */
 STORY(settle, messages_return_if_a_reconnected_consumer_does_not_hold_them, leased(6)) {
     world_settle(w, 'A', SETTLE_RELEASE, 0, 1, 0);

@@ -401,6 +401,22 @@ STORY(replica, learners_never_count_toward_a_majority, harness_new(4, &synced)) 
     cr_assert_eq(commit_of(h, 1), 1);
 }
 
+STORY(replica, a_learner_that_is_always_one_entry_behind_has_caught_up, harness_new(2, &synced)) {
+    struct replica_record record = first_epoch(h, SET(1));
+    record.version++;
+    record.learners = SET(2);
+    send_record(h, 1, &record);
+    node_of(h, 2)->manual_sync = true;
+    for (int i = 0; i < 5; i++) {
+        run_until_idle(h);
+        propose(h, 1, "a");
+        sync_node(h, 1);
+        sync_node(h, 2);
+    }
+    cr_assert_lt(replica_match(node_of(h, 1)->r, 2), commit_of(h, 1));
+    cr_assert_eq(node_of(h, 1)->effects_seen[REPLICA_REPORT_CAUGHT_UP], 1);
+}
+
 STORY(replica, the_leader_lease_needs_a_majority_and_starts_when_the_request_was_sent, three()) {
     struct node *n = node_of(h, 1);
     propose(h, 1, "a");

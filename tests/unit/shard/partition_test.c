@@ -467,6 +467,54 @@ STORY(partition, a_restarted_replica_continues_from_its_checkpoint, open_world(3
     cr_assert_eq(stats(w, 3).ready, 6);
 }
 
+/* Publishes and purges so many MiB; returns the size of the leader's journal in MiB. */
+static uint64_t pass_through(struct world *w, int mib) {
+    struct partition *p = at(w, 1)->p;
+    struct journal_statistics journal;
+    for (int i = 0; i < 4 * mib; i++) {
+        struct body *body = batch_of(mailbox_next_offset(p->mailbox) + 1, MIB / 4);
+        uint64_t index = replica_last_index(p->replica) + 1;
+        partition_publish(p, (struct mailbox_origin){1, 1}, body, w->now);
+        body_drop(body);
+        mailbox_purge(p->mailbox, &p->mailbox_effects);
+        run_for(w, 2 * REPLICA_TRAIL_US);
+        rlog_batch_dead(p->log, index);
+        for (int k = 0; k < 4; k++) {
+            rlogs_reclaim(&at(w, 1)->logs);
+            run_until_idle(w);
+        }
+        w->text_size = 0, w->text[0] = 0;
+    }
+    journal_statistics(at(w, 1)->logs.journal, &journal);
+    return journal.total_bytes / MIB;
+}
+
+/* The third replica seems connected, but stores nothing. */
+static struct world *open_keeping(void) {
+    struct world *w = open_world(3);
+    w->cut[3] = true;
+    cr_assert_geq(pass_through(w, 30), 20);
+    return w;
+}
+
+STORY(kept_log, has_a_bound, open_keeping()) {
+    for (int i = 0; i < 30; i++)
+        cr_assert_lt(pass_through(w, 10), 140);
+}
+
+STORY(kept_log, gives_way_before_the_disk_is_full, open_keeping()) {
+    mem_disk_limit(at(w, 1)->disk, 60 * MIB);
+    for (int i = 0; i < 60; i++) {
+        pass_through(w, 1);
+        cr_assert_not(journal_full(at(w, 1)->logs.journal));
+    }
+}
+
+STORY(kept_log, gives_way_to_scarce_memory, open_keeping()) {
+    at(w, 1)->logs.kept_memory_max = 100;
+    cr_assert_lt(pass_through(w, 10), 10);
+}
+
 STORY(partition, a_replica_that_is_too_far_behind_gets_the_whole_mailbox, open_world(3)) {
     w->cut[3] = true;
     for (uint64_t i = 1; i <= 5; i++)
