@@ -151,6 +151,10 @@ void loop_run(struct loop *loop) {
     CHECK(false); /* on_turn runs the turns */
 }
 
+usec_t clock_now(void) {
+    return process_now(sim_running());
+}
+
 usec_t loop_now(const struct loop *loop) {
     return loop->now;
 }

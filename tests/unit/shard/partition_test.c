@@ -472,7 +472,7 @@ static uint64_t pass_through(struct world *w, int mib) {
     struct partition *p = at(w, 1)->p;
     struct journal_statistics journal;
     for (int i = 0; i < 4 * mib; i++) {
-        struct body *body = batch_of(mailbox_next_offset(p->mailbox) + 1, MIB / 4);
+        struct body *body = batch_of(mailbox_next_offset(p->mailbox) + 1, MIB / 4 - 4096); /* four in a segment */
         uint64_t index = replica_last_index(p->replica) + 1;
         partition_publish(p, (struct mailbox_origin){1, 1}, body, w->now);
         body_drop(body);
