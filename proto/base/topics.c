@@ -15,6 +15,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define XXH_INLINE_ALL /* so that base/ needs no further library */
+#include <xxhash.h>
+
 #include "base/exchange_table.h"
 #include "base/xalloc.h"
 
@@ -22,7 +25,8 @@ enum {
     WORDS_MAX = EXCHANGE_KEY_BYTES_MAX + 1,
     WORD_SLOTS = 4 * WORDS_MAX,
     EXTEND_STEPS = 8,
-    SEARCH_STEPS = 512 /* that the search may take, and EXTEND_STEPS for each binding */
+    BINDING_STEPS = 2,
+    SEARCH_STEPS = 512 /* that the search may take, and BINDING_STEPS for each binding */
 };
 
 struct word {
@@ -136,9 +140,7 @@ struct word_index {
 };
 
 static uint16_t *word_slot(const struct search *s, struct word_index *index, struct word w) {
-    size_t at = 0;
-    for (size_t i = 0; i < w.size; i++)
-        at = (at + (uint8_t)w.text[i]) * 167;
+    size_t at = XXH3_64bits(w.text, w.size);
     while (index->slots[at % WORD_SLOTS] && !same(s->words[index->slots[at % WORD_SLOTS] - 1], w))
         at++;
     return &index->slots[at % WORD_SLOTS];
@@ -163,24 +165,43 @@ static bool advance(const struct search *s, struct word_index *index, struct wor
     return any;
 }
 
-static bool matches(struct search *s, struct word_index *index, const char *pattern) {
-    struct places at = {{1}};
+/* What the words of the previous pattern have led to. The next pattern often starts with the same words. */
+struct trail {
+    const char *pattern;
+    size_t count;
+    struct {
+        size_t start; /* of a word in the pattern */
+        struct places before;
+    } words[WORDS_MAX];
+};
+
+/* False also for a pattern that equals the previous one. */
+static bool matches_anew(struct search *s, struct word_index *index, struct trail *t, const char *pattern) {
+    size_t common = 0;
+    while (t->pattern && pattern[common] == t->pattern[common])
+        if (!pattern[common++])
+            return false;
+    t->pattern = pattern;
+    while (t->words[t->count - 1].start > common)
+        t->count--;
     if (!*pattern)
         return !s->count;
-    for (bool more = true; more; more = *pattern++) {
-        const char *word = pattern;
-        while (*pattern && *pattern != '.')
-            pattern++;
+    struct places at = t->words[t->count - 1].before;
+    for (size_t start = t->words[t->count - 1].start;;) {
+        const char *word = pattern + start, *end = strchrnul(word, '.');
         s->steps++;
-        if (!advance(s, index, (struct word){word, (size_t)(pattern - word)}, &at))
+        if (!advance(s, index, (struct word){word, (size_t)(end - word)}, &at))
             return false;
+        if (!*end)
+            return has(&at, s->count);
+        t->words[t->count].start = start = (size_t)(end - pattern) + 1;
+        t->words[t->count++].before = at;
     }
-    return has(&at, s->count);
 }
 
 static void scan(struct search *s, const struct exchange *e) {
     struct word_index index = {0};
-    const char *last = NULL;
+    struct trail trail = {.count = 1, .words[0].before = {{1}}};
     for (size_t i = 0; i < s->count; i++) {
         uint16_t *slot = word_slot(s, &index, s->words[i]);
         if (!*slot)
@@ -190,9 +211,9 @@ static void scan(struct search *s, const struct exchange *e) {
     }
     s->found_count = 0;
     BINDINGS_EACH(e, b) {
-        if ((!last || strcmp(last, b->key) != 0) && matches(s, &index, b->key))
+        if (matches_anew(s, &index, &trail, b->key))
             note_found(s, b);
-        last = b->key;
+        s->steps += BINDING_STEPS;
     }
 }
 
@@ -200,7 +221,7 @@ size_t topics_match(const struct exchange *e, const char *key,
                     void (*found)(void *ctx, const struct binding *first), void *ctx) {
     struct search s; /* too large to be zeroed for each message */
     s.count = s.steps = s.found_count = s.found_capacity = 0;
-    s.steps_max = SEARCH_STEPS + e->count * EXTEND_STEPS;
+    s.steps_max = SEARCH_STEPS + e->count * BINDING_STEPS;
     s.found = NULL;
     for (bool more = *key; more; key++) {
         if (s.count == WORDS_MAX)
