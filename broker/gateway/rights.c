@@ -52,6 +52,9 @@ static bool permitted(const struct session *s, unsigned right, const char *name,
     enum expression_result result = permission_match(p, right > RIGHTS_ALL ? right >> PERMIT_SHIFT : usual, declared);
     s->gateway->match_pending = result == EXPRESSION_PENDING;
     s->gateway->match_limited |= result == EXPRESSION_UNDECIDED;
+    if (result == EXPRESSION_UNDECIDED) /* lists and routes have no refusal that could say so */
+        log_event(LOG_WARN, EVENT_LIMIT_REACHED, s->user, PERMISSION_TEXT_LIMIT "user '%.64s' gets no right on %.128s",
+                  s->user, name);
     return result == EXPRESSION_YES;
 }
 
