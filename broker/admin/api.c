@@ -101,7 +101,7 @@ static const mr_stats *stats_of(struct api *a, struct call *c, mr_error *error) 
     if (strcmp(s->user, user) != 0 || !s->stats || !is_current(a, s->at_ms)) {
         mr_info_free(s->stats);
         *s = (struct snapshot){0};
-        if (mr_stats_get(all ? a->client : c->client, NULL, API_CALL_MS, &s->stats, error) != MR_OK)
+        if (mr_stats_get(all ? a->client : c->client, NULL, call_list_ms(), &s->stats, error) != MR_OK)
             return NULL;
         name_copy(s->user, user);
         s->at_ms = now_ms();
@@ -415,8 +415,10 @@ static void collect_metrics(struct api *a) {
     pthread_mutex_unlock(&a->lock);
     const struct snapshot *before = &a->collected[0];
     const mr_stats *stats = NULL;
-    if (mr_stats_get(a->client, NULL, API_CALL_MS, &stats, NULL) == MR_OK)
+    if (mr_stats_get(a->client, NULL, call_list_ms(), &stats, NULL) == MR_OK)
         write_metrics(a, stats);
+    if (stats || mr_client_wait(a->client, 0, NULL) == MR_OK)
+        call_list_adapt(stats);
     if (stats && stats->complete) {
         struct tally t = tally_of(stats, before->stats, (double)(now_ms() - before->at_ms) / 1000);
         for (int i = HISTORY_published_per_s; i < HISTORY_ready && before->stats; i++)

@@ -8,6 +8,7 @@
 
 #include <jansson.h>
 
+#include "admin/call.h"
 #include "admin/http.h"
 #include "admin/rates.h"
 #include "front/access.h"

@@ -45,6 +45,7 @@ struct stats_request {
     usec_t client_deadline;
     bool listing;           /* lists.c has it */
     bool incomplete;
+    uint64_t newest;        /* the highest id of a mailbox when the request arrived */
     char node[CONFIG_NAME_BYTES_MAX + 1]; /* "": all nodes */
     char mailbox[NAME_BYTES_MAX + 1];     /* "": all mailboxes */
     size_t count, left;
@@ -203,7 +204,8 @@ static void fill_mailbox(const struct gateway *g, const struct stats_request *r,
     out->collects = sum && sum->collects;
     sum = sum && sum->show ? sum : NULL;
     const char *state = sum ? sum->show->state : "ok";
-    for (size_t i = 0; i < box->partition_count; i++) {
+    bool too_new = box->id > r->newest; /* the shards may have replied before they had it */
+    for (size_t i = 0; !too_new && i < box->partition_count; i++) {
         const struct map_partition *p = box->partitions[i];
         bool replied = sum && sum->replied[i];
         if (!p || (r->node[0] && !replied && !led_by(g, p, r->node)))
@@ -263,6 +265,8 @@ static void look_at(void *ctx, const struct map_mailbox *box) {
 static enum list_step prepare(void *ctx, usec_t until) {
     struct stats_request *r = ctx;
     usec_t now = loop_now(r->gateway->loop);
+    if (r->left == 0 && now + SHOW_TIMEOUT_US < r->client_deadline) /* the shards were in time */
+        r->deadline = now + SHOW_TIMEOUT_US;
     if (r->incomplete && r->left == 0 && r->retries < STATS_RETRIES_MAX && now < r->deadline) {
         r->retries++;
         r->retry_at = now + STATS_RETRY_US;
@@ -283,7 +287,10 @@ static enum err send_piece(void *ctx, const struct session *s, Mr__Response *m, 
         fill_mailbox(r->gateway, r, boxes[i], &stats[i]);
         if (!stats[i].partitions)
             continue;
-        r->incomplete |= stats[i].unanswered > 0;
+        if (!r->incomplete) { /* these have got their leader since look_at */
+            stats[i].without_leader += stats[i].unanswered;
+            stats[i].unanswered = 0;
+        }
         if (response_split(s, m, &bytes, mr__mailbox_stats__get_packed_size(&stats[i])))
             m->n_stats = 0;
         m->stats[m->n_stats++] = &stats[i];
@@ -392,6 +399,8 @@ void stats_begin(struct session *s, const Mr__Request *m, usec_t deadline) {
         return;
     }
     struct stats_request *r = xcalloc(1, sizeof *r);
+    for (const struct map_mailbox *box = g->map.by_id; box; box = box->hh_id.next)
+        r->newest = box->id > r->newest ? box->id : r->newest;
     r->gateway = g;
     r->client_deadline = deadline;
     r->session = s->number;

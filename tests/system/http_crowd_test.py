@@ -80,6 +80,24 @@ class Secure(Plain):
 
 
 class Gateway(harness.Case):
+    def test_lists_are_complete_while_queues_come_and_go(self):
+        node = self.start(3)['n1']
+
+        def churn(name):
+            with node.pika() as connection:
+                channel = connection.channel()
+                for _ in range(60):
+                    channel.queue_declare(name, durable=True)
+                    channel.queue_delete(name)
+
+        with concurrent.futures.ThreadPoolExecutor(16) as pool:
+            churning = [pool.submit(churn, f'q{n}') for n in range(16)]
+            while not all(c.done() for c in churning):
+                status, text = node.http('/api/queues')
+                self.assertEqual(status, 200, text)
+        for c in churning:
+            c.result()
+
     def test_the_admin_process_returns_to_its_own_gateway(self):
         cluster = self.start(3, tls=True)
         node = cluster['n1']

@@ -121,6 +121,10 @@ class Patterns(harness.Case):
             for method in 'queue_declare', 'basic_get':
                 with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, '403.*match limit'):
                     getattr(connection.channel(), method)(queue)
+            channel = connection.channel()
+            channel.confirm_delivery()
+            with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, '403.*match limit'):
+                channel.basic_publish('exchange_of_' + queue, '', b'')
 
 
 if __name__ == '__main__':

@@ -264,11 +264,8 @@ static void on_complete(struct channel *ch) {
                      (int)(UNCOMMITTED_BYTES_MAX / MIB));
     /* the gateway does not see a message that has no route */
     const char *exchange = in->exchange[0] ? in->exchange : PERMISSION_DEFAULT_EXCHANGE;
-    enum expression_result permitted = !ch->closing && a->connection->server->logins
-                                           ? access_permits(a->connection->client, a->prefix, PERMIT_WRITE, exchange)
-                                           : EXPRESSION_YES;
-    if (permitted == EXPRESSION_NO || permitted == EXPRESSION_UNDECIDED) { /* if pending, the gateway decides */
-        const char *cause = permitted == EXPRESSION_UNDECIDED ? PERMISSION_TEXT_LIMIT : "";
+    if (!ch->closing && in->permitted != EXPRESSION_YES) {
+        const char *cause = in->permitted == EXPRESSION_UNDECIDED ? PERMISSION_TEXT_LIMIT : "";
         log_event(LOG_WARN, EVENT_DENIED, a->connection->user,
                   "%suser '%s' may not publish to exchange '%s', from %s", cause, a->connection->user, exchange,
                   a->connection->stream.peer);
@@ -332,7 +329,16 @@ void basic_publish(struct channel *ch, const amqp_basic_publish_t *m) {
 bool basic_header_waits(struct channel *ch, const struct framed *f) {
     struct connection *c = ch->all->connection;
     struct stored_names names;
-    if (!c->server->held || ch->arriving != ARRIVING_HEADER || f->size < FRAMING_CONTENT_BYTES)
+    if (ch->arriving != ARRIVING_HEADER)
+        return false;
+    const char *exchange = ch->arrival.exchange[0] ? ch->arrival.exchange : PERMISSION_DEFAULT_EXCHANGE;
+    ch->arrival.permitted =
+        c->server->logins ? access_permits(c->client, ch->all->prefix, PERMIT_WRITE, exchange) : EXPRESSION_YES;
+    if (ch->arrival.permitted == EXPRESSION_PENDING) {
+        connection_wake(c, loop_now(c->server->loop) + MATCHER_AGAIN_US);
+        return true;
+    }
+    if (!c->server->held || f->size < FRAMING_CONTENT_BYTES)
         return false;
     struct destination to = destination_of(ch->all, ch->arrival.exchange, ch->arrival.key, false, &names);
     return connection_must_wait(c, to, f->size + (uint32_t)framing_u64(f->payload + 4));

@@ -16,6 +16,7 @@
 #include "amqp/server.h"
 #include "amqp/v091/content.h"
 #include "amqp/value.h"
+#include "base/expression.h"
 #include "front/declare.h"
 
 enum {
@@ -63,6 +64,7 @@ struct arrival {
     char exchange[CHANNEL_TEXT_BYTES], key[CHANNEL_TEXT_BYTES];
     bool mandatory;
     struct encoder properties, body;
+    enum expression_result permitted; /* from basic_header_waits */
 };
 
 struct channels;
