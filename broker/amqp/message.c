@@ -8,6 +8,9 @@
 
 #define USER_HEADER     "user-id"
 #define EXCHANGE_HEADER "mailroom-exchange"
+#define HEAD_TOO_LARGE  "the properties and annotations are too large, expected at most 65535 bytes"
+
+enum { BODY_SECTIONS_MAX = 65536 };
 
 enum section {
     HEADER = 0x70,
@@ -228,9 +231,13 @@ static const char *read_body(struct incoming *in, const uint8_t *body, const uin
         copy_section(&in->head, (struct amqp_cursor){body, v.data});
         return NULL;
     }
-    for (c.at = body; c.at < end;)
+    c.at = body;
+    for (size_t count = 0; c.at < end; count++) {
         if (!read_section(&c, &section, &v) || section < DATA)
             return "malformed message: expected a body";
+        if (count == BODY_SECTIONS_MAX)
+            return "the body has too many sections, expected at most 65536";
+    }
     return NULL;
 }
 
@@ -257,6 +264,8 @@ const char *incoming_parse(struct incoming *in, const void *data, size_t size) {
         if (seen & 1u << (section - HEADER))
             return "malformed message: a section occurs twice";
         seen |= 1u << (section - HEADER);
+        if (section != DELIVERY_ANNOTATIONS && v.size > MESSAGE_HEAD_BYTES_MAX)
+            return HEAD_TOO_LARGE;
         if (section == PROPERTIES && v.size && amqp_kind(&v) != AMQP_LIST8)
             return "malformed message: expected a list of properties";
         if (section == HEADER)
@@ -273,7 +282,7 @@ const char *incoming_parse(struct incoming *in, const void *data, size_t size) {
     if (!wrong)
         wrong = read_body(in, at, c.end);
     if (!wrong && in->head.size > MESSAGE_HEAD_BYTES_MAX)
-        wrong = "the properties and annotations are too large, expected at most 65535 bytes";
+        wrong = HEAD_TOO_LARGE;
     if (wrong)
         return wrong;
     incoming_end(in, is_bare(in) ? NULL : MESSAGE_AMQP_HEADER);

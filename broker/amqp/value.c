@@ -25,21 +25,11 @@ static bool read_bytes(struct amqp_cursor *c, size_t size, const uint8_t **out) 
     return true;
 }
 
-static bool read_at(struct amqp_cursor *c, struct amqp_value *v, int depth) {
+bool amqp_read_as(struct amqp_cursor *c, uint8_t code, struct amqp_value *v) {
     /* by the upper half of the code: bytes of a fixed value, or of the size of a variable one */
     static const uint8_t widths[16] = {[5] = 1,   [6] = 2,   [7] = 4,   [8] = 8,   [9] = 16, [0xa] = 1,
                                        [0xb] = 4, [0xc] = 1, [0xd] = 4, [0xe] = 1, [0xf] = 4};
-    const uint8_t *p;
-    struct amqp_value part;
-    if (!read_bytes(c, 1, &p))
-        return false;
-    *v = (struct amqp_value){.code = *p, .data = c->at};
-    if (v->code == AMQP_DESCRIBED) {
-        if (depth == DEPTH_MAX || !read_at(c, &part, depth + 1) || !read_at(c, &part, depth + 1))
-            return false;
-        v->size = (size_t)(c->at - v->data);
-        return true;
-    }
+    *v = (struct amqp_value){.code = code, .data = c->at};
     unsigned half = v->code >> 4;
     if (half < 4)
         return false;
@@ -60,6 +50,21 @@ static bool read_at(struct amqp_cursor *c, struct amqp_value *v, int depth) {
     v->data += widths[half];
     v->size -= widths[half];
     return v->count <= v->size;
+}
+
+static bool read_at(struct amqp_cursor *c, struct amqp_value *v, int depth) {
+    const uint8_t *p;
+    struct amqp_value part;
+    if (!read_bytes(c, 1, &p))
+        return false;
+    *v = (struct amqp_value){.code = *p, .data = c->at};
+    if (v->code == AMQP_DESCRIBED) {
+        if (depth == DEPTH_MAX || !read_at(c, &part, depth + 1) || !read_at(c, &part, depth + 1))
+            return false;
+        v->size = (size_t)(c->at - v->data);
+        return true;
+    }
+    return amqp_read_as(c, v->code, v);
 }
 
 bool amqp_read(struct amqp_cursor *c, struct amqp_value *v) {

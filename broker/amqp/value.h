@@ -54,6 +54,8 @@ struct amqp_value {
 
 /* False: incomplete or malformed. */
 bool amqp_read(struct amqp_cursor *c, struct amqp_value *v);
+/* The same behind the constructor, as in an array. */
+bool amqp_read_as(struct amqp_cursor *c, uint8_t code, struct amqp_value *v);
 /* For types of variable size: the code of the form with a one-byte size, such as 0xa1 for all strings. */
 uint8_t amqp_kind(const struct amqp_value *v);
 bool amqp_is_text(const struct amqp_value *v); /* string, symbol or binary */

@@ -5,6 +5,7 @@
 
 #include "front/arguments.h"
 #include "amqp/v091/content.h"
+#include "amqp/v091/table_check.h"
 #include "fuzz.h"
 #include "unit/amqp/delivered.h"
 
@@ -48,7 +49,7 @@ static void check_content(const uint8_t *properties, size_t size) {
 static void check_method(amqp_method_number_t method, amqp_bytes_t encoded) {
     mr_settings settings;
     void *fields;
-    if (amqp_decode_method(method, &pool, encoded, &fields) < 0)
+    if (!table_check_method(method, encoded) || amqp_decode_method(method, &pool, encoded, &fields) < 0)
         return;
     if (method == AMQP_QUEUE_DECLARE_METHOD && !arguments_read(fields, "", &settings).name)
         EXPECT(settings.ttl_ms >= 0 && !arguments_mismatch(&settings, &settings));

@@ -15,8 +15,18 @@ if get_option('fuzz')
   fuzz_tunnel = declare_dependency(sources: files('../unit/wire/tunnel.c'),
     include_directories: include_directories('../unit/wire'))
   fuzz_tests = declare_dependency(include_directories: include_directories('.', '..'))
+  fuzz_wrapped = []
+  foreach name : ['mr_consumer_open_async', 'mr_consumer_fetch_async', 'mr_mailbox_find_async', 'proxy_settle',
+      'proxy_publish', 'jobs_add', 'mr_consumer_next', 'mr_message_free', 'proxy_watch',
+      'mr_consumer_close_async', 'proxy_extend', 'server_anonymous', 'access_of',
+      'mr_client_blocked', 'proxy_is_stalled', 'server_census', 'child_seat', 'listing_dial',
+      'retire_check']
+    fuzz_wrapped += '-Wl,--wrap=' + name
+  endforeach
+  fuzz_amqp_cluster = declare_dependency(sources: files('amqp_cluster.c'), link_args: fuzz_wrapped)
   foreach name, uses : {
     'amqp': [amqp, batch, fuzz_tests],
+    'amqp_states': [amqp, batch, fuzz_amqp_cluster],
     'batch': [batch],
     'origins': [base],
     'routing': [base],

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "amqp/v091/table_check.h"
 #include "amqp/v091/x_death.h"
 #include "amqp/value.h"
 #include "base/check.h"
@@ -179,6 +180,8 @@ static void add_headers(struct incoming *in, amqp_basic_properties_t *p, bool ro
 
 const char *content_parse(struct incoming *in, amqp_pool_t *pool, const struct content_source *from,
                           amqp_bytes_t *user_id) {
+    if (!table_check_properties(from->properties))
+        return "malformed properties: " TABLE_EXPECTED;
     amqp_basic_properties_t *p = read_properties(pool, from->properties);
     if (!p)
         return "malformed properties";

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "amqp/v091/mailboxes.h"
+#include "amqp/v091/table_check.h"
 #include "base/log.h"
 #include "base/password.h"
 #include "base/utf8.h"
@@ -123,7 +124,8 @@ static bool login_amqplain(struct channels *a, amqp_bytes_t response) {
     struct encoder e = {0};
     encode_u32(&e, __builtin_bswap32((uint32_t)response.len));
     encode_raw(&e, response.bytes, response.len);
-    bool read = amqp_decode_table((amqp_bytes_t){e.size, e.data}, &a->pool, &table, &offset) == 0;
+    amqp_bytes_t encoded = {e.size, e.data};
+    bool read = table_check(encoded) && amqp_decode_table(encoded, &a->pool, &table, &offset) == 0;
     const amqp_field_value_t *login = read ? table_get(&table, "LOGIN") : NULL;
     const amqp_field_value_t *password = read ? table_get(&table, "PASSWORD") : NULL;
     bool valid = login && password && login->kind == AMQP_FIELD_KIND_UTF8 &&

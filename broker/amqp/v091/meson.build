@@ -12,6 +12,7 @@ v091_sources = files(
   'prefetch.c',
   'queue.c',
   'session.c',
+  'table_check.c',
   'tx.c',
   'waiting.c',
   'x_death.c',

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "amqp/v091/mailboxes.h"
+#include "amqp/v091/table_check.h"
 #include "base/log.h"
 #include "base/xalloc.h"
 
@@ -21,6 +22,11 @@ static void on_method(struct channels *a, const struct framed *f) {
     amqp_method_number_t method = method_of(f);
     amqp_bytes_t encoded = {f->size >= 4 ? f->size - 4 : 0, (void *)(uintptr_t)(f->payload + 4)};
     recycle_amqp_pool(&a->pool);
+    if (!table_check_method(method, encoded)) {
+        channels_fail(a, AMQP_SYNTAX_ERROR, method, "malformed arguments of method %u.%u: " TABLE_EXPECTED,
+                      method >> 16, method & 0xffff);
+        return;
+    }
     int e = amqp_decode_method(method, &a->pool, encoded, &fields);
     if (method == FRAMING_UPDATE_SECRET && f->channel == 0)
         handshake_method(a, method, &encoded);

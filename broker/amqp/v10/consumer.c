@@ -29,13 +29,14 @@
 #define OUTGOING_BYTES_MAX ((size_t)MIB)  /* limit of a session's bytes that the client has not read */
 #define DRAIN_USEC         (50 * USEC_MS) /* after a fetch has failed, messages may still arrive */
 
-enum { FETCH_MESSAGES = 1024, DELIVERY_BYTES = 2048 /* mostly libqpid-proton's */ };
+enum { FETCH_MESSAGES = 1024, PIECE_BYTES = 60 << 10 /* one frame for most clients */ };
 
 /* A message that the client has not settled: the context of its delivery. */
 struct outgoing {
     struct outgoing *next; /* in consumer.decided */
     struct server *server;
     mr_message *message;
+    size_t bytes, sent;      /* that are kept for it; of its payload */
     pn_delivery_t *delivery; /* NULL: the client does not wait for the confirmation */
     bool decided;            /* the client has sent an outcome: */
     int kind;
@@ -53,23 +54,18 @@ void consumer_wake(struct consumer *k) {
 
 static void outgoing_free(struct outgoing *o) {
     mr_message_free(o->message);
-    o->server->unacked_bytes -= DELIVERY_BYTES;
+    o->server->unacked_bytes -= o->bytes;
     free(o);
 }
 
 /* In milliseconds. An outcome cannot be refused, so the delay is cut to the longest one. */
-static int64_t delay_of(pn_delivery_t *d, usec_t wall) {
+static int64_t delay_of(const struct gate *g, usec_t wall) {
     const int64_t longest = 3650LL * 86400 * 1000;
-    struct amqp_value map = engine_map(pn_disposition_annotations(pn_delivery_remote(d))), v;
-    int64_t ms = 0;
-    if (amqp_find(&map, MESSAGE_DELIVERY_TIME, &v) && amqp_integer(&v, &ms) && ms > 0)
-        ms -= wall / USEC_MS;
-    else if (!amqp_find(&map, MESSAGE_DELIVERY_DELAY, &v) || !amqp_integer(&v, &ms))
-        return 0;
+    int64_t ms = g->delivery_time > 0 ? g->delivery_time - wall / USEC_MS : g->delivery_delay;
     return ms < 0 ? 0 : ms < longest ? ms : longest;
 }
 
-static int kind_of(pn_delivery_t *d, usec_t wall, int64_t *delay) {
+static int kind_of(const struct gate *g, pn_delivery_t *d, usec_t wall, int64_t *delay) {
     pn_disposition_t *outcome = pn_delivery_remote(d);
     switch (pn_delivery_remote_state(d)) {
     case PN_ACCEPTED:
@@ -79,7 +75,7 @@ static int kind_of(pn_delivery_t *d, usec_t wall, int64_t *delay) {
     case PN_MODIFIED:
         if (pn_disposition_is_undeliverable(outcome))
             return MR_REJECT;
-        *delay = delay_of(d, wall);
+        *delay = delay_of(g, wall);
         return *delay || pn_disposition_is_failed(outcome) ? MR_NACK : MR_RELEASE;
     default:
         return MR_RELEASE;
@@ -118,11 +114,12 @@ void consumer_settle(struct consumer *k, pn_delivery_t *d) {
     struct outgoing *o = pn_delivery_get_context(d);
     uint64_t state = pn_delivery_remote_state(d);
     bool final = pn_delivery_settled(d) || (state && state != PN_RECEIVED);
-    if (!o || o->decided || !pn_delivery_updated(d) || !final)
+    if (!o || o == k->sending || o->decided || !pn_delivery_updated(d) || !final)
         return;
     consumer_wake(k);
+    k->kept_bytes -= o->bytes;
     o->decided = true;
-    o->kind = kind_of(d, loop_wall(k->engine->connection->server->loop), &o->delay);
+    o->kind = kind_of(&k->engine->gate, d, loop_wall(k->engine->connection->server->loop), &o->delay);
     if (k->decided)
         k->decided_last->next = o;
     else
@@ -155,34 +152,69 @@ static void settle_decided(struct consumer *k) {
 
 /* ---- sending ---- */
 
-static void send_message(struct consumer *k, mr_message *m) {
+/* A delivery keeps its buffer, so a large message passes through it in pieces. Meanwhile, the session's context
+ * is this consumer, and its other links wait: not all clients accept interleaved messages. */
+static void send_piece(struct consumer *k) {
+    struct outgoing *o = k->sending;
+    size_t size;
+    const char *payload = mr_message_payload(o->message, &size);
+    size_t piece = size - o->sent < PIECE_BYTES ? size - o->sent : PIECE_BYTES;
+    pn_link_send(k->link, payload + o->sent, piece);
+    o->sent += piece;
+    pn_session_set_context(pn_link_session(k->link), o->sent < size ? k : NULL);
+    if (o->sent < size)
+        return;
+    k->sending = NULL;
+    mr_message_trim(o->message);
+    pn_link_advance(k->link);
+    consumer_settle(k, o->delivery); /* the outcome may have come early */
+}
+
+/* False: the client does not accept its size. The message is released. */
+static bool send_message(struct consumer *k, mr_message *m) {
+    struct server *s = k->engine->connection->server;
+    struct encoder *head = &k->engine->head;
+    uint64_t most = pn_link_remote_max_message_size(k->link);
     size_t size;
     const char *payload = mr_message_payload(m, &size);
+    outgoing_head(m, loop_wall(s->loop), head);
+    if (most && head->size + size > most) {
+        mr_consumer_cancel(k->consumer);
+        mr_message_free(m);
+        return false;
+    }
     k->tag++;
     pn_delivery_t *d = pn_delivery(k->link, pn_dtag((const char *)&k->tag, sizeof k->tag));
-    outgoing_head(m, loop_wall(k->engine->connection->server->loop), &k->head);
-    pn_link_send(k->link, (const char *)k->head.data, k->head.size);
-    pn_link_send(k->link, payload, size);
-    if (k->settled) {
+    pn_link_send(k->link, (const char *)head->data, head->size);
+    if (k->settled) { /* whole, so that its first frame says "settled" */
+        pn_link_send(k->link, payload, size);
         mr_ack(m);
         mr_message_free(m);
         pn_delivery_settle(d);
-    } else {
-        struct outgoing *o = xcalloc(1, sizeof *o);
-        o->message = m;
-        mr_message_trim(m);
-        o->server = k->engine->connection->server;
-        o->server->unacked_bytes += DELIVERY_BYTES;
-        o->delivery = d;
-        pn_delivery_set_context(d, o);
+        return true;
     }
-    pn_link_advance(k->link);
+    struct outgoing *o = k->sending = xmalloc(sizeof *o);
+    *o = (struct outgoing){.server = s, .message = m, .delivery = d};
+    o->bytes = GATE_DELIVERY_BYTES + head->size + (size < PIECE_BYTES ? size : PIECE_BYTES);
+    s->unacked_bytes += o->bytes;
+    k->kept_bytes += o->bytes;
+    pn_delivery_set_context(d, o);
+    send_piece(k);
+    return true;
+}
+
+static bool has_room_for_piece(const struct consumer *k) {
+    return k->sending && !k->engine->congested && !pn_delivery_pending(k->sending->delivery);
 }
 
 static bool has_room(const struct consumer *k) {
+    pn_session_t *session = pn_link_session(k->link);
+    const struct consumer *sending = pn_session_get_context(session);
+    if (k->sending || (sending && pn_link_credit(sending->link) > 0))
+        return false;
     return pn_link_credit(k->link) > 0 && !k->engine->congested &&
-           connection_may_deliver(k->engine->connection, (size_t)pn_link_unsettled(k->link)) &&
-           pn_session_outgoing_bytes(pn_link_session(k->link)) < OUTGOING_BYTES_MAX;
+           connection_may_deliver(k->engine->connection, k->kept_bytes / GATE_DELIVERY_BYTES) &&
+           pn_session_outgoing_bytes(session) < OUTGOING_BYTES_MAX;
 }
 
 static void on_fetched(struct loop_event *event) {
@@ -233,6 +265,7 @@ static void drain(struct consumer *k) {
 static uint32_t credit_of(pn_link_t *link) {
     enum { STEP = 1024 };
     int64_t unsettled = pn_link_unsettled(link), credit = pn_link_credit(link) + unsettled;
+    credit -= pn_link_current(link) != NULL; /* a message that is being sent counts in both */
     int64_t most = (unsettled / STEP + 2) * STEP;
     credit = credit < most ? credit : most;
     return credit < 0 ? 0 : credit < MR_CREDIT_MAX ? (uint32_t)credit : MR_CREDIT_MAX;
@@ -244,10 +277,20 @@ void consumer_turn(struct consumer *k) {
     int code = MR_OK;
     k->woken = false;
     counters_add(COUNTER_amqp_visits, 1);
-    if (!k->consumer || pn_link_state(k->link) & PN_LOCAL_CLOSED)
+    if (!k->consumer || pn_link_state(k->link) & PN_LOCAL_CLOSED) {
+        settle_decided(k);
         return;
-    while (has_room(k) && (code = mr_consumer_next(k->consumer, 0, &m, &error)) == MR_OK)
-        send_message(k, m);
+    }
+    bool continues = has_room_for_piece(k); /* then the next message is another link's */
+    if (continues)
+        send_piece(k);
+    while (!continues && code == MR_OK && has_room(k)) {
+        code = mr_consumer_next(k->consumer, 0, &m, &error);
+        if (code == MR_OK && !send_message(k, m)) {
+            code = MR_ETOOLARGE;
+            snprintf(error.text, sizeof error.text, "the next message is larger than the link's max-message-size");
+        }
+    }
     k->readable &= code != MR_ETIMEOUT;
     if (code != MR_OK && code != MR_ETIMEOUT) {
         engine_refuse(k->link, engine_condition(code), error.text);
@@ -269,6 +312,7 @@ void consumer_wait(struct consumer *k) {
     /* no event tells the link that there is room again, or that a drain can go on */
     bool waits = k->bell && pn_link_credit(k->link) > 0 && (!has_room(k) || pn_link_get_drain(k->link));
     bool goes_on = k->bell && k->readable && has_room(k) && !(pn_link_state(k->link) & PN_LOCAL_CLOSED);
+    goes_on |= has_room_for_piece(k);
     if (!waits && !goes_on && !k->woken)
         DUE_REMOVE(k->engine->due_consumers, k, due);
     if (!k->bell)
@@ -416,6 +460,7 @@ void consumer_close(struct consumer *k, bool clean) {
     mr_consumer_close_async(k->consumer);
     DL_DELETE(k->engine->consumers, k);
     DUE_REMOVE(k->engine->due_consumers, k, due);
-    encoder_free(&k->head);
+    if (k->sending)
+        pn_session_set_context(pn_link_session(k->link), NULL);
     free(k);
 }

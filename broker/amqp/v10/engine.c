@@ -3,8 +3,8 @@
  * AMQP 1.0 on one connection. The engine is a state machine without sockets: bytes go in, events and
  * bytes come out.
  *
- * The engine only announces limits, so this process enforces them. Events can arrive before the login,
- * because a client may send frames during it; they are ignored.
+ * The engine gets one frame at a time, after the gate has checked it. The events of a frame are handled before
+ * the next frame, so none refers to a link or session that has ended.
  */
 #include "amqp/v10/engine.h"
 
@@ -24,7 +24,8 @@
 #include "base/xalloc.h"
 
 enum {
-    FRAME_BYTES_AT_FIRST = 4096, /* the engine decodes property maps into 70 times their size */
+    OWED_BYTES_MAX = 16 << 20, /* see gate.owed: a client that reads no replies is not read either */
+    LINKS_MEMORY_PART = 4,     /* of limits.memory */
     EMPTY_FRAME_BYTES = 8,
     IDLE_MS = 120000 /* the client receives half of this value */
 };
@@ -185,18 +186,7 @@ static void on_open(struct engine *e) {
     e->opened = true;
 }
 
-/* A session's context is the number of its links. */
-static intptr_t count_link(pn_link_t *link, int change) {
-    intptr_t links = (intptr_t)pn_session_get_context(pn_link_session(link)) + change;
-    pn_session_set_context(pn_link_session(link), (void *)links);
-    return links;
-}
-
 static void on_attach(struct engine *e, pn_link_t *link) {
-    if (count_link(link, 1) > ENGINE_LINKS_MAX) {
-        fail(e, "amqp:resource-limit-exceeded", "too many links, at most 256 per session");
-        return;
-    }
     if (pn_link_is_sender(link))
         consumer_open(e, link);
     else
@@ -215,7 +205,6 @@ static void on_detach(struct engine *e, pn_link_t *link, bool closed) {
     else
         pn_link_detach(link);
     owned_release(e, link);
-    count_link(link, -1);
     pn_link_free(link);
 }
 
@@ -301,29 +290,72 @@ static void handle_events(struct engine *e) {
 
 /* ---- turns ---- */
 
-/* Limits the memory for messages without a receipt. */
+/* Limits the memory for messages without a receipt, and for replies that the client does not read. */
 static bool is_paused(const struct engine *e) {
+    bool ahead_of_login = e->checking && e->passed < e->in.size;
+    if (e->parked || ahead_of_login || e->gate.owed > OWED_BYTES_MAX)
+        return true;
     for (const struct publisher *p = e->due_publishers; p; p = p->next_due)
         if (p->stuck)
             return true;
     return connection_lacks_memory(e->connection, e->incomplete);
 }
 
-static void read_all(struct engine *e) {
-    struct stream *s = &e->connection->stream;
-    handle_events(e);
-    while (!is_paused(e) && !connection_yields(e->connection)) {
-        pn_rwbytes_t to = pn_connection_driver_read_buffer_sized(&e->driver, CONNECTION_FRAME_BYTES);
-        size_t n = to.size ? stream_read(s, to.start, to.size) : 0;
-        if (n == 0)
-            break;
-        pn_connection_driver_read_done(&e->driver, n);
-        handle_events(e);
-    }
-    if (s->ended) {
+static bool ignores_input(struct engine *e) {
+    bool denied = e->gate.phase == GATE_OPENED && !e->opened;
+    return denied || e->gate.phase == GATE_CLOSED || pn_connection_driver_read_closed(&e->driver);
+}
+
+/* False: there is no complete frame. */
+static bool pass_frame(struct engine *e) {
+    if (ignores_input(e))
+        e->passed = e->in.size;
+    if (e->passed == e->in.size)
+        return false;
+    size_t size = gate_pass(&e->gate, e->in.data + e->passed, e->in.size - e->passed);
+    if (e->gate.refusal) {
+        log_info("closing the AMQP connection of %s: %s", e->connection->stream.peer, e->gate.refusal);
+        engine_explain(pn_transport_condition(e->driver.transport), e->gate.condition, e->gate.refusal);
         pn_connection_driver_read_close(&e->driver);
-        handle_events(e);
+    } else if (size) {
+        pn_connection_driver_read_buffer_sized(&e->driver, size);
+        pn_transport_push(e->driver.transport, (const char *)e->in.data + e->passed, size);
+        e->passed += size;
     }
+    handle_events(e);
+    return size > 0;
+}
+
+/* False: nothing has arrived. */
+static bool read_more(struct engine *e) {
+    size_t most = e->opened ? CONNECTION_FRAME_BYTES : GATE_FRAME_BYTES_AT_FIRST;
+    e->in.size -= e->passed;
+    if (e->passed)
+        memmove(e->in.data, e->in.data + e->passed, e->in.size);
+    e->passed = 0;
+    encoder_reserve(&e->in, most);
+    size_t n = stream_read(&e->connection->stream, e->in.data + e->in.size, most);
+    e->in.size += n;
+    if (e->in.size == 0)
+        encoder_free(&e->in);
+    return n > 0;
+}
+
+/* True: it has stopped because the connection is paused. */
+static bool read_all(struct engine *e) {
+    handle_events(e);
+    while (!is_paused(e)) {
+        if (connection_yields(e->connection))
+            return false;
+        if (pass_frame(e) || read_more(e))
+            continue;
+        if (e->connection->stream.ended) {
+            pn_connection_driver_read_close(&e->driver);
+            handle_events(e);
+        }
+        return false;
+    }
+    return true;
 }
 
 /* True: the stream accepts no more now. */
@@ -363,8 +395,7 @@ static void serve_unread(struct engine *e) {
 
 static void engine_turn(struct connection *c) {
     struct engine *e = c->state;
-    read_all(e);
-    bool paused = is_paused(e);
+    bool paused = read_all(e);
     pn_transport_set_idle_timeout(e->driver.transport, paused && e->opened && c->blocked ? 0 : IDLE_MS);
     /* The engine sends heartbeats and ends connections that are silent. Until the login, the timer is the
      * login's deadline. */
@@ -382,6 +413,8 @@ static void engine_turn(struct connection *c) {
     if (e->opened)
         serve_unread(e);
     bool blocked = e->congested = write_all(e);
+    if (!blocked)
+        e->gate.owed = 0;
     DL_FOREACH_SAFE2(e->due_consumers, k, next_consumer, next_due)
     consumer_wait(k);
     /* TLS may hold input that the socket no longer shows; writing may have handled events that were parked */
@@ -399,14 +432,19 @@ static void engine_turn(struct connection *c) {
 }
 
 static void *engine_open(struct connection *c) {
+    static struct gate_memory memory;
     struct engine *e = xcalloc(1, sizeof *e);
+    memory.most = c->server->config->memory_bytes_max / LINKS_MEMORY_PART;
+    e->gate.memory = &memory;
+    e->gate.phase = c->protocol == &protocol_1_sasl ? GATE_SASL : GATE_OPEN;
+    e->gate.frame_bytes_max = CONNECTION_FRAME_BYTES;
     e->connection = c;
     pn_connection_driver_init(&e->driver, NULL, NULL);
     pn_transport_t *t = e->driver.transport;
     pn_transport_set_server(t);
     pn_transport_require_auth(t, c->server->logins);
-    pn_transport_set_max_frame(t, FRAME_BYTES_AT_FIRST);
-    pn_transport_set_channel_max(t, ENGINE_SESSIONS_MAX - 1);
+    pn_transport_set_max_frame(t, GATE_FRAME_BYTES_AT_FIRST);
+    pn_transport_set_channel_max(t, GATE_SESSIONS_MAX - 1);
     pn_transport_set_idle_timeout(t, IDLE_MS);
     sasl_open(e);
     handle_events(e);
@@ -425,6 +463,9 @@ static void engine_close(struct connection *c) {
         consumer_close(e->consumers, clean);
     owned_release(e, NULL);
     pn_connection_driver_destroy(&e->driver);
+    gate_free(&e->gate);
+    encoder_free(&e->in);
+    encoder_free(&e->head);
     incoming_free(&e->incoming);
     free(e);
 }
@@ -434,7 +475,7 @@ static bool engine_busy(const struct connection *c) {
     for (const struct consumer *k = e->consumers; k; k = k->next)
         if (pn_link_unsettled(k->link))
             return true;
-    return e->incomplete || e->managing || e->parked || e->congested;
+    return e->passed < e->in.size || e->incomplete || e->managing || e->parked || e->congested;
 }
 
 const struct protocol protocol_1 = {.greeting = {'A', 'M', 'Q', 'P', 0, 1, 0, 0},

@@ -12,11 +12,10 @@
 #include "amqp/due.h"
 #include "amqp/message.h"
 #include "amqp/server.h"
+#include "amqp/v10/gate.h"
 #include "amqp/v10/terminus.h"
 
 enum {
-    ENGINE_LINKS_MAX = 256, /* per session */
-    ENGINE_SESSIONS_MAX = 64,
     ENGINE_INCOMPLETE_MESSAGES = 8, /* limit of engine.incomplete, in messages of the largest size */
     ENGINE_WINDOW = 4096, /* messages that a publisher may send before it gets an outcome */
     /* Flow control of a session. It does not limit memory, because frames are read as they arrive. */
@@ -59,7 +58,8 @@ struct consumer {
     struct outgoing *decided, *decided_last; /* to be settled at the end of the turn */
     struct reply *fetch; /* for a drain; NULL: none is in progress */
     usec_t drained_at;   /* when to report that there are no more messages; 0: not known */
-    struct encoder head;
+    struct outgoing *sending; /* only a part of it was sent; NULL: none */
+    size_t kept_bytes;        /* of its unsettled deliveries */
 };
 
 /* A temporary mailbox of the connection. */
@@ -74,6 +74,10 @@ struct owned {
 struct engine {
     struct connection *connection;
     pn_connection_driver_t driver;
+    struct gate gate;
+    struct encoder in; /* from the client */
+    size_t passed;     /* bytes of `in` that libqpid-proton has got */
+    bool checking;     /* the login has no result yet */
     bool opened; /* the client has logged in and opened the connection */
     bool broken; /* the client has violated the protocol */
     char prefix[ROUTE_PREFIX_BYTES]; /* of its virtual host */
@@ -90,6 +94,7 @@ struct engine {
     struct publisher *due_publishers;
     struct consumer *due_consumers;
     struct incoming incoming; /* for the message that is being parsed */
+    struct encoder head;      /* for the message that is being sent */
 };
 
 /* engine.c */

@@ -32,6 +32,14 @@ static pn_link_t *response_link(const struct engine *e, const pn_session_t *sess
     return found;
 }
 
+static int unread_responses(const struct engine *e) {
+    int count = 0;
+    for (pn_link_t *l = pn_link_head(e->driver.connection, 0); l; l = pn_link_next(l, 0))
+        if (pn_link_is_sender(l) && !pn_link_get_context(l))
+            count += pn_link_queued(l);
+    return count;
+}
+
 static void respond(struct engine *e, const struct management *m) {
     pn_link_t *link = response_link(e, m->session);
     struct encoder head = {0};
@@ -119,7 +127,7 @@ int management_request(struct engine *e, pn_link_t *link, mr_error *error) {
     if (e->managing)
         return MR_EBUSY;
     pn_link_t *back = response_link(e, pn_link_session(link));
-    if (!back || pn_link_queued(back) >= UNREAD_RESPONSES_MAX || !in->message_id.at) {
+    if (!back || unread_responses(e) >= UNREAD_RESPONSES_MAX || !in->message_id.at) {
         *error = (mr_error){.code = MR_EINVALID,
                             .text = "a request needs a message-id, and a link from /management with credit"};
         return error->code;

@@ -1,8 +1,10 @@
 v10_sources = files(
   'consumer.c',
   'engine.c',
+  'gate.c',
   'management.c',
   'nodes.c',
+  'performative.c',
   'publisher.c',
   'sasl.c',
   'terminus.c',

@@ -109,6 +109,8 @@ static int hand_over(struct publisher *p, struct transit *t, mr_error *error) {
     struct incoming *in = &p->engine->incoming;
     struct terminus own;
     const struct terminus *to = p->address.kind ? &p->address : &own;
+    if (p->engine->gate.message_format) /* no frame follows a message that waits */
+        return refusal(error, MR_EVERSION, "unknown message-format, expected 0: send the messages of a batch singly");
     const char *wrong = incoming_parse(in, p->message, p->size);
     if (wrong)
         return refusal(error, MR_EINVALID, wrong);
@@ -154,7 +156,7 @@ static bool publish(struct publisher *p, pn_delivery_t *d) {
 static void forget_message(struct publisher *p) {
     p->engine->incomplete -= p->size;
     p->size = 0;
-    if (p->capacity > CONNECTION_FRAME_BYTES) {
+    if (p->capacity > KIB) {
         free(p->message);
         p->message = NULL;
         p->capacity = 0;
@@ -199,9 +201,7 @@ static bool must_wait(struct publisher *p, pn_delivery_t *d) {
     size_t bytes = pn_delivery_partial(d) ? CONNECTION_FRAME_BYTES : pn_delivery_pending(d);
     if (p->size)
         return false;
-    p->stuck = connection_yields(p->engine->connection);
-    p->engine->parked |= p->stuck;
-    p->stuck = p->stuck || (is_target(&p->address) && park(p, &p->address, bytes));
+    p->stuck = is_target(&p->address) && park(p, &p->address, bytes);
     return p->stuck;
 }
 

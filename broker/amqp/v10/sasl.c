@@ -24,6 +24,7 @@ static bool init_server(pn_transport_t *t) {
 static void on_checked(struct connection *c, const mr_error *error) {
     struct engine *e = c->state;
     pn_transport_t *t = e->driver.transport;
+    e->checking = false;
     if (!error)
         pnx_sasl_set_succeeded(t, "user", "user");
     else if (error->code == MR_ELOGIN)
@@ -36,8 +37,10 @@ static void on_checked(struct connection *c, const mr_error *error) {
 
 static void process_init(pn_transport_t *t, const char *mechanism, const pn_bytes_t *initial) {
     struct engine *e = pnx_sasl_get_context(t);
+    e->checking = true;
     if (connection_login_sasl(e->connection, mechanism, initial->start, initial->size, on_checked))
         return;
+    e->checking = false;
     pnx_sasl_set_failed(t);
     pnx_sasl_set_desired_state(t, SASL_POSTED_OUTCOME);
 }

@@ -1,0 +1,215 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A bad frame ends only its connection, and what frames leave in memory is bounded."""
+
+import contextlib
+import socket
+import struct
+
+import pika
+from proton import UNDESCRIBED, Array, Data, Described, Message, symbol, uint, ulong, ushort
+
+import harness
+from amqp091_test import Wire
+from protocol_errors_test import Case, closing
+
+OPEN, BEGIN, ATTACH, FLOW, TRANSFER, DISPOSITION, DETACH, END, CLOSE = range(0x10, 0x19)
+ERROR, ACCEPTED, REJECTED, SOURCE, TARGET, SASL_INIT = 0x1d, 0x24, 0x25, 0x28, 0x29, 0x41
+ZERO, MANY, MIB = uint(0), uint(100000), 1 << 20
+MESSAGE = Message('x').encode()
+
+
+def described(code, *fields):
+    return Described(ulong(code), list(fields))
+
+
+def frame(code, *fields, payload=b'', channel=0):
+    data = Data()
+    data.put_object(described(code, *fields))
+    body = data.encode() + payload
+    return struct.pack('>IBBH', len(body) + 8, 2, code == SASL_INIT, channel) + body
+
+
+def begin(channel=0):
+    return frame(BEGIN, None, ZERO, MANY, MANY, channel=channel)
+
+
+def attach(address=None, receives=False, handle=0, largest=0, properties=None):
+    return frame(ATTACH, f'link{handle}', uint(handle), receives, None, None, described(SOURCE, address),
+                 described(TARGET, address), None, None, ZERO, ulong(largest), None, None, properties)
+
+
+def transfer(number, more=False, message_format=0, payload=MESSAGE):
+    number = None if number is None else uint(number)
+    return frame(TRANSFER, ZERO, number, b'tag', uint(message_format), False, more, payload=payload)
+
+
+def credit(count, handle=0):
+    return frame(FLOW, ZERO, MANY, ZERO, MANY, uint(handle), ZERO, uint(count))
+
+
+def flags(count):
+    return {symbol('flags'): Array(UNDESCRIBED, Data.BOOL, *[True] * count)}
+
+
+HEADER, SASL_HEADER = b'AMQP\0\1\0\0', b'AMQP\3\1\0\0'
+OPENING = HEADER + frame(OPEN, 'test') + begin()
+
+
+class Peer:
+    """An AMQP 1.0 connection on which the test chooses every frame."""
+
+    def __init__(self, node):
+        self.socket = socket.create_connection((node.address, node.amqp_port), harness.PATIENCE)
+        self.input, self.payload = self.socket.makefile('rb'), b''
+
+    def ask(self, code, *frames):
+        """Sends the frames. Returns the fields of the next frame with this code; None if the connection ends."""
+        with contextlib.suppress(ConnectionError):
+            self.socket.sendall(b''.join(frames))
+        while start := self.input.read(8):
+            if start.startswith(b'AMQP') or not (body := self.input.read(int.from_bytes(start[:4]) - 8)):
+                continue
+            data = Data()
+            self.payload = body[data.decode(body):]
+            if (got := data.get_object()).descriptor == code:
+                return got.value + [None] * 10
+        return None
+
+    def message(self):
+        parts, handles, more = [], set(), True
+        while more:
+            handle, _, _, _, _, more, *_ = self.ask(TRANSFER)
+            parts.append(self.payload)
+            handles.add(handle)
+        assert len(handles) == 1, 'interleaved messages'
+        return b''.join(parts)
+
+    def close(self):
+        self.input.close()
+        self.socket.close()
+
+
+class Amqp10(Case):
+    shared = dict(count=1, config={'limits': {'memory': '128MiB'}})
+
+    def setUp(self):
+        super().setUp()
+        self.other = self.enterContext(self.node.pika()).channel()
+        self.other.confirm_delivery()
+        self.other.queue_declare(self.name)
+        self.addCleanup(self.other.queue_delete, self.name)
+
+    def peer(self):
+        return self.enterContext(contextlib.closing(Peer(self.node)))
+
+    def expect(self, reason, *frames, opened=True):
+        with self.subTest(reason):
+            peer = self.peer()
+            if opened:
+                peer.ask(BEGIN, OPENING)
+            self.assertIn(reason, str(peer.ask(CLOSE, *frames, frame(CLOSE))))
+
+    def test_frames_in_wrong_states(self):
+        self.expect('next delivery-id', attach(), transfer(None, more=True))
+        self.expect('next delivery-id', attach(), transfer(0, more=True), transfer(0), transfer(0))
+        self.expect('another delivery-id', attach(), transfer(0, more=True), transfer(1))
+        self.expect('the client receives', attach(self.name, receives=True), transfer(0))
+        self.expect('handle-in-use', attach(), attach(self.name, receives=True))
+        self.expect('unattached-handle', attach(), frame(DETACH, ZERO), frame(DETACH, ZERO))
+        self.expect('has a session', begin())
+        self.expect('remote-channel', frame(BEGIN, ushort(0), ZERO, MANY, MANY, channel=1))
+        self.expect('expected begin', frame(END), attach())
+        self.expect('second open', frame(OPEN, 'test'))
+        self.expect('expected open', HEADER, begin(), opened=False)
+
+    def test_a_login_without_a_mechanism(self):
+        self.assertIsNone(self.peer().ask(BEGIN, SASL_HEADER, frame(SASL_INIT)))
+
+    def test_costly_frames(self):
+        nested = []
+        for _ in range(40):
+            nested = [nested]
+        self.expect('idle-time-out', HEADER, frame(OPEN, 'test', None, None, None, uint(1)), opened=False)
+        self.expect('too many values', attach(properties=flags(2000)))
+        self.expect('too deeply', attach(properties={symbol('lists'): nested}))
+
+    def test_links_have_a_part_of_the_memory(self):
+        greedy, fitting = self.peer(), 0
+        greedy.ask(BEGIN, OPENING)
+        while fitting < 200 and greedy.ask(ATTACH, attach(handle=fitting, properties=flags(1000))):
+            fitting += 1
+        self.assertIn(fitting, range(50, 200))
+        links = (attach(handle=n, properties=flags(1000)) for n in range(fitting - 1))
+        holder = self.peer()
+        holder.ask(BEGIN, OPENING)
+        self.assertTrue(holder.ask(BEGIN, *links, begin(1)))
+        self.expect('their part of limits.memory', *(attach(handle=n, properties=flags(1000)) for n in range(2)))
+        for _ in range(50):
+            self.assertTrue(self.peer().ask(ATTACH, OPENING, attach()))
+
+    def test_a_foreign_message_format_is_rejected(self):
+        peer = self.peer()
+        peer.ask(FLOW, OPENING, attach(self.name))
+        batch = transfer(0, more=True, message_format=0x80013700), transfer(None, payload=b'')
+        self.assertIn('message-format', str(peer.ask(DISPOSITION, *batch)))
+        self.assertEqual(peer.ask(DISPOSITION, transfer(1))[4].descriptor, ACCEPTED)
+        self.assertEqual(self.other.queue_declare(self.name).method.message_count, 1)
+
+    def test_a_body_of_countless_sections_is_rejected(self):
+        peer = self.peer()
+        peer.ask(FLOW, OPENING, attach(self.name))
+        parts = (transfer(0, more=n < 6, payload=b'\0Su\xa0\0' * 10000) for n in range(7))
+        self.assertIn('too many sections', str(peer.ask(DISPOSITION, *parts)))
+
+    def test_a_receiver_gets_nothing_above_its_size_limit(self):
+        self.other.basic_publish('', self.name, bytes(5000))
+        detach = self.peer().ask(DETACH, OPENING, attach(self.name, receives=True, largest=1000), credit(1))
+        self.assertIn('message-size-exceeded', str(detach))
+        self.assertEqual(next(self.other.consume(self.name))[2], bytes(5000))
+
+    def test_sent_messages_do_not_stay_in_memory(self):
+        count, body, peer = 80, bytes(range(251)) * 4000, self.peer()
+        peer.ask(ATTACH, OPENING, *(attach(self.name, True, handle) + credit(count, handle) for handle in (0, 1)))
+        before = self.node.memory('amqp')
+        for _ in range(count // 4):
+            for _ in range(4):
+                self.other.basic_publish('', self.name, body)
+            self.assertTrue(all(peer.message().endswith(body) for _ in range(4)))
+        self.assertLess(self.node.memory('amqp') - before, 40 * MIB)
+
+    def test_an_error_is_not_kept_for_each_delivery_of_a_range(self):
+        count, peer = 1000, self.peer()
+        self.cluster.cli('publish --lines', self.name, input='x\n' * count)
+        peer.ask(ATTACH, OPENING, attach(self.name, receives=True), credit(count))
+        for _ in range(count):
+            peer.message()
+        before = self.node.memory('amqp')
+        outcome = described(REJECTED, described(ERROR, symbol('app:failed'), 'x' * 60000))
+        self.assertTrue(peer.ask(BEGIN, frame(DISPOSITION, True, ZERO, uint(count - 1), True, outcome), begin(1)))
+        self.assertLess(self.node.memory('amqp') - before, 20 * MIB)
+
+
+class Amqp091(Case):
+    shared = dict(count=1)
+
+    def test_tables_that_consumers_could_not_read(self):
+        def sized(data):
+            return struct.pack('>I', len(data)) + data
+
+        deep = sized(b'')
+        for _ in range(100):
+            deep = sized(b'\1kF' + deep)
+        overrun = struct.pack('>I', 3) + b'\1kS' + sized(b'value')
+        publish = pika.frame.Method(1, pika.spec.Basic.Publish(routing_key='q')).marshal()
+        for table in (overrun, sized(b'\1kF' + overrun), deep):
+            header = publish + b'\2\0\1' + sized(struct.pack('>HHQH', 60, 0, 0, 0x2000) + table)
+            declare = b'\1\0\1' + sized(struct.pack('>HHH', 50, 10, 0) + b'\1q\0' + table)
+            for frames in (header, declare):
+                with contextlib.closing(Wire(self.node)) as wire:
+                    wire.socket.sendall(frames + b'\xce')
+                    wire.send(1, pika.spec.Channel.Open())
+                    self.assertIn('fit into them', closing(wire))
+
+
+if __name__ == '__main__':
+    harness.main()
