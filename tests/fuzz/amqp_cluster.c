@@ -145,6 +145,8 @@ WRAP(void, proxy_extend, mr_consumer *k) {
 
 /* ---- the node ---- */
 
+const char mailroom_release[] = "fuzz";
+
 WRAP(mr_client *, server_anonymous, struct server *s) {
     static max_align_t never_read;
     return (mr_client *)&never_read;

@@ -11,6 +11,7 @@
 #include <proton/condition.h>
 #include <proton/connection.h>
 #include <proton/event.h>
+#include <proton/logger.h>
 #include <proton/session.h>
 #include <proton/transport.h>
 #include <stdio.h>
@@ -431,6 +432,11 @@ static void engine_turn(struct connection *c) {
         stream_wait(&c->stream, !is_paused(e), blocked);
 }
 
+/* Otherwise the engine writes about a client's mistakes to stderr, without a limit. */
+static void on_log(intptr_t ctx, pn_log_subsystem_t subsystem, pn_log_level_t level, const char *text) {
+    log_debug("libqpid-proton: %s", text);
+}
+
 static void *engine_open(struct connection *c) {
     static struct gate_memory memory;
     struct engine *e = xcalloc(1, sizeof *e);
@@ -442,6 +448,7 @@ static void *engine_open(struct connection *c) {
     pn_connection_driver_init(&e->driver, NULL, NULL);
     pn_transport_t *t = e->driver.transport;
     pn_transport_set_server(t);
+    pn_logger_set_log_sink(pn_transport_logger(t), on_log, 0);
     pn_transport_require_auth(t, c->server->logins);
     pn_transport_set_max_frame(t, GATE_FRAME_BYTES_AT_FIRST);
     pn_transport_set_channel_max(t, GATE_SESSIONS_MAX - 1);

@@ -243,6 +243,8 @@ void publisher_turn(struct publisher *p) {
         publication_free(m);
     }
     int credit = pn_link_credit(p->link), wanted = ENGINE_WINDOW - (int)p->waiting;
+    if (credit < 0)
+        engine_refuse(p->link, "amqp:link:transfer-limit-exceeded", "the delivery-count is beyond the credit");
     if (pn_link_state(p->link) & PN_LOCAL_ACTIVE && credit < wanted / 2)
         pn_link_flow(p->link, wanted - credit);
     if (!p->stuck)
