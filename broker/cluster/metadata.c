@@ -116,8 +116,12 @@ struct mailbox_slot *metadata_slot_named(const struct metadata *m, const char *n
 }
 
 /* First position whose id is >= id. */
+/* Walks over all ask for one after the other, so these two first try the place after their last result. */
 static size_t mailbox_at(const struct metadata *m, uint64_t id) {
+    static _Thread_local size_t last;
     size_t low = 0, high = m->mailboxes_count;
+    if (last + 1 < high && m->mailboxes[last]->mailbox.id < id && id <= m->mailboxes[last + 1]->mailbox.id)
+        return ++last;
     while (low < high) {
         size_t middle = (low + high) / 2;
         if (m->mailboxes[middle]->mailbox.id < id)
@@ -125,11 +129,14 @@ static size_t mailbox_at(const struct metadata *m, uint64_t id) {
         else
             high = middle;
     }
-    return low;
+    return last = low;
 }
 
 static size_t partition_at(const struct metadata *m, uint64_t id) {
+    static _Thread_local size_t last;
     size_t low = 0, high = m->partitions_count;
+    if (last + 1 < high && m->partitions[last]->id < id && id <= m->partitions[last + 1]->id)
+        return ++last;
     while (low < high) {
         size_t middle = (low + high) / 2;
         if (m->partitions[middle]->id < id)
@@ -137,7 +144,7 @@ static size_t partition_at(const struct metadata *m, uint64_t id) {
         else
             high = middle;
     }
-    return low;
+    return last = low;
 }
 
 void metadata_insert_mailbox(struct metadata *m, struct mailbox_slot *slot) {
