@@ -168,8 +168,8 @@ static bool lacks_queue(const struct exchange_request *x) {
     return !x->to_exchange && !x->queue.exists;
 }
 
-/* Leaves *type if the exchange is not found. A user without a right on the exchange sees it only together with
- * a binding of its own. */
+/* Leaves *type if the exchange is not found. A user without a right on the exchange sees it only together
+ * with a binding of its own. */
 static int find_type(struct declarer *d, const struct exchange_request *x, enum exchange_type *type) {
     const mr_binding_options none = {.struct_size = sizeof none, .exchange = x->exchange.stored};
     const mr_binding_options *questions[] = {&none, &x->binding};
@@ -215,8 +215,7 @@ static int add_binding(struct declarer *d, struct exchange_request *x) {
 }
 
 bool declare_binding(struct declarer *d, struct exchange_request *x) {
-    if (may_change(d, x) && (lacks_queue(x) || add_binding(d, x) == MR_ENOTFOUND) &&
-        exists(d, &x->exchange))
+    if (may_change(d, x) && (lacks_queue(x) || add_binding(d, x) == MR_ENOTFOUND) && exists(d, &x->exchange))
         declare_not_found(d, target_kind(x), target_name(x));
     struct declarer probe = *d; /* as in RabbitMQ, a missing exchange counts before a locked queue */
     if (d->code == AMQP_RESOURCE_LOCKED && !exists(&probe, &x->exchange) && probe.code == AMQP_NOT_FOUND)

@@ -20,7 +20,7 @@ usec_t dead_letters_pause(struct dispatcher *d, usec_t *pause);
 void dead_letters_wake(struct dispatcher *d, usec_t at);
 
 /* lanes.c */
-void lanes_propose(struct dispatcher *d); /* the entries that end intents */
+void lanes_propose(struct dispatcher *d);     /* the entries that end intents */
 void lanes_add_intents(struct dispatcher *d); /* those that were committed since */
 void lanes_send(struct dispatcher *d);
 void lanes_retry(struct dispatcher *d); /* without waiting for the end of their pauses */

@@ -120,8 +120,9 @@ static bool same_cycles(const struct dying_message *m, const struct dying_messag
     return a.unattended == b.unattended && same_string(a.deaths, b.deaths);
 }
 
-bool death_goes_along(const struct mailbox *box, const struct entry_intent *plan, const struct dying_message *m,
-                      const struct routes *targets, const struct dying_message *other) {
+bool death_goes_along(const struct mailbox *box, const struct entry_intent *plan,
+                      const struct dying_message *m, const struct routes *targets,
+                      const struct dying_message *other) {
     if (targets->by_headers || !same_cycles(m, other))
         return false;
     return !targets->by_key ||

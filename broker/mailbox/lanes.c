@@ -23,7 +23,7 @@
 
 enum {
     PARTIAL_PAUSE_US = 5000,
-    LANE_BYTES = 4 << 20,   /* in flight; the last copy may exceed it, like the next two */
+    LANE_BYTES = 4 << 20,       /* in flight; the last copy may exceed it, like the next two */
     RECENT_BYTES_MAX = 4 << 20, /* in flight on all lanes */
     PACKED_BYTES_MAX = 8 << 20,
     RECENT_COPIES_MAX = 256,
@@ -48,7 +48,7 @@ struct letter { /* what this leader has done for an intent */
     UT_hash_handle hh;
     struct batch_builder packed;
     size_t skipped_left; /* skipped copies that have left their lanes */
-    bool ended; /* the entry that ends it is due or proposed */
+    bool ended;          /* the entry that ends it is due or proposed */
     size_t count, in_state[COPY_STATES];
     struct copy copies[]; /* one for each target */
 };
@@ -279,7 +279,8 @@ static bool check_routes(struct dispatcher *d, struct copy *c) {
     if (!l->plan.exchange[0] || !d->exchanges || d->exchanges->version <= c->routes_checked)
         return true;
     const struct exchange *e = exchanges_find(d->exchanges, l->plan.exchange);
-    if (e && e->type == EXCHANGE_FANOUT && exchange_binds(d->exchanges, e, l->plan.targets[number_of(c)], false)) {
+    if (e && e->type == EXCHANGE_FANOUT &&
+        exchange_binds(d->exchanges, e, l->plan.targets[number_of(c)], false)) {
         c->routes_checked = d->exchanges->version;
         return true;
     }

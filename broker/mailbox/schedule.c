@@ -232,7 +232,8 @@ static void read_ahead(struct dispatcher *d, const struct heap *h, int64_t until
         struct heap_node *n = h->items[i];
         if (i && (d->pressure.memory_full || t->cached_bytes + t->reading_bytes > CACHE_BYTES_MAX * 3 / 4))
             return;
-        struct source *s = h == &t->due ? OWNER_OF(n, struct source, due) : OWNER_OF(n, struct source, merging);
+        struct source *s =
+            h == &t->due ? OWNER_OF(n, struct source, due) : OWNER_OF(n, struct source, merging);
         if (n->key <= until && !(h == &t->due && is_read_later(d, s)))
             request(d, s);
     }

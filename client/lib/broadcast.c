@@ -181,7 +181,8 @@ static struct body *targets_of(const struct router *r) {
     }
     for (const struct publisher *p = r->publishers; p; p = p->hh.next) {
         struct body *other = p->spreading ? p->spreading->targets : NULL;
-        if (other && list.data && other->size == list.size && memcmp(other->data, list.data, list.size) == 0) {
+        if (other && list.data && other->size == list.size &&
+            memcmp(other->data, list.data, list.size) == 0) {
             encoder_free(&list);
             return body_keep(other);
         }

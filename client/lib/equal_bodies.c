@@ -45,7 +45,8 @@ struct body *equal_body(mr_client *c, struct body *body, uint32_t crc) {
         struct body *other = all->bodies[i];
         if (!other)
             slot = i;
-        else if (all->crcs[i] == crc && other->size == body->size && !memcmp(other->data, body->data, body->size))
+        else if (all->crcs[i] == crc && other->size == body->size &&
+                 !memcmp(other->data, body->data, body->size))
             return other;
     }
     body_drop(all->bodies[slot]);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Lets the batches of broadcasts leave a few at a time, so that the session's window and the queues of gateway
- * and shards stay short for other messages.
+ * Lets the batches of broadcasts leave a few at a time, so that the session's window and the queues of
+ * gateway and shards stay short for other messages.
  *
  * Such a batch has its place in its lane, but waits in the line of its publisher. The lines take turns. An
  * admitted batch counts against the limits below until it ends, or for PACING_STUCK_USEC: targets that do not

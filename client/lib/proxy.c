@@ -77,7 +77,8 @@ int proxy_await_user(mr_client *client, int64_t timeout_ms, mr_error *error) {
         told = client->credentials.told.name[0];
     while (!told && steady_wait(&client->changed, &client->lock, deadline));
     client_unlock(client);
-    return told ? MR_OK : error_set(error, MR_ETIMEOUT, "the gateway has not named the user's rights in time");
+    return told ? MR_OK
+                : error_set(error, MR_ETIMEOUT, "the gateway has not named the user's rights in time");
 }
 
 const struct user *proxy_user_lock(mr_client *client, bool *logs_in) {

@@ -13,10 +13,10 @@
 
 /* The messages of one connection, which keep their order. It starts zeroed, and must outlive them. */
 struct proxy_account {
-    atomic_size_t unrouted; /* messages that have not reached all their mailboxes' lanes */
-    atomic_size_t copied;   /* bytes of the second and further copies that exchanges have made */
+    atomic_size_t unrouted;      /* messages that have not reached all their mailboxes' lanes */
+    atomic_size_t copied;        /* bytes of the second and further copies that exchanges have made */
     _Atomic int64_t progress_at; /* when a copy of a broadcast last got its result */
-    uint64_t skipped_in;    /* the router's last pass in which one of them had to stay */
+    uint64_t skipped_in;         /* the router's last pass in which one of them had to stay */
 };
 
 /* Like mr_exchange_publish_async, or mr_publish_async if `exchange` is NULL, for a patient message: it has no
@@ -81,8 +81,8 @@ MR_API void proxy_watch(mr_consumer *consumer, void (*readable)(void *ctx), void
 /* True from such a return until the next mr_consumer_next. */
 MR_API bool proxy_has_returned(mr_consumer *consumer);
 
-/* Like mr_settle_async with a callback. But if a later delivery has settled the message, the result of an ack or
- * reject is MR_SETTLE_TOO_LATE, not MR_SETTLE_ALREADY. */
+/* Like mr_settle_async with a callback. But if a later delivery has settled the message, the result of an ack
+ * or reject is MR_SETTLE_TOO_LATE, not MR_SETTLE_ALREADY. */
 MR_API int proxy_settle(mr_message *message, int kind, int64_t delay_ms, mr_settled settled, void *ctx,
                         mr_error *error);
 

@@ -75,7 +75,8 @@ void batch_discard(struct batch *b);
 /* Copy a message from another batch, with its encoding. */
 void batch_copy(struct batch *b, const struct batch_message *m, const struct entry *e);
 /* Give an empty batch the bytes of a shared_message. */
-void batch_share(struct batch *b, const struct batch_builder *built, struct body *shared, const struct entry *e);
+void batch_share(struct batch *b, const struct batch_builder *built, struct body *shared,
+                 const struct entry *e);
 /* The batch, new or being filled, for such a message. */
 struct batch *lane_room(struct mailbox *m, struct lane *lane, size_t bytes, const struct batch_attributes *a);
 
@@ -89,7 +90,8 @@ void batch_sort(struct batch *b);
 
 /* mailboxes.c */
 struct mailbox *mailbox_find(mr_client *c, const char *exchange, const char *target, mr_error *error);
-/* The same for a message. Patient ones and copies have their own limits, and may exceed CLIENT_MAILBOXES_MAX. */
+/* The same for a message. Patient ones and copies have their own limits, and may exceed CLIENT_MAILBOXES_MAX.
+ */
 struct mailbox *mailbox_for(mr_client *c, const char *exchange, const char *target, const struct entry *e,
                             mr_error *error);
 /* True: the client knows that its messages for this mailbox wait for long. */

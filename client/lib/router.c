@@ -14,9 +14,9 @@
 
 #define DELAY_HEADER "x-delay"
 
-#define ROUTER_PASS_USEC (20 * USEC_MS) /* between two looks at patient messages whose copies did not fit */
-#define ROUTER_TURN_USEC  (5 * USEC_MS) /* for the messages that wait, in one turn */
-#define ROUTER_SHARE_USEC (1 * USEC_MS) /* after a message that took so long, other accounts go first */
+#define ROUTER_PASS_USEC  (20 * USEC_MS) /* between two looks at patient messages whose copies did not fit */
+#define ROUTER_TURN_USEC  (5 * USEC_MS)  /* for the messages that wait, in one turn */
+#define ROUTER_SHARE_USEC (1 * USEC_MS)  /* after a message that took so long, other accounts go first */
 
 enum { ROUTER_MORE_KEYS_MAX = 1024 };
 
@@ -352,7 +352,8 @@ static void pass_over_held(mr_client *c, usec_t now) {
         next = h->next;
         if (account && account->skipped_in == r->passes)
             continue;
-        if (!account && c->buffered > c->buffer_max && c->batches) /* the copies count r->some_yieldst it too */
+        if (!account && c->buffered > c->buffer_max &&
+            c->batches) /* the copies count r->some_yieldst it too */
             break;
         bool lacks = router_lacks(c, held_exchange(h), h->since);
         if (lacks)

@@ -26,7 +26,7 @@ struct router {
     struct encoder edits; /* the start of an edit that the next frame continues */
     bool updating;        /* the table has only a part of an update */
     struct held *held;
-    uint64_t passes; /* over `held` */
+    uint64_t passes;            /* over `held` */
     bool pass_is_cut;           /* the next turn continues the pass */
     bool some_stay, some_yield; /* in this pass, an account could not go on; one has had its share */
     usec_t next_pass;

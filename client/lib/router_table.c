@@ -39,7 +39,8 @@ bool router_lacks(const mr_client *c, const char *exchange, usec_t since) {
     const struct router *r = c->router;
     if (!exchange || route_is_default(exchange))
         return false;
-    if (!r || r->updating || (r->valid_until != USEC_NEVER && r->valid_until <= (since ? since : clock_now())))
+    if (!r || r->updating ||
+        (r->valid_until != USEC_NEVER && r->valid_until <= (since ? since : clock_now())))
         return true;
     const struct needed *n = r->partial ? needed_find(r, exchange) : NULL;
     return r->partial && (!n || !n->question || n->question > r->answered);

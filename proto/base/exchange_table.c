@@ -285,7 +285,8 @@ static struct stored_exchange *binding_remove(struct exchanges *x, struct stored
     return source;
 }
 
-/* Takes a subtree apart. Its bindings to `gone` (NULL: all) end; the others are appended to their exchange. */
+/* Takes a subtree apart. Its bindings to `gone` (NULL: all) end; the others are appended to their exchange.
+ */
 // NOLINTNEXTLINE(misc-no-recursion): the tree is balanced
 static void sift(struct exchanges *x, struct avl_node *node, const char *gone, bool to_exchange) {
     if (!node)

@@ -83,12 +83,12 @@ struct walk {
     const struct route_message *message;
     struct routes *out;
     const struct exchange *first;
-    struct avl seen;            /* the stops, by the name of their exchange */
-    struct stop *later;         /* those that are still to be visited */
-    struct stop *later_delayed; /* delayed exchanges are visited last */
-    bool delayed;               /* one of them was visited */
-    bool matched;               /* a binding of the current exchange */
-    struct followed *followed;  /* in the current exchange */
+    struct avl seen;              /* the stops, by the name of their exchange */
+    struct stop *later;           /* those that are still to be visited */
+    struct stop *later_delayed;   /* delayed exchanges are visited last */
+    bool delayed;                 /* one of them was visited */
+    bool matched;                 /* a binding of the current exchange */
+    struct followed *followed;    /* in the current exchange */
     struct header_index *headers; /* NULL: not needed yet */
     size_t further_steps;
 };

@@ -7,8 +7,8 @@
  * binding starts with it. It carries the set of all places in the routing key at which the pattern may end.
  * So it tries each pattern once, however many '#' there are.
  *
- * With long keys and many wildcards, that search costs more than a look at each pattern. Then it gives up, and a
- * scan takes one step for each word of each pattern.
+ * With long keys and many wildcards, that search costs more than a look at each pattern. Then it gives up,
+ * and a scan takes one step for each word of each pattern.
  */
 #include "base/topics.h"
 

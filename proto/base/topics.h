@@ -6,8 +6,8 @@
 #include "base/exchanges.h"
 
 /* Calls `found` once for each matching pattern, with the first of its bindings. The key "" has no word, as in
- * RabbitMQ. A key with more words than EXCHANGE_KEY_BYTES_MAX bytes can hold matches nothing. Returns the steps
- * that it took (see struct routes). */
+ * RabbitMQ. A key with more words than EXCHANGE_KEY_BYTES_MAX bytes can hold matches nothing. Returns the
+ * steps that it took (see struct routes). */
 size_t topics_match(const struct exchange *e, const char *key,
                     void (*found)(void *ctx, const struct binding *first), void *ctx);
 

@@ -5,6 +5,7 @@ import contextlib
 import json
 import pathlib
 import re
+import signal
 
 import pika
 import proton
@@ -144,6 +145,14 @@ class Order(Broadcasts):
         self.expect_everywhere(len(texts))
         for mailbox in ('split', self.queues[-1]):
             self.assertEqual([m['body'] for m in self.node.consume(mailbox, len(texts))], texts)
+
+    def test_the_library_gives_up_at_its_deadline(self):
+        self.fan_out(1100)
+        self.node.signal(signal.SIGSTOP, 'shard')
+        late = self.node.cli('--timeout 1s publish any --exchange amq.fanout', 'a' * 8000, 'b', check=False)
+        self.node.signal(signal.SIGCONT, 'shard')
+        self.assertGreater(late.returncode, 0)
+        self.assertRegex(late.stderr, 'timed out|may have been stored')
 
 
 class Stuck(Broadcasts):

@@ -14,7 +14,8 @@ void output_message(struct channel *ch, const void *properties, size_t propertie
     if (size < CONNECTION_LARGE_PAYLOAD_BYTES || a->large.payload)
         framing_body(&a->out, ch->number, a->frame_max, payload, size);
     else
-        a->large = (struct large_output){.payload = proxy_payload(m), .channel = ch->number, .place = a->out.size};
+        a->large =
+            (struct large_output){.payload = proxy_payload(m), .channel = ch->number, .place = a->out.size};
 }
 
 bool output_is_full(const struct channels *a) {

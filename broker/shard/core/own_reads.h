@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The batches that mailboxes read for work of their own: scheduled messages and dead letters. Each mailbox bounds
- * that work, but after a broadcast, thousands have it at the same moment. So they take turns.
+ * The batches that mailboxes read for work of their own: scheduled messages and dead letters. Each mailbox
+ * bounds that work, but after a broadcast, thousands have it at the same moment. So they take turns.
  *
- * A partition that has its turn reads freely. The turn ends with the work, or after a second, because a target
- * may be stuck. Further turns begin while the work of all has room. Small reads overtake large ones.
+ * A partition that has its turn reads freely. The turn ends with the work, or after a second, because a
+ * target may be stuck. Further turns begin while the work of all has room. Small reads overtake large ones.
  */
 #ifndef MAILROOM_SHARD_OWN_READS_H
 #define MAILROOM_SHARD_OWN_READS_H
@@ -15,7 +15,7 @@
 struct hosted_partition;
 struct shard;
 
-struct own_reader { /* a partition that waits for its turn, or has it */
+struct own_reader {        /* a partition that waits for its turn, or has it */
     struct heap_node node; /* first; in one of the heaps below */
     struct hosted_partition *partition;
     bool has_turn;

@@ -2,6 +2,7 @@
 /* Dead letters between a source and real targets: each arrives once, and none blocks another. */
 #include <criterion/criterion.h>
 #include <criterion/new/assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -270,4 +271,19 @@ Test(lanes, every_one_arrives_whatever_limits_and_leaders_do) {
         expect_all_arrived(p.targets[1], mailbox_next_offset(p.source->leader));
         post_close(&p);
     }
+}
+
+Test(lanes, many_targets_get_their_copies_in_slices_also_if_none_replies) {
+    enum { TARGETS = 600 };
+    struct post p = {ROUTED(), {SAFE(), SAFE()}, .deaf = true};
+    char name[16];
+    for (int i = 0; i < TARGETS; i++) {
+        snprintf(name, sizeof name, "a%d", i);
+        change_binding(&p, EXCHANGE_BIND, name, "k");
+    }
+    DIE(&p, "k", 1);
+    cr_expect(lt(u64, world_stats(p.targets[0]).published, TARGETS / 2));
+    run_for(&p, 3 * USEC_S);
+    EXPECT_COUNTS(&p, 1, TARGETS, 0);
+    post_close(&p);
 }
