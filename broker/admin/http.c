@@ -15,7 +15,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "admin/http_room.h"
+#include "admin/http_door.h"
 #include "admin/http_tls.h"
 #include "config/address.h"
 #include "base/check.h"
@@ -24,6 +24,8 @@
 
 /* Closing a connection with unread bytes resets it, so a client that is still sending would miss its 413. */
 #define DRAINED_BYTES_MAX (4 * MIB)
+
+enum { IDLE_TURNS_MAX = 16 };
 
 /* One answer, for one or more requests. Once they are resumed, only the server's thread uses it. */
 struct reply {
@@ -34,10 +36,12 @@ struct reply {
 struct http {
     struct MHD_Daemon *daemon;
     struct room room;
+    struct door door;
     size_t uploads_bytes;
+    unsigned idle_turns; /* in a row, without a request to read or answer */
     struct reply *page; /* the last large page of this turn, for further requests; NULL: none */
     char *page_path;
-    int all;     /* an epoll of the daemon's descriptor and `replies` */
+    int all;     /* an epoll of the daemon's and the door's descriptor, and `replies` */
     int replies; /* eventfd: http_reply was called */
     struct http_options o;
     const char *deferred; /* prefix; NULL: all replies are immediate */
@@ -412,6 +416,7 @@ static enum MHD_Result on_access(void *ctx, struct MHD_Connection *connection, c
                                  size_t *upload_size, void **state) {
     struct http *h = ctx;
     struct http_request *r = *state;
+    h->idle_turns = 0;
     room_move(&h->room, guest_of(connection), GUEST_SILENT);
     if (!r->path) {
         r->path = xstrdup(path);
@@ -493,11 +498,14 @@ struct http *http_open(const struct http_options *options, struct err_detail *de
     CHECK(h->all >= 0 && h->replies >= 0);
     CHECK(epoll_ctl(h->all, EPOLL_CTL_ADD, h->replies, &readable) == 0);
     CHECK(epoll_ctl(h->all, EPOLL_CTL_ADD, own, &readable) == 0);
+    door_open(&h->door, h->daemon, &h->room);
+    CHECK(epoll_ctl(h->all, EPOLL_CTL_ADD, h->door.fd, &readable) == 0);
     return h;
 }
 
 void http_close(struct http *h) {
     MHD_stop_daemon(h->daemon);
+    door_close(&h->door);
     close(h->all);
     close(h->replies);
     free(h);
@@ -509,12 +517,20 @@ int http_fd(const struct http *h) {
 
 usec_t http_wait(const struct http *h) {
     MHD_UNSIGNED_LONG_LONG ms;
-    return MHD_get_timeout(h->daemon, &ms) == MHD_YES ? (usec_t)ms * USEC_MS : USEC_NEVER;
+    usec_t daemon = MHD_get_timeout(h->daemon, &ms) == MHD_YES ? (usec_t)ms * USEC_MS : USEC_NEVER;
+    /* libmicrohttpd 0.9.75 never wants to wait during a TLS handshake. New bytes still wake the loop at once. */
+    bool spins = h->o.tls && daemon == 0 && h->idle_turns > IDLE_TURNS_MAX;
+    if (spins)
+        daemon = 2 * USEC_MS;
+    usec_t door = door_wait(&h->door);
+    return door < daemon ? door : daemon;
 }
 
 void http_turn(struct http *h) {
     eventfd_t count;
     eventfd_read(h->replies, &count);
+    h->idle_turns = h->room.counts[GUEST_SERVED] ? 0 : h->idle_turns + 1;
+    door_turn(&h->door);
     MHD_run(h->daemon);
     forget_page(h);
 }

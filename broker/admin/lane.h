@@ -4,7 +4,8 @@
  * address if nobody has to log in.
  *
  * - Parties take turns, and so do the paths of one party. One party never has all of several threads.
- * - Equal reads that wait share one reply. The work begins after the last has arrived, so none gets older data.
+ * - Equal reads that wait share one reply. The work begins after the last has arrived, so none gets older
+ * data.
  * - A party waits while it has not read too much of its replies.
  * - The request of a client that has left is dropped.
  */

@@ -76,8 +76,8 @@ bool listing_check(struct inquiry *q);
 /* Counts an item; name NULL: it has none. False: the filter removes it, or the request has failed. */
 bool listing_wants(struct inquiry *q, const char *name);
 void listing_keep(struct inquiry *q, json_t *item); /* a wanted one; takes ownership */
-void listing_add(struct inquiry *q, json_t *item); /* both */
-bool listing_write(struct inquiry *q);             /* or the object; frees both */
+void listing_add(struct inquiry *q, json_t *item);  /* both */
+bool listing_write(struct inquiry *q);              /* or the object; frees both */
 
 /* management.c */
 bool inquiry_flag(const struct inquiry *q, const char *argument);

@@ -91,9 +91,10 @@ static bool passes(struct inquiry *q, const char *name) {
     enum expression_result result = expression_match(caseless.data, name);
     text_free(&caseless);
     if (result == EXPRESSION_UNDECIDED)
-        declare_fail(&q->by, AMQP_PRECONDITION_FAILED,
-                     "the regular expression in name takes too many steps: it reaches the match limit on '%.100s'",
-                     name);
+        declare_fail(
+            &q->by, AMQP_PRECONDITION_FAILED,
+            "the regular expression in name takes too many steps: it reaches the match limit on '%.100s'",
+            name);
     return result == EXPRESSION_YES;
 }
 

@@ -11,8 +11,7 @@
 /* ---- numbers ---- */
 
 bool stats_get(struct inquiry *q, const mr_stats **stats) {
-    if (mr_stats_get(q->by.client, NULL, call_list_ms(), stats, &q->by.error) == MR_OK &&
-        !(*stats)->complete)
+    if (mr_stats_get(q->by.client, NULL, call_list_ms(), stats, &q->by.error) == MR_OK && !(*stats)->complete)
         error_of(&q->by.error, MR_EUNAVAILABLE, "a node has not reported the numbers of its queues in time");
     return !q->by.error.code;
 }

@@ -37,15 +37,16 @@ static bool choose(struct control *c, const char *mailbox, const struct mailbox_
         if (result == EXPRESSION_YES)
             *best = (uint32_t)search->next + 1;
         if (result == EXPRESSION_UNDECIDED)
-            control_event(c, fx, LOG_WARN, EVENT_LIMIT_REACHED, p->name,
-                          "the pattern of policy '%.64s' reaches the match limit, so it does not apply to mailbox %s",
-                          p->name, mailbox);
+            control_event(
+                c, fx, LOG_WARN, EVENT_LIMIT_REACHED, p->name,
+                "the pattern of policy '%.64s' reaches the match limit, so it does not apply to mailbox %s",
+                p->name, mailbox);
     }
     return true;
 }
 
-bool control_choose_policies(struct control *c, struct command *create, struct policy_search *search, usec_t now,
-                             struct control_effects *fx) {
+bool control_choose_policies(struct control *c, struct command *create, struct policy_search *search,
+                             usec_t now, struct control_effects *fx) {
     if (metadata_mailbox_named(c->m, create->mailbox_create.name))
         return true;
     if (!choose(c, create->mailbox_create.name, &create->mailbox_create.settings, search, fx)) {
@@ -74,7 +75,8 @@ void control_walk_policies(struct control *c, usec_t now, struct control_effects
             c->search = (struct policy_search){0};
         c->searched = b->id;
         size_t effects = fx->count;
-        if ((command.matched.count && matcher_is_spent()) || !choose(c, b->name, &b->settings, &c->search, fx))
+        if ((command.matched.count && matcher_is_spent()) ||
+            !choose(c, b->name, &b->settings, &c->search, fx))
             break;
         work += b->partitions_count + (unsigned)(metadata_policies(c->m)->count / POLICIES_PER_WORK);
         work += WARNING_WORK * (unsigned)(fx->count - effects);

@@ -21,8 +21,8 @@ struct access {
 };
 
 struct access access_of(mr_client *client, const char *prefix);
-/* EXPRESSION_YES if more than permissions could allow this; otherwise the result of permission_match. The default
- * exchange is "amq.default". */
+/* EXPRESSION_YES if more than permissions could allow this; otherwise the result of permission_match. The
+ * default exchange is "amq.default". */
 enum expression_result access_permits(mr_client *client, const char *prefix, unsigned permits,
                                       const char *declared_name);
 

@@ -57,6 +57,7 @@ struct check {
     uint64_t user_hash, login_hash; /* of the name; of name and secret */
     bool local; /* the result: the user is for loopback addresses only */
     struct waiting *waiting;
+    unsigned clients; /* in `waiting` */
     struct check *prev, *next; /* in logins.running or logins.queued */
 };
 
@@ -241,8 +242,7 @@ static enum doubt doubt_of(const struct logins *l, const struct check *c) {
 
 /* With the lock, like the next three. */
 static void check_remove(struct check **list, struct check *c) {
-    for (const struct waiting *w = c->waiting; w; w = w->next)
-        c->logins->clients--;
+    c->logins->clients -= c->clients;
     DL_DELETE(*list, c);
 }
 
@@ -273,7 +273,8 @@ static struct check *take_queued(struct logins *l, struct check **late) {
     }
     for (; c && most < LOGINS_CHECKS_PEER_MAX; c = c->next) {
         int places = places_for(l, c);
-        if (places > most) {
+        bool serves_more = best && places == most && c->clients > best->clients;
+        if (places > most || serves_more) {
             most = places;
             best = c;
         }
@@ -367,6 +368,7 @@ static void collect_left(struct logins *l, struct check *c, struct waiting **lef
             *at = w->next;
             LL_PREPEND(*left, w);
             l->clients--;
+            c->clients--;
         } else {
             at = &w->next;
         }
@@ -417,6 +419,7 @@ void logins_check(struct logins *l, const char *user, const char *secret, const 
         *w = (struct waiting){.checked = checked, .ctx = ctx, .remote = remote};
         LL_PREPEND(c->waiting, w);
         l->clients++;
+        c->clients++;
     }
     pthread_mutex_unlock(&l->lock);
     if (!c)

@@ -18,7 +18,7 @@ struct unbound {
     struct unbound *next;
 };
 
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* the channels of a connection declare in parallel */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* declarations run on several threads */
 
 void unbound_forget(struct unbound **list, const char *exchange) {
     unsigned kept = 0;
@@ -64,5 +64,6 @@ bool unbound_restore(struct unbound **list, mr_client *client, const char *excha
     pthread_mutex_unlock(&lock);
     found.options.name = found.name;
     found.options.alternate = found.alternate[0] ? found.alternate : NULL;
-    return found.queue_created && mr_exchange_declare(client, &found.options, MR_TIMEOUT_DEFAULT, NULL) == MR_OK;
+    return found.queue_created &&
+           mr_exchange_declare(client, &found.options, MR_TIMEOUT_DEFAULT, NULL) == MR_OK;
 }

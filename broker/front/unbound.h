@@ -2,9 +2,10 @@
 /*
  * The auto-delete exchanges that one connection has just declared, and has not bound yet.
  *
- * A client that has lost its node repeats its declarations: exchange, queue, binding. The exchange still exists at
- * first, because the client's old queue is bound to it. That queue ends before the new one is created, and
- * takes the exchange with it. So the first binding after a new temporary queue declares the exchange again.
+ * A client that has lost its node repeats its declarations: exchange, queue, binding. The exchange still
+ * exists at first, because the client's old queue is bound to it. That queue ends before the new one is
+ * created, and takes the exchange with it. So the first binding after a new temporary queue declares the
+ * exchange again.
  *
  * Any thread. A list starts as NULL; `list` NULL: the client has no connection.
  */

@@ -92,7 +92,8 @@ static bool sees_binding(const struct session *s, const struct binding *b, bool 
                           : !rights_lack(s, RIGHTS_ALL, b->mailbox, NULL);
 }
 
-/* The copy of what a user may see. The table can change between two steps, so the position is kept by value. */
+/* The copy of what a user may see. The table can change between two steps, so the position is kept by value.
+ */
 struct survey {
     const struct session *session;
     Mr__ExchangeList *what;
@@ -110,7 +111,8 @@ static void stop_at(struct survey *v, const struct exchange *e, const struct bin
 }
 
 /* only NULL: with all bindings; otherwise with those that have its key and target. */
-static enum list_step add_seen(struct survey *v, const struct exchange *e, const struct binding *only, usec_t until) {
+static enum list_step add_seen(struct survey *v, const struct exchange *e, const struct binding *only,
+                               usec_t until) {
     const struct session *s = v->session;
     const struct exchange *marked = exchanges_find(&v->mark, e->name);
     const struct binding *from = marked ? exchange_first_binding(marked, "") : only;
@@ -172,8 +174,8 @@ static enum err send_pieces(const struct session *s, Mr__Response *m, const stru
     return frame_send_response(s->link, m, NULL, 0);
 }
 
-static enum err send_seen(void *ctx, const struct session *s, Mr__Response *m, const struct map_mailbox **none,
-                          size_t count) {
+static enum err send_seen(void *ctx, const struct session *s, Mr__Response *m,
+                          const struct map_mailbox **none, size_t count) {
     const struct survey *v = ctx;
     struct encoder table = {0};
     m->what_case = MR__RESPONSE__WHAT_EXCHANGES;
@@ -184,7 +186,8 @@ static enum err send_seen(void *ctx, const struct session *s, Mr__Response *m, c
         m->code = ERR_UNAVAILABLE;
         m->text = (char *)TEXT_CATCHING_UP;
     } else if (!client_has_it(v)) {
-        exchanges_encode_at(is_whole_table(v) ? &s->gateway->exchanges : &v->seen, link_level(s->link), &table);
+        exchanges_encode_at(is_whole_table(v) ? &s->gateway->exchanges : &v->seen, link_level(s->link),
+                            &table);
     }
     enum err e = send_pieces(s, m, &table);
     encoder_free(&table);
@@ -199,11 +202,13 @@ static void survey_free(void *ctx) {
     free(v);
 }
 
-/* A controller sends its changes before its response, which only says that the gateway's table is up to date. */
+/* A controller sends its changes before its response, which only says that the gateway's table is up to date.
+ */
 void exchange_list_begin(struct session *s, uint64_t request, usec_t deadline, const Mr__ExchangeList *what) {
     static const struct list_kind kind = {
         .prepare = gather, .send = send_seen, .end = survey_free, .without_mailboxes = true};
     struct survey *v = xmalloc(sizeof *v);
-    *v = (struct survey){.session = s, .what = message_copy(what), .seen.version = s->gateway->exchanges.version};
+    *v = (struct survey){
+        .session = s, .what = message_copy(what), .seen.version = s->gateway->exchanges.version};
     lists_add(s, request, deadline, "", &kind, v);
 }

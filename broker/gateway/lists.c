@@ -165,12 +165,13 @@ static struct list_party *party_of(const struct session *s) {
     return party;
 }
 
-void lists_add(struct session *s, uint64_t request, usec_t deadline, const char *only, const struct list_kind *kind,
-               void *ctx) {
+void lists_add(struct session *s, uint64_t request, usec_t deadline, const char *only,
+               const struct list_kind *kind, void *ctx) {
     struct gateway *g = s->gateway;
     struct list_party *party = party_of(s);
     struct list *l = xmalloc(sizeof *l);
-    *l = (struct list){.session = s, .request = request, .deadline = deadline, .only = only, .kind = kind, .ctx = ctx};
+    *l = (struct list){
+        .session = s, .request = request, .deadline = deadline, .only = only, .kind = kind, .ctx = ctx};
     if (!party) {
         party = xcalloc(1, sizeof *party);
         DL_APPEND(g->list_parties, party);

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Replies that grow with the number of mailboxes or bindings. They are written in steps, a few milliseconds in
- * each turn, and only as fast as their client reads. Users take turns.
+ * Replies that grow with the number of mailboxes or bindings. They are written in steps, a few milliseconds
+ * in each turn, and only as fast as their client reads. Users take turns.
  *
- * A list has those mailboxes that exist when it begins, that its user may see, and that still exist when their
- * piece is sent.
+ * A list has those mailboxes that exist when it begins, that its user may see, and that still exist when
+ * their piece is sent.
  */
 #ifndef MAILROOM_GATEWAY_LISTS_H
 #define MAILROOM_GATEWAY_LISTS_H
@@ -25,8 +25,8 @@ struct list_kind {
 };
 
 /* only: the name of the one mailbox to list, valid until the end; "": all. */
-void lists_add(struct session *s, uint64_t request, usec_t deadline, const char *only, const struct list_kind *kind,
-               void *ctx);
+void lists_add(struct session *s, uint64_t request, usec_t deadline, const char *only,
+               const struct list_kind *kind, void *ctx);
 void lists_forget_session(const struct session *s);
 /* Sessions of one user share their turns. Without logins, each session has its own. */
 bool lists_same_party(const struct session *a, const struct session *b);

@@ -94,7 +94,8 @@ void on_lookup(void *ctx, struct link *link, const void *header, struct body *bo
     if (!code)
         code = map_missing(&s->gateway->map, name.mailbox, NULL, text);
     if (code) {
-        if (code == ERR_DENIED || rights_pending(s) || !session_park(s, parked_name(name.mailbox), NULL, &code, text))
+        if (code == ERR_DENIED || rights_pending(s) ||
+            !session_park(s, parked_name(name.mailbox), NULL, &code, text))
             frame_send_failure(link, m->request, code, text);
         return;
     }

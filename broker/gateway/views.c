@@ -41,7 +41,7 @@ struct watch {
     uint64_t position; /* in the log; 0: the client lacks the exchange */
     bool asked;
     bool may_publish; /* as of its last update */
-    bool open; /* all its mailboxes are named */
+    bool open;        /* all its mailboxes are named */
     bool outdated;
     struct watch *prev, *next; /* in view.outdated, or else in watched.current */
     UT_hash_handle hh;         /* in view.watches */

@@ -13,7 +13,7 @@ struct connector_server {
 };
 
 struct connector {
-    bool stays_home; /* see proxy_stay_home */
+    bool stays_home;                  /* see proxy_stay_home */
     struct connector_server *servers; /* configured ones, then those that the cluster named */
     size_t count, configured;
     size_t at;     /* the one that is being tried, or is connected */

@@ -121,8 +121,8 @@ static enum expression_result run(const char *text, const char *subject, struct 
     struct compiled *c = compiled_of(text, allowance ? FORM_TIMED : FORM_EXACT);
     c->holders++;
     pthread_mutex_unlock(&lock);
-    int result =
-        c->code ? pcre2_match(c->code, (PCRE2_SPTR)subject, strlen(subject), 0, 0, data, limits) : PCRE2_ERROR_NULL;
+    int result = c->code ? pcre2_match(c->code, (PCRE2_SPTR)subject, strlen(subject), 0, 0, data, limits)
+                         : PCRE2_ERROR_NULL;
     pthread_mutex_lock(&lock);
     release(c);
     pthread_mutex_unlock(&lock);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Matches for event loops, with the results of expression_match. A quick match runs at once. A slow one runs on
- * another thread, and the caller asks again later. Results that took some time are remembered.
+ * Matches for event loops, with the results of expression_match. A quick match runs at once. A slow one runs
+ * on another thread, and the caller asks again later. Results that took some time are remembered.
  *
  * Nothing has to be cancelled: a match that nobody has asked for in the last second is not begun.
  * Any thread may call these functions.
@@ -13,7 +13,8 @@
 
 #define MATCHER_AGAIN_US (5 * USEC_MS) /* a good pause before asking again */
 
-/* Once for a process. Without this call, as in the simulator, every match runs at once and no clock is read. */
+/* Once for a process. Without this call, as in the simulator, every match runs at once and no clock is read.
+ */
 void matcher_start(void);
 /* Takes a few milliseconds at most. EXPRESSION_PENDING: ask again. */
 enum expression_result matcher_ask(const char *text, const char *subject);

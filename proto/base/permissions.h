@@ -17,7 +17,8 @@
 const struct user_permission *permission_find(const struct user *u, const char *stored_name);
 /* Whether one of these expressions (enum permission_kind) matches. declared NULL: the name is not known, so
  * only an expression for all names does. It does not block, so the result may be EXPRESSION_PENDING. */
-enum expression_result permission_match(const struct user_permission *p, unsigned permits, const char *declared);
+enum expression_result permission_match(const struct user_permission *p, unsigned permits,
+                                        const char *declared);
 bool permission_is_for_all(const char *expression);
 /* True: one of its rules can match a name in the virtual host with this prefix. */
 bool permission_rules_reach(const struct user *u, const char *prefix);

@@ -20,11 +20,14 @@ static enum expression_result as_released(const char *text, const char *subject)
     pcre2_match_data *data = pcre2_match_data_create(1, NULL);
     pcre2_set_match_limit(limits, 50000);
     pcre2_set_heap_limit(limits, 4096);
-    int result = code ? pcre2_match(code, (PCRE2_SPTR)subject, strlen(subject), 0, 0, data, limits) : PCRE2_ERROR_NULL;
+    int result =
+        code ? pcre2_match(code, (PCRE2_SPTR)subject, strlen(subject), 0, 0, data, limits) : PCRE2_ERROR_NULL;
     pcre2_match_data_free(data);
     pcre2_match_context_free(limits);
     pcre2_code_free(code);
-    return result >= 0 ? EXPRESSION_YES : result == PCRE2_ERROR_NOMATCH ? EXPRESSION_NO : EXPRESSION_UNDECIDED;
+    return result >= 0                     ? EXPRESSION_YES
+           : result == PCRE2_ERROR_NOMATCH ? EXPRESSION_NO
+                                           : EXPRESSION_UNDECIDED;
 }
 
 static enum expression_result awaited(const char *text, const char *subject) {
@@ -47,7 +50,8 @@ static void add(char *text, const char *more) {
 #define ANY(list) (list)[below(sizeof(list) / sizeof *(list))]
 
 static void add_pattern(char *text, int depth) {
-    static const char *const atoms[] = {"a", "b", "_", ".", "\\.", "\\w", "[a-z_]", "[^.]", "dlq", "\\pL", "\\X"};
+    static const char *const atoms[] = {"a",      "b",    "_",   ".",    "\\.", "\\w",
+                                        "[a-z_]", "[^.]", "dlq", "\\pL", "\\X"};
     static const char *const counts[] = {"", "", "+", "+", "*", "?", "+?", "*+", "{2,5}"};
     static const char *const groups[] = {"(", "(", "(", "(?:", "(?>", "(?=", "(?!", "(?i:", "(?(?=a)"};
     static const char *const others[] = {"^",     "$",         "$",       "|",   "|",    "\\b", "(?<!a)",
@@ -68,7 +72,8 @@ static void add_pattern(char *text, int depth) {
 
 Test(matcher, every_pattern_gives_the_result_of_release_0_3) {
     static const char *const starts[] = {"", "", "", "", "^", "^", "(*UTF)", "(*LIMIT_MATCH=40)"};
-    static const char *const words[] = {"a", "aaaaaaaa", "b", "_", ".", "dlq", "invoice_", "A", "-", "\xc3\xa9"};
+    static const char *const words[] = {"a",   "aaaaaaaa", "b", "_", ".",
+                                        "dlq", "invoice_", "A", "-", "\xc3\xa9"};
     unsigned seen[EXPRESSION_PENDING] = {0};
     const char *chosen = getenv("SEED");
     seed = chosen ? (unsigned)strtoul(chosen, NULL, 10) : 1;
@@ -83,7 +88,8 @@ Test(matcher, every_pattern_gives_the_result_of_release_0_3) {
                 add(name, ANY(words));
             enum expression_result wanted = as_released(text, name);
             seen[wanted]++;
-            if (expression_match(text, name) != wanted || awaited(text, name) != wanted || awaited(text, name) != wanted)
+            if (expression_match(text, name) != wanted || awaited(text, name) != wanted ||
+                awaited(text, name) != wanted)
                 cr_assert_fail("%s on %s: expected %d", text, name, wanted);
         }
     }
