@@ -548,9 +548,29 @@ static void meet_demand(struct consumers *t, struct line *l,
     }
 }
 
+static bool wants_little(const struct consumer *c) {
+    enum { LITTLE_BYTES = 65536 };
+    const struct part *p = c->wanting;
+    return p && !c->lent_bytes && (p->want < accepted(p) ? p->want : accepted(p)) * expected_bytes(p) <= LITTLE_BYTES;
+}
+
+/* After a broadcast, thousands of consumers may wait for room for a large message. Small ones pass them. */
+static void lend_little(struct consumers *t, void (*lend)(void *ctx, const struct part *part, uint32_t more),
+                        void *ctx) {
+    struct consumer *c, *tmp;
+    bool behind_large = false;
+    DL_FOREACH_SAFE2(t->pending, c, tmp, next_pending) {
+        if (!wants_little(c))
+            behind_large |= c->wanting && !c->lent_bytes;
+        else if (behind_large && !consumer_paused(t, c))
+            lend_round(t, c, lend, ctx);
+    }
+}
+
 void consumers_pump(struct consumers *t, void (*lend)(void *ctx, const struct part *part, uint32_t more),
                     void *ctx) {
     struct consumer *c, *tmp;
+    lend_little(t, lend, ctx);
     DL_FOREACH_SAFE2(t->pending, c, tmp, next_pending) {
         if (consumer_paused(t, c))
             continue;

@@ -235,6 +235,8 @@ void map_measure(struct map *m, uint64_t partition, usec_t wait) {
     struct map_partition *p = map_find_partition(m, partition);
     if (!p || wait < MAP_SLOW_US || (uint64_t)wait < p->measured_us)
         return;
+    if (p->mailbox && p->mailbox->partition_count == 1) /* publishers have no choice */
+        return;
     p->measured = true;
     set_measured(m, p, (uint64_t)wait);
 }

@@ -65,6 +65,12 @@ static struct unacked_range run(uint64_t first, uint32_t count) {
     return (struct unacked_range){.first = first, .count = count, .epoch = 1};
 }
 
+STORY(consumers, a_small_message_passes_large_ones_that_wait_for_room) {
+    for (unsigned n = 1; n <= 3; n++)
+        consumer_ready(&table, consumer(n, 1), 0, 1, n < 3 ? SESSION_LENT_BYTES_MAX : SMALL);
+    cr_assert_str_eq(pump(), "c3 p0 +1, c1 p0 +1, ");
+}
+
 STORY(consumers, credit_is_lent_only_for_announced_messages) {
     consumer(1, 100);
     cr_assert_str_eq(pump(), "");
