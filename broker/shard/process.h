@@ -19,7 +19,7 @@ enum {
     PROCESS_LEAVE_US = 1000000, /* when stopping: time for others to take over its partitions */
     PROCESS_SAVE_US = 2000000,  /* then: time without progress in saving messages with durability none */
     PROCESS_FLUSH_US = 500000,  /* then: time for pending writes and their receipts */
-    PROCESS_COUNT_US = 5000000, /* how often partitions are counted */
+    PROCESS_COUNT_US = 5000000, /* how often the lag of followers is counted */
     PROCESS_LONG_TURN_US = 60000000, /* the watchdog allows this for a turn that handles a large backlog */
     PROCESS_REST_US = 500000,
     PROCESS_STOP_EVERY_US = 2000,

@@ -133,11 +133,8 @@ static void on_beat(struct loop_timer *timer) {
     struct shard_process *p = PROCESS_OF(timer, beat_timer);
     memory_tick();
     loop_count(p->loop);
+    counters_set(COUNTER_partitions_held, HASH_COUNT(p->shard.logs.open));
     if (loop_now(p->loop) - p->counted_at >= PROCESS_COUNT_US) { /* slow: visits every partition */
-        uint64_t held = 0;
-        for (const struct hosted_partition *h = p->shard.partitions; h; h = h->hh.next)
-            held += h->partition != NULL;
-        counters_set(COUNTER_partitions_held, held);
         counters_set(COUNTER_replication_lag_entries, peers_lag(&p->shard));
         p->counted_at = loop_now(p->loop);
     }

@@ -15,7 +15,7 @@
 #include "base/level.h"
 #include "base/xalloc.h"
 
-enum { SAY_BYTES_MAX = 512, LARGE_BACKLOG_BYTES = 16 << 20, PUMP_SLICE_US = 15000 };
+enum { SAY_BYTES_MAX = 512, LARGE_BACKLOG_BYTES = 16 << 20, PUMP_SLICE_US = 10000 };
 
 void shard_event(struct shard *s, enum log_level level, enum event_kind event, const char *subject,
                  const char *format, ...) {
@@ -447,8 +447,8 @@ void shard_turn(struct shard *s) {
     shard_clock_turn(s);
     budget_turn(s);
     peeks_turn(s);
-    leases_wake(s);
     bool unfinished = rlogs_continue(&s->logs, now);
+    unfinished |= leases_wake(s);
     unfinished |= sweep_turn(s);
     pump_partitions(s, now);
     if (unfinished || s->dirty_first)

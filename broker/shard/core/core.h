@@ -37,6 +37,7 @@ enum {
     SHARD_LEASE_US_MAX = 10000000,
     SHARD_LOAD_US = 50000,     /* how often loads are sent to gateways, at most */
     SHARD_RECLAIM_US = 100000, /* how often to look for space to reclaim */
+    SHARD_LOOK_US = 3000,      /* processor time for one slice of a periodic look at many partitions */
     SHARD_CACHED_READS = 4     /* batches cached after a read from disk, per partition */
 };
 
@@ -238,7 +239,7 @@ struct shard {
     /* Partitions that had an event since the last shard_send_loads, or that are led here and have
      * a publish whose commit time is being measured. Periodic work skips all others. */
     struct hosted_partition **active;
-    size_t active_count, active_capacity;
+    size_t active_count, active_capacity, active_next;
     struct peer *peers; /* by member */
     usec_t lease_extension; /* see peers_extension */
     usec_t opened_at; /* see shard_may_promise */

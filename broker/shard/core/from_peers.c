@@ -402,7 +402,7 @@ uint64_t peers_lag(const struct shard *s) {
     uint64_t most = 0;
     for (const struct hosted_partition *h = s->partitions; h; h = h->hh.next) {
         const struct replica_set *set = &h->record.current;
-        if (!h->partition || !mailbox_leading(h->partition->mailbox))
+        if (h->record.leader != s->self || !h->partition || !mailbox_leading(h->partition->mailbox))
             continue;
         for (uint32_t i = 0; i < set->count; i++) {
             uint64_t match =

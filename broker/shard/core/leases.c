@@ -91,8 +91,9 @@ static bool ask_members(const struct hosted_partition *h) {
     for (size_t k = 0; k < 2; k++)
         for (uint32_t i = 0; i < sets[k]->count; i++) {
             struct peer *p = peers_find(h->shard, sets[k]->members[i]);
-            if (p && !p->lease.asked)
-                any_new = p->lease.asked = true;
+            any_new |= p && !p->lease.asked;
+            if (p)
+                p->lease.asked = p->lease.needed = true;
         }
     return any_new;
 }
@@ -107,6 +108,8 @@ static void set_blocked(struct hosted_partition *h, bool blocked) {
     if (blocked && !h->lease.prev_blocked) {
         DL_APPEND2(all->blocked, h, lease.prev_blocked, lease.next_blocked);
     } else if (!blocked && h->lease.prev_blocked) {
+        if (all->waking == h)
+            all->waking = h->lease.next_blocked;
         DL_DELETE2(all->blocked, h, lease.prev_blocked, lease.next_blocked);
         h->lease.prev_blocked = NULL;
     }
@@ -116,6 +119,8 @@ void leases_update(struct hosted_partition *h) {
     struct shard_leases *all = &h->shard->leases;
     bool wants = wants_lease(h);
     if (h->lease.prev && (!wants || h->lease.version != h->record.version)) {
+        if (all->reviewing == h)
+            all->reviewing = h->lease.next;
         DL_DELETE2(all->wanting, h, lease.prev, lease.next);
         h->lease.prev = NULL;
         all->outdated = true;
@@ -128,17 +133,26 @@ void leases_update(struct hosted_partition *h) {
     set_blocked(h, wants && h->partition->allowed_until <= shard_now(h->shard));
 }
 
-/* Finds out which peers are still needed, and which partitions have lost their majority. */
-static void review(struct shard *s) {
-    s->leases.outdated = false;
+static void review_begin(struct shard *s) {
+    s->leases.outdated = s->leases.ran_out = false;
     s->leases.review_at = shard_now(s);
+    s->leases.reviewing = s->leases.wanting;
     for (struct peer *p = s->peers; p; p = p->hh.next)
-        p->lease.asked = false;
-    for (struct hosted_partition *h = s->leases.wanting; h; h = h->lease.next) {
-        ask_members(h);
-        progress_watch(h);
-        s->leases.review_at += REVIEW_PAUSE_US;
+        p->lease.needed = false;
+}
+
+/* Finds out which peers are still needed, and which partitions have lost their majority. */
+static void review_continue(struct shard *s) {
+    struct shard_leases *all = &s->leases;
+    usec_t until = shard_spent(s) + SHARD_LOOK_US;
+    for (bool in_time = true; in_time && all->reviewing; in_time = shard_spent(s) < until) {
+        ask_members(all->reviewing);
+        progress_watch(all->reviewing);
+        all->review_at += REVIEW_PAUSE_US;
+        all->reviewing = all->reviewing->lease.next;
     }
+    for (struct peer *p = all->reviewing ? NULL : s->peers; p; p = p->hh.next)
+        p->lease.asked = p->lease.needed;
 }
 
 /* ---- peers ---- */
@@ -147,7 +161,7 @@ static void review(struct shard *s) {
 void leases_peer_up(struct shard *s, struct peer *p) {
     p->lease.sent_at = p->lease.extension = 0;
     if (s->leases.wanting)
-        p->lease.asked = s->leases.outdated = s->leases.ask_now = true;
+        p->lease.asked = p->lease.needed = s->leases.outdated = s->leases.ask_now = true;
 }
 
 /* A longer lease can delay a failover, so one late reply is no reason for an extension. */
@@ -169,17 +183,27 @@ void leases_confirmed(struct shard *s, struct peer *p, usec_t sent_at, usec_t ex
     p->lease.extension = extension;
     p->lease.valid |= now < runs_out_at(&p->lease);
     s->leases.replies++;
-    s->leases.replied = true;
+    s->leases.replied |= now < runs_out_at(&p->lease);
 }
 
-void leases_wake(struct shard *s) {
-    for (struct hosted_partition *h = s->leases.replied ? s->leases.blocked : NULL; h; h = h->lease.next_blocked) {
+bool leases_wake(struct shard *s) {
+    struct shard_leases *all = &s->leases;
+    if (!all->waking && all->replied) {
+        all->waking = all->blocked;
+        all->replied = false;
+    }
+    if (!all->waking)
+        return false;
+    usec_t until = shard_spent(s) + SHARD_LOOK_US;
+    for (bool in_time = true; in_time && all->waking; in_time = shard_spent(s) < until) {
+        struct hosted_partition *h = all->waking;
+        all->waking = h->lease.next_blocked;
         leases_read(h);
         if (h->partition && replica_lease_until(h->partition->replica, shard_now(s)))
             shard_touch(h);
     }
-    s->leases.replied = false;
     shard_working_on(s, 0);
+    return all->waking || all->replied;
 }
 
 void leases_send(struct shard *s) {
@@ -191,13 +215,14 @@ void leases_send(struct shard *s) {
 
 void leases_tick(struct shard *s) {
     usec_t now = shard_now(s);
-    bool due = s->leases.outdated && now >= s->leases.review_at;
     for (struct peer *p = s->peers; p; p = p->hh.next)
         if (p->lease.valid && now >= runs_out_at(&p->lease)) {
             p->lease.valid = false;
-            due |= p->lease.asked;
+            s->leases.ran_out |= p->lease.asked;
         }
-    if (due)
-        review(s);
+    bool due = s->leases.ran_out || (s->leases.outdated && now >= s->leases.review_at);
+    if (due && !s->leases.reviewing)
+        review_begin(s);
+    review_continue(s);
     s->leases.ask_now = true;
 }

@@ -21,6 +21,7 @@ struct shard;
 
 struct peer_lease {
     bool asked;                /* a partition needs this peer's confirmations */
+    bool needed;               /* the same, as far as the review under way has found */
     bool valid;                /* leases_tick has not seen the confirmation run out */
     usec_t sent_at, extension; /* of the latest confirmation on the current link; sent_at 0: none */
     usec_t resumed_at;         /* the end of the last long gap between confirmations */
@@ -39,7 +40,9 @@ struct shard_leases {
     struct hosted_partition *wanting; /* led here, with consumers or waiting peeks */
     struct hosted_partition *blocked; /* those of them that had no lease at their last event */
     uint64_t replies;
-    bool replied;  /* in this turn */
+    struct hosted_partition *reviewing, *waking; /* the next ones in the passes over these lists; NULL: no pass */
+    bool replied;  /* since the last pass over `blocked` began */
+    bool ran_out;  /* a confirmation did, since the last review began */
     bool ask_now;  /* at the end of this turn */
     bool outdated; /* some peers may be asked needlessly */
     usec_t review_at;
@@ -54,7 +57,7 @@ bool lease_in_doubt(const struct hosted_partition *h);
 void leases_ask(const struct hosted_partition *h);
 void leases_peer_up(struct shard *s, struct peer *p);
 void leases_confirmed(struct shard *s, struct peer *p, usec_t sent_at, usec_t extension);
-void leases_wake(struct shard *s); /* in each turn, before the pumps */
+bool leases_wake(struct shard *s); /* in each turn, before the pumps. True: it needs another turn */
 void leases_send(struct shard *s); /* in each turn, after the pumps */
 void leases_tick(struct shard *s); /* every SHARD_CONFIRM_US, unless the shard is idle */
 

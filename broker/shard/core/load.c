@@ -116,9 +116,11 @@ static void report_work(struct shard *s, usec_t now) {
 
 void shard_send_loads(struct shard *s) {
     usec_t now = shard_now(s);
-    size_t kept = 0;
-    for (size_t i = 0; i < s->active_count; i++) {
-        struct hosted_partition *h = s->active[i];
+    usec_t until = shard_spent(s) + SHARD_LOOK_US;
+    if (s->active_next >= s->active_count)
+        s->active_next = 0;
+    for (bool in_time = true; in_time && s->active_next < s->active_count; in_time = shard_spent(s) < until) {
+        struct hosted_partition *h = s->active[s->active_next];
         struct mailbox_stats stats = {0};
         bool leads = h->partition && mailbox_leading(h->partition->mailbox);
         shard_working_on(s, h->id);
@@ -130,9 +132,10 @@ void shard_send_loads(struct shard *s) {
         h->active = leads && h->sample_index;
         h->active |= behind_check(h, now);
         if (h->active)
-            s->active[kept++] = h;
+            s->active_next++;
+        else
+            s->active[s->active_next] = s->active[--s->active_count];
     }
-    s->active_count = kept;
     shard_working_on(s, 0);
     LINKS_EACH(s, l)
     if (l->kind == LINK_GATEWAY)

@@ -67,7 +67,7 @@ void progress_watch(struct hosted_partition *h) {
     g->watched[g->watched_count++] = h->id;
 }
 
-static void check_leader(struct hosted_partition *h, bool report) {
+static void check_leader(struct hosted_partition *h) {
     struct shard *s = h->shard;
     struct partition_progress *p = &h->progress;
     const struct replica *r = h->partition->replica;
@@ -79,34 +79,42 @@ static void check_leader(struct hosted_partition *h, bool report) {
     p->epoch = replica_epoch(r);
     p->commit = replica_commit(r);
     p->stuck = is_overdue(s, p->committed_at) || is_overdue(s, p->leased_at + REPLICA_LEASE_US);
-    if (p->stuck && (report || !was_stuck) && !MUTATED(stuck_not_reported))
+    bool report_due = !was_stuck || s->progress.awake - p->reported_at >= PROGRESS_REPORT_US;
+    if (p->stuck && report_due && !MUTATED(stuck_not_reported)) {
+        p->reported_at = s->progress.awake;
         controllers_report(h, CONTROL_NO_COMMIT, p->epoch, 0);
+    }
 }
 
-static void check_leaders(struct shard *s, bool report) {
+static void check_leaders(struct shard *s) {
     struct progress *g = &s->progress;
     const struct hosted_partition *example = NULL;
-    size_t kept = 0, before = g->stuck;
-    g->stuck = 0;
-    for (size_t i = 0; i < g->watched_count; i++) {
-        struct hosted_partition *h = shard_find(s, g->watched[i]);
+    bool known = g->stuck || g->stuck_so_far;
+    usec_t until = shard_spent(s) + SHARD_LOOK_US;
+    for (bool in_time = true; in_time && g->next < g->watched_count; in_time = shard_spent(s) < until) {
+        struct hosted_partition *h = shard_find(s, g->watched[g->next]);
         if (h && has_work(h)) {
-            g->watched[kept++] = h->id;
+            g->next++;
             leases_read(h);
-            check_leader(h, report);
-            g->stuck += h->progress.stuck;
+            check_leader(h);
+            g->stuck_so_far += h->progress.stuck;
             example = h->progress.stuck ? h : example;
-        } else if (h) {
-            h->progress = (struct partition_progress){0};
+            continue;
         }
+        g->watched[g->next] = g->watched[--g->watched_count];
+        if (h)
+            h->progress = (struct partition_progress){0};
     }
-    g->watched_count = kept;
-    if (example && !before && !g->stalled)
+    if (example && !known && !g->stalled)
         shard_event(
             s, LOG_WARN, EVENT_NO_PROGRESS, example->name,
             "%s/%u%s: the leader on this node gets no timely reply from a majority of the replicas; check "
             "the network between the nodes, and their disks",
-            example->name, example->number, g->stuck > 1 ? " and other partitions" : "");
+            example->name, example->number, g->stuck_so_far > 1 ? " and other partitions" : "");
+    if (g->next == g->watched_count) {
+        g->stuck = g->stuck_so_far;
+        g->next = g->stuck_so_far = 0;
+    }
 }
 
 void progress_probe(struct shard *s) {
@@ -166,7 +174,7 @@ void progress_check(struct shard *s) {
     check_disk(s);
     if (g->stalled && (report || !was_stalled) && !MUTATED(stuck_not_reported))
         controllers_report_all(s, CONTROL_DISK_STALLED);
-    check_leaders(s, report);
+    check_leaders(s);
     check_probe(s);
 }
 

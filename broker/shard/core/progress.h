@@ -30,6 +30,7 @@ struct shard;
 /* Times are by progress.awake. */
 struct partition_progress {
     bool watched, stuck;
+    usec_t reported_at;
     uint64_t epoch, commit;
     usec_t committed_at, leased_at; /* the last progress, or the last time that it needed none */
 };
@@ -49,7 +50,8 @@ struct progress {
     usec_t probed_at;
     uint64_t *watched; /* ids of partitions that are led here, and wait for a lease or a commit */
     size_t watched_count, watched_capacity;
-    size_t stuck;
+    size_t next, stuck_so_far; /* of the pass over them that is under way */
+    size_t stuck;              /* in the last pass */
 };
 
 void progress_watch(struct hosted_partition *h); /* after each pump */
