@@ -189,8 +189,8 @@ static void remind_owners(struct queue *q) {
             announce(c);
 }
 
-/* A gateway remembers READY until its consumer has room, and room comes with an event that causes a dispatch. So READY
- * is repeated only for a consumer that has room and lends nothing, with a pause that doubles. */
+/* A gateway remembers READY until its consumer has room, and room comes with an event that causes a dispatch.
+ * So READY is repeated only for a consumer that has room and lends nothing, with a pause that doubles. */
 static void repeat_later(struct queue *q) {
     struct dispatcher *d = q->dispatcher;
     usec_t quiet = d->now - q->dispatched_at;

@@ -109,7 +109,8 @@ void expiry_arm(struct dispatcher *d) {
 
 static void watch_until(struct dispatcher *d, struct watch *w, int64_t at) {
     w->node.tie = (int64_t)w->first;
-    int64_t latest = log_time(d) + (d->watches.count > FEW_WATCHES ? WATCH_US_MAX : FEW_WATCHES_S_MAX * USEC_S);
+    int64_t latest =
+        log_time(d) + (d->watches.count > FEW_WATCHES ? WATCH_US_MAX : FEW_WATCHES_S_MAX * USEC_S);
     heap_put(&d->watches, &w->node, at < latest ? at : latest);
 }
 

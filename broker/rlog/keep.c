@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Keeps the log for a peer that is catching up. A checkpoint would delete the entries that follow the peer's snapshot,
- * so the peer would need another snapshot, and another. The leader therefore postpones its checkpoints.
+ * Keeps the log for a peer that is catching up. A checkpoint would delete the entries that follow the peer's
+ * snapshot, so the peer would need another snapshot, and another. The leader therefore postpones its
+ * checkpoints.
  *
- * If publishers take 70 % of a link, they add 7/3 of the copied data before the peer is current. So the logs of one
- * journal may together grow by KEPT_FACTOR times the data that the journal needs. Beyond that, and when disk or memory
- * become scarce, the checkpoint is written, and the peer starts again.
+ * If publishers take 70 % of a link, they add 7/3 of the copied data before the peer is current. So the logs
+ * of one journal may together grow by KEPT_FACTOR times the data that the journal needs. Beyond that, and
+ * when disk or memory become scarce, the checkpoint is written, and the peer starts again.
  */
 #include <utlist.h>
 
@@ -48,10 +49,12 @@ void keep_count(struct rlog *l, const struct entry *entry) {
 
 static bool must_give_way(const struct rlog *l) {
     const struct rlogs *s = l->logs;
-    uint64_t reserve = journal_reserve(s->journal), margin = s->kept_bytes < reserve ? s->kept_bytes : reserve;
+    uint64_t reserve = journal_reserve(s->journal),
+             margin = s->kept_bytes < reserve ? s->kept_bytes : reserve;
     bool disk_fills = journal_full(s->journal) || journal_space(s->journal) < reserve + margin;
     bool too_long = s->kept_bytes > l->kept.allowed && l->kept.bytes > l->kept.allowed / s->keeping_count;
-    bool memory_fills = s->kept_memory_max && l->dead * ENTRY_MEMORY_BYTES > s->kept_memory_max / s->keeping_count;
+    bool memory_fills =
+        s->kept_memory_max && l->dead * ENTRY_MEMORY_BYTES > s->kept_memory_max / s->keeping_count;
     return disk_fills || too_long || memory_fills;
 }
 

@@ -116,7 +116,8 @@ static void on_turn(void *ctx, struct loop *loop) {
     shard_turn(&p->shard);
     if (p->resting && !shard_idle(&p->shard)) {
         p->resting = false;
-        loop_timer_start(loop, &p->tick_timer, loop_now(loop) + SHARD_CONFIRM_US);
+        if (p->tick_timer.at > loop_now(loop) + SHARD_CONFIRM_US)
+            loop_timer_start(loop, &p->tick_timer, loop_now(loop) + SHARD_CONFIRM_US);
     }
     if (p->stand_in_left) {
         p->stand_in_left = 0;
@@ -155,7 +156,8 @@ static void on_tick(struct loop_timer *timer) {
         p->settled = true;
         child_settled(p->child);
     }
-    if (p->resting)
+    usec_t pause = leases_pause(s);
+    if (p->resting && pause == USEC_NEVER)
         journal_measure(s->journal);
     if (now >= p->reclaim_at) {
         turn_doing(p->loop, "reclaiming the journal", NULL);
@@ -163,10 +165,10 @@ static void on_tick(struct loop_timer *timer) {
         p->resting = !rlogs_reclaim(&s->logs) && p->settled && shard_idle(s);
         disk_statistics(p);
     }
-    if (p->resting)
+    if (p->resting && pause == USEC_NEVER)
         loop_timer_start_lazy(p->loop, timer, PROCESS_REST_US);
     else
-        loop_timer_start(p->loop, timer, now + SHARD_CONFIRM_US);
+        loop_timer_start(p->loop, timer, now + (p->resting ? pause : SHARD_CONFIRM_US));
 }
 
 static void start_timers(struct shard_process *p) {

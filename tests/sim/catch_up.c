@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The theme `catch_up`: a follower of a mailbox that retains messages is cut off until it needs a snapshot. It returns
- * over paths of which the publishers take up to 70 %, and must become current while they go on (live). Then the
- * publishers stop, and the partition must rest although its consumers stay (isolated).
+ * The theme `catch_up`: a follower of a mailbox that retains messages is cut off until it needs a snapshot.
+ * It returns over paths of which the publishers take up to 70 %, and must become current while they go on
+ * (live). Then the publishers stop, and the partition must rest although its consumers stay (isolated).
  */
 #include "check.h"
 #include "shard/process.h"
@@ -38,7 +38,8 @@ static struct process *leader_of(struct sim *s) {
     return leader;
 }
 
-static void schedule(struct sim *s, usec_t after, void (*fire)(struct sim *, struct event *), int node, uint64_t value) {
+static void schedule(struct sim *s, usec_t after, void (*fire)(struct sim *, struct event *), int node,
+                     uint64_t value) {
     struct event *e = sim_at(s, s->now + after, fire);
     e->a = (uint64_t)node;
     e->b = value;
@@ -56,7 +57,8 @@ static void cut_off(struct sim *s, int node, bool cut) {
 /* e->b: sim.pumps before the rest. */
 static void on_rested(struct sim *s, struct event *e) {
     if (s->pumps - e->b > REST_PUMPS_MAX)
-        sim_violation(s, "isolated", "a partition without events was pumped %d times", (int)(s->pumps - e->b));
+        sim_violation(s, "isolated", "a partition without events was pumped %d times",
+                      (int)(s->pumps - e->b));
 }
 
 static void on_calm(struct sim *s, struct event *e) {
@@ -72,7 +74,8 @@ static void on_poll(struct sim *s, struct event *e) {
         s->publishers_stopped = true;
         schedule(s, CALM_US, on_calm, 0, 0);
     } else if (s->now > (usec_t)e->b) {
-        sim_violation(s, "live", "a follower does not catch up under steady load: it has %llu of %llu entries",
+        sim_violation(s, "live",
+                      "a follower does not catch up under steady load: it has %llu of %llu entries",
                       (unsigned long long)replica_last_index(follower), (unsigned long long)commit);
     } else {
         schedule(s, POLL_US, on_poll, (int)e->a, e->b);
@@ -83,8 +86,8 @@ static void on_poll(struct sim *s, struct event *e) {
 static void on_return(struct sim *s, struct event *e) {
     int node = (int)e->a;
     uint64_t percent = 40 + 10 * rng_below(&s->rng, 4), rate = (s->append_bytes - e->b) * USEC_S / AWAY_US;
-    sim_trace(s, "the follower returns; publishers take %llu B/s, %d %% of its path", (unsigned long long)rate,
-              (int)percent);
+    sim_trace(s, "the follower returns; publishers take %llu B/s, %d %% of its path",
+              (unsigned long long)rate, (int)percent);
     cut_off(s, node, false);
     network_shape(s, leader_of(s)->node, node, (struct sim_path){.bytes_per_s = rate * 100 / percent});
     schedule(s, POLL_US, on_poll, node, (uint64_t)(s->now + RETURN_US_MAX));

@@ -494,7 +494,7 @@ void shard_turn(struct shard *s) {
 
 bool shard_idle(const struct shard *s) {
     for (const struct peer *p = s->peers; p; p = p->hh.next)
-        if (p->paused || p->lease.asked || (p->link && link_partial_bytes(p->link->link)))
+        if (p->paused || (p->link && link_partial_bytes(p->link->link)))
             return false;
     return !s->active_count && !s->progress.watched_count && !s->progress.stalled && !s->progress.probing &&
            !journal_unwritten(s->journal) && !journal_full(s->journal) && !s->own_reads.waiting.count;

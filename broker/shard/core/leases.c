@@ -51,8 +51,8 @@ static usec_t majority_until(const struct hosted_partition *h, const struct repl
     return ends[set->count / 2];
 }
 
-/* The end of the lease by the peers that have confirmed without a long gap since then. This predicts what a partition
- * at rest will find; only replica_lease_until allows deliveries. */
+/* The end of the lease by the peers that have confirmed without a long gap since then. This predicts what a
+ * partition at rest will find; only replica_lease_until allows deliveries. */
 static usec_t confirmed_until(const struct hosted_partition *h, usec_t since) {
     usec_t current = majority_until(h, &h->record.current, since);
     usec_t previous = h->record.activating ? majority_until(h, &h->record.previous, since) : USEC_NEVER;
@@ -75,7 +75,8 @@ void leases_read(struct hosted_partition *h) {
     read_set(h, &h->record.current);
     read_set(h, &h->record.previous);
     if (!h->lease.prev_blocked)
-        mailbox_lease_lasted(h->partition->mailbox, confirmed_until(h, shard_now(s) - MAILBOX_LEASE_EXCUSE_US));
+        mailbox_lease_lasted(h->partition->mailbox,
+                             confirmed_until(h, shard_now(s) - MAILBOX_LEASE_EXCUSE_US));
 }
 
 bool lease_in_doubt(const struct hosted_partition *h) {
@@ -166,6 +167,7 @@ void leases_peer_up(struct shard *s, struct peer *p) {
 
 /* A longer lease can delay a failover, so one late reply is no reason for an extension. */
 static void time_confirmation(struct peer_lease *lease, usec_t took, usec_t now) {
+    lease->quick = took < SHARD_CONFIRM_US / 2;
     if (took < REPLICA_LEASE_US - SHARD_CONFIRM_US)
         lease->slow_since = 0;
     else if (!lease->slow_since)
@@ -209,7 +211,8 @@ bool leases_wake(struct shard *s) {
 void leases_send(struct shard *s) {
     for (struct peer *p = s->leases.ask_now ? s->peers : NULL; p; p = p->hh.next)
         if (p->lease.asked && p->link)
-            SEND(shard_out(p->link), confirm, .sent_at = shard_now(s), .extension_us = p->lease.extension_wanted);
+            SEND(shard_out(p->link), confirm, .sent_at = shard_now(s),
+                 .extension_us = p->lease.extension_wanted);
     s->leases.ask_now = false;
 }
 
@@ -225,4 +228,12 @@ void leases_tick(struct shard *s) {
         review_begin(s);
     review_continue(s);
     s->leases.ask_now = true;
+}
+
+usec_t leases_pause(const struct shard *s) {
+    usec_t pause = USEC_NEVER;
+    for (const struct peer *p = s->peers; p && pause > SHARD_CONFIRM_US; p = p->hh.next)
+        if (p->lease.asked)
+            pause = p->lease.quick && !s->leases.reviewing ? 2 * SHARD_CONFIRM_US : SHARD_CONFIRM_US;
+    return pause;
 }

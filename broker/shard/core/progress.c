@@ -74,7 +74,8 @@ static void check_leader(struct hosted_partition *h) {
     bool excused = p->epoch != replica_epoch(r) || majority_receives(h), was_stuck = p->stuck;
     if (excused || p->commit != replica_commit(r) || p->commit == replica_last_index(r))
         p->committed_at = s->progress.awake;
-    if (excused || p->commit != replica_commit(r) || !lease_in_doubt(h) || replica_lease_until(r, shard_now(s)))
+    if (excused || p->commit != replica_commit(r) || !lease_in_doubt(h) ||
+        replica_lease_until(r, shard_now(s)))
         p->leased_at = s->progress.awake;
     p->epoch = replica_epoch(r);
     p->commit = replica_commit(r);

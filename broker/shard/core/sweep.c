@@ -58,7 +58,8 @@ bool sweep_turn(struct shard *s) {
         w->next = s->partitions;
         w->passing = w->latest;
     }
-    for (usec_t until = shard_spent(s) + SWEEP_SLICE_US; w->next && shard_spent(s) < until; w->next = w->next->hh.next)
+    for (usec_t until = shard_spent(s) + SWEEP_SLICE_US; w->next && shard_spent(s) < until;
+         w->next = w->next->hh.next)
         if (is_concerned(w, w->next))
             shard_touch(w->next);
     shard_working_on(s, 0);

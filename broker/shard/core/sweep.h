@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Changes that concern all partitions, such as a lost link. A sweep passes them on, to some partitions in each turn. A
- * partition that has an event before the sweep reaches it gets the changes first, so it sees everything in order.
+ * Changes that concern all partitions, such as a lost link. A sweep passes them on, to some partitions in
+ * each turn. A partition that has an event before the sweep reaches it gets the changes first, so it sees
+ * everything in order.
  */
 #ifndef MAILROOM_SHARD_SWEEP_H
 #define MAILROOM_SHARD_SWEEP_H
@@ -21,7 +22,7 @@ struct sweep {
         uint64_t number;
         sweep_call *call;
         uint64_t subject;
-    } *changes; /* that some partition has not got, oldest first; each pair of call and subject once */
+    } * changes; /* that some partition has not got, oldest first; each pair of call and subject once */
     size_t count, capacity;
     uint64_t latest;               /* number of the last change */
     uint64_t passing;              /* `latest` when the current pass began */
