@@ -101,7 +101,7 @@ static const mr_stats *stats_of(struct api *a, struct call *c, mr_error *error) 
     if (strcmp(s->user, user) != 0 || !s->stats || !is_current(a, s->at_ms)) {
         mr_info_free(s->stats);
         *s = (struct snapshot){0};
-        if (mr_stats_get(all ? a->client : c->client, NULL, call_list_ms(), &s->stats, error) != MR_OK)
+        if (mr_stats_get(all ? a->client : c->client, NULL, list_budget_ms(), &s->stats, error) != MR_OK)
             return NULL;
         name_copy(s->user, user);
         s->at_ms = now_ms();
@@ -374,7 +374,13 @@ static struct http_answer reply(void *worker, struct http_request *request) {
     struct cached *c = cached_of(w, request);
     if (!c->text) {
         struct call call = {.request = request};
+        const struct path *r = route_of(&call);
+        bool lists = r && (r->get == get_mailboxes || r->get == get_vhosts || r->get == get_exchanges);
+        if (lists)
+            list_budget_take();
         c->text = answer_of(w->api, &call, &c->status);
+        if (lists)
+            list_budget_return();
         c->at_ms = call.since_ms ? call.since_ms : now_ms();
     }
     return reply_with(c->status, c->text);
@@ -415,10 +421,11 @@ static void collect_metrics(struct api *a) {
     pthread_mutex_unlock(&a->lock);
     const struct snapshot *before = &a->collected[0];
     const mr_stats *stats = NULL;
-    if (mr_stats_get(a->client, NULL, call_list_ms(), &stats, NULL) == MR_OK)
+    mr_info_free(a->collected[1].stats); /* first, because each copy is large */
+    if (mr_stats_get(a->client, NULL, list_budget_ms(), &stats, NULL) == MR_OK)
         write_metrics(a, stats);
     if (stats || mr_client_wait(a->client, 0, NULL) == MR_OK)
-        call_list_adapt(stats);
+        list_budget_adapt(stats);
     if (stats && stats->complete) {
         struct tally t = tally_of(stats, before->stats, (double)(now_ms() - before->at_ms) / 1000);
         for (int i = HISTORY_published_per_s; i < HISTORY_ready && before->stats; i++)
@@ -440,14 +447,21 @@ static void collect_metrics(struct api *a) {
         mailbox_history_add(&a->mailbox_history, time(NULL), NULL);
     }
     history_add(&a->history, time(NULL), values);
-    mr_info_free(a->collected[1].stats);
     a->collected[1] = *before;
     a->collected[0] = (struct snapshot){.stats = stats, .at_ms = now_ms()};
+}
+
+/* Returns when to look again. */
+static int64_t drop_old_snapshots(struct api *a) {
+    int64_t again_ms = INT64_MAX;
     for (struct snapshot *s = a->snapshots; s < a->snapshots + API_SNAPSHOTS; s++)
         if (!is_current(a, s->at_ms)) {
             mr_info_free(s->stats);
             *s = (struct snapshot){0};
+        } else {
+            again_ms = now_ms() + API_CACHED_MS;
         }
+    return again_ms;
 }
 
 /* ---- threads ---- */
@@ -458,7 +472,8 @@ _Static_assert(API_COLLECT_MS_MAX + API_CALL_MS < API_METRICS_MS,
 static void *run(void *worker) {
     struct worker *w = worker;
     for (int64_t next_ms = now_ms();;) {
-        lane_serve(w->lane, next_ms);
+        int64_t again_ms = drop_old_snapshots(w->api);
+        lane_serve(w->lane, again_ms < next_ms ? again_ms : next_ms);
         if (now_ms() < next_ms)
             continue;
         int64_t start = now_ms();
@@ -487,7 +502,7 @@ void api_handle(void *ctx, struct http_request *request) {
         return;
     }
     /* The same thread always gets the same path, because it has the cached reply. */
-    if (r && (r->get == get_explanation || r->get == get_messages)) {
+    if (r && (r->get == get_mailbox || r->get == get_explanation || r->get == get_messages)) {
         size_t sum = 0;
         for (const char *at = http_path(request); *at; at++)
             sum += (unsigned char)*at;

@@ -3,21 +3,7 @@
 
 #include <stdlib.h>
 
-#include "admin/api.h"
 #include "admin/errors.h"
-
-enum { LIST_MS_MAX = 30000, LIST_MS_PER_MAILBOX = 1 };
-
-static _Atomic int64_t list_ms = API_CALL_MS;
-
-int64_t call_list_ms(void) {
-    return list_ms;
-}
-
-void call_list_adapt(const mr_stats *stats) {
-    int64_t ms = stats ? API_CALL_MS + LIST_MS_PER_MAILBOX * (int64_t)stats->count : 2 * list_ms;
-    list_ms = ms < LIST_MS_MAX ? ms : LIST_MS_MAX;
-}
 
 json_t *call_invalid(mr_error *error, const char *what, const char *expected) {
     error_of(error, MR_EINVALID, "wrong %s, expected %s", what, expected);

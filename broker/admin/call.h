@@ -20,9 +20,4 @@ json_t *call_invalid(mr_error *error, const char *what, const char *expected);
 /* An argument as a number; 0 if it is invalid or out of range. */
 uint32_t call_count(const struct call *c, const char *name, uint32_t standard, uint32_t most);
 
-/* Any thread: the deadline of a request to the gateway for a whole list. It grows with the cluster. */
-int64_t call_list_ms(void);
-/* stats: of all mailboxes; NULL: a gateway that is there has not sent them in time. */
-void call_list_adapt(const mr_stats *stats);
-
 #endif

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "admin/api.h"
+#include "admin/list_budget.h"
 #include "base/xalloc.h"
 #include "client/json/declared.h"
 #include "client/json/json.h"
@@ -124,7 +125,7 @@ json_t *lists_exchanges(const struct call *c, mr_error *error) {
     const mr_exchange_list *list;
     if (!s.limit)
         return call_invalid(error, "limit", "a number above 0");
-    if (mr_exchanges(c->client, 0, call_list_ms(), &list, error) != MR_OK)
+    if (mr_exchanges(c->client, 0, list_budget_ms(), &list, error) != MR_OK)
         return NULL;
     size_t count = list ? list->count : 0;
     mr_exchange **items = xcalloc(count + 1, sizeof(mr_exchange *));

@@ -393,6 +393,7 @@ int admin_main(struct child *child) {
     static struct admin a; /* the board is large */
     struct err_detail detail = {0};
     loop_block_signals();
+    list_budget_start(child_config(child)->memory_bytes_max);
     proxy_set_token(child_token());
     a.processes.child = a.child = child;
     if (!open_all(&a, &detail)) {

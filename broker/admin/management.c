@@ -217,7 +217,12 @@ static bool run(struct inquiry *q) {
     if ((route == overview_get || route == vhosts_list) && access_of(own, "").observe &&
         access_of(own, "").confined)
         q->by.client = q->all->client; /* RabbitMQ's tag monitoring shows the totals of all virtual hosts */
+    bool lists = r->reads_all && route == r->get;
+    if (lists)
+        list_budget_take();
     bool done = (route == r->get ? listing_check(q) : may_change(q)) && route(q);
+    if (lists)
+        list_budget_return();
     q->by.client = own;
     return done;
 }

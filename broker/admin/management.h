@@ -8,8 +8,8 @@
 
 #include <jansson.h>
 
-#include "admin/call.h"
 #include "admin/http.h"
+#include "admin/list_budget.h"
 #include "admin/rates.h"
 #include "front/access.h"
 #include "front/declare.h"
@@ -50,6 +50,7 @@ struct listing {
     struct listed *items;
     size_t count, capacity;
     size_t total;     /* with those that the filter has removed */
+    char *unmatched;  /* the wanted name, if its match is put off */
     usec_t looked_at; /* whether the client still waits */
 };
 

@@ -42,7 +42,7 @@ static bool is_declared(const mr_exchange *x) {
 }
 
 static bool list_all(struct inquiry *q, const mr_exchange_list **list) {
-    return mr_exchanges(q->by.client, 0, call_list_ms(), list, &q->by.error) == MR_OK;
+    return mr_exchanges(q->by.client, 0, list_budget_ms(), list, &q->by.error) == MR_OK;
 }
 
 bool exchanges_count(struct inquiry *q, const json_t *vhosts, size_t *count) {
@@ -204,7 +204,7 @@ static bool list_bindings(struct inquiry *q, struct ends ends) {
     const mr_mailbox_list *queues = NULL;
     bool defaults = !ends.source || route_is_default(ends.source);
     bool done = list_all(q, &list) &&
-                (ends.target || mr_mailboxes(q->by.client, call_list_ms(), &queues, &q->by.error) == MR_OK);
+                (ends.target || mr_mailboxes(q->by.client, list_budget_ms(), &queues, &q->by.error) == MR_OK);
     if (done && defaults && ends.queue)
         add_default_binding(q, ends.target, ends.queue);
     for (size_t i = 0; defaults && queues && i < queues->count; i++) {

@@ -9,13 +9,15 @@
 #include "client/json/json.h"
 #include "wire/loop.h"
 
-#define LOOK_US (10 * USEC_MS)
+#define LOOK_US  (10 * USEC_MS)
+#define QUICK_US 50 /* a slower match is put off until the list has returned its budget */
 
 enum { PAGE_SIZE_DEFAULT = 100, PAGE_SIZE_MAX = 500, FIELDS_BYTES_MAX = 2048 };
 
 struct listed {
     char *text;
-    char *name; /* to sort by, after `number` */
+    char *name;      /* to sort by, after `number` */
+    char *unmatched; /* its name, if the filter has yet to match that; else NULL */
     double number;
     size_t position;
 };
@@ -80,33 +82,55 @@ static char *text_of(const struct inquiry *q, json_t *item) {
     return json_line(chosen);
 }
 
-static bool passes(struct inquiry *q, const char *name) {
+static enum expression_result match(struct inquiry *q, const char *name, bool quickly) {
     const char *filter = filter_of(q);
     if (!*filter || !name)
-        return true;
+        return EXPRESSION_YES;
     if (!inquiry_flag(q, "use_regex"))
-        return strcasestr(name, filter);
+        return strcasestr(name, filter) ? EXPRESSION_YES : EXPRESSION_NO;
     struct text caseless = {0};
     text_add(&caseless, "(?i)%s", filter);
-    enum expression_result result = expression_match(caseless.data, name);
+    enum expression_result result =
+        quickly ? expression_try(caseless.data, name, QUICK_US) : expression_match(caseless.data, name);
     text_free(&caseless);
     if (result == EXPRESSION_UNDECIDED)
         declare_fail(
             &q->by, AMQP_PRECONDITION_FAILED,
             "the regular expression in name takes too many steps: it reaches the match limit on '%.100s'",
             name);
-    return result == EXPRESSION_YES;
+    return result;
 }
 
-bool listing_wants(struct inquiry *q, const char *name) {
-    struct listing *l = &q->list;
-    l->total++;
-    if (clock_now() - l->looked_at > LOOK_US) {
-        l->looked_at = clock_now();
+static bool goes_on(struct inquiry *q) {
+    if (clock_now() - q->list.looked_at > LOOK_US) {
+        q->list.looked_at = clock_now();
         if (http_abandoned(q->request))
             declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "the client has closed its connection");
     }
-    return !q->by.error.code && passes(q, name);
+    return !q->by.error.code;
+}
+
+bool listing_wants(struct inquiry *q, const char *name) {
+    enum expression_result result = goes_on(q) ? match(q, name, true) : EXPRESSION_NO;
+    q->list.total++;
+    q->list.unmatched = result == EXPRESSION_PENDING ? xstrdup(name) : NULL;
+    return result != EXPRESSION_NO;
+}
+
+static void finish_matches(struct inquiry *q) {
+    struct listing *l = &q->list;
+    size_t kept = 0;
+    for (size_t i = 0; i < l->count; i++) {
+        struct listed item = l->items[i];
+        if (!item.unmatched || (goes_on(q) && match(q, item.unmatched, false) == EXPRESSION_YES)) {
+            l->items[kept++] = item;
+        } else {
+            free(item.text);
+            free(item.name);
+        }
+        free(item.unmatched);
+    }
+    l->count = kept;
 }
 
 void listing_add(struct inquiry *q, json_t *item) {
@@ -120,7 +144,7 @@ void listing_keep(struct inquiry *q, json_t *item) {
     struct listing *l = &q->list;
     xgrow(&l->items, &l->capacity, l->count + 1, sizeof *l->items);
     struct listed *new = &l->items[l->count];
-    *new = (struct listed){.position = l->count++};
+    *new = (struct listed){.unmatched = l->unmatched, .position = l->count++};
     const char *sort = argument(q, "sort");
     const json_t *key = *sort ? follow(item, sort, strlen(sort), NULL) : NULL;
     const char *vhost = json_string_value(key ? key : json_object_get(item, "vhost"));
@@ -164,6 +188,7 @@ static void write_list(struct inquiry *q) {
 }
 
 bool listing_write(struct inquiry *q) {
+    finish_matches(q);
     if (q->object) {
         char *text = text_of(q, q->object);
         text_add(&q->answer.body, "%s", text);

@@ -11,7 +11,8 @@
 /* ---- numbers ---- */
 
 bool stats_get(struct inquiry *q, const mr_stats **stats) {
-    if (mr_stats_get(q->by.client, NULL, call_list_ms(), stats, &q->by.error) == MR_OK && !(*stats)->complete)
+    if (mr_stats_get(q->by.client, NULL, list_budget_ms(), stats, &q->by.error) == MR_OK &&
+        !(*stats)->complete)
         error_of(&q->by.error, MR_EUNAVAILABLE, "a node has not reported the numbers of its queues in time");
     return !q->by.error.code;
 }
@@ -132,7 +133,7 @@ bool queues_list(struct inquiry *q) {
     const mr_mailbox_list *list = NULL;
     const mr_stats *stats = NULL;
     bool done =
-        mr_mailboxes(q->by.client, call_list_ms(), &list, &q->by.error) == MR_OK && stats_get(q, &stats);
+        mr_mailboxes(q->by.client, list_budget_ms(), &list, &q->by.error) == MR_OK && stats_get(q, &stats);
     for (size_t i = 0; done && stats->count && i < list->count; i++) {
         const mr_mailbox_info *m = list->mailboxes[i];
         const mr_mailbox_stats *const *found =

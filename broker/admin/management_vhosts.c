@@ -20,7 +20,7 @@ static bool contents_get(struct inquiry *q, struct contents *c) {
     mr_client *client = q->by.client;
     *c = (struct contents){0};
     return stats_get(q, &c->stats) &&
-           mr_exchanges(client, 0, call_list_ms(), &c->exchanges, &q->by.error) == MR_OK &&
+           mr_exchanges(client, 0, list_budget_ms(), &c->exchanges, &q->by.error) == MR_OK &&
            (!q->all->logins || !access_of(client, "").admin ||
             mr_users(client, MANAGEMENT_CALL_MS, &c->users, &q->by.error) == MR_OK);
 }

@@ -8,29 +8,31 @@
 #include "base/route.h"
 #include "base/xalloc.h"
 
-/* The way of dead letters. Thousands of mailboxes may share one, so each is followed once. */
+/* The way of dead letters. Thousands of mailboxes may share one, so only the first few follow it. */
 struct way {
     char *name;
     size_t sources[2]; /* mailboxes that use it, by their `delays` */
-    struct role **targets;
-    size_t count;
+    size_t targets;
+    uint64_t last_target;
     UT_hash_handle hh;
 };
 
 struct role {
-    Mr__MailboxStats *stats;
-    const struct way *way; /* of its own dead letters; NULL: none */
-    bool consumed;
+    uint64_t mailbox;
     bool forwards; /* its dead letters reach another mailbox */
-    bool fed[2];   /* by other mailboxes, by their `delays` */
+    bool delays;
+    bool fed[2]; /* by other mailboxes, by their `delays` */
     UT_hash_handle hh;
 };
 
-struct survey {
+/* A mailbox whose dead letters are being followed. */
+struct source {
+    struct roles *all;
     const struct map *map;
     const struct exchanges *exchanges;
-    struct role *roles; /* by name */
-    struct way *ways;   /* by name */
+    const struct mailbox_settings *settings;
+    bool by_key;             /* else each message has a key or headers of its own, and may reach any target */
+    const struct role *role; /* NULL: only count the targets */
 };
 
 /* An operator may take a few messages out of a delay queue; that does not make it a work queue. */
@@ -44,84 +46,97 @@ static bool is_consumed(const Mr__MailboxStats *m) {
     return false;
 }
 
-static void add_target(struct survey *v, struct way *w, const char *address) {
-    struct map_resolved resolved;
-    struct role *target;
-    if (!map_find(v->map, address) && map_resolve(v->map, address, &resolved))
-        address = resolved.mailbox;
-    HASH_FIND_STR(v->roles, address, target);
-    if (target)
-        w->targets[w->count++] = target;
+static struct role *role_of(struct roles *all, uint64_t mailbox) {
+    struct role *r;
+    HASH_FIND(hh, all->by_id, &mailbox, sizeof mailbox, r);
+    if (!r) {
+        r = xcalloc(1, sizeof *r);
+        r->mailbox = mailbox;
+        HASH_ADD(hh, all->by_id, mailbox, sizeof mailbox, r);
+    }
+    return r;
 }
 
-/* Where each message has a key or headers of its own, the targets are all that it may reach. */
-static struct way *way_of(struct survey *v, const struct mailbox_settings *s) {
-    const struct exchange *e = exchanges_find(v->exchanges, s->dead_letter_exchange);
-    bool by_key = s->dead_letter_key[0] && (!e || e->type == EXCHANGE_DIRECT || e->type == EXCHANGE_TOPIC);
+static void reach(const struct source *from, struct way *w, const char *address) {
+    struct map_resolved resolved;
+    const struct map_mailbox *target = map_find(from->map, address);
+    if (!target)
+        target = map_resolve(from->map, address, &resolved);
+    if (!target)
+        return;
+    w->targets++;
+    w->last_target = target->id;
+    if (from->role && from->role->mailbox != target->id)
+        role_of(from->all, target->id)->fed[from->role->delays] = true;
+}
+
+static void follow(const struct source *from, struct way *w) {
+    const struct mailbox_settings *s = from->settings;
+    struct routes routes = {0};
+    struct route_message message = {strcmp(s->dead_letter_key, "\"\"") == 0 ? "" : s->dead_letter_key};
+    w->targets = 0;
+    if (s->dead_letter_exchange[0])
+        route_targets(from->exchanges, s->dead_letter_exchange, from->by_key ? &message : NULL, &routes);
+    if (s->dead_letter[0])
+        reach(from, w, s->dead_letter);
+    for (size_t i = 0; i < routes.count; i++)
+        reach(from, w, routes.items[i].mailbox);
+    routes_free(&routes);
+}
+
+static struct way *way_of(const struct source *from) {
+    const struct mailbox_settings *s = from->settings;
     char name[sizeof s->dead_letter + sizeof s->dead_letter_exchange + sizeof s->dead_letter_key];
     struct way *w;
     snprintf(name, sizeof name, "%s %s %s", s->dead_letter, s->dead_letter_exchange,
-             by_key ? s->dead_letter_key : "");
-    HASH_FIND_STR(v->ways, name, w);
+             from->by_key ? s->dead_letter_key : "");
+    HASH_FIND_STR(from->all->ways, name, w);
     if (w)
         return w;
-    struct routes routes = {0};
-    struct route_message message = {strcmp(s->dead_letter_key, "\"\"") == 0 ? "" : s->dead_letter_key};
-    if (s->dead_letter_exchange[0])
-        route_targets(v->exchanges, s->dead_letter_exchange, by_key ? &message : NULL, &routes);
     w = xmalloc(sizeof *w);
-    *w = (struct way){.name = xstrdup(name), .targets = xcalloc(routes.count + 1, sizeof *w->targets)};
-    HASH_ADD_KEYPTR(hh, v->ways, w->name, strlen(w->name), w);
-    if (s->dead_letter[0])
-        add_target(v, w, s->dead_letter);
-    for (size_t i = 0; i < routes.count; i++)
-        add_target(v, w, routes.items[i].mailbox);
-    routes_free(&routes);
+    *w = (struct way){.name = xstrdup(name)};
+    HASH_ADD_KEYPTR(hh, from->all->ways, w->name, strlen(w->name), w);
+    follow(from, w);
     return w;
 }
 
-static void add_source(struct survey *v, struct role *r) {
-    const struct mailbox_settings *s = &map_find(v->map, r->stats->name)->settings;
+void roles_add(struct roles *all, const struct map *map, const struct exchanges *exchanges,
+               const struct map_mailbox *box, const Mr__MailboxStats *stats) {
+    const struct mailbox_settings *s = &box->settings;
     if (!s->dead_letter[0] && !s->dead_letter_exchange[0])
         return;
-    struct way *w = way_of(v, s);
-    r->way = w;
-    r->forwards = w->count > 1 || (w->count && w->targets[0] != r);
-    r->stats->delays = r->forwards && s->dead_letter_on & DEAD_LETTER_ON_EXPIRED && !r->consumed;
-    w->sources[r->stats->delays]++;
+    const struct exchange *e = exchanges_find(exchanges, s->dead_letter_exchange);
+    bool by_key = s->dead_letter_key[0] && (!e || e->type == EXCHANGE_DIRECT || e->type == EXCHANGE_TOPIC);
+    struct source from = {all, map, exchanges, s, by_key};
+    struct way *w = way_of(&from);
+    struct role *r = role_of(all, box->id);
+    r->forwards = w->targets > 1 || (w->targets && w->last_target != box->id);
+    r->delays = r->forwards && s->dead_letter_on & DEAD_LETTER_ON_EXPIRED && !is_consumed(stats);
+    from.role = r;
+    if (++w->sources[r->delays] <= 2) /* each feeds all targets but itself, so a third adds nothing */
+        follow(&from, w);
 }
 
-static void feed_targets(const struct way *w) {
-    for (size_t i = 0; i < w->count; i++) {
-        struct role *r = w->targets[i];
-        for (int delays = 0; delays < 2; delays++)
-            r->fed[delays] |= w->sources[delays] > (size_t)(r->way == w && r->stats->delays == delays);
-    }
+/* What only delay queues feed is a work queue, unless it is a dead end that nobody has consumed. */
+void roles_tell(const struct roles *all, const struct map_mailbox *box, Mr__MailboxStats *stats) {
+    const struct role *r;
+    HASH_FIND(hh, all->by_id, &box->id, sizeof box->id, r);
+    stats->delays = r && r->delays;
+    stats->collects = r && (r->fed[false] || (r->fed[true] && !r->forwards && !is_consumed(stats)));
 }
 
-void dead_letter_roles(const struct map *map, const struct exchanges *exchanges, Mr__MailboxStats *stats,
-                       size_t count) {
-    struct survey v = {map, exchanges};
-    struct role *roles = xcalloc(count + 1, sizeof *roles);
-    struct way *w, *next;
-    for (size_t i = 0; i < count; i++) {
-        roles[i] = (struct role){.stats = &stats[i], .consumed = is_consumed(&stats[i])};
-        HASH_ADD_KEYPTR(hh, v.roles, stats[i].name, strlen(stats[i].name), &roles[i]);
-    }
-    for (size_t i = 0; i < count; i++)
-        add_source(&v, &roles[i]);
-    HASH_ITER(hh, v.ways, w, next) {
-        feed_targets(w);
-    }
-    /* What only delay queues feed is a work queue, unless it is a dead end that nobody has consumed. */
-    for (struct role *r = roles; r < roles + count; r++)
-        r->stats->collects = r->fed[false] || (r->fed[true] && !r->forwards && !r->consumed);
-    HASH_ITER(hh, v.ways, w, next) {
-        HASH_DEL(v.ways, w);
+void roles_clear(struct roles *all) {
+    struct way *w = all->ways;
+    struct role *r = all->by_id;
+    HASH_CLEAR(hh, all->ways);
+    HASH_CLEAR(hh, all->by_id);
+    for (struct way *next; w; w = next) {
+        next = w->hh.next;
         free(w->name);
-        free(w->targets);
         free(w);
     }
-    HASH_CLEAR(hh, v.roles);
-    free(roles);
+    for (struct role *next; r; r = next) {
+        next = r->hh.next;
+        free(r);
+    }
 }

@@ -11,8 +11,17 @@
 #include "gateway/core/map.h"
 #include "wire/frames.h"
 
-/* Sets `delays` and `collects`. stats: of all mailboxes of the map. */
-void dead_letter_roles(const struct map *map, const struct exchanges *exchanges, Mr__MailboxStats *stats,
-                       size_t count);
+/* It starts zeroed. The map may change between calls. */
+struct roles {
+    struct role *by_id; /* of mailboxes that send or get dead letters */
+    struct way *ways;   /* by name */
+};
+
+/* Once for each mailbox of the map. */
+void roles_add(struct roles *all, const struct map *map, const struct exchanges *exchanges,
+               const struct map_mailbox *box, const Mr__MailboxStats *stats);
+/* After that: sets `delays` and `collects`. */
+void roles_tell(const struct roles *all, const struct map_mailbox *box, Mr__MailboxStats *stats);
+void roles_clear(struct roles *all);
 
 #endif

@@ -46,8 +46,7 @@ static enum list_step begin(struct list *l) {
     const struct map_mailbox *first = l->kind->without_mailboxes ? NULL : map->by_id;
     l->ids = xcalloc(HASH_CNT(hh_id, first) + 1, sizeof *l->ids);
     for (const struct map_mailbox *box = first; box; box = box->hh_id.next)
-        if (!l->only[0] || strcmp(l->only, box->name) == 0)
-            l->ids[l->count++] = box->id;
+        l->ids[l->count++] = box->id;
     return LIST_GO_ON;
 }
 
@@ -56,13 +55,14 @@ static enum list_step check_rights(struct list *l, usec_t until) {
     do {
         const struct map_mailbox *box = map_find_id(&s->gateway->map, l->ids[l->checked]);
         rights_begin(s);
-        if (box && !rights_lack(s, RIGHTS_ALL, box->name, NULL)) {
-            l->ids[l->visible++] = box->id;
-            if (l->kind->look_at)
-                l->kind->look_at(l->ctx, box);
-        } else if (rights_pending(s)) {
+        bool wanted = box && (!l->only[0] || strcmp(l->only, box->name) == 0);
+        bool listed = wanted && !rights_lack(s, RIGHTS_ALL, box->name, NULL);
+        if (rights_pending(s))
             return LIST_PAUSE;
-        }
+        if (listed)
+            l->ids[l->visible++] = box->id;
+        if (box && l->kind->look_at)
+            l->kind->look_at(l->ctx, box, listed);
     } while (++l->checked < l->count && clock_now() < until);
     return LIST_GO_ON;
 }

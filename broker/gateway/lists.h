@@ -14,7 +14,8 @@
 enum list_step { LIST_GO_ON, LIST_PAUSE /* see rights_pending */, LIST_READY, LIST_END };
 
 struct list_kind {
-    void (*look_at)(void *ctx, const struct map_mailbox *box); /* first, at each one; may be NULL */
+    /* First, for each mailbox of the map; may be NULL. */
+    void (*look_at)(void *ctx, const struct map_mailbox *box, bool listed);
     /* Then, until it is LIST_READY, or LIST_END without a reply; may be NULL. until: by clock_now. */
     enum list_step (*prepare)(void *ctx, usec_t until);
     /* Adds these mailboxes to m, and sends it. */

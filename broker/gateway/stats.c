@@ -27,7 +27,6 @@ enum {
 struct sum {
     uint64_t mailbox;
     Mr__PartitionShow *show; /* the sum; its strings are the worst state and reason */
-    bool delays, collects;   /* see dead_letter_roles; for these, a sum may have no `show` */
     bool *replied;           /* by partition */
     UT_hash_handle hh;
 };
@@ -52,16 +51,23 @@ struct stats_request {
     unsigned retries;
     usec_t retry_at; /* 0: no retry is due */
     struct stats_shard *shards;
+    struct roles roles;
     struct sum *sums; /* by mailbox */
     struct stats_request *prev, *next;
 };
 
 static void sum_free(struct stats_request *r, struct sum *sum) {
     HASH_DEL(r->sums, sum);
-    if (sum->show)
-        mr__partition_show__free_unpacked(sum->show, NULL);
+    mr__partition_show__free_unpacked(sum->show, NULL);
     free(sum->replied);
     free(sum);
+}
+
+static void forget_sum(struct stats_request *r, const struct map_mailbox *box) {
+    struct sum *sum;
+    HASH_FIND(hh, r->sums, &box->id, sizeof box->id, sum);
+    if (sum)
+        sum_free(r, sum);
 }
 
 static struct sum *sum_of(struct stats_request *r, const struct map_mailbox *box) {
@@ -200,9 +206,6 @@ static void fill_mailbox(const struct gateway *g, const struct stats_request *r,
     out->name = (char *)(uintptr_t)box->name;
     out->declared_name = (char *)(uintptr_t)box->settings.declared_name;
     out->ack_timeout_us = box->settings.ack_timeout;
-    out->delays = sum && sum->delays;
-    out->collects = sum && sum->collects;
-    sum = sum && sum->show ? sum : NULL;
     const char *state = sum ? sum->show->state : "ok";
     bool too_new = box->id > r->newest; /* the shards may have replied before they had it */
     for (size_t i = 0; !too_new && i < box->partition_count; i++) {
@@ -230,35 +233,15 @@ static void fill_mailbox(const struct gateway *g, const struct stats_request *r,
     }
 }
 
-static bool has_dead_letters(const struct map *map) {
-    for (const struct map_mailbox *box = map->by_id; box; box = box->hh_id.next)
-        if (box->settings.dead_letter[0] || box->settings.dead_letter_exchange[0])
-            return true;
-    return false;
-}
-
-static void find_roles(struct stats_request *r) {
-    const struct gateway *g = r->gateway;
-    Mr__MailboxStats *stats = xcalloc(HASH_CNT(hh_id, g->map.by_id) + 1, sizeof *stats), *m = stats;
-    for (const struct map_mailbox *box = g->map.by_id; box; box = box->hh_id.next)
-        fill_mailbox(g, r, box, m++);
-    dead_letter_roles(&g->map, &g->exchanges, stats, (size_t)(m - stats));
-    m = stats;
-    for (const struct map_mailbox *box = g->map.by_id; box; box = box->hh_id.next, m++) {
-        if (m->delays || m->collects) {
-            struct sum *sum = sum_of(r, box);
-            sum->delays = m->delays;
-            sum->collects = m->collects;
-        }
-    }
-    free(stats);
-}
-
-static void look_at(void *ctx, const struct map_mailbox *box) {
+static void look_at(void *ctx, const struct map_mailbox *box, bool listed) {
     struct stats_request *r = ctx;
     Mr__MailboxStats m;
     fill_mailbox(r->gateway, r, box, &m);
-    r->incomplete |= m.unanswered > 0;
+    roles_add(&r->roles, &r->gateway->map, &r->gateway->exchanges, box, &m);
+    if (listed)
+        r->incomplete |= m.unanswered > 0;
+    else
+        forget_sum(r, box);
 }
 
 /* If a partition moves during the request, both leaders may omit it. Then ask all shards again. */
@@ -272,8 +255,6 @@ static enum list_step prepare(void *ctx, usec_t until) {
         r->retry_at = now + STATS_RETRY_US;
         return LIST_END;
     }
-    if (has_dead_letters(&r->gateway->map))
-        find_roles(r);
     return LIST_READY;
 }
 
@@ -287,6 +268,7 @@ static enum err send_piece(void *ctx, const struct session *s, Mr__Response *m, 
         fill_mailbox(r->gateway, r, boxes[i], &stats[i]);
         if (!stats[i].partitions)
             continue;
+        roles_tell(&r->roles, boxes[i], &stats[i]);
         if (!r->incomplete) { /* these have got their leader since look_at */
             stats[i].without_leader += stats[i].unanswered;
             stats[i].unanswered = 0;
@@ -298,7 +280,7 @@ static enum err send_piece(void *ctx, const struct session *s, Mr__Response *m, 
     m->incomplete = r->incomplete;
     enum err e = frame_send_response(s->link, m, NULL, 0);
     for (size_t i = 0; i < count; i++)
-        sum_free(r, sum_of(r, boxes[i]));
+        forget_sum(r, boxes[i]);
     free(m->stats);
     free(stats);
     return e;
@@ -307,6 +289,7 @@ static enum err send_piece(void *ctx, const struct session *s, Mr__Response *m, 
 static void on_list_end(void *ctx) {
     struct stats_request *r = ctx;
     r->listing = false;
+    roles_clear(&r->roles);
     if (!r->retry_at)
         request_free(r->gateway, r);
 }

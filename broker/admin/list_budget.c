@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/list_budget.h"
+
+#include <malloc.h>
+#include <pthread.h>
+
+#include "admin/api.h"
+
+enum {
+    MS_MAX = 30000,
+    MS_PER_MAILBOX = 1,
+    BYTES_PER_MAILBOX = 4096, /* while its settings and statistics are decoded */
+    MEMORY_SHARE = 8,         /* of limits.memory */
+    MAPPED_BYTES = 1 << 20    /* a larger block returns to the system when it is freed */
+};
+
+static _Atomic int64_t deadline_ms = API_CALL_MS;
+static _Atomic uint64_t list_bytes;
+static uint64_t bytes_max;
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
+static uint64_t asked, returned;
+
+void list_budget_start(uint64_t memory) {
+    bytes_max = memory / MEMORY_SHARE;
+    mallopt(M_ARENA_MAX, 1); /* otherwise each thread keeps the memory of its largest list */
+    mallopt(M_MMAP_THRESHOLD, MAPPED_BYTES);
+}
+
+void list_budget_adapt(const mr_stats *stats) {
+    int64_t ms = stats ? API_CALL_MS + MS_PER_MAILBOX * (int64_t)stats->count : 2 * deadline_ms;
+    deadline_ms = ms < MS_MAX ? ms : MS_MAX;
+    if (stats)
+        list_bytes = stats->count * BYTES_PER_MAILBOX;
+}
+
+int64_t list_budget_ms(void) {
+    return deadline_ms;
+}
+
+void list_budget_take(void) {
+    pthread_mutex_lock(&lock);
+    uint64_t place = ++asked;
+    while (place > returned + 1 && (place - returned) * list_bytes > bytes_max)
+        pthread_cond_wait(&changed, &lock);
+    pthread_mutex_unlock(&lock);
+}
+
+void list_budget_return(void) {
+    if (list_bytes > bytes_max / API_LISTERS)
+        malloc_trim(0);
+    pthread_mutex_lock(&lock);
+    returned++;
+    pthread_cond_broadcast(&changed);
+    pthread_mutex_unlock(&lock);
+}
