@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The delivery numbers with which the latest redelivered messages were settled. They tell a worker's repeated ack
- * from the ack of a worker that has lost its job to another. Every replica notes them, so they outlast a
+ * The delivery numbers with which the latest redelivered messages were settled. They tell a worker's repeated
+ * ack from the ack of a worker that has lost its job to another. Every replica notes them, so they outlast a
  * failover. They affect only replies, and are not in checkpoints.
  */
 #include "base/xalloc.h"

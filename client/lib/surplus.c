@@ -9,8 +9,8 @@
  *
  * Both wait for a moment first: a return costs a log entry, and a fast program soon has room again.
  *
- * A proxy's consumer is then PAUSED, and has no credit at its gateway. When the proxy asks for a message, it is
- * RESUMING until the returns are confirmed, so that later messages do not overtake the returned ones.
+ * A proxy's consumer is then PAUSED, and has no credit at its gateway. When the proxy asks for a message, it
+ * is RESUMING until the returns are confirmed, so that later messages do not overtake the returned ones.
  */
 #include "client/lib/client.h"
 #include "client/lib/proxy.h"

@@ -12,6 +12,7 @@
 #include "front/access.h"
 
 enum { WINDOW_FIRST = 64 }; /* see subscriber.window */
+enum { FEW_CONSUMERS = 256 }; /* a walk over them is short */
 
 /* ---- the consumers that a turn visits ---- */
 
@@ -188,6 +189,8 @@ void basic_consume_turn(struct channels *a) {
             DL_APPEND(ch->subscribers, k);
             for (struct subscriber *other = ch->subscribers; other != k; other = other->next)
                 add_due(other); /* less credit is left for it */
+            if (ch->subscribers_count > FEW_CONSUMERS && connection_yields(a->connection))
+                more = false;
         }
         if (k->readable && (a->congested || !connection_may_deliver(a->connection, k->unacked)))
             add_due(k);

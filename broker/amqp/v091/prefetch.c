@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The limits of basic.qos. The prefetch count is the consumer's credit. It also applies to existing consumers of
- * the channel, as in the standard (RabbitMQ: only to later ones), because Celery changes it while it consumes.
+ * The limits of basic.qos. The prefetch count is the consumer's credit. It also applies to existing consumers
+ * of the channel, as in the standard (RabbitMQ: only to later ones), because Celery changes it while it
+ * consumes.
  *
- * Under a limit that a channel's consumers share, each has credit for all free places, because any queue may get
- * the next message. The client library returns the messages that find no place (client/lib/surplus.c).
+ * Under a limit that a channel's consumers share, each has credit for all free places, because any queue may
+ * get the next message. The client library returns the messages that find no place (client/lib/surplus.c).
  */
 #include <string.h>
 
@@ -17,9 +18,9 @@ enum { WINDOW_MIN = 2, WINDOW_MAX = 8192, WINDOW_BYTES = 8 << 20 };
 
 /* ---- Celery ----
  *
- * A Celery worker means the whole channel, but sets `global` only if the server is called RabbitMQ, and not for
- * quorum queues. Other programs use its library too, so a worker is known by its queue for remote control, or by
- * the headers of a task. */
+ * A Celery worker means the whole channel, but sets `global` only if the server is called RabbitMQ, and not
+ * for quorum queues. Other programs use its library too, so a worker is known by its queue for remote
+ * control, or by the headers of a task. */
 
 void prefetch_consuming(const struct subscriber *k) {
     const char *ending = strrchr(k->queue, '.');

@@ -161,7 +161,8 @@ static void send_piece(struct consumer *k) {
     size_t piece = size - o->sent < PIECE_BYTES ? size - o->sent : PIECE_BYTES;
     pn_link_send(k->link, payload + o->sent, piece);
     o->sent += piece;
-    pn_session_set_context(pn_link_session(k->link), o->sent < size ? k : NULL);
+    if (size > PIECE_BYTES)
+        pn_session_set_context(pn_link_session(k->link), o->sent < size ? k : NULL);
     if (o->sent < size)
         return;
     k->sending = NULL;
