@@ -91,6 +91,7 @@ struct peer {
     usec_t takes;      /* recent time from an append to such a reply */
     usec_t streamed_at; /* when it was last sent entries */
     bool trails;        /* it has unsent entries, which wait until REPLICA_TRAIL_US after that */
+    usec_t sent_at;    /* of the latest append */
     usec_t probe_at;   /* when the latest probe was sent */
     usec_t retry_at;   /* something is in flight: send a probe then */
     usec_t notice_at;  /* when to send a commit index that no append has carried */

@@ -91,6 +91,7 @@ static void send(struct replica *r, struct peer *p, const struct entry *entries,
         p->commit_sent = r->commit;
         p->commit_sent_at = now;
     }
+    p->sent_at = now;
     p->retry_at = now + retry_pause(r, p, now);
     p->notice_at = USEC_NEVER;
     if (p->mode == PEER_PROBE) {
@@ -245,6 +246,12 @@ void peer_retry(struct replica *r, struct peer *p, usec_t now, struct replica_ef
     } else {
         peer_probe(r, p, p->match ? p->match + 1 : p->next);
     }
+}
+
+void replica_peer_busy(struct replica *r, member_t peer, usec_t answered, usec_t now) {
+    struct peer *p = r->leading ? lead_peer(r, peer) : NULL;
+    if (p && p->retry_at <= now && p->sent_at >= answered)
+        p->retry_at = now + REPLICA_RETRY_US;
 }
 
 usec_t peer_deadline(const struct peer *p) {

@@ -397,6 +397,9 @@ bool replica_peer_pause(struct replica *r, member_t peer, bool paused);
 /* The peer has replied to a Confirm that was sent at sent_at. Do not call this for a partition for
  * which the peer has promised a newer epoch. */
 void replica_confirm(struct replica *r, member_t peer, usec_t sent_at, usec_t extension);
+/* Before replica_tick: the peer is still answering what any log sent on its link at the time `answered`. A later
+ * append waits in line, so its probe is postponed. Probes of thousands of logs would keep that line from ending. */
+void replica_peer_busy(struct replica *r, member_t peer, usec_t answered, usec_t now);
 /* The owner has a durable checkpoint at base_index (<= applied). Entries up to there are no longer
  * fetched, but may still be read from the cache. */
 void replica_checkpointed(struct replica *r, uint64_t base_index);

@@ -380,6 +380,7 @@ void shard_tick(struct hosted_partition *h) {
         return;
     shard_touch(h);
     wake_mailbox(h);
+    progress_postpone_probes(h);
     partition_tick(h->partition, shard_now(h->shard));
     shard_working_on(h->shard, 0);
 }

@@ -136,6 +136,7 @@ static void on_append_replies(struct shard_link *l, struct hosted_partition *non
             link_refuse(l->link, ERR_PROTOCOL, "APPEND_REPLIES: unknown status %u", in->status);
             return;
         }
+        progress_answered(s, l->peer, a.sent_at);
         if (!h)
             continue;
         replica_on_append_reply(h->partition->replica, &a, shard_now(s), &h->partition->replica_effects);

@@ -38,13 +38,34 @@ static void report_receiving(struct shard *s) {
     }
 }
 
+void progress_answered(struct shard *s, struct peer *p, usec_t sent_at) {
+    if (sent_at < p->progress.answered || sent_at > shard_now(s))
+        return;
+    bool is_late = shard_now(s) - sent_at > REPLICA_RETRY_US / 2;
+    p->progress.answered = sent_at;
+    p->progress.busy_until = is_late ? s->progress.awake + s->failure_timeout : 0;
+}
+
+static bool is_busy(const struct shard *s, const struct peer *p) {
+    return p && p->progress.busy_until > s->progress.awake;
+}
+
+void progress_postpone_probes(struct hosted_partition *h) {
+    const struct replica_set *set = &h->record.current;
+    for (uint32_t i = 0; i < set->count; i++) {
+        const struct peer *p = peers_find(h->shard, set->members[i]);
+        if (is_busy(h->shard, p))
+            replica_peer_busy(h->partition->replica, p->member, p->progress.answered, shard_now(h->shard));
+    }
+}
+
 static bool majority_receives(const struct hosted_partition *h) {
     struct shard *s = h->shard;
     const struct replica_set *set = &h->record.current;
     uint32_t slow = 0, complete = 0;
     for (uint32_t i = 0; i < set->count; i++) {
         const struct peer *p = peers_find(s, set->members[i]);
-        if (p && p->progress.receiving_until > s->progress.awake)
+        if (is_busy(s, p) || (p && p->progress.receiving_until > s->progress.awake))
             slow++;
         else if (set->members[i] == s->self ||
                  replica_match(h->partition->replica, set->members[i]) > h->progress.commit)

@@ -10,8 +10,8 @@
  * a gateway notices that: its link falls silent. So the shard then exchanges a large frame with its peers,
  * and is stuck where no majority answers.
  *
- * A leader is not stuck while its bytes reach a majority, however slowly. Time in which the process did not
- * run does not count.
+ * A leader is not stuck while its bytes reach a majority, however slowly, or wait behind other appends that
+ * are being answered. Time in which the process did not run does not count.
  */
 #ifndef MAILROOM_SHARD_PROGRESS_H
 #define MAILROOM_SHARD_PROGRESS_H
@@ -25,6 +25,7 @@
 enum { PROGRESS_TIMEOUTS = 2, PROGRESS_REPORT_US = 200000 };
 
 struct hosted_partition;
+struct peer;
 struct shard;
 
 /* Times are by progress.awake. */
@@ -38,6 +39,8 @@ struct partition_progress {
 struct peer_progress {
     usec_t receiving_until; /* it has reported that a frame of ours is arriving */
     usec_t heard;           /* link_heard at the last look, if a frame was incomplete; else 0 */
+    usec_t answered;        /* the latest sent_at in its replies to appends */
+    usec_t busy_until;      /* it is working through a line of appends */
     bool probed;            /* it has not returned the large frame yet */
 };
 
@@ -57,6 +60,8 @@ struct progress {
 void progress_watch(struct hosted_partition *h); /* after each pump */
 void progress_probe(struct shard *s);            /* a gateway's link has fallen silent */
 void progress_check(struct shard *s);            /* every SHARD_CONFIRM_US, unless the shard is idle */
+void progress_answered(struct shard *s, struct peer *p, usec_t sent_at); /* it has replied to an append */
+void progress_postpone_probes(struct hosted_partition *h);               /* before each tick */
 /* For `mailbox show`: "disk-full", "memory-full", "disk-stalled" or "no-progress"; NULL: none of them. */
 const char *shard_obstacle(const struct hosted_partition *h);
 
