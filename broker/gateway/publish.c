@@ -245,17 +245,24 @@ static void return_stalled(struct gateway *g, const struct publish_queue *q, use
     }
 }
 
-void publish_tick(struct gateway *g) {
-    struct publish *p;
+/* Measures how long the oldest publish of each partition has waited. */
+static void visit_queues(struct gateway *g, usec_t now) {
+    enum { PAUSE_US = 20 }; /* for each queue, so that visits take a few percent of a core */
     struct publish_queue *q, *next;
-    usec_t now = loop_now(g->loop);
-    /* measure how long the oldest publish of each partition has waited */
+    g->inflight.visit_at = now + (usec_t)HASH_COUNT(g->inflight.queues) * PAUSE_US;
     map_cool(&g->map);
     HASH_ITER(hh, g->inflight.queues, q, next) {
         if (q->first)
             map_measure(&g->map, q->partition, inflight_age(q->first, now));
         return_stalled(g, q, now);
     }
+}
+
+void publish_tick(struct gateway *g) {
+    struct publish *p;
+    usec_t now = loop_now(g->loop);
+    if (now >= g->inflight.visit_at)
+        visit_queues(g, now);
     while ((p = inflight_expired(&g->inflight, now)))
         give_up(g, p);
 }

@@ -73,6 +73,7 @@ struct publish_owner {
 struct inflight_publishes {
     struct publish *by_number;
     struct publish_queue *queues;
+    usec_t visit_at; /* for the owner: when it looks at all queues again */
     struct publish_owner *owners;
     struct publish *oldest;
     struct publish_queue *pending; /* queues that may have something to send */
