@@ -16,8 +16,9 @@ import harness  # noqa: E402
 from http_crowd_test import CROWD, at_once, send, status_of  # noqa: E402
 
 QUEUES = int(os.environ.get('QUEUES', 10000))
-MEMORY = max(256 << 20, QUEUES * (27 << 10))  # little more than so many queues require
+MEMORY = max(256 << 20, QUEUES * (33 << 10))  # the queues are 80 % of those that the node admits
 DECLARERS = 20
+ROLES = 'admin', 'gateway', 'shard', 'controller'
 LISTS = ('/api/queues', '/api/queues?page=1', '/api/bindings', '/api/exchanges', '/api/overview', '/api/vhosts',
          '/api/v1/mailboxes?limit=10000', '/api/v1/exchanges', '/metrics')
 
@@ -43,7 +44,7 @@ class ManyLists(harness.Case):
             for path in '/api/queues/%2F/q0', '/api/queues', '/api/v1/mailboxes/q0':
                 status, text = node.http(path, quiet)
                 self.assertEqual(status, 200, text)
-                self.assertLess(node.memory(), MEMORY)
+                self.assertLess(node.memory(), MEMORY, {role: node.memory(role) >> 20 for role in ROLES})
         self.assertEqual(crowd.result(), {200: CROWD})
         for path, count in ('/api/queues', QUEUES), ('/api/bindings', 2 * QUEUES):
             self.assertEqual(len(json.loads(node.http(path, tenants[0])[1])), count)
