@@ -5,6 +5,7 @@
     tests/long/wide_broadcasts_test.py
 """
 
+import json
 import select
 import sys
 from pathlib import Path
@@ -19,6 +20,9 @@ from holding_test import frames  # noqa: E402
 
 
 class FullSize(Broadcasts):
+    def with_one_message(self):
+        return {q['name'] for q in json.loads(self.node.http('/api/queues')[1]) if q.get('messages') == 1}
+
     def broadcast(self, size, queues, nodes, mib):
         self.fan_out(queues, nodes=nodes, config={'limits': {'memory': f'{mib}MiB'}, 'failure': {'timeout': '3s'}})
         self.channel.queue_declare('other')
@@ -30,7 +34,7 @@ class FullSize(Broadcasts):
             others += 1
         self.assertEqual(wire.methods(1), ['Tx.CommitOk'])
         self.assertTrue(self.take(self.queues.pop(), 2) == [body, b'later'])
-        self.expect_everywhere(1)
+        harness.until(lambda: self.with_one_message() >= set(self.queues), 'all copies')
         most = max(map(peak, self.node.cluster.nodes))
         print(f'{most // MIB} MiB; {others} other messages meanwhile', flush=True)
         self.assertLess(most, mib * MIB)
@@ -40,7 +44,7 @@ class FullSize(Broadcasts):
         self.broadcast(1000000, 1500, nodes=3, mib=256)
 
     def test_16_mib_to_100(self):
-        self.broadcast(16 * MIB - 100, 100, nodes=3, mib=512)
+        self.broadcast(16 * MIB - 1000, 100, nodes=3, mib=512)  # the transaction has room for one more
 
     def test_100_bytes_to_50000(self):
         self.broadcast(100, 50000, nodes=1, mib=2048)
