@@ -30,7 +30,7 @@ static bool choose(struct control *c, const char *mailbox, const struct mailbox_
         uint32_t *best = &search->choice.numbers[policy_layer(p)];
         if ((*best && p->priority <= all->items[*best - 1].priority) || !policy_aims_at(p, mailbox, s))
             continue;
-        bool yields = ++matches > MATCHES_MIN && matcher_is_spent();
+        bool yields = ++matches % MATCHES_MIN == 0 && matcher_is_spent();
         enum expression_result result = yields ? EXPRESSION_PENDING : matcher_ask(p->pattern, name);
         if (result == EXPRESSION_PENDING)
             return false;

@@ -71,7 +71,8 @@ static void add_pattern(char *text, int depth) {
 }
 
 Test(matcher, every_pattern_gives_the_result_of_release_0_3) {
-    static const char *const starts[] = {"", "", "", "", "^", "^", "(*UTF)", "(*LIMIT_MATCH=40)"};
+    static const char *const starts[] = {
+        "", "", "", "", "^", "^", "^a", "^b?", "^b\\E*", "(*UTF)", "(*LIMIT_MATCH=40)"};
     static const char *const words[] = {"a",   "aaaaaaaa", "b", "_", ".",
                                         "dlq", "invoice_", "A", "-", "\xc3\xa9"};
     unsigned seen[EXPRESSION_PENDING] = {0};
