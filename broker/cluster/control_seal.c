@@ -20,6 +20,12 @@
 
 /* ---- requests ---- */
 
+/* A seal waits behind the others. Repeating it meanwhile would only make that line longer. */
+static usec_t retry_pause(const struct control *c) {
+    enum { EACH_SEAL_US = 50 };
+    return control_wait(c, CONTROL_SEAL_RETRY_US + (usec_t)c->ops_count * EACH_SEAL_US);
+}
+
 static void vote_add(struct op *op, member_t member) {
     for (uint32_t i = 0; i < op->votes_count; i++) {
         if (op->votes[i].member == member)
@@ -53,7 +59,7 @@ void seal_start(struct control *c, struct op *op, usec_t now, struct control_eff
     op->token = ++c->next_token;
     op->base_version = r->version;
     op->majority_at = 0;
-    op->deadline = now + control_wait(c, CONTROL_SEAL_RETRY_US);
+    op->deadline = now + retry_pause(c);
     op->votes_count = 0;
     if (op->kind == OP_RECOVER) {
         vote_add(op, op->target);
@@ -379,6 +385,6 @@ void seal_tick(struct control *c, struct op *op, usec_t now, struct control_effe
         if (!a->granted && !a->damaged && control_usable(c, a->member))
             vote_request(op, a, fx);
     }
-    op->deadline = now + control_wait(c, CONTROL_SEAL_RETRY_US);
+    op->deadline = now + retry_pause(c);
     count(c, op, now, fx);
 }

@@ -18,7 +18,7 @@ struct link;
 struct ProtobufCMessage;
 
 enum {
-    OUTBOX_HEADER_BYTES = 32768,  /* a frame is sent when its header has this many bytes, .. */
+    OUTBOX_HEADER_BYTES = 131072, /* a frame is sent when its header has this many bytes, .. */
     OUTBOX_BODY_BYTES = 4194304   /* .. or its bodies */
 };
 

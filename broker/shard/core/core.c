@@ -443,6 +443,15 @@ static void free_forgotten(struct shard *s) {
     s->forgotten_count = kept;
 }
 
+void shard_activate(struct hosted_partition *h) {
+    struct shard *s = h->shard;
+    if (h->active)
+        return;
+    h->active = true;
+    xgrow(&s->active, &s->active_capacity, s->active_count + 1, sizeof *s->active);
+    s->active[s->active_count++] = h;
+}
+
 void shard_turn(struct shard *s) {
     usec_t now = shard_now(s);
     shard_clock_turn(s);
@@ -458,11 +467,7 @@ void shard_turn(struct shard *s) {
     rlogs_flush(&s->logs);
     for (size_t i = 0; i < s->pumped_count; i++) {
         struct hosted_partition *h = s->pumped[i];
-        if (!h->active) {
-            h->active = true;
-            xgrow(&s->active, &s->active_capacity, s->active_count + 1, sizeof *s->active);
-            s->active[s->active_count++] = h;
-        }
+        shard_activate(h);
         budget_count(h);
         own_reads_count(h);
         leases_update(h);

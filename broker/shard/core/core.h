@@ -289,6 +289,7 @@ void shard_link_remove(struct shard_link *l);
 void shard_touch(struct hosted_partition *h);
 /* Removes a closed partition from the shard. The pointer stays valid until the turn ends. */
 void shard_forget(struct hosted_partition *h);
+void shard_activate(struct hosted_partition *h); /* see shard.active */
 void shard_not_leading(struct hosted_partition *h);
 const struct partition_host *shard_partition_host(void);
 void shard_event(struct shard *s, enum log_level level, enum event_kind event, const char *subject,

@@ -4,7 +4,8 @@
 #include "base/xalloc.h"
 #include "shard/core/core.h"
 
-enum { SWEEP_SLICE_US = 4000 }; /* short, because the pumps that follow cost more */
+/* Small slices, so that the seals of a failover do not wait behind the sweep for the lost link. */
+enum { SWEEP_SLICE_US = 4000, SWEEP_PARTITIONS_MAX = 256 };
 
 void sweep_add(struct shard *s, sweep_call *call, uint64_t subject) {
     struct sweep *w = &s->sweep;
@@ -35,11 +36,17 @@ void sweep_forget(const struct hosted_partition *h) {
         h->shard->sweep.next = h->hh.next;
 }
 
-static bool is_concerned(const struct sweep *w, const struct hosted_partition *h) {
-    for (size_t i = 0; h->partition && i < w->count; i++)
-        if (w->changes[i].number > h->swept && (w->changes[i].call || replica_leading(h->partition->replica)))
-            return true;
-    return false;
+static void visit(struct hosted_partition *h) {
+    if (!h->partition || h->swept == h->shard->sweep.latest)
+        return;
+    if (replica_leading(h->partition->replica)) {
+        shard_touch(h);
+        return;
+    }
+    shard_working_on(h->shard, h->id);
+    sweep_catch_up(h);
+    if (!replica_current(h->partition->replica))
+        shard_activate(h); /* for behind_check */
 }
 
 static void end_pass(struct sweep *w) {
@@ -58,10 +65,11 @@ bool sweep_turn(struct shard *s) {
         w->next = s->partitions;
         w->passing = w->latest;
     }
-    for (usec_t until = shard_spent(s) + SWEEP_SLICE_US; w->next && shard_spent(s) < until;
-         w->next = w->next->hh.next)
-        if (is_concerned(w, w->next))
-            shard_touch(w->next);
+    usec_t until = shard_spent(s) + SWEEP_SLICE_US;
+    for (int i = 0; w->next && i < SWEEP_PARTITIONS_MAX && shard_spent(s) < until; i++) {
+        visit(w->next);
+        w->next = w->next->hh.next;
+    }
     shard_working_on(s, 0);
     if (!w->next)
         end_pass(w);

@@ -14,7 +14,7 @@
 struct hosted_partition;
 struct shard;
 
-/* Called for each open partition, which is then run and pumped. */
+/* Called for each open partition, which is then run. Leaders are also pumped. */
 typedef void sweep_call(struct hosted_partition *h, uint64_t subject);
 
 struct sweep {
