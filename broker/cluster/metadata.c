@@ -115,8 +115,8 @@ struct mailbox_slot *metadata_slot_named(const struct metadata *m, const char *n
     return s;
 }
 
-/* First position whose id is >= id. */
-/* Walks over all ask for one after the other, so these two first try the place after their last result. */
+/* First position whose id is >= id.
+ * A walk asks for one item after the other, so first try the place after the last result. */
 static size_t mailbox_at(const struct metadata *m, uint64_t id) {
     static _Thread_local size_t last;
     size_t low = 0, high = m->mailboxes_count;

@@ -352,8 +352,7 @@ static void pass_over_held(mr_client *c, usec_t now) {
         next = h->next;
         if (account && account->skipped_in == r->passes)
             continue;
-        if (!account && c->buffered > c->buffer_max &&
-            c->batches) /* the copies count r->some_yieldst it too */
+        if (!account && c->buffered > c->buffer_max && c->batches) /* the copies count against it too */
             break;
         bool lacks = router_lacks(c, held_exchange(h), h->since);
         if (lacks)

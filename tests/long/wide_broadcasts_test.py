@@ -24,7 +24,8 @@ class FullSize(Broadcasts):
         return {q['name'] for q in json.loads(self.node.http('/api/queues')[1]) if q.get('messages') == 1}
 
     def broadcast(self, size, queues, nodes, mib):
-        self.fan_out(queues, nodes=nodes, config={'limits': {'memory': f'{mib}MiB'}, 'failure': {'timeout': '3s'}})
+        limits = {'memory': f'{mib}MiB', 'segment': '64MiB'}
+        self.fan_out(queues, nodes=nodes, config={'limits': limits, 'failure': {'timeout': '3s'}})
         self.channel.queue_declare('other')
         wire, body, others = self.wire(spec.Tx.Select()), bytes(size), 0
         wire.socket.sendall(frames('', body, exchange='amq.fanout') + frames(self.queues[-1], b'later'))
