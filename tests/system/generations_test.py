@@ -241,9 +241,9 @@ class Generations(harness.Case):
         node.cli('node upgrade n1 --binary next')
         self.assertEqual([p['version'] for p in old_processes(node)], ['0.0.9'])
         node.cli('mailbox create plain')
-        self.assertEqual((node.data / 'level').read_text().split()[0], '4')
+        self.assertEqual((node.data / 'level').read_text().split()[0], '5')
         channel.connection.close()
-        until(lambda: (node.data / 'level').read_text().split()[0] == '5', 'the new release level')
+        until(lambda: (node.data / 'level').read_text().split()[0] == '6', 'the new release level')
 
 
 if __name__ == '__main__':
