@@ -533,6 +533,8 @@ void gateways_effect(struct hosted_partition *h, const struct mailbox_effect *e)
 
 /* ---- leadership ---- */
 
+enum { LED_BYTES_MAX = 16384 }; /* the ATTACH_DONE that answers a frame runs all its partitions in one turn */
+
 static void send_led(struct shard_link *l, const struct hosted_partition *h, uint64_t epoch) {
     Mr__Leading leading = MR__LEADING__INIT, *list = &leading;
     Mr__Led m = MR__LED__INIT;
@@ -541,6 +543,8 @@ static void send_led(struct shard_link *l, const struct hosted_partition *h, uin
     m.leading = &list;
     m.n_leading = 1;
     outbox_add(&l->notices, FRAME_LED, &m.base, NULL, 0);
+    if (l->notices.header_size >= LED_BYTES_MAX)
+        outbox_send(&l->notices);
 }
 
 size_t gateways_led(struct hosted_partition *h, uint64_t epoch, uint64_t *gateways, size_t max) {
