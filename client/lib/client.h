@@ -577,7 +577,6 @@ void consumers_leave(mr_client *c); /* closing the client: close them all proper
 void consumers_abort(mr_client *c, int code, const char *text); /* end them now */
 void consumers_close(mr_client *c);                             /* and drop the program's handles */
 void consumer_drop(mr_consumer *k);
-void consumer_notify(mr_consumer *k);
 void on_subscribed(struct session *s, const Mr__Subscribed *m);
 void on_consumer_end(struct session *s, const Mr__ConsumerEnd *m);
 bool subscribe_failed(mr_client *c, uint64_t request, int code, const char *text);
@@ -614,6 +613,10 @@ void credit_taken(mr_consumer *k, usec_t now); /* the program took a message */
 void credit_settled(mr_consumer *k);           /* the program settled a message */
 void credit_used_up(mr_consumer *k);           /* the program wants a message and there is none */
 void credit_check(mr_consumer *k, usec_t now); /* reduce it if the program has become slow */
+
+/* readable.c */
+void consumer_notify(mr_consumer *k);
+void consumer_update_fd(mr_consumer *k);
 
 /* surplus.c */
 void surplus_check(mr_consumer *k, usec_t now);

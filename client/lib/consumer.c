@@ -6,7 +6,6 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/eventfd.h>
 #include <sys/random.h>
 #include <unistd.h>
 
@@ -65,52 +64,6 @@ static void set_state(mr_consumer *k, enum consumer_state state) {
         heap_remove(&c->timers, &k->timer);
         c->consumers_live--;
     }
-}
-
-/* --- readiness -------------------------------------------------------------- */
-
-static bool hands_out(const mr_consumer *k) {
-    return !k->stopped && !k->leaving && k->state != CONSUMER_ENDED;
-}
-
-static void fd_update(mr_consumer *k) {
-    bool readable = k->queue || !hands_out(k);
-    if (k->fd_set == readable)
-        return;
-    uint64_t n = 1;
-    k->fd_set = readable;
-    if (readable && k->readable)
-        k->readable(k->readable_ctx);
-    if (k->fd < 0)
-        return;
-    ssize_t rc = k->fd_set ? write(k->fd, &n, sizeof n) : read(k->fd, &n, sizeof n);
-    CHECK(rc == sizeof n);
-}
-
-void consumer_notify(mr_consumer *k) {
-    pthread_cond_broadcast(&k->changed);
-    if (!hands_out(k))
-        pthread_cond_broadcast(&k->available);
-    else if (k->queue)
-        pthread_cond_signal(&k->available); /* that thread wakes the next one */
-    fd_update(k);
-}
-
-int mr_consumer_fd(mr_consumer *k) {
-    if (!k || client_check(k->client, NULL) != MR_OK)
-        return -1;
-    client_lock(k->client);
-    if (k->fd < 0) {
-        fork_hold();
-        k->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-        fork_closes(k->fd, true);
-        fork_release();
-        k->fd_set = false;
-        fd_update(k);
-    }
-    int fd = k->fd;
-    client_unlock(k->client);
-    return fd;
 }
 
 /* --- opening without waiting ---------------------------------------------------- */
@@ -606,7 +559,7 @@ int mr_consumer_next(mr_consumer *k, int64_t timeout_ms, mr_message **message, m
     code = next_locked(k, deadline, message, error);
     if (k->queue)
         pthread_cond_signal(&k->available);
-    fd_update(k);
+    consumer_update_fd(k);
     client_unlock(c);
     consumer_drop(k);
     return code;

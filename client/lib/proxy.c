@@ -112,6 +112,26 @@ void proxy_watch(mr_consumer *consumer, void (*readable)(void *ctx), void *ctx) 
     client_unlock(consumer->client);
 }
 
+int proxy_settle(mr_message *m, int kind, int64_t delay_ms, mr_settled settled, void *ctx, mr_error *error) {
+    mr_consumer *k = m->run->consumer;
+    client_lock(k->client);
+    int code = settle_add(m, kind, delay_ms * USEC_MS, settled, ctx, error);
+    if (code == MR_OK && (kind == MR_ACK || kind == MR_REJECT)) {
+        struct settlement *item = &k->pending[k->pending_count - 1];
+        item->strict = true;
+        item->overdue = m->lease.until <= clock_now();
+    }
+    client_unlock(k->client);
+    return code;
+}
+
+bool proxy_has_returned(mr_consumer *consumer) {
+    client_lock(consumer->client);
+    bool paused = consumer->pause == PAUSE_PAUSED;
+    client_unlock(consumer->client);
+    return paused;
+}
+
 struct body *proxy_payload(const mr_message *message) {
     struct body *run = message->run->body;
     const uint8_t *start = (const uint8_t *)message->view.payload.data;

@@ -11,7 +11,6 @@
 
 #include "base/xalloc.h"
 #include "client/lib/client.h"
-#include "client/lib/proxy.h"
 
 #define SETTLE_GATHER_USEC    (5 * USEC_MS)
 #define SETTLE_PAUSE_MIN_USEC (5 * USEC_MS)
@@ -130,19 +129,6 @@ int mr_settle_async(mr_message *m, int kind, int64_t delay_ms, mr_settled settle
     client_lock(c);
     code = settle_add(m, kind, delay_ms * USEC_MS, settled, ctx, error);
     client_unlock(c);
-    return code;
-}
-
-int proxy_settle(mr_message *m, int kind, int64_t delay_ms, mr_settled settled, void *ctx, mr_error *error) {
-    mr_consumer *k = m->run->consumer;
-    client_lock(k->client);
-    int code = settle_add(m, kind, delay_ms * USEC_MS, settled, ctx, error);
-    if (code == MR_OK && (kind == MR_ACK || kind == MR_REJECT)) {
-        struct settlement *item = &k->pending[k->pending_count - 1];
-        item->strict = true;
-        item->overdue = m->lease.until <= clock_now();
-    }
-    client_unlock(k->client);
     return code;
 }
 

@@ -13,7 +13,6 @@
  * is RESUMING until the returns are confirmed, so that later messages do not overtake the returned ones.
  */
 #include "client/lib/client.h"
-#include "client/lib/proxy.h"
 
 #define ABOVE_CREDIT_USEC  (100 * USEC_MS)
 #define NOT_FORWARDED_USEC (1 * USEC_S)
@@ -69,11 +68,4 @@ void surplus_resume(mr_consumer *k) {
     k->pause = PAUSE_RESUMING;
     consumer_dirty(k);
     client_kick(k->client);
-}
-
-bool proxy_has_returned(mr_consumer *consumer) {
-    client_lock(consumer->client);
-    bool paused = consumer->pause == PAUSE_PAUSED;
-    client_unlock(consumer->client);
-    return paused;
 }

@@ -281,7 +281,8 @@ STORY(lease, messages_that_wait_in_order_keep_it_while_the_program_works, f->ack
     mr_message_free(m);
 }
 
-STORY(worker, what_was_on_its_way_when_the_credit_was_lowered_is_returned, ANY_ORDER, f->ack_timeout_us = 3600 * USEC_S) {
+STORY(worker, what_was_on_its_way_when_the_credit_was_lowered_is_returned, ANY_ORDER,
+      f->ack_timeout_us = 3600 * USEC_S) {
     mr_consumer *k = OPEN(.credit = 3);
     cr_assert(mr_consumer_credit(k, 1, NULL) == MR_OK);
     DELIVER(0, .count = 3);
