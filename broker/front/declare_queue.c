@@ -4,7 +4,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/log.h"
 #include "client/lib/proxy.h"
@@ -39,7 +38,7 @@ bool declare_permitted(struct declarer *d, unsigned permissions, const char *kin
     enum expression_result result;
     while ((result = access_permits(d->client, d->prefix, permissions, name)) == EXPRESSION_PENDING &&
            expression_clock() < deadline)
-        usleep(MATCHER_AGAIN_US);
+        matcher_wait();
     if (result == EXPRESSION_PENDING) {
         d->error = (mr_error){.code = MR_ETIMEOUT, .advice = MR_RETRYABLE, .text = PERMISSION_TEXT_PENDING};
         return false;

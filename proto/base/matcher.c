@@ -53,11 +53,12 @@ static struct {
     struct memo (*memos)[WAYS]; /* NULL: not started */
     uint64_t seed;
     pthread_mutex_t lock; /* for the memos and the fields below */
+    pthread_cond_t ended; /* a slow match */
     struct queue *queues; /* by text */
     struct queue *ready;  /* those without a thread */
     unsigned jobs, threads;
     usec_t period_end, spent;
-} all = {.lock = PTHREAD_MUTEX_INITIALIZER};
+} all = {.lock = PTHREAD_MUTEX_INITIALIZER, .ended = PTHREAD_COND_INITIALIZER};
 
 void matcher_start(void) {
     CHECK(sodium_init() >= 0);
@@ -105,6 +106,7 @@ static void run_oldest(struct queue *q) {
         enum expression_result result = expression_match(q->text, job->subject);
         pthread_mutex_lock(&all.lock);
         remember(&job->memo, result);
+        pthread_cond_broadcast(&all.ended);
     }
     HASH_DEL(q->jobs, job);
     all.jobs--;
@@ -177,6 +179,14 @@ static bool is_spent(usec_t now) {
         all.spent = 0;
     }
     return all.spent >= SHARE_US;
+}
+
+void matcher_wait(void) {
+    usec_t until = expression_clock() + MATCHER_AGAIN_US;
+    struct timespec at = {until / USEC_S, until % USEC_S * 1000};
+    pthread_mutex_lock(&all.lock);
+    pthread_cond_clockwait(&all.ended, &all.lock, CLOCK_MONOTONIC, &at);
+    pthread_mutex_unlock(&all.lock);
 }
 
 bool matcher_is_spent(void) {

@@ -18,6 +18,8 @@
 void matcher_start(void);
 /* Takes a few milliseconds at most. EXPRESSION_PENDING: ask again. */
 enum expression_result matcher_ask(const char *text, const char *subject);
+/* For a thread that may block, between two questions: until a slow match ends, at most MATCHER_AGAIN_US. */
+void matcher_wait(void);
 /* True: matcher_ask has had its share of the time for now, so a loop over many matches should pause. */
 bool matcher_is_spent(void);
 
