@@ -92,6 +92,20 @@ bool broadcast_goes_first(const mr_client *c, const struct proxy_account *accoun
     return p->line.batches || clock_now() - p->progress_at < STUCK_USEC;
 }
 
+bool broadcast_would_overtake(const mr_client *c, struct proxy_account *account) {
+    if (!account->by_address)
+        return false;
+    for (const struct batch *b = c->batches; b; b = b->all_next) {
+        const struct mailbox *m = b->mailbox;
+        bool under_way = m->alias && !m->stalled && !m->refusal.code;
+        for (uint32_t i = 0; under_way && i < b->built.count; i++)
+            if (b->entries[i].account == account)
+                return true;
+    }
+    account->by_address = false;
+    return false;
+}
+
 /* --- making copies --------------------------------------------------------------- */
 
 static void on_copy(void *ctx, const mr_receipt *receipt, const mr_error *error) {

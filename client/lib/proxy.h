@@ -16,6 +16,7 @@ struct proxy_account {
     atomic_size_t unrouted;      /* messages that have not reached all their mailboxes' lanes */
     atomic_size_t copied;        /* bytes of the second and further copies that exchanges have made */
     _Atomic int64_t progress_at; /* when a copy of a broadcast last got its result */
+    bool by_address;             /* a message to a queue address may still lack its receipt */
     uint64_t skipped_in;         /* the router's last pass in which one of them had to stay */
 };
 

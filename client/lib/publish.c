@@ -419,6 +419,8 @@ int outgoing_accept(mr_client *c, const char *exchange, const char *mailbox, con
     struct mailbox *m = mailbox_for(c, exchange, mailbox, e, &why);
     if (!m)
         return error_set(error, why.code, "%s", why.text);
+    if (e->account && m->alias)
+        e->account->by_address = true;
     struct lane *lane = lane_of(m, o->given.key, o->given.key_size, o->attributes.id);
     if (lane->batches && lane->batches->prev->line) { /* it must not wait for the rest of a broadcast */
         pacing_admit(lane->batches->prev);

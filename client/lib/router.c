@@ -204,7 +204,10 @@ static bool copies_fit(const mr_client *c, const char *exchange, const struct ou
 static bool must_wait(const mr_client *c, const char *exchange, const char *name, const struct outgoing *o) {
     if (broadcast_goes_first(c, o->entry.account, exchange, name))
         return true;
-    return exchange && o->entry.account && !broadcast_needed(c, o) && !copies_fit(c, exchange, o);
+    if (!exchange || !o->entry.account)
+        return false;
+    return broadcast_needed(c, o) ? broadcast_would_overtake(c, o->entry.account)
+                                  : !copies_fit(c, exchange, o);
 }
 
 /* After must_wait. */

@@ -136,6 +136,15 @@ class Order(Broadcasts):
         self.fan_out(300, 'queue {:05}')
         self.expect_order()
 
+    def test_a_broadcast_follows_the_first_message_to_a_queue_with_another_name(self):
+        self.fan_out(300, 'queue {:05}')
+        self.channel.basic_publish('amq.fanout', '', 'known')
+        wire, first = self.wire(spec.Tx.Select()), self.queues[0]
+        wire.socket.sendall(frames(first, b'direct', exchange='') + frames('', b'to all', exchange='amq.fanout'))
+        wire.send(1, spec.Tx.Commit())
+        self.assertEqual(wire.methods(1), ['Tx.CommitOk'])
+        self.assertEqual(self.take(first, 3), [b'known', b'direct', b'to all'])
+
     def test_the_library(self):
         self.fan_out(300)
         self.node.cli('mailbox create split --partitions 3 --route key')
