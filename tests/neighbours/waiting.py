@@ -10,7 +10,7 @@ from pika import spec
 
 QUEUES = 10_000
 ROUNDS = 3
-SECONDS = 5
+SECONDS = 12  # each node surveys all queues once in this time
 RATE = 100  # messages a second; a fixed one, so that periodic work weighs the same in both runs
 # The highest ratios. The last compares the first message after a rest with the same queue's second one.
 GOALS = {'idle CPU, % of a core': 2, "CPU for another queue's message, us": 1.5, 'first delivery after a rest, ms': 1.5}
@@ -21,7 +21,7 @@ def cpu_seconds(cluster):
 
 
 def costs(cluster, step):
-    time.sleep(SECONDS)  # consumers that come or go are not idle work
+    time.sleep(6)  # consumers that come or go are not idle work
     began = cpu_seconds(cluster)
     time.sleep(SECONDS)
     rested, start = cpu_seconds(cluster), time.monotonic()

@@ -15,7 +15,10 @@ DEFAULT = ['unit', 'short-sim', 'nodes', 'lint']
 SELECTIONS = {'--all': ALL, '--quick': ['unit', 'short-sim', 'cluster:story']}
 # "nodes" has the tests of these suites, except those that need an earlier release, and those that take long.
 NODE_SUITES = ('cluster', 'system', 'manual')
-TAKE_LONG = ('system:installed', 'cluster:packages')
+TAKE_LONG = ('system:installed', 'cluster:packages',  # these two compile or install
+             'cluster:changes', 'cluster:dashboard', 'cluster:durability', 'cluster:monitoring', 'cluster:sizes',
+             'cluster:upgrade', 'cluster:year', 'system:broadcast', 'system:holding', 'system:readiness',
+             'system:saving', 'system:storage')
 MUTATED = 'tests/sim/sim_mutated'
 # The other builds compile quickly: little optimisation, and line numbers as the only debug information.
 LIGHT = ['-Ddebug=false', '-Dc_args=-g1', '-Db_lundef=false']

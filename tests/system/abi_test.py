@@ -112,8 +112,8 @@ class Layouts(Case):
             self.assertEqual(padded, {field for field in PADDED if field.startswith(name + '.')})
 
     def test_each_function_has_the_version_of_its_first_release(self):
-        first = {name: release.version for release in reversed(RELEASES)
-                 for name in symbols(release.built / 'client/lib')}
+        first = {name.split('@')[0]: release.version for release in reversed(RELEASES)
+                 for name in symbols(release.built / 'client/lib') if name.startswith('mr_')}
         current = re.search(r'MR_VERSION "(.*)"', HEADER.read_text())[1]
         expected = {f'{name}@@MAILROOM_{first.get(name, current).rsplit(".", 1)[0]}'
                     for name in {*first, *re.findall(r'^MR_API[^(]*\b(mr_\w+)\(', HEADER.read_text(), re.M)}}
