@@ -25,7 +25,7 @@
 /* Closing a connection with unread bytes resets it, so a client that is still sending would miss its 413. */
 #define DRAINED_BYTES_MAX (4 * MIB)
 
-enum { IDLE_TURNS_MAX = 16 };
+enum { IDLE_TURNS_MAX = 16, PIECE_BYTES = 32768 };
 
 /* One answer, for one or more requests. Once they are resumed, only the server's thread uses it. */
 struct reply {
@@ -95,13 +95,26 @@ static void reply_drop(struct reply *reply) {
     free(reply);
 }
 
+static ssize_t read_piece(void *text, uint64_t at, char *out, size_t room) {
+    const struct text *body = text;
+    size_t size = body->size - at < room ? body->size - at : room;
+    memcpy(out, body->data + at, size);
+    return (ssize_t)size;
+}
+
+/* A connection sends one piece in a turn. Otherwise each of a crowd would fill its socket's buffer at once. */
+static struct MHD_Response *response_of(const struct text *body) {
+    if (body->size <= PIECE_BYTES)
+        return MHD_create_response_from_buffer(body->size, body->data, MHD_RESPMEM_PERSISTENT);
+    return MHD_create_response_from_callback(body->size, PIECE_BYTES, read_piece, (void *)(uintptr_t)body, NULL);
+}
+
 /* The body must stay until the request is completed. */
 static enum MHD_Result answer_with(struct MHD_Connection *connection, const struct http_answer *a) {
     const char *known =
         MHD_lookup_connection_value(connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_IF_NONE_MATCH);
     bool browser_has_it = a->etag && known && strstr(known, a->etag);
-    struct MHD_Response *response =
-        MHD_create_response_from_buffer(browser_has_it ? 0 : a->body.size, a->body.data, MHD_RESPMEM_PERSISTENT);
+    struct MHD_Response *response = response_of(browser_has_it ? &(struct text){0} : &a->body);
     if (!response)
         return MHD_NO;
     MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, a->type);

@@ -6,6 +6,7 @@ import collections
 import concurrent.futures
 import functools
 import http.client
+import json
 import signal
 import socket
 import types
@@ -58,6 +59,21 @@ class Plain(harness.Case):
 
     def test_all_of_a_crowd_are_answered(self):
         self.assertEqual(self.crowd(self.cluster.admin), {200: CROWD})
+
+    def test_a_large_reply_takes_many_turns(self):
+        def turns():
+            return self.node.metric('mailroom_loop_turn_seconds_count', role='admin')
+
+        self.cluster.cli('mailbox create wide --partitions 128')
+        with self.node.pika() as connection:
+            channel = connection.channel()
+            for _ in range(200):
+                channel.basic_consume('wide', print)
+            harness.until(lambda: len(self.node.http('/api/v1/mailboxes/wide')[1]) > 4_000_000, 'all consumers')
+            before, text = turns(), self.node.http('/api/v1/mailboxes/wide')[1]
+            self.assertGreater(turns() - before, len(text) / 65536)
+            self.assertEqual(len(json.loads(text)['partitions']), 128)
+        self.cluster.cli('mailbox delete wide')
 
     def test_a_large_body_is_refused_before_it_is_sent(self):
         for headers in 'Content-Length: 300000\r\nExpect: 100-continue\r\n', 'Content-Length: 300000000\r\n':
