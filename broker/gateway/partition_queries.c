@@ -15,6 +15,7 @@
 #include "gateway/gateway_private.h"
 #include "testing/mutation.h"
 #include "wire/shown_times.h"
+#include "wire/turn_meter.h"
 
 void request_reply(struct gateway *g, uint64_t session, uint64_t request, enum err code, const char *text) {
     struct session *s = sessions_find(g, session);
@@ -352,6 +353,7 @@ static void reply_show(struct gateway *g, struct partition_query *q, const struc
     Mr__MailboxShow show = MR__MAILBOX_SHOW__INIT;
     Mr__Settings settings;
     Mr__PartitionShow *parts = xcalloc(q->count, sizeof *parts);
+    turn_doing(g->loop, "mailbox show", s ? s->name : NULL);
     rights_show_settings(box, &settings);
     m.request = q->client_request;
     m.mailbox_show = &show;
