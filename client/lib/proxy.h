@@ -75,7 +75,7 @@ MR_API bool proxy_would_wait(mr_client *client, const char *exchange, const char
 MR_API bool proxy_is_stalled(mr_client *client);
 
 /* Instead of mr_consumer_fd: calls `readable` whenever that descriptor would become readable. It runs on any
- * thread, with the client locked. NULL: no further call. Messages that the caller then leaves waiting go to
+ * thread, with the client locked. NULL: no further call. Messages for which a lowered credit has no room go to
  * other consumers (surplus.c), and no more arrive until its next mr_consumer_next. */
 MR_API void proxy_watch(mr_consumer *consumer, void (*readable)(void *ctx), void *ctx);
 

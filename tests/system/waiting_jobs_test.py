@@ -92,13 +92,19 @@ class Prefetch(Case):
             self.await_ready(left)
             worker.send(1, Basic.Ack(job.delivery_tag))
 
-    def test_a_client_that_does_not_read_holds_only_what_was_sent(self):
-        queue, count = self.queues[0], 30
-        frozen = self.wire(Basic.Consume(queue=queue))
-        for _ in range(count):
-            self.channel.basic_publish('', queue, bytes(1 << 19))
-        harness.until(lambda: (s := self.state(queue))['delivered'] > s['leased'], 'returned jobs')
-        self.assertFalse(any(reply(frozen, 'Basic.Deliver').redelivered for _ in range(count)))
+    def test_a_client_that_does_not_read_keeps_what_is_within_its_prefetch(self):
+        large, clock, count = self.queues[0], self.queues[1], 20
+        self.channel.queue_declare(self.name, durable=True, arguments={'x-max-length': 1})
+        busy = self.wire(Basic.Qos(0, count), Basic.Consume(queue=large), Basic.Consume(queue=self.name))
+        self.channel.basic_publish('', large, bytes(8_000_000))
+        harness.until(lambda: self.state(large)['leased'], 'the delivery that fills the connection')
+        for sent in range(1, count + 1):
+            self.channel.basic_publish('', self.name, 'job')
+            harness.until(lambda sent=sent: self.state(self.name)['leased'] == sent, 'the lease')
+        self.cluster.cli('publish --delay 2s', clock, 'tick')
+        self.cluster.consume(clock, 1)
+        self.assertEqual(self.state(self.name)['leased'], count)
+        self.assertFalse(any(reply(busy, 'Basic.Deliver').redelivered for _ in range(count + 1)))
 
 
 class Leases(Case):
