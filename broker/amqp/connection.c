@@ -188,6 +188,14 @@ bool connection_may_deliver(const struct connection *c, size_t unacked) {
            (unacked < FEW || c->server->unacked_bytes < c->server->config->memory_bytes_max / 4);
 }
 
+bool connection_review_withheld(struct connection *c, bool full, bool behind) {
+    bool before = c->withheld;
+    size_t limit = (before ? 1 : 2) * server_memory_share(c->server); /* two limits, so that changes are rare */
+    bool lags = full || (before && behind);
+    c->withheld = lags && proxy_waiting_bytes() > limit;
+    return c->withheld != before;
+}
+
 /* The more consumers there are, the less a new one gets. A small buffer slows a fast one. */
 static size_t consumer_buffer(const struct connection *c) {
     enum { LEAST = 16 << 10, MOST = 4 << 20 };

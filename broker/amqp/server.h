@@ -163,6 +163,7 @@ struct connection {
     /* set by the protocol: */
     char name[256], vhost[256]; /* as the client gave them */
     unsigned consumers;
+    bool withheld; /* memory is short: its consumers get nothing until the client has caught up */
 };
 
 /* main.c */
@@ -235,6 +236,9 @@ void connection_cut_soon(struct connection *c);
 void connection_shut(struct connection *c, const char *reason);
 /* The same as a planned close, without waiting for the client: it has ended when this returns. */
 void connection_dismiss(struct connection *c, const char *reason);
+/* Updates c->withheld; true if that has changed. `full`: the stream takes no more. `behind`: messages wait for
+ * their turn to be written. */
+bool connection_review_withheld(struct connection *c, bool full, bool behind);
 /* Is there memory for another delivery to a consumer that holds so many? */
 bool connection_may_deliver(const struct connection *c, size_t unacked);
 /* Set the name and address under which a consumer is shown, and its buffer. The name lasts until the next

@@ -161,7 +161,7 @@ void consumers_close(mr_client *c) {
 /* --- subscribing ------------------------------------------------------------ */
 
 static uint32_t credit_offered(const mr_consumer *k) {
-    return k->pause == PAUSE_NONE ? k->credit : 0;
+    return k->pause == PAUSE_NONE && !k->withheld ? k->credit : 0;
 }
 
 static void subscribe(mr_consumer *k) {

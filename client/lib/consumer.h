@@ -129,6 +129,7 @@ struct mr_consumer {
     bool lowered;                          /* the program has lowered the credit, and not fetched since */
     enum { PAUSE_NONE, PAUSE_PAUSED, PAUSE_RESUMING } pause; /* see surplus.c */
     usec_t paused_at;
+    bool withheld; /* see proxy_withhold */
     struct credit_round round;
     uint32_t message_bytes;         /* recent average */
     uint64_t taken, taken_at_check; /* messages handed out: now, and at the last check */

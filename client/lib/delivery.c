@@ -13,6 +13,8 @@
 #include "base/xalloc.h"
 #include "client/lib/client.h"
 
+static atomic_size_t all_queued_bytes;
+
 /* The cluster may exceed the credit: when a lease expires, it counts the message as returned, but we
  * may still hold it. More than twice the credit plus this number is a protocol error. */
 enum { DELIVERY_SLACK_MESSAGES = 1024 };
@@ -97,6 +99,7 @@ void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body) {
     k->held += r->count;
     k->queued += r->count;
     k->queued_bytes += r->bytes;
+    all_queued_bytes += r->bytes;
     k->received_bytes += r->bytes;
     k->unsettled += r->count;
     credit_delivered(k, r->count, body->size);
@@ -111,6 +114,10 @@ void on_delivery(struct session *s, const Mr__Delivery *m, struct body *body) {
     consumer_notify(k);
 }
 
+size_t runs_queued_bytes(void) {
+    return all_queued_bytes;
+}
+
 uint64_t consumer_bytes_until(const mr_consumer *k) {
     uint64_t most = k->received_bytes + (k->buffer_bytes < INT64_MAX ? k->buffer_bytes : INT64_MAX);
     return !k->buffer_bytes ? 0 : most > k->queued_bytes ? most - k->queued_bytes : 1;
@@ -123,6 +130,7 @@ bool consumer_bytes_due(const mr_consumer *k) {
 static void run_dequeue(mr_consumer *k, struct run *r) {
     DL_DELETE2(k->queue, r, queue_prev, queue_next);
     k->queued_bytes -= r->bytes;
+    all_queued_bytes -= r->bytes;
     if (!consumer_bytes_due(k))
         return;
     consumer_dirty(k);
@@ -231,6 +239,7 @@ void runs_detach(mr_consumer *k) {
     DL_FOREACH_SAFE(k->runs, r, next)
     run_detach(r);
     k->held = k->queued = k->unsettled = 0;
+    all_queued_bytes -= k->queued_bytes;
     k->queued_bytes = 0;
 }
 

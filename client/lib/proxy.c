@@ -125,6 +125,18 @@ int proxy_settle(mr_message *m, int kind, int64_t delay_ms, mr_settled settled, 
     return code;
 }
 
+size_t proxy_waiting_bytes(void) {
+    return runs_queued_bytes();
+}
+
+void proxy_withhold(mr_consumer *consumer, bool withheld) {
+    client_lock(consumer->client);
+    consumer->withheld = withheld;
+    consumer_dirty(consumer);
+    client_kick(consumer->client);
+    client_unlock(consumer->client);
+}
+
 bool proxy_has_returned(mr_consumer *consumer) {
     client_lock(consumer->client);
     bool paused = consumer->pause == PAUSE_PAUSED;

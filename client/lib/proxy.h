@@ -75,12 +75,19 @@ MR_API bool proxy_would_wait(mr_client *client, const char *exchange, const char
 MR_API bool proxy_is_stalled(mr_client *client);
 
 /* Instead of mr_consumer_fd: calls `readable` whenever that descriptor would become readable. It runs on any
- * thread, with the client locked. NULL: no further call. Messages for which a lowered credit has no room go to
- * other consumers (surplus.c), and no more arrive until its next mr_consumer_next. */
+ * thread, with the client locked. NULL: no further call. Messages for which a lowered credit has no room go
+ * to other consumers (surplus.c), and no more arrive until its next mr_consumer_next. */
 MR_API void proxy_watch(mr_consumer *consumer, void (*readable)(void *ctx), void *ctx);
 
 /* True from such a return until the next mr_consumer_next. */
 MR_API bool proxy_has_returned(mr_consumer *consumer);
+
+/* The bytes of the messages that wait for mr_consumer_next, in all clients of the process. */
+MR_API size_t proxy_waiting_bytes(void);
+
+/* While `withheld`, the consumer has no credit at its gateway. Messages that wait or are on their way stay.
+ */
+MR_API void proxy_withhold(mr_consumer *consumer, bool withheld);
 
 /* Like mr_settle_async with a callback. But if a later delivery has settled the message, the result of an ack
  * or reject is MR_SETTLE_TOO_LATE, not MR_SETTLE_ALREADY. */

@@ -4,8 +4,8 @@
  * promise an order keep theirs here. A message within the credit always stays: back in its mailbox, it could
  * expire, be dropped or be overtaken.
  *
- * Messages that were on their way wait for a moment first: a return costs a log entry, and a fast program soon
- * has room again.
+ * Messages that were on their way wait for a moment first: a return costs a log entry, and a fast program
+ * soon has room again.
  *
  * A proxy's consumer returns messages only when those that the proxy has taken use up the whole credit. It is
  * then PAUSED, and has no credit at its gateway. When the proxy asks for a message, the consumer is RESUMING

@@ -107,6 +107,33 @@ class Prefetch(Case):
         self.assertFalse(any(reply(busy, 'Basic.Deliver').redelivered for _ in range(count + 1)))
 
 
+class Memory(Case):
+    shared = dict(config={'limits': {'memory': '64MiB'}})
+
+    def fill(self, consume):
+        """Gives each of many consumers a large message, and checks that most stay in their queues."""
+        channel = self.enterContext(self.node.pika()).channel()
+        channel.confirm_delivery()
+        queues = [channel.queue_declare(f'{self.name}.{n}', durable=True).method.queue for n in range(30)]
+        consumers = consume(queues)
+        for queue in queues:
+            channel.basic_publish('', queue, bytes(2 << 20))
+        self.assertLess(sum(self.state(queue)['leased'] for queue in queues), 20)
+        reader = self.wire(Basic.Consume(queue=queues[-1]))
+        self.assertFalse(reply(reader, 'Basic.Deliver').redelivered)
+        return consumers
+
+    def test_a_client_that_does_not_read_gets_the_rest_later(self):
+        busy = self.fill(lambda queues: self.wire(*(Basic.Consume(queue=queue) for queue in queues)))
+        self.assertFalse(any(reply(busy, 'Basic.Deliver').redelivered for _ in range(29)))
+
+    def test_so_does_a_client_of_amqp_1_0(self):
+        busy = self.enterContext(contextlib.closing(self.node.proton()))
+        receivers = self.fill(lambda queues: [busy.create_receiver(queue, credit=1) for queue in queues])
+        for receiver in receivers[:-1]:
+            self.assertEqual(receiver.receive().delivery_count, 0)
+
+
 class Leases(Case):
     def create(self, timeout):
         self.cluster.cli('mailbox create --ack-timeout', timeout, self.name)

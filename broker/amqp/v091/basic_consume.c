@@ -11,7 +11,7 @@
 #include "base/xalloc.h"
 #include "front/access.h"
 
-enum { WINDOW_FIRST = 64 }; /* see subscriber.window */
+enum { WINDOW_FIRST = 64 };   /* see subscriber.window */
 enum { FEW_CONSUMERS = 256 }; /* a walk over them is short */
 
 /* ---- the consumers that a turn visits ---- */
@@ -270,6 +270,8 @@ static void on_opened(struct channel *ch, struct call *call) {
     HASH_ADD_STR(ch->by_tag, tag, k);
     ch->all->connection->consumers++;
     prefetch_consuming(k);
+    if (ch->all->connection->withheld)
+        proxy_withhold(k->consumer, true);
     k->bell = bell_new(ch->all->connection->server->loop, k->consumer, on_readable, k);
     k->readable = true; /* it stays set until the consumer has no more messages */
     add_due(k);

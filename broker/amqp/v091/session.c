@@ -203,6 +203,14 @@ static void confirm_all(struct channels *a) {
         basic_publish_turn(a->decided);
 }
 
+static void review_withheld(struct channels *a, bool full) {
+    if (!connection_review_withheld(a->connection, full, a->congested))
+        return;
+    for (const struct channel *ch = a->channels; ch; ch = ch->hh.next)
+        for (const struct subscriber *k = ch->subscribers; k; k = k->next)
+            proxy_withhold(k->consumer, a->connection->withheld);
+}
+
 static void channels_turn(struct connection *c) {
     struct channels *a = c->state;
     a->congested = false;
@@ -222,6 +230,7 @@ static void channels_turn(struct connection *c) {
         connection_end(c);
         return;
     }
+    review_withheld(a, full);
     if (a->congested && !full) /* there is room again */
         connection_dirty(c);
     stream_wait(&c->stream, wants_input(a), full);

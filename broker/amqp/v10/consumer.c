@@ -152,8 +152,8 @@ static void settle_decided(struct consumer *k) {
 
 /* ---- sending ---- */
 
-/* A delivery keeps its buffer, so a large message passes through it in pieces. Meanwhile, the session's context
- * is this consumer, and its other links wait: not all clients accept interleaved messages. */
+/* A delivery keeps its buffer, so a large message passes through it in pieces. Meanwhile, the session's
+ * context is this consumer, and its other links wait: not all clients accept interleaved messages. */
 static void send_piece(struct consumer *k) {
     struct outgoing *o = k->sending;
     size_t size;
@@ -216,6 +216,11 @@ static bool has_room(const struct consumer *k) {
     return pn_link_credit(k->link) > 0 && !k->engine->congested &&
            connection_may_deliver(k->engine->connection, k->kept_bytes / GATE_DELIVERY_BYTES) &&
            pn_session_outgoing_bytes(session) < OUTGOING_BYTES_MAX;
+}
+
+bool consumer_can_send(const struct consumer *k) {
+    bool open = k->bell && !(pn_link_state(k->link) & PN_LOCAL_CLOSED);
+    return has_room_for_piece(k) || (open && k->readable && has_room(k));
 }
 
 static void on_fetched(struct loop_event *event) {
@@ -289,7 +294,8 @@ void consumer_turn(struct consumer *k) {
         code = mr_consumer_next(k->consumer, 0, &m, &error);
         if (code == MR_OK && !send_message(k, m)) {
             code = MR_ETOOLARGE;
-            snprintf(error.text, sizeof error.text, "the next message is larger than the link's max-message-size");
+            snprintf(error.text, sizeof error.text,
+                     "the next message is larger than the link's max-message-size");
         }
     }
     k->readable &= code != MR_ETIMEOUT;
@@ -312,8 +318,7 @@ void consumer_turn(struct consumer *k) {
 void consumer_wait(struct consumer *k) {
     /* no event tells the link that there is room again, or that a drain can go on */
     bool waits = k->bell && pn_link_credit(k->link) > 0 && (!has_room(k) || pn_link_get_drain(k->link));
-    bool goes_on = k->bell && k->readable && has_room(k) && !(pn_link_state(k->link) & PN_LOCAL_CLOSED);
-    goes_on |= has_room_for_piece(k);
+    bool goes_on = consumer_can_send(k);
     if (!waits && !goes_on && !k->woken)
         DUE_REMOVE(k->engine->due_consumers, k, due);
     if (!k->bell)
@@ -337,6 +342,8 @@ static void on_joined(struct loop_event *event) {
     struct consumer *k = r->owner;
     if (k && !r->error.code) {
         k->consumer = r->consumer;
+        if (r->connection->withheld)
+            proxy_withhold(k->consumer, true);
         k->bell = bell_new(r->connection->server->loop, k->consumer, on_ready, k);
         consumer_wake(k);
         r->connection->consumers++;

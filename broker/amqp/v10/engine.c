@@ -3,8 +3,8 @@
  * AMQP 1.0 on one connection. The engine is a state machine without sockets: bytes go in, events and
  * bytes come out.
  *
- * The engine gets one frame at a time, after the gate has checked it. The events of a frame are handled before
- * the next frame, so none refers to a link or session that has ended.
+ * The engine gets one frame at a time, after the gate has checked it. The events of a frame are handled
+ * before the next frame, so none refers to a link or session that has ended.
  */
 #include "amqp/v10/engine.h"
 
@@ -394,6 +394,17 @@ static void serve_unread(struct engine *e) {
             proxy_extend(k->consumer);
 }
 
+static void review_withheld(struct engine *e) {
+    bool behind = false;
+    for (const struct consumer *k = e->due_consumers; k && !behind; k = k->next_due)
+        behind = consumer_can_send(k);
+    if (!connection_review_withheld(e->connection, e->congested, behind))
+        return;
+    for (const struct consumer *k = e->consumers; k; k = k->next)
+        if (k->consumer)
+            proxy_withhold(k->consumer, e->connection->withheld);
+}
+
 static void engine_turn(struct connection *c) {
     struct engine *e = c->state;
     bool paused = read_all(e);
@@ -418,6 +429,7 @@ static void engine_turn(struct connection *c) {
         e->gate.owed = 0;
     DL_FOREACH_SAFE2(e->due_consumers, k, next_consumer, next_due)
     consumer_wait(k);
+    review_withheld(e);
     /* TLS may hold input that the socket no longer shows; writing may have handled events that were parked */
     if ((paused && !is_paused(e)) || c->holding.parked)
         connection_dirty(c);

@@ -17,7 +17,7 @@
 
 enum {
     ENGINE_INCOMPLETE_MESSAGES = 8, /* limit of engine.incomplete, in messages of the largest size */
-    ENGINE_WINDOW = 4096, /* messages that a publisher may send before it gets an outcome */
+    ENGINE_WINDOW = 4096,           /* messages that a publisher may send before it gets an outcome */
     /* Flow control of a session. It does not limit memory, because frames are read as they arrive. */
     ENGINE_SESSION_BYTES = ENGINE_WINDOW * CONNECTION_FRAME_BYTES
 };
@@ -26,7 +26,7 @@ struct engine;
 
 /* A link on which the client sends messages. */
 struct publisher {
-    struct publisher *prev, *next; /* in engine.publishers */
+    struct publisher *prev, *next;         /* in engine.publishers */
     struct publisher *prev_due, *next_due; /* in engine.due_publishers; prev_due NULL: it is not */
     struct engine *engine;
     pn_link_t *link;
@@ -41,23 +41,23 @@ struct publisher {
 
 /* A link on which the client receives messages. */
 struct consumer {
-    struct consumer *prev, *next; /* in engine.consumers */
+    struct consumer *prev, *next;         /* in engine.consumers */
     struct consumer *prev_due, *next_due; /* in engine.due_consumers; prev_due NULL: it is not */
     bool woken;                           /* since its last turn */
     struct engine *engine;
     pn_link_t *link;
     mr_consumer *consumer; /* NULL: it has not joined yet */
     struct reply *opening;
-    struct bell *bell;                     /* NULL: it has not joined, or has ended */
-    bool readable;                         /* the library may have messages for it */
-    uint32_t credit;                       /* maximum number of unsettled messages */
-    bool settled;                          /* messages count as acknowledged when they are sent */
-    bool confirms;                         /* the client waits until its outcomes are stored */
+    struct bell *bell; /* NULL: it has not joined, or has ended */
+    bool readable;     /* the library may have messages for it */
+    uint32_t credit;   /* maximum number of unsettled messages */
+    bool settled;      /* messages count as acknowledged when they are sent */
+    bool confirms;     /* the client waits until its outcomes are stored */
     struct terminus address;
     uint64_t tag, tag_at_fetch;
     struct outgoing *decided, *decided_last; /* to be settled at the end of the turn */
-    struct reply *fetch; /* for a drain; NULL: none is in progress */
-    usec_t drained_at;   /* when to report that there are no more messages; 0: not known */
+    struct reply *fetch;                     /* for a drain; NULL: none is in progress */
+    usec_t drained_at;        /* when to report that there are no more messages; 0: not known */
     struct outgoing *sending; /* only a part of it was sent; NULL: none */
     size_t kept_bytes;        /* of its unsettled deliveries */
 };
@@ -65,8 +65,8 @@ struct consumer {
 /* A temporary mailbox of the connection. */
 struct owned {
     struct owned *next;
-    const pn_link_t *link; /* with which it ends; NULL: with the connection */
-    mr_temporary *handle;  /* NULL: the cluster knows no owners yet */
+    const pn_link_t *link;          /* with which it ends; NULL: with the connection */
+    mr_temporary *handle;           /* NULL: the cluster knows no owners yet */
     char name[ROUTE_ADDRESS_BYTES]; /* as in struct terminus */
     char mailbox[NAME_BYTES_MAX + 1];
 };
@@ -75,17 +75,17 @@ struct engine {
     struct connection *connection;
     pn_connection_driver_t driver;
     struct gate gate;
-    struct encoder in; /* from the client */
-    size_t passed;     /* bytes of `in` that libqpid-proton has got */
-    bool checking;     /* the login has no result yet */
-    bool opened; /* the client has logged in and opened the connection */
-    bool broken; /* the client has violated the protocol */
+    struct encoder in;               /* from the client */
+    size_t passed;                   /* bytes of `in` that libqpid-proton has got */
+    bool checking;                   /* the login has no result yet */
+    bool opened;                     /* the client has logged in and opened the connection */
+    bool broken;                     /* the client has violated the protocol */
     char prefix[ROUTE_PREFIX_BYTES]; /* of its virtual host */
     struct owned *owned;
     size_t incomplete; /* bytes of the messages that are arriving */
-    bool congested; /* the stream accepts no more; libqpid-proton would buffer without a limit */
-    bool managing; /* a request to /management is in progress */
-    bool parked;   /* a message has to wait, and with it all later events */
+    bool congested;    /* the stream accepts no more; libqpid-proton would buffer without a limit */
+    bool managing;     /* a request to /management is in progress */
+    bool parked;       /* a message has to wait, and with it all later events */
     size_t probe_left; /* bytes of an empty frame that were not written yet */
     uint64_t responses;
     struct publisher *publishers;
@@ -135,6 +135,7 @@ void consumer_settle(struct consumer *k, pn_delivery_t *d); /* the client has se
 void consumer_wake(struct consumer *k);                     /* visit it in the next turn */
 void consumer_turn(struct consumer *k);                     /* messages and credit */
 void consumer_wait(struct consumer *k);                     /* after writing, which may have made room */
+bool consumer_can_send(const struct consumer *k);
 /* clean: the client has detached; otherwise the connection was lost. */
 void consumer_close(struct consumer *k, bool clean);
 
