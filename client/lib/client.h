@@ -630,8 +630,8 @@ mr_message *run_pop(mr_consumer *k, usec_t now); /* NULL: none */
  * the lock. */
 bool run_unuse(struct run *r);
 bool message_settled(mr_message *m);
-/* Release the messages that wait to be handed out, except the oldest `keep`. */
 size_t runs_queued_bytes(void); /* of all consumers of the process */
+/* Release the messages that wait to be handed out, except the oldest `keep`. */
 void runs_release(mr_consumer *k, uint32_t keep);
 void run_release(struct run *r); /* its waiting messages */
 void run_free(struct run *r);

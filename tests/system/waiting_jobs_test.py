@@ -13,7 +13,7 @@ import harness
 from amqp091_test import Wire
 from protocol_errors_test import reply
 
-TASK = pika.BasicProperties(headers={'task': 'tasks.add', 'id': '1'})
+TASK = pika.BasicProperties(headers={'task': 'tasks.add', 'id': '1', 'lang': 'py', 'root_id': '1'})
 
 
 class Case(harness.Case):
@@ -76,7 +76,7 @@ class Prefetch(Case):
         self.python_worker(1, pidbox=True)
 
     def test_other_programs_with_its_library_have_a_limit_per_consumer(self):
-        self.python_worker(len(self.queues))
+        self.python_worker(len(self.queues), pika.BasicProperties(headers={'task': 'mine', 'id': '1'}))
 
     def test_other_libraries_have_a_limit_per_consumer(self):
         worker = self.worker(shared=False)

@@ -27,11 +27,19 @@ void prefetch_consuming(const struct subscriber *k) {
     k->channel->all->pidbox |= ending && strcmp(ending, ".pidbox") == 0;
 }
 
+static bool has_task_headers(const mr_message *m) {
+    static const char *const names[] = {"task", "id", "lang", "root_id"};
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        if (!mr_message_header_get(m, names[i], NULL))
+            return false;
+    return true;
+}
+
 static bool is_celery_task(const struct subscriber *k, const mr_message *m) {
     const struct channels *a = k->channel->all;
     if (!a->py_amqp || k->gets || k->quorum)
         return false;
-    return a->pidbox || (mr_message_header_get(m, "task", NULL) && mr_message_header_get(m, "id", NULL));
+    return a->pidbox || has_task_headers(m);
 }
 
 /* ---- places ---- */
