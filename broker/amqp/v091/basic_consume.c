@@ -143,10 +143,11 @@ void basic_cancel(struct channel *ch, const amqp_basic_cancel_t *m) {
 void basic_consume_close(struct channel *ch) {
     struct subscriber *k, *next;
     DL_FOREACH_SAFE(ch->subscribers, k, next) {
+        if (k->fetching)
+            k->fetching->fetched = NULL;
         cancel(k);
     }
-    deliveries_rollback(ch);
-    deliveries_requeue(ch);
+    deliveries_close(ch);
 }
 
 /* ---- turns ---- */

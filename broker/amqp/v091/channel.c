@@ -28,11 +28,17 @@ static void close_all(struct channel *ch) {
     basic_consume_close(ch);
 }
 
+void channel_release(struct channel *ch) {
+    if (!loop_timer_started(&ch->bulk.timer))
+        free(ch);
+}
+
 static void channel_free(struct channel *ch) {
     close_all(ch);
     channel_take_rest(ch);
     HASH_DEL(ch->all->channels, ch);
-    free(ch);
+    ch->removed = true;
+    channel_release(ch);
 }
 
 void channels_clear(struct channels *a) {

@@ -37,6 +37,16 @@ struct delivery {
     UT_hash_handle hh;     /* in channel.deliveries, in the order of the tags */
 };
 
+/* What a channel has yet to settle, in this order. */
+struct bulk {
+    struct delivery *committed; /* of a transaction */
+    struct delivery *next;      /* of a range, which ends at `last_tag` */
+    uint64_t last_tag;
+    int kind;
+    bool returns_all;        /* the channel has closed */
+    struct loop_timer timer; /* for the next slice */
+};
+
 /* A consumer, or the one that serves basic.get. */
 struct subscriber {
     struct subscriber *prev, *next;         /* in channel.subscribers */
@@ -92,6 +102,8 @@ struct channel {
     unsigned decided;                 /* of these, messages that now have a result */
     struct publication *uncommitted;  /* of the open transaction */
     struct delivery *settlements;     /* likewise */
+    struct bulk bulk;
+    bool removed; /* from its connection; only `bulk` keeps it */
     channel_rest rest;                /* runs when `publications` is empty; NULL: nothing waits */
 
     struct subscriber *subscribers; /* those for basic.get come first, from the newest to the oldest */
@@ -162,6 +174,7 @@ struct channels {
     size_t arriving_bytes;      /* of the incomplete messages of all channels */
     size_t uncommitted_bytes;   /* of all open transactions */
     struct channel *committing; /* its commit goes on in the next turn; NULL: none */
+    unsigned settling;          /* channels whose bulk.timer runs */
     struct step *steps;         /* settlements and cancellations that later methods wait for */
     bool step_failed;           /* one of them was not confirmed */
     channel_rest rest;          /* runs when all of these are done; NULL: nothing waits */
@@ -171,7 +184,7 @@ struct channels {
 };
 
 /* session.c */
-void channels_free(struct channels *a);
+void channels_release(struct channels *a); /* frees them, unless a call or a channel that settles needs them */
 
 /* handshake.c */
 void handshake_start(struct channels *a);
@@ -194,6 +207,7 @@ void channel_send(struct channel *ch, amqp_method_number_t method, void *fields)
 void channel_ok(struct channel *ch, amqp_method_number_t method);
 /* End all channels, without a word to the client. */
 void channels_clear(struct channels *a);
+void channel_release(struct channel *ch); /* frees a removed channel, unless it is still settling */
 /* Copy a name or key of a method. False: the channel has failed. */
 bool channel_name(struct channel *ch, amqp_method_number_t method, amqp_bytes_t name,
                   char out[CHANNEL_TEXT_BYTES]);
@@ -301,6 +315,7 @@ void deliveries_settle(struct channel *ch, amqp_method_number_t method, uint64_t
                        int kind);
 /* Nack all that the open transaction has not settled. */
 void deliveries_requeue(struct channel *ch);
+void deliveries_close(struct channel *ch);
 void deliveries_commit(struct channel *ch);
 void deliveries_rollback(struct channel *ch);
 

@@ -8,6 +8,8 @@
  *   the channel or connection ends      nack what it holds, so that a message that kills its consumers
  *                                       reaches max-deliveries
  *   the node closes it on purpose       release what it holds
+ *
+ * One method can settle a million messages. That goes in slices, and the connection's next frames wait.
  */
 #include <stdlib.h>
 
@@ -15,8 +17,10 @@
 
 #include "amqp/v091/channel.h"
 #include "base/xalloc.h"
+#include "wire/turn_meter.h"
 
-enum { DELIVERY_BYTES = 256 }; /* with the library's part */
+enum { DELIVERY_BYTES = 256 };             /* with the library's part */
+enum { SLICE_MIN = 16, SLICE_MAX = 4096 }; /* settlements; the minimum is for a turn that is long already */
 
 void delivery_send(struct subscriber *k, mr_message *m, uint64_t left) {
     struct channel *ch = k->channel;
@@ -68,8 +72,8 @@ void delivery_send(struct subscriber *k, mr_message *m, uint64_t left) {
 /* No later method can see whether an ack has taken effect, so only a commit waits for it. */
 static void settle(struct channel *ch, struct delivery *d, int kind) {
     struct subscriber *k = d->subscriber;
-    if (kind == MR_ACK && !d->uncommitted)
-        mr_ack(d->message);
+    if ((kind == MR_ACK && !d->uncommitted) || ch->all->connection->closing)
+        mr_settle_async(d->message, kind, 0, NULL, NULL, NULL);
     else
         step_settle(ch->all, d->message, kind);
     mr_message_free(d->message);
@@ -81,6 +85,74 @@ static void settle(struct channel *ch, struct delivery *d, int kind) {
     if (--k->unacked == 0 && k->cancelled)
         subscriber_retire(k);
 }
+
+/* ---- many at once ---- */
+
+/* False: nothing is left. */
+static bool settle_next(struct channel *ch) {
+    struct bulk *b = &ch->bulk;
+    struct delivery *d = b->committed ? b->committed : b->next;
+    if (b->committed) {
+        int end = mr_consumer_error(d->subscriber->consumer, NULL);
+        ch->all->step_failed |= end != MR_OK && end != MR_ENOTFOUND; /* its messages have gone to others */
+        b->committed = d->next;
+        settle(ch, d, d->kind);
+    } else if (d && d->tag > b->last_tag) {
+        b->next = NULL;
+    } else if (d) {
+        b->next = d->hh.next;
+        if (!d->uncommitted)
+            settle(ch, d, b->kind);
+    } else if (b->returns_all && ch->deliveries) {
+        settle(ch, ch->deliveries, ch->all->connection->planned ? MR_RELEASE : MR_NACK);
+    } else {
+        return false;
+    }
+    return true;
+}
+
+static void on_next_slice(struct loop_timer *timer);
+
+/* A planned close takes one slice, because the process may end with it. */
+static void settle_slice(struct channel *ch) {
+    struct connection *c = ch->all->connection;
+    struct loop *loop = c->server->loop;
+    for (unsigned count = 1; settle_next(ch); count++) {
+        bool enough = count >= (turn_meter_spent(loop) > TURN_STEP_USEC ? SLICE_MIN : SLICE_MAX);
+        if (!enough || c->planned)
+            continue;
+        if (!loop_timer_started(&ch->bulk.timer)) {
+            ch->all->settling++;
+            connection_keep(c);
+            ch->bulk.timer.fire = on_next_slice;
+            loop_timer_start(loop, &ch->bulk.timer, loop_now(loop));
+        }
+        return;
+    }
+}
+
+static void on_next_slice(struct loop_timer *timer) {
+    struct channel *ch = (struct channel *)((char *)timer - offsetof(struct channel, bulk.timer));
+    struct channels *a = ch->all;
+    struct connection *c = a->connection;
+    a->settling--;
+    settle_slice(ch);
+    if (ch->removed)
+        channel_release(ch);
+    if (c->closing)
+        channels_release(a);
+    connection_dirty(c);
+    connection_drop(c);
+}
+
+static void settle_up_to(struct channel *ch, uint64_t tag, int kind) {
+    ch->bulk.next = ch->deliveries;
+    ch->bulk.last_tag = tag;
+    ch->bulk.kind = kind;
+    settle_slice(ch);
+}
+
+/* ---- methods ---- */
 
 static void settle_or_keep(struct channel *ch, struct delivery *d, int kind) {
     if (ch->mode != MODE_TX) {
@@ -94,43 +166,40 @@ static void settle_or_keep(struct channel *ch, struct delivery *d, int kind) {
 
 void deliveries_settle(struct channel *ch, amqp_method_number_t method, uint64_t tag, bool multiple,
                        int kind) {
-    struct delivery *d, *next;
+    struct delivery *d;
     HASH_FIND(hh, ch->deliveries, &tag, sizeof tag, d);
     if (multiple ? tag > ch->tag : !d || d->uncommitted) {
         channel_fail(ch, AMQP_PRECONDITION_FAILED, method, "unknown delivery tag %llu",
                      (unsigned long long)tag);
         return;
     }
-    if (!multiple) {
+    uint64_t last = tag ? tag : ch->tag;
+    if (!multiple)
         settle_or_keep(ch, d, kind);
-        return;
-    }
-    HASH_ITER(hh, ch->deliveries, d, next) {
-        if (tag && d->tag > tag)
-            break;
-        settle_or_keep(ch, d, kind);
-    }
+    else if (ch->mode != MODE_TX)
+        settle_up_to(ch, last, kind);
+    else
+        for (d = ch->deliveries; d && d->tag <= last; d = d->hh.next)
+            settle_or_keep(ch, d, kind);
 }
 
 void deliveries_requeue(struct channel *ch) {
-    struct delivery *d, *next;
-    HASH_ITER(hh, ch->deliveries, d, next) {
-        if (!d->uncommitted)
-            settle(ch, d, ch->all->connection->planned ? MR_RELEASE : MR_NACK);
-    }
+    settle_up_to(ch, ch->tag, MR_NACK);
+}
+
+void deliveries_close(struct channel *ch) {
+    deliveries_rollback(ch);
+    ch->bulk.returns_all = true;
+    settle_slice(ch);
 }
 
 void deliveries_commit(struct channel *ch) {
-    struct delivery *d, *next, *in_order = NULL;
+    struct delivery *d, *next;
     LL_FOREACH_SAFE(ch->settlements, d, next) {
-        LL_PREPEND(in_order, d);
+        LL_PREPEND(ch->bulk.committed, d);
     }
     ch->settlements = NULL;
-    LL_FOREACH_SAFE(in_order, d, next) {
-        int end = mr_consumer_error(d->subscriber->consumer, NULL);
-        ch->all->step_failed |= end != MR_OK && end != MR_ENOTFOUND; /* its messages have gone to others */
-        settle(ch, d, d->kind);
-    }
+    settle_slice(ch);
 }
 
 void deliveries_rollback(struct channel *ch) {

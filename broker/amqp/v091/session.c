@@ -77,7 +77,7 @@ static bool frame_must_wait(struct channels *a, const struct framed *f) {
 /* ---- bytes ---- */
 
 static bool waits_for_cluster(const struct channels *a) {
-    return a->waits || a->calls || a->rest || a->frame_waits || a->committing ||
+    return a->waits || a->calls || a->rest || a->frame_waits || a->committing || a->settling ||
            connection_lacks_memory(a->connection, a->arriving_bytes);
 }
 
@@ -195,7 +195,7 @@ static void serve_unread(struct channels *a) {
 static bool is_abandoned(struct channels *a) {
     const struct connection *c = a->connection;
     bool endless = c->blocked || (a->rest && a->rest_until == USEC_NEVER);
-    return c->stream.left && endless && !a->calls && !a->waits && waits_for_cluster(a);
+    return c->stream.left && endless && !a->calls && !a->waits && !a->settling && waits_for_cluster(a);
 }
 
 static void confirm_all(struct channels *a) {
@@ -245,7 +245,9 @@ static void *channels_open(struct connection *c) {
     return a;
 }
 
-void channels_free(struct channels *a) {
+void channels_release(struct channels *a) {
+    if (a->calls || a->settling)
+        return;
     for (struct owned_queue *next; a->owned; a->owned = next) {
         next = a->owned->next;
         owned_queue_release(a->owned);
@@ -263,8 +265,7 @@ static void channels_close(struct connection *c) {
     struct channels *a = c->state;
     channels_clear(a);
     steps_abandon(a);
-    if (!a->calls) /* otherwise at the end of the call */
-        channels_free(a);
+    channels_release(a);
 }
 
 static void channels_shut(struct connection *c, const char *reason) {

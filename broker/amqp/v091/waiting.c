@@ -68,7 +68,7 @@ static void on_called(struct loop_event *event) {
         call->release(call);
     free(call);
     if (c->closing)
-        channels_free(a);
+        channels_release(a);
     connection_dirty(c);
     connection_drop(c);
 }
@@ -163,7 +163,7 @@ void steps_abandon(struct channels *a) {
 /* ---- the rest of a method ---- */
 
 bool channels_settled(const struct channels *a) {
-    return connection_published(a->connection) && !a->steps && !a->calls;
+    return connection_published(a->connection) && !a->steps && !a->calls && !a->settling;
 }
 
 void channels_then(struct channels *a, struct channel *ch, channel_rest rest) {
