@@ -18,8 +18,9 @@ class Balance(harness.Case):
         runs = [cluster.background(f'bench both {name} --rate 25 --size 16384 --verify') for name in busy]
         harness.until(lambda: cluster.cli('events').stdout.count('balancing load') >= 2, 'two moves')
         harness.until(lambda: len({cluster.leader(name) for name in busy}) == 3, 'three leaders')
-        figures = ('load', 'disk_free_bytes', 'memory_bytes')
-        harness.until(lambda: all(n[f] for n in cluster.json('cluster status')['nodes'] for f in figures), 'figures')
+        least = {'load': 700, 'disk_free_bytes': 1, 'memory_bytes': 1}  # the bytes of one run alone are a load of 800
+        harness.until(lambda: all(n[f] >= least[f] for n in cluster.json('cluster status')['nodes'] for f in least),
+                      'figures')
         for run in runs:
             run.send_signal(signal.SIGINT)
         for run in runs:

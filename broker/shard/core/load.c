@@ -117,8 +117,6 @@ static void report_work(struct shard *s, usec_t now) {
 void shard_send_loads(struct shard *s) {
     usec_t now = shard_now(s);
     usec_t until = shard_spent(s) + SHARD_LOOK_US;
-    if (s->active_next >= s->active_count)
-        s->active_next = 0;
     for (bool in_time = true; in_time && s->active_next < s->active_count; in_time = shard_spent(s) < until) {
         struct hosted_partition *h = s->active[s->active_next];
         struct mailbox_stats stats = {0};
@@ -136,6 +134,8 @@ void shard_send_loads(struct shard *s) {
         else
             s->active[s->active_next] = s->active[--s->active_count];
     }
+    if (s->active_next == s->active_count) /* now, before further partitions join the list */
+        s->active_next = 0;
     shard_working_on(s, 0);
     LINKS_EACH(s, l)
     if (l->kind == LINK_GATEWAY)
