@@ -49,7 +49,8 @@ class Connection:
         return data
 
     def _frame(self):
-        head = self._bytes(7)
+        while (head := self._bytes(7))[0] == spec.FRAME_HEARTBEAT:  # a blocked connection gets them unasked
+            self._bytes(1)
         return head + self._bytes(int.from_bytes(head[3:], 'big') + 1)
 
     def reply(self):
