@@ -1,3 +1,4 @@
+subdir('model')
 subdir('base')
 
 batch = declare_dependency(

@@ -17,12 +17,12 @@
 #include "admin/mailbox_metrics.h"
 #include "admin/management.h"
 #include "admin/messages.h"
-#include "base/settings.h"
 #include "base/xalloc.h"
 #include "client/json/events.h"
 #include "client/json/json.h"
 #include "client/json/tally.h"
 #include "client/lib/proxy.h"
+#include "model/settings.h"
 #include "supervisor/child.h"
 
 struct cached {

@@ -10,9 +10,9 @@
 #include <uthash.h>
 
 #include "admin/metrics.h"
-#include "base/queue_names.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
+#include "model/queue_names.h"
 
 /* name, help, value. `s` is the mr_subscription_stats. */
 #define GAUGES(X)                                                                                            \

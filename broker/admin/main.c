@@ -23,7 +23,7 @@
 #include "base/certificate.h"
 #include "base/counters.h"
 #include "base/log.h"
-#include "base/users.h"
+#include "model/users.h"
 #include "client/json/json.h"
 #include "client/lib/proxy.h"
 #include "front/access.h"

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "admin/management.h"
-#include "base/exchange_table.h"
 #include "client/json/json.h"
+#include "model/exchange_table.h"
 
 /* Every virtual host has these; they are stored only once they have a binding. */
 static const char *const built_in[] = {"",          "amq.direct", "amq.fanout", "amq.headers",

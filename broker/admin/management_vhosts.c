@@ -5,9 +5,9 @@
 #include <string.h>
 
 #include "admin/management.h"
-#include "base/exchanges.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
+#include "model/exchanges.h"
 
 /* The part of the cluster that the user may see. */
 struct contents {

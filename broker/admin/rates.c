@@ -6,8 +6,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "base/settings.h"
 #include "base/xalloc.h"
+#include "model/settings.h"
 
 static int by_mailbox(const void *mailbox, const void *rate) {
     return strcmp(mailbox, ((const struct rate *)rate)->mailbox);

@@ -12,11 +12,11 @@
 #include "base/check.h"
 #include "base/counters.h"
 #include "base/log.h"
-#include "base/password.h"
 #include "base/utf8.h"
 #include "base/xalloc.h"
 #include "front/access.h"
 #include "front/unbound.h"
+#include "model/password.h"
 #include "peering/roster.h"
 
 static const struct protocol *const protocols[] = {&protocol_1, &protocol_1_sasl, &protocol_091};

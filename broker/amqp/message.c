@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/queue_names.h"
+#include "model/queue_names.h"
 
 #define USER_HEADER     "user-id"
 #define EXCHANGE_HEADER "mailroom-exchange"

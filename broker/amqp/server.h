@@ -10,9 +10,9 @@
 
 #include "amqp/jobs.h"
 #include "amqp/stream.h"
-#include "base/login.h"
 #include "client/lib/proxy.h"
 #include "front/logins.h"
+#include "model/login.h"
 #include "supervisor/child.h"
 
 enum {

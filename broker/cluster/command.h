@@ -16,11 +16,11 @@
 #include <stdint.h>
 
 #include "base/codec.h"
-#include "base/exchanges.h"
 #include "base/level.h"
-#include "base/policies.h"
-#include "base/settings.h"
-#include "base/users.h"
+#include "model/exchanges.h"
+#include "model/policies.h"
+#include "model/settings.h"
+#include "model/users.h"
 #include "replica/replica.h"
 
 #define COMMAND_LIST(X)                                                                                      \

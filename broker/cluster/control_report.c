@@ -9,9 +9,9 @@
 #include <string.h>
 
 #include "base/counters.h"
-#include "base/queue_names.h"
 #include "base/xalloc.h"
 #include "cluster/control_private.h"
+#include "model/queue_names.h"
 
 enum {
     LINES_PER_TURN_MAX = 16,

@@ -44,7 +44,7 @@ struct metadata_mailbox {
     uint64_t id; /* from 1, never reused */
     char name[NAME_BYTES_MAX + 1];
     struct mailbox_settings settings; /* in force; replicas: wanted */
-    uint8_t *declaration; /* base/declaration.h */
+    uint8_t *declaration; /* model/declaration.h */
     size_t declaration_size;
     uint32_t partitions_count;
     uint64_t *partitions; /* ids by number */
@@ -90,7 +90,7 @@ struct metadata_changes {
     size_t partitions_count, partitions_capacity;
     struct metadata_drop *drops; /* new ones */
     size_t drops_count, drops_capacity;
-    struct encoder *exchange_edits; /* the caller's, may be NULL: they are appended (base/exchange_news.h) */
+    struct encoder *exchange_edits; /* the caller's, may be NULL: they are appended (model/exchange_news.h) */
 };
 void metadata_changes_clear(struct metadata_changes *c); /* keeps the memory */
 void metadata_changes_free(struct metadata_changes *c);

@@ -12,10 +12,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/settings.h"
 #include "base/xalloc.h"
 #include "base/yaml_hint.h"
 #include "config/address.h"
+#include "model/settings.h"
 
 enum { CONFIG_ERROR_BYTES_MAX = 320 };
 

@@ -6,7 +6,7 @@
 struct key_texts {
     const char *authorities, *certificate, *key;
     const char *clients_certificate, *clients_key; /* of tls.clients; "" without */
-    const char *administrators;                    /* base/login.h */
+    const char *administrators;                    /* model/login.h */
     const char *node_secret;                       /* the admin process logs in with it; "" in others */
 };
 

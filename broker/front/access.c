@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "front/access.h"
 
-#include "base/permissions.h"
 #include "client/lib/proxy.h"
+#include "model/permissions.h"
 
 static bool may_do_all(const struct user *u) {
     return u->admin && !(u->tags & USER_IMPORTED);

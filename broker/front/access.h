@@ -7,8 +7,8 @@
 #ifndef MAILROOM_FRONT_ACCESS_H
 #define MAILROOM_FRONT_ACCESS_H
 
-#include "base/permissions.h"
 #include "client/include/mailroom.h"
+#include "model/permissions.h"
 
 /* Without logins, the first four are true. */
 struct access {

@@ -3,9 +3,9 @@
 #ifndef MAILROOM_FRONT_ARGUMENTS_H
 #define MAILROOM_FRONT_ARGUMENTS_H
 
-#include "base/queue_arguments.h"
 #include "client/include/mailroom.h"
 #include "front/table.h"
+#include "model/queue_arguments.h"
 
 /* prefix: of the virtual host. Unknown arguments are ignored, as in RabbitMQ. */
 struct wrong_argument arguments_read(const amqp_queue_declare_t *m, const char *prefix, mr_settings *out);

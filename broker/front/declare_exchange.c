@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "base/crc.h"
-#include "base/exchange_table.h"
 #include "base/log.h"
 #include "front/access.h"
+#include "model/exchange_table.h"
 
 static bool is_reserved(const struct exchange_name *name) {
     return bytes_start_with(bytes_text(name->declared), "amq.");

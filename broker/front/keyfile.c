@@ -8,8 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/password.h"
 #include "front/text.h"
+#include "model/password.h"
 
 bool keyfile_open(struct keyfile *f) {
     f->fd = memfd_create("mailroom-credentials", MFD_CLOEXEC);

@@ -11,7 +11,7 @@
 
 #include "config/address.h"
 #include "base/log.h"
-#include "base/password.h"
+#include "model/password.h"
 #include "base/xalloc.h"
 #include "client/lib/proxy.h"
 #include "front/access.h"

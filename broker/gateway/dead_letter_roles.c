@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/route.h"
 #include "base/xalloc.h"
+#include "model/route.h"
 
 /* The way of dead letters. Thousands of mailboxes may share one, so only the first few follow it. */
 struct way {

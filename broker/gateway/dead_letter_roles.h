@@ -7,8 +7,8 @@
 #ifndef MAILROOM_GATEWAY_DEAD_LETTER_ROLES_H
 #define MAILROOM_GATEWAY_DEAD_LETTER_ROLES_H
 
-#include "base/exchanges.h"
 #include "gateway/core/map.h"
+#include "model/exchanges.h"
 #include "wire/frames.h"
 
 /* It starts zeroed. The map may change between calls. */

@@ -5,11 +5,11 @@
 
 #include <uthash.h>
 
-#include "base/exchange_news.h"
+#include "model/exchange_news.h"
 #include "base/level.h"
 #include "base/remote_clock.h"
-#include "base/route.h"
-#include "base/users.h"
+#include "model/route.h"
+#include "model/users.h"
 #include "gateway/core/consumers.h"
 #include "gateway/core/inflight_publishes.h"
 #include "gateway/core/map.h"
@@ -282,7 +282,7 @@ struct gateway {
 
     struct users users;                   /* from the map */
     bool users_current;                   /* the node has reached a majority since its start */
-    char *administrators;                 /* base/login.h; NULL: no TLS */
+    char *administrators;                 /* model/login.h; NULL: no TLS */
     uint8_t node_keys[2][USER_KEY_BYTES]; /* of the user "node", newest first */
     struct list_party *list_parties; /* lists.c; the one whose turn is next is first */
     struct loop_timer list_timer;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Who a client is. A HELLO may contain a login: a signature with a user's key. The cluster's users come with
- * the map, the administrators of this node from a file (base/login.h).
+ * the map, the administrators of this node from a file (model/login.h).
  *
  * When users change, all sessions are checked again in the same turn, so session.rights.user always points
  * into the current table.
@@ -15,10 +15,10 @@
 
 #include "base/counters.h"
 #include "base/log.h"
-#include "base/login.h"
 #include "base/xalloc.h"
 #include "config/address.h"
 #include "gateway/gateway_private.h"
+#include "model/login.h"
 
 /* ---- logins ---- */
 

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Logins of users that still have RabbitMQ's password hash (base/password_hash.h). After the first one, the
+ * Logins of users that still have RabbitMQ's password hash (model/password_hash.h). After the first one, the
  * controller is asked to store the login's key instead. Users are replaced one at a time, because each change
  * of the table voids the others that are under way.
  */
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/password_hash.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
+#include "model/password_hash.h"
 
 #define RETRY_US (100 * USEC_MS)
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * The rights of a session's user, checked once for each frame. A rule grants one by the name of the
- * mailbox or exchange, a permission by its declared name (base/users.h).
+ * mailbox or exchange, a permission by its declared name (model/users.h).
  */
 #include <assert.h>
 #include <sodium.h>
@@ -11,8 +11,8 @@
 
 #include "base/check.h"
 #include "base/log.h"
-#include "base/permissions.h"
 #include "gateway/gateway_private.h"
+#include "model/permissions.h"
 
 enum { DEAD_LETTER_FIELDS = SETTINGS_DEAD_LETTER | SETTINGS_DEAD_LETTER_EXCHANGE | SETTINGS_DEAD_LETTER_KEY };
 

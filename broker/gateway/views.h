@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * A view is the part of the table of exchanges that one client has: the exchanges that it has asked for, and
- * those that they lead to. An update consists of the edits that its copy lacks (base/exchange_news.h).
+ * those that they lead to. An update consists of the edits that its copy lacks (model/exchange_news.h).
  */
 #ifndef MAILROOM_GATEWAY_VIEWS_H
 #define MAILROOM_GATEWAY_VIEWS_H
 
-#include "base/exchange_news.h"
+#include "model/exchange_news.h"
 
 struct gateway;
 struct session;

@@ -14,8 +14,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/exchanges.h"
 #include "mailbox/dead_letters.h"
+#include "model/exchanges.h"
 
 enum {
     PAUSE_FIRST_US = 100000,

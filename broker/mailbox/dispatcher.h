@@ -16,7 +16,7 @@
 #include "base/check.h"
 #include "base/heap.h"
 #include "base/level.h"
-#include "base/route.h"
+#include "model/route.h"
 #include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"

@@ -7,8 +7,8 @@
 #include "base/body.h"
 #include "base/check.h"
 #include "base/level.h"
-#include "base/queue_names.h"
 #include "base/xalloc.h"
+#include "model/queue_names.h"
 
 enum { SAME_GROUP = 0x80, INTENT_HAS_EPOCH = 0x80 };
 

@@ -18,7 +18,7 @@
  *                        varint target partition
  *   DEAD_LETTER_ROUTED   struct entry_intent: see entry_write_intent
  *   DEAD_LETTER_DONE     varint indexes of the STARTED or ROUTED entries; DEAD_LETTER_CANCELLED alike
- *   SETTINGS             base/settings.h
+ *   SETTINGS             model/settings.h
  *   CLOCK                ledger_clocks.c
  *   LEVEL                varint release level
  *   HOLDER               u8 1 (may hold messages from now on) | enum holder_roles, or 0; varint subscription,

@@ -18,8 +18,8 @@
 
 #include <utlist.h>
 
-#include "base/exchanges.h"
 #include "mailbox/dead_letters.h"
+#include "model/exchanges.h"
 
 enum {
     PARTIAL_PAUSE_US = 5000,

@@ -20,8 +20,8 @@
 #include "base/codec.h"
 #include "base/entry.h"
 #include "base/err.h"
-#include "base/settings.h"
 #include "base/units.h"
+#include "model/settings.h"
 #include "proto/batch.h"
 
 enum {

@@ -10,8 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/login.h"
 #include "base/xalloc.h"
+#include "model/login.h"
 #include "supervisor/child.h"
 
 enum { KEYS_PATH_BYTES = CONFIG_PATH_BYTES_MAX + 32 };

@@ -7,7 +7,7 @@
  *   cluster.crt, cluster.key  certificate and private key of controller and shards
  *   gateway.crt, gateway.key  the same for the gateway
  *   admin.crt, admin.key      the same for the admin process
- *   administrators            users that may do everything on this node (base/login.h)
+ *   administrators            users that may do everything on this node (model/login.h)
  *
  * With tls.clients, gateway, amqp and admin show another certificate to clients.
  *

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/settings.h"
 #include "base/units.h"
 #include "client/cli/cli.h"
+#include "model/settings.h"
 
 int args_wrong(const struct cli *cli, const char *name, const char *format, ...) {
     const char *command = cli->command ? cli->command->name : "", *space = cli->command ? " " : "";

@@ -5,7 +5,7 @@
  *
  *   DIR/ca.crt, ca.key       the authority; the key is only needed to sign
  *   DIR/admin.credentials    for the clients of the first administrator
- *   DIR/administrators       his public key (base/login.h)
+ *   DIR/administrators       his public key (model/login.h)
  *   DIR/NODE/                tls.folder of a node: ca.crt, administrators; cluster.*, gateway.*, admin.*
  */
 #include <dirent.h>
@@ -18,9 +18,9 @@
 #include <unistd.h>
 
 #include "base/certificate.h"
-#include "base/login.h"
 #include "base/xalloc.h"
 #include "client/cli/cli.h"
+#include "model/login.h"
 
 enum { NODES_MAX = 128, PATH_BYTES = 1200, FILE_BYTES_MAX = 256 * 1024 };
 

@@ -15,11 +15,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/settings.h"
 #include "client/cli/names.h"
 #include "client/include/mailroom.h"
 #include "client/json/json.h"
 #include "client/json/printable.h"
+#include "model/settings.h"
 
 enum { EXIT_DONE = 0, EXIT_FAILED = 1, EXIT_USAGE = 2, EXIT_NO_ANSWER = 3 };
 

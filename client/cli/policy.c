@@ -5,10 +5,10 @@
 #include <string.h>
 
 #include "base/expression.h"
-#include "base/policies.h"
 #include "client/cli/cli.h"
 #include "client/json/policy.h"
 #include "client/lib/settings_public.h"
+#include "model/policies.h"
 
 static bool priority_parse(void *out, const char *text) {
     bool negative = text[0] == '-';

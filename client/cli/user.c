@@ -13,11 +13,11 @@
 #include <unistd.h>
 
 #include "base/certificate.h"
-#include "base/credentials_file.h"
-#include "base/password.h"
 #include "base/units.h"
 #include "base/xalloc.h"
 #include "client/cli/cli.h"
+#include "model/credentials_file.h"
+#include "model/password.h"
 
 enum { RIGHTS = 3, PATH_BYTES_MAX = 4096 };
 

@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "base/expression.h"
-#include "base/users.h"
 #include "base/xalloc.h"
 #include "client/cli/cli.h"
+#include "model/users.h"
 
 /* Without expressions in `wanted`, the permission is removed. */
 static int update(struct cli *cli, const mr_user *has, const mr_user_permission *wanted, mr_error *error) {

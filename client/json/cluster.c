@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <string.h>
 
-#include "base/settings.h"
 #include "client/json/json.h"
+#include "model/settings.h"
 
 static json_t *node_json(const mr_node_info *n) {
     json_t *processes = json_array();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Queues and exchanges by the names and virtual hosts that their clients declared (base/queue_names.h), for
+ * Queues and exchanges by the names and virtual hosts that their clients declared (model/queue_names.h), for
  * the command line and the HTTP API. Such names may have any bytes.
  */
 #ifndef MAILROOM_JSON_DECLARED_H
@@ -8,8 +8,8 @@
 
 #include <jansson.h>
 
-#include "base/queue_names.h"
 #include "client/include/mailroom.h"
+#include "model/queue_names.h"
 
 /* ---- finding what a user has typed ---- */
 

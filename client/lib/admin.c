@@ -11,9 +11,9 @@
 
 #include <xxhash.h>
 
-#include "base/settings.h"
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
+#include "model/settings.h"
 #include "wire/request_kind.h"
 #include "wire/settings_message.h"
 

@@ -10,9 +10,9 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "base/settings.h"
 #include "base/xalloc.h"
 #include "client/lib/client.h"
+#include "model/settings.h"
 
 #define CONSUMER_PAUSE_MIN_USEC (10 * USEC_MS)
 #define CONSUMER_PAUSE_MAX_USEC (200 * USEC_MS)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The credentials of a client: base/credentials_file.h. A server's certificate must be signed by one of the
+ * The credentials of a client: model/credentials_file.h. A server's certificate must be signed by one of the
  * file's authorities, and be that of a gateway of the cluster, or name no node and be for the host name.
  * Without authorities in the file, those that the system trusts count, and only the host name.
  *
@@ -11,9 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/credentials_file.h"
 #include "base/xalloc.h"
 #include "client/lib/client.h"
+#include "model/credentials_file.h"
 
 #define SYSTEM_FRESH_USEC (1 * USEC_S) /* the system's authorities are not read more often */
 

@@ -3,9 +3,9 @@
 #ifndef MAILROOM_CLIENT_CREDENTIALS_H
 #define MAILROOM_CLIENT_CREDENTIALS_H
 
-#include "base/password.h"
 #include "client/include/mailroom.h"
 #include "client/lib/connect.h"
+#include "model/password.h"
 #include "wire/link.h"
 #include "wire/tls.h"
 
@@ -23,7 +23,7 @@ struct credentials {
     usec_t system_read_at;
     struct user told;    /* by the gateway, without keys; its name is "" until then */
     bool told_stored;    /* see proxy_user_is_stored */
-    bool forwards;       /* the password may be sent: base/password_hash.h */
+    bool forwards;       /* the password may be sent: model/password_hash.h */
     bool reading_system; /* a thread reads them again */
     bool stretching;     /* a thread stretches the password */
     bool stretch_failed; /* the last one had no memory; credentials_stretch has not reported it yet */

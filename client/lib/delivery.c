@@ -9,9 +9,9 @@
 #include <string.h>
 
 #include "base/crc.h"
-#include "base/settings.h"
 #include "base/xalloc.h"
 #include "client/lib/client.h"
+#include "model/settings.h"
 
 static atomic_size_t all_queued_bytes;
 

@@ -3,8 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/settings.h"
 #include "client/lib/client.h"
+#include "model/settings.h"
 
 const char *mr_version(void) {
     return MR_VERSION;

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Exchanges. Like the table of users, theirs is always sent as a whole (base/exchanges.h). */
+/* Exchanges. Like the table of users, theirs is always sent as a whole (model/exchanges.h). */
 #include <string.h>
 
-#include "base/exchanges.h"
 #include "client/lib/admin.h"
 #include "client/lib/publish.h"
+#include "model/exchanges.h"
 
 static const char *bytes_text(struct info *info, const char *data, size_t size) {
     return data ? memcpy(info_piece(info, size + 1), data, size) : NULL;

@@ -11,10 +11,10 @@
 
 #include <uthash.h>
 
-#include "base/queue_arguments.h"
 #include "base/xalloc.h"
 #include "client/lib/settings_public.h"
 #include "client/lib/verdict.h"
+#include "model/queue_arguments.h"
 #include "wire/shown_times.h"
 
 enum { LOOK_MS = 1000, LOOK_EVERY_MS = 100, HOLDERS_NAMED = 3, TEXT_BYTES = VERDICT_TEXT_BYTES };

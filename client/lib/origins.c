@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "base/codec.h"
-#include "base/death_headers.h"
 #include "base/xalloc.h"
+#include "model/death_headers.h"
 
 #define HEAD_HEADER "amqp-0-9-1" /* the properties of an AMQP 0-9-1 message, perhaps in several parts */
 

@@ -3,8 +3,8 @@
 #ifndef MAILROOM_CLIENT_ORIGINS_H
 #define MAILROOM_CLIENT_ORIGINS_H
 
-#include "base/queue_names.h"
 #include "client/lib/admin.h"
+#include "model/queue_names.h"
 
 #define ORIGIN_HEADER DEAD_PREFIX "mailbox"
 

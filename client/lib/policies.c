@@ -3,9 +3,9 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "base/policies.h"
 #include "client/lib/admin.h"
 #include "client/lib/settings_public.h"
+#include "model/policies.h"
 
 static_assert((int)MR_POLICY_OPERATOR == POLICY_OPERATOR &&
                   (int)MR_POLICY_ONLY_CLASSIC == POLICY_ONLY_CLASSIC &&

@@ -55,7 +55,7 @@ MR_API void proxy_await_verdict(mr_client *client, int64_t ms);
 
 /* After mr_client_wait: waits until the gateway has said what the user may do. */
 MR_API int proxy_await_user(mr_client *client, int64_t timeout_ms, mr_error *error);
-/* That user (base/users.h), or NULL. Call nothing else until proxy_user_unlock. */
+/* That user (model/users.h), or NULL. Call nothing else until proxy_user_unlock. */
 MR_API const struct user *proxy_user_lock(mr_client *client, bool *logs_in);
 /* In between: the node has reached no majority since its start, and the session has no rights yet. */
 MR_API bool proxy_user_is_stored(const mr_client *client);

@@ -9,9 +9,9 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "base/settings.h"
 #include "base/xalloc.h"
 #include "client/lib/publish.h"
+#include "model/settings.h"
 
 #define PUBLISH_BATCH_BYTES (256 * KIB) /* limit for a batch of several messages */
 

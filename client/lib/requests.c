@@ -2,10 +2,10 @@
 #include <string.h>
 #include <sys/random.h>
 
-#include "base/declaration.h"
-#include "base/settings.h"
 #include "client/lib/admin.h"
 #include "client/lib/settings_public.h"
+#include "model/declaration.h"
+#include "model/settings.h"
 #include "wire/settings_message.h"
 
 /* --- settings --------------------------------------------------------------- */

@@ -7,10 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/settings.h"
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
 #include "client/lib/publish.h"
+#include "model/settings.h"
 
 #define RESTORE_BATCH_BYTES (128 * KIB) /* every gateway accepts that */
 

@@ -3,8 +3,8 @@
  * Chooses the partition of a batch. Partitions that pause before a retry, or have not replied for a
  * while, are skipped if there are others: they are probably changing their leader.
  */
-#include "base/settings.h"
 #include "client/lib/publish.h"
+#include "model/settings.h"
 
 enum {
     ROUTE_PARTITION_MAX = 16,  /* batches without a reply, per partition */

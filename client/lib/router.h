@@ -3,8 +3,8 @@
 #ifndef MAILROOM_CLIENT_LIB_ROUTER_H
 #define MAILROOM_CLIENT_LIB_ROUTER_H
 
-#include "base/exchange_news.h"
 #include "client/lib/publish.h"
+#include "model/exchange_news.h"
 
 struct router {
     struct exchanges table;

@@ -15,9 +15,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/settings.h"
 #include "base/xalloc.h"
 #include "client/lib/publish.h"
+#include "model/settings.h"
 
 #define SENDER_STEP_BYTES (16 * KIB)
 #define SENDER_GOOD_BYTES (64 * KIB)

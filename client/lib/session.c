@@ -18,9 +18,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/password.h"
 #include "base/xalloc.h"
 #include "client/lib/client.h"
+#include "model/password.h"
 #include "wire/hello.h"
 
 #define SESSION_PING_USEC         (500 * USEC_MS) /* of silence while a reply is pending: send a ping */

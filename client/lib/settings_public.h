@@ -3,8 +3,8 @@
 #ifndef MAILROOM_CLIENT_SETTINGS_PUBLIC_H
 #define MAILROOM_CLIENT_SETTINGS_PUBLIC_H
 
-#include "base/settings.h"
 #include "client/include/mailroom.h"
+#include "model/settings.h"
 
 /* Where mr_settings keeps a setting. */
 static inline struct setting_place setting_public(const struct setting *row) {

@@ -7,10 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/queue_names.h"
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
 #include "client/lib/settings_public.h"
+#include "model/queue_names.h"
 #include "wire/settings_message.h"
 
 #define NAME_PREFIX "amq.gen."

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Users. The cluster has one table of users, which is always sent as a whole (base/users.h). A change
+ * Users. The cluster has one table of users, which is always sent as a whole (model/users.h). A change
  * replaces one user and names the table's version that it is based on. If the table has changed
  * meanwhile, the change is computed again. The administrator signs it, so that no process that forwards it
  * can forge or alter it.
@@ -8,9 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/users.h"
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
+#include "model/users.h"
 
 #define TEXT_NO_USER "user '%s' not found"
 

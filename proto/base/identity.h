@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "base/settings.h"
+#include "base/name.h"
 
 enum {
     IDENTITY_ROLE_BYTES_MAX = 15,

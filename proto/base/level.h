@@ -20,7 +20,7 @@
  * 3. Write or send the new format only from that level on. Check the level here:
  *
  *      metadata command          command_level(), cluster/command.c
- *      mailbox setting           its row in base/settings_table.h
+ *      mailbox setting           its row in model/settings_table.h
  *      metadata checkpoint       format_of(), cluster/metadata_codec.c
  *      entry of a partition      ledger->level, where mailbox/ proposes it; new types: base/entry.h
  *      effect of an old entry    l->level, where mailbox/ledger.c applies it: all replicas must agree

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/credentials_file.h"
-#include "base/password_hash.h"
 #include "fuzz.h"
+#include "model/credentials_file.h"
+#include "model/password_hash.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     struct credentials_file f;

@@ -2,8 +2,8 @@
 /* The reader of RabbitMQ's header x-death: a name that it finds is a part of the input. */
 #include <string.h>
 
-#include "base/death_headers.h"
 #include "fuzz.h"
+#include "model/death_headers.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     char queue[ROUTE_NAME_BYTES];

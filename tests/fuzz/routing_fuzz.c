@@ -2,10 +2,10 @@
 /* The input as an AMQP name, as a table of exchanges, as changes of that table, and as news of it. */
 #include <string.h>
 
-#include "base/exchange_news.h"
 #include "base/level.h"
-#include "base/route.h"
 #include "fuzz.h"
+#include "model/exchange_news.h"
+#include "model/route.h"
 
 static void map_name(const char *name) {
     char prefix[ROUTE_PREFIX_BYTES], exchange[NAME_BYTES_MAX + 1], text[ROUTE_ADDRESS_BYTES];

@@ -19,9 +19,9 @@
 #include "amqp/v091/channel.h"
 #include "base/counters.h"
 #include "base/log.h"
-#include "base/permissions.h"
 #include "base/xalloc.h"
 #include "front/access.h"
+#include "model/permissions.h"
 
 #define UNCOMMITTED_BYTES_MAX (16 * MIB) /* per connection; the last message may exceed it */
 enum { ARRIVING_MESSAGES_MAX = 32 /* bounds the bytes of incomplete messages, in units of limits.message */ };

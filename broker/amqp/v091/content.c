@@ -8,8 +8,8 @@
 #include "amqp/v091/x_death.h"
 #include "amqp/value.h"
 #include "base/check.h"
-#include "base/route.h"
 #include "front/table.h"
+#include "model/route.h"
 
 enum {
     SHORT_BYTES_MAX = 255,   /* of a short string */

@@ -7,9 +7,9 @@
 #include "amqp/v091/mailboxes.h"
 #include "amqp/v091/table_check.h"
 #include "base/log.h"
-#include "base/password.h"
 #include "base/utf8.h"
 #include "base/xalloc.h"
+#include "model/password.h"
 
 enum { HEARTBEAT_S = 60 };
 

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "amqp/value.h"
-#include "base/queue_names.h"
 #include "front/table.h"
+#include "model/queue_names.h"
 
 enum { ENTRY_FIELDS = 7, HISTORY_HEADERS = 7 };
 

@@ -12,7 +12,7 @@
 #ifndef MAILROOM_AMQP_TERMINUS_H
 #define MAILROOM_AMQP_TERMINUS_H
 
-#include "base/queue_names.h"
+#include "model/queue_names.h"
 
 enum terminus_kind { TERMINUS_NONE, TERMINUS_MAILBOX, TERMINUS_EXCHANGE, TERMINUS_MANAGEMENT };
 

@@ -3,8 +3,8 @@
  */
 #include <stdio.h>
 
-#include "base/queue_names.h"
 #include "controller/core/core.h"
+#include "model/queue_names.h"
 
 enum { TEXT_BYTES = 768 };
 

@@ -22,7 +22,7 @@
 #include "config/key_texts.h"
 #include "base/remote_clock.h"
 #include "base/rng.h"
-#include "base/exchange_news.h"
+#include "model/exchange_news.h"
 #include "cluster/control.h"
 #include "cluster/election.h"
 #include "controller/core/readiness.h"

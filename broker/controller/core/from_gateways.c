@@ -8,9 +8,9 @@
 
 #include "base/body.h"
 #include "base/expression.h"
-#include "base/password_hash.h"
-#include "base/settings.h"
 #include "controller/core/core.h"
+#include "model/password_hash.h"
+#include "model/settings.h"
 #include "wire/settings_message.h"
 
 /* ---- the gateway's requests ---- */

@@ -51,9 +51,9 @@
 
 #include <uthash.h>
 
-#include "base/settings.h"
 #include "base/units.h"
 #include "gateway/core/unacked.h"
+#include "model/settings.h"
 
 enum {
     CONSUMER_ID_BYTES = 16,

@@ -24,9 +24,9 @@
 #include <uthash.h>
 
 #include "config/config.h"
-#include "base/declaration.h"
+#include "model/declaration.h"
 #include "base/err.h"
-#include "base/settings.h"
+#include "model/settings.h"
 #include "base/units.h"
 
 /* Shorter measured waits are ignored; the load that the leader reports is enough. */
@@ -65,7 +65,7 @@ struct map_mailbox {
     uint64_t id;
     char name[NAME_BYTES_MAX + 1];
     struct mailbox_settings settings;
-    uint8_t *declaration; /* base/declaration.h */
+    uint8_t *declaration; /* model/declaration.h */
     size_t declaration_size;
     size_t partition_count;
     struct map_partition **partitions; /* by number; NULL: not in the map yet */
@@ -194,7 +194,7 @@ struct map_resolved {
     char subscription[NAME_BYTES_MAX + 1]; /* "": the address names none */
 };
 
-/* The mailbox of a name or a queue address (base/queue_names.h). NULL: it is not in the map. */
+/* The mailbox of a name or a queue address (model/queue_names.h). NULL: it is not in the map. */
 struct map_mailbox *map_resolve(const struct map *m, const char *address, struct map_resolved *out);
 
 #endif

@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "base/level.h"
-#include "base/queue_names.h"
 #include "gateway/core/map.h"
+#include "model/queue_names.h"
 
 static const char *choose(const struct map *m, const struct queue_names *names) {
     const struct map_mailbox *escaped = map_find(m, names->escaped), *older = map_find(m, names->older);

@@ -16,9 +16,9 @@
 #include <uthash.h>
 
 #include "base/events.h"
-#include "base/exchange_news.h"
 #include "cluster/control.h"
 #include "journal/journal.h"
+#include "model/exchange_news.h"
 #include "proto/batch.h"
 #include "shard/core/behind.h"
 #include "shard/core/budget.h"

@@ -14,12 +14,12 @@
 
 #include <uthash.h>
 
-#include "base/route.h"
 #include "base/units.h"
 #include "base/xalloc.h"
 #include "client/cli/backup/folder.h"
 #include "client/cli/backup/lines.h"
 #include "client/cli/definitions/definitions.h"
+#include "model/route.h"
 
 enum { ROUNDS_MAX = 1000, ROUNDS_MS_MAX = 60000 /* a backup gives up when both are passed */ };
 

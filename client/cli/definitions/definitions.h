@@ -9,11 +9,11 @@
 #ifndef MAILROOM_CLI_DEFINITIONS_H
 #define MAILROOM_CLI_DEFINITIONS_H
 
-#include "base/exchanges.h"
-#include "base/queue_arguments.h"
 #include "client/cli/cli.h"
 #include "client/cli/definitions/document.h"
 #include "client/json/policy.h"
+#include "model/exchanges.h"
+#include "model/queue_arguments.h"
 
 #define DEFINITIONS_BYTES_MAX (64 * MIB)
 #define DEFINITIONS_NOT_UTF8  "a name or key is not UTF-8, which only YAML can hold"

@@ -4,8 +4,8 @@
 #include <ctype.h>
 #include <string.h>
 
-#include "base/users.h"
 #include "client/cli/cli.h"
+#include "model/users.h"
 
 static const char *address_text(const json_t *value, char out[32]) {
     snprintf(out, 32, "%p", (const void *)value);

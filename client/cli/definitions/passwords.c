@@ -3,8 +3,8 @@
 #include <sodium.h>
 #include <string.h>
 
-#include "base/password_hash.h"
 #include "client/cli/definitions/definitions.h"
+#include "model/password_hash.h"
 
 /* salt: of the key that is found. */
 static bool find_password(const mr_user *has, struct user_key *out, uint8_t salt[PASSWORD_SALT_BYTES]) {

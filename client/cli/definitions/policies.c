@@ -4,10 +4,10 @@
 #include <string.h>
 
 #include "base/expression.h"
-#include "base/policies.h"
 #include "base/xalloc.h"
 #include "client/cli/definitions/definitions.h"
 #include "client/lib/settings_public.h"
+#include "model/policies.h"
 
 json_t *policy_export(const mr_policy *p) {
     struct mailbox_settings s;

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Translates RabbitMQ's definitions.json. A queue becomes the mailbox that an AMQP client would get by
- * declaring it (base/queue_arguments.h).
+ * declaring it (model/queue_arguments.h).
  */
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/queue_arguments.h"
 #include "client/cli/definitions/rabbitmq_policies.h"
+#include "model/queue_arguments.h"
 
 struct translation {
     struct apply *apply;

@@ -2,7 +2,7 @@
 /*
  * Of the policies that match an object, only the one with the highest priority applies. A policy with a key
  * that the queue's type does not support does not match at all. Operator policies are chosen in the same way,
- * and apply in addition. The cluster does the same for queues (base/policies.h). It has no policies for
+ * and apply in addition. The cluster does the same for queues (model/policies.h). It has no policies for
  * exchanges, so those of the file get theirs here.
  */
 #include "client/cli/definitions/rabbitmq_policies.h"
@@ -10,9 +10,9 @@
 #include <string.h>
 
 #include "base/expression.h"
-#include "base/queue_arguments.h"
 #include "base/xalloc.h"
 #include "client/lib/settings_public.h"
+#include "model/queue_arguments.h"
 
 enum target { TO_ALL, TO_QUEUES, TO_CLASSIC, TO_QUORUM, TO_STREAMS, TO_EXCHANGES };
 static const char *const targets[] = {"all",       "queues", "classic_queues", "quorum_queues", "streams",

@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "base/expression.h"
-#include "base/password_hash.h"
-#include "base/permissions.h"
 #include "client/cli/definitions/definitions.h"
+#include "model/password_hash.h"
+#include "model/permissions.h"
 
 struct import {
     struct apply *apply;

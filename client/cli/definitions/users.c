@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "base/expression.h"
-#include "base/password.h"
 #include "base/xalloc.h"
 #include "client/cli/definitions/definitions.h"
+#include "model/password.h"
 
 static const char *const rights[] = {"publish", "consume", "manage", NULL};                 /* by bit */
 static const char *const tags[] = {"imported", "management", "impersonate", "local", NULL}; /* likewise */

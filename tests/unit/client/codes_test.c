@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "base/settings.h"
 #include "client/include/mailroom.h"
 #include "mailbox/mailbox.h"
+#include "model/settings.h"
 #include "proto/batch.h"
 #include "wire/frames.h"
 

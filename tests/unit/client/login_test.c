@@ -8,8 +8,8 @@
 #include <unistd.h>
 
 #include "../wire/tunnel.h"
-#include "base/login.h"
 #include "fake.h"
+#include "model/login.h"
 #include "wire/hello.h"
 
 static char path[] = "/tmp/mailroom-login-XXXXXX";

@@ -5,9 +5,9 @@
 #include <string.h>
 
 #include "base/level.h"
-#include "base/queue_names.h"
 #include "base/rng.h"
 #include "gateway/core/map.h"
+#include "model/queue_names.h"
 
 static struct map map = {.level = LEVEL_JOBS};
 static struct map_resolved resolved;

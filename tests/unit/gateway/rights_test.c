@@ -8,7 +8,7 @@
 
 #include "config/key_texts.h"
 #include "base/level.h"
-#include "base/login.h"
+#include "model/login.h"
 #include "tunnel.h"
 #include "wire/hello.h"
 #include "world.h"

@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/exchange_news.h"
 #include "base/level.h"
 #include "base/rng.h"
+#include "model/exchange_news.h"
 #include "wire/hello.h"
 #include "world.h"
 

@@ -4,7 +4,7 @@
 #include <criterion/new/assert.h>
 #include <string.h>
 
-#include "base/exchanges.h"
+#include "model/exchanges.h"
 #include "world.h"
 
 enum { ALL_REASONS = DEAD_LETTER_ON_EXPIRED | DEAD_LETTER_ON_OVERFLOW };

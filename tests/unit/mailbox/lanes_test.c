@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/exchanges.h"
 #include "base/rng.h"
+#include "model/exchanges.h"
 #include "world.h"
 
 #define SAFE(...) WORLD(.level = LEVEL_SAFETY, __VA_ARGS__)

@@ -1,0 +1,14 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The names of mailboxes, subscriptions and nodes: [A-Za-z0-9._-]{1,128} */
+#ifndef MAILROOM_BASE_NAME_H
+#define MAILROOM_BASE_NAME_H
+
+#include <stdbool.h>
+
+enum { NAME_BYTES_MAX = 128 };
+
+bool name_valid(const char *name);
+/* Copies a name, cut to NAME_BYTES_MAX. */
+void name_copy(char out[NAME_BYTES_MAX + 1], const char *name);
+
+#endif

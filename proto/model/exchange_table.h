@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+/* How the table of exchanges is stored. Only for exchanges.c, topics.c and their tests. */
+#ifndef MAILROOM_MODEL_EXCHANGE_TABLE_H
+#define MAILROOM_MODEL_EXCHANGE_TABLE_H
+
+#include "model/exchanges.h"
+
+/* One allocation. `binding.mailbox` points into a record that the exchange's bindings to that target share.
+ */
+struct stored_binding {
+    struct binding binding;
+    struct stored_binding *prev, *next; /* of the same exchange, to the same target */
+    struct avl_node node;
+    char key[]; /* with its NUL, and then the headers */
+};
+
+/* Counts how often this thread has looked at an item of a table. Tests bound the work by it. */
+extern _Thread_local uint64_t exchanges_visits;
+
+static inline struct stored_binding *stored_binding_of(const struct avl_node *node) {
+    exchanges_visits++;
+    return AVL_ITEM(node, struct stored_binding, node);
+}
+
+/* amq.direct and the like. `type` may be NULL. */
+bool exchange_is_predeclared(const char *name, enum exchange_type *type);
+int binding_compare(const struct binding *a, const struct binding *b);
+const struct binding *exchange_find_binding(const struct exchange *e, const struct binding *b);
+/* The binding must be above all that the exchange has. Returns the table's copy. */
+const struct binding *exchanges_append_binding(struct exchanges *x, struct exchange *e,
+                                               const struct binding *b);
+
+/* These three also remove what ends with it: bindings to a removed exchange, and exchanges that end with
+ * their last binding. Their arguments are items of the table. */
+void exchanges_remove(struct exchanges *x, const struct exchange *e);
+void exchanges_remove_binding(struct exchanges *x, const struct binding *b);
+void exchanges_remove_bindings_to(struct exchanges *x, const char *mailbox);
+
+#endif

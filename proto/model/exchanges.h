@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The exchanges of a cluster and their bindings. The controllers' metadata contain the table; publishers get
+ * a copy and publish to each mailbox that a binding matches (model/route.h).
+ *
+ * amq.direct, amq.fanout, amq.topic, amq.headers and amq.match always exist, in each virtual host. They are
+ * in the table while they have bindings.
+ */
+#ifndef MAILROOM_MODEL_EXCHANGES_H
+#define MAILROOM_MODEL_EXCHANGES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/avl.h"
+#include "base/codec.h"
+#include "base/err.h"
+#include "model/settings.h"
+
+enum {
+    EXCHANGES_ITEMS_MAX = 300000,   /* exchanges and bindings together */
+    EXCHANGES_BYTES_MAX = 32 << 20, /* names, keys and headers */
+    EXCHANGES_SMALL_BYTES_MAX = 1 << 20, /* the only limit below LEVEL_SAFETY, where a table is one frame */
+    EXCHANGE_KEY_BYTES_MAX = 255,
+    BINDING_HEADERS_BYTES_MAX = 1024
+};
+
+enum exchange_type { EXCHANGE_DIRECT, EXCHANGE_FANOUT, EXCHANGE_TOPIC, EXCHANGE_HEADERS };
+
+struct route_header {
+    const char *name;
+    size_t name_size;
+    const char *value; /* in a binding, NULL matches any value */
+    size_t value_size;
+};
+
+/* A binding in a table stays at its address until it is removed, and the table owns what it points to. */
+struct binding {
+    const char *key;
+    const char *mailbox;
+    bool to_exchange; /* `mailbox` names an exchange */
+    bool match_any;   /* one of the headers is enough */
+    bool foreign;     /* in a client's copy: its user may not publish to the mailbox directly */
+    uint16_t headers_size;
+    const uint8_t *headers; /* read them with binding_header_next */
+};
+
+/* It too stays at its address until it is removed. */
+struct exchange {
+    char name[NAME_BYTES_MAX + 1];
+    enum exchange_type type;
+    bool auto_delete; /* it ends with its last binding */
+    bool internal;    /* clients cannot publish to it */
+    bool delayed;     /* the header x-delay counts */
+    bool foreign;     /* in a client's copy: its user may not publish to this name */
+    char alternate[NAME_BYTES_MAX + 1];
+    size_t count;        /* of bindings */
+    struct avl bindings; /* by key and mailbox */
+};
+
+/* Initially zeroed. It may be moved by assignment. */
+struct exchanges {
+    uint64_t version; /* rises with each change */
+    size_t bytes;     /* as the limits count them */
+    size_t memory;    /* allocated for this copy */
+    size_t count, bindings_count;
+    struct avl by_name, by_alternate, targets;
+    struct encoder *edits; /* if set, each edit is appended to it (model/exchange_news.h) */
+};
+
+void exchanges_free(struct exchanges *x);
+/* Leaves out what that release level cannot express. */
+void exchanges_encode_at(const struct exchanges *x, unsigned level, struct encoder *e);
+/* Replaces the table. False: malformed, and the table is empty. */
+bool exchanges_decode(struct decoder *d, struct exchanges *out);
+
+const struct exchange *exchanges_find(const struct exchanges *x, const char *name); /* NULL: not in it */
+bool exchange_is_built_in(const char *name); /* also a default exchange */
+
+/* Exchanges in the order of their names, bindings in that of key and mailbox. NULL: there are no more. */
+const struct exchange *exchanges_from(const struct exchanges *x,
+                                      const char *name); /* the first not below it */
+const struct exchange *exchange_next(const struct exchange *e);
+const struct binding *exchange_first_binding(const struct exchange *e,
+                                             const char *key); /* not below the key */
+/* The first one not below `b`, which need not be in the table. */
+const struct binding *exchange_binding_from(const struct exchange *e, const struct binding *b);
+const struct binding *binding_next(const struct binding *b);
+#define EXCHANGES_EACH(x, e) for (const struct exchange *e = exchanges_from(x, ""); e; e = exchange_next(e))
+#define BINDINGS_EACH(e, b)                                                                                  \
+    for (const struct binding *b = exchange_first_binding(e, ""); b; b = binding_next(b))
+
+/* The exchanges with a binding to a mailbox or exchange, by name. after NULL: the first one. */
+const struct exchange *exchanges_bound_to(const struct exchanges *x, const char *target, bool to_exchange,
+                                          const struct exchange *after);
+/* The same for the exchanges that have this alternate. */
+const struct exchange *exchanges_with_alternate(const struct exchanges *x, const char *alternate,
+                                                const struct exchange *after);
+bool exchange_binds(const struct exchanges *x, const struct exchange *e, const char *target,
+                    bool to_exchange);
+
+bool binding_header_next(struct decoder *d, struct route_header *out);
+/* To copy parts of a table: add an exchange without its bindings, then bindings to the returned one. */
+struct exchange *exchanges_put(struct exchanges *x, const struct exchange *e);
+void exchanges_put_binding(struct exchanges *x, struct exchange *e, const struct binding *b);
+
+enum exchange_action { EXCHANGE_CREATE, EXCHANGE_DELETE, EXCHANGE_BIND, EXCHANGE_UNBIND };
+
+struct exchange_change {
+    enum exchange_action action;
+    char exchange[NAME_BYTES_MAX + 1];
+    enum exchange_type type; /* CREATE */
+    bool auto_delete, internal, delayed;
+    char alternate[NAME_BYTES_MAX + 1];
+    bool if_unused; /* DELETE */
+    struct {
+        char key[EXCHANGE_KEY_BYTES_MAX + 1];
+        char mailbox[NAME_BYTES_MAX + 1];
+        bool to_exchange, match_any, foreign;
+        uint16_t headers_size;
+    } binding; /* BIND, UNBIND; as in struct binding, with the headers below */
+    uint8_t headers[BINDING_HEADERS_BYTES_MAX];
+};
+
+/* Sets the binding's headers. It sorts them, so that their order does not matter. False: too large. */
+bool exchange_change_headers(struct exchange_change *c, struct route_header *headers, size_t count);
+/* The result points into the change. */
+struct binding exchange_change_binding(const struct exchange_change *c);
+/* The release level that the change needs. */
+unsigned exchange_change_level(const struct exchange_change *c);
+/* True: the table has the change's binding. */
+bool exchanges_bound(const struct exchanges *x, const struct exchange_change *c);
+void exchange_change_encode(const struct exchange_change *c, struct encoder *e);
+bool exchange_change_decode(struct decoder *d, struct exchange_change *out);
+/*
+ * Without effect if there is nothing to change. After an error, nothing has changed:
+ *
+ *   ERR_INVALID    malformed name
+ *   ERR_NOT_FOUND  exchange
+ *   ERR_EXISTS     an exchange of another kind; with if_unused, one with bindings
+ *   ERR_DENIED     names that start with "amq." are reserved
+ *   ERR_FULL       the table is full, and the exchange or binding is new
+ */
+enum err exchanges_change(struct exchanges *x, const struct exchange_change *c, struct err_detail *detail);
+/* The same with the limits of a cluster at that release level. */
+enum err exchanges_change_at(struct exchanges *x, const struct exchange_change *c, unsigned level,
+                             struct err_detail *detail);
+/* True: the change adds something that only fits into a table from LEVEL_SAFETY on. */
+bool exchanges_outgrow_small(const struct exchanges *x, const struct exchange_change *c);
+/* Memory of a node's copies: one for each shard, the controller, the gateway and the amqp process. */
+uint64_t exchanges_node_memory(const struct exchanges *x, unsigned shards);
+/* Adds or removes what the edit names, without checks and without further effects. CREATE replaces the
+ * exchange by an empty one. binding.foreign is kept; with CREATE, it describes the exchange. The version
+ * stays. */
+void exchanges_edit(struct exchanges *x, const struct exchange_change *edit);
+/* A mailbox was deleted: remove its bindings. True: there were some. */
+bool exchanges_forget(struct exchanges *x, const char *mailbox);
+
+#endif

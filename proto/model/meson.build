@@ -1,0 +1,20 @@
+# These files go into the libraries of base/, by what they depend on.
+model_sources = files(
+  'death_headers.c',
+  'declaration.c',
+  'exchange_news.c',
+  'exchange_table.c',
+  'exchanges.c',
+  'policies.c',
+  'queue_arguments.c',
+  'queue_names.c',
+  'route.c',
+  'settings.c',
+  'topics.c',
+  'users.c',
+)
+
+login_sources = files('credentials_file.c', 'login.c', 'password.c', 'password_hash.c')
+
+# They need PCRE2, which the client library does not have.
+matching_sources = files('permissions.c')

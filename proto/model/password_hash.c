@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "model/password_hash.h"
+
+#include <gnutls/crypto.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/check.h"
+
+static const struct method {
+    const char *name;
+    size_t size;
+    gnutls_digest_algorithm_t algorithm;
+} methods[] = {
+    {"md5", 16, GNUTLS_DIG_MD5}, {"sha256", 32, GNUTLS_DIG_SHA256}, {"sha512", 64, GNUTLS_DIG_SHA512}};
+
+enum { METHODS = sizeof methods / sizeof *methods };
+
+bool password_hash_parse(const char *text, struct password_hash *out) {
+    uint8_t all[PASSWORD_HASH_SALT_BYTES + PASSWORD_HASH_BYTES_MAX];
+    size_t size;
+    if (sodium_base642bin(all, sizeof all, text, strlen(text), " \r\n", &size, NULL,
+                          sodium_base64_VARIANT_ORIGINAL) != 0)
+        return false;
+    for (const struct method *m = methods; m < methods + METHODS; m++)
+        if (size == PASSWORD_HASH_SALT_BYTES + m->size) {
+            *out = (struct password_hash){.method = m->name, .size = m->size};
+            memcpy(out->salt, all, sizeof out->salt);
+            memcpy(out->bytes, all + sizeof out->salt, m->size);
+            return true;
+        }
+    return false;
+}
+
+static void digest_of(const uint8_t *salt, const uint8_t *hash, size_t size, uint8_t out[USER_KEY_BYTES]) {
+    CHECK(crypto_generichash(out, USER_KEY_BYTES, hash, size, salt, PASSWORD_SALT_BYTES) == 0);
+}
+
+void password_hash_store(const struct password_hash *h, uint8_t salt[PASSWORD_SALT_BYTES],
+                         struct user_key *out) {
+    char hex[2 * PASSWORD_SALT_BYTES + 1];
+    memcpy(salt, h->salt, sizeof h->salt);
+    *out = (struct user_key){0};
+    snprintf(out->label, sizeof out->label, PASSWORD_LABEL ".%s.%s",
+             sodium_bin2hex(hex, sizeof hex, salt, PASSWORD_SALT_BYTES), h->method);
+    digest_of(salt, h->bytes, h->size, out->key);
+}
+
+/* NULL: the key is no digest. */
+static const struct method *method_of(const struct user_key *k) {
+    const char *name = password_label_method(k->label);
+    for (const struct method *m = methods; name && m < methods + METHODS; m++)
+        if (strcmp(name, m->name) == 0)
+            return m;
+    return NULL;
+}
+
+struct user_key *password_hash_of(const struct user *u) {
+    for (uint32_t i = 0; u && i < u->keys_count; i++)
+        if (method_of(&u->keys[i]))
+            return &u->keys[i];
+    return NULL;
+}
+
+void password_hash_compute(const struct user_key *digest, const void *password, size_t size,
+                           struct password_hash *out) {
+    const struct method *m = method_of(digest);
+    uint8_t text[PASSWORD_SALT_BYTES + PASSWORD_BYTES_MAX];
+    CHECK(m && size && size <= PASSWORD_BYTES_MAX && password_label_parse(digest->label, text));
+    *out = (struct password_hash){.method = m->name};
+    memcpy(text + PASSWORD_HASH_SALT_BYTES, password, size);
+    if (gnutls_hash_fast(m->algorithm, text, PASSWORD_HASH_SALT_BYTES + size, out->bytes) == 0)
+        out->size = m->size; /* in FIPS mode, there is no MD5 */
+    sodium_memzero(text, sizeof text);
+}
+
+bool password_hash_fits(const struct user_key *digest, const uint8_t *hash, size_t size) {
+    uint8_t salt[PASSWORD_SALT_BYTES], computed[USER_KEY_BYTES];
+    if (!size || !password_label_parse(digest->label, salt))
+        return false;
+    digest_of(salt, hash, size, computed);
+    return sodium_memcmp(computed, digest->key, sizeof computed) == 0;
+}
+
+void password_hash_replace(struct user_key *digest, const uint8_t key[USER_KEY_BYTES]) {
+    memcpy(digest->key, key, USER_KEY_BYTES);
+    digest->label[PASSWORD_LABEL_BYTES - 1] = 0;
+}

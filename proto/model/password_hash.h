@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Password hashes from RabbitMQ: MD5, SHA-256 or SHA-512 of a salt of 4 bytes and the password.
+ *
+ * Until its first login, such a user has a digest of that hash in place of a key, with the label
+ * "password.SALT.METHOD". SALT begins with RabbitMQ's salt. Neither hash nor digest is enough to log in: the
+ * amqp or admin process sends the password itself, beside the key that it has stretched from it (password.h).
+ * That key then replaces the digest, and the label loses its METHOD.
+ */
+#ifndef MAILROOM_MODEL_PASSWORD_HASH_H
+#define MAILROOM_MODEL_PASSWORD_HASH_H
+
+#include "model/password.h"
+
+enum { PASSWORD_HASH_BYTES_MAX = 64, PASSWORD_HASH_SALT_BYTES = 4 };
+
+struct password_hash {
+    const char *method; /* "md5", "sha256" or "sha512" */
+    uint8_t salt[PASSWORD_HASH_SALT_BYTES];
+    uint8_t bytes[PASSWORD_HASH_BYTES_MAX];
+    size_t size;
+};
+
+/* As in RabbitMQ's definitions: salt and hash in base64. The length tells the method. False: malformed. */
+bool password_hash_parse(const char *text, struct password_hash *out);
+/* Store the hash in place of a user's key. The first bytes of salt are replaced. */
+void password_hash_store(const struct password_hash *h, uint8_t salt[PASSWORD_SALT_BYTES],
+                         struct user_key *out);
+
+/* The user's digest; NULL: it has none. */
+struct user_key *password_hash_of(const struct user *u);
+/* Hashes a password for this digest. */
+void password_hash_compute(const struct user_key *digest, const void *password, size_t size,
+                           struct password_hash *out);
+bool password_hash_fits(const struct user_key *digest, const uint8_t *hash, size_t size);
+void password_hash_replace(struct user_key *digest, const uint8_t key[USER_KEY_BYTES]);
+
+#endif

@@ -1,0 +1,304 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "model/settings.h"
+
+#include <inttypes.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/level.h"
+
+/*
+ * Format 1: u8 format, then the values of the rows without a level, in order.
+ * Format 2: the same, then (varint row, value) for each later row that is on, in order, then varint 0.
+ * A value is a varint or a string.
+ */
+enum { FORMAT_POSITIONAL = 1, FORMAT_TAGGED = 2 };
+
+static const char *const durability_names[] = {"synced", "written", "none", NULL};
+static const char *const route_names[] = {"round-robin", "least-loaded", "key", NULL};
+static const char *const dispatch_names[] = {"round-robin", "least-loaded", "key", "exclusive", NULL};
+static const char *const overflow_names[] = {"reject", "drop-oldest", NULL};
+static const char *const dead_letter_on_names[] = {"expired", "overflow", NULL};
+
+const struct setting settings_table[SETTINGS_COUNT] = {
+#define X(type, field, name, text, ...)                                                                      \
+    {SETTING_##type, SETTING_PLACE(struct mailbox_settings, field), #name, .help = text, __VA_ARGS__},
+    SETTINGS_TABLE(X, X)
+#undef X
+};
+
+/* ---- one setting ---- */
+
+uint64_t setting_get(const void *from, struct setting_place place) {
+    const void *at = (const char *)from + place.offset;
+    return place.size == 8   ? *(const uint64_t *)at
+           : place.size == 4 ? *(const uint32_t *)at
+                             : *(const bool *)at;
+}
+
+void setting_put(void *to, struct setting_place place, uint64_t value) {
+    void *at = (char *)to + place.offset;
+    if (place.size == 8)
+        *(uint64_t *)at = value;
+    else if (place.size == 4)
+        *(uint32_t *)at = (uint32_t)value;
+    else
+        *(bool *)at = value != 0;
+}
+
+const char *setting_text(const void *from, struct setting_place place) {
+    return (const char *)from + place.offset;
+}
+
+bool setting_put_text(void *to, struct setting_place place, const char *text) {
+    size_t size = strnlen(text, place.size);
+    if (size < place.size)
+        memcpy((char *)to + place.offset, text, size + 1);
+    return size < place.size;
+}
+
+uint64_t setting_max(const struct setting *row) {
+    uint64_t words = 0;
+    while (row->words && row->words[words])
+        words++;
+    if (words)
+        return (row->type == SETTING_CHOICES ? UINT64_C(1) << words : words) - 1;
+    if (row->max)
+        return row->max;
+    return row->type == SETTING_DURATION ? INT64_MAX : row->type == SETTING_U32 ? UINT32_MAX : UINT64_MAX;
+}
+
+bool setting_is_on(const struct setting *row, const struct mailbox_settings *s) {
+    return setting_is_text(row) ? *setting_text(s, row->place) != 0 : setting_get(s, row->place) != 0;
+}
+
+bool setting_valid(const struct setting *row, const struct mailbox_settings *s) {
+    if (!setting_is_text(row)) {
+        uint64_t value = setting_get(s, row->place);
+        return value == row->initial || (value >= row->min && value <= setting_max(row));
+    }
+    const char *text = setting_text(s, row->place);
+    if (!*text || row->type == SETTING_TEXT)
+        return true;
+    return row->type == SETTING_NAME ? name_valid(text)
+                                     : strspn(text, "0123456789abcdef") == SETTINGS_ID_DIGITS;
+}
+
+const char *setting_expected(const struct setting *row, char out[SETTING_EXPECTED_BYTES]) {
+    const size_t room = SETTING_EXPECTED_BYTES;
+    char most[32];
+    if (row->words) {
+        size_t used = (size_t)snprintf(out, room, "%s", row->type == SETTING_CHOICES ? "a list of " : "");
+        for (size_t i = 0; row->words[i] && used < room; i++)
+            used += (size_t)snprintf(out + used, room - used, "%s%s",
+                                     !i                  ? ""
+                                     : row->words[i + 1] ? ", "
+                                                         : " or ",
+                                     row->words[i]);
+    } else if (row->type == SETTING_NAME) {
+        snprintf(out, room, "1 to %d characters from A-Z a-z 0-9 . _ -", NAME_BYTES_MAX);
+    } else if (setting_is_text(row)) {
+        snprintf(out, room, row->type == SETTING_ID ? "%zu hexadecimal digits" : "at most %zu bytes",
+                 row->place.size - 1);
+    } else if (row->type == SETTING_DURATION) {
+        snprintf(out, room, "a number with ms, s, m, h or d, like 30s%s%s%s",
+                 row->min ? ", longer than 0" : "", row->max ? ", at most " : "",
+                 row->max ? duration_format((usec_t)row->max, most) : "");
+    } else if (row->type == SETTING_SIZE) {
+        snprintf(out, room, "a number of bytes or one with KiB, MiB or GiB, like 64MiB");
+    } else if (setting_max(row) == UINT64_MAX) {
+        snprintf(out, room, "a number");
+    } else {
+        snprintf(out, room, "%" PRIu64 " to %" PRIu64, row->min, setting_max(row));
+    }
+    return out;
+}
+
+static void setting_copy(const struct setting *row, struct mailbox_settings *to,
+                         const struct mailbox_settings *from) {
+    memcpy((char *)to + row->place.offset, (const char *)from + row->place.offset, row->place.size);
+}
+
+/* ---- all settings ---- */
+
+void settings_default(struct mailbox_settings *s) {
+    memset(s, 0, sizeof *s);
+    SETTINGS_FOREACH(row) {
+        if (row->initial)
+            setting_put(s, row->place, row->initial);
+    }
+}
+
+void settings_unchanging(const struct mailbox_settings *s, struct mailbox_settings *out) {
+    settings_default(out);
+    out->replicas = s->replicas;
+    SETTINGS_FOREACH(row) {
+        if (!row->update)
+            setting_copy(row, out, s);
+    }
+}
+
+void settings_merge(struct mailbox_settings *to, const struct mailbox_settings *from, uint32_t fields) {
+    SETTINGS_FOREACH(row) {
+        if (row->update & fields)
+            setting_copy(row, to, from);
+    }
+}
+
+const char *settings_difference(const struct mailbox_settings *a, const struct mailbox_settings *b) {
+    SETTINGS_FOREACH(row) {
+        if (setting_is_text(row) ? strcmp(setting_text(a, row->place), setting_text(b, row->place)) != 0
+                                 : setting_get(a, row->place) != setting_get(b, row->place))
+            return row->option + 2;
+    }
+    return NULL;
+}
+
+bool settings_equal(const struct mailbox_settings *a, const struct mailbox_settings *b) {
+    return !settings_difference(a, b);
+}
+
+uint32_t settings_level(const struct mailbox_settings *s) {
+    uint32_t level = LEVEL_FIRST;
+    SETTINGS_FOREACH(row) {
+        if (row->level > level && setting_is_on(row, s))
+            level = row->level;
+    }
+    return level;
+}
+
+enum err settings_check_values(const struct mailbox_settings *s, struct err_detail *detail) {
+    SETTINGS_FOREACH(row) {
+        if (setting_valid(row, s))
+            continue;
+        char expected[SETTING_EXPECTED_BYTES];
+        const char *name = row->option + 2;
+        setting_expected(row, expected);
+        if (setting_is_text(row))
+            return err_set(detail, ERR_INVALID, "%s '%.128s' is not valid, expected %s", name,
+                           setting_text(s, row->place), expected);
+        if (row->type == SETTING_U32)
+            return err_set(detail, ERR_INVALID, "%" PRIu64 " %s, expected %s", setting_get(s, row->place),
+                           name, expected);
+        return err_set(detail, ERR_INVALID, "%s is out of range, expected %s", name, expected);
+    }
+    return ERR_OK;
+}
+
+static const char *settings_conflict(const struct mailbox_settings *s) {
+    if (s->priorities && s->dispatch == DISPATCH_KEY)
+        return "priorities cannot be combined with dispatch by key, which keeps each key in order";
+    if (s->retry_min > s->retry_max || (s->retry_max && !s->retry_min))
+        return "retry-backoff: MIN must be longer than 0 and at most MAX";
+    if (s->dead_letter[0] && s->dead_letter_exchange[0])
+        return "dead letters go to a mailbox (dead-letter) or to an exchange (dead-letter-exchange), not "
+               "both";
+    if (settings_have_lifetime(s) && s->replicas < 3)
+        return "a mailbox that is temporary, auto-delete or expires needs at least 3 replicas, so that it is "
+               "deleted even if a node is lost";
+    return NULL;
+}
+
+enum err settings_check(const struct mailbox_settings *s, struct err_detail *detail) {
+    enum err e = settings_check_values(s, detail);
+    const char *conflict = settings_conflict(s);
+    return e == ERR_OK && conflict ? err_set(detail, ERR_INVALID, "%s", conflict) : e;
+}
+
+void settings_encode(const struct mailbox_settings *s, struct encoder *e) {
+    bool tagged = settings_level(s) > LEVEL_FIRST;
+    encode_u8(e, tagged ? FORMAT_TAGGED : FORMAT_POSITIONAL);
+    SETTINGS_FOREACH(row) {
+        if (row->level && !setting_is_on(row, s))
+            continue;
+        if (row->level)
+            encode_varint(e, (uint64_t)(row - settings_table));
+        if (setting_is_text(row))
+            encode_string(e, setting_text(s, row->place));
+        else
+            encode_varint(e, setting_get(s, row->place));
+    }
+    if (tagged)
+        encode_varint(e, 0);
+}
+
+static void setting_decode(const struct setting *row, struct decoder *d, struct mailbox_settings *out) {
+    if (setting_is_text(row))
+        decode_string(d, (char *)out + row->place.offset, row->place.size);
+    else
+        setting_put(out, row->place, decode_varint(d));
+    /* A stored command may hold other invalid values of format 1: it was refused when it was applied. */
+    if ((row->words || row->level) && !d->failed && !setting_valid(row, out))
+        d->failed = true;
+}
+
+bool settings_decode(struct decoder *d, struct mailbox_settings *out) {
+    memset(out, 0, sizeof *out);
+    uint8_t format = decode_u8(d);
+    if (format != FORMAT_POSITIONAL && format != FORMAT_TAGGED)
+        return false;
+    uint64_t next = 0;
+    while (!settings_table[next].level)
+        setting_decode(&settings_table[next++], d, out);
+    for (uint64_t row; format == FORMAT_TAGGED && (row = decode_varint(d)); next = row + 1) {
+        if (row < next || row >= SETTINGS_COUNT)
+            return false;
+        setting_decode(&settings_table[row], d, out);
+    }
+    return !d->failed;
+}
+
+static bool word_parse(const char *const *names, const char *text, unsigned *out) {
+    for (unsigned i = 0; names[i]; i++) {
+        if (strcmp(names[i], text) == 0) {
+            *out = i;
+            return true;
+        }
+    }
+    return false;
+}
+
+#define WORDS(kind)                                                                                          \
+    const char *kind##_name(enum kind v) {                                                                   \
+        return kind##_names[v];                                                                              \
+    }                                                                                                        \
+    bool kind##_parse(const char *text, enum kind *out) {                                                    \
+        unsigned v;                                                                                          \
+        if (!word_parse(kind##_names, text, &v))                                                             \
+            return false;                                                                                    \
+        *out = (enum kind)v;                                                                                 \
+        return true;                                                                                         \
+    }
+
+WORDS(durability)
+WORDS(route)
+WORDS(dispatch)
+WORDS(overflow)
+
+const char *setting_format(const struct setting *row, const struct mailbox_settings *s,
+                           char out[SETTING_EXPECTED_BYTES]) {
+    if (setting_is_text(row))
+        return setting_text(s, row->place);
+    uint64_t value = setting_get(s, row->place);
+    switch (row->type) {
+    case SETTING_DURATION:
+        return duration_format((usec_t)value, out);
+    case SETTING_SIZE:
+        return size_format(value, out);
+    case SETTING_FLAG:
+        return value ? "true" : "false";
+    case SETTING_CHOICE:
+        return value <= setting_max(row) ? row->words[value] : "unknown";
+    case SETTING_CHOICES:
+        *out = 0;
+        for (size_t i = 0; row->words[i]; i++)
+            if (value >> i & 1)
+                snprintf(out + strlen(out), SETTING_EXPECTED_BYTES - strlen(out), "%s%s", *out ? "," : "",
+                         row->words[i]);
+        return out;
+    default:
+        snprintf(out, SETTING_EXPECTED_BYTES, "%" PRIu64, value);
+        return out;
+    }
+}

@@ -1,0 +1,166 @@
+// SPDX-License-Identifier: Apache-2.0
+/* A mailbox's settings, as the command line names them. */
+#ifndef MAILROOM_MODEL_SETTINGS_H
+#define MAILROOM_MODEL_SETTINGS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/codec.h"
+#include "base/err.h"
+#include "base/name.h"
+#include "base/units.h"
+#include "model/settings_table.h"
+
+enum {
+    CLUSTER_MAILBOXES_MAX = 200000,
+    CLUSTER_PARTITIONS_MAX = 400000,
+    MAILBOX_PARTITIONS_MAX = 1024,
+    MAILBOX_SUBSCRIPTIONS_MAX = 256,
+    MAILBOX_REPLICAS_MAX = 7,
+    MAILBOX_PRIORITIES_MAX = 32,
+    SETTINGS_TEXT_BYTES_MAX = 255,
+    SETTINGS_ID_DIGITS = 32
+};
+
+#define SETTINGS_SPAN_MAX_US (USEC_S * 86400 * 3653) /* 10 years */
+
+enum durability { DURABILITY_SYNCED, DURABILITY_WRITTEN, DURABILITY_NONE };
+enum route { ROUTE_ROUND_ROBIN, ROUTE_LEAST_LOADED, ROUTE_KEY };
+enum dispatch { DISPATCH_ROUND_ROBIN, DISPATCH_LEAST_LOADED, DISPATCH_KEY, DISPATCH_EXCLUSIVE };
+enum overflow { OVERFLOW_REJECT, OVERFLOW_DROP_OLDEST };
+enum { DEAD_LETTER_ON_EXPIRED = 1, DEAD_LETTER_ON_OVERFLOW = 2 };
+
+enum setting_type {
+    SETTING_U32,
+    SETTING_U64,
+    SETTING_SIZE,
+    SETTING_DURATION,
+    SETTING_FLAG,
+    SETTING_CHOICE,  /* the index of a word */
+    SETTING_CHOICES, /* one bit for each word */
+    SETTING_NAME,    /* this type and the following ones are strings */
+    SETTING_TEXT,
+    SETTING_ID /* hexadecimal */
+};
+
+#define SETTING_FIELD_U32(field)      uint32_t field
+#define SETTING_FIELD_U64(field)      uint64_t field
+#define SETTING_FIELD_SIZE(field)     uint64_t field
+#define SETTING_FIELD_DURATION(field) usec_t field
+#define SETTING_FIELD_FLAG(field)     bool field
+#define SETTING_FIELD_CHOICE(field)   enum field field
+#define SETTING_FIELD_CHOICES(field)  uint32_t field
+#define SETTING_FIELD_NAME(field)     char field[NAME_BYTES_MAX + 1]
+#define SETTING_FIELD_TEXT(field)     char field[SETTINGS_TEXT_BYTES_MAX + 1]
+#define SETTING_FIELD_ID(field)       char field[SETTINGS_ID_DIGITS + 1]
+
+/* settings_table.h has the fields and their meaning. 0 and "" mean off, or no limit. */
+struct mailbox_settings {
+#define X(type, field, ...) SETTING_FIELD_##type(field);
+    SETTINGS_TABLE(X, X)
+#undef X
+};
+
+/* Where a struct keeps a setting. */
+struct setting_place {
+    size_t offset, size;
+};
+
+#define SETTING_PLACE(of, member)                                                                            \
+    { offsetof(of, member), sizeof((of *)0)->member }
+
+/* SETTING_MEMBER_<type>(name, _ms): a setting's member in a public struct, where durations name their unit.
+ */
+#define SETTING_MEMBER_U32(name, unit)      name
+#define SETTING_MEMBER_U64(name, unit)      name
+#define SETTING_MEMBER_SIZE(name, unit)     name
+#define SETTING_MEMBER_DURATION(name, unit) name##unit
+#define SETTING_MEMBER_FLAG(name, unit)     name
+#define SETTING_MEMBER_CHOICE(name, unit)   name
+#define SETTING_MEMBER_CHOICES(name, unit)  name
+#define SETTING_MEMBER_NAME(name, unit)     name
+#define SETTING_MEMBER_TEXT(name, unit)     name
+#define SETTING_MEMBER_ID(name, unit)       name
+
+struct setting {
+    enum setting_type type;
+    struct setting_place place; /* in struct mailbox_settings */
+    const char *name;           /* "max_bytes" */
+    const char *option;         /* "--max-bytes"; neighbouring rows may share one */
+    const char *help;
+    const char *const *words; /* of a choice; ends with NULL */
+    uint64_t initial;         /* the default, which is valid even if it is below min */
+    uint64_t min, max;        /* max 0: as much as the type holds */
+    uint32_t update;          /* enum settings_field; 0: fixed at creation */
+    uint32_t level;           /* the release level that added it; 0: the first */
+    bool starts_range;        /* this row and the next are typed as MIN..MAX */
+};
+
+#define X(...) +1
+enum { SETTINGS_COUNT = 0 SETTINGS_TABLE(X, X) };
+#undef X
+
+extern const struct setting settings_table[SETTINGS_COUNT];
+
+#define SETTINGS_FOREACH(row)                                                                                \
+    for (const struct setting *row = settings_table; row < settings_table + SETTINGS_COUNT; row++)
+
+static inline bool setting_is_text(const struct setting *row) {
+    return row->type >= SETTING_NAME;
+}
+
+/* A numeric setting in any struct. */
+uint64_t setting_get(const void *from, struct setting_place place);
+void setting_put(void *to, struct setting_place place, uint64_t value);
+const char *setting_text(const void *from, struct setting_place place);
+/* False: the text is too long; nothing has changed. */
+bool setting_put_text(void *to, struct setting_place place, const char *text);
+uint64_t setting_max(const struct setting *row);
+/* It is neither 0 nor "". */
+bool setting_is_on(const struct setting *row, const struct mailbox_settings *s);
+bool setting_valid(const struct setting *row, const struct mailbox_settings *s);
+/* The valid values, for an error message: "1 to 1024". Returns out. */
+enum { SETTING_EXPECTED_BYTES = 96 };
+const char *setting_expected(const struct setting *row, char out[SETTING_EXPECTED_BYTES]);
+const char *setting_format(const struct setting *row, const struct mailbox_settings *s,
+                           char out[SETTING_EXPECTED_BYTES]);
+
+enum { ACK_TIMEOUT_DEFAULT_US = 30000000 };
+/* RabbitMQ's default. AMQP clients cannot extend a lease. */
+#define QUEUE_ACK_TIMEOUT_US (USEC_S * 60 * 30)
+
+void settings_default(struct mailbox_settings *s); /* 1 partition, 3 replicas, synced, round-robin, 30 s */
+/* The settings that are fixed at creation, and the defaults of all others. Every replica starts its
+ * log with these; SETTINGS entries in the log change the rest. */
+void settings_unchanging(const struct mailbox_settings *s, struct mailbox_settings *out);
+bool settings_equal(const struct mailbox_settings *a, const struct mailbox_settings *b);
+/* The name of the first setting that differs; NULL: none. */
+const char *settings_difference(const struct mailbox_settings *a, const struct mailbox_settings *b);
+/* Copy the settings that `fields` (enum settings_field) names. */
+void settings_merge(struct mailbox_settings *to, const struct mailbox_settings *from, uint32_t fields);
+/* The release level that a process needs to understand these settings. */
+uint32_t settings_level(const struct mailbox_settings *s);
+/* ERR_INVALID: a value is out of range. */
+enum err settings_check_values(const struct mailbox_settings *s, struct err_detail *detail);
+/* The same for all settings of one mailbox; also if two of them exclude each other. */
+enum err settings_check(const struct mailbox_settings *s, struct err_detail *detail);
+/* The cluster deletes such a mailbox when it is no longer used. */
+static inline bool settings_have_lifetime(const struct mailbox_settings *s) {
+    return s->auto_delete || s->expires || s->owner[0];
+}
+/* Uses the oldest format that can hold the values. */
+void settings_encode(const struct mailbox_settings *s, struct encoder *e);
+bool settings_decode(struct decoder *d, struct mailbox_settings *out);
+
+/* The words of the command line; parse functions return false for an unknown word. Static strings. */
+const char *durability_name(enum durability v);
+const char *route_name(enum route v);
+const char *dispatch_name(enum dispatch v);
+const char *overflow_name(enum overflow v);
+bool durability_parse(const char *text, enum durability *out);
+bool route_parse(const char *text, enum route *out);
+bool dispatch_parse(const char *text, enum dispatch *out);
+bool overflow_parse(const char *text, enum overflow *out);
+
+#endif

@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The table of mailbox settings. The struct, its codec, checks, comparison and conversions, the options of
+ * the command line with their help and manual page, and the JSON fields all come from it.
+ *
+ * To add a setting, append a row, add a field to Settings in client.proto and to mr_settings in mailroom.h,
+ * and write the rule that uses it. A row's position is its number in stored data: never reorder rows.
+ *
+ * Mixed releases: a new setting has a level and is off (zero) by default. While it is off, it is not
+ * encoded, so earlier releases can read the result. Turning it on is refused until the cluster has its
+ * level: see settings_level().
+ */
+#ifndef MAILROOM_MODEL_SETTINGS_TABLE_H
+#define MAILROOM_MODEL_SETTINGS_TABLE_H
+
+/* The settings that an update changes; MR_UPDATE_* in mailroom.h. */
+enum settings_field {
+    SETTINGS_MAX_MESSAGES = 1,
+    SETTINGS_MAX_BYTES = 2,
+    SETTINGS_TTL = 4,
+    SETTINGS_MAX_DELIVERIES = 8,
+    SETTINGS_DEAD_LETTER = 16,
+    SETTINGS_ACK_TIMEOUT = 32,
+    SETTINGS_OVERFLOW = 64,
+    SETTINGS_RETAIN = 128,
+    SETTINGS_REPLICAS = 256,
+    SETTINGS_RETRY_BACKOFF = 512,
+    SETTINGS_DEDUP_WINDOW = 1024,
+    SETTINGS_DEAD_LETTER_ON = 2048,
+    SETTINGS_DEAD_LETTER_EXCHANGE = 4096,
+    SETTINGS_DEAD_LETTER_KEY = 8192,
+    SETTINGS_EXPIRES = 16384
+};
+
+/*
+ * A row is FIXED at creation or CHANGING: (type, field of struct mailbox_settings, public name, help, other
+ * members of struct setting). The public name of a duration ends in _us in frames, and in _ms in mailroom.h
+ * and JSON. A row without help has no option of its own.
+ */
+/* clang-format off */
+#define SETTINGS_TABLE(FIXED, CHANGING)                                                                      \
+    FIXED(U32, partitions, partitions,                                                                       \
+        "  --partitions N       1 to 1024 partitions (default 1); their number cannot be changed\n",         \
+        .option = "--partitions", .min = 1, .max = MAILBOX_PARTITIONS_MAX, .initial = 1)                     \
+    CHANGING(U32, replicas, replicas,                                                                        \
+        "  --replicas N         copies of each partition (default 3; fewer while the cluster has fewer\n"    \
+        "                       nodes)\n",                                                                   \
+        .option = "--replicas", .update = SETTINGS_REPLICAS, .min = 1, .max = MAILBOX_REPLICAS_MAX,          \
+        .initial = 3)                                                                                        \
+    FIXED(CHOICE, durability, durability,                                                                    \
+        "  --durability MODE    when a message counts as stored. synced (default): a majority of the\n"      \
+        "                       replicas has it on disk; written: a majority has handed it to the\n"         \
+        "                       operating system; none: it is in the leader's memory only, and lost\n"       \
+        "                       when the leader fails\n",                                                    \
+        .option = "--durability", .words = durability_names)                                                 \
+    FIXED(CHOICE, route, route,                                                                              \
+        "  --route MODE         how publishers choose a partition: round-robin (default),\n"                 \
+        "                       least-loaded, or key (messages with the same key stay together)\n",          \
+        .option = "--route", .words = route_names)                                                           \
+    FIXED(CHOICE, dispatch, dispatch,                                                                        \
+        "  --dispatch MODE      how consumers share the messages: round-robin (default), least-loaded,\n"    \
+        "                       key (one consumer per key) or exclusive (one consumer at a time)\n",         \
+        .option = "--dispatch", .words = dispatch_names)                                                     \
+    CHANGING(CHOICE, overflow, overflow,                                                                     \
+        "  --overflow MODE      at a limit: reject new messages (default) or drop-oldest\n",                 \
+        .option = "--overflow", .update = SETTINGS_OVERFLOW, .words = overflow_names)                        \
+    FIXED(FLAG, no_default, no_default,                                                                      \
+        "  --no-default         do not create the subscription 'default'\n",                                 \
+        .option = "--no-default")                                                                            \
+    CHANGING(U64, max_messages, max_messages,                                                                \
+        "  --max-messages N     limit of unsettled messages (default 0: no limit)\n",                        \
+        .option = "--max-messages", .update = SETTINGS_MAX_MESSAGES)                                         \
+    CHANGING(SIZE, max_bytes, max_bytes,                                                                     \
+        "  --max-bytes SIZE     limit of their bytes (default 0: no limit)\n",                               \
+        .option = "--max-bytes", .update = SETTINGS_MAX_BYTES)                                               \
+    CHANGING(DURATION, ttl, ttl,                                                                             \
+        "  --ttl DUR            messages expire if they are not settled by then (default 0s: never)\n",      \
+        .option = "--ttl", .update = SETTINGS_TTL)                                                           \
+    CHANGING(U32, max_deliveries, max_deliveries,                                                            \
+        "  --max-deliveries N   reject a message after N failed deliveries (default 0: never)\n",            \
+        .option = "--max-deliveries", .update = SETTINGS_MAX_DELIVERIES)                                     \
+    CHANGING(NAME, dead_letter, dead_letter,                                                                 \
+        "  --dead-letter NAME   mailbox for dead letters\n",                                                 \
+        .option = "--dead-letter", .update = SETTINGS_DEAD_LETTER)                                           \
+    CHANGING(DURATION, ack_timeout, ack_timeout,                                                             \
+        "  --ack-timeout DUR    deliver a message again if it is not settled by then (default 30s)\n",       \
+        .option = "--ack-timeout", .update = SETTINGS_ACK_TIMEOUT, .min = 1,                                 \
+        .initial = ACK_TIMEOUT_DEFAULT_US)                                                                   \
+    CHANGING(DURATION, retain_time, retain,                                                                  \
+        "  --retain DUR         keep settled messages for that long\n",                                      \
+        .option = "--retain", .update = SETTINGS_RETAIN)                                                     \
+    CHANGING(SIZE, retain_bytes, retain_bytes,                                                               \
+        "  --retain SIZE        keep that many bytes of them; if both are given, both limits count\n",       \
+        .option = "--retain", .update = SETTINGS_RETAIN)                                                     \
+    FIXED(U32, priorities, priorities,                                                                       \
+        "  --priorities N       2 to 32 levels; messages of a higher priority are delivered first\n",        \
+        .option = "--priorities", .min = 2, .max = MAILBOX_PRIORITIES_MAX, .level = LEVEL_JOBS)              \
+    CHANGING(DURATION, retry_min, retry_min,                                                                 \
+        "  --retry-backoff MIN..MAX\n"                                                                       \
+        "                       wait MIN after a failed delivery, twice as long after each further\n"        \
+        "                       one, at most MAX\n",                                                         \
+        .option = "--retry-backoff", .update = SETTINGS_RETRY_BACKOFF, .max = SETTINGS_SPAN_MAX_US,          \
+        .starts_range = true, .level = LEVEL_JOBS)                                                           \
+    CHANGING(DURATION, retry_max, retry_max, "",                                                             \
+        .option = "--retry-backoff", .update = SETTINGS_RETRY_BACKOFF, .max = SETTINGS_SPAN_MAX_US,          \
+        .level = LEVEL_JOBS)                                                                                 \
+    CHANGING(DURATION, dedup_window, dedup_window,                                                           \
+        "  --dedup-window DUR   store a message only once if its id is repeated within this time\n",         \
+        .option = "--dedup-window", .update = SETTINGS_DEDUP_WINDOW, .max = SETTINGS_SPAN_MAX_US,            \
+        .level = LEVEL_JOBS)                                                                                 \
+    CHANGING(CHOICES, dead_letter_on, dead_letter_on,                                                        \
+        "  --dead-letter-on expired,overflow\n"                                                              \
+        "                       these messages become dead letters too, not only rejected ones\n",           \
+        .option = "--dead-letter-on", .update = SETTINGS_DEAD_LETTER_ON, .words = dead_letter_on_names,      \
+        .level = LEVEL_JOBS)                                                                                 \
+    CHANGING(NAME, dead_letter_exchange, dead_letter_exchange,                                               \
+        "  --dead-letter-exchange X\n"                                                                       \
+        "                       route dead letters through this exchange\n",                                 \
+        .option = "--dead-letter-exchange", .update = SETTINGS_DEAD_LETTER_EXCHANGE, .level = LEVEL_JOBS)    \
+    CHANGING(TEXT, dead_letter_key, dead_letter_key,                                                         \
+        "  --dead-letter-key K  their routing key (default: the header 'subject', else the mailbox's\n"      \
+        "                       name)\n",                                                                    \
+        .option = "--dead-letter-key", .update = SETTINGS_DEAD_LETTER_KEY, .level = LEVEL_JOBS)              \
+    CHANGING(DURATION, expires, expires,                                                                     \
+        "  --expires DUR        delete the mailbox with its messages after this time without a\n"            \
+        "                       consumer\n",                                                                 \
+        .option = "--expires", .update = SETTINGS_EXPIRES, .max = SETTINGS_SPAN_MAX_US,                      \
+        .level = LEVEL_JOBS)                                                                                 \
+    FIXED(FLAG, auto_delete, auto_delete,                                                                    \
+        "  --auto-delete        delete the mailbox with its messages when its last consumer has left\n",     \
+        .option = "--auto-delete", .level = LEVEL_JOBS)                                                      \
+    /* the id of the consumer that owns a temporary mailbox */                                               \
+    FIXED(ID, owner, owner, "",                                                                              \
+        .option = "--owner", .level = LEVEL_JOBS)                                                            \
+    /* the queue's name in AMQP 0-9-1 */                                                                     \
+    FIXED(TEXT, declared_name, declared_name, "",                                                            \
+        .option = "--declared-name", .level = LEVEL_JOBS)                                                    \
+    /* limits count and drop only ready messages, and only their bodies */                                   \
+    FIXED(FLAG, limit_ready, limit_ready, "",                                                                \
+        .option = "--limit-ready", .level = LEVEL_JOBS)                                                      \
+    /* a message expires unless a consumer is waiting for it with credit */                                  \
+    FIXED(FLAG, ttl_zero, ttl_zero, "",                                                                      \
+        .option = "--ttl-zero", .level = LEVEL_JOBS)                                                         \
+    /* declared as a quorum queue */                                                                         \
+    FIXED(FLAG, quorum, quorum, "",                                                                          \
+        .option = "--quorum", .level = LEVEL_JOBS)                                                           \
+    /* with limit_ready: no message may wait, unless another limit is set */                                 \
+    FIXED(FLAG, limit_zero, limit_zero, "",                                                                  \
+        .option = "--limit-zero", .level = LEVEL_JOBS)
+/* clang-format on */
+
+#endif

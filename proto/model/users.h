@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The users of a cluster: public keys, and rights on mailboxes. The controllers' metadata contain the
+ * table. Gateways check connections against it; clients change one user at a time.
+ *
+ * Rules only grant rights. Each has a pattern of mailbox names, in which '*' stands for any
+ * characters: "orders.*". After a leading '/', it matches only names outside the virtual hosts "vh.HOST.".
+ * A rule with the right to manage can also limit how many mailboxes match its pattern, and how many bytes
+ * they may hold. These limits apply no matter which user creates a mailbox.
+ *
+ * Permissions grant rights too. They are those of RabbitMQ: for one virtual host, a regular expression each
+ * for configure, write and read (model/permissions.h).
+ */
+#ifndef MAILROOM_MODEL_USERS_H
+#define MAILROOM_MODEL_USERS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/codec.h"
+#include "base/err.h"
+#include "model/queue_names.h"
+#include "model/settings.h"
+
+enum {
+    USERS_MAX = 10000,
+    USERS_BYTES_MAX = 1 << 20, /* of the encoded table, which has to fit into one frame */
+    USER_KEYS_MAX = 8,
+    USER_KEY_BYTES = 32, /* Ed25519, public */
+    USER_RULES_MAX = 64,
+    USER_PERMISSIONS_MAX = 2048,
+    USER_EXPRESSION_BYTES_MAX = 4096
+};
+
+/* If a user has this name, connections without a login have its rights. */
+#define USER_ANONYMOUS "anonymous"
+/* A node's own admin process logs in with this name; no user has it. */
+#define USER_NODE "node"
+/* Begins a pattern for the default virtual host alone. */
+#define USER_DEFAULT_HOST "/"
+
+enum right {
+    RIGHT_PUBLISH = 1,
+    RIGHT_CONSUME = 2,
+    RIGHT_MANAGE = 4, /* create, change, purge and delete mailboxes and subscriptions */
+    RIGHTS_ALL = 7
+};
+
+enum permission_kind {
+    PERMIT_CONFIGURE = 1,
+    PERMIT_WRITE = 2,
+    PERMIT_READ = 4,
+    PERMITS_ALL = 7,
+    PERMITS = 3
+};
+
+enum user_tag {
+    USER_IMPORTED = 1,    /* from RabbitMQ: `admin` gives no right on mailboxes and exchanges */
+    USER_MANAGEMENT = 2,  /* an imported user may use the management API */
+    USER_IMPERSONATE = 4, /* may publish with any user id */
+    USER_LOCAL = 8,       /* logs in only from a loopback address */
+    USER_TAGS_ALL = 15
+};
+
+struct user_key {
+    uint8_t key[USER_KEY_BYTES];
+    char label[NAME_BYTES_MAX + 1];
+    int64_t expires; /* seconds since 1970; 0: never */
+};
+
+struct user_rule {
+    uint8_t rights;
+    char pattern[NAME_BYTES_MAX + 1];
+    uint32_t mailboxes_max; /* 0: no limit */
+    uint64_t bytes_max;     /* the sum of their max-bytes; 0: no limit */
+};
+
+struct user_permission {
+    char prefix[ROUTE_PREFIX_BYTES]; /* follows from vhost */
+    char *vhost;
+    char *expressions[PERMITS]; /* by bit of enum permission_kind; "": it matches nothing */
+};
+
+struct user {
+    char name[NAME_BYTES_MAX + 1];
+    bool admin;       /* may do everything */
+    bool observe;     /* may see the state of the cluster and of all mailboxes, but no messages */
+    bool before_jobs; /* created before the cluster had LEVEL_JOBS */
+    uint32_t keys_count, rules_count;
+    struct user_key *keys; /* malloc'ed, like the rules */
+    struct user_rule *rules;
+    unsigned tags;
+    uint32_t permissions_count;
+    struct user_permission *permissions; /* by prefix; malloc'ed with their texts */
+    uint64_t digest;                     /* in a decoded table: of all but its keys */
+};
+
+/* User names come from other brokers too, so they are wider than the names of mailboxes. */
+bool user_name_valid(const char *name);
+#define USER_NAME_EXPECTED "1 to 128 bytes of UTF-8, without control characters or spaces at the ends"
+
+void user_free(struct user *u);
+struct user user_copy(const struct user *u);
+/* Adds a permission, or replaces the one for this virtual host. The texts are copied. */
+void user_permit(struct user *u, const char *vhost, const char *const expressions[PERMITS]);
+/* Check names, patterns and limits. ERR_INVALID: detail names what is wrong. */
+enum err user_check(const struct user *u, struct err_detail *detail);
+/* The release level that it needs. */
+unsigned user_level(const struct user *u);
+bool user_pattern_matches(const char *pattern, const char *name);
+/* An imported observer sees the cluster, but mailboxes and exchanges only where it has a permission. */
+bool user_is_confined(const struct user *u);
+/* True: the user has at least one of these rights on the mailbox. */
+bool user_may(const struct user *u, unsigned rights, const char *mailbox);
+/* True: it is a key of the user, and has not expired at `now` (seconds since 1970). */
+bool user_has_key(const struct user *u, const uint8_t key[USER_KEY_BYTES], int64_t now);
+
+/* ---- the table ---- */
+
+struct users {
+    uint64_t version; /* rises with each change */
+    size_t count, capacity;
+    struct user *items; /* by name */
+};
+
+void users_free(struct users *u);
+const struct user *users_find(const struct users *u, const char *name);
+void users_encode(const struct users *u, struct encoder *e); /* for clients */
+/* From LEVEL_JOBS on, with `before_jobs`; without, it is read as true. */
+void users_encode_at(const struct users *u, unsigned level, struct encoder *e);
+/* Removes what needs LEVEL_SAFETY, for a client that cannot read it. */
+void users_hide_newer(struct users *u);
+/* Replaces the table. False: malformed, and the table is empty. */
+bool users_decode(struct decoder *d, struct users *out);
+
+/* One user created, replaced or deleted. */
+struct user_change {
+    uint64_t version; /* of the table that the change was computed from */
+    bool removed;     /* only user.name is used */
+    struct user user;
+};
+
+void user_change_encode(const struct user_change *c, struct encoder *e);
+/* False: malformed, and *out is empty. Free out->user. */
+bool user_change_decode(const void *data, size_t size, struct user_change *out);
+/* ERR_STALE: the table has changed meanwhile. After any error, nothing has changed. */
+enum err users_change(struct users *u, const struct user_change *c, struct err_detail *detail);
+
+#endif

@@ -1,0 +1,13 @@
+foreach name, uses : {
+  'settings': [wire],
+  'users': [base],
+  'permissions': [expression, login],
+  'exchanges': [base],
+  'exchange_table': [base],
+  'route': [base],
+  'login': [login],
+  'credentials': [login],
+}
+  test(name, executable(name + '_test', name + '_test.c', include_directories: root,
+    dependencies: [uses, dep_criterion]), suite: 'unit', timeout: 60)
+endforeach
