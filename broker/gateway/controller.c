@@ -112,9 +112,7 @@ static void on_response(void *ctx, struct link *link, const void *header, struct
         return; /* it has timed out, or its session has ended */
     struct session *s = sessions_find(g, r->session);
     Mr__Request__WhatCase what = r->message->what_case;
-    bool deletes = what == MR__REQUEST__WHAT_MAILBOX_DELETE ||
-                   what == MR__REQUEST__WHAT_SUBSCRIPTION_DELETE || what == MR__REQUEST__WHAT_NODE_REMOVE;
-    if (deletes && r->sent_before && m->code == ERR_NOT_FOUND) {
+    if (r->sent_before && m->code == ERR_NOT_FOUND && request_row(what)->done_before == ERR_NOT_FOUND) {
         /* an earlier attempt, whose reply was lost, has already deleted the object */
         m->code = ERR_OK;
         m->text = (char *)"";

@@ -21,7 +21,7 @@
 #include "wire/link.h"
 #include "wire/listener.h"
 #include "wire/loop.h"
-#include "wire/request_kind.h"
+#include "wire/requests.h"
 #include "peering/security.h"
 #include "wire/settings_message.h"
 
@@ -179,7 +179,7 @@ struct shard_link {
     struct shard_link *next, *prev;
 };
 
-/* The time until which a change may begin (wire/request_kind.h). */
+/* The time until which a change may begin (wire/requests.h). */
 struct permit {
     enum request_kind kind;
     usec_t until;  /* 0: not known yet */

@@ -191,18 +191,12 @@ static void on_query(struct session *s, const Mr__Request *m, enum query_kind ki
  * declaration, the lease shows that the mailbox has not been deleted. */
 static bool needs_catch_up(const struct gateway *g, const Mr__Request *m) {
     switch (m->what_case) {
-    case MR__REQUEST__WHAT_MAILBOX_LIST:
-    case MR__REQUEST__WHAT_SUBSCRIPTION_LIST:
-    case MR__REQUEST__WHAT_POLICY_LIST:
-    case MR__REQUEST__WHAT_EXCHANGE_LIST:
-    case MR__REQUEST__WHAT_USER_LIST: /* until the cluster has formed, the controller says what it waits for */
-        return g->map.level >= LEVEL_OLDEST;
     case MR__REQUEST__WHAT_MAILBOX_PEEK:
         return m->mailbox_peek->whole && routes_lease(g) <= loop_now(g->loop);
     case MR__REQUEST__WHAT_MAILBOX_RESOLVE:
         return routes_lease(g) <= loop_now(g->loop);
-    default:
-        return false;
+    default: /* until the cluster has formed, the controller says what it waits for */
+        return request_row(m->what_case)->catches_up && g->map.level >= LEVEL_OLDEST;
     }
 }
 

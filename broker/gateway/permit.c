@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The time until which a change may begin. The library names it in each request (wire/request_kind.h).
+ * The time until which a change may begin. The library names it in each request (wire/requests.h).
  *
  * Libraries of earlier releases do not. Their request may have waited in a socket while the client left,
  * repeated it at another node, and returned. So the gateway sends a ping first. A client that answers is

@@ -4,7 +4,7 @@
  * number after lost connections and temporary errors, unless it must not be applied twice.
  *
  * A call that has returned has no later effect. So when a copy of a change gets no reply, the call neither
- * sends another one nor returns before that copy has expired (wire/request_kind.h).
+ * sends another one nor returns before that copy has expired (wire/requests.h).
  */
 #include <stdlib.h>
 #include <string.h>
@@ -14,7 +14,7 @@
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
 #include "model/settings.h"
-#include "wire/request_kind.h"
+#include "wire/requests.h"
 #include "wire/settings_message.h"
 
 #define CALL_PAUSE_MIN_USEC (20 * USEC_MS)
@@ -22,29 +22,6 @@
 #define CALL_ONCE_USEC_MAX  (600 * USEC_S) /* no gateway waits longer */
 /* Below LEVEL_JOBS, publishers poll the exchanges. After this time, all have a change. */
 #define CALL_SPREAD_USEC (60 * USEC_MS)
-
-/* Requests that need more than their request_kind(). */
-static const struct call_kind {
-    Mr__Request__WhatCase what_case;
-    int gone_ok;     /* when resent, this error means that the first attempt was applied; 0: none */
-    bool stale_ends; /* return ERR_STALE at once: the caller has to make another request */
-    unsigned level;  /* that the gateway needs */
-} call_kinds[] = {
-    {MR__REQUEST__WHAT_MAILBOX_DELETE, .gone_ok = MR_ENOTFOUND},
-    {MR__REQUEST__WHAT_SUBSCRIPTION_CREATE, .gone_ok = MR_EEXISTS},
-    {MR__REQUEST__WHAT_SUBSCRIPTION_DELETE, .gone_ok = MR_ENOTFOUND},
-    {MR__REQUEST__WHAT_NODE_REMOVE, .gone_ok = MR_ENOTFOUND},
-    {MR__REQUEST__WHAT_CONNECTION_CLOSE, .gone_ok = MR_ENOTFOUND},
-    {MR__REQUEST__WHAT_USER_CHANGE, .stale_ends = true},
-    {MR__REQUEST__WHAT_MAILBOX_PURGE_READY, .level = LEVEL_JOBS},
-    {MR__REQUEST__WHAT_SUBSCRIPTION_PAUSE, .level = LEVEL_JOBS},
-    {MR__REQUEST__WHAT_BALANCING_PAUSE, .level = LEVEL_JOBS},
-    {MR__REQUEST__WHAT_MAILBOX_RESOLVE, .level = LEVEL_JOBS},
-    {MR__REQUEST__WHAT_MAILBOX_IGNORED, .level = LEVEL_SAFETY},
-    {MR__REQUEST__WHAT_POLICY_CHANGE, .level = LEVEL_SAFETY},
-    {MR__REQUEST__WHAT_POLICY_LIST, .level = LEVEL_SAFETY},
-    {MR__REQUEST__WHAT__NOT_SET}, /* all others */
-};
 
 /* --- on the client's thread ------------------------------------------------- */
 
@@ -176,7 +153,7 @@ void on_response(struct session *s, const Mr__Response *m) {
     if (!call)
         return;
     bool final = (request_kind(call->what_case) == REQUEST_ONCE && !m->not_begun) ||
-                 (call->kind->stale_ends && m->code == ERR_STALE);
+                 (request_row(call->what_case)->stale_ends && m->code == ERR_STALE);
     if (code_is_temporary((int)m->code) && !final) {
         err_set(&call->refusal, (enum err)m->code, "%s", m->text);
         call->in_flight = false;
@@ -193,7 +170,7 @@ void on_response(struct session *s, const Mr__Response *m) {
         client_wake(c, call->deadline);
         return;
     }
-    bool had_been_done = call->resent && m->code && call->kind->gone_ok == (int)m->code;
+    bool had_been_done = call->resent && m->code && request_row(call->what_case)->done_before == m->code;
     if (m->code == 0 || had_been_done) { /* append it: a response may span several frames */
         struct waiter *w = call->waiter;
         size_t size = mr__response__get_packed_size(m);
@@ -212,7 +189,7 @@ void on_response(struct session *s, const Mr__Response *m) {
 /* --- on the caller's thread ----------------------------------------------------- */
 
 /* An older gateway would ignore the parts that it does not know. */
-static unsigned request_level(const Mr__Request *m, const struct call_kind *kind) {
+static unsigned request_level(const Mr__Request *m) {
     struct mailbox_settings settings;
     struct exchange_change change;
     struct decoder d;
@@ -229,7 +206,7 @@ static unsigned request_level(const Mr__Request *m, const struct call_kind *kind
         d = decoder_of(m->exchange_change->change.data, m->exchange_change->change.len);
         return exchange_change_decode(&d, &change) ? exchange_change_level(&change) : 0;
     default:
-        return kind->level;
+        return request_row(m->what_case)->level;
     }
 }
 
@@ -243,10 +220,7 @@ static struct call *call_start(mr_client *c, Mr__Request__WhatCase what_case, vo
     call->packed = xmalloc(call->packed_size);
     mr__request__pack(&request, call->packed);
     call->what_case = what_case;
-    call->kind = call_kinds;
-    while (call->kind->what_case && call->kind->what_case != what_case)
-        call->kind++;
-    call->level = request_level(&request, call->kind);
+    call->level = request_level(&request);
     call->deadline = deadline;
     call->waiter = waiter_new();
     call->request = client_request(c);

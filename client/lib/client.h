@@ -296,11 +296,10 @@ struct call {
     uint8_t *packed; /* the Request without number and deadline */
     size_t packed_size;
     Mr__Request__WhatCase what_case;
-    const struct call_kind *kind;
     bool resent; /* it was sent before, and the reply was lost */
     bool in_flight;
     bool applied;   /* it succeeds at its deadline */
-    usec_t expires; /* the copy in flight may begin until then (wire/request_kind.h); 0: no such limit */
+    usec_t expires; /* the copy in flight may begin until then (wire/requests.h); 0: no such limit */
     usec_t deadline;
     usec_t retry_at;
     usec_t backoff;

@@ -12,7 +12,7 @@
 #include "check.h"
 #include "clients.h"
 #include "shard/process.h"
-#include "wire/request_kind.h"
+#include "wire/requests.h"
 
 enum { TICK_US = 20000, PAUSE_US_MAX = 400000, SEEDS_OF_10000 = 3000 };
 

@@ -29,7 +29,7 @@
 #include "rlog/rlog.h"
 #include "wire/frames.h"
 #include "wire/outbox.h"
-#include "wire/request_kind.h"
+#include "wire/requests.h"
 
 enum {
     GROUP_PARTITION = 0,            /* the metadata group in the journal */
@@ -149,7 +149,7 @@ struct request_terms {
     uint64_t link;   /* id of the link that it came from */
     uint64_t number; /* the requester's */
     usec_t timeout;  /* for the reply, from now; <= 0: ten seconds */
-    usec_t expires;  /* it must not begin later (wire/request_kind.h); 0: until the timeout */
+    usec_t expires;  /* it must not begin later (wire/requests.h); 0: until the timeout */
     uint64_t id;     /* the same in all copies; 0: none */
     bool renews;     /* it catches up to renew a lease, and nobody waits for it */
 };

@@ -256,33 +256,10 @@ static void on_policy_list(struct controller_link *l, const Mr__Request *m) {
     encoder_free(&e);
 }
 
-static request_handler *const requests[] = {
-    [MR__REQUEST__WHAT_MAILBOX_CREATE] = on_change,
-    [MR__REQUEST__WHAT_MAILBOX_UPDATE] = on_change,
-    [MR__REQUEST__WHAT_MAILBOX_DELETE] = on_change,
-    [MR__REQUEST__WHAT_MAILBOX_RELEASE] = on_change,
-    [MR__REQUEST__WHAT_MAILBOX_IGNORED] = on_change,
-    [MR__REQUEST__WHAT_POLICY_CHANGE] = on_change,
+static request_handler *const own_handlers[] = {
     [MR__REQUEST__WHAT_POLICY_LIST] = on_policy_list,
     [MR__REQUEST__WHAT_MAILBOX_RECOVER] = on_recover,
-    [MR__REQUEST__WHAT_SUBSCRIPTION_CREATE] = on_change,
-    [MR__REQUEST__WHAT_SUBSCRIPTION_DELETE] = on_change,
-    [MR__REQUEST__WHAT_EXCHANGE_CHANGE] = on_change,
-    [MR__REQUEST__WHAT_USER_CHANGE] = on_change,
-    [MR__REQUEST__WHAT_PASSWORD_REPLACE] = on_change,
-    [MR__REQUEST__WHAT_SUBSCRIPTION_PAUSE] = on_change,
-    [MR__REQUEST__WHAT_BALANCING_PAUSE] = on_change,
     [MR__REQUEST__WHAT_CATCH_UP] = on_catch_up,
-    [MR__REQUEST__WHAT_CONNECTION_CLOSE] = on_node_request,
-    [MR__REQUEST__WHAT_CONNECTION_LIST] = on_node_request,
-    [MR__REQUEST__WHAT_NODE_DRAIN] = on_change,
-    [MR__REQUEST__WHAT_NODE_RESUME] = on_change,
-    [MR__REQUEST__WHAT_NODE_REMOVE] = on_change,
-    [MR__REQUEST__WHAT_NODE_RELOAD] = on_node_request,
-    [MR__REQUEST__WHAT_NODE_UPGRADE] = on_node_request,
-    [MR__REQUEST__WHAT_NODE_DEATHS] = on_node_request,
-    [MR__REQUEST__WHAT_NODE_EVENTS] = on_node_request,
-    [MR__REQUEST__WHAT_NODE_OPERATION] = on_node_request,
     [MR__REQUEST__WHAT_CLUSTER_STATUS] = status_cluster,
     [MR__REQUEST__WHAT_OPERATION_SHOW] = status_operation,
     [MR__REQUEST__WHAT_MAILBOX_LIST] = status_mailboxes,
@@ -291,17 +268,28 @@ static request_handler *const requests[] = {
     [MR__REQUEST__WHAT_EXCHANGE_LIST] = status_exchanges,
 };
 
+static request_handler *handler_of(Mr__Request__WhatCase what) {
+    switch (request_row(what)->server) {
+    case SERVED_BY_METADATA:
+        return on_change;
+    case SERVED_BY_NAMED_NODE:
+        return on_node_request;
+    default:
+        return (size_t)what < sizeof own_handlers / sizeof *own_handlers ? own_handlers[what] : NULL;
+    }
+}
+
 void on_gateway_request(struct controller_link *l, const void *message, struct body *body) {
     const Mr__Request *m = message;
-    size_t what = m->what_case;
-    if (what >= sizeof requests / sizeof *requests || !requests[what]) {
+    request_handler *handler = handler_of(m->what_case);
+    if (!handler) {
         controller_refuse(l, m->request, ERR_INVALID, TEXT_NEWER_REQUEST);
         return;
     }
     if (m->by[0] && request_kind(m->what_case) != REQUEST_READS)
         audit_request(l->controller, m);
     if (requests_have_room(l->controller))
-        requests[what](l, m);
+        handler(l, m);
     else
         controller_refuse(l, m->request, ERR_BUSY, "too many administration requests in progress; try again");
 }

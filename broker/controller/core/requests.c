@@ -3,7 +3,7 @@
  * Administration requests: those of this node's gateway, and proposals that other controllers forward.
  *
  * A request waits until the metadata group has a leader. Then it is proposed here or forwarded to the leader,
- * and retried if the leader fails, until it expires (wire/request_kind.h). The metadata apply each id only once.
+ * and retried if the leader fails, until it expires (wire/requests.h). The metadata apply each id only once.
  * The leading controller replies to a change when every live node has applied it (or after
  * CONTROLLER_VISIBLE_US), so that a new mailbox can be used on every node.
  *

@@ -22,6 +22,8 @@ test('wire_nng',
   executable('wire_nng_test', 'nng_test.c', pair, include_directories: root, dependencies: [wire, dep_criterion],
     link_args: '-Wl,--wrap=nng_aio_abort,--wrap=nng_aio_result'),
   suite: 'unit', timeout: 60)
-test('wire_turn_meter',
-  executable('wire_turn_meter_test', 'turn_meter_test.c', include_directories: root, dependencies: [wire, dep_criterion]),
-  suite: 'unit', timeout: 60)
+foreach name : ['requests', 'turn_meter']
+  test('wire_' + name,
+    executable('wire_' + name + '_test', name + '_test.c', include_directories: root, dependencies: [wire, dep_criterion]),
+    suite: 'unit', timeout: 60)
+endforeach
