@@ -12,6 +12,7 @@
 
 #include "base/level.h"
 #include "base/log.h"
+#include "base/reason.h"
 #include "base/xalloc.h"
 #include "controller/process.h"
 #include "wire/hello.h"
@@ -19,7 +20,7 @@
 
 enum { IPC_MODE = 0600 };
 
-#define TEXT_SAME_NAME "belongs to another cluster with the same name"
+#define TEXT_SAME_NAME "node %.64s belongs to another cluster with the same name"
 
 /* A link to or from a controller, or from this node's gateway. */
 struct process_link {
@@ -93,7 +94,10 @@ static bool cluster_fits(struct process_link *l, const Mr__Identity *who) {
         if (!l->dialled && strcmp(who->role, "controller") == 0)
             second_cluster_called(l->link.controller, who);
         warnings_foreign(l->link.controller, who->node);
-        link_refuse(l->link.link, ERR_DENIED, "node %s " TEXT_SAME_NAME, who->node);
+        char text[ERR_DETAIL_BYTES];
+        snprintf(text, sizeof text, TEXT_SAME_NAME, who->node);
+        SEND(l->link.link, fail, .code = ERR_DENIED, .reason = REASON_SECOND_CLUSTER, .text = text);
+        link_refuse(l->link.link, ERR_DENIED, "%s", text);
         return false;
     }
     if (!own && who->cluster_id && c->config->initial_count == 1 && election_voter(c->election) &&
@@ -197,6 +201,14 @@ static void remove_link(struct process_link *l) {
     free(l);
 }
 
+/* Release 0.3.0 sends no reason. Its text for this one is fixed, whatever TEXT_SAME_NAME becomes. */
+static enum reason reason_of(const struct process_link *l, const Mr__Fail *m) {
+    char earlier[ERR_DETAIL_BYTES];
+    snprintf(earlier, sizeof earlier, "node %.64s belongs to another cluster with the same name",
+             l->link.controller->config->node);
+    return strcmp(m->text, earlier) == 0 ? REASON_SECOND_CLUSTER : (enum reason)m->reason;
+}
+
 static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
     struct process_link *l = ctx;
     if (frame->type == FRAME_FAIL) {
@@ -205,7 +217,7 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
         Mr__Fail *m = frame_read_fail(link, frame);
         if (m && m->code == ERR_EXISTS && l->dialled && l->link.kind == LINK_NEW)
             controllers_name_taken(l->link.controller, m->text);
-        if (m && l->dialled && m->code == ERR_DENIED && strstr(m->text, TEXT_SAME_NAME)) {
+        if (m && l->dialled && reason_of(l, m) == REASON_SECOND_CLUSTER) {
             second_cluster_refused(l->link.controller, l->dialled);
             warnings_foreign(l->link.controller, l->dialled->name);
         }

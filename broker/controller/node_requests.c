@@ -100,7 +100,7 @@ static bool reply_events(struct controller_link *l, uint64_t number, uint64_t af
             all->events[all->n_events++] =
                 PART(c, node_event, .number = e->number, .at = e->at, .level = (char *)e->level,
                      .process = (char *)e->process, .kind = (char *)e->kind, .subject = (char *)e->subject,
-                     .text = (char *)e->text);
+                     .text = (char *)e->text, .object = (char *)e->object);
     }
     RESPOND(l, number, NODE_EVENTS, .node_events = all);
     ring_close(&ring);

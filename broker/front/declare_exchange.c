@@ -85,7 +85,7 @@ static bool compare(struct declarer *d, const struct exchange_request *x) {
             d, AMQP_PRECONDITION_FAILED, "inequivalent arg '%s' for exchange '%s' in vhost '%s': %s", differs,
             x->exchange.declared, d->vhost, cause.code ? cause.text : "it exists with another value");
     if (cause.code)
-        log_event(LOG_WARN, EVENT_DECLARE_MISMATCH, o->name,
+        log_event(LOG_WARN, EVENT_EXCHANGE_MISMATCH, o->name,
                   "user '%s' declared exchange '%s' without its alternate, which it keeps", d->user, o->name);
     return true;
 }

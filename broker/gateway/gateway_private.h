@@ -89,6 +89,7 @@ struct publish_result {
     uint32_t *known; /* owned; see Receipt */
     size_t known_count;
     enum err code; /* ERR_OK: a receipt */
+    uint32_t reason;
     char text[ERR_DETAIL_BYTES];
 };
 

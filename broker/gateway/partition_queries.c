@@ -136,7 +136,7 @@ static void begin_query(struct session *s, const Mr__Request *m, enum query_kind
     for (size_t i = 0; (kind == QUERY_PEEK || kind == QUERY_RESOLVE) && i < q->count; i++)
         q->parts[i].state = i == q->peek.partition ? QUERY_WAITING : QUERY_DONE;
     if (kind == QUERY_PURGE && s->user[0]) /* the controller logs all other changes */
-        log_event(LOG_INFO, EVENT_ADMINISTRATION, box->name, "user %s: mailbox purge %s", s->user, box->name);
+        log_event(LOG_INFO, EVENT_MAILBOX_ADMINISTRATION, box->name, "user %s: mailbox purge %s", s->user, box->name);
     s->requests++;
     HASH_ADD(hh, g->queries, number, sizeof q->number, q);
     send_queries(g, q, box);

@@ -12,6 +12,7 @@
 #include "base/counters.h"
 #include "base/log.h"
 #include "base/xalloc.h"
+#include "base/reason.h"
 #include "gateway/gateway_private.h"
 #include "proto/batch.h"
 
@@ -30,10 +31,11 @@ static uint64_t messages_in(const struct body *batch) {
 }
 
 static void refuse(struct session *s, uint64_t request, const struct body *batch, enum err code,
-                   const char *text, uint64_t last) {
+                   const char *text, const Mr__Refused *by_leader) {
     struct publish_result *result = session_add_result(s, request);
     result->code = code;
-    result->last = last;
+    result->last = by_leader ? by_leader->last : 0;
+    result->reason = by_leader ? by_leader->reason : REASON_NONE;
     snprintf(result->text, sizeof result->text, "%s", text && *text ? text : err_text(code));
     counters_refused(code, messages_in(batch));
 }
@@ -102,7 +104,7 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
     if (!error)
         error = limit_error(s, body->size, &code);
     if (error) {
-        refuse(s, m->request, body, code, error, 0);
+        refuse(s, m->request, body, code, error, NULL);
         return;
     }
     char text[ERR_DETAIL_BYTES];
@@ -112,11 +114,11 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
     if (!p && session_park(s, m->mailbox_id, body, &code, text))
         return;
     if (code) {
-        refuse(s, m->request, body, code, text, 0);
+        refuse(s, m->request, body, code, text, NULL);
         return;
     }
     if (map_quarantined(p)) {
-        refuse(s, m->request, body, ERR_QUARANTINED, "", 0);
+        refuse(s, m->request, body, ERR_QUARANTINED, "", NULL);
         return;
     }
     inflight_add(&g->inflight, s->number, m->request, p->id, body, loop_now(g->loop))->return_after =
@@ -185,10 +187,10 @@ static void handle_receipt(struct gateway *g, const Mr__Receipt *r) {
 }
 
 static void fail_publish(struct gateway *g, struct publish *p, enum err code, const char *text,
-                         uint64_t last) {
+                         const Mr__Refused *by_leader) {
     struct session *s = sessions_find(g, p->owner);
     if (s)
-        refuse(s, p->request, p->body, code, text, last);
+        refuse(s, p->request, p->body, code, text, by_leader);
     else
         send_forward_reply(g, p->owner, p->request, code, text);
     inflight_remove(&g->inflight, p);
@@ -200,7 +202,7 @@ static void handle_refused(struct gateway *g, const Mr__Refused *r) {
         return;
     bool long_busy = r->code == ERR_BUSY && inflight_age(p, loop_now(g->loop)) > PUBLISH_BUSY_US;
     if (long_busy || !inflight_refused(&g->inflight, p, (enum err)r->code, loop_now(g->loop))) {
-        fail_publish(g, p, (enum err)r->code, r->text, r->last);
+        fail_publish(g, p, (enum err)r->code, r->text, r);
         return;
     }
     usec_t at = p->queue->retry_at;
@@ -229,7 +231,7 @@ static void give_up(struct gateway *g, struct publish *p) {
     fail_publish(g, p, sent ? ERR_UNKNOWN : ERR_TIMEOUT,
                  sent ? "no receipt in time: the message may have been stored"
                       : "timed out: the partition has no leader",
-                 0);
+                 NULL);
 }
 
 /* Frees the window and this gateway's memory for partitions that work. While a slow link still has bytes to
@@ -270,13 +272,13 @@ void publish_tick(struct gateway *g) {
 void publish_refuse_all(struct gateway *g, const struct map_partition *p, enum err code, const char *text) {
     struct publish *first;
     while ((first = inflight_first(&g->inflight, p->id)))
-        fail_publish(g, first, code, text, 0);
+        fail_publish(g, first, code, text, NULL);
 }
 
 void publish_quarantined(struct gateway *g, const struct map_partition *p) {
     struct publish *first;
     while ((first = inflight_first(&g->inflight, p->id)))
-        fail_publish(g, first, first->was_sent ? ERR_UNKNOWN : ERR_QUARANTINED, err_text(ERR_QUARANTINED), 0);
+        fail_publish(g, first, first->was_sent ? ERR_UNKNOWN : ERR_QUARANTINED, err_text(ERR_QUARANTINED), NULL);
 }
 
 /* ---- dead letters from this node's shards ---- */

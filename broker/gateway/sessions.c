@@ -90,6 +90,7 @@ static void send_results(struct session *s) {
             refusal->code = result->code;
             refusal->text = result->text;
             refusal->last = result->last;
+            refusal->reason = result->reason;
         }
     }
     frame_send_receipts(s->link, &m, NULL, 0);

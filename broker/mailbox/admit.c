@@ -34,7 +34,7 @@ static void replace(struct admitted *a, struct batch_builder *b, uint8_t flags) 
 
 /* Times of delivery mean the wall clock. A batch that has only such times follows that clock. In any other,
  * they are converted to log time now. */
-static enum err admit_times(struct dispatcher *d, struct admitted *a, const char **text) {
+static enum err admit_times(struct dispatcher *d, struct admitted *a, struct mailbox_refusal *why) {
     struct batch_cursor all = batch_messages(a->body->data, a->body->size), cursor = all;
     struct batch_builder b = {0};
     struct batch_attributes attributes;
@@ -45,7 +45,7 @@ static enum err admit_times(struct dispatcher *d, struct admitted *a, const char
         attributes_read(m.attributes, &attributes);
         absolute += attributes.due != 0;
         if (attributes.due > wall + ATTRIBUTE_US_MAX) {
-            *text = "the time of delivery is more than 10 years from now";
+            why->text = "the time of delivery is more than 10 years from now";
             return ERR_INVALID;
         }
     }
@@ -63,7 +63,7 @@ static enum err admit_times(struct dispatcher *d, struct admitted *a, const char
     }
     if (!scheduler_behind(d))
         return ERR_OK;
-    *text = "too many delayed messages are waiting to be sorted";
+    why->text = "too many delayed messages are waiting to be sorted";
     return ERR_BUSY;
 }
 
@@ -77,7 +77,7 @@ uint64_t ids_remembered(const struct dispatcher *d) {
     return d->ledger->ids.count - ids_until(&d->ledger->ids, window_start(d)) + d->proposed_ids.count;
 }
 
-static enum err admit_ids(struct dispatcher *d, struct admitted *a, const char **text) {
+static enum err admit_ids(struct dispatcher *d, struct admitted *a, struct mailbox_refusal *why) {
     struct batch_cursor cursor = batch_messages(a->body->data, a->body->size);
     const uint8_t *start = cursor.at;
     struct batch_builder b = {0};
@@ -105,7 +105,8 @@ static enum err admit_ids(struct dispatcher *d, struct admitted *a, const char *
         replace(a, &b, BATCH_FLAG_FILTERED);
     if (any || !a->ids.count || ids_remembered(d) + a->ids.count <= MAILBOX_IDS_MAX)
         return ERR_OK;
-    *text = MAILBOX_MANY_IDS;
+    why->text = MAILBOX_MANY_IDS;
+    why->reason = REASON_MANY_IDS;
     return ERR_FULL;
 }
 
@@ -173,11 +174,11 @@ static void admit_restored(struct admitted *a, uint64_t last) {
     replace(a, &b, BATCH_FLAG_FILTERED);
 }
 
-enum err admit(struct dispatcher *d, struct admitted *a, uint64_t last, const char **text) {
+enum err admit(struct dispatcher *d, struct admitted *a, uint64_t last, struct mailbox_refusal *why) {
     if (a->header.version == BATCH_VERSION)
         return ERR_OK;
     if (a->header.flags & BATCH_FLAG_ANY_ID && !has_level(d, LEVEL_SAFETY)) {
-        *text = "the partition has not been upgraded yet"; /* clients send it only when the cluster is */
+        why->text = "the partition has not been upgraded yet"; /* clients send it only when the cluster is */
         return ERR_UNAVAILABLE;
     }
     if (a->header.flags & BATCH_FLAG_DEAD_LETTER) {
@@ -188,6 +189,6 @@ enum err admit(struct dispatcher *d, struct admitted *a, uint64_t last, const ch
     }
     if (a->header.flags & BATCH_FLAG_RESTORED)
         admit_restored(a, last);
-    enum err err = a->header.flags & BATCH_FLAG_SCHEDULED ? admit_times(d, a, text) : ERR_OK;
-    return err == ERR_OK && d->latest_settings.dedup_window ? admit_ids(d, a, text) : err;
+    enum err err = a->header.flags & BATCH_FLAG_SCHEDULED ? admit_times(d, a, why) : ERR_OK;
+    return err == ERR_OK && d->latest_settings.dedup_window ? admit_ids(d, a, why) : err;
 }

@@ -531,8 +531,8 @@ uint64_t propose_batch(struct dispatcher *d, struct proposal p, struct body *bod
 void publish_committed(struct dispatcher *d, const struct proposal *p);
 void receipt_duplicate(struct dispatcher *d, const struct publisher *p, struct mailbox_origin origin,
                        uint64_t sequence);
-void refuse(struct mailbox_effects *fx, const struct producer_id *id, struct mailbox_origin origin,
-            uint64_t sequence, enum err code, uint64_t last, const char *text);
+struct mailbox_effect *refuse(struct mailbox_effects *fx, const struct producer_id *id, struct mailbox_origin origin,
+                              uint64_t sequence, enum err code, uint64_t last, const char *text);
 int64_t stamp_next(struct dispatcher *d); /* for an entry: never below the previous one */
 void publishers_dropped(struct dispatcher *d, const struct entry *e);
 void publishers_free(struct dispatcher *d);
@@ -548,7 +548,7 @@ struct admitted {
     bool partial;
 };
 /* last: the producer's last sequence. */
-enum err admit(struct dispatcher *d, struct admitted *a, uint64_t last, const char **text);
+enum err admit(struct dispatcher *d, struct admitted *a, uint64_t last, struct mailbox_refusal *why);
 void message_repack(struct batch_builder *b, const struct batch_message *m, const struct batch_attributes *a);
 uint64_t ids_remembered(const struct dispatcher *d);
 void ids_arm(struct dispatcher *d);

@@ -20,6 +20,7 @@
 #include "base/codec.h"
 #include "base/entry.h"
 #include "base/err.h"
+#include "base/reason.h"
 #include "base/units.h"
 #include "model/settings.h"
 #include "proto/batch.h"
@@ -180,6 +181,7 @@ struct mailbox_effect {
             enum err code;
             uint64_t last;    /* OUT_OF_ORDER: the last accepted sequence */
             const char *text; /* static, or valid until the next call */
+            enum reason reason;
         } refused;
         struct {
             struct consumer_id consumer;
@@ -350,6 +352,7 @@ void mailbox_lease_lasted(struct mailbox *m, usec_t until);
 struct mailbox_refusal { /* why the host cannot store a batch; NULL or ERR_OK: it can */
     enum err code;
     const char *text; /* NULL: that of the code */
+    enum reason reason;
 };
 /* Publish a batch. The caller has checked it (batch_check) and has the only reference, because the mailbox
  * writes offset and time into it (batch_stamp). The mailbox adds a reference.

@@ -35,8 +35,8 @@ void receipt_duplicate(struct dispatcher *d, const struct publisher *p, struct m
     receipt(d, &p->id, origin, sequence, sequence == known->last ? known->last_base : UINT64_MAX, true);
 }
 
-void refuse(struct mailbox_effects *fx, const struct producer_id *id, struct mailbox_origin origin,
-            uint64_t sequence, enum err code, uint64_t last, const char *text) {
+struct mailbox_effect *refuse(struct mailbox_effects *fx, const struct producer_id *id, struct mailbox_origin origin,
+                              uint64_t sequence, enum err code, uint64_t last, const char *text) {
     struct mailbox_effect *e = effect_add(fx, MAILBOX_REFUSED);
     e->refused.origin = origin;
     e->refused.producer = *id;
@@ -44,6 +44,7 @@ void refuse(struct mailbox_effects *fx, const struct producer_id *id, struct mai
     e->refused.code = code;
     e->refused.last = last;
     e->refused.text = text ? text : err_text(code);
+    return e;
 }
 
 /* ---- publishers ---- */
@@ -203,7 +204,7 @@ int64_t stamp_next(struct dispatcher *d) {
 
 /* The reason to refuse a batch that is not a duplicate; or ERR_OK. */
 static enum err publish_check(struct dispatcher *d, const struct publisher *p, const struct batch_header *h,
-                              const struct mailbox_refusal *refusal, const char **text) {
+                              const struct mailbox_refusal *refusal, struct mailbox_refusal *why) {
     if (!p && h->after > 0)
         return ERR_FORGOTTEN;
     if (p && h->after > p->last && !MUTATED(gaps_taken))
@@ -213,15 +214,16 @@ static enum err publish_check(struct dispatcher *d, const struct publisher *p, c
     /* Dead letters only change their place, and consumers would otherwise not free any memory. */
     if (refusal && refusal->code != ERR_OK &&
         (refusal->code != ERR_NO_MEMORY || !(h->flags & BATCH_FLAG_DEAD_LETTER || MUTATED(memory_ignored)))) {
-        *text = refusal->text;
+        *why = *refusal;
         return refusal->code;
     }
     if (d->proposals.count >= MAILBOX_UNCOMMITTED_MAX) {
-        *text = "too many batches in flight";
+        why->text = "too many batches in flight";
         return ERR_BUSY;
     }
     if (!p && !producers_room(d)) {
-        *text = MAILBOX_MANY_PRODUCERS;
+        why->text = MAILBOX_MANY_PRODUCERS;
+        why->reason = REASON_MANY_PRODUCERS;
         return ERR_BUSY;
     }
     return ERR_OK;
@@ -262,8 +264,8 @@ static uint64_t weight(const struct dispatcher *d, const struct body *body) {
 /* Even a batch without messages is proposed: the sequence advances, and no receipt precedes the commit of the
  * message that has the id. */
 static enum err store(struct dispatcher *d, struct publisher *p, struct mailbox_origin origin,
-                      struct admitted *a, const char **text) {
-    enum err err = admit(d, a, p ? p->last : 0, text);
+                      struct admitted *a, struct mailbox_refusal *why) {
+    enum err err = admit(d, a, p ? p->last : 0, why);
     if (err != ERR_OK)
         return err;
     struct proposal proposal = {.origin = origin,
@@ -278,9 +280,9 @@ static enum err store(struct dispatcher *d, struct publisher *p, struct mailbox_
     uint64_t limited = a->header.flags & BATCH_FLAG_RESTORED ? 0 : proposal.messages;
     err = limits_fit(d, limited, proposal.bytes, a->header.flags);
     if (err == ERR_TOO_LARGE)
-        *text = "the message is larger than the mailbox's max-bytes for a partition";
+        why->text = "the message is larger than the mailbox's max-bytes for a partition";
     if (err == ERR_BUSY)
-        *text = "too many dead letters are waiting for their target";
+        why->text = "too many dead letters are waiting for their target";
     if (err != ERR_OK)
         return err;
     limits_make_room(d, limited, proposal.bytes);
@@ -301,13 +303,13 @@ void mailbox_publish(struct mailbox *m, struct mailbox_origin origin, struct bod
                      const struct mailbox_refusal *refusal, struct mailbox_effects *fx) {
     struct dispatcher *d = dispatcher_at(m, now, fx);
     struct batch_header h;
-    const char *text = NULL;
+    struct mailbox_refusal why = {0};
     batch_read_header(body->data, &h);
     struct publisher *p = d ? publisher_find(d, &h.producer) : NULL;
     enum err code = ERR_NOT_LEADER;
     if (p && p->dropping) {
         code = ERR_BUSY;
-        text = "the producer's state is expiring; try again";
+        why.text = "the producer's state is expiring; try again";
     } else if (p && h.sequence <= p->last && !MUTATED(duplicates_taken)) {
         if (p->in_flight == 0) {
             receipt_duplicate(d, p, origin, h.sequence);
@@ -318,19 +320,20 @@ void mailbox_publish(struct mailbox *m, struct mailbox_origin origin, struct bod
             return;
         }
         code = ERR_BUSY;
-        text = "too many retries are waiting";
+        why.text = "too many retries are waiting";
     } else if (d) {
-        code = publish_check(d, p, &h, refusal, &text);
+        code = publish_check(d, p, &h, refusal, &why);
     }
     if (code == ERR_OK) {
         struct admitted a = {.body = body_keep(body), .header = h};
-        code = store(d, p, origin, &a, &text);
+        code = store(d, p, origin, &a, &why);
         body_drop(a.body);
         free(a.known);
         ids_free(&a.ids);
     }
     if (code != ERR_OK) {
-        refuse(fx, &h.producer, origin, h.sequence, code, code == ERR_OUT_OF_ORDER ? p->last : 0, text);
+        uint64_t last = code == ERR_OUT_OF_ORDER ? p->last : 0;
+        refuse(fx, &h.producer, origin, h.sequence, code, last, why.text)->refused.reason = why.reason;
         return;
     }
     dispatch_all(d);

@@ -17,11 +17,30 @@ static size_t put(struct event_bytes *out, size_t at, const char *text) {
     return at + size + 1;
 }
 
+/* The file contains these numbers. */
+enum object { OBJECT_UNTOLD, OBJECT_OTHER, OBJECT_MAILBOX, OBJECT_EXCHANGE, OBJECTS };
+static const char *const object_words[OBJECTS] = {"", "other", "mailbox", "exchange"};
+
+static enum object object_of(enum event_kind kind) {
+    switch (kind) {
+    case EVENT_ADMINISTRATION:
+        return OBJECT_OTHER;
+    case EVENT_MAILBOX_ADMINISTRATION:
+    case EVENT_DECLARE_MISMATCH:
+        return OBJECT_MAILBOX;
+    case EVENT_EXCHANGE_ADMINISTRATION:
+    case EVENT_EXCHANGE_MISMATCH:
+        return OBJECT_EXCHANGE;
+    default:
+        return OBJECT_UNTOLD;
+    }
+}
+
 size_t event_pack(int64_t at, const char *process, const struct log_entry *e, struct event_bytes *out) {
     const char *const texts[] = {process, event_name(e->event), e->subject, e->text};
     enum { TEXTS = sizeof texts / sizeof texts[0] };
     size_t n = 0;
-    *out = (struct event_bytes){.at = at, .level = e->level};
+    *out = (struct event_bytes){.at = at, .level = e->level, .object = object_of(e->event)};
     for (size_t i = 0; i < TEXTS && n < sizeof out->texts; i++)
         n = put(out, n, texts[i]);
     return offsetof(struct event_bytes, texts) + n;
@@ -54,6 +73,7 @@ bool events_read(const struct ring *r, unsigned i, struct event *out) {
     b->texts[sizeof b->texts - 1] = 0;
     out->at = b->at;
     out->level = log_level_name(b->level <= LOG_ERROR ? (enum log_level)b->level : LOG_ERROR);
+    out->object = object_words[b->object < OBJECTS ? b->object : OBJECT_OTHER];
     out->process = next_text(b, &at);
     out->kind = next_text(b, &at);
     out->subject = next_text(b, &at);

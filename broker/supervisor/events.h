@@ -20,7 +20,7 @@ enum { EVENTS_MAX = 10000, EVENTS_SLOT_BYTES = 512, EVENT_BYTES_MAX = EVENTS_SLO
 struct event_bytes {
     int64_t at; /* usec since 1970 */
     uint32_t level;
-    uint32_t reserved;
+    uint32_t object; /* what the subject names, if the kind does not tell; 0: not recorded */
     char texts[EVENT_BYTES_MAX - 16];
 };
 _Static_assert(sizeof(struct event_bytes) == EVENT_BYTES_MAX, "an event fits its slot");
@@ -29,6 +29,7 @@ struct event {
     uint64_t number;
     int64_t at;
     const char *level, *process, *kind, *subject, *text; /* point into `bytes` */
+    const char *object;                                  /* see mr_event */
     struct event_bytes bytes;
 };
 

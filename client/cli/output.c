@@ -45,6 +45,13 @@ const char *age_text(int64_t since_us, char out[32]) {
     return duration_about(age > 0 ? age : 0, out);
 }
 
+/* The options that can make a client invalid. */
+static const char *options_of_client(const struct cli *cli) {
+    if (!cli_credentials(cli))
+        return "--server";
+    return cli->server || getenv("MAILROOM_SERVER") ? "--server or --credentials" : "--credentials";
+}
+
 int cli_open(struct cli *cli, size_t buffer_bytes, mr_client **client) {
     mr_client_options o = {.struct_size = sizeof o,
                            .servers = cli->server,
@@ -55,8 +62,7 @@ int cli_open(struct cli *cli, size_t buffer_bytes, mr_client **client) {
     mr_error error;
     int code = mr_client_open(&o, client, &error);
     if (code == MR_EINVALID)
-        return args_wrong(cli, strstr(error.text, "credentials") ? "--credentials" : "--server", "%s",
-                          error.text);
+        return args_wrong(cli, options_of_client(cli), "%s", error.text);
     return code == MR_OK ? EXIT_DONE : cli_fail(cli, &error);
 }
 

@@ -1242,6 +1242,8 @@ typedef struct mr_event {
     const char *kind;    /* "failover", "disk-full", ...; docs/monitoring.md lists them */
     const char *subject; /* what it is about, such as a node or "orders/0"; "": nothing in particular */
     const char *text;    /* for people */
+    const char *object;  /* for kinds with subjects of several sorts: "mailbox", "exchange" or "other". "": another
+                            kind, or an event of a release before 0.4.0 */
 } mr_event;
 
 typedef struct mr_event_list {

@@ -108,16 +108,8 @@ static bool starts(const char *text, const char *start) {
     return text && strncmp(text, start, strlen(start)) == 0;
 }
 
-/* Events of all releases have only a subject and a text. Where a kind has subjects of several sorts, the
- * words before the first text of a client tell them apart. */
-enum event_object event_object(const mr_event *e, char name[NAME_BYTES_MAX + 1]) {
-    static const char *const of_mailboxes[] = {
-        "mailbox-full",  "mailbox-ended", "dead-letter-dropped", "ack-timeout", "consumer-replaced",
-        "name-mismatch", "no-progress",   "data-loss",           "quarantine",  NULL};
-    size_t size = strcspn(e->subject, "/"); /* "orders/0" */
-    snprintf(name, NAME_BYTES_MAX + 1, "%.*s", (int)size, e->subject);
-    if (!name_valid(name))
-        return ABOUT_OTHER;
+/* The reader for stored events of releases before 0.4.0, which have their object only in the text. */
+static enum event_object object_of_earlier(const mr_event *e) {
     if (strcmp(e->kind, "administration") == 0) { /* "user ann: mailbox create a" */
         const char *action = strstr(e->text, ": ");
         if (starts(action, ": exchange "))
@@ -129,9 +121,24 @@ enum event_object event_object(const mr_event *e, char name[NAME_BYTES_MAX + 1])
     }
     if (strcmp(e->kind, "declare-mismatch") == 0)
         return starts(strstr(e->text, " declared "), " declared exchange ") ? ABOUT_EXCHANGE : ABOUT_MAILBOX;
+    return ABOUT_OTHER;
+}
+
+enum event_object event_object(const mr_event *e, char name[NAME_BYTES_MAX + 1]) {
+    static const char *const of_mailboxes[] = {
+        "mailbox-full",  "mailbox-ended", "dead-letter-dropped", "ack-timeout", "consumer-replaced",
+        "name-mismatch", "no-progress",   "data-loss",           "quarantine",  NULL};
+    static const char *const objects[] = {[ABOUT_OTHER] = "other", [ABOUT_MAILBOX] = "mailbox", [ABOUT_EXCHANGE] = "exchange", NULL};
+    size_t size = strcspn(e->subject, "/"); /* "orders/0" */
+    snprintf(name, NAME_BYTES_MAX + 1, "%.*s", (int)size, e->subject);
+    if (!name_valid(name))
+        return ABOUT_OTHER;
+    int recorded = choice_parse(e->object, objects);
+    if (recorded >= 0)
+        return (enum event_object)recorded;
     if (strcmp(e->kind, "leader-moved") == 0 || strcmp(e->kind, "replicas-moved") == 0)
         return e->subject[size] ? ABOUT_MAILBOX : ABOUT_OTHER;
-    return choice_parse(e->kind, of_mailboxes) >= 0 ? ABOUT_MAILBOX : ABOUT_OTHER;
+    return choice_parse(e->kind, of_mailboxes) >= 0 ? ABOUT_MAILBOX : object_of_earlier(e);
 }
 
 json_t *json_event(const struct node_event *e, struct declared_names *names) {

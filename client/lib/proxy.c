@@ -4,6 +4,7 @@
 #include "base/level.h"
 #include "client/lib/admin.h"
 #include "client/lib/publish.h"
+#include "client/lib/router.h"
 #include "wire/settings_message.h"
 
 int proxy_publish(mr_client *client, struct proxy_account *account, const char *exchange, const char *name,
@@ -155,6 +156,14 @@ bool proxy_would_wait(mr_client *client, const char *exchange, const char *name)
     bool waits = !session_is_open(client) || router_would_wait(client, exchange, name);
     client_unlock(client);
     return waits;
+}
+
+bool proxy_is_internal(mr_client *client, const char *exchange) {
+    client_lock(client);
+    const struct exchange *e = exchanges_find(&router_of(client)->table, exchange);
+    bool internal = e && e->internal;
+    client_unlock(client);
+    return internal;
 }
 
 bool proxy_is_stalled(mr_client *client) {

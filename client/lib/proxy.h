@@ -71,6 +71,9 @@ MR_API void proxy_prefer_gateway(mr_client *client, unsigned number);
 /* True if such a message would probably wait for long. It is routed without its headers. */
 MR_API bool proxy_would_wait(mr_client *client, const char *exchange, const char *name);
 
+/* By the table with which the client has last routed. */
+MR_API bool proxy_is_internal(mr_client *client, const char *exchange);
+
 /* True while the client has no gateway, or has just found that some mailbox does not take its messages. */
 MR_API bool proxy_is_stalled(mr_client *client);
 

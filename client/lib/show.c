@@ -360,7 +360,8 @@ static bool events_read(struct info *info, const Mr__Response *response, void *o
                               .process = e->process,
                               .kind = e->kind,
                               .subject = e->subject,
-                              .text = e->text};
+                              .text = e->text,
+                              .object = e->object};
     }
     *(mr_event_list *)out = (mr_event_list){in->node, in->n_events, (const mr_event *const *)list};
     return true;

@@ -61,6 +61,7 @@ static mr_verdict stuck(const char *state, const char *summary, const char *advi
 mr_verdict verdict_of_partitions(const char *state) {
     static const struct {
         const char *state, *summary, *advice;
+        bool delivers; /* only publishers are held up */
     } rows[] = {
         {"quarantined", "a partition was stopped after crashing its process repeatedly",
          "See the crashes with 'mailroom node deaths NODE'"},
@@ -75,20 +76,22 @@ mr_verdict verdict_of_partitions(const char *state) {
         {"disk-stalled", "the leader's disk completes no writes",
          "Check that disk. Another replica takes over if it can do better"},
         {"disk-full", "publishes are refused because a disk is nearly full",
-         "Free space on that disk, or enlarge it. 'mailroom events' names the node"},
+         "Free space on that disk, or enlarge it. 'mailroom events' names the node", true},
         {"memory-full", "publishes are refused because a node with a replica has reached limits.memory",
-         "Raise limits.memory, or let the consumers catch up. 'mailroom events' names the node"},
+         "Raise limits.memory, or let the consumers catch up. 'mailroom events' names the node", true},
         {"mailbox-full", "publishes are refused because the mailbox has reached its limit",
-         "Raise the limit, or let the consumers catch up"},
+         "Raise the limit, or let the consumers catch up", true},
         {"ids-full",
          "messages with new ids are refused because the dedup window holds the most ids that it can",
-         "Shorten --dedup-window, or use a mailbox with more partitions"}};
+         "Shorten --dedup-window, or use a mailbox with more partitions", true}};
     mr_verdict v = stuck(state, "a partition has no leader that replies",
                          "If this lasts for more than some seconds, see 'mailroom cluster status'");
-    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
-        if (strcmp(rows[i].state, state) == 0)
-            v = stuck(state, rows[i].summary, rows[i].advice);
-    v.stuck = !strstr(state, "-full");
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        if (strcmp(rows[i].state, state) != 0)
+            continue;
+        v = stuck(state, rows[i].summary, rows[i].advice);
+        v.stuck = !rows[i].delivers;
+    }
     return v;
 }
 

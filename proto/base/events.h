@@ -8,7 +8,8 @@ enum log_level { LOG_DEBUG, LOG_INFO, LOG_WARN, LOG_ERROR };
 enum { LOG_LINES = 10, LOG_PERIOD_S = 10 };
 
 /* Name, word, limit: lines per subject, and the period in seconds. Events that clients can cause at any rate
- * have low limits, so that they do not displace others. mailroomd(8) explains the words. */
+ * have low limits, so that they do not displace others. mailroomd(8) explains the words. Rows with the same
+ * word differ in what their subjects name (supervisor/events.c). */
 #define EVENTS(X)                                                                                            \
     X(NODE_STARTED, "node-started", LOG_LINES, LOG_PERIOD_S)                                                 \
     X(NODE_STOPPED, "node-stopped", LOG_LINES, LOG_PERIOD_S)                                                 \
@@ -36,6 +37,8 @@ enum { LOG_LINES = 10, LOG_PERIOD_S = 10 };
     X(CONNECTION_REFUSED, "connection-refused", 10, 600)                                                     \
     X(CONNECTION_FAILED, "connection-failed", 2, 600)                                                        \
     X(ADMINISTRATION, "administration", 100, 10)                                                             \
+    X(MAILBOX_ADMINISTRATION, "administration", 100, 10)                                                     \
+    X(EXCHANGE_ADMINISTRATION, "administration", 100, 10)                                                    \
     X(LOGIN_REFUSED, "login-refused", 1, 60)                                                                 \
     X(USER_EXPELLED, "user-expelled", 10, 60)                                                                \
     X(DISK_STALLED, "disk-stalled", LOG_LINES, LOG_PERIOD_S)                                                 \
@@ -45,6 +48,7 @@ enum { LOG_LINES = 10, LOG_PERIOD_S = 10 };
     X(NO_PROGRESS, "no-progress", LOG_LINES, LOG_PERIOD_S)                                                   \
     X(DENIED, "denied", 100, 60)                                                                             \
     X(DECLARE_MISMATCH, "declare-mismatch", 1, 600)                                                          \
+    X(EXCHANGE_MISMATCH, "declare-mismatch", 1, 600)                                                         \
     X(NAME_MISMATCH, "name-mismatch", 1, 600)                                                                \
     X(DEAD_LETTER_DROPPED, "dead-letter-dropped", 1, 600)                                                    \
     X(MESSAGE_DROPPED, "message-dropped", 1, 60)                                                             \

@@ -117,6 +117,12 @@ static void send_return(struct channel *ch, const struct arrived *m) {
                     m->body.bytes, m->body.len);
 }
 
+static bool is_internal(const struct channels *a, const char *declared) {
+    char exchange[NAME_BYTES_MAX + 1];
+    route_exchange_name(a->prefix, declared, exchange);
+    return proxy_is_internal(a->connection->client, exchange);
+}
+
 static void send_refusal(struct channel *ch, const struct publication *m) {
     const mr_error *error = m->transit.error;
     amqp_basic_nack_t nack = {.delivery_tag = m->number};
@@ -125,7 +131,7 @@ static void send_refusal(struct channel *ch, const struct publication *m) {
     if (error->code == MR_ENOTFOUND)
         channel_fail(ch, AMQP_NOT_FOUND, AMQP_BASIC_PUBLISH_METHOD, "no exchange '%s' in vhost '%s'",
                      m->exchange, ch->all->connection->vhost);
-    else if (error->code == MR_EDENIED && strstr(error->text, "internal exchange"))
+    else if (error->code == MR_EDENIED && is_internal(ch->all, m->exchange))
         channel_fail(ch, AMQP_ACCESS_REFUSED, AMQP_BASIC_PUBLISH_METHOD,
                      "cannot publish to internal exchange '%s' in vhost '%s'", m->exchange,
                      ch->all->connection->vhost);

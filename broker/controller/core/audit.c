@@ -79,6 +79,15 @@ static void describe_deletion(const struct controller *c, const char *mailbox, c
     APPEND(text, "%s", b ? route_queue_note(b->name, b->settings.declared_name, queue) : "");
 }
 
+/* The name of a request begins with the kind of its object. */
+static enum event_kind event_of(const Mr__Request *m) {
+    const char *name = field_of(m)->name;
+    size_t size = strcspn(name, "_") + 1;
+    if (strncmp(name, "mailbox_", size) == 0 || strncmp(name, "subscription_", size) == 0)
+        return EVENT_MAILBOX_ADMINISTRATION;
+    return strncmp(name, "exchange_", size) == 0 ? EVENT_EXCHANGE_ADMINISTRATION : EVENT_ADMINISTRATION;
+}
+
 void audit_request(struct controller *c, const Mr__Request *m) {
     char text[TEXT_BYTES], subject[NAME_BYTES_MAX + 1];
     name_copy(subject, audit_subject(m));
@@ -127,5 +136,5 @@ void audit_request(struct controller *c, const Mr__Request *m) {
     default:
         break;
     }
-    controller_event(c, LOG_INFO, EVENT_ADMINISTRATION, subject, "user %s: %s", m->by, text);
+    controller_event(c, LOG_INFO, event_of(m), subject, "user %s: %s", m->by, text);
 }

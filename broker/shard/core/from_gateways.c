@@ -69,12 +69,13 @@ static void catch_up(struct hosted_partition *h) {
 
 /* ---- publish ---- */
 
-static void refuse(struct shard_link *l, uint64_t request, enum err code, const char *text, uint64_t last) {
+static void refuse(struct shard_link *l, uint64_t request, struct mailbox_refusal why, uint64_t last) {
     Mr__Refused refused = MR__REFUSED__INIT, *list = &refused;
     Mr__ShardReceipts m = MR__SHARD_RECEIPTS__INIT;
     refused.request = request;
-    refused.code = code;
-    refused.text = (char *)(uintptr_t)(text ? text : err_text(code));
+    refused.code = why.code;
+    refused.reason = why.reason;
+    refused.text = (char *)(uintptr_t)(why.text ? why.text : err_text(why.code));
     refused.last = last;
     m.refused = &list;
     m.n_refused = 1;
@@ -100,11 +101,12 @@ static void on_publish(struct shard_link *l, struct hosted_partition *h, const v
     }
     if (!h) {
         const struct hosted_partition *known = shard_find(s, m->partition);
-        refuse(l, m->request, known && known->quarantined ? ERR_QUARANTINED : ERR_NOT_LEADER, NULL, 0);
+        enum err code = known && known->quarantined ? ERR_QUARANTINED : ERR_NOT_LEADER;
+        refuse(l, m->request, (struct mailbox_refusal){.code = code}, 0);
         return;
     }
     if (batch_check(body->data, body->size, &detail) != ERR_OK) {
-        refuse(l, m->request, detail.code, detail.text, 0);
+        refuse(l, m->request, (struct mailbox_refusal){.code = detail.code, .text = detail.text}, 0);
         return;
     }
     usec_t now = shard_now(s);
@@ -363,13 +365,13 @@ const struct shard_handler from_gateways[FRAME_TYPES] = {
 /* ---- effects of the mailbox for gateways ---- */
 
 static void report_limits(struct hosted_partition *h, const struct mailbox_effect *e) {
-    if (e->refused.text && strcmp(e->refused.text, MAILBOX_MANY_IDS) == 0)
+    if (e->refused.reason == REASON_MANY_IDS)
         shard_event(h->shard, LOG_WARN, EVENT_LIMIT_REACHED, h->name,
                     "mailbox %s refuses new ids: " MAILBOX_MANY_IDS, h->name);
     else if (e->refused.code == ERR_FULL)
         shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name,
                     "mailbox %s is full: publishes are refused until messages are settled", h->name);
-    else if (e->refused.text && strcmp(e->refused.text, MAILBOX_MANY_PRODUCERS) == 0)
+    else if (e->refused.reason == REASON_MANY_PRODUCERS)
         shard_event(h->shard, LOG_WARN, EVENT_LIMIT_REACHED, h->name,
                     "mailbox %s: " MAILBOX_MANY_PRODUCERS
                     " publish to one partition, at most %d; new ones are "
@@ -472,7 +474,8 @@ void gateways_effect(struct hosted_partition *h, const struct mailbox_effect *e)
     case MAILBOX_REFUSED:
         report_limits(h, e);
         if ((l = gateways_find(h->shard, e->refused.origin.link)))
-            refuse(l, e->refused.origin.request, e->refused.code, e->refused.text, e->refused.last);
+            refuse(l, e->refused.origin.request,
+                   (struct mailbox_refusal){e->refused.code, e->refused.text, e->refused.reason}, e->refused.last);
         break;
     case MAILBOX_SETTLED:
         if ((l = gateways_find(h->shard, e->settled.origin.link)))

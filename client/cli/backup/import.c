@@ -141,6 +141,7 @@ static int run_import(struct cli *cli, char **argv) {
     if (code != EXIT_DONE)
         return code;
     file = p.count == 2 ? p.items[1] : file;
+    im.reader.offers_edited = true;
     if (!reader_open(&im.reader, file))
         return cli_failed(cli, MR_EIO, "%.150s: %s", file, input_error(&im.reader.input));
     im.mailbox = p.items[0];

@@ -110,10 +110,11 @@ static bool parse_line(struct reader *r) {
         r->previous = json_is_true(last) ? 0 : number;
     if (!record_read(r->object, &r->record))
         return fail(r, MR_EINVALID, "%s", r->record.error);
+    const char *advice = r->offers_edited ? "; if you changed the file, use --edited" : "";
     if (!r->edited && r->record.changed)
-        return fail(r, MR_EINVALID, "damaged: the checksum does not match" READER_EDITED_HINT);
+        return fail(r, MR_EINVALID, "damaged: the checksum does not match%s", advice);
     if (!r->edited && !resumes && number && number != previous + 1)
-        return fail(r, MR_EINVALID, "lines before it are missing or repeated" READER_EDITED_HINT);
+        return fail(r, MR_EINVALID, "lines before it are missing or repeated%s", advice);
     return true;
 }
 

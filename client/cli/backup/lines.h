@@ -45,11 +45,10 @@ bool writer_add(struct writer *w, const mr_peeked *message);
 /* Writes the held line; if the export is complete, as its last one. */
 void writer_end(struct writer *w, bool complete);
 
-#define READER_EDITED_HINT "; if you changed the file, use --edited" /* ends some errors */
-
-struct reader {    /* set `edited` and `skip`, or leave all 0 */
-    bool edited;   /* lines may have been changed or removed */
-    uint64_t skip; /* lines to leave out */
+struct reader {         /* set the first three, or leave all 0 */
+    bool offers_edited; /* the command has the option --edited */
+    bool edited;        /* lines may have been changed or removed */
+    uint64_t skip;      /* lines to leave out */
     struct input input;
     struct record record; /* the latest */
     json_t *object;

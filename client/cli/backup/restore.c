@@ -115,13 +115,11 @@ static uint64_t add_lines(struct restore *r, struct reader *in, mr_restore *to) 
 /* A damaged file or a message that is too large concerns one mailbox. Other errors would meet the next one
  * too. */
 static void mailbox_failed(struct restore *r, const char *name, const char *place, const mr_error *error) {
-    const char *hint = strstr(error->text, READER_EDITED_HINT);
-    int size = (int)(hint ? (size_t)(hint - error->text) : strlen(error->text));
     progress_end(&r->progress);
     json_array_append_new(r->failed, json_string(name));
     r->code = error->code;
     if (place[0] || error->code == MR_ETOOLARGE)
-        print_line(stderr, "mailroom restore: mailbox %s: %s%.*s%s", name, place, size, error->text,
+        print_line(stderr, "mailroom restore: mailbox %s: %s%s%s", name, place, error->text,
                    error->code == MR_ETOOLARGE ? "; raise limits.message, and run it again" : "");
     else
         folder_fail(&r->folder, error->code, "%s", error->text);

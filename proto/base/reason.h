@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Tells apart errors that have the same code (err.h), so that nothing depends on an error's text. Frames
+ * contain these numbers: only append. Earlier releases ignore them, and send none.
+ */
+#ifndef MAILROOM_BASE_REASON_H
+#define MAILROOM_BASE_REASON_H
+
+enum reason {
+    REASON_NONE,
+    REASON_MANY_IDS,       /* FULL: the partition remembers as many ids as it can */
+    REASON_MANY_PRODUCERS, /* BUSY */
+    REASON_VHOST_FULL,     /* BUSY: the virtual host stores as much as its limit allows */
+    REASON_MUCH_WAITING,   /* BUSY: too many dead letters or scheduled messages wait in the mailbox */
+    REASON_SECOND_CLUSTER  /* DENIED: the peer belongs to another cluster with the same name */
+};
+
+#endif
