@@ -160,3 +160,67 @@ amqp_field_value_t field_of_text(amqp_bytes_t text) {
 amqp_field_value_t field_of_integer(int64_t n) {
     return (amqp_field_value_t){.kind = AMQP_FIELD_KIND_I64, .value.i64 = n};
 }
+
+/* ---- typed tables ---- */
+
+static bool add_field(struct encoder *e, amqp_bytes_t name, const amqp_field_value_t *v, int depth);
+
+static bool add_entries(struct encoder *e, const amqp_table_t *table, int depth) {
+    for (int i = 0; i < table->num_entries; i++)
+        if (!add_field(e, table->entries[i].key, &table->entries[i].value, depth))
+            return false;
+    arguments_sort(e);
+    return true;
+}
+
+static struct argument scalar_of(const amqp_field_value_t *v) {
+    int64_t n;
+    double divisor = 1;
+    if (field_is_text(v))
+        return (struct argument){
+            .type = ARGUMENT_STRING, .string = v->value.bytes.bytes, .string_size = v->value.bytes.len};
+    if (field_integer(v, &n))
+        return (struct argument){.type = ARGUMENT_INTEGER, .integer = n};
+    switch (v->kind) {
+    case AMQP_FIELD_KIND_BOOLEAN:
+        return (struct argument){.type = ARGUMENT_BOOLEAN, .boolean = v->value.boolean};
+    case AMQP_FIELD_KIND_TIMESTAMP:
+        return (struct argument){.type = ARGUMENT_INTEGER, .integer = v->value.i64};
+    case AMQP_FIELD_KIND_F32:
+        return (struct argument){.type = ARGUMENT_FLOAT, .real = (double)v->value.f32};
+    case AMQP_FIELD_KIND_F64:
+        return (struct argument){.type = ARGUMENT_FLOAT, .real = v->value.f64};
+    case AMQP_FIELD_KIND_DECIMAL:
+        for (int i = 0; i < v->value.decimal.decimals; i++)
+            divisor *= 10;
+        return (struct argument){.type = ARGUMENT_FLOAT, .real = v->value.decimal.value / divisor};
+    default:
+        return (struct argument){.type = ARGUMENT_NULL};
+    }
+}
+
+static bool add_field(struct encoder *e, amqp_bytes_t name, const amqp_field_value_t *v, int depth) {
+    struct argument a = scalar_of(v);
+    struct encoder items = {0};
+    bool fits = true;
+    if (depth > ARGUMENTS_DEPTH_MAX)
+        return false;
+    if (v->kind == AMQP_FIELD_KIND_TABLE) {
+        a.type = ARGUMENT_TABLE;
+        fits = add_entries(&items, &v->value.table, depth + 1);
+    } else if (v->kind == AMQP_FIELD_KIND_ARRAY) {
+        a.type = ARGUMENT_ARRAY;
+        for (int i = 0; fits && i < v->value.array.num_entries; i++)
+            fits = add_field(&items, amqp_empty_bytes, &v->value.array.entries[i], depth + 1);
+    }
+    a.name = name.bytes;
+    a.name_size = name.len;
+    a.items = arguments_in(&items);
+    arguments_add(e, &a);
+    encoder_free(&items);
+    return fits && e->size <= ARGUMENTS_BYTES_MAX;
+}
+
+bool arguments_from_table(const amqp_table_t *table, struct encoder *out) {
+    return add_entries(out, table, 1);
+}

@@ -14,6 +14,8 @@
 
 #include <stdbool.h>
 
+#include "model/arguments.h"
+
 enum { FIELD_TEXT_BYTES = 64 /* enough for each number */ };
 
 amqp_bytes_t bytes_text(const char *text);
@@ -43,6 +45,9 @@ bool field_as_text(const amqp_field_value_t *v, char buffer[FIELD_TEXT_BYTES], a
 
 amqp_field_value_t field_of_text(amqp_bytes_t text);
 amqp_field_value_t field_of_integer(int64_t n);
+
+/* Fills an empty encoder, which the caller frees in any case. False: not ARGUMENTS_EXPECTED. */
+bool arguments_from_table(const amqp_table_t *table, struct encoder *out);
 
 /* Never NULL. */
 void *pool_alloc(amqp_pool_t *pool, size_t size);

@@ -1,5 +1,6 @@
 # These files go into the libraries of base/, by what they depend on.
 model_sources = files(
+  'arguments.c',
   'death_headers.c',
   'declaration.c',
   'exchange_news.c',

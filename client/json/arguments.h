@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Typed tables (model/arguments.h) as JSON, and back without loss. A value that JSON cannot hold is written
+ * as
+ * {"$typed": "its encoding in hex"}: a string that is not text, a table with such a name, an infinite number.
+ */
+#ifndef MAILROOM_JSON_ARGUMENTS_H
+#define MAILROOM_JSON_ARGUMENTS_H
+
+#include <jansson.h>
+
+#include "model/arguments.h"
+
+/* A new object. The table must be valid. */
+json_t *json_arguments(struct arguments table);
+/* Fills an empty encoder, which the caller frees in any case. NULL counts as {}. False: not an object, or not
+ * ARGUMENTS_EXPECTED. */
+bool arguments_from_json(json_t *object, struct encoder *out);
+
+#endif
