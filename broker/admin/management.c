@@ -11,7 +11,6 @@
 #include "base/xalloc.h"
 #include "client/json/json.h"
 
-enum { ARGUMENTS_DEPTH_MAX = 16 };
 
 static bool list_nothing(struct inquiry *q) {
     return true;
