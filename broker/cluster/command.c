@@ -15,6 +15,8 @@ static bool has_declaration(const struct command *c) {
 }
 
 uint32_t command_level(const struct command *c) {
+    if (c->type >= COMMAND_VHOST_CREATE)
+        return LEVEL_TENANTS;
     if (c->id || c->type >= COMMAND_POLICY || has_declaration(c))
         return LEVEL_SAFETY;
     if (c->type >= COMMAND_SUBSCRIPTION_PAUSE)
@@ -400,6 +402,17 @@ static bool decode_balancing(struct decoder *d, struct command *c) {
     return true;
 }
 
+static void encode_vhost(const struct command *c, struct encoder *e) {
+    encode_varint(e, c->vhost.fields);
+    vhost_encode(c->vhost.item, e);
+}
+
+static bool decode_vhost(struct decoder *d, struct command *c) {
+    c->vhost.fields = (uint32_t)decode_varint(d);
+    c->vhost.item = vhost_decode(d);
+    return c->vhost.item;
+}
+
 static const struct {
     void (*encode)(const struct command *c, struct encoder *e);
     bool (*decode)(struct decoder *d, struct command *c);
@@ -428,6 +441,10 @@ static const struct {
     [COMMAND_MAILBOX_USED] = {encode_lifetime, decode_lifetime},
     [COMMAND_MAILBOX_END] = {encode_lifetime, decode_lifetime},
     [COMMAND_BALANCING] = {encode_balancing, decode_balancing},
+    [COMMAND_VHOST_CREATE] = {encode_vhost, decode_vhost},
+    [COMMAND_VHOST_UPDATE] = {encode_vhost, decode_vhost},
+    [COMMAND_VHOST_DELETE] = {encode_vhost, decode_vhost},
+    [COMMAND_VHOST_SWEEP] = {encode_vhost, decode_vhost},
 };
 
 void command_encode(const struct command *c, struct encoder *e) {
@@ -468,6 +485,12 @@ void command_free(struct command *c) {
         break;
     case COMMAND_DROPPED:
         free(c->dropped.done);
+        break;
+    case COMMAND_VHOST_CREATE:
+    case COMMAND_VHOST_UPDATE:
+    case COMMAND_VHOST_DELETE:
+    case COMMAND_VHOST_SWEEP:
+        free(c->vhost.item);
         break;
     case COMMAND_USER:
         user_free(&c->user.user);

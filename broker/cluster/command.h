@@ -21,6 +21,7 @@
 #include "model/policies.h"
 #include "model/settings.h"
 #include "model/users.h"
+#include "model/vhosts.h"
 #include "replica/replica.h"
 
 #define COMMAND_LIST(X)                                                                                      \
@@ -47,7 +48,11 @@
     X(BALANCING, 21)    /* pause or resume */ \
     X(POLICY, 22) /* set or deleted */ \
     X(POLICIES_MATCHED, 23) /* the policies of some mailboxes */ \
-    X(MAILBOX_IGNORED, 24) /* a declaration had no effect */
+    X(MAILBOX_IGNORED, 24) /* a declaration had no effect */ \
+    X(VHOST_CREATE, 25) \
+    X(VHOST_UPDATE, 26) \
+    X(VHOST_DELETE, 27) /* begins the deletion */ \
+    X(VHOST_SWEEP, 28) /* removes a slice of a host that is being deleted, and at last its record */
 
 enum command_type {
 #define X(name, number) COMMAND_##name = (number),
@@ -185,6 +190,10 @@ struct command {
             struct drop_done *done;
         } dropped;
         uint32_t level; /* LEVEL */
+        struct {
+            struct vhost *item; /* from vhost_copy */
+            uint32_t fields;    /* VHOST_SET_* */
+        } vhost;
         struct user_change user;
         struct exchange_change exchange;
     };

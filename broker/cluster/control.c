@@ -321,9 +321,10 @@ void control_applied(struct control *c, const struct metadata_changes *changes, 
 void control_proposed(struct control *c, uint64_t tag, enum err code, usec_t now,
                       struct control_effects *fx) {
     struct op *op, *next;
-    (void)code;
     if (!c->running)
         return;
+    if (tag == c->vhost_sweep_tag && code == ERR_OK)
+        c->vhost_sweep_at = 0;
     DL_FOREACH_SAFE(c->ops, op, next) {
         /* still waiting after the result: this change was refused */
         if (op->stage != STAGE_COMMIT || op->tag != tag)
@@ -606,6 +607,7 @@ void control_pump(struct control *c, usec_t now, struct control_effects *fx) {
         control_review(c, w, now, fx);
     }
     leave_pump(c, now, fx);
+    control_sweep_vhosts(c, now, fx);
     control_walk_policies(c, now, fx);
     emit_proposals(c, fx);
     control_report_turn(c, now, fx);

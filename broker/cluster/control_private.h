@@ -153,6 +153,9 @@ struct control {
     usec_t sweep_at, plan_at, drops_at;
     bool plan_wanted;
 
+    uint64_t vhost_sweep_tag; /* of the slice that was proposed last */
+    usec_t vhost_sweep_at;    /* the next one waits for its success, or until then */
+
     struct policy_walk walk; /* where the slice that was proposed last begins */
     usec_t walk_again_at;
     uint64_t searched;           /* the mailbox at which the walk stands, */
@@ -231,6 +234,9 @@ void restore_promise_free(struct watch *w);
 /* ---- control_policies.c ---- */
 /* Proposes the next slice, if there is one and it is not on its way. */
 void control_walk_policies(struct control *c, usec_t now, struct control_effects *fx);
+
+/* ---- control_vhosts.c ---- */
+void control_sweep_vhosts(struct control *c, usec_t now, struct control_effects *fx);
 
 /* ---- control_stall.c ---- */
 void stall_of_disk(struct control *c, member_t member, usec_t now, struct control_effects *fx);

@@ -58,11 +58,14 @@ void metadata_clear(struct metadata *m) {
     free(m->mailboxes);
     free(m->partitions);
     free(m->drops);
+    vhosts_free(&m->vhosts);
+    metadata_contents_clear(m);
     users_free(&m->users);
     exchanges_free(&m->exchanges);
     policies_free(&m->policies);
     metadata_requests_clear(m);
     *m = (struct metadata){.level = LEVEL_FIRST, .next_node = 1, .next_mailbox = 1, .next_partition = 1};
+    metadata_contents_follow_bindings(m);
 }
 
 void metadata_free(struct metadata *m) {
@@ -76,7 +79,7 @@ void metadata_free(struct metadata *m) {
 
 void metadata_changes_clear(struct metadata_changes *c) {
     c->everything = c->users = c->exchanges = c->balancing = c->settings = false;
-    c->nodes_count = c->mailboxes_count = c->partitions_count = c->drops_count = 0;
+    c->nodes_count = c->mailboxes_count = c->partitions_count = c->drops_count = c->vhosts_count = 0;
 }
 
 void metadata_changes_free(struct metadata_changes *c) {
@@ -84,6 +87,7 @@ void metadata_changes_free(struct metadata_changes *c) {
     free(c->mailboxes);
     free(c->partitions);
     free(c->drops);
+    free(c->vhosts);
     *c = (struct metadata_changes){0};
 }
 
@@ -152,6 +156,7 @@ void metadata_insert_mailbox(struct metadata *m, struct mailbox_slot *slot) {
     xgrow(&m->mailboxes, &m->mailboxes_capacity, m->mailboxes_count + 1, sizeof(void *));
     m->mailboxes[m->mailboxes_count++] = slot;
     HASH_ADD_STR(m->names, mailbox.name, slot);
+    metadata_contents_add(m, slot);
     metadata_dead_letter_count(m, slot->mailbox.settings.dead_letter, 1);
 }
 
@@ -198,6 +203,7 @@ void metadata_remove_mailbox(struct metadata *m, struct mailbox_slot *slot) {
     size_t at = mailbox_at(m, slot->mailbox.id);
     metadata_dead_letter_count(m, slot->mailbox.settings.dead_letter, -1);
     HASH_DEL(m->names, slot);
+    metadata_contents_remove(m, slot);
     m->mailboxes_count--;
     memmove(m->mailboxes + at, m->mailboxes + at + 1, (m->mailboxes_count - at) * sizeof(void *));
     mailbox_slot_free(slot);

@@ -90,6 +90,8 @@ struct metadata_changes {
     size_t partitions_count, partitions_capacity;
     struct metadata_drop *drops; /* new ones */
     size_t drops_count, drops_capacity;
+    char (*vhosts)[ROUTE_PREFIX_BYTES]; /* prefixes of records, including deleted ones */
+    size_t vhosts_count, vhosts_capacity;
     struct encoder *exchange_edits; /* the caller's, may be NULL: they are appended (model/exchange_news.h) */
 };
 void metadata_changes_clear(struct metadata_changes *c); /* keeps the memory */
@@ -115,6 +117,7 @@ void metadata_free(struct metadata *m);
  *   ERR_EXISTS     a mailbox with other settings; the text names the first difference
  *   ERR_NOT_FOUND  mailbox, subscription, node, partition
  *   ERR_FULL       a limit above
+ *   ERR_LIMIT      a limit of a virtual host
  *   ERR_STALE      computed from a record that is no longer current
  *   ERR_UNSAFE     would lose data or a majority
  *
@@ -160,6 +163,22 @@ struct policy_walk metadata_policy_walk(const struct metadata *m);
 /* The settings that the mailbox of this MAILBOX_CREATE would get. */
 void metadata_settle_new(const struct metadata *m, const struct command *create, struct declaration *d,
                          struct mailbox_settings *in_force);
+
+/* Below LEVEL_TENANTS there are no records. stored_name: of a mailbox or exchange in the host, or its prefix. */
+const struct vhosts *metadata_vhosts(const struct metadata *m);
+const struct vhost *metadata_vhost(const struct metadata *m, const char *stored_name);
+const struct vhost *metadata_vhost_deleting(const struct metadata *m); /* one of them; NULL: none */
+
+/* These work at every level. */
+uint64_t metadata_vhost_queues(const struct metadata *m, const char *stored_name);
+uint64_t metadata_vhost_bindings(const struct metadata *m, const char *stored_name);
+/* As metadata_mailbox_next, within one host. */
+const struct metadata_mailbox *metadata_mailbox_next_in(const struct metadata *m, const char *stored_name,
+                                                        uint64_t after);
+/* Adds "/" and the hosts that a mailbox, an exchange, a policy or a permission names. */
+void metadata_vhosts_in_use(const struct metadata *m, struct vhosts *out);
+/* A command that removes one more thing of a host other than "/"; free it. False: the host has nothing left. */
+bool metadata_vhost_removal(const struct metadata *m, const char *prefix, struct command *out);
 
 size_t metadata_nodes_count(const struct metadata *m);
 const struct metadata_node *metadata_node_at(const struct metadata *m,

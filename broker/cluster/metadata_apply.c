@@ -21,8 +21,11 @@ uint64_t operation_begins(const struct apply *a) {
 }
 
 static void raise_level(struct apply *a, uint32_t level) {
+    bool migrates = a->m->level < LEVEL_TENANTS && level >= LEVEL_TENANTS;
     if (level > a->m->level)
         a->m->level = level;
+    if (migrates)
+        vhosts_migrate(a);
 }
 
 static void apply_level(struct apply *a, const struct command *c) {
@@ -565,7 +568,19 @@ static void (*const appliers[])(struct apply *a, const struct command *c) = {
     [COMMAND_MAILBOX_USED] = apply_lifetime,
     [COMMAND_MAILBOX_END] = apply_lifetime,
     [COMMAND_BALANCING] = apply_balancing,
+    [COMMAND_VHOST_CREATE] = apply_vhost_set,
+    [COMMAND_VHOST_UPDATE] = apply_vhost_set,
+    [COMMAND_VHOST_DELETE] = apply_vhost_delete,
+    [COMMAND_VHOST_SWEEP] = apply_vhost_sweep,
 };
+
+void apply_command(struct apply *a, const struct command *c) {
+    if (!vhosts_admit(a, c))
+        return;
+    appliers[c->type](a, c);
+    if (a->result->code == ERR_OK)
+        vhosts_note_use(a, c);
+}
 
 void metadata_skip(struct metadata *m, uint64_t index) {
     CHECK(index > m->index);
@@ -585,7 +600,7 @@ void metadata_apply(struct metadata *m, uint64_t index, const void *command, siz
     uint64_t exchanges = m->exchanges.version;
     if (!metadata_request_result(m, c.id, result)) {
         m->exchanges.edits = changes->exchange_edits;
-        appliers[c.type](&a, &c);
+        apply_command(&a, &c);
         m->exchanges.edits = NULL;
         /* after ERR_STALE, the client may try again with the same id */
         if (c.id && result->code != ERR_STALE && !MUTATED(request_ids_forgotten))

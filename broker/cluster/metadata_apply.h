@@ -24,6 +24,7 @@ __attribute__((format(printf, 3, 4))) static inline void refuse(struct apply *a,
 }
 
 /* ---- metadata_apply.c ---- */
+void apply_command(struct apply *a, const struct command *c);
 uint64_t operation_begins(const struct apply *a);
 void touch_mailbox(struct apply *a, const struct metadata_mailbox *b);
 /* NULL: it does not exist, and the command is refused. */
@@ -43,5 +44,15 @@ void apply_mailbox_update(struct apply *a, const struct command *c);
 void apply_mailbox_ignored(struct apply *a, const struct command *c);
 void apply_policy(struct apply *a, const struct command *c);
 void apply_policies_matched(struct apply *a, const struct command *c);
+
+/* ---- metadata_vhosts.c ---- */
+/* Before each command. False: it is refused, or there is nothing more to do. */
+bool vhosts_admit(struct apply *a, const struct command *c);
+/* After each command that has succeeded: creates the hosts that it has used. */
+void vhosts_note_use(struct apply *a, const struct command *c);
+void vhosts_migrate(struct apply *a); /* the level has risen to LEVEL_TENANTS */
+void apply_vhost_set(struct apply *a, const struct command *c);
+void apply_vhost_delete(struct apply *a, const struct command *c);
+void apply_vhost_sweep(struct apply *a, const struct command *c);
 
 #endif

@@ -9,7 +9,7 @@
  *
  * Format 1 had no `made` of subscriptions, format 2 no `operation` of nodes and mailboxes, format 3 no
  * release level, format 4 no users, format 5 no exchanges, format 6 no `paused` and `used`, format 7 no
- * results of requests, format 8 no policies and declarations.
+ * results of requests, format 8 no policies and declarations, format 9 no virtual hosts.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -18,8 +18,10 @@
 #include "cluster/metadata_private.h"
 
 static uint8_t format_of(const struct metadata *m) {
+    if (m->level >= LEVEL_TENANTS)
+        return METADATA_FORMAT;
     if (m->level >= LEVEL_JOBS)
-        return m->level >= LEVEL_SAFETY ? METADATA_FORMAT : 7;
+        return m->level >= LEVEL_SAFETY ? 9 : 7;
     return m->level >= LEVEL_PARTITIONS ? 6 : m->level >= LEVEL_REMOVAL ? 4 : 2;
 }
 
@@ -97,6 +99,8 @@ void metadata_encode(const struct metadata *m, struct encoder *e) {
         encode_varint(e, m->walk.version);
         encode_varint(e, m->walk.next);
     }
+    if (format > 9)
+        vhosts_encode(&m->vhosts, e);
 }
 
 /* Format 3 has no release level: it was the first one, which has no operations. */
@@ -222,6 +226,16 @@ static bool restore_policies(struct metadata *m, struct decoder *d) {
     return valid && !d->failed;
 }
 
+static bool restore_vhosts(struct metadata *m, uint8_t format, struct decoder *d) {
+    metadata_contents_follow_bindings(m);
+    if (format > 9 && !vhosts_decode(d, &m->vhosts))
+        return false;
+    VHOSTS_EACH(&m->vhosts, v) {
+        m->vhosts_deleting += v->deleting;
+    }
+    return true;
+}
+
 static bool restore_all(struct metadata *m, struct decoder *d) {
     uint8_t format = decode_u8(d);
     if (format < 1 || format > METADATA_FORMAT)
@@ -236,7 +250,8 @@ static bool restore_all(struct metadata *m, struct decoder *d) {
     return !d->failed && restore_nodes(m, format, d) && restore_partitions(m, d) &&
            restore_mailboxes(m, format, d) && restore_drops(m, d) &&
            (format < 5 || users_decode(d, &m->users)) && (format < 6 || exchanges_decode(d, &m->exchanges)) &&
-           (format < 8 || metadata_requests_restore(m, d)) && (format < 9 || restore_policies(m, d));
+           (format < 8 || metadata_requests_restore(m, d)) && (format < 9 || restore_policies(m, d)) &&
+           restore_vhosts(m, format, d);
 }
 
 bool metadata_restore(struct metadata *m, struct decoder *d, struct metadata_changes *changes) {

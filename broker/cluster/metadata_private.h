@@ -7,11 +7,13 @@
 
 #include "cluster/metadata.h"
 
-enum { METADATA_FORMAT = 9, METADATA_NODES_MAX = 1024 /* including LEFT ones */ };
+enum { METADATA_FORMAT = 10, METADATA_NODES_MAX = 1024 /* including LEFT ones */ };
 
 struct mailbox_slot {
     struct metadata_mailbox mailbox;
     UT_hash_handle hh; /* by name */
+    struct avl_node in_vhost;
+    bool is_queue; /* it counts toward max-queues */
 };
 
 /* Which node and shard a member belongs to. */
@@ -69,6 +71,10 @@ struct metadata {
     struct metadata_drop *drops; /* by (partition, member) */
     size_t drops_count, drops_capacity;
 
+    struct vhosts vhosts;
+    size_t vhosts_deleting;
+    struct vhost_contents *contents; /* by prefix */
+
     struct users users;
     struct exchanges exchanges;
     struct policies policies;
@@ -92,6 +98,16 @@ void metadata_drop_insert(struct metadata *m, const struct metadata_drop *d);
 /* The first drop of this partition, or of a later one. */
 size_t metadata_drop_first(const struct metadata *m, uint64_t partition);
 bool metadata_drop_remove(struct metadata *m, uint64_t partition, member_t member);
+
+/* metadata_vhost_contents.c */
+bool metadata_is_queue(const char *mailbox, const struct mailbox_settings *s);
+void metadata_contents_add(struct metadata *m, struct mailbox_slot *slot);
+void metadata_contents_remove(struct metadata *m, struct mailbox_slot *slot);
+/* Counts the bindings of a new table of exchanges, and from then on follows its changes. */
+void metadata_contents_follow_bindings(struct metadata *m);
+void metadata_contents_clear(struct metadata *m);
+/* Gives a host a record if it has none. name NULL: only stored_name is known. True: the table has changed. */
+bool metadata_vhost_mention(const struct metadata *m, struct vhosts *all, const char *stored_name, const char *name);
 
 void metadata_request_add(struct metadata *m, uint64_t id, enum err code, uint64_t operation);
 void metadata_requests_clear(struct metadata *m);

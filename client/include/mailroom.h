@@ -154,7 +154,8 @@ enum {
     MR_EUNTRUSTED = 29,   /* TLS: one side does not accept the other's certificate */
     MR_ELOGIN = 30,       /* unknown user or wrong credentials */
     MR_ENOROUTE = 31,     /* no binding of the exchange matches */
-    MR_EINUSE = 32        /* the subscription is in exclusive use */
+    MR_EINUSE = 32,       /* the subscription is in exclusive use */
+    MR_ELIMIT = 33        /* a limit of the virtual host is reached */
 };
 
 /* What you can do about an error. */

@@ -240,6 +240,8 @@ static const struct binding *binding_insert(struct exchanges *x, struct exchange
     avl_insert(&e->bindings, &added->node, next);
     e->count++;
     x->bindings_count++;
+    if (x->count_bindings)
+        x->count_bindings(x->counter, e->name, 1);
     x->bytes += binding_bytes(b);
     x->memory += binding_memory(b);
     note_edit(x, e, b, true);
@@ -265,6 +267,8 @@ static void binding_release(struct exchanges *x, struct stored_binding *b) {
     x->bytes -= binding_bytes(&b->binding);
     x->memory -= binding_memory(&b->binding);
     x->bindings_count--;
+    if (x->count_bindings)
+        x->count_bindings(x->counter, t->source->exchange.name, -1);
     t->source->exchange.count--;
     DL_DELETE(t->bindings, b);
     t->count--;

@@ -67,6 +67,8 @@ struct exchanges {
     size_t count, bindings_count;
     struct avl by_name, by_alternate, targets;
     struct encoder *edits; /* if set, each edit is appended to it (model/exchange_news.h) */
+    void (*count_bindings)(void *counter, const char *exchange, int by); /* if set, called when their number changes */
+    void *counter;
 };
 
 void exchanges_free(struct exchanges *x);

@@ -13,6 +13,7 @@ model_sources = files(
   'settings.c',
   'topics.c',
   'users.c',
+  'vhosts.c',
 )
 
 login_sources = files('credentials_file.c', 'login.c', 'password.c', 'password_hash.c')

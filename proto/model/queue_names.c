@@ -114,6 +114,12 @@ void route_vhost(const char *stored_name, char out[ROUTE_NAME_BYTES]) {
         strcpy(out, host); /* shortened, or a prefix that no virtual host has */
 }
 
+bool route_vhost_is_shortened(const char *vhost) {
+    size_t size = ROUTE_PREFIX_BYTES - sizeof "vh..";
+    return strlen(vhost) == size && name_valid(vhost) && !strchr(vhost, '.') &&
+           strncmp(vhost + size - HASH_BYTES, HASH_MARK, strlen(HASH_MARK)) == 0;
+}
+
 static bool is_marked(const char *name) {
     size_t size = strlen(name);
     return size >= strlen(MARK) && strcmp(name + size - strlen(MARK), MARK) == 0;

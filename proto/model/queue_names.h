@@ -26,6 +26,7 @@ void route_prefix(const char *vhost, char out[ROUTE_PREFIX_BYTES]);
 size_t route_prefix_size(const char *name);
 /* The virtual host of a mailbox, an exchange or a prefix. A name that had to be shortened stays so. */
 void route_vhost(const char *stored_name, char out[ROUTE_NAME_BYTES]);
+bool route_vhost_is_shortened(const char *vhost);
 
 /* "" is the default exchange. */
 void route_exchange_name(const char *prefix, const char *name, char out[NAME_BYTES_MAX + 1]);

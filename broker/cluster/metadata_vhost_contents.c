@@ -1,0 +1,206 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Finds and counts what a virtual host contains. All of this is derived, so it also works without records. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/xalloc.h"
+#include "cluster/metadata_private.h"
+
+/* Exists while the host has a mailbox or a binding. */
+struct vhost_contents {
+    char prefix[ROUTE_PREFIX_BYTES];
+    struct avl mailboxes; /* by id */
+    uint64_t queues, bindings;
+    UT_hash_handle hh;
+};
+
+static struct vhost_contents *contents_find(const struct metadata *m, const char *stored_name) {
+    struct vhost_contents *c;
+    size_t size = route_prefix_size(stored_name);
+    HASH_FIND(hh, m->contents, stored_name, size, c);
+    return c;
+}
+
+static struct vhost_contents *contents_get(struct metadata *m, const char *stored_name) {
+    struct vhost_contents *c = contents_find(m, stored_name);
+    if (!c) {
+        c = xcalloc(1, sizeof *c);
+        memcpy(c->prefix, stored_name, route_prefix_size(stored_name));
+        HASH_ADD_STR(m->contents, prefix, c);
+    }
+    return c;
+}
+
+static void contents_drop_if_empty(struct metadata *m, struct vhost_contents *c) {
+    if (c->mailboxes.root || c->bindings)
+        return;
+    HASH_DEL(m->contents, c);
+    free(c);
+}
+
+void metadata_contents_clear(struct metadata *m) {
+    struct vhost_contents *c = m->contents, *next;
+    HASH_CLEAR(hh, m->contents);
+    for (; c; c = next) {
+        next = c->hh.next;
+        free(c);
+    }
+}
+
+/* ---- mailboxes ---- */
+
+/* The mailboxes of direct reply-to are no queues to their users, and end with their channels. */
+bool metadata_is_queue(const char *mailbox, const struct mailbox_settings *s) {
+    static const char replies[] = "amq.gen.reply-to.";
+    return !s->owner[0] || strncmp(mailbox + route_prefix_size(mailbox), replies, strlen(replies)) != 0;
+}
+
+void metadata_contents_add(struct metadata *m, struct mailbox_slot *slot) {
+    struct vhost_contents *c = contents_get(m, slot->mailbox.name);
+    slot->is_queue = metadata_is_queue(slot->mailbox.name, &slot->mailbox.settings);
+    c->queues += slot->is_queue;
+    avl_insert(&c->mailboxes, &slot->in_vhost, NULL);
+}
+
+void metadata_contents_remove(struct metadata *m, struct mailbox_slot *slot) {
+    struct vhost_contents *c = contents_find(m, slot->mailbox.name);
+    CHECK(c);
+    c->queues -= slot->is_queue;
+    avl_remove(&c->mailboxes, &slot->in_vhost);
+    contents_drop_if_empty(m, c);
+}
+
+static int above_id(const void *id, const struct avl_node *node) {
+    return *(const uint64_t *)id < AVL_ITEM(node, struct mailbox_slot, in_vhost)->mailbox.id ? -1 : 1;
+}
+
+const struct metadata_mailbox *metadata_mailbox_next_in(const struct metadata *m, const char *stored_name,
+                                                        uint64_t after) {
+    const struct vhost_contents *c = contents_find(m, stored_name);
+    const struct avl_node *node = c ? avl_from(c->mailboxes.root, above_id, &after) : NULL;
+    return node ? &AVL_ITEM(node, struct mailbox_slot, in_vhost)->mailbox : NULL;
+}
+
+uint64_t metadata_vhost_queues(const struct metadata *m, const char *stored_name) {
+    const struct vhost_contents *c = contents_find(m, stored_name);
+    return c ? c->queues : 0;
+}
+
+/* ---- bindings belong to the host of their exchange ---- */
+
+static void count_bindings(void *metadata, const char *exchange, int by) {
+    struct vhost_contents *c = contents_get(metadata, exchange);
+    c->bindings += (uint64_t)by;
+    contents_drop_if_empty(metadata, c);
+}
+
+void metadata_contents_follow_bindings(struct metadata *m) {
+    EXCHANGES_EACH(&m->exchanges, e) {
+        count_bindings(m, e->name, (int)e->count);
+    }
+    m->exchanges.count_bindings = count_bindings;
+    m->exchanges.counter = m;
+}
+
+uint64_t metadata_vhost_bindings(const struct metadata *m, const char *stored_name) {
+    const struct vhost_contents *c = contents_find(m, stored_name);
+    return c ? c->bindings : 0;
+}
+
+/* ---- which hosts are in use ---- */
+
+bool metadata_vhost_mention(const struct metadata *m, struct vhosts *all, const char *stored_name, const char *name) {
+    const struct vhost *old = vhosts_find(all, stored_name);
+    char derived[ROUTE_NAME_BYTES];
+    bool completes_name = old && name && route_vhost_is_shortened(old->name);
+    if (old && !completes_name)
+        return false;
+    struct vhost v = old ? *old : vhost_named("/");
+    route_vhost(stored_name, derived);
+    memcpy(v.prefix, stored_name, route_prefix_size(stored_name));
+    v.name = name && v.prefix[0] ? name : derived;
+    if (!old)
+        v.made = m->index;
+    vhosts_put(all, &v);
+    return true;
+}
+
+void metadata_vhosts_in_use(const struct metadata *m, struct vhosts *out) {
+    metadata_vhost_mention(m, out, "", NULL);
+    for (size_t i = 0; i < m->users.count; i++) {
+        const struct user *u = &m->users.items[i];
+        for (uint32_t k = 0; k < u->permissions_count; k++)
+            metadata_vhost_mention(m, out, u->permissions[k].prefix, u->permissions[k].vhost);
+    }
+    for (size_t i = 0; i < m->policies.count; i++)
+        metadata_vhost_mention(m, out, m->policies.items[i].prefix, m->policies.items[i].vhost);
+    for (const struct vhost_contents *c = m->contents; c; c = c->hh.next)
+        metadata_vhost_mention(m, out, c->prefix, NULL);
+    EXCHANGES_EACH(&m->exchanges, e) {
+        metadata_vhost_mention(m, out, e->name, NULL);
+    }
+}
+
+/* ---- emptying a host ---- */
+
+static bool has_right_only_in(const struct user *u, const char *prefix) {
+    for (uint32_t i = 0; i < u->permissions_count; i++)
+        if (strcmp(u->permissions[i].prefix, prefix) == 0)
+            return true;
+    for (uint32_t i = 0; i < u->rules_count; i++)
+        if (vhost_contains(prefix, u->rules[i].pattern))
+            return true;
+    return false;
+}
+
+static struct user user_without(const struct user *u, const char *prefix) {
+    struct user kept = *u;
+    kept.rules = xcalloc(u->rules_count + 1, sizeof *kept.rules);
+    kept.permissions = xcalloc(u->permissions_count + 1, sizeof *kept.permissions);
+    kept.rules_count = kept.permissions_count = 0;
+    for (uint32_t i = 0; i < u->rules_count; i++)
+        if (!vhost_contains(prefix, u->rules[i].pattern))
+            kept.rules[kept.rules_count++] = u->rules[i];
+    for (uint32_t i = 0; i < u->permissions_count; i++)
+        if (strcmp(u->permissions[i].prefix, prefix) != 0)
+            kept.permissions[kept.permissions_count++] = u->permissions[i];
+    struct user copy = user_copy(&kept);
+    free(kept.rules);
+    free(kept.permissions);
+    return copy;
+}
+
+/* Policies and users come last, because finding them takes a search. */
+bool metadata_vhost_removal(const struct metadata *m, const char *prefix, struct command *out) {
+    const struct metadata_mailbox *b = metadata_mailbox_next_in(m, prefix, 0);
+    const struct exchange *e = exchanges_from(&m->exchanges, prefix);
+    memset(out, 0, sizeof *out);
+    if (b) {
+        out->type = COMMAND_MAILBOX_DELETE;
+        name_copy(out->mailbox.name, b->name);
+        return true;
+    }
+    if (e && vhost_contains(prefix, e->name)) {
+        out->type = COMMAND_EXCHANGE;
+        out->exchange.action = EXCHANGE_DELETE;
+        name_copy(out->exchange.exchange, e->name);
+        return true;
+    }
+    for (size_t i = m->policies.count; i-- > 0;) {
+        if (strcmp(m->policies.items[i].prefix, prefix) != 0)
+            continue;
+        out->type = COMMAND_POLICY;
+        out->policy.item = m->policies.items[i];
+        out->policy.removed = true;
+        return true;
+    }
+    for (size_t i = 0; i < m->users.count; i++) {
+        if (!has_right_only_in(&m->users.items[i], prefix))
+            continue;
+        out->type = COMMAND_USER;
+        out->user = (struct user_change){.version = m->users.version, .user = user_without(&m->users.items[i], prefix)};
+        return true;
+    }
+    return false;
+}

@@ -1,0 +1,207 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The records of virtual hosts, and their limits of queues and bindings.
+ *
+ * From LEVEL_TENANTS on, every mailbox, exchange, policy and permission is in a host that has a record. The
+ * first of them creates the record, and a deletion removes the record last. The limits are exact, because all
+ * controllers check them in the order of the log.
+ */
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/xalloc.h"
+#include "cluster/metadata_apply.h"
+
+/* The size of a slice is an effect of a log entry, so other numbers need another release level. */
+enum {
+    SWEEP_WORK = 128, /* a removal counts 1, and so does each partition, */
+    BINDINGS_PER_WORK = 64,
+    SEARCH_WORK = 8 /* a policy or a user */
+};
+
+#define TEXT_DELETING "virtual host '%.200s' is being deleted"
+
+const struct vhosts *metadata_vhosts(const struct metadata *m) {
+    return &m->vhosts;
+}
+
+const struct vhost *metadata_vhost(const struct metadata *m, const char *stored_name) {
+    return vhosts_find(&m->vhosts, stored_name);
+}
+
+const struct vhost *metadata_vhost_deleting(const struct metadata *m) {
+    const struct vhost *v = m->vhosts_deleting ? vhosts_from(&m->vhosts, "") : NULL;
+    while (v && !v->deleting)
+        v = vhost_next(v);
+    return v;
+}
+
+static void note_change(struct apply *a, const char *stored_name) {
+    struct metadata_changes *c = a->changes;
+    xgrow(&c->vhosts, &c->vhosts_capacity, c->vhosts_count + 1, sizeof *c->vhosts);
+    snprintf(c->vhosts[c->vhosts_count++], sizeof *c->vhosts, "%.*s", (int)route_prefix_size(stored_name),
+             stored_name);
+}
+
+static bool has_room(struct apply *a, const struct vhost *v) {
+    struct err_detail detail;
+    if (vhosts_check_room(&a->m->vhosts, v, &detail) != ERR_OK)
+        refuse(a, detail.code, "%s", detail.text);
+    return a->result->code == ERR_OK;
+}
+
+/* ---- commands that use a host ---- */
+
+static void mention(struct apply *a, const char *stored_name, const char *name) {
+    if (metadata_vhost_mention(a->m, &a->m->vhosts, stored_name, name))
+        note_change(a, stored_name);
+}
+
+/* A stored name in the host to which the command adds something; NULL: it adds nothing. */
+static const char *adds_to(const struct command *c) {
+    if (c->type == COMMAND_MAILBOX_CREATE)
+        return c->mailbox_create.name;
+    if (c->type == COMMAND_POLICY && !c->policy.removed)
+        return c->policy.item.prefix;
+    if (c->type == COMMAND_EXCHANGE && (c->exchange.action == EXCHANGE_CREATE || c->exchange.action == EXCHANGE_BIND))
+        return c->exchange.exchange;
+    return NULL;
+}
+
+static void check_queues(struct apply *a, const struct vhost *v, const char *name, const struct mailbox_settings *s) {
+    bool is_new = !metadata_mailbox_named(a->m, name) && metadata_is_queue(name, s);
+    if (is_new && metadata_vhost_queues(a->m, name) >= v->limits[VHOST_QUEUES])
+        refuse(a, ERR_LIMIT,
+               "cannot declare queue \"%.64s\": queue limit in vhost \"%.64s\" (%" PRIu64 ") is reached (max-queues)",
+               route_queue_declared(name, s->declared_name), v->name, v->limits[VHOST_QUEUES]);
+}
+
+static void check_bindings(struct apply *a, const struct vhost *v, const struct exchange_change *c) {
+    bool full = metadata_vhost_bindings(a->m, v->prefix) >= v->limits[VHOST_BINDINGS];
+    if (full && !exchanges_bound(&a->m->exchanges, c))
+        refuse(a, ERR_LIMIT, "cannot bind: binding limit in vhost \"%.64s\" (%" PRIu64 ") is reached (max-bindings)",
+               v->name, v->limits[VHOST_BINDINGS]);
+}
+
+static bool is_marker(const char *exchange, bool internal) {
+    size_t size = route_prefix_size(exchange);
+    return internal && size && strcmp(exchange + size, VHOST_MARKER) == 0 && name_valid(exchange);
+}
+
+bool vhosts_admit(struct apply *a, const struct command *c) {
+    const char *name = adds_to(c);
+    if (!name || a->m->level < LEVEL_TENANTS)
+        return true;
+    const struct vhost *v = metadata_vhost(a->m, name);
+    if (!v) {
+        struct vhost added = vhost_named("/");
+        memcpy(added.prefix, name, route_prefix_size(name));
+        has_room(a, &added);
+    } else if (v->deleting) {
+        refuse(a, ERR_NOT_FOUND, TEXT_DELETING, v->name);
+    } else if (c->type == COMMAND_MAILBOX_CREATE) {
+        check_queues(a, v, name, &c->mailbox_create.settings);
+    } else if (c->type == COMMAND_EXCHANGE && c->exchange.action == EXCHANGE_BIND) {
+        check_bindings(a, v, &c->exchange);
+    }
+    if (a->result->code != ERR_OK)
+        return false;
+    /* Exports and backups of release 0.3.0 contain markers. */
+    bool only_host = c->type == COMMAND_EXCHANGE && is_marker(name, c->exchange.internal);
+    if (only_host)
+        mention(a, name, NULL);
+    return !only_host;
+}
+
+void vhosts_note_use(struct apply *a, const struct command *c) {
+    const char *name = adds_to(c);
+    if (a->m->level < LEVEL_TENANTS)
+        return;
+    if (name)
+        mention(a, name, c->type == COMMAND_POLICY ? c->policy.item.vhost : NULL);
+    const struct user *u = c->type == COMMAND_USER ? users_find(&a->m->users, c->user.user.name) : NULL;
+    for (uint32_t i = 0; u && i < u->permissions_count; i++)
+        mention(a, u->permissions[i].prefix, u->permissions[i].vhost);
+}
+
+void vhosts_migrate(struct apply *a) {
+    struct exchanges *x = &a->m->exchanges;
+    struct exchange_change removal = {.action = EXCHANGE_DELETE, .if_unused = true};
+    metadata_vhosts_in_use(a->m, &a->m->vhosts);
+    VHOSTS_EACH(&a->m->vhosts, v) {
+        note_change(a, v->prefix);
+        route_exchange_name(v->prefix, VHOST_MARKER, removal.exchange);
+        const struct exchange *e = exchanges_find(x, removal.exchange);
+        if (e && is_marker(e->name, e->internal))
+            exchanges_change(x, &removal, NULL);
+    }
+}
+
+/* ---- commands for a record ---- */
+
+/* Any use creates a host, so a creation may still give what the record does not have yet. */
+void apply_vhost_set(struct apply *a, const struct command *c) {
+    const struct vhost *given = c->vhost.item, *old = vhosts_named(&a->m->vhosts, given->name);
+    bool creates = c->type == COMMAND_VHOST_CREATE;
+    if (a->m->level < LEVEL_TENANTS)
+        refuse(a, ERR_VERSION, "all nodes must be upgraded first");
+    else if (!old && !creates)
+        refuse(a, ERR_NOT_FOUND, TEXT_NO_VHOST, given->name);
+    else if (old && old->deleting) /* after ERR_STALE, the client tries again */
+        refuse(a, creates ? ERR_STALE : ERR_NOT_FOUND, TEXT_DELETING, old->name);
+    else if (old && creates && (vhost_differences(old, given) & vhost_fields(old) & c->vhost.fields))
+        refuse(a, ERR_EXISTS, "virtual host '%.150s' already exists with other settings", old->name);
+    if (a->result->code != ERR_OK)
+        return;
+    struct vhost v = old ? *old : vhost_named(given->name);
+    vhost_merge(&v, given, c->vhost.fields);
+    if (!old)
+        v.made = a->m->index;
+    if (route_vhost_is_shortened(v.name))
+        v.name = given->name;
+    if (!has_room(a, &v))
+        return;
+    vhosts_put(&a->m->vhosts, &v);
+    note_change(a, v.prefix);
+}
+
+void apply_vhost_delete(struct apply *a, const struct command *c) {
+    const struct vhost *old = vhosts_named(&a->m->vhosts, c->vhost.item->name);
+    if (!old) {
+        refuse(a, ERR_NOT_FOUND, TEXT_NO_VHOST, c->vhost.item->name);
+    } else if (!old->prefix[0]) {
+        refuse(a, ERR_INVALID, TEXT_DEFAULT_VHOST_STAYS);
+    } else if (!old->deleting) {
+        struct vhost v = *old;
+        v.deleting = true;
+        a->m->vhosts_deleting++;
+        vhosts_put(&a->m->vhosts, &v);
+        note_change(a, v.prefix);
+    }
+}
+
+static size_t weight(const struct metadata *m) {
+    return m->partitions_count + m->exchanges.bindings_count / BINDINGS_PER_WORK;
+}
+
+void apply_vhost_sweep(struct apply *a, const struct command *c) {
+    struct metadata *m = a->m;
+    const char *prefix = c->vhost.item->prefix;
+    const struct vhost *v = metadata_vhost(m, prefix);
+    struct command removal;
+    if (!v || !v->deleting)
+        refuse(a, ERR_STALE, "%s", err_text(ERR_STALE));
+    for (size_t work = 0; work < SWEEP_WORK && a->result->code == ERR_OK;) {
+        if (!metadata_vhost_removal(m, prefix, &removal)) {
+            m->vhosts_deleting--;
+            vhosts_remove(&m->vhosts, prefix);
+            note_change(a, prefix);
+            return;
+        }
+        size_t before = weight(m);
+        bool searched = removal.type == COMMAND_POLICY || removal.type == COMMAND_USER;
+        apply_command(a, &removal);
+        command_free(&removal);
+        work += searched ? SEARCH_WORK : 1 + before - weight(m);
+    }
+}
