@@ -130,6 +130,10 @@ enum { SUBSCRIBE_SOLE = 1, SUBSCRIBE_PASSIVE = 2 }; /* Subscribe.flags: MR_CONSU
     /* gateway and shard -> controller */                                                                    \
     X(APPLIED, 111, Applied, applied)                                                                        \
     X(BEHIND, 118, Behind, behind)                                                                           \
+    /* among controllers, gateways and amqp processes */                                                     \
+    X(CENSUS_ASK, 115, CensusAsk, census_ask)                                                                \
+    X(CENSUS, 116, Census, census)                                                                           \
+    X(CENSUS_LIMITS, 117, CensusLimits, census_limits)                                                       \
     /* controller -> gateway */                                                                              \
     X(MAP, 110, Map, map)
 

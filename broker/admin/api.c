@@ -75,10 +75,6 @@ static bool is_current(const struct api *a, int64_t at_ms) {
     return at_ms > a->changed_ms && now_ms() - at_ms <= API_CACHED_MS;
 }
 
-static bool sees_all(struct access access) {
-    return access.observe && !access.confined;
-}
-
 /* ---- paths; each function returns NULL and fills in *error if there is no reply ---- */
 
 static json_t *get_cluster(struct api *a, struct call *c, mr_error *error) {
@@ -92,7 +88,7 @@ static json_t *get_cluster(struct api *a, struct call *c, mr_error *error) {
 
 /* Everybody who sees all mailboxes shares the node's statistics, whatever they search for or sort by. */
 static const mr_stats *stats_of(struct api *a, struct call *c, mr_error *error) {
-    bool all = !a->logins || sees_all(access_of(c->client, ""));
+    bool all = !a->logins || access_allows(c->client, MAY_SEE_ALL, "");
     const char *user = all ? "" : http_user(c->request);
     struct snapshot *s = a->snapshots;
     for (struct snapshot *other = s; other < a->snapshots + API_SNAPSHOTS && strcmp(s->user, user) != 0; other++)
@@ -205,10 +201,10 @@ static json_t *get_history(struct api *a, struct call *c, mr_error *error) {
 
 /* It asks no other process. */
 static json_t *get_user(struct api *a, struct call *c, mr_error *error) {
-    struct access access = a->logins ? access_of(c->client, "") : (struct access){.observe = true};
     return json_pack("{s:o, s:s, s:b, s:b, s:b}", "name", a->logins ? json_name(http_user(c->request)) : json_null(),
-                     "version", mailroom_release, "admin", access.admin, "observe", access.observe, "sees_all",
-                     sees_all(access));
+                     "version", mailroom_release, "admin", a->logins && access_allows(c->client, MAY_ADMINISTER, ""),
+                     "observe", access_allows(c->client, MAY_OBSERVE, ""), "sees_all",
+                     access_allows(c->client, MAY_SEE_ALL, ""));
 }
 
 enum audience {
@@ -268,11 +264,11 @@ static const struct path *route_of(struct call *c) {
     return NULL;
 }
 
-bool api_admits(struct http_request *request, struct access access) {
+bool api_admits(struct http_request *request, mr_client *client) {
     const struct path *r = route_of(&(struct call){.request = request});
     if (r && r->audience == AS_USER)
         return true;
-    return r && r->audience == SEEING_ALL ? sees_all(access) : access.observe;
+    return access_allows(client, r && r->audience == SEEING_ALL ? MAY_SEE_ALL : MAY_OBSERVE, "");
 }
 
 /* ---- replies ---- */

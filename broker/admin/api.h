@@ -49,7 +49,7 @@ struct api *api_open(const struct config *config, const char *server, const char
 void api_handle(void *ctx, struct http_request *request);
 #define API_PREFIX "/api/v1/"
 /* For a path below API_PREFIX. False: it needs the right to observe, which this user lacks. */
-bool api_admits(struct http_request *request, struct access access);
+bool api_admits(struct http_request *request, mr_client *client);
 /* Any thread: the latest metrics of the cluster's mailboxes (admin/mailbox_metrics.h), which are
  * collected every HISTORY_STEP_S. Nothing if the gateway has not replied for API_METRICS_MS. */
 void api_metrics(struct api *a, struct text *out);

@@ -217,16 +217,17 @@ static int check_access(struct logins *logins, struct http_request *request, mr_
     mr_client *client = logins_acquire(logins, http_user(request), http_password(request), error);
     if (!client)
         return error->code;
-    struct access access = access_of(client, "");
+    struct access access = access_of(client);
+    bool shown = strncmp(path, API_PREFIX, strlen(API_PREFIX)) == 0 ? api_admits(request, client)
+                     : access_allows(client, MAY_OBSERVE, "") || strcmp(path, "/metrics") != 0;
+    bool manages = access_allows(client, MAY_USE_HTTP, "");
     logins_release(logins, client, MR_OK);
     if (access.stored && strcmp(path, "/metrics") != 0) {
         error_of(error, MR_EUNAVAILABLE,
                  "this node has reached no majority since its start, and serves only /metrics to its users");
         return error->code;
     }
-    bool shown = strncmp(path, API_PREFIX, strlen(API_PREFIX)) == 0 ? api_admits(request, access)
-                                                                    : access.observe || strcmp(path, "/metrics") != 0;
-    if (access.management && shown)
+    if (manages && shown)
         return MR_OK;
     *error = (mr_error){.code = MR_EDENIED, .advice = MR_FATAL};
     snprintf(error->text, sizeof error->text, "user '%.64s' may not do this: the right '%s' is required",

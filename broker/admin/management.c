@@ -207,14 +207,13 @@ static bool run(struct inquiry *q) {
     if (strstr(r->path, "/V")) {
         q->by.vhost = q->vhost = q->path.parts[1][0] ? q->path.parts[1] : "/";
         route_prefix(q->vhost, q->prefix);
-        struct access access = access_of(q->by.client, q->prefix);
-        if (!access.enters && !access.admin && !(access.observe && !access.confined && route == r->get))
+        if (!access_allows(q->by.client, MAY_SEE_HOST, q->prefix))
             return declare_fail(&q->by, AMQP_ACCESS_REFUSED, "access to vhost '%s' refused for user '%s'",
                                 q->vhost, q->by.user);
     }
     mr_client *own = q->by.client;
-    if ((route == overview_get || route == vhosts_list) && access_of(own, "").observe &&
-        access_of(own, "").confined)
+    if ((route == overview_get || route == vhosts_list) && access_allows(own, MAY_OBSERVE, "") &&
+        !access_allows(own, MAY_SEE_ALL, ""))
         q->by.client = q->all->client; /* RabbitMQ's tag monitoring shows the totals of all virtual hosts */
     bool lists = r->reads_all && route == r->get;
     if (lists)

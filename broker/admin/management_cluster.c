@@ -36,7 +36,7 @@ static json_t *describe_connection(const mr_connection *c) {
 
 bool connections_list(struct inquiry *q) {
     const mr_connection_list *list;
-    bool observes = access_of(q->by.client, "").observe;
+    bool observes = access_allows(q->by.client, MAY_OBSERVE, "");
     if (!connections_get(q, &list))
         return false;
     for (size_t i = 0; i < list->count; i++)
@@ -103,7 +103,7 @@ bool overview_get(struct inquiry *q) {
     struct totals t = {0};
     if (vhosts && exchanges_count(q, vhosts, &exchanges) && stats_get(q, &stats) &&
         connections_get(q, &list)) {
-        bool observes = access_of(q->by.client, "").observe;
+        bool observes = access_allows(q->by.client, MAY_OBSERVE, "");
         for (size_t i = 0; i < stats->count; i++)
             if (is_listed_queue(stats->mailboxes[i]->name, stats->mailboxes[i]->declared_name))
                 totals_add(&t, q->all, stats->mailboxes[i]);

@@ -21,7 +21,7 @@ static bool contents_get(struct inquiry *q, struct contents *c) {
     *c = (struct contents){0};
     return stats_get(q, &c->stats) &&
            mr_exchanges(client, 0, list_budget_ms(), &c->exchanges, &q->by.error) == MR_OK &&
-           (!q->all->logins || !access_of(client, "").admin ||
+           (!q->all->logins || !access_allows(client, MAY_ADMINISTER, "") ||
             mr_users(client, MANAGEMENT_CALL_MS, &c->users, &q->by.error) == MR_OK);
 }
 
@@ -40,11 +40,10 @@ static void add_vhost(const struct inquiry *q, json_t *vhosts, const char *store
 
 static json_t *vhosts_in(const struct inquiry *q, const struct contents *c) {
     json_t *vhosts = json_object();
-    struct access root = access_of(q->by.client, ""), here = access_of(q->by.client, q->prefix);
     char prefix[ROUTE_PREFIX_BYTES];
-    if (root.enters || root.observe || root.admin)
+    if (access_allows(q->by.client, MAY_ENTER, "") || access_allows(q->by.client, MAY_OBSERVE, ""))
         add_vhost(q, vhosts, "");
-    if (here.imported && here.enters)
+    if (access_of(q->by.client).imported && access_allows(q->by.client, MAY_ENTER, q->prefix))
         add_vhost(q, vhosts, q->prefix);
     for (size_t i = 0; i < c->stats->count; i++)
         add_vhost(q, vhosts, c->stats->mailboxes[i]->name);
@@ -120,7 +119,7 @@ bool vhost_get(struct inquiry *q) {
 
 static bool begin_change(struct inquiry *q, struct contents *c, bool *exists) {
     *c = (struct contents){0};
-    if (!access_of(q->by.client, q->prefix).admin)
+    if (!access_allows(q->by.client, MAY_ADMINISTER, ""))
         return declare_fail(&q->by, AMQP_ACCESS_REFUSED, "only an administrator may change virtual hosts");
     json_t *vhosts = contents_get(q, c) ? vhosts_in(q, c) : NULL;
     *exists = json_object_size(vhosts);
@@ -162,7 +161,7 @@ bool vhost_put(struct inquiry *q) {
                             "a default_queue_type other than classic is not supported");
     route_exchange_name(q->prefix, MANAGEMENT_MARKER, marker);
     if (begin_change(q, &c, &exists) && !exists) {
-        if (access_of(q->by.client, q->prefix).imported)
+        if (access_of(q->by.client).imported)
             set_permission(q, q->by.user, true);
         else
             mr_exchange_declare(q->by.client, &options, MR_TIMEOUT_DEFAULT, &q->by.error);

@@ -218,7 +218,7 @@ void connection_identify(const struct connection *c, mr_consumer_options *option
 }
 
 bool connection_may_enter(const struct connection *c, const char *prefix, char text[ERR_DETAIL_BYTES]) {
-    if (access_of(c->client, prefix).enters)
+    if (access_allows(c->client, MAY_ENTER, prefix))
         return true;
     snprintf(text, ERR_DETAIL_BYTES, "access to vhost '%.100s' refused for user '%.100s'", c->vhost, c->user);
     log_event(LOG_WARN, EVENT_DENIED, c->user, "%s, from %s: it has no right there", text, c->stream.peer);
@@ -228,7 +228,7 @@ bool connection_may_enter(const struct connection *c, const char *prefix, char t
 bool connection_is_user(const struct connection *c, const void *id, size_t size, mr_error *error) {
     if (size == strlen(c->user) && (!size || memcmp(id, c->user, size) == 0))
         return true;
-    if (c->client && access_of(c->client, "").impersonate)
+    if (c->client && access_allows(c->client, MAY_IMPERSONATE, ""))
         return true;
     *error = (mr_error){.code = MR_EDENIED};
     snprintf(error->text, sizeof error->text, "user '%.80s' may not publish with the user id '%.*s'", c->user,

@@ -2,40 +2,33 @@
 #include "front/access.h"
 
 #include "client/lib/proxy.h"
-#include "model/permissions.h"
 
-static bool may_do_all(const struct user *u) {
-    return u->admin && !(u->tags & USER_IMPORTED);
-}
-
-struct access access_of(mr_client *client, const char *prefix) {
+struct access access_of(mr_client *client) {
     bool logs_in;
     const struct user *u = proxy_user_lock(client, &logs_in);
-    struct access a = {!logs_in, !logs_in, true, !logs_in};
-    if (u) {
-        a = (struct access){.admin = u->admin,
-                            .observe = u->admin || u->observe,
-                            .impersonate = u->tags & USER_IMPERSONATE,
+    struct access a = {0};
+    if (u)
+        a = (struct access){.rights = u->digest,
+                            .of_node = proxy_user_is_of_node(client),
                             .imported = u->tags & USER_IMPORTED,
-                            .local = u->tags & USER_LOCAL,
-                            .confined = user_is_confined(u),
                             .stored = proxy_user_is_stored(client)};
-        a.management = a.observe || !a.imported || u->tags & USER_MANAGEMENT;
-        a.enters =
-            (a.observe && !a.imported) || permission_find(u, prefix) || permission_rules_reach(u, prefix);
-    }
     proxy_user_unlock(client);
     return a;
 }
 
-enum expression_result access_permits(mr_client *client, const char *prefix, unsigned permits,
-                                      const char *declared_name) {
+static enum user_answer ask(mr_client *client, enum user_action action, struct user_object object) {
     bool logs_in;
     const struct user *u = proxy_user_lock(client, &logs_in);
-    bool permitted = !u || !(u->permissions_count || u->tags & USER_IMPORTED) || may_do_all(u) ||
-                     permission_rules_reach(u, prefix);
-    enum expression_result result =
-        permitted ? EXPRESSION_YES : permission_match(permission_find(u, prefix), permits, declared_name);
+    enum user_answer answer = user_allows(u || logs_in ? u : user_unrestricted, action, object);
     proxy_user_unlock(client);
-    return result;
+    return answer;
+}
+
+bool access_allows(mr_client *client, enum user_action action, const char *prefix) {
+    return ask(client, action, (struct user_object){OBJECT_HOST, prefix}) == ANSWER_YES;
+}
+
+enum user_answer access_on_name(mr_client *client, enum user_action action, const char *prefix,
+                                const char *declared_name) {
+    return ask(client, action, (struct user_object){OBJECT_DECLARED, prefix, declared_name});
 }

@@ -9,21 +9,21 @@
 
 #include "client/include/mailroom.h"
 #include "model/permissions.h"
+#include "model/rights.h"
 
-/* Without logins, the first four are true. */
+/* Who has logged in. A name does not tell that: a node's administrator may have the name of a user. */
 struct access {
-    bool admin, observe;
-    bool enters;     /* it has some right in the virtual host */
-    bool management; /* it may use the management API */
-    bool impersonate, imported, local;
-    bool confined; /* see user_is_confined */
-    bool stored;   /* all this may be outdated, and counts only for /metrics */
+    uint64_t rights; /* a digest; logins with equal names and digests get equal answers */
+    bool of_node;    /* an administrator of the node, not a user of the cluster */
+    bool imported;
+    bool stored; /* the rights may be outdated, and count only for /metrics */
 };
 
-struct access access_of(mr_client *client, const char *prefix);
-/* EXPRESSION_YES if more than permissions could allow this; otherwise the result of permission_match. The
- * default exchange is "amq.default". */
-enum expression_result access_permits(mr_client *client, const char *prefix, unsigned permits,
-                                      const char *declared_name);
+struct access access_of(mr_client *client);
+/* An action on the cluster, or on the virtual host with this prefix. */
+bool access_allows(mr_client *client, enum user_action action, const char *prefix);
+/* See OBJECT_DECLARED. The default exchange is "amq.default". */
+enum user_answer access_on_name(mr_client *client, enum user_action action, const char *prefix,
+                                const char *declared_name);
 
 #endif

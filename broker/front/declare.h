@@ -9,6 +9,7 @@
 #ifndef MAILROOM_FRONT_DECLARE_H
 #define MAILROOM_FRONT_DECLARE_H
 
+#include "front/access.h"
 #include "front/arguments.h"
 #include "front/unbound.h"
 
@@ -45,8 +46,8 @@ struct declarer {
 bool declare_fail(struct declarer *d, uint16_t code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 bool declare_not_found(struct declarer *d, const char *kind, const char *name);
-/* RabbitMQ's check of an imported user, also for requests that would change nothing. permissions: PERMIT_* */
-bool declare_permitted(struct declarer *d, unsigned permissions, const char *kind, const char *name);
+/* RabbitMQ's check of an imported user, also for requests that would change nothing. */
+bool declare_permitted(struct declarer *d, enum user_action action, const char *kind, const char *name);
 
 /* ---- queues ---- */
 

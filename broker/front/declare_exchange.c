@@ -95,19 +95,19 @@ static bool may_name_alternate(struct declarer *d, const struct exchange_request
     char alternate[ROUTE_NAME_BYTES];
     const mr_exchange_options passive = {
         .struct_size = sizeof passive, .name = x->exchange.stored, .passive = 1};
-    if (!x->options.alternate || !access_of(d->client, d->prefix).imported ||
+    if (!x->options.alternate || !access_of(d->client).imported ||
         mr_exchange_declare(d->client, &passive, MR_TIMEOUT_DEFAULT, NULL) == MR_OK)
         return true;
     route_exchange_declared(x->options.alternate, alternate);
-    return declare_permitted(d, PERMIT_READ, "exchange", x->exchange.declared) &&
-           declare_permitted(d, PERMIT_WRITE, "exchange", alternate);
+    return declare_permitted(d, MAY_DRAIN, "exchange", x->exchange.declared) &&
+           declare_permitted(d, MAY_FEED, "exchange", alternate);
 }
 
 bool declare_exchange(struct declarer *d, struct exchange_request *x) {
     const char *name = x->exchange.declared;
     if (x->options.passive)
         return exists(d, &x->exchange);
-    if (!declare_permitted(d, PERMIT_CONFIGURE, "exchange", name) || !may_name_alternate(d, x))
+    if (!declare_permitted(d, MAY_MANAGE, "exchange", name) || !may_name_alternate(d, x))
         return false;
     if (is_reserved(&x->exchange) && !exists(d, &x->exchange))
         return d->code && declare_fail(d, AMQP_ACCESS_REFUSED,
@@ -125,7 +125,7 @@ bool delete_exchange(struct declarer *d, struct exchange_request *x) {
     if (is_reserved(&x->exchange))
         return declare_fail(d, AMQP_ACCESS_REFUSED,
                             "deletion of system exchange '%s' in vhost '%s' not allowed", name, d->vhost);
-    if (!declare_permitted(d, PERMIT_CONFIGURE, "exchange", name))
+    if (!declare_permitted(d, MAY_MANAGE, "exchange", name))
         return false;
     unbound_forget(d->unbound, x->exchange.stored);
     int code = (x->if_unused ? mr_exchange_delete_unused : mr_exchange_delete)(d->client, x->exchange.stored,
@@ -159,8 +159,8 @@ static const char *target_name(const struct exchange_request *x) {
 }
 
 static bool may_change(struct declarer *d, struct exchange_request *x) {
-    return declare_permitted(d, PERMIT_WRITE, target_kind(x), target_name(x)) &&
-           declare_permitted(d, PERMIT_READ, "exchange", x->exchange.declared) &&
+    return declare_permitted(d, MAY_FEED, target_kind(x), target_name(x)) &&
+           declare_permitted(d, MAY_DRAIN, "exchange", x->exchange.declared) &&
            (x->to_exchange || (queue_resolve(d, &x->queue) && queue_unlocked(d, &x->queue)));
 }
 

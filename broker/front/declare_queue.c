@@ -33,24 +33,21 @@ bool declare_not_found(struct declarer *d, const char *kind, const char *name) {
     return declare_fail(d, AMQP_NOT_FOUND, "no %s '%s' in vhost '%s'", kind, name, d->vhost);
 }
 
-bool declare_permitted(struct declarer *d, unsigned permissions, const char *kind, const char *name) {
+bool declare_permitted(struct declarer *d, enum user_action action, const char *kind, const char *name) {
     usec_t deadline = expression_clock() + MATCH_MS * USEC_MS;
-    enum expression_result result;
-    while ((result = access_permits(d->client, d->prefix, permissions, name)) == EXPRESSION_PENDING &&
+    enum user_answer result;
+    while ((result = access_on_name(d->client, action, d->prefix, name)) == ANSWER_PENDING &&
            expression_clock() < deadline)
         matcher_wait();
-    if (result == EXPRESSION_PENDING) {
+    if (result == ANSWER_PENDING) {
         d->error = (mr_error){.code = MR_ETIMEOUT, .advice = MR_RETRYABLE, .text = PERMISSION_TEXT_PENDING};
         return false;
     }
-    if (result == EXPRESSION_YES)
+    if (result == ANSWER_YES)
         return true;
     declare_fail(d, AMQP_ACCESS_REFUSED, "%s%s access to %s '%s' in vhost '%s' refused for user '%s'",
-                 result == EXPRESSION_UNDECIDED ? PERMISSION_TEXT_LIMIT : "",
-                 permissions & PERMIT_CONFIGURE ? "configure"
-                 : permissions & PERMIT_WRITE   ? "write"
-                                                : "read",
-                 kind, name, d->vhost, d->user);
+                 result == ANSWER_LIMIT ? PERMISSION_TEXT_LIMIT : "",
+                 user_action_permission(action), kind, name, d->vhost, d->user);
     log_event(LOG_WARN, EVENT_DENIED, d->user, "denied from %s: %s", d->peer, d->error.text);
     return false;
 }
@@ -174,8 +171,8 @@ static bool may_create(struct declarer *d, const struct queue_request *r) {
     if (!r->settings.dead_letter_exchange[0])
         return true;
     route_exchange_declared(r->settings.dead_letter_exchange, exchange);
-    return declare_permitted(d, PERMIT_READ, "queue", r->queue.name) &&
-           declare_permitted(d, PERMIT_WRITE, "exchange", exchange[0] ? exchange : "amq.default");
+    return declare_permitted(d, MAY_DRAIN, "queue", r->queue.name) &&
+           declare_permitted(d, MAY_PUBLISH, "exchange", exchange[0] ? exchange : "amq.default");
 }
 
 /* Release 0.1 gave durability none and one replica to each queue that was to end by itself. */
@@ -243,7 +240,7 @@ static void declare_once(struct declarer *d, struct queue_request *r) {
 bool declare_queue(struct declarer *d, struct queue_request *r) {
     int attempts = 0;
     if (!is_reply_address(r) && !r->passive &&
-        !declare_permitted(d, PERMIT_CONFIGURE, "queue", r->queue.name))
+        !declare_permitted(d, MAY_MANAGE, "queue", r->queue.name))
         return false;
     do
         declare_once(d, r);
@@ -268,7 +265,7 @@ static bool may_delete(struct declarer *d, const struct queue_request *r) {
 
 bool delete_queue(struct declarer *d, struct queue_request *r) {
     struct queue_mailbox *q = &r->queue;
-    if (declare_permitted(d, PERMIT_CONFIGURE, "queue", q->name) && queue_resolve(d, q) && q->exists &&
+    if (declare_permitted(d, MAY_MANAGE, "queue", q->name) && queue_resolve(d, q) && q->exists &&
         queue_unlocked(d, q) && count(d, r) && may_delete(d, r))
         r->deleted = (q->subscription[0]
                           ? mr_subscription_delete(d->client, q->mailbox, q->subscription, MR_TIMEOUT_DEFAULT,
@@ -284,7 +281,7 @@ bool delete_queue(struct declarer *d, struct queue_request *r) {
 bool purge_queue(struct declarer *d, struct queue_request *r) {
     char address[ROUTE_ADDRESS_BYTES];
     route_address(d->prefix, r->queue.name, address);
-    return declare_permitted(d, PERMIT_READ, "queue", r->queue.name) && queue_open(d, &r->queue) &&
+    return declare_permitted(d, MAY_DRAIN, "queue", r->queue.name) && queue_open(d, &r->queue) &&
            mr_mailbox_purge_ready(d->client, address, MR_TIMEOUT_DEFAULT, &r->counts.messages, &d->error) ==
                MR_OK;
 }

@@ -292,7 +292,7 @@ static struct check *run_check(struct check *c) {
     struct check *late = NULL, *given_up, *after;
     mr_error error = {0};
     int code = ask_gateway(l, c->login, &error);
-    c->local = code == MR_OK && access_of(c->login->client, "").local;
+    c->local = code == MR_OK && !access_allows(c->login->client, MAY_LOG_IN_REMOTELY, "");
     if (c->local) /* other nodes would refuse the user */
         proxy_stay_home(c->login->client);
     if (code == MR_ELOGIN)
@@ -412,7 +412,7 @@ void logins_check(struct logins *l, const char *user, const char *secret, const 
     if (state == MR_OK) /* the gateway closes the connection of a login that has become invalid */
         known->until_ms = now_ms() + LOGINS_KEPT_MS;
     bool good = state != MR_ELOGIN && known->until_ms > now_ms();
-    bool remote = !address_is_local(peer), barred = good && remote && access_of(known->client, "").local;
+    bool remote = !address_is_local(peer), barred = good && remote && !access_allows(known->client, MAY_LOG_IN_REMOTELY, "");
     struct check *c = good ? NULL : find_check(l, user, secret, peer);
     if (c) {
         struct waiting *w = xcalloc(1, sizeof *w);

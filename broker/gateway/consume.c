@@ -280,7 +280,7 @@ void consume_check_rights(struct session *s) {
     HASH_ITER(hh_handle, s->consumers, c, tmp) {
         const struct map_mailbox *box = map_find_id(&g->map, c->group->mailbox);
         rights_begin(s);
-        bool lacks = box && !(c->mute && rights_only_owns(s, box)) && rights_lack(s, RIGHT_CONSUME, box->name, text);
+        bool lacks = box && !(c->mute && owner_is_mute(s, box)) && !rights_on_mailbox(s, MAY_CONSUME, box->name, text);
         if (rights_pending(s)) {
             rights_check_later(s);
             return;
@@ -401,8 +401,8 @@ void on_subscribe(void *ctx, struct link *link, const void *header, struct body 
         return;
     }
     char text[ERR_DETAIL_BYTES];
-    bool mute = is_owner(m) && rights_only_owns(s, box);
-    if (!mute && rights_lack_resolved(s, RIGHT_CONSUME, m->mailbox, &name, text)) {
+    bool mute = is_owner(m) && owner_is_mute(s, box);
+    if (!mute && !rights_on_address(s, MAY_CONSUME, m->mailbox, &name, text)) {
         frame_send_failure(link, m->request, rights_refusal(s), text);
         return;
     }
@@ -413,7 +413,7 @@ void on_subscribe(void *ctx, struct link *link, const void *header, struct body 
     }
     if (code && session_park(s, parked_name(name.mailbox), NULL, &code, text))
         return;
-    if (!code && rights_not_owner(s, box, m->owner, text))
+    if (!code && !owner_lets_read(s, box, m->owner, text))
         code = ERR_DENIED;
     if (code) {
         frame_send_failure(link, m->request, code, text);

@@ -87,7 +87,7 @@ static enum err send_mailboxes(void *ctx, const struct session *s, Mr__Response 
         brief->name = (char *)(uintptr_t)box->name;
         brief->settings = &settings[i];
         brief->declaration = (ProtobufCBinaryData){box->declaration_size, box->declaration};
-        rights_show_settings(box, brief->settings);
+        rewrite_settings(box, brief->settings);
         if (response_split(s, m, &bytes, mr__mailbox_brief__get_packed_size(brief)))
             list.n_mailboxes = 0;
         list.mailboxes[list.n_mailboxes++] = brief;
@@ -123,7 +123,7 @@ static void on_response(void *ctx, struct link *link, const void *header, struct
     m->clock = loop_now(g->loop);
     bool exchanges = what == MR__REQUEST__WHAT_EXCHANGE_LIST && m->what_case == MR__RESPONSE__WHAT_EXCHANGES;
     if (s)
-        rights_filter(s, m);
+        rewrite_response(s, m);
     if (s && m->mailbox_list)
         lists_add(s, m->request, r->deadline, "", &of_mailboxes, NULL);
     else if (s && exchanges)

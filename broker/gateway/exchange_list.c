@@ -27,7 +27,7 @@ static bool open_further(const struct exchanges *x, const char *name, struct exc
 /* Collects the exchanges that the user may publish to, and those that they lead to. */
 static void open_exchanges(const struct session *s, const struct exchanges *x, struct exchanges *open) {
     EXCHANGES_EACH(x, e) {
-        if (rights_on_exchange(s, RIGHT_PUBLISH, e->name))
+        if (rights_on_exchange(s, MAY_PUBLISH, e->name, NULL))
             exchanges_put(open, e);
     }
     for (bool again = true; again;) {
@@ -48,10 +48,10 @@ static void encode_for_user(const struct session *s, struct encoder *out) {
     EXCHANGES_EACH(x, original) {
         struct exchange *e = exchanges_put(&copy, original);
         bool is_open = exchanges_find(&open, e->name);
-        e->foreign = !rights_on_exchange(s, RIGHT_PUBLISH, e->name);
+        e->foreign = !rights_on_exchange(s, MAY_PUBLISH, e->name, NULL);
         BINDINGS_EACH(original, each) {
             struct binding b = *each;
-            b.foreign = !b.to_exchange && !rights_by_rule(s, RIGHT_PUBLISH, b.mailbox);
+            b.foreign = !b.to_exchange && !rights_on_mailbox(s, MAY_ROUTE, b.mailbox, NULL);
             if (b.foreign && !is_open)
                 b.mailbox = EXCHANGE_HIDDEN_MAILBOX;
             exchanges_put_binding(&copy, e, &b);
@@ -73,11 +73,11 @@ void exchange_list_for_routing(const struct session *s, struct encoder *out) {
 
 /* Clients of release 0.1 route by the list, so they get all bindings of an exchange that they can use. */
 static bool sees_whole(const struct session *s, const struct exchange *e) {
-    bool whole = rights_on_exchange(s, RIGHTS_ALL, e->name);
+    bool whole = rights_on_exchange(s, MAY_SEE, e->name, NULL);
     if (whole || link_level(s->link) >= LEVEL_JOBS)
         return whole;
     BINDINGS_EACH(e, b) {
-        if (rights_by_rule(s, RIGHT_PUBLISH, b->mailbox))
+        if (rights_on_mailbox(s, MAY_ROUTE, b->mailbox, NULL))
             return true;
     }
     return false;
@@ -88,8 +88,8 @@ static bool sees_binding(const struct session *s, const struct binding *b, bool 
     bool routes = link_level(s->link) < LEVEL_JOBS;
     if (whole && (routes || b->to_exchange || !route_name_is_foreign(b->mailbox, s->user)))
         return true;
-    return b->to_exchange ? rights_on_exchange(s, RIGHTS_ALL, b->mailbox)
-                          : !rights_lack(s, RIGHTS_ALL, b->mailbox, NULL);
+    return b->to_exchange ? rights_on_exchange(s, MAY_SEE, b->mailbox, NULL)
+                          : rights_on_mailbox(s, MAY_SEE, b->mailbox, NULL);
 }
 
 /* The copy of what a user may see. The table can change between two steps, so the position is kept by value.

@@ -95,10 +95,9 @@ struct publish_result {
 
 /* The rights of a session. */
 struct rights {
-    bool all;                /* may do everything */
-    bool admin;              /* nodes, users and policies */
-    bool observe;            /* see the cluster and all mailboxes, but no messages */
-    const struct user *user; /* the rules for mailboxes, in gateway.users; NULL: none */
+    const struct user *user;   /* in gateway.users, or one of model/rights.h; NULL: no rights */
+    bool all;                  /* its answer to MAY_DO_ALL, for shortcuts */
+    bool of_cluster;           /* the user is in gateway.users, and not a node's own login with that name */
     const struct user *stored; /* instead of all the others, until gateway.users_current: only for /metrics */
 };
 
@@ -119,6 +118,7 @@ struct session {
     bool held;        /* its large frame waits for memory */
     bool internal;    /* of the node's own amqp or admin process */
     bool of_admin;    /* the admin process has opened it for one of its users */
+    bool for_remote;  /* see Hello */
     bool without_tls; /* although the node has certificates; counted */
     /* the user: logins.c */
     char user[NAME_BYTES_MAX + 1]; /* "": no login is required */
@@ -436,37 +436,51 @@ bool passwords_answered(struct gateway *g, const Mr__Response *m); /* false: the
 void passwords_users_changed(struct gateway *g);
 void passwords_free(struct gateway *g);
 
-/* ---- rights.c ---- */
-/* True: a rule grants one of these rights. Permissions do not count. */
-bool rights_by_rule(const struct session *s, unsigned right, const char *name);
-bool rights_on_exchange(const struct session *s, unsigned right, const char *name);
-/* True: the session has none of these rights on the mailbox; text (may be NULL) has the reason. With
- * RIGHTS_ALL, any right is enough, or `observe`. With a text, it is a denial and leaves an event. */
-bool rights_lack(const struct session *s, unsigned right, const char *mailbox, char text[ERR_DETAIL_BYTES]);
-/* The same for the mailbox that an address has led to. */
-bool rights_lack_resolved(const struct session *s, unsigned right, const char *address,
-                          const struct map_resolved *name, char text[ERR_DETAIL_BYTES]);
-/* The same for publishing through an exchange ("": none). ERR_NOT_FOUND: the mailbox is not bound to it. */
+/* ---- rights.c. With `text`, a refusal has its reason there and leaves an event; with NULL, it is a question. ---- */
+/* An action on the cluster, or on the virtual host with this prefix. */
+bool rights_allow(const struct session *s, enum user_action action, const char *prefix);
+bool rights_on(const struct session *s, enum user_action action, struct user_object o, char text[ERR_DETAIL_BYTES]);
+/* declared: the name that the client has asked for, or NULL. It counts while there is no such mailbox. */
+struct user_object rights_mailbox(const struct session *s, const char *name, const char *declared);
+bool rights_on_mailbox(const struct session *s, enum user_action action, const char *name,
+                       char text[ERR_DETAIL_BYTES]);
+/* For the mailbox that an address has led to. */
+bool rights_on_address(const struct session *s, enum user_action action, const char *address,
+                       const struct map_resolved *name, char text[ERR_DETAIL_BYTES]);
+bool rights_on_exchange(const struct session *s, enum user_action action, const char *name,
+                        char text[ERR_DETAIL_BYTES]);
+/* For publishing through an exchange ("": none). ERR_NOT_FOUND: the mailbox is not bound to it. */
 enum err rights_publish(const struct session *s, const char *exchange, const char *mailbox,
                         char text[ERR_DETAIL_BYTES]);
-/* True: a permission lets it keep this temporary mailbox alive, but not read it. */
-bool rights_only_owns(const struct session *s, const struct map_mailbox *box);
-/* The same as rights_lack for reading a temporary mailbox. owner: as the client has sent it. */
-bool rights_not_owner(const struct session *s, const struct map_mailbox *box, ProtobufCBinaryData owner,
-                      char text[ERR_DETAIL_BYTES]);
-/* The owner of a temporary mailbox, for shards; empty: it has none. */
-ProtobufCBinaryData rights_owner(const struct map_mailbox *box, uint8_t out[CONSUMER_ID_BYTES]);
-/* The settings for clients, without the owner's id. Strings point into the map. */
-void rights_show_settings(const struct map_mailbox *box, Mr__Settings *out);
-/* Completes the settings of a request in place, before rights_refuse. False: it needs a missing mailbox. */
-bool rights_complete(const struct session *s, const Mr__Request *m, struct declaration *room);
-/* The same for a request. */
-bool rights_refuse(struct session *s, const Mr__Request *m, char text[ERR_DETAIL_BYTES]);
-/* Removes what the session may not see from the controller's response, except from a list of mailboxes. */
-void rights_filter(const struct session *s, Mr__Response *m);
+/* Completes "user 'NAME' may not ", and returns false. */
+bool rights_deny(const struct session *s, char text[ERR_DETAIL_BYTES], const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
+/* ---- request_rights.c ---- */
+enum { DEAD_LETTER_FIELDS = SETTINGS_DEAD_LETTER | SETTINGS_DEAD_LETTER_EXCHANGE | SETTINGS_DEAD_LETTER_KEY };
+bool rights_allow_request(struct session *s, const Mr__Request *m, char text[ERR_DETAIL_BYTES]);
+
+/* ---- owners.c ---- */
 /* The consumer id for shards: a hash of the client's id and the user. */
 void rights_consumer_id(const struct session *s, const uint8_t id[CONSUMER_ID_BYTES],
                         uint8_t out[CONSUMER_ID_BYTES]);
+void owner_hash(const struct session *s, char *hex); /* the same in place, for the setting `owner` */
+/* The owner of a temporary mailbox, for shards; empty: it has none. */
+ProtobufCBinaryData rights_owner(const struct map_mailbox *box, uint8_t out[CONSUMER_ID_BYTES]);
+/* True: a permission lets the session keep this temporary mailbox alive, but not read it. */
+bool owner_is_mute(const struct session *s, const struct map_mailbox *box);
+/* False: the mailbox belongs to another connection. owner: as the client has sent it. */
+bool owner_lets_read(const struct session *s, const struct map_mailbox *box, ProtobufCBinaryData owner,
+                     char text[ERR_DETAIL_BYTES]);
+bool owner_lets_change(const struct session *s, const char *mailbox, char text[ERR_DETAIL_BYTES]);
+
+/* ---- rewrite.c ---- */
+/* Completes the settings of a request in place. False: it needs a missing mailbox. */
+bool rewrite_request(const struct session *s, const Mr__Request *m, struct declaration *room);
+/* The settings for clients, without the owner's id. Strings point into the map. */
+void rewrite_settings(const struct map_mailbox *box, Mr__Settings *out);
+/* Removes what the session may not see from the controller's response, except from a list of mailboxes. */
+void rewrite_response(const struct session *s, Mr__Response *m);
 
 /* ---- routes.c: the table of exchanges ---- */
 void routes_supersede(struct gateway *g, bool superseded);

@@ -103,7 +103,6 @@ static void send_welcome(struct session *s, const Mr__Hello *hello) {
         return;
     utf8_copy(s->name, sizeof s->name, hello->name);
     s->greeted = true;
-    s->internal = hello->token && hello->token == g->options.token;
     s->without_tls = g->config->tls_folder[0] && !link_binding(s->link, binding);
     counters_add(COUNTER_sessions_plain, s->without_tls);
     stranger_remove(s);

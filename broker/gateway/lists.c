@@ -56,7 +56,7 @@ static enum list_step check_rights(struct list *l, usec_t until) {
         const struct map_mailbox *box = map_find_id(&s->gateway->map, l->ids[l->checked]);
         rights_begin(s);
         bool wanted = box && (!l->only[0] || strcmp(l->only, box->name) == 0);
-        bool listed = wanted && !rights_lack(s, RIGHTS_ALL, box->name, NULL);
+        bool listed = wanted && rights_on_mailbox(s, MAY_SEE, box->name, NULL);
         if (rights_pending(s))
             return LIST_PAUSE;
         if (listed)

@@ -42,26 +42,30 @@ static bool key_valid(const struct session *s, const struct user *u) {
            (s->has_digest && user_has_key(u, s->digest, wall_seconds(s)));
 }
 
+/* The amqp and admin processes have separate sessions for their clients on other machines. */
+static bool address_fits(const struct session *s, const struct user *u) {
+    bool local = !s->for_remote && ((s->internal && s->has_key) || address_is_local(link_peer(s->link)));
+    return local || user_allows(u, MAY_LOG_IN_REMOTELY, (struct user_object){0}) == ANSWER_YES;
+}
+
 /* Updates the session's rights from the table of users. False: the user or the key was removed. */
 static bool update_rights(struct session *s) {
     const struct gateway *g = s->gateway;
     const struct user *u = users_find(&g->users, s->user);
     s->rights = (struct rights){0};
     if (s->has_key && login_administrator(g->administrators, s->user, s->key))
-        s->rights = (struct rights){.all = true, .admin = true};
+        s->rights.user = user_unrestricted;
     else if (s->has_key && is_own_node(g, s))
-        s->rights.observe = true;
-    else if (!u || !key_valid(s, u) || (u->tags & USER_LOCAL && !address_is_local(link_peer(s->link))))
+        s->rights.user = user_observer;
+    else if (!u || !key_valid(s, u) || !address_fits(s, u))
         return false;
     else if (g->users_current)
-        s->rights = (struct rights){.all = u->admin && !(u->tags & USER_IMPORTED),
-                                    .admin = u->admin,
-                                    .observe = u->admin || u->observe,
-                                    .user = u};
+        s->rights = (struct rights){.user = u, .of_cluster = true};
     else if (s->of_admin)
-        s->rights.stored = u;
+        s->rights = (struct rights){.stored = u, .of_cluster = true};
     else
         return false;
+    s->rights.all = rights_allow(s, MAY_DO_ALL, "");
     return true;
 }
 
@@ -74,11 +78,12 @@ static bool signature_valid(const struct session *s, const Mr__Login *l) {
 enum err rights_login(struct session *s, const Mr__Login *login) {
     s->rights = (struct rights){0};
     s->has_key = login != NULL;
-    s->of_admin = s->hello->token && s->hello->token == s->gateway->options.token &&
-                  strcmp(s->hello->name, "dashboard") == 0;
+    s->internal = s->hello->token && s->hello->token == s->gateway->options.token;
+    s->of_admin = s->internal && strcmp(s->hello->name, "dashboard") == 0;
+    s->for_remote = s->hello->for_remote;
     s->user[0] = 0;
     if (!login && login_optional(s->gateway)) {
-        s->rights.all = s->rights.admin = true;
+        s->rights = (struct rights){.user = user_unrestricted, .all = true};
         return ERR_OK;
     }
     if (login && !signature_valid(s, login))
@@ -100,8 +105,8 @@ enum err rights_login(struct session *s, const Mr__Login *login) {
 void rights_tell(struct session *s) {
     const struct rights *r = &s->rights;
     const struct user *u = r->stored ? r->stored : r->user;
-    struct user_change told = {.user = u ? *u : (struct user){.admin = r->admin, .observe = r->observe}};
-    uint64_t digest = u ? u->digest + (r->stored != NULL) : 1u + r->admin;
+    struct user_change told = {.user = *u};
+    uint64_t digest = r->of_cluster ? u->digest + (r->stored != NULL) : 1u + r->all;
     struct encoder e = {0};
     if (!s->user[0] || link_level(s->link) < LEVEL_SAFETY || digest == s->rights_told)
         return;
@@ -109,7 +114,7 @@ void rights_tell(struct session *s) {
     name_copy(told.user.name, "user"); /* USER_NODE would not be decoded */
     told.user.keys_count = 0;
     user_change_encode(&told, &e);
-    SEND(s->link, rights, .user = {e.size, e.data}, .stored = r->stored != NULL);
+    SEND(s->link, rights, .user = {e.size, e.data}, .stored = r->stored != NULL, .of_node = !r->of_cluster);
     encoder_free(&e);
 }
 
@@ -161,7 +166,7 @@ void rights_check_later(struct session *s) {
 
 void rights_scan(struct session *s) {
     const struct user *u = s->rights.stored ? s->rights.stored : s->rights.user;
-    if (u && !key_valid(s, u))
+    if (s->rights.of_cluster && !key_valid(s, u))
         end_invalid_login(s);
 }
 

@@ -89,7 +89,7 @@ void on_lookup(void *ctx, struct link *link, const void *header, struct body *bo
     enum err code = ERR_OK;
     /* Any right is enough. The denial names the one that a publisher lacks, also if the mailbox is missing.
      */
-    if (m->exchange[0] || rights_lack_resolved(s, RIGHTS_ALL, m->mailbox, &name, NULL))
+    if (m->exchange[0] || !rights_on_address(s, MAY_SEE, m->mailbox, &name, NULL))
         code = rights_publish(s, m->exchange, name.mailbox, text);
     if (!code)
         code = map_missing(&s->gateway->map, name.mailbox, NULL, text);

@@ -150,7 +150,7 @@ static void reply_resolved(const struct session *s, uint64_t request, const stru
     resolved.mailbox = (char *)(uintptr_t)mailbox;
     resolved.subscription = (char *)(uintptr_t)subscription;
     if (box) {
-        rights_show_settings(box, &settings);
+        rewrite_settings(box, &settings);
         resolved.id = box->id;
         resolved.settings = &settings;
         resolved.declaration = (ProtobufCBinaryData){box->declaration_size, box->declaration};
@@ -174,7 +174,7 @@ static void on_query(struct session *s, const Mr__Request *m, enum query_kind ki
                                 of_ready || (peek && !peek->scheduled && !peek->stored) ? subscription : NULL, text);
     if (code && session_park(s, parked_name(name.mailbox), NULL, &code, text))
         return;
-    if (!code && peek && rights_not_owner(s, box, peek->owner, text))
+    if (!code && peek && !owner_lets_read(s, box, peek->owner, text))
         code = ERR_DENIED;
     /* only its leader knows whether a mailbox with a lifetime has just ended */
     if (kind == QUERY_RESOLVE && (code ? code == ERR_NOT_FOUND : !settings_have_lifetime(&box->settings)))
@@ -219,7 +219,7 @@ void on_request(void *ctx, struct link *link, const void *header, struct body *b
             return;
     }
     struct declaration room; /* the request may come to point into it */
-    if (!code && !rights_complete(s, m, &room)) {
+    if (!code && !rewrite_request(s, m, &room)) {
         code = map_missing(&s->gateway->map, m->mailbox_update->name, NULL, text);
         if (session_park(s, parked_name(m->mailbox_update->name), NULL, &code, text))
             return;
@@ -231,7 +231,7 @@ void on_request(void *ctx, struct link *link, const void *header, struct body *b
                       "too many requests in progress in this session");
     else if (m->what_case == MR__REQUEST__WHAT__NOT_SET)
         request_reply(s->gateway, s->number, m->request, ERR_INVALID, TEXT_NEWER_REQUEST);
-    else if (rights_refuse(s, m, text))
+    else if (!rights_allow_request(s, m, text))
         SEND(link, response, .request = m->request, .code = rights_refusal(s), .text = text, .not_begun = true,
              .clock = loop_now(s->gateway->loop));
     else if (m->what_case == MR__REQUEST__WHAT_MAILBOX_SHOW)
@@ -348,7 +348,7 @@ static void reply_show(struct gateway *g, struct partition_query *q, const struc
     Mr__Settings settings;
     Mr__PartitionShow *parts = xcalloc(q->count, sizeof *parts);
     turn_doing(g->loop, "mailbox show", s ? s->name : NULL);
-    rights_show_settings(box, &settings);
+    rewrite_settings(box, &settings);
     m.request = q->client_request;
     m.mailbox_show = &show;
     show.name = (char *)(uintptr_t)box->name;
@@ -356,14 +356,14 @@ static void reply_show(struct gateway *g, struct partition_query *q, const struc
     show.cluster_id = g->cluster_id;
     show.settings = &settings;
     show.declaration = (ProtobufCBinaryData){box->declaration_size, box->declaration};
-    show.no_observe = s && !s->rights.all && !s->rights.observe;
+    show.no_observe = s && !rights_allow(s, MAY_OBSERVE, "");
     if (s)
         rights_begin(s);
     show.partitions = xcalloc(q->count, sizeof *show.partitions);
     for (size_t i = 0; i < q->count; i++) {
         merge(g, box->partitions[i], &q->parts[i], &parts[i]);
         parts[i].wall = loop_wall(g->loop);
-        if (s && rights_lack(s, RIGHTS_ALL, box->name, NULL))
+        if (s && !rights_on_mailbox(s, MAY_SEE, box->name, NULL))
             hide_consumers(&parts[i]);
         if (s && response_split(s, &m, &bytes, mr__partition_show__get_packed_size(&parts[i])))
             show.n_partitions = 0;

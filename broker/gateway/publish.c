@@ -93,7 +93,7 @@ void on_publish(void *ctx, struct link *link, const void *header, struct body *b
         error = "PUBLISH: only brokers may publish dead letters";
     /* a restore is not held to the limits of a mailbox, and so not to a user's quota */
     if (!error && body->data[BATCH_VERSION_AT] != BATCH_VERSION && body->data[BATCH_FLAGS_AT] & BATCH_FLAG_RESTORED &&
-        !s->rights.all && !s->rights.admin) {
+        !rights_allow(s, MAY_ADMINISTER, "")) {
         code = ERR_DENIED;
         error = "only an administrator may restore messages";
     }

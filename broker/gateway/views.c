@@ -182,7 +182,7 @@ static void lead_to(const struct watch *from, const char *name) {
     if (!from->open || w->open)
         return;
     w->open = true;
-    from->view->inherits |= !rights_on_exchange(from->view->session, RIGHT_PUBLISH, name);
+    from->view->inherits |= !rights_on_exchange(from->view->session, MAY_PUBLISH, name, NULL);
     w->position = 0;
     outdate(w);
 }
@@ -207,7 +207,7 @@ static void add_edit(const struct watch *w, struct exchange_change *edit) {
     } else if (edit->action == EXCHANGE_BIND && edit->binding.to_exchange) {
         lead_to(w, target);
     } else if (edit->action != EXCHANGE_DELETE && !edit->binding.to_exchange) {
-        edit->binding.foreign = !rights_by_rule(v->session, RIGHT_PUBLISH, target);
+        edit->binding.foreign = !rights_on_mailbox(v->session, MAY_ROUTE, target, NULL);
         if (edit->binding.foreign && !w->open)
             hide(v->session->gateway, target);
     }
@@ -262,7 +262,7 @@ bool view_update(struct view *v, bool only_small) {
         uint64_t position = w->position;
         if (only_small && v->update.size + missing_bytes(w) > SMALL_UPDATE_BYTES)
             return false;
-        w->may_publish = rights_on_exchange(v->session, RIGHT_PUBLISH, w->of->name);
+        w->may_publish = rights_on_exchange(v->session, MAY_PUBLISH, w->of->name, NULL);
         if (rights_pending(v->session))
             return false;
         w->open |= w->may_publish;

@@ -23,6 +23,9 @@ struct credentials {
     usec_t system_read_at;
     struct user told;    /* by the gateway, without keys; its name is "" until then */
     bool told_stored;    /* see proxy_user_is_stored */
+    bool told_of_node;
+    bool expelled;       /* see proxy_is_expelled */
+    bool for_remote;     /* see Hello */
     bool forwards;       /* the password may be sent: model/password_hash.h */
     bool reading_system; /* a thread reads them again */
     bool stretching;     /* a thread stretches the password */

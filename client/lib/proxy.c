@@ -92,6 +92,17 @@ bool proxy_user_is_stored(const mr_client *client) {
     return client->credentials.told_stored;
 }
 
+bool proxy_user_is_of_node(const mr_client *client) {
+    return client->credentials.told_of_node;
+}
+
+bool proxy_is_expelled(mr_client *client) {
+    client_lock(client);
+    bool expelled = client->credentials.expelled;
+    client_unlock(client);
+    return expelled;
+}
+
 void proxy_user_unlock(mr_client *client) {
     client_unlock(client);
 }

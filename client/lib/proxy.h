@@ -59,7 +59,11 @@ MR_API int proxy_await_user(mr_client *client, int64_t timeout_ms, mr_error *err
 MR_API const struct user *proxy_user_lock(mr_client *client, bool *logs_in);
 /* In between: the node has reached no majority since its start, and the session has no rights yet. */
 MR_API bool proxy_user_is_stored(const mr_client *client);
+MR_API bool proxy_user_is_of_node(const mr_client *client); /* see Rights.of_node */
 MR_API void proxy_user_unlock(mr_client *client);
+
+/* True from when a gateway has ended the session because of its login, until a gateway admits it again. */
+MR_API bool proxy_is_expelled(mr_client *client);
 
 /* The client connects only to its configured address, because other nodes would refuse its login. A client of
  * a process with a token also learns this from the first such refusal. */

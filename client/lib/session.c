@@ -110,6 +110,7 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
     c->session = s;
     c->next = NULL;
     c->ever_open = true;
+    c->credentials.expelled = false;
     c->trouble[0] = 0;
     connector_opened(&c->connector);
     k->gateway = gateway;
@@ -142,6 +143,7 @@ static void session_denied(struct session *s, int code, const char *text) {
         c->connector.stays_home = true;
         return;
     }
+    c->credentials.expelled |= code == MR_ELOGIN && (s == c->session || !c->session);
     trouble(c, s->address, text);
     if (err_advice(code) == ERR_ADVICE_FATAL)
         notice_disconnected(c, code);
@@ -204,6 +206,7 @@ static void on_rights(void *ctx, struct link *link, const void *header, struct b
     user_free(&s->client->credentials.told);
     s->client->credentials.told = told.user;
     s->client->credentials.told_stored = m->stored;
+    s->client->credentials.told_of_node = m->of_node;
     pthread_cond_broadcast(&s->client->changed);
 }
 
@@ -292,6 +295,8 @@ static void send_hello(struct session *s, struct link *link) {
     Mr__Login login = MR__LOGIN__INIT;
     m.name = s->client->name;
     m.token = session_token;
+    m.for_remote = k->for_remote;
+    m.admitted_before = session_token && s->client->ever_open && !k->expelled;
     if (k->user[0] && link_binding(link, binding)) {
         login_public(&k->secret, key);
         login_sign(&k->secret, binding, k->user, signature);

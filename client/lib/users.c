@@ -36,7 +36,7 @@ static int64_t left_ms(usec_t deadline) {
 /* Free *out with users_free, also after an error. */
 static int table_read(mr_client *c, usec_t deadline, struct users *out, mr_error *error) {
     Mr__Response *response = NULL;
-    Mr__Empty what = MR__EMPTY__INIT;
+    Mr__UserList what = MR__USER_LIST__INIT;
     int code = call_run(c, MR__REQUEST__WHAT_USER_LIST, &what, left_ms(deadline), &response, error);
     if (code != MR_OK)
         return code;

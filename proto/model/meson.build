@@ -19,4 +19,4 @@ model_sources = files(
 login_sources = files('credentials_file.c', 'login.c', 'password.c', 'password_hash.c')
 
 # They need PCRE2, which the client library does not have.
-matching_sources = files('permissions.c')
+matching_sources = files('permissions.c', 'rights.c')

@@ -165,13 +165,7 @@ bool user_pattern_matches(const char *pattern, const char *name) {
     return pattern[strspn(pattern, "*")] == 0;
 }
 
-bool user_is_confined(const struct user *u) {
-    return u->tags & USER_IMPORTED && !u->admin;
-}
-
-bool user_may(const struct user *u, unsigned rights, const char *mailbox) {
-    if (u->admin && !(u->tags & USER_IMPORTED))
-        return true;
+bool user_has_rule(const struct user *u, unsigned rights, const char *mailbox) {
     for (uint32_t i = 0; i < u->rules_count; i++)
         if ((u->rules[i].rights & rights) && user_pattern_matches(u->rules[i].pattern, mailbox))
             return true;

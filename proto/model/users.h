@@ -109,10 +109,8 @@ enum err user_check(const struct user *u, struct err_detail *detail);
 /* The release level that it needs. */
 unsigned user_level(const struct user *u);
 bool user_pattern_matches(const char *pattern, const char *name);
-/* An imported observer sees the cluster, but mailboxes and exchanges only where it has a permission. */
-bool user_is_confined(const struct user *u);
-/* True: the user has at least one of these rights on the mailbox. */
-bool user_may(const struct user *u, unsigned rights, const char *mailbox);
+/* True: a rule has one of these rights on the mailbox. model/rights.h says what a user may do. */
+bool user_has_rule(const struct user *u, unsigned rights, const char *mailbox);
 /* True: it is a key of the user, and has not expired at `now` (seconds since 1970). */
 bool user_has_key(const struct user *u, const uint8_t key[USER_KEY_BYTES], int64_t now);
 

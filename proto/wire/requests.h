@@ -11,6 +11,7 @@
 
 #include "base/err.h"
 #include "base/units.h"
+#include "model/rights.h"
 #include "wire/frames.h"
 
 /* The life of one copy. A client leaves a silent gateway after the same time, so it can go on at once. */
@@ -31,9 +32,22 @@ enum request_server {
     SERVED_BY_NAMED_NODE
 };
 
+/* What a request acts on. A mailbox's name or address is the first field of its message. */
+enum request_object {
+    ON_CLUSTER,
+    ON_MAILBOX,
+    ON_ADDRESS,
+    ON_NEW_MAILBOX, /* the message is a MailboxCreate, */
+    ON_SETTINGS,    /* a MailboxUpdate, */
+    ON_EXCHANGE,    /* an ExchangeChange, */
+    ON_USER         /* or a UserChange */
+};
+
 struct request_row {
     enum request_kind kind;
     enum request_server server;
+    enum user_action action; /* if a row names none, it needs an administrator */
+    enum request_object object;
     unsigned level;       /* that the gateway needs */
     enum err done_before; /* for a repeated copy, this error means that an earlier one was applied */
     bool stale_ends;      /* ERR_STALE is final: the caller has to make another request */

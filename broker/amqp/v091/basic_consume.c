@@ -231,7 +231,7 @@ static void run_open(struct call *call) {
     struct queue_mailbox *q = &o->queue;
     if (!(o->for_replies
               ? create_reply_queue(o)
-              : declare_permitted(&call->by, PERMIT_READ, "queue", q->name) && queue_open(&call->by, q)))
+              : declare_permitted(&call->by, MAY_CONSUME, "queue", q->name) && queue_open(&call->by, q)))
         return;
     o->options.subscription = q->subscription[0] ? q->subscription : NULL;
     o->options.owner = call->owned ? call->owned->temporary : NULL;

@@ -270,8 +270,8 @@ static void on_complete(struct channel *ch) {
                      (int)(UNCOMMITTED_BYTES_MAX / MIB));
     /* the gateway does not see a message that has no route */
     const char *exchange = in->exchange[0] ? in->exchange : PERMISSION_DEFAULT_EXCHANGE;
-    if (!ch->closing && in->permitted != EXPRESSION_YES) {
-        const char *cause = in->permitted == EXPRESSION_UNDECIDED ? PERMISSION_TEXT_LIMIT : "";
+    if (!ch->closing && in->permitted != ANSWER_YES) {
+        const char *cause = in->permitted == ANSWER_LIMIT ? PERMISSION_TEXT_LIMIT : "";
         log_event(LOG_WARN, EVENT_DENIED, a->connection->user,
                   "%suser '%s' may not publish to exchange '%s', from %s", cause, a->connection->user, exchange,
                   a->connection->stream.peer);
@@ -339,8 +339,8 @@ bool basic_header_waits(struct channel *ch, const struct framed *f) {
         return false;
     const char *exchange = ch->arrival.exchange[0] ? ch->arrival.exchange : PERMISSION_DEFAULT_EXCHANGE;
     ch->arrival.permitted =
-        c->server->logins ? access_permits(c->client, ch->all->prefix, PERMIT_WRITE, exchange) : EXPRESSION_YES;
-    if (ch->arrival.permitted == EXPRESSION_PENDING) {
+        c->server->logins ? access_on_name(c->client, MAY_PUBLISH, ch->all->prefix, exchange) : ANSWER_YES;
+    if (ch->arrival.permitted == ANSWER_PENDING) {
         connection_wake(c, loop_now(c->server->loop) + MATCHER_AGAIN_US);
         return true;
     }

@@ -16,7 +16,6 @@
 #include "amqp/server.h"
 #include "amqp/v091/content.h"
 #include "amqp/value.h"
-#include "base/expression.h"
 #include "front/declare.h"
 
 enum {
@@ -74,7 +73,7 @@ struct arrival {
     char exchange[CHANNEL_TEXT_BYTES], key[CHANNEL_TEXT_BYTES];
     bool mandatory;
     struct encoder properties, body;
-    enum expression_result permitted; /* from basic_header_waits */
+    enum user_answer permitted; /* from basic_header_waits */
 };
 
 struct channels;

@@ -506,7 +506,7 @@ STORY(metadata, users_are_changed_and_stored, formed(3)) {
     const struct user *web = users_find(metadata_users(copy), "web");
     cr_assert_not_null(web);
     cr_assert(user_has_key(web, key.key, 0));
-    cr_assert(user_may(web, RIGHT_PUBLISH, "orders.eu"));
+    cr_assert(user_has_rule(web, RIGHT_PUBLISH, "orders.eu"));
     metadata_changes_free(&changes);
     metadata_free(copy);
 }

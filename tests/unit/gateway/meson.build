@@ -24,6 +24,10 @@ test('gateway_rights', executable('gateway_rights_test', 'rights_test.c', 'world
   include_directories: [root, include_directories('../wire')], dependencies: [gateway, dep_criterion]),
   suite: 'unit', timeout: 120)
 
+test('gateway_answers', executable('gateway_answers_test', 'answers_test.c', '../../../broker/front/access.c',
+  include_directories: root, link_args: '-Wl,--wrap=link_level,--wrap=link_peer', dependencies: gateway),
+  args: files('answers-0.3.0.txt'), suite: 'unit')
+
 # the client library, a gateway and a shard together
 test('gateway_flow', executable('gateway_flow_test', 'flow_test.c', 'real_shard.c', 'world.c',
   include_directories: root, dependencies: [gateway, shard_core, mem_disk, mailroom, dep_criterion, dep_threads]), suite: 'unit', timeout: 120)

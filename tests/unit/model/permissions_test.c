@@ -70,7 +70,7 @@ Test(permissions, they_need_the_new_level_and_are_hidden_from_earlier_clients) {
     user_change_encode(&c, &e);
     cr_assert(user_change_decode(e.data, e.size, &read));
     cr_expect_eq(user_level(&read.user), LEVEL_SAFETY);
-    cr_expect_not(user_may(&read.user, RIGHTS_ALL, "jobs"));
+    cr_expect_not(user_has_rule(&read.user, RIGHTS_ALL, "jobs"));
     cr_assert_eq(users_change(&table, &read, NULL), ERR_OK);
     name_copy(read.user.name, "app@corp");
     read.version++;

@@ -43,16 +43,11 @@ Test(users, patterns_match_names) {
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct user_change c = change_of(0, "u", cases[i].pattern);
-        cr_expect_eq(user_may(&c.user, RIGHT_PUBLISH, cases[i].name), cases[i].matches, "%s on %s",
+        cr_expect_eq(user_has_rule(&c.user, RIGHT_PUBLISH, cases[i].name), cases[i].matches, "%s on %s",
                      cases[i].pattern, cases[i].name);
-        cr_expect_not(user_may(&c.user, RIGHT_CONSUME | RIGHT_MANAGE, cases[i].name));
+        cr_expect_not(user_has_rule(&c.user, RIGHT_CONSUME | RIGHT_MANAGE, cases[i].name));
         user_free(&c.user);
     }
-}
-
-Test(users, an_administrator_has_all_rights) {
-    cr_expect(user_may(&(struct user){.admin = true}, RIGHT_MANAGE, "any"));
-    cr_expect_not(user_may(&(struct user){.observe = true}, RIGHTS_ALL, "any"));
 }
 
 Test(users, keys_expire) {
@@ -76,8 +71,8 @@ Test(users, a_change_is_applied_only_to_the_version_it_is_based_on) {
     cr_assert_eq(change(&u, 2, "web", "bills", false), ERR_OK);
     cr_assert_eq(u.count, 2);
     cr_assert_str_eq(u.items[0].name, "api");
-    cr_assert(user_may(users_find(&u, "web"), RIGHT_PUBLISH, "bills"));
-    cr_assert_not(user_may(users_find(&u, "web"), RIGHT_PUBLISH, "orders"));
+    cr_assert(user_has_rule(users_find(&u, "web"), RIGHT_PUBLISH, "bills"));
+    cr_assert_not(user_has_rule(users_find(&u, "web"), RIGHT_PUBLISH, "orders"));
     cr_assert_eq(change(&u, 3, "nobody", NULL, true), ERR_NOT_FOUND);
     cr_assert_eq(change(&u, 3, "api", NULL, true), ERR_OK);
     cr_assert_null(users_find(&u, "api"));

@@ -1,0 +1,181 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The rights that a request needs. Its row (wire/requests.h) names the action and the kind of its object.
+ * Settings and bindings name further objects, which are checked here too.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "gateway/gateway_private.h"
+#include "model/permissions.h"
+
+static bool may_change(const struct session *s, enum user_action action, const char *mailbox, char *text) {
+    return rights_on_mailbox(s, action, mailbox, text) && owner_lets_change(s, mailbox, text);
+}
+
+/* ---- settings ---- */
+
+/* The default virtual host also reaches "vh.HOST.NAME" if that has no declared name (core/resolve.c). */
+static bool may_publish_to_all(const struct session *s, const char *pattern) {
+    const struct map_mailbox *box = route_prefix_size(pattern) ? NULL : s->gateway->map.by_id;
+    for (; box; box = box->hh_id.next)
+        if (!box->settings.declared_name[0] && !rights_on_mailbox(s, MAY_PUBLISH, box->name, NULL))
+            return false;
+    return rights_on_mailbox(s, MAY_PUBLISH, pattern, NULL);
+}
+
+static bool may_publish_through(const struct session *s, const char *exchange, const char *key, char *text) {
+    char target[ROUTE_ADDRESS_BYTES];
+    struct map_resolved name;
+    struct queue_names names;
+    if (!route_is_default(exchange))
+        return rights_on_exchange(s, MAY_PUBLISH, exchange, text);
+    if (!route_default_target(exchange, key, target)) {
+        snprintf(target, sizeof target, "%.*s*", (int)route_prefix_size(exchange), exchange);
+        if (may_publish_to_all(s, target))
+            return true;
+        return rights_deny(s, text, "publish to '%s', so dead letters to the default exchange need a routing key",
+                           target);
+    }
+    map_resolve(&s->gateway->map, target, &name);
+    bool has_older = route_candidates(target, &names) && names.older[0];
+    return rights_on_mailbox(s, MAY_PUBLISH, name.mailbox, text) &&
+           (!has_older || rights_on_mailbox(s, MAY_PUBLISH, names.older, text));
+}
+
+/* Dead letters leave one mailbox and enter another, so the user needs the rights for both. */
+static bool may_divert(const struct session *s, struct user_object from, const Mr__Settings *settings,
+                       uint32_t fields, char *text) {
+    bool to_mailbox = settings && fields & SETTINGS_DEAD_LETTER && settings->dead_letter[0];
+    bool to_exchange = settings && fields & SETTINGS_DEAD_LETTER_EXCHANGE && settings->dead_letter_exchange[0];
+    if ((to_mailbox || to_exchange) && !rights_on(s, MAY_DRAIN, from, text))
+        return false;
+    if (to_mailbox && !rights_on_mailbox(s, MAY_PUBLISH, settings->dead_letter, text))
+        return false;
+    return !to_exchange || may_publish_through(s, settings->dead_letter_exchange, settings->dead_letter_key, text);
+}
+
+static bool leads_to(const char *declared, const char *mailbox) {
+    char address[ROUTE_ADDRESS_BYTES + 1];
+    struct queue_names names;
+    snprintf(address, sizeof address, "%.*s:%s", (int)route_prefix_size(mailbox), mailbox, declared);
+    return route_candidates(address, &names) &&
+           (strcmp(mailbox, names.escaped) == 0 || strcmp(mailbox, names.hashed) == 0);
+}
+
+/* A permission on a declared name holds only for the mailboxes that this name can lead to. */
+static bool may_create(const struct session *s, enum user_action action, const Mr__MailboxCreate *m, char *text) {
+    const char *declared = m->settings && m->settings->declared_name[0] ? m->settings->declared_name : NULL;
+    struct user_object wanted = {OBJECT_MAILBOX, m->name, declared, .lasting = true};
+    struct user_object present = rights_mailbox(s, m->name, declared);
+    bool temporary = m->settings && m->settings->owner[0];
+    if (!rights_on(s, action, present, text) || (!temporary && !rights_on(s, action, wanted, text)))
+        return false;
+    if (declared && !leads_to(declared, m->name) && !rights_on(s, MAY_NAME_FREELY, wanted, NULL))
+        return rights_deny(s, text, "create mailbox '%.128s' with a declared name that does not lead to it", m->name);
+    return may_divert(s, present, m->settings, DEAD_LETTER_FIELDS, text);
+}
+
+/* ---- exchanges and users ---- */
+
+static bool may_connect(const struct session *s, const char *from, const char *to, char *text) {
+    return rights_on_exchange(s, MAY_DRAIN, from, text) && rights_on_exchange(s, MAY_FEED, to, text);
+}
+
+static bool may_change_exchange(const struct session *s, enum user_action action, const Mr__ExchangeChange *m,
+                                char *text) {
+    struct decoder d = decoder_of(m->change.data, m->change.len);
+    struct exchange_change c;
+    if (!exchange_change_decode(&d, &c))
+        return rights_on(s, MAY_DO_ALL, (struct user_object){0}, text);
+    if (c.action != EXCHANGE_BIND && c.action != EXCHANGE_UNBIND)
+        return rights_on_exchange(s, action, c.exchange, text) &&
+               (!c.alternate[0] || may_connect(s, c.exchange, c.alternate, text));
+    if (c.binding.to_exchange)
+        return may_connect(s, c.exchange, c.binding.mailbox, text);
+    bool exists = c.action == EXCHANGE_BIND && exchanges_bound(&s->gateway->exchanges, &c);
+    return may_change(s, MAY_FEED, c.binding.mailbox, text) &&
+           (exists || rights_on_exchange(s, MAY_BIND_FROM, c.exchange, text));
+}
+
+/* A client that has not seen all rules of the user would remove some. */
+static bool sees_whole_user(const struct session *s, const Mr__UserChange *m, char *text) {
+    struct user_change change;
+    if (link_level(s->link) >= LEVEL_SAFETY || !user_change_decode(m->change.data, m->change.len, &change))
+        return true;
+    const struct user *u = users_find(&s->gateway->users, change.user.name);
+    user_free(&change.user);
+    if (!u || change.removed || user_level(u) < LEVEL_SAFETY)
+        return true;
+    return rights_deny(s, text, "change user '%.64s' with a client before release 0.3, which cannot see all its rights",
+                       u->name);
+}
+
+/* ---- all requests ---- */
+
+/* The request's first field, if that is a text. */
+static const char *name_in(const Mr__Request *m) {
+    const ProtobufCMessage *what = &m->mailbox_show->base; /* all members of the union are messages */
+    const ProtobufCFieldDescriptor *first = protobuf_c_message_descriptor_get_field(what->descriptor, 1);
+    const char *name = "";
+    if (first && first->type == PROTOBUF_C_TYPE_STRING && first->label != PROTOBUF_C_LABEL_REPEATED)
+        memcpy(&name, (const char *)what + first->offset, sizeof name);
+    return name;
+}
+
+static bool may_request(const struct session *s, const Mr__Request *m, char *text) {
+    const struct request_row *row = request_row(m->what_case);
+    const char *name = name_in(m);
+    bool reads = row->kind == REQUEST_READS;
+    struct map_resolved resolved;
+    switch (row->object) {
+    case ON_CLUSTER:
+        return rights_on(s, row->action, (struct user_object){0}, text);
+    case ON_USER:
+        return rights_on(s, row->action, (struct user_object){0}, text) && sees_whole_user(s, m->user_change, text);
+    case ON_MAILBOX:
+        if (row->action == MAY_COUNT) /* the reply depends on this match, so wait for it */
+            rights_on_mailbox(s, MAY_SEE, name, NULL);
+        return rights_on_mailbox(s, row->action, name, text) && (reads || owner_lets_change(s, name, text));
+    case ON_ADDRESS:
+        map_resolve(&s->gateway->map, name, &resolved);
+        return rights_on_address(s, row->action, name, &resolved, text) &&
+               (reads || owner_lets_change(s, resolved.mailbox, text));
+    case ON_NEW_MAILBOX:
+        return may_create(s, row->action, m->mailbox_create, text);
+    case ON_SETTINGS:
+        return may_change(s, row->action, name, text) &&
+               may_divert(s, rights_mailbox(s, name, NULL), m->mailbox_update->settings, m->mailbox_update->fields, text);
+    case ON_EXCHANGE:
+        return may_change_exchange(s, row->action, m->exchange_change, text);
+    }
+    return false;
+}
+
+/* "mailbox delete orders" */
+static void describe(const Mr__Request *m, char *out, size_t size) {
+    static const char *const changes[] = {"create", "delete", "bind", "unbind"};
+    const char *object = name_in(m);
+    struct exchange_change change;
+    snprintf(out, size, "%s%s%s", protobuf_c_message_descriptor_get_field(m->base.descriptor, m->what_case)->name,
+             object[0] ? " " : "", object);
+    for (size_t i = strcspn(out, " "); i-- > 0;)
+        out[i] = out[i] == '_' ? ' ' : out[i];
+    if (m->what_case != MR__REQUEST__WHAT_EXCHANGE_CHANGE)
+        return;
+    struct decoder d = decoder_of(m->exchange_change->change.data, m->exchange_change->change.len);
+    if (exchange_change_decode(&d, &change))
+        snprintf(out, size, "exchange %s %s", changes[change.action], object);
+}
+
+bool rights_allow_request(struct session *s, const Mr__Request *m, char text[ERR_DETAIL_BYTES]) {
+    char action[NAME_BYTES_MAX + 32];
+    if (may_request(s, m, NULL) && !rights_pending(s))
+        return true;
+    snprintf(text, ERR_DETAIL_BYTES, PERMISSION_TEXT_PENDING);
+    describe(m, action, sizeof action);
+    s->action = action;
+    may_request(s, m, text);
+    s->action = NULL;
+    return false;
+}

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+/* What the gateway adds to requests before their rights are checked, and what it hides in replies. */
+#include <string.h>
+
+#include "base/check.h"
+#include "gateway/gateway_private.h"
+
+/* ---- requests ---- */
+
+/* A mailbox without a declared name keeps the names of release 0.1, also "vh.HOST.NAME" in the virtual host "/".
+ * So a new one in a virtual host, or by a permission, gets a declared name, unless its name may be the escape of
+ * another. */
+static void declare_in_host(const struct session *s, char *name, Mr__Settings *settings) {
+    const struct map_mailbox *box = map_find(&s->gateway->map, name);
+    char *queue = name + route_prefix_size(name);
+    bool by_permissions = !s->rights.all && s->rights.user && s->rights.user->permissions_count;
+    if ((queue != name || by_permissions) && !settings->declared_name[0] &&
+        (!box || box->settings.declared_name[0]) && user_plain_name(name))
+        settings->declared_name = queue;
+}
+
+bool rewrite_request(const struct session *s, const Mr__Request *m, struct declaration *room) {
+    const uint32_t pair = SETTINGS_DEAD_LETTER_EXCHANGE | SETTINGS_DEAD_LETTER_KEY;
+    Mr__Settings *created = m->what_case == MR__REQUEST__WHAT_MAILBOX_CREATE ? m->mailbox_create->settings : NULL;
+    Mr__MailboxUpdate *u = m->what_case == MR__REQUEST__WHAT_MAILBOX_UPDATE ? m->mailbox_update : NULL;
+    if (created) {
+        declare_in_host(s, m->mailbox_create->name, created);
+        owner_hash(s, created->owner);
+    }
+    if (!u || !u->settings || !(u->fields & DEAD_LETTER_FIELDS) || s->rights.all || !rights_on_mailbox(s, MAY_MANAGE, u->name, NULL))
+        return true;
+    struct map_mailbox *box = map_find(&s->gateway->map, u->name);
+    if (box && u->fields & pair) { /* exchange and key are checked together, so they are set together */
+        declaration_decode(box->declaration, box->declaration_size, &box->settings, room);
+        if (!(u->fields & SETTINGS_DEAD_LETTER_EXCHANGE))
+            u->settings->dead_letter_exchange = room->own.dead_letter_exchange;
+        if (!(u->fields & SETTINGS_DEAD_LETTER_KEY))
+            u->settings->dead_letter_key = room->own.dead_letter_key;
+        u->fields |= pair;
+    }
+    return box != NULL;
+}
+
+/* ---- replies ---- */
+
+void rewrite_settings(const struct map_mailbox *box, Mr__Settings *out) {
+    settings_fill_message(&box->settings, out);
+    if (box->settings.owner[0])
+        out->owner = (char *)"00000000000000000000000000000000";
+}
+
+/* In place: the table can only shrink. */
+static void hide_newer_rules(ProtobufCBinaryData *table) {
+    struct decoder d = decoder_of(table->data, table->len);
+    struct users users = {0};
+    struct encoder e = {0};
+    if (!users_decode(&d, &users))
+        return;
+    users_hide_newer(&users);
+    users_encode(&users, &e);
+    CHECK(e.size <= table->len);
+    memcpy(table->data, e.data, table->len = e.size);
+    encoder_free(&e);
+    users_free(&users);
+}
+
+void rewrite_response(const struct session *s, Mr__Response *m) {
+    if (m->what_case == MR__RESPONSE__WHAT_USERS && link_level(s->link) < LEVEL_SAFETY)
+        hide_newer_rules(&m->users);
+    /* the text names nodes and mailboxes, and ids of operations can be guessed */
+    if (m->what_case == MR__RESPONSE__WHAT_OPERATION_SHOW && !rights_allow(s, MAY_SEE_ALL, ""))
+        m->operation_show->text = m->operation_show->state;
+}
