@@ -8,6 +8,7 @@ endforeach
 subdir('lib')
 if with_broker or with_cli
   subdir('json')
+  subdir('definitions')
 endif
 
 if with_cli

@@ -34,14 +34,6 @@ int args_name(const struct cli *cli, const char *what, const char *name) {
                       name, NAME_BYTES_MAX);
 }
 
-bool moment_parse(const char *text, int64_t *us) {
-    usec_t ago = 0, now = wall_us();
-    if (!choice_equal(text, "now") && !duration_parse(text, &ago))
-        return instant_parse(text, us);
-    *us = ago < now ? now - ago : 0;
-    return true;
-}
-
 /* Splits the argument in place. */
 static bool parse_header(struct headers_arg *headers, const char *value) {
     char *equals = (char *)strchr(value, '=');

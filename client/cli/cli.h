@@ -16,6 +16,8 @@
 #include <stdint.h>
 
 #include "client/cli/names.h"
+#include "client/definitions/guess.h"
+#include "client/definitions/values.h"
 #include "client/include/mailroom.h"
 #include "client/json/json.h"
 #include "client/json/printable.h"
@@ -128,31 +130,9 @@ bool command_names_mailbox(const struct command *command);
 /* Print "mailroom COMMAND: name: <format>"; returns EXIT_USAGE. */
 int args_wrong(const struct cli *cli, const char *name, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* Microseconds since 1970 for a time, "now", or a duration, which means that long ago. */
-bool moment_parse(const char *text, int64_t *us);
-/* Where a subscription starts (subscription.c). */
-struct from_arg {
-    int from; /* MR_FROM_* */
-    uint64_t value;
-};
-bool from_parse(void *from_arg, const char *value);
-/* Warn of an offset that looks like a date. what: "--from". */
-void from_warn(const struct cli *cli, const char *what, const struct from_arg *from);
-#define FROM_EXPECTED "new, first, an offset, a duration or " INSTANT_EXPECTED
 int args_user(const struct cli *cli, const char *name); /* check the name of a user (user.c) */
 /* Check the name of a mailbox, subscription or node. */
 int args_name(const struct cli *cli, const char *what, const char *name);
-
-/* ---- "did you mean" (guess.c) ---- */
-
-struct guess {      /* start with {0} */
-    char text[256]; /* "'mailbox list' or 'subscription list'"; "": nothing similar */
-    unsigned typos;
-};
-
-/* If `typed` is `candidate` with one or two typing mistakes, suggest `meant`. Only the closest
- * suggestions are kept. */
-void guess_try(struct guess *g, const char *typed, const char *candidate, const char *meant);
 
 /* ---- operations (operation.c) ---- */
 
@@ -165,7 +145,6 @@ int cli_operation(struct cli *cli, const char *node, uint64_t operation);
 /* ---- output (output.c) ---- */
 
 int64_t now_ms(void); /* CLOCK_BOOTTIME */
-int64_t wall_us(void); /* since 1970 */
 /* The time since then, like "25s"; since_us: microseconds since 1970. */
 const char *age_text(int64_t since_us, char out[32]);
 /* Give a synced file its name, so that a power failure cannot undo it. Returns an errno value. */
@@ -244,13 +223,6 @@ int settings_connect(struct cli *cli, const struct settings_targets *t, mr_setti
 /* After parsing: set s->settings, s->fields and s->fixed. */
 void settings_args_apply(struct settings_args *s);
 bool settings_args_any(const struct settings_args *s);
-/* One setting as people type it, and back. False: invalid, see setting_expected(). */
-bool setting_parse(const struct setting *row, const char *text, struct mailbox_settings *s);
-/* The same for a whole option, which may stand for two settings: "1s..5m". */
-bool option_parse(const struct setting *row, const char *text, struct mailbox_settings *s);
-/* Warn if the value may not mean what it seems to. place: "mailbox orders", or "". */
-void option_warn(const struct setting *row, const char *text, const char *place);
-const char *option_expected(const struct setting *row, char out[SETTING_EXPECTED_BYTES]);
 /* One line. True: it includes the next row. */
 bool print_setting(const struct setting *row, const struct mailbox_settings *s, const char *note);
 void print_settings(const mr_settings *s, const mr_declared *declared);

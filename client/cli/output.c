@@ -34,12 +34,6 @@ int64_t now_ms(void) {
     return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
 }
 
-int64_t wall_us(void) {
-    struct timespec t;
-    clock_gettime(CLOCK_REALTIME, &t);
-    return (int64_t)t.tv_sec * USEC_S + t.tv_nsec / 1000;
-}
-
 const char *age_text(int64_t since_us, char out[32]) {
     int64_t age = wall_us() - since_us;
     return duration_about(age > 0 ? age : 0, out);

@@ -7,36 +7,6 @@
 
 static const char *const from_names[] = {"new", "first", "offset", "time"};
 
-bool from_parse(void *from_arg, const char *value) {
-    struct from_arg *f = from_arg;
-    if (choice_equal(value, "new") || choice_equal(value, "first")) {
-        f->from = choice_equal(value, "new") ? MR_FROM_NEW : MR_FROM_FIRST;
-        return true;
-    }
-    if (number_parse(value, &f->value)) {
-        f->from = MR_FROM_OFFSET;
-        return true;
-    }
-    int64_t t;
-    if (!moment_parse(value, &t))
-        return false;
-    f->from = MR_FROM_TIME;
-    f->value = (uint64_t)t;
-    return true;
-}
-
-void from_warn(const struct cli *cli, const char *what, const struct from_arg *from) {
-    uint64_t offset = from->from == MR_FROM_OFFSET ? from->value : 0;
-    char date[32];
-    usec_t t;
-    snprintf(date, sizeof date, "%" PRIu64 "-%02d-%02d", offset / 10000, (int)(offset / 100 % 100),
-             (int)(offset % 100));
-    bool is_date = offset < 21000000 && instant_parse(date, &t);
-    if (is_date || offset >= 1000000000) /* seconds since 1970 */
-        cli_warn(cli, "%s %" PRIu64 " is an offset; write a date like %s", what, offset,
-                 is_date ? date : "2026-01-31T12:00:00Z");
-}
-
 static int create(struct cli *cli, char **argv) {
     struct from_arg from = {MR_FROM_NEW, 0};
     const struct arg args[] = {
@@ -46,7 +16,9 @@ static int create(struct cli *cli, char **argv) {
     int code = cli_begin(cli, args, argv, &p, "MAILBOX NAME");
     if (code != EXIT_DONE)
         return code;
-    from_warn(cli, "--from", &from);
+    char warning[VALUE_WARNING_BYTES];
+    if (from_misleads(&from, warning))
+        cli_warn(cli, "--from %s", warning);
     mr_error error;
     if (mr_subscription_create(cli->client, p.items[0], p.items[1], from.from, from.value, MR_TIMEOUT_DEFAULT,
                                &error) != MR_OK)

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "client/cli/definitions/document.h"
+#include "client/definitions/document.h"
 #include "client/cli/input.h"
 #include "client/json/record.h"
 #include "fuzz.h"

@@ -18,7 +18,7 @@
 #include "base/xalloc.h"
 #include "client/cli/backup/folder.h"
 #include "client/cli/backup/lines.h"
-#include "client/cli/definitions/definitions.h"
+#include "client/cli/definitions.h"
 #include "model/route.h"
 
 enum { ROUNDS_MAX = 1000, ROUNDS_MS_MAX = 60000 /* a backup gives up when both are passed */ };

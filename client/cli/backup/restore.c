@@ -8,7 +8,7 @@
 #include "base/xalloc.h"
 #include "client/cli/backup/folder.h"
 #include "client/cli/backup/lines.h"
-#include "client/cli/definitions/definitions.h"
+#include "client/cli/definitions.h"
 
 struct restore {
     struct cli *cli;
@@ -70,7 +70,7 @@ static int restore_definitions(struct restore *r) {
     if (r->folder.error.code)
         code = cli_fail(r->cli, &r->folder.error);
     if (code == EXIT_DONE)
-        code = definitions_apply(r->cli, &d, r->dry_run, &r->changes);
+        code = definitions_apply_and_print(r->cli, &d, r->dry_run, &r->changes);
     document_free(&d);
     return code;
 }

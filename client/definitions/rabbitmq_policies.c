@@ -5,7 +5,7 @@
  * and apply in addition. The cluster does the same for queues (model/policies.h). It has no policies for
  * exchanges, so those of the file get theirs here.
  */
-#include "client/cli/definitions/rabbitmq_policies.h"
+#include "client/definitions/rabbitmq_policies.h"
 
 #include <string.h>
 

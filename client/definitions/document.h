@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A definitions file in memory: a JSON tree, whether the file was YAML or JSON. docs/backup.md has the keys.
  */
-#ifndef MAILROOM_CLI_DEFINITIONS_DOCUMENT_H
-#define MAILROOM_CLI_DEFINITIONS_DOCUMENT_H
+#ifndef MAILROOM_DEFINITIONS_DOCUMENT_H
+#define MAILROOM_DEFINITIONS_DOCUMENT_H
 
 #include <jansson.h>
 #include <stdbool.h>

@@ -5,7 +5,7 @@
 
 #include "base/expression.h"
 #include "base/xalloc.h"
-#include "client/cli/definitions/definitions.h"
+#include "client/definitions/apply.h"
 #include "model/password.h"
 
 static const char *const rights[] = {"publish", "consume", "manage", NULL};                 /* by bit */
@@ -207,9 +207,9 @@ static bool users_equal(const mr_user *a, const struct wanted_user *b) {
 
 static void user_write(struct apply *a, json_t *source, const struct wanted_user *w, bool exists) {
     if (a->writes)
-        (exists ? mr_user_update_with : mr_user_create_with)(a->cli->client, &w->user, &w->access,
+        (exists ? mr_user_update_with : mr_user_create_with)(a->client, &w->user, &w->access,
                                                              MR_TIMEOUT_DEFAULT, &a->error);
-    else if (!cli_credentials(a->cli))
+    else if (!a->options->logged_in)
         document_error(a->document, source,
                        "only an administrator can change users: use a cluster with tls, and --credentials");
     apply_note(a, exists ? "update" : "create", "%s", "");
@@ -237,7 +237,7 @@ static void user_apply(struct apply *a, const char *name, json_t *user, const mr
         w.keys[w.user.keys_count++] = key_read(d, json_array_get(keys, i));
     for (size_t i = 0; i < w.user.rules_count && !a->writes; i++)
         if (strncmp(w.rules[i].pattern, ".*", 2) == 0)
-            cli_warn(a->cli, "user %s: '.*' is no regular expression; '*' matches all names", name);
+            apply_warn(a, "user %s: '.*' is no regular expression; '*' matches all names", name);
     w.user.keys_count += passwords_read(a, name, user, has, &w.keys[w.user.keys_count]);
     const mr_access had = has ? *mr_user_access(has) : (mr_access){0};
     for (size_t i = 0; tags[i]; i++)
@@ -271,7 +271,7 @@ void users_apply(struct apply *a, json_t *users) {
     if (a->error.code || !json_object_size(users))
         return;
     document_place(a->document, "the", "users");
-    if (mr_users(a->cli->client, MR_TIMEOUT_DEFAULT, &list, &a->error) != MR_OK)
+    if (mr_users(a->client, MR_TIMEOUT_DEFAULT, &list, &a->error) != MR_OK)
         return;
     size_t total = list->count;
     json_object_foreach(users, name, user) {

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/expression.h"
-#include "client/cli/definitions/definitions.h"
+#include "client/definitions/apply.h"
 #include "model/password_hash.h"
 #include "model/permissions.h"
 
@@ -173,8 +173,7 @@ json_t *rabbitmq_users(struct apply *a, const char *vhost) {
     if (a->error.code || (!json_array_size(document_list(t.d, root, "users")) &&
                           !json_array_size(document_list(t.d, root, "permissions"))))
         return t.users;
-    if (cli_credentials(a->cli) &&
-        mr_users(a->cli->client, MR_TIMEOUT_DEFAULT, &t.existing, &error) == MR_OK) {
+    if (a->options->logged_in && mr_users(a->client, MR_TIMEOUT_DEFAULT, &t.existing, &error) == MR_OK) {
         read_all(&t, "users", read_user);
         read_all(&t, "permissions", read_permission);
         read_all(&t, "topic_permissions", read_topic_permission);

@@ -6,7 +6,7 @@
 #include "base/units.h"
 #include "base/xalloc.h"
 #include "base/yaml_hint.h"
-#include "client/cli/definitions/document.h"
+#include "client/definitions/document.h"
 
 enum { DEPTH_MAX = 16, BASE64 = sodium_base64_VARIANT_ORIGINAL };
 

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "client/cli/definitions/document.h"
+#include "client/definitions/document.h"
 
 #include <ctype.h>
 #include <string.h>
 
-#include "client/cli/cli.h"
+#include "base/units.h"
+#include "client/definitions/guess.h"
+#include "client/json/json.h"
 #include "model/users.h"
 
 static const char *address_text(const json_t *value, char out[32]) {

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/cli/cli.h"
+#include "client/definitions/guess.h"
 
 enum { GUESS_WORD_BYTES_MAX = 64, GUESS_TYPOS_MAX = 2 };
 

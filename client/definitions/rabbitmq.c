@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/cli/definitions/rabbitmq_policies.h"
+#include "client/definitions/rabbitmq_policies.h"
 #include "model/queue_arguments.h"
 
 struct translation {
@@ -178,7 +178,7 @@ static const char *mailbox_of(struct translation *t, const char *prefix, const c
     if (left_out)
         json_object_set_new(t->queues, address, json_null());
     if (!json_object_get(t->queues, address) && route_candidates(address, &names) &&
-        mr_mailbox_resolve(t->apply->cli->client, address, MR_TIMEOUT_DEFAULT, &resolved, &t->apply->error) ==
+        mr_mailbox_resolve(t->apply->client, address, MR_TIMEOUT_DEFAULT, &resolved, &t->apply->error) ==
             MR_OK) {
         bool taken = json_object_get(t->mailboxes, resolved->mailbox);
         json_object_set_new(t->queues, address, json_string(taken ? names.hashed : resolved->mailbox));
@@ -329,8 +329,9 @@ void rabbitmq_translate(struct apply *a) {
     struct document *d = a->document;
     struct translation t = {.apply = a,
                             .d = d,
-                            .vhost = a->cli->vhost ? a->cli->vhost
-                                                   : document_text(d, d->root, "original_vhost_name", "/"),
+                            .vhost = a->options->vhost
+                                         ? a->options->vhost
+                                         : document_text(d, d->root, "original_vhost_name", "/"),
                             .limits_deliveries = major_version(d) >= 4,
                             .policies = {.apply = a, .translated = document_keep(d, json_array(), 0)},
                             .mailboxes = json_object(),

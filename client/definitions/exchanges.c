@@ -2,7 +2,7 @@
 /* Exchanges and bindings. Each change is first made in a copy of the cluster's table, which has the rules. */
 #include <string.h>
 
-#include "client/cli/definitions/definitions.h"
+#include "client/definitions/apply.h"
 
 /* ---- export ---- */
 
@@ -144,14 +144,14 @@ static void exchange_apply(struct apply *a, const char *name, json_t *exchange) 
     if (!try_change(a, exchange, &c))
         return;
     if (a->writes)
-        mr_exchange_declare(a->cli->client, &o, MR_TIMEOUT_DEFAULT, &a->error);
+        mr_exchange_declare(a->client, &o, MR_TIMEOUT_DEFAULT, &a->error);
     apply_note(a, "create", "%s", "");
 }
 
 void exchanges_apply(struct apply *a, json_t *exchanges) {
     const char *name;
     json_t *exchange;
-    exchanges_fetch(a->cli->client, &a->exchanges, &a->error);
+    exchanges_fetch(a->client, &a->exchanges, &a->error);
     json_object_foreach(exchanges, name, exchange) {
         if (!a->error.code)
             exchange_apply(a, name, exchange);
@@ -215,7 +215,7 @@ static void binding_apply(struct apply *a, const char *exchange, json_t *binding
                                       .headers = headers,
                                       .headers_count = b.headers_count};
         if (a->writes)
-            mr_binding_add(a->cli->client, &o, MR_TIMEOUT_DEFAULT, &a->error);
+            mr_binding_add(a->client, &o, MR_TIMEOUT_DEFAULT, &a->error);
         apply_note(a, "bind", " to %s %s%s%s", kind, b.mailbox, b.key[0] ? ", key " : "", b.key);
     }
 }

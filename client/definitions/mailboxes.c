@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/cli/definitions/definitions.h"
+#include "client/definitions/apply.h"
 #include "client/lib/settings_public.h"
 
 static int by_name(const void *name, const void *item) {
@@ -117,7 +117,7 @@ static void setting_read(struct apply *a, json_t *mailbox, const struct setting 
                          struct mailbox_settings *s) {
     struct document *d = a->document;
     json_t *values = document_list(d, mailbox, key_of(row));
-    char expected[SETTING_EXPECTED_BYTES];
+    char expected[SETTING_EXPECTED_BYTES], warning[VALUE_WARNING_BYTES];
     uint64_t choices = 0;
     if (!values)
         return;
@@ -130,8 +130,8 @@ static void setting_read(struct apply *a, json_t *mailbox, const struct setting 
     for (size_t i = 0; valid && i < json_array_size(values); i++) {
         const char *text = document_scalar(d, json_array_get(values, i), key_of(row), "");
         valid = option_parse(row, text, s);
-        if (!a->writes)
-            option_warn(row, text, d->place);
+        if (option_misleads(row, text, warning))
+            apply_warn(a, "%s: %s", d->place, warning);
         choices |= row->type == SETTING_CHOICES ? setting_get(s, row->place) : 0;
     }
     if (row->type == SETTING_CHOICES)
@@ -185,7 +185,7 @@ static void mailbox_update(struct apply *a, const char *name, json_t *mailbox,
     mr_settings settings;
     settings_to_public(wanted, &settings);
     if (fields && a->writes)
-        mr_mailbox_update(a->cli->client, name, fields, &settings, MR_TIMEOUT_DEFAULT, &a->error);
+        mr_mailbox_update(a->client, name, fields, &settings, MR_TIMEOUT_DEFAULT, &a->error);
     if (fields)
         apply_note(a, "update", "%s", changes);
 }
@@ -199,13 +199,11 @@ static void subscription_apply(struct apply *a, const char *mailbox, const char 
     document_keys(d, wanted, (const char *const[]){"from", "paused", "name", NULL});
     if (!from_parse(&from, document_text(d, wanted, "from", "new")))
         document_invalid(d, wanted, "from", FROM_EXPECTED);
-    if (!has && !a->writes) {
-        char what[DOCUMENT_TEXT_BYTES + sizeof ": from"];
-        snprintf(what, sizeof what, "%s: from", d->place);
-        from_warn(a->cli, what, &from);
-    }
+    char warning[VALUE_WARNING_BYTES];
+    if (!has && from_misleads(&from, warning))
+        apply_warn(a, "%s: from %s", d->place, warning);
     if (!has && a->writes)
-        mr_subscription_create(a->cli->client, mailbox, name, from.from, from.value, MR_TIMEOUT_DEFAULT,
+        mr_subscription_create(a->client, mailbox, name, from.from, from.value, MR_TIMEOUT_DEFAULT,
                                &a->error);
     if (!has)
         apply_note(a, "create", "%s", "");
@@ -213,7 +211,7 @@ static void subscription_apply(struct apply *a, const char *mailbox, const char 
     if (paused == was_paused || a->error.code)
         return;
     if (a->writes)
-        mr_subscription_pause(a->cli->client, mailbox, name, paused, MR_TIMEOUT_DEFAULT, &a->error);
+        mr_subscription_pause(a->client, mailbox, name, paused, MR_TIMEOUT_DEFAULT, &a->error);
     apply_note(a, paused ? "pause" : "resume", "%s", "");
 }
 
@@ -223,7 +221,7 @@ static void subscriptions_apply(struct apply *a, const char *mailbox, json_t *al
     const char *name;
     json_t *one;
     if (json_object_size(all) && mailboxes_find(a->mailboxes, mailbox))
-        mr_subscriptions(a->cli->client, mailbox, MR_TIMEOUT_DEFAULT, &list, &a->error);
+        mr_subscriptions(a->client, mailbox, MR_TIMEOUT_DEFAULT, &list, &a->error);
     size_t count = list ? list->count : gets_default;
     json_object_foreach(all, name, one) {
         const mr_subscription_info *has =
@@ -258,13 +256,13 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
                        NULL))
         return 0;
     char *arguments = arguments_read(a->document, mailbox);
-    if (!a->writes && wanted.dead_letter[0] && !json_object_get(a->defined, wanted.dead_letter) &&
+    if (wanted.dead_letter[0] && !json_object_get(a->defined, wanted.dead_letter) &&
         !mailboxes_find(a->mailboxes, wanted.dead_letter))
-        cli_warn(a->cli, "mailbox %s: its dead-letter mailbox '%s' does not exist", name, wanted.dead_letter);
-    if (!a->writes && wanted.dead_letter_exchange[0] && !exchange_is_built_in(wanted.dead_letter_exchange) &&
+        apply_warn(a, "mailbox %s: its dead-letter mailbox '%s' does not exist", name, wanted.dead_letter);
+    if (wanted.dead_letter_exchange[0] && !exchange_is_built_in(wanted.dead_letter_exchange) &&
         !exchanges_find(&a->exchanges, wanted.dead_letter_exchange))
-        cli_warn(a->cli, "mailbox %s: its dead-letter exchange '%s' does not exist", name,
-                 wanted.dead_letter_exchange);
+        apply_warn(a, "mailbox %s: its dead-letter exchange '%s' does not exist", name,
+                   wanted.dead_letter_exchange);
     if (existing) {
         wanted.no_default = has.no_default; /* it only acts at creation */
         mailbox_update(a, name, mailbox, &has, &wanted);
@@ -272,8 +270,7 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
         mr_settings settings;
         settings_to_public(&wanted, &settings);
         if (a->writes)
-            mr_mailbox_declare(a->cli->client, name, &settings, arguments, MR_TIMEOUT_DEFAULT, NULL,
-                               &a->error);
+            mr_mailbox_declare(a->client, name, &settings, arguments, MR_TIMEOUT_DEFAULT, NULL, &a->error);
         apply_note(a, "create", "%s", "");
     }
     free(arguments);

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 /* RabbitMQ's policies, translated so that they have the effect that they have in RabbitMQ 4.2. Errors and
  * notes go to the `apply`, under the document's current place. */
-#ifndef MAILROOM_CLI_DEFINITIONS_RABBITMQ_POLICIES_H
-#define MAILROOM_CLI_DEFINITIONS_RABBITMQ_POLICIES_H
+#ifndef MAILROOM_DEFINITIONS_RABBITMQ_POLICIES_H
+#define MAILROOM_DEFINITIONS_RABBITMQ_POLICIES_H
 
-#include "client/cli/definitions/definitions.h"
+#include "client/definitions/apply.h"
 
 struct rabbitmq_policies { /* set the first two; the rest starts as 0. Free `items` */
     struct apply *apply;

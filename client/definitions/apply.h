@@ -1,45 +1,32 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * definitions export and apply.
+ * Internal to this folder.
  *
  * Applying walks the document twice with the same code. The first pass only compares it with the cluster and
  * collects errors. If there are none, the second pass makes the changes. A file from RabbitMQ is translated
  * into a document first.
  */
-#ifndef MAILROOM_CLI_DEFINITIONS_H
-#define MAILROOM_CLI_DEFINITIONS_H
+#ifndef MAILROOM_DEFINITIONS_APPLY_H
+#define MAILROOM_DEFINITIONS_APPLY_H
 
-#include "client/cli/cli.h"
-#include "client/cli/definitions/document.h"
+#include "client/definitions/definitions.h"
+#include "client/definitions/values.h"
+#include "client/json/declared.h"
+#include "client/json/json.h"
 #include "client/json/policy.h"
 #include "model/exchanges.h"
 #include "model/queue_arguments.h"
 
-#define DEFINITIONS_BYTES_MAX (64 * MIB)
-#define DEFINITIONS_NOT_UTF8  "a name or key is not UTF-8, which only YAML can hold"
-
-/* False: the user may not read and change all definitions, or the cluster is not upgraded. */
-bool definitions_all_reachable(const struct cli *cli, mr_error *error);
-/* After an error, the result is partial or NULL. */
-json_t *definitions_collect(const struct cli *cli, mr_error *error);
-/* False: a write error, or DEFINITIONS_NOT_UTF8. */
-bool definitions_write(FILE *to, json_t *root, bool json);
-/* These two print their errors, and return an exit code. The second also prints those in the document.
- * changes: NULL prints them; otherwise it gets their number. */
-int definitions_read(const struct cli *cli, const char *path, struct document *d);
-int definitions_apply(struct cli *cli, struct document *d, bool dry_run, size_t *changes);
-
 struct apply {
-    struct cli *cli;
+    mr_client *client;
+    const struct definitions_options *options;
+    struct definitions_result *result;
     struct document *document;
     const mr_mailbox_list *mailboxes; /* of the cluster, before any change */
     const mr_policy_list *policies;   /* the same; NULL: not fetched */
     json_t *defined;                  /* the mailboxes of the document, by name */
     struct exchanges exchanges;       /* of the cluster, with the changes so far */
     bool writes;                      /* the second pass */
-    bool quiet;                       /* only errors are printed */
-    json_t *changes;                  /* so far, as text */
-    json_t *skipped;                  /* what a file from RabbitMQ has and the document has not */
     json_t *passwords;                /* passwords.c: keys by user; the document owns it */
     mr_error error;                   /* of a request; it ends the pass */
 };
@@ -49,6 +36,8 @@ void apply_note(struct apply *a, const char *verb, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Notes something at the document's place that is not carried over. */
 void apply_skip(struct apply *a, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Has no effect in the second pass. */
+void apply_warn(struct apply *a, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Its own settings, without policies. NULL: it is not in the list. */
 const mr_settings *mailboxes_find(const mr_mailbox_list *list, const char *name);
 
@@ -70,8 +59,6 @@ void policies_apply(struct apply *a);
 
 /* mailboxes: bindings to others are left out. */
 json_t *exchanges_export(mr_client *client, json_t *mailboxes, mr_error *error);
-/* Fills an empty table with the cluster's. True: some exchange routes by headers. */
-bool exchanges_fetch(mr_client *client, struct exchanges *table, mr_error *error);
 void exchanges_apply(struct apply *a, json_t *exchanges);
 void bindings_apply(struct apply *a, json_t *exchanges);
 

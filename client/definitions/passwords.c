@@ -3,7 +3,7 @@
 #include <sodium.h>
 #include <string.h>
 
-#include "client/cli/definitions/definitions.h"
+#include "client/definitions/apply.h"
 #include "model/password_hash.h"
 
 /* salt: of the key that is found. */
@@ -72,7 +72,7 @@ static json_t *compute(struct apply *a, const char *name, json_t *user, const mr
         return NULL;
     }
     if (text && password_fault(text))
-        cli_warn(a->cli, "user %s: %s; it works all the same", name, password_fault(text));
+        apply_warn(a, "user %s: %s; it works all the same", name, password_fault(text));
     login_key_text(key.key, public);
     return json_pack("[s, s]", public, key.label);
 }

@@ -5,7 +5,7 @@
 
 #include "base/expression.h"
 #include "base/xalloc.h"
-#include "client/cli/definitions/definitions.h"
+#include "client/definitions/apply.h"
 #include "client/lib/settings_public.h"
 #include "model/policies.h"
 
@@ -100,7 +100,7 @@ static bool policy_apply(struct apply *a, const mr_policy *p) {
     policy_place(a->document, p);
     if (!json_equal(has, wanted)) {
         if (a->writes)
-            mr_policy_set(a->cli->client, p, MR_TIMEOUT_DEFAULT, &a->error);
+            mr_policy_set(a->client, p, MR_TIMEOUT_DEFAULT, &a->error);
         apply_note(a, old ? "replace" : "create", "%s", "");
     }
     json_decref(has);
@@ -138,7 +138,7 @@ void policies_apply(struct apply *a) {
     }
     qsort(all, count, sizeof *all, by_priority);
     if (!a->policies && d->errors_count == errors)
-        mr_policies(a->cli->client, MR_TIMEOUT_DEFAULT, &a->policies, &a->error);
+        mr_policies(a->client, MR_TIMEOUT_DEFAULT, &a->policies, &a->error);
     size_t total = a->policies ? a->policies->count : 0;
     for (size_t i = 0; i < count && d->errors_count == errors && !a->error.code; i++) {
         all[i].policy.settings = &all[i].settings;

@@ -1,0 +1,168 @@
+// SPDX-License-Identifier: Apache-2.0
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "client/cli/definitions.h"
+#include "client/cli/input.h"
+
+bool definitions_write(FILE *to, json_t *root, bool json) {
+#ifdef HAVE_YAML
+    if (!json)
+        return yaml_write(to, root);
+#endif
+    return json_write(to, json_incref(root));
+}
+
+bool definitions_all_reachable(const struct cli *cli, mr_error *error) {
+    const mr_policy_list *policies = NULL;
+    const mr_user_list *users = NULL;
+    if (mr_policies(cli->client, MR_TIMEOUT_DEFAULT, &policies, error) == MR_OK && cli_credentials(cli))
+        mr_users(cli->client, MR_TIMEOUT_DEFAULT, &users, error);
+    if (error->code == MR_EDENIED || error->code == MR_EVERSION)
+        snprintf(error->text, sizeof error->text, "this needs %s",
+                 error->code == MR_EDENIED ? "an administrator"
+                                           : "release 0.3 on all nodes: upgrade them first");
+    mr_info_free(policies);
+    mr_info_free(users);
+    return !error->code;
+}
+
+static void print_warnings(const struct cli *cli, json_t *warnings) {
+    for (size_t i = 0; i < json_array_size(warnings); i++)
+        cli_warn(cli, "%s", json_string_value(json_array_get(warnings, i)));
+}
+
+json_t *definitions_collect(const struct cli *cli, mr_error *error) {
+    const struct definitions_options options = {.logged_in = cli_credentials(cli)};
+    struct definitions_result result;
+    json_t *root = definitions_export(cli->client, &options, &result);
+    print_warnings(cli, result.warnings);
+    *error = result.error;
+    definitions_result_free(&result);
+    return root;
+}
+
+static int run_export(struct cli *cli, char **argv) {
+    struct positionals p;
+    mr_error error;
+    int code = cli_begin(cli, NULL, argv, &p, "");
+    if (code != EXIT_DONE)
+        return code;
+    json_t *root = definitions_collect(cli, &error);
+    if (error.code)
+        code = cli_fail(cli, &error);
+    else if (!definitions_write(stdout, root, cli->json))
+        code = ferror(stdout) ? EXIT_FAILED : cli_failed(cli, MR_EINVALID, DEFINITIONS_NOT_UTF8);
+    json_decref(root);
+    return code;
+}
+
+static void print_all(FILE *to, const char *before, const json_t *texts) {
+    for (size_t i = 0; i < json_array_size(texts); i++)
+        print_line(to, "%s%s", before, json_string_value(json_array_get(texts, i)));
+}
+
+static void print_change(void *to, const char *text) {
+    print_line(to, "%s", text);
+}
+
+static void print_errors(const struct cli *cli, const struct definitions_result *r) {
+    char program[64];
+    snprintf(program, sizeof program, "mailroom %s: ", cli->command->name);
+    print_all(stderr, program, r->errors);
+    print_line(stderr, "%s%s", program,
+               r->began ? "stopped; earlier changes stay, and the file can be applied again"
+                        : "nothing was changed");
+}
+
+static void print_result(const struct cli *cli, const struct definitions_result *r, bool dry_run) {
+    if (cli->json) {
+        json_print(json_pack("{s:O, s:O, s:b, s:o*}", "changes", r->changes, "not_carried_over", r->skipped,
+                             "dry_run", dry_run, "error", r->error.code ? json_error(&r->error) : NULL));
+    } else if (!r->error.code) {
+        print_all(stdout, "would ", dry_run ? r->changes : NULL);
+        if (!json_array_size(r->changes))
+            puts("nothing to change");
+        print_all(stdout, "not carried over: ", r->skipped);
+    }
+}
+
+/* Without memory, jansson would leave values out of the document. */
+static void *allocate_or_exit(size_t size) {
+    void *memory = malloc(size);
+    if (memory)
+        return memory;
+    fflush(stdout);
+    fputs("mailroom: not enough memory for this definitions file; divide it\n", stderr);
+    _exit(EXIT_FAILED);
+}
+
+int definitions_read(const struct cli *cli, const char *path, struct document *d) {
+    struct input in = {.text = true, .limit = DEFINITIONS_BYTES_MAX};
+    enum input_result result = input_open(&in, path) ? input_next(&in) : INPUT_FAILED;
+    int code = EXIT_DONE;
+    json_set_alloc_funcs(allocate_or_exit, free);
+    if (result == INPUT_READ)
+        document_parse(d, in.data, in.size);
+    else if (result == INPUT_TOO_LARGE)
+        code = cli_failed(cli, MR_ETOOLARGE, "%.150s: larger than %zu MiB", d->file, in.limit / MIB);
+    else
+        code = cli_failed(cli, MR_EIO, "%.150s: %s", d->file, input_error(&in));
+    input_close(&in);
+    return code;
+}
+
+int definitions_apply_and_print(struct cli *cli, struct document *d, bool dry_run, size_t *changes) {
+    const struct definitions_options options = {.vhost = cli->vhost,
+                                                .logged_in = cli_credentials(cli),
+                                                .dry_run = dry_run,
+                                                .on_change = changes || cli->json ? NULL : print_change,
+                                                .arg = stdout};
+    struct definitions_result result;
+    int code = definitions_apply(cli->client, d, &options, &result);
+    fflush(stdout);
+    print_warnings(cli, result.warnings);
+    if (code != MR_OK)
+        print_errors(cli, &result);
+    if (code != MR_OK || !changes)
+        print_result(cli, &result, dry_run);
+    if (changes)
+        *changes = json_array_size(result.changes);
+    definitions_result_free(&result);
+    return exit_code_of(code);
+}
+
+static int run_apply(struct cli *cli, char **argv) {
+    bool dry_run = false;
+    const struct arg args[] = {{"--dry-run", ARG_FLAG, &dry_run}, {.kind = ARG_END}};
+    struct positionals p;
+    int code = args_parse(cli, args, argv, &p);
+    if (code == EXIT_DONE)
+        code = args_count(cli, &p, 1, 1, "FILE");
+    if (code == EXIT_DONE)
+        code = cli_client(cli, 0);
+    if (code != EXIT_DONE)
+        return code;
+    struct document d = {.file = strcmp(p.items[0], "-") == 0 ? "standard input" : p.items[0]};
+    code = definitions_read(cli, p.items[0], &d);
+    if (code == EXIT_DONE)
+        code = definitions_apply_and_print(cli, &d, dry_run, NULL);
+    document_free(&d);
+    return code;
+}
+
+const struct command command_definitions_export = {
+    "definitions export", "",
+    "print mailboxes, subscriptions, policies, exchanges, bindings and users as YAML\n"
+    "Leaves out messages, temporary mailboxes and settings that have their default. Users come with\n"
+    "their public keys, so their credentials and passwords stay valid.\n",
+    run_export};
+const struct command command_definitions_apply = {
+    "definitions apply", "FILE [--dry-run]",
+    "create and update what a definitions file describes\n"
+    "Checks the whole file first, and can be repeated. Anything that it does not name stays as it is.\n"
+    "FILE is YAML or JSON as 'definitions export' prints it, or the definitions.json of RabbitMQ;\n"
+    "- is standard input.\n"
+    "  --dry-run  only print what would change\n",
+    run_apply};

@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/definitions/apply.h"
+
+/* ---- results ---- */
+
+static struct apply begin(mr_client *client, const struct definitions_options *options,
+                          struct definitions_result *result) {
+    *result = (struct definitions_result){
+        .changes = json_array(), .warnings = json_array(), .skipped = json_array(), .errors = json_array()};
+    return (struct apply){.client = client, .options = options, .result = result};
+}
+
+void definitions_result_free(struct definitions_result *result) {
+    json_decref(result->changes);
+    json_decref(result->warnings);
+    json_decref(result->skipped);
+    json_decref(result->errors);
+}
+
+void apply_note(struct apply *a, const char *verb, const char *format, ...) {
+    char details[DOCUMENT_TEXT_BYTES], text[3 * DOCUMENT_TEXT_BYTES];
+    if (a->error.code)
+        return;
+    va_list args;
+    va_start(args, format);
+    vsnprintf(details, sizeof details, format, args);
+    va_end(args);
+    snprintf(text, sizeof text, "%s %s%s", verb, a->document->place, details);
+    json_array_append_new(a->result->changes, json_name(text));
+    if (a->writes && a->options->on_change)
+        a->options->on_change(a->options->arg, text);
+}
+
+void apply_skip(struct apply *a, const char *format, ...) {
+    char text[3 * DOCUMENT_TEXT_BYTES];
+    size_t size = (size_t)snprintf(text, sizeof text, "%s: ", a->document->place);
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text + size, sizeof text - size, format, args);
+    va_end(args);
+    json_array_append_new(a->result->skipped, json_name(text));
+}
+
+void apply_warn(struct apply *a, const char *format, ...) {
+    char text[2 * DOCUMENT_TEXT_BYTES];
+    if (a->writes)
+        return;
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    json_array_append_new(a->result->warnings, json_name(text));
+}
+
+/* ---- export ---- */
+
+/* A cluster that is not upgraded has none. */
+static void add_policies(struct apply *a, json_t *root, mr_error *error) {
+    const mr_policy_list *list;
+    if (mr_policies(a->client, MR_TIMEOUT_DEFAULT, &list, error) == MR_OK && list->count)
+        json_object_set_new(root, "policies", policies_export(list));
+    if (error->code == MR_EDENIED)
+        apply_warn(a, "policies are left out: %s", error->text);
+    if (error->code == MR_EDENIED || error->code == MR_EVERSION)
+        error->code = MR_OK;
+    mr_info_free(list);
+}
+
+static json_t *collect(struct apply *a, mr_error *error) {
+    const mr_mailbox_list *list;
+    if (mr_mailboxes(a->client, MR_TIMEOUT_DEFAULT, &list, error) != MR_OK)
+        return NULL;
+    json_t *mailboxes = mailboxes_export(a->client, list, error);
+    json_t *root = json_pack("{s:o}", "mailboxes", mailboxes);
+    if (!error->code)
+        add_policies(a, root, error);
+    if (!error->code)
+        json_object_set_new(root, "exchanges", exchanges_export(a->client, mailboxes, error));
+    if (!error->code) {
+        json_object_set_new(root, "users", users_export(a->client, error));
+        if (error->code == MR_EDENIED) {
+            if (a->options->logged_in) /* without TLS there are none */
+                apply_warn(a, "users, and what this user may not see, are left out: %s", error->text);
+            error->code = MR_OK;
+        }
+    }
+    mr_info_free(list);
+    return root;
+}
+
+json_t *definitions_export(mr_client *client, const struct definitions_options *options,
+                           struct definitions_result *result) {
+    struct apply a = begin(client, options, result);
+    return collect(&a, &result->error);
+}
+
+/* ---- apply ---- */
+
+static bool is_good(const struct apply *a) {
+    return !a->error.code && !a->document->errors_count;
+}
+
+static void run_pass(struct apply *a) {
+    struct document *d = a->document;
+    d->place[0] = 0;
+    json_array_clear(a->result->changes);
+    document_keys(d, d->root, (const char *const[]){"mailboxes", "policies", "exchanges", "users", NULL});
+    json_t *exchanges = document_named(d, d->root, "exchanges"), *users = document_named(d, d->root, "users");
+    a->defined = document_named(d, d->root, "mailboxes");
+    a->exchanges = (struct exchanges){0};
+    exchanges_apply(a, exchanges);
+    policies_apply(a);
+    mailboxes_apply(a);
+    bindings_apply(a, exchanges);
+    users_apply(a, users);
+    exchanges_free(&a->exchanges);
+}
+
+static void collect_errors(const struct apply *a) {
+    const struct document *d = a->document;
+    struct definitions_result *r = a->result;
+    char text[sizeof d->place + sizeof a->error.text + sizeof ": "];
+    json_array_extend(r->errors, d->errors);
+    if (d->errors_count > DOCUMENT_ERRORS_MAX)
+        json_array_append_new(r->errors,
+                              json_sprintf("and %zu more errors", d->errors_count - DOCUMENT_ERRORS_MAX));
+    if (a->error.code) {
+        r->error = a->error;
+        snprintf(text, sizeof text, "%s%s%s", d->place, d->place[0] ? ": " : "", a->error.text);
+        json_array_append_new(r->errors, json_name(text));
+    } else if (d->errors_count) {
+        r->error.code = MR_EINVALID;
+        snprintf(r->error.text, sizeof r->error.text, "%s", json_string_value(json_array_get(d->errors, 0)));
+    }
+    if (r->error.code && !r->began)
+        json_array_clear(r->changes);
+}
+
+int definitions_apply(mr_client *client, struct document *d, const struct definitions_options *options,
+                      struct definitions_result *result) {
+    struct apply a = begin(client, options, result);
+    a.document = d;
+    if (is_good(&a))
+        mr_mailboxes(client, MR_TIMEOUT_DEFAULT, &a.mailboxes, &a.error);
+    if (is_good(&a) && rabbitmq_recognises(d->root))
+        rabbitmq_translate(&a);
+    if (is_good(&a))
+        run_pass(&a);
+    result->began = a.writes = is_good(&a) && !options->dry_run && json_array_size(result->changes);
+    if (a.writes)
+        run_pass(&a);
+    collect_errors(&a);
+    mr_info_free(a.mailboxes);
+    mr_info_free(a.policies);
+    return result->error.code;
+}

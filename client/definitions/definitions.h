@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Exports the definitions of a cluster as a document, and applies a document to a cluster. The calls block.
+ * They use only the public library, and never print or exit, so a server can make them too.
+ */
+#ifndef MAILROOM_DEFINITIONS_DEFINITIONS_H
+#define MAILROOM_DEFINITIONS_DEFINITIONS_H
+
+#include "client/definitions/document.h"
+#include "client/include/mailroom.h"
+#include "model/exchanges.h"
+
+struct definitions_options {
+    const char *vhost; /* for the entries of a RabbitMQ file that name none; may be NULL */
+    bool logged_in;    /* false: the cluster has no users */
+    bool dry_run;
+    void (*on_change)(void *arg, const char *text); /* after each change of the cluster; may be NULL */
+    void *arg;
+};
+
+struct definitions_result {
+    /* Lists of texts */
+    json_t *changes; /* that were made, or that a dry run would make */
+    json_t *warnings;
+    json_t *skipped; /* what a file from RabbitMQ has and mailroom has not */
+    json_t *errors;  /* with their places in the document */
+    mr_error error;  /* of the request that failed, or else the first error in the document */
+    bool began;      /* false: the cluster is unchanged, also after an error */
+};
+
+/* Both calls fill *result; free it in any case. After an error, the export is partial or NULL. */
+json_t *definitions_export(mr_client *client, const struct definitions_options *options,
+                           struct definitions_result *result);
+/* d: after document_parse, even if that has failed. Returns result->error.code. */
+int definitions_apply(mr_client *client, struct document *d, const struct definitions_options *options,
+                      struct definitions_result *result);
+void definitions_result_free(struct definitions_result *result);
+
+/* Fills an empty table with the cluster's. True: some exchange routes by headers. */
+bool exchanges_fetch(mr_client *client, struct exchanges *table, mr_error *error);
+
+#endif

@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Values as people type them, in a definitions file or on the command line. */
+#ifndef MAILROOM_DEFINITIONS_VALUES_H
+#define MAILROOM_DEFINITIONS_VALUES_H
+
+#include "model/settings.h"
+
+/* One setting as people type it, and back. False: invalid, see setting_expected(). */
+bool setting_parse(const struct setting *row, const char *text, struct mailbox_settings *s);
+/* The same for a whole option, which may stand for two settings: "1s..5m". */
+bool option_parse(const struct setting *row, const char *text, struct mailbox_settings *s);
+const char *option_expected(const struct setting *row, char out[SETTING_EXPECTED_BYTES]);
+/* This row and the next have one option. Unless they are a range, they are a duration and a size. */
+bool option_is_pair(const struct setting *row);
+
+int64_t wall_us(void); /* since 1970 */
+/* Microseconds since 1970 for a time, "now", or a duration, which means that long ago. */
+bool moment_parse(const char *text, int64_t *us);
+/* Where a subscription starts. */
+struct from_arg {
+    int from; /* MR_FROM_* */
+    uint64_t value;
+};
+bool from_parse(void *from_arg, const char *value);
+#define FROM_EXPECTED "new, first, an offset, a duration or " INSTANT_EXPECTED
+
+/* True: the value may not mean what it seems to, and `out` has a warning. */
+enum { VALUE_WARNING_BYTES = 160 };
+bool option_misleads(const struct setting *row, const char *text, char out[VALUE_WARNING_BYTES]);
+bool from_misleads(const struct from_arg *from, char out[VALUE_WARNING_BYTES]);
+
+#endif
