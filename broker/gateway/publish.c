@@ -196,11 +196,18 @@ static void fail_publish(struct gateway *g, struct publish *p, enum err code, co
     inflight_remove(&g->inflight, p);
 }
 
+/* Batches that wait at a limit must not take the memory of other tenants. */
+static usec_t busy_patience(uint32_t reason) {
+    if (reason == REASON_VHOST_FULL)
+        return 0;
+    return reason == REASON_MUCH_WAITING ? PUBLISH_BUSY_US / 20 : PUBLISH_BUSY_US;
+}
+
 static void handle_refused(struct gateway *g, const Mr__Refused *r) {
     struct publish *p = inflight_find(&g->inflight, r->request);
     if (!p)
         return;
-    bool long_busy = r->code == ERR_BUSY && inflight_age(p, loop_now(g->loop)) > PUBLISH_BUSY_US;
+    bool long_busy = r->code == ERR_BUSY && inflight_age(p, loop_now(g->loop)) >= busy_patience(r->reason);
     if (long_busy || !inflight_refused(&g->inflight, p, (enum err)r->code, loop_now(g->loop))) {
         fail_publish(g, p, (enum err)r->code, r->text, r);
         return;

@@ -101,7 +101,8 @@ static void request_free(struct gateway *g, struct stats_request *r) {
 static size_t severity(const char *state) {
     static const char *const ranking[] = {"",          "ok",          "activating",   "electing",
                                           "damaged",   "no-majority", "quarantined",  "key-blocked",
-                                          "no-credit", "no-consumer", "mailbox-full", "disk-full"};
+                                          "no-credit", "no-consumer", "mailbox-full", "vhost-full",
+                                          "disk-full"};
     size_t i = 0;
     while (i < sizeof ranking / sizeof *ranking && strcmp(ranking[i], state) != 0)
         i++;
@@ -184,6 +185,8 @@ static void add_partition(struct stats_request *r, const struct map_partition *p
     set_worse(&sum->show->reason, show->reason);
     sum->show->messages += show->messages;
     sum->show->bytes += show->bytes;
+    sum->show->memory_bytes += show->memory_bytes;
+    sum->show->disk_bytes += show->disk_bytes;
     sum->show->scheduled += show->scheduled;
     for (size_t i = 0; i < show->n_subscriptions; i++)
         add_subscription(find_or_add_subscription(sum->show, i, show->subscriptions[i]->name),
@@ -227,6 +230,8 @@ static void fill_mailbox(const struct gateway *g, const struct stats_request *r,
         out->wall = loop_wall(g->loop);
         out->messages = sum->show->messages;
         out->bytes = sum->show->bytes;
+        out->memory_bytes = sum->show->memory_bytes;
+        out->disk_bytes = sum->show->disk_bytes;
         out->scheduled = sum->show->scheduled;
         out->subscriptions = sum->show->subscriptions;
         out->n_subscriptions = sum->show->n_subscriptions;

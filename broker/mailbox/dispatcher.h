@@ -102,6 +102,7 @@ struct proposal {
     uint32_t messages; /* of a BATCH; or dropped by a DROP */
     uint64_t bytes;
     struct waiter *waiters;
+    uint32_t size; /* of a publisher's batch */
 };
 
 struct proposals { /* a ring buffer in log order */
@@ -218,6 +219,7 @@ struct queue {
     struct ranges late, overdue;     /* unsettled messages whose lease has run out; more than once */
     uint64_t offered;                /* below this offset, a ttl of zero has ended */
     uint64_t limited_bytes;          /* of the messages that count against max-bytes, if that is set */
+    uint64_t dying_bytes;            /* of its dead letters that wait, if max-bytes is set */
     uint64_t deliver_after;          /* in this dispatch: see mailbox_delivery_waits */
     bool paused;
     struct consumer *sole, *draining;
@@ -339,6 +341,8 @@ struct dispatcher {
     size_t publishers_unknown;    /* not in the ledger yet */
     size_t publishers_dropping;
     uint64_t proposed_offset, proposed_messages, proposed_bytes;
+    uint64_t proposed_size;   /* of these batches, with all headers */
+    uint64_t waiting_refused; /* bytes of the latest batch, if limits_much_waiting has refused it */
     struct publisher *ended_publishers; /* in the order in which they closed */
     struct ids proposed_ids;
     /* the schedule */
@@ -569,6 +573,8 @@ void scheduler_free(struct dispatcher *d);
 void propose_empty_batch(struct dispatcher *d); /* its stamp expires ids */
 
 /* limits.c */
+/* Dead letters and scheduled messages would take more than twice max-bytes with such a batch. */
+bool limits_much_waiting(const struct dispatcher *d, uint64_t bytes, uint8_t flags);
 bool limits_full(const struct dispatcher *d); /* no room for one more small message */
 bool limits_too_large(const struct dispatcher *d, const struct batch_message *m); /* even for an empty one */
 /* Whether a batch with these flags fits, if need be after the oldest messages are dropped. */

@@ -165,6 +165,7 @@ struct ledger {
     /* sums over the batches */
     uint64_t messages, bytes; /* unsettled in some subscription; bytes of batches with such messages */
     uint64_t stored_bytes;    /* of all batches */
+    uint64_t stored_messages; /* the same, settled or not */
 };
 
 /* Changes by one entry. [first, end) may include messages that were settled before and have not changed. Dead

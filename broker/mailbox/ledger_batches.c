@@ -154,6 +154,7 @@ static void end_unless_retained(struct ledger *l, struct stored_batch *r, struct
         body_drop(x->body);
         x->body = NULL;
     }
+    l->stored_messages -= r->count;
     l->stored_bytes -= r->bytes;
     r->dead = true;
     l->batches.dead++;
@@ -267,6 +268,7 @@ void batches_store(struct ledger *l, const struct entry *entry, struct ledger_ch
     if (l->settings.durability == DURABILITY_NONE)
         batch_extra_make(&l->batches, r)->body = body_keep(entry->body);
     l->next_offset += h.count;
+    l->stored_messages += h.count;
     l->stored_bytes += h.size;
     ledger_change(changes, (struct ledger_change){.type = LEDGER_STORED,
                                                   .first = h.base_offset,

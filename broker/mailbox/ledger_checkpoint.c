@@ -266,6 +266,7 @@ static bool read_batches(struct ledger *l, struct decoder *d) {
         b->stamp = stamp = (int64_t)((uint64_t)stamp + later);
         b->count = (uint32_t)count;
         b->bytes = (uint32_t)bytes;
+        l->stored_messages += count;
         l->stored_bytes += bytes;
         end = batch_end(b);
         if (!read_traits(l, b, d))

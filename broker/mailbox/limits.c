@@ -89,14 +89,28 @@ static uint64_t counted_kinds(const struct dispatcher *d) {
     return d->ledger->settings.limit_ready ? ready : ready | held;
 }
 
+/* A message that is being dropped may be about to become a dead letter. */
+static uint64_t dying_kinds(const struct dispatcher *d) {
+    uint64_t dying = 1 << MESSAGE_DYING | 1 << MESSAGE_ROUTED;
+    return dead_letters_wanted(&d->ledger->settings) ? dying | 1 << MESSAGE_DROPPING : dying;
+}
+
+/* 1: the message enters these kinds; -1: it leaves them. */
+static int enters(uint64_t kinds, enum message_state from, enum message_state to) {
+    return (int)(kinds >> to & 1) - (int)(kinds >> from & 1);
+}
+
 void limits_moved(struct queue *q, const struct range *r, enum message_state to) {
     const struct batches *all = &q->dispatcher->ledger->batches;
-    uint64_t kinds = counted_kinds(q->dispatcher), bytes = 0, at = r->first;
-    if ((kinds >> state_of(r) & 1) == (kinds >> to & 1))
+    uint64_t bytes = 0, at = r->first;
+    int limited = enters(counted_kinds(q->dispatcher), state_of(r), to);
+    int dying = enters(dying_kinds(q->dispatcher), state_of(r), to);
+    if (!limited && !dying)
         return;
     for (const struct stored_batch *b = batches_of(all, at); at < r->end; at = batch_end(b++))
         bytes += batch_weight(all, b, at, batch_end(b) < r->end ? batch_end(b) : r->end);
-    q->limited_bytes += kinds >> to & 1 ? bytes : -bytes;
+    q->limited_bytes += (uint64_t)limited * bytes;
+    q->dying_bytes += (uint64_t)dying * bytes;
 }
 
 static struct amount queue_amount(const struct queue *q) {
@@ -176,8 +190,43 @@ enum err limits_fit(const struct dispatcher *d, uint64_t messages, uint64_t byte
     return rest.messages || rest.bytes ? ERR_FULL : ERR_OK;
 }
 
+/* A target that is only busy may be waiting for this mailbox, in a cycle. */
+static bool is_dead_end(const struct dispatcher *d) {
+    return d->letters.error != ERR_OK || (d->letters.refusal != ERR_OK && d->letters.refusal != ERR_BUSY);
+}
+
+bool limits_much_waiting(const struct dispatcher *d, uint64_t bytes, uint8_t flags) {
+    const struct mailbox_settings *s = &d->latest_settings;
+    if (!s->max_bytes || (flags & BATCH_FLAG_DEAD_LETTER && !is_dead_end(d)))
+        return false;
+    uint64_t cap = share(d, s->max_bytes), waiting = 0, added = 0;
+    for (size_t i = 0; i < d->queues_count; i++)
+        if (d->queues[i]->dying_bytes > waiting)
+            waiting = d->queues[i]->dying_bytes;
+    waiting += d->ledger->schedule.bytes + d->scheduling_bytes;
+    if (flags & BATCH_FLAG_SCHEDULED) {
+        added = bytes;
+    } else if (s->overflow == OVERFLOW_DROP_OLDEST && dead_letters_wanted(s) && s->dead_letter_on & DEAD_LETTER_ON_OVERFLOW) {
+        uint64_t counted = used(d, true).bytes; /* what exceeds the cap is about to die */
+        waiting += excess(counted, 0, cap);
+        added = excess(counted, bytes, cap) - excess(counted, 0, cap);
+    }
+    /* With nothing waiting, even a batch above the bound passes: it would never fit. */
+    return waiting && (waiting / 2 >= cap || (waiting + added - 1) / 2 >= cap);
+}
+
+struct stored_amount mailbox_stored(const struct mailbox *m) {
+    const struct ledger *l = &m->ledger;
+    bool retains = l->settings.retain_time || l->settings.retain_bytes;
+    uint64_t messages = (retains ? l->stored_messages : l->messages) + l->schedule.messages;
+    uint64_t bytes = l->stored_bytes + l->schedule.stored_bytes;
+    return (struct stored_amount){(int64_t)(messages + m->dispatcher->proposed_messages),
+                                  (int64_t)(bytes + m->dispatcher->proposed_size)};
+}
+
 bool limits_full(const struct dispatcher *d) {
-    return limits_fit(d, 1, d->latest_settings.limit_ready ? 1 : BATCH_HEADER_BYTES + 1, 0) != ERR_OK;
+    uint64_t least = d->latest_settings.limit_ready ? 1 : BATCH_HEADER_BYTES + 1;
+    return limits_fit(d, 1, least, 0) != ERR_OK || limits_much_waiting(d, d->waiting_refused, BATCH_FLAG_SCHEDULED);
 }
 
 void limits_make_room(struct dispatcher *d, uint64_t messages, uint64_t bytes) {
@@ -274,7 +323,7 @@ void limits_changed(struct dispatcher *d) {
         struct queue *q = d->queues[i];
         uint64_t at = 0;
         q->dirty = true; /* with a longer ttl, expired messages may be valid again */
-        q->limited_bytes = 0;
+        q->limited_bytes = q->dying_bytes = 0;
         for (struct range r; d->ledger->settings.max_bytes && messages_next(q, &at, UINT64_MAX, &r);)
             limits_moved(q, &(struct range){.first = r.first, .end = r.end}, state_of(&r));
     }

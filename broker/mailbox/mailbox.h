@@ -532,6 +532,12 @@ struct consumer_stats {
     uint64_t leased, delivered;
     int64_t holds_since; /* log time of its oldest lease; 0: none */
 };
+struct stored_amount {
+    int64_t messages, bytes;
+};
+/* On the leader: messages in any state, also retained, scheduled and uncommitted ones. */
+struct stored_amount mailbox_stored(const struct mailbox *m);
+
 struct mailbox_stats {
     uint64_t messages; /* unsettled in some subscription */
     uint64_t bytes;

@@ -275,7 +275,8 @@ static enum err store(struct dispatcher *d, struct publisher *p, struct mailbox_
                                 .known_count = a->known_count,
                                 .ids = (uint32_t)a->ids.count,
                                 .messages = a->header.count,
-                                .bytes = weight(d, a->body)};
+                                .bytes = weight(d, a->body),
+                                .size = (uint32_t)a->body->size};
     /* A backup may hold more than the limits allow: retained messages, and those that arrived while it ran. */
     uint64_t limited = a->header.flags & BATCH_FLAG_RESTORED ? 0 : proposal.messages;
     err = limits_fit(d, limited, proposal.bytes, a->header.flags);
@@ -285,6 +286,13 @@ static enum err store(struct dispatcher *d, struct publisher *p, struct mailbox_
         why->text = "too many dead letters are waiting for their target";
     if (err != ERR_OK)
         return err;
+    if (limited && limits_much_waiting(d, proposal.bytes, a->header.flags)) {
+        d->waiting_refused = proposal.bytes;
+        why->text = "the mailbox's waiting dead letters and scheduled messages have reached twice its max-bytes";
+        why->reason = REASON_MUCH_WAITING;
+        return ERR_BUSY;
+    }
+    d->waiting_refused = 0;
     limits_make_room(d, limited, proposal.bytes);
     proposal.publisher = p = p ? p : publisher_new(d, &a->header.producer, NULL);
     a->known = NULL;
@@ -292,6 +300,7 @@ static enum err store(struct dispatcher *d, struct publisher *p, struct mailbox_
         ids_add(&d->proposed_ids, ids_at(&a->ids, i)->hash, stamp_next(d));
     d->proposed_messages += proposal.messages;
     d->proposed_bytes += proposal.bytes;
+    d->proposed_size += proposal.size;
     publisher_unlist(d, p);
     p->last = proposal.sequence;
     p->in_flight++;
@@ -356,6 +365,7 @@ void publish_committed(struct dispatcher *d, const struct proposal *p) {
     from->in_flight--;
     d->proposed_messages -= p->messages;
     d->proposed_bytes -= p->bytes;
+    d->proposed_size -= p->size;
     d->mailbox->traffic_bytes += p->bytes;
     if (p->partial) {
         refuse(d->fx, &from->id, p->origin, p->sequence, ERR_STALE, 0, err_text(ERR_FULL));

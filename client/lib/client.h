@@ -215,6 +215,7 @@ struct partition {
     enum err full;           /* why there was no room: FULL, DISK_FULL or NO_MEMORY */
     uint64_t full_until;     /* last sequence that was sent before the client knew that */
     size_t full_bytes;       /* size of the batch that had no room */
+    bool at_limit;           /* a limit keeps its publishers waiting: only the first batch is sent */
     bool stalled;            /* its patient messages have waited for long: only the first batch is sent */
     usec_t retry_at;         /* 0: not waiting */
     usec_t backoff;
@@ -425,6 +426,7 @@ struct mr_client {
     int blocked;             /* for mr_client_blocked, */
     usec_t blocked_until;    /* until then */
     usec_t probe_at;         /* the next time that is free for a batch of a stalled partition */
+    usec_t at_limit_until;   /* for proxy_is_at_limit */
     usec_t stalled_until;    /* for proxy_is_stalled */
     bool joined_stalled;     /* set when a message is accepted for a stalled partition */
 };

@@ -12,6 +12,7 @@
 #include <uthash.h>
 
 #include "base/xalloc.h"
+#include "client/lib/holders.h"
 #include "client/lib/settings_public.h"
 #include "client/lib/verdict.h"
 #include "model/queue_arguments.h"
@@ -28,6 +29,8 @@ struct sum {
 };
 
 struct explain {
+    mr_client *client;
+    int64_t timeout_ms;
     const mr_mailbox_info *mailbox;
     const mr_cluster_info *cluster; /* NULL: no reply, or the user may not see it */
     struct info *info;
@@ -318,6 +321,20 @@ static const char *recover(struct explain *x, const mr_partition_info *p, const 
                                  : "the one with the last copy");
 }
 
+/* Adds to the text of a shortage who has caused it. */
+static const char *with_holders(struct explain *x, const char *code, const char *text) {
+    static const char *const codes[] = {
+        [SHORT_OF_MEMORY] = "memory-full", [SHORT_OF_DISK] = "disk-full", [SHORT_IN_VHOST] = "vhost-full", NULL};
+    int shortage = choice_parse(code, codes);
+    Mr__StatsGet all = MR__STATS_GET__INIT;
+    Mr__Response *stats;
+    if (shortage < 0 || call_run(x->client, MR__REQUEST__WHAT_STATS, &all, x->timeout_ms, &stats, NULL) != MR_OK)
+        return text;
+    const char *holders = holders_text(x->info, stats, (enum shortage)shortage, x->mailbox->name);
+    mr__response__free_unpacked(stats, NULL);
+    return holders ? fmt(x, "%s. Of what you may see, %s", text, holders) : text;
+}
+
 static void explain_partitions(struct explain *x, const char *code, const mr_partition_info *p,
                                uint32_t count) {
     const mr_settings *s = x->mailbox->settings;
@@ -355,14 +372,14 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
         text = p->leader[0] ? fmt(x, "%s: its leader on node %s does not reply", which, node)
                             : fmt(x, "%s: has no leader, the cluster is choosing one", which);
     }
-    add_finding(x, code, text, advice,
+    add_finding(x, code, with_holders(x, code, text), advice,
                 &(struct sum){.name = "", .partition = p->partition, .partitions = count});
 }
 
 static void explain_all_partitions(struct explain *x) {
     static const char *const codes[] = {"quarantined",  "no-majority",  "damaged",   "no-leader",
                                         "no-progress",  "disk-stalled", "disk-full", "memory-full",
-                                        "mailbox-full", "ids-full"};
+                                        "vhost-full",   "mailbox-full", "ids-full"};
     for (size_t c = 0; c < sizeof codes / sizeof *codes; c++) {
         const mr_partition_info *first = NULL;
         uint32_t count = 0;
@@ -573,7 +590,7 @@ int mr_mailbox_explain(mr_client *c, const char *mailbox, int64_t timeout_ms,
     int code = mr_mailbox_show(c, mailbox, timeout_ms, &first, error);
     if (code != MR_OK)
         return code;
-    struct explain before = {0}, now = {0};
+    struct explain before = {0}, now = {.client = c, .timeout_ms = timeout_ms};
     read_state(&before, first);
     usec_t until = clock_now() + LOOK_MS * USEC_MS;
     while (!last || (any_stuck(&before, &now) && clock_now() < until)) {

@@ -177,6 +177,13 @@ bool proxy_is_internal(mr_client *client, const char *exchange) {
     return internal;
 }
 
+bool proxy_is_at_limit(mr_client *client) {
+    client_lock(client);
+    bool at_limit = clock_now() < client->at_limit_until;
+    client_unlock(client);
+    return at_limit;
+}
+
 bool proxy_is_stalled(mr_client *client) {
     client_lock(client);
     bool stalled = !session_is_open(client) || clock_now() < client->stalled_until;

@@ -80,6 +80,8 @@ MR_API bool proxy_is_internal(mr_client *client, const char *exchange);
 
 /* True while the client has no gateway, or has just found that some mailbox does not take its messages. */
 MR_API bool proxy_is_stalled(mr_client *client);
+/* True: a limit of a virtual host or mailbox has just kept a message of the client waiting. */
+MR_API bool proxy_is_at_limit(mr_client *client);
 
 /* Instead of mr_consumer_fd: calls `readable` whenever that descriptor would become readable. It runs on any
  * thread, with the client locked. NULL: no further call. Messages for which a lowered credit has no room go

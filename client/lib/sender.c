@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/reason.h"
 #include "base/xalloc.h"
 #include "client/lib/publish.h"
 #include "model/settings.h"
@@ -335,7 +336,7 @@ static bool lane_pump(struct mailbox *m, struct lane *lane, usec_t now) {
 static bool partition_resend(struct partition *p, usec_t now) {
     struct batch *b, *next;
     DL_FOREACH_SAFE(p->queue, b, next) {
-        if (p->stalled && b != p->queue)
+        if ((p->stalled || p->at_limit) && b != p->queue)
             break;
         if (b->state != BATCH_RESEND)
             continue;
@@ -458,6 +459,7 @@ static void on_receipt(mr_client *c, const Mr__Receipt *r) {
     if (b->sequence > p->last_receipted)
         p->last_receipted = b->sequence;
     p->receipted_at = loop_now(c->loop);
+    p->at_limit = false;
     p->backoff = 0;
     partition_set_stalled(p, false);
     if (p->retry_at) { /* the partition has a leader again: resend the others at once */
@@ -526,6 +528,10 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
     struct partition *p = b->partition;
     usec_t age = loop_now(c->loop) - b->first_sent;
     err_set(&b->refusal, (enum err)r->code, "%s", r->text);
+    if (r->reason == REASON_VHOST_FULL || r->reason == REASON_MUCH_WAITING) {
+        p->at_limit = true;
+        c->at_limit_until = loop_now(c->loop) + SENDER_BLOCKED_USEC;
+    }
     bool full = is_full(c, b, r->code);
     if (full) { /* the leader works */
         p->backoff = 0;

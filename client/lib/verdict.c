@@ -81,6 +81,8 @@ mr_verdict verdict_of_partitions(const char *state) {
          "Raise limits.memory, or let the consumers catch up. 'mailroom events' names the node", true},
         {"mailbox-full", "publishes are refused because the mailbox has reached its limit",
          "Raise the limit, or let the consumers catch up", true},
+        {"vhost-full", "publishers wait because the virtual host stores as much as its limit allows",
+         "Let the consumers catch up, or raise the limit. 'mailroom vhost list' shows it", true},
         {"ids-full",
          "messages with new ids are refused because the dedup window holds the most ids that it can",
          "Shorten --dedup-window, or use a mailbox with more partitions", true}};

@@ -62,6 +62,7 @@ const reasons = {
     'mailbox-full': 'Full, refuses messages',
     'disk-full': 'Disk nearly full',
     'disk-stalled': 'Disk has stalled',
+    'vhost-full': 'Virtual host at its limit',
     'memory-full': 'Memory limit reached',
     'ids-full': 'Too many ids',
     'no-progress': 'Cannot commit',

@@ -61,6 +61,7 @@ static const struct {
     [FRAME_SEAL_REPLIES] = {LINK_SHARD, on_seal_replies},
     [FRAME_REPORTS] = {LINK_SHARD, on_reports},
     [FRAME_SHARD_LOAD] = {LINK_SHARD, on_shard_load},
+    [FRAME_STORED] = {LINK_SHARD, on_stored},
     [FRAME_BEHIND] = {LINK_SHARD, on_behind},
     [FRAME_PONG] = {LINK_SHARD, on_pong},
 };
@@ -223,6 +224,7 @@ void controller_turn(struct controller *c) {
     controller_history_turn(c);
     group_turn(c);
     shards_turn(c);
+    stored_sums_turn(c);
     exchanges_turn(c);
     leases_turn(c);
     if (c->beat_wanted)
@@ -271,6 +273,7 @@ void controller_free(struct controller *c) {
     requests_close(c);
     group_close(c);
     shards_free(c);
+    stored_sums_free(&c->stored);
     controllers_free(c);
     encoder_free(&c->news.bytes);
     free(c->seen);

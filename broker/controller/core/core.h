@@ -26,6 +26,7 @@
 #include "cluster/control.h"
 #include "cluster/election.h"
 #include "controller/core/readiness.h"
+#include "controller/core/stored.h"
 #include "rlog/rlog.h"
 #include "wire/frames.h"
 #include "wire/outbox.h"
@@ -134,6 +135,8 @@ struct shard_peer {
     uint64_t *behind; /* own shards: partitions whose replicas have not caught up */
     size_t behind_count;
     bool behind_known; /* the list has arrived on this link */
+    uint64_t stored_seen; /* stored.c: the number of its latest report on this link */
+    bool has_sums;        /* stored.c: it has got all limits on this link */
     bool refusal_wanted; /* `control` waits for the next one */
     struct dialer *dialer; /* owned by the host */
     struct shard_peer *next;
@@ -299,6 +302,7 @@ struct controller {
     usec_t led_since;
 
     struct readiness readiness;
+    struct stored_sums stored;
 
     /* second_cluster.c */
     bool claimed;            /* a cluster has dialled this node as its member, so it founds none */

@@ -71,6 +71,7 @@ static void metadata_changed(struct controller *c) {
     if ((c->exchanges_differ || c->settings_differ || deleted) && !c->exchanges_changed)
         c->exchanges_changed = metadata_index(c->metadata);
     shards_changed(c, m);
+    stored_sums_changed(c, m);
     node_events_changed(c, m);
     status_map_changed(c, m);
     if (c->calls->changed)

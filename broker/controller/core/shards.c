@@ -428,6 +428,8 @@ bool shards_up(struct shard_peer *s, struct link *link, member_t member, uint32_
         c->introduced = false; /* new identity or release level: introduce this node again (forming_check) */
     s->member = member;
     s->level = level;
+    s->stored_seen = 0;
+    s->has_sums = false;
     s->refusal_wanted = false;
     s->link.link = s->seals.link = link;
     shards_heard(c, s);

@@ -426,6 +426,7 @@ void shard_forget(struct hosted_partition *h) {
     CHECK(!h->partition);
     shard_touch(h);
     sweep_forget(h);
+    stored_count(h);
     HASH_DEL(s->partitions, h);
     peers_forget(s, h->id);
     xgrow(&s->forgotten, &s->forgotten_capacity, s->forgotten_count + 1, sizeof *s->forgotten);
@@ -469,6 +470,7 @@ void shard_turn(struct shard *s) {
         struct hosted_partition *h = s->pumped[i];
         shard_activate(h);
         budget_count(h);
+        stored_count(h);
         own_reads_count(h);
         leases_update(h);
         progress_watch(h);
@@ -485,6 +487,8 @@ void shard_turn(struct shard *s) {
     free_forgotten(s);
     own_reads_turn(s);
     leases_send(s);
+    if (stored_turn(s))
+        s->calls->timer(s->host, NULL, now);
     /* Send what the turn has collected. Followers first, because commits wait for them. */
     for (struct peer *p = s->peers; p; p = p->hh.next)
         if (p->link)
@@ -516,6 +520,7 @@ void shard_free(struct shard *s) {
         free_hosted(s->forgotten[i]);
     free(s->forgotten);
     free(s->progress.watched);
+    stored_free(&s->stored);
     shard_work_free(&s->work);
     exchanges_free(&s->exchanges);
     encoder_free(&s->news.bytes);

@@ -28,6 +28,7 @@
 #include "shard/core/own_reads.h"
 #include "shard/core/partition.h"
 #include "shard/core/progress.h"
+#include "shard/core/stored.h"
 #include "shard/core/sweep.h"
 #include "wire/frames.h"
 #include "wire/outbox.h"
@@ -68,6 +69,7 @@ struct shard_link {
     bool asked;   /* peer: its first HISTORY has arrived */
     bool checked; /* peer: the same, or its release sends none */
     bool leads; /* controller: it leads the metadata group */
+    bool gets_stored; /* controller: it gets the reports of stored.h */
     /* LED, NOT_LEADING, PARTITION_LOADS, REPORTS, FENCED: sent before any other frame */
     struct outbox notices;
     struct outbox appends, replies; /* sent at the end of the turn */
@@ -210,6 +212,7 @@ struct hosted_partition {
     struct partition_work work;
     struct partition_memory memory;
     struct partition_progress progress;
+    struct partition_stored stored;
     struct partition_behind behind;
     bool used;                 /* auto-delete: the metadata says that the mailbox has had a consumer */
     bool active;               /* in shard.active */
@@ -259,6 +262,7 @@ struct shard {
     struct read_batch *reads; /* cached by all partitions, oldest first */
     size_t reads_bytes;
     struct shard_work work;
+    struct shard_stored stored;
     struct shard_behind behind;
     struct exchanges exchanges; /* from this node's controller */
     struct exchange_news news;

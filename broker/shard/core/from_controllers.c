@@ -450,6 +450,7 @@ const struct shard_handler from_controllers[FRAME_TYPES] = {
     [FRAME_RECORDS] = {on_records},
     [FRAME_LEVEL] = {on_level},
     [FRAME_LEAD] = {on_lead},
+    [FRAME_STORED_SUMS] = {on_stored_sums},
     [FRAME_SEALS] = {seals_receive},
     [FRAME_DROP_REPLICA] = {on_drop_replica, offsetof(Mr__DropReplica, partition)},
     [FRAME_HOLD] = {on_hold, offsetof(Mr__Hold, partition)},

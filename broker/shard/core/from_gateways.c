@@ -113,8 +113,14 @@ static void on_publish(struct shard_link *l, struct hosted_partition *h, const v
     FAULT("publish", h->name);
     partition_time(h->partition, now, s->calls->wall(s->host));
     catch_up(h);
-    h->partition->refusal.code = budget_refusal(h, &h->partition->refusal.text);
+    struct batch_header header;
+    batch_read_header(body->data, &header);
+    stored_count(h); /* it may have begun to lead in this turn */
+    h->partition->refusal = stored_refusal(h, header.flags);
+    if (h->partition->refusal.code == ERR_OK)
+        h->partition->refusal.code = budget_refusal(h, &h->partition->refusal.text);
     partition_publish(h->partition, (struct mailbox_origin){l->id, m->request}, body, now);
+    stored_count(h);
     if (!h->sample_index) { /* measure the commit time of this publish */
         h->sample_index = replica_last_index(h->partition->replica);
         h->sample_at = now;
@@ -364,10 +370,21 @@ const struct shard_handler from_gateways[FRAME_TYPES] = {
 
 /* ---- effects of the mailbox for gateways ---- */
 
+static void report_full_vhost(const struct hosted_partition *h, const char *why) {
+    char vhost[ROUTE_NAME_BYTES];
+    route_vhost(h->name, vhost);
+    shard_event(h->shard, LOG_WARN, EVENT_LIMIT_REACHED, vhost, "publishers in '%s' wait: %s", vhost, why);
+}
+
 static void report_limits(struct hosted_partition *h, const struct mailbox_effect *e) {
     if (e->refused.reason == REASON_MANY_IDS)
         shard_event(h->shard, LOG_WARN, EVENT_LIMIT_REACHED, h->name,
                     "mailbox %s refuses new ids: " MAILBOX_MANY_IDS, h->name);
+    else if (e->refused.reason == REASON_VHOST_FULL)
+        report_full_vhost(h, e->refused.text);
+    else if (e->refused.reason == REASON_MUCH_WAITING)
+        shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name, "publishers of mailbox %s wait: %s", h->name,
+                    e->refused.text);
     else if (e->refused.code == ERR_FULL)
         shard_event(h->shard, LOG_WARN, EVENT_MAILBOX_FULL, h->name,
                     "mailbox %s is full: publishes are refused until messages are settled", h->name);

@@ -126,6 +126,10 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
     mailbox_stats(m, &stats);
     if (!obstacle && (stats.full || stats.ids >= MAILBOX_IDS_MAX))
         show->reason = (char *)(uintptr_t)(stats.full ? "mailbox-full" : "ids-full");
+    if (!obstacle && stored_refusal(h, 0).code != ERR_OK)
+        show->reason = (char *)"vhost-full";
+    show->memory_bytes = h->memory.backlog_bytes;
+    show->disk_bytes = h->settings.durability == DURABILITY_NONE ? 0 : stats.stored_bytes;
     show->scheduled = stats.scheduled;
     show->next_due = mailbox_wall_time(m, stats.next_due);
     show->wall = h->shard->calls->wall(h->shard->host);

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * What each virtual host stores in the whole cluster: the sum of the latest report about each partition
+ * (shard/core/stored.h). A partition counts once while its leader moves, and still counts while it has none.
+ * Every controller keeps these sums, so the limits hold without a leading one.
+ */
+#ifndef MAILROOM_CONTROLLER_STORED_H
+#define MAILROOM_CONTROLLER_STORED_H
+
+#include "cluster/metadata.h"
+
+struct controller;
+struct controller_link;
+
+struct stored_sum {
+    int64_t messages, bytes;
+};
+
+struct stored_sums {
+    struct stored_partition *partitions; /* by id */
+    struct stored_vhost *vhosts;         /* by prefix */
+    struct stored_vhost *changed;        /* in this turn */
+    usec_t began;
+    bool complete; /* all shards that are up have had time to report */
+};
+
+struct stored_sum stored_in_vhost(const struct controller *c, const char *prefix);
+
+void on_stored(struct controller_link *l, const void *message, struct body *body);
+void stored_sums_changed(struct controller *c, const struct metadata_changes *changes);
+void stored_sums_turn(struct controller *c); /* informs this node's shards */
+void stored_sums_free(struct stored_sums *all);
+
+#endif

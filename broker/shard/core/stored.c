@@ -1,0 +1,243 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "shard/core/stored.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include <utlist.h>
+
+#include "base/level.h"
+#include "base/xalloc.h"
+#include "cluster/metadata.h"
+#include "model/queue_names.h"
+#include "proto/batch.h"
+#include "shard/core/core.h"
+
+enum {
+    REPORT_US = 1000000,       /* after a change in a host without a limit */
+    REPORT_LIMITED_US = 50000, /* after a small change in a host with one */
+    REPORT_STEPS = 100,        /* a change by this part of a limit is reported at once */
+    REPORT_PARTITIONS_MAX = 2048,
+    UNSEEN_MAX = 16
+};
+
+struct limited_vhost {
+    char prefix[ROUTE_PREFIX_BYTES];
+    struct stored_amount limit, sum;
+    bool sum_complete;
+    struct stored_amount unreported;
+    size_t partitions; /* that point here */
+    struct unseen_change {
+        uint64_t report;
+        struct stored_amount change;
+    } unseen[UNSEEN_MAX]; /* reported, but not in `sum`; oldest first */
+    size_t unseen_count;
+    UT_hash_handle hh;
+};
+
+static void add(struct stored_amount *to, int sign, struct stored_amount amount) {
+    to->messages += sign * amount.messages;
+    to->bytes += sign * amount.bytes;
+}
+
+static struct limited_vhost *vhost_of(const struct shard_stored *all, const char *name) {
+    struct limited_vhost *v = NULL;
+    if (all->vhosts)
+        HASH_FIND(hh, all->vhosts, name, route_prefix_size(name), v);
+    return v;
+}
+
+static void forget_if_unlimited(struct shard_stored *all, struct limited_vhost *v) {
+    if (v->partitions || v->limit.messages < INT64_MAX || v->limit.bytes < INT64_MAX)
+        return;
+    HASH_DEL(all->vhosts, v);
+    free(v);
+}
+
+/* ---- counting ---- */
+
+static void report_within(struct hosted_partition *h, usec_t span) {
+    struct shard_stored *all = &h->shard->stored;
+    usec_t at = shard_now(h->shard) + span;
+    if (!all->changed || at < all->report_at)
+        all->report_at = at;
+    if (!h->stored.prev)
+        DL_APPEND2(all->changed, h, stored.prev, stored.next);
+}
+
+static void drop_change(struct hosted_partition *h) {
+    struct partition_stored *p = &h->stored;
+    if (p->prev)
+        DL_DELETE2(h->shard->stored.changed, h, stored.prev, stored.next);
+    if (p->vhost) {
+        add(&p->vhost->unreported, -1, p->unreported);
+        p->vhost->partitions--;
+        forget_if_unlimited(&h->shard->stored, p->vhost);
+    }
+    *p = (struct partition_stored){.epoch = p->epoch, .amount = p->amount};
+}
+
+static void note_change(struct hosted_partition *h, struct stored_amount change) {
+    struct partition_stored *p = &h->stored;
+    struct limited_vhost *v = p->vhost ? p->vhost : vhost_of(&h->shard->stored, h->name);
+    add(&p->unreported, 1, change);
+    if (!v) {
+        report_within(h, REPORT_US);
+        return;
+    }
+    add(&v->unreported, 1, p->vhost ? change : p->unreported);
+    v->partitions += !p->vhost;
+    p->vhost = v;
+    bool large = llabs(v->unreported.messages) > v->limit.messages / REPORT_STEPS ||
+                 llabs(v->unreported.bytes) > v->limit.bytes / REPORT_STEPS;
+    report_within(h, large ? 0 : REPORT_LIMITED_US);
+}
+
+void stored_count(struct hosted_partition *h) {
+    struct partition_stored *p = &h->stored;
+    if (!h->partition || !mailbox_leading(h->partition->mailbox)) {
+        drop_change(h); /* the next leader reports */
+        p->epoch = 0;
+        return;
+    }
+    struct stored_amount now = mailbox_stored(h->partition->mailbox), change = now;
+    uint64_t epoch = replica_epoch(h->partition->replica);
+    add(&change, -1, p->epoch ? p->amount : now); /* the sums have what the previous leader has stored */
+    bool took_over = epoch != p->epoch && (now.bytes || epoch > METADATA_RECORD_EPOCH_FIRST);
+    if (change.messages || change.bytes || took_over)
+        note_change(h, change);
+    p->amount = now;
+    p->epoch = epoch;
+}
+
+/* ---- reports ---- */
+
+static void note_unseen(struct limited_vhost *v, uint64_t report, struct stored_amount change) {
+    bool same_report = v->unseen_count && v->unseen[v->unseen_count - 1].report == report;
+    if (!same_report && v->unseen_count < UNSEEN_MAX)
+        v->unseen[v->unseen_count++] = (struct unseen_change){0};
+    v->unseen[v->unseen_count - 1].report = report;
+    add(&v->unseen[v->unseen_count - 1].change, 1, change);
+}
+
+static void send_report(struct shard *s) {
+    struct item {
+        Mr__PartitionStored message;
+        char prefix[ROUTE_PREFIX_BYTES];
+    };
+    Mr__PartitionStored *list[REPORT_PARTITIONS_MAX];
+    Mr__Stored *m = NEW(stored, .number = ++s->stored.reports, .partitions = list);
+    while (s->stored.changed && m->n_partitions < REPORT_PARTITIONS_MAX) {
+        struct hosted_partition *h = s->stored.changed;
+        const struct partition_stored *p = &h->stored;
+        struct item *item = xcalloc(1, sizeof *item);
+        memcpy(item->prefix, h->name, route_prefix_size(h->name));
+        item->message = *NEW(partition_stored, .partition = h->id, .epoch = p->epoch, .prefix = item->prefix,
+                             .messages = p->amount.messages, .bytes = p->amount.bytes);
+        list[m->n_partitions++] = &item->message;
+        struct limited_vhost *v = vhost_of(&s->stored, h->name);
+        if (v)
+            note_unseen(v, m->number, p->unreported);
+        drop_change(h);
+    }
+    LINKS_EACH(s, l) {
+        if (l->gets_stored)
+            frame_send_stored(shard_out(l), m, NULL, 0);
+    }
+    for (size_t i = 0; i < m->n_partitions; i++)
+        free(list[i]);
+}
+
+/* A controller on a new link may have missed any report. */
+static void greet_controllers(struct shard *s) {
+    bool any = false;
+    LINKS_EACH(s, l) {
+        if (l->kind == LINK_CONTROLLER && !l->gets_stored && link_level(l->link) >= LEVEL_TENANTS)
+            any = l->gets_stored = true;
+    }
+    if (!any)
+        return;
+    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next)
+        if (h->stored.epoch)
+            report_within(h, 0);
+    send_report(s); /* even an empty one tells the number */
+}
+
+bool stored_turn(struct shard *s) {
+    greet_controllers(s);
+    if (!s->stored.changed || shard_now(s) < s->stored.report_at)
+        return false;
+    send_report(s);
+    return s->stored.changed;
+}
+
+/* ---- sums ---- */
+
+static void take_sum(struct shard *s, const Mr__StoredSums *m, const Mr__VhostStored *in) {
+    struct limited_vhost *v = vhost_of(&s->stored, in->prefix);
+    size_t seen = 0;
+    if (!v) {
+        v = xcalloc(1, sizeof *v);
+        memcpy(v->prefix, in->prefix, route_prefix_size(in->prefix));
+        HASH_ADD(hh, s->stored.vhosts, prefix, strlen(v->prefix), v);
+        s->stored.report_at = 0;
+    }
+    v->limit = (struct stored_amount){in->messages_max, in->bytes_max};
+    if (!m->partial || !v->sum_complete) {
+        v->sum = (struct stored_amount){in->messages, in->bytes};
+        v->sum_complete = !m->partial;
+        while (seen < v->unseen_count && v->unseen[seen].report <= m->seen)
+            seen++;
+        v->unseen_count -= seen;
+        memmove(v->unseen, v->unseen + seen, v->unseen_count * sizeof *v->unseen);
+    }
+    forget_if_unlimited(&s->stored, v);
+}
+
+void on_stored_sums(struct shard_link *l, struct hosted_partition *h, const void *message,
+                    struct body *body) {
+    const Mr__StoredSums *m = message;
+    struct limited_vhost *v, *next;
+    if (!l->own_node)
+        return;
+    for (v = m->all ? l->shard->stored.vhosts : NULL; v; v = v->hh.next)
+        v->limit = (struct stored_amount){INT64_MAX, INT64_MAX};
+    for (size_t i = 0; i < m->n_vhosts; i++)
+        take_sum(l->shard, m, m->vhosts[i]);
+    for (v = m->all ? l->shard->stored.vhosts : NULL; v; v = next) {
+        next = v->hh.next;
+        forget_if_unlimited(&l->shard->stored, v);
+    }
+}
+
+void stored_free(struct shard_stored *all) {
+    struct limited_vhost *v = all->vhosts;
+    HASH_CLEAR(hh, all->vhosts);
+    for (struct limited_vhost *next; v; v = next) {
+        next = v->hh.next;
+        free(v);
+    }
+}
+
+/* ---- refusing ---- */
+
+/* Dead letters must reach their consumers at the limit too, but an exchange can multiply them. So they get
+ * twice the room, and may always enter an empty partition. Only administrators restore. */
+struct mailbox_refusal stored_refusal(const struct hosted_partition *h, uint8_t batch_flags) {
+    const struct limited_vhost *v = vhost_of(&h->shard->stored, h->name);
+    bool dead_letters = batch_flags & BATCH_FLAG_DEAD_LETTER;
+    if (!v || batch_flags & BATCH_FLAG_RESTORED || (dead_letters && !h->stored.amount.messages))
+        return (struct mailbox_refusal){0};
+    struct stored_amount used = v->sum;
+    add(&used, 1, v->unreported);
+    for (size_t i = 0; i < v->unseen_count; i++)
+        add(&used, 1, v->unseen[i].change);
+    int room = dead_letters ? 2 : 1;
+    if (used.messages / room >= v->limit.messages)
+        return (struct mailbox_refusal){ERR_BUSY, "the virtual host has reached its limit max-messages",
+                                        REASON_VHOST_FULL};
+    if (used.bytes / room >= v->limit.bytes)
+        return (struct mailbox_refusal){ERR_BUSY, "the virtual host has reached its limit max-bytes",
+                                        REASON_VHOST_FULL};
+    return (struct mailbox_refusal){0};
+}
