@@ -8,6 +8,7 @@
 
 #include "admin/api.h"
 #include "base/codec.h"
+#include "base/states.h"
 #include "client/json/json.h"
 #include "front/table.h"
 
@@ -16,7 +17,7 @@ enum { FIELD_DEPTH_MAX = 16 };
 /* ---- places: "PARTITION-OFFSET-DUE" ---- */
 
 static json_t *place_json(const mr_peeked *m) {
-    int64_t due_us = strcmp(m->state, "scheduled") == 0 ? m->due_us : 0;
+    int64_t due_us = state_is(m->state, STATE_SCHEDULED) ? m->due_us : 0;
     return json_sprintf("%" PRIu32 "-%" PRIu64 "-%" PRId64, m->partition, m->offset, due_us);
 }
 

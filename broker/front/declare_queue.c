@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+#include "base/states.h"
 #include "front/declare.h"
 
 #include <stdarg.h>
@@ -46,8 +47,8 @@ bool declare_permitted(struct declarer *d, enum user_action action, const char *
     if (result == ANSWER_YES)
         return true;
     declare_fail(d, AMQP_ACCESS_REFUSED, "%s%s access to %s '%s' in vhost '%s' refused for user '%s'",
-                 result == ANSWER_LIMIT ? PERMISSION_TEXT_LIMIT : "",
-                 user_action_permission(action), kind, name, d->vhost, d->user);
+                 result == ANSWER_LIMIT ? PERMISSION_TEXT_LIMIT : "", user_action_permission(action), kind,
+                 name, d->vhost, d->user);
     log_event(LOG_WARN, EVENT_DENIED, d->user, "denied from %s: %s", d->peer, d->error.text);
     return false;
 }
@@ -94,7 +95,7 @@ struct queue_counts queue_counts_of(const mr_mailbox_info *info, const struct qu
     struct queue_counts n = {0};
     for (size_t i = 0; i < info->partitions_count; i++) {
         const mr_partition_info *p = info->partitions[i];
-        n.incomplete |= p->no_reply || strcmp(p->state, "ok") != 0;
+        n.incomplete |= p->no_reply || !state_is(p->state, STATE_OK);
         n.scheduled += p->scheduled;
         for (size_t j = 0; j < p->subscriptions_count; j++) {
             const mr_subscription_state *s = p->subscriptions[j];
@@ -239,8 +240,7 @@ static void declare_once(struct declarer *d, struct queue_request *r) {
 
 bool declare_queue(struct declarer *d, struct queue_request *r) {
     int attempts = 0;
-    if (!is_reply_address(r) && !r->passive &&
-        !declare_permitted(d, MAY_MANAGE, "queue", r->queue.name))
+    if (!is_reply_address(r) && !r->passive && !declare_permitted(d, MAY_MANAGE, "queue", r->queue.name))
         return false;
     do
         declare_once(d, r);

@@ -11,6 +11,7 @@
 #include "base/counters.h"
 #include "base/level.h"
 #include "base/log.h"
+#include "base/states.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
 #include "testing/mutation.h"
@@ -278,9 +279,9 @@ static void add_copy(const struct gateway *g, uint64_t member, const Mr__Replica
         *copy = *known;
     copy->node = (char *)(uintptr_t)(s ? s->node : "");
     if (!s || !s->alive)
-        copy->state = (char *)(uintptr_t) "unreachable";
+        copy->state = (char *)(uintptr_t) state_word(STATE_UNREACHABLE);
     else if (!known)
-        copy->state = (char *)(uintptr_t) "follower";
+        copy->state = (char *)(uintptr_t) state_word(STATE_FOLLOWER);
 }
 
 static void add_copies(const struct gateway *g, const struct map_partition *p, const Mr__PartitionShow *reply,
@@ -291,7 +292,7 @@ static void add_copies(const struct gateway *g, const struct map_partition *p, c
     for (size_t i = 0; i < p->replica_count; i++)
         add_copy(g, p->replicas[i], find_replica(reply, p->replicas[i]), out);
     for (size_t i = 0; reply && i < reply->n_copies; i++)
-        if (strcmp(reply->copies[i]->state, "learner") == 0)
+        if (state_is(reply->copies[i]->state, STATE_LEARNER))
             add_copy(g, reply->copies[i]->member, reply->copies[i], out);
 }
 
@@ -304,8 +305,8 @@ static void free_lists(Mr__PartitionShow *show) {
 
 /* An isolated leader does not know that it has no majority, but the map does. */
 bool partition_state_differs(const char *known, const char *reported) {
-    return (strcmp(reported, "ok") == 0 || strcmp(reported, "electing") == 0) &&
-           (strcmp(known, "no-majority") == 0 || strcmp(known, "quarantined") == 0);
+    return (state_is(reported, STATE_OK) || state_is(reported, STATE_ELECTING)) &&
+           (state_is(known, STATE_NO_MAJORITY) || state_is(known, STATE_QUARANTINED));
 }
 
 /* Combines the leader's reply, if there is one, with the map. */

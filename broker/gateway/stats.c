@@ -11,6 +11,7 @@
 #include <utlist.h>
 
 #include "base/level.h"
+#include "base/states.h"
 #include "base/xalloc.h"
 #include "gateway/dead_letter_roles.h"
 #include "gateway/gateway_private.h"
@@ -217,7 +218,7 @@ static void fill_mailbox(const struct gateway *g, const struct stats_request *r,
         if (!p || (r->node[0] && !replied && !led_by(g, p, r->node)))
             continue;
         const char *known = map_state(&g->map, p);
-        bool leads = strcmp(known, "ok") == 0 || strcmp(known, "activating") == 0;
+        bool leads = state_is(known, STATE_OK) || state_is(known, STATE_ACTIVATING);
         out->partitions++;
         out->without_leader += !replied && !leads;
         out->unanswered += !replied && leads;

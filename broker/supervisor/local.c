@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/states.h"
 #include "supervisor/spawn.h"
 #include "supervisor/supervisor_private.h"
 
@@ -121,13 +122,13 @@ static enum err follow(const struct config *c, const struct board *board, uint64
             continue;
         if (o->id != id)
             return err_set(detail, ERR_UNKNOWN, "a later operation has started; see 'mailroom events'");
-        if (strcmp(o->state, "failed") == 0)
+        if (state_is(o->state, STATE_FAILED))
             return err_set(detail, ERR_INVALID, "%s", o->text);
         if (strcmp(shown, o->text) != 0) {
             fprintf(progress, "%s\n", strcpy(shown, o->text));
             fflush(progress);
         }
-        if (strcmp(o->state, "done") == 0)
+        if (state_is(o->state, STATE_DONE))
             return ERR_OK;
     }
     return err_set(detail, ERR_UNKNOWN, "the node has stopped, or runs an earlier release; see its log");

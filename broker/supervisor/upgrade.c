@@ -31,6 +31,7 @@
 
 #include "base/check.h"
 #include "base/log.h"
+#include "base/states.h"
 #include "supervisor/node.h"
 #include "supervisor/spawn.h"
 #include "supervisor/supervisor_private.h"
@@ -78,7 +79,7 @@ static void end(struct supervisor *s, bool done) {
     struct upgrade *u = &s->upgrade;
     u->running = false;
     close_files(u);
-    report(s, done ? LOG_INFO : LOG_ERROR, done ? "done" : "failed");
+    report(s, done ? LOG_INFO : LOG_ERROR, done ? state_word(STATE_DONE) : state_word(STATE_FAILED));
 }
 
 /* ---- the exec ---- */
@@ -336,7 +337,7 @@ struct control_ordered upgrade_order(struct supervisor *s, const struct control_
     } else if (!again && start(s, o, &d) == ERR_OK) {
         u->running = true;
         set_text(s, "checking whether %s can take over", u->path[0] ? u->path : "the configuration");
-        report(s, LOG_INFO, "running");
+        report(s, LOG_INFO, state_word(STATE_RUNNING));
     } else if (!again) {
         close_files(u);
         u->op.token = 0;
@@ -484,7 +485,7 @@ static void restore(struct supervisor *s, const char *why) {
     h.head.operation.old_binary = h.head.operation.old_config = -1;
     snprintf(h.head.operation.text, HANDOVER_TEXT_BYTES, "%.200s; the previous version runs again", why);
     set_text(s, "%.200s; returning to the previous version", why);
-    report(s, LOG_INFO, "running");
+    report(s, LOG_INFO, state_word(STATE_RUNNING));
     take_over(&h, binary, s->o->arguments);
     set_text(s, "%.150s, and the previous version cannot be started: %s", why, strerror(errno));
     end(s, false);
@@ -553,7 +554,7 @@ static void replace_turn(struct supervisor *s) {
         char name[CHILD_NAME_BYTES];
         const struct child_spec *spec = &s->o->children[i];
         set_text(s, "replacing %s", child_name(spec->role, child_is_amqp(spec->role) ? 0 : spec->index, name));
-        report(s, LOG_INFO, "running");
+        report(s, LOG_INFO, state_word(STATE_RUNNING));
     }
 }
 

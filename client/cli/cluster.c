@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/states.h"
 #include "base/units.h"
 #include "client/cli/cli.h"
 
@@ -25,7 +26,7 @@ static double gib(uint64_t bytes) {
 
 const char *node_usage_text(const mr_node_info *n, char out[NODE_USAGE_BYTES]) {
     out[0] = 0;
-    if ((n->disk_free_bytes || n->disk_used_bytes) && strcmp(n->state, "dead") != 0)
+    if ((n->disk_free_bytes || n->disk_used_bytes) && !state_is(n->state, STATE_DEAD))
         snprintf(out, NODE_USAGE_BYTES,
                  "load %" PRIu64 ", disk %.1f GiB free, memory %" PRIu64 " of %" PRIu64 " MiB", n->load,
                  gib(n->disk_free_bytes), n->memory_bytes / MIB, n->memory_limit_bytes / MIB);
@@ -90,8 +91,9 @@ static int status_text(const mr_cluster_info *c) {
 
 /* Its first start of a process is not over, so a port may still be closed. */
 static bool is_starting(const mr_node_info *n) {
-    for (size_t i = 0; i < n->processes_count && strcmp(n->state, "alive") == 0; i++)
-        if (!n->processes[i]->restarts && strstr(n->processes[i]->state, "starting"))
+    for (size_t i = 0; i < n->processes_count && state_is(n->state, STATE_ALIVE); i++)
+        if (!n->processes[i]->restarts &&
+            (state_is(n->processes[i]->state, STATE_STARTING) || state_is(n->processes[i]->state, STATE_RESTARTING)))
             return true;
     return false;
 }
@@ -100,7 +102,7 @@ static bool is_starting(const mr_node_info *n) {
 static bool is_formed(const mr_cluster_info *c) {
     bool formed = !c->waiting_count && c->nodes_count && c->controller[0];
     for (size_t i = 0; i < c->nodes_count; i++)
-        formed = formed && strcmp(c->nodes[i]->state, "suspect") != 0 && !is_starting(c->nodes[i]);
+        formed = formed && !state_is(c->nodes[i]->state, STATE_SUSPECT) && !is_starting(c->nodes[i]);
     return formed;
 }
 

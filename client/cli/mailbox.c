@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/states.h"
 #include "client/cli/cli.h"
 
 static int settings_parse(struct cli *cli, char **argv, struct settings_args *s, struct settings_targets *t,
@@ -223,7 +224,7 @@ static int show_text(const mr_mailbox_info *m) {
         for (size_t k = 0; k < p->copies_count; k++) {
             const mr_replica_info *r = p->copies[k];
             printf(" %s", r->node);
-            if (strcmp(r->state, "leader") != 0 && strcmp(r->state, "follower") != 0)
+            if (!state_is(r->state, STATE_LEADER) && !state_is(r->state, STATE_FOLLOWER))
                 printf(" (%s)", r->state);
             else if (r->lag > 0)
                 printf(" (%" PRId64 " entries behind)", r->lag);
@@ -231,7 +232,7 @@ static int show_text(const mr_mailbox_info *m) {
         printf(", epoch %" PRIu64, p->epoch);
         if (p->no_reply)
             printf(", messages and consumers unknown%s\n",
-                   strcmp(p->state, "ok") == 0 ? ": no reply from the leader" : "");
+                   state_is(p->state, STATE_OK) ? ": no reply from the leader" : "");
         else
             printf(", %" PRIu64 " messages, %" PRIu64 " bytes%s%s\n", p->messages, p->bytes,
                    p->reason[0] ? ": " : "", p->reason);

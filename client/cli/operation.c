@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/states.h"
 #include "client/cli/cli.h"
 
 enum { OPERATION_POLL_MS = 100 };
@@ -16,7 +17,7 @@ int cli_progress(const struct cli *cli, uint64_t operation, const char *state, c
     else
         written = puts(text) >= 0;
     written = fflush(stdout) == 0 && written;
-    return written && strcmp(state, "failed") != 0 ? EXIT_DONE : EXIT_FAILED;
+    return written && !state_is(state, STATE_FAILED) ? EXIT_DONE : EXIT_FAILED;
 }
 
 int cli_operation(struct cli *cli, const char *node, uint64_t operation) {
@@ -29,8 +30,8 @@ int cli_operation(struct cli *cli, const char *node, uint64_t operation) {
                        : mr_operation_show(cli->client, operation, MR_TIMEOUT_DEFAULT, &o, &error);
         if (code != MR_OK)
             return cli_fail(cli, &error);
-        bool running = strcmp(o->state, "running") == 0;
-        bool failed = node && strcmp(o->state, "failed") == 0; /* the text is an error message */
+        bool running = state_is(o->state, STATE_RUNNING);
+        bool failed = node && state_is(o->state, STATE_FAILED); /* the text is an error message */
         code = EXIT_DONE;
         if (failed)
             fprintf(stderr, "mailroom %s: %s\n", cli->command->name, o->text);

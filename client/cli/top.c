@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/states.h"
 #include "base/units.h"
 #include "base/xalloc.h"
 #include "client/cli/cli.h"
@@ -135,7 +136,7 @@ static char *marked_cell(const char *text, int width) {
 
 /* A state that is no trouble stands in parentheses, and the usual ones are left out. Returns the width. */
 static int trouble_text(const mr_verdict *v, char out[CELL_BYTES]) {
-    bool usual = strcmp(v->state, "empty") == 0 || strcmp(v->state, "moving") == 0;
+    bool usual = state_is(v->state, STATE_EMPTY) || state_is(v->state, STATE_MOVING);
     return snprintf(out, CELL_BYTES, usual || v->level == MR_LEVEL_ATTENTION ? " %s" : " (%s)",
                     usual ? "" : v->state);
 }
@@ -312,7 +313,7 @@ static int draw_nodes(const mr_cluster_info *c, int y) {
         }
         if (y >= LINES)
             return y;
-        attrset(strcmp(c->nodes[i]->state, "alive") == 0 ? A_NORMAL : A_BOLD | COLOR_PAIR(1));
+        attrset(state_is(c->nodes[i]->state, STATE_ALIVE) ? A_NORMAL : A_BOLD | COLOR_PAIR(1));
         mvaddnstr(y, x, text, COLS - x);
         x += (int)strlen(text);
     }

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/states.h"
 #include "base/units.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
@@ -52,9 +53,9 @@ static int read_all(struct events_reader *r, mr_client *client, uint32_t most, i
         return code;
     for (size_t i = 0; i < cluster->nodes_count; i++) {
         const mr_node_info *n = cluster->nodes[i];
-        if (strcmp(n->state, "left") == 0)
+        if (state_is(n->state, STATE_LEFT))
             continue;
-        if (strcmp(n->state, "dead") == 0 ||
+        if (state_is(n->state, STATE_DEAD) ||
             read_node(r, client, n->name, most, wait_ms / (int64_t)cluster->nodes_count, EVENTS_NODE_MS, out,
                       NULL) != MR_OK) {
             size_t size = strlen(out->missing);

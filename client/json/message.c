@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/states.h"
 #include "base/utf8.h"
 #include "client/json/json.h"
 
@@ -95,7 +96,7 @@ json_t *json_peeked(const char *mailbox, const mr_peeked *m) {
     for (size_t i = 0; i < m->headers_count; i++)
         add_header(headers, m->headers[i].name, strlen(m->headers[i].name), m->headers[i].value,
                    m->headers[i].value_size);
-    uint64_t offset = strcmp(m->state, "scheduled") == 0 ? UINT64_MAX : m->offset;
+    uint64_t offset = state_is(m->state, STATE_SCHEDULED) ? UINT64_MAX : m->offset;
     json_t *all = message_json(mailbox, m->partition, offset, m->key, m->key_size, headers);
     json_set_bytes(all, "body", m->payload, shown_size(m));
     json_object_set_new(all, "body_size", json_integer((json_int_t)m->payload_size));

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/states.h"
 #include "base/xalloc.h"
 #include "client/json/declared.h"
 #include "client/json/json.h"
@@ -170,7 +171,7 @@ json_t *tally_json(struct tally *t, const struct tally_query *query) {
         const struct tally_mailbox *m = &t->mailboxes[i];
         const mr_verdict *v = m->stats->verdict;
         attention += v->level == MR_LEVEL_ATTENTION;
-        dead_letters += strcmp(v->state, "dead-letters") == 0;
+        dead_letters += state_is(v->state, STATE_DEAD_LETTERS);
         if (query->search && !contains(m->stats, query->search))
             continue;
         if (total++ >= query->limit)

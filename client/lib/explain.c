@@ -11,6 +11,7 @@
 
 #include <uthash.h>
 
+#include "base/states.h"
 #include "base/xalloc.h"
 #include "client/lib/holders.h"
 #include "client/lib/settings_public.h"
@@ -219,7 +220,7 @@ static void explain_delayed(struct explain *x, const struct sum *s) {
 static void explain_held(struct explain *x, const struct sum *s, const mr_verdict *v) {
     char text[TEXT_BYTES] = "", number[40];
     const char *advice = v->advice;
-    if (is(v->state, "key-blocked")) {
+    if (state_is(v->state, STATE_KEY_BLOCKED)) {
         append(text, "%s for earlier ones with the same key: ", messages_text(s->ready, " wait", number));
         if (v->stuck)
             advice = "Check why these programs do not ack; other consumers cannot take over a key while it is held";
@@ -260,11 +261,11 @@ static void explain_subscription(struct explain *x, const struct sum *s, const M
     Mr__SubscriptionShow rest = *counted; /* those two may hide another problem */
     rest.overdue = rest.dying = 0;
     const mr_verdict *v = verdict_of_subscription(x->info, m, &rest, wall_now());
-    if (is(v->state, "no-credit") || is(v->state, "key-blocked") || is(v->state, "in-progress"))
+    if (is(v->state, "no-credit") || state_is(v->state, STATE_KEY_BLOCKED) || is(v->state, "in-progress"))
         explain_held(x, s, v);
     else if (is(v->state, "delayed"))
         explain_delayed(x, s);
-    else if (!is(v->state, "moving") && !is(v->state, "empty"))
+    else if (!state_is(v->state, STATE_MOVING) && !state_is(v->state, STATE_EMPTY))
         add_finding(x, v->state, v->summary, v->advice, s);
 }
 
@@ -275,14 +276,14 @@ static bool all_nodes_alive(const struct explain *x, const mr_partition_info *p)
     for (size_t i = 0; x->cluster && i < x->cluster->nodes_count; i++) {
         const mr_node_info *n = x->cluster->nodes[i];
         for (size_t k = 0; k < p->copies_count; k++)
-            alive += strcmp(n->name, p->copies[k]->node) == 0 && strcmp(n->state, "alive") == 0;
+            alive += strcmp(n->name, p->copies[k]->node) == 0 && state_is(n->state, STATE_ALIVE);
     }
     return alive == p->copies_count;
 }
 
 static const char *code_of(const struct explain *x, const mr_partition_info *p) {
     /* No data is lost and no node has to be started: the leader only does not reach the others. */
-    if (strcmp(p->state, "no-majority") == 0 && strcmp(p->reason, "no-progress") == 0 &&
+    if (state_is(p->state, STATE_NO_MAJORITY) && state_is(p->reason, STATE_NO_PROGRESS) &&
         all_nodes_alive(x, p))
         return p->reason;
     static const char *const states[] = {"quarantined", "no-majority", "damaged"};
@@ -295,7 +296,7 @@ static const char *code_of(const struct explain *x, const mr_partition_info *p) 
 static void list_copies(const mr_partition_info *p, bool usable, char text[TEXT_BYTES]) {
     for (size_t i = 0; i < p->copies_count; i++) {
         const mr_replica_info *c = p->copies[i];
-        if (usable == (strcmp(c->state, "unreachable") != 0 && strcmp(c->state, "damaged") != 0))
+        if (usable == (!state_is(c->state, STATE_UNREACHABLE) && !state_is(c->state, STATE_DAMAGED)))
             append(text, "%s%s", text[0] ? ", " : "", c->node[0] ? c->node : "a disk that was replaced");
     }
 }
@@ -345,28 +346,28 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
              count - 1);
     const mr_verdict plain = verdict_of_partitions(code);
     advice = plain.advice;
-    if (strcmp(code, "quarantined") == 0) {
+    if (state_is(code, STATE_QUARANTINED)) {
         text = fmt(x, "%s: stopped after crashing its process repeatedly", which);
         advice = fmt(x,
                      "See the crashes with 'mailroom node deaths %s', then restart it with 'mailroom mailbox "
                      "release %s'",
                      node, name);
-    } else if (strcmp(code, "no-majority") == 0) {
+    } else if (state_is(code, STATE_NO_MAJORITY)) {
         list_copies(p, false, lost);
         text = fmt(x, "%s: no majority of the replicas; unreachable: %s", which, lost);
         advice = recover(x, p, "Start these nodes again");
-    } else if (strcmp(code, "damaged") == 0) {
+    } else if (state_is(code, STATE_DAMAGED)) {
         text = fmt(x, "%s: the data on node %s is damaged", which, node);
         advice = recover(x, p, "It is repaired from other replicas when they can be reached");
-    } else if (strcmp(code, "disk-full") == 0) {
+    } else if (state_is(code, STATE_DISK_FULL)) {
         list_copies(p, true, nodes);
         text = fmt(x, "%s: publishes are refused because the disk of %s %s is nearly full", which,
                    strchr(nodes, ',') ? "one of the nodes" : "node", nodes);
-    } else if (strcmp(code, "mailbox-full") == 0) {
+    } else if (state_is(code, STATE_MAILBOX_FULL)) {
         text = fmt(x, "%s: %s", which, plain.summary);
         advice = fmt(x, "Let the consumers catch up, or raise the limit with %s",
                      raising(x, s->max_messages ? MR_UPDATE_MAX_MESSAGES : MR_UPDATE_MAX_BYTES));
-    } else if (!is(code, "no-leader")) {
+    } else if (!state_is(code, STATE_NO_LEADER)) {
         text = fmt(x, "%s, led by node %s: %s", which, node, plain.summary);
     } else {
         text = p->leader[0] ? fmt(x, "%s: its leader on node %s does not reply", which, node)
@@ -408,7 +409,7 @@ static void explain_notes(struct explain *x) {
         if (p->scheduled && p->next_due_us < scheduled.delayed_until)
             scheduled.delayed_until = p->next_due_us;
         size_t k = 0;
-        while (k < p->copies_count && strcmp(p->copies[k]->state, "learner") != 0)
+        while (k < p->copies_count && !state_is(p->copies[k]->state, STATE_LEARNER))
             k++;
         if (k < p->copies_count && rebuilt.partitions++ == 0) {
             rebuilt.partition = i;
@@ -566,7 +567,8 @@ static const mr_explanation *explain(struct explain *x, const Mr__MailboxStats *
         if (counted)
             explain_subscription(x, &x->sums[i], m, counted);
     }
-    if (is(v->state, "no-subscription") || (!x->count && !(is(v->state, "scheduled") && any_scheduled(x->mailbox))))
+    if (state_is(v->state, STATE_NO_SUBSCRIPTION) ||
+        (!x->count && !(state_is(v->state, STATE_SCHEDULED) && any_scheduled(x->mailbox))))
         add_finding(x, v->state, v->summary, v->advice, &everywhere);
     explain_notes(x);
     explain_ignored(x, &everywhere);

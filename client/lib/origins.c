@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/codec.h"
+#include "base/states.h"
 #include "base/xalloc.h"
 #include "model/death_headers.h"
 
@@ -95,7 +96,7 @@ static int visit(void *ctx, const mr_peeked *m) {
     struct batch_field headers[BATCH_HEADERS_MAX];
     struct origin origin;
     size_t count = 0;
-    if (strcmp(m->state, "ready") != 0)
+    if (!state_is(m->state, STATE_READY))
         return 0;
     for (const mr_header *h = m->headers; count < m->headers_count && count < BATCH_HEADERS_MAX; h++)
         headers[count++] = (struct batch_field){

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/states.h"
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
 
@@ -185,7 +186,7 @@ static int read_stored(struct peek *p, mr_error *error) {
     const Mr__MailboxShow *show = response ? response->mailbox_show : NULL;
     for (uint32_t i = 0; code == MR_OK && show && i < show->n_partitions; i++) {
         const Mr__PartitionShow *part = show->partitions[i];
-        p->end = part->no_reply || strcmp(part->state, "ok") != 0 ? UINT64_MAX : part->next_offset;
+        p->end = part->no_reply || !state_is(part->state, STATE_OK) ? UINT64_MAX : part->next_offset;
         code = peek_partition(p, i, error);
     }
     mr__response__free_unpacked(response, NULL);

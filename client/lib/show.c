@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/states.h"
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
 #include "client/lib/verdict.h"
@@ -290,7 +291,7 @@ static void node_read(struct info *info, const Mr__NodeStatus *in, mr_node_info 
                         .may_go = in->may_go,
                         .why_not = in->why_not};
     if (in->drained)
-        n->state = "drained";
+        n->state = state_word(STATE_DRAINED);
     if (!in->may_go && !in->why_not[0])
         n->why_not = "the node that answers runs an earlier release and cannot tell";
     mr_process_info **list = info_list(info, in->n_processes, sizeof **list);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/lib/verdict.h"
+#include "base/states.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -151,9 +152,9 @@ static mr_verdict of_unattended(const struct hearing *h) {
 /* Consumers have all that they take. That is normal for a while. */
 static mr_verdict of_held(const struct hearing *h) {
     const Mr__SubscriptionShow *s = h->subscription;
-    const char *state = !s->reason[0]                           ? "in-progress"
-                        : strcmp(s->reason, "key-blocked") == 0 ? "key-blocked"
-                                                                : "no-credit";
+    const char *state = !s->reason[0]                            ? "in-progress"
+                        : state_is(s->reason, STATE_KEY_BLOCKED) ? "key-blocked"
+                                                                 : "no-credit";
     int64_t idle = idle_of(h);
     const char *summary = line(h, "consumers hold %s and have settled none for %s",
                                number_of(h, s->leased, ""), time_of(h, idle));
@@ -189,14 +190,14 @@ static mr_verdict of_messages(const struct hearing *h) {
         return of_paused(h);
     if (!unsettled)
         return fine("empty", "no messages wait");
-    if (strcmp(s->reason, "no-consumer") == 0 && !polled)
+    if (state_is(s->reason, STATE_NO_CONSUMER) && !polled)
         return of_unattended(h);
-    if (strcmp(s->reason, "retry-limit") == 0)
+    if (state_is(s->reason, STATE_RETRY_LIMIT))
         return stuck("retry-limit",
                      line(h, "%s for a retry, so new ones are held back", number_of(h, s->delayed, " wait")),
                      "Find out why the consumers fail");
     bool moves = idle_of(h) < MOVING_US || (unattended && polled);
-    bool blocked = s->reason[0] && (s->leased || strcmp(s->reason, "key-blocked") != 0);
+    bool blocked = s->reason[0] && (s->leased || !state_is(s->reason, STATE_KEY_BLOCKED));
     if (!moves && (blocked || s->leased))
         return of_held(h);
     if (s->delayed && !blocked && !s->leased)
@@ -226,7 +227,7 @@ const mr_verdict *verdict_of_subscription(struct info *info, const Mr__MailboxSt
 /* ---- mailboxes ---- */
 
 static int weight(const mr_verdict *v) {
-    return 3 * v->level + (strcmp(v->state, "empty") == 0 ? 0 : strcmp(v->state, "moving") == 0 ? 1 : 2);
+    return 3 * v->level + (state_is(v->state, STATE_EMPTY) ? 0 : state_is(v->state, STATE_MOVING) ? 1 : 2);
 }
 
 static mr_verdict without_messages(const struct hearing *h) {
@@ -243,7 +244,7 @@ static mr_verdict without_messages(const struct hearing *h) {
 }
 
 const mr_verdict *verdict_of_mailbox(struct info *info, const Mr__MailboxStats *m, int64_t now) {
-    const char *trouble = strcmp(m->state, "ok") != 0 ? m->state : m->unanswered ? "no-leader" : m->reason;
+    const char *trouble = !state_is(m->state, STATE_OK) ? m->state : m->unanswered ? "no-leader" : m->reason;
     mr_verdict v = without_messages(&(struct hearing){info, m, NULL, now});
     for (size_t i = 0; i < m->n_subscriptions; i++) {
         const mr_verdict *other = verdict_of_subscription(info, m, m->subscriptions[i], now);

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/states.h"
 #include "controller/core/core.h"
 
 enum { TEXT_BYTES = NAME_BYTES_MAX + 256 };
@@ -110,6 +111,6 @@ void may_go_add(struct controller *c, Mr__ClusterStatus *status) {
         out->why_not = why_not(c, needs, n);
         out->may_go = !out->why_not[0];
         out->drained =
-            strcmp(out->state, "draining") == 0 && n->state == NODE_DRAINING && !metadata_node_holds(m, n);
+            state_is(out->state, STATE_DRAINING) && n->state == NODE_DRAINING && !metadata_node_holds(m, n);
     }
 }

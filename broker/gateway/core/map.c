@@ -8,6 +8,7 @@
 #include <utlist.h>
 
 #include "base/check.h"
+#include "base/states.h"
 #include "base/xalloc.h"
 
 /* ---- lookups ---- */
@@ -93,7 +94,7 @@ void map_node_put(struct map *m, const char *name, const char *state, const char
     }
     copy_text(n->state, sizeof n->state, state);
     copy_text(n->client_address, sizeof n->client_address, client_address);
-    if (strcmp(state, "left") != 0)
+    if (!state_is(state, STATE_LEFT))
         return;
     struct map_shard *s, *tmp;
     HASH_ITER(hh, m->shards, s, tmp) {
@@ -356,16 +357,16 @@ static bool is_alive(const struct map *m, uint64_t member) {
 }
 
 bool map_quarantined(const struct map_partition *p) {
-    return strcmp(p->state, "quarantined") == 0;
+    return state_is(p->state, STATE_QUARANTINED);
 }
 
 const char *map_state(const struct map *m, const struct map_partition *p) {
     size_t up = 0;
-    if (map_quarantined(p) || strcmp(p->state, "activating") == 0)
+    if (map_quarantined(p) || state_is(p->state, STATE_ACTIVATING))
         return p->state;
     for (size_t i = 0; i < p->replica_count; i++)
         up += is_alive(m, p->replicas[i]);
     if (up * 2 <= p->replica_count)
-        return "no-majority";
-    return p->leader && is_alive(m, p->leader) ? "ok" : "electing";
+        return state_word(STATE_NO_MAJORITY);
+    return p->leader && is_alive(m, p->leader) ? state_word(STATE_OK) : state_word(STATE_ELECTING);
 }

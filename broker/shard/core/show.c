@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/states.h"
 #include "base/xalloc.h"
 #include "shard/core/core.h"
 
@@ -90,9 +91,9 @@ static void show_copies(const struct hosted_partition *h, const struct replica_s
         Mr__ReplicaShow *copy = show->copies[show->n_copies++] = xmalloc(sizeof *copy);
         mr__replica_show__init(copy);
         copy->member = set->members[i];
-        copy->state = (char *)(uintptr_t)(self             ? "leader"
-                                          : !status.up     ? "unreachable"
-                                          : status.damaged ? "damaged"
+        copy->state = (char *)(uintptr_t)(self             ? state_word(STATE_LEADER)
+                                          : !status.up     ? state_word(STATE_UNREACHABLE)
+                                          : status.damaged ? state_word(STATE_DAMAGED)
                                                            : role);
         copy->lag_known = self || status.match;
         if (!self && status.match && status.match < replica_commit(r))
@@ -102,12 +103,12 @@ static void show_copies(const struct hosted_partition *h, const struct replica_s
 
 static const char *state_of(const struct hosted_partition *h, bool leads) {
     if (h->quarantined)
-        return "quarantined";
+        return state_word(STATE_QUARANTINED);
     if (replica_damaged(h->partition->replica))
-        return "damaged";
+        return state_word(STATE_DAMAGED);
     if (!leads)
-        return "electing";
-    return h->record.activating ? "activating" : "ok";
+        return state_word(STATE_ELECTING);
+    return h->record.activating ? state_word(STATE_ACTIVATING) : state_word(STATE_OK);
 }
 
 /* details: with replicas and consumers. */
@@ -125,7 +126,7 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
     const struct mailbox *m = h->partition->mailbox;
     mailbox_stats(m, &stats);
     if (!obstacle && (stats.full || stats.ids >= MAILBOX_IDS_MAX))
-        show->reason = (char *)(uintptr_t)(stats.full ? "mailbox-full" : "ids-full");
+        show->reason = (char *)(uintptr_t)(stats.full ? state_word(STATE_MAILBOX_FULL) : "ids-full");
     if (!obstacle && stored_refusal(h, 0).code != ERR_OK)
         show->reason = (char *)"vhost-full";
     show->memory_bytes = h->memory.backlog_bytes;
@@ -143,8 +144,8 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
            (sub = show_subscription(h, show->n_subscriptions, details)))
         show->subscriptions[show->n_subscriptions++] = sub;
     if (details) {
-        show_copies(h, &h->record.current, "follower", show);
-        show_copies(h, &h->record.learners, "learner", show);
+        show_copies(h, &h->record.current, state_word(STATE_FOLLOWER), show);
+        show_copies(h, &h->record.learners, state_word(STATE_LEARNER), show);
     }
 }
 

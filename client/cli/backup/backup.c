@@ -14,6 +14,7 @@
 
 #include <uthash.h>
 
+#include "base/states.h"
 #include "base/units.h"
 #include "base/xalloc.h"
 #include "client/cli/backup/folder.h"
@@ -129,7 +130,7 @@ static int on_message(void *ctx, const mr_peeked *message) {
     struct backup *b = ctx;
     if (!b->writer.to)
         b->writer.to = folder_append(&b->folder, b->file);
-    b->whole += !message->settled_count && strcmp(message->state, "scheduled") != 0;
+    b->whole += !message->settled_count && !state_is(message->state, STATE_SCHEDULED);
     return !goes_on(b) || !writer_add(&b->writer, message);
 }
 
@@ -175,7 +176,7 @@ static bool some_died(struct source *s, const mr_mailbox_info *now) {
     bool unknown = false;
     for (size_t i = 0; i < now->partitions_count; i++) {
         const mr_partition_info *p = now->partitions[i];
-        unknown |= p->no_reply || strcmp(p->state, "ok") != 0;
+        unknown |= p->no_reply || !state_is(p->state, STATE_OK);
         for (size_t k = 0; k < p->subscriptions_count; k++)
             dead += p->subscriptions[k]->dead;
     }
