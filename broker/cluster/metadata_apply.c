@@ -527,6 +527,7 @@ static void apply_user(struct apply *a, const struct command *c) {
     struct err_detail detail = {0};
     struct user_change change = c->user;
     const struct user *old = users_find(&a->m->users, change.user.name);
+    change.level = a->m->level;
     change.user.before_jobs = old ? old->before_jobs : a->m->level < LEVEL_JOBS;
     if (users_change(&a->m->users, &change, &detail) == ERR_OK)
         a->changes->users = true;

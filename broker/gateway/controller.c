@@ -241,6 +241,8 @@ static void on_map(void *ctx, struct link *link, const void *header, struct body
     g->map.level = m->level;
     if (m->users.len)
         rights_set_users(g, m->users.data, m->users.len);
+    if (m->user_change.len)
+        rights_change_user(g, m->user_change.data, m->user_change.len);
     if (!m->stored && !g->users_current)
         rights_users_current(g);
     if (m->complete)

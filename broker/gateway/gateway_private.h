@@ -8,6 +8,7 @@
 #include "model/exchange_news.h"
 #include "base/level.h"
 #include "base/remote_clock.h"
+#include "model/password.h"
 #include "model/route.h"
 #include "model/users.h"
 #include "gateway/core/consumers.h"
@@ -124,6 +125,7 @@ struct session {
     char user[NAME_BYTES_MAX + 1]; /* "": no login is required */
     bool has_key;                  /* false: `user` is "anonymous" */
     uint8_t key[USER_KEY_BYTES];
+    uint8_t salt[PASSWORD_SALT_BYTES]; /* as it was told, if it has a password */
     bool has_digest; /* it has logged in with the password of this imported hash: */
     uint8_t digest[USER_KEY_BYTES];
     struct rights rights;
@@ -418,6 +420,7 @@ enum err rights_login(struct session *s, const Mr__Login *login);
 void rights_tell(struct session *s);
 /* The table of users in the map has changed. */
 void rights_set_users(struct gateway *g, const void *table, size_t size);
+void rights_change_user(struct gateway *g, const void *change, size_t size);
 void rights_users_current(struct gateway *g);
 /* Closes the session if its key has expired. */
 void rights_scan(struct session *s);

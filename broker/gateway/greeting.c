@@ -170,7 +170,9 @@ void greeting_reply(struct session *s) {
     if (!s->stranger)
         stranger_add(s);
     usec_t now = loop_now(g->loop), wait = LOGIN_REFUSAL_US;
-    if (e == ERR_LOGIN) {
+    if (e == ERR_LOGIN && s->internal && s->hello->admitted_before && !s->salt_unsure) {
+        wait = 0; /* no guess */
+    } else if (e == ERR_LOGIN) {
         if (now - g->failures_since > LOGIN_PERIOD_US) {
             memset(g->failures, 0, sizeof g->failures);
             g->failures_since = now;
@@ -188,15 +190,14 @@ void on_login_ask(void *ctx, struct link *link, const void *header, struct body 
     struct session *s = ctx;
     const struct gateway *g = s->gateway;
     const Mr__LoginAsk *m = header;
-    uint8_t salt[PASSWORD_SALT_BYTES];
     if (link_queued_bytes(link) > HELLO_BYTES_MAX) {
         link_refuse(link, ERR_PROTOCOL, "too many LOGIN_ASK");
     } else if (!g->map.known) {
         session_end(s, ERR_UNAVAILABLE, TEXT_CATCHING_UP);
     } else {
         s->salt_unsure = map_lacks(&g->map) != ERR_NOT_FOUND;
-        password_salt(&g->users, m->user, g->cluster_id, salt);
-        SEND(link, login_terms, .salt = {sizeof salt, salt}, .has_hashes = g->passwords.wanted);
+        password_salt(&g->users, m->user, g->cluster_id, s->salt);
+        SEND(link, login_terms, .salt = {sizeof s->salt, s->salt}, .has_hashes = g->passwords.wanted);
     }
 }
 

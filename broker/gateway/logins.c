@@ -18,7 +18,7 @@
 #include "base/xalloc.h"
 #include "config/address.h"
 #include "gateway/gateway_private.h"
-#include "model/login.h"
+#include "model/password_hash.h"
 
 /* ---- logins ---- */
 
@@ -113,6 +113,8 @@ void rights_tell(struct session *s) {
     s->rights_told = digest;
     name_copy(told.user.name, "user"); /* USER_NODE would not be decoded */
     told.user.keys_count = 0;
+    told.user.has_limits = false;
+    told.user.hash_check = 0;
     user_change_encode(&told, &e);
     SEND(s->link, rights, .user = {e.size, e.data}, .stored = r->stored != NULL, .of_node = !r->of_cluster);
     encoder_free(&e);
@@ -120,10 +122,22 @@ void rights_tell(struct session *s) {
 
 /* ---- changes of users ---- */
 
+/* An import has put a hash with the same salt in place of the session's key. It may be the same password. */
+static bool may_prove_again(const struct session *s) {
+    const struct user_key *digest = password_hash_of(users_find(&s->gateway->users, s->user));
+    uint8_t salt[PASSWORD_SALT_BYTES];
+    return s->internal && digest && password_label_parse(digest->label, salt) &&
+           memcmp(salt, s->salt, sizeof salt) == 0;
+}
+
 static void end_invalid_login(struct session *s) {
     s->rights = (struct rights){0};
     if (!link_is_open(s->link))
         return;
+    if (may_prove_again(s)) {
+        session_end(s, ERR_CLOSED, "the password has to be checked again");
+        return;
+    }
     log_event(LOG_WARN, EVENT_USER_EXPELLED, s->user,
               "closed the connection of user '%s' from %s: the user or the key was removed, or has expired",
               s->user, link_peer(s->link));
@@ -131,12 +145,16 @@ static void end_invalid_login(struct session *s) {
     session_end(s, ERR_LOGIN, "the user or the key was removed, or has expired");
 }
 
-static void recheck_sessions(struct gateway *g) {
+/* changed: the only user that has changed; NULL: any. */
+static void recheck_sessions(struct gateway *g, const char *changed) {
     struct session *s, *tmp;
     HASH_ITER(hh, g->sessions, s, tmp) {
         if (!s->greeted || !s->user[0])
             continue;
-        if (update_rights(s)) {
+        if (changed && strcmp(s->user, changed) != 0 && !s->rights.stored) {
+            if (s->rights.of_cluster) /* its place in the table may be another */
+                s->rights.user = users_find(&g->users, s->user);
+        } else if (update_rights(s)) {
             rights_tell(s);
             consume_check_rights(s);
         } else {
@@ -180,12 +198,30 @@ void rights_set_users(struct gateway *g, const void *table, size_t size) {
     users_free(&g->users);
     g->users = users;
     passwords_users_changed(g);
-    recheck_sessions(g);
+    recheck_sessions(g, NULL);
+}
+
+void rights_change_user(struct gateway *g, const void *bytes, size_t size) {
+    struct user_change change;
+    if (!user_change_decode(bytes, size, &change)) {
+        log_error("cluster map: the change of a user is malformed");
+        return;
+    }
+    if (change.version >= g->users.version) { /* a restarted controller repeats changes */
+        bool had_hash = password_hash_of(users_find(&g->users, change.user.name));
+        users_put(&g->users, &change);
+        if (password_hash_of(&change.user))
+            g->passwords.wanted = true;
+        else if (had_hash)
+            passwords_users_changed(g);
+        recheck_sessions(g, change.user.name);
+    }
+    user_free(&change.user);
 }
 
 void rights_users_current(struct gateway *g) {
     g->users_current = true;
-    recheck_sessions(g);
+    recheck_sessions(g, NULL);
 }
 
 void gateway_keys(struct gateway *g, const struct key_texts *texts) {
@@ -199,5 +235,5 @@ void gateway_keys(struct gateway *g, const struct key_texts *texts) {
     login_secret_wipe(&secret);
     if (first)
         memcpy(g->node_keys[1], g->node_keys[0], USER_KEY_BYTES);
-    recheck_sessions(g);
+    recheck_sessions(g, NULL);
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Logins of users that still have RabbitMQ's password hash (model/password_hash.h). After the first one, the
- * controller is asked to store the login's key instead. Users are replaced one at a time, because each change
- * of the table voids the others that are under way.
+ * controller is asked to store the login's key instead. Users are replaced one at a time, because each
+ * costs the controller some milliseconds.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -105,7 +105,11 @@ static bool sees_whole_user(const struct session *s, const Mr__UserChange *m, ch
         return true;
     const struct user *u = users_find(&s->gateway->users, change.user.name);
     user_free(&change.user);
-    if (!u || change.removed || user_level(u) < LEVEL_SAFETY)
+    if (!u || change.removed)
+        return true;
+    struct user replaced = *u;
+    replaced.has_limits = replaced.hash_check = 0; /* a change keeps these */
+    if (user_level(&replaced) < LEVEL_SAFETY)
         return true;
     return rights_deny(s, text, "change user '%.64s' with a client before release 0.3, which cannot see all its rights",
                        u->name);

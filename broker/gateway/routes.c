@@ -301,8 +301,9 @@ void routes_follow_map(struct gateway *g, const Mr__Map *m) {
     bool first = !g->routes_current && g->map.confirmed;
     bool resumed = renew(g, m->lease_until);
     g->routes_current |= first;
-    g->routes.changes += first || m->users.len;
-    if (first || m->users.len || resumed)
+    bool users = m->users.len || m->user_change.len;
+    g->routes.changes += first || users;
+    if (first || users || resumed)
         push_all(g, false);
 }
 

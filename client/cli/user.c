@@ -15,16 +15,13 @@
 #include "base/certificate.h"
 #include "base/units.h"
 #include "base/xalloc.h"
-#include "client/cli/cli.h"
+#include "client/cli/user.h"
 #include "model/credentials_file.h"
 #include "model/password.h"
 
-enum { RIGHTS = 3, PATH_BYTES_MAX = 4096 };
+enum { PATH_BYTES_MAX = 4096 };
 
 #define FIRST_LABEL "first" /* label of the key that `user create` makes */
-
-static const char *const right_names[RIGHTS] = {"publish", "consume",
-                                                "manage"}; /* MR_RIGHT_*, from bit 0 on */
 
 /* ---- arguments ---- */
 
@@ -34,8 +31,7 @@ int args_user(const struct cli *cli, const char *name) {
                : args_wrong(cli, "NAME", "'%.200s' is not a valid name, expected " USER_NAME_EXPECTED, name);
 }
 
-/* For a command with the argument NAME. */
-static int parse(struct cli *cli, const struct arg *args, char **argv, struct positionals *p) {
+int user_parse(struct cli *cli, const struct arg *args, char **argv, struct positionals *p) {
     int code = args_parse(cli, args ? args : (const struct arg[]){{.kind = ARG_END}}, argv, p);
     if (code == EXIT_DONE)
         code = args_count(cli, p, 1, 1, "NAME");
@@ -48,7 +44,13 @@ struct patterns {
     bool given;
 };
 
+struct limit_arg {
+    bool given;
+    int64_t most;
+};
+
 struct rights_args {
+    struct limit_arg connections, channels;
     struct patterns patterns[RIGHTS];
     uint64_t mailboxes_max, bytes_max; /* limits for the `manage` patterns */
     bool admin, observe, no_admin, no_observe;
@@ -57,7 +59,15 @@ struct rights_args {
     char key[LOGIN_TEXT_BYTES], label[PASSWORD_LABEL_BYTES];
 };
 
-enum { MANAGE = 2, RIGHTS_ARGS = 14 };
+enum { RIGHTS_ARGS = 16 };
+
+static bool parse_limit(void *out, const char *value) {
+    char *end;
+    unsigned long long most = strtoull(value, &end, 10);
+    bool none = strcmp(value, "none") == 0;
+    *(struct limit_arg *)out = (struct limit_arg){true, none ? -1 : (int64_t)most};
+    return none || (end != value && !*end && most <= INT32_MAX);
+}
 
 /* '' removes the right. */
 static bool parse_pattern(void *out, const char *value) {
@@ -124,6 +134,8 @@ static void rights_table(struct rights_args *r, struct arg *out) {
         {"--manage", ARG_CUSTOM, &r->patterns[2], .expected = expected, .parse_custom = parse_pattern},
         {"--max-mailboxes", ARG_NUMBER, &r->mailboxes_max, .max = UINT32_MAX},
         {"--max-bytes", ARG_SIZE, &r->bytes_max},
+        {"--max-connections", ARG_CUSTOM, &r->connections, .expected = "a number, or none", .parse_custom = parse_limit},
+        {"--max-channels", ARG_CUSTOM, &r->channels, .expected = "a number, or none", .parse_custom = parse_limit},
         {"--password", ARG_FLAG, &r->password},
         {"--admin", ARG_FLAG, &r->admin},
         {"--observe", ARG_FLAG, &r->observe},
@@ -141,12 +153,14 @@ static void rights_table(struct rights_args *r, struct arg *out) {
 struct draft {
     mr_user user; /* its arrays are below */
     mr_access access;
+    mr_user_limits limits;
     mr_user_key keys[USER_KEYS_MAX + 1];
     mr_user_rule rules[RIGHTS * USER_RULES_MAX + USER_RULES_MAX];
 };
 
 static void draft_init(struct draft *d, const mr_user *from) {
     d->user = *from;
+    d->limits = (mr_user_limits){-1, -1};
     if (from->keys_count)
         memcpy(d->keys, from->keys, from->keys_count * sizeof *d->keys);
     if (from->rules_count)
@@ -174,10 +188,6 @@ static void password_apply(struct draft *d, const struct rights_args *r) {
     d->user.keys_count += i == d->user.keys_count;
 }
 
-static const char *label_of(const mr_user_key *k) {
-    return password_label_parse(k->label, NULL) ? PASSWORD_LABEL : k->label;
-}
-
 /* New patterns for a right replace all earlier ones. */
 static void rights_apply(struct draft *d, const struct rights_args *r) {
     size_t kept = 0;
@@ -203,6 +213,10 @@ static void rights_apply(struct draft *d, const struct rights_args *r) {
     d->user.observe = (d->user.observe || r->observe) && !r->no_observe;
     d->access.tags |= (r->impersonate ? MR_USER_IMPERSONATE : 0) | (r->local ? MR_USER_LOCAL : 0);
     d->access.tags &= ~((r->no_impersonate ? MR_USER_IMPERSONATE : 0u) | (r->no_local ? MR_USER_LOCAL : 0u));
+    if (r->connections.given)
+        d->limits.connections = r->connections.most;
+    if (r->channels.given)
+        d->limits.channels = r->channels.most;
     if (r->password)
         password_apply(d, r);
 }
@@ -326,7 +340,7 @@ static int create_with_key(struct cli *cli, struct draft *d, const char *path) {
     if (code != EXIT_DONE)
         return code;
     d->keys[d->user.keys_count++] = (mr_user_key){k.key, FIRST_LABEL, 0};
-    mr_user_create_with(cli->client, &d->user, &d->access, MR_TIMEOUT_DEFAULT, &error);
+    mr_user_store(cli->client, &d->user, &d->access, &d->limits, MR_TIMEOUT_DEFAULT, &error);
     code = key_done(cli, &k, &error);
     if (code == EXIT_DONE && !cli->json && !d->user.rules_count && !d->user.admin && !d->user.observe)
         printf("The user has no rights yet: see 'mailroom user update --help'.\n");
@@ -341,7 +355,7 @@ static int create(struct cli *cli, char **argv) {
     static struct draft d;
     rights_table(&rights, args);
     args[RIGHTS_ARGS] = (struct arg){"--credentials", ARG_TEXT, &path, .expected = "the name of a new file"};
-    int code = parse(cli, args, argv, &p);
+    int code = user_parse(cli, args, argv, &p);
     if (code == EXIT_DONE)
         code = rights_check(cli, p.items[0], &rights);
     bool anonymous = code == EXIT_DONE && strcmp(p.items[0], USER_ANONYMOUS) == 0;
@@ -356,7 +370,7 @@ static int create(struct cli *cli, char **argv) {
     if (!anonymous && (path || !rights.password))
         return create_with_key(cli, &d, path);
     mr_error error;
-    if (mr_user_create_with(cli->client, &d.user, &d.access, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
+    if (mr_user_store(cli->client, &d.user, &d.access, &d.limits, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
         return cli_fail(cli, &error);
     return cli_done(cli, "user", p.items[0]);
 }
@@ -372,9 +386,10 @@ static int change(struct cli *cli, const char *name, int (*edit)(struct cli *cli
             break;
         draft_init(&d, user);
         d.access = *mr_user_access(user);
+        d.limits = *mr_user_limits_of(user);
         code = edit(cli, &d, ctx);
         if (code == EXIT_DONE)
-            mr_user_update_with(cli->client, &d.user, &d.access, MR_TIMEOUT_DEFAULT, error);
+            mr_user_store(cli->client, &d.user, &d.access, &d.limits, MR_TIMEOUT_DEFAULT, error);
         mr_info_free(user);
         if (error->code != MR_ESTALE || now_ms() >= end)
             break;
@@ -392,11 +407,12 @@ static int update(struct cli *cli, char **argv) {
     struct arg args[RIGHTS_ARGS + 1] = {0};
     struct positionals p;
     rights_table(&rights, args);
-    int code = parse(cli, args, argv, &p);
+    int code = user_parse(cli, args, argv, &p);
     if (code == EXIT_DONE)
         code = rights_check(cli, p.items[0], &rights);
     bool any = rights.password || rights.admin || rights.observe || rights.no_admin || rights.no_observe;
     any |= rights.impersonate || rights.local || rights.no_impersonate || rights.no_local;
+    any |= rights.connections.given || rights.channels.given;
     for (int i = 0; i < RIGHTS; i++)
         any |= rights.patterns[i].given;
     if (code == EXIT_DONE && !any)
@@ -414,7 +430,7 @@ static int update(struct cli *cli, char **argv) {
 static int delete (struct cli *cli, char **argv) {
     struct positionals p;
     mr_error error;
-    int code = parse(cli, NULL, argv, &p);
+    int code = user_parse(cli, NULL, argv, &p);
     if (code != EXIT_DONE || (code = cli_client(cli, 0)) != EXIT_DONE)
         return code;
     return mr_user_delete(cli->client, p.items[0], MR_TIMEOUT_DEFAULT, &error) == MR_OK
@@ -467,7 +483,7 @@ static int key_add(struct cli *cli, char **argv) {
                                 .expected = "a duration, like 90d, or a date in the future, like 2030-01-31"},
                                {"--credentials", ARG_TEXT, &k.path, .expected = "the name of a new file"},
                                {.kind = ARG_END}};
-    int code = parse(cli, args, argv, &p);
+    int code = user_parse(cli, args, argv, &p);
     if (code == EXIT_DONE)
         code = edit.label ? args_name(cli, "--label", edit.label)
                           : args_wrong(cli, "--label", "required, expected a name for the key");
@@ -509,100 +525,6 @@ static int key_remove(struct cli *cli, char **argv) {
     return error.code == MR_OK ? cli_done(cli, "removed", p.items[1]) : cli_fail(cli, &error);
 }
 
-/* ---- list, show ---- */
-
-static void print_limits(const mr_user_rule *r) {
-    char size[32];
-    if (r->mailboxes_max)
-        printf(" (at most %u mailboxes)", r->mailboxes_max);
-    if (r->bytes_max)
-        printf(" (at most %s)", size_format(r->bytes_max, size));
-}
-
-/* "publish orders.*, consume jobs" */
-static void print_rights(const mr_user *u) {
-    static const char *const tags[] = {"imported", "management", "impersonate", "local"}; /* MR_USER_*, by bit */
-    const mr_access *a = mr_user_access(u);
-    const char *between = "";
-    if (u->admin || u->observe) {
-        printf("%s", u->admin ? "admin" : "observe");
-        between = ", ";
-    }
-    for (int k = 0; k < RIGHTS; k++)
-        for (size_t i = 0; i < u->rules_count; i++)
-            if (u->rules[i].rights & 1u << k) {
-                printf("%s%s %s", between, right_names[k], u->rules[i].pattern);
-                if (k == MANAGE)
-                    print_limits(&u->rules[i]);
-                between = ", ";
-            }
-    for (size_t i = 0; i < sizeof tags / sizeof *tags; i++)
-        if (a->tags >> i & 1) {
-            printf("%s%s", between, tags[i]);
-            between = ", ";
-        }
-    for (size_t i = 0; i < a->permissions_count; i++) {
-        printf("%s%s", i ? ", " : between, i ? "" : "permissions in ");
-        print_escaped(stdout, a->permissions[i].vhost, strlen(a->permissions[i].vhost), "");
-    }
-    printf("%s\n", *between || a->permissions_count ? "" : "none");
-}
-
-static int list(struct cli *cli, char **argv) {
-    struct positionals p;
-    const mr_user_list *all;
-    mr_error error;
-    int code = cli_begin(cli, NULL, argv, &p, "");
-    if (code != EXIT_DONE)
-        return code;
-    if (mr_users(cli->client, MR_TIMEOUT_DEFAULT, &all, &error) != MR_OK)
-        return cli_fail(cli, &error);
-    if (cli->json) {
-        code = json_print(json_users(all));
-    } else if (all->count) {
-        printf("%-24s %4s  %s\n", "NAME", "KEYS", "RIGHTS");
-        for (size_t i = 0; i < all->count; i++) {
-            printf("%-24s %4zu  ", all->users[i]->name, all->users[i]->keys_count);
-            print_rights(all->users[i]);
-        }
-    }
-    mr_info_free(all);
-    return code;
-}
-
-static int show_text(const mr_user *u) {
-    const mr_access *a = mr_user_access(u);
-    printf("%s\n  rights: ", u->name);
-    print_rights(u);
-    for (const mr_user_permission *p = a->permissions; p < a->permissions + a->permissions_count; p++)
-        print_line(stdout, "  in %s: configure '%s', write '%s', read '%s'", p->vhost, p->configure, p->write, p->read);
-    for (size_t i = 0; i < u->keys_count; i++) {
-        const mr_user_key *k = &u->keys[i];
-        char until[CERTIFICATE_DATE_BYTES];
-        printf("  key %s: %s", label_of(k),
-               password_label_method(k->label) ? "RabbitMQ's hash, until the first login by AMQP or HTTP" : k->key);
-        if (k->expires)
-            printf(", %s %s", k->expires > time(NULL) ? "until" : "expired on",
-                   certificate_date(k->expires, until));
-        printf("\n");
-    }
-    return EXIT_DONE;
-}
-
-static int show(struct cli *cli, char **argv) {
-    struct positionals p;
-    const mr_user *user;
-    mr_error error;
-    int code = parse(cli, NULL, argv, &p);
-    if (code != EXIT_DONE || (code = cli_client(cli, 0)) != EXIT_DONE)
-        return code;
-    if (mr_user_show(cli->client, p.items[0], MR_TIMEOUT_DEFAULT, &user, &error) != MR_OK)
-        return cli_fail(cli, &error);
-    code = cli->json ? json_print(json_user(user)) : show_text(user);
-    mr_info_free(user);
-    return code;
-}
-
 /* ---- the table ---- */
 
 #define RIGHTS_HELP                                                                                          \
@@ -612,6 +534,8 @@ static int show(struct cli *cli, char **argv) {
     "  --manage PATTERN    create, change, purge and delete them and their subscriptions\n"                  \
     "  --max-mailboxes N   with --manage: at most N mailboxes may match each of its patterns\n"              \
     "  --max-bytes SIZE    with --manage: the max-bytes of these mailboxes add up to at most SIZE\n"         \
+    "  --max-connections N at most N connections in the cluster; 'none': no limit\n"                         \
+    "  --max-channels N    the same for AMQP channels and sessions\n"                                        \
     "  --observe           see the state of the cluster and of all mailboxes, but no messages\n"             \
     "  --admin             everything, also users and nodes\n"                                               \
     "  --impersonate       publish AMQP messages with the user id of others, as a shovel does\n"              \
@@ -630,12 +554,6 @@ const struct command command_user_create = {
     "With --password, a file is written only if --credentials names one.\n"
     "The user 'anonymous' has no credentials: its rights apply to clients that do not log in.\n",
     create};
-const struct command command_user_list = {
-    "user list", "",
-    "list the users and their rights\n"
-    "Administrators named in the nodes' own files 'administrators' are not listed.\n",
-    list};
-const struct command command_user_show = {"user show", "NAME", "show the rights and keys of a user\n", show};
 const struct command command_user_update = {
     "user update",
     "NAME [--publish PATTERN] ... [--consume PATTERN] ... [--manage PATTERN] ...\n"

@@ -1,48 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 /* mailroom user permit and revoke: a user's rights in one virtual host, as in RabbitMQ. */
-#include <stdlib.h>
-#include <string.h>
-
 #include "base/expression.h"
-#include "base/xalloc.h"
 #include "client/cli/cli.h"
 #include "model/users.h"
 
 /* Without expressions in `wanted`, the permission is removed. */
-static int update(struct cli *cli, const mr_user *has, const mr_user_permission *wanted, mr_error *error) {
-    const mr_access *old = mr_user_access(has);
-    mr_user_permission *all = xcalloc(old->permissions_count + 1, sizeof *all);
-    mr_access access = {.tags = old->tags, .permissions = all};
-    for (size_t i = 0; i < old->permissions_count; i++)
-        if (strcmp(old->permissions[i].vhost, wanted->vhost) != 0)
-            all[access.permissions_count++] = old->permissions[i];
-    if (wanted->configure)
-        all[access.permissions_count++] = *wanted;
-    if (!wanted->configure && access.permissions_count == old->permissions_count) {
-        *error = (mr_error){.code = MR_ENOTFOUND};
-        snprintf(error->text, sizeof error->text, "user '%.100s' has no permission in virtual host '%.100s'",
-                 has->name, wanted->vhost);
-    } else {
-        mr_user_update_with(cli->client, has, &access, MR_TIMEOUT_DEFAULT, error);
-    }
-    free(all);
-    return error->code;
-}
-
 static int change(struct cli *cli, const char *name, mr_user_permission wanted) {
-    const mr_user *has;
     mr_error error;
     int code = args_user(cli, name);
     if (code != EXIT_DONE || (code = cli_client(cli, 0)) != EXIT_DONE)
         return code;
     wanted.vhost = cli->vhost ? cli->vhost : "/";
-    for (int64_t end = now_ms() + cli->timeout_ms;
-         mr_user_show(cli->client, name, MR_TIMEOUT_DEFAULT, &has, &error) == MR_OK;) {
-        code = update(cli, has, &wanted, &error);
-        mr_info_free(has);
-        if (code != MR_ESTALE || now_ms() >= end)
-            break;
-    }
+    mr_user_permit(cli->client, name, &wanted, MR_TIMEOUT_DEFAULT, &error);
     return error.code == MR_OK ? cli_done(cli, "updated", name) : cli_fail(cli, &error);
 }
 

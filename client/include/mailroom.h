@@ -1295,6 +1295,7 @@ typedef struct mr_connection {
     /* Not 0: it belongs to the node's own process "amqp" or "admin". Its consumers are those of AMQP
      * connections, which are listed too. */
     int internal;
+    int of_node; /* 1: `user` is an administrator of the node, not the cluster's user of that name */
 } mr_connection;
 
 typedef struct mr_connection_list {
@@ -1306,6 +1307,25 @@ typedef struct mr_connection_list {
 /* The connections of a node (NULL: of all). Needs the right to observe. MR_ENOTFOUND: no such node. */
 MR_API int mr_connections(mr_client *client, const char *node, int64_t timeout_ms,
                           const mr_connection_list **list, mr_error *error);
+
+enum { MR_COUNT_USER_CONNECTIONS = 'u', MR_COUNT_USER_CHANNELS = 'c', MR_COUNT_VHOST_CONNECTIONS = 'v' };
+
+typedef struct mr_connection_count {
+    int kind;         /* MR_COUNT_* */
+    const char *name; /* of the user or virtual host */
+    uint64_t open;
+    int64_t limit; /* negative: none */
+} mr_connection_count;
+
+typedef struct mr_connection_count_list {
+    size_t count;
+    const mr_connection_count *const *counts;
+} mr_connection_count_list;
+
+/* Count the cluster's connections and channels: those of a user, then those of a virtual host. If both are NULL,
+ * all that are open or limited. Needs the right to observe. */
+MR_API int mr_connection_counts(mr_client *client, const char *user, const char *vhost, int64_t timeout_ms,
+                                const mr_connection_count_list **list, mr_error *error);
 /* Close a connection; its client may connect again. Needs an administrator. MR_ENOTFOUND. */
 MR_API int mr_connection_close(mr_client *client, const char *node, uint64_t id, int64_t timeout_ms,
                                mr_error *error);
@@ -1398,6 +1418,26 @@ MR_API int mr_user_create_with(mr_client *client, const mr_user *user, const mr_
                                mr_error *error);
 MR_API int mr_user_update_with(mr_client *client, const mr_user *user, const mr_access *access, int64_t timeout_ms,
                                mr_error *error);
+
+/* How many connections and AMQP channels a user may have in the whole cluster. Negative: no limit. */
+typedef struct mr_user_limits {
+    int64_t connections, channels;
+} mr_user_limits;
+
+/* The limits of a user that mr_users or mr_user_show has returned, not of a copy. */
+MR_API const mr_user_limits *mr_user_limits_of(const mr_user *user);
+/* 1: the password of such a user is known to be that of RabbitMQ's `password_hash`. */
+MR_API int mr_user_has_hash(const mr_user *user, const char *password_hash);
+
+/* Write back a user that was read, or create one if its version is 0. Without `access` or `limits`, these stay.
+ * MR_ESTALE: this user may have changed since; read it again. MR_EEXISTS, MR_ENOTFOUND, MR_EFULL. */
+MR_API int mr_user_store(mr_client *client, const mr_user *user, const mr_access *access,
+                         const mr_user_limits *limits, int64_t timeout_ms, mr_error *error);
+/* Set a user's permission in one virtual host, or remove it if all three expressions are NULL. MR_ENOTFOUND. */
+MR_API int mr_user_permit(mr_client *client, const char *name, const mr_user_permission *permission,
+                          int64_t timeout_ms, mr_error *error);
+/* The number of users, and the bytes of their keys and rights, without listing them. */
+MR_API int mr_users_size(mr_client *client, int64_t timeout_ms, uint64_t *count, uint64_t *bytes, mr_error *error);
 
 /* Delete a user. MR_ENOTFOUND. */
 MR_API int mr_user_delete(mr_client *client, const char *name, int64_t timeout_ms, mr_error *error);

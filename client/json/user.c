@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/json/json.h"
 
+static json_t *json_user_limit(int64_t most) {
+    return most < 0 ? json_null() : json_integer(most);
+}
+
 json_t *json_user(const mr_user *u) {
     json_t *keys = json_array(), *rules = json_array();
     for (size_t i = 0; i < u->keys_count; i++) {
@@ -25,10 +29,12 @@ json_t *json_user(const mr_user *u) {
         json_array_append_new(permissions, json_pack("{s:s, s:s, s:s, s:s}", "vhost", p->vhost, "configure",
                                                      p->configure, "write", p->write, "read", p->read));
     }
-    return json_pack("{s:s, s:b, s:b, s:o, s:o, s:o, s:b, s:b, s:b, s:b}", "name", u->name, "admin", u->admin,
+    return json_pack("{s:s, s:b, s:b, s:o, s:o, s:o, s:b, s:b, s:b, s:b, s:o, s:o}", "name", u->name, "admin", u->admin,
                      "observe", u->observe, "rules", rules, "keys", keys, "permissions", permissions, "imported",
                      tags & MR_USER_IMPORTED, "management", tags & MR_USER_MANAGEMENT, "impersonate",
-                     tags & MR_USER_IMPERSONATE, "local", tags & MR_USER_LOCAL);
+                     tags & MR_USER_IMPERSONATE, "local", tags & MR_USER_LOCAL, "max_connections",
+                     json_user_limit(mr_user_limits_of(u)->connections), "max_channels",
+                     json_user_limit(mr_user_limits_of(u)->channels));
 }
 
 json_t *json_users(const mr_user_list *list) {

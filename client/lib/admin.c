@@ -188,6 +188,13 @@ void on_response(struct session *s, const Mr__Response *m) {
 
 /* --- on the caller's thread ----------------------------------------------------- */
 
+static unsigned user_change_level(const Mr__UserChange *m) {
+    struct user_change change;
+    bool limits = user_change_decode(m->change.data, m->change.len, &change) && change.user.has_limits;
+    user_free(&change.user);
+    return limits ? LEVEL_TENANTS : 0;
+}
+
 /* An older gateway would ignore the parts that it does not know. */
 static unsigned request_level(const Mr__Request *m) {
     struct mailbox_settings settings;
@@ -202,6 +209,8 @@ static unsigned request_level(const Mr__Request *m) {
         if (m->mailbox_peek->for_backup)
             return LEVEL_SAFETY;
         return m->mailbox_peek->scheduled || m->mailbox_peek->whole ? LEVEL_JOBS : 0;
+    case MR__REQUEST__WHAT_USER_CHANGE:
+        return user_change_level(m->user_change);
     case MR__REQUEST__WHAT_EXCHANGE_CHANGE:
         d = decoder_of(m->exchange_change->change.data, m->exchange_change->change.len);
         return exchange_change_decode(&d, &change) ? exchange_change_level(&change) : 0;

@@ -27,7 +27,8 @@ static void collect(struct collected *all, const char *node, const Mr__Connectio
                          .since_us = m->since,
                          .consumers = m->consumers,
                          .tls = m->tls,
-                         .internal = m->internal};
+                         .internal = m->internal,
+                         .of_node = m->of_node};
     xgrow(&all->items, &all->capacity, all->count + 1, sizeof(mr_connection *));
     all->items[all->count++] = k;
 }
@@ -113,4 +114,36 @@ int mr_connection_close(mr_client *client, const char *node, uint64_t id, int64_
         code = call_run(client, MR__REQUEST__WHAT_CONNECTION_CLOSE,
                         NEW(connection_close, .node = (char *)node, .id = id), timeout_ms, NULL, error);
     return code;
+}
+
+int mr_connection_counts(mr_client *c, const char *user, const char *vhost, int64_t timeout_ms,
+                         const mr_connection_count_list **list, mr_error *error) {
+    char keys[3][1 + ROUTE_NAME_BYTES];
+    Mr__CensusAsk *what = NEW(census_ask, .keys = (char *[]){keys[0], keys[1], keys[2]});
+    Mr__Response *response;
+    error_clear(error);
+    if (argument_check(list, "list", error) != MR_OK)
+        return MR_EINVALID;
+    *list = NULL;
+    if (user) {
+        snprintf(keys[what->n_keys++], sizeof *keys, "%c%s", MR_COUNT_USER_CONNECTIONS, user);
+        snprintf(keys[what->n_keys++], sizeof *keys, "%c%s", MR_COUNT_USER_CHANNELS, user);
+    }
+    if (vhost)
+        snprintf(keys[what->n_keys++], sizeof *keys, "%c%s", MR_COUNT_VHOST_CONNECTIONS, vhost);
+    int code = call_run(c, MR__REQUEST__WHAT_CONNECTION_COUNT, what, timeout_ms, &response, error);
+    if (code != MR_OK)
+        return code;
+    size_t count = response->census ? response->census->n_items : 0;
+    struct info *info = info_new(response, sizeof **list);
+    mr_connection_count **counts = info_list(info, count, sizeof **counts);
+    for (size_t i = 0; i < count; i++) {
+        const Mr__CensusItem *m = response->census->items[i];
+        *counts[i] = (mr_connection_count){m->key[0], m->key + (m->key[0] != 0), m->held,
+                                           m->limited ? (int64_t)m->limit : -1};
+    }
+    mr_connection_count_list *out = info_public(info);
+    *out = (mr_connection_count_list){count, (const mr_connection_count *const *)counts};
+    *list = out;
+    return MR_OK;
 }

@@ -1,22 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Users. The cluster has one table of users, which is always sent as a whole (model/users.h). A change
- * replaces one user and names the table's version that it is based on. If the table has changed
- * meanwhile, the change is computed again. The administrator signs it, so that no process that forwards it
- * can forge or alter it.
+ * Users (model/users.h). A change replaces one user, and names the version of the table at which that user was
+ * read. If the user has changed meanwhile, the change is computed again.
+ * The administrator signs it, so that no process that forwards it can forge or alter it.
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
-#include "model/users.h"
+#include "model/password_hash.h"
 
 #define TEXT_NO_USER "user '%s' not found"
 
 struct shown_user {
     mr_user user;
     mr_access access;
+    mr_user_limits limits;
+    uint64_t hash_check;
 };
 
 static int user_name_check(const char *name, mr_error *error) {
@@ -33,10 +34,13 @@ static int64_t left_ms(usec_t deadline) {
     return left > 0 ? left / USEC_MS : 0;
 }
 
-/* Free *out with users_free, also after an error. */
-static int table_read(mr_client *c, usec_t deadline, struct users *out, mr_error *error) {
+/* name: the user that is needed; "": all. size may be NULL. Free *out with users_free, also after an error. */
+static int table_read(mr_client *c, const char *name, usec_t deadline, struct users *out, Mr__UsersSize *size,
+                      mr_error *error) {
     Mr__Response *response = NULL;
     Mr__UserList what = MR__USER_LIST__INIT;
+    what.name = (char *)name;
+    what.level = LEVEL_TENANTS;
     int code = call_run(c, MR__REQUEST__WHAT_USER_LIST, &what, left_ms(deadline), &response, error);
     if (code != MR_OK)
         return code;
@@ -47,8 +51,14 @@ static int table_read(mr_client *c, usec_t deadline, struct users *out, mr_error
     } else {
         code = error_set(error, MR_EPROTOCOL, "the response does not match the request");
     }
+    if (size)
+        *size = response->users_size ? *response->users_size : (Mr__UsersSize){.count = out->count, .bytes = out->bytes};
     mr__response__free_unpacked(response, NULL);
     return code;
+}
+
+static int64_t limit_show(struct user_limit limit) {
+    return limit.set ? (int64_t)limit.most : -1;
 }
 
 static void user_show(struct info *info, const struct user *u, uint64_t version, struct shown_user *out) {
@@ -71,6 +81,8 @@ static void user_show(struct info *info, const struct user *u, uint64_t version,
     out->user = (mr_user){sizeof out->user, info_text(info, u->name), u->admin, u->observe, u->keys_count, u->rules_count,
                      keys, rules, version};
     out->access = (mr_access){u->tags, u->permissions_count, permissions};
+    out->limits = (mr_user_limits){limit_show(u->limits[USER_CONNECTIONS]), limit_show(u->limits[USER_CHANNELS])};
+    out->hash_check = u->hash_check;
 }
 
 int mr_users(mr_client *c, int64_t timeout_ms, const mr_user_list **list, mr_error *error) {
@@ -84,7 +96,7 @@ int mr_users(mr_client *c, int64_t timeout_ms, const mr_user_list **list, mr_err
     if (code == MR_OK)
         code = deadline_of(c, timeout_ms, &deadline, error);
     if (code == MR_OK)
-        code = table_read(c, deadline, &table, error);
+        code = table_read(c, "", deadline, &table, NULL, error);
     if (code == MR_OK) {
         struct info *info = info_new(NULL, sizeof(mr_user_list));
         struct shown_user **users = info_list(info, table.count, sizeof **users);
@@ -111,7 +123,7 @@ int mr_user_show(mr_client *c, const char *name, int64_t timeout_ms, const mr_us
     if (code == MR_OK)
         code = deadline_of(c, timeout_ms, &deadline, error);
     if (code == MR_OK)
-        code = table_read(c, deadline, &table, error);
+        code = table_read(c, name, deadline, &table, NULL, error);
     const struct user *found = code == MR_OK ? users_find(&table, name) : NULL;
     if (found) {
         struct info *info = info_new(NULL, sizeof(struct shown_user));
@@ -128,7 +140,49 @@ const mr_access *mr_user_access(const mr_user *user) {
     return &((const struct shown_user *)user)->access;
 }
 
+const mr_user_limits *mr_user_limits_of(const mr_user *user) {
+    return &((const struct shown_user *)user)->limits;
+}
+
+int mr_user_has_hash(const mr_user *user, const char *text) {
+    uint64_t check = ((const struct shown_user *)user)->hash_check;
+    uint8_t salt[PASSWORD_SALT_BYTES], key[USER_KEY_BYTES];
+    struct password_hash hash;
+    struct user_key digest;
+    for (size_t i = 0; text && i < user->keys_count; i++) {
+        const mr_user_key *k = &user->keys[i];
+        if (!password_label_parse(k->label, salt) || !login_key_parse(k->key, key) || !password_hash_parse(text, &hash))
+            continue;
+        password_hash_store(&hash, salt, &digest);
+        if (password_label_method(k->label))
+            return memcmp(digest.key, key, sizeof key) == 0;
+        return check && check == password_hash_check(&digest, key);
+    }
+    return 0;
+}
+
+int mr_users_size(mr_client *c, int64_t timeout_ms, uint64_t *count, uint64_t *bytes, mr_error *error) {
+    struct users none = {0};
+    Mr__UsersSize size = MR__USERS_SIZE__INIT;
+    usec_t deadline;
+    error_clear(error);
+    if (argument_check(count, "count", error) != MR_OK || argument_check(bytes, "bytes", error) != MR_OK)
+        return MR_EINVALID;
+    int code = client_wait_start(c, timeout_ms, &deadline, error);
+    if (code == MR_OK)
+        code = table_read(c, USER_NODE, deadline, &none, &size, error); /* no user has that name */
+    users_free(&none);
+    *count = size.count;
+    *bytes = size.bytes;
+    return code;
+}
+
 /* --- changing it ---------------------------------------------------------------- */
+
+static void permit(struct user *u, const mr_user_permission *p) {
+    user_permit(u, p->vhost ? p->vhost : "",
+                (const char *const[]){p->configure ? p->configure : "", p->write ? p->write : "", p->read ? p->read : ""});
+}
 
 /* Free *out with user_free, also after an error. */
 static int user_from_public(const mr_user *in, const mr_access *access, struct user *out, mr_error *error) {
@@ -168,12 +222,8 @@ static int user_from_public(const mr_user *in, const mr_access *access, struct u
         name_copy(to->pattern, from->pattern);
     }
     out->tags = !access ? 0 : access->tags > USER_TAGS_ALL ? ~0u : (unsigned)access->tags;
-    for (size_t i = 0; access && i < access->permissions_count && i <= USER_PERMISSIONS_MAX; i++) {
-        const mr_user_permission *p = &access->permissions[i];
-        user_permit(out, p->vhost ? p->vhost : "",
-                    (const char *const[]){p->configure ? p->configure : "", p->write ? p->write : "",
-                                          p->read ? p->read : ""});
-    }
+    for (size_t i = 0; access && i < access->permissions_count && i <= USER_PERMISSIONS_MAX; i++)
+        permit(out, &access->permissions[i]);
     return code == MR_OK && user_check(out, &detail) != ERR_OK ? error_from(error, &detail) : code;
 }
 
@@ -209,53 +259,88 @@ static bool same(const struct user *a, const struct user *b) {
     return equal;
 }
 
-enum verb { CREATE, UPDATE, DELETE };
+enum verb {
+    CREATE,
+    UPDATE, /* if no user has changed since the version */
+    STORE,  /* if this user has not */
+    PERMIT,
+    DELETE
+};
 
-/* False: there is nothing to change, and *code is the result. `again`: an earlier attempt may have
- * been applied. */
-static bool is_due(enum verb verb, const struct users *table, const struct user_change *change, bool again,
-                   int *code, mr_error *error) {
-    const struct user *found = users_find(table, change->user.name);
-    const char *name = change->user.name;
-    if (found ? verb != DELETE && same(found, &change->user) : verb == DELETE && again)
-        *code = MR_OK;
-    else if (found && verb == CREATE)
-        *code = error_set(error, MR_EEXISTS, "user '%s' already exists", name);
-    else if (!found && verb != CREATE)
-        *code = error_set(error, MR_ENOTFOUND, TEXT_NO_USER, name);
-    else if (change->version && change->version != table->version)
-        *code = error_set(error, MR_ESTALE, "the users were changed meanwhile: read user '%s' again", name);
-    else
-        return true;
-    return false;
+struct order {
+    enum verb verb;
+    const mr_access *access; /* NULL: it stays, as do the limits */
+    const mr_user_limits *limits;
+    const mr_user_permission *permission;
+    uint64_t version; /* 0: any */
+    struct user user;
+};
+
+static struct user_limit limit_of(int64_t most) {
+    return most < 0 || most >= UINT32_MAX ? (struct user_limit){0} : (struct user_limit){true, (uint32_t)most};
 }
 
-/* The result shares their memory. */
-static struct user with_newer_fields(struct user u, const struct user *from) {
-    u.tags = from->tags;
-    u.permissions = from->permissions;
-    u.permissions_count = from->permissions_count;
-    return u;
+/* The user as the order would leave it. Free the result. */
+static struct user wanted_by(const struct order *o, const struct user *old) {
+    struct user u = o->verb == PERMIT && old ? *old : o->user;
+    if (old && !o->access && (o->verb == UPDATE || o->verb == STORE)) {
+        u.tags = old->tags;
+        u.permissions = old->permissions;
+        u.permissions_count = old->permissions_count;
+    }
+    if (old && o->verb != DELETE) {
+        u.hash_check = old->hash_check;
+        u.has_limits = old->has_limits;
+        memcpy(u.limits, old->limits, sizeof u.limits);
+    }
+    if (o->limits) {
+        u.limits[USER_CONNECTIONS] = limit_of(o->limits->connections);
+        u.limits[USER_CHANNELS] = limit_of(o->limits->channels);
+        u.has_limits |= u.limits[USER_CONNECTIONS].set || u.limits[USER_CHANNELS].set;
+    }
+    return user_copy(&u);
 }
 
-static int change_run(mr_client *c, enum verb verb, struct user_change given, bool partial, int64_t timeout_ms,
-                      mr_error *error) {
-    struct user_change *change = &given;
+static int change_permission(struct user *u, const mr_user_permission *p, bool again, mr_error *error) {
+    const char *vhost = p->vhost ? p->vhost : "";
+    struct err_detail detail;
+    if (p->configure || p->write || p->read)
+        permit(u, p);
+    else if (!user_revoke(u, vhost) && !again)
+        return error_set(error, MR_ENOTFOUND, "user '%.100s' has no permission in virtual host '%.100s'", u->name, vhost);
+    return user_check(u, &detail) == ERR_OK ? MR_OK : error_from(error, &detail);
+}
+
+/* `again`: an earlier attempt may have been applied. */
+static int attempt(mr_client *c, const struct order *o, const struct users *table, bool again, usec_t deadline,
+                   mr_error *error) {
+    const char *name = o->user.name;
+    const struct user *old = users_find(table, name);
+    if (!old && o->verb != CREATE)
+        return o->verb == DELETE && again ? MR_OK : error_set(error, MR_ENOTFOUND, TEXT_NO_USER, name);
+    struct user_change change = {o->version ? o->version : table->version, o->verb == DELETE, wanted_by(o, old)};
+    int code = o->permission ? change_permission(&change.user, o->permission, again, error) : MR_OK;
+    bool due = code == MR_OK && (!old || change.removed || !same(old, &change.user));
+    bool outdated = o->verb == UPDATE && change.version != table->version;
+    if (due && old && o->verb == CREATE)
+        code = error_set(error, MR_EEXISTS, "user '%s' already exists", name);
+    else if (due && outdated)
+        code = error_set(error, MR_ESTALE, "the users were changed meanwhile: read user '%s' again", name);
+    else if (due)
+        code = change_send(c, &change, deadline, error);
+    user_free(&change.user);
+    return code;
+}
+
+static int order_run(mr_client *c, const struct order *o, int64_t timeout_ms, mr_error *error) {
     struct users table = {0};
-    uint64_t wanted = change->version;
     usec_t deadline;
     int code = deadline_of(c, timeout_ms, &deadline, error);
     for (bool again = false; code == MR_OK; again = true) {
-        code = table_read(c, deadline, &table, error);
-        change->version = wanted;
-        const struct user *found = users_find(&table, given.user.name);
-        if (partial && verb == UPDATE)
-            given.user = with_newer_fields(given.user, found ? found : &(struct user){0});
-        if (code != MR_OK || !is_due(verb, &table, change, again, &code, error))
-            break;
-        change->version = table.version;
-        code = change_send(c, change, deadline, error);
-        if (code != MR_ESTALE)
+        code = table_read(c, o->user.name, deadline, &table, NULL, error);
+        if (code == MR_OK)
+            code = attempt(c, o, &table, again, deadline, error);
+        if (code != MR_ESTALE || (o->version && (again || o->verb == STORE)))
             break;
         code = MR_OK;
     }
@@ -263,10 +348,8 @@ static int change_run(mr_client *c, enum verb verb, struct user_change given, bo
     return code;
 }
 
-static int user_change(mr_client *c, enum verb verb, const mr_user *user, const mr_access *access,
-                       int64_t timeout_ms, mr_error *error) {
-    struct user_change change = {.removed = verb == DELETE};
-    mr_user in;
+static int user_change(mr_client *c, struct order o, const mr_user *user, int64_t timeout_ms, mr_error *error) {
+    mr_user in = {0};
     error_clear(error);
     int code = client_check(c, error);
     if (code == MR_OK)
@@ -274,35 +357,49 @@ static int user_change(mr_client *c, enum verb verb, const mr_user *user, const 
     if (code == MR_OK)
         code = options_copy(&in, sizeof in, user, "user", error);
     if (code == MR_OK)
-        code = user_from_public(&in, access, &change.user, error);
-    change.version = verb == UPDATE && code == MR_OK ? in.version : 0;
+        code = user_from_public(&in, o.access, &o.user, error);
+    o.version = o.verb == CREATE ? 0 : in.version;
+    if (o.verb == STORE && !o.version)
+        o.verb = CREATE;
     if (code == MR_OK)
-        code = change_run(c, verb, change, !access, timeout_ms, error);
-    user_free(&change.user);
+        code = order_run(c, &o, timeout_ms, error);
+    user_free(&o.user);
     if (code == MR_OK)
         error_clear(error);
     return code;
 }
 
 int mr_user_create(mr_client *c, const mr_user *user, int64_t timeout_ms, mr_error *error) {
-    return user_change(c, CREATE, user, NULL, timeout_ms, error);
+    return user_change(c, (struct order){CREATE}, user, timeout_ms, error);
 }
 
 int mr_user_update(mr_client *c, const mr_user *user, int64_t timeout_ms, mr_error *error) {
-    return user_change(c, UPDATE, user, NULL, timeout_ms, error);
+    return user_change(c, (struct order){UPDATE}, user, timeout_ms, error);
 }
 
 int mr_user_create_with(mr_client *c, const mr_user *user, const mr_access *access, int64_t timeout_ms,
                         mr_error *error) {
-    return user_change(c, CREATE, user, access, timeout_ms, error);
+    return user_change(c, (struct order){CREATE, access}, user, timeout_ms, error);
 }
 
 int mr_user_update_with(mr_client *c, const mr_user *user, const mr_access *access, int64_t timeout_ms,
                         mr_error *error) {
-    return user_change(c, UPDATE, user, access, timeout_ms, error);
+    return user_change(c, (struct order){UPDATE, access}, user, timeout_ms, error);
+}
+
+int mr_user_store(mr_client *c, const mr_user *user, const mr_access *access, const mr_user_limits *limits,
+                  int64_t timeout_ms, mr_error *error) {
+    return user_change(c, (struct order){STORE, access, limits}, user, timeout_ms, error);
+}
+
+int mr_user_permit(mr_client *c, const char *name, const mr_user_permission *permission, int64_t timeout_ms,
+                   mr_error *error) {
+    if (argument_check(permission, "permission", error) != MR_OK)
+        return MR_EINVALID;
+    return user_change(c, (struct order){PERMIT, .permission = permission}, &(mr_user){sizeof(mr_user), name},
+                       timeout_ms, error);
 }
 
 int mr_user_delete(mr_client *c, const char *name, int64_t timeout_ms, mr_error *error) {
-    return user_change(c, DELETE, &(mr_user){.struct_size = sizeof(mr_user), .name = name}, NULL, timeout_ms,
-                       error);
+    return user_change(c, (struct order){DELETE}, &(mr_user){sizeof(mr_user), name}, timeout_ms, error);
 }

@@ -34,5 +34,8 @@ void password_hash_compute(const struct user_key *digest, const void *password, 
                            struct password_hash *out);
 bool password_hash_fits(const struct user_key *digest, const uint8_t *hash, size_t size);
 void password_hash_replace(struct user_key *digest, const uint8_t key[USER_KEY_BYTES]);
+/* For user.hash_check: it shows later that `key` has replaced this digest, so that importing the same hash
+ * again changes nothing. It is slow too (8 MiB, some milliseconds), to hinder guessing. 0: out of memory. */
+uint64_t password_hash_check(const struct user_key *digest, const uint8_t key[USER_KEY_BYTES]);
 
 #endif

@@ -54,6 +54,16 @@ void user_permit(struct user *u, const char *vhost, const char *const expression
     u->permissions[at] = p;
 }
 
+bool user_revoke(struct user *u, const char *vhost) {
+    for (uint32_t i = 0; i < u->permissions_count; i++)
+        if (strcmp(u->permissions[i].vhost, vhost) == 0) {
+            permission_free(&u->permissions[i]);
+            memmove(&u->permissions[i], &u->permissions[i + 1], (--u->permissions_count - i) * sizeof *u->permissions);
+            return true;
+        }
+    return false;
+}
+
 void user_free(struct user *u) {
     permissions_free(u);
     free(u->keys);
@@ -121,6 +131,8 @@ enum err user_check(const struct user *u, struct err_detail *detail) {
 }
 
 unsigned user_level(const struct user *u) {
+    if (u->has_limits || u->hash_check)
+        return LEVEL_TENANTS;
     if (u->tags || u->permissions_count || !name_valid(u->name))
         return LEVEL_SAFETY;
     for (uint32_t i = 0; i < u->rules_count; i++)
@@ -182,7 +194,8 @@ bool user_has_key(const struct user *u, const uint8_t key[USER_KEY_BYTES], int64
 
 /* ---- bytes ---- */
 
-enum { FLAG_ADMIN = 1, FLAG_OBSERVE = 2, FLAG_SINCE_JOBS = 4, FLAG_TAGS = 8, FLAGS_ALL = 15 };
+enum { FLAG_ADMIN = 1, FLAG_OBSERVE = 2, FLAG_SINCE_JOBS = 4, FLAG_TAGS = 8, FLAG_LIMITS = 16, FLAG_HASH_CHECK = 32, FLAGS_ALL = 63 };
+enum { FLAGS_OF_TENANTS = FLAG_LIMITS | FLAG_HASH_CHECK };
 
 static void permissions_encode(const struct user *u, struct encoder *e) {
     encode_varint(e, u->tags);
@@ -208,11 +221,15 @@ static void permissions_decode(struct decoder *d, struct user *out) {
     }
 }
 
-static void user_encode(const struct user *u, unsigned level, struct encoder *e) {
+/* known: which of FLAG_SINCE_JOBS and FLAGS_OF_TENANTS the reader gets. */
+static void user_encode(const struct user *u, unsigned known, struct encoder *e) {
     bool tagged = u->tags || u->permissions_count;
+    unsigned flags = (u->before_jobs ? 0 : FLAG_SINCE_JOBS) | (u->has_limits ? FLAG_LIMITS : 0) |
+                     (u->hash_check ? FLAG_HASH_CHECK : 0);
+    flags &= known;
+    flags |= (u->admin ? FLAG_ADMIN : 0) | (u->observe ? FLAG_OBSERVE : 0) | (tagged ? FLAG_TAGS : 0);
     encode_string(e, u->name);
-    encode_u8(e, (u->admin ? FLAG_ADMIN : 0) | (u->observe ? FLAG_OBSERVE : 0) | (tagged ? FLAG_TAGS : 0) |
-                     (level >= LEVEL_JOBS && !u->before_jobs ? FLAG_SINCE_JOBS : 0));
+    encode_u8(e, (uint8_t)flags);
     encode_varint(e, u->keys_count);
     for (uint32_t i = 0; i < u->keys_count; i++) {
         encode_raw(e, u->keys[i].key, USER_KEY_BYTES);
@@ -228,6 +245,27 @@ static void user_encode(const struct user *u, unsigned level, struct encoder *e)
     }
     if (tagged)
         permissions_encode(u, e);
+    for (int i = 0; flags & FLAG_LIMITS && i < USER_LIMITS; i++)
+        encode_varint(e, u->limits[i].set ? u->limits[i].most + (uint64_t)1 : 0);
+    if (flags & FLAG_HASH_CHECK)
+        encode_u64(e, u->hash_check);
+}
+
+size_t user_bytes(const struct user *u) {
+    struct encoder e = {0};
+    user_encode(u, 0, &e);
+    size_t size = e.size;
+    encoder_free(&e);
+    return size;
+}
+
+static void limits_decode(struct decoder *d, struct user *out) {
+    out->has_limits = true;
+    for (int i = 0; i < USER_LIMITS; i++) {
+        uint64_t value = decode_varint(d);
+        d->failed |= value > UINT32_MAX;
+        out->limits[i] = (struct user_limit){value != 0, value ? (uint32_t)value - 1 : 0};
+    }
 }
 
 /* Also false if a limit is exceeded, before anything is allocated. */
@@ -264,8 +302,13 @@ static bool user_decode(struct decoder *d, struct user *out) {
     }
     if (flags & FLAG_TAGS)
         permissions_decode(d, out);
+    size_t rights_end = d->position;
+    if (flags & FLAG_LIMITS)
+        limits_decode(d, out);
+    if (flags & FLAG_HASH_CHECK)
+        out->hash_check = decode_u64(d);
     if (!d->failed && out->rules && user_check(out, NULL) == ERR_OK) {
-        out->digest = XXH64(d->data + rights_at, d->position - rights_at, flags);
+        out->digest = XXH64(d->data + rights_at, rights_end - rights_at, flags & ~FLAGS_OF_TENANTS);
         return true;
     }
     user_free(out);
@@ -308,10 +351,11 @@ void users_encode(const struct users *u, struct encoder *e) {
 }
 
 void users_encode_at(const struct users *u, unsigned level, struct encoder *e) {
+    unsigned known = (level >= LEVEL_JOBS ? FLAG_SINCE_JOBS : 0) | (level >= LEVEL_TENANTS ? FLAGS_OF_TENANTS : 0);
     encode_varint(e, u->version);
     encode_varint(e, u->count);
     for (size_t i = 0; i < u->count; i++)
-        user_encode(&u->items[i], level, e);
+        user_encode(&u->items[i], known, e);
 }
 
 void users_hide_newer(struct users *u) {
@@ -328,7 +372,7 @@ void users_hide_newer(struct users *u) {
 
 bool users_decode(struct decoder *d, struct users *out) {
     users_free(out);
-    out->version = decode_varint(d);
+    out->version = out->removed_at = decode_varint(d);
     uint64_t count = decode_varint(d);
     bool fine = !d->failed && count <= USERS_MAX;
     while (fine && out->count < count) {
@@ -339,6 +383,8 @@ bool users_decode(struct decoder *d, struct users *out) {
             user_free(next);
             fine = false;
         }
+        next->changed_at = out->version;
+        out->bytes += user_bytes(next);
         out->count += fine;
     }
     if (!fine)
@@ -351,7 +397,17 @@ bool users_decode(struct decoder *d, struct users *out) {
 void user_change_encode(const struct user_change *c, struct encoder *e) {
     encode_varint(e, c->version);
     encode_u8(e, c->removed);
-    user_encode(&c->user, LEVEL_PARTITIONS, e);
+    user_encode(&c->user, FLAGS_OF_TENANTS, e);
+}
+
+void users_encode_last(const struct users *u, struct encoder *e) {
+    const struct user *found = users_find(u, u->last_name);
+    struct user last = found ? *found : (struct user){0};
+    name_copy(last.name, u->last_name);
+    last.has_limits = true; /* also if they were removed */
+    encode_varint(e, u->version - 1);
+    encode_u8(e, !found);
+    user_encode(&last, FLAGS_ALL, e);
 }
 
 bool user_change_decode(const void *data, size_t size, struct user_change *out) {
@@ -363,13 +419,19 @@ bool user_change_decode(const void *data, size_t size, struct user_change *out) 
     return false;
 }
 
-static bool fits(const struct users *u, const struct user *added) {
-    struct encoder e = {0};
-    users_encode(u, &e);
-    user_encode(added, LEVEL_PARTITIONS, &e);
-    bool fine = e.size <= USERS_BYTES_MAX && u->count <= USERS_MAX;
-    encoder_free(&e);
-    return fine;
+/* Release 0.3 counts a replaced user twice, and an entry of the log must have one effect on all nodes. */
+static bool fits(const struct users *u, const struct user *old, const struct user_change *c) {
+    size_t bytes = u->bytes + user_bytes(&c->user);
+    struct encoder head = {0};
+    if (!old && u->count == USERS_MAX)
+        return false;
+    if (c->level >= LEVEL_TENANTS)
+        return bytes - (old ? user_bytes(old) : 0) <= USERS_BYTES_MAX;
+    encode_varint(&head, u->version);
+    encode_varint(&head, u->count);
+    bytes += head.size;
+    encoder_free(&head);
+    return bytes <= USERS_BYTES_MAX;
 }
 
 struct user user_copy(const struct user *u) {
@@ -385,28 +447,61 @@ struct user user_copy(const struct user *u) {
     return copy;
 }
 
-enum err users_change(struct users *u, const struct user_change *c, struct err_detail *detail) {
+static struct user successor_of(const struct user *old, const struct user *given) {
+    struct user u = user_copy(given);
+    if (!u.has_limits)
+        memcpy(u.limits, old->limits, sizeof u.limits);
+    u.has_limits = u.limits[USER_CONNECTIONS].set || u.limits[USER_CHANNELS].set;
+    if (!u.hash_check)
+        u.hash_check = old->hash_check;
+    return u;
+}
+
+void users_put(struct users *u, const struct user_change *c) {
     bool found;
     size_t at = place_of(u, c->user.name, &found);
-    if (c->version != u->version)
-        return err_set(detail, ERR_STALE, "the users were changed meanwhile; try again");
-    if (user_check(&c->user, detail) != ERR_OK)
-        return ERR_INVALID;
-    if (c->removed && !found)
-        return err_set(detail, ERR_NOT_FOUND, "user '%.128s' not found", c->user.name);
-    if (!c->removed && (!fits(u, &c->user) || (!found && u->count == USERS_MAX)))
-        return err_set(detail, ERR_FULL, "too many users: expected at most %d, and %d KiB of keys and rules",
-                       USERS_MAX, USERS_BYTES_MAX / 1024);
+    struct user old = found ? u->items[at] : (struct user){0};
+    u->version = c->version + 1;
+    name_copy(u->last_name, c->user.name);
+    if (old.admin || old.observe || c->user.admin || c->user.observe)
+        u->observers_at = u->version;
     if (found)
-        user_free(&u->items[at]);
-    if (c->removed) {
+        u->bytes -= user_bytes(&old);
+    if (c->removed && found) {
         memmove(&u->items[at], &u->items[at + 1], (--u->count - at) * sizeof *u->items);
-    } else if (!found) {
+        u->removed_at = u->version;
+    } else if (!c->removed && !found) {
         xgrow(&u->items, &u->capacity, u->count + 1, sizeof *u->items);
         memmove(&u->items[at + 1], &u->items[at], (u->count++ - at) * sizeof *u->items);
     }
-    if (!c->removed)
-        u->items[at] = user_copy(&c->user);
-    u->version++;
+    if (!c->removed) {
+        u->items[at] = successor_of(&old, &c->user);
+        u->items[at].changed_at = u->version;
+        u->bytes += user_bytes(&c->user);
+    }
+    user_free(&old);
+}
+
+enum err users_change(struct users *u, const struct user_change *c, struct err_detail *detail) {
+    const struct user *old = users_find(u, c->user.name);
+    if (c->version != u->version)
+        return err_set(detail, ERR_STALE, TEXT_USERS_STALE);
+    if (user_check(&c->user, detail) != ERR_OK)
+        return ERR_INVALID;
+    if (c->removed && !old)
+        return err_set(detail, ERR_NOT_FOUND, "user '%.128s' not found", c->user.name);
+    if (!c->removed && !fits(u, old, c))
+        return err_set(detail, ERR_FULL, "too many users: expected at most %d, and %d KiB of keys and rules",
+                       USERS_MAX, USERS_BYTES_MAX / 1024);
+    users_put(u, c);
     return ERR_OK;
+}
+
+/* A change that was applied has changed its user, so a signed change still counts only once. */
+bool users_rebase(const struct users *u, struct user_change *c) {
+    const struct user *old = users_find(u, c->user.name);
+    if (c->version > u->version || c->version < (old ? old->changed_at : u->removed_at))
+        return false;
+    c->version = u->version;
+    return true;
 }

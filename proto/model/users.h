@@ -82,6 +82,13 @@ struct user_permission {
     char *expressions[PERMITS]; /* by bit of enum permission_kind; "": it matches nothing */
 };
 
+enum user_limit_kind { USER_CONNECTIONS, USER_CHANNELS, USER_LIMITS };
+
+struct user_limit {
+    bool set;
+    uint32_t most;
+};
+
 struct user {
     char name[NAME_BYTES_MAX + 1];
     bool admin;       /* may do everything */
@@ -93,7 +100,12 @@ struct user {
     unsigned tags;
     uint32_t permissions_count;
     struct user_permission *permissions; /* by prefix; malloc'ed with their texts */
-    uint64_t digest;                     /* in a decoded table: of all but its keys */
+    uint64_t digest;                     /* in a decoded table: of its flags, rules and permissions */
+    /* From LEVEL_TENANTS on. A change without these keeps them, because earlier clients do not see them. */
+    bool has_limits;
+    struct user_limit limits[USER_LIMITS];
+    uint64_t hash_check; /* see model/password_hash.h; 0: none */
+    uint64_t changed_at; /* not encoded: it has not changed after this version of the table */
 };
 
 /* User names come from other brokers too, so they are wider than the names of mailboxes. */
@@ -104,8 +116,12 @@ void user_free(struct user *u);
 struct user user_copy(const struct user *u);
 /* Adds a permission, or replaces the one for this virtual host. The texts are copied. */
 void user_permit(struct user *u, const char *vhost, const char *const expressions[PERMITS]);
+/* False: it has no permission in this virtual host. */
+bool user_revoke(struct user *u, const char *vhost);
 /* Check names, patterns and limits. ERR_INVALID: detail names what is wrong. */
 enum err user_check(const struct user *u, struct err_detail *detail);
+/* What it counts against USERS_BYTES_MAX. */
+size_t user_bytes(const struct user *u);
 /* The release level that it needs. */
 unsigned user_level(const struct user *u);
 bool user_pattern_matches(const char *pattern, const char *name);
@@ -120,11 +136,16 @@ struct users {
     uint64_t version; /* rises with each change */
     size_t count, capacity;
     struct user *items; /* by name */
+    /* These are not encoded, so nodes may differ in all but the first. */
+    size_t bytes;                       /* the sum of user_bytes */
+    uint64_t removed_at;                /* no user was deleted after this version, */
+    uint64_t observers_at;              /* and no observer or administrator has changed after this one */
+    char last_name[NAME_BYTES_MAX + 1]; /* of the change that has made this version; "": not known */
 };
 
 void users_free(struct users *u);
 const struct user *users_find(const struct users *u, const char *name);
-void users_encode(const struct users *u, struct encoder *e); /* for clients */
+void users_encode(const struct users *u, struct encoder *e); /* for clients before LEVEL_TENANTS */
 /* From LEVEL_JOBS on, with `before_jobs`; without, it is read as true. */
 void users_encode_at(const struct users *u, unsigned level, struct encoder *e);
 /* Removes what needs LEVEL_SAFETY, for a client that cannot read it. */
@@ -137,12 +158,21 @@ struct user_change {
     uint64_t version; /* of the table that the change was computed from */
     bool removed;     /* only user.name is used */
     struct user user;
+    unsigned level; /* not encoded: of the cluster that applies it */
 };
 
 void user_change_encode(const struct user_change *c, struct encoder *e);
+/* The table's last change, with `before_jobs`, for users_put. */
+void users_encode_last(const struct users *u, struct encoder *e);
 /* False: malformed, and *out is empty. Free out->user. */
 bool user_change_decode(const void *data, size_t size, struct user_change *out);
 /* ERR_STALE: the table has changed meanwhile. After any error, nothing has changed. */
 enum err users_change(struct users *u, const struct user_change *c, struct err_detail *detail);
+/* The same without checks, for a copy of the table. */
+void users_put(struct users *u, const struct user_change *c);
+/* Gives the change the table's version, if only other users have changed since its own. */
+bool users_rebase(const struct users *u, struct user_change *c);
+
+#define TEXT_USERS_STALE "the users were changed meanwhile; try again"
 
 #endif

@@ -222,6 +222,7 @@ void controller_beat(struct controller *c) {
  * a request. */
 void controller_turn(struct controller *c) {
     controller_history_turn(c);
+    requests_turn(c);
     group_turn(c);
     shards_turn(c);
     stored_sums_turn(c);

@@ -72,6 +72,7 @@ struct controller_link {
     usec_t confirm_by;
     usec_t unreached_until; /* end of a lease that an own shard had when its link ended; 0: it has confirmed */
     uint64_t table_version; /* of the exchanges, as sent to them */
+    uint64_t users_version; /* as sent to a gateway */
     struct controller_link *next, *previous;
 };
 #define LINKS_EACH(c, l)                                                                                     \
@@ -263,7 +264,8 @@ struct controller {
     bool leads;   /* the replica is an active leader, so control runs */
     usec_t hand_over_at, seek_at;
     bool caught_up;       /* the metadata has caught up with the leader's commit index since startup */
-    bool users_unsaved;   /* they have changed since the last checkpoint */
+    bool user_waits;      /* a change of a user waits for the one before it */
+    uint64_t users_saved; /* their version at the last checkpoint that was written for them */
     usec_t users_save_at; /* the next checkpoint for them is written no earlier */
     bool set_back;        /* as last sent to the other controllers */
     uint32_t old_level;   /* see forming_old_level */
@@ -525,6 +527,7 @@ bool requests_own_change(struct controller *c, const struct command *command);
 bool requests_removing(const struct controller *c, const char *node); /* a waiting request removes the node */
 void requests_applied(struct controller *c, uint64_t index, const struct metadata_result *result);
 void requests_leadership_lost(struct controller *c); /* this node no longer leads */
+void requests_turn(struct controller *c);
 void requests_tick(struct controller *c);
 void requests_answer_visible(struct controller *c);
 void requests_close(struct controller *c);

@@ -194,6 +194,8 @@ static bool password_of(const struct controller *c, const Mr__PasswordReplace *m
     }
     out->type = COMMAND_USER;
     out->user = (struct user_change){.version = users->version, .user = user_copy(u)};
+    if (metadata_level(c->metadata) >= LEVEL_TENANTS)
+        out->user.user.hash_check = password_hash_check(digest, m->key.data);
     password_hash_replace(password_hash_of(&out->user.user), m->key.data);
     return true;
 }
@@ -256,7 +258,12 @@ static void on_policy_list(struct controller_link *l, const Mr__Request *m) {
     encoder_free(&e);
 }
 
+static void on_host_request(struct controller_link *l, const Mr__Request *m) {
+    l->controller->calls->serve(l->controller->host, l, m->request, m);
+}
+
 static request_handler *const own_handlers[] = {
+    [MR__REQUEST__WHAT_CONNECTION_COUNT] = on_host_request,
     [MR__REQUEST__WHAT_POLICY_LIST] = on_policy_list,
     [MR__REQUEST__WHAT_MAILBOX_RECOVER] = on_recover,
     [MR__REQUEST__WHAT_CATCH_UP] = on_catch_up,

@@ -63,7 +63,6 @@ static void metadata_changed(struct controller *c) {
         deleted |= !metadata_mailbox(c->metadata, m->mailboxes[i]);
     c->exchanges_differ |= m->exchanges || m->everything;
     c->settings_differ |= m->settings;
-    c->users_unsaved |= m->users;
     if (m->everything || !c->caught_up)
         exchanges_drop_edits(c);
     if (m->exchanges || m->everything || deleted)
@@ -373,12 +372,13 @@ void group_run(struct controller *c) {
     c->running = false;
 }
 
-/* A node that restarts without a majority knows only the users of its checkpoint, and they may read its metrics.
- * An import changes thousands of users, so at most 1 MB per second is written for this. */
+/* A node that restarts without a majority knows only the users of its checkpoint, and observers may read its
+ * metrics. An import may change thousands, so at most 1 MB per second is written for this. */
 static void save_users(struct controller *c, usec_t now) {
-    if (!c->users_unsaved || now < c->users_save_at)
+    const struct users *users = metadata_users(c->metadata);
+    if (users->observers_at <= c->users_saved || now < c->users_save_at)
         return;
-    c->users_unsaved = false;
+    c->users_saved = users->version;
     c->users_save_at = now + (usec_t)c->log->checkpoint_bytes;
     c->log->checkpoint_due = c->log->applied;
 }

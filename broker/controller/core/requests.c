@@ -193,6 +193,31 @@ static enum err check_memory(struct controller *c, const struct command *create,
     return err;
 }
 
+/* A change of a user names the version of the whole table, so these changes enter the log one at a time. */
+static bool user_change_is_proposed(const struct controller *c) {
+    for (const struct request *r = c->requests; r; r = r->next)
+        if (r->proposed && !r->applied && r->command && r->command->data[0] == COMMAND_USER)
+            return true;
+    return false;
+}
+
+void requests_turn(struct controller *c) {
+    if (!c->user_waits || user_change_is_proposed(c))
+        return;
+    c->user_waits = false;
+    requests_go(c);
+}
+
+/* With what only the leading controller knows. */
+static enum err complete(struct controller *c, const struct request *r, struct command *command,
+                         struct err_detail *detail) {
+    if (command->type == COMMAND_MAILBOX_CREATE)
+        command->mailbox_create.near = origin_of(c, r);
+    if (command->type == COMMAND_USER && !users_rebase(metadata_users(c->metadata), &command->user))
+        return err_set(detail, ERR_STALE, TEXT_USERS_STALE);
+    return command->type == COMMAND_NODE_SET ? controllers_replaceable(c, &command->node, detail) : ERR_OK;
+}
+
 static void propose_here(struct controller *c, struct request *r) {
     struct command command;
     struct err_detail detail = {0};
@@ -229,10 +254,7 @@ static void propose_here(struct controller *c, struct request *r) {
         command_free(&command);
         return; /* a later tick goes on */
     }
-    if (command.type == COMMAND_MAILBOX_CREATE)
-        command.mailbox_create.near = origin_of(c, r);
-    if (command.type == COMMAND_NODE_SET)
-        err = controllers_replaceable(c, &command.node, &detail);
+    err = complete(c, r, &command, &detail);
     if (err == ERR_OK)
         err = control_prepare(c->control, &command, &detail);
     if (err == ERR_OK && command.type == COMMAND_MAILBOX_CREATE &&
@@ -276,7 +298,10 @@ static void process_request(struct controller *c, struct request *r) {
         return;
     }
     if (c->leads && election_proposable(c->election)) {
-        propose_here(c, r);
+        if (r->command && r->command->data[0] == COMMAND_USER && user_change_is_proposed(c))
+            c->user_waits = true;
+        else
+            propose_here(c, r);
         return;
     }
     /* forward a proposal only once: the controller that sent it retries with the next leader */

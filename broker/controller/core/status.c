@@ -69,8 +69,22 @@ static Mr__MapMailbox *map_mailbox(struct controller *c, uint64_t id) {
 enum map_flags {
     MAP_NODES = 1,    /* with all nodes */
     MAP_COMPLETE = 2, /* with all mailboxes */
-    MAP_USERS = 4     /* with all users */
+    MAP_USERS = 4     /* with the users that the gateway lacks */
 };
+
+static void map_users(struct controller_link *l, Mr__Map *m) {
+    const struct users *users = metadata_users(l->controller->metadata);
+    bool lacks_one = !m->complete && users->version == l->users_version + 1 && users->last_name[0];
+    struct encoder e = {0};
+    l->users_version = users->version;
+    if (lacks_one && link_level(l->link) >= LEVEL_TENANTS) {
+        users_encode_last(users, &e);
+        m->user_change = controller_bytes(l->controller, &e);
+    } else {
+        users_encode_at(users, link_level(l->link), &e);
+        m->users = controller_bytes(l->controller, &e);
+    }
+}
 
 static Mr__Map *map_new(struct controller_link *l, unsigned flags) {
     struct controller *c = l->controller;
@@ -84,11 +98,8 @@ static Mr__Map *map_new(struct controller_link *l, unsigned flags) {
     m->nodes = controller_part(c, nodes * sizeof *m->nodes);
     for (; m->n_nodes < nodes; m->n_nodes++)
         m->nodes[m->n_nodes] = map_node(c, metadata_node_at(c->metadata, m->n_nodes));
-    if (flags & MAP_USERS) {
-        struct encoder e = {0};
-        users_encode_at(metadata_users(c->metadata), link_level(l->link), &e);
-        m->users = controller_bytes(c, &e);
-    }
+    if (flags & MAP_USERS)
+        map_users(l, m);
     if (flags & MAP_COMPLETE)
         exchanges_table(l);
     return m;
@@ -309,8 +320,12 @@ void status_users(struct controller_link *l, const Mr__Request *m) {
         controller_refuse(l, m->request, ERR_UNAVAILABLE, TEXT_CATCHING_UP);
         return;
     }
-    users_encode(metadata_users(l->controller->metadata), &e);
-    RESPOND(l, m->request, USERS, .users = {e.size, e.data});
+    const struct users *all = metadata_users(l->controller->metadata);
+    const struct user *named = users_find(all, m->user_list->name);
+    const struct users one = {.version = all->version, .count = named != NULL, .items = (struct user *)(uintptr_t)named};
+    users_encode_at(m->user_list->name[0] ? &one : all, m->user_list->level, &e);
+    RESPOND(l, m->request, USERS, .users = {e.size, e.data},
+            .users_size = NEW(users_size, .count = all->count, .bytes = all->bytes));
     encoder_free(&e);
 }
 

@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: Apache-2.0
+/* mailroom user list and show. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#include "base/certificate.h"
+#include "base/units.h"
+#include "client/cli/user.h"
+
+static void print_limits(const mr_user_rule *r) {
+    char size[32];
+    if (r->mailboxes_max)
+        printf(" (at most %u mailboxes)", r->mailboxes_max);
+    if (r->bytes_max)
+        printf(" (at most %s)", size_format(r->bytes_max, size));
+}
+
+/* "publish orders.*, consume jobs" */
+static void print_rights(const mr_user *u) {
+    static const char *const tags[] = {"imported", "management", "impersonate", "local"}; /* MR_USER_*, by bit */
+    const mr_access *a = mr_user_access(u);
+    const char *between = "";
+    if (u->admin || u->observe) {
+        printf("%s", u->admin ? "admin" : "observe");
+        between = ", ";
+    }
+    for (int k = 0; k < RIGHTS; k++)
+        for (size_t i = 0; i < u->rules_count; i++)
+            if (u->rules[i].rights & 1u << k) {
+                printf("%s%s %s", between, right_names[k], u->rules[i].pattern);
+                if (k == MANAGE)
+                    print_limits(&u->rules[i]);
+                between = ", ";
+            }
+    for (size_t i = 0; i < sizeof tags / sizeof *tags; i++)
+        if (a->tags >> i & 1) {
+            printf("%s%s", between, tags[i]);
+            between = ", ";
+        }
+    for (size_t i = 0; i < a->permissions_count; i++) {
+        printf("%s%s", i ? ", " : between, i ? "" : "permissions in ");
+        print_escaped(stdout, a->permissions[i].vhost, strlen(a->permissions[i].vhost), "");
+    }
+    printf("%s\n", *between || a->permissions_count ? "" : "none");
+}
+
+static int list(struct cli *cli, char **argv) {
+    struct positionals p;
+    const mr_user_list *all;
+    mr_error error;
+    int code = cli_begin(cli, NULL, argv, &p, "");
+    if (code != EXIT_DONE)
+        return code;
+    if (mr_users(cli->client, MR_TIMEOUT_DEFAULT, &all, &error) != MR_OK)
+        return cli_fail(cli, &error);
+    if (cli->json) {
+        code = json_print(json_users(all));
+    } else if (all->count) {
+        printf("%-24s %4s  %s\n", "NAME", "KEYS", "RIGHTS");
+        for (size_t i = 0; i < all->count; i++) {
+            printf("%-24s %4zu  ", all->users[i]->name, all->users[i]->keys_count);
+            print_rights(all->users[i]);
+        }
+    }
+    mr_info_free(all);
+    return code;
+}
+
+static void show_text(const mr_user *u) {
+    const mr_access *a = mr_user_access(u);
+    printf("%s\n  rights: ", u->name);
+    print_rights(u);
+    for (const mr_user_permission *p = a->permissions; p < a->permissions + a->permissions_count; p++)
+        print_line(stdout, "  in %s: configure '%s', write '%s', read '%s'", p->vhost, p->configure, p->write, p->read);
+    for (size_t i = 0; i < u->keys_count; i++) {
+        const mr_user_key *k = &u->keys[i];
+        char until[CERTIFICATE_DATE_BYTES];
+        printf("  key %s: %s", label_of(k),
+               password_label_method(k->label) ? "RabbitMQ's hash, until the first login by AMQP or HTTP" : k->key);
+        if (k->expires)
+            printf(", %s %s", k->expires > time(NULL) ? "until" : "expired on",
+                   certificate_date(k->expires, until));
+        printf("\n");
+    }
+}
+
+static int show(struct cli *cli, char **argv) {
+    struct positionals p;
+    const mr_user *user;
+    mr_error error;
+    int code = user_parse(cli, NULL, argv, &p);
+    if (code != EXIT_DONE || (code = cli_client(cli, 0)) != EXIT_DONE)
+        return code;
+    if (mr_user_show(cli->client, p.items[0], MR_TIMEOUT_DEFAULT, &user, &error) != MR_OK)
+        return cli_fail(cli, &error);
+    json_t *json = json_user(user);
+    const mr_connection_count_list *counts = NULL; /* nodes of an earlier release have none */
+    mr_connection_counts(cli->client, user->name, NULL, MR_TIMEOUT_DEFAULT, &counts, NULL);
+    if (!cli->json)
+        show_text(user);
+    for (size_t i = 0; counts && i < counts->count; i++) {
+        const mr_connection_count *n = counts->counts[i];
+        const char *what = n->kind == MR_COUNT_USER_CHANNELS ? "channels" : "connections";
+        if (cli->json)
+            json_object_set_new(json, what, json_integer((json_int_t)n->open));
+        else if (n->limit >= 0)
+            printf("  %s: %" PRIu64 " of at most %" PRId64 "\n", what, n->open, n->limit);
+        else if (n->open)
+            printf("  %s: %" PRIu64 "\n", what, n->open);
+    }
+    if (cli->json)
+        code = json_print(json_incref(json));
+    json_decref(json);
+    mr_info_free(counts);
+    mr_info_free(user);
+    return code;
+}
+
+const struct command command_user_list = {
+    "user list", "",
+    "list the users and their rights\n"
+    "Administrators named in the nodes' own files 'administrators' are not listed.\n",
+    list};
+const struct command command_user_show = {"user show", "NAME", "show the rights, keys and connections of a user\n", show};
