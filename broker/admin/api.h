@@ -2,9 +2,7 @@
 /*
  * /api/v1/: the cluster as JSON, as `mailroom --json` prints it. docs/monitoring.md lists the routes.
  *
- * One thread handles the requests one after the other; it asks the node's own gateway. It caches each
- * reply for a second, so many readers cost no more than one. Explanations, messages and
- * changes have their own threads. If the gateway does not reply, the response is {"error":{...}} with status 503 or 504,
+ * If the gateway does not reply, the response is {"error":{...}} with status 503 or 504,
  * never old data.
  *
  * If users log in, changes and requests about mailboxes, exchanges or connections are sent on their behalf.
@@ -13,9 +11,8 @@
 #ifndef MAILROOM_ADMIN_API_H
 #define MAILROOM_ADMIN_API_H
 
-#include "admin/http.h"
-#include "front/access.h"
-#include "front/logins.h"
+#include "admin/collector.h"
+#include "admin/management.h"
 
 enum {
     API_CACHED_MAX = 32,         /* cached replies per thread */
@@ -38,27 +35,41 @@ enum {
     API_MESSAGE_BYTES = 1024,
 };
 
-struct api;
+struct snapshot {
+    char identity[sizeof(struct caller){0}.identity]; /* "": it has all mailboxes */
+    const mr_stats *stats;                            /* NULL: none */
+    int64_t at_ms;
+};
+
+struct api {
+    mr_client *client;
+    struct logins *logins; /* NULL: nobody has to log in */
+    struct management management;
+    struct collector collector;
+    _Atomic int64_t changed_ms;               /* replies from before the last change are not used again */
+    struct snapshot snapshots[API_SNAPSHOTS]; /* only for the thread of WORK_MAIN and WORK_LIST */
+};
+
+/* Where a request is answered: workers.c */
+enum api_work { WORK_MAIN, WORK_LIST, WORK_ONE_MAILBOX, WORK_AT_ONCE };
+
+struct api_terms {
+    enum user_action action; /* MAY_ASK: it runs on the user's connection; otherwise on the node's */
+    enum api_work work;
+};
 
 /* server: the gateway's "host:port"; credentials: a file for clients, "" without TLS. logins: of the
- * users who send requests; NULL: nobody has to log in. NULL: no connection or no thread could be
- * created, see *detail; the process must then end. */
+ * users who send requests; NULL: nobody has to log in. NULL: see *detail. */
 struct api *api_open(const struct config *config, const char *server, const char *credentials,
                      struct logins *logins, struct err_detail *detail);
-/* An http_async_handler for all paths below API_PREFIX and MANAGEMENT_PREFIX; ctx is the struct api. */
-void api_handle(void *ctx, struct http_request *request);
-#define API_PREFIX "/api/v1/"
-/* For a path below API_PREFIX. False: it needs the right to observe, which this user lacks. */
-bool api_admits(struct http_request *request, mr_client *client);
-/* Any thread: the latest metrics of the cluster's mailboxes (admin/mailbox_metrics.h), which are
- * collected every HISTORY_STEP_S. Nothing if the gateway has not replied for API_METRICS_MS. */
-void api_metrics(struct api *a, struct text *out);
-
-/* Median and 99th percentile over the last HISTORY_STEP_S, in seconds; NAN: no data. */
-struct api_latencies {
-    double receipt[2], delivery[2];
-};
-/* Any thread: for the history. */
-void api_set_latencies(struct api *a, const struct api_latencies *l);
+struct api_terms api_terms_of(struct http_request *request);
+/* The reply's text, to be freed. *since_ms: the time of its data. */
+char *api_answer(struct api *a, struct http_request *request, const struct caller *caller, unsigned *status,
+                 int64_t *since_ms);
+/* Whether data of that time may still be given out. */
+bool api_is_current(const struct api *a, int64_t at_ms);
+/* Returns when to call it again. */
+int64_t api_drop_snapshots(struct api *a);
+int64_t api_now_ms(void);
 
 #endif

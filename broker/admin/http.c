@@ -40,7 +40,7 @@ struct http {
     size_t uploads_bytes;
     unsigned idle_turns; /* in a row, without a request to read or answer */
     struct reply *page; /* the last large page of this turn, for further requests; NULL: none */
-    char *page_path;
+    char *page_path, *page_user, *page_password; /* of its request */
     int all;     /* an epoll of the daemon's and the door's descriptor, and `replies` */
     int replies; /* eventfd: http_reply was called */
     struct http_options o;
@@ -341,22 +341,28 @@ static bool is_deferred(const struct http *h, const char *path) {
 static void forget_page(struct http *h) {
     reply_drop(h->page);
     free(h->page_path);
+    free(h->page_user);
+    if (h->page_password)
+        explicit_bzero(h->page_password, strlen(h->page_password));
+    free(h->page_password);
     h->page = NULL;
-    h->page_path = NULL;
+    h->page_path = h->page_user = h->page_password = NULL;
 }
 
-/* NULL: there is no such page. A turn writes a large page, such as the metrics, only once. */
-static struct reply *page_of(struct http *h, const char *path) {
+/* NULL: there is no such page. A turn writes a large page, such as the metrics, only once for a login. */
+static struct reply *page_of(struct http *h, struct http_request *r) {
     struct http_answer a = {.status = MHD_HTTP_OK, .type = plain};
-    if (same_text(h->page_path, path))
+    if (same_text(h->page_path, r->path) && same_text(h->page_user, r->user) && same_text(h->page_password, r->password))
         return reply_keep(h->page);
-    if (!h->o.page(h->o.ctx, path, &a))
+    if (!h->o.page(h->o.ctx, r, &a))
         return NULL;
     struct reply *page = reply_new(&a);
     if (!a.etag && a.body.size > HTTP_SMALL_BYTES) {
         forget_page(h);
         h->page = reply_keep(page);
-        h->page_path = xstrdup(path);
+        h->page_path = xstrdup(r->path);
+        h->page_user = r->user ? xstrdup(r->user) : NULL;
+        h->page_password = r->password ? xstrdup(r->password) : NULL;
     }
     return page;
 }
@@ -379,7 +385,7 @@ static struct reply *answer(struct http *h, struct http_request *r, const char *
         h->o.guard(h->o.ctx, r);
         return NULL;
     }
-    struct reply *page = r->post ? NULL : page_of(h, r->path);
+    struct reply *page = r->post ? NULL : page_of(h, r);
     if (page)
         return page;
     if (!is_deferred(h, r->path)) {

@@ -50,12 +50,16 @@ typedef bool (*http_handler)(void *ctx, const char *path, struct http_answer *an
 struct http_request;
 typedef void (*http_async_handler)(void *ctx, struct http_request *request);
 
+/* Like http_handler, for a page that may depend on the login. */
+typedef bool (*http_page)(void *ctx, struct http_request *request, struct http_answer *answer);
+
 /* Decides whether a request for a protected page is served: calls http_admit or http_reply, now or later. */
 typedef void (*http_guard)(void *ctx, struct http_request *request);
 
 struct http_options {
     struct config_address address;
-    http_handler open, page; /* for everybody; for admitted requests */
+    http_handler open; /* for everybody */
+    http_page page; /* for admitted requests */
     /* Whether `host` is a name of this server. Not called for addresses and localhost. */
     bool (*is_ours)(void *ctx, const char *host);
     http_guard guard; /* NULL: serve all requests */

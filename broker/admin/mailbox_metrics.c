@@ -156,9 +156,9 @@ static struct row sum_of(const struct row *rows, size_t count) {
 
 /* The format has escapes only for the backslash, the quote and the line feed. Other controls become the text
  * \xNN, like bytes that are not UTF-8. */
-static void add_label(struct text *out, const char *name, const char *value) {
+void metrics_label(struct text *out, const char *name, const char *value) {
     json_t *valid = json_name(value);
-    text_add(out, ",%s=\"", name);
+    text_add(out, "%s=\"", name);
     for (const char *at = json_string_value(valid); *at; at++) {
         unsigned char c = (unsigned char)*at;
         if (c == '\\' || c == '"' || c == '\n')
@@ -178,8 +178,8 @@ static void add_declared(struct text *out, const char *mailbox, const char *decl
     if (!(declared && declared[0]) && !route_prefix_size(mailbox))
         return;
     route_vhost(mailbox, vhost);
-    add_label(out, "vhost", vhost);
-    add_label(out, "queue", route_queue_declared(mailbox, declared));
+    metrics_label(out, ",vhost", vhost);
+    metrics_label(out, ",queue", route_queue_declared(mailbox, declared));
 }
 
 static void add_value(struct text *out, const char *name, const char *suffix, const struct row *r,

@@ -21,6 +21,8 @@ struct mailbox_metrics {
 
 /* Write the text for these statistics; now_us: since 1970. */
 void mailbox_metrics_add(struct mailbox_metrics *m, const mr_stats *stats, int64_t now_us, struct text *out);
+/* Appends name="value", with escapes. */
+void metrics_label(struct text *out, const char *name, const char *value);
 void mailbox_metrics_free(struct mailbox_metrics *m);
 
 #endif

@@ -19,6 +19,7 @@
 #include "admin/metrics.h"
 #include "admin/page.h"
 #include "admin/processes.h"
+#include "admin/workers.h"
 #include "config/address.h"
 #include "base/certificate.h"
 #include "base/counters.h"
@@ -49,6 +50,7 @@ struct admin {
     struct port port, plain_port;
     struct logins *logins; /* NULL: nobody has to log in */
     struct api *api;
+    struct workers *workers;
     struct keyfile credentials; /* for the api's connection to the gateway */
     struct processes processes;
     struct loop_watch child_watch;
@@ -123,7 +125,10 @@ static void ready_page(struct admin *a, unsigned probe, struct http_answer *out)
         add_notes(a, &out->body);
 }
 
-static void metrics_page(struct admin *a, struct http_answer *out) {
+static void metrics_page(struct admin *a, struct http_request *request, struct http_answer *out) {
+    struct caller caller;
+    if (!caller_begin(&caller, request, out))
+        return;
     struct metrics_process processes[TREE_CHILDREN_MAX];
     size_t count = processes_list(&a->processes, processes);
     out->type = "text/plain; version=0.0.4; charset=utf-8";
@@ -131,7 +136,8 @@ static void metrics_page(struct admin *a, struct http_answer *out) {
     metrics_counters(&out->body, processes, count);
     /* only one node reports these, so that sums over nodes are right */
     if (counters_find(child_counters_of(a->child, "controller", 0), "leads_cluster"))
-        api_metrics(a->api, &out->body);
+        collector_metrics(&a->api->collector, caller.client, &out->body);
+    caller_end(&caller);
 }
 
 /* From shared memory, so that it works even if the rest of the API does not. */
@@ -169,11 +175,12 @@ static bool on_open_page(void *ctx, const char *path, struct http_answer *out) {
     return true;
 }
 
-static bool on_page(void *ctx, const char *path, struct http_answer *out) {
+static bool on_page(void *ctx, struct http_request *request, struct http_answer *out) {
+    const char *path = http_path(request);
     struct admin *a = ctx;
     const struct page_file *file = page_find(path); /* of the dashboard */
     if (strcmp(path, "/metrics") == 0) {
-        metrics_page(a, out);
+        metrics_page(a, request, out);
     } else if (strcmp(path, API_PREFIX "node") == 0) {
         node_page(a, out);
     } else if (file) {
@@ -211,61 +218,8 @@ static bool is_ours(void *ctx, const char *host) {
     return keys && (names_host(keys->certificate, host) || names_host(keys->clients_certificate, host));
 }
 
-/* The management API and most of the JSON API answer with the caller's rights. */
-static int check_access(struct logins *logins, struct http_request *request, mr_error *error) {
-    const char *path = http_path(request);
-    mr_client *client = logins_acquire(logins, http_user(request), http_password(request), error);
-    if (!client)
-        return error->code;
-    struct access access = access_of(client);
-    bool shown = strncmp(path, API_PREFIX, strlen(API_PREFIX)) == 0 ? api_admits(request, client)
-                     : access_allows(client, MAY_OBSERVE, "") || strcmp(path, "/metrics") != 0;
-    bool manages = access_allows(client, MAY_USE_HTTP, "");
-    logins_release(logins, client, MR_OK);
-    if (access.stored && strcmp(path, "/metrics") != 0) {
-        error_of(error, MR_EUNAVAILABLE,
-                 "this node has reached no majority since its start, and serves only /metrics to its users");
-        return error->code;
-    }
-    if (manages && shown)
-        return MR_OK;
-    *error = (mr_error){.code = MR_EDENIED, .advice = MR_FATAL};
-    snprintf(error->text, sizeof error->text, "user '%.64s' may not do this: the right '%s' is required",
-             http_user(request), shown ? "management" : "observe");
-    log_event(LOG_WARN, EVENT_DENIED, http_user(request), "denied at the admin port: %s", error->text);
-    return MR_EDENIED;
-}
-
-static struct logins *admitting; /* admin.logins, for the threads that check logins */
-
-static void on_login(void *request, const mr_error *error) {
-    mr_error denial;
-    if (!error && check_access(admitting, request, &denial) != MR_OK)
-        error = &denial;
-    if (!error) {
-        http_admit(request);
-        return;
-    }
-    if (management_serves(request)) {
-        management_refuse(request, error);
-        return;
-    }
-    struct http_answer answer = {.status = error_status(error), .type = "application/json"};
-    char *text = error_json(error);
-    text_add(&answer.body, "%s", text);
-    free(text);
-    http_reply(request, &answer);
-}
-
 static bool has_left(void *request) {
     return http_abandoned(request);
-}
-
-static void check_login(void *ctx, struct http_request *request) {
-    struct admin *a = ctx;
-    char peer[CONFIG_HOST_BYTES_MAX + 9];
-    http_peer(request, peer, sizeof peer);
-    logins_check(a->logins, http_user(request), http_password(request), peer, on_login, request);
 }
 
 /* ---- the loop ---- */
@@ -302,7 +256,7 @@ static void on_http_timer(struct loop_timer *timer) {
 }
 
 static void start_port(struct admin *a, struct port *p) {
-    http_defer(p->http, MANAGEMENT_PREFIX, api_handle, a->api);
+    http_defer(p->http, MANAGEMENT_PREFIX, workers_handle, a->workers);
     p->loop = a->loop;
     p->watch = (struct loop_watch){.fd = http_fd(p->http), .events = POLLIN, .fire = on_http};
     p->timer.fire = on_http_timer;
@@ -331,11 +285,11 @@ static void quantiles(struct admin *a, const char *name, uint64_t before[COUNTER
 
 static void on_latency(struct loop_timer *timer) {
     struct admin *a = ADMIN_OF(timer, latency_timer);
-    struct api_latencies l;
+    struct latencies l;
     child_board(a->child, &a->processes.board);
     quantiles(a, "receipt_seconds", a->receipts, l.receipt);
     quantiles(a, "delivery_seconds", a->deliveries, l.delivery);
-    api_set_latencies(a->api, &l);
+    collector_set_latencies(&a->api->collector, &l);
     loop_timer_start(a->loop, timer, loop_now(a->loop) + HISTORY_STEP_S * USEC_S);
 }
 
@@ -363,12 +317,12 @@ static bool open_all(struct admin *a, struct err_detail *detail) {
                                    .open = on_open_page,
                                    .page = on_page,
                                    .is_ours = is_ours,
-                                   .guard = secure ? check_login : NULL,
+                                   .guard = secure ? router_admit : NULL,
                                    .ctx = a,
                                    .tls = secure};
     address_local(&config->listen_client, 0, server, sizeof server);
     if (secure)
-        a->logins = admitting = logins_new(&(struct logins_options){.server = server,
+        a->logins = logins_new(&(struct logins_options){.server = server,
                                                         .cluster = config->cluster,
                                                         .name = "dashboard",
                                                         .port = "admin",
@@ -387,7 +341,8 @@ static bool open_all(struct admin *a, struct err_detail *detail) {
     if (options.address.text[0] && !(a->plain_port.http = http_open(&options, detail)))
         return false;
     a->api = api_open(config, server, a->credentials.path, a->logins, detail);
-    return a->api;
+    a->workers = a->api ? workers_start(a->api, detail) : NULL;
+    return a->workers;
 }
 
 int admin_main(struct child *child) {

@@ -16,7 +16,6 @@ static bool list_nothing(struct inquiry *q) {
     return true;
 }
 
-/* In a path, V is a virtual host, N a name of at most 255 bytes, K any text, and T is "q" or "e". */
 static const struct resource {
     const char *path;
     management_route *get, *put, *remove, *post;
@@ -50,40 +49,10 @@ static const struct resource {
 
 /* ---- paths ---- */
 
-/* A slash at the end is ignored, so "queues//" has the empty virtual host, which is "/". */
-bool management_path_parse(const char *target, struct management_path *out) {
-    *out = (struct management_path){0};
-    if (strncmp(target, MANAGEMENT_PREFIX, strlen(MANAGEMENT_PREFIX)) != 0)
-        return false;
-    for (const char *at = target + strlen(MANAGEMENT_PREFIX); *at && *at != '?'; at += *at == '/') {
-        size_t size = strcspn(at, "/?");
-        if (out->count == MANAGEMENT_PARTS_MAX ||
-            !http_unescape(at, size, out->parts[out->count++], sizeof *out->parts))
-            return false;
-        at += size;
-    }
-    return true;
-}
-
-static bool part_matches(const char *pattern, size_t size, const char *part) {
-    if (*pattern == 'T')
-        return strcmp(part, "q") == 0 || strcmp(part, "e") == 0;
-    if (isupper(*pattern))
-        return *pattern == 'K' || strlen(part) < ROUTE_NAME_BYTES;
-    return strlen(part) == size && memcmp(part, pattern, size) == 0;
-}
-
 static const struct resource *route_of(const struct management_path *path) {
-    for (const struct resource *r = routes; r < routes + sizeof routes / sizeof *routes; r++) {
-        const char *at = r->path;
-        size_t i = 0;
-        for (; *at && i < path->count && part_matches(at, strcspn(at, "/"), path->parts[i]); i++) {
-            at += strcspn(at, "/");
-            at += *at == '/';
-        }
-        if (!*at && i == path->count)
+    for (const struct resource *r = routes; r < routes + sizeof routes / sizeof *routes; r++)
+        if (router_matches(r->path, path))
             return r;
-    }
     return NULL;
 }
 
@@ -250,15 +219,10 @@ static void refuse(struct inquiry *q) {
     free(line);
 }
 
-void management_refuse(struct http_request *request, const mr_error *error) {
+struct http_answer management_refusal(struct http_request *request, const mr_error *error) {
     struct inquiry q = {.by.error = *error, .request = request, .answer.type = "application/json"};
     refuse(&q);
-    http_reply(request, &q.answer);
-}
-
-bool management_serves(const struct http_request *request) {
-    amqp_bytes_t path = bytes_text(http_path(request));
-    return bytes_start_with(path, MANAGEMENT_PREFIX) && !bytes_start_with(path, API_PREFIX);
+    return q.answer;
 }
 
 bool management_reads_all(const struct http_request *request) {
@@ -267,7 +231,7 @@ bool management_reads_all(const struct http_request *request) {
     return r && r->reads_all && strcmp(http_method(request), "POST") != 0;
 }
 
-struct http_answer management_answer(struct management *m, struct http_request *request) {
+struct http_answer management_answer(struct management *m, struct http_request *request, mr_client *client) {
     struct inquiry *q = xcalloc(1, sizeof *q);
     char peer[CONFIG_HOST_BYTES_MAX + 9];
     const char *user = http_user(request);
@@ -280,14 +244,11 @@ struct http_answer management_answer(struct management *m, struct http_request *
                               .vhost = "/",
                               .prefix = q->prefix,
                               .strict = m->config->strict_declarations};
-    q->by.client =
-        m->logins ? logins_acquire(m->logins, user, http_password(request), &q->by.error) : m->client;
+    q->by.client = client;
     init_amqp_pool(&q->pool, AMQP_FRAME_MIN_SIZE);
-    bool done = q->by.client && run(q);
+    bool done = run(q);
     if (!listing_write(q) || !done)
         refuse(q);
-    if (m->logins && q->by.client)
-        logins_release(m->logins, q->by.client, q->by.error.code);
     struct http_answer answer = q->answer;
     json_decref(q->input);
     empty_amqp_pool(&q->pool);

@@ -11,15 +11,15 @@
 #include "admin/http.h"
 #include "admin/list_budget.h"
 #include "admin/rates.h"
+#include "admin/router.h"
 #include "front/access.h"
 #include "front/declare.h"
 #include "front/logins.h"
 
-#define MANAGEMENT_PREFIX "/api/"
 /* This internal exchange keeps a virtual host in the list while it is empty. */
 #define MANAGEMENT_MARKER "mailroom.vhost"
 
-enum { MANAGEMENT_PARTS_MAX = 7, MANAGEMENT_PART_BYTES = 1024, MANAGEMENT_CALL_MS = 2000 };
+enum { MANAGEMENT_CALL_MS = 2000 };
 
 struct management {
     const struct config *config;
@@ -28,22 +28,13 @@ struct management {
     struct rates rates;
 };
 
-bool management_serves(const struct http_request *request);
 /* True: the work grows with the number of queues, bindings or connections. */
 bool management_reads_all(const struct http_request *request);
-struct http_answer management_answer(struct management *m, struct http_request *request);
+struct http_answer management_answer(struct management *m, struct http_request *request, mr_client *client);
 /* The reply to a request that was not admitted. */
-void management_refuse(struct http_request *request, const mr_error *error);
+struct http_answer management_refusal(struct http_request *request, const mr_error *error);
 
 /* ---- for the files of this API ---- */
-
-struct management_path {
-    char parts[MANAGEMENT_PARTS_MAX][MANAGEMENT_PART_BYTES]; /* decoded; "": missing */
-    size_t count;
-};
-
-/* Pure. target: as in the request line. False: too many parts, or one is too long or has a zero byte. */
-bool management_path_parse(const char *target, struct management_path *out);
 
 /* A reply that is a list. Items are kept as text, because a json_t takes several times as much. */
 struct listing {

@@ -12,7 +12,7 @@
 /* ---- connections ---- */
 
 static bool is_shown(const struct inquiry *q, bool observes, const mr_connection *c) {
-    return c->vhost[0] && (observes || strcmp(c->user, q->by.user) == 0);
+    return c->vhost[0] && (observes || (!c->of_node && strcmp(c->user, q->by.user) == 0));
 }
 
 /* Only observers may list them, so the node does it, and is_shown leaves a user its own. */

@@ -18,6 +18,7 @@ admin = declare_dependency(
       'mailbox_history.c', 'mailbox_metrics.c', 'main.c', 'messages.c', 'metrics.c', 'page.c', 'processes.c', page_files,
       'management.c', 'management_cluster.c', 'management_exchanges.c', 'management_list.c', 'management_queues.c',
       'management_vhosts.c', 'rates.c', 'http_door.c', 'http_room.c', 'lane.c', 'list_budget.c',
+      'collector.c', 'router.c', 'workers.c',
       include_directories: root, dependencies: admin_dependencies),
     libmailroom_proxy],
   include_directories: root, dependencies: [admin_dependencies, dep_nng, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_gnutls])

@@ -19,13 +19,25 @@ struct used_client {
     struct loop_timer timer;
     struct loop *loop;
     mr_client *client;
+    struct server *server;
     size_t uses;
+    bool expelled;
     UT_hash_handle hh; /* in server.clients, by client */
 };
+
+/* Messages that arrive from now on could not be stored, and a client without confirms would not notice. */
+static void check_login(struct used_client *u) {
+    bool before = u->expelled;
+    u->expelled = proxy_is_expelled(u->client);
+    for (struct connection *c = u->server->connections; c && u->expelled && !before; c = c->next)
+        if (c->client == u->client)
+            connection_shut(c, CONNECTION_EXPELLED);
+}
 
 static void turn(struct used_client *u) {
     turn_doing(u->loop, "routing and traffic with the gateway", NULL);
     int ms = mr_client_turn(u->client);
+    check_login(u);
     if (ms < 0)
         loop_timer_stop(u->loop, &u->timer);
     else
@@ -52,6 +64,7 @@ void clients_use(struct server *s, mr_client *client) {
                               .timer.fire = on_timer,
                               .loop = s->loop,
                               .client = client,
+                              .server = s,
                               .uses = 1};
     HASH_ADD_PTR(s->clients, client, u);
     if (HASH_COUNT(s->clients) <= CLIENTS_SEATED)

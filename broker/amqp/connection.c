@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "base/utf8.h"
 #include "base/xalloc.h"
+#include "config/address.h"
 #include "front/access.h"
 #include "front/unbound.h"
 #include "model/password.h"
@@ -33,7 +34,7 @@ void connection_drop(struct connection *c) {
         return;
     if (c->own_client) {
         clients_release(c->server, c->client);
-        logins_release(c->server->logins, c->client, MR_OK);
+        logins_release(c->server->logins, c->client);
     }
     unbound_forget(&c->unbound, NULL);
     free(c);
@@ -49,6 +50,7 @@ void connection_end(struct connection *c) {
     if (c->closing)
         return;
     c->closing = true;
+    admission_end(c);
     end_stranger(c);
     loop_timer_stop(s->loop, &c->timer);
     loop_timer_stop(s->loop, &c->cut);
@@ -111,11 +113,12 @@ static void on_stream(struct loop_watch *watch, short ready) {
 }
 
 void connection_accept(struct server *s, int fd, bool plain) {
+    char most[ERR_DETAIL_BYTES];
     size_t count = server_census(s).all;
     if (count >= SERVER_CONNECTIONS_MAX || s->strangers == SERVER_STRANGERS_MAX) {
         log_event(LOG_WARN, EVENT_LIMIT_REACHED, "amqp",
-                  "refused an AMQP connection: there are %zu already, %zu of them without a login",
-                  count, s->strangers);
+                  "refused an AMQP connection: there are %zu already, %zu of them without a login%s",
+                  count, s->strangers, places_most(&s->places, most));
         close(fd);
         return;
     }
@@ -217,8 +220,12 @@ void connection_identify(const struct connection *c, mr_consumer_options *option
     options->buffer_bytes = consumer_buffer(c);
 }
 
+bool connection_address_fits(const struct connection *c) {
+    return access_allows(c->client, MAY_LOG_IN_REMOTELY, "") || address_is_local(c->stream.peer);
+}
+
 bool connection_may_enter(const struct connection *c, const char *prefix, char text[ERR_DETAIL_BYTES]) {
-    if (access_allows(c->client, MAY_ENTER, prefix))
+    if (access_allows(c->client, MAY_ENTER, prefix) && connection_address_fits(c))
         return true;
     snprintf(text, ERR_DETAIL_BYTES, "access to vhost '%.100s' refused for user '%.100s'", c->vhost, c->user);
     log_event(LOG_WARN, EVENT_DENIED, c->user, "%s, from %s: it has no right there", text, c->stream.peer);
@@ -272,7 +279,7 @@ static void on_checked(struct loop_event *event) {
     struct login *l = (struct login *)event;
     struct connection *c = l->connection;
     if (!c->closing && l->error.code == MR_OK) {
-        c->client = logins_acquire(c->server->logins, l->user, l->secret, &l->error);
+        c->client = logins_acquire(c->server->logins, l->user, l->secret, c->stream.peer, &l->error);
         c->own_client = c->client;
         if (c->client)
             clients_use(c->server, c->client);

@@ -66,11 +66,13 @@ static void pause_port(struct port *p, usec_t pause, void (*then)(struct loop_ti
 /* Close the waiting connections, so that their clients try another node. */
 static void refuse_waiting(struct port *p) {
     struct server *s = p->server;
+    char text[ERR_DETAIL_BYTES];
+    const char *most = places_most(&s->places, text);
     if (s->spare >= 0)
         close(s->spare);
     for (int i = 0, fd; i < BACKLOG && (fd = accept4(p->watch.fd, NULL, NULL, SOCK_CLOEXEC)) >= 0; i++) {
         log_event(LOG_WARN, EVENT_LIMIT_REACHED, "descriptors",
-                  "refused an AMQP connection: " SERVER_NO_DESCRIPTOR);
+                  "refused an AMQP connection: " SERVER_NO_DESCRIPTOR "%s", most);
         close(fd);
     }
     s->spare = eventfd(0, EFD_CLOEXEC);
@@ -231,8 +233,9 @@ static void on_sweep(struct loop_timer *timer) {
     for (int i = 0; i < SWEPT && s->swept; i++) {
         struct connection *c = s->swept;
         s->swept = c->next;
-        if (c->own_client && mr_client_wait(c->client, 0, NULL) == MR_ELOGIN)
-            connection_shut(c, "the user or its password or key was removed, or has expired");
+        bool expelled = c->own_client && proxy_is_expelled(c->client);
+        if (expelled || (c->client && s->logins && !connection_address_fits(c)))
+            connection_shut(c, CONNECTION_EXPELLED);
         else if (stream_vanished(&c->stream))
             connection_shut(c, "its host does not answer");
     }
@@ -273,6 +276,7 @@ static void on_child(struct loop_watch *watch, short ready) {
 static bool open_all(struct amqp *a, struct err_detail *detail) {
     struct server *s = &a->server;
     bool tls = s->config->tls_folder[0], secure = tls && s->config->tls_mode == TLS_REQUIRE;
+    s->places = (struct places){.loop = s->loop, .lacks_limits = true};
     address_local(&s->config->listen_client, 0, a->address, sizeof a->address);
     if (secure)
         s->logins = logins_new(&(struct logins_options){.server = a->address,

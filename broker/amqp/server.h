@@ -13,6 +13,7 @@
 #include "client/lib/proxy.h"
 #include "front/logins.h"
 #include "model/login.h"
+#include "peering/places.h"
 #include "supervisor/child.h"
 
 enum {
@@ -29,7 +30,12 @@ enum {
 #define CONNECTION_UNSTORED_BYTES (16 * MIB) /* if more has no receipt, the connection is not read */
 #define SERVER_NO_DESCRIPTOR      "the amqp process has no file descriptor left: raise its limit (ulimit -n)"
 
+#define CONNECTION_EXPELLED "the user or its password or key was removed, or has expired"
+
 struct connection;
+
+/* refusal NULL: it is admitted. */
+typedef void (*connection_admitted)(struct connection *c, const char *refusal);
 
 /* The result of a client library call; the callback posts it to the loop. */
 struct reply {
@@ -117,6 +123,7 @@ struct server {
     struct used_client *clients; /* clients.c */
     int spare; /* a descriptor that is given up to refuse a connection when there is no other */
     struct retirement retirement;
+    struct places places;
     uint64_t accepted;
     struct dialer *controller; /* listing.c; NULL: not dialled */
     char controller_url[CHILD_PATH_BYTES + 8];
@@ -155,6 +162,8 @@ struct connection {
     mr_client *client;               /* NULL: not logged in */
     bool own_client;                 /* from server.logins */
     struct holding holding;
+    struct claim place, channels; /* admission.c */
+    connection_admitted admitted;
     uint64_t id;                     /* for `connection close` */
     usec_t since;                    /* wall clock */
     usec_t leaves_at;                /* see retire.c; 0: it stays */
@@ -178,6 +187,14 @@ struct census server_census(const struct server *s);
 /* retire.c */
 void retire_check(struct server *s);          /* after new terms, and when the last connection has ended */
 void retire_connection(struct connection *c); /* after its turn */
+
+/* admission.c: the limits of connections and channels. `admitted` is called now or later; read nothing from
+ * the client until then. */
+void admit_connection(struct connection *c, const char *prefix, connection_admitted admitted);
+void admit_channel(struct connection *c, connection_admitted admitted);
+bool admission_waits(const struct connection *c);
+/* Frees its places. Call it before the client learns of the close. */
+void admission_end(struct connection *c);
 
 /* listing.c */
 void listing_dial(struct server *s);
@@ -244,6 +261,8 @@ bool connection_may_deliver(const struct connection *c, size_t unacked);
 /* Set the name and address under which a consumer is shown, and its buffer. The name lasts until the next
  * call. */
 void connection_identify(const struct connection *c, mr_consumer_options *options);
+/* Anonymous clients share one session, so the gateway cannot judge their addresses. */
+bool connection_address_fits(const struct connection *c);
 /* May the client enter its virtual host? If not, an event is logged, and `text` has the reason. */
 bool connection_may_enter(const struct connection *c, const char *prefix, char text[ERR_DETAIL_BYTES]);
 /* May the client publish a message with this user id? If not, an event is logged, and *error is set. */

@@ -149,7 +149,8 @@ static const struct controller_calls calls = {.now = now,
                                               .dial = links_dial,
                                               .dial_shard = links_dial_shard,
                                               .processes = processes,
-                                              .serve = node_requests_serve};
+                                              .changed = census_changed,
+    .serve = node_requests_serve};
 
 /* ---- the turn ---- */
 
@@ -164,6 +165,7 @@ static void on_turn(void *ctx, struct loop *loop) {
     (void)loop;
     child_beat(p->child);
     controller_turn(&p->controller);
+    census_turn(p);
     child_readiness(p->child, p->controller.readiness.state, p->controller.readiness.reason);
     if (controller_settled(&p->controller))
         child_settled(p->child);
@@ -278,6 +280,7 @@ void controller_process_close(struct controller_process *p) {
         loop_timer_stop(p->loop, timers[i]);
     controller_hang_up(&p->controller);
     node_requests_close(p);
+    census_close(p);
     links_hang_up(p);
     loop_drain(p->loop, PROCESS_STOP_US);
     security_close(&p->security);

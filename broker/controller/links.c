@@ -148,12 +148,14 @@ static void on_hello(struct process_link *l, const struct frame *frame) {
     if (controller) {
         controllers_up(&l->link, m->identity);
     } else if (strcmp(m->identity->role, "amqp") == 0) {
-        /* it stays LINK_NEW: it may only answer node_requests.c */
+        /* it stays LINK_NEW: it only talks to node_requests.c and census.c */
         process_of(c)->seat_links[1][m->identity->instance % TREE_CHILDREN_MAX] = l->link.id;
+        census_front_up(process_of(c), &l->link);
     } else {
         l->link.kind = LINK_GATEWAY;
         l->link.index = m->identity->index % CONFIG_FRONTS_MAX;
         process_of(c)->seat_links[0][l->link.index] = l->link.id;
+        census_front_up(process_of(c), &l->link);
         status_map(&l->link);
     }
 }
@@ -198,6 +200,7 @@ static void remove_link(struct process_link *l) {
     if (l->dialled)
         l->dialled->dialled = NULL;
     controller_link_remove(&l->link);
+    census_link_gone(process_of(l->link.controller), l->link.id);
     free(l);
 }
 
@@ -211,6 +214,7 @@ static enum reason reason_of(const struct process_link *l, const Mr__Fail *m) {
 
 static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
     struct process_link *l = ctx;
+    bool counts = frame->type == FRAME_CENSUS_ASK || frame->type == FRAME_CENSUS;
     if (frame->type == FRAME_FAIL) {
         /* The peer's reason for closing the link. Only a node that this one has dialled may refuse its name:
          * anyone can dial this node and send such a FAIL. */
@@ -227,6 +231,8 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
             link_close(link, ERR_CLOSED, m->text); /* on_outage reports it */
     } else if (frame->type == FRAME_RESPONSE && l->local) {
         node_requests_answered(process_of(l->link.controller), frame_read_response(link, frame));
+    } else if (counts && (l->local || l->link.kind == LINK_CONTROLLER)) {
+        census_receive(process_of(l->link.controller), &l->link, frame);
     } else if (l->link.kind != LINK_NEW) {
         controller_receive(&l->link, frame);
     } else if (frame->type == FRAME_HELLO && !l->dialled) {

@@ -298,6 +298,9 @@ void node_requests_serve(void *host, struct controller_link *l, uint64_t number,
     case MR__REQUEST__WHAT_NODE_OPERATION:
         on_operation(l, number, m->node_operation);
         break;
+    case MR__REQUEST__WHAT_CONNECTION_COUNT:
+        census_serve(host, l, number, m);
+        break;
     case MR__REQUEST__WHAT_CONNECTION_LIST:
         relay(l, number, m, m->connection_list->from);
         break;

@@ -22,6 +22,17 @@ enum {
     PROCESS_LINK_QUEUED_BYTES = 268435456
 };
 
+/* census.c */
+struct census_state {
+    usec_t started_at;
+    bool told; /* the fronts have `limits`, but for `news` */
+    struct census_entry *limits, *news;
+    uint64_t users_version;
+    struct census_round *rounds; /* oldest first */
+    size_t rounds_count;
+    uint64_t number;
+};
+
 struct controller_process {
     struct controller controller; /* first */
     struct child *child;
@@ -29,6 +40,7 @@ struct controller_process {
     struct loop *loop;
     struct security security;
     struct spare spare;
+    struct census_state census;
     struct loop_ticket synced; /* from the journal's thread */
     struct listener *tcp, *ipc;
     struct node_request *node_requests; /* node_requests.c */
@@ -60,5 +72,14 @@ void node_requests_tick(struct controller_process *p); /* call with each heartbe
 void node_requests_close(struct controller_process *p);
 /* The gateway or amqp has answered a request about its connections. m may be NULL. */
 void node_requests_answered(struct controller_process *p, Mr__Response *m);
+
+/* ---- census.c ---- */
+void census_changed(void *host, const struct metadata_changes *changes);
+void census_turn(struct controller_process *p);
+void census_front_up(struct controller_process *p, struct controller_link *l);
+void census_receive(struct controller_process *p, struct controller_link *l, const struct frame *frame);
+void census_link_gone(struct controller_process *p, uint64_t link);
+void census_serve(struct controller_process *p, struct controller_link *l, uint64_t number, const Mr__Request *m);
+void census_close(struct controller_process *p);
 
 #endif

@@ -28,6 +28,10 @@ bool access_allows(mr_client *client, enum user_action action, const char *prefi
     return ask(client, action, (struct user_object){OBJECT_HOST, prefix}) == ANSWER_YES;
 }
 
+bool access_sees(mr_client *client, const char *mailbox) {
+    return ask(client, MAY_SEE, (struct user_object){OBJECT_MAILBOX, mailbox}) == ANSWER_YES;
+}
+
 enum user_answer access_on_name(mr_client *client, enum user_action action, const char *prefix,
                                 const char *declared_name) {
     return ask(client, action, (struct user_object){OBJECT_DECLARED, prefix, declared_name});

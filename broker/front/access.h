@@ -22,6 +22,7 @@ struct access {
 struct access access_of(mr_client *client);
 /* An action on the cluster, or on the virtual host with this prefix. */
 bool access_allows(mr_client *client, enum user_action action, const char *prefix);
+bool access_sees(mr_client *client, const char *mailbox);
 /* See OBJECT_DECLARED. The default exchange is "amq.default". */
 enum user_answer access_on_name(mr_client *client, enum user_action action, const char *prefix,
                                 const char *declared_name);

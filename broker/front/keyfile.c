@@ -23,7 +23,7 @@ bool keyfile_open(struct keyfile *f) {
 bool keyfile_write(struct keyfile *f, const char *cluster, const char *user, const char *secret,
                    const char *authorities) {
     struct text t = {0};
-    text_add(&t, "cluster %s\n", cluster);
+    text_add(&t, "cluster %s\n%s", cluster, f->for_remote ? "clients remote\n" : "");
     struct login_secret parsed;
     if (user && login_secret_parse(secret, &parsed)) {
         text_add(&t, "user %s\nsecret %s\n", user, secret);

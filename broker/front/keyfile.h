@@ -10,6 +10,7 @@ enum { KEYFILE_PATH_BYTES = 32 };
 
 struct keyfile {
     int fd;
+    bool for_remote; /* the login is that of clients on other machines */
     char path[KEYFILE_PATH_BYTES]; /* valid in this process, until keyfile_close */
 };
 

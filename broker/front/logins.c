@@ -43,7 +43,6 @@ struct login {
 struct waiting {
     logins_checked checked;
     void *ctx;
-    bool remote; /* its client's address is no loopback one */
     struct waiting *next;
 };
 
@@ -55,7 +54,6 @@ struct check {
     uint64_t network;           /* of that client */
     int64_t start_by_ms;
     uint64_t user_hash, login_hash; /* of the name; of name and secret */
-    bool local; /* the result: the user is for loopback addresses only */
     struct waiting *waiting;
     unsigned clients; /* in `waiting` */
     struct check *prev, *next; /* in logins.running or logins.queued */
@@ -77,8 +75,6 @@ static const mr_error busy = {
     .code = MR_EBUSY, .advice = MR_RETRYABLE, .text = "too many logins at the same time; try again"};
 static const mr_error crowded = {
     .code = MR_EBUSY, .advice = MR_RETRYABLE, .text = "too many users at the same time"};
-
-static const mr_error not_local = {.code = MR_ELOGIN, .text = "this user logs in only from the node's own machine"};
 
 static int64_t now_ms(void) {
     struct timespec t;
@@ -112,16 +108,17 @@ void logins_trust(struct logins *l, const char *authorities) {
 
 /* ---- the table; call these with the lock ---- */
 
-static bool is_of(const struct login *login, const char *user, const char *secret) {
+static bool is_of(const struct login *login, const char *user, const char *secret, bool remote) {
     size_t size = strnlen(secret, PASSWORD_BYTES_MAX) + 1;
-    return strcmp(login->user, user) == 0 && sodium_memcmp(login->secret, secret, size) == 0;
+    return login->credentials.for_remote == remote && strcmp(login->user, user) == 0 &&
+           sodium_memcmp(login->secret, secret, size) == 0;
 }
 
 /* The user's newest connection; NULL: none. */
-static struct login *find(const struct logins *l, const char *user, const char *secret) {
+static struct login *find(const struct logins *l, const char *user, const char *secret, bool remote) {
     struct login *found = NULL;
     for (size_t i = 0; i < l->o.users_max; i++)
-        if (l->items[i] && is_of(l->items[i], user, secret) &&
+        if (l->items[i] && is_of(l->items[i], user, secret, remote) &&
             (!found || l->items[i]->until_ms > found->until_ms))
             found = l->items[i];
     return found;
@@ -187,7 +184,7 @@ static void log_refusal(const struct logins *l, const char *user, const char *pe
 /* With the lock: keep the connection of an admitted user. *spare: the one to close instead, or NULL. False:
  * there is no room. */
 static bool admit(struct logins *l, struct login *login, struct login **spare) {
-    struct login *known = find(l, login->user, login->secret);
+    struct login *known = find(l, login->user, login->secret, login->credentials.for_remote);
     if (known && known->until_ms && mr_client_wait(known->client, 0, NULL) == MR_OK) {
         known->until_ms = now_ms() + LOGINS_KEPT_MS; /* so a user takes one place, however long it stays */
         return true;
@@ -205,7 +202,7 @@ static bool admit(struct logins *l, struct login *login, struct login **spare) {
 static void check_end(struct check *c, const mr_error *error) {
     struct waiting *w, *next;
     LL_FOREACH_SAFE(c->waiting, w, next) {
-        w->checked(w->ctx, !error && c->local && w->remote ? &not_local : error);
+        w->checked(w->ctx, error);
         free(w);
     }
     login_free(c->login);
@@ -292,9 +289,13 @@ static struct check *run_check(struct check *c) {
     struct check *late = NULL, *given_up, *after;
     mr_error error = {0};
     int code = ask_gateway(l, c->login, &error);
-    c->local = code == MR_OK && !access_allows(c->login->client, MAY_LOG_IN_REMOTELY, "");
-    if (c->local) /* other nodes would refuse the user */
+    bool only_local = code == MR_OK && !access_allows(c->login->client, MAY_LOG_IN_REMOTELY, "");
+    if (only_local) /* other nodes would refuse the user */
         proxy_stay_home(c->login->client);
+    if (only_local && c->login->credentials.for_remote) { /* a gateway of release 0.3 has admitted it */
+        code = error.code = MR_ELOGIN;
+        snprintf(error.text, sizeof error.text, "%s, user %s", err_text(ERR_LOGIN), c->login->user);
+    }
     if (code == MR_ELOGIN)
         log_refusal(l, c->login->user, c->peer.text);
     pthread_mutex_lock(&l->lock);
@@ -323,16 +324,17 @@ static void *run_checks(void *first) {
 static struct check *find_check(struct logins *l, const char *user, const char *secret, const char *peer) {
     unsigned running = 0, queued = 0;
     uint64_t network = address_network(peer);
+    bool remote = !address_is_local(peer);
     struct check *c;
     pthread_t thread;
     uint64_t user_hash = hash_of(l, user), login_hash = user_hash + hash_of(l, secret);
     if (l->clients >= (was_refused(l, login_hash) ? l->o.clients_max / 2 : l->o.clients_max))
         return NULL;
     for (c = l->running; c; c = c->next, running++)
-        if (is_of(c->login, user, secret))
+        if (is_of(c->login, user, secret, remote))
             return c;
     for (c = l->queued; c; c = c->next, queued++)
-        if (is_of(c->login, user, secret))
+        if (is_of(c->login, user, secret, remote))
             return c;
     unsigned same = count_from(l->running, network);
     if (running + queued >= LOGINS_QUEUE_MAX || same + count_from(l->queued, network) >= LOGINS_QUEUE_PEER_MAX)
@@ -347,7 +349,7 @@ static struct check *find_check(struct logins *l, const char *user, const char *
     address_parse(peer, &c->peer);
     snprintf(c->login->user, sizeof c->login->user, "%s", user);
     snprintf(c->login->secret, sizeof c->login->secret, "%s", secret);
-    c->login->credentials.fd = -1;
+    c->login->credentials = (struct keyfile){.fd = -1, .for_remote = remote};
     if (places_for(l, c) <= 0) {
         DL_APPEND(l->queued, c);
         return c;
@@ -407,30 +409,31 @@ void logins_check(struct logins *l, const char *user, const char *secret, const 
     }
     release_left(l);
     pthread_mutex_lock(&l->lock);
-    struct login *known = find(l, user, secret);
-    int state = known && known->until_ms ? mr_client_wait(known->client, 0, NULL) : MR_ELOGIN;
+    struct login *known = find(l, user, secret, !address_is_local(peer));
+    bool usable = known && known->until_ms && !proxy_is_expelled(known->client);
+    int state = usable ? mr_client_wait(known->client, 0, NULL) : MR_ELOGIN;
     if (state == MR_OK) /* the gateway closes the connection of a login that has become invalid */
         known->until_ms = now_ms() + LOGINS_KEPT_MS;
     bool good = state != MR_ELOGIN && known->until_ms > now_ms();
-    bool remote = !address_is_local(peer), barred = good && remote && !access_allows(known->client, MAY_LOG_IN_REMOTELY, "");
     struct check *c = good ? NULL : find_check(l, user, secret, peer);
     if (c) {
         struct waiting *w = xcalloc(1, sizeof *w);
-        *w = (struct waiting){.checked = checked, .ctx = ctx, .remote = remote};
+        *w = (struct waiting){.checked = checked, .ctx = ctx};
         LL_PREPEND(c->waiting, w);
         l->clients++;
         c->clients++;
     }
     pthread_mutex_unlock(&l->lock);
     if (!c)
-        checked(ctx, barred ? &not_local : good ? NULL : &busy);
+        checked(ctx, good ? NULL : &busy);
 }
 
 /* ---- connections ---- */
 
-mr_client *logins_acquire(struct logins *l, const char *user, const char *secret, mr_error *error) {
+mr_client *logins_acquire(struct logins *l, const char *user, const char *secret, const char *peer,
+                          mr_error *error) {
     pthread_mutex_lock(&l->lock);
-    struct login *login = find(l, user, secret);
+    struct login *login = find(l, user, secret, !address_is_local(peer));
     if (login)
         login->uses++;
     else
@@ -439,15 +442,12 @@ mr_client *logins_acquire(struct logins *l, const char *user, const char *secret
     return login ? login->client : NULL;
 }
 
-void logins_release(struct logins *l, mr_client *client, int code) {
+void logins_release(struct logins *l, mr_client *client) {
     pthread_mutex_lock(&l->lock);
     for (size_t i = 0; i < l->o.users_max; i++) {
         struct login *login = l->items[i];
-        if (!login || login->client != client)
-            continue;
-        login->uses--;
-        if (code == MR_ELOGIN)
-            login->until_ms = 0;
+        if (login && login->client == client)
+            login->uses--;
     }
     pthread_mutex_unlock(&l->lock);
 }

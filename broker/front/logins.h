@@ -4,7 +4,8 @@
  * they may do. A user's first login opens a connection to the gateway with the user's secret. It is
  * kept for LOGINS_KEPT_MS, in which the user is not checked again; so metrics can be read even if the
  * gateway does not respond. If the user is deleted, the gateway closes the connection, and
- * logins_sweep notices it.
+ * logins_sweep notices it. Clients on other machines get a connection of their own, so that the gateway can
+ * refuse or close just that one for a user who is limited to loopback addresses.
  *
  * Wrong logins are not cached. The gateway delays its refusals, and the number of concurrent checks is
  * limited. Further checks wait in a queue, in which the address with the fewest running checks goes first.
@@ -55,9 +56,9 @@ void logins_check(struct logins *l, const char *user, const char *secret, const 
                   logins_checked checked, void *ctx);
 
 /* Any thread: the connection of an admitted user. NULL: it is closed, see *error. */
-mr_client *logins_acquire(struct logins *l, const char *user, const char *secret, mr_error *error);
-/* code: result of the last call. After MR_ELOGIN, the user is checked again. */
-void logins_release(struct logins *l, mr_client *client, int code);
+mr_client *logins_acquire(struct logins *l, const char *user, const char *secret, const char *peer,
+                          mr_error *error);
+void logins_release(struct logins *l, mr_client *client);
 /* Call this regularly: closes old connections, and those of deleted users. */
 void logins_sweep(struct logins *l);
 /* Before the process ends: close the connections, so that the cluster gets what they still have to send. */

@@ -275,6 +275,7 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
         return;
     dialer_settled(g->controller);
     g->controller_link = link;
+    places_connect(&g->places, link);
     counters_add(COUNTER_links, 1);
     HASH_ITER(hh, g->requests, r, tmp) {
         request_send(g, r);
@@ -308,7 +309,8 @@ static void on_up(void *ctx, struct dialer *dialer, struct link *link) {
 
 static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
     struct gateway *g = ctx;
-    frame_dispatch(g->controller_link ? from_controller : before_welcome, g, link, frame);
+    if (!places_receive(&g->places, link, frame))
+        frame_dispatch(g->controller_link ? from_controller : before_welcome, g, link, frame);
 }
 
 static void mark_down(struct gateway *g) {
@@ -317,6 +319,7 @@ static void mark_down(struct gateway *g) {
     if (!g->controller_link)
         return;
     g->controller_link = NULL;
+    places_connect(&g->places, NULL);
     g->oldest_change.confirm = g->newest_change.confirm = 0;
     g->parked.next_round_at = 0;
     g->map.receiving = false;

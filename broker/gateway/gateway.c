@@ -146,7 +146,7 @@ struct gateway *gateway_new(const struct gateway_options *options, struct err_de
     const struct config_address *a = &c->listen_client;
     char url[CONFIG_HOST_BYTES_MAX + 32];
     g->options = *options;
-    g->loop = options->loop;
+    g->loop = g->places.loop = options->loop;
     g->config = c;
     g->count = c->gateways ? c->gateways : 1;
     g->options.security = options->security ? options->security : &g->no_security;
@@ -191,6 +191,7 @@ void gateway_free(struct gateway *g) {
     consumers_free(&g->consumers);
     map_free(&g->map);
     passwords_free(g);
+    places_free(&g->places);
     users_free(&g->users);
     exchanges_free(&g->exchanges);
     encoder_free(&g->routes.news.bytes);

@@ -23,6 +23,7 @@
 #include "wire/listener.h"
 #include "wire/loop.h"
 #include "wire/requests.h"
+#include "peering/places.h"
 #include "peering/security.h"
 #include "wire/settings_message.h"
 
@@ -129,6 +130,7 @@ struct session {
     bool has_digest; /* it has logged in with the password of this imported hash: */
     uint8_t digest[USER_KEY_BYTES];
     struct rights rights;
+    struct claim place; /* among its user's connections */
     bool rights_due;      /* see rights_check_later */
     uint64_t rights_told; /* user.digest */
     const char *action; /* the request that is being denied; NULL: none */
@@ -277,6 +279,7 @@ struct gateway {
     struct exchanges exchanges; /* from the map */
     struct routing routes;
     struct passwords passwords;
+    struct places places;
     unsigned count;             /* of the node's gateways, which share its limits equally */
     bool routes_current;        /* the map was confirmed at least once */
     usec_t lease_until;         /* of the table */
@@ -416,6 +419,8 @@ void greeting_end(struct session *s);
 /* Sets the session's user and rights. NULL: the client does not log in. ERR_LOGIN: refused;
  * ERR_UNAVAILABLE: refused, but this node may not know all users yet. */
 enum err rights_login(struct session *s, const Mr__Login *login);
+/* Updates the session's rights from the table of users. False: the user or the key was removed. */
+bool rights_update(struct session *s);
 /* Sends the client its user, unless it has that. */
 void rights_tell(struct session *s);
 /* The table of users in the map has changed. */

@@ -145,26 +145,63 @@ void greeting_end(struct session *s) {
     loop_timer_stop(s->gateway->loop, &s->refusal);
     stranger_remove(s);
     free_hello(s);
+    claim_end(&s->gateway->places, &s->place);
+}
+
+/* The amqp and admin processes count their clients themselves. Those of other nodes come while their own
+ * gateway is away. */
+static bool is_of_a_node(const struct session *s) {
+    for (const struct map_shard *shard = s->gateway->map.shards; shard && s->hello->token; shard = shard->hh.next)
+        if (address_network(shard->address) == s->network)
+            return true;
+    return s->internal || (s->hello->token && address_is_local(link_peer(s->link)));
+}
+
+static void on_place(struct claim *place, const Mr__CensusItem *reached) {
+    struct session *s = (struct session *)((char *)place - offsetof(struct session, place));
+    char text[ERR_DETAIL_BYTES];
+    if (reached) {
+        claim_refusal(reached, s->user, "", link_peer(s->link), text);
+        counters_add(COUNTER_sessions_refused, 1);
+        session_end(s, ERR_LIMIT, text);
+    } else if (s->user[0] && !rights_update(s)) { /* the user may have changed meanwhile */
+        refuse(s, ERR_LOGIN);
+    } else {
+        send_welcome(s, s->hello);
+    }
+    free_hello(s);
+}
+
+/* After a valid login. */
+static void admit(struct session *s) {
+    if (s->rights.of_cluster && !is_of_a_node(s))
+        claim_under(&s->gateway->places, &s->place, CENSUS_USER, s->user);
+    if (s->user[0]) /* only greeted sessions follow the table of users */
+        s->rights = (struct rights){0};
+    stranger_remove(s);
+    s->place.decided = on_place;
+    claim_more(&s->gateway->places, &s->place);
 }
 
 static void on_refusal(struct loop_timer *timer) {
     struct session *s = (struct session *)((char *)timer - offsetof(struct session, refusal));
     enum err e = link_is_open(s->link) ? rights_login(s, s->hello->login) : ERR_CLOSED;
-    if (e == ERR_OK)
-        send_welcome(s, s->hello);
-    else if (e != ERR_CLOSED)
+    if (e == ERR_OK) {
+        admit(s);
+        return;
+    }
+    if (e != ERR_CLOSED)
         refuse(s, s->salt_unsure && !s->of_admin ? ERR_UNAVAILABLE : e);
     free_hello(s);
 }
 
 void greeting_reply(struct session *s) {
     struct gateway *g = s->gateway;
-    if (!s->hello || loop_timer_started(&s->refusal))
+    if (!s->hello || s->place.list || loop_timer_started(&s->refusal))
         return;
     enum err e = rights_login(s, s->hello->login);
     if (e == ERR_OK) {
-        send_welcome(s, s->hello);
-        free_hello(s);
+        admit(s);
         return;
     }
     if (!s->stranger)

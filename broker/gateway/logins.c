@@ -48,8 +48,7 @@ static bool address_fits(const struct session *s, const struct user *u) {
     return local || user_allows(u, MAY_LOG_IN_REMOTELY, (struct user_object){0}) == ANSWER_YES;
 }
 
-/* Updates the session's rights from the table of users. False: the user or the key was removed. */
-static bool update_rights(struct session *s) {
+bool rights_update(struct session *s) {
     const struct gateway *g = s->gateway;
     const struct user *u = users_find(&g->users, s->user);
     s->rights = (struct rights){0};
@@ -95,7 +94,7 @@ enum err rights_login(struct session *s, const Mr__Login *login) {
     s->has_digest = digest != NULL;
     if (digest)
         memcpy(s->digest, digest->key, USER_KEY_BYTES);
-    if (update_rights(s))
+    if (rights_update(s))
         return ERR_OK;
     /* This node may not know a new user yet. The admin port serves through an outage, so it cannot wait. */
     bool certain = map_lacks(&s->gateway->map) == ERR_NOT_FOUND || (s->of_admin && s->gateway->users.count);
@@ -111,7 +110,8 @@ void rights_tell(struct session *s) {
     if (!s->user[0] || link_level(s->link) < LEVEL_SAFETY || digest == s->rights_told)
         return;
     s->rights_told = digest;
-    name_copy(told.user.name, "user"); /* USER_NODE would not be decoded */
+    if (!r->of_cluster)
+        name_copy(told.user.name, "user"); /* USER_NODE would not be decoded */
     told.user.keys_count = 0;
     told.user.has_limits = false;
     told.user.hash_check = 0;
@@ -154,7 +154,7 @@ static void recheck_sessions(struct gateway *g, const char *changed) {
         if (changed && strcmp(s->user, changed) != 0 && !s->rights.stored) {
             if (s->rights.of_cluster) /* its place in the table may be another */
                 s->rights.user = users_find(&g->users, s->user);
-        } else if (update_rights(s)) {
+        } else if (rights_update(s)) {
             rights_tell(s);
             consume_check_rights(s);
         } else {

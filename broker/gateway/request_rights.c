@@ -108,7 +108,8 @@ static bool sees_whole_user(const struct session *s, const Mr__UserChange *m, ch
     if (!u || change.removed)
         return true;
     struct user replaced = *u;
-    replaced.has_limits = replaced.hash_check = 0; /* a change keeps these */
+    replaced.has_limits = false; /* a change keeps these two */
+    replaced.hash_check = 0;
     if (user_level(&replaced) < LEVEL_SAFETY)
         return true;
     return rights_deny(s, text, "change user '%.64s' with a client before release 0.3, which cannot see all its rights",

@@ -27,6 +27,7 @@ struct apply {
     json_t *defined;                  /* the mailboxes of the document, by name */
     struct exchanges exchanges;       /* of the cluster, with the changes so far */
     bool writes;                      /* the second pass */
+    bool imports_users;               /* they are from RabbitMQ's file */
     json_t *passwords;                /* passwords.c: keys by user; the document owns it */
     mr_error error;                   /* of a request; it ends the pass */
 };
@@ -64,7 +65,6 @@ void bindings_apply(struct apply *a, json_t *exchanges);
 
 json_t *users_export(mr_client *client, mr_error *error);
 void users_apply(struct apply *a, json_t *users);
-const mr_user *users_find_listed(const mr_user_list *list, const char *name);
 /* False: the entry has no password, or an error. has: NULL if the user does not exist. */
 bool passwords_read(struct apply *a, const char *name, json_t *user, const mr_user *has, mr_user_key *out);
 const char *passwords_fault(const char *text); /* NULL: it can be used */

@@ -16,13 +16,15 @@ static bool find_password(const mr_user *has, struct user_key *out, uint8_t salt
     return false;
 }
 
-/* After the first login, only the salt shows that it is still this password: RabbitMQ draws one for each. */
-static void key_of_hash(const struct password_hash *hash, const mr_user *has, struct user_key *key) {
+/* Release 0.3 kept no check of a hash after the first login. Such a hash is stored again, with the same salt, so
+ * that an unchanged password leads to the same key. */
+static void key_of_hash(const char *encoded, const struct password_hash *hash, const mr_user *has,
+                        struct user_key *key) {
     uint8_t salt[PASSWORD_SALT_BYTES];
-    if (find_password(has, key, salt) && memcmp(salt, hash->salt, sizeof hash->salt) == 0 &&
-        (!password_label_method(key->label) || password_hash_fits(key, hash->bytes, hash->size)))
+    if (!find_password(has, key, salt) || memcmp(salt, hash->salt, sizeof hash->salt) != 0)
+        randombytes_buf(salt, sizeof salt);
+    else if (mr_user_has_hash(has, encoded))
         return;
-    randombytes_buf(salt, sizeof salt);
     password_hash_store(hash, salt, key);
 }
 
@@ -55,7 +57,7 @@ static json_t *compute(struct apply *a, const char *name, json_t *user, const mr
     struct password_hash hash;
     struct user_key key = {0};
     char public[LOGIN_TEXT_BYTES];
-    if (!text && !encoded)
+    if (!text && !(encoded && encoded[0]))
         return NULL;
     if (strcmp(name, USER_ANONYMOUS) == 0)
         wrong = "nobody logs in as this user";
@@ -66,7 +68,7 @@ static json_t *compute(struct apply *a, const char *name, json_t *user, const mr
     else if (encoded && (sodium_init() < 0 || !password_hash_parse(encoded, &hash)))
         wrong = "expected a hash of RabbitMQ: MD5, SHA-256 or SHA-512 with its salt, in base64";
     else if (encoded)
-        key_of_hash(&hash, has, &key);
+        key_of_hash(encoded, &hash, has, &key);
     if (wrong) {
         document_error(d, user, "%s: %s", text ? "password" : "password-hash", wrong);
         return NULL;

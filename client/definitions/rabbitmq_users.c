@@ -12,7 +12,7 @@ struct import {
     struct apply *apply;
     struct document *d;
     const char *vhost; /* of an export of one virtual host */
-    const mr_user_list *existing;
+    json_t *existing;  /* by name: whether the cluster has this user */
     json_t *users; /* of the new document */
 };
 
@@ -22,6 +22,19 @@ static const char *const permit_names[PERMITS] = {"configure", "write", "read"};
 
 static bool name_fits(const char *name) {
     return user_name_valid(name) && strcmp(name, USER_ANONYMOUS) != 0 && strcmp(name, USER_NODE) != 0;
+}
+
+static bool exists(struct import *t, const char *name) {
+    const mr_user *user;
+    mr_error error;
+    if (!json_object_get(t->existing, name) && !t->apply->error.code) {
+        int code = mr_user_show(t->apply->client, name, MR_TIMEOUT_DEFAULT, &user, &error);
+        if (code != MR_OK && code != MR_ENOTFOUND)
+            t->apply->error = error;
+        json_object_set_new(t->existing, name, json_boolean(code == MR_OK));
+        mr_info_free(user);
+    }
+    return json_is_true(json_object_get(t->existing, name));
 }
 
 /* ---- users ---- */
@@ -70,6 +83,17 @@ static void read_password(struct import *t, json_t *user, json_t *out) {
                 "--password'");
 }
 
+static void read_limits(struct import *t, json_t *limits, json_t *out) {
+    const char *key;
+    json_t *value;
+    json_object_foreach(limits, key, value) {
+        if (strcmp(key, "max-connections") == 0 || strcmp(key, "max-channels") == 0)
+            json_object_set(out, key, value);
+        else
+            skip(t, "the limit %s, which has no meaning here", key);
+    }
+}
+
 static void read_user(struct import *t, json_t *user) {
     const char *name = document_text(t->d, user, "name", "");
     bool guest = strcmp(name, "guest") == 0;
@@ -84,10 +108,14 @@ static void read_user(struct import *t, json_t *user) {
     json_object_set_new(t->users, name, out);
     read_tags(t, user, out);
     read_password(t, user, out);
-    if (json_object_size(json_object_get(user, "limits")))
-        skip(t, "its limits on connections and channels");
+    if (!json_object_get(out, "password") && !json_object_get(out, "password-hash"))
+        json_object_set_new(out, "password-hash", json_string("")); /* an earlier password stops working */
+    read_limits(t, json_object_get(user, "limits"), out);
+    if (strcmp(name, "admin") == 0 && !exists(t, name))
+        apply_warn(t->apply, "user admin: the nodes' first administrator usually has this name too; "
+                             "they stay two logins, each with its own rights");
     if (guest &&
-        !users_find_listed(t->existing, name)) { /* the file does not have RabbitMQ's loopback_users */
+        !exists(t, name)) { /* the file does not have RabbitMQ's loopback_users */
         json_object_set_new(out, "local", json_true());
         skip(t, "logins from other machines, which RabbitMQ refuses by default; see 'mailroom user update "
                 "--no-local'");
@@ -100,7 +128,7 @@ static void read_user(struct import *t, json_t *user) {
 static json_t *permissions_of(struct import *t, const char *kind, json_t *permission) {
     const char *name = document_text(t->d, permission, "user", "");
     rabbitmq_place(t->d, kind, name, document_text(t->d, permission, "vhost", t->vhost));
-    if (!json_object_get(t->users, name) && name_fits(name) && users_find_listed(t->existing, name))
+    if (!json_object_get(t->users, name) && name_fits(name) && exists(t, name))
         json_object_set_new(t->users, name, json_pack("{s:[]}", "permissions"));
     return json_object_get(json_object_get(t->users, name), "permissions");
 }
@@ -170,14 +198,17 @@ json_t *rabbitmq_users(struct apply *a, const char *vhost) {
     struct import t = {a, a->document, vhost, NULL, json_object()};
     mr_error error = {.code = MR_EDENIED};
     json_t *root = t.d->root;
+    uint64_t count, bytes;
     if (a->error.code || (!json_array_size(document_list(t.d, root, "users")) &&
                           !json_array_size(document_list(t.d, root, "permissions"))))
         return t.users;
-    if (a->options->logged_in && mr_users(a->client, MR_TIMEOUT_DEFAULT, &t.existing, &error) == MR_OK) {
+    if (a->options->logged_in && mr_users_size(a->client, MR_TIMEOUT_DEFAULT, &count, &bytes, &error) == MR_OK) {
+        a->imports_users = true;
+        t.existing = json_object();
         read_all(&t, "users", read_user);
         read_all(&t, "permissions", read_permission);
         read_all(&t, "topic_permissions", read_topic_permission);
-        mr_info_free(t.existing);
+        json_decref(t.existing);
     } else if (error.code == MR_EDENIED) {
         read_all(&t, "users", skip_user);
     } else {

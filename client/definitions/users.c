@@ -11,6 +11,8 @@
 static const char *const rights[] = {"publish", "consume", "manage", NULL};                 /* by bit */
 static const char *const tags[] = {"imported", "management", "impersonate", "local", NULL}; /* likewise */
 
+static const char *const limit_keys[USER_LIMITS] = {"max-connections", "max-channels"};
+
 /* ---- export ---- */
 
 static json_t *rule_export(const mr_user_rule *r) {
@@ -24,7 +26,8 @@ static json_t *rule_export(const mr_user_rule *r) {
                      r->bytes_max ? size_format(r->bytes_max, size) : NULL);
 }
 
-static json_t *user_export(const mr_user *u, const mr_access *a) {
+static json_t *user_export(const mr_user *u, const mr_access *a, const mr_user_limits *limits) {
+    const int64_t most[USER_LIMITS] = {limits->connections, limits->channels};
     json_t *rules = json_array(), *keys = json_array();
     for (size_t i = 0; i < u->rules_count; i++)
         json_array_append_new(rules, rule_export(&u->rules[i]));
@@ -39,6 +42,9 @@ static json_t *user_export(const mr_user *u, const mr_access *a) {
     for (size_t i = 0; tags[i]; i++)
         if (a->tags >> i & 1)
             json_object_set_new(out, tags[i], json_true());
+    for (int i = 0; i < USER_LIMITS; i++)
+        if (most[i] >= 0)
+            json_object_set_new(out, limit_keys[i], json_integer(most[i]));
     if (a->permissions_count)
         json_object_set_new(out, "permissions", json_array());
     for (size_t i = 0; i < a->permissions_count; i++) {
@@ -56,7 +62,7 @@ json_t *users_export(mr_client *client, mr_error *error) {
     mr_users(client, MR_TIMEOUT_DEFAULT, &list, error);
     for (size_t i = 0; list && i < list->count; i++)
         json_object_set_new(all, list->users[i]->name,
-                            user_export(list->users[i], mr_user_access(list->users[i])));
+                            user_export(list->users[i], mr_user_access(list->users[i]), mr_user_limits_of(list->users[i])));
     mr_info_free(list);
     return all;
 }
@@ -112,14 +118,18 @@ static void permission_read(struct document *d, json_t *permission, struct user 
     user_permit(into, document_text(d, permission, "vhost", "/"), expressions);
 }
 
-/* Those of the cluster and of the file, in the cluster's order. The result points into *all; free both. */
-static mr_user_permission *permissions_read(struct document *d, json_t *user, const mr_access *has,
-                                            struct user *all) {
-    json_t *list = document_list(d, user, "permissions");
+static void permit_all(struct user *all, const mr_access *has) {
     for (size_t i = 0; i < has->permissions_count; i++) {
         const mr_user_permission *p = &has->permissions[i];
         user_permit(all, p->vhost, (const char *const[]){p->configure, p->write, p->read});
     }
+}
+
+/* Those of the cluster and of the file, in the cluster's order. The result points into *all; free both. */
+static mr_user_permission *permissions_read(struct document *d, json_t *user, const mr_access *has,
+                                            struct user *all) {
+    json_t *list = document_list(d, user, "permissions");
+    permit_all(all, has);
     for (size_t i = 0; i < json_array_size(list) && all->permissions_count <= USER_PERMISSIONS_MAX; i++)
         permission_read(d, json_array_get(list, i), all);
     mr_user_permission *out = xcalloc(all->permissions_count + 1, sizeof *out);
@@ -130,11 +140,17 @@ static mr_user_permission *permissions_read(struct document *d, json_t *user, co
     return out;
 }
 
+struct size {
+    uint64_t count, bytes;
+};
+
 struct wanted_user { /* with room for those of the file and of the cluster */
     mr_user user;
     mr_user_rule rules[2 * USER_RULES_MAX + 1];
     mr_user_key keys[2 * USER_KEYS_MAX + 2];
     mr_access access;
+    mr_user_limits limits;
+    bool without_password;
     struct user permitted; /* has only the permissions */
 };
 
@@ -153,77 +169,95 @@ static void keep_others(struct wanted_user *w, const mr_user *has) {
         while (k < keys && strcmp(w->keys[k].key, has->keys[i].key) != 0 &&
                !(password && password_label_parse(w->keys[k].label, NULL)))
             k++;
-        if (k == keys)
+        if (k == keys && !(password && w->without_password))
             w->keys[w->user.keys_count++] = has->keys[i];
     }
 }
 
-static void check_user(struct document *d, json_t *source, const struct wanted_user *w) {
-    const mr_user *in = &w->user;
-    struct user_rule rules[USER_RULES_MAX];
-    struct user_key keys[USER_KEYS_MAX];
-    struct user u = {.admin = in->admin, .observe = in->observe, .keys = keys, .rules = rules};
-    u.permissions = w->permitted.permissions;
-    u.permissions_count = w->permitted.permissions_count;
+/* Returns what the user counts against USERS_BYTES_MAX. */
+static size_t check_user(struct document *d, json_t *source, const mr_user *in, const mr_access *access) {
     struct err_detail detail;
     if (in->rules_count > USER_RULES_MAX || in->keys_count > USER_KEYS_MAX) {
         document_error(d, source, "expected at most %d rules and %d keys", USER_RULES_MAX, USER_KEYS_MAX);
-        return;
+        return 0;
     }
+    struct user u = {.tags = (unsigned)access->tags,
+                     .keys = xcalloc(in->keys_count + 1, sizeof *u.keys),
+                     .rules = xcalloc(in->rules_count + 1, sizeof *u.rules)};
+    permit_all(&u, access);
     name_copy(u.name, in->name);
     for (const mr_user_rule *r = in->rules; u.rules_count < in->rules_count; r++) {
-        rules[u.rules_count] = (struct user_rule){(uint8_t)r->rights, "", r->mailboxes_max, r->bytes_max};
-        name_copy(rules[u.rules_count++].pattern, r->pattern);
+        u.rules[u.rules_count] = (struct user_rule){(uint8_t)r->rights, "", r->mailboxes_max, r->bytes_max};
+        name_copy(u.rules[u.rules_count++].pattern, r->pattern);
     }
     for (const mr_user_key *k = in->keys; u.keys_count < in->keys_count; k++) {
-        keys[u.keys_count].expires = k->expires;
-        login_key_parse(k->key, keys[u.keys_count].key);
-        name_copy(keys[u.keys_count++].label, k->label);
+        u.keys[u.keys_count].expires = k->expires;
+        login_key_parse(k->key, u.keys[u.keys_count].key);
+        name_copy(u.keys[u.keys_count++].label, k->label);
     }
     if (user_check(&u, &detail) != ERR_OK)
         document_error(d, source, "%s", detail.text);
+    size_t bytes = user_bytes(&u);
+    user_free(&u);
+    return bytes;
 }
 
 static int by_key(const void *a, const void *b) {
     return strcmp(((const mr_user_key *)a)->key, ((const mr_user_key *)b)->key);
 }
 
-static json_t *export_sorted(mr_user u, const mr_access *access) {
+static json_t *export_sorted(mr_user u, const mr_access *access, const mr_user_limits *limits) {
     mr_user_key keys[USER_KEYS_MAX];
     for (size_t i = 0; i < u.keys_count; i++)
         keys[i] = u.keys[i];
     qsort(keys, u.keys_count, sizeof *keys, by_key);
     u.keys = keys;
-    return user_export(&u, access);
+    return user_export(&u, access, limits);
 }
 
 static bool users_equal(const mr_user *a, const struct wanted_user *b) {
-    json_t *first = export_sorted(*a, mr_user_access(a)), *second = export_sorted(b->user, &b->access);
+    json_t *first = export_sorted(*a, mr_user_access(a), mr_user_limits_of(a));
+    json_t *second = export_sorted(b->user, &b->access, &b->limits);
     bool equal = json_equal(first, second);
     json_decref(first);
     json_decref(second);
     return equal;
 }
 
+static void user_store(struct apply *a, const struct wanted_user *w) {
+    int code = mr_user_store(a->client, &w->user, &w->access, &w->limits, MR_TIMEOUT_DEFAULT, &a->error);
+    if (code == MR_EVERSION && a->imports_users &&
+        mr_user_store(a->client, &w->user, &w->access, NULL, MR_TIMEOUT_DEFAULT, &a->error) == MR_OK)
+        apply_skip(a, "its limits on connections and channels: upgrade all nodes, and apply the file again");
+}
+
 static void user_write(struct apply *a, json_t *source, const struct wanted_user *w, bool exists) {
     if (a->writes)
-        (exists ? mr_user_update_with : mr_user_create_with)(a->client, &w->user, &w->access,
-                                                             MR_TIMEOUT_DEFAULT, &a->error);
+        user_store(a, w);
     else if (!a->options->logged_in)
         document_error(a->document, source,
                        "only an administrator can change users: use a cluster with tls, and --credentials");
     apply_note(a, exists ? "update" : "create", "%s", "");
 }
 
-/* has: NULL if it does not exist. */
-static void user_apply(struct apply *a, const char *name, json_t *user, const mr_user *has) {
+static int64_t limit_read(struct document *d, json_t *user, const char *key, int64_t most) {
+    const char *text = document_text(d, user, key, NULL);
+    if (text && strcmp(text, "none") == 0)
+        return -1;
+    if (text && (!integer_parse(text, &most) || most > INT32_MAX))
+        document_invalid(d, user, key, "a number up to 2147483647, or none");
+    return most;
+}
+
+/* has: NULL if it does not exist. size: of all users; it follows the change. */
+static void user_apply(struct apply *a, const char *name, json_t *user, const mr_user *has, struct size *size) {
     struct document *d = a->document;
     size_t errors = d->errors_count;
     document_place(d, "user", name);
     document_keys(d, user,
                   (const char *const[]){"rules", "keys", "admin", "observe", "name", "permissions",
                                         "password", "password-hash", "imported", "management", "impersonate",
-                                        "local", NULL});
+                                        "local", "max-connections", "max-channels", NULL});
     json_t *rules = document_list(d, user, "rules"), *keys = document_list(d, user, "keys");
     struct wanted_user w = {.user = {.struct_size = sizeof w.user,
                                      .name = name,
@@ -245,10 +279,16 @@ static void user_apply(struct apply *a, const char *name, json_t *user, const mr
     mr_user_permission *permissions = permissions_read(d, user, &had, &w.permitted);
     w.access.permissions = permissions;
     w.access.permissions_count = w.permitted.permissions_count;
+    w.limits = has ? *mr_user_limits_of(has) : (mr_user_limits){-1, -1};
+    w.limits.connections = limit_read(d, user, limit_keys[USER_CONNECTIONS], w.limits.connections);
+    w.limits.channels = limit_read(d, user, limit_keys[USER_CHANNELS], w.limits.channels);
+    w.without_password = !document_text(d, user, "password-hash", "absent")[0];
+    w.user.version = has ? has->version : 0;
     if (has)
         keep_others(&w, has);
     if (d->errors_count == errors)
-        check_user(d, user, &w);
+        size->bytes += check_user(d, user, &w.user, &w.access) - (has ? check_user(d, user, has, &had) : 0);
+    size->count += !has;
     if (d->errors_count == errors && !(has && users_equal(has, &w)))
         user_write(a, user, &w, has != NULL);
     free(permissions);
@@ -259,28 +299,53 @@ static int by_name(const void *name, const void *item) {
     return strcmp(name, (*(const mr_user *const *)item)->name);
 }
 
-const mr_user *users_find_listed(const mr_user_list *list, const char *name) {
-    const mr_user *const *found = bsearch(name, list->users, list->count, sizeof(void *), by_name);
-    return found ? *found : NULL;
+static bool was_overtaken(const struct apply *a) {
+    return a->error.code == MR_ESTALE || a->error.code == MR_EEXISTS || a->error.code == MR_ENOTFOUND;
+}
+
+/* list may be NULL. Each further attempt means that another client has changed this user. */
+static void user_read_and_apply(struct apply *a, const char *name, json_t *user, const mr_user_list *list,
+                                struct size *size) {
+    enum { ATTEMPTS = 1000 };
+    if (list || !user_name_valid(name)) {
+        const mr_user *const *found = list ? bsearch(name, list->users, list->count, sizeof(void *), by_name) : NULL;
+        user_apply(a, name, user, found ? *found : NULL, size);
+        if (!was_overtaken(a))
+            return;
+    }
+    for (int i = 0; i == 0 || (i < ATTEMPTS && was_overtaken(a)); i++) {
+        const mr_user *has;
+        if (mr_user_show(a->client, name, MR_TIMEOUT_DEFAULT, &has, &a->error) == MR_ENOTFOUND)
+            a->error = (mr_error){0};
+        if (!a->error.code)
+            user_apply(a, name, user, has, size);
+        mr_info_free(has);
+    }
 }
 
 void users_apply(struct apply *a, json_t *users) {
-    const mr_user_list *list;
+    enum { LISTED_PER_USER = 32 }; /* reading one user costs about as much as so many in a list */
+    const mr_user_list *list = NULL;
+    struct size size;
     const char *name;
     json_t *user;
     if (a->error.code || !json_object_size(users))
         return;
     document_place(a->document, "the", "users");
-    if (mr_users(a->client, MR_TIMEOUT_DEFAULT, &list, &a->error) != MR_OK)
-        return;
-    size_t total = list->count;
+    if (mr_users_size(a->client, MR_TIMEOUT_DEFAULT, &size.count, &size.bytes, &a->error) == MR_OK &&
+        size.count <= json_object_size(users) * LISTED_PER_USER)
+        mr_users(a->client, MR_TIMEOUT_DEFAULT, &list, &a->error);
+    bool too_many = json_object_size(users) > USERS_MAX;
     json_object_foreach(users, name, user) {
-        total += !users_find_listed(list, name);
-    }
-    document_check_total(a->document, "users", total, USERS_MAX);
-    json_object_foreach(users, name, user) {
-        if (!a->error.code && total <= USERS_MAX)
-            user_apply(a, name, user, users_find_listed(list, name));
+        if (too_many)
+            size.count += !list || !bsearch(name, list->users, list->count, sizeof(void *), by_name);
+        else if (!a->error.code)
+            user_read_and_apply(a, name, user, list, &size);
     }
     mr_info_free(list);
+    if (a->writes || a->error.code)
+        return;
+    document_place(a->document, "the", "users");
+    document_check_total(a->document, "users", size.count, USERS_MAX);
+    document_check_total(a->document, "bytes of keys and rights", size.bytes, USERS_BYTES_MAX);
 }

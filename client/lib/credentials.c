@@ -167,6 +167,7 @@ static int take(mr_client *c, struct credentials_file *f, const char *source, ch
         name_copy(k->user, f->user ? f->user : "");
         set_password(k, f->password);
         k->forwards = f->forwards;
+        k->for_remote = f->for_remote;
         if (!f->password)
             k->secret = secret;
         if (servers && f->servers)

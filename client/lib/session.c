@@ -143,7 +143,7 @@ static void session_denied(struct session *s, int code, const char *text) {
         c->connector.stays_home = true;
         return;
     }
-    c->credentials.expelled |= code == MR_ELOGIN && (s == c->session || !c->session);
+    c->credentials.expelled |= code == MR_ELOGIN && c->ever_open && (s == c->session || !c->session);
     trouble(c, s->address, text);
     if (err_advice(code) == ERR_ADVICE_FATAL)
         notice_disconnected(c, code);

@@ -45,7 +45,7 @@
     X(LOGIN, 30, FATAL, "unknown user or wrong credentials")                                                 \
     X(NO_ROUTE, 31, FATAL, "no binding matches")                                                             \
     X(IN_USE, 32, FATAL, "in exclusive use") \
-    X(LIMIT, 33, FATAL, "a limit of the virtual host is reached")
+    X(LIMIT, 33, FATAL, "a limit of the user or virtual host is reached")
 
 enum err_advice { ERR_ADVICE_FATAL, ERR_ADVICE_RETRY, ERR_ADVICE_MAYBE };
 

@@ -75,6 +75,8 @@ static bool read_line(char *line, struct credentials_file *out) {
         out->secret = value;
     else if (strcasecmp(word, "password") == 0)
         out->password = value;
+    else if (strcmp(word, "clients") == 0 && strcmp(value, "remote") == 0)
+        out->for_remote = true;
     else if (strcmp(word, "forward") == 0 && unhex(value))
         out->password = value;
     else

@@ -10,6 +10,7 @@
  *   -----BEGIN CERTIFICATE-----   the authorities to trust; without any, those of the system
  *
  * The amqp and admin processes write a client's password as `forward HEX`. Only such a one is ever sent.
+ * They add `clients remote` for clients on other machines.
  * Line ends, a byte order mark, and spaces around words do not matter.
  */
 #ifndef MAILROOM_MODEL_CREDENTIALS_FILE_H
@@ -26,6 +27,7 @@ struct credentials_file {
     const char *cluster;
     const char *servers, *user, *secret, *password, *authorities; /* NULL: missing */
     bool forwards;                                                /* the password is from a line `forward` */
+    bool for_remote;
     char *memory;                                                 /* holds these texts */
     size_t size;
 };

@@ -152,8 +152,8 @@ WRAP(mr_client *, server_anonymous, struct server *s) {
     return (mr_client *)&never_read;
 }
 
-WRAP(struct access, access_of, mr_client *c, const char *prefix) {
-    return (struct access){.enters = true};
+WRAP(bool, access_allows, mr_client *c, enum user_action action, const char *prefix) {
+    return action != MAY_IMPERSONATE;
 }
 
 WRAP(int, mr_client_blocked, mr_client *c) {

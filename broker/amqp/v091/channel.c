@@ -37,6 +37,8 @@ static void channel_free(struct channel *ch) {
     close_all(ch);
     channel_take_rest(ch);
     HASH_DEL(ch->all->channels, ch);
+    if (!ch->closing)
+        claim_less(&ch->all->connection->channels);
     ch->removed = true;
     channel_release(ch);
 }
@@ -63,6 +65,7 @@ void channel_fail(struct channel *ch, uint16_t code, amqp_method_number_t method
                               .method_id = (uint16_t)method};
     channel_send(ch, AMQP_CHANNEL_CLOSE_METHOD, &m);
     ch->closing = true;
+    claim_less(&ch->all->connection->channels);
     close_all(ch);
 }
 
@@ -107,8 +110,21 @@ bool channel_queue(struct channel *ch, amqp_method_number_t method, amqp_bytes_t
 
 /* ---- class channel ---- */
 
-static void on_open(struct channels *a, struct channel *old, uint16_t number) {
+static void on_admitted(struct connection *c, const char *refusal) {
     amqp_channel_open_ok_t ok = {0};
+    struct channels *a = c->state;
+    if (refusal) {
+        channels_fail(a, AMQP_NOT_ALLOWED, AMQP_CHANNEL_OPEN_METHOD, "%s", refusal);
+        return;
+    }
+    struct channel *ch = xcalloc(1, sizeof *ch);
+    ch->all = a;
+    ch->number = a->opening;
+    HASH_ADD(hh, a->channels, number, sizeof ch->number, ch);
+    channel_send(ch, AMQP_CHANNEL_OPEN_OK_METHOD, &ok);
+}
+
+static void on_open(struct channels *a, struct channel *old, uint16_t number) {
     if (number > CHANNELS_MAX) {
         channels_fail(a, AMQP_NOT_ALLOWED, AMQP_CHANNEL_OPEN_METHOD, "channel %u is above channel_max (%d)",
                       number, CHANNELS_MAX);
@@ -120,11 +136,8 @@ static void on_open(struct channels *a, struct channel *old, uint16_t number) {
     }
     if (old) /* not every client confirms a close that crossed its own */
         channel_free(old);
-    struct channel *ch = xcalloc(1, sizeof *ch);
-    ch->all = a;
-    ch->number = number;
-    HASH_ADD(hh, a->channels, number, sizeof ch->number, ch);
-    channel_send(ch, AMQP_CHANNEL_OPEN_OK_METHOD, &ok);
+    a->opening = number;
+    admit_channel(a->connection, on_admitted);
 }
 
 static void on_closed(struct channels *a, struct channel *ch) {

@@ -138,6 +138,7 @@ struct channels {
         PHASE_LEAVING, /* the client has sent connection.close */
         PHASE_CLOSED   /* this process has sent connection.close or close-ok */
     } phase;
+    uint16_t opening; /* the channel that waits for its admission */
     char *unchecked;                 /* why its login could not be checked; NULL: it was */
     char prefix[ROUTE_PREFIX_BYTES]; /* of the virtual host */
     bool finished;                   /* the connection ends with this turn */

@@ -16,6 +16,7 @@ enum { HEARTBEAT_S = 60 };
 /* ---- closing ---- */
 
 static void set_closed(struct channels *a) {
+    admission_end(a->connection);
     a->phase = PHASE_CLOSED;
     a->closed_at = loop_now(a->connection->server->loop);
 }
@@ -178,8 +179,20 @@ static void on_tune_ok(struct channels *a, const amqp_connection_tune_ok_t *m) {
     a->phase = PHASE_OPEN;
 }
 
-static void on_open(struct channels *a, const amqp_connection_open_t *m) {
+static void on_admitted(struct connection *c, const char *refusal) {
     amqp_connection_open_ok_t ok = {0};
+    struct channels *a = c->state;
+    if (refusal) {
+        channels_fail(a, AMQP_NOT_ALLOWED, AMQP_CONNECTION_OPEN_METHOD, "%s", refusal);
+        return;
+    }
+    framing_method(&a->out, 0, AMQP_CONNECTION_OPEN_OK_METHOD, &ok);
+    a->phase = PHASE_OPENED;
+    a->alive_at = a->sent_at = loop_now(c->server->loop);
+    connection_wake(c, a->alive_at + (a->heartbeat ? a->heartbeat / 2 : USEC_S));
+}
+
+static void on_open(struct channels *a, const amqp_connection_open_t *m) {
     struct connection *c = a->connection;
     if (!c->client) {
         channels_fail(a, AMQP_CONNECTION_FORCED, AMQP_CONNECTION_OPEN_METHOD,
@@ -197,10 +210,7 @@ static void on_open(struct channels *a, const amqp_connection_open_t *m) {
         channels_fail(a, AMQP_NOT_ALLOWED, AMQP_CONNECTION_OPEN_METHOD, "%s", denial);
         return;
     }
-    framing_method(&a->out, 0, AMQP_CONNECTION_OPEN_OK_METHOD, &ok);
-    a->phase = PHASE_OPENED;
-    a->alive_at = a->sent_at = loop_now(c->server->loop);
-    connection_wake(c, a->alive_at + (a->heartbeat ? a->heartbeat / 2 : USEC_S));
+    admit_connection(c, a->prefix, on_admitted);
 }
 
 void handshake_method(struct channels *a, amqp_method_number_t method, void *fields) {

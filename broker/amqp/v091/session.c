@@ -78,7 +78,7 @@ static bool frame_must_wait(struct channels *a, const struct framed *f) {
 
 static bool waits_for_cluster(const struct channels *a) {
     return a->waits || a->calls || a->rest || a->frame_waits || a->committing || a->settling ||
-           connection_lacks_memory(a->connection, a->arriving_bytes);
+           admission_waits(a->connection) || connection_lacks_memory(a->connection, a->arriving_bytes);
 }
 
 /* Limits the memory for messages without a receipt, and for replies that the client does not read. */

@@ -109,6 +109,11 @@ void engine_refuse(pn_link_t *link, const char *condition, const char *text) {
     pn_link_close(link);
 }
 
+static void close_connection(struct engine *e) {
+    admission_end(e->connection);
+    pn_connection_close(e->driver.connection);
+}
+
 /* End the connection and send the reason to the client. */
 static void fail(struct engine *e, const char *condition, const char *text) {
     pn_condition_t *c = pn_connection_condition(e->driver.connection);
@@ -116,7 +121,7 @@ static void fail(struct engine *e, const char *condition, const char *text) {
         return;
     log_info("closing the AMQP connection of %s: %s", e->connection->stream.peer, text);
     engine_explain(c, condition, text);
-    pn_connection_close(e->driver.connection);
+    close_connection(e);
     connection_cut_soon(e->connection);
 }
 
@@ -144,6 +149,41 @@ static bool identify(struct engine *e) {
     return strlen(vhost) < sizeof own->vhost;
 }
 
+static void on_admitted(struct connection *own, const char *refusal) {
+    struct engine *e = own->state;
+    pn_connection_t *c = e->driver.connection;
+    if (refusal) {
+        pn_connection_open(c);
+        fail(e, "amqp:resource-limit-exceeded", refusal);
+        return;
+    }
+    pn_transport_set_max_frame(e->driver.transport, CONNECTION_FRAME_BYTES);
+    pn_connection_set_container(c, own->server->config->node);
+    pn_data_put_symbol(pn_connection_offered_capabilities(c), pn_bytes(15, "ANONYMOUS-RELAY"));
+    const char *reported = own->server->config->rabbitmq_version; /* RabbitMQ's clients check both */
+    const char *product = reported[0] ? "RabbitMQ" : "mailroom",
+               *version = reported[0] ? reported : mailroom_release;
+    pn_data_t *properties = pn_connection_properties(c);
+    pn_data_put_map(properties);
+    pn_data_enter(properties);
+    pn_data_put_symbol(properties, pn_bytes(7, "product"));
+    pn_data_put_string(properties, pn_bytes(strlen(product), product));
+    pn_data_put_symbol(properties, pn_bytes(7, "version"));
+    pn_data_put_string(properties, pn_bytes(strlen(version), version));
+    pn_data_exit(properties);
+    pn_connection_open(c);
+    e->opened = true;
+}
+
+static void on_session_admitted(struct connection *own, const char *refusal) {
+    struct engine *e = own->state;
+    pn_session_set_incoming_capacity(e->beginning, ENGINE_SESSION_BYTES);
+    if (refusal)
+        fail(e, "amqp:resource-limit-exceeded", refusal);
+    else
+        pn_session_open(e->beginning);
+}
+
 static void on_open(struct engine *e) {
     pn_connection_t *c = e->driver.connection;
     struct connection *own = e->connection;
@@ -169,25 +209,12 @@ static void on_open(struct engine *e) {
         fail(e, "amqp:unauthorized-access", denial);
         return;
     }
-    pn_transport_set_max_frame(e->driver.transport, CONNECTION_FRAME_BYTES);
-    pn_connection_set_container(c, own->server->config->node);
-    pn_data_put_symbol(pn_connection_offered_capabilities(c), pn_bytes(15, "ANONYMOUS-RELAY"));
-    const char *reported = own->server->config->rabbitmq_version; /* RabbitMQ's clients check both */
-    const char *product = reported[0] ? "RabbitMQ" : "mailroom",
-               *version = reported[0] ? reported : mailroom_release;
-    pn_data_t *properties = pn_connection_properties(c);
-    pn_data_put_map(properties);
-    pn_data_enter(properties);
-    pn_data_put_symbol(properties, pn_bytes(7, "product"));
-    pn_data_put_string(properties, pn_bytes(strlen(product), product));
-    pn_data_put_symbol(properties, pn_bytes(7, "version"));
-    pn_data_put_string(properties, pn_bytes(strlen(version), version));
-    pn_data_exit(properties);
-    pn_connection_open(c);
-    e->opened = true;
+    admit_connection(own, e->prefix, on_admitted);
 }
 
 static void on_attach(struct engine *e, pn_link_t *link) {
+    if (pn_session_state(pn_link_session(link)) & PN_LOCAL_UNINIT) /* the session was refused */
+        return;
     if (pn_link_is_sender(link))
         consumer_open(e, link);
     else
@@ -216,6 +243,7 @@ static void on_session_end(struct engine *e, pn_session_t *session) {
         if (pn_link_session(link) == session)
             on_detach(e, link, true);
     }
+    claim_less(&e->connection->channels);
     pn_session_close(session);
     pn_session_free(session);
 }
@@ -259,13 +287,13 @@ static void handle_events(struct engine *e) {
         else if (type == PN_TRANSPORT_ERROR)
             e->broken = true;
         else if (type == PN_CONNECTION_REMOTE_CLOSE)
-            pn_connection_close(e->driver.connection);
+            close_connection(e);
         if (!e->opened)
             continue;
         switch (type) {
         case PN_SESSION_REMOTE_OPEN:
-            pn_session_set_incoming_capacity(pn_event_session(event), ENGINE_SESSION_BYTES);
-            pn_session_open(pn_event_session(event));
+            e->beginning = pn_event_session(event);
+            admit_channel(e->connection, on_session_admitted);
             break;
         case PN_SESSION_REMOTE_CLOSE:
             on_session_end(e, pn_event_session(event));
@@ -294,7 +322,7 @@ static void handle_events(struct engine *e) {
 /* Limits the memory for messages without a receipt, and for replies that the client does not read. */
 static bool is_paused(const struct engine *e) {
     bool ahead_of_login = e->checking && e->passed < e->in.size;
-    if (e->parked || ahead_of_login || e->gate.owed > OWED_BYTES_MAX)
+    if (e->parked || ahead_of_login || admission_waits(e->connection) || e->gate.owed > OWED_BYTES_MAX)
         return true;
     for (const struct publisher *p = e->due_publishers; p; p = p->next_due)
         if (p->stuck)

@@ -77,6 +77,7 @@ struct engine {
     struct gate gate;
     struct encoder in;               /* from the client */
     size_t passed;                   /* bytes of `in` that libqpid-proton has got */
+    pn_session_t *beginning;         /* waits for its admission */
     bool checking;                   /* the login has no result yet */
     bool opened;                     /* the client has logged in and opened the connection */
     bool broken;                     /* the client has violated the protocol */

@@ -19,7 +19,9 @@
 #include "amqp/v10/engine.h"
 #include "base/check.h"
 #include "base/counters.h"
+#include "base/log.h"
 #include "base/xalloc.h"
+#include "front/access.h"
 
 #define TARGET_EXPECTED "expected MAILBOX, /queues/NAME or /exchanges/NAME[/KEY]"
 
@@ -103,6 +105,26 @@ static bool park(struct publisher *p, const struct terminus *to, size_t bytes) {
     return waits;
 }
 
+/* The gateway does not see a message that has no route. MR_EBUSY: a slow expression is being matched. */
+static int check_exchange(struct connection *c, const char *exchange, mr_error *error) {
+    char prefix[ROUTE_PREFIX_BYTES] = "", declared[ROUTE_NAME_BYTES];
+    memcpy(prefix, exchange, route_prefix_size(exchange));
+    route_exchange_declared(exchange, declared);
+    const char *name = declared[0] ? declared : PERMISSION_DEFAULT_EXCHANGE;
+    enum user_answer answer = access_on_name(c->client, MAY_PUBLISH, prefix, name);
+    if (answer == ANSWER_YES)
+        return MR_OK;
+    if (answer == ANSWER_PENDING) {
+        connection_wake(c, loop_now(c->server->loop) + MATCHER_AGAIN_US);
+        return refusal(error, MR_EBUSY, PERMISSION_TEXT_PENDING);
+    }
+    *error = (mr_error){.code = MR_EDENIED};
+    snprintf(error->text, sizeof error->text, "%suser '%.64s' may not publish to exchange '%.100s'",
+             answer == ANSWER_LIMIT ? PERMISSION_TEXT_LIMIT : "", c->user, name);
+    log_event(LOG_WARN, EVENT_DENIED, c->user, "%s, from %s", error->text, c->stream.peer);
+    return MR_EDENIED;
+}
+
 /* Give the message to the client library. MR_EBUSY: not now. */
 static int hand_over(struct publisher *p, struct transit *t, mr_error *error) {
     struct connection *c = p->engine->connection;
@@ -122,6 +144,8 @@ static int hand_over(struct publisher *p, struct transit *t, mr_error *error) {
         return refusal(error, MR_EINVALID, "the client has closed its connection");
     if (to->kind == TERMINUS_MANAGEMENT)
         return management_request(p->engine, p->link, error);
+    if (to->kind == TERMINUS_EXCHANGE && c->server->logins && check_exchange(c, to->name, error) != MR_OK)
+        return error->code;
     if (to == &own && park(p, to, p->size))
         return MR_EBUSY;
     incoming_fit(in, to->kind == TERMINUS_EXCHANGE);

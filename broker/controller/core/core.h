@@ -207,7 +207,7 @@ struct controller_calls {
     void (*processes)(void *host, Mr__Heartbeat *m);
     /* Handle a request to this node. Reply with controller_respond, now or later. */
     void (*serve)(void *host, struct controller_link *from, uint64_t number, const Mr__Request *m);
-    /* For tests, otherwise NULL: before each effect of the replica; after each change of the metadata. */
+    /* May be NULL: before each effect of the replica; after each change of the metadata. */
     void (*effect)(void *host, const struct replica_effect *e);
     void (*changed)(void *host, const struct metadata_changes *changes);
 };

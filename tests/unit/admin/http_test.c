@@ -30,14 +30,14 @@ static int beyond_small_room(int fd) {
     return moved;
 }
 
-static bool page(void *ctx, const char *path, struct http_answer *answer) {
-    if (strcmp(path, "/page") != 0)
+static bool page(void *ctx, struct http_request *request, struct http_answer *answer) {
+    if (strcmp(http_path(request), "/page") != 0)
         return false;
     text_add(&answer->body, "hello %s\n", (const char *)ctx);
     return true;
 }
 
-static bool file(void *ctx, const char *path, struct http_answer *answer) {
+static bool file(void *ctx, struct http_request *request, struct http_answer *answer) {
     answer->etag = "\"v1\"";
     return page(ctx, path, answer);
 }
@@ -66,7 +66,7 @@ static void guard(void *ctx, struct http_request *request) {
         http_reply(request, &refusal);
 }
 
-static struct http *open_with(http_handler handler) {
+static struct http *open_with(http_page handler) {
     struct http_options options = {.address = {.text = "127.0.0.1:0", .host = "127.0.0.1"},
                                    .open = open_page,
                                    .page = handler,

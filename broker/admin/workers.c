@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "admin/workers.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "admin/lane.h"
+#include "base/xalloc.h"
+
+struct cached {
+    char *target; /* identity, method, path and arguments */
+    unsigned status;
+    char *text;
+    int64_t at_ms;
+};
+
+/* A thread that handles one request after the other. */
+struct worker {
+    struct api *api;
+    struct lane *lane;
+    struct cached cached[API_CACHED_MAX];
+};
+
+struct workers {
+    struct api *api;
+    struct worker explainers[API_EXPLAINERS];
+    struct worker changer;
+    struct worker managers, listers; /* several threads share each, without its cache */
+    struct worker main;              /* for all other requests; it also runs the collector */
+};
+
+/* ---- replies ---- */
+
+/* The cached reply for this request; else the oldest entry, emptied. */
+static struct cached *cached_of(struct worker *w, struct http_request *request, const char *identity) {
+    struct text target = {0};
+    text_add(&target, "%s\n%s %s", identity, http_method(request),
+             http_target(request));
+    struct cached *oldest = w->cached;
+    for (struct cached *c = w->cached; c < w->cached + API_CACHED_MAX; c++) {
+        if (!api_is_current(w->api, c->at_ms)) {
+            free(c->text);
+            c->text = NULL;
+        }
+        if (c->target && strcmp(c->target, target.data) == 0) {
+            text_free(&target);
+            return c;
+        }
+        oldest = c->at_ms < oldest->at_ms ? c : oldest;
+    }
+    free(oldest->target);
+    free(oldest->text);
+    *oldest = (struct cached){.target = target.data};
+    return oldest;
+}
+
+static struct http_answer reply_of_api(struct worker *w, struct http_request *request, const struct caller *caller) {
+    bool too_large = http_argument(request, "at"); /* a whole message */
+    bool kept = !http_posted(request) && !too_large && api_terms_of(request).work != WORK_AT_ONCE;
+    struct cached once = {0}, *c = kept ? cached_of(w, request, caller->identity) : &once;
+    if (!c->text)
+        c->text = api_answer(w->api, request, caller, &c->status, &c->at_ms);
+    struct http_answer answer = {.status = c->status, .type = "application/json"};
+    text_add_bytes(&answer.body, c->text, strlen(c->text));
+    free(once.text);
+    return answer;
+}
+
+static struct http_answer reply(void *worker, struct http_request *request) {
+    struct worker *w = worker;
+    struct http_answer answer;
+    struct caller caller;
+    if (!caller_begin(&caller, request, &answer))
+        return answer;
+    answer = router_is_management(request) ? management_answer(&w->api->management, request, caller.client)
+                                           : reply_of_api(w, request, &caller);
+    caller_end(&caller);
+    if (http_posted(request))
+        w->api->changed_ms = api_now_ms();
+    return answer;
+}
+
+/* ---- threads ---- */
+
+_Static_assert(API_COLLECT_MS_MAX + API_CALL_MS < API_METRICS_MS,
+               "metrics are replaced before they are too old");
+
+static void *run(void *worker) {
+    struct worker *w = worker;
+    for (int64_t next_ms = api_now_ms();;) {
+        int64_t again_ms = api_drop_snapshots(w->api);
+        lane_serve(w->lane, again_ms < next_ms ? again_ms : next_ms);
+        if (api_now_ms() < next_ms)
+            continue;
+        int64_t start = api_now_ms();
+        if (w->api->logins)
+            logins_sweep(w->api->logins);
+        collector_run(&w->api->collector);
+        int64_t period = (api_now_ms() - start) * 100 / API_COLLECT_PERCENT;
+        period = period < API_COLLECT_MS_MAX ? period : API_COLLECT_MS_MAX;
+        next_ms = start + (period > HISTORY_STEP_S * 1000 ? period : HISTORY_STEP_S * 1000);
+    }
+    return NULL;
+}
+
+static void *serve(void *worker) {
+    struct worker *w = worker;
+    for (;;)
+        lane_serve(w->lane, api_now_ms() + API_COLLECT_MS_MAX);
+    return NULL;
+}
+
+/* NULL: it is answered at once. */
+static struct worker *worker_for(struct workers *all, struct http_request *request) {
+    if (router_is_management(request))
+        return management_reads_all(request) ? &all->listers : &all->managers;
+    if (http_posted(request))
+        return &all->changer;
+    enum api_work work = api_terms_of(request).work;
+    if (work != WORK_ONE_MAILBOX)
+        return work == WORK_AT_ONCE ? NULL : &all->main;
+    size_t sum = 0; /* the same thread always gets the same path, because it has the cached reply */
+    for (const char *at = http_path(request); *at; at++)
+        sum += (unsigned char)*at;
+    return &all->explainers[sum % API_EXPLAINERS];
+}
+
+void workers_handle(void *ctx, struct http_request *request) {
+    struct workers *all = ctx;
+    struct worker *w = worker_for(all, request);
+    if (w) {
+        lane_add(w->lane, request);
+        return;
+    }
+    struct http_answer answer = reply(&all->main, request);
+    http_reply(request, &answer);
+}
+
+static int start(struct workers *all, struct worker *w, void *(*work)(void *worker), unsigned threads) {
+    pthread_t thread;
+    struct api *a = w->api = all->api;
+    w->lane = lane_new(&(struct lane_options){.threads = threads,
+                                              .unsent_bytes = a->management.config->memory_bytes_max / API_UNSENT_SHARE,
+                                              .costly = w == &all->listers,
+                                              .answer = reply,
+                                              .ctx = w});
+    int e = 0;
+    while (threads-- && !e)
+        e = pthread_create(&thread, NULL, work, w);
+    return e;
+}
+
+struct workers *workers_start(struct api *api, struct err_detail *detail) {
+    struct workers *all = xcalloc(1, sizeof *all);
+    all->api = api;
+    int e = start(all, &all->main, run, 1);
+    for (int i = 0; i < API_EXPLAINERS && !e; i++)
+        e = start(all, &all->explainers[i], serve, 1);
+    if (!e)
+        e = start(all, &all->changer, serve, 1);
+    if (!e)
+        e = start(all, &all->managers, serve, API_MANAGERS);
+    if (!e)
+        e = start(all, &all->listers, serve, API_LISTERS);
+    if (!e)
+        return all;
+    err_set(detail, ERR_IO, "cannot start a thread: %s", strerror(e));
+    return NULL;
+}

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The places of a connection and its channels, for both protocols (peering/places.h). */
+#include "amqp/server.h"
+#include "front/access.h"
+
+static void tell(struct connection *c, const Mr__CensusItem *reached) {
+    char text[ERR_DETAIL_BYTES];
+    if (reached)
+        claim_refusal(reached, c->user, c->vhost, c->stream.peer, text);
+    c->admitted(c, reached ? text : NULL);
+    connection_dirty(c);
+}
+
+static void on_place(struct claim *claim, const Mr__CensusItem *reached) {
+    tell((struct connection *)((char *)claim - offsetof(struct connection, place)), reached);
+}
+
+static void on_channel(struct claim *claim, const Mr__CensusItem *reached) {
+    tell((struct connection *)((char *)claim - offsetof(struct connection, channels)), reached);
+}
+
+void admit_connection(struct connection *c, const char *prefix, connection_admitted admitted) {
+    struct places *places = &c->server->places;
+    admission_end(c);
+    claim_under(places, &c->place, CENSUS_VHOST, prefix);
+    if (c->server->logins && !access_of(c->client).of_node) {
+        claim_under(places, &c->place, CENSUS_USER, c->user);
+        claim_under(places, &c->channels, CENSUS_CHANNELS, c->user);
+    }
+    c->admitted = admitted;
+    c->place.decided = on_place;
+    claim_more(places, &c->place);
+}
+
+void admit_channel(struct connection *c, connection_admitted admitted) {
+    c->admitted = admitted;
+    c->channels.decided = on_channel;
+    claim_more(&c->server->places, &c->channels);
+}
+
+bool admission_waits(const struct connection *c) {
+    return c->place.list || c->channels.list;
+}
+
+void admission_end(struct connection *c) {
+    claim_end(&c->server->places, &c->place);
+    claim_end(&c->server->places, &c->channels);
+}

@@ -1,0 +1,274 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The controller's part in the limits of connections and channels (peering/places.h). It tells the limits to
+ * its node's gateways and amqp processes, here called fronts. For a census, it asks these and the other
+ * controllers, which ask their own, and adds the answers up. No majority is needed.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include <utlist.h>
+
+#include "base/level.h"
+#include "base/xalloc.h"
+#include "controller/process.h"
+#include "peering/census.h"
+
+#define NODE_US    (1000 * USEC_MS) /* for the answers of the fronts */
+#define CLUSTER_US (1500 * USEC_MS)
+#define START_US   (1500 * USEC_MS) /* for the fronts and peers to connect to a new controller */
+#define SILENT_US  (3 * USEC_S)     /* until then, only the controller of a silent node may be restarting */
+
+enum { FRONTS_MAX = 2 * TREE_CHILDREN_MAX, ROUNDS_MAX = 1024, FRAME_LIMITS = 8192 };
+
+struct census_round {
+    struct loop_timer timer; /* first */
+    struct controller_process *process;
+    uint64_t number;
+    uint64_t asker, asker_number; /* the id of its link */
+    bool for_client;
+    bool incomplete;
+    uint64_t *awaited; /* ids of links */
+    size_t awaited_count, awaited_capacity;
+    struct census_entry *sums;
+    struct census_round *prev, *next;
+};
+
+/* NULL: there is none with this index, or it runs an earlier release. */
+static struct controller_link *front_at(struct controller_process *p, unsigned i) {
+    uint64_t id = p->seat_links[i / TREE_CHILDREN_MAX][i % TREE_CHILDREN_MAX];
+    struct controller_link *l = id ? controller_link_by_id(&p->controller, id) : NULL;
+    return l && link_level(l->link) >= LEVEL_TENANTS ? l : NULL;
+}
+
+/* ---- limits ---- */
+
+static void set_limit(struct census_entry *e, uint64_t most) {
+    e->item.limited = true;
+    e->item.limit = most < UINT32_MAX ? (uint32_t)most : UINT32_MAX;
+}
+
+static void send_limits(struct controller_link *l, struct census_entry *limits, bool replaces) {
+    Mr__CensusItem **items = census_items(limits);
+    size_t count = HASH_COUNT(limits);
+    for (size_t at = 0; at < count || (replaces && !at); at += FRAME_LIMITS)
+        SEND(l->link, census_limits, .items = items + at, .replaces = replaces && !at,
+             .n_items = count - at < FRAME_LIMITS ? count - at : FRAME_LIMITS);
+    free(items);
+}
+
+void census_front_up(struct controller_process *p, struct controller_link *l) {
+    if (p->census.told && link_level(l->link) >= LEVEL_TENANTS)
+        send_limits(l, p->census.limits, true);
+}
+
+/* most UINT64_MAX: none. */
+static void update_limit(struct census_state *s, enum census_kind kind, const char *name, uint64_t most) {
+    struct census_entry *e = census_of(&s->limits, kind, name);
+    if (most != UINT64_MAX) {
+        set_limit(e, most);
+        set_limit(census_of(&s->news, kind, name), most);
+        return;
+    }
+    if (e->item.limited)
+        census_of(&s->news, kind, name)->item.limited = false;
+    census_remove(&s->limits, e);
+}
+
+/* u NULL: it is deleted. */
+static void update_user(struct census_state *s, const char *name, const struct user *u) {
+    for (int i = 0; i < USER_LIMITS; i++)
+        update_limit(s, i == USER_CHANNELS ? CENSUS_CHANNELS : CENSUS_USER, name,
+                     u && u->limits[i].set ? u->limits[i].most : UINT64_MAX);
+}
+
+void census_changed(void *host, const struct metadata_changes *changes) {
+    struct controller_process *p = host;
+    struct census_state *s = &p->census;
+    const struct users *users = metadata_users(p->controller.metadata);
+    s->told &= !changes->everything && users->version <= s->users_version + 1;
+    if (s->told && users->version != s->users_version)
+        update_user(s, users->last_name, users_find(users, users->last_name));
+    s->users_version = users->version;
+    for (size_t i = 0; s->told && i < changes->vhosts_count; i++) {
+        const struct vhost *v = metadata_vhost(p->controller.metadata, changes->vhosts[i]);
+        update_limit(s, CENSUS_VHOST, changes->vhosts[i], v ? v->limits[VHOST_CONNECTIONS] : VHOST_UNLIMITED);
+    }
+}
+
+static void read_all_limits(struct census_state *s, const struct metadata *m) {
+    const struct users *users = metadata_users(m);
+    census_clear(&s->limits);
+    s->users_version = users->version;
+    for (size_t i = 0; i < users->count; i++)
+        if (users->items[i].has_limits)
+            update_user(s, users->items[i].name, &users->items[i]);
+    VHOSTS_EACH(metadata_vhosts(m), v) {
+        if (v->limits[VHOST_CONNECTIONS] != VHOST_UNLIMITED)
+            set_limit(census_of(&s->limits, CENSUS_VHOST, v->prefix), v->limits[VHOST_CONNECTIONS]);
+    }
+}
+
+/* Until this controller has caught up, the fronts keep the limits that its predecessor has told them. */
+void census_turn(struct controller_process *p) {
+    struct census_state *s = &p->census;
+    if (!s->started_at)
+        s->started_at = loop_now(p->loop);
+    if (!p->controller.caught_up || (s->told && !s->news))
+        return;
+    if (!s->told)
+        read_all_limits(s, p->controller.metadata);
+    for (unsigned i = 0; i < FRONTS_MAX; i++)
+        if (front_at(p, i))
+            send_limits(front_at(p, i), s->told ? s->news : s->limits, !s->told);
+    s->told = true;
+    census_clear(&s->news);
+}
+
+/* ---- counting ---- */
+
+/* A client gets the limits too, and the names of virtual hosts instead of their prefixes. */
+static void complete_for_client(struct census_round *r) {
+    struct census_entry *shown = NULL;
+    for (const struct census_entry *e = r->sums; e; e = e->hh.next) {
+        const struct census_entry *limit = census_find(r->process->census.limits, e->item.key);
+        struct census_entry *out;
+        char name[ROUTE_NAME_BYTES];
+        if (e->item.key[0] == CENSUS_VHOST) {
+            const struct vhost *v = metadata_vhost(r->process->controller.metadata, e->item.key + 1);
+            route_vhost(e->item.key + 1, name);
+            out = census_of(&shown, CENSUS_VHOST, v ? v->name : name);
+        } else {
+            out = census_at(&shown, e->item.key);
+        }
+        out->item.held += e->item.held;
+        if (limit)
+            set_limit(out, limit->item.limit);
+    }
+    census_clear(&r->sums);
+    r->sums = shown;
+}
+
+static void finish(struct loop_timer *timer) {
+    struct census_round *r = (struct census_round *)timer;
+    struct controller_process *p = r->process;
+    struct controller_link *l = controller_link_by_id(&p->controller, r->asker);
+    if (r->for_client)
+        complete_for_client(r);
+    Mr__Census *m = NEW(census, .number = r->asker_number, .items = census_items(r->sums),
+                        .n_items = HASH_COUNT(r->sums), .incomplete = r->incomplete || r->awaited_count);
+    if (l && r->for_client)
+        controller_respond(l, r->asker_number, NEW(response, .census = m));
+    else if (l)
+        frame_send_census(l->link, m, NULL, 0);
+    free(m->items);
+    loop_timer_stop(p->loop, &r->timer);
+    DL_DELETE(p->census.rounds, r);
+    p->census.rounds_count--;
+    census_clear(&r->sums);
+    free(r->awaited);
+    free(r);
+}
+
+static void ask(struct census_round *r, struct controller_link *l, const Mr__CensusAsk *m) {
+    SEND(l->link, census_ask, .number = r->number, .keys = m->keys, .n_keys = m->n_keys);
+    xgrow(&r->awaited, &r->awaited_capacity, r->awaited_count + 1, sizeof *r->awaited);
+    r->awaited[r->awaited_count++] = l->id;
+}
+
+static void ask_peers(struct census_round *r, const Mr__CensusAsk *m) {
+    struct controller *c = &r->process->controller;
+    PEERS_EACH(c, peer) {
+        if (!peer->heard_at || controller_now(c) - peer->heard_at > SILENT_US + c->config->heartbeat)
+            continue;
+        r->incomplete |= !peer->link;
+        if (peer->link && link_level(peer->link->link) >= LEVEL_TENANTS)
+            ask(r, peer->link, m);
+    }
+}
+
+/* A front counts its own places itself. */
+static struct census_round *begin(struct controller_process *p, struct controller_link *from, const Mr__CensusAsk *m,
+                                  bool for_client, usec_t timeout) {
+    struct census_round *r = xcalloc(1, sizeof *r);
+    usec_t now = loop_now(p->loop);
+    if (p->census.rounds_count == ROUNDS_MAX)
+        finish(&p->census.rounds->timer);
+    *r = (struct census_round){.timer.fire = finish,
+                               .process = p,
+                               .number = ++p->census.number,
+                               .asker = from->id,
+                               .asker_number = m->number,
+                               .for_client = for_client,
+                               .incomplete = now - p->census.started_at < START_US};
+    DL_APPEND(p->census.rounds, r);
+    p->census.rounds_count++;
+    for (unsigned i = 0; i < FRONTS_MAX; i++) {
+        struct controller_link *l = front_at(p, i);
+        if (l && (l != from || for_client))
+            ask(r, l, m);
+    }
+    if (from->kind != LINK_CONTROLLER)
+        ask_peers(r, m);
+    loop_timer_start(p->loop, &r->timer, r->awaited_count ? now + timeout : now);
+    return r;
+}
+
+static void take_answer(struct census_round *r, uint64_t link, const Mr__Census *m) {
+    size_t i = 0;
+    while (i < r->awaited_count && r->awaited[i] != link)
+        i++;
+    if (i == r->awaited_count)
+        return;
+    r->awaited[i] = r->awaited[--r->awaited_count];
+    r->incomplete |= m->incomplete;
+    census_add(&r->sums, m);
+    if (!r->awaited_count)
+        finish(&r->timer);
+}
+
+void census_receive(struct controller_process *p, struct controller_link *l, const struct frame *frame) {
+    const void *m = frame_read(l->link, frame);
+    struct census_round *r = NULL;
+    if (m && frame->type == FRAME_CENSUS_ASK)
+        begin(p, l, m, false, l->kind == LINK_CONTROLLER ? NODE_US : CLUSTER_US);
+    else if (m)
+        DL_SEARCH_SCALAR(p->census.rounds, r, number, ((const Mr__Census *)m)->number);
+    if (r)
+        take_answer(r, l->id, m);
+}
+
+void census_link_gone(struct controller_process *p, uint64_t link) {
+    struct census_round *r, *next;
+    DL_FOREACH_SAFE(p->census.rounds, r, next) {
+        take_answer(r, link, NEW(census, .incomplete = true));
+    }
+}
+
+void census_serve(struct controller_process *p, struct controller_link *l, uint64_t number, const Mr__Request *m) {
+    enum { KEYS_MAX = 16 };
+    char *keys[KEYS_MAX];
+    struct census_entry *sums = NULL;
+    size_t count = m->connection_count->n_keys;
+    for (size_t i = 0; i < count; i++) {
+        const char *key = m->connection_count->keys[i];
+        if (i == KEYS_MAX || strlen(key) > ROUTE_NAME_BYTES) {
+            census_clear(&sums);
+            controller_refuse(l, number, ERR_INVALID, "too many names, or one is too long");
+            return;
+        }
+        struct vhost host = vhost_named(key[0] == CENSUS_VHOST ? key + 1 : "/");
+        keys[i] = (key[0] == CENSUS_VHOST ? census_of(&sums, CENSUS_VHOST, host.prefix) : census_at(&sums, key))->item.key;
+    }
+    for (const struct census_entry *e = p->census.limits; e && !count; e = e->hh.next)
+        census_at(&sums, e->item.key);
+    usec_t timeout = m->deadline_us / 2 < CLUSTER_US ? m->deadline_us / 2 : CLUSTER_US;
+    begin(p, l, NEW(census_ask, .number = number, .keys = keys, .n_keys = count), true, timeout)->sums = sums;
+}
+
+void census_close(struct controller_process *p) {
+    while (p->census.rounds)
+        finish(&p->census.rounds->timer);
+    census_clear(&p->census.limits);
+    census_clear(&p->census.news);
+}
