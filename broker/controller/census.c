@@ -250,6 +250,10 @@ void census_serve(struct controller_process *p, struct controller_link *l, uint6
     char *keys[KEYS_MAX];
     struct census_entry *sums = NULL;
     size_t count = m->connection_count->n_keys;
+    if (metadata_level(p->controller.metadata) < LEVEL_TENANTS) {
+        controller_refuse(l, number, ERR_VERSION, "all nodes must be upgraded first: earlier releases do not count");
+        return;
+    }
     for (size_t i = 0; i < count; i++) {
         const char *key = m->connection_count->keys[i];
         if (i == KEYS_MAX || strlen(key) > ROUTE_NAME_BYTES) {

@@ -8,15 +8,31 @@ import json
 
 import pika
 import proton
-import proton.utils
 
+import earlier
 import harness
+import network
 from imported_users_test import ALL, definitions, hashed, login
 
 
 def salted(name, password):
     text = base64.b64encode(b'salt' + hashlib.sha256(b'salt' + password.encode()).digest()).decode()
     return dict(name=name, password_hash=text, tags='')
+
+
+def change_together(cluster):
+    """Returns how many permissions the two users have that all have changed."""
+    def change(i):
+        if i % 3 == 0:
+            return cluster.cli(f'user permit shared --vhost h{i} a b c')
+        entry = dict(permissions=[dict(vhost=f'h{i}', read='.*')])
+        return cluster.cli('definitions apply -', input=json.dumps(
+            dict(users={name: entry for name in ('shared', 'new', f'own{i}')})))
+
+    cluster.user('shared')
+    with concurrent.futures.ThreadPoolExecutor(12) as pool:
+        list(pool.map(change, range(12)))
+    return [len(cluster.json('user show', n)['permissions']) for n in ('shared', 'new')]
 
 
 class Identities(harness.Case):
@@ -69,18 +85,31 @@ class Identities(harness.Case):
         sent = connection.create_sender('/exchanges/amq.fanout').send(proton.Message('x'), error_states=[])
         self.assertEqual(sent.remote_state, proton.Delivery.REJECTED)
 
-    def test_changes_at_the_same_time_all_succeed(self):
-        def change(i):
-            if i % 3 == 0:
-                return self.cluster.cli(f'user permit shared --vhost h{i} a b c')
-            entry = dict(permissions=[dict(vhost=f'h{i}', read='.*')])
-            return self.cluster.cli('definitions apply -', input=json.dumps(
-                dict(users={name: entry for name in ('shared', 'new', f'own{i}')})))
+    def test_a_publisher_without_confirms_learns_of_a_lost_right(self):
+        self.cluster.cli('mailbox create in')
+        self.cluster.cli('exchange bind amq.direct in key')
+        user = self.cluster.user('writer', '--consume other')
+        for grant, revoke in (('update writer --publish *', "update writer --publish ''"),
+                              ("permit writer '' .* ''", 'revoke writer')):
+            for exchange, key in (('', 'in'), ('amq.direct', 'key')):
+                self.cluster.cli('user ' + grant)
+                with self.node.pika(user) as connection:
+                    channel = connection.channel()
+                    channel.basic_publish(exchange, key, 'stored')
+                    self.cluster.consume('in', 1)
+                    self.cluster.cli('user ' + revoke)
+                    with self.assertRaises(pika.exceptions.ChannelClosedByBroker):
+                        channel.basic_publish(exchange, key, 'refused')
+                        harness.until(lambda: channel.basic_qos() and False, 'the close')
 
-        self.cluster.user('shared')
-        with concurrent.futures.ThreadPoolExecutor(12) as pool:
-            list(pool.map(change, range(12)))
-        self.assertEqual([len(self.cluster.json('user show', n)['permissions']) for n in ('shared', 'new')], [12, 8])
+    def test_changes_at_the_same_time_all_succeed(self):
+        self.assertEqual(change_together(self.cluster), [12, 8])
+
+    def test_an_earlier_client_keeps_limits_and_obeys_them(self):
+        earlier.V0_3.build()
+        user, old = self.cluster.user('limited', '--max-connections 0'), earlier.V0_3.mailroom
+        self.cluster.cli('user update limited --observe', program=old)
+        self.assertIn('limit (0)', self.cluster.cli('mailbox list', user=user, program=old, check=False).stderr)
 
     def test_a_dry_run_sees_the_size_of_all_users(self):
         large = dict(permissions=[dict(vhost=f'h{i}', read='a' * 4000) for i in range(270)])
@@ -89,5 +118,37 @@ class Identities(harness.Case):
         self.assertIn('bytes of keys and rights', result.stderr)
 
 
+class OwnClusters(harness.Case):
+    def test_the_clients_address_decides_for_a_local_user(self):
+        cluster = self.start(tls=True, network=self.enterContext(network.Network()),
+                             config=lambda node: dict(listen=dict(admin=f'0.0.0.0:{node.admin_port}')))
+        node, user = cluster['n1'], cluster.user('near', '--observe')
+        connection = node.pika(user)
+        cluster.cli('user update near --local')
+        with self.assertRaisesRegex(pika.exceptions.ConnectionClosedByBroker, '320'):
+            connection.sleep(harness.PATIENCE)
+        harness.run([*node.host.prefix, 'curl', '-f', '--noproxy', '*', '--cacert', cluster.secure / 'ca.crt',
+                     '--connect-to', '::127.0.0.1:', '-u', f'near:{user.secret}',
+                     f'https://{node.address}:{node.admin_port}/api/v1/user'])
+        self.assertEqual(node.http('/api/v1/user', user), node.http('/api/v1/user', login('near', cluster.admin.secret)))
+
+    def test_beside_a_node_of_the_earlier_release(self):
+        earlier.V0_3.build()
+        cluster = self.start(2, tls=True, start=False)
+        new, old = cluster.nodes
+        old.program = earlier.V0_3.mailroomd
+        cluster.start()
+        self.assertEqual(change_together(cluster), [12, 8])
+        for node in cluster.nodes:
+            self.assertIn('upgrade', node.cli('user update shared --max-channels 1', check=False).stderr)
+        file = definitions([dict(hashed('app'), limits={'max-connections': 1})], [('app', '/', *ALL)])
+        self.assertIn('its limits', new.json('definitions apply -', input=file)['not_carried_over'][0])
+        with new.pika(login('app')) as connection:
+            harness.until(lambda: new.json('user show app')['keys'][0]['label'].count('.') == 1, 'a key for the hash')
+            new.cli('definitions apply -', input=file)
+            connection.channel().queue_declare('still-connected')
+        harness.until(lambda: new.json('user list') == old.json('user list'), 'equal users')
+
+
 if __name__ == '__main__':
-    harness.main()
+    network.main()

@@ -39,7 +39,7 @@ static bool page(void *ctx, struct http_request *request, struct http_answer *an
 
 static bool file(void *ctx, struct http_request *request, struct http_answer *answer) {
     answer->etag = "\"v1\"";
-    return page(ctx, path, answer);
+    return page(ctx, request, answer);
 }
 
 static bool open_page(void *ctx, const char *path, struct http_answer *answer) {

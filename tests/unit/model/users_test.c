@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/level.h"
+
 static struct user_change change_of(uint64_t version, const char *name, const char *pattern) {
     struct user_change c = {.version = version};
     name_copy(c.user.name, name);
@@ -133,5 +135,34 @@ Test(users, the_size_of_the_table_is_limited) {
     cr_assert_leq(bytes.size, USERS_BYTES_MAX);
     cr_assert_gt(bytes.size, USERS_BYTES_MAX / 100 * 98, "%zu bytes", bytes.size);
     encoder_free(&bytes);
+    users_free(&u);
+}
+
+Test(users, a_change_passes_those_of_other_users_but_counts_once) {
+    struct users u = {0};
+    struct user_change c = change_of(0, "web", "orders");
+    cr_assert_eq(change(&u, 0, "other", NULL, false), ERR_OK);
+    cr_assert(users_rebase(&u, &c));
+    cr_assert_eq(users_change(&u, &c, NULL), ERR_OK);
+    cr_expect_not(users_rebase(&u, &c));
+    cr_assert_eq(change(&u, 2, "web", NULL, true), ERR_OK);
+    cr_expect_not(users_rebase(&u, &c));
+    user_free(&c.user);
+    users_free(&u);
+}
+
+Test(users, a_full_table_takes_changes_that_need_no_room) {
+    struct users u = {0};
+    char name[16], pattern[NAME_BYTES_MAX + 1] = "";
+    memset(pattern, 'x', NAME_BYTES_MAX);
+    do
+        snprintf(name, sizeof name, "u%05u", (unsigned)u.count);
+    while (change(&u, u.version, name, pattern, false) == ERR_OK);
+    struct user_change c = change_of(u.version, "u00000", pattern);
+    c.level = LEVEL_SAFETY;
+    cr_expect_eq(users_change(&u, &c, NULL), ERR_FULL); /* as on a node of release 0.3 */
+    c.level = LEVEL_TENANTS;
+    cr_expect_eq(users_change(&u, &c, NULL), ERR_OK);
+    user_free(&c.user);
     users_free(&u);
 }
