@@ -87,11 +87,11 @@ class Identities(harness.Case):
 
     def test_a_publisher_without_confirms_learns_of_a_lost_right(self):
         self.cluster.cli('mailbox create in')
-        self.cluster.cli('exchange bind amq.direct in key')
+        self.cluster.cli('exchange bind amq.fanout in')
         user = self.cluster.user('writer', '--consume other')
         for grant, revoke in (('update writer --publish *', "update writer --publish ''"),
                               ("permit writer '' .* ''", 'revoke writer')):
-            for exchange, key in (('', 'in'), ('amq.direct', 'key')):
+            for exchange, key in (('', 'in'), ('amq.fanout', '')):
                 self.cluster.cli('user ' + grant)
                 with self.node.pika(user) as connection:
                     channel = connection.channel()
@@ -107,7 +107,8 @@ class Identities(harness.Case):
 
     def test_an_earlier_client_keeps_limits_and_obeys_them(self):
         earlier.V0_3.build()
-        user, old = self.cluster.user('limited', '--max-connections 0'), earlier.V0_3.mailroom
+        user, old = self.cluster.user('limited'), earlier.V0_3.mailroom
+        self.cluster.cli('user update limited --max-connections 0')
         self.cluster.cli('user update limited --observe', program=old)
         self.assertIn('limit (0)', self.cluster.cli('mailbox list', user=user, program=old, check=False).stderr)
 
@@ -121,7 +122,8 @@ class Identities(harness.Case):
 class OwnClusters(harness.Case):
     def test_the_clients_address_decides_for_a_local_user(self):
         cluster = self.start(tls=True, network=self.enterContext(network.Network()),
-                             config=lambda node: dict(listen=dict(admin=f'0.0.0.0:{node.admin_port}')))
+                             config=lambda node: dict(listen=dict(admin=f'0.0.0.0:{node.admin_port}'),
+                                                      advertise=dict(admin=f'{node.address}:{node.admin_port}')))
         node, user = cluster['n1'], cluster.user('near', '--observe')
         connection = node.pika(user)
         cluster.cli('user update near --local')
