@@ -4,8 +4,9 @@
 #include <string.h>
 
 #include "admin/management.h"
+#include "client/json/arguments.h"
 #include "client/json/json.h"
-#include "model/exchange_table.h"
+#include "client/lib/exchanges_public.h"
 
 /* Every virtual host has these; they are stored only once they have a binding. */
 static const char *const built_in[] = {"",          "amq.direct", "amq.fanout", "amq.headers",
@@ -14,26 +15,29 @@ enum { BUILT_IN = sizeof built_in / sizeof *built_in };
 
 /* ---- exchanges ---- */
 
-static json_t *json_declared(const char *exchange) {
+/* list: knows the names that are stored shortened; may be NULL. */
+static json_t *json_declared(const mr_exchange_list *list, const char *exchange) {
+    const mr_exchange *listed = exchange_in(list, exchange);
     char name[ROUTE_NAME_BYTES];
     route_exchange_declared(exchange, name);
-    return json_name(name);
+    return json_name(listed ? listed->declared.name : name);
 }
 
 /* Takes ownership of vhost. */
 static json_t *describe_exchange(const mr_exchange *x, json_t *vhost) {
-    const char *type = exchange_type_word(x->type);
-    return json_pack("{s:o, s:o, s:s, s:b, s:b, s:b, s:{s:o*, s:s*}}", "name", json_declared(x->name),
-                     "vhost", vhost, "type", x->delayed ? "x-delayed-message" : type, "durable", true,
-                     "auto_delete", x->auto_delete, "internal", x->internal, "arguments",
-                     "alternate-exchange", x->alternate[0] ? json_declared(x->alternate) : NULL,
-                     "x-delayed-type", x->delayed ? type : NULL);
+    return json_pack("{s:o, s:o, s:s, s:b, s:b, s:b, s:o}", "name", json_name(x->declared.name), "vhost",
+                     vhost, "type", x->delayed ? EXCHANGE_DELAYED : exchange_type_word(x->type), "durable",
+                     !x->declared.transient, "auto_delete", x->auto_delete, "internal", x->internal,
+                     "arguments", json_exchange_arguments(x));
 }
 
 static json_t *describe_built_in(const char *stored, json_t *vhost) {
     enum exchange_type type = EXCHANGE_DIRECT;
+    char name[ROUTE_NAME_BYTES];
+    route_exchange_declared(stored, name);
     exchange_is_predeclared(stored, &type);
-    return describe_exchange(&(mr_exchange){.name = stored, .type = (int)type, .alternate = ""}, vhost);
+    return describe_exchange(
+        &(mr_exchange){.name = stored, .type = (int)type, .alternate = "", .declared.name = name}, vhost);
 }
 
 static bool is_declared(const mr_exchange *x) {
@@ -116,6 +120,7 @@ bool exchange_put(struct inquiry *q) {
     amqp_exchange_declare_t m = {.type = bytes_text(!type                  ? "direct"
                                                     : json_is_string(type) ? json_string_value(type)
                                                                            : ""),
+                                 .durable = !json_is_false(json_object_get(q->input, "durable")),
                                  .auto_delete = json_is_true(json_object_get(q->input, "auto_delete")),
                                  .internal = json_is_true(json_object_get(q->input, "internal")),
                                  .arguments = q->arguments};
@@ -137,9 +142,7 @@ bool exchange_remove(struct inquiry *q) {
 /* ---- descriptions of bindings ---- */
 
 /* "KEY", "KEY~HASH", or "~" for no key and no arguments. Free it. */
-static char *properties_key(const char *key, const mr_header *headers, size_t count, bool any) {
-    char buffer[BINDING_HASH_BYTES];
-    const char *hash = binding_hash(headers, count, any, buffer);
+static char *properties_key(const char *key, const char *hash) {
     struct text text = {0};
     text_add_bytes(&text, "", 0);
     for (const char *at = key; *at; at++) /* RabbitMQ writes a space as "+" */
@@ -152,33 +155,22 @@ static char *properties_key(const char *key, const mr_header *headers, size_t co
     return text.data;
 }
 
-/* queue: the declared name of the destination, unless that is an exchange. */
-static json_t *describe_binding(const struct inquiry *q, const char *source, const mr_binding *b,
-                                const char *queue) {
-    char *properties = properties_key(b->key, b->headers, b->headers_count, b->match_any);
-    json_t *arguments = json_object();
-    for (size_t i = 0; i < b->headers_count; i++) {
-        const mr_header *h = &b->headers[i];
-        json_t *name = json_name(h->name);
-        json_object_set_new(arguments, json_string_value(name),
-                            h->value ? json_text(h->value, h->value_size) : json_null());
-        json_decref(name);
-    }
-    if (b->headers_count || b->match_any)
-        json_object_set_new(arguments, "x-match", json_string(b->match_any ? "any" : "all"));
-    json_t *json = json_pack("{s:o, s:o, s:o, s:s, s:o, s:o, s:s}", "source", json_declared(source), "vhost",
-                             inquiry_vhost(q, source), "destination",
-                             b->to_exchange ? json_declared(b->mailbox) : json_name(queue),
-                             "destination_type", b->to_exchange ? "exchange" : "queue", "routing_key",
-                             json_name(b->key), "arguments", arguments, "properties_key", properties);
+/* Takes ownership of the declared names of both ends. */
+static json_t *describe_binding(const struct inquiry *q, const char *exchange, const mr_binding *b,
+                                json_t *source, json_t *destination) {
+    char hash[BINDING_HASH_BYTES], *properties = properties_key(b->key, binding_hash(b, hash));
+    json_t *json =
+        json_pack("{s:o, s:o, s:o, s:s, s:o, s:o, s:s}", "source", source, "vhost",
+                  inquiry_vhost(q, exchange), "destination", destination, "destination_type",
+                  b->to_exchange ? "exchange" : "queue", "routing_key", json_name(b->key), "arguments",
+                  json_arguments(declared_arguments(&b->declared)), "properties_key", properties);
     free(properties);
     return json;
 }
 
 static void add_default_binding(struct inquiry *q, const char *mailbox, const char *queue) {
-    char source[MR_NAME_BYTES_MAX + 1];
-    snprintf(source, sizeof source, "%.*samq.default", (int)route_prefix_size(mailbox), mailbox);
-    listing_add(q, describe_binding(q, source, &(mr_binding){.key = queue, .mailbox = mailbox}, queue));
+    listing_add(q,
+                describe_binding(q, mailbox, &(mr_binding){.key = queue}, json_string(""), json_name(queue)));
 }
 
 /* ---- lists of bindings ---- */
@@ -218,9 +210,11 @@ static bool list_bindings(struct inquiry *q, struct ends ends) {
             continue;
         for (size_t k = 0; k < x->bindings_count; k++) {
             const mr_binding *b = x->bindings[k];
-            if (!ends.target || (b->to_exchange == !ends.queue && strcmp(b->mailbox, ends.target) == 0))
-                listing_add(q, describe_binding(q, x->name, b,
-                                                ends.queue ? ends.queue : queue_name(queues, b->mailbox)));
+            if (ends.target && (b->to_exchange != !ends.queue || strcmp(b->mailbox, ends.target) != 0))
+                continue;
+            const char *queue = ends.queue ? ends.queue : queue_name(queues, b->mailbox);
+            json_t *destination = b->to_exchange ? json_declared(list, b->mailbox) : json_name(queue);
+            listing_add(q, describe_binding(q, x->name, b, json_name(x->declared.name), destination));
         }
     }
     mr_info_free(list);
@@ -272,9 +266,10 @@ bool binding_post(struct inquiry *q) {
     if (key && !(json_is_string(key) && bytes_copy(bytes_text(json_string_value(key)), x.key, sizeof x.key)))
         return declare_fail(&q->by, AMQP_PRECONDITION_FAILED,
                             "wrong routing_key, expected " ARGUMENT_TEXT_EXPECTED);
-    if (!binding_read(&q->by, &q->arguments, &q->pool, &x) || !declare_binding(&q->by, &x))
+    if (!binding_read(&q->by, &q->arguments, &q->pool, &x) || !declare_binding(&q->by, &x) ||
+        !binding_find_hash(&q->by, &x))
         return false;
-    char *properties = properties_key(x.key, x.binding.headers, x.binding.headers_count, x.binding.match_any);
+    char *properties = properties_key(x.key, x.hash);
     text_add(location, "/api");
     for (size_t i = 0; i <= q->path.count; i++) {
         text_add(location, "/");
@@ -306,10 +301,10 @@ struct search {
 static void describe_if_named(void *search, const mr_binding *b) {
     struct search *s = search;
     char hash[BINDING_HASH_BYTES];
-    if (!s->inquiry->object &&
-        strcmp(binding_hash(b->headers, b->headers_count, b->match_any, hash), s->hash) == 0)
+    if (!s->inquiry->object && strcmp(binding_hash(b, hash), s->hash) == 0)
         s->inquiry->object =
-            describe_binding(s->inquiry, s->request->exchange.stored, b, s->request->queue.name);
+            describe_binding(s->inquiry, s->request->exchange.stored, b,
+                             json_name(s->request->exchange.declared), json_name(s->request->queue.name));
 }
 
 bool binding_get(struct inquiry *q) {

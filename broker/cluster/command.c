@@ -22,7 +22,7 @@ uint32_t command_level(const struct command *c) {
     if (c->type >= COMMAND_SUBSCRIPTION_PAUSE)
         return LEVEL_JOBS;
     if (c->type == COMMAND_EXCHANGE)
-        return exchange_change_level(&c->exchange);
+        return c->exchange.declared.recorded ? LEVEL_TENANTS : exchange_change_level(&c->exchange);
     if (c->type == COMMAND_USER)
         return user_level(&c->user.user);
     if (c->type == COMMAND_MAILBOX_CREATE)
@@ -377,7 +377,9 @@ static void encode_exchange(const struct command *c, struct encoder *e) {
 }
 
 static bool decode_exchange(struct decoder *d, struct command *c) {
-    return exchange_change_decode(d, &c->exchange);
+    bool valid = exchange_change_decode(d, &c->exchange);
+    c->exchange.owned = as_declared_keep(&c->exchange.declared);
+    return valid;
 }
 
 static void encode_lifetime(const struct command *c, struct encoder *e) {
@@ -485,6 +487,9 @@ void command_free(struct command *c) {
         break;
     case COMMAND_DROPPED:
         free(c->dropped.done);
+        break;
+    case COMMAND_EXCHANGE:
+        free(c->exchange.owned);
         break;
     case COMMAND_VHOST_CREATE:
     case COMMAND_VHOST_UPDATE:

@@ -105,6 +105,8 @@ struct exchange_request {
     /* from exchange_read or binding_read, with texts in their `pool` */
     mr_exchange_options options;
     mr_binding_options binding;
+    struct arguments matched; /* what the headers of the binding are read from */
+    char hash[BINDING_HASH_BYTES];
 };
 
 /* NULL: it is not in the list, which may be NULL. */
@@ -121,11 +123,13 @@ bool binding_read(struct declarer *d, const amqp_table_t *arguments, amqp_pool_t
 bool declare_binding(struct declarer *d, struct exchange_request *x);
 /* A missing binding is no error. */
 bool delete_binding(struct declarer *d, struct exchange_request *x);
-/* Tells bindings with the same ends and key apart; "" without headers. */
-const char *binding_hash(const mr_header *headers, size_t count, bool any, char out[BINDING_HASH_BYTES]);
+/* Tells bindings with the same ends and key apart; "" without arguments. */
+const char *binding_hash(const mr_binding *b, char out[BINDING_HASH_BYTES]);
 /* Visits the bindings with the ends and key of the request. */
 typedef void binding_visit(void *ctx, const mr_binding *b);
 bool bindings_visit(struct declarer *d, struct exchange_request *x, binding_visit *visit, void *ctx);
+/* After declare_binding: sets x->hash to the one under which the cluster lists that binding. */
+bool binding_find_hash(struct declarer *d, struct exchange_request *x);
 /* Deletes the one of these that has this hash. *found may be NULL. */
 bool delete_hashed_binding(struct declarer *d, struct exchange_request *x, const char *hash, bool *found);
 

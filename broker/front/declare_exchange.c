@@ -4,12 +4,13 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/crc.h"
 #include "base/log.h"
+#include "client/lib/exchanges_public.h"
 #include "front/access.h"
-#include "model/exchange_table.h"
 
 static bool is_reserved(const struct exchange_name *name) {
     return bytes_start_with(bytes_text(name->declared), "amq.");
@@ -28,6 +29,17 @@ static bool check_argument(struct declarer *d, const struct exchange_request *x,
                                        wrong.name, x->exchange.declared, d->vhost, wrong.expected);
 }
 
+/* *out points into `pool`. */
+static bool read_table(struct declarer *d, const struct exchange_request *x, const amqp_table_t *table,
+                       amqp_pool_t *pool, struct arguments *out) {
+    struct encoder e = {0};
+    bool fits = arguments_from_table(table, &e);
+    if (fits)
+        *out = (struct arguments){(const uint8_t *)pool_text(pool, (amqp_bytes_t){e.size, e.data}), e.size};
+    encoder_free(&e);
+    return fits || check_argument(d, x, (struct wrong_argument){"arguments", ARGUMENTS_EXPECTED});
+}
+
 static bool exists(struct declarer *d, const struct exchange_name *name) {
     mr_exchange_options options = {.struct_size = sizeof options, .name = name->stored, .passive = 1};
     if (mr_exchange_declare(d->client, &options, MR_TIMEOUT_DEFAULT, &d->error) == MR_ENOTFOUND)
@@ -35,11 +47,15 @@ static bool exists(struct declarer *d, const struct exchange_name *name) {
     return !d->error.code;
 }
 
+static int by_name(const void *name, const void *item) {
+    return strcmp(name, (*(const mr_exchange *const *)item)->name);
+}
+
 const mr_exchange *exchange_in(const mr_exchange_list *list, const char *stored) {
-    for (size_t i = 0; list && i < list->count; i++)
-        if (strcmp(list->exchanges[i]->name, stored) == 0)
-            return list->exchanges[i];
-    return NULL;
+    if (!list || !list->count)
+        return NULL;
+    const mr_exchange *const *found = bsearch(stored, list->exchanges, list->count, sizeof(void *), by_name);
+    return found ? *found : NULL;
 }
 
 /* ---- exchanges ---- */
@@ -48,11 +64,25 @@ bool exchange_read(struct declarer *d, const amqp_exchange_declare_t *m, amqp_po
                    struct exchange_request *x) {
     if (!read_name(d, &x->exchange))
         return false;
-    struct wrong_argument wrong = arguments_exchange(m, d->prefix, pool, &x->options);
-    x->options.name = x->exchange.stored;
-    if (wrong.name && strcmp(wrong.name, "type") == 0)
+    if (m->passive) {
+        x->options =
+            (mr_exchange_options){.struct_size = sizeof x->options, .name = x->exchange.stored, .passive = 1};
+        return true;
+    }
+    char type[ROUTE_NAME_BYTES];
+    if (!bytes_copy(m->type, type, sizeof type) || !exchange_type_known(type))
         return declare_fail(d, AMQP_PRECONDITION_FAILED, "unknown exchange type '%s'",
                             pool_text(pool, m->type));
+    struct exchange_change *c = pool_alloc(pool, sizeof *c);
+    *c = (struct exchange_change){
+        .auto_delete = m->auto_delete,
+        .internal = m->internal,
+        .declared = {.recorded = true, .transient = !m->durable, .name = x->exchange.declared}};
+    name_copy(c->exchange, x->exchange.stored);
+    if (!read_table(d, x, &m->arguments, pool, &c->declared.arguments))
+        return false;
+    struct wrong_argument wrong = exchange_arguments_read(type, c);
+    x->options = exchange_to_public(c);
     return check_argument(d, x, wrong);
 }
 
@@ -65,10 +95,12 @@ static const char *mismatch(const mr_exchange_options *o, const mr_exchange *has
         return "internal";
     if ((o->alternate || strict) && strcmp(o->alternate ? o->alternate : "", has->alternate) != 0)
         return "alternate-exchange";
+    if (strict && has->declared.recorded && has->declared.transient != o->declared.transient)
+        return "durable";
     return strict && has->auto_delete != o->auto_delete ? "auto_delete" : NULL;
 }
 
-/* After mr_exchange_declare, which accepts another auto_delete. */
+/* After mr_exchange_declare, which accepts another auto_delete or durable. */
 static bool compare(struct declarer *d, const struct exchange_request *x) {
     const mr_exchange_options *o = &x->options;
     const mr_binding_options none = {.struct_size = sizeof none, .exchange = o->name};
@@ -139,6 +171,23 @@ bool delete_exchange(struct declarer *d, struct exchange_request *x) {
 
 /* ---- bindings ---- */
 
+/* A typed table does not keep the width of a number, but the text of a message's header depends on it. */
+static amqp_table_t with_numbers_as_text(amqp_table_t table, amqp_pool_t *pool) {
+    table_reserve(&table, pool, 0);
+    for (int i = 0; i < table.num_entries; i++) {
+        amqp_field_value_t *v = &table.entries[i].value;
+        amqp_bytes_t text;
+        if (v->kind == AMQP_FIELD_KIND_F32 || v->kind == AMQP_FIELD_KIND_U64 ||
+            v->kind == AMQP_FIELD_KIND_TIMESTAMP) {
+            field_as_text(v, pool_alloc(pool, FIELD_TEXT_BYTES), &text);
+            *v = field_of_text(text);
+        } else if (v->kind == AMQP_FIELD_KIND_DECIMAL) { /* has no text, like an array */
+            *v = (amqp_field_value_t){.kind = AMQP_FIELD_KIND_ARRAY, .value.array = amqp_empty_array};
+        }
+    }
+    return table;
+}
+
 bool binding_read(struct declarer *d, const amqp_table_t *arguments, amqp_pool_t *pool,
                   struct exchange_request *x) {
     x->binding = (mr_binding_options){.struct_size = sizeof x->binding,
@@ -146,8 +195,14 @@ bool binding_read(struct declarer *d, const amqp_table_t *arguments, amqp_pool_t
                                       .target = x->to_exchange ? x->other.stored : x->queue.mailbox,
                                       .to_exchange = x->to_exchange,
                                       .key = x->key};
-    return read_name(d, &x->exchange) && (!x->to_exchange || read_name(d, &x->other)) &&
-           check_argument(d, x, arguments_binding(arguments, pool, &x->binding));
+    const amqp_table_t matched = with_numbers_as_text(*arguments, pool);
+    struct as_declared declared = {.recorded = true};
+    if (!read_name(d, &x->exchange) || (x->to_exchange && !read_name(d, &x->other)))
+        return false;
+    if (!read_table(d, x, arguments, pool, &declared.arguments))
+        return false;
+    x->binding.declared = declared_to_public(&declared);
+    return read_table(d, x, &matched, pool, &x->matched);
 }
 
 static const char *target_kind(const struct exchange_request *x) {
@@ -187,18 +242,31 @@ static int find_type(struct declarer *d, const struct exchange_request *x, enum 
     return MR_OK;
 }
 
-/* Only the bindings of a headers exchange keep their arguments. So those of release 0.1, which stored none,
- * are found again. */
+/* The order of the headers does not count. */
+static void routing_hash(const mr_header *headers, size_t count, bool any, char out[BINDING_HASH_BYTES]) {
+    uint32_t sum = any;
+    for (const mr_header *h = headers; count && h < headers + count; h++) {
+        uint32_t name = crc32c(0, h->name, strlen(h->name) + (h->value != NULL));
+        sum += h->value ? crc32c(name, h->value, h->value_size) : name;
+    }
+    snprintf(out, BINDING_HASH_BYTES, "%08" PRIx32, sum);
+    if (!count && !any)
+        out[0] = 0;
+}
+
 static int change(struct declarer *d, struct exchange_request *x,
                   int (*call)(mr_client *, const mr_binding_options *, int64_t, mr_error *)) {
     enum exchange_type type = EXCHANGE_HEADERS;
-    if ((x->binding.headers_count || x->binding.match_any) && find_type(d, x, &type) != MR_OK)
+    struct exchange_change read = {0};
+    struct public_headers headers;
+    mr_binding_options o = x->binding;
+    if (x->matched.size && find_type(d, x, &type) != MR_OK)
         return d->error.code;
-    if (type != EXCHANGE_HEADERS) {
-        x->binding.headers_count = 0;
-        x->binding.match_any = 0;
-    }
-    return call(d->client, &x->binding, MR_TIMEOUT_DEFAULT, &d->error);
+    if (!check_argument(d, x, binding_arguments_read(x->matched, type, &read)))
+        return d->error.code;
+    headers_to_public(&read, &headers, &o);
+    routing_hash(o.headers, o.headers_count, o.match_any, x->hash);
+    return call(d->client, &o, MR_TIMEOUT_DEFAULT, &d->error);
 }
 
 static int add_binding(struct declarer *d, struct exchange_request *x) {
@@ -230,15 +298,14 @@ bool delete_binding(struct declarer *d, struct exchange_request *x) {
     return !d->error.code;
 }
 
-/* The order of the headers does not count. */
-const char *binding_hash(const mr_header *headers, size_t count, bool any, char out[BINDING_HASH_BYTES]) {
-    uint32_t sum = any;
-    for (const mr_header *h = headers; count && h < headers + count; h++) {
-        uint32_t name = crc32c(0, h->name, strlen(h->name) + (h->value != NULL));
-        sum += h->value ? crc32c(name, h->value, h->value_size) : name;
-    }
-    snprintf(out, BINDING_HASH_BYTES, "%08" PRIx32, sum);
-    return count || any ? out : "";
+/* A binding whose arguments say no more than its routing keeps the hash that it had in release 0.3. */
+const char *binding_hash(const mr_binding *b, char out[BINDING_HASH_BYTES]) {
+    if (b->declared.implied || !b->declared.arguments_size)
+        routing_hash(b->headers, b->headers_count, b->match_any, out);
+    else
+        snprintf(out, BINDING_HASH_BYTES, "%08" PRIx32,
+                 crc32c(0, b->declared.arguments, b->declared.arguments_size));
+    return out;
 }
 
 bool bindings_visit(struct declarer *d, struct exchange_request *x, binding_visit *visit, void *ctx) {
@@ -258,6 +325,17 @@ bool bindings_visit(struct declarer *d, struct exchange_request *x, binding_visi
     return !d->error.code;
 }
 
+static void take_hash(void *request, const mr_binding *b) {
+    struct exchange_request *x = request;
+    if (arguments_equal(declared_arguments(&b->declared), declared_arguments(&x->binding.declared)))
+        binding_hash(b, x->hash);
+}
+
+/* If the cluster has not recorded the arguments, the hash of the routing stays. */
+bool binding_find_hash(struct declarer *d, struct exchange_request *x) {
+    return !x->matched.size || bindings_visit(d, x, take_hash, x);
+}
+
 struct removal {
     struct declarer *declarer;
     mr_binding_options binding;
@@ -268,9 +346,10 @@ struct removal {
 static void remove_if_named(void *ctx, const mr_binding *b) {
     struct removal *r = ctx;
     char hash[BINDING_HASH_BYTES];
-    if (r->found || strcmp(binding_hash(b->headers, b->headers_count, b->match_any, hash), r->hash) != 0)
+    if (r->found || strcmp(binding_hash(b, hash), r->hash) != 0)
         return;
     r->found = true;
+    r->binding.declared = b->declared;
     r->binding.headers = b->headers;
     r->binding.headers_count = b->headers_count;
     r->binding.match_any = b->match_any;

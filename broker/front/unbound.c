@@ -8,12 +8,15 @@
 #include <utlist.h>
 
 #include "base/xalloc.h"
+#include "client/lib/exchanges_public.h"
 
-enum { UNBOUND_MAX = 1024 }; /* of one connection; the oldest is forgotten */
+enum { UNBOUND_MAX = 1024, UNBOUND_BYTES_MAX = 256 << 10 }; /* of one connection; the oldest is forgotten */
 
 struct unbound {
-    mr_exchange_options options; /* without its texts */
+    mr_exchange_options options; /* without its texts and arguments */
     char name[MR_NAME_BYTES_MAX + 1], alternate[MR_NAME_BYTES_MAX + 1];
+    struct as_declared declared;
+    void *owned; /* what `declared` points to */
     bool queue_created;
     struct unbound *next;
 };
@@ -21,13 +24,15 @@ struct unbound {
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* declarations run on several threads */
 
 void unbound_forget(struct unbound **list, const char *exchange) {
-    unsigned kept = 0;
+    size_t kept = 0, bytes = 0;
     pthread_mutex_lock(&lock);
     for (struct unbound **at = list, *u; at && (u = *at);) {
-        if (exchange && strcmp(u->name, exchange) != 0 && ++kept < UNBOUND_MAX) {
+        if (exchange && strcmp(u->name, exchange) != 0 && ++kept < UNBOUND_MAX && bytes < UNBOUND_BYTES_MAX) {
+            bytes += u->declared.arguments.size;
             at = &u->next;
         } else {
             *at = u->next;
+            free(u->owned);
             free(u);
         }
     }
@@ -40,6 +45,8 @@ void unbound_declared(struct unbound **list, const mr_exchange_options *exchange
         return;
     struct unbound *u = xcalloc(1, sizeof *u);
     u->options = *exchange;
+    u->declared = declared_from_public(&exchange->declared);
+    u->owned = as_declared_keep(&u->declared);
     u->options.name = u->options.alternate = NULL;
     snprintf(u->name, sizeof u->name, "%s", exchange->name);
     snprintf(u->alternate, sizeof u->alternate, "%s", exchange->alternate ? exchange->alternate : "");
@@ -61,9 +68,13 @@ bool unbound_restore(struct unbound **list, mr_client *client, const char *excha
     for (const struct unbound *u = list ? *list : NULL; u; u = u->next)
         if (strcmp(u->name, exchange) == 0)
             found = *u;
+    found.owned = as_declared_keep(&found.declared);
     pthread_mutex_unlock(&lock);
     found.options.name = found.name;
     found.options.alternate = found.alternate[0] ? found.alternate : NULL;
-    return found.queue_created &&
-           mr_exchange_declare(client, &found.options, MR_TIMEOUT_DEFAULT, NULL) == MR_OK;
+    found.options.declared = declared_to_public(&found.declared);
+    bool restored =
+        found.queue_created && mr_exchange_declare(client, &found.options, MR_TIMEOUT_DEFAULT, NULL) == MR_OK;
+    free(found.owned);
+    return restored;
 }

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/xalloc.h"
+#include "model/dead_letter_key.h"
 #include "model/route.h"
 
 /* The way of dead letters. Thousands of mailboxes may share one, so only the first few follow it. */
@@ -73,7 +74,7 @@ static void reach(const struct source *from, struct way *w, const char *address)
 static void follow(const struct source *from, struct way *w) {
     const struct mailbox_settings *s = from->settings;
     struct routes routes = {0};
-    struct route_message message = {strcmp(s->dead_letter_key, "\"\"") == 0 ? "" : s->dead_letter_key};
+    struct route_message message = {dead_letter_key_read(s->dead_letter_key)};
     w->targets = 0;
     if (s->dead_letter_exchange[0])
         route_targets(from->exchanges, s->dead_letter_exchange, from->by_key ? &message : NULL, &routes);

@@ -174,6 +174,12 @@ static enum err send_pieces(const struct session *s, Mr__Response *m, const stru
     return frame_send_response(s->link, m, NULL, 0);
 }
 
+/* The format tells the client whether the cluster records declarations. */
+static unsigned list_level(const struct session *s) {
+    bool too_new = link_level(s->link) >= LEVEL_TENANTS && s->gateway->map.level < LEVEL_TENANTS;
+    return too_new ? LEVEL_SAFETY : link_level(s->link);
+}
+
 static enum err send_seen(void *ctx, const struct session *s, Mr__Response *m,
                           const struct map_mailbox **none, size_t count) {
     const struct survey *v = ctx;
@@ -186,8 +192,7 @@ static enum err send_seen(void *ctx, const struct session *s, Mr__Response *m,
         m->code = ERR_UNAVAILABLE;
         m->text = (char *)TEXT_CATCHING_UP;
     } else if (!client_has_it(v)) {
-        exchanges_encode_at(is_whole_table(v) ? &s->gateway->exchanges : &v->seen, link_level(s->link),
-                            &table);
+        exchanges_encode_at(is_whole_table(v) ? &s->gateway->exchanges : &v->seen, list_level(s), &table);
     }
     enum err e = send_pieces(s, m, &table);
     encoder_free(&table);

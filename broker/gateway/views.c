@@ -160,6 +160,10 @@ void views_edit(struct gateway *g, const struct exchange_change *edit, void (*ou
     HASH_FIND_STR(g->routes.watched, edit->exchange, of);
     if (!of)
         return;
+    struct exchange_change routing = *edit;
+    routing.declared = (struct as_declared){0};
+    if (edit->action == EXCHANGE_UNBIND && exchanges_bound(&g->exchanges, &routing))
+        return; /* a twin keeps the route */
     size_t kept = LOG_BYTES_MIN + whole_bytes(g, of) / 2;
     if (of->log.size > 2 * kept) {
         struct encoder rest = {0};
@@ -168,7 +172,11 @@ void views_edit(struct gateway *g, const struct exchange_change *edit, void (*ou
         encoder_free(&of->log);
         of->log = rest;
     }
-    exchange_edit_encode(edit, &of->log);
+    exchange_edit_encode(&routing, &of->log);
+    if (edit->amends) { /* clients know no such edit; without the log, they get the whole exchange again */
+        of->log_start = log_end(of);
+        encoder_free(&of->log);
+    }
     for (struct watch *w; (w = of->current);) {
         outdate(w);
         outdated(w->view);
@@ -211,6 +219,7 @@ static void add_edit(const struct watch *w, struct exchange_change *edit) {
         if (edit->binding.foreign && !w->open)
             hide(v->session->gateway, target);
     }
+    edit->declared = (struct as_declared){0};
     exchange_edit_encode(edit, &v->update);
 }
 

@@ -5,11 +5,11 @@
 #include <string.h>
 
 #include "mailbox/dispatcher.h"
+#include "model/dead_letter_key.h"
 
 /* The properties of an AMQP 0-9-1 message. If they start with a zero byte, `subject` is not its routing key.
  */
 #define PROPERTIES_HEADER "amqp-0-9-1"
-#define EMPTY_KEY         "\"\"" /* in the setting, where "" means that there is none */
 
 enum { NUMBER_BYTES = 24, ADDED_HEADERS_MAX = 8 };
 
@@ -44,7 +44,7 @@ static struct batch_string published_key(const struct mailbox *box, const struct
 
 static struct batch_string routing_key(const struct mailbox *box, const struct entry_intent *plan,
                                        const struct batch_message *m) {
-    return !plan->key[0] ? published_key(box, m) : text(strcmp(plan->key, EMPTY_KEY) == 0 ? "" : plan->key);
+    return !plan->key[0] ? published_key(box, m) : text(dead_letter_key_read(plan->key));
 }
 
 static bool unattended(enum dead_letter_reason reason) {

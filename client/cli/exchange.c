@@ -4,26 +4,78 @@
 #include <string.h>
 
 #include "client/cli/cli.h"
+#include "client/json/arguments.h"
+#include "client/lib/exchanges_public.h"
+
+#define ARGUMENTS_OPTION_EXPECTED "a JSON object, like '{\"team\": \"billing\"}'"
+
+struct arguments_arg {
+    bool given;
+    struct arguments table;
+    uint8_t bytes[ARGUMENTS_BYTES_MAX];
+};
+
+static bool parse_arguments(void *arguments_arg, const char *text) {
+    struct arguments_arg *out = arguments_arg;
+    struct encoder e = {0};
+    json_t *json = json_loads(text, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, NULL);
+    out->given = json && arguments_from_json(json, &e);
+    out->table = (struct arguments){e.size ? memcpy(out->bytes, e.data, e.size) : NULL, e.size};
+    json_decref(json);
+    encoder_free(&e);
+    return out->given;
+}
+
+/* For the options that need a record. *type stays if the exchange is not found. Returns an exit code. */
+static int check_records(const struct cli *cli, const char *exchange, enum exchange_type *type) {
+    const mr_binding_options none = {.struct_size = sizeof none, .exchange = exchange};
+    const mr_exchange_list *list;
+    mr_error error;
+    if (mr_binding_find(cli->client, &none, MR_TIMEOUT_DEFAULT, &list, &error) != MR_OK)
+        return cli_fail(cli, &error);
+    bool records = list->records;
+    if (!exchange_is_predeclared(exchange, type) && list->count)
+        *type = (enum exchange_type)list->exchanges[0]->type;
+    mr_info_free(list);
+    return records
+               ? EXIT_DONE
+               : cli_failed(cli, MR_EVERSION,
+                            "all nodes must be upgraded first: --arguments and --transient need release 0.4");
+}
 
 static int create(struct cli *cli, char **argv) {
-    mr_exchange_options o = {.struct_size = sizeof o};
-    bool typed = false, auto_delete = false, internal = false;
-    const struct arg args[] = {
-        {"--type", ARG_CHOICE, &o.type, &typed, EXCHANGE_TYPES_EXPECTED, .words = exchange_types},
-        {"--alternate", ARG_EXCHANGE, &o.alternate, .may_be_missing = true},
-        {"--auto-delete", ARG_FLAG, &auto_delete},
-        {"--internal", ARG_FLAG, &internal},
-        {.kind = ARG_END}};
+    struct exchange_change c = {.declared.recorded = true};
+    struct arguments_arg arguments = {0};
+    const char *type = NULL, *alternate = "";
+    const struct arg args[] = {{"--type", ARG_TEXT, &type},
+                               {"--alternate", ARG_EXCHANGE, &alternate, .may_be_missing = true},
+                               {"--auto-delete", ARG_FLAG, &c.auto_delete},
+                               {"--internal", ARG_FLAG, &c.internal},
+                               {"--transient", ARG_FLAG, &c.declared.transient},
+                               {"--arguments", ARG_CUSTOM, &arguments, .expected = ARGUMENTS_OPTION_EXPECTED,
+                                .parse_custom = parse_arguments},
+                               {.kind = ARG_END}};
     struct positionals p;
     mr_error error;
     int code = cli_begin(cli, args, argv, &p, "EXCHANGE");
+    if (code == EXIT_DONE && (arguments.given || c.declared.transient))
+        code = check_records(cli, p.items[0], &c.type);
     if (code != EXIT_DONE)
         return code;
-    if (!typed)
+    if (!type)
         return args_wrong(cli, "--type", "required, expected " EXCHANGE_TYPES_EXPECTED);
-    o.name = p.items[0];
-    o.auto_delete = auto_delete;
-    o.internal = internal;
+    if (choice_parse(type, exchange_types) >= 0)
+        type = exchange_types[choice_parse(type, exchange_types)];
+    if (!exchange_type_known(type))
+        return args_wrong(cli, "--type", "'%.200s' is not valid, expected " EXCHANGE_TYPES_EXPECTED, type);
+    name_copy(c.exchange, p.items[0]);
+    name_copy(c.alternate, alternate);
+    c.declared.name = names_typed(cli, p.items[0]);
+    c.declared.arguments = arguments.table;
+    struct wrong_argument wrong = exchange_arguments_read(type, &c);
+    if (wrong.name)
+        return args_wrong(cli, "--arguments", "%s: expected %s", wrong.name, wrong.expected);
+    const mr_exchange_options o = exchange_to_public(&c);
     if (mr_exchange_declare(cli->client, &o, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
         return cli_fail(cli, &error);
     return cli_done(cli, "created", o.name);
@@ -49,15 +101,36 @@ static void warn_if_ignored(const struct cli *cli, const mr_binding_options *o) 
     mr_info_free(all);
 }
 
+static int use_arguments(const struct cli *cli, struct arguments arguments, struct public_headers *room,
+                         mr_binding_options *o) {
+    struct exchange_change c = {.type = EXCHANGE_HEADERS,
+                                .declared = {.recorded = true, .arguments = arguments}};
+    if (o->headers_count || o->match_any)
+        return args_wrong(cli, "--arguments", "it replaces --header and --match");
+    int code = check_records(cli, o->exchange, &c.type);
+    if (code != EXIT_DONE)
+        return code;
+    struct wrong_argument wrong = binding_arguments_read(arguments, c.type, &c);
+    if (wrong.name)
+        return args_wrong(cli, "--arguments", "%s: expected %s", wrong.name, wrong.expected);
+    headers_to_public(&c, room, o);
+    o->declared = declared_to_public(&c.declared);
+    return EXIT_DONE;
+}
+
 static int change_binding(struct cli *cli, char **argv) {
     bool adds = cli->command == &command_exchange_bind, to_exchange = false;
     struct headers_arg headers = {0};
+    struct arguments_arg arguments = {0};
+    struct public_headers room;
     mr_binding_options o = {.struct_size = sizeof o, .headers = headers.items};
     const struct arg args[] = {
         {"--to-exchange", ARG_FLAG, &to_exchange},
         {"--key", ARG_TEXT, &o.key},
         {"--header", ARG_HEADER, &headers},
         {"--match", ARG_CHOICE, &o.match_any, .expected = "all or any", .words = binding_matches},
+        {"--arguments", ARG_CUSTOM, &arguments, .expected = ARGUMENTS_OPTION_EXPECTED,
+         .parse_custom = parse_arguments},
         {.kind = ARG_END}};
     struct positionals p;
     mr_error error;
@@ -75,6 +148,10 @@ static int change_binding(struct cli *cli, char **argv) {
         return code;
     o.to_exchange = to_exchange;
     o.headers_count = headers.count;
+    if (arguments.given)
+        code = use_arguments(cli, arguments.table, &room, &o);
+    if (code != EXIT_DONE)
+        return code;
     if ((adds ? mr_binding_add : mr_binding_remove)(cli->client, &o, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
         return cli_fail(cli, &error);
     if (adds)
@@ -121,10 +198,10 @@ static int list(struct cli *cli, char **argv) {
         char note[DECLARED_NOTE_BYTES];
         if (!declared_in_vhost(cli->vhost, x->name))
             continue;
-        print_line(stdout, "%s%s: %s%s%s%s%s%s", x->name, declared_exchange_note(x->name, note),
-                   exchange_type_word(x->type), x->auto_delete ? ", auto-delete" : "",
-                   x->internal ? ", internal" : "", x->delayed ? ", delayed" : "",
-                   x->alternate[0] ? ", alternate " : "", x->alternate);
+        print_line(stdout, "%s%s: %s%s%s%s%s%s", x->name,
+                   declared_note("exchange", x->name, x->declared.name, note), exchange_type_word(x->type),
+                   x->auto_delete ? ", auto-delete" : "", x->internal ? ", internal" : "",
+                   x->delayed ? ", delayed" : "", x->alternate[0] ? ", alternate " : "", x->alternate);
         for (size_t k = 0; k < x->bindings_count; k++)
             print_binding(x->bindings[k], &names);
     }
@@ -133,19 +210,24 @@ static int list(struct cli *cli, char **argv) {
     return code;
 }
 
-#define BINDING_USAGE "EXCHANGE TARGET [--to-exchange] [--key K] [--header K=V] [--match all|any]"
+#define BINDING_USAGE                                                                                        \
+    "EXCHANGE TARGET [--to-exchange] [--key K] [--header K=V] [--match all|any]\n"                           \
+    "         [--arguments JSON]"
 
 const struct command command_exchange_create = {
     "exchange create",
     "EXCHANGE --type direct|fanout|topic|headers [--alternate EXCHANGE]\n"
-    "         [--auto-delete] [--internal]",
+    "         [--auto-delete] [--internal] [--transient] [--arguments JSON]",
     "create an exchange, which routes messages to mailboxes\n"
     "  --type TYPE           which bindings match. direct: those with the routing key; fanout: all;\n"
     "                        topic: patterns of words and dots, with * for one word and # for any\n"
+    "  --arguments JSON  in place of these two, as an AMQP client declares them\n"
     "                        number; headers: those whose headers the message has\n"
     "  --alternate EXCHANGE  gets the messages that match no binding\n"
     "  --auto-delete         delete the exchange with its last binding\n"
-    "  --internal            only other exchanges may route to it\n",
+    "  --internal            only other exchanges may route to it\n"
+    "  --transient           list it as not durable; it is stored all the same\n"
+    "  --arguments JSON      as an AMQP client declares them\n",
     create};
 const struct command command_exchange_bind = {
     "exchange bind", BINDING_USAGE,

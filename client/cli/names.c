@@ -36,6 +36,13 @@ int names_find(struct cli *cli) {
     return EXIT_DONE;
 }
 
+const char *names_typed(const struct cli *cli, const char *stored) {
+    for (const struct named *n = cli->named; n < cli->named + cli->named_count; n++)
+        if (n->found.name == stored)
+            return n->typed;
+    return NULL;
+}
+
 void names_declare(const struct cli *cli, const char *mailbox, mr_settings *settings) {
     for (const struct named *n = cli->named; n < cli->named + cli->named_count; n++)
         if (n->found.name == mailbox)

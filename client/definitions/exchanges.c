@@ -3,6 +3,8 @@
 #include <string.h>
 
 #include "client/definitions/apply.h"
+#include "client/json/arguments.h"
+#include "client/lib/exchanges_public.h"
 
 /* ---- export ---- */
 
@@ -10,7 +12,20 @@ static json_t *true_or_missing(int flag) {
     return flag ? json_true() : NULL;
 }
 
-static json_t *binding_export(const mr_binding *b) {
+static bool same_ends(const mr_binding *a, const mr_binding *b) {
+    return strcmp(a->key, b->key) == 0 && strcmp(a->mailbox, b->mailbox) == 0;
+}
+
+/* Without its arguments, a binding would stand for its twins too. */
+static bool needs_arguments(const mr_exchange *x, size_t at) {
+    const mr_binding *b = x->bindings[at];
+    bool may_have_twin = (at > 0 && same_ends(b, x->bindings[at - 1])) ||
+                         (at + 1 < x->bindings_count && same_ends(b, x->bindings[at + 1]));
+    return b->declared.recorded && (!b->declared.implied || may_have_twin);
+}
+
+static json_t *binding_export(const mr_binding *b, bool with_arguments) {
+    json_t *arguments = with_arguments ? json_arguments(declared_arguments(&b->declared)) : NULL;
     json_t *headers = b->headers_count ? json_object() : NULL;
     for (size_t i = 0; i < b->headers_count; i++) {
         const mr_header *h = &b->headers[i];
@@ -21,9 +36,25 @@ static json_t *binding_export(const mr_binding *b) {
         else
             json_object_set_new_nocheck(headers, h->name, other ? json_pack("[O, o]", other, value) : value);
     }
-    return json_pack("{s:s, s:o*, s:o*, s:s*}", b->to_exchange ? "exchange" : "mailbox", b->mailbox, "key",
-                     b->key[0] ? json_string_nocheck(b->key) : NULL, "headers", headers, "match",
-                     b->match_any ? "any" : NULL);
+    return json_pack("{s:s, s:o*, s:o*, s:s*, s:o*}", b->to_exchange ? "exchange" : "mailbox", b->mailbox,
+                     "key", b->key[0] ? json_string_nocheck(b->key) : NULL, "headers", headers, "match",
+                     b->match_any ? "any" : NULL, "arguments", arguments);
+}
+
+static json_t *exchange_export(const mr_exchange *x) {
+    char name[ROUTE_NAME_BYTES];
+    json_t *out =
+        json_pack("{s:s, s:s*, s:o*, s:o*, s:o*}", "type", exchange_type_word(x->type), "alternate",
+                  x->alternate[0] ? x->alternate : NULL, "auto-delete", true_or_missing(x->auto_delete),
+                  "internal", true_or_missing(x->internal), "delayed", true_or_missing(x->delayed));
+    route_exchange_declared(x->name, name);
+    if (strcmp(name, x->declared.name) != 0)
+        json_object_set_new(out, "declared-name", json_string_nocheck(x->declared.name));
+    if (x->declared.transient)
+        json_object_set_new(out, "durable", json_false());
+    if (x->declared.arguments_size && !x->declared.implied)
+        json_object_set_new(out, "arguments", json_arguments(declared_arguments(&x->declared)));
+    return out;
 }
 
 json_t *exchanges_export(mr_client *client, json_t *mailboxes, mr_error *error) {
@@ -35,16 +66,12 @@ json_t *exchanges_export(mr_client *client, json_t *mailboxes, mr_error *error) 
         json_t *bindings = json_array();
         for (size_t k = 0; k < x->bindings_count; k++)
             if (x->bindings[k]->to_exchange || json_object_get(mailboxes, x->bindings[k]->mailbox))
-                json_array_append_new(bindings, binding_export(x->bindings[k]));
+                json_array_append_new(bindings, binding_export(x->bindings[k], needs_arguments(x, k)));
         bool built_in = exchange_is_built_in(x->name), bound = json_array_size(bindings);
         if (bound || !built_in)
-            json_object_set_new(all, x->name,
-                                json_pack("{s:s*, s:s*, s:o*, s:o*, s:o*, s:O*}", "type",
-                                          built_in ? NULL : exchange_type_word(x->type), "alternate",
-                                          x->alternate[0] ? x->alternate : NULL, "auto-delete",
-                                          true_or_missing(x->auto_delete && !built_in), "internal",
-                                          true_or_missing(x->internal), "delayed",
-                                          true_or_missing(x->delayed), "bindings", bound ? bindings : NULL));
+            json_object_set_new(all, x->name, built_in ? json_object() : exchange_export(x));
+        if (bound)
+            json_object_set(json_object_get(all, x->name), "bindings", bindings);
         json_decref(bindings);
     }
     mr_info_free(list);
@@ -57,7 +84,8 @@ json_t *exchanges_export(mr_client *client, json_t *mailboxes, mr_error *error) 
 static bool change_of(const char *exchange, const mr_binding *b, struct exchange_change *c) {
     struct route_header headers[MR_HEADERS_MAX];
     *c = (struct exchange_change){.action = EXCHANGE_BIND,
-                                  .binding = {.to_exchange = b->to_exchange, .match_any = b->match_any}};
+                                  .binding = {.to_exchange = b->to_exchange, .match_any = b->match_any},
+                                  .declared = declared_from_public(&b->declared)};
     if (strlen(b->key) > EXCHANGE_KEY_BYTES_MAX || b->headers_count > MR_HEADERS_MAX)
         return false;
     name_copy(c->exchange, exchange);
@@ -79,11 +107,13 @@ bool exchanges_fetch(mr_client *client, struct exchanges *table, mr_error *error
         struct exchange e = {.type = (enum exchange_type)x->type,
                              .auto_delete = x->auto_delete,
                              .internal = x->internal,
-                             .delayed = x->delayed};
+                             .delayed = x->delayed,
+                             .declared = declared_from_public(&x->declared)};
         by_headers |= e.type == EXCHANGE_HEADERS && x->bindings_count;
         name_copy(e.name, x->name);
         name_copy(e.alternate, x->alternate);
         exchanges_put(table, &e);
+        exchanges_set_policy_alternate(table, x->name, x->policy_alternate);
     }
     for (size_t i = 0; list && i < list->count; i++)
         for (size_t k = 0; k < list->exchanges[i]->bindings_count; k++) {
@@ -91,61 +121,106 @@ bool exchanges_fetch(mr_client *client, struct exchanges *table, mr_error *error
             if (change_of(list->exchanges[i]->name, list->exchanges[i]->bindings[k], &c))
                 exchanges_change(table, &c, NULL);
         }
+    table->with_records = list && list->records;
     mr_info_free(list);
     return by_headers;
 }
 
 /* True: the cluster needs the change. */
-static bool try_change(struct apply *a, json_t *source, const struct exchange_change *c) {
+static bool try_change(struct apply *a, json_t *source, struct exchange_change *c) {
     struct err_detail detail;
+    if (!a->exchanges.with_records)
+        c->declared = (struct as_declared){0};
     uint64_t version = a->exchanges.version;
     if (exchanges_change(&a->exchanges, c, &detail) != ERR_OK)
         document_error(a->document, source, "%s", detail.text);
     return a->exchanges.version != version;
 }
 
-static void exchange_apply(struct apply *a, const char *name, json_t *exchange) {
-    static const char *const keys[] = {"type",    "alternate", "auto-delete", "internal",
-                                       "delayed", "bindings",  "name",        NULL};
+/* The result points into *room. */
+static struct as_declared arguments_of(struct document *d, json_t *entry, struct encoder *room) {
+    json_t *given = document_get(entry, "arguments");
+    if (!arguments_from_json(given, room) || room->size > DECLARED_ARGUMENTS_BYTES_MAX) {
+        document_invalid(d, entry, "arguments", "names with values, " ARGUMENTS_EXPECTED);
+        room->size = 0;
+    }
+    return (struct as_declared){.recorded = given, .arguments = arguments_in(room)};
+}
+
+static bool check_argument(struct document *d, json_t *entry, struct wrong_argument wrong) {
+    if (wrong.name)
+        document_error(d, entry, "%s is not valid, expected %s", wrong.name, wrong.expected);
+    return !wrong.name;
+}
+
+/* c: has the name and the arguments. found: gives the values that the entry leaves out; may be NULL. */
+static void entry_read(struct document *d, json_t *entry, const struct exchange *found,
+                       struct exchange_change *c) {
     static const struct exchange none;
+    const struct exchange *has = found ? found : &none;
+    const char *type = document_text(d, entry, "type", found ? exchange_types[has->type] : "");
+    const char *alternate = document_text(d, entry, "alternate", NULL);
+    if (choice_parse(type, exchange_types) >= 0)
+        type = exchange_types[choice_parse(type, exchange_types)];
+    if (alternate && name_valid(alternate))
+        name_copy(c->alternate, alternate);
+    else if (alternate && alternate[0])
+        document_invalid(d, entry, "alternate", "the name of an exchange");
+    c->type = has->type;
+    if (!exchange_type_known(type))
+        document_invalid(d, entry, "type", EXCHANGE_TYPES_EXPECTED);
+    else if (!check_argument(d, entry, exchange_arguments_read(type, c)))
+        c->declared.arguments.size = 0; /* one error is enough */
+    if (!alternate && !c->alternate[0])
+        name_copy(c->alternate, exchange_own_alternate(has));
+    c->auto_delete = document_flag(d, entry, "auto-delete", has->auto_delete);
+    c->internal = document_flag(d, entry, "internal", has->internal);
+    c->delayed |= document_flag(d, entry, "delayed", has->delayed);
+    c->declared.transient = !document_flag(d, entry, "durable", !has->declared.transient);
+    c->declared.name = document_text(d, entry, "declared-name", NULL);
+    if (c->declared.name && strlen(c->declared.name) >= ROUTE_NAME_BYTES)
+        document_invalid(d, entry, "declared-name", "at most 255 bytes");
+    c->declared.recorded |= c->declared.name || document_get(entry, "durable");
+}
+
+static void warn_if_kept(struct apply *a, const struct exchange *has, const struct exchange_change *c) {
+    bool other_arguments =
+        c->declared.arguments.size && !arguments_equal(has->declared.arguments, c->declared.arguments);
+    if (has->declared.recorded && (other_arguments || has->declared.transient != c->declared.transient))
+        apply_warn(a, "exchange %s exists, and keeps its own value of %s", has->name,
+                   other_arguments ? "arguments" : "durable");
+}
+
+static void exchange_apply(struct apply *a, const char *name, json_t *exchange) {
+    static const char *const keys[] = {"type",      "alternate",     "auto-delete", "internal",
+                                       "delayed",   "bindings",      "name",        "durable",
+                                       "arguments", "declared-name", NULL};
     struct document *d = a->document;
-    const struct exchange *found = exchanges_find(&a->exchanges, name), *has = found ? found : &none;
+    const struct exchange *found = exchanges_find(&a->exchanges, name);
     document_place(d, "exchange", name);
     document_keys(d, exchange, keys);
     if (exchange_is_built_in(name)) {
         if (document_text(d, exchange, "alternate", "")[0] || document_flag(d, exchange, "internal", false) ||
-            document_flag(d, exchange, "delayed", false) || document_flag(d, exchange, "auto-delete", false))
+            document_flag(d, exchange, "delayed", false) ||
+            document_flag(d, exchange, "auto-delete", false) ||
+            !document_flag(d, exchange, "durable", true) ||
+            json_object_size(document_get(exchange, "arguments")))
             document_error(d, exchange, "it is built in, so only its bindings can be set");
         return;
     }
-    mr_exchange_options o = {
-        .struct_size = sizeof o,
-        .name = name,
-        .type =
-            choice_parse(document_text(d, exchange, "type", found ? exchange_type_word((int)has->type) : ""),
-                         exchange_types),
-        .auto_delete = document_flag(d, exchange, "auto-delete", has->auto_delete),
-        .internal = document_flag(d, exchange, "internal", has->internal),
-        .delayed = document_flag(d, exchange, "delayed", has->delayed)};
-    struct exchange_change c = {.action = EXCHANGE_CREATE,
-                                .type = o.type < 0 ? has->type : (enum exchange_type)o.type,
-                                .auto_delete = o.auto_delete,
-                                .internal = o.internal,
-                                .delayed = o.delayed};
-    const char *alternate = document_text(d, exchange, "alternate", has->alternate);
-    if (o.type < 0)
-        document_invalid(d, exchange, "type", EXCHANGE_TYPES_EXPECTED);
-    if (alternate[0] && !name_valid(alternate))
-        document_invalid(d, exchange, "alternate", "the name of an exchange");
-    else
-        name_copy(c.alternate, alternate);
+    struct encoder room = {0};
+    struct exchange_change c = {.action = EXCHANGE_CREATE, .declared = arguments_of(d, exchange, &room)};
     name_copy(c.exchange, name);
-    o.alternate = c.alternate[0] ? c.alternate : NULL;
-    if (!try_change(a, exchange, &c))
-        return;
-    if (a->writes)
-        mr_exchange_declare(a->client, &o, MR_TIMEOUT_DEFAULT, &a->error);
-    apply_note(a, "create", "%s", "");
+    entry_read(d, exchange, found, &c);
+    if (found)
+        warn_if_kept(a, found, &c);
+    if (try_change(a, exchange, &c)) {
+        const mr_exchange_options o = exchange_to_public(&c);
+        if (a->writes)
+            mr_exchange_declare(a->client, &o, MR_TIMEOUT_DEFAULT, &a->error);
+        apply_note(a, found ? "update" : "create", "%s", found ? ": record its declaration" : "");
+    }
+    encoder_free(&room);
 }
 
 void exchanges_apply(struct apply *a, json_t *exchanges) {
@@ -166,6 +241,8 @@ static size_t headers_read(struct document *d, json_t *binding, mr_header out[MR
     if (headers && !json_is_object(headers))
         document_invalid(d, binding, "headers", "names with values, like {format: pdf}");
     json_object_foreach(headers, name, values) {
+        if (!name[0])
+            document_error(d, headers, "a header has no name");
         for (size_t i = 0; i < (json_is_array(values) ? json_array_size(values) : 1); i++, count++) {
             json_t *value = json_is_array(values) ? json_array_get(values, i) : values;
             const char *text =
@@ -178,12 +255,50 @@ static size_t headers_read(struct document *d, json_t *binding, mr_header out[MR
     return count;
 }
 
+/* The arguments decide the routing, unless the entry has headers too. False: they are wrong. */
+static bool use_arguments(struct apply *a, json_t *binding, struct exchange_change *c) {
+    const struct exchange *source = exchanges_find(&a->exchanges, c->exchange);
+    enum exchange_type type = source ? source->type : EXCHANGE_DIRECT;
+    struct exchange_change read = *c;
+    exchange_is_predeclared(c->exchange, &type);
+    if (!document_get(binding, "headers") && !document_get(binding, "match"))
+        return check_argument(a->document, binding, binding_arguments_read(c->declared.arguments, type, c));
+    binding_arguments_read(c->declared.arguments, type, &read);
+    const struct binding given = exchange_change_binding(c), derived = exchange_change_binding(&read);
+    if (binding_compare_routes(&given, &derived) != 0)
+        apply_warn(a, "exchange %s: the binding to %s routes by its headers, which differ from its arguments",
+                   c->exchange, c->binding.mailbox);
+    return true;
+}
+
+static void binding_add(struct apply *a, json_t *binding, struct exchange_change *c) {
+    struct encoder room = {0};
+    struct public_headers headers;
+    c->declared = arguments_of(a->document, binding, &room);
+    bool valid = !c->declared.recorded || use_arguments(a, binding, c);
+    if (valid && try_change(a, binding, c)) {
+        mr_binding_options o = {.struct_size = sizeof o,
+                                .exchange = c->exchange,
+                                .target = c->binding.mailbox,
+                                .to_exchange = c->binding.to_exchange,
+                                .key = c->binding.key,
+                                .declared = declared_to_public(&c->declared)};
+        headers_to_public(c, &headers, &o);
+        if (a->writes)
+            mr_binding_add(a->client, &o, MR_TIMEOUT_DEFAULT, &a->error);
+        apply_note(a, "bind", " to %s %s%s%s", o.to_exchange ? "exchange" : "mailbox", o.target,
+                   o.key[0] ? ", key " : "", o.key);
+    }
+    encoder_free(&room);
+}
+
 static void binding_apply(struct apply *a, const char *exchange, json_t *binding) {
     struct document *d = a->document;
     mr_header headers[MR_HEADERS_MAX];
     struct exchange_change c;
     document_place(d, "exchange", exchange);
-    document_keys(d, binding, (const char *const[]){"mailbox", "exchange", "key", "headers", "match", NULL});
+    document_keys(d, binding,
+                  (const char *const[]){"mailbox", "exchange", "key", "headers", "match", "arguments", NULL});
     bool to_exchange = document_get(binding, "exchange");
     const char *kind = to_exchange ? "exchange" : "mailbox";
     const mr_binding b = {.key = document_text(d, binding, "key", ""),
@@ -205,18 +320,8 @@ static void binding_apply(struct apply *a, const char *exchange, json_t *binding
     } else if (!change_of(exchange, &b, &c)) {
         document_error(d, binding, "expected a key of at most %d bytes and headers of at most %d",
                        EXCHANGE_KEY_BYTES_MAX, BINDING_HEADERS_BYTES_MAX);
-    } else if (try_change(a, binding, &c)) {
-        const mr_binding_options o = {.struct_size = sizeof o,
-                                      .exchange = exchange,
-                                      .target = b.mailbox,
-                                      .to_exchange = to_exchange,
-                                      .match_any = b.match_any,
-                                      .key = b.key,
-                                      .headers = headers,
-                                      .headers_count = b.headers_count};
-        if (a->writes)
-            mr_binding_add(a->client, &o, MR_TIMEOUT_DEFAULT, &a->error);
-        apply_note(a, "bind", " to %s %s%s%s", kind, b.mailbox, b.key[0] ? ", key " : "", b.key);
+    } else {
+        binding_add(a, binding, &c);
     }
 }
 

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "client/definitions/rabbitmq_policies.h"
+#include "model/exchange_arguments.h"
 #include "model/queue_arguments.h"
 
 struct translation {
@@ -225,60 +226,52 @@ static void read_queue(struct translation *t, json_t *queue) {
 
 /* ---- exchanges and bindings ---- */
 
+/* Some tools write no arguments as an empty list. */
+static json_t *declared_arguments(json_t *object) {
+    json_t *given = document_get(object, "arguments");
+    bool none = !given || (json_is_array(given) && !json_array_size(given));
+    return none ? json_object() : json_incref(given);
+}
+
 static void read_exchange(struct translation *t, json_t *exchange) {
     char prefix[ROUTE_PREFIX_BYTES], name[NAME_BYTES_MAX + 1], alternate[NAME_BYTES_MAX + 1] = "";
     const char *declared = begin(t, "exchange", exchange, "name", prefix);
-    const char *type = document_text(t->d, exchange, "type", "direct");
-    json_t *arguments = arguments_of(t, exchange);
-    bool delayed = strcmp(type, "x-delayed-message") == 0;
+    const char *type = document_text(t->d, exchange, "type", "direct"), *routing = type;
+    json_t *rest = arguments_of(t, exchange);
     route_exchange_name(prefix, declared, name);
     if (exchange_is_built_in(name))
         return;
-    if (delayed)
-        type = take_text(t, arguments, "x-delayed-type", "direct");
-    if (choice_parse(type, exchange_types) < 0 || strncmp(declared, "amq.", strlen("amq.")) == 0) {
+    if (strcmp(type, EXCHANGE_DELAYED) == 0)
+        routing = take_text(t, rest, EXCHANGE_DELAYED_TYPE, type);
+    if (!exchange_type_known(routing) || strncmp(declared, "amq.", strlen("amq.")) == 0) {
         skip(t,
-             choice_parse(type, exchange_types) < 0 ? "the type %s is not supported"
-                                                    : "mailroom has no such built-in %s exchange",
-             type);
+             exchange_type_known(routing) ? "mailroom has no such built-in %s exchange"
+                                          : "the type %s is not supported",
+             routing);
         json_object_set_new(t->left_out, name, json_null());
         return;
     }
-    const char *other = take_text(t, arguments, "alternate-exchange", NULL);
+    bool has_alternate = json_object_del(rest, EXCHANGE_ALTERNATE) == 0;
     const char *key;
     json_t *policy = policies_of_exchange(&t->policies, vhost_of(t, exchange), declared), *value;
     json_object_foreach(policy, key, value) {
-        if (strstr(key, "federation") || (!other && strcmp(key, "alternate-exchange") == 0))
-            json_object_set(arguments, key, value);
+        if (strstr(key, "federation") || (!has_alternate && strcmp(key, EXCHANGE_ALTERNATE) == 0))
+            json_object_set(rest, key, value);
     }
-    other = take_text(t, arguments, "alternate-exchange", other);
-    if (other)
-        route_exchange_name(prefix, other, alternate);
-    skip_rest(t, arguments);
+    const char *by_policy = take_text(t, rest, EXCHANGE_ALTERNATE, "");
+    if (by_policy[0])
+        route_exchange_name(prefix, by_policy, alternate);
+    skip_rest(t, rest);
     skip_other_keys(t, exchange,
                     (const char *const[]){"name", "vhost", "type", "durable", "auto_delete", "internal",
                                           "arguments", NULL});
-    json_object_set_new(t->exchanges, name,
-                        json_pack("{s:s, s:s, s:b, s:b, s:b, s:[]}", "type", type, "alternate", alternate,
-                                  "auto-delete", document_flag(t->d, exchange, "auto_delete", false),
-                                  "internal", document_flag(t->d, exchange, "internal", false), "delayed",
-                                  delayed, "bindings"));
-}
-
-/* Arguments that start with "x-" are headers only with all-with-x and any-with-x. False: not supported. */
-static bool read_headers(struct translation *t, json_t *arguments, json_t *out) {
-    const char *match = take_text(t, arguments, "x-match", "all"), *key;
-    json_t *value;
-    void *next;
-    json_object_foreach_safe(arguments, next, key, value) {
-        if (strncmp(key, "x-", 2) == 0 && !strstr(match, "-with-x"))
-            json_object_del(arguments, key);
-        else if (json_is_array(value) || json_is_object(value))
-            return false;
-    }
-    json_object_set(out, "headers", arguments);
-    json_object_set_new(out, "match", json_stringn(match, strcspn(match, "-")));
-    return true;
+    json_object_set_new(
+        t->exchanges, name,
+        json_pack("{s:s, s:s, s:b, s:b, s:b, s:b, s:o, s:o, s:[]}", "type", type, "alternate", alternate,
+                  "auto-delete", document_flag(t->d, exchange, "auto_delete", false), "internal",
+                  document_flag(t->d, exchange, "internal", false), "delayed", false, "durable",
+                  document_flag(t->d, exchange, "durable", true), "declared-name",
+                  json_string_nocheck(declared), "arguments", declared_arguments(exchange), "bindings"));
 }
 
 static void read_binding(struct translation *t, json_t *binding) {
@@ -302,13 +295,10 @@ static void read_binding(struct translation *t, json_t *binding) {
                                           "arguments", "properties_key", NULL});
     if (!json_object_get(t->exchanges, source))
         json_object_set_new(t->exchanges, source, json_pack("{s:[]}", "bindings"));
-    json_t *out = json_pack("{s:s, s:s}", to_exchange ? "exchange" : "mailbox", target, "key",
-                            document_text(t->d, binding, "routing_key", ""));
-    if (read_headers(t, arguments_of(t, binding), out))
-        json_array_append(json_object_get(json_object_get(t->exchanges, source), "bindings"), out);
-    else
-        skip(t, "to %s, because a header is a list or a table", destination);
-    json_decref(out);
+    json_t *out = json_pack("{s:s, s:o, s:o}", to_exchange ? "exchange" : "mailbox", target, "key",
+                            json_string_nocheck(document_text(t->d, binding, "routing_key", "")), "arguments",
+                            declared_arguments(binding));
+    json_array_append_new(json_object_get(json_object_get(t->exchanges, source), "bindings"), out);
 }
 
 /* ---- the file ---- */

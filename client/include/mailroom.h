@@ -1457,6 +1457,17 @@ MR_API int mr_user_delete(mr_client *client, const char *name, int64_t timeout_m
 
 enum { MR_EXCHANGE_DIRECT = 0, MR_EXCHANGE_FANOUT = 1, MR_EXCHANGE_TOPIC = 2, MR_EXCHANGE_HEADERS = 3 };
 
+/* What a client has said about an exchange or a binding. It is stored for tools, and does not affect routing.
+ * Bindings that differ only in their arguments are separate; options without a record mean all of them. */
+typedef struct mr_as_declared {
+    int recorded;          /* 0: in options, there is none; in a list, it is derived from the routing */
+    int transient;         /* 1: the exchange was declared as not durable */
+    const char *name;      /* of the exchange in its virtual host; may be NULL in options */
+    const void *arguments; /* opaque: pass on those of a list, or none */
+    size_t arguments_size;
+    int implied; /* in a list, 1: the arguments say no more than the routing */
+} mr_as_declared;
+
 typedef struct mr_binding {
     const char *key;
     const char *mailbox;
@@ -1464,6 +1475,7 @@ typedef struct mr_binding {
     int match_any;
     size_t headers_count;
     const mr_header *headers;
+    mr_as_declared declared;
 } mr_binding;
 
 typedef struct mr_exchange {
@@ -1474,12 +1486,15 @@ typedef struct mr_exchange {
     const mr_binding *const *bindings; /* sorted by key */
     const char *alternate;             /* "": none */
     int internal, delayed;
+    mr_as_declared declared;
+    const char *policy_alternate; /* in force, if it has none of its own; "": none */
 } mr_exchange;
 
 typedef struct mr_exchange_list {
     uint64_t version; /* rises with each change */
     size_t count;
     const mr_exchange *const *exchanges; /* sorted by name */
+    int records; /* 0: the cluster drops an mr_as_declared, because not all nodes have release 0.4 */
 } mr_exchange_list;
 
 /* List the exchanges with their bindings. version: of the list that you have; *list is NULL if it
@@ -1506,6 +1521,7 @@ typedef struct mr_exchange_options {
     int internal;          /* 1: only other exchanges may route to it */
     int delayed;           /* 1: the header "x-delay" delays a message, in milliseconds */
     int passive;           /* 1: only check that it exists, else MR_ENOTFOUND */
+    mr_as_declared declared;
 } mr_exchange_options;
 
 /* Create an exchange with options. Also MR_OK if it exists like this; otherwise MR_EEXISTS. */
@@ -1527,6 +1543,7 @@ typedef struct mr_binding_options {
     const char *key;    /* NULL: "" */
     const mr_header *headers; /* 1 KiB in all; the value NULL matches any value */
     size_t headers_count;
+    mr_as_declared declared;
 } mr_binding_options;
 
 /* Like mr_exchanges, but at a cost that does not depend on other bindings: the list has the exchange, and

@@ -3,14 +3,26 @@
 #include <string.h>
 
 #include "base/codec.h"
+#include "client/json/arguments.h"
 #include "client/json/declared.h"
 #include "client/json/json.h"
+#include "client/lib/exchanges_public.h"
 
-const char *const exchange_types[] = {"direct", "fanout", "topic", "headers", NULL};
 const char *const binding_matches[] = {"all", "any", NULL};
 
 const char *exchange_type_word(int type) {
     return type >= 0 && type <= MR_EXCHANGE_HEADERS ? exchange_types[type] : "unknown";
+}
+
+json_t *json_exchange_arguments(const mr_exchange *x) {
+    struct exchange routing = {.type = (enum exchange_type)x->type, .delayed = x->delayed};
+    struct encoder all = {0};
+    name_copy(routing.alternate, x->alternate);
+    encode_raw(&all, x->declared.arguments, x->declared.arguments_size);
+    exchange_arguments_implied(&routing, &all);
+    json_t *json = json_arguments(arguments_sort(&all));
+    encoder_free(&all);
+    return json;
 }
 
 static json_t *binding_json(const mr_binding *b, struct declared_names *names) {
@@ -24,10 +36,11 @@ static json_t *binding_json(const mr_binding *b, struct declared_names *names) {
                             h->value ? json_text(h->value, h->value_size) : json_null());
         json_decref(name);
     }
-    return json_pack("{s:o, s:b, s:o, s:o, s:s, s:o, s:o}", "target", json_name(b->mailbox), "to_exchange",
-                     b->to_exchange, "key", json_name(b->key), "headers", headers, "match",
+    return json_pack("{s:o, s:b, s:o, s:o, s:s, s:o, s:o, s:o}", "target", json_name(b->mailbox),
+                     "to_exchange", b->to_exchange, "key", json_name(b->key), "headers", headers, "match",
                      binding_matches[b->match_any != 0], "target_vhost", json_vhost(b->mailbox),
-                     "target_declared_name", target);
+                     "target_declared_name", target, "arguments",
+                     json_arguments(declared_arguments(&b->declared)));
 }
 
 static void add_text(struct encoder *out, const char *text) {
@@ -50,11 +63,13 @@ char *json_exchanges_line(const mr_exchange_list *list, const char *vhost, struc
         if (!declared_in_vhost(vhost, x->name))
             continue;
         add_object(&out, !listed++,
-                   json_pack("{s:o, s:s, s:o, s:b, s:b, s:b, s:o, s:o, s:o}", "name", json_name(x->name),
-                             "type", exchange_type_word(x->type), "alternate", json_name(x->alternate),
-                             "auto_delete", x->auto_delete, "internal", x->internal, "delayed", x->delayed,
-                             "vhost", json_vhost(x->name), "declared_name", json_exchange_name(x->name),
-                             "alternate_declared_name", json_exchange_name(x->alternate)));
+                   json_pack("{s:o, s:s, s:o, s:b, s:b, s:b, s:o, s:o, s:o, s:b, s:o}", "name",
+                             json_name(x->name), "type", exchange_type_word(x->type), "alternate",
+                             json_name(x->alternate), "auto_delete", x->auto_delete, "internal", x->internal,
+                             "delayed", x->delayed, "vhost", json_vhost(x->name), "declared_name",
+                             json_name(x->declared.name), "alternate_declared_name",
+                             json_exchange_name(x->alternate), "durable", !x->declared.transient, "arguments",
+                             json_exchange_arguments(x)));
         add_text(&out, ",\"bindings\":[");
         for (size_t k = 0; k < x->bindings_count; k++) {
             add_object(&out, !k, binding_json(x->bindings[k], names));

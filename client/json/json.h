@@ -47,9 +47,10 @@ json_t *json_text(const char *text, size_t size);
 /* "n1/42", as json_connections writes it. */
 bool connection_id_parse(const char *text, char node[MR_NAME_BYTES_MAX + 1], uint64_t *id);
 
-/* By MR_EXCHANGE_* and by match_any; they end with NULL. */
-extern const char *const exchange_types[], *const binding_matches[];
-#define EXCHANGE_TYPES_EXPECTED "direct, fanout, topic or headers"
+/* By match_any; ends with NULL. */
+extern const char *const binding_matches[];
+/* As declared, and with an alternate or delay that was given in another way. */
+json_t *json_exchange_arguments(const mr_exchange *x);
 const char *exchange_type_word(int type);
 
 enum { TIME_TEXT_BYTES = 64 };

@@ -3,11 +3,34 @@
 #include <string.h>
 
 #include "client/lib/admin.h"
+#include "client/lib/exchanges_public.h"
 #include "client/lib/publish.h"
-#include "model/exchanges.h"
+#include "model/queue_names.h"
 
 static const char *bytes_text(struct info *info, const char *data, size_t size) {
     return data ? memcpy(info_piece(info, size + 1), data, size) : NULL;
+}
+
+/* Frees `implied`. */
+static mr_as_declared show_declared(struct info *info, struct as_declared d, struct encoder *implied) {
+    arguments_sort(implied);
+    if (!d.recorded)
+        d.arguments = arguments_in(implied);
+    mr_as_declared out = declared_to_public(&d);
+    out.implied = arguments_equal(d.arguments, arguments_in(implied));
+    out.arguments = d.arguments.size ? bytes_text(info, out.arguments, out.arguments_size) : NULL;
+    encoder_free(implied);
+    return out;
+}
+
+static mr_as_declared show_exchange_declared(struct info *info, const struct exchange *e) {
+    struct as_declared d = e->declared;
+    struct encoder implied = {0};
+    char name[ROUTE_NAME_BYTES];
+    route_exchange_declared(e->name, name);
+    d.name = info_text(info, d.name ? d.name : name);
+    exchange_arguments_implied(e, &implied);
+    return show_declared(info, d, &implied);
 }
 
 static mr_binding show_binding(struct info *info, const struct binding *b) {
@@ -20,8 +43,10 @@ static mr_binding show_binding(struct info *info, const struct binding *b) {
     for (size_t i = 0; i < count && binding_header_next(&again, &h); i++)
         headers[i] = (mr_header){bytes_text(info, h.name, h.name_size), bytes_text(info, h.value, h.value_size),
                                  h.value_size};
-    return (mr_binding){
-        info_text(info, b->key), info_text(info, b->mailbox), b->to_exchange, b->match_any, count, headers};
+    struct encoder implied = {0};
+    binding_arguments_implied(b, &implied);
+    return (mr_binding){info_text(info, b->key), info_text(info, b->mailbox), b->to_exchange, b->match_any, count,
+                        headers, show_declared(info, binding_declared(b), &implied)};
 }
 
 static void show(struct info *info, const struct exchanges *table) {
@@ -37,13 +62,15 @@ static void show(struct info *info, const struct exchanges *table) {
                                       .auto_delete = e->auto_delete,
                                       .bindings_count = e->count,
                                       .bindings = (const mr_binding *const *)bindings,
-                                      .alternate = info_text(info, e->alternate),
+                                      .alternate = info_text(info, exchange_own_alternate(e)),
+                                      .policy_alternate = info_text(info, e->alternate_by_policy ? e->alternate : ""),
                                       .internal = e->internal,
-                                      .delayed = e->delayed};
+                                      .delayed = e->delayed,
+                                      .declared = show_exchange_declared(info, e)};
         i++;
     }
     mr_exchange_list *out = info_public(info);
-    *out = (mr_exchange_list){table->version, table->count, (const mr_exchange *const *)exchanges};
+    *out = (mr_exchange_list){table->version, table->count, (const mr_exchange *const *)exchanges, table->with_records};
 }
 
 static int exchanges_list(mr_client *c, Mr__ExchangeList *what, int64_t timeout_ms,
@@ -115,6 +142,22 @@ static int change(mr_client *c, const struct exchange_change *change, int64_t ti
     return code;
 }
 
+/* what: has the name of its exchange. */
+static int set_declared(struct exchange_change *what, const mr_as_declared *given, mr_error *error) {
+    struct as_declared *d = &what->declared;
+    char name[ROUTE_NAME_BYTES];
+    *d = declared_from_public(given);
+    route_exchange_declared(what->exchange, name);
+    if (d->name && strcmp(d->name, name) == 0)
+        d->name = NULL;
+    if (d->name && strlen(d->name) >= sizeof name)
+        return error_set(error, MR_EINVALID, "the declared name is longer than %zu bytes", sizeof name - 1);
+    bool missing = d->arguments.size && !d->arguments.data;
+    if (missing || d->arguments.size > DECLARED_ARGUMENTS_BYTES_MAX || !arguments_valid(d->arguments))
+        return error_set(error, MR_EINVALID, "wrong arguments, expected a table of less than 64 KiB");
+    return MR_OK;
+}
+
 static int declare(mr_client *c, const mr_exchange_options *options, int64_t timeout_ms,
                    struct callback *later, mr_error *error) {
     mr_exchange_options o;
@@ -138,7 +181,8 @@ static int declare(mr_client *c, const mr_exchange_options *options, int64_t tim
                                    .delayed = o.delayed};
     name_copy(what.exchange, o.name);
     name_copy(what.alternate, o.alternate ? o.alternate : "");
-    return change(c, &what, timeout_ms, later, error);
+    code = set_declared(&what, &o.declared, error);
+    return code == MR_OK ? change(c, &what, timeout_ms, later, error) : code;
 }
 
 int mr_exchange_declare(mr_client *c, const mr_exchange_options *options, int64_t timeout_ms, mr_error *error) {
@@ -209,7 +253,8 @@ static int change_binding(mr_client *c, enum exchange_action action, const mr_bi
     strcpy(what.binding.key, o.key ? o.key : "");
     what.binding.to_exchange = o.to_exchange;
     what.binding.match_any = o.match_any;
-    return change(c, &what, timeout_ms, later, error);
+    code = set_declared(&what, &o.declared, error);
+    return code == MR_OK ? change(c, &what, timeout_ms, later, error) : code;
 }
 
 int mr_binding_add(mr_client *c, const mr_binding_options *options, int64_t timeout_ms, mr_error *error) {

@@ -3,6 +3,11 @@
 
 #include <string.h>
 
+#include "model/exchange_table.h"
+
+/* The first byte of an edit. Below LEVEL_TENANTS, only the first bit is used. */
+enum { EDIT_FOREIGN = 1, EDIT_RECORDED = 2, EDIT_AMENDS = 4 };
+
 /* ---- edits ---- */
 
 void exchange_edit_of(const struct exchange *e, const struct binding *b, bool added,
@@ -16,10 +21,13 @@ void exchange_edit_of(const struct exchange *e, const struct binding *b, bool ad
         out->binding.to_exchange = b->to_exchange;
         out->binding.match_any = b->match_any;
         out->binding.headers_size = b->headers_size;
+        out->declared = binding_declared(b);
         if (b->headers_size)
             memcpy(out->headers, b->headers, b->headers_size);
     } else if (added) {
         out->action = EXCHANGE_CREATE;
+        out->declared = e->declared;
+        out->alternate_by_policy = e->alternate_by_policy;
         out->type = e->type;
         out->auto_delete = e->auto_delete;
         out->internal = e->internal;
@@ -31,17 +39,21 @@ void exchange_edit_of(const struct exchange *e, const struct binding *b, bool ad
 }
 
 void exchange_edit_encode(const struct exchange_change *edit, struct encoder *e) {
-    encode_u8(e, edit->binding.foreign);
+    encode_u8(e, (uint8_t)(edit->binding.foreign * EDIT_FOREIGN | edit->declared.recorded * EDIT_RECORDED |
+                           edit->amends * EDIT_AMENDS));
     exchange_change_encode(edit, e);
 }
 
 bool exchange_edit_next(struct decoder *d, struct exchange_change *out) {
     if (d->failed || !decoder_left(d))
         return false;
-    bool foreign = decode_u8(d) != 0;
-    if (!exchange_change_decode(d, out))
+    uint8_t flags = decode_u8(d);
+    if (!exchange_routing_decode(d, out))
         d->failed = true;
-    out->binding.foreign = foreign;
+    if (flags & EDIT_RECORDED)
+        out->declared = as_declared_decode(d);
+    out->binding.foreign = flags & EDIT_FOREIGN;
+    out->amends = flags & EDIT_AMENDS;
     return !d->failed;
 }
 

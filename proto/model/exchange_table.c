@@ -21,6 +21,7 @@ struct stored_exchange {
     struct exchange exchange;
     struct avl_node by_name, by_alternate; /* the latter only with an alternate */
     struct stored_exchange *next_ended;
+    void *declared; /* what exchange.declared points to */
 };
 
 /* The bindings of one exchange to one mailbox or exchange. It ends with the last of them. */
@@ -50,11 +51,15 @@ static struct target *target_of(const struct binding *b) {
 
 /* These sizes decide when a table is full, so all releases must agree on them. */
 static size_t exchange_bytes(const struct exchange *e) {
-    return strlen(e->name) + strlen(e->alternate) + 8;
+    return strlen(e->name) + strlen(exchange_own_alternate(e)) + 8;
 }
 
 static size_t binding_bytes(const struct binding *b) {
     return strlen(b->key) + strlen(b->mailbox) + b->headers_size + 4;
+}
+
+static size_t declared_bytes(const struct as_declared *d) {
+    return d->arguments.size + (d->name ? strlen(d->name) + 1 : 0);
 }
 
 /* With the allocator's header and alignment. */
@@ -63,7 +68,8 @@ static size_t allocated(size_t size) {
 }
 
 static size_t binding_memory(const struct binding *b) {
-    return allocated(sizeof(struct stored_binding) + strlen(b->key) + 1 + b->headers_size);
+    return allocated(sizeof(struct stored_binding) + strlen(b->key) + 1 + b->headers_size +
+                     b->arguments_size);
 }
 
 static size_t target_memory(const struct target *t) {
@@ -72,13 +78,20 @@ static size_t target_memory(const struct target *t) {
 
 /* ---- orders ---- */
 
-int binding_compare(const struct binding *a, const struct binding *b) {
+int binding_compare_routes(const struct binding *a, const struct binding *b) {
     int order = strcmp(a->key, b->key);
     order = order ? order : strcmp(a->mailbox, b->mailbox);
     order = order ? order : a->to_exchange - b->to_exchange;
     order = order ? order : a->match_any - b->match_any;
     order = order ? order : a->headers_size - b->headers_size;
     return order || !a->headers_size ? order : memcmp(a->headers, b->headers, a->headers_size);
+}
+
+int binding_compare(const struct binding *a, const struct binding *b) {
+    int order = binding_compare_routes(a, b);
+    order = order ? order : a->recorded - b->recorded;
+    order = order ? order : a->arguments_size - b->arguments_size;
+    return order || !a->arguments_size ? order : memcmp(a->arguments, b->arguments, a->arguments_size);
 }
 
 static int by_binding(const void *binding, const struct avl_node *node) {
@@ -192,18 +205,59 @@ static void note_edit(struct exchanges *x, const struct exchange *e, const struc
     exchange_edit_encode(&edit, x->edits);
 }
 
+void *as_declared_keep(struct as_declared *d) {
+    uint8_t *copy = declared_bytes(d) ? xmalloc(declared_bytes(d)) : NULL;
+    if (copy && d->name)
+        d->name = memcpy(copy + d->arguments.size, d->name, strlen(d->name) + 1);
+    d->arguments.data = copy && d->arguments.size ? memcpy(copy, d->arguments.data, d->arguments.size) : NULL;
+    return copy;
+}
+
+static void set_declared(struct exchanges *x, struct stored_exchange *e, struct as_declared declared) {
+    size_t before = declared_bytes(&e->exchange.declared);
+    void *kept = as_declared_keep(&declared);
+    free(e->declared);
+    e->declared = kept;
+    e->exchange.declared = declared;
+    x->declared_bytes = x->declared_bytes - before + declared_bytes(&declared);
+    x->memory = x->memory - before + declared_bytes(&declared);
+}
+
+static void index_alternate(struct exchanges *x, struct stored_exchange *e) {
+    const struct edge edge = {e->exchange.alternate, true, e->exchange.name};
+    if (edge.target[0])
+        avl_insert(&x->by_alternate, &e->by_alternate, avl_from(x->by_alternate.root, by_alternate, &edge));
+}
+
+void exchanges_amend(struct exchanges *x, const struct exchange *e, const struct exchange *like) {
+    struct stored_exchange *s = stored(e);
+    struct exchange_change edit;
+    set_declared(x, s, like->declared);
+    if (e->alternate[0])
+        avl_remove(&x->by_alternate, &s->by_alternate);
+    x->bytes -= exchange_bytes(e);
+    name_copy(s->exchange.alternate, like->alternate);
+    s->exchange.alternate_by_policy = like->alternate_by_policy;
+    x->bytes += exchange_bytes(e);
+    index_alternate(x, s);
+    exchange_edit_of(e, NULL, true, &edit);
+    edit.amends = true;
+    if (x->edits)
+        exchange_edit_encode(&edit, x->edits);
+}
+
 struct exchange *exchanges_put(struct exchanges *x, const struct exchange *e) {
     struct avl_node *next = avl_from(x->by_name.root, by_name, e->name);
     if (next && by_name(e->name, next) == 0)
         return exchange_at(next);
     struct stored_exchange *added = xmalloc(sizeof *added);
     *added = (struct stored_exchange){.exchange = *e};
+    added->exchange.declared = (struct as_declared){0};
+    set_declared(x, added, e->declared);
     added->exchange.count = 0;
     added->exchange.bindings.root = NULL;
     avl_insert(&x->by_name, &added->by_name, next);
-    if (e->alternate[0])
-        avl_insert(&x->by_alternate, &added->by_alternate,
-                   avl_from(x->by_alternate.root, by_alternate, &(struct edge){e->alternate, true, e->name}));
+    index_alternate(x, added);
     x->count++;
     x->bytes += exchange_bytes(e);
     x->memory += allocated(sizeof *added);
@@ -229,12 +283,16 @@ static const struct binding *binding_insert(struct exchanges *x, struct exchange
                                             struct avl_node *next) {
     struct target *t = target_put(x, e, b);
     size_t key_size = strlen(b->key) + 1;
-    struct stored_binding *added = xmalloc(sizeof *added + key_size + b->headers_size);
+    struct stored_binding *added = xmalloc(sizeof *added + key_size + b->headers_size + b->arguments_size);
     added->binding = *b;
     added->binding.key = memcpy(added->key, b->key, key_size);
     added->binding.mailbox = t->name;
     added->binding.headers =
         b->headers_size ? memcpy(added->key + key_size, b->headers, b->headers_size) : NULL;
+    added->binding.arguments =
+        b->arguments_size ? memcpy(added->key + key_size + b->headers_size, b->arguments, b->arguments_size)
+                          : NULL;
+    x->declared_bytes += b->arguments_size;
     DL_APPEND(t->bindings, added);
     t->count++;
     avl_insert(&e->bindings, &added->node, next);
@@ -266,6 +324,7 @@ static void binding_release(struct exchanges *x, struct stored_binding *b) {
     struct target *t = target_of(&b->binding);
     x->bytes -= binding_bytes(&b->binding);
     x->memory -= binding_memory(&b->binding);
+    x->declared_bytes -= b->binding.arguments_size;
     x->bindings_count--;
     if (x->count_bindings)
         x->count_bindings(x->counter, t->source->exchange.name, -1);
@@ -345,6 +404,7 @@ static void exchange_remove(struct exchanges *x, struct stored_exchange *e) {
     avl_remove(&x->by_name, &e->by_name);
     if (e->exchange.alternate[0])
         avl_remove(&x->by_alternate, &e->by_alternate);
+    set_declared(x, e, (struct as_declared){0});
     x->count--;
     x->bytes -= exchange_bytes(&e->exchange);
     x->memory -= allocated(sizeof *e);
@@ -385,9 +445,15 @@ static void edit_exchange(struct exchanges *x, const struct exchange *old,
                              .auto_delete = edit->auto_delete,
                              .internal = edit->internal,
                              .delayed = edit->delayed,
-                             .foreign = edit->binding.foreign};
+                             .foreign = edit->binding.foreign,
+                             .alternate_by_policy = edit->alternate_by_policy,
+                             .declared = edit->declared};
     name_copy(added.name, edit->exchange);
     name_copy(added.alternate, edit->alternate);
+    if (old && edit->amends) {
+        exchanges_amend(x, old, &added);
+        return;
+    }
     if (old) {
         rebuild_without(x, &stored(old)->exchange, NULL, false);
         exchange_remove(x, stored(old));
@@ -422,6 +488,7 @@ static void target_free(struct avl_node *node) {
 static void exchange_free(struct avl_node *node) {
     struct stored_exchange *e = AVL_ITEM(node, struct stored_exchange, by_name);
     avl_clear(&e->exchange.bindings, binding_free);
+    free(e->declared);
     free(e);
 }
 

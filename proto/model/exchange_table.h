@@ -11,7 +11,7 @@ struct stored_binding {
     struct binding binding;
     struct stored_binding *prev, *next; /* of the same exchange, to the same target */
     struct avl_node node;
-    char key[]; /* with its NUL, and then the headers */
+    char key[]; /* with its NUL, and then the headers and arguments */
 };
 
 /* Counts how often this thread has looked at an item of a table. Tests bound the work by it. */
@@ -22,9 +22,11 @@ static inline struct stored_binding *stored_binding_of(const struct avl_node *no
     return AVL_ITEM(node, struct stored_binding, node);
 }
 
-/* amq.direct and the like. `type` may be NULL. */
-bool exchange_is_predeclared(const char *name, enum exchange_type *type);
 int binding_compare(const struct binding *a, const struct binding *b);
+/* Sets the record and the alternate of an exchange to those of `like`. */
+void exchanges_amend(struct exchanges *x, const struct exchange *e, const struct exchange *like);
+/* A change without its record. */
+bool exchange_routing_decode(struct decoder *d, struct exchange_change *out);
 const struct binding *exchange_find_binding(const struct exchange *e, const struct binding *b);
 /* The binding must be above all that the exchange has. Returns the table's copy. */
 const struct binding *exchanges_append_binding(struct exchanges *x, struct exchange *e,

@@ -5,14 +5,19 @@
 #include <string.h>
 
 #include "base/level.h"
+#include "model/exchange_arguments.h"
 #include "model/exchange_table.h"
 #include "model/queue_names.h"
 
 static const char RESERVED[] = "amq.";
 
-/* From LEVEL_JOBS on, a table has this number before its count, and a change may have this bit in its action. */
+/* From LEVEL_JOBS on, a table has this number before its count, and a change may have this bit in its action.
+ */
 #define TABLE_EXTENDED UINT32_MAX
 enum { CHANGE_EXTENDED = 0x80 };
+/* From LEVEL_TENANTS on, it has this number instead, and a record follows each exchange and binding. */
+#define TABLE_WITH_RECORDS (UINT32_MAX - 1)
+enum { DECLARED_RECORDED = 1, DECLARED_TRANSIENT = 2, DECLARED_NAME = 4, DECLARED_ARGUMENTS = 8 };
 
 /* Room that a change needs. All releases must refuse the same changes. */
 enum { CHANGE_BYTES = EXCHANGE_KEY_BYTES_MAX + 1 + 2 * (NAME_BYTES_MAX + 1) };
@@ -46,6 +51,35 @@ bool binding_header_next(struct decoder *d, struct route_header *out) {
     if (decode_u8(d))
         out->value = (const char *)decode_bytes(d, &out->value_size);
     return !d->failed;
+}
+
+struct as_declared binding_declared(const struct binding *b) {
+    return (struct as_declared){.recorded = b->recorded, .arguments = {b->arguments, b->arguments_size}};
+}
+
+/* A byte of DECLARED_*, then the name with its NUL, then the arguments. */
+void as_declared_encode(const struct as_declared *d, struct encoder *e) {
+    encode_u8(e, (uint8_t)(d->recorded * DECLARED_RECORDED | d->transient * DECLARED_TRANSIENT |
+                           (d->name ? DECLARED_NAME : 0) | (d->arguments.size ? DECLARED_ARGUMENTS : 0)));
+    if (d->name)
+        encode_bytes(e, d->name, strlen(d->name) + 1);
+    if (d->arguments.size)
+        encode_bytes(e, d->arguments.data, d->arguments.size);
+}
+
+struct as_declared as_declared_decode(struct decoder *d) {
+    uint8_t flags = decode_u8(d);
+    struct as_declared out = {.recorded = flags & DECLARED_RECORDED, .transient = flags & DECLARED_TRANSIENT};
+    if (flags & DECLARED_NAME) {
+        size_t size = 0;
+        out.name = (const char *)decode_bytes(d, &size);
+        if (d->failed || !size || size > ROUTE_NAME_BYTES || strnlen(out.name, size) != size - 1)
+            d->failed = true;
+    }
+    if (flags & DECLARED_ARGUMENTS)
+        out.arguments = arguments_decode(d);
+    d->failed |= out.arguments.size > DECLARED_ARGUMENTS_BYTES_MAX || (flags && !out.recorded);
+    return d->failed ? (struct as_declared){0} : out;
 }
 
 static void binding_encode(const struct binding *b, bool extended, struct encoder *e) {
@@ -86,14 +120,23 @@ static bool older_has_binding(const struct binding *b, const struct binding *bef
            (!before || strcmp(before->key, b->key) != 0 || strcmp(before->mailbox, b->mailbox) != 0);
 }
 
+static bool level_has_binding(unsigned level, const struct binding *b, const struct binding *before) {
+    if (level < LEVEL_JOBS)
+        return older_has_binding(b, before);
+    return level >= LEVEL_TENANTS || !before || binding_compare_routes(before, b) != 0;
+}
+
 /* Returns their number. e NULL: only count. */
-static size_t bindings_encode(const struct exchange *one, bool extended, struct encoder *e) {
+static size_t bindings_encode(const struct exchange *one, unsigned level, struct encoder *e) {
     const struct binding *before = NULL;
     size_t count = 0;
     BINDINGS_EACH(one, b) {
-        bool has = extended || older_has_binding(b, before);
+        const struct as_declared declared = binding_declared(b);
+        bool has = level_has_binding(level, b, before);
         if (has && e)
-            binding_encode(b, extended, e);
+            binding_encode(b, level >= LEVEL_JOBS, e);
+        if (e && level >= LEVEL_TENANTS)
+            as_declared_encode(&declared, e);
         count += has;
         before = b;
     }
@@ -104,16 +147,19 @@ static bool older_has_exchange(const struct exchange *e) {
     return e->type != EXCHANGE_HEADERS && !e->internal && !e->delayed;
 }
 
-static void exchange_encode(const struct exchange *one, bool extended, struct encoder *e) {
+static void exchange_encode(const struct exchange *one, unsigned level, struct encoder *e) {
     encode_string(e, one->name);
     encode_u8(e, (uint8_t)one->type);
     encode_u8(e, one->auto_delete);
-    if (extended) {
-        encode_u8(e, (uint8_t)(one->internal | one->delayed << 1 | one->foreign << 2));
+    if (level >= LEVEL_JOBS) {
+        encode_u8(e, (uint8_t)(one->internal | one->delayed << 1 | one->foreign << 2 |
+                               one->alternate_by_policy << 3));
         encode_string(e, one->alternate);
     }
-    encode_varint(e, extended ? one->count : bindings_encode(one, false, NULL));
-    bindings_encode(one, extended, e);
+    if (level >= LEVEL_TENANTS)
+        as_declared_encode(&one->declared, e);
+    encode_varint(e, level >= LEVEL_TENANTS ? one->count : bindings_encode(one, level, NULL));
+    bindings_encode(one, level, e);
 }
 
 void exchanges_encode_at(const struct exchanges *x, unsigned level, struct encoder *e) {
@@ -121,14 +167,14 @@ void exchanges_encode_at(const struct exchanges *x, unsigned level, struct encod
     size_t count = 0;
     encode_varint(e, x->version);
     if (extended)
-        encode_varint(e, TABLE_EXTENDED);
+        encode_varint(e, level >= LEVEL_TENANTS ? TABLE_WITH_RECORDS : TABLE_EXTENDED);
     EXCHANGES_EACH(x, one) {
         count += extended || older_has_exchange(one);
     }
     encode_varint(e, count);
     EXCHANGES_EACH(x, one) {
         if (extended || older_has_exchange(one))
-            exchange_encode(one, extended, e);
+            exchange_encode(one, level, e);
     }
 }
 
@@ -138,6 +184,8 @@ static bool bindings_decode(struct decoder *d, bool extended, struct exchanges *
     struct exchange_change c = {0};
     while (!d->failed && e->count < count && x->bytes <= EXCHANGES_BYTES_MAX) {
         binding_decode(d, extended, &c);
+        if (x->with_records)
+            c.declared = as_declared_decode(d);
         struct binding b = exchange_change_binding(&c);
         b.foreign = c.binding.foreign;
         if (d->failed || (last && binding_compare(last, &b) >= 0))
@@ -151,7 +199,8 @@ bool exchanges_decode(struct decoder *d, struct exchanges *out) {
     exchanges_free(out);
     out->version = decode_varint(d);
     uint64_t count = decode_varint(d);
-    bool extended = count == TABLE_EXTENDED;
+    out->with_records = count == TABLE_WITH_RECORDS;
+    bool extended = count == TABLE_EXTENDED || out->with_records;
     if (extended)
         count = decode_varint(d);
     bool fine = !d->failed;
@@ -164,9 +213,12 @@ bool exchanges_decode(struct decoder *d, struct exchanges *out) {
             uint8_t flags = decode_u8(d);
             next.internal = flags & 1;
             next.delayed = flags & 2;
+            next.alternate_by_policy = flags & 8;
             next.foreign = flags & 4;
             decode_string(d, next.alternate, sizeof next.alternate);
         }
+        if (out->with_records)
+            next.declared = as_declared_decode(d);
         fine = !d->failed && next.type <= EXCHANGE_HEADERS && out->bytes <= EXCHANGES_BYTES_MAX &&
                !exchanges_from(out, next.name) &&
                bindings_decode(d, extended, out, exchanges_put(out, &next));
@@ -212,7 +264,10 @@ struct binding exchange_change_binding(const struct exchange_change *c) {
                             .to_exchange = c->binding.to_exchange,
                             .match_any = c->binding.match_any,
                             .headers_size = c->binding.headers_size,
-                            .headers = c->headers};
+                            .headers = c->headers,
+                            .recorded = c->declared.recorded,
+                            .arguments_size = (uint16_t)c->declared.arguments.size,
+                            .arguments = c->declared.arguments.data};
 }
 
 unsigned exchange_change_level(const struct exchange_change *c) {
@@ -232,13 +287,16 @@ void exchange_change_encode(const struct exchange_change *c, struct encoder *e) 
     encode_u8(e, (uint8_t)c->type);
     encode_u8(e, c->auto_delete);
     binding_encode(&b, extended, e);
-    if (!extended)
-        return;
-    encode_u8(e, (uint8_t)(c->internal | c->delayed << 1 | c->if_unused << 2));
-    encode_string(e, c->alternate);
+    if (extended) {
+        encode_u8(e,
+                  (uint8_t)(c->internal | c->delayed << 1 | c->if_unused << 2 | c->alternate_by_policy << 3));
+        encode_string(e, c->alternate);
+    }
+    if (c->declared.recorded)
+        as_declared_encode(&c->declared, e);
 }
 
-bool exchange_change_decode(struct decoder *d, struct exchange_change *out) {
+bool exchange_routing_decode(struct decoder *d, struct exchange_change *out) {
     uint8_t action = decode_u8(d);
     bool extended = action & CHANGE_EXTENDED;
     *out = (struct exchange_change){.action = (enum exchange_action)(action & ~CHANGE_EXTENDED)};
@@ -251,19 +309,46 @@ bool exchange_change_decode(struct decoder *d, struct exchange_change *out) {
         out->internal = flags & 1;
         out->delayed = flags & 2;
         out->if_unused = flags & 4;
+        out->alternate_by_policy = flags & 8;
         decode_string(d, out->alternate, sizeof out->alternate);
     }
     return !d->failed && out->action <= EXCHANGE_UNBIND && out->type <= EXCHANGE_HEADERS;
 }
 
-bool exchanges_bound(const struct exchanges *x, const struct exchange_change *c) {
+bool exchange_change_decode(struct decoder *d, struct exchange_change *out) {
+    if (!exchange_routing_decode(d, out))
+        return false;
+    if (!decoder_left(d))
+        return true;
+    out->declared = as_declared_decode(d);
+    return out->declared.recorded;
+}
+
+/* The binding that a change means; without a record, the first of the twins. NULL: there is none. */
+static const struct binding *binding_meant(const struct exchanges *x, const struct exchange_change *c) {
     const struct exchange *e = exchanges_find(x, c->exchange);
-    struct binding b = exchange_change_binding(c);
-    return e && exchange_find_binding(e, &b);
+    struct binding b = exchange_change_binding(c), lowest = b;
+    lowest.recorded = false;
+    lowest.arguments_size = 0;
+    const struct binding *first = e ? exchange_binding_from(e, &lowest) : NULL;
+    if (!first || binding_compare_routes(first, &b) != 0)
+        return NULL;
+    return b.recorded && first->recorded ? exchange_find_binding(e, &b) : first;
+}
+
+bool exchanges_bound(const struct exchanges *x, const struct exchange_change *c) {
+    return binding_meant(x, c);
 }
 
 static bool has_room(const struct exchanges *x, const struct exchange_change *c, size_t bytes) {
-    return x->bytes + CHANGE_BYTES + c->binding.headers_size <= bytes;
+    return x->bytes + x->declared_bytes + CHANGE_BYTES + c->binding.headers_size +
+               c->declared.arguments.size <=
+           bytes;
+}
+
+/* The change has the record that an existing exchange or binding lacks. In a full table, it goes without. */
+static bool supplies(const struct exchanges *x, const struct exchange_change *c, bool recorded) {
+    return c->declared.recorded && !recorded && has_room(x, c, EXCHANGES_BYTES_MAX);
 }
 
 bool exchanges_outgrow_small(const struct exchanges *x, const struct exchange_change *c) {
@@ -282,9 +367,10 @@ uint64_t exchanges_node_memory(const struct exchanges *x, unsigned shards) {
 static enum err check_room(const struct exchanges *x, const struct exchange_change *c, unsigned level,
                            struct err_detail *detail) {
     if (level < LEVEL_SAFETY && !has_room(x, c, EXCHANGES_SMALL_BYTES_MAX))
-        return err_set(detail, ERR_FULL,
-                       "too many exchanges and bindings: expected at most %d KiB until all nodes are upgraded",
-                       EXCHANGES_SMALL_BYTES_MAX >> 10);
+        return err_set(
+            detail, ERR_FULL,
+            "too many exchanges and bindings: expected at most %d KiB until all nodes are upgraded",
+            EXCHANGES_SMALL_BYTES_MAX >> 10);
     if (x->count + x->bindings_count >= EXCHANGES_ITEMS_MAX || !has_room(x, c, EXCHANGES_BYTES_MAX))
         return err_set(detail, ERR_FULL,
                        "too many exchanges and bindings: expected at most %d, with %d MiB of names, keys and "
@@ -298,15 +384,26 @@ static enum err create(struct exchanges *x, const struct exchange_change *c, uns
     enum exchange_type type;
     bool predeclared = exchange_is_predeclared(c->exchange, &type);
     const struct exchange *found = exchanges_find(x, c->exchange);
+    const char *contradicts = exchange_contradiction(c);
+    if (contradicts)
+        return err_set(detail, ERR_INVALID,
+                       "exchange '%s': its declared %s does not agree with its other values", c->exchange,
+                       contradicts);
     if (found)
         type = found->type;
     if ((found || predeclared) && type != c->type)
         return err_set(detail, ERR_EXISTS, "exchange '%s' already exists with another type", c->exchange);
     if (found && (found->internal != c->internal || found->delayed != c->delayed ||
-                  strcmp(found->alternate, c->alternate) != 0))
+                  strcmp(exchange_own_alternate(found), c->alternate) != 0))
         return err_set(detail, ERR_EXISTS,
                        "exchange '%s' already exists with another value of alternate, internal or delayed",
                        c->exchange);
+    if (found && !predeclared && supplies(x, c, found->declared.recorded)) {
+        struct exchange like = *found;
+        like.declared = c->declared;
+        exchanges_amend(x, found, &like);
+        x->version++;
+    }
     if (found || predeclared)
         return ERR_OK;
     if (is_reserved(c->exchange))
@@ -318,6 +415,7 @@ static enum err create(struct exchanges *x, const struct exchange_change *c, uns
         return ERR_FULL;
     struct exchange added = {
         .type = c->type, .auto_delete = c->auto_delete, .internal = c->internal, .delayed = c->delayed};
+    added.declared = c->declared;
     name_copy(added.alternate, c->alternate);
     name_copy(added.name, c->exchange);
     exchanges_put(x, &added);
@@ -333,13 +431,24 @@ static enum err bind(struct exchanges *x, const struct exchange_change *c, unsig
         return err_set(detail, ERR_NOT_FOUND, "exchange '%s' not found", b.mailbox);
     if (!exchanges_find(x, c->exchange) && !exchange_is_predeclared(c->exchange, &added.type))
         return err_set(detail, ERR_NOT_FOUND, "exchange '%s' not found", c->exchange);
-    if (exchanges_bound(x, c))
+    const struct binding *old = binding_meant(x, c);
+    if (b.recorded && !b.headers_size) { /* an export would have only the arguments */
+        struct exchange_change read = {0};
+        const struct exchange *source = exchanges_find(x, c->exchange);
+        struct wrong_argument wrong =
+            binding_arguments_read(c->declared.arguments, source ? source->type : added.type, &read);
+        if (wrong.name || read.binding.headers_size || read.binding.match_any > b.match_any)
+            return err_set(detail, ERR_INVALID, "the binding's arguments do not agree with its headers");
+    }
+    if (old && !supplies(x, c, old->recorded))
         return ERR_OK;
-    if (check_room(x, c, level, detail) != ERR_OK)
+    if (!old && check_room(x, c, level, detail) != ERR_OK)
         return ERR_FULL;
     name_copy(added.name, c->exchange);
     x->version++;
     exchanges_put_binding(x, exchanges_put(x, &added), &b);
+    if (old) /* last, so that the route never ends */
+        exchanges_remove_binding(x, old);
     return ERR_OK;
 }
 
@@ -361,16 +470,27 @@ enum err exchanges_change_at(struct exchanges *x, const struct exchange_change *
     if (c->action == EXCHANGE_DELETE && c->if_unused && found->count)
         return err_set(detail, ERR_EXISTS, "exchange '%s' in use: it has bindings", c->exchange);
     if (c->action == EXCHANGE_UNBIND) {
-        struct binding b = exchange_change_binding(c);
-        const struct binding *bound = exchange_find_binding(found, &b);
+        const struct binding *bound = binding_meant(x, c);
         if (!bound)
             return ERR_OK;
-        exchanges_remove_binding(x, bound);
+        for (; bound; bound = binding_meant(x, c))
+            exchanges_remove_binding(x, bound);
     } else {
         exchanges_remove(x, found);
     }
     x->version++;
     return ERR_OK;
+}
+
+void exchanges_set_policy_alternate(struct exchanges *x, const char *name, const char *alternate) {
+    const struct exchange *e = exchanges_find(x, name);
+    if (!e || exchange_own_alternate(e)[0] || strcmp(e->alternate, alternate) == 0)
+        return;
+    struct exchange like = *e;
+    name_copy(like.alternate, alternate);
+    like.alternate_by_policy = alternate[0];
+    exchanges_amend(x, e, &like);
+    x->version++;
 }
 
 bool exchanges_forget(struct exchanges *x, const char *mailbox) {

@@ -5,6 +5,11 @@
  *
  * amq.direct, amq.fanout, amq.topic, amq.headers and amq.match always exist, in each virtual host. They are
  * in the table while they have bindings.
+ *
+ * From LEVEL_TENANTS on, the table also records what was declared. Routing never reads that record, and
+ * publishers do not get it. Bindings that route alike but have other arguments are twins, and each is removed
+ * on its own. A binding without a record stands for any arguments, so it has no twin: a change with arguments
+ * replaces or removes it. A change without a record concerns all twins.
  */
 #ifndef MAILROOM_MODEL_EXCHANGES_H
 #define MAILROOM_MODEL_EXCHANGES_H
@@ -16,14 +21,17 @@
 #include "base/avl.h"
 #include "base/codec.h"
 #include "base/err.h"
+#include "model/arguments.h"
 #include "model/settings.h"
 
 enum {
-    EXCHANGES_ITEMS_MAX = 300000,   /* exchanges and bindings together */
-    EXCHANGES_BYTES_MAX = 32 << 20, /* names, keys and headers */
+    EXCHANGES_ITEMS_MAX = 300000,        /* exchanges and bindings together */
+    EXCHANGES_BYTES_MAX = 32 << 20,      /* names, keys, headers and arguments */
     EXCHANGES_SMALL_BYTES_MAX = 1 << 20, /* the only limit below LEVEL_SAFETY, where a table is one frame */
     EXCHANGE_KEY_BYTES_MAX = 255,
-    BINDING_HEADERS_BYTES_MAX = 1024
+    BINDING_HEADERS_MAX = 64,
+    BINDING_HEADERS_BYTES_MAX = 1024,
+    DECLARED_ARGUMENTS_BYTES_MAX = UINT16_MAX
 };
 
 enum exchange_type { EXCHANGE_DIRECT, EXCHANGE_FANOUT, EXCHANGE_TOPIC, EXCHANGE_HEADERS };
@@ -35,6 +43,14 @@ struct route_header {
     size_t value_size;
 };
 
+/* What a client has said about an exchange or a binding. */
+struct as_declared {
+    bool recorded;    /* false: it is not known, and the other fields are 0 */
+    bool transient;   /* an exchange that is not durable; it is stored all the same */
+    const char *name; /* of an exchange, if its stored name is shortened; otherwise NULL */
+    struct arguments arguments;
+};
+
 /* A binding in a table stays at its address until it is removed, and the table owns what it points to. */
 struct binding {
     const char *key;
@@ -42,8 +58,10 @@ struct binding {
     bool to_exchange; /* `mailbox` names an exchange */
     bool match_any;   /* one of the headers is enough */
     bool foreign;     /* in a client's copy: its user may not publish to the mailbox directly */
-    uint16_t headers_size;
-    const uint8_t *headers; /* read them with binding_header_next */
+    bool recorded;
+    uint16_t headers_size, arguments_size;
+    const uint8_t *headers;   /* read them with binding_header_next */
+    const uint8_t *arguments; /* read them with binding_declared */
 };
 
 /* It too stays at its address until it is removed. */
@@ -55,19 +73,24 @@ struct exchange {
     bool delayed;     /* the header x-delay counts */
     bool foreign;     /* in a client's copy: its user may not publish to this name */
     char alternate[NAME_BYTES_MAX + 1];
+    bool alternate_by_policy; /* otherwise `alternate` is its own */
+    struct as_declared declared;
     size_t count;        /* of bindings */
     struct avl bindings; /* by key and mailbox */
 };
 
 /* Initially zeroed. It may be moved by assignment. */
 struct exchanges {
-    uint64_t version; /* rises with each change */
-    size_t bytes;     /* as the limits count them */
-    size_t memory;    /* allocated for this copy */
+    uint64_t version;      /* rises with each change */
+    size_t bytes;          /* as the limits count them */
+    size_t declared_bytes; /* of the records, in addition */
+    bool with_records;     /* it was decoded from a format that has them */
+    size_t memory;         /* allocated for this copy */
     size_t count, bindings_count;
     struct avl by_name, by_alternate, targets;
     struct encoder *edits; /* if set, each edit is appended to it (model/exchange_news.h) */
-    void (*count_bindings)(void *counter, const char *exchange, int by); /* if set, called when their number changes */
+    void (*count_bindings)(void *counter, const char *exchange,
+                           int by); /* if set, called when their number changes */
     void *counter;
 };
 
@@ -78,6 +101,8 @@ void exchanges_encode_at(const struct exchanges *x, unsigned level, struct encod
 bool exchanges_decode(struct decoder *d, struct exchanges *out);
 
 const struct exchange *exchanges_find(const struct exchanges *x, const char *name); /* NULL: not in it */
+/* amq.direct and the like. `type` may be NULL. */
+bool exchange_is_predeclared(const char *name, enum exchange_type *type);
 bool exchange_is_built_in(const char *name); /* also a default exchange */
 
 /* Exchanges in the order of their names, bindings in that of key and mailbox. NULL: there are no more. */
@@ -102,6 +127,8 @@ const struct exchange *exchanges_with_alternate(const struct exchanges *x, const
 bool exchange_binds(const struct exchanges *x, const struct exchange *e, const char *target,
                     bool to_exchange);
 
+int binding_compare_routes(const struct binding *a, const struct binding *b); /* 0 for twins */
+struct as_declared binding_declared(const struct binding *b);
 bool binding_header_next(struct decoder *d, struct route_header *out);
 /* To copy parts of a table: add an exchange without its bindings, then bindings to the returned one. */
 struct exchange *exchanges_put(struct exchanges *x, const struct exchange *e);
@@ -123,16 +150,26 @@ struct exchange_change {
         uint16_t headers_size;
     } binding; /* BIND, UNBIND; as in struct binding, with the headers below */
     uint8_t headers[BINDING_HEADERS_BYTES_MAX];
+    struct as_declared declared; /* after decoding, it points into the decoder's bytes */
+    void *owned;                 /* for the result of as_declared_keep */
+    bool amends;                 /* an edit CREATE that keeps the bindings */
+    bool alternate_by_policy;    /* in an edit */
 };
+
+/* Copies what *d points to. Returns the memory to free, which may be NULL. */
+void *as_declared_keep(struct as_declared *d);
+void as_declared_encode(const struct as_declared *d, struct encoder *e);
+struct as_declared as_declared_decode(struct decoder *d);
 
 /* Sets the binding's headers. It sorts them, so that their order does not matter. False: too large. */
 bool exchange_change_headers(struct exchange_change *c, struct route_header *headers, size_t count);
 /* The result points into the change. */
 struct binding exchange_change_binding(const struct exchange_change *c);
-/* The release level that the change needs. */
+/* The release level that the change needs, without its record. */
 unsigned exchange_change_level(const struct exchange_change *c);
 /* True: the table has the change's binding. */
 bool exchanges_bound(const struct exchanges *x, const struct exchange_change *c);
+/* The record comes last, where nodes of earlier releases ignore it in a request. So nothing may follow. */
 void exchange_change_encode(const struct exchange_change *c, struct encoder *e);
 bool exchange_change_decode(struct decoder *d, struct exchange_change *out);
 /*
@@ -156,6 +193,11 @@ uint64_t exchanges_node_memory(const struct exchanges *x, unsigned shards);
  * exchange by an empty one. binding.foreign is kept; with CREATE, it describes the exchange. The version
  * stays. */
 void exchanges_edit(struct exchanges *x, const struct exchange_change *edit);
+/* alternate "": none. Without effect if the exchange is missing or has its own. */
+void exchanges_set_policy_alternate(struct exchanges *x, const char *name, const char *alternate);
+static inline const char *exchange_own_alternate(const struct exchange *e) {
+    return e->alternate_by_policy ? "" : e->alternate;
+}
 /* A mailbox was deleted: remove its bindings. True: there were some. */
 bool exchanges_forget(struct exchanges *x, const char *mailbox);
 

@@ -3,6 +3,7 @@ model_sources = files(
   'arguments.c',
   'death_headers.c',
   'declaration.c',
+  'exchange_arguments.c',
   'exchange_news.c',
   'exchange_table.c',
   'exchanges.c',

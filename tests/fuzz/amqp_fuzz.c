@@ -8,6 +8,7 @@
 #include "amqp/v091/table_check.h"
 #include "fuzz.h"
 #include "unit/amqp/delivered.h"
+#include "model/exchange_arguments.h"
 
 enum { FRAME_MAX = 65536 };
 
@@ -46,6 +47,16 @@ static void check_content(const uint8_t *properties, size_t size) {
     batch_builder_free(&d.batch);
 }
 
+static void check_routing(const amqp_table_t *table) {
+    struct encoder e = {0};
+    if (arguments_from_table(table, &e)) {
+        struct exchange_change c = {.exchange = "vh.a.x", .declared.arguments = arguments_in(&e)};
+        EXPECT(exchange_arguments_read(EXCHANGE_DELAYED, &c).name || !exchange_contradiction(&c));
+        binding_arguments_read(arguments_in(&e), EXCHANGE_HEADERS, &c);
+    }
+    encoder_free(&e);
+}
+
 static void check_method(amqp_method_number_t method, amqp_bytes_t encoded) {
     mr_settings settings;
     void *fields;
@@ -56,9 +67,9 @@ static void check_method(amqp_method_number_t method, amqp_bytes_t encoded) {
     if (method == AMQP_QUEUE_DECLARE_METHOD)
         arguments_text(&((amqp_queue_declare_t *)fields)->arguments, (char[100]){0}, 100);
     else if (method == AMQP_EXCHANGE_DECLARE_METHOD)
-        arguments_exchange(fields, "vh.a.", &pool, &(mr_exchange_options){0});
+        check_routing(&((amqp_exchange_declare_t *)fields)->arguments);
     else if (method == AMQP_QUEUE_BIND_METHOD)
-        arguments_binding(&((amqp_queue_bind_t *)fields)->arguments, &pool, &(mr_binding_options){0});
+        check_routing(&((amqp_queue_bind_t *)fields)->arguments);
 }
 
 static void check_frames(const uint8_t *data, size_t size) {

@@ -1,4 +1,5 @@
 v10_sources = files(
+  'arguments.c',
   'consumer.c',
   'engine.c',
   'gate.c',

@@ -4,7 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/utf8.h"
+#include "amqp/v10/arguments.h"
+#include "client/lib/exchanges_public.h"
 
 enum { BODY_BYTES_MAX = 65536 };
 
@@ -87,6 +88,7 @@ static bool remove_queue(struct topology_request *r) {
 
 static bool put_exchange(struct topology_request *r) {
     amqp_exchange_declare_t m = {.type = bytes_text("direct"),
+                                 .durable = flag(r, "durable", true),
                                  .auto_delete = flag(r, "auto_delete", false),
                                  .internal = flag(r, "internal", false),
                                  .arguments = r->arguments};
@@ -136,24 +138,14 @@ static void describe_binding(void *request, const mr_binding *b) {
     append_escaped(&location, "/bindings/src=", x->exchange.declared);
     append_escaped(&location, x->to_exchange ? ";dste=" : ";dstq=", target);
     append_escaped(&location, ";key=", x->key);
-    append_escaped(&location, ";args=", binding_hash(b->headers, b->headers_count, b->match_any, hash));
+    append_escaped(&location, ";args=", binding_hash(b, hash));
     r->listed++;
     size_t map = amqp_begin(&r->result, AMQP_MAP32);
     amqp_write_bytes(field(r, "location"), AMQP_STRING8, location.data, location.size);
     amqp_write_string(field(r, "source"), x->exchange.declared);
     amqp_write_string(field(r, x->to_exchange ? "destination_exchange" : "destination_queue"), target);
     amqp_write_string(field(r, "binding_key"), x->key);
-    size_t inner = amqp_begin(field(r, "arguments"), AMQP_MAP32);
-    for (size_t i = 0; i < b->headers_count; i++) {
-        const mr_header *h = &b->headers[i];
-        if (h->value)
-            amqp_write_bytes(field(r, h->name), AMQP_STRING8, h->value, utf8_part(h->value, h->value_size));
-        else
-            amqp_write_null(field(r, h->name));
-    }
-    if (b->headers_count)
-        amqp_write_string(field(r, "x-match"), b->match_any ? "any" : "all");
-    amqp_end(&r->result, inner, b->headers_count ? 2 * (uint32_t)b->headers_count + 2 : 0);
+    amqp_write_arguments(field(r, "arguments"), declared_arguments(&b->declared));
     amqp_end(&r->result, map, 2 * 5);
     encoder_free(&location);
 }
@@ -168,37 +160,12 @@ static bool list_bindings(struct topology_request *r) {
 
 /* ---- requests ---- */
 
-static amqp_field_value_t field_of(struct topology_request *r, const struct amqp_value *v) {
-    char text[AMQP_TEXT_BYTES] = "";
-    int64_t n;
-    amqp_text(v, text);
-    if (amqp_is_text(v))
-        return field_of_text((amqp_bytes_t){v->size, (void *)v->data});
-    if (strcmp(text, "true") == 0 || strcmp(text, "false") == 0)
-        return (amqp_field_value_t){.kind = AMQP_FIELD_KIND_BOOLEAN, .value.boolean = amqp_is_true(v)};
-    if (!strchr(text, '.') && amqp_integer(v, &n))
-        return field_of_integer(n);
-    if (text[0])
-        return field_of_text(bytes_text(pool_text(&r->pool, bytes_text(text))));
-    return (amqp_field_value_t){.kind = v->code == AMQP_NULL ? AMQP_FIELD_KIND_VOID : AMQP_FIELD_KIND_ARRAY};
-}
-
 static bool read_body(struct topology_request *r, amqp_bytes_t body) {
     const uint8_t *copy = (const uint8_t *)pool_text(&r->pool, body);
-    struct amqp_value map, key, v;
+    struct amqp_value map;
     if (body.len && !amqp_read(&(struct amqp_cursor){copy, copy + body.len}, &r->body))
         return false;
-    if (!amqp_find(&r->body, "arguments", &map))
-        return true;
-    struct amqp_cursor c = amqp_elements(&map);
-    table_reserve(&r->arguments, &r->pool, map.count / 2);
-    for (uint32_t i = 0; i < map.count / 2; i++) {
-        if (!amqp_read(&c, &key) || !amqp_is_text(&key) || !amqp_read(&c, &v))
-            return false;
-        r->arguments.entries[r->arguments.num_entries++] =
-            (amqp_table_entry_t){{key.size, (void *)key.data}, field_of(r, &v)};
-    }
-    return amqp_kind(&map) == AMQP_MAP8;
+    return !amqp_find(&r->body, "arguments", &map) || amqp_read_arguments(&map, &r->pool, &r->arguments);
 }
 
 /* From the body, or from `parameters`: "src=X;dstq=Q;key=K;args=", in a query with '&'. */

@@ -146,6 +146,8 @@ static bool command_of(const struct controller *c, const Mr__Request *m, struct 
     case MR__REQUEST__WHAT_EXCHANGE_CHANGE:
         out->type = COMMAND_EXCHANGE;
         fits = exchange_of(m->exchange_change, &out->exchange);
+        if (metadata_level(c->metadata) < LEVEL_TENANTS) /* the change routes the same without its record */
+            out->exchange.declared = (struct as_declared){0};
         break;
     default:
         err_set(detail, ERR_INVALID, TEXT_NEWER_REQUEST);

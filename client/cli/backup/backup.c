@@ -20,6 +20,7 @@
 #include "client/cli/backup/folder.h"
 #include "client/cli/backup/lines.h"
 #include "client/cli/definitions.h"
+#include "model/dead_letter_key.h"
 #include "model/route.h"
 
 enum { ROUNDS_MAX = 1000, ROUNDS_MS_MAX = 60000 /* a backup gives up when both are passed */ };
@@ -110,7 +111,7 @@ static void want_address(struct backup *b, const char *address) {
 /* Where the routing depends on the message, all mailboxes count that some message could reach. */
 static void want_targets(struct backup *b, const struct source *s) {
     struct routes routes = {0};
-    const struct route_message keyed = {.key = s->key && strcmp(s->key, "\"\"") != 0 ? s->key : ""};
+    const struct route_message keyed = {.key = s->key ? dead_letter_key_read(s->key) : ""};
     bool direct = s->exchange && route_is_default(s->exchange);
     if (s->target && !s->exchange)
         want_address(b, s->target);

@@ -1,0 +1,14 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The arguments of a queue, exchange or binding as an AMQP 1.0 map. Pure. */
+#ifndef MAILROOM_AMQP_V10_ARGUMENTS_H
+#define MAILROOM_AMQP_V10_ARGUMENTS_H
+
+#include "amqp/value.h"
+#include "front/table.h"
+
+/* *out points into the map and the pool. False: no map with names as keys, or nested too deeply. */
+bool amqp_read_arguments(const struct amqp_value *map, amqp_pool_t *pool, amqp_table_t *out);
+/* The table must be valid. */
+void amqp_write_arguments(struct encoder *e, struct arguments table);
+
+#endif
