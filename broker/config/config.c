@@ -14,6 +14,7 @@
 
 #include "base/xalloc.h"
 #include "base/yaml_hint.h"
+#include "base/yaml_tags.h"
 #include "config/address.h"
 #include "model/settings.h"
 
@@ -482,6 +483,23 @@ static enum err yaml_error(struct reader *r, const yaml_parser_t *parser) {
                          parser->problem ? parser->problem : "unreadable", hint);
 }
 
+/* By events, because a loaded document has lost the tag "!". Loading reports the errors of syntax. */
+static enum err check_tags(struct reader *r, const void *text, size_t size) {
+    yaml_parser_t parser;
+    yaml_event_t event;
+    enum err e = ERR_OK;
+    if (!memchr(text, '!', size) || !yaml_parser_initialize(&parser))
+        return ERR_OK;
+    yaml_parser_set_input_string(&parser, text, size);
+    for (bool more = true; more && yaml_parser_parse(&parser, &event); yaml_event_delete(&event)) {
+        if (!yaml_tag_agrees(&event))
+            e = config_refuse(r, event.start_mark.line + 1, TEXT_YAML_TAG, yaml_tag_of(&event));
+        more = !e && event.type != YAML_STREAM_END_EVENT;
+    }
+    yaml_parser_delete(&parser);
+    return e;
+}
+
 /* Load the only document into r->document; delete it after ERR_OK. */
 static enum err load(struct reader *r, yaml_parser_t *parser) {
     if (!yaml_parser_load(parser, &r->document))
@@ -514,6 +532,9 @@ enum err config_parse(const char *file_name, const void *text, size_t size, stru
     if (size > CONFIG_FILE_BYTES_MAX)
         return config_refuse(&r, 1, "the file has %zu bytes, expected at most %d", size,
                              CONFIG_FILE_BYTES_MAX);
+    enum err wrong_tag = check_tags(&r, text, size);
+    if (wrong_tag)
+        return wrong_tag;
     yaml_parser_t parser;
     if (!yaml_parser_initialize(&parser))
         return config_refuse(&r, 1, "out of memory in the YAML parser");

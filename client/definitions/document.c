@@ -85,7 +85,7 @@ bool document_parse(struct document *d, const char *text, size_t size) {
     d->errors = json_array();
     if (!check_values(d, json_count(text, size)))
         return false;
-    d->root = json_loadb(text, size, JSON_REJECT_DUPLICATES, &error);
+    d->root = json_loadb(text, size, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &error);
     if (d->root)
         document_keep(d, d->root, 0);
     else
@@ -233,4 +233,25 @@ int64_t document_integer(struct document *d, json_t *object, const char *key, in
     if (text && !integer_parse(text, &n))
         document_invalid(d, object, key, "a whole number");
     return n;
+}
+
+// NOLINTNEXTLINE(misc-no-recursion): the parsers limit the depth
+bool document_equals(struct document *d, json_t *read, json_t *written) {
+    const char *key;
+    json_t *item;
+    if (json_is_string(read) && (json_is_number(written) || json_is_boolean(written)))
+        return strcmp(json_string_value(read), document_scalar(d, written, "", "")) == 0;
+    if (!read || json_typeof(read) != json_typeof(written))
+        return false;
+    if (!json_is_array(read) && !json_is_object(read))
+        return json_equal(read, written);
+    for (size_t i = 0; i < json_array_size(written); i++)
+        if (!document_equals(d, json_array_get(read, i), json_array_get(written, i)))
+            return false;
+    json_object_foreach(written, key, item) {
+        if (!document_equals(d, json_object_get(read, key), item))
+            return false;
+    }
+    return json_array_size(read) == json_array_size(written) &&
+           json_object_size(read) == json_object_size(written);
 }

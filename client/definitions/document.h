@@ -23,6 +23,8 @@ struct document { /* set `file`; the rest starts as 0 */
 /* False: see d->errors. Call document_free in both cases. */
 bool document_parse(struct document *d, const char *text, size_t size);
 void document_free(struct document *d);
+/* A value of the document is what was written. A number or flag may have become text. */
+bool document_equals(struct document *d, json_t *read, json_t *written);
 /* Add an error about a value (may be NULL). */
 void document_error(struct document *d, const json_t *value, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
@@ -50,7 +52,7 @@ json_t *document_list(struct document *d, json_t *object, const char *key);
 /* A mapping from names. The file may also have a list of names, or of mappings with the key `name`. */
 json_t *document_named(struct document *d, json_t *object, const char *key);
 
-/* yaml.c, if the build has libyaml. All single values are read as strings. */
+/* yaml.c, if the build has libyaml. */
 json_t *yaml_read(struct document *d, const char *text, size_t size);
 /* The number of its keys and values, without building them. It stops above `most`, or at an error. */
 size_t yaml_count(const char *text, size_t size, size_t most);

@@ -1,20 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
-/* YAML to a JSON tree and back. Text that is not UTF-8 has the tag !!binary. */
+/*
+ * YAML to a JSON tree and back. Text that is not UTF-8 has the tag !!binary.
+ *
+ * Single values are read as text, so that the key 1.10 stays what it is. Only in the mappings `arguments` and
+ * `definition` of an entry are numbers and flags without quotes read as such.
+ */
 #include <sodium.h>
 #include <yaml.h>
 
 #include "base/units.h"
 #include "base/xalloc.h"
 #include "base/yaml_hint.h"
+#include "base/yaml_tags.h"
 #include "client/definitions/document.h"
+#include "model/arguments.h"
 
-enum { DEPTH_MAX = 16, BASE64 = sodium_base64_VARIANT_ORIGINAL };
+enum { ENTRY_DEPTH = 3, DEPTH_MAX = 8 + ARGUMENTS_DEPTH_MAX, BASE64 = sodium_base64_VARIANT_ORIGINAL };
 
 #define BINARY_TAG "tag:yaml.org,2002:binary"
-
-static bool means_null(const char *text) {
-    return choice_parse(text, (const char *const[]){"", "~", "null", NULL}) >= 0;
-}
+#define MERGE_TAG  "tag:yaml.org,2002:merge"
 
 /* ---- reading ---- */
 
@@ -23,6 +27,7 @@ struct reader {
     yaml_parser_t parser;
     yaml_event_t event;
     json_t *anchors; /* complete values only, so that there are no cycles */
+    bool typed;      /* inside arguments */
 };
 
 static json_t *refuse(struct reader *r, size_t line, const char *why) {
@@ -51,14 +56,31 @@ static bool next_event(struct reader *r) {
     return !r->document->errors_count;
 }
 
+/* NULL: the value is text. */
+static json_t *read_typed(const yaml_event_t *e) {
+    const char *text = (const char *)e->data.scalar.value;
+    bool flag = false;
+    if (yaml_tag_is(e, YAML_FLOAT_TAG))
+        return json_real(strtod(text, NULL));
+    if (yaml_tag_is(e, YAML_BOOL_TAG) || choice_equal(text, "true") || choice_equal(text, "false"))
+        return json_boolean(flag_parse(text, &flag) && flag);
+    return strchr("-0123456789", text[0]) ? json_loads(text, JSON_DECODE_ANY, NULL) : NULL;
+}
+
 static json_t *read_scalar(struct reader *r, bool is_key) {
-    const char *text = (const char *)r->event.data.scalar.value,
-               *tag = (const char *)r->event.data.scalar.tag;
-    size_t size = r->event.data.scalar.length;
-    if (!is_key && r->event.data.scalar.plain_implicit && means_null(text))
-        return json_null();
-    if (!tag || strcmp(tag, BINARY_TAG) != 0)
-        return json_stringn_nocheck(text, size);
+    const yaml_event_t *e = &r->event;
+    const char *text = (const char *)e->data.scalar.value;
+    size_t size = e->data.scalar.length;
+    if (!yaml_tag_is(e, BINARY_TAG)) {
+        bool is_text = is_key || e->data.scalar.quoted_implicit || yaml_tag_is(e, YAML_STR_TAG);
+        if (!is_text && yaml_means_null(text))
+            return json_null();
+        json_t *typed = !is_text && r->typed ? read_typed(e) : NULL;
+        if (!is_text && r->typed && !typed && yaml_tag_of(e))
+            return refuse(r, e->start_mark.line,
+                          "expected a finite number of 64 bits, without leading zeros");
+        return typed ? typed : json_stringn_nocheck(text, size);
+    }
     unsigned char *bytes = xmalloc(size + 1);
     bool valid = sodium_base642bin(bytes, size, text, size, " \r\n", &size, NULL, BASE64) == 0;
     json_t *value = valid ? json_stringn_nocheck((char *)bytes, size)
@@ -69,21 +91,44 @@ static json_t *read_scalar(struct reader *r, bool is_key) {
 
 static json_t *read_value(struct reader *r, int depth, bool is_key, size_t line);
 
+/* In quotes, << is an ordinary key. */
+static bool is_merge_key(const yaml_event_t *e) {
+    return e->type == YAML_SCALAR_EVENT && strcmp((const char *)e->data.scalar.value, "<<") == 0 &&
+           (e->data.scalar.plain_implicit || yaml_tag_is(e, MERGE_TAG));
+}
+
+static bool tag_is_known(const yaml_event_t *e, bool is_key) {
+    if (yaml_tag_is(e, MERGE_TAG))
+        return is_key && is_merge_key(e);
+    bool makes_text = yaml_tag_is(e, BINARY_TAG) || yaml_tag_is(e, YAML_STR_TAG);
+    return makes_text ? e->type == YAML_SCALAR_EVENT : yaml_tag_agrees(e);
+}
+
 static void read_mapping(struct reader *r, json_t *mapping, int depth) {
+    const bool typed = r->typed;
+    json_t *merged = NULL;
     while (next_event(r) && r->event.type != YAML_MAPPING_END_EVENT) {
         size_t line = r->event.start_mark.line;
+        bool merges = is_merge_key(&r->event);
         json_t *key = read_value(r, depth, true, line);
         const char *name = document_scalar(r->document, key, "a key", "");
-        json_t *value = next_event(r) ? read_value(r, depth, false, line) : NULL;
-        if (json_object_get(mapping, name))
+        if (!next_event(r))
+            return;
+        if (depth >= ENTRY_DEPTH && r->event.type == YAML_MAPPING_START_EVENT)
+            r->typed |= choice_equal(name, "arguments") || choice_equal(name, "definition");
+        json_t *value = read_value(r, depth, false, line);
+        r->typed = typed;
+        if (merges ? merged : json_object_get(mapping, name))
             document_error(r->document, key, "'%s' is given twice", name);
-        json_object_set_nocheck(mapping, name, value);
+        if (merges)
+            merged = json_is_array(value) ? value : document_keep(r->document, json_pack("[O]", value), 0);
+        else
+            json_object_set_nocheck(mapping, name, value);
     }
-    json_t *merged = json_object_get(mapping, "<<") ? document_list(r->document, mapping, "<<") : NULL;
-    json_object_del(mapping, "<<");
     for (size_t i = 0; i < json_array_size(merged); i++)
         if (json_object_update_missing(mapping, json_array_get(merged, i)) != 0)
-            document_error(r->document, mapping, "<<: expected a mapping");
+            document_error(r->document, mapping,
+                           "<<: expected a mapping to merge; for a key of this name, write '<<'");
 }
 
 /* The value that starts with the current event. */
@@ -91,6 +136,11 @@ static json_t *read_value(struct reader *r, int depth, bool is_key, size_t line)
     const yaml_event_t *e = &r->event;
     if (depth > DEPTH_MAX)
         return refuse(r, line, "nested too deeply");
+    if (!tag_is_known(e, is_key)) {
+        char why[DOCUMENT_TEXT_BYTES];
+        snprintf(why, sizeof why, TEXT_YAML_TAG, yaml_tag_of(e));
+        return refuse(r, e->start_mark.line, why);
+    }
     if (e->type == YAML_ALIAS_EVENT) {
         json_t *known = json_object_get(r->anchors, (const char *)e->data.alias.anchor);
         return known ? known : refuse(r, line, "unknown alias; put a value that starts with * in quotes");
@@ -154,7 +204,14 @@ json_t *yaml_read(struct document *d, const char *text, size_t size) {
 /* Other readers would take it for a number, a date or a flag. */
 static bool needs_quotes(const char *text) {
     bool flag;
-    return means_null(text) || flag_parse(text, &flag) || !text[strspn(text, "0123456789+-._:eExoTZ<=")];
+    return yaml_means_null(text) || flag_parse(text, &flag) || !text[strspn(text, "0123456789+-._:eExoTZ<=")];
+}
+
+/* Only escapes keep every kind of line break as it is. */
+static yaml_scalar_style_t style_of(const char *text, bool quoted) {
+    if (strpbrk(text, "\r\n") || strstr(text, "\xc2\x85") || strstr(text, "\u2028") || strstr(text, "\u2029"))
+        return YAML_DOUBLE_QUOTED_SCALAR_STYLE;
+    return quoted ? YAML_SINGLE_QUOTED_SCALAR_STYLE : YAML_ANY_SCALAR_STYLE;
 }
 
 static int add_text(yaml_document_t *doc, const char *text, size_t size, bool quoted) {
@@ -163,8 +220,7 @@ static int add_text(yaml_document_t *doc, const char *text, size_t size, bool qu
     char *encoded =
         valid ? NULL : sodium_bin2base64(xmalloc(room), room, (const unsigned char *)text, size, BASE64);
     int node =
-        valid ? yaml_document_add_scalar(doc, NULL, (yaml_char_t *)text, (int)size,
-                                         quoted ? YAML_SINGLE_QUOTED_SCALAR_STYLE : YAML_ANY_SCALAR_STYLE)
+        valid ? yaml_document_add_scalar(doc, NULL, (yaml_char_t *)text, (int)size, style_of(text, quoted))
               : yaml_document_add_scalar(doc, (yaml_char_t *)BINARY_TAG, (yaml_char_t *)encoded, -1,
                                          YAML_ANY_SCALAR_STYLE);
     json_decref(valid);

@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "client/definitions/document.h"
 #include "client/cli/input.h"
+#include "client/definitions/document.h"
 #include "client/json/record.h"
 #include "fuzz.h"
 
@@ -31,9 +31,26 @@ static void read_lines(const uint8_t *data, size_t size) {
     input_close(&in);
 }
 
+/* Any bytes, as a key and as a value, read back as they were written. */
+static void write_and_read(const char *data, size_t size) {
+    struct document d = {.file = "written"};
+    char *key = strndup(data, size), *text;
+    json_t *value = json_stringn_nocheck(data, size), *table = json_pack("{s:[O]}", "list", value);
+    json_object_set_new_nocheck(table, key, value);
+    json_t *root = json_pack("{s:[{s:O, s:o}]}", "list", "headers", table, "arguments", table);
+    FILE *file = open_memstream(&text, &size);
+    CHECK(yaml_write(file, root) && fclose(file) == 0);
+    CHECK(document_parse(&d, text, size) && json_equal(d.root, root));
+    document_free(&d);
+    json_decref(root);
+    free(text);
+    free(key);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     struct document d = {.file = "input"};
     read_lines(data, size);
+    write_and_read(size ? (const char *)data : "", size);
     if (document_parse(&d, (const char *)data, size)) {
         document_keys(&d, d.root, (const char *const[]){"mailboxes", NULL});
         CHECK(json_is_object(document_named(&d, d.root, "mailboxes")));
@@ -48,6 +65,8 @@ void fuzz_seeds(void) {
         "{\"body\":\"\",\"deaths\":[{\"count\":1}]}",
         "\xef\xbb\xbf{\"body\":\"\",\"headers\":{\"a_base64\":\"AA==\"},\"due\":\"2026-01-31\"}\n",
         "mailboxes:\n  a: &x {ttl: 1h, key: !!binary /w==}\n  b: {<<: *x}\n",
+        "<<",
+        "a: [{arguments: {b: !!int 1, c: 1.5, '<<': !x y}}]\n",
         "mailboxes: [a, {name: b}]\n",
         "\xff\xfexy"};
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)

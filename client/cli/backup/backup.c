@@ -267,6 +267,18 @@ static void read_all(struct backup *b) {
 
 /* ---- the command ---- */
 
+/* A backup that cannot be restored must not replace the earlier one. */
+static void read_back(struct backup *b, json_t *written) {
+    char path[PATH_MAX];
+    struct document d = {.file = FOLDER_DEFINITIONS};
+    definitions_read(b->cli, folder_path(&b->folder, FOLDER_DEFINITIONS, path), &d);
+    if (d.errors_count || !document_equals(&d, d.root, written))
+        folder_fail(&b->folder, MR_EINVALID, "a restore could not read the definitions: %.150s",
+                    d.errors_count ? json_string_value(json_array_get(d.errors, 0))
+                                   : "they read back changed");
+    document_free(&d);
+}
+
 /* The definitions come last, so that they have every mailbox into which a message has moved. */
 static json_t *write_definitions(struct backup *b, uint32_t *crc) {
     json_t *root = definitions_collect(b->cli, &b->folder.error);
@@ -278,6 +290,8 @@ static json_t *write_definitions(struct backup *b, uint32_t *crc) {
                     DEFINITIONS_BYTES_MAX / MIB);
     if (file && folder_finish(&b->folder, FOLDER_DEFINITIONS, file, 0))
         folder_checksum(&b->folder, FOLDER_DEFINITIONS, crc);
+    if (goes_on(b))
+        read_back(b, root);
     return root;
 }
 
