@@ -375,6 +375,11 @@ static struct reply *answer(struct http *h, struct http_request *r, const char *
         text_add(&a.body, "method %s is not allowed, expected GET\n", method);
         return reply_new(&a);
     }
+    if (strstr(r->target, "%00")) { /* the decoded path or argument would end there */
+        a.status = MHD_HTTP_BAD_REQUEST;
+        text_add(&a.body, "the address has %%00, expected no zero byte\n");
+        return reply_new(&a);
+    }
     if (!r->admitted && (h->o.open(h->o.ctx, r->path, &a) || !is_same_site(h, r->connection, &a)))
         return reply_new(&a);
     if (r->post && !post_is_valid(r, &a))

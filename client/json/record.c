@@ -199,7 +199,9 @@ static void read_deaths(struct record *r, json_t *deaths) {
 static void read_settled(struct record *r, json_t *names) {
     bool valid = !names || (json_is_array(names) && json_array_size(names) <= RECORD_SETTLED_MAX);
     for (r->settled_count = 0; valid && r->settled_count < json_array_size(names); r->settled_count += valid)
-        valid = (r->settled[r->settled_count] = json_string_value(json_array_get(names, r->settled_count)));
+        valid = (r->settled[r->settled_count] = json_string_value(json_array_get(names, r->settled_count))) &&
+                strlen(r->settled[r->settled_count]) ==
+                    json_string_length(json_array_get(names, r->settled_count));
     if (!valid)
         wrong(r, "settled", "a list with at most 256 names");
 }

@@ -138,6 +138,16 @@ static const char *read_attributes(mr_publication *out, amqp_pool_t *pool, const
     return NULL;
 }
 
+static bool has_key_with_nul(amqp_array_t keys) {
+    for (int i = 0; i < keys.num_entries; i++) {
+        const amqp_field_value_t *key = &keys.entries[i];
+        if (field_is_text(key) && key->value.bytes.len &&
+            memchr(key->value.bytes.bytes, 0, key->value.bytes.len))
+            return true;
+    }
+    return false;
+}
+
 /* True: BCC was removed. */
 static bool read_more_keys(mr_publication *out, amqp_pool_t *pool, amqp_table_t *headers) {
     amqp_array_t lists[] = {table_array(headers, "CC"), table_array(headers, "BCC")};
@@ -186,6 +196,8 @@ const char *content_parse(struct incoming *in, amqp_pool_t *pool, const struct c
     if (!p)
         return "malformed properties";
     *user_id = p->_flags & AMQP_BASIC_USER_ID_FLAG ? p->user_id : amqp_empty_bytes;
+    if (has_key_with_nul(table_array(&p->headers, "CC")) || has_key_with_nul(table_array(&p->headers, "BCC")))
+        return "invalid CC or BCC: expected routing keys without a zero byte";
     incoming_start(in);
     bool changed = read_more_keys(&in->publication, pool, &p->headers);
     if (p->_flags & AMQP_BASIC_REPLY_TO_FLAG && bytes_equal(p->reply_to, CONTENT_REPLY_TO)) {

@@ -99,11 +99,18 @@ static bool on_sasl(struct gate *g, const struct performative *p) {
     return true;
 }
 
+/* libqpid-proton gives names as C strings, so a zero byte would turn one into another name. */
+static bool has_nul(const struct amqp_value *v) {
+    return amqp_is_text(v) && memchr(v->data, 0, v->size);
+}
+
 static bool on_open(struct gate *g, const struct performative *p) {
-    enum { IDLE_TIME_OUT = 4 };
+    enum { HOSTNAME = 1, IDLE_TIME_OUT = 4 };
     uint32_t idle_ms;
     if (p->code != PERFORMATIVE_OPEN)
         return refuse(g, ILLEGAL_STATE, "expected open as the first frame");
+    if (has_nul(&p->fields[HOSTNAME]))
+        return refuse(g, INVALID_FIELD, "the hostname has a zero byte");
     if (performative_uint(p, IDLE_TIME_OUT, &idle_ms) && idle_ms && idle_ms < IDLE_MS_MIN)
         return refuse(g, INVALID_FIELD, "idle-time-out is too short, expected at least 100 milliseconds");
     g->phase = GATE_OPENED;
@@ -122,13 +129,23 @@ static bool on_begin(struct gate *g, unsigned channel, const struct performative
     return true;
 }
 
+static bool address_has_nul(const struct amqp_value *described) {
+    struct performative terminus;
+    return described->code == AMQP_DESCRIBED &&
+           !performative_read(described->data - 1, described->size + 1, &terminus) &&
+           has_nul(&terminus.fields[0]);
+}
+
 static bool on_attach(struct gate *g, struct gate_session *s, const struct performative *p) {
-    enum { HANDLE = 1, IS_RECEIVER = 2 };
+    enum { NAME = 0, HANDLE = 1, IS_RECEIVER = 2, SOURCE = 5, TARGET = 6 };
     size_t bytes = LINK_BYTES + p->values * LINK_BYTES_PER_VALUE + p->list.size * LINK_BYTES_PER_BYTE;
     struct gate_link *l;
     uint32_t handle;
     if (!performative_uint(p, HANDLE, &handle) || handle > INT32_MAX)
         return refuse(g, INVALID_FIELD, "attach needs a handle below 2147483648");
+    if (has_nul(&p->fields[NAME]) || address_has_nul(&p->fields[SOURCE]) ||
+        address_has_nul(&p->fields[TARGET]))
+        return refuse(g, INVALID_FIELD, "the name or address of a link has a zero byte");
     HASH_FIND(hh, s->links, &handle, sizeof handle, l);
     if (l)
         return refuse(g, "amqp:session:handle-in-use", "attach with a handle that is in use");

@@ -215,9 +215,10 @@ void topology_read(struct topology_request *r, const char *vhost, amqp_bytes_t m
     init_amqp_pool(&r->pool, 4096);
     snprintf(r->vhost, sizeof r->vhost, "%s", vhost);
     route_prefix(r->vhost, r->prefix);
+    bool has_nul = path.len && memchr(path.bytes, 0, path.len);
     bool valid = body.len <= BODY_BYTES_MAX && read_body(r, body);
     for (size_t i = 0; i < sizeof routes / sizeof *routes && valid; i++) {
-        if (!bytes_equal(method, routes[i].method) || !bytes_start_with(path, routes[i].before))
+        if (has_nul || !bytes_equal(method, routes[i].method) || !bytes_start_with(path, routes[i].before))
             continue;
         char *rest = pool_text(&r->pool, path) + strlen(routes[i].before);
         size_t size = strcspn(rest, "/");
