@@ -79,6 +79,7 @@ enum { SUBSCRIBE_SOLE = 1, SUBSCRIBE_PASSIVE = 2 }; /* Subscribe.flags: MR_CONSU
     X(RESPONSE, 24, Response, response)                                                                      \
     X(FETCHED, 25, Fetched, fetched)                                                                         \
     X(RIGHTS, 28, Rights, rights)                                                                            \
+    X(VHOST_ENDED, 29, VhostEnded, vhost_ended)                                                              \
     X(ROUTES, 26, Routes, routes)                                                                            \
     /* replica <-> replica, controller <-> shard */                                                          \
     X(CLOCK, 39, Clock, clock)                                                                               \

@@ -68,8 +68,7 @@ static json_t *get_mailboxes(struct api *a, struct call *c, mr_error *error) {
 }
 
 static json_t *get_vhosts(struct api *a, struct call *c, mr_error *error) {
-    const mr_stats *stats = stats_of(a, c, error);
-    return stats ? lists_vhosts(stats) : NULL;
+    return lists_vhosts(c, error);
 }
 
 static json_t *get_mailbox(struct api *a, struct call *c, mr_error *error) {

@@ -8,7 +8,9 @@
 
 #include "admin/api.h"
 #include "admin/metrics.h"
+#include "admin/vhost_metrics.h"
 #include "client/json/tally.h"
+#include "client/lib/vhosts.h"
 
 enum { COUNT_MS = 1000 };
 
@@ -44,6 +46,10 @@ static void add_connections(struct collector *c, struct text *out) {
 static void write_metrics(struct collector *c, const mr_stats *stats) {
     struct text t = {0};
     mailbox_metrics_add(&c->mailboxes, stats, (int64_t)time(NULL) * 1000000, &t);
+    const mr_vhost_list *vhosts;
+    if (proxy_vhosts_known(c->client, NULL, API_CALL_MS, &vhosts, NULL) == MR_OK)
+        vhost_metrics_add(vhosts, &t);
+    mr_info_free(vhosts);
     add_connections(c, &t);
     pthread_mutex_lock(&c->lock);
     struct text old = c->metrics;
@@ -59,7 +65,7 @@ static bool is_visible(const char *line, mr_client *reader) {
     char name[MR_NAME_BYTES_MAX + 1];
     const char *at = line + strcspn(line, "{ ");
     if (strncmp(at, label, strlen(label)) != 0)
-        return true;
+        return !vhost_metrics_hidden(at, reader);
     at += strlen(label);
     snprintf(name, sizeof name, "%.*s", (int)strcspn(at, "\""), at);
     return name_valid(name) && access_sees(reader, name);

@@ -16,6 +16,7 @@ unsigned error_status(const mr_error *error) {
     case MR_OK:
         return 200;
     case MR_EINVALID:
+    case MR_ELIMIT:
         return 400;
     case MR_ELOGIN:
         return 401;

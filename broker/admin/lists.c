@@ -10,6 +10,7 @@
 #include "client/json/declared.h"
 #include "client/json/json.h"
 #include "client/json/tally.h"
+#include "client/lib/vhosts.h"
 
 /* ---- virtual hosts ---- */
 
@@ -36,18 +37,14 @@ static bool host_passes(struct host_filter *f, const char *stored) {
     return !f->vhost || f->passed;
 }
 
-json_t *lists_vhosts(const mr_stats *stats) {
+json_t *lists_vhosts(const struct call *c, mr_error *error) {
+    const mr_vhost_list *list;
+    if (proxy_vhosts_known(c->client, NULL, list_budget_ms(), &list, error) != MR_OK)
+        return NULL;
     json_t *names = json_array();
-    bool has_default = false;
-    for (size_t i = 0; i < stats->count; i++) {
-        const char *name = stats->mailboxes[i]->name;
-        if (!route_prefix_size(name))
-            has_default = true;
-        else if (!i || !same_host(stats->mailboxes[i - 1]->name, name))
-            json_array_append_new(names, json_vhost(name));
-    }
-    if (has_default)
-        json_array_insert_new(names, 0, json_string("/"));
+    for (size_t i = 0; i < list->count; i++)
+        json_array_append_new(names, json_name(list->vhosts[i]->name));
+    mr_info_free(list);
     return json_pack("{s:o}", "vhosts", names);
 }
 

@@ -8,8 +8,7 @@
 /* before: for the rates, statistics that are `seconds` older; or NULL. */
 json_t *lists_mailboxes(const struct call *c, const mr_stats *stats, const mr_stats *before, double seconds,
                         mr_error *error);
-/* The virtual hosts that have mailboxes. */
-json_t *lists_vhosts(const mr_stats *stats);
+json_t *lists_vhosts(const struct call *c, mr_error *error);
 /* The result is a string with the text of the reply. */
 json_t *lists_exchanges(const struct call *c, mr_error *error);
 

@@ -19,7 +19,7 @@ static bool list_nothing(struct inquiry *q) {
 static const struct resource {
     const char *path;
     management_route *get, *put, *remove, *post;
-    bool reads_all; /* except for a POST */
+    bool reads_all; /* its GET */
 } routes[] = {
     {"overview", overview_get, .reads_all = true},
     {"nodes", nodes_list},
@@ -179,6 +179,8 @@ static bool run(struct inquiry *q) {
         if (!access_allows(q->by.client, MAY_SEE_HOST, q->prefix))
             return declare_fail(&q->by, AMQP_ACCESS_REFUSED, "access to vhost '%s' refused for user '%s'",
                                 q->vhost, q->by.user);
+        if (route == r->get && route != queue_get && !vhost_exists(q))
+            return false;
     }
     mr_client *own = q->by.client;
     if ((route == overview_get || route == vhosts_list) && access_allows(own, MAY_OBSERVE, "") &&
@@ -228,7 +230,7 @@ struct http_answer management_refusal(struct http_request *request, const mr_err
 bool management_reads_all(const struct http_request *request) {
     struct management_path path;
     const struct resource *r = management_path_parse(http_target(request), &path) ? route_of(&path) : NULL;
-    return r && r->reads_all && strcmp(http_method(request), "POST") != 0;
+    return r && r->reads_all && !http_posted(request);
 }
 
 struct http_answer management_answer(struct management *m, struct http_request *request, mr_client *client) {

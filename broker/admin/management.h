@@ -15,9 +15,8 @@
 #include "front/access.h"
 #include "front/declare.h"
 #include "front/logins.h"
+#include "model/vhosts.h"
 
-/* This internal exchange keeps a virtual host in the list while it is empty. */
-#define MANAGEMENT_MARKER "mailroom.vhost"
 
 enum { MANAGEMENT_CALL_MS = 2000 };
 
@@ -101,6 +100,7 @@ management_route binding_get, binding_post, binding_remove;
 /* management_vhosts.c */
 /* Those that the user may use, as the keys of an object; NULL: error. */
 json_t *vhosts_known(struct inquiry *q);
+bool vhost_exists(struct inquiry *q); /* that of the path; false: error */
 management_route vhosts_list, vhost_get, vhost_put, vhost_remove;
 
 /* management_cluster.c */

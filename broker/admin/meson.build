@@ -17,7 +17,7 @@ admin = declare_dependency(
     static_library('admin', 'actions.c', 'api.c', 'call.c', 'errors.c', 'history.c', 'http.c', 'http_tls.c', 'lists.c',
       'mailbox_history.c', 'mailbox_metrics.c', 'main.c', 'messages.c', 'metrics.c', 'page.c', 'processes.c', page_files,
       'management.c', 'management_cluster.c', 'management_exchanges.c', 'management_list.c', 'management_queues.c',
-      'management_vhosts.c', 'rates.c', 'http_door.c', 'http_room.c', 'lane.c', 'list_budget.c',
+      'management_vhosts.c', 'rates.c', 'vhost_metrics.c', 'http_door.c', 'http_room.c', 'lane.c', 'list_budget.c',
       'collector.c', 'router.c', 'workers.c',
       include_directories: root, dependencies: admin_dependencies),
     libmailroom_proxy],

@@ -15,6 +15,7 @@
 
 #include "amqp/clients.h"
 #include "amqp/server.h"
+#include "amqp/vhosts.h"
 #include "config/address.h"
 #include "config/memory.h"
 #include "base/counters.h"
@@ -307,6 +308,7 @@ int amqp_main(struct child *child) {
     a.server.config = &a.config;
     a.server.loop = loop_new(NULL);
     a.server.jobs = jobs_new(a.server.loop);
+    vhosts_watch(&a.server);
     if (!open_all(&a, &detail)) {
         log_error("amqp cannot start: %s", detail.text);
         return detail.code == ERR_BUSY ? CHILD_EXIT_PORT : 1;

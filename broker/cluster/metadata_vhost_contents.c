@@ -126,6 +126,17 @@ bool metadata_vhost_mention(const struct metadata *m, struct vhosts *all, const 
     return true;
 }
 
+/* The exchanges of a host other than "/" follow each other. */
+static const struct exchange *next_host(const struct exchanges *x, const struct exchange *e) {
+    char beyond[ROUTE_PREFIX_BYTES] = "";
+    size_t size = route_prefix_size(e->name);
+    if (!size)
+        return exchange_next(e);
+    memcpy(beyond, e->name, size);
+    beyond[size - 1]++;
+    return exchanges_from(x, beyond);
+}
+
 void metadata_vhosts_in_use(const struct metadata *m, struct vhosts *out) {
     metadata_vhost_mention(m, out, "", NULL);
     for (size_t i = 0; i < m->users.count; i++) {
@@ -137,9 +148,8 @@ void metadata_vhosts_in_use(const struct metadata *m, struct vhosts *out) {
         metadata_vhost_mention(m, out, m->policies.items[i].prefix, m->policies.items[i].vhost);
     for (const struct vhost_contents *c = m->contents; c; c = c->hh.next)
         metadata_vhost_mention(m, out, c->prefix, NULL);
-    EXCHANGES_EACH(&m->exchanges, e) {
+    for (const struct exchange *e = exchanges_from(&m->exchanges, "vh."); e; e = next_host(&m->exchanges, e))
         metadata_vhost_mention(m, out, e->name, NULL);
-    }
 }
 
 /* ---- emptying a host ---- */

@@ -72,14 +72,14 @@ static void check_queues(struct apply *a, const struct vhost *v, const char *nam
     bool is_new = !metadata_mailbox_named(a->m, name) && metadata_is_queue(name, s);
     if (is_new && metadata_vhost_queues(a->m, name) >= v->limits[VHOST_QUEUES])
         refuse(a, ERR_LIMIT,
-               "cannot declare queue \"%.64s\": queue limit in vhost \"%.64s\" (%" PRIu64 ") is reached (max-queues)",
+               "cannot declare queue '%.64s': queue limit in vhost '%.64s' (%" PRIu64 ") is reached (max-queues)",
                route_queue_declared(name, s->declared_name), v->name, v->limits[VHOST_QUEUES]);
 }
 
 static void check_bindings(struct apply *a, const struct vhost *v, const struct exchange_change *c) {
     bool full = metadata_vhost_bindings(a->m, v->prefix) >= v->limits[VHOST_BINDINGS];
     if (full && !exchanges_bound(&a->m->exchanges, c))
-        refuse(a, ERR_LIMIT, "cannot bind: binding limit in vhost \"%.64s\" (%" PRIu64 ") is reached (max-bindings)",
+        refuse(a, ERR_LIMIT, "cannot bind: binding limit in vhost '%.64s' (%" PRIu64 ") is reached (max-bindings)",
                v->name, v->limits[VHOST_BINDINGS]);
 }
 

@@ -15,6 +15,7 @@
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
 #include "gateway/lists.h"
+#include "gateway/vhosts.h"
 
 /* ---- administration ---- */
 
@@ -121,6 +122,14 @@ static void on_response(void *ctx, struct link *link, const void *header, struct
         m->code = ERR_TIMEOUT; /* the client must not conclude that nothing was changed */
     m->request = r->client_request;
     m->clock = loop_now(g->loop);
+    if (s && (what == MR__REQUEST__WHAT_VHOST_LIST || what == MR__REQUEST__WHAT_VHOST_KNOWN)) {
+        r->sent = false;
+        if (vhosts_pass_page(s, r->message->vhost_list, m))
+            request_send(g, r);
+        else
+            request_free(g, r);
+        return;
+    }
     bool exchanges = what == MR__REQUEST__WHAT_EXCHANGE_LIST && m->what_case == MR__RESPONSE__WHAT_EXCHANGES;
     if (s)
         rewrite_response(s, m);
@@ -225,6 +234,11 @@ static void on_map(void *ctx, struct link *link, const void *header, struct body
      * while it catches up. */
     bool same_cluster = m->cluster_id == 0 || g->cluster_id == 0 || m->cluster_id == g->cluster_id;
     bool older = g->map.known && same_cluster && m->version < g->map.version;
+    if (m->vhosts) {
+        if (!older)
+            vhosts_follow_map(g, m->vhosts);
+        return;
+    }
     if (m->exchange_news.len) {
         routes_follow_news(g, link, m, older);
         return;

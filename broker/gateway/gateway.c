@@ -190,6 +190,7 @@ void gateway_free(struct gateway *g) {
     pending_acks_free(&g->pending_acks);
     consumers_free(&g->consumers);
     map_free(&g->map);
+    vhosts_free(&g->vhosts);
     passwords_free(g);
     places_free(&g->places);
     users_free(&g->users);

@@ -16,6 +16,7 @@
 #include "gateway/core/map.h"
 #include "gateway/core/pending_acks.h"
 #include "gateway/gateway.h"
+#include "model/vhosts.h"
 #include "wire/dialer.h"
 #include "wire/frames.h"
 #include "wire/hello.h"
@@ -286,6 +287,7 @@ struct gateway {
     struct loop_timer lease_timer; /* runs while the lease lasts */
     struct confirmation oldest_change, newest_change;
 
+    struct vhosts vhosts;                 /* from the map */
     struct users users;                   /* from the map */
     bool users_current;                   /* the node has reached a majority since its start */
     char *administrators;                 /* model/login.h; NULL: no TLS */

@@ -69,6 +69,9 @@ extern const struct command command_mailbox_create, command_mailbox_update, comm
 extern const struct command command_policy_set, command_policy_list, command_policy_delete, command_backup,
     command_restore;
 
+extern const struct command command_vhost_create, command_vhost_list, command_vhost_show, command_vhost_update,
+    command_vhost_delete;
+
 extern const struct command *const commands[]; /* ends with NULL */
 /* The command that argv starts with, and how many words its name has; NULL: none. */
 const struct command *command_find(char **argv, size_t *words);

@@ -138,6 +138,17 @@ static void offer_exchanges(struct completion *c) {
     mr_info_free(list);
 }
 
+static void offer_vhosts(struct completion *c) {
+    const mr_vhost_list *list;
+    if (cli_open(c->cli, 0, &c->cli->client) != EXIT_DONE ||
+        mr_vhosts(c->cli->client, NULL, COMPLETION_WAIT_MS, &list, NULL) != MR_OK)
+        return;
+    for (size_t i = 0; i < list->count; i++)
+        if (name_valid(list->vhosts[i]->name) || !list->vhosts[i]->prefix[0])
+            offer(c, list->vhosts[i]->name, strlen(list->vhosts[i]->name));
+    mr_info_free(list);
+}
+
 /* The placeholder at the start of `value` is one of these. */
 static bool is_one_of(const char *value, const char *const *placeholders) {
     char word[32];
@@ -151,6 +162,8 @@ static bool offer_values(struct completion *c, const char *value) {
         offer_mailboxes(c);
     if (is_one_of(value, (const char *const[]){"EXCHANGE", "X", NULL}))
         offer_exchanges(c);
+    if (is_one_of(value, (const char *const[]){"VHOST", "V", NULL}))
+        offer_vhosts(c);
     for (const char *at = value;; at++) {
         size_t size = strcspn(at, "|,] \n");
         if (size && strspn(at, WORD_LETTERS) == size)

@@ -26,6 +26,8 @@ struct apply {
     const mr_policy_list *policies;   /* the same; NULL: not fetched */
     json_t *defined;                  /* the mailboxes of the document, by name */
     struct exchanges exchanges;       /* of the cluster, with the changes so far */
+    json_t *vhosts;                   /* vhosts.c: of the cluster, before any change; the document owns it */
+    bool lacks_vhost_records;
     bool writes;                      /* the second pass */
     bool imports_users;               /* they are from RabbitMQ's file */
     json_t *passwords;                /* passwords.c: keys by user; the document owns it */

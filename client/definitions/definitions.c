@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/definitions/apply.h"
+#include "client/definitions/vhosts.h"
 
 /* ---- results ---- */
 
@@ -73,6 +74,8 @@ static json_t *collect(struct apply *a, mr_error *error) {
     json_t *mailboxes = mailboxes_export(a->client, list, error);
     json_t *root = json_pack("{s:o}", "mailboxes", mailboxes);
     if (!error->code)
+        vhosts_export(a->client, root, error);
+    if (!error->code)
         add_policies(a, root, error);
     if (!error->code)
         json_object_set_new(root, "exchanges", exchanges_export(a->client, mailboxes, error));
@@ -104,14 +107,16 @@ static void run_pass(struct apply *a) {
     struct document *d = a->document;
     d->place[0] = 0;
     json_array_clear(a->result->changes);
-    document_keys(d, d->root, (const char *const[]){"mailboxes", "policies", "exchanges", "users", NULL});
+    document_keys(d, d->root, (const char *const[]){"mailboxes", "policies", "exchanges", "users", "vhosts", NULL});
     json_t *exchanges = document_named(d, d->root, "exchanges"), *users = document_named(d, d->root, "users");
     a->defined = document_named(d, d->root, "mailboxes");
     a->exchanges = (struct exchanges){0};
+    vhosts_raise_limits(a);
     exchanges_apply(a, exchanges);
     policies_apply(a);
     mailboxes_apply(a);
     bindings_apply(a, exchanges);
+    vhosts_apply(a);
     users_apply(a, users);
     exchanges_free(&a->exchanges);
 }

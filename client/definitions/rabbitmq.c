@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "client/definitions/rabbitmq_policies.h"
+#include "client/definitions/vhosts.h"
 #include "model/exchange_arguments.h"
 #include "model/queue_arguments.h"
 
@@ -32,7 +33,7 @@ bool rabbitmq_recognises(json_t *root) {
     for (size_t i = 0; i < sizeof signs / sizeof *signs; i++)
         found = found || json_object_get(root, signs[i]);
     return found && !document_get(root, "mailboxes") && !json_is_object(exchanges) &&
-           !json_is_object(json_object_get(root, "queues"));
+           !json_is_object(json_object_get(root, "queues")) && !json_is_object(json_object_get(root, "vhosts"));
 }
 
 #define skip(t, ...) apply_skip((t)->apply, __VA_ARGS__)
@@ -84,7 +85,7 @@ static void read_parameter(struct translation *t, json_t *parameter) {
     bool of_operator = strcmp(component, "operator_policy") == 0;
     if (of_operator || strcmp(component, "policy") == 0) /* early releases export policies as parameters */
         policies_add(&t->policies, value, name, vhost_of(t, parameter), of_operator);
-    else
+    else if (strcmp(component, RABBITMQ_VHOST_LIMITS) != 0)
         skip(t, "mailroom has no such parameter");
 }
 
@@ -335,9 +336,10 @@ void rabbitmq_translate(struct apply *a) {
     }
     policies_note_built_in(&t.policies);
     free(t.policies.items);
-    json_t *users = rabbitmq_users(a, t.vhost);
+    json_t *vhosts = rabbitmq_vhosts(a, t.vhost), *users = rabbitmq_users(a, t.vhost);
     d->root =
         document_keep(d, json_pack("{s:o, s:o}", "mailboxes", t.mailboxes, "exchanges", t.exchanges), 0);
     json_object_set_new(d->root, "users", users);
+    json_object_set_new(d->root, "vhosts", vhosts);
     json_object_set(d->root, "policies", t.policies.translated);
 }

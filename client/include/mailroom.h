@@ -936,6 +936,55 @@ MR_API int mr_policy_delete(mr_client *client, const char *vhost, const char *na
                             int64_t timeout_ms, mr_error *error);
 MR_API int mr_policies(mr_client *client, int64_t timeout_ms, const mr_policy_list **list, mr_error *error);
 
+/* What a virtual host can be limited in; docs/tenants.md says what happens at each limit. */
+enum {
+    MR_VHOST_CONNECTIONS,
+    MR_VHOST_QUEUES,
+    MR_VHOST_BINDINGS,
+    MR_VHOST_MESSAGES,
+    MR_VHOST_BYTES,
+    MR_VHOST_LIMITS_MAX = 12, /* with room for later ones */
+    MR_VHOST_UNLIMITED = -1
+};
+
+enum {
+    MR_VHOST_SET_DESCRIPTION = 1,
+    MR_VHOST_SET_TAGS = 2,
+    MR_VHOST_SET_QUEUE_TYPE = 4,
+    MR_VHOST_SET_LIMIT = 256 /* for one limit: MR_VHOST_SET_LIMIT << MR_VHOST_QUEUES */
+};
+
+typedef struct mr_vhost {
+    size_t struct_size;
+    const char *name;
+    const char *description;
+    const char *tags;                    /* separated by commas */
+    const char *default_queue_type;      /* "classic", "quorum", or "" for none */
+    int64_t limits[MR_VHOST_LIMITS_MAX]; /* or MR_VHOST_UNLIMITED; 0 allows nothing */
+    unsigned fields;                     /* MR_VHOST_SET_*: the parts that it has. The others are not read */
+    /* Only in lists: */
+    int deleting;
+    const char *prefix; /* of the names of its mailboxes and exchanges */
+    uint64_t usage[MR_VHOST_LIMITS_MAX];
+} mr_vhost;
+
+typedef struct mr_vhost_list {
+    size_t count;
+    const mr_vhost *const *vhosts; /* by prefix */
+    int has_records;               /* 0 until the upgrade to release 0.4 is finished: `fields` give MR_EVERSION */
+} mr_vhost_list;
+
+/* Changes need an administrator. MR_EEXISTS: the host exists, and one of `fields` is set to another value. */
+MR_API int mr_vhost_create(mr_client *client, const mr_vhost *vhost, int64_t timeout_ms, mr_error *error);
+/* MR_ENOTFOUND. */
+MR_API int mr_vhost_update(mr_client *client, const mr_vhost *vhost, int64_t timeout_ms, mr_error *error);
+/* Returns when its mailboxes, exchanges and policies are gone, and the rights that name only this host. A
+ * deletion that has begun goes on after a timeout. MR_ENOTFOUND; MR_EINVALID for "/". */
+MR_API int mr_vhost_delete(mr_client *client, const char *name, int64_t timeout_ms, mr_error *error);
+/* The hosts that the user may see; with a name, that one or MR_ENOTFOUND. Free the list with mr_info_free. */
+MR_API int mr_vhosts(mr_client *client, const char *name, int64_t timeout_ms, const mr_vhost_list **list,
+                     mr_error *error);
+
 /* An unsettled message, as it is stored. Long values are cut. */
 typedef struct mr_peeked {
     uint32_t partition;

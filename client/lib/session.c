@@ -20,6 +20,7 @@
 
 #include "base/xalloc.h"
 #include "client/lib/client.h"
+#include "client/lib/vhosts.h"
 #include "model/password.h"
 #include "wire/hello.h"
 
@@ -210,6 +211,12 @@ static void on_rights(void *ctx, struct link *link, const void *header, struct b
     pthread_cond_broadcast(&s->client->changed);
 }
 
+static void on_vhost_ended(void *ctx, struct link *link, const void *header, struct body *body) {
+    const struct session *s = ctx;
+    const Mr__VhostEnded *m = header;
+    vhosts_ended(s->client, m->prefix);
+}
+
 #define FORWARD(function, type)                                                                              \
     static void take_##function(void *ctx, struct link *link, const void *header, struct body *body) {       \
         const type *m = header;                                                                              \
@@ -281,6 +288,7 @@ static const frame_handler in_session[FRAME_TYPES] = {
     [FRAME_FETCHED] = take_on_fetched,
     [FRAME_ROUTES] = take_on_routes,
     [FRAME_RIGHTS] = on_rights,
+    [FRAME_VHOST_ENDED] = on_vhost_ended,
 };
 
 uint64_t session_token;

@@ -191,3 +191,11 @@ groups:
         annotations:
           summary: "{{ $value | humanize }} messages a second are refused: {{ $labels.reason }}"
           action: "Publishers get this error; 'full' means a limit of the mailbox."
+      # A limit of 0 closes a virtual host on purpose.
+      - alert: MailroomVhostNearLimit
+        expr: max without (instance) (mailroom_vhost_usage / (mailroom_vhost_limit > 0)) >= 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Virtual host {{ $labels.vhost }} uses {{ $value | humanizePercentage }} of its limit of {{ $labels.resource }}"
+          action: "Run 'mailroom vhost list'. Look for a leak or a backlog, or raise the limit."

@@ -296,3 +296,23 @@ tests:
             exp_annotations:
               summary: "n1 has reached limits.memory: publishes are refused"
               action: "Raise the limit, or let the consumers catch up."
+  - name: a virtual host near a limit is reported once
+    interval: 30s
+    input_series:
+      - {series: 'mailroom_vhost_usage{instance="n1",vhost="shop",resource="queues"}', values: '19x30'}
+      - {series: 'mailroom_vhost_limit{instance="n1",vhost="shop",resource="queues"}', values: '20x30'}
+      - {series: 'mailroom_vhost_usage{instance="n2",vhost="shop",resource="queues"}', values: '19x30'}
+      - {series: 'mailroom_vhost_limit{instance="n2",vhost="shop",resource="queues"}', values: '20x30'}
+      - {series: 'mailroom_vhost_usage{instance="n1",vhost="shop",resource="bindings"}', values: '17x30'}
+      - {series: 'mailroom_vhost_limit{instance="n1",vhost="shop",resource="bindings"}', values: '20x30'}
+      - {series: 'mailroom_vhost_usage{instance="n1",vhost="free",resource="queues"}', values: '5000x30'}
+      - {series: 'mailroom_vhost_usage{instance="n1",vhost="closed",resource="queues"}', values: '3x30'}
+      - {series: 'mailroom_vhost_limit{instance="n1",vhost="closed",resource="queues"}', values: '0x30'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: MailroomVhostNearLimit
+        exp_alerts:
+          - exp_labels: {severity: warning, vhost: shop, resource: queues}
+            exp_annotations:
+              summary: "Virtual host shop uses 95% of its limit of queues"
+              action: "Run 'mailroom vhost list'. Look for a leak or a backlog, or raise the limit."

@@ -32,6 +32,12 @@ static const struct request_row rows[] = {
     ROW(POLICY_CHANGE, CHANGES, METADATA, .level = LEVEL_SAFETY),
     ROW(POLICY_LIST, READS, CONTROLLER, MAY_SEE_ALL, .level = LEVEL_SAFETY, .catches_up = true),
 
+    ROW(VHOST_CREATE, CHANGES, METADATA, .level = LEVEL_TENANTS, .catches_up = true),
+    ROW(VHOST_UPDATE, CHANGES, METADATA, .level = LEVEL_TENANTS, .catches_up = true),
+    ROW(VHOST_DELETE, CHANGES, METADATA, .level = LEVEL_TENANTS, .done_before = ERR_NOT_FOUND, .catches_up = true),
+    ROW(VHOST_LIST, READS, CONTROLLER, MAY_ASK, .level = LEVEL_TENANTS, .catches_up = true),
+    ROW(VHOST_KNOWN, READS, CONTROLLER, MAY_ASK, .level = LEVEL_TENANTS),
+
     ROW(USER_CHANGE, CHANGES, METADATA, MAY_ADMINISTER, ON_USER, .stale_ends = true),
     ROW(PASSWORD_REPLACE, CHANGES, METADATA, MAY_ACT_AS_GATEWAY),
     ROW(USER_LIST, READS, CONTROLLER, .catches_up = true),

@@ -139,7 +139,7 @@ class Management(harness.Case):
         self.assertEqual([self.status('POST', f'bindings/@/e/amq.topic/{to}', {}) for to in ('q/q', 'e/amq.fanout')],
                          [201, 201])
         self.assertEqual([self.status('DELETE', f'vhosts/{host}') for host in ('@', '@', '%2F')], [204, 404, 400])
-        self.assertEqual((self.names('queues/@'), self.names('queues/@2')), ([], ['q']))
+        self.assertEqual((self.ask('GET', 'queues/@'), self.names('queues/@2')), (MISSING, ['q']))
         self.assertEqual(self.ask('GET', 'exchanges/@/x'), MISSING)
         admin = self.imported('administrator', '', '', '')
         self.assertEqual(self.status('PUT', 'vhosts/@3', user=admin), 201)

@@ -81,6 +81,7 @@ void channel_refuse(struct channel *ch, amqp_method_number_t method, const mr_er
         break;
     case MR_EINVALID:
     case MR_EEXISTS:
+    case MR_ELIMIT:
     case MR_ETOOLARGE:
     case MR_EVERSION:
         code = AMQP_PRECONDITION_FAILED;

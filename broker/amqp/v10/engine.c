@@ -47,6 +47,7 @@ const char *engine_condition(int code) {
     case MR_EINVALID:
         return "amqp:invalid-field";
     case MR_EFULL:
+    case MR_ELIMIT:
     case MR_EDISKFULL:
     case MR_ENOMEMORY:
     case MR_EBUSY:

@@ -243,6 +243,7 @@ static int status_of(const struct declarer *d) {
         return 404;
     case MR_EDENIED:
     case MR_ELOGIN:
+    case MR_ELIMIT:
         return 403;
     case MR_EEXISTS:
         return 409;

@@ -156,6 +156,7 @@ struct request_terms {
     usec_t expires;  /* it must not begin later (wire/requests.h); 0: until the timeout */
     uint64_t id;     /* the same in all copies; 0: none */
     bool renews;     /* it catches up to renew a lease, and nobody waits for it */
+    bool is_step;    /* it removes one thing of a virtual host, and the client asks again (vhosts.c) */
 };
 
 /* A request without a reply yet. */
@@ -178,7 +179,7 @@ struct request {
     bool applied;   /* reply when all live nodes have applied it */
     usec_t applied_at;
     uint64_t mailbox;      /* also wait until the leaders of this mailbox have it; 0: none */
-    bool walks; /* it has changed a policy, and waits until all mailboxes have theirs */
+    bool walks; /* it waits until all mailboxes have their policies, or its virtual host is gone */
     uint64_t leases_index; /* also wait until no lease is older than this (leases.c); 0: do not */
     uint64_t visible_index;
     usec_t visible_by;

@@ -9,6 +9,7 @@
 #include "base/body.h"
 #include "base/expression.h"
 #include "controller/core/core.h"
+#include "controller/core/vhosts.h"
 #include "model/password_hash.h"
 #include "model/settings.h"
 #include "wire/settings_message.h"
@@ -206,6 +207,10 @@ static struct request_terms terms_of(const struct controller_link *l, const Mr__
     return (struct request_terms){FROM_GATEWAY, l->id, m->request, m->deadline_us, m->expires, m->id};
 }
 
+static bool changes_vhost(const Mr__Request *m) {
+    return m->what_case >= MR__REQUEST__WHAT_VHOST_CREATE && m->what_case <= MR__REQUEST__WHAT_VHOST_DELETE;
+}
+
 static void on_change(struct controller_link *l, const Mr__Request *m) {
     struct command command;
     struct err_detail detail;
@@ -218,16 +223,20 @@ static void on_change(struct controller_link *l, const Mr__Request *m) {
                     ? user_of(l->controller, m->user_change, &command, &detail)
                 : m->what_case == MR__REQUEST__WHAT_PASSWORD_REPLACE
                     ? password_of(l->controller, m->password_replace, &command, &detail)
+                    : changes_vhost(m) ? vhosts_command_of(l->controller, m, &command, &detail)
                     : command_of(l->controller, m, &command, &detail);
     if (!fits) {
         controller_refuse(l, m->request, detail.code, detail.text);
         return;
     }
+    struct request_terms terms = terms_of(l, m);
+    terms.is_step = m->what_case == MR__REQUEST__WHAT_VHOST_DELETE && command.type != COMMAND_VHOST_DELETE;
+    if (terms.is_step) /* after the level has risen, a second copy must not get this result */
+        terms.id = ~terms.id;
     struct encoder e = {0};
     command_encode(&command, &e);
     command_free(&command);
     struct body *body = encoder_body(&e);
-    struct request_terms terms = terms_of(l, m);
     requests_change(l->controller, &terms, body);
     body_drop(body);
 }
@@ -267,6 +276,8 @@ static void on_host_request(struct controller_link *l, const Mr__Request *m) {
 static request_handler *const own_handlers[] = {
     [MR__REQUEST__WHAT_CONNECTION_COUNT] = on_host_request,
     [MR__REQUEST__WHAT_POLICY_LIST] = on_policy_list,
+    [MR__REQUEST__WHAT_VHOST_LIST] = on_vhost_list,
+    [MR__REQUEST__WHAT_VHOST_KNOWN] = on_vhost_list,
     [MR__REQUEST__WHAT_MAILBOX_RECOVER] = on_recover,
     [MR__REQUEST__WHAT_CATCH_UP] = on_catch_up,
     [MR__REQUEST__WHAT_CLUSTER_STATUS] = status_cluster,

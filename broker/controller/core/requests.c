@@ -17,6 +17,7 @@
 #include "base/body.h"
 #include "base/xalloc.h"
 #include "controller/core/core.h"
+#include "controller/core/vhosts.h"
 #include "testing/mutation.h"
 
 #define REQUEST_TIMEOUT_DEFAULT_US (10 * USEC_S)
@@ -57,10 +58,13 @@ void controller_refuse(struct controller_link *l, uint64_t number, enum err code
 
 static void answer(struct controller *c, struct request *r, enum err code, const char *text) {
     struct controller_link *l = controller_link_by_id(c, r->terms.link); /* NULL: closed */
+    if (r->terms.is_step && code == ERR_NOT_FOUND) /* the thing has ended by itself */
+        code = ERR_OK;
     if (l && r->terms.from == FROM_GATEWAY) {
         controller_respond(
             l, r->terms.number,
-            NEW(response, .code = code, .text = (char *)text, .operation = r->result.operation));
+            NEW(response, .code = code, .text = (char *)text, .operation = r->result.operation,
+                .incomplete = r->terms.is_step));
     } else if (l && r->terms.from == FROM_CONTROLLER) {
         SEND(l->link, propose_reply, .request = r->terms.number, .code = code, .text = (char *)text,
              .index = r->visible_index, .operation = r->result.operation);
@@ -286,6 +290,21 @@ static void propose_here(struct controller *c, struct request *r) {
 
 /* ---- all waiting requests ---- */
 
+/* A leader of an earlier release could only say that it does not know the command. True: it is refused. */
+static bool refuse_if_newer(struct controller *c, struct request *r, const struct peer *leader) {
+    unsigned level = link_level(leader->link->link);
+    char text[ERR_DETAIL_BYTES];
+    struct command command;
+    if (level >= RELEASE_LEVEL || !r->command || !command_decode(r->command->data, r->command->size, &command))
+        return false;
+    bool newer = command_level(&command) > level;
+    command_free(&command);
+    snprintf(text, sizeof text, "all nodes must be upgraded first: node %s runs an earlier release", leader->name);
+    if (newer)
+        answer(c, r, ERR_VERSION, text);
+    return newer;
+}
+
 static void process_request(struct controller *c, struct request *r) {
     member_t leading = election_leader(c->election);
     if (leading && leading != r->leader && !r->applied && (r->catch_up || r->command))
@@ -320,6 +339,8 @@ static void process_request(struct controller *c, struct request *r) {
     const struct peer *leader = controllers_member(c, leading);
     usec_t expires;
     if (!leader || !leader->link || !expiry_at(leader, &r->terms, &expires))
+        return;
+    if (refuse_if_newer(c, r, leader))
         return;
     ProtobufCBinaryData command = {0};
     if (r->command)
@@ -472,7 +493,7 @@ static bool visible(struct controller *c, const struct request *r, uint64_t own)
 /* Whether gateways and shards confirm it (exchanges.c). */
 static bool needs_confirmation(enum command_type type) {
     return type == COMMAND_EXCHANGE || type == COMMAND_MAILBOX_UPDATE || type == COMMAND_MAILBOX_DELETE ||
-           type == COMMAND_MAILBOX_END || type == COMMAND_SUBSCRIPTION_CREATE ||
+           type == COMMAND_MAILBOX_END || type == COMMAND_VHOST_DELETE || type == COMMAND_SUBSCRIPTION_CREATE ||
            type == COMMAND_SUBSCRIPTION_DELETE || type == COMMAND_SUBSCRIPTION_PAUSE || type == COMMAND_POLICY;
 }
 
@@ -504,6 +525,14 @@ static uint64_t mailbox_changed(const struct controller *c, const struct request
     return b ? b->id : 0;
 }
 
+static bool deletes_vhost(const struct request *r) {
+    return r->command->data[0] == COMMAND_VHOST_DELETE;
+}
+
+static bool slices_remain(const struct controller *c, const struct request *r) {
+    return deletes_vhost(r) ? vhosts_still_deleting(c, r->command) : metadata_policy_walk(c->metadata).next != 0;
+}
+
 void requests_answer_visible(struct controller *c) {
     usec_t now = controller_now(c);
     uint64_t own = c->requests ? exchanges_visible_index(c) : 0;
@@ -515,7 +544,7 @@ void requests_answer_visible(struct controller *c) {
             r->visible_index = replica_commit(c->replica);
             r->visible_by = USEC_NEVER;
         }
-        if (r->walks && metadata_policy_walk(c->metadata).next)
+        if (r->walks && slices_remain(c, r))
             continue;
         if (r->walks) /* nodes have to confirm the last slice */
             mark_applied(c, r, metadata_index(c->metadata));
@@ -536,11 +565,11 @@ static void mark_applied(struct controller *c, struct request *r, uint64_t index
     r->visible_by = visible_by(c, r);
     if (!needs_confirmation(type))
         return;
-    if (routes)
+    if (routes || type == COMMAND_VHOST_DELETE)
         r->leases_index = c->routes_index;
-    else if (type == COMMAND_POLICY)
-        r->walks = r->result.code == ERR_OK && metadata_policy_walk(c->metadata).next;
-    else
+    if (type == COMMAND_POLICY || type == COMMAND_VHOST_DELETE)
+        r->walks = r->result.code == ERR_OK && slices_remain(c, r);
+    else if (!routes)
         r->mailbox = mailbox_changed(c, r);
 }
 
@@ -568,6 +597,7 @@ void requests_tick(struct controller *c) {
             answer(c, r, ERR_TIMEOUT,
                    r->to_node   ? "no reply from the node in time: the request may have been carried out"
                    : r->matching ? TEXT_MATCHING
+                   : r->walks && deletes_vhost(r) ? "the virtual host is still being deleted"
                    : r->walks ? "the policy is changed, but has not reached all mailboxes yet"
                    : r->applied ? "the change is made, but a node that does not answer may not use it yet"
                                 : TEXT_NO_CONTROLLER);

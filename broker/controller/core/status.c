@@ -13,6 +13,7 @@
 #include "base/xalloc.h"
 #include "cluster/operation.h"
 #include "controller/core/core.h"
+#include "controller/core/vhosts.h"
 #include "supervisor/child.h"
 #include "wire/settings_message.h"
 
@@ -135,6 +136,7 @@ void status_map(struct controller_link *l) {
     size_t count = 0;
     while ((b = metadata_mailbox_next(c->metadata, b ? b->id : 0)))
         ids[count++] = b->id;
+    vhosts_send(l, NULL);
     send_map(l, MAP_COMPLETE | MAP_NODES | MAP_USERS, ids, count);
     free(ids);
 }
@@ -153,6 +155,7 @@ void status_map_changed(struct controller *c, const struct metadata_changes *cha
     LINKS_EACH(c, l) {
         if (l->kind != LINK_GATEWAY)
             continue;
+        vhosts_send(l, changes);
         if (changes->everything)
             status_map(l);
         else if (count || changes->nodes_count || changes->users)

@@ -1,0 +1,191 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/definitions/vhosts.h"
+
+#include <string.h>
+
+#include "base/utf8.h"
+#include "client/json/vhost.h"
+
+enum { FETCHED_SINGLY = 16 /* hosts of a document; for more, the whole list is cheaper */ };
+
+/* The parts that v->fields names. null: as in a new host. */
+static json_t *entry_of(const mr_vhost *v) {
+    json_t *out = json_object();
+    if (v->fields & MR_VHOST_SET_DESCRIPTION)
+        json_object_set_new(out, "description", v->description[0] ? json_string_nocheck(v->description) : json_null());
+    if (v->fields & MR_VHOST_SET_TAGS)
+        json_object_set_new(out, "tags", v->tags[0] ? json_vhost_tags(v->tags) : json_null());
+    if (v->fields & MR_VHOST_SET_QUEUE_TYPE)
+        json_object_set_new(out, "default-queue-type",
+                            v->default_queue_type[0] ? json_string(v->default_queue_type) : json_null());
+    for (int i = 0; i < VHOST_LIMITS; i++)
+        if (v->fields & (unsigned)MR_VHOST_SET_LIMIT << i)
+            json_object_set_new(out, vhost_limits[i].name, v->limits[i] < 0 ? json_null() : json_integer(v->limits[i]));
+    return out;
+}
+
+/* A host without settings needs no entry if it always exists, or if no file can name it: its contents bring it back. */
+static bool is_exported(const mr_vhost *v) {
+    struct vhost named = vhost_named(v->name);
+    size_t size = strlen(v->name);
+    bool can_be_named = strcmp(named.prefix, v->prefix) == 0 && utf8_part(v->name, size) == size;
+    return !v->deleting && (v->fields || (v->prefix[0] && can_be_named));
+}
+
+void vhosts_export(mr_client *client, json_t *root, mr_error *error) {
+    const mr_vhost_list *list;
+    json_t *all = json_object();
+    if (mr_vhosts(client, NULL, MR_TIMEOUT_DEFAULT, &list, error) == MR_EVERSION)
+        error->code = MR_OK;
+    for (size_t i = 0; list && list->has_records && i < list->count; i++)
+        if (is_exported(list->vhosts[i]))
+            json_object_set_new_nocheck(all, list->vhosts[i]->name, entry_of(list->vhosts[i]));
+    if (json_object_size(all))
+        json_object_set(root, "vhosts", all);
+    json_decref(all);
+    mr_info_free(list);
+}
+
+/* ---- reading a document ---- */
+
+/* document_named would allow only the names of mailboxes. */
+static json_t *entries_of(struct document *d) {
+    json_t *given = document_get(d->root, "vhosts");
+    if (!given || json_is_object(given))
+        return given;
+    json_t *list = document_list(d, d->root, "vhosts"), *named = document_keep(d, json_object(), 0);
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        json_t *item = json_array_get(list, i);
+        const char *name =
+            json_is_object(item) ? document_text(d, item, "name", "") : document_scalar(d, item, "vhosts", "");
+        if (json_object_get(named, name))
+            document_error(d, item, "vhosts: '%.200s' is given twice", name);
+        json_object_set_nocheck(named, name, json_is_object(item) ? item : json_null());
+    }
+    return named;
+}
+
+static mr_vhost entry_read(struct document *d, const char *name, json_t *entry, char tags[VHOST_TEXT_BYTES_MAX + 1]) {
+    enum { OWN_KEYS = 4 };
+    const char *keys[OWN_KEYS + VHOST_LIMITS + 1] = {"description", "tags", "default-queue-type", "name"};
+    mr_vhost v = {.struct_size = sizeof v, .name = name, .tags = tags};
+    document_place(d, "vhost", name);
+    if (!name[0] || strlen(name) >= ROUTE_NAME_BYTES)
+        document_error(d, entry, "expected a name of 1 to %d bytes", ROUTE_NAME_BYTES - 1);
+    v.description = document_text(d, entry, "description", NULL);
+    if (v.description && strlen(v.description) > VHOST_TEXT_BYTES_MAX)
+        document_error(d, entry, "description: expected at most %d bytes", VHOST_TEXT_BYTES_MAX);
+    json_t *given_tags = document_get(entry, "tags");
+    if (given_tags && !vhost_tags_read(given_tags, tags))
+        document_error(d, given_tags, "tags: expected " VHOST_TAGS_EXPECTED);
+    const char *word = document_text(d, entry, "default-queue-type", NULL);
+    int type = word ? choice_parse(word, vhost_type_words) : 0;
+    if (type < 0)
+        document_invalid(d, entry, "default-queue-type", VHOST_TYPES_EXPECTED);
+    v.default_queue_type = vhost_queue_types[type < 0 ? 0 : type];
+    v.fields = (v.description ? MR_VHOST_SET_DESCRIPTION : 0) | (given_tags ? MR_VHOST_SET_TAGS : 0) |
+               (word ? MR_VHOST_SET_QUEUE_TYPE : 0);
+    for (int i = 0; i < VHOST_LIMITS; i++) {
+        const char *key = keys[OWN_KEYS + i] = vhost_limits[i].name, *text = document_text(d, entry, key, NULL);
+        if (text)
+            v.fields |= (unsigned)MR_VHOST_SET_LIMIT << i;
+        if (text && !vhost_limit_parse(i, text, &v.limits[i]))
+            document_invalid(d, entry, key, vhost_limit_expected(i));
+    }
+    document_keys(d, entry, keys);
+    return v;
+}
+
+/* ---- applying ---- */
+
+/* name NULL: all. */
+static void fetch(struct apply *a, const char *name) {
+    const mr_vhost_list *list;
+    int code = mr_vhosts(a->client, name, MR_TIMEOUT_DEFAULT, &list, &a->error);
+    if (code == MR_ENOTFOUND || code == MR_EINVALID)
+        a->error.code = MR_OK;
+    for (size_t i = 0; list && i < list->count; i++)
+        json_object_set_new_nocheck(a->vhosts, name ? name : list->vhosts[i]->name, entry_of(list->vhosts[i]));
+    if (list)
+        a->lacks_vhost_records = !list->has_records;
+    mr_info_free(list);
+}
+
+static void fetch_all(struct apply *a, json_t *entries) {
+    const char *name;
+    json_t *entry;
+    bool singly = json_object_size(entries) <= FETCHED_SINGLY;
+    a->vhosts = document_keep(a->document, json_object(), 0);
+    fetch(a, singly ? "/" : NULL);
+    json_object_foreach(entries, name, entry) {
+        if (singly && !a->error.code)
+            fetch(a, name);
+    }
+}
+
+void vhosts_raise_limits(struct apply *a) {
+    char tags[VHOST_TEXT_BYTES_MAX + 1];
+    const char *name;
+    json_t *entries = a->writes ? entries_of(a->document) : NULL, *entry;
+    json_object_foreach(entries, name, entry) {
+        mr_vhost v = entry_read(a->document, name, entry, tags);
+        unsigned higher = 0;
+        for (int i = 0; i < VHOST_LIMITS; i++) {
+            const json_t *old = json_object_get(json_object_get(a->vhosts, name), vhost_limits[i].name);
+            if (old && (v.limits[i] < 0 || v.limits[i] > json_integer_value(old)))
+                higher |= (unsigned)MR_VHOST_SET_LIMIT << i;
+        }
+        v.fields &= higher;
+        if (v.fields && mr_vhost_update(a->client, &v, MR_TIMEOUT_DEFAULT, &a->error) != MR_OK)
+            return;
+    }
+}
+
+/* ": tags, max-queues"; "": the host has all that is wanted. */
+static void describe_changes(const mr_vhost *v, const json_t *old, char out[DOCUMENT_TEXT_BYTES]) {
+    json_t *wanted = entry_of(v), *value;
+    const char *key;
+    out[0] = 0;
+    json_object_foreach(wanted, key, value) {
+        const json_t *has = json_object_get(old, key);
+        size_t used = strlen(out);
+        if (!json_equal(has ? has : json_null(), value))
+            snprintf(out + used, DOCUMENT_TEXT_BYTES - used, "%s %s", used ? "," : ":", key);
+    }
+    json_decref(wanted);
+}
+
+static void entry_apply(struct apply *a, const mr_vhost *v, json_t *entry) {
+    const json_t *old = json_object_get(a->vhosts, v->name);
+    char changes[DOCUMENT_TEXT_BYTES];
+    describe_changes(v, old, changes);
+    if (old && !changes[0])
+        return;
+    if (changes[0] && a->lacks_vhost_records)
+        document_error(a->document, entry, "all nodes must be upgraded first%s", changes);
+    if (a->writes && (old || mr_vhost_create(a->client, v, MR_TIMEOUT_DEFAULT, &a->error) == MR_EEXISTS))
+        a->error.code = mr_vhost_update(a->client, v, MR_TIMEOUT_DEFAULT, &a->error);
+    if (a->error.code == MR_EDENIED && !changes[0]) /* this user's first declaration creates the host */
+        a->error.code = MR_OK;
+    else
+        apply_note(a, old ? "update" : "create", "%s", changes);
+}
+
+void vhosts_apply(struct apply *a) {
+    struct document *d = a->document;
+    char tags[VHOST_TEXT_BYTES_MAX + 1];
+    const char *name;
+    if (a->error.code)
+        return;
+    d->place[0] = 0;
+    json_t *entries = entries_of(d), *entry;
+    document_check_total(d, "virtual hosts", json_object_size(entries), VHOSTS_MAX);
+    if (json_object_size(entries) && !a->vhosts)
+        fetch_all(a, entries);
+    json_object_foreach(entries, name, entry) {
+        if (a->error.code)
+            return;
+        mr_vhost v = entry_read(d, name, entry, tags);
+        entry_apply(a, &v, entry);
+    }
+}
