@@ -245,6 +245,7 @@ struct http_answer management_answer(struct management *m, struct http_request *
                               .peer = peer,
                               .vhost = "/",
                               .prefix = q->prefix,
+                              .exact = m->config->exact_answers,
                               .strict = m->config->strict_declarations};
     q->by.client = client;
     init_amqp_pool(&q->pool, AMQP_FRAME_MIN_SIZE);

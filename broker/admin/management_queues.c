@@ -6,6 +6,7 @@
 
 #include "admin/errors.h"
 #include "admin/management.h"
+#include "client/json/arguments.h"
 #include "client/json/json.h"
 
 /* ---- numbers ---- */
@@ -65,36 +66,12 @@ json_t *totals_message_stats(const struct totals *t) {
 
 /* ---- descriptions ---- */
 
-/* For a mailbox that was not declared, or by an earlier release. */
-static json_t *arguments_of(const mr_settings *s) {
-    char exchange[ROUTE_NAME_BYTES] = "";
-    bool limited = s->max_messages || s->max_bytes || s->limit_zero;
-    if (s->dead_letter_exchange[0])
-        route_exchange_declared(s->dead_letter_exchange, exchange);
-    const char *key =
-        s->dead_letter[0] ? s->dead_letter + route_prefix_size(s->dead_letter) : s->dead_letter_key;
-    const struct {
-        bool present;
-        const char *name, *text; /* NULL: a number */
-        uint64_t number;
-    } rows[] = {{s->ttl_ms || s->ttl_zero, "x-message-ttl", .number = (uint64_t)s->ttl_ms},
-                {s->expires_ms, "x-expires", .number = (uint64_t)s->expires_ms},
-                {s->max_messages || s->limit_zero, "x-max-length", .number = s->max_messages},
-                {s->max_bytes, "x-max-length-bytes", .number = s->max_bytes},
-                {limited && s->overflow == MR_OVERFLOW_REJECT, "x-overflow", "reject-publish"},
-                {s->dead_letter[0] || s->dead_letter_exchange[0], "x-dead-letter-exchange", exchange},
-                {key[0], "x-dead-letter-routing-key", key},
-                {s->max_deliveries, "x-delivery-limit", .number = s->max_deliveries - 1},
-                {s->quorum, "x-queue-type", "quorum"},
-                {s->priorities && !s->quorum, "x-max-priority", .number = s->priorities - 1}};
-    json_t *json = json_object();
-    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
-        if (rows[i].present)
-            json_object_set_new(json, rows[i].name,
-                                rows[i].text ? json_name(rows[i].text)
-                                             : json_integer((json_int_t)rows[i].number));
-    if (s->dispatch == MR_DISPATCH_EXCLUSIVE)
-        json_object_set_new(json, "x-single-active-consumer", json_true());
+static json_t *arguments_of(const mr_declared *declared) {
+    struct encoder e = {0};
+    json_t *json = json_loads(declared->arguments, JSON_ALLOW_NUL, NULL);
+    if (!json)
+        json = json_arguments(arguments_shown("", declared->own, &e));
+    encoder_free(&e);
     return json;
 }
 
@@ -106,14 +83,12 @@ static json_t *name_or_null(const char *name) {
 static json_t *describe(const struct inquiry *q, const mr_mailbox_info *m, const char *name,
                         const struct totals *t) {
     const mr_settings *s = m->settings;
-    json_t *arguments = json_loads(m->declared->arguments, 0, NULL);
     json_t *json = json_pack(
         "{s:o, s:o, s:s, s:b, s:b, s:b, s:o, s:o, s:o, s:s}", "name", json_name(name), "vhost",
         inquiry_vhost(q, m->name), "type", s->quorum ? "quorum" : "classic", "durable",
         s->durability == MR_SYNCED, "auto_delete", s->auto_delete, "exclusive", s->owner[0] != 0, "arguments",
-        arguments ? arguments : arguments_of(m->declared->own), "policy", name_or_null(m->declared->policy),
-        "operator_policy", name_or_null(m->declared->operator_policy), "state",
-        t->counts.incomplete ? "down" : "running");
+        arguments_of(m->declared), "policy", name_or_null(m->declared->policy), "operator_policy",
+        name_or_null(m->declared->operator_policy), "state", t->counts.incomplete ? "down" : "running");
     if (t->counts.incomplete)
         return json;
     set_count(json, "consumers", t->counts.consumers);
@@ -191,7 +166,7 @@ bool queue_put(struct inquiry *q) {
                               .arguments = q->arguments};
     if (!r.queue.name[0])
         return declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "the queue has no name");
-    bool done = queue_read(&q->by, &m, &r) && declare_queue(&q->by, &r);
+    bool done = queue_read(&q->by, &m, &q->pool, &r) && declare_queue(&q->by, &r);
     q->answer.status = r.created ? 201 : 204;
     return done;
 }

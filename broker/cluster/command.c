@@ -11,11 +11,16 @@ enum { TYPE_WITH_ID = 0x80 }; /* in the first byte: the id follows it */
 /* Earlier releases cannot read that part of the command. */
 static bool has_declaration(const struct command *c) {
     return c->type == COMMAND_MAILBOX_CREATE &&
-           (c->mailbox_create.arguments[0] || c->mailbox_create.policies_version);
+           (c->mailbox_create.text[0] || c->mailbox_create.typed || c->policies_version);
+}
+
+static bool is_typed(const struct command *c) {
+    return (c->type == COMMAND_MAILBOX_CREATE && c->mailbox_create.typed) ||
+           (c->type == COMMAND_POLICY && c->policy.item.typed);
 }
 
 uint32_t command_level(const struct command *c) {
-    if (c->type >= COMMAND_VHOST_CREATE)
+    if (c->type >= COMMAND_VHOST_CREATE || is_typed(c))
         return LEVEL_TENANTS;
     if (c->id || c->type >= COMMAND_POLICY || has_declaration(c))
         return LEVEL_SAFETY;
@@ -187,9 +192,11 @@ static void encode_mailbox_create(const struct command *c, struct encoder *e) {
     }
     if (!has_declaration(c))
         return;
-    encode_string(e, c->mailbox_create.arguments);
-    encode_varint(e, c->mailbox_create.policies_version);
-    choice_encode(&c->mailbox_create.choice, e);
+    encode_string(e, c->mailbox_create.text);
+    encode_varint(e, c->policies_version);
+    choice_encode(&c->choice, e);
+    if (c->mailbox_create.typed)
+        encode_bytes(e, c->mailbox_create.arguments.data, c->mailbox_create.arguments.size);
 }
 
 static bool decode_mailbox_create(struct decoder *d, struct command *c) {
@@ -205,9 +212,12 @@ static bool decode_mailbox_create(struct decoder *d, struct command *c) {
     }
     if (!decoder_left(d))
         return true;
-    decode_string(d, c->mailbox_create.arguments, sizeof c->mailbox_create.arguments);
-    c->mailbox_create.policies_version = decode_varint(d);
-    choice_decode(d, &c->mailbox_create.choice);
+    decode_string(d, c->mailbox_create.text, sizeof c->mailbox_create.text);
+    c->policies_version = decode_varint(d);
+    choice_decode(d, &c->choice);
+    c->mailbox_create.typed = decoder_left(d) > 0;
+    if (c->mailbox_create.typed)
+        c->mailbox_create.arguments = arguments_decode(d);
     return true;
 }
 
@@ -241,6 +251,13 @@ static void encode_matched(const struct command *c, struct encoder *e) {
     for (uint32_t i = 0; i < c->matched.count; i++) {
         encode_varint(e, c->matched.items[i].mailbox);
         choice_encode(&c->matched.items[i].choice, e);
+        if (!c->matched.items[i].mailbox)
+            encode_string(e, c->matched.items[i].exchange);
+    }
+    if (c->matched.by_host) {
+        encode_string(e, c->matched.prefix);
+        encode_string(e, c->matched.first_exchange);
+        encode_string(e, c->matched.next_exchange);
     }
 }
 
@@ -254,6 +271,14 @@ static bool decode_matched(struct decoder *d, struct command *c) {
     for (uint32_t i = 0; i < c->matched.count; i++) {
         c->matched.items[i].mailbox = decode_varint(d);
         choice_decode(d, &c->matched.items[i].choice);
+        if (!c->matched.items[i].mailbox)
+            decode_string(d, c->matched.items[i].exchange, sizeof c->matched.items[i].exchange);
+    }
+    c->matched.by_host = decoder_left(d) > 0;
+    if (c->matched.by_host) {
+        decode_string(d, c->matched.prefix, sizeof c->matched.prefix);
+        decode_string(d, c->matched.first_exchange, sizeof c->matched.first_exchange);
+        decode_string(d, c->matched.next_exchange, sizeof c->matched.next_exchange);
     }
     return true;
 }
@@ -372,11 +397,23 @@ static bool decode_user(struct decoder *d, struct command *c) {
     return user_change_decode(decode_raw(d, size), size, &c->user);
 }
 
+enum { EXCHANGE_WITH_CHOICE = 0xff }; /* no encoded change begins with this byte */
+
 static void encode_exchange(const struct command *c, struct encoder *e) {
+    if (c->policies_version) {
+        encode_u8(e, EXCHANGE_WITH_CHOICE);
+        encode_varint(e, c->policies_version);
+        choice_encode(&c->choice, e);
+    }
     exchange_change_encode(&c->exchange, e);
 }
 
 static bool decode_exchange(struct decoder *d, struct command *c) {
+    if (decoder_left(d) && d->data[d->position] == EXCHANGE_WITH_CHOICE) {
+        decode_u8(d);
+        c->policies_version = decode_varint(d);
+        choice_decode(d, &c->choice);
+    }
     bool valid = exchange_change_decode(d, &c->exchange);
     c->exchange.owned = as_declared_keep(&c->exchange.declared);
     return valid;
@@ -472,6 +509,7 @@ bool command_decode(const void *data, size_t size, struct command *out) {
 }
 
 void command_free(struct command *c) {
+    encoder_free(&c->room);
     switch (c->type) {
     case COMMAND_FORM:
         free(c->form.nodes);

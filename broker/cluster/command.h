@@ -18,7 +18,7 @@
 #include "base/codec.h"
 #include "base/level.h"
 #include "model/exchanges.h"
-#include "model/policies.h"
+#include "model/policy_table.h"
 #include "model/settings.h"
 #include "model/users.h"
 #include "model/vhosts.h"
@@ -104,19 +104,24 @@ struct drop_done {
     member_t member;
 };
 
-/* The policies of a mailbox: positions in one version of their table, from 1; 0: none. */
+/* The policies of a mailbox or exchange: positions in one version of their scope, from 1; 0: none. */
 struct policy_choice {
     uint32_t numbers[POLICY_LAYERS];
 };
 
 struct policy_match {
-    uint64_t mailbox;
+    uint64_t mailbox; /* 0: the match is of an exchange */
     struct policy_choice choice;
+    char exchange[NAME_BYTES_MAX + 1];
 };
 
 struct command {
     enum command_type type;
     uint64_t id; /* of a client's request, which is applied only once; 0: none */
+    /* The leading controller fills in these two for a new mailbox or exchange. */
+    uint64_t policies_version;
+    struct policy_choice choice;
+    struct encoder room; /* may hold the typed arguments of the command; command_free frees it */
     union {
         struct {
             char cluster[NODE_NAME_BYTES_MAX + 1];
@@ -136,9 +141,9 @@ struct command {
             uint32_t count; /* 0 in a request: the leading controller fills in the placement */
             struct placing *placing;
             uint32_t near; /* for control_prepare, not encoded: id of the node that got the request */
-            char arguments[DECLARATION_ARGUMENTS_BYTES_MAX + 1];
-            uint64_t policies_version; /* the leading controller fills in these two */
-            struct policy_choice choice;
+            char text[DECLARATION_TEXT_BYTES_MAX + 1]; /* these three are as in struct declaration */
+            bool typed;
+            struct arguments arguments;
         } mailbox_create;
         struct {
             char name[NAME_BYTES_MAX + 1];
@@ -153,6 +158,9 @@ struct command {
             uint64_t version, first, next; /* struct policy_walk before and after it */
             uint32_t count;
             struct policy_match *items;
+            bool by_host; /* from LEVEL_TENANTS on, with the fields below */
+            char prefix[ROUTE_PREFIX_BYTES], first_exchange[NAME_BYTES_MAX + 1],
+                next_exchange[NAME_BYTES_MAX + 1];
         } matched;
         struct {
             char name[NAME_BYTES_MAX + 1];
@@ -203,7 +211,7 @@ struct command {
 uint32_t command_level(const struct command *c);
 
 void command_encode(const struct command *c, struct encoder *e);
-/* False: malformed, or unknown to this release; *out is empty. */
+/* Typed arguments point into the data. False: malformed, or unknown to this release; *out is empty. */
 bool command_decode(const void *data, size_t size, struct command *out);
 void command_free(struct command *c);
 

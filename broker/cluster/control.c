@@ -63,6 +63,7 @@ void control_stop(struct control *c) {
     memset(c->tallies, 0, sizeof c->tallies);
     c->blocked = c->blocked_reported = 0;
     c->leaving_count = 0;
+    control_forget_walks(c);
     c->running = false;
 }
 

@@ -210,8 +210,8 @@ struct policy_search {
     struct policy_choice choice;
 };
 
-/* For a MAILBOX_CREATE, before control_prepare: fill in its policies. False: the patterns need more time; call
- * again at control_deadline. */
+/* Before control_prepare: fill in the policies of a new mailbox or exchange. False: the patterns need more
+ * time; call again at control_deadline. */
 bool control_choose_policies(struct control *c, struct command *create, struct policy_search *search, usec_t now,
                              struct control_effects *fx);
 

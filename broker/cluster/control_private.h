@@ -156,10 +156,7 @@ struct control {
     uint64_t vhost_sweep_tag; /* of the slice that was proposed last */
     usec_t vhost_sweep_at;    /* the next one waits for its success, or until then */
 
-    struct policy_walk walk; /* where the slice that was proposed last begins */
-    usec_t walk_again_at;
-    uint64_t searched;           /* the mailbox at which the walk stands, */
-    struct policy_search search; /* and its policies so far */
+    struct walker *walkers;      /* by prefix, in the order of their turns */
     usec_t match_again_at;       /* a search has paused until then; 0: none has */
 
     /* control_report.c */
@@ -232,7 +229,8 @@ void restore_promise_all(struct watch *w, const struct metadata_partition *p, st
 void restore_promise_free(struct watch *w);
 
 /* ---- control_policies.c ---- */
-/* Proposes the next slice, if there is one and it is not on its way. */
+void control_forget_walks(struct control *c);
+/* Proposes the next slices of the walks, unless they are on their way. */
 void control_walk_policies(struct control *c, usec_t now, struct control_effects *fx);
 
 /* ---- control_vhosts.c ---- */

@@ -16,6 +16,7 @@ cluster_sources = files(
   'metadata.c',
   'metadata_apply.c',
   'metadata_codec.c',
+  'metadata_policies.c',
   'metadata_requests.c',
   'metadata_rescue.c',
   'metadata_settings.c',

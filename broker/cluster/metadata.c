@@ -152,6 +152,7 @@ static size_t partition_at(const struct metadata *m, uint64_t id) {
 }
 
 void metadata_insert_mailbox(struct metadata *m, struct mailbox_slot *slot) {
+    m->large_declarations_bytes += large_declaration_bytes(&slot->mailbox);
     CHECK(m->mailboxes_count == 0 || m->mailboxes[m->mailboxes_count - 1]->mailbox.id < slot->mailbox.id);
     xgrow(&m->mailboxes, &m->mailboxes_capacity, m->mailboxes_count + 1, sizeof(void *));
     m->mailboxes[m->mailboxes_count++] = slot;
@@ -203,6 +204,7 @@ void metadata_remove_mailbox(struct metadata *m, struct mailbox_slot *slot) {
     size_t at = mailbox_at(m, slot->mailbox.id);
     metadata_dead_letter_count(m, slot->mailbox.settings.dead_letter, -1);
     HASH_DEL(m->names, slot);
+    m->large_declarations_bytes -= large_declaration_bytes(&slot->mailbox);
     metadata_contents_remove(m, slot);
     m->mailboxes_count--;
     memmove(m->mailboxes + at, m->mailboxes + at + 1, (m->mailboxes_count - at) * sizeof(void *));

@@ -63,12 +63,6 @@ struct metadata_partition {
     uint64_t crash_number; /* of the latest one */
 };
 
-/* After each change of the policies, all mailboxes get theirs anew, in the order of their ids. */
-struct policy_walk {
-    uint64_t version; /* of the policies; 0: there never was one */
-    uint64_t next;    /* mailboxes from this id on are still to do; 0: none */
-};
-
 /* Data that a member has to delete, because it is no longer a replica or the mailbox was deleted. */
 struct metadata_drop {
     uint64_t partition;
@@ -159,7 +153,10 @@ bool metadata_balancing_paused(const struct metadata *m);
 const struct users *metadata_users(const struct metadata *m);
 const struct exchanges *metadata_exchanges(const struct metadata *m);
 const struct policies *metadata_policies(const struct metadata *m);
-struct policy_walk metadata_policy_walk(const struct metadata *m);
+/* stored_name: of a mailbox or exchange, or a prefix. */
+const struct policy_scope *metadata_policy_scope(const struct metadata *m, const char *stored_name);
+/* Whether the command creates an exchange that a policy may give an alternate. */
+bool metadata_exchange_needs_policy(const struct metadata *m, const struct command *c);
 /* The settings that the mailbox of this MAILBOX_CREATE would get. */
 void metadata_settle_new(const struct metadata *m, const struct command *create, struct declaration *d,
                          struct mailbox_settings *in_force);

@@ -24,8 +24,10 @@ static void raise_level(struct apply *a, uint32_t level) {
     bool migrates = a->m->level < LEVEL_TENANTS && level >= LEVEL_TENANTS;
     if (level > a->m->level)
         a->m->level = level;
-    if (migrates)
+    if (migrates) {
         vhosts_migrate(a);
+        policies_migrate(a);
+    }
 }
 
 static void apply_level(struct apply *a, const struct command *c) {
@@ -197,9 +199,9 @@ static bool placing_valid(struct apply *a, const struct command *c) {
 static bool mailbox_new(struct apply *a, const struct command *c) {
     const char *name = c->mailbox_create.name;
     const struct mailbox_settings *s = &c->mailbox_create.settings;
-    const struct mailbox_slot *slot = metadata_slot_named(a->m, name);
+    struct mailbox_slot *slot = metadata_slot_named(a->m, name);
     if (slot) {
-        mailbox_compare(a, &slot->mailbox, s);
+        mailbox_declare_again(a, &slot->mailbox, c);
         a->result->id = slot->mailbox.id;
     }
     if (slot || !mailbox_settings_valid(a, name, s))
@@ -210,7 +212,7 @@ static bool mailbox_new(struct apply *a, const struct command *c) {
                CLUSTER_MAILBOXES_MAX, CLUSTER_PARTITIONS_MAX);
         return false;
     }
-    return mailbox_within_limits(a, name, s, NULL) && mailbox_choice_current(a, c) && placing_valid(a, c);
+    return mailbox_admitted(a, c) && placing_valid(a, c);
 }
 
 static uint64_t partition_create(struct apply *a, uint64_t mailbox, uint32_t number,
@@ -540,8 +542,13 @@ static void apply_exchange(struct apply *a, const struct command *c) {
     if (c->exchange.action == EXCHANGE_BIND && !c->exchange.binding.to_exchange &&
         !mailbox_wanted(a, c->exchange.binding.mailbox))
         return;
+    bool needs_policy = metadata_exchange_needs_policy(a->m, c);
+    if (needs_policy && !policies_choice_current(a, c->exchange.exchange, c))
+        return;
     if (exchanges_change_at(&a->m->exchanges, &c->exchange, a->m->level, &detail) != ERR_OK)
         refuse(a, detail.code, "%s", detail.text);
+    else if (needs_policy)
+        exchange_take_policy(a, c->exchange.exchange, &c->choice);
 }
 
 static void (*const appliers[])(struct apply *a, const struct command *c) = {

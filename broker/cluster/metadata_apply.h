@@ -30,18 +30,24 @@ void touch_mailbox(struct apply *a, const struct metadata_mailbox *b);
 /* NULL: it does not exist, and the command is refused. */
 struct mailbox_slot *mailbox_wanted(struct apply *a, const char *name);
 
-/* ---- metadata_settings.c: false means that the command is refused ---- */
+/* ---- metadata_settings.c; false: the command is refused ---- */
 bool mailbox_settings_valid(struct apply *a, const char *name, const struct mailbox_settings *s);
-/* The limits in the rules of users. old: the mailbox, if it exists. */
-bool mailbox_within_limits(struct apply *a, const char *name, const struct mailbox_settings *s,
-                           const struct metadata_mailbox *old);
-/* Refuses the creation of a mailbox that exists with other settings. */
-void mailbox_compare(struct apply *a, const struct metadata_mailbox *b, const struct mailbox_settings *s);
-bool mailbox_choice_current(struct apply *a, const struct command *create);
+/* Checks a new mailbox's choice of policies, and the quotas of users. */
+bool mailbox_admitted(struct apply *a, const struct command *create);
 /* Gives a new mailbox its settings and its declaration. */
 void mailbox_declare(struct apply *a, struct metadata_mailbox *b, const struct command *create);
+/* Refuses other settings. Records the arguments, if an earlier release has not. */
+void mailbox_declare_again(struct apply *a, struct metadata_mailbox *b, const struct command *create);
+void mailbox_take_policies(struct apply *a, struct metadata_mailbox *b, const struct policy_choice *choice);
 void apply_mailbox_update(struct apply *a, const struct command *c);
 void apply_mailbox_ignored(struct apply *a, const struct command *c);
+
+/* ---- metadata_policies.c; name: of a mailbox or exchange ---- */
+void policies_chosen(const struct metadata *m, const char *name, const struct policy_choice *choice,
+                     const struct policy *out[POLICY_LAYERS]);
+bool policies_choice_current(struct apply *a, const char *name, const struct command *create);
+void exchange_take_policy(struct apply *a, const char *name, const struct policy_choice *choice);
+void policies_migrate(struct apply *a); /* the level has risen to LEVEL_TENANTS */
 void apply_policy(struct apply *a, const struct command *c);
 void apply_policies_matched(struct apply *a, const struct command *c);
 

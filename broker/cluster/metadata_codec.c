@@ -95,10 +95,12 @@ void metadata_encode(const struct metadata *m, struct encoder *e) {
     if (format > 7)
         metadata_requests_encode(m, e);
     if (format > 8) {
-        policies_encode(&m->policies, e);
-        encode_varint(e, m->walk.version);
-        encode_varint(e, m->walk.next);
+        policies_encode_at(&m->policies.all, m->level, e);
+        encode_varint(e, m->policies.all.walk.version);
+        encode_varint(e, m->policies.all.walk.next);
     }
+    if (format > 9)
+        policies_encode_walks(&m->policies, e);
     if (format > 9)
         vhosts_encode(&m->vhosts, e);
 }
@@ -219,11 +221,11 @@ static bool restore_drops(struct metadata *m, struct decoder *d) {
     return !d->failed;
 }
 
-static bool restore_policies(struct metadata *m, struct decoder *d) {
+static bool restore_policies(struct metadata *m, uint8_t format, struct decoder *d) {
     bool valid = policies_decode(d, &m->policies);
-    m->walk.version = decode_varint(d);
-    m->walk.next = decode_varint(d);
-    return valid && !d->failed;
+    m->policies.all.walk.version = decode_varint(d);
+    m->policies.all.walk.next = decode_varint(d);
+    return valid && !d->failed && (format < 10 || policies_decode_walks(d, &m->policies));
 }
 
 static bool restore_vhosts(struct metadata *m, uint8_t format, struct decoder *d) {
@@ -250,8 +252,8 @@ static bool restore_all(struct metadata *m, struct decoder *d) {
     return !d->failed && restore_nodes(m, format, d) && restore_partitions(m, d) &&
            restore_mailboxes(m, format, d) && restore_drops(m, d) &&
            (format < 5 || users_decode(d, &m->users)) && (format < 6 || exchanges_decode(d, &m->exchanges)) &&
-           (format < 8 || metadata_requests_restore(m, d)) && (format < 9 || restore_policies(m, d)) &&
-           restore_vhosts(m, format, d);
+           (format < 8 || metadata_requests_restore(m, d)) &&
+           (format < 9 || restore_policies(m, format, d)) && restore_vhosts(m, format, d);
 }
 
 bool metadata_restore(struct metadata *m, struct decoder *d, struct metadata_changes *changes) {

@@ -78,9 +78,16 @@ struct metadata {
     struct users users;
     struct exchanges exchanges;
     struct policies policies;
-    struct policy_walk walk;
+    size_t large_declarations_bytes;
     struct request_slot *requests; /* by id, oldest first */
 };
+
+/* Declarations above the first size share the second, so that clients cannot fill every node's memory. */
+enum { DECLARATION_SMALL_BYTES_MAX = 4096, DECLARATIONS_LARGE_BYTES_MAX = 16 << 20 };
+
+static inline size_t large_declaration_bytes(const struct metadata_mailbox *b) {
+    return b->declaration_size > DECLARATION_SMALL_BYTES_MAX ? b->declaration_size : 0;
+}
 
 void metadata_clear(struct metadata *m);
 struct mailbox_slot *metadata_slot_named(const struct metadata *m, const char *name);

@@ -38,29 +38,35 @@ static bool dead_letter_valid(struct apply *a, const char *name, const char *tar
     return true;
 }
 
-/* A policy may be deleted, so what it saves cannot be given to other mailboxes. */
-static uint64_t own_max_bytes(const struct metadata_mailbox *b) {
+/* What a mailbox takes of a quota. A policy may be deleted, so what it saves of the mailbox's own length
+ * cannot be given to others. */
+static uint64_t quota_bytes(const struct metadata *m, const struct declaration *d,
+                            const struct mailbox_settings *in_force) {
+    return d->own.max_bytes || m->level < LEVEL_TENANTS ? d->own.max_bytes : in_force->max_bytes;
+}
+
+static uint64_t quota_bytes_of(const struct metadata *m, const struct metadata_mailbox *b) {
     struct declaration d;
     if (!b->declaration_size)
         return b->settings.max_bytes;
     declaration_of(b, &d);
-    return d.own.max_bytes;
+    return quota_bytes(m, &d, &b->settings);
 }
 
 /* Check the mailbox against the limits of this rule. `old`: its current settings. */
-static bool within_rule(struct apply *a, const struct user_rule *r, const char *name,
-                        const struct mailbox_settings *s, const struct metadata_mailbox *old) {
-    uint64_t count = 1, bytes = s->max_bytes;
+static bool within_rule(struct apply *a, const struct user_rule *r, const char *name, uint64_t max_bytes,
+                        const struct metadata_mailbox *old) {
+    uint64_t count = 1, bytes = max_bytes;
     for (size_t i = 0; i < a->m->mailboxes_count; i++) {
         const struct metadata_mailbox *b = &a->m->mailboxes[i]->mailbox;
         if (b == old || !user_pattern_matches(r->pattern, b->name))
             continue;
         count++;
-        bytes += r->bytes_max ? own_max_bytes(b) : 0;
+        bytes += r->bytes_max ? quota_bytes_of(a->m, b) : 0;
     }
     if (r->mailboxes_max && count > r->mailboxes_max && !old)
         refuse(a, ERR_FULL, "at most %u mailboxes may be named %s", r->mailboxes_max, r->pattern);
-    else if (r->bytes_max && !s->max_bytes)
+    else if (r->bytes_max && !max_bytes)
         refuse(a, ERR_INVALID, "mailbox %s needs max-bytes: mailboxes named %s may have %llu bytes in total",
                name, r->pattern, (unsigned long long)r->bytes_max);
     else if (r->bytes_max && bytes > r->bytes_max)
@@ -69,13 +75,13 @@ static bool within_rule(struct apply *a, const struct user_rule *r, const char *
     return a->result->code == ERR_OK;
 }
 
-bool mailbox_within_limits(struct apply *a, const char *name, const struct mailbox_settings *s,
-                           const struct metadata_mailbox *old) {
+static bool within_quotas(struct apply *a, const char *name, uint64_t max_bytes,
+                          const struct metadata_mailbox *old) {
     for (size_t i = 0; i < a->m->users.count; i++)
         for (uint32_t k = 0; k < a->m->users.items[i].rules_count; k++) {
             const struct user_rule *r = &a->m->users.items[i].rules[k];
             if ((r->mailboxes_max || r->bytes_max) && user_pattern_matches(r->pattern, name) &&
-                !within_rule(a, r, name, s, old))
+                !within_rule(a, r, name, max_bytes, old))
                 return false;
         }
     return true;
@@ -90,53 +96,67 @@ bool mailbox_settings_valid(struct apply *a, const char *name, const struct mail
     return a->result->code == ERR_OK && dead_letter_valid(a, name, s->dead_letter);
 }
 
-/* A program may also pass on the settings that it has been shown. */
-void mailbox_compare(struct apply *a, const struct metadata_mailbox *b, const struct mailbox_settings *s) {
-    struct declaration d;
-    declaration_of(b, &d);
-    const char *differs = settings_difference(&d.own, s);
-    if (differs && !settings_equal(&b->settings, s))
-        refuse(a, ERR_EXISTS, "mailbox %s already exists with a different %s", b->name, differs);
-}
-
 /* ---- new mailboxes ---- */
-
-static void policies_chosen(const struct metadata *m, const struct policy_choice *choice,
-                            const struct policy *out[POLICY_LAYERS]) {
-    for (int i = 0; i < POLICY_LAYERS; i++) {
-        uint32_t number = choice->numbers[i];
-        out[i] = number && number <= m->policies.count ? &m->policies.items[number - 1] : NULL;
-    }
-}
 
 void metadata_settle_new(const struct metadata *m, const struct command *create, struct declaration *d,
                          struct mailbox_settings *in_force) {
     const struct policy *policies[POLICY_LAYERS];
     *d = (struct declaration){.own = create->mailbox_create.settings};
-    if (m->level >= LEVEL_SAFETY) /* earlier checkpoints cannot hold them */
-        strcpy(d->arguments, create->mailbox_create.arguments);
-    policies_chosen(m, &create->mailbox_create.choice, policies);
-    policies_settle(policies, create->mailbox_create.name, d, in_force);
+    if (m->level >= LEVEL_TENANTS && create->mailbox_create.typed)
+        declaration_set_arguments(d, create->mailbox_create.arguments);
+    else if (m->level >= LEVEL_SAFETY) /* earlier checkpoints cannot hold the text */
+        declaration_set_text(d, create->mailbox_create.text);
+    policies_chosen(m, create->mailbox_create.name, &create->choice, policies);
+    settings_in_force(policies, create->mailbox_create.name, d, in_force);
 }
 
-bool mailbox_choice_current(struct apply *a, const struct command *create) {
-    if (create->mailbox_create.policies_version != a->m->walk.version)
-        refuse(a, ERR_STALE, "the policies changed meanwhile");
-    return a->result->code == ERR_OK;
+bool mailbox_admitted(struct apply *a, const struct command *create) {
+    const char *name = create->mailbox_create.name;
+    struct mailbox_settings in_force;
+    struct declaration d;
+    /* release 0.3 checks the quotas first, which do not depend on policies there */
+    if (a->m->level >= LEVEL_TENANTS && !policies_choice_current(a, name, create))
+        return false;
+    metadata_settle_new(a->m, create, &d, &in_force);
+    return within_quotas(a, name, quota_bytes(a->m, &d, &in_force), NULL) &&
+           policies_choice_current(a, name, create);
+}
+
+/* If large declarations have used up their share, only the arguments with an effect stay. */
+static void arguments_fit(const struct metadata *m, struct declaration *d, struct encoder *room) {
+    bool is_large = d->arguments.size > DECLARATION_SMALL_BYTES_MAX;
+    if (is_large && m->large_declarations_bytes + d->arguments.size > DECLARATIONS_LARGE_BYTES_MAX)
+        declaration_set_arguments(d, queue_arguments_known(d->arguments, room));
 }
 
 void mailbox_declare(struct apply *a, struct metadata_mailbox *b, const struct command *create) {
     struct declaration d;
+    struct encoder room = {0};
     metadata_settle_new(a->m, create, &d, &b->settings);
+    arguments_fit(a->m, &d, &room);
     declaration_put(b, &d);
+    encoder_free(&room);
 }
 
 /* ---- changes ---- */
 
+static bool declaration_replace(struct metadata *m, struct metadata_mailbox *b, const struct declaration *d) {
+    m->large_declarations_bytes -= large_declaration_bytes(b);
+    bool differs = declaration_put(b, d);
+    m->large_declarations_bytes += large_declaration_bytes(b);
+    return differs;
+}
+
+static void policies_named(const struct metadata *m, const char *mailbox, const struct declaration *d,
+                           const struct policy *out[POLICY_LAYERS]) {
+    for (int i = 0; i < POLICY_LAYERS; i++)
+        out[i] = policies_find(&m->policies, mailbox, i, d->policies[i].name);
+}
+
 static void mailbox_settle(struct apply *a, struct metadata_mailbox *b, struct declaration *d,
                            const struct policy *const policies[POLICY_LAYERS]) {
     struct mailbox_settings next;
-    policies_settle(policies, b->name, d, &next);
+    settings_in_force(policies, b->name, d, &next);
     bool differs = !settings_equal(&next, &b->settings);
     if (differs) {
         metadata_dead_letter_count(a->m, b->settings.dead_letter, -1);
@@ -146,8 +166,36 @@ static void mailbox_settle(struct apply *a, struct metadata_mailbox *b, struct d
         b->settings = next;
         touch_mailbox(a, b);
     }
-    if (declaration_put(b, d) && !differs)
+    if (declaration_replace(a->m, b, d) && !differs)
         metadata_changed_mailbox(a->changes, b->id);
+}
+
+void mailbox_take_policies(struct apply *a, struct metadata_mailbox *b, const struct policy_choice *choice) {
+    const struct policy *policies[POLICY_LAYERS];
+    struct declaration d;
+    declaration_of(b, &d);
+    policies_chosen(a->m, b->name, choice, policies);
+    mailbox_settle(a, b, &d, policies);
+}
+
+/* A program may also pass on the settings that it has been shown. */
+void mailbox_declare_again(struct apply *a, struct metadata_mailbox *b, const struct command *create) {
+    const struct mailbox_settings *s = &create->mailbox_create.settings;
+    const struct policy *policies[POLICY_LAYERS];
+    struct encoder room = {0};
+    struct declaration d;
+    declaration_of(b, &d);
+    const char *differs = settings_difference(&d.own, s);
+    if (differs && settings_difference(&b->settings, s))
+        refuse(a, ERR_EXISTS, "mailbox %s already exists with a different %s", b->name, differs);
+    if (differs || a->m->level < LEVEL_TENANTS ||
+        !declaration_is_completed_by(&d, create->mailbox_create.arguments))
+        return;
+    declaration_set_arguments(&d, create->mailbox_create.arguments);
+    arguments_fit(a->m, &d, &room);
+    policies_named(a->m, b->name, &d, policies);
+    mailbox_settle(a, b, &d, policies);
+    encoder_free(&room);
 }
 
 void apply_mailbox_update(struct apply *a, const struct command *c) {
@@ -161,14 +209,16 @@ void apply_mailbox_update(struct apply *a, const struct command *c) {
     declaration_of(b, &d);
     uint64_t max_bytes = d.own.max_bytes;
     settings_merge(&d.own, &c->mailbox_update.settings, fields);
-    if (!mailbox_settings_valid(a, b->name, &d.own) ||
-        (d.own.max_bytes != max_bytes && !mailbox_within_limits(a, b->name, &d.own, b)))
+    if (!mailbox_settings_valid(a, b->name, &d.own))
         return;
-    if (a->m->level >= LEVEL_SAFETY) /* the defaults of other settings mean "off" */
-        d.chosen |= fields & (SETTINGS_OVERFLOW | SETTINGS_ACK_TIMEOUT | SETTINGS_REPLICAS);
+    struct mailbox_settings next;
+    policies_named(a->m, b->name, &d, policies);
+    settings_in_force(policies, b->name, &d, &next);
+    if (d.own.max_bytes != max_bytes && !within_quotas(a, b->name, quota_bytes(a->m, &d, &next), b))
+        return;
+    if (a->m->level >= LEVEL_SAFETY)
+        d.chosen |= fields & DECLARATION_CHOOSABLE;
     d.has_ignored = d.has_ignored && !settings_equal(&d.ignored, &d.own);
-    for (int i = 0; i < POLICY_LAYERS; i++)
-        policies[i] = policies_find(&a->m->policies, b->name, i, d.policies[i].name);
     mailbox_settle(a, b, &d, policies);
     if (fields & SETTINGS_REPLICAS)
         a->result->operation = b->operation;
@@ -184,45 +234,6 @@ void apply_mailbox_ignored(struct apply *a, const struct command *c) {
     memcpy(d.ignored.owner, d.own.owner, sizeof d.own.owner);
     memcpy(d.ignored.declared_name, d.own.declared_name, sizeof d.own.declared_name);
     d.has_ignored = c->mailbox_update.fields && !settings_equal(&d.ignored, &d.own);
-    if (declaration_put(&slot->mailbox, &d))
+    if (declaration_replace(a->m, &slot->mailbox, &d))
         metadata_changed_mailbox(a->changes, slot->mailbox.id);
-}
-
-/* ---- policies ---- */
-
-const struct policies *metadata_policies(const struct metadata *m) {
-    return &m->policies;
-}
-
-struct policy_walk metadata_policy_walk(const struct metadata *m) {
-    return m->walk;
-}
-
-void apply_policy(struct apply *a, const struct command *c) {
-    struct err_detail detail = {0};
-    if (a->m->level < LEVEL_SAFETY)
-        refuse(a, ERR_VERSION, "all nodes must be upgraded first");
-    else if ((c->policy.removed ? policies_remove : policies_put)(&a->m->policies, &c->policy.item, &detail))
-        refuse(a, detail.code, "%s", detail.text);
-    else
-        a->m->walk = (struct policy_walk){.version = a->m->index, .next = 1};
-}
-
-void apply_policies_matched(struct apply *a, const struct command *c) {
-    struct policy_walk *walk = &a->m->walk;
-    if (!walk->next || c->matched.version != walk->version || c->matched.first != walk->next) {
-        refuse(a, ERR_STALE, "%s", err_text(ERR_STALE));
-        return;
-    }
-    for (uint32_t i = 0; i < c->matched.count; i++) {
-        const struct metadata_mailbox *b = metadata_mailbox(a->m, c->matched.items[i].mailbox);
-        const struct policy *policies[POLICY_LAYERS];
-        struct declaration d;
-        if (!b)
-            continue;
-        declaration_of(b, &d);
-        policies_chosen(a->m, &c->matched.items[i].choice, policies);
-        mailbox_settle(a, &metadata_slot_named(a->m, b->name)->mailbox, &d, policies);
-    }
-    walk->next = c->matched.next;
 }

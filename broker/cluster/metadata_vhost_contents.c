@@ -144,8 +144,8 @@ void metadata_vhosts_in_use(const struct metadata *m, struct vhosts *out) {
         for (uint32_t k = 0; k < u->permissions_count; k++)
             metadata_vhost_mention(m, out, u->permissions[k].prefix, u->permissions[k].vhost);
     }
-    for (size_t i = 0; i < m->policies.count; i++)
-        metadata_vhost_mention(m, out, m->policies.items[i].prefix, m->policies.items[i].vhost);
+    for (size_t i = 0; i < m->policies.all.count; i++)
+        metadata_vhost_mention(m, out, m->policies.all.items[i]->prefix, m->policies.all.items[i]->vhost);
     for (const struct vhost_contents *c = m->contents; c; c = c->hh.next)
         metadata_vhost_mention(m, out, c->prefix, NULL);
     for (const struct exchange *e = exchanges_from(&m->exchanges, "vh."); e; e = next_host(&m->exchanges, e))
@@ -181,7 +181,7 @@ static struct user user_without(const struct user *u, const char *prefix) {
     return copy;
 }
 
-/* Policies and users come last, because finding them takes a search. */
+/* Users come last, because finding them takes a search. */
 bool metadata_vhost_removal(const struct metadata *m, const char *prefix, struct command *out) {
     const struct metadata_mailbox *b = metadata_mailbox_next_in(m, prefix, 0);
     const struct exchange *e = exchanges_from(&m->exchanges, prefix);
@@ -197,11 +197,11 @@ bool metadata_vhost_removal(const struct metadata *m, const char *prefix, struct
         name_copy(out->exchange.exchange, e->name);
         return true;
     }
-    for (size_t i = m->policies.count; i-- > 0;) {
-        if (strcmp(m->policies.items[i].prefix, prefix) != 0)
-            continue;
+    const struct policy_scope *policies = policies_of_host(&m->policies, prefix);
+    if (policies->count) {
         out->type = COMMAND_POLICY;
-        out->policy.item = m->policies.items[i];
+        out->policy.item = *policies->items[policies->count - 1];
+        out->policy.item.definition = (struct arguments){0};
         out->policy.removed = true;
         return true;
     }

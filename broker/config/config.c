@@ -404,6 +404,7 @@ static const struct key processes_keys[] = {
     {"gateway", read_processes, FIELD(gateways)}, {"amqp", read_processes, FIELD(amqp_processes)}, {0}};
 
 static const struct key amqp_keys[] = {{"strict_declarations", read_bool, FIELD(strict_declarations)},
+                                       {"exact_answers", read_bool, FIELD(exact_answers)},
                                        {"rabbitmq_version", read_version, FIELD(rabbitmq_version)},
                                        {0}};
 

@@ -6,8 +6,8 @@ controller_core_sources = files(
   'core/readiness.c', 'core/may_go.c', 'core/stored.c', 'core/second_cluster.c')
 controller_core = declare_dependency(
   link_with: static_library('controller_core', controller_core_sources,
-    include_directories: root, dependencies: [cluster, rlog, wire, replication, config, login]),
-  dependencies: [cluster, rlog, wire, replication, config, login])
+    include_directories: root, dependencies: [cluster, rlog, wire, replication, config, login, client_json]),
+  dependencies: [cluster, rlog, wire, replication, config, login, client_json])
 
 controller = declare_dependency(
   link_with: static_library('controller', 'controller.c', 'disk.c', 'links.c', 'node_requests.c', 'rescue.c',

@@ -7,13 +7,15 @@
 #include "front/table.h"
 #include "model/queue_arguments.h"
 
-/* prefix: of the virtual host. Unknown arguments are ignored, as in RabbitMQ. */
-struct wrong_argument arguments_read(const amqp_queue_declare_t *m, const char *prefix, mr_settings *out);
+/* The result has no prefix, and points into `pool`. */
+struct queue_declaration arguments_read(const amqp_queue_declare_t *m, amqp_pool_t *pool);
+/* prefix: of the virtual host. */
+struct wrong_argument arguments_settings(struct queue_declaration q, const char *prefix, mr_settings *out);
 
 /* The flag or argument in which a declaration differs from an existing mailbox; NULL: none. */
 const char *arguments_mismatch(const mr_settings *declared, const mr_settings *existing);
 
-/* As a JSON object; "" if that does not fit, or cannot hold them. */
-void arguments_text(const amqp_table_t *arguments, char *out, size_t capacity);
+/* Fills an empty encoder with mr_declared.arguments; if these are not known, with those for the settings. */
+struct arguments arguments_shown(const char *recorded, const mr_settings *own, struct encoder *out);
 
 #endif

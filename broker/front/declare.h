@@ -12,12 +12,13 @@
 #include "front/access.h"
 #include "front/arguments.h"
 #include "front/unbound.h"
+#include "model/declaration.h"
 
 /* Prefixes of the names that the broker chooses. */
 #define QUEUE_NAMED    "amq.gen."
 #define QUEUE_REPLY_TO "amq.gen.reply-to."
 
-enum { QUEUE_ARGUMENTS_BYTES = 1025, BINDING_HASH_BYTES = 9 };
+enum { BINDING_HASH_BYTES = 9 };
 
 struct queue_mailbox {
     char name[ROUTE_NAME_BYTES]; /* of the queue; queue_resolve sets the other fields */
@@ -26,6 +27,9 @@ struct queue_mailbox {
     bool owned;           /* it is an exclusive queue of the declarer */
     mr_settings settings; /* without its policies */
     mr_settings ignored;  /* of the last declaration that had no effect; struct_size 0: none */
+    bool default_quorum;  /* in its virtual host */
+    bool incomplete; /* an earlier release has recorded at most the text below; the cluster can keep more */
+    char recorded[DECLARATION_TEXT_BYTES_MAX + 1];
 };
 
 /* The client that sends a request, and why that has failed. */
@@ -34,6 +38,7 @@ struct declarer {
     const char *user, *peer, *vhost, *prefix;
     const char *action; /* for events; NULL: "use" */
     bool strict;        /* amqp.strict_declarations */
+    bool exact;         /* amqp.exact_answers */
     /* Called for each resolved queue, also a missing one. NULL: it owns none. */
     bool (*owns)(struct declarer *d, const struct queue_mailbox *q);
     struct unbound **unbound; /* of its connection; NULL: none */
@@ -65,7 +70,7 @@ struct queue_request {
     /* from queue_read */
     bool passive, exclusive;
     mr_settings settings;
-    char arguments[QUEUE_ARGUMENTS_BYTES]; /* as JSON; "": too long */
+    struct queue_declaration declaration; /* points into the pool */
     /* results */
     struct queue_counts counts;
     bool created, deleted;
@@ -81,7 +86,8 @@ struct queue_counts queue_counts_of(const mr_mailbox_info *info, const struct qu
 /* Create the mailbox of a resolved queue. */
 bool queue_create(struct declarer *d, struct queue_request *r);
 
-bool queue_read(struct declarer *d, const amqp_queue_declare_t *m, struct queue_request *r);
+bool queue_read(struct declarer *d, const amqp_queue_declare_t *m, amqp_pool_t *pool,
+                struct queue_request *r);
 /* An existing mailbox keeps its settings, so that programs can use those that an operator has created. */
 bool declare_queue(struct declarer *d, struct queue_request *r);
 /* A missing queue is no error. */

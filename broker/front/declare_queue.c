@@ -4,6 +4,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/log.h"
@@ -14,6 +15,7 @@ enum {
     DECLARE_ATTEMPTS = 8, /* others may create and delete the mailbox meanwhile */
     RESOLVE_MS = 30000,   /* it waits for the end of an exclusive queue whose owner is lost */
     MATCH_MS = 60000,     /* for a slow expression of a permission */
+    COMPLETE_MS = 3000,
     NOTE_MS = 1000
 };
 
@@ -64,7 +66,10 @@ bool queue_resolve(struct declarer *d, struct queue_mailbox *q) {
     name_copy(q->mailbox, found->mailbox);
     name_copy(q->subscription, found->subscription);
     q->exists = found->settings;
+    q->default_quorum = found->default_quorum;
     if (q->exists) {
+        q->incomplete = found->keeps_arguments && !found->declared->recorded;
+        snprintf(q->recorded, sizeof q->recorded, "%s", q->incomplete ? found->declared->arguments : "");
         q->settings = *found->declared->own;
         memcpy(q->settings.owner, found->settings->owner, sizeof q->settings.owner);
         q->ignored = found->declared->ignored ? *found->declared->ignored : (mr_settings){0};
@@ -125,7 +130,23 @@ static bool count(struct declarer *d, struct queue_request *r) {
 
 /* ---- declaring ---- */
 
-bool queue_read(struct declarer *d, const amqp_queue_declare_t *m, struct queue_request *r) {
+static struct wrong_argument read_settings(const struct declarer *d, struct queue_request *r) {
+    struct wrong_argument wrong = arguments_settings(r->declaration, d->prefix, &r->settings);
+    memcpy(r->settings.declared_name, r->queue.name, sizeof r->queue.name);
+    return wrong;
+}
+
+/* A flag that RabbitMQ's quorum queues cannot have; NULL: none. */
+static const char *flag_against_quorum(const amqp_queue_declare_t *m) {
+    if (m->auto_delete)
+        return "auto-delete";
+    if (m->exclusive)
+        return "exclusive-owner";
+    return m->durable ? NULL : "non-durable";
+}
+
+bool queue_read(struct declarer *d, const amqp_queue_declare_t *m, amqp_pool_t *pool,
+                struct queue_request *r) {
     r->passive = m->passive;
     r->exclusive = m->exclusive;
     if (m->passive)
@@ -135,19 +156,21 @@ bool queue_read(struct declarer *d, const amqp_queue_declare_t *m, struct queue_
                             "x-queue-type of queue '%s': streams are not supported, use a mailbox with "
                             "--retain and subscriptions",
                             r->queue.name);
-    struct wrong_argument wrong = arguments_read(m, d->prefix, &r->settings);
+    r->declaration = arguments_read(m, pool);
+    struct wrong_argument wrong = read_settings(d, r);
     if (wrong.name)
         return declare_fail(d, AMQP_PRECONDITION_FAILED,
                             "invalid arg '%s' for queue '%s' in vhost '%s': expected %s", wrong.name,
                             r->queue.name, d->vhost, wrong.expected);
-    memcpy(r->settings.declared_name, r->queue.name, sizeof r->queue.name);
-    arguments_text(&m->arguments, r->arguments, sizeof r->arguments);
+    if (d->exact && r->settings.quorum && flag_against_quorum(m))
+        return declare_fail(d, AMQP_PRECONDITION_FAILED, "invalid property '%s' for queue '%s' in vhost '%s'",
+                            flag_against_quorum(m), r->queue.name, d->vhost);
     return true;
 }
 
 bool queue_create(struct declarer *d, struct queue_request *r) {
     mr_settings s = r->settings;
-    const char *arguments = r->arguments[0] ? r->arguments : NULL;
+    char *arguments = arguments_json_text(r->declaration.arguments);
     mr_temporary **owner = r->exclusive ? &r->temporary : NULL;
     memcpy(s.declared_name, r->queue.name, sizeof s.declared_name);
     int code =
@@ -158,6 +181,7 @@ bool queue_create(struct declarer *d, struct queue_request *r) {
         code = mr_mailbox_declare(d->client, r->queue.mailbox, &s, arguments, MR_TIMEOUT_DEFAULT, owner,
                                   &d->error);
     }
+    free(arguments);
     r->created = code == MR_OK;
     if (r->created && (r->exclusive || s.auto_delete))
         unbound_queue_created(d->unbound);
@@ -183,13 +207,43 @@ static bool was_temporary(const struct queue_request *r) {
            (r->exclusive || r->settings.auto_delete || r->settings.expires_ms);
 }
 
+/* Adds to the record of a queue what an earlier release has left out. A declaration with other settings adds
+ * only its wish to lose no messages. After a failure, the next declaration tries again. */
+static void complete_record(const struct declarer *d, const struct queue_request *r, bool differs) {
+    const struct queue_mailbox *q = &r->queue;
+    struct encoder all = {0};
+    if (!q->incomplete || !q->settings.limit_ready || q->settings.owner[0])
+        return;
+    if (differs || q->recorded[0])
+        arguments_shown(q->recorded, &q->settings, &all);
+    size_t known = all.size;
+    if (differs)
+        queue_arguments_against_loss(r->declaration.arguments, &all);
+    else
+        encode_raw(&all, r->declaration.arguments.data, r->declaration.arguments.size);
+    bool adds = all.size > known;
+    char *text = arguments_json_text(arguments_sort(&all));
+    if (adds)
+        mr_mailbox_declare(d->client, q->mailbox, &q->settings, text, COMPLETE_MS, NULL, NULL);
+    free(text);
+    encoder_free(&all);
+}
+
 static bool compare(struct declarer *d, const struct queue_request *r) {
     const struct queue_mailbox *q = &r->queue;
     mr_settings wanted = r->settings;
     memset(wanted.owner, r->exclusive ? '0' : 0, sizeof wanted.owner - 1);
     const char *differs = arguments_mismatch(&wanted, &q->settings);
-    if (!differs)
+    if (!differs) {
+        complete_record(d, r, false);
         return true;
+    }
+    if (d->exact && r->exclusive != (q->settings.owner[0] != 0))
+        return declare_fail(
+            d, AMQP_RESOURCE_LOCKED,
+            "cannot obtain exclusive access to locked queue '%s' in vhost '%s'. It exists with "
+            "another value of 'exclusive'",
+            q->name, d->vhost);
     bool loses = wanted.durability == MR_SYNCED && q->settings.durability == MR_NONE && !was_temporary(r);
     d->inequivalent = loses || d->strict;
     if (d->inequivalent)
@@ -205,6 +259,7 @@ static bool compare(struct declarer *d, const struct queue_request *r) {
     /* some programs declare before each message, so only a new difference is stored */
     if (!q->ignored.struct_size || arguments_mismatch(&wanted, &q->ignored))
         proxy_note_ignored(d->client, q->mailbox, &wanted, NOTE_MS);
+    complete_record(d, r, true);
     return true;
 }
 
@@ -217,6 +272,10 @@ static void declare_once(struct declarer *d, struct queue_request *r) {
     bool replies = is_reply_address(r); /* a responder may ask whether its caller still waits */
     if (!queue_resolve(d, q))
         return;
+    /* a queue that is older than its host's default type keeps its own */
+    r->declaration.default_quorum = q->default_quorum && (!q->exists || q->settings.quorum);
+    if (!r->passive && q->default_quorum)
+        read_settings(d, r);
     if (q->exists) {
         if (replies || (queue_unlocked(d, q) && (r->passive || compare(d, r))))
             count(d, r);

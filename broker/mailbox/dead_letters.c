@@ -20,11 +20,12 @@
 enum {
     PAUSE_FIRST_US = 100000,
     PAUSE_US_MAX = 2000000,
+    UNROUTED_PAUSE_US = 100,    /* for each letter that waits for a route, between two tries of all */
     ROUTING_STEPS_MAX = 200000, /* in one turn; the last message may exceed it */
     TARGET_STEPS = 16,          /* for writing a target to the log, and for its lane */
     OPEN_COPIES_MAX = 65536,    /* pairs of intent and target; the last intent may exceed it */
-    INTENT_BYTES = 1 << 20, /* of its messages; the first may be larger */
-    GATHER_BYTES = 4 << 20  /* of the batches that are read for one intent */
+    INTENT_BYTES = 1 << 20,     /* of its messages; the first may be larger */
+    GATHER_BYTES = 4 << 20      /* of the batches that are read for one intent */
 };
 
 struct fetched { /* a batch with dying messages */
@@ -153,7 +154,7 @@ static size_t choose(const struct queue *q, uint64_t offsets[MAILBOX_INTENT_MESS
     const struct stored_batch *b = NULL;
     const struct range *r;
     size_t count = 0, bytes = 0;
-    for (uint64_t at = 0;
+    for (uint64_t at = q->unrouted.below;
          count < MAILBOX_INTENT_MESSAGES_MAX && (r = ranges_find(&q->messages, at, MESSAGE_DYING));) {
         at = r->first > at ? r->first : at;
         if (!b || at >= batch_end(b)) {
@@ -171,7 +172,7 @@ static bool same_targets(const struct routes *a, const struct routes *b) {
     for (size_t i = 0; i < a->count && i < b->count; i++)
         if (strcmp(a->items[i].mailbox, b->items[i].mailbox) != 0)
             return false;
-    return a->count == b->count;
+    return a->count == b->count && a->unbound == b->unbound;
 }
 
 bool dying_may_route(struct dispatcher *d) {
@@ -201,8 +202,38 @@ void intent_propose(struct dispatcher *d, struct entry_intent plan) {
     propose(d, (struct proposal){.type = ENTRY_DEAD_LETTER_ROUTED}, encoder_body(&e));
 }
 
+/* The letters stay DYING, and later ones pass them. */
+static void wait_for_route(struct queue *q, const struct entry_intent *plan) {
+    if (!q->unrouted.below) {
+        q->unrouted.routes = plan->routes;
+        q->unrouted.again_at =
+            q->dispatcher->now + PAUSE_FIRST_US + (usec_t)q->counts[MESSAGE_DYING] * UNROUTED_PAUSE_US;
+    }
+    q->unrouted.below = plan->offsets[plan->count - 1] + 1;
+}
+
+static bool has_untried(const struct queue *q) {
+    return q->counts[MESSAGE_DYING] && ranges_find(&q->messages, q->unrouted.below, MESSAGE_DYING);
+}
+
+/* Letters without a route are read again only after a change of the exchanges, and after all others. */
+static void review_unrouted(struct queue *q) {
+    struct dispatcher *d = q->dispatcher;
+    if (!q->unrouted.below || has_untried(q))
+        return;
+    bool may_have_route = d->exchanges && d->exchanges->version != q->unrouted.routes;
+    if (!q->counts[MESSAGE_DYING] || (may_have_route && d->now >= q->unrouted.again_at))
+        q->unrouted.below = 0;
+    else
+        dead_letters_wake(d, d->now + PAUSE_US_MAX);
+}
+
 static void route_to(struct queue *q, struct entry_intent plan, const struct routes *targets) {
     struct dispatcher *d = q->dispatcher;
+    if (targets->unbound && d->latest_settings.keeps_unrouted) {
+        wait_for_route(q, &plan);
+        return;
+    }
     for (size_t i = 0; i < plan.count; i++) {
         struct range r = {plan.offsets[i], plan.offsets[i] + 1, {MESSAGE_DYING, 0, 0}};
         messages_move(q, &r, MESSAGE_ROUTED, NULL);
@@ -287,9 +318,10 @@ void dead_letters_turn(struct dispatcher *d) {
     bool had_room = has_room(d);
     for (size_t i = 0; i < d->queues_count && has_room(d); i++) { /* the queues take turns */
         struct queue *q = d->queues[all->next_queue % d->queues_count];
-        if (q->counts[MESSAGE_DYING] && !route(q))
+        if (has_untried(q) && !route(q))
             break;
-        all->due |= q->counts[MESSAGE_DYING] > 0;
+        review_unrouted(q);
+        all->due |= has_untried(q);
         all->next_queue++;
     }
     lanes_send(d);
@@ -304,6 +336,8 @@ void dead_letters_turn(struct dispatcher *d) {
 }
 
 void dead_letters_retry(struct dispatcher *d) {
+    for (size_t i = 0; i < d->queues_count; i++)
+        d->queues[i]->unrouted.below = 0;
     lanes_retry(d);
     d->letters.due = true;
 }

@@ -99,6 +99,7 @@ bool death_targets(const struct dispatcher *d, const struct entry_intent *plan, 
         out->items[0] = (struct route_target){.mailbox = mailbox};
         out->count = mailbox[0] != 0;
     }
+    out->unbound = plan->exchange[0] && !out->count;
     for (size_t i = 0; i < out->count; i++)
         if (!closes_cycle(d->mailbox, m, out->items[i].mailbox))
             out->items[kept++] = out->items[i];

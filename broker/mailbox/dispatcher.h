@@ -212,6 +212,11 @@ struct queue {
     const char *name;
     struct ranges messages;          /* value a: enum message_state, b: struct lease */
     uint64_t counts[MESSAGE_STATES]; /* of messages */
+    struct {                         /* dead letters that wait for a route (keeps_unrouted) */
+        uint64_t below;              /* the DYING messages below this offset had none; 0: there are no such */
+        uint64_t routes;             /* the version of the exchanges when the first of them was tried */
+        usec_t again_at;             /* they are not tried again before */
+    } unrouted;
     struct ready_level *levels;      /* one for each priority */
     struct ranges unfilled;          /* offsets that are not in the map yet (recovery.c) */
     enum message_state inherited;    /* their state, unless they are delayed or dying */

@@ -327,6 +327,8 @@ static void queue_stats(const struct queue *q, struct subscription_stats *out) {
     out->delayed_until = delay ? delay->key : 0;
     out->consumers = HASH_COUNT(q->consumers) - q->passive;
     enum err obstacle = d->letters.error != ERR_OK ? d->letters.error : d->letters.refusal;
+    if (obstacle == ERR_OK && q->unrouted.below)
+        obstacle = ERR_NO_ROUTE;
     if (out->dying && obstacle != ERR_OK)
         out->dying_reason = err_name(obstacle);
 }

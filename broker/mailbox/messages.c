@@ -85,6 +85,8 @@ void messages_move(struct queue *q, const struct range *r, enum message_state to
         ranges_clear(&q->late, r->first, r->end);
         ranges_clear(&q->overdue, r->first, r->end);
     }
+    if (to == MESSAGE_DYING && r->first < q->unrouted.below)
+        q->unrouted.below = r->first;
     q->counts[from] -= n;
     q->counts[to] += n;
     q->dirty = true;

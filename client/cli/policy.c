@@ -25,18 +25,34 @@ static int name_check(const struct cli *cli, const char *name) {
                : args_wrong(cli, "NAME", "expected 1 to %d bytes", POLICY_NAME_BYTES_MAX);
 }
 
+/* For the options that are no settings. strategy -1: none. Free the result. */
+static char *definition_of(const char *alternate, int strategy) {
+    struct encoder e = {0};
+    if (alternate)
+        arguments_add_text(&e, POLICY_KEY_ALTERNATE, alternate);
+    if (strategy >= 0)
+        arguments_add_text(&e, POLICY_KEY_STRATEGY, policy_strategies[strategy]);
+    char *text = arguments_json_text(arguments_sort(&e));
+    encoder_free(&e);
+    return text;
+}
+
 static int set(struct cli *cli, char **argv) {
     struct settings_args s;
     struct positionals p;
     mr_policy policy = {.struct_size = sizeof policy, .settings = &s.settings};
     bool of_operator = false;
-    int target = 0;
+    int target = MR_APPLY_TO_ALL, strategy = -1;
+    const char *alternate = NULL;
     char why[ERR_DETAIL_BYTES];
-    enum { OWN_ARGS = 3 };
+    enum { OWN_ARGS = 5 };
     struct arg args[OWN_ARGS + SETTINGS_ARGS + 1] = {
         {"--priority", ARG_CUSTOM, &policy.priority, .expected = "an integer",
          .parse_custom = priority_parse},
         {"--apply-to", ARG_CHOICE, &target, .expected = POLICY_TARGETS_EXPECTED, .words = policy_targets},
+        {"--alternate", ARG_TEXT, &alternate},
+        {"--dead-letter-strategy", ARG_CHOICE, &strategy, .expected = POLICY_STRATEGIES_EXPECTED,
+         .words = policy_strategies},
         {"--operator", ARG_FLAG, &of_operator}};
     struct settings_targets targets = {0};
     settings_args_init(&s);
@@ -52,6 +68,12 @@ static int set(struct cli *cli, char **argv) {
     settings_args_apply(&s);
     if (s.fixed)
         return args_wrong(cli, s.fixed, "is fixed when a mailbox is created, so a policy cannot set it");
+    if (alternate && (of_operator || (target != MR_APPLY_TO_ALL && target != MR_APPLY_TO_EXCHANGES)))
+        return args_wrong(cli, "--alternate", "needs " POLICY_ALTERNATE_NEEDS);
+    if (s.fields && target == MR_APPLY_TO_EXCHANGES)
+        return args_wrong(cli, "--apply-to", "exchanges have no settings but --alternate");
+    if (strategy >= 0 && (target == MR_APPLY_TO_CLASSIC || target == MR_APPLY_TO_EXCHANGES))
+        return args_wrong(cli, "--dead-letter-strategy", "a policy has it only for quorum queues");
     if (!expression_check(p.items[1], why, sizeof why))
         return args_wrong(cli, "PATTERN", "'%.200s' is not a valid regular expression: %s", p.items[1], why);
     if ((code = settings_connect(cli, &targets, &s.settings)) != EXIT_DONE)
@@ -60,11 +82,14 @@ static int set(struct cli *cli, char **argv) {
     policy.pattern = p.items[1];
     policy.vhost = cli->vhost;
     policy.fields = s.fields;
-    policy.flags = policy_target_flags(target) | (of_operator ? MR_POLICY_OPERATOR : 0);
+    policy.flags = of_operator ? MR_POLICY_OPERATOR : 0;
+    policy.apply_to = target;
+    char *definition = definition_of(alternate, strategy);
+    policy.definition = definition;
     mr_error error;
-    if (mr_policy_set(cli->client, &policy, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
-        return cli_fail(cli, &error);
-    return cli_done(cli, "set", policy.name);
+    code = mr_policy_set(cli->client, &policy, MR_TIMEOUT_DEFAULT, &error);
+    free(definition);
+    return code == MR_OK ? cli_done(cli, "set", policy.name) : cli_fail(cli, &error);
 }
 
 static int delete_policy(struct cli *cli, char **argv) {
@@ -87,18 +112,26 @@ static int delete_policy(struct cli *cli, char **argv) {
     return cli_done(cli, "deleted", p.items[0]);
 }
 
+static const char *reach_note(const mr_policy *p) {
+    if ((p->flags & POLICY_NO_QUEUES) == POLICY_NO_QUEUES)
+        return p->apply_to == MR_APPLY_TO_EXCHANGES ? ", only for exchanges" : ", for no queues";
+    if (p->flags & MR_POLICY_ONLY_CLASSIC)
+        return ", not for quorum queues";
+    return p->flags & MR_POLICY_ONLY_QUORUM ? ", only for quorum queues" : "";
+}
+
 static void print_policy(const mr_policy *p) {
     struct mailbox_settings s;
     settings_from_public(p->settings, &s, NULL);
     print_line(stdout, "%s%s: virtual host '%s', pattern '%s', priority %" PRId64 "%s", p->name,
                p->flags & MR_POLICY_OPERATOR ? " (operator)" : "", p->vhost, p->pattern, p->priority,
-               p->flags & MR_POLICY_ONLY_CLASSIC  ? ", not for quorum queues"
-               : p->flags & MR_POLICY_ONLY_QUORUM ? ", only for quorum queues"
-                                                  : "");
+               reach_note(p));
     SETTINGS_FOREACH(row) {
         if (row->update & p->fields && (row->update != SETTINGS_RETAIN || setting_is_on(row, &s)))
             row += print_setting(row, &s, "");
     }
+    if (strlen(p->definition) > strlen("{}"))
+        print_line(stdout, "  %-15s %s", "definition", p->definition);
 }
 
 static int list(struct cli *cli, char **argv) {
@@ -108,7 +141,7 @@ static int list(struct cli *cli, char **argv) {
     int code = cli_begin(cli, NULL, argv, &p, "");
     if (code != EXIT_DONE)
         return code;
-    if (mr_policies(cli->client, MR_TIMEOUT_DEFAULT, &all, &error) != MR_OK)
+    if (mr_policies_in(cli->client, cli->vhost, MR_TIMEOUT_DEFAULT, &all, &error) != MR_OK)
         return cli_fail(cli, &error);
     if (cli->json)
         code = json_print(json_policies(all, cli->vhost));
@@ -124,13 +157,17 @@ static int list(struct cli *cli, char **argv) {
 
 /* clang-format off */
 const struct command command_policy_set = {
-    "policy set", "NAME PATTERN [--priority N] [--apply-to all|classic|quorum] [--operator] [OPTION]...",
+    "policy set", "NAME PATTERN [--priority N] [--apply-to TYPE] [--operator] [OPTION]...",
     "give settings to all mailboxes whose names match a pattern, also to later ones\n"
     "PATTERN is a regular expression (PCRE2) that may match anywhere in a declared name, in the\n"
     "virtual host / or that of --vhost. A policy of the same name is replaced. Of two limits, the\n"
     "lower one counts; otherwise a mailbox's own settings go first. Limits apply to stored messages too.\n"
     "  --priority N         only the matching policy with the highest one applies (default 0)\n"
-    "  --apply-to TYPE      quorum: only queues declared as quorum queues; classic: all others\n"
+    "  --apply-to TYPE      quorum: only queues declared as quorum queues; classic: all others;\n"
+    "                       queues: both; exchanges; all (default)\n"
+    "  --alternate X        the alternate of matching exchanges that have none of their own\n"
+    "  --dead-letter-strategy at-least-once\n"
+    "                       dead letters without a route wait; the policy is then for quorum queues\n"
     "  --operator           chosen apart from the other policies, and applied in addition\n"
     SETTINGS_TABLE(NO_HELP, HELP),
     set};

@@ -48,10 +48,14 @@ const mr_settings *mailboxes_find(const mr_mailbox_list *list, const char *name)
 json_t *mailboxes_export(mr_client *client, const mr_mailbox_list *list, mr_error *error);
 /* The settings that differ from their defaults, and those that `fields` names. */
 json_t *settings_export(const struct mailbox_settings *s, uint32_t fields);
-/* other_keys: that the mapping may have; at most 8, then NULL. With `fields`, fixed settings are an error,
+/* other_keys: that the mapping may have; at most 12, then NULL. With `fields`, fixed settings are an error,
  * and it gets the settings that are given. False: there are errors. */
 bool settings_read(struct apply *a, json_t *mapping, const char *const *other_keys,
                    struct mailbox_settings *s, unsigned *fields);
+/* A typed table: a mapping, or JSON in a string. Fills an empty encoder. False: it is missing or wrong. */
+bool table_read(struct document *d, json_t *mapping, const char *key, struct encoder *out);
+/* As JSON text that the document owns. */
+const char *table_text(struct document *d, struct arguments table);
 void mailboxes_apply(struct apply *a);
 
 json_t *policy_export(const mr_policy *p);
@@ -75,8 +79,6 @@ bool rabbitmq_recognises(json_t *root);
 void rabbitmq_place(struct document *d, const char *kind, const char *name, const char *vhost);
 /* The `users` of the new document. vhost: for entries that name none. */
 json_t *rabbitmq_users(struct apply *a, const char *vhost);
-/* The value of a queue's argument. False: text is NULL. */
-bool argument_parse(const char *text, struct queue_argument *out);
 /* Replaces the root of the document. */
 void rabbitmq_translate(struct apply *a);
 

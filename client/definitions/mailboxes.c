@@ -4,16 +4,23 @@
 #include <string.h>
 
 #include "client/definitions/apply.h"
+#include "client/json/arguments.h"
 #include "client/lib/settings_public.h"
+#include "model/policies.h"
 
 static int by_name(const void *name, const void *item) {
     return strcmp(name, (*(const mr_mailbox_info *const *)item)->name);
 }
 
-const mr_settings *mailboxes_find(const mr_mailbox_list *list, const char *name) {
+static const mr_declared *declared_find(const mr_mailbox_list *list, const char *name) {
     const mr_mailbox_info *const *found =
         bsearch(name, list->mailboxes, list->count, sizeof(void *), by_name);
-    return found ? (*found)->declared->own : NULL;
+    return found ? (*found)->declared : NULL;
+}
+
+const mr_settings *mailboxes_find(const mr_mailbox_list *list, const char *name) {
+    const mr_declared *declared = declared_find(list, name);
+    return declared ? declared->own : NULL;
 }
 
 static const char *key_of(const struct setting *row) {
@@ -77,12 +84,31 @@ static json_t *subscription_export(const mr_subscription_info *s) {
     return json_pack("{s:o*, s:o*}", "from", from, "paused", s->paused ? json_true() : NULL);
 }
 
+static json_t *chosen_export(unsigned fields) {
+    json_t *keys = json_array();
+    SETTINGS_FOREACH(row) {
+        if (row->update & fields)
+            json_array_append_new(keys, json_string(key_of(row)));
+    }
+    return keys;
+}
+
+/* A mailbox without a record shows the arguments that stand for its settings. */
+static bool needs_arguments(const mr_declared *declared, const struct mailbox_settings *own) {
+    struct encoder e = {0};
+    bool has_any = strlen(declared->arguments) > strlen("{}") || queue_arguments_of(own, &e).size;
+    encoder_free(&e);
+    return declared->arguments[0] && has_any;
+}
+
 static json_t *mailbox_export(const mr_declared *declared, const mr_subscription_list *list) {
     struct mailbox_settings s;
     settings_from_public(declared->own, &s, NULL);
     s.no_default |= !subscription_find(list, "default");
     json_t *mailbox = settings_export(&s, 0), *subscriptions = json_object();
-    if (declared->arguments[0] && strcmp(declared->arguments, "{}") != 0)
+    if (declared->chosen)
+        json_object_set_new(mailbox, "chosen", chosen_export(declared->chosen));
+    if (needs_arguments(declared, &s))
         json_object_set_new(mailbox, "arguments", json_string(declared->arguments));
     for (size_t i = 0; i < list->count; i++) {
         const mr_subscription_info *one = list->subscriptions[i];
@@ -143,7 +169,7 @@ static void setting_read(struct apply *a, json_t *mailbox, const struct setting 
 bool settings_read(struct apply *a, json_t *mapping, const char *const *other_keys,
                    struct mailbox_settings *s, unsigned *fields) {
     struct document *d = a->document;
-    const char *keys[SETTINGS_COUNT + 9] = {0};
+    const char *keys[SETTINGS_COUNT + 13] = {0};
     size_t count = 0, errors = d->errors_count;
     struct err_detail detail;
     for (; other_keys[count]; count++)
@@ -166,12 +192,14 @@ bool settings_read(struct apply *a, json_t *mapping, const char *const *other_ke
     return d->errors_count == errors;
 }
 
+/* chosen: settings to update even if their values stay. */
 static void mailbox_update(struct apply *a, const char *name, json_t *mailbox,
-                           const struct mailbox_settings *has, const struct mailbox_settings *wanted) {
+                           const struct mailbox_settings *has, const struct mailbox_settings *wanted,
+                           unsigned chosen) {
     char changes[DOCUMENT_TEXT_BYTES] = "", from[SETTING_EXPECTED_BYTES], to[SETTING_EXPECTED_BYTES];
     unsigned fields = 0;
     SETTINGS_FOREACH(row) {
-        if (!differs(row, has, wanted))
+        if (!differs(row, has, wanted) && !(row->update & chosen))
             continue;
         if (!row->update)
             document_error(a->document, document_get(mailbox, key_of(row)),
@@ -234,15 +262,48 @@ static void subscriptions_apply(struct apply *a, const char *mailbox, json_t *al
     mr_info_free(list);
 }
 
-/* JSON in a string, because YAML would lose the types. Free the result. NULL: there are none. */
-static char *arguments_read(struct document *d, json_t *mailbox) {
-    const char *text = document_text(d, mailbox, "arguments", NULL);
-    json_t *object = text ? json_loads(text, JSON_ALLOW_NUL, NULL) : NULL;
-    char *compact = json_is_object(object) ? json_dumps(object, JSON_COMPACT | JSON_SORT_KEYS) : NULL;
-    if (text && !compact)
-        document_invalid(d, mailbox, "arguments", "a JSON object in a string");
-    json_decref(object);
-    return compact;
+bool table_read(struct document *d, json_t *mapping, const char *key, struct encoder *out) {
+    json_t *value = document_get(mapping, key);
+    const char *text = json_string_value(value);
+    if (!value)
+        return false;
+    bool valid = text ? arguments_from_text(text, out) : arguments_from_json(value, out);
+    if (!valid)
+        document_invalid(d, mapping, key, "a JSON object in a string, or a mapping; " ARGUMENTS_EXPECTED);
+    return valid;
+}
+
+const char *table_text(struct document *d, struct arguments table) {
+    char *text = arguments_json_text(table);
+    json_t *kept = document_keep(d, json_string(text), 0);
+    free(text);
+    return json_string_value(kept);
+}
+
+/* NULL: there are none. */
+static const char *arguments_read(struct document *d, json_t *mailbox) {
+    struct encoder e = {0};
+    const char *text = table_read(d, mailbox, "arguments", &e) ? table_text(d, arguments_in(&e)) : NULL;
+    encoder_free(&e);
+    return text;
+}
+
+/* As mr_declared.chosen. */
+static unsigned chosen_read(struct document *d, json_t *mailbox, const struct mailbox_settings *own) {
+    json_t *keys = document_list(d, mailbox, "chosen");
+    struct declaration declared = {.own = *own};
+    for (size_t i = 0; i < json_array_size(keys); i++) {
+        const char *key = document_scalar(d, json_array_get(keys, i), "chosen", "");
+        uint32_t field = 0;
+        SETTINGS_FOREACH(row) {
+            if (strcmp(key, key_of(row)) == 0)
+                field = row->update & DECLARATION_CHOOSABLE;
+        }
+        if (!field)
+            document_invalid(d, mailbox, "chosen", "a list of overflow, ack-timeout or replicas");
+        declared.chosen |= field;
+    }
+    return settings_chosen_defaults(&declared);
 }
 
 /* Returns the number of new partitions. */
@@ -252,10 +313,12 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
     settings_from_public(existing, &has, NULL);
     wanted = has;
     document_place(a->document, "mailbox", name);
-    if (!settings_read(a, mailbox, (const char *const[]){"subscriptions", "name", "arguments", NULL}, &wanted,
+    if (!settings_read(a, mailbox,
+                       (const char *const[]){"subscriptions", "name", "arguments", "chosen", NULL}, &wanted,
                        NULL))
         return 0;
-    char *arguments = arguments_read(a->document, mailbox);
+    const char *arguments = arguments_read(a->document, mailbox);
+    unsigned chosen = chosen_read(a->document, mailbox, &wanted);
     if (wanted.dead_letter[0] && !json_object_get(a->defined, wanted.dead_letter) &&
         !mailboxes_find(a->mailboxes, wanted.dead_letter))
         apply_warn(a, "mailbox %s: its dead-letter mailbox '%s' does not exist", name, wanted.dead_letter);
@@ -265,15 +328,16 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
                    wanted.dead_letter_exchange);
     if (existing) {
         wanted.no_default = has.no_default; /* it only acts at creation */
-        mailbox_update(a, name, mailbox, &has, &wanted);
+        mailbox_update(a, name, mailbox, &has, &wanted, chosen & ~declared_find(a->mailboxes, name)->chosen);
     } else {
         mr_settings settings;
         settings_to_public(&wanted, &settings);
         if (a->writes)
             mr_mailbox_declare(a->client, name, &settings, arguments, MR_TIMEOUT_DEFAULT, NULL, &a->error);
+        if (a->writes && chosen && !a->error.code)
+            mr_mailbox_update(a->client, name, chosen, &settings, MR_TIMEOUT_DEFAULT, &a->error);
         apply_note(a, "create", "%s", "");
     }
-    free(arguments);
     if (!a->error.code)
         subscriptions_apply(a, name, document_named(a->document, mailbox, "subscriptions"),
                             !existing && !wanted.no_default);

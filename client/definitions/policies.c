@@ -7,7 +7,7 @@
 #include "base/xalloc.h"
 #include "client/definitions/apply.h"
 #include "client/lib/settings_public.h"
-#include "model/policies.h"
+#include "model/policy_table.h"
 
 json_t *policy_export(const mr_policy *p) {
     struct mailbox_settings s;
@@ -19,13 +19,15 @@ json_t *policy_export(const mr_policy *p) {
     json_object_set_new(out, "pattern", json_string_nocheck(p->pattern));
     if (p->priority)
         json_object_set_new(out, "priority", json_integer(p->priority));
-    if (p->flags & ~(unsigned)MR_POLICY_OPERATOR)
-        json_object_set_new(out, "apply-to", json_string(policy_target_word(p->flags)));
+    if (p->apply_to)
+        json_object_set_new(out, "apply-to", json_string(policy_targets[p->apply_to]));
     if (p->flags & MR_POLICY_OPERATOR)
         json_object_set_new(out, "operator", json_true());
     json_t *settings = settings_export(&s, p->fields);
     json_object_update(out, settings);
     json_decref(settings);
+    if (strlen(p->definition) > strlen("{}"))
+        json_object_set_new(out, "definition", json_string(p->definition));
     return out;
 }
 
@@ -64,9 +66,41 @@ bool pattern_valid(struct document *d, json_t *source, const char *pattern) {
     return false;
 }
 
+/* Adds the definition and its settings, as the cluster will. */
+static void definition_read(struct document *d, json_t *entry, mr_policy *p, struct mailbox_settings *s) {
+    const char *alternate = document_text(d, entry, "alternate", NULL);
+    const char *strategy = document_text(d, entry, POLICY_KEY_STRATEGY, NULL);
+    struct policy defined = {.flags = p->flags, .fields = p->fields, .settings = *s};
+    struct encoder given = {0}, all = {0};
+    struct err_detail detail;
+    if (alternate)
+        arguments_add_text(&all, POLICY_KEY_ALTERNATE, alternate);
+    if (strategy)
+        arguments_add_text(&all, POLICY_KEY_STRATEGY, strategy);
+    if (table_read(d, entry, "definition", &given))
+        encode_raw(&all, given.data, given.size);
+    snprintf(defined.vhost, sizeof defined.vhost, "%s", p->vhost);
+    struct wrong_argument wrong =
+        policy_define(&defined, (enum policy_target)p->apply_to, arguments_sort(&all));
+    if (wrong.name)
+        document_error(d, entry, "wrong %s, expected %s", wrong.name, wrong.expected);
+    else if (strategy && !defined.said.has_strategy)
+        document_invalid(d, entry, POLICY_KEY_STRATEGY, POLICY_STRATEGIES_EXPECTED);
+    else if (alternate && !policy_aims_at_exchanges(&defined))
+        document_error(d, entry, "alternate needs " POLICY_ALTERNATE_NEEDS);
+    else if (defined.fields != p->fields && settings_check(&defined.settings, &detail) != ERR_OK)
+        document_error(d, entry, "%s", detail.text);
+    p->definition = table_text(d, defined.definition);
+    p->fields = defined.fields;
+    *s = defined.settings;
+    encoder_free(&given);
+    encoder_free(&all);
+}
+
 /* name: NULL if the entry has it. */
 static void policy_read(struct apply *a, json_t *entry, const char *name, struct wanted *out) {
-    static const char *const keys[] = {"name", "vhost", "pattern", "priority", "apply-to", "operator", NULL};
+    static const char *const keys[] = {"name",     "vhost",      "pattern",   "priority",          "apply-to",
+                                       "operator", "definition", "alternate", POLICY_KEY_STRATEGY, NULL};
     struct document *d = a->document;
     struct mailbox_settings s;
     mr_policy *p = &out->policy;
@@ -85,9 +119,10 @@ static void policy_read(struct apply *a, json_t *entry, const char *name, struct
     int target = choice_parse(document_text(d, entry, "apply-to", "all"), policy_targets);
     if (target < 0)
         document_invalid(d, entry, "apply-to", POLICY_TARGETS_EXPECTED);
-    p->flags |= policy_target_flags(target);
+    p->apply_to = target < 0 ? MR_APPLY_TO_ALL : target;
     settings_default(&s);
     settings_read(a, entry, keys, &s, &p->fields);
+    definition_read(d, entry, p, &s);
     settings_to_public(&s, &out->settings);
 }
 
@@ -98,7 +133,10 @@ static bool policy_apply(struct apply *a, const mr_policy *p) {
         old = same_name(a->policies->policies[i], p) ? a->policies->policies[i] : NULL;
     json_t *has = old ? policy_export(old) : NULL, *wanted = policy_export(p);
     policy_place(a->document, p);
-    if (!json_equal(has, wanted)) {
+    bool is_typed = p->apply_to > MR_APPLY_TO_QUORUM || json_object_get(wanted, "definition");
+    if (is_typed && !a->policies->keeps_definitions) {
+        document_error(a->document, NULL, "for its definition or apply-to, all nodes must be upgraded first");
+    } else if (!json_equal(has, wanted)) {
         if (a->writes)
             mr_policy_set(a->client, p, MR_TIMEOUT_DEFAULT, &a->error);
         apply_note(a, old ? "replace" : "create", "%s", "");
@@ -113,6 +151,14 @@ static int by_priority(const void *a, const void *b) {
     if (x->policy.priority != y->policy.priority)
         return x->policy.priority > y->policy.priority ? -1 : 1;
     return x->position < y->position ? -1 : 1;
+}
+
+/* NULL: the policies are of several virtual hosts. */
+static const char *only_host(const struct wanted *all, size_t count) {
+    for (size_t i = 1; i < count; i++)
+        if (strcmp(all[i].policy.vhost, all[0].policy.vhost) != 0)
+            return NULL;
+    return all[0].policy.vhost;
 }
 
 /* The highest priority goes first. Otherwise, a policy could drop the messages of a mailbox in the moment
@@ -138,8 +184,8 @@ void policies_apply(struct apply *a) {
     }
     qsort(all, count, sizeof *all, by_priority);
     if (!a->policies && d->errors_count == errors)
-        mr_policies(a->client, MR_TIMEOUT_DEFAULT, &a->policies, &a->error);
-    size_t total = a->policies ? a->policies->count : 0;
+        mr_policies_in(a->client, only_host(all, count), MR_TIMEOUT_DEFAULT, &a->policies, &a->error);
+    size_t total = a->policies ? a->policies->total : 0;
     for (size_t i = 0; i < count && d->errors_count == errors && !a->error.code; i++) {
         all[i].policy.settings = &all[i].settings;
         total += policy_apply(a, &all[i].policy);

@@ -8,6 +8,7 @@
 
 #include "client/definitions/rabbitmq_policies.h"
 #include "client/definitions/vhosts.h"
+#include "client/json/arguments.h"
 #include "model/exchange_arguments.h"
 #include "model/queue_arguments.h"
 
@@ -117,34 +118,22 @@ static void skip_rest(struct translation *t, json_t *arguments) {
 
 /* ---- queues ---- */
 
-struct queue_arguments {
-    struct document *d;
-    json_t *all, *rest;
-};
-
-bool argument_parse(const char *text, struct queue_argument *out) {
-    flag_parse(text, &out->is_true);
-    out->is_integer = integer_parse(text, &out->integer);
-    out->is_text = text && snprintf(out->text, sizeof out->text, "%s", text) < (int)sizeof out->text;
-    return text;
-}
-
-static bool argument_get(const void *arguments, const char *name, struct queue_argument *out) {
-    const struct queue_arguments *a = arguments;
-    const char *text = document_text(a->d, a->all, name, NULL);
-    json_object_del(a->rest, name);
-    return argument_parse(text, out);
-}
-
 static void read_settings(struct translation *t, json_t *queue, const char *prefix, json_t *arguments,
                           struct mailbox_settings *s) {
-    const struct queue_arguments a = {t->d, arguments, document_keep(t->d, json_copy(arguments), 0)};
+    struct encoder typed = {0};
+    struct argument a;
+    if (!arguments_from_json(arguments, &typed))
+        document_invalid(t->d, queue, "arguments", ARGUMENTS_EXPECTED);
     const struct queue_declaration q = {.prefix = prefix,
                                         .durable = document_flag(t->d, queue, "durable", true),
                                         .auto_delete = document_flag(t->d, queue, "auto_delete", false),
-                                        .get = argument_get,
-                                        .arguments = &a};
+                                        .from_file = true,
+                                        .arguments = arguments_in(&typed)};
     struct wrong_argument wrong = queue_settings(&q, s);
+    for (struct arguments rest = q.arguments; arguments_next(&rest, &a);)
+        if (!queue_argument_known(&a, false))
+            skip(t, "mailroom has no setting for %.*s", (int)a.name_size, a.name);
+    encoder_free(&typed);
     if (wrong.name) {
         document_invalid(t->d, arguments, wrong.name, wrong.expected);
         return;
@@ -153,10 +142,6 @@ static void read_settings(struct translation *t, json_t *queue, const char *pref
         skip(t, "x-overflow reject-publish-dlx acts as reject-publish");
     if (document_integer(t->d, arguments, "x-max-priority", 0) >= MAILBOX_PRIORITIES_MAX)
         skip(t, "x-max-priority: priorities from %d on are equal", MAILBOX_PRIORITIES_MAX - 1);
-    json_object_del(a.rest, "x-dead-letter-strategy"); /* always at least once */
-    json_object_del(a.rest, "x-delayed-retry-min");    /* these two are not read if retries are disabled */
-    json_object_del(a.rest, "x-delayed-retry-max");
-    skip_rest(t, a.rest);
 }
 
 static const char *default_type(struct translation *t, json_t *queue) {
@@ -256,7 +241,8 @@ static void read_exchange(struct translation *t, json_t *exchange) {
     const char *key;
     json_t *policy = policies_of_exchange(&t->policies, vhost_of(t, exchange), declared), *value;
     json_object_foreach(policy, key, value) {
-        if (strstr(key, "federation") || (!has_alternate && strcmp(key, EXCHANGE_ALTERNATE) == 0))
+        if (strstr(key, "federation") ||
+            (!has_alternate && !t->policies.typed && strcmp(key, EXCHANGE_ALTERNATE) == 0))
             json_object_set(rest, key, value);
     }
     const char *by_policy = take_text(t, rest, EXCHANGE_ALTERNATE, "");

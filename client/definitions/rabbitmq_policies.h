@@ -11,6 +11,7 @@ struct rabbitmq_policies { /* set the first two; the rest starts as 0. Free `ite
     json_t *translated; /* the list `policies` of the new document */
     struct rabbitmq_policy *items;
     size_t count, capacity;
+    bool typed; /* the cluster keeps definitions, and gives exchanges their alternates itself */
 };
 
 /* source: has pattern, definition, priority and apply-to. It and the texts must outlive the policies. */

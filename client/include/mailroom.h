@@ -727,7 +727,8 @@ MR_API int mr_mailbox_create_async(mr_client *client, const char *mailbox, const
                                    int64_t timeout_ms, mr_done done, void *ctx, mr_error *error);
 
 /* mr_mailbox_create, or mr_temporary_open if `owner` is not NULL, for a queue of AMQP. The cluster keeps
- * its `arguments` (may be NULL): a compact JSON object. More than 1,024 bytes are not kept. */
+ * its `arguments` (may be NULL): a JSON object of up to 64 KiB. A queue whose arguments an earlier release
+ * has not recorded takes these. */
 MR_API int mr_mailbox_declare(mr_client *client, const char *mailbox, const mr_settings *settings,
                               const char *arguments, int64_t timeout_ms, mr_temporary **owner,
                               mr_error *error);
@@ -880,6 +881,8 @@ typedef struct mr_declared {
     const char *policy, *operator_policy;    /* "": none */
     unsigned policy_fields, operator_fields; /* MR_UPDATE_*: the settings that they decide */
     const mr_settings *ignored;              /* of a later AMQP declaration that had no effect; NULL: none */
+    unsigned chosen; /* MR_UPDATE_*: an update has set these to a default, which now goes before a policy */
+    int recorded;    /* 1: `arguments` are complete; 0: an earlier release may have left some out */
 } mr_declared;
 
 typedef struct mr_mailbox_info {
@@ -909,6 +912,16 @@ enum {
     MR_POLICY_ONLY_QUORUM = 4
 };
 
+/* What a policy applies to. There are no streams, so a policy for them is only kept. */
+enum {
+    MR_APPLY_TO_ALL,
+    MR_APPLY_TO_CLASSIC,
+    MR_APPLY_TO_QUORUM,
+    MR_APPLY_TO_QUEUES,
+    MR_APPLY_TO_EXCHANGES,
+    MR_APPLY_TO_STREAMS
+};
+
 /* Settings for the mailboxes whose names match a pattern, also for later ones. Of several policies, the
  * one with the highest priority applies; among equals, the oldest. docs/policies.md says how it is
  * merged with a mailbox's own settings. */
@@ -921,11 +934,20 @@ typedef struct mr_policy {
     unsigned fields; /* MR_UPDATE_*: the settings that it has. The others are not read */
     unsigned flags;  /* MR_POLICY_* */
     int64_t priority;
+    /* A JSON object with RabbitMQ's keys, such as "alternate-exchange"; may be NULL. It is kept as given, and
+     * supplies the settings that `fields` does not name. */
+    const char *definition;
+    /* MR_APPLY_TO_*. In a list, `flags` has the types of queues that remain for the definition's keys; both
+     * MR_POLICY_ONLY_* mean none. */
+    int64_t apply_to;
 } mr_policy;
 
 typedef struct mr_policy_list {
     size_t count;
     const mr_policy *const *policies; /* highest priority first; then oldest first */
+    size_t total;                     /* of all virtual hosts */
+    int keeps_definitions; /* 0: until all nodes have release 0.4, a definition or a later MR_APPLY_TO_* than
+                              MR_APPLY_TO_QUORUM gives MR_EVERSION */
 } mr_policy_list;
 
 /* Create or replace a policy. Returns when all mailboxes have the result. These three calls give
@@ -935,6 +957,9 @@ MR_API int mr_policy_set(mr_client *client, const mr_policy *policy, int64_t tim
 MR_API int mr_policy_delete(mr_client *client, const char *vhost, const char *name, unsigned flags,
                             int64_t timeout_ms, mr_error *error);
 MR_API int mr_policies(mr_client *client, int64_t timeout_ms, const mr_policy_list **list, mr_error *error);
+/* The policies of one virtual host; NULL: of all. */
+MR_API int mr_policies_in(mr_client *client, const char *vhost, int64_t timeout_ms,
+                          const mr_policy_list **list, mr_error *error);
 
 /* What a virtual host can be limited in; docs/tenants.md says what happens at each limit. */
 enum {
@@ -1074,6 +1099,8 @@ typedef struct mr_resolved {
     const char *subscription;    /* "": the address names none */
     const mr_settings *settings; /* NULL: the mailbox does not exist; this is the name for it */
     const mr_declared *declared; /* NULL: the same */
+    int default_quorum;          /* 1: the default queue type of its virtual host is quorum */
+    int keeps_arguments;         /* 1: all nodes have release 0.4, so mr_declared.recorded can be 1 */
 } mr_resolved;
 
 /* Find the mailbox for a queue address. */

@@ -1,74 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/json/arguments.h"
 
-#include <math.h>
 #include <sodium.h>
 #include <stdlib.h>
-
-#include "base/utf8.h"
-#include "base/xalloc.h"
-
-#define TYPED "$typed"
-
-static bool is_text(const char *bytes, size_t size) {
-    return utf8_part(bytes, size) == size && !memchr(bytes, 0, size);
-}
-
-static bool json_can_hold(const struct argument *a) {
-    struct argument item;
-    for (struct arguments rest = a->items; arguments_next(&rest, &item);)
-        if (!is_text(item.name, item.name_size) || argument_named(&item, TYPED))
-            return false;
-    return a->type == ARGUMENT_STRING ? is_text(a->string, a->string_size) : isfinite(a->real);
-}
-
-static json_t *json_typed(struct argument a) {
-    struct encoder e = {0};
-    a.name_size = 0;
-    arguments_add(&e, &a);
-    char *hex = sodium_bin2hex(xmalloc(2 * e.size + 1), 2 * e.size + 1, e.data, e.size);
-    json_t *json = json_pack("{s:s}", TYPED, hex);
-    free(hex);
-    encoder_free(&e);
-    return json;
-}
-
-static json_t *json_value(const struct argument *a) {
-    struct argument item;
-    if (!json_can_hold(a))
-        return json_typed(*a);
-    switch (a->type) {
-    case ARGUMENT_NULL:
-        return json_null();
-    case ARGUMENT_BOOLEAN:
-        return json_boolean(a->boolean);
-    case ARGUMENT_INTEGER:
-        return json_integer(a->integer);
-    case ARGUMENT_FLOAT:
-        return json_real(a->real);
-    case ARGUMENT_STRING:
-        return json_stringn(a->string, a->string_size);
-    default:
-        break;
-    }
-    json_t *json = a->type == ARGUMENT_ARRAY ? json_array() : json_object();
-    for (struct arguments rest = a->items; arguments_next(&rest, &item);) {
-        char *name = memcpy(xcalloc(item.name_size + 1, 1), item.name, item.name_size);
-        if (a->type == ARGUMENT_ARRAY)
-            json_array_append_new(json, json_value(&item));
-        else
-            json_object_set_new(json, name, json_value(&item));
-        free(name);
-    }
-    return json;
-}
+#include <string.h>
 
 json_t *json_arguments(struct arguments table) {
-    return json_value(&(struct argument){.type = ARGUMENT_TABLE, .items = table});
+    char *text = arguments_json_text(table);
+    json_t *json = json_loads(text, JSON_ALLOW_NUL, NULL);
+    free(text);
+    return json;
 }
 
 static bool read_typed(json_t *json, struct encoder *room, struct argument *out) {
-    const char *hex = json_string_value(json_object_get(json, TYPED));
+    const char *hex = json_string_value(json_object_get(json, ARGUMENT_TYPED_KEY));
     size_t size;
     if (!hex || json_object_size(json) != 1)
         return false;
@@ -125,5 +70,12 @@ bool arguments_from_json(json_t *object, struct encoder *out) {
     if (valid)
         encode_raw(out, a.items.data, a.items.size);
     encoder_free(&room);
+    return valid;
+}
+
+bool arguments_from_text(const char *text, struct encoder *out) {
+    json_t *json = strlen(text) <= ARGUMENTS_TEXT_BYTES_MAX ? json_loads(text, JSON_ALLOW_NUL, NULL) : NULL;
+    bool valid = json && arguments_from_json(json, out);
+    json_decref(json);
     return valid;
 }

@@ -1,9 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/*
- * Typed tables (model/arguments.h) as JSON, and back without loss. A value that JSON cannot hold is written
- * as
- * {"$typed": "its encoding in hex"}: a string that is not text, a table with such a name, an infinite number.
- */
+/* Typed tables as JSON (see arguments_json_text), and back without loss. */
 #ifndef MAILROOM_JSON_ARGUMENTS_H
 #define MAILROOM_JSON_ARGUMENTS_H
 
@@ -16,5 +12,6 @@ json_t *json_arguments(struct arguments table);
 /* Fills an empty encoder, which the caller frees in any case. NULL counts as {}. False: not an object, or not
  * ARGUMENTS_EXPECTED. */
 bool arguments_from_json(json_t *object, struct encoder *out);
+bool arguments_from_text(const char *text, struct encoder *out);
 
 #endif

@@ -10,9 +10,29 @@
 #include "base/utf8.h"
 #include "base/xalloc.h"
 
+enum { DIGITS_MEASURED = 9, DIGITS_EXACT = 17 };
+
+/* Measurements are rounded, but a number that a client has declared must read back as the same. */
+static int digits_needed(json_t *value, bool declared, int digits) {
+    for (char text[32]; declared && json_is_real(value) && digits < DIGITS_EXACT; digits++) {
+        snprintf(text, sizeof text, "%.*g", digits, json_real_value(value));
+        if (strtod(text, NULL) == json_real_value(value))
+            break;
+    }
+    for (size_t i = 0; i < json_array_size(value); i++)
+        digits = digits_needed(json_array_get(value, i), declared, digits);
+    for (void *at = json_object_iter(value); at; at = json_object_iter_next(value, at)) {
+        const char *key = json_object_iter_key(at);
+        bool is_table = strcmp(key, "arguments") == 0 || strcmp(key, "definition") == 0;
+        digits = digits_needed(json_object_iter_value(at), declared || is_table, digits);
+    }
+    return digits;
+}
+
 char *json_line(json_t *value) {
+    size_t digits = (size_t)digits_needed(value, false, DIGITS_MEASURED);
     char *line =
-        json_dumps(value, JSON_COMPACT | JSON_PRESERVE_ORDER | JSON_ENCODE_ANY | JSON_REAL_PRECISION(9));
+        json_dumps(value, JSON_COMPACT | JSON_PRESERVE_ORDER | JSON_ENCODE_ANY | JSON_REAL_PRECISION(digits));
     json_decref(value);
     return line;
 }

@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/json/policy.h"
 
-const char *const policy_targets[] = {"all", "classic", "quorum", NULL};
+const char *const policy_targets[] = {"all", "classic", "quorum", "queues", "exchanges", "streams", NULL};
+const char *const policy_strategies[] = {"at-most-once", "at-least-once", NULL};
 
-unsigned policy_target_flags(int target) {
-    return target == 1 ? MR_POLICY_ONLY_CLASSIC : target == 2 ? MR_POLICY_ONLY_QUORUM : 0;
-}
-
-const char *policy_target_word(unsigned flags) {
-    return policy_targets[flags & MR_POLICY_ONLY_CLASSIC ? 1 : flags & MR_POLICY_ONLY_QUORUM ? 2 : 0];
+/* The types of queues that the policy reaches; if none, what it was said to apply to. */
+static const char *reach_of(const mr_policy *p) {
+    bool classic = !(p->flags & MR_POLICY_ONLY_QUORUM), quorum = !(p->flags & MR_POLICY_ONLY_CLASSIC);
+    if (classic != quorum)
+        return policy_targets[classic ? MR_APPLY_TO_CLASSIC : MR_APPLY_TO_QUORUM];
+    return policy_targets[classic ? MR_APPLY_TO_ALL : p->apply_to];
 }
 
 json_t *json_policies(const mr_policy_list *list, const char *vhost) {
@@ -18,10 +19,12 @@ json_t *json_policies(const mr_policy_list *list, const char *vhost) {
         if (!policy_in_vhost(p, vhost))
             continue;
         json_array_append_new(
-            all, json_pack("{s:o, s:o, s:o, s:I, s:s, s:b, s:o}", "name", json_name(p->name), "vhost",
-                           json_name(p->vhost), "pattern", json_name(p->pattern), "priority",
-                           (json_int_t)p->priority, "apply_to", policy_target_word(p->flags), "operator",
-                           p->flags & MR_POLICY_OPERATOR, "settings", json_settings(p->settings, p->fields)));
+            all, json_pack("{s:o, s:o, s:o, s:I, s:s, s:b, s:o, s:s, s:o?}", "name", json_name(p->name),
+                           "vhost", json_name(p->vhost), "pattern", json_name(p->pattern), "priority",
+                           (json_int_t)p->priority, "apply_to", reach_of(p), "operator",
+                           p->flags & MR_POLICY_OPERATOR, "settings", json_settings(p->settings, p->fields),
+                           "declared_apply_to", policy_targets[p->apply_to], "definition",
+                           json_loads(p->definition, JSON_ALLOW_NUL, NULL)));
     }
     return json_pack("{s:o}", "policies", all);
 }
@@ -44,6 +47,8 @@ void json_set_origins(json_t *mailbox, const mr_declared *d) {
         }
         json_decref(decided);
     }
+    json_t *arguments = json_loads(d->arguments, JSON_ALLOW_NUL, NULL);
+    json_object_set_new(mailbox, "arguments", arguments ? arguments : json_null());
     json_object_set_new(mailbox, "policy", name_or_null(d->policy));
     json_object_set_new(mailbox, "operator_policy", name_or_null(d->operator_policy));
     json_object_set_new(mailbox, "origins", origins);

@@ -7,18 +7,19 @@
 
 #include "client/json/json.h"
 
-/* The values of apply-to; it ends with NULL. */
+/* The values of apply-to, by MR_APPLY_TO_*; it ends with NULL. */
 extern const char *const policy_targets[];
-#define POLICY_TARGETS_EXPECTED "all, classic or quorum"
-unsigned policy_target_flags(int target);
-const char *policy_target_word(unsigned flags);
+#define POLICY_TARGETS_EXPECTED "all, queues, classic, quorum or exchanges"
+extern const char *const policy_strategies[];
+#define POLICY_STRATEGIES_EXPECTED "at-most-once or at-least-once"
+#define POLICY_ALTERNATE_NEEDS     "an ordinary policy that applies to all or to exchanges"
 
 /* vhost NULL: any. */
 static inline bool policy_in_vhost(const mr_policy *p, const char *vhost) {
     return !vhost || strcmp(p->vhost, vhost) == 0;
 }
 json_t *json_policies(const mr_policy_list *list, const char *vhost);
-/* Sets "policy", "operator_policy", and "origins" for the settings that these decide. */
+/* Sets "arguments", "policy", "operator_policy", and "origins" for the settings that these decide. */
 void json_set_origins(json_t *mailbox, const mr_declared *declared);
 /* mailbox.c: the settings that `fields` (MR_UPDATE_*) names. */
 json_t *json_settings(const mr_settings *s, unsigned fields);

@@ -205,6 +205,8 @@ static unsigned request_level(const Mr__Request *m) {
         return settings_read_message(m->mailbox_create->settings, &settings) ? settings_level(&settings) : 0;
     case MR__REQUEST__WHAT_MAILBOX_UPDATE:
         return settings_read_message(m->mailbox_update->settings, &settings) ? settings_level(&settings) : 0;
+    case MR__REQUEST__WHAT_POLICY_CHANGE:
+        return policy_change_level(m->policy_change);
     case MR__REQUEST__WHAT_MAILBOX_PEEK:
         if (m->mailbox_peek->for_backup)
             return LEVEL_SAFETY;

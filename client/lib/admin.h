@@ -43,7 +43,9 @@ void *info_list(struct info *info, size_t count, size_t each);
  * for mr_info_free. Takes ownership of the response. MR_EPROTOCOL: it is of another kind. */
 int info_read(Mr__Request__WhatCase what_case, Mr__Response *response, void *out, mr_error *error);
 
-/* policies.c. bytes: model/declaration.h. Never NULL. */
+/* policies.c */
+unsigned policy_change_level(const Mr__PolicyChange *m);
+/* bytes: model/declaration.h. Never NULL. */
 const mr_declared *declared_read(struct info *info, ProtobufCBinaryData bytes, const mr_settings *in_force);
 /* temporary.c: mr_temporary_open that keeps the arguments. */
 int temporary_open(mr_client *client, const char *name, const mr_settings *settings, const char *arguments,

@@ -45,8 +45,13 @@ static mr_binding show_binding(struct info *info, const struct binding *b) {
                                  h.value_size};
     struct encoder implied = {0};
     binding_arguments_implied(b, &implied);
-    return (mr_binding){info_text(info, b->key), info_text(info, b->mailbox), b->to_exchange, b->match_any, count,
-                        headers, show_declared(info, binding_declared(b), &implied)};
+    return (mr_binding){info_text(info, b->key),
+                        info_text(info, b->mailbox),
+                        b->to_exchange,
+                        b->match_any,
+                        count,
+                        headers,
+                        show_declared(info, binding_declared(b), &implied)};
 }
 
 static void show(struct info *info, const struct exchanges *table) {
@@ -57,20 +62,22 @@ static void show(struct info *info, const struct exchanges *table) {
         BINDINGS_EACH(e, b) {
             **next++ = show_binding(info, b);
         }
-        *exchanges[i] = (mr_exchange){.name = info_text(info, e->name),
-                                      .type = (int)e->type,
-                                      .auto_delete = e->auto_delete,
-                                      .bindings_count = e->count,
-                                      .bindings = (const mr_binding *const *)bindings,
-                                      .alternate = info_text(info, exchange_own_alternate(e)),
-                                      .policy_alternate = info_text(info, e->alternate_by_policy ? e->alternate : ""),
-                                      .internal = e->internal,
-                                      .delayed = e->delayed,
-                                      .declared = show_exchange_declared(info, e)};
+        *exchanges[i] =
+            (mr_exchange){.name = info_text(info, e->name),
+                          .type = (int)e->type,
+                          .auto_delete = e->auto_delete,
+                          .bindings_count = e->count,
+                          .bindings = (const mr_binding *const *)bindings,
+                          .alternate = info_text(info, exchange_own_alternate(e)),
+                          .policy_alternate = info_text(info, e->alternate_by_policy ? e->alternate : ""),
+                          .internal = e->internal,
+                          .delayed = e->delayed,
+                          .declared = show_exchange_declared(info, e)};
         i++;
     }
     mr_exchange_list *out = info_public(info);
-    *out = (mr_exchange_list){table->version, table->count, (const mr_exchange *const *)exchanges, table->with_records};
+    *out = (mr_exchange_list){table->version, table->count, (const mr_exchange *const *)exchanges,
+                              table->with_records};
 }
 
 static int exchanges_list(mr_client *c, Mr__ExchangeList *what, int64_t timeout_ms,

@@ -192,6 +192,8 @@ static void explain_dying(struct explain *x, const struct sum *s) {
             why = mr_error_text(code);
     if (strcmp(s->dying_reason, "TOO_LARGE") == 0)
         advice = "Raise the target's --max-bytes, which its partitions share. Smaller dead letters pass meanwhile";
+    else if (strcmp(s->dying_reason, mr_error_name(ERR_NO_ROUTE)) == 0)
+        advice = "Bind a mailbox to the exchange. The dead letters wait, because at-least-once was asked for";
     else if (exchange[0])
         advice = "Check that the exchange exists ('mailroom exchange list'), and that the mailboxes that it "
                  "routes to exist and have room";

@@ -3,14 +3,18 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/level.h"
 #include "client/lib/admin.h"
 #include "client/lib/settings_public.h"
-#include "model/policies.h"
+#include "model/policy_table.h"
 
 static_assert((int)MR_POLICY_OPERATOR == POLICY_OPERATOR &&
                   (int)MR_POLICY_ONLY_CLASSIC == POLICY_ONLY_CLASSIC &&
                   (int)MR_POLICY_ONLY_QUORUM == POLICY_ONLY_QUORUM,
               "the flags are passed on as they are");
+static_assert((int)MR_APPLY_TO_STREAMS == POLICY_TO_STREAMS, "so are the targets");
+
+#define NO_DEFINITION "{}"
 
 static const mr_settings *settings_piece(struct info *info, const struct mailbox_settings *in) {
     mr_settings *out = info_piece(info, sizeof *out);
@@ -22,6 +26,15 @@ static const char *text_piece(struct info *info, const char *text) {
     return text[0] ? info_text(info, text) : "";
 }
 
+static const char *json_piece(struct info *info, struct arguments table) {
+    if (!arguments_valid(table))
+        return "";
+    char *text = arguments_json_text(table);
+    const char *piece = info_text(info, text);
+    free(text);
+    return piece;
+}
+
 const mr_declared *declared_read(struct info *info, ProtobufCBinaryData bytes, const mr_settings *in_force) {
     mr_declared *out = info_piece(info, sizeof *out);
     struct mailbox_settings s;
@@ -31,7 +44,9 @@ const mr_declared *declared_read(struct info *info, ProtobufCBinaryData bytes, c
         !declaration_decode(bytes.data, bytes.len, &s, &d))
         return out;
     *out = (mr_declared){.own = settings_equal(&d.own, &s) ? in_force : settings_piece(info, &d.own),
-                         .arguments = text_piece(info, d.arguments),
+                         .arguments = d.typed ? json_piece(info, d.arguments) : text_piece(info, d.text),
+                         .chosen = settings_chosen_defaults(&d),
+                         .recorded = d.typed,
                          .policy = text_piece(info, d.policies[POLICY_ORDINARY].name),
                          .operator_policy = text_piece(info, d.policies[POLICY_OF_OPERATOR].name),
                          .policy_fields = d.policies[POLICY_ORDINARY].fields,
@@ -49,6 +64,10 @@ static int text_take(char *out, size_t size, const char *text, const char *what,
     return MR_OK;
 }
 
+unsigned policy_change_level(const Mr__PolicyChange *m) {
+    return m->target || strlen(m->definition) > strlen(NO_DEFINITION) ? LEVEL_TENANTS : LEVEL_SAFETY;
+}
+
 static int change(mr_client *c, const mr_policy *in, bool removed, int64_t timeout_ms, mr_error *error) {
     struct policy p = {.priority = in->priority, .flags = in->flags, .fields = in->fields};
     struct err_detail detail;
@@ -64,6 +83,13 @@ static int change(mr_client *c, const mr_policy *in, bool removed, int64_t timeo
         code = settings_take(in->settings, &in->fields, &p.settings, error);
     if (code != MR_OK)
         return code;
+    if (in->apply_to < 0 || in->apply_to >= POLICY_TARGETS)
+        return error_set(error, MR_EINVALID, "apply_to is not one of MR_APPLY_TO_*");
+    if (in->definition && strlen(in->definition) > ARGUMENTS_TEXT_BYTES_MAX)
+        return error_set(error, MR_EINVALID, "the definition is too large, expected " ARGUMENTS_EXPECTED);
+    bool has_keys = in->definition && strlen(in->definition) > strlen(NO_DEFINITION);
+    if (removed || in->apply_to || (has_keys && !policy_is_for_queues(&p)))
+        p.flags = (p.flags & POLICY_OPERATOR) | policy_flags_of((enum policy_target)in->apply_to);
     if (policy_check(&p, &detail) != ERR_OK)
         return error_from(error, &detail);
     struct encoder e = {0};
@@ -72,6 +98,8 @@ static int change(mr_client *c, const mr_policy *in, bool removed, int64_t timeo
     what.name = p.name;
     what.policy = (ProtobufCBinaryData){e.size, e.data};
     what.removed = removed;
+    what.target = in->apply_to > POLICY_TO_QUORUM ? (uint32_t)in->apply_to : 0;
+    what.definition = (char *)(in->definition ? in->definition : "");
     code = call_run(c, MR__REQUEST__WHAT_POLICY_CHANGE, &what, timeout_ms, NULL, error);
     encoder_free(&e);
     return code;
@@ -82,6 +110,8 @@ int mr_policy_set(mr_client *c, const mr_policy *policy, int64_t timeout_ms, mr_
     int code = argument_check(policy, "policy", error);
     if (code == MR_OK)
         code = options_copy(&given, sizeof given, policy, "policy", error);
+    if (code == MR_OK && !given.definition && policy->struct_size > offsetof(mr_policy, definition))
+        given.definition = NO_DEFINITION;
     return code == MR_OK ? change(c, &given, false, timeout_ms, error) : code;
 }
 
@@ -99,12 +129,12 @@ static int by_priority(const void *a, const void *b) {
     return x < y ? -1 : x > y;
 }
 
-static const mr_policy_list *list_new(const struct policies *all) {
+static const mr_policy_list *list_new(const struct policy_scope *all, size_t total, bool typed) {
     struct info *info = info_new(NULL, sizeof(mr_policy_list));
     mr_policy **items = info_list(info, all->count, sizeof **items);
     mr_policy_list *list = info_public(info);
     for (size_t i = 0; i < all->count; i++) {
-        const struct policy *p = &all->items[i];
+        const struct policy *p = all->items[i];
         *items[i] = (mr_policy){.struct_size = sizeof(mr_policy),
                                 .name = info_text(info, p->name),
                                 .vhost = info_text(info, p->vhost),
@@ -112,29 +142,43 @@ static const mr_policy_list *list_new(const struct policies *all) {
                                 .settings = settings_piece(info, &p->settings),
                                 .fields = p->fields,
                                 .flags = p->flags,
-                                .priority = p->priority};
+                                .priority = p->priority,
+                                .definition = json_piece(info, p->definition),
+                                .apply_to = p->target};
     }
     qsort(items, all->count, sizeof *items, by_priority);
-    *list = (mr_policy_list){all->count, (const mr_policy *const *)items};
+    *list = (mr_policy_list){all->count, (const mr_policy *const *)items, total, typed};
     return list;
 }
 
-int mr_policies(mr_client *c, int64_t timeout_ms, const mr_policy_list **list, mr_error *error) {
-    Mr__Empty what = MR__EMPTY__INIT;
+int mr_policies_in(mr_client *c, const char *vhost, int64_t timeout_ms, const mr_policy_list **list,
+                   mr_error *error) {
+    Mr__PolicyList what = MR__POLICY_LIST__INIT;
+    char name[ROUTE_NAME_BYTES], prefix[ROUTE_PREFIX_BYTES];
     Mr__Response *m;
     struct policies all = {0};
     if (!list)
         return argument_check(list, "list", error);
     *list = NULL;
+    if (text_take(name, sizeof name, vhost ? vhost : "", "virtual host", error) != MR_OK)
+        return MR_EINVALID;
+    route_prefix(name[0] ? name : "/", prefix);
+    what.level = LEVEL_TENANTS;
+    what.vhost = name;
     int code = call_run(c, MR__REQUEST__WHAT_POLICY_LIST, &what, timeout_ms, &m, error);
     if (code != MR_OK)
         return code;
     struct decoder d = decoder_of(m->policies.data, m->policies.len);
-    if (policies_decode(&d, &all))
-        *list = list_new(&all);
+    if (policies_decode(&d, &all)) /* a node of release 0.3 sends those of all hosts */
+        *list = list_new(vhost ? policies_of_host(&all, prefix) : &all.all,
+                         m->policies_total ? m->policies_total : all.all.count, m->policies_typed);
     else
         code = error_set(error, MR_EPROTOCOL, "the response does not match the request");
     policies_free(&all);
     mr__response__free_unpacked(m, NULL);
     return code;
+}
+
+int mr_policies(mr_client *c, int64_t timeout_ms, const mr_policy_list **list, mr_error *error) {
+    return mr_policies_in(c, NULL, timeout_ms, list, error);
 }

@@ -4,7 +4,7 @@
 
 #include "client/lib/admin.h"
 #include "client/lib/settings_public.h"
-#include "model/declaration.h"
+#include "model/arguments.h"
 #include "model/settings.h"
 #include "wire/settings_message.h"
 
@@ -130,7 +130,7 @@ int mr_mailbox_create(mr_client *c, const char *mailbox, const mr_settings *sett
 
 int mr_mailbox_declare(mr_client *c, const char *mailbox, const mr_settings *settings, const char *arguments,
                        int64_t timeout_ms, mr_temporary **owner, mr_error *error) {
-    if (!arguments || strlen(arguments) > DECLARATION_ARGUMENTS_BYTES_MAX)
+    if (!arguments || strlen(arguments) > ARGUMENTS_TEXT_BYTES_MAX)
         arguments = "";
     return owner ? temporary_open(c, mailbox, settings, arguments, timeout_ms, owner, error)
                  : mailbox_create(c, mailbox, settings, arguments, timeout_ms, NULL, error);
@@ -205,16 +205,20 @@ int mr_mailbox_purge_ready(mr_client *c, const char *mailbox, int64_t timeout_ms
     return code;
 }
 
-static const mr_resolved *resolved_new(const char *mailbox, const char *subscription, const Mr__Settings *in,
-                                       ProtobufCBinaryData declaration) {
+static const mr_resolved *resolved_new(const Mr__Resolved *m) {
+    const Mr__Settings *in = m->settings;
     struct info *info = info_new(NULL, sizeof(mr_resolved));
     struct mailbox_settings settings;
     mr_settings *public = in && settings_read_message(in, &settings) ? info_piece(info, sizeof *public) : NULL;
     mr_resolved *out = info_public(info);
     if (public)
         settings_give(&settings, public);
-    *out = (mr_resolved){info_text(info, mailbox), info_text(info, subscription), public,
-                         public ? declared_read(info, declaration, public) : NULL};
+    *out = (mr_resolved){info_text(info, m->mailbox),
+                         info_text(info, m->subscription),
+                         public,
+                         public ? declared_read(info, m->declaration, public) : NULL,
+                         m->default_quorum,
+                         m->keeps_arguments};
     return out;
 }
 
@@ -230,9 +234,9 @@ static int resolve_older(mr_client *c, const char *address, int64_t timeout_ms, 
     int code = call_run(c, MR__REQUEST__WHAT_MAILBOX_SHOW, &what, timeout_ms, &response, error);
     if (code != MR_OK && code != MR_ENOTFOUND)
         return code;
-    *resolved = resolved_new(what.name, names.subscription,
-                             response && response->mailbox_show ? response->mailbox_show->settings : NULL,
-                             (ProtobufCBinaryData){0});
+    Mr__Settings *settings = response && response->mailbox_show ? response->mailbox_show->settings : NULL;
+    *resolved = resolved_new(
+        &(Mr__Resolved){.mailbox = what.name, .subscription = names.subscription, .settings = settings});
     mr__response__free_unpacked(response, NULL);
     error_clear(error);
     return MR_OK;
@@ -253,8 +257,7 @@ int mr_mailbox_resolve(mr_client *c, const char *address, int64_t timeout_ms, co
     if (m && m->what_case != MR__RESPONSE__WHAT_RESOLVED)
         code = error_set(error, MR_EPROTOCOL, "the response does not match the request");
     else if (m)
-        *resolved = resolved_new(m->resolved->mailbox, m->resolved->subscription, m->resolved->settings,
-                                 m->resolved->declaration);
+        *resolved = resolved_new(m->resolved);
     mr__response__free_unpacked(m, NULL);
     return code;
 }

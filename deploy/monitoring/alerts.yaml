@@ -176,6 +176,12 @@ groups:
       - record: mailbox:mailroom_mailbox_dead_messages_total:max
         expr: max without (instance) (mailroom_mailbox_dead_messages_total)
       # A retry queue passes its messages on as dead letters too.
+      - alert: MailroomDeadLettersDropped
+        expr: increase(mailroom_unroutable_dead_letters_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} drops dead letters that have no target"
+          action: "The event dead-letter-dropped names the mailbox. Bind a mailbox to its dead-letter exchange."
       - alert: MailroomDeadLetters
         expr: >
           increase(mailbox:mailroom_mailbox_dead_messages_total:max[15m]) > 0

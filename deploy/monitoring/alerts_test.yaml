@@ -158,6 +158,16 @@ tests:
           - {labels: '{alertname="MailroomNoConsumer"}', value: 1}
           - {labels: '{alertname="MailroomDeadLetters"}', value: 1}
 
+  - name: dropped dead letters
+    interval: 30s
+    input_series:
+      - {series: 'mailroom_unroutable_dead_letters_total{instance="n1"}', values: '0x4 3x4'}
+      - {series: 'mailroom_unroutable_dead_letters_total{instance="n2"}', values: '7x9'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="MailroomDeadLettersDropped",alertstate="firing"})
+        eval_time: 4m
+        exp_samples: [{labels: '{instance="n1"}', value: 1}]
+
   - name: each of the worst outages is critical
     interval: 30s
     input_series:

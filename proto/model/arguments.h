@@ -12,6 +12,7 @@
 #include "base/codec.h"
 
 enum { ARGUMENTS_BYTES_MAX = 64 << 10, ARGUMENTS_DEPTH_MAX = 32 };
+enum { ARGUMENTS_TEXT_BYTES_MAX = 8 * ARGUMENTS_BYTES_MAX }; /* as JSON, where an escape takes six bytes */
 #define ARGUMENTS_EXPECTED "at most 64 KiB, nested at most 32 deep"
 
 /* Points to bytes that another owns. */
@@ -60,6 +61,11 @@ bool argument_is(const struct argument *a, const char *text);
 bool argument_text(const struct argument *a, char *out, size_t capacity);
 /* Reads what encode_bytes has written, in place. An invalid table fails the decoder. */
 struct arguments arguments_decode(struct decoder *d);
+/* A valid table as compact JSON; free it. A value that JSON cannot hold becomes {"$typed": "its encoding in
+ * hex"}: a string that is not UTF-8, a table with such a name, an infinite number. */
+char *arguments_json_text(struct arguments table);
+bool argument_has_json_name(const struct argument *a);
+#define ARGUMENT_TYPED_KEY "$typed"
 
 /* ---- writing: add entries to an empty encoder in any order, then sort a table ---- */
 

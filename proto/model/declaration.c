@@ -1,11 +1,85 @@
 // SPDX-License-Identifier: Apache-2.0
-/* u8 parts, varint chosen, arguments, name and fields of each policy, then the settings that `parts` names.
+/*
+ * u8 parts, varint chosen, text, name and fields of each policy, then what `parts` names: own settings,
+ * ignored settings, typed arguments with their choices. Clients of release 0.3 stop before the last part.
  */
 #include "model/declaration.h"
 
+#include <stdlib.h>
 #include <string.h>
 
-enum { PART_OWN = 1, PART_IGNORED = 2 };
+enum { PART_OWN = 1, PART_IGNORED = 2, PART_TYPED = 4 };
+enum { SAID_DROP = 1, SAID_STRATEGY = 2, SAID_AT_LEAST_ONCE = 4 };
+
+static bool write_text(struct arguments arguments, char out[DECLARATION_TEXT_BYTES_MAX + 1]) {
+    char *text = arguments_json_text(arguments);
+    bool fits = strlen(text) <= DECLARATION_TEXT_BYTES_MAX;
+    strcpy(out, fits ? text : "");
+    free(text);
+    return fits;
+}
+
+void declaration_text(struct arguments arguments, char out[DECLARATION_TEXT_BYTES_MAX + 1]) {
+    struct encoder known = {0};
+    struct argument a;
+    bool has_odd_name = false; /* which would turn the whole object into hex */
+    for (struct arguments rest = arguments; arguments_next(&rest, &a);)
+        has_odd_name |= !argument_has_json_name(&a);
+    if (has_odd_name || !write_text(arguments, out))
+        write_text(queue_arguments_known(arguments, &known), out);
+    encoder_free(&known);
+}
+
+void declaration_set_arguments(struct declaration *d, struct arguments arguments) {
+    d->typed = true;
+    d->arguments = arguments;
+    d->said = queue_choices(arguments);
+    declaration_text(arguments, d->text);
+}
+
+/* In the format of release 0.3, these bytes mark a choice wherever they stand, even if the text is no JSON.
+ * Replicas of both releases must agree on every such record, so a parser cannot replace this reader. */
+static struct queue_choices choices_of_release_0_3(const char *text) {
+    static const char overflow[] = "\"x-overflow\":\"", reject[] = "reject";
+    const char *mark = strstr(text, overflow);
+    bool rejects = mark && strncmp(mark + strlen(overflow), reject, strlen(reject)) == 0;
+    struct queue_choices said = {.overflow = rejects ? OVERFLOW_REJECT : OVERFLOW_DROP_OLDEST};
+    if (mark)
+        said.fields |= SETTINGS_OVERFLOW;
+    if (strstr(text, "\"x-consumer-timeout\":"))
+        said.fields |= SETTINGS_ACK_TIMEOUT;
+    return said;
+}
+
+void declaration_set_text(struct declaration *d, const char *text) {
+    strcpy(d->text, text);
+    d->said = choices_of_release_0_3(text);
+}
+
+bool declaration_is_completed_by(const struct declaration *d, struct arguments arguments) {
+    if (d->typed || !d->own.limit_ready || !arguments.size)
+        return false;
+    struct queue_choices said = queue_choices(arguments);
+    bool other_overflow = d->said.fields & SETTINGS_OVERFLOW && said.overflow != d->said.overflow;
+    return !(d->said.fields & ~said.fields) && !other_overflow;
+}
+
+static void typed_encode(const struct declaration *d, struct encoder *e) {
+    encode_bytes(e, d->arguments.data, d->arguments.size);
+    encode_varint(e, d->said.fields);
+    encode_u8(e, (d->said.overflow == OVERFLOW_DROP_OLDEST) * SAID_DROP |
+                     d->said.has_strategy * SAID_STRATEGY | d->said.at_least_once * SAID_AT_LEAST_ONCE);
+}
+
+static void typed_decode(struct decoder *d, struct declaration *out) {
+    out->typed = true;
+    out->arguments.data = decode_bytes(d, &out->arguments.size);
+    out->said.fields = (uint32_t)decode_varint(d);
+    uint8_t said = decode_u8(d);
+    out->said.overflow = said & SAID_DROP ? OVERFLOW_DROP_OLDEST : OVERFLOW_REJECT;
+    out->said.has_strategy = said & SAID_STRATEGY;
+    out->said.at_least_once = said & SAID_AT_LEAST_ONCE;
+}
 
 static void part_encode(struct mailbox_settings s, struct encoder *e) {
     s.owner[0] = s.declared_name[0] = 0;
@@ -23,12 +97,14 @@ static bool part_decode(struct decoder *d, const struct mailbox_settings *in_for
 void declaration_encode(const struct declaration *d, const struct mailbox_settings *in_force,
                         struct encoder *e) {
     uint8_t parts = (settings_equal(&d->own, in_force) ? 0 : PART_OWN) | (d->has_ignored ? PART_IGNORED : 0);
-    if (!parts && !d->chosen && !d->arguments[0] && !d->policies[POLICY_ORDINARY].name[0] &&
+    if (d->typed)
+        parts |= PART_TYPED;
+    if (!parts && !d->chosen && !d->text[0] && !d->policies[POLICY_ORDINARY].name[0] &&
         !d->policies[POLICY_OF_OPERATOR].name[0])
         return;
     encode_u8(e, parts);
     encode_varint(e, d->chosen);
-    encode_string(e, d->arguments);
+    encode_string(e, d->text);
     for (int i = 0; i < POLICY_LAYERS; i++) {
         encode_string(e, d->policies[i].name);
         encode_varint(e, d->policies[i].fields);
@@ -37,6 +113,8 @@ void declaration_encode(const struct declaration *d, const struct mailbox_settin
         part_encode(d->own, e);
     if (parts & PART_IGNORED)
         part_encode(d->ignored, e);
+    if (parts & PART_TYPED)
+        typed_encode(d, e);
 }
 
 bool declaration_decode(const void *data, size_t size, const struct mailbox_settings *in_force,
@@ -47,14 +125,20 @@ bool declaration_decode(const void *data, size_t size, const struct mailbox_sett
         return true;
     uint8_t parts = decode_u8(&d);
     out->chosen = (uint32_t)decode_varint(&d);
-    decode_string(&d, out->arguments, sizeof out->arguments);
+    decode_string(&d, out->text, sizeof out->text);
     for (int i = 0; i < POLICY_LAYERS; i++) {
         decode_string(&d, out->policies[i].name, sizeof out->policies[i].name);
         out->policies[i].fields = (uint32_t)decode_varint(&d);
     }
     out->has_ignored = parts & PART_IGNORED;
-    if ((!(parts & PART_OWN) || part_decode(&d, in_force, &out->own)) &&
-        (!out->has_ignored || part_decode(&d, in_force, &out->ignored)) && !d.failed)
+    bool valid = !(parts & PART_OWN) || part_decode(&d, in_force, &out->own);
+    if (valid && out->has_ignored)
+        valid = part_decode(&d, in_force, &out->ignored);
+    if (parts & PART_TYPED)
+        typed_decode(&d, out);
+    else
+        out->said = choices_of_release_0_3(out->text);
+    if (valid && !d.failed)
         return true;
     *out = (struct declaration){.own = *in_force};
     return false;

@@ -6,9 +6,12 @@
 #ifndef MAILROOM_MODEL_DECLARATION_H
 #define MAILROOM_MODEL_DECLARATION_H
 
-#include "model/settings.h"
+#include "model/queue_arguments.h"
 
-enum { DECLARATION_ARGUMENTS_BYTES_MAX = 1024, POLICY_NAME_BYTES_MAX = 255 };
+enum { DECLARATION_TEXT_BYTES_MAX = 1024, POLICY_NAME_BYTES_MAX = 255 };
+
+/* The settings whose default can be a choice. The defaults of the others mean "off". */
+enum { DECLARATION_CHOOSABLE = SETTINGS_OVERFLOW | SETTINGS_ACK_TIMEOUT | SETTINGS_REPLICAS };
 
 /* A mailbox has at most one policy of each layer. */
 enum policy_layer { POLICY_ORDINARY, POLICY_OF_OPERATOR, POLICY_LAYERS };
@@ -16,7 +19,11 @@ enum policy_layer { POLICY_ORDINARY, POLICY_OF_OPERATOR, POLICY_LAYERS };
 struct declaration {
     struct mailbox_settings own; /* without policies */
     uint32_t chosen;             /* enum settings_field: an update has set them, perhaps to their default */
-    char arguments[DECLARATION_ARGUMENTS_BYTES_MAX + 1]; /* a compact JSON object; "": not known */
+    bool typed;                  /* the arguments are recorded, which needs LEVEL_TENANTS */
+    struct arguments arguments;  /* declaration_decode does not check them */
+    struct queue_choices said;   /* by the arguments */
+    /* The arguments as release 0.3 keeps them, and its clients read them: compact JSON. "": not known. */
+    char text[DECLARATION_TEXT_BYTES_MAX + 1];
     struct {
         char name[POLICY_NAME_BYTES_MAX + 1]; /* "": none */
         uint32_t fields;                      /* the settings that it decides */
@@ -25,10 +32,19 @@ struct declaration {
     struct mailbox_settings ignored; /* of a later declaration that had no effect */
 };
 
+/* Both set `said` and `text`. The first points to the arguments; the second is for data of release 0.3. */
+void declaration_set_arguments(struct declaration *d, struct arguments arguments);
+void declaration_set_text(struct declaration *d, const char *text);
+/* If not all arguments fit, the text has those that have an effect. */
+void declaration_text(struct arguments arguments, char out[DECLARATION_TEXT_BYTES_MAX + 1]);
+/* True: an earlier release has not recorded the arguments as data, and these take back none of its choices.
+ */
+bool declaration_is_completed_by(const struct declaration *d, struct arguments arguments);
+
 /* Leaves out the owner, which clients must not learn. */
 void declaration_encode(const struct declaration *d, const struct mailbox_settings *in_force,
                         struct encoder *e);
-/* False: it is malformed, and *out is as for no bytes. */
+/* *out points into the data. False: it is malformed, and *out is as for no bytes. */
 bool declaration_decode(const void *data, size_t size, const struct mailbox_settings *in_force,
                         struct declaration *out);
 

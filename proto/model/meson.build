@@ -1,6 +1,7 @@
 # These files go into the libraries of base/, by what they depend on.
 model_sources = files(
   'arguments.c',
+  'arguments_text.c',
   'death_headers.c',
   'declaration.c',
   'exchange_arguments.c',
@@ -8,10 +9,12 @@ model_sources = files(
   'exchange_table.c',
   'exchanges.c',
   'policies.c',
+  'policy_table.c',
   'queue_arguments.c',
   'queue_names.c',
   'route.c',
   'settings.c',
+  'settings_in_force.c',
   'topics.c',
   'users.c',
   'vhosts.c',

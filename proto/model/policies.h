@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Policies: settings for the mailboxes of a virtual host whose declared names match a pattern. This is their
- * table, and their effect on one mailbox. It never runs a pattern: cluster/control_policies.c does. Pure.
+ * A policy: settings for the mailboxes of a virtual host whose declared names match a pattern, or an
+ * alternate for such exchanges. The model never runs a pattern: cluster/control_policies.c does. Pure.
  */
 #ifndef MAILROOM_MODEL_POLICIES_H
 #define MAILROOM_MODEL_POLICIES_H
@@ -9,14 +9,25 @@
 #include "model/declaration.h"
 #include "model/queue_names.h"
 
-enum {
-    POLICIES_MAX = 4096,
-    POLICIES_BYTES_MAX = 512 << 10, /* encoded, so that one frame holds them */
-    POLICY_PATTERN_BYTES_MAX = 2048
+enum { POLICY_PATTERN_BYTES_MAX = 2048, POLICY_FIELDS = 2 * SETTINGS_EXPIRES - 1 };
+
+#define POLICY_KEY_ALTERNATE "alternate-exchange"
+#define POLICY_KEY_STRATEGY  "dead-letter-strategy"
+
+/* What a policy was said to apply to. These numbers are stored. */
+enum policy_target {
+    POLICY_TO_ALL,
+    POLICY_TO_CLASSIC,
+    POLICY_TO_QUORUM,
+    POLICY_TO_QUEUES,
+    POLICY_TO_EXCHANGES,
+    POLICY_TO_STREAMS,
+    POLICY_TARGETS
 };
 
 /* MR_POLICY_* in mailroom.h */
 enum { POLICY_OPERATOR = 1, POLICY_ONLY_CLASSIC = 2, POLICY_ONLY_QUORUM = 4, POLICY_FLAGS = 7 };
+enum { POLICY_NO_QUEUES = POLICY_ONLY_CLASSIC | POLICY_ONLY_QUORUM };
 
 /* Virtual host, layer and name identify it. */
 struct policy {
@@ -28,39 +39,44 @@ struct policy {
     uint32_t flags;
     uint32_t fields; /* enum settings_field: the settings that it has */
     struct mailbox_settings settings;
-};
 
-struct policies {
-    struct policy *items; /* oldest first */
-    size_t count, capacity;
+    bool typed; /* it was set at LEVEL_TENANTS, which keeps the next two */
+    enum policy_target target;
+    struct arguments definition;        /* with RabbitMQ's keys, also unknown ones */
+    struct queue_choices said;          /* these two follow from the definition */
+    char alternate[NAME_BYTES_MAX + 1]; /* "": none */
 };
 
 static inline enum policy_layer policy_layer(const struct policy *p) {
     return p->flags & POLICY_OPERATOR ? POLICY_OF_OPERATOR : POLICY_ORDINARY;
 }
 
+static inline bool policy_is_for_queues(const struct policy *p) {
+    return (p->flags & POLICY_NO_QUEUES) != POLICY_NO_QUEUES;
+}
+
+/* A policy that is not typed has its target in its flags. */
+uint32_t policy_flags_of(enum policy_target target);
+enum policy_target policy_target_of(uint32_t flags);
+/* Makes the policy typed. The definition gives the settings that the policy does not have yet. As in
+ * RabbitMQ, the policy is not for a type of queue that lacks one of its keys. */
+struct wrong_argument policy_define(struct policy *p, enum policy_target target, struct arguments definition);
 /* ERR_INVALID. It does not check the pattern. */
 enum err policy_check(const struct policy *p, struct err_detail *detail);
 void policy_encode(const struct policy *p, struct encoder *e);
+/* Leaves out what that release level cannot express. */
+void policy_encode_at(const struct policy *p, unsigned level, struct encoder *e);
+/* The definition points into the decoder's bytes. */
 bool policy_decode(struct decoder *d, struct policy *out);
 /* Whether it applies to this mailbox if its pattern matches. */
 bool policy_aims_at(const struct policy *p, const char *mailbox, const struct mailbox_settings *s);
-
-/* mailbox: any name in the virtual host, or its prefix. NULL: there is no such policy. */
-const struct policy *policies_find(const struct policies *all, const char *mailbox, enum policy_layer layer,
-                                   const char *name);
-/* Adds it, or replaces the one of its name in place. ERR_INVALID, ERR_FULL. */
-enum err policies_put(struct policies *all, const struct policy *p, struct err_detail *detail);
-/* ERR_NOT_FOUND. */
-enum err policies_remove(struct policies *all, const struct policy *p, struct err_detail *detail);
-void policies_encode(const struct policies *all, struct encoder *e);
-/* Appends to *out, which must be freed in any case. */
-bool policies_decode(struct decoder *d, struct policies *out);
-void policies_free(struct policies *all);
+bool policy_aims_at_exchanges(const struct policy *p);
 
 /* The settings in force for a mailbox with these policies (NULL: none of that layer). They are valid if
  * d->own is. Sets d->policies. docs/policies.md has the rules. */
-void policies_settle(const struct policy *const policies[POLICY_LAYERS], const char *mailbox,
-                     struct declaration *d, struct mailbox_settings *out);
+void settings_in_force(const struct policy *const policies[POLICY_LAYERS], const char *mailbox,
+                       struct declaration *d, struct mailbox_settings *out);
+/* The part of d->chosen that d->own cannot tell. */
+uint32_t settings_chosen_defaults(const struct declaration *d);
 
 #endif

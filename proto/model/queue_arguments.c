@@ -1,133 +1,190 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "model/queue_arguments.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
-#define EMPTY_KEY "\"\"" /* as dead_letter_key, where "" keeps the message's own key */
+#include "model/dead_letter_key.h"
 
-/* The read_ functions return true if the argument is present and valid. */
-struct reader {
-    const struct queue_declaration *queue;
-    struct wrong_argument wrong;
-    const char *name; /* of the argument that was fetched last; NULL: it is missing */
-    struct queue_argument value;
+/* An argument, in the ways in which it can be read. */
+struct value {
+    bool is_true, is_integer, is_text;
+    int64_t integer;
+    char text[ROUTE_NAME_BYTES];
 };
 
-static const struct queue_argument *fetch(struct reader *r, const char *name) {
-    r->value = (struct queue_argument){0};
-    r->name = r->queue->get(r->queue->arguments, name, &r->value) ? name : NULL;
-    return &r->value;
+struct reader {
+    const struct queue_declaration *queue;
+    struct mailbox_settings *settings;
+    struct queue_choices choices;
+    bool has_type, retries_disabled;
+    const struct row *row; /* that is being read, */
+    struct value value;    /* and its value */
+};
+
+struct conversion {
+    /* Returns what was expected; NULL: the value is valid. */
+    const char *(*read)(struct reader *r);
+    /* The reverse. False, or no function: the settings need no such argument. */
+    bool (*write)(const struct row *row, const struct mailbox_settings *s, struct value *out);
+    /* No function: the row's setting is compared. */
+    bool (*same)(const struct mailbox_settings *declared, const struct mailbox_settings *existing);
+};
+
+struct row {
+    const char *name, *policy_key; /* NULL: there is none */
+    struct setting_place setting;
+    const struct conversion *conversion; /* NULL: no effect */
+    struct setting_place zero;           /* the flag for a value of 0, which would turn the setting off */
+    uint32_t also;                       /* further fields that the conversion sets */
+    enum queue_type only;                /* a policy with the key applies to no other type */
+};
+
+/* Never NULL. */
+static const struct setting *setting_of(const struct row *row) {
+    static const struct setting none;
+    SETTINGS_FOREACH(setting) {
+        if (row->setting.size && setting->place.offset == row->setting.offset)
+            return setting;
+    }
+    return &none;
 }
 
-/* Checks the argument that was fetched last. */
-static bool check(struct reader *r, bool valid, const char *expected) {
-    if (!valid && r->name && !r->wrong.name)
-        r->wrong = (struct wrong_argument){r->name, expected};
-    return valid;
+static bool says(const struct reader *r, const char *word) {
+    return strcmp(r->value.text, word) == 0;
 }
 
-static bool read_number(struct reader *r, const char *name, uint64_t *n) {
-    const struct queue_argument *a = fetch(r, name);
-    *n = (uint64_t)a->integer;
-    return check(r, a->is_integer && a->integer >= 0, "an integer, 0 or more");
+static void give_text(struct value *out, const char *text) {
+    snprintf(out->text, sizeof out->text, "%s", text);
+    out->is_text = true;
 }
 
-/* A longer time counts as the longest. */
-static bool read_span(struct reader *r, const char *name, usec_t *span) {
-    uint64_t ms;
-    if (!read_number(r, name, &ms))
-        return false;
-    *span = ms < SETTINGS_SPAN_MAX_US / USEC_MS ? (usec_t)ms * USEC_MS : SETTINGS_SPAN_MAX_US;
-    return true;
+/* ---- numbers: counts, bytes and milliseconds ---- */
+
+/* A value above the setting's range counts as the highest. */
+static const char *read_number(struct reader *r) {
+    const struct setting *setting = setting_of(r->row);
+    bool is_span = setting->type == SETTING_DURATION;
+    uint64_t n = (uint64_t)r->value.integer, unit = is_span ? USEC_MS : 1;
+    uint64_t most = is_span ? SETTINGS_SPAN_MAX_US : setting_max(setting);
+    if (!r->value.is_integer || r->value.integer < 0)
+        return "an integer, 0 or more";
+    if (!n && r->row->zero.size)
+        setting_put(r->settings, r->row->zero, true);
+    setting_put(r->settings, setting->place, n < most / unit ? n * unit : most);
+    return NULL;
 }
 
-static bool read_text(struct reader *r, const char *name, char out[ROUTE_NAME_BYTES]) {
-    if (!check(r, fetch(r, name)->is_text, ARGUMENT_TEXT_EXPECTED))
-        return false;
-    memcpy(out, r->value.text, ROUTE_NAME_BYTES);
-    return true;
+static bool write_number(const struct row *row, const struct mailbox_settings *s, struct value *out) {
+    const struct setting *setting = setting_of(row);
+    uint64_t n = setting_get(s, row->setting);
+    out->integer = setting->type == SETTING_DURATION ? (int64_t)duration_ms((usec_t)n) : (int64_t)n;
+    bool is_zero = row->zero.size && setting_get(s, row->zero) && setting->type != SETTING_SIZE;
+    return n != setting->initial || is_zero;
 }
 
-static void read_limits(struct reader *r, struct mailbox_settings *s) {
-    char overflow[ROUTE_NAME_BYTES] = "drop-head";
-    if (read_span(r, "x-message-ttl", &s->ttl))
-        s->ttl_zero = s->ttl == 0;
-    s->limit_zero = read_number(r, "x-max-length", &s->max_messages) && !s->max_messages;
-    s->limit_zero |= read_number(r, "x-max-length-bytes", &s->max_bytes) && !s->max_bytes;
-    if (s->limit_zero)
-        s->max_messages = s->max_bytes = 0;
-    read_text(r, "x-overflow", overflow);
-    bool drops = strcmp(overflow, "drop-head") == 0;
-    check(r, drops || strcmp(overflow, "reject-publish") == 0 || strcmp(overflow, "reject-publish-dlx") == 0,
-          "drop-head, reject-publish or reject-publish-dlx");
-    bool limited = s->max_messages || s->max_bytes || s->limit_zero;
-    s->overflow = drops && limited ? OVERFLOW_DROP_OLDEST : OVERFLOW_REJECT;
-    s->limit_ready = true;
-    if (read_span(r, "x-expires", &s->expires))
-        check(r, s->expires > 0, "more than 0 milliseconds");
-    read_span(r, "x-cache-ttl", &s->dedup_window);
+static const char *read_lifetime(struct reader *r) {
+    return r->value.is_integer && !r->value.integer ? "more than 0 milliseconds" : read_number(r);
 }
 
-static void read_dispatch(struct reader *r, struct mailbox_settings *s) {
-    const struct queue_argument *single = fetch(r, "x-single-active-consumer");
-    char type[ROUTE_NAME_BYTES] = "classic";
-    uint64_t n;
-    if (single->is_true || strcmp(single->text, "true") == 0 || single->integer)
-        s->dispatch = DISPATCH_EXCLUSIVE;
-    read_text(r, "x-queue-type", type);
-    s->quorum = strcmp(type, "quorum") == 0;
-    /* RabbitMQ takes "undefined" for its default */
-    check(r, s->quorum || strcmp(type, "classic") == 0 || strcmp(type, "undefined") == 0,
-          "classic or quorum");
-    if (s->quorum)
-        s->priorities = MAILBOX_PRIORITIES_MAX;
-    if (read_number(r, "x-max-priority", &n) && check(r, n <= UINT8_MAX, "0 to 255") && n)
-        s->priorities = n < MAILBOX_PRIORITIES_MAX ? (uint32_t)n + 1 : MAILBOX_PRIORITIES_MAX;
-    s->ack_timeout = QUEUE_ACK_TIMEOUT_US;
-    if (read_span(r, "x-consumer-timeout", &s->ack_timeout) && !s->ack_timeout)
-        s->ack_timeout = USEC_MS;
+static const char *read_timeout(struct reader *r) {
+    if (!r->value.integer)
+        r->value.integer = 1;
+    return read_number(r);
 }
 
-static void read_retries(struct reader *r, struct mailbox_settings *s) {
-    const struct queue_argument *limit = fetch(r, "x-delivery-limit");
-    if (check(r, limit->is_integer, "an integer") && limit->integer >= 0 && limit->integer < UINT32_MAX)
-        s->max_deliveries = (uint32_t)limit->integer + 1; /* RabbitMQ counts redeliveries */
-    if (strcmp(fetch(r, "x-delayed-retry-type")->text, "disabled") == 0 ||
-        !read_span(r, "x-delayed-retry-min", &s->retry_min) || !s->retry_min)
-        return;
-    s->retry_max = s->retry_min;
-    if (read_span(r, "x-delayed-retry-max", &s->retry_max))
-        check(r, s->retry_max >= s->retry_min, "at least x-delayed-retry-min");
+static bool same_timeout(const struct mailbox_settings *a, const struct mailbox_settings *b) {
+    return a->ack_timeout == b->ack_timeout || a->ack_timeout == QUEUE_ACK_TIMEOUT_US;
+}
+
+/* ---- overflow and retries ---- */
+
+static const char *read_overflow(struct reader *r) {
+    if (says(r, "reject-publish") || says(r, "reject-publish-dlx"))
+        r->choices.overflow = OVERFLOW_REJECT;
+    else if (!says(r, "drop-head"))
+        return "drop-head, reject-publish or reject-publish-dlx";
+    return NULL;
+}
+
+static bool write_overflow(const struct row *row, const struct mailbox_settings *s, struct value *out) {
+    give_text(out, "reject-publish");
+    return settings_limit_length(s) && s->overflow == OVERFLOW_REJECT;
+}
+
+/* RabbitMQ does not count the first delivery. */
+static const char *read_redeliveries(struct reader *r) {
+    if (!r->value.is_integer)
+        return "an integer";
+    if (r->value.integer >= 0 && r->value.integer < UINT32_MAX)
+        r->settings->max_deliveries = (uint32_t)r->value.integer + 1;
+    return NULL;
+}
+
+static bool write_redeliveries(const struct row *row, const struct mailbox_settings *s, struct value *out) {
+    out->integer = (int64_t)s->max_deliveries - 1;
+    return s->max_deliveries;
+}
+
+static const char *read_retry_type(struct reader *r) {
+    r->retries_disabled = says(r, "disabled");
+    return NULL;
+}
+
+static const char *read_retry_min(struct reader *r) {
+    const char *expected = r->retries_disabled ? NULL : read_number(r);
+    r->settings->retry_max = r->settings->retry_min;
+    return expected;
+}
+
+static const char *read_retry_max(struct reader *r) {
+    const char *expected = r->settings->retry_min ? read_number(r) : NULL;
+    return r->settings->retry_max < r->settings->retry_min ? "at least x-delayed-retry-min" : expected;
+}
+
+/* ---- dead letters ---- */
+
+static void send_dead_letters(struct reader *r, const char *exchange) {
+    route_exchange_name(r->queue->prefix, exchange, r->settings->dead_letter_exchange);
+    r->settings->dead_letter_on = DEAD_LETTER_ON_EXPIRED | DEAD_LETTER_ON_OVERFLOW;
+}
+
+static const char *read_exchange(struct reader *r) {
+    if (!r->value.is_text)
+        return ARGUMENT_TEXT_EXPECTED;
+    send_dead_letters(r, r->value.text);
+    return NULL;
+}
+
+static bool write_exchange(const struct row *row, const struct mailbox_settings *s, struct value *out) {
+    out->is_text = true;
+    if (s->dead_letter_exchange[0])
+        route_exchange_declared(s->dead_letter_exchange, out->text);
+    return s->dead_letter[0] || s->dead_letter_exchange[0];
 }
 
 /* A key without an exchange names a queue. */
-static void read_dead_letters(struct reader *r, struct mailbox_settings *s) {
-    char exchange[ROUTE_NAME_BYTES] = "";
-    bool has_key = read_text(r, "x-dead-letter-routing-key", s->dead_letter_key);
-    if (!read_text(r, "x-dead-letter-exchange", exchange) && !has_key)
-        return;
-    if (has_key && !s->dead_letter_key[0] && !exchange[0]) /* no queue has this name */
-        return;
-    if (has_key && !s->dead_letter_key[0])
-        memcpy(s->dead_letter_key, EMPTY_KEY, sizeof EMPTY_KEY);
-    route_exchange_name(r->queue->prefix, exchange, s->dead_letter_exchange);
-    s->dead_letter_on = DEAD_LETTER_ON_EXPIRED | DEAD_LETTER_ON_OVERFLOW;
+static const char *read_key(struct reader *r) {
+    struct mailbox_settings *s = r->settings;
+    if (!r->value.is_text)
+        return ARGUMENT_TEXT_EXPECTED;
+    if (!s->dead_letter_exchange[0])
+        send_dead_letters(r, "");
+    if (says(r, "") && route_is_default(s->dead_letter_exchange)) { /* no queue has this name */
+        s->dead_letter_exchange[0] = 0;
+        s->dead_letter_on = 0;
+    } else {
+        setting_put_text(s, r->row->setting, says(r, "") ? DEAD_LETTER_KEY_EMPTY : r->value.text);
+    }
+    return NULL;
 }
 
-struct wrong_argument queue_settings(const struct queue_declaration *q, struct mailbox_settings *out) {
-    struct reader r = {.queue = q};
-    settings_default(out);
-    if (!q->durable)
-        out->durability = q->exclusive || q->auto_delete ? DURABILITY_NONE : DURABILITY_WRITTEN;
-    out->auto_delete = q->auto_delete;
-    read_limits(&r, out);
-    read_dispatch(&r, out);
-    read_retries(&r, out);
-    read_dead_letters(&r, out);
-    return r.wrong;
+static bool write_key(const struct row *row, const struct mailbox_settings *s, struct value *out) {
+    const char *key = s->dead_letter[0] ? route_queue_declared(s->dead_letter, "") : s->dead_letter_key;
+    give_text(out, dead_letter_key_read(key));
+    return key[0];
 }
-
-/* ---- declaring again ---- */
 
 static bool same_dead_letters(const struct mailbox_settings *a, const struct mailbox_settings *b) {
     if (b->dead_letter[0])
@@ -139,41 +196,299 @@ static bool same_dead_letters(const struct mailbox_settings *a, const struct mai
            (own_key || strcmp(a->dead_letter_key, b->dead_letter_key) == 0);
 }
 
+/* Earlier releases accepted any value. */
+static const char *read_strategy(struct reader *r) {
+    r->choices.at_least_once = says(r, "at-least-once");
+    r->choices.has_strategy = r->choices.at_least_once || says(r, "at-most-once");
+    return NULL;
+}
+
+/* ---- type and dispatch ---- */
+
+/* RabbitMQ takes "undefined" for its default. */
+static const char *read_type(struct reader *r) {
+    r->settings->quorum = says(r, "quorum");
+    r->has_type = r->settings->quorum || says(r, "classic");
+    return r->has_type || says(r, "undefined") ? NULL : "classic or quorum";
+}
+
+static bool write_type(const struct row *row, const struct mailbox_settings *s, struct value *out) {
+    give_text(out, "quorum");
+    return s->quorum;
+}
+
+static bool same_type(const struct mailbox_settings *a, const struct mailbox_settings *b) {
+    return a->quorum == b->quorum || !b->declared_name[0];
+}
+
+static const char *read_priority(struct reader *r) {
+    int64_t n = r->value.integer;
+    if (!r->value.is_integer || n < 0 || n > UINT8_MAX)
+        return "0 to 255";
+    if (n)
+        r->settings->priorities = n < MAILBOX_PRIORITIES_MAX ? (uint32_t)n + 1 : MAILBOX_PRIORITIES_MAX;
+    return NULL;
+}
+
+static bool write_priority(const struct row *row, const struct mailbox_settings *s, struct value *out) {
+    out->integer = (int64_t)s->priorities - 1;
+    return s->priorities && !s->quorum;
+}
+
+static bool same_priority(const struct mailbox_settings *a, const struct mailbox_settings *b) {
+    return a->priorities == b->priorities || a->quorum || b->quorum;
+}
+
+static const char *read_single(struct reader *r) {
+    if (r->value.is_true || says(r, "true") || r->value.integer)
+        r->settings->dispatch = DISPATCH_EXCLUSIVE;
+    return NULL;
+}
+
+static bool write_single(const struct row *row, const struct mailbox_settings *s, struct value *out) {
+    out->is_true = s->dispatch == DISPATCH_EXCLUSIVE;
+    return out->is_true;
+}
+
+static bool same_single(const struct mailbox_settings *a, const struct mailbox_settings *b) {
+    return (a->dispatch == DISPATCH_EXCLUSIVE) == (b->dispatch == DISPATCH_EXCLUSIVE);
+}
+
+/* ---- the table ---- */
+
+static const struct conversion as_number = {read_number, write_number};
+static const struct conversion as_lifetime = {read_lifetime, write_number};
+static const struct conversion as_timeout = {read_timeout, .same = same_timeout};
+static const struct conversion as_overflow = {read_overflow, write_overflow};
+static const struct conversion as_redeliveries = {read_redeliveries, write_redeliveries};
+static const struct conversion as_retry_type = {read_retry_type};
+static const struct conversion as_retry_min = {read_retry_min};
+static const struct conversion as_retry_max = {read_retry_max};
+static const struct conversion as_exchange = {read_exchange, write_exchange, same_dead_letters};
+static const struct conversion as_key = {read_key, write_key, same_dead_letters};
+static const struct conversion as_strategy = {read_strategy};
+static const struct conversion as_type = {read_type, write_type, same_type};
+static const struct conversion as_priority = {read_priority, write_priority, same_priority};
+static const struct conversion as_single = {read_single, write_single, same_single};
+
+#define AT(field) SETTING_PLACE(struct mailbox_settings, field)
+
+/* Rows are read in this order, so a conversion may use the results of those above it. */
+static const struct row rows[] = {
+    {"x-message-ttl", "message-ttl", AT(ttl), &as_number, .zero = AT(ttl_zero)},
+    {"x-expires", "expires", AT(expires), &as_lifetime},
+    {"x-max-length", "max-length", AT(max_messages), &as_number, .zero = AT(limit_zero)},
+    {"x-max-length-bytes", "max-length-bytes", AT(max_bytes), &as_number, .zero = AT(limit_zero)},
+    {"x-overflow", "overflow", AT(overflow), &as_overflow},
+    {"x-dead-letter-exchange", "dead-letter-exchange", AT(dead_letter_exchange), &as_exchange,
+     .also = SETTINGS_DEAD_LETTER_ON},
+    {"x-dead-letter-routing-key", "dead-letter-routing-key", AT(dead_letter_key), &as_key},
+    {"x-dead-letter-strategy", "dead-letter-strategy", {0}, &as_strategy, .only = QUEUE_QUORUM},
+    {"x-delivery-limit", "delivery-limit", AT(max_deliveries), &as_redeliveries, .only = QUEUE_QUORUM},
+    {"x-queue-type", NULL, AT(quorum), &as_type},
+    {"x-max-priority", NULL, AT(priorities), &as_priority},
+    {"x-single-active-consumer", NULL, AT(dispatch), &as_single},
+    {"x-delayed-retry-type", "delayed-retry-type", {0}, &as_retry_type},
+    {"x-delayed-retry-min", "delayed-retry-min", AT(retry_min), &as_retry_min},
+    {"x-delayed-retry-max", "delayed-retry-max", AT(retry_max), &as_retry_max},
+    {"x-cache-ttl", NULL, AT(dedup_window), &as_number},
+    {"x-consumer-timeout", "consumer-timeout", AT(ack_timeout), &as_timeout},
+
+    {NULL, "max-in-memory-length", .only = QUEUE_QUORUM},
+    {NULL, "max-in-memory-bytes", .only = QUEUE_QUORUM},
+    {NULL, "target-group-size", .only = QUEUE_QUORUM},
+    {NULL, "max-priority", .only = QUEUE_CLASSIC},
+    {NULL, "queue-mode", .only = QUEUE_CLASSIC},
+    {NULL, "queue-master-locator", .only = QUEUE_CLASSIC},
+    {NULL, "ha-mode", .only = QUEUE_CLASSIC},
+    {NULL, "ha-params", .only = QUEUE_CLASSIC},
+    {NULL, "ha-sync-mode", .only = QUEUE_CLASSIC},
+    {NULL, "ha-promote-on-shutdown", .only = QUEUE_CLASSIC},
+    {NULL, "ha-promote-on-failure", .only = QUEUE_CLASSIC},
+    {NULL, "max-age", .only = QUEUE_STREAM},
+    {NULL, "stream-max-segment-size-bytes", .only = QUEUE_STREAM},
+    {NULL, "initial-cluster-size", .only = QUEUE_STREAM},
+};
+
+#define ROWS_EACH(r) for (const struct row *r = rows; r < rows + sizeof rows / sizeof *rows; r++)
+
+/* NULL: the argument has no effect. */
+static const struct row *row_of(const struct argument *a, bool of_policy) {
+    ROWS_EACH(row) {
+        const char *name = of_policy ? row->policy_key : row->name;
+        if (name && row->conversion && argument_named(a, name))
+            return row;
+    }
+    return NULL;
+}
+
+bool queue_argument_known(const struct argument *a, bool of_policy) {
+    return row_of(a, of_policy);
+}
+
+bool queue_policy_key_is_setting(const struct argument *a) {
+    const struct row *row = row_of(a, true);
+    return row && row->setting.size;
+}
+
+const char *queue_policy_unfit_key(struct arguments definition, enum queue_type type) {
+    struct argument unused;
+    ROWS_EACH(row) {
+        if (row->only && row->only != type && arguments_find(definition, row->policy_key, &unused))
+            return row->policy_key;
+    }
+    return NULL;
+}
+
+/* ---- from arguments to settings ---- */
+
+static struct value value_of(const struct argument *a, bool from_file) {
+    struct value v = {
+        .is_true = a->boolean, .is_integer = a->type == ARGUMENT_INTEGER, .integer = a->integer};
+    uint64_t n;
+    v.is_text = argument_text(a, v.text, sizeof v.text);
+    if (!from_file)
+        return v;
+    bool negative = v.text[0] == '-';
+    if (v.is_integer) {
+        snprintf(v.text, sizeof v.text, "%" PRId64, v.integer);
+        v.is_text = true;
+    } else if (number_parse(v.text + negative, &n) && n <= INT64_MAX) {
+        v.integer = negative ? -(int64_t)n : (int64_t)n;
+        v.is_integer = true;
+    }
+    return v;
+}
+
+static struct wrong_argument read_rows(struct reader *r, bool of_policy) {
+    struct wrong_argument wrong = {0};
+    struct argument a;
+    settings_default(r->settings);
+    r->settings->ack_timeout = QUEUE_ACK_TIMEOUT_US;
+    r->choices.overflow = OVERFLOW_DROP_OLDEST;
+    ROWS_EACH(row) {
+        const char *name = of_policy ? row->policy_key : row->name;
+        if (!name || !row->conversion || !arguments_find(r->queue->arguments, name, &a))
+            continue;
+        if (r->queue->from_file && a.type == ARGUMENT_NULL)
+            continue;
+        r->row = row;
+        r->value = value_of(&a, r->queue->from_file);
+        const char *expected = row->conversion->read(r);
+        if (!expected)
+            r->choices.fields |= setting_of(row)->update | row->also;
+        else if (!wrong.name)
+            wrong = (struct wrong_argument){name, expected};
+    }
+    if (r->settings->limit_zero)
+        r->settings->max_messages = r->settings->max_bytes = 0;
+    return wrong;
+}
+
+struct wrong_argument queue_settings(const struct queue_declaration *q, struct mailbox_settings *out) {
+    struct reader r = {.queue = q, .settings = out};
+    struct wrong_argument wrong = read_rows(&r, false);
+    bool ends_by_itself = q->exclusive || q->auto_delete;
+    if (!q->durable)
+        out->durability = ends_by_itself ? DURABILITY_NONE : DURABILITY_WRITTEN;
+    out->auto_delete = q->auto_delete;
+    out->limit_ready = true;
+    if (settings_limit_length(out))
+        out->overflow = r.choices.overflow;
+    if (!r.has_type) /* as in RabbitMQ, the default is only for queues that can have that type */
+        out->quorum = q->default_quorum && q->durable && !ends_by_itself;
+    if (out->quorum && !out->priorities)
+        out->priorities = MAILBOX_PRIORITIES_MAX;
+    return wrong;
+}
+
+struct queue_choices queue_choices(struct arguments arguments) {
+    const struct queue_declaration q = {.prefix = "", .from_file = true, .arguments = arguments};
+    struct mailbox_settings unused;
+    struct reader r = {.queue = &q, .settings = &unused};
+    read_rows(&r, false);
+    return r.choices;
+}
+
+struct wrong_argument queue_policy_settings(const char *prefix, struct arguments definition,
+                                            struct mailbox_settings *out, struct queue_choices *choices) {
+    const struct queue_declaration q = {.prefix = prefix, .from_file = true, .arguments = definition};
+    struct reader r = {.queue = &q, .settings = out};
+    struct wrong_argument wrong = read_rows(&r, true);
+    out->overflow = r.choices.overflow;
+    if (out->ttl_zero) /* that flag is fixed when a mailbox is created */
+        out->ttl = USEC_MS;
+    *choices = r.choices;
+    return wrong;
+}
+
+/* ---- making arguments ---- */
+
+void queue_arguments_against_loss(struct arguments all, struct encoder *out) {
+    struct queue_choices said = queue_choices(all);
+    struct argument a;
+    ROWS_EACH(row) {
+        bool rejects = row->conversion == &as_overflow && said.overflow == OVERFLOW_REJECT;
+        bool keeps = row->conversion == &as_strategy && said.at_least_once;
+        if ((rejects || keeps) && arguments_find(all, row->name, &a))
+            arguments_add(out, &a);
+    }
+}
+
+struct arguments queue_arguments_known(struct arguments all, struct encoder *out) {
+    for (struct argument a; arguments_next(&all, &a);)
+        if (row_of(&a, false) && !a.items.size && a.string_size < ROUTE_NAME_BYTES)
+            arguments_add(out, &a);
+    return arguments_sort(out);
+}
+
+struct arguments queue_arguments_of(const struct mailbox_settings *s, struct encoder *out) {
+    ROWS_EACH(row) {
+        struct value v = {0};
+        if (!row->name || !row->conversion->write || !row->conversion->write(row, s, &v))
+            continue;
+        if (v.is_text)
+            arguments_add_text(out, row->name, v.text);
+        else if (v.is_true)
+            arguments_add(out, &(struct argument){row->name, strlen(row->name), ARGUMENT_BOOLEAN, true});
+        else
+            arguments_add_integer(out, row->name, v.integer);
+    }
+    return arguments_sort(out);
+}
+
+/* ---- declaring again ---- */
+
+static bool differ_at(struct setting_place place, const struct mailbox_settings *a,
+                      const struct mailbox_settings *b) {
+    return place.size && setting_get(a, place) != setting_get(b, place);
+}
+
 size_t queue_differences(const struct mailbox_settings *declared, const struct mailbox_settings *existing,
                          struct queue_difference out[QUEUE_DIFFERENCES_MAX]) {
-    const struct mailbox_settings *a = declared, *b = existing;
-    const struct {
-        bool differs;
-        struct queue_difference what;
-    } rows[QUEUE_DIFFERENCES_MAX] = {
-        {(a->durability == DURABILITY_SYNCED) != (b->durability == DURABILITY_SYNCED), {"durable"}},
-        {a->auto_delete != b->auto_delete, {"auto_delete"}},
-        {a->ttl_zero != b->ttl_zero, {"x-message-ttl"}},
-        {a->ttl_zero == b->ttl_zero && a->ttl != b->ttl, {"x-message-ttl", SETTINGS_TTL}},
-        {a->expires != b->expires, {"x-expires", SETTINGS_EXPIRES}},
-        {a->limit_zero != b->limit_zero, {"x-max-length"}},
-        {a->limit_zero == b->limit_zero && a->max_messages != b->max_messages,
-         {"x-max-length", SETTINGS_MAX_MESSAGES}},
-        {a->max_bytes != b->max_bytes, {"x-max-length-bytes", SETTINGS_MAX_BYTES}},
-        {a->overflow != b->overflow, {"x-overflow", SETTINGS_OVERFLOW}},
-        {!same_dead_letters(a, b),
-         {"x-dead-letter-exchange", SETTINGS_DEAD_LETTER | SETTINGS_DEAD_LETTER_ON |
-                                        SETTINGS_DEAD_LETTER_EXCHANGE | SETTINGS_DEAD_LETTER_KEY}},
-        {a->max_deliveries != b->max_deliveries, {"x-delivery-limit", SETTINGS_MAX_DELIVERIES}},
-        {a->quorum != b->quorum && b->declared_name[0], {"x-queue-type"}},
-        {a->priorities != b->priorities && !a->quorum && !b->quorum, {"x-max-priority"}},
-        {(a->dispatch == DISPATCH_EXCLUSIVE) != (b->dispatch == DISPATCH_EXCLUSIVE),
-         {"x-single-active-consumer"}},
-        {a->retry_min != b->retry_min || a->retry_max != b->retry_max,
-         {"x-delayed-retry-min", SETTINGS_RETRY_BACKOFF}},
-        {a->dedup_window != b->dedup_window, {"x-cache-ttl", SETTINGS_DEDUP_WINDOW}},
-        {a->ack_timeout != b->ack_timeout && a->ack_timeout != QUEUE_ACK_TIMEOUT_US,
-         {"x-consumer-timeout", SETTINGS_ACK_TIMEOUT}},
-        {!a->owner[0] != !b->owner[0], {"exclusive"}},
-    };
+    const uint32_t dead_letters = SETTINGS_DEAD_LETTER | SETTINGS_DEAD_LETTER_ON |
+                                  SETTINGS_DEAD_LETTER_EXCHANGE | SETTINGS_DEAD_LETTER_KEY;
+    struct mailbox_settings rest =
+        *existing; /* without the differences that were found, so each counts once */
     size_t count = 0;
-    for (size_t i = 0; i < QUEUE_DIFFERENCES_MAX; i++)
-        if (rows[i].differs)
-            out[count++] = rows[i].what;
+    if ((declared->durability == DURABILITY_SYNCED) != (existing->durability == DURABILITY_SYNCED))
+        out[count++] = (struct queue_difference){"durable"};
+    if (declared->auto_delete != existing->auto_delete)
+        out[count++] = (struct queue_difference){"auto_delete"};
+    ROWS_EACH(row) {
+        if (!row->name)
+            continue;
+        const struct conversion *c = row->conversion;
+        if (differ_at(row->zero, declared, &rest)) {
+            out[count++] = (struct queue_difference){row->name};
+            setting_put(&rest, row->zero, setting_get(declared, row->zero));
+        } else if (c->same ? !c->same(declared, &rest) : differ_at(row->setting, declared, &rest)) {
+            uint32_t fields = setting_of(row)->update & dead_letters ? dead_letters : setting_of(row)->update;
+            out[count++] = (struct queue_difference){row->name, fields};
+            settings_merge(&rest, declared, fields);
+        }
+    }
+    if (!declared->owner[0] != !existing->owner[0])
+        out[count++] = (struct queue_difference){"exclusive"};
     return count;
 }

@@ -1,27 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The mailbox settings for RabbitMQ's flags and arguments of a queue, whether a client declares it or a
- * definitions file describes it. docs/amqp.md lists them. Pure.
+ * What RabbitMQ's flags and arguments of a queue mean, and the keys of its policies, on every way in.
+ * docs/amqp.md lists them. A new argument for an existing setting is one row in queue_arguments.c. Pure.
  */
 #ifndef MAILROOM_MODEL_QUEUE_ARGUMENTS_H
 #define MAILROOM_MODEL_QUEUE_ARGUMENTS_H
 
+#include "model/arguments.h"
 #include "model/queue_names.h"
 
 #define ARGUMENT_TEXT_EXPECTED "a string of at most 255 bytes"
 
-struct queue_argument {
-    bool is_true, is_integer, is_text; /* the ways in which it can be read */
-    int64_t integer;
-    char text[ROUTE_NAME_BYTES];
-};
+enum queue_type { QUEUE_CLASSIC = 1, QUEUE_QUORUM = 2, QUEUE_STREAM = 4 };
 
 struct queue_declaration {
     const char *prefix; /* of the virtual host */
     bool durable, exclusive, auto_delete;
-    /* *out starts as 0. False: the argument is missing. */
-    bool (*get)(const void *arguments, const char *name, struct queue_argument *out);
-    const void *arguments;
+    bool default_quorum; /* the default queue type of the virtual host */
+    bool from_file;      /* numbers and strings stand for each other, and null for nothing */
+    struct arguments arguments;
 };
 
 struct wrong_argument {
@@ -29,8 +26,33 @@ struct wrong_argument {
     const char *expected;
 };
 
-/* Asks only for the arguments that it knows. */
+/* What was said, where settings cannot tell it from a default. */
+struct queue_choices {
+    uint32_t fields; /* enum settings_field: those that were named */
+    enum overflow overflow;
+    bool has_strategy, at_least_once; /* for dead letters */
+};
+
+/* Unknown arguments are ignored, as in RabbitMQ. */
 struct wrong_argument queue_settings(const struct queue_declaration *q, struct mailbox_settings *out);
+struct queue_choices queue_choices(struct arguments arguments);
+/* Both for the definition of a policy. Of *out, only choices->fields count. */
+struct wrong_argument queue_policy_settings(const char *prefix, struct arguments definition,
+                                            struct mailbox_settings *out, struct queue_choices *choices);
+/* A key of the definition that RabbitMQ's queues of this type do not have; NULL: none. */
+const char *queue_policy_unfit_key(struct arguments definition, enum queue_type type);
+
+/* Whether an argument, or a key of a policy, has an effect on queues. Only a->name is read. */
+bool queue_argument_known(const struct argument *a, bool of_policy);
+/* Whether the key of a policy gives a row of the table of settings. */
+bool queue_policy_key_is_setting(const struct argument *a);
+
+/* Adds to *out the arguments that ask to reject at a limit, or to keep dead letters. */
+void queue_arguments_against_loss(struct arguments all, struct encoder *out);
+/* Adds the arguments that have an effect, and returns the sorted table. */
+struct arguments queue_arguments_known(struct arguments all, struct encoder *out);
+/* The same with the arguments that stand for these settings. */
+struct arguments queue_arguments_of(const struct mailbox_settings *s, struct encoder *out);
 
 /* A flag or argument in which a declaration differs from a mailbox. */
 struct queue_difference {
@@ -38,7 +60,7 @@ struct queue_difference {
     uint32_t fields; /* SETTINGS_* that an update must change; 0: it is fixed at creation */
 };
 
-enum { QUEUE_DIFFERENCES_MAX = 18 };
+enum { QUEUE_DIFFERENCES_MAX = SETTINGS_COUNT };
 
 /* Returns their number. A declaration is exclusive if it has an owner. */
 size_t queue_differences(const struct mailbox_settings *declared, const struct mailbox_settings *existing,

@@ -35,6 +35,7 @@ struct routes {
     size_t count, capacity;
     char (*addresses)[ROUTE_ADDRESS_BYTES]; /* the targets of a default exchange */
     size_t addresses_capacity;
+    bool unbound;            /* for a dead letter: nothing matched, not even a target that would be a cycle */
     size_t steps;            /* the work of finding them; a step is about one look at a binding or word */
     bool by_key, by_headers; /* these parts of the message have had a say */
     bool too_costly;         /* the message has further keys, and some were not tried: see ROUTE_STEPS_MAX */

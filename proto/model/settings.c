@@ -14,6 +14,7 @@
  * A value is a varint or a string.
  */
 enum { FORMAT_POSITIONAL = 1, FORMAT_TAGGED = 2 };
+enum { ROW_KEEPS_UNROUTED = 127 }; /* follows all others, and has no value */
 
 static const char *const durability_names[] = {"synced", "written", "none", NULL};
 static const char *const route_names[] = {"round-robin", "least-loaded", "key", NULL};
@@ -156,11 +157,11 @@ const char *settings_difference(const struct mailbox_settings *a, const struct m
 }
 
 bool settings_equal(const struct mailbox_settings *a, const struct mailbox_settings *b) {
-    return !settings_difference(a, b);
+    return !settings_difference(a, b) && a->keeps_unrouted == b->keeps_unrouted;
 }
 
 uint32_t settings_level(const struct mailbox_settings *s) {
-    uint32_t level = LEVEL_FIRST;
+    uint32_t level = s->keeps_unrouted ? LEVEL_TENANTS : LEVEL_FIRST;
     SETTINGS_FOREACH(row) {
         if (row->level > level && setting_is_on(row, s))
             level = row->level;
@@ -219,6 +220,8 @@ void settings_encode(const struct mailbox_settings *s, struct encoder *e) {
         else
             encode_varint(e, setting_get(s, row->place));
     }
+    if (s->keeps_unrouted)
+        encode_varint(e, ROW_KEEPS_UNROUTED);
     if (tagged)
         encode_varint(e, 0);
 }
@@ -242,9 +245,12 @@ bool settings_decode(struct decoder *d, struct mailbox_settings *out) {
     while (!settings_table[next].level)
         setting_decode(&settings_table[next++], d, out);
     for (uint64_t row; format == FORMAT_TAGGED && (row = decode_varint(d)); next = row + 1) {
-        if (row < next || row >= SETTINGS_COUNT)
+        if (row < next || (row >= SETTINGS_COUNT && row != ROW_KEEPS_UNROUTED))
             return false;
-        setting_decode(&settings_table[row], d, out);
+        if (row == ROW_KEEPS_UNROUTED)
+            out->keeps_unrouted = true;
+        else
+            setting_decode(&settings_table[row], d, out);
     }
     return !d->failed;
 }

@@ -60,6 +60,8 @@ struct mailbox_settings {
 #define X(type, field, ...) SETTING_FIELD_##type(field);
     SETTINGS_TABLE(X, X)
 #undef X
+    /* A dead letter without a route waits for one. Only settings_in_force sets this, so it has no row. */
+    bool keeps_unrouted;
 };
 
 /* Where a struct keeps a setting. */
@@ -135,7 +137,7 @@ void settings_default(struct mailbox_settings *s); /* 1 partition, 3 replicas, s
  * log with these; SETTINGS entries in the log change the rest. */
 void settings_unchanging(const struct mailbox_settings *s, struct mailbox_settings *out);
 bool settings_equal(const struct mailbox_settings *a, const struct mailbox_settings *b);
-/* The name of the first setting that differs; NULL: none. */
+/* The name of the first row that differs; NULL: none. */
 const char *settings_difference(const struct mailbox_settings *a, const struct mailbox_settings *b);
 /* Copy the settings that `fields` (enum settings_field) names. */
 void settings_merge(struct mailbox_settings *to, const struct mailbox_settings *from, uint32_t fields);
@@ -148,6 +150,9 @@ enum err settings_check(const struct mailbox_settings *s, struct err_detail *det
 /* The cluster deletes such a mailbox when it is no longer used. */
 static inline bool settings_have_lifetime(const struct mailbox_settings *s) {
     return s->auto_delete || s->expires || s->owner[0];
+}
+static inline bool settings_limit_length(const struct mailbox_settings *s) {
+    return s->max_messages || s->max_bytes || s->limit_zero;
 }
 /* Uses the oldest format that can hold the values. */
 void settings_encode(const struct mailbox_settings *s, struct encoder *e);

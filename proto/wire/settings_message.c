@@ -25,11 +25,13 @@ bool settings_read_message(const Mr__Settings *in, struct mailbox_settings *out)
         }
         valid &= !row->level || setting_valid(row, out); /* as settings_decode demands */
     }
+    out->keeps_unrouted = in->keeps_unrouted;
     return valid;
 }
 
 void settings_fill_message(const struct mailbox_settings *in, Mr__Settings *out) {
     mr__settings__init(out);
+    out->keeps_unrouted = in->keeps_unrouted;
     SETTINGS_FOREACH(row) {
         struct setting_place place = places[row - settings_table];
         const char *text = setting_text(in, row->place);

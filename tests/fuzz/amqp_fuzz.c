@@ -3,12 +3,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "front/arguments.h"
 #include "amqp/v091/content.h"
 #include "amqp/v091/table_check.h"
+#include "front/arguments.h"
 #include "fuzz.h"
-#include "unit/amqp/delivered.h"
 #include "model/exchange_arguments.h"
+#include "unit/amqp/delivered.h"
 
 enum { FRAME_MAX = 65536 };
 
@@ -62,10 +62,11 @@ static void check_method(amqp_method_number_t method, amqp_bytes_t encoded) {
     void *fields;
     if (!table_check_method(method, encoded) || amqp_decode_method(method, &pool, encoded, &fields) < 0)
         return;
-    if (method == AMQP_QUEUE_DECLARE_METHOD && !arguments_read(fields, "", &settings).name)
+    if (method == AMQP_QUEUE_DECLARE_METHOD &&
+        !arguments_settings(arguments_read(fields, &pool), "", &settings).name)
         EXPECT(settings.ttl_ms >= 0 && !arguments_mismatch(&settings, &settings));
     if (method == AMQP_QUEUE_DECLARE_METHOD)
-        arguments_text(&((amqp_queue_declare_t *)fields)->arguments, (char[100]){0}, 100);
+        EXPECT(arguments_valid(arguments_read(fields, &pool).arguments));
     else if (method == AMQP_EXCHANGE_DECLARE_METHOD)
         check_routing(&((amqp_exchange_declare_t *)fields)->arguments);
     else if (method == AMQP_QUEUE_BIND_METHOD)

@@ -27,6 +27,7 @@ if get_option('fuzz')
   foreach name, uses : {
     'amqp': [amqp, batch, fuzz_tests],
     'amqp_states': [amqp, batch, fuzz_amqp_cluster],
+    'arguments': [client_json],
     'batch': [batch],
     'origins': [base],
     'routing': [base],

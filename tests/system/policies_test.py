@@ -109,6 +109,120 @@ class FromRabbitMQ(harness.Case):
                 channel.basic_publish('', 'work@2', 'new')
 
 
+class Declared(harness.Case):
+    """The cluster keeps what was said, and derives the settings from that. Each test has a virtual host."""
+    shared = dict(count=1, tls=True, config={'amqp': {'exact_answers': True}})
+
+    def setUp(self):
+        super().setUp()
+        self.connection = self.enterContext(self.cluster['n1'].pika(virtual_host=self.name))
+        self.channel = self.connection.channel()
+        self.channel.confirm_delivery()
+
+    def cli(self, line, **options):
+        return self.cluster.json(f'--vhost {self.name} {line}', **options)
+
+    def declare(self, name, **arguments):
+        self.channel.queue_declare(name, durable=True, arguments={k.replace('_', '-'): v for k, v in arguments.items()})
+
+    def get(self, name):
+        def one():
+            method, _, body = self.channel.basic_get(name)
+            return method and (method.delivery_tag, body)
+        return harness.until(one, f'a message in {name}')
+
+    def rebuild(self, *removals):
+        exported = self.cluster.cli('definitions export').stdout
+        for line in removals:
+            self.cli(line)
+        self.cluster.cli('definitions apply -', input=exported)
+        self.assertEqual(self.cluster.json('definitions apply -', input=exported)['changes'], [])
+
+    def test_choices(self):
+        self.cli('policy set cap . --max-messages 3')
+        odd = {'long': 'x' * 9000, 'nul': 'a\0b', 'list': [1, None, {'a': True}], 'x-overflow': 'reject-publish'}
+        self.declare('long', raw=b'\xff', **odd)
+        self.declare('huge', note='x' * 70000, x_overflow='reject-publish')
+        self.declare('nested', note={'x-overflow': 'reject-publish'})
+        self.cluster['n1'].http('/api/queues/choices/told', method='PUT', headers={'Content-Type': 'application/json'},
+                                data=b'{"durable": true, "arguments": {"real": 1234567890.5}}')
+        self.cli('mailbox update told --overflow reject')
+        expected = {'long': 'reject', 'huge': 'reject', 'nested': 'drop-oldest', 'told': 'reject'}
+        self.rebuild(*(f'mailbox delete {name}' for name in expected))
+        self.assertEqual({name: self.cli(f'mailbox show {name}')['overflow'] for name in expected}, expected)
+        for name, arguments in ('long', {**odd, 'raw': {'$typed': '000401ff'}}), ('told', {'real': 1234567890.5}):
+            self.assertEqual(self.cli(f'mailbox show {name}')['arguments'], arguments)
+
+    def test_expiry(self):
+        self.declare('dead')
+        self.cli('policy set retry ^wait --dead-letter dead')
+        self.declare('wait', x_message_ttl=1)
+        self.channel.basic_publish('', 'wait', 'job')
+        self.assertEqual(self.get('dead')[1], b'job')
+
+    def test_unrouted(self):
+        self.cli('policy set safe ^told --dead-letter-strategy at-least-once')
+        self.channel.exchange_declare('in', 'fanout')
+        self.channel.exchange_declare('out', 'direct')
+        self.declare('dead')
+        self.channel.queue_bind('dead', 'out', 'early')
+        for name, more in ('asks', {'x_dead_letter_strategy': 'at-least-once'}), ('told', {}), ('drops', {}):
+            self.declare(name, x_queue_type='quorum', x_dead_letter_exchange='out', **more)
+            self.channel.queue_bind(name, 'in')
+            for key in 'late', 'early':
+                self.channel.basic_publish('in', key, f'{name} {key}')
+                self.channel.basic_reject(self.get(name)[0], requeue=False)
+            self.assertEqual(self.get('dead')[1].decode(), f'{name} early')
+        self.assertIn('no binding matches', str(self.cli('explain asks', check=False)))
+        self.channel.queue_bind('dead', 'out', 'late')
+        self.assertCountEqual([self.get('dead')[1] for _ in range(2)], [b'asks late', b'told late'])
+
+    def test_alternate(self):
+        for name in 'rest', 'own':
+            self.declare(name)
+            self.channel.exchange_declare(name, 'fanout')
+            self.channel.queue_bind(name, name)
+        self.channel.exchange_declare('x early')
+        definition = {'alternate-exchange': 'rest', 'unknown': [1, '2']}
+        self.cli('definitions apply -', input=json.dumps({'rabbit_version': '4.2.0', 'policies': [
+            policy('p', '^x ', definition, to='exchanges'), policy('q', '', {'max-length': 9}, 5, 'queues')]}))
+        self.rebuild('policy delete p', 'policy delete q')
+        self.assertEqual([(p['declared_apply_to'], p['definition']) for p in self.cli('policy list')['policies']],
+                         [('queues', {'max-length': 9}), ('exchanges', definition)])
+        for name, arguments in ('x early', {}), ('x late' * 40, {}), ('x own', {'alternate-exchange': 'own'}):
+            self.channel.exchange_declare(name, arguments=arguments)
+            self.channel.basic_publish(name, 'k', name, mandatory=True)
+            self.assertEqual(self.get('own' if arguments else 'rest')[1].decode(), name)
+        self.cli('policy set p late$ --alternate own')
+        self.channel.basic_publish('x late' * 40, 'k', 'typed', mandatory=True)
+        self.assertEqual(self.get('own')[1], b'typed')
+        with self.assertRaises(pika.exceptions.UnroutableError):
+            self.channel.basic_publish('x early', 'k', '', mandatory=True)
+
+    def test_type(self):
+        self.declare('before')
+        self.cluster.cli('vhost update type --default-queue-type quorum')
+        self.declare('after')
+        self.declare('classic', x_queue_type='classic')
+        self.channel.queue_declare('transient')
+        self.rebuild('mailbox delete before', 'mailbox delete after')
+        self.assertEqual([m['declared_name'] for m in self.cli('mailbox list')['mailboxes'] if m['quorum']], ['after'])
+
+    def test_quota(self):
+        self.cluster.user('limited', '--manage vh.quota.* --max-bytes 1MiB')
+        self.addCleanup(self.cluster.cli, 'user delete limited')
+        self.cli('policy set length . --max-bytes 600KiB')
+        self.declare('first')
+        with self.assertRaisesRegex(pika.exceptions.AMQPError, 'more than'):
+            self.declare('second')
+
+    def test_exact(self):
+        self.declare('q')
+        for code, how in (406, dict(arguments={'x-queue-type': 'quorum'})), (405, dict(durable=True, exclusive=True)):
+            with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, str(code)):
+                self.connection.channel().queue_declare('q', **how)
+
+
 class Kept(harness.Case):
     def test_three_nodes(self):
         cluster = self.start(3, tls=True)

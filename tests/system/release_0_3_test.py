@@ -104,6 +104,36 @@ class Release(release_0_2_test.Release):
             self.read_back_amqp(new['n1'])
             self.read_back_site(new)
 
+    def test_settings_stay_until_a_declaration_supplies_its_choice(self):
+        cluster = self.old_cluster(2)
+
+        def declare(node, name):
+            with cluster[node].pika() as connection:
+                connection.channel().queue_declare(name, durable=True,
+                                                   arguments={'x-overflow': 'reject-publish', 'note': 'x' * 1100})
+
+        def shown(name):
+            mailbox = cluster['n2'].json('mailbox show', name, **self.old)
+            return mailbox['overflow'], mailbox['dead_letter_on']
+        cluster.cli('policy set cap . --max-messages 3 --dead-letter-exchange amq.fanout', **self.old)
+        declare('n2', 'old')
+        cluster['n1'].cli('node upgrade --binary next n1')
+        declare('n1', 'mixed')
+        declare('n1', 'old')
+        self.assertEqual((shown('old'), shown('mixed')), (('drop-oldest', []), ('reject', [])))
+        alternate = 'policy set rest ^x --alternate rest'
+        for node in cluster.nodes:
+            self.assertEqual(node.json(alternate, check=False)['error']['code'], 'VERSION')
+            node.cli('definitions apply -', input=SITE)
+        cluster['n2'].cli('node upgrade --binary next n2')
+        self.wait_for_new_features(cluster)
+        cluster.cli(alternate)
+        cluster.cli('policy set rest ^y', **self.old)
+        self.assertIn('alternate-exchange', cluster.cli('policy list').stdout)
+        self.assertEqual(shown('old'), ('drop-oldest', []))
+        declare('n2', 'old')
+        self.assertEqual(shown('old'), ('reject', []))
+
     def test_saved_messages_and_a_large_table_of_bindings_stay(self):
         cluster = self.old_cluster(1)
         bindings = [{'mailbox': 'frames', 'key': f'{i:0250}', 'headers': {'h': f'{i:0900}'}} for i in range(1000)]

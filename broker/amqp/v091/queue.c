@@ -12,6 +12,7 @@
 struct request {
     struct call call;
     struct queue_request q;
+    amqp_pool_t pool;
     bool nowait;
 };
 
@@ -63,23 +64,31 @@ static void start(struct channel *ch, const struct request *r) {
     call_start(ch->all, ch, &own->call);
 }
 
+static void release_declaration(struct call *call) {
+    empty_amqp_pool(&((struct request *)call)->pool);
+}
+
 void queue_declare(struct channel *ch, const amqp_queue_declare_t *m) {
-    struct request r = {
-        .call = {.method = AMQP_QUEUE_DECLARE_METHOD, .patient = !m->exclusive, .run = run_declare},
-        .q.server_named = !m->queue.len && !m->passive,
-        .nowait = m->nowait};
+    struct request r = {.call = {.method = AMQP_QUEUE_DECLARE_METHOD,
+                                 .patient = !m->exclusive,
+                                 .run = run_declare,
+                                 .release = release_declaration},
+                        .q.server_named = !m->queue.len && !m->passive,
+                        .nowait = m->nowait};
     struct declarer reader = channels_declarer(ch->all);
     if (r.q.server_named)
         queue_generate_name(ch, QUEUE_NAMED, r.q.queue.name);
     else if (!channel_queue(ch, r.call.method, m->queue, r.q.queue.name))
         return;
     memcpy(ch->queue, r.q.queue.name, sizeof ch->queue);
+    init_amqp_pool(&r.pool, AMQP_FRAME_MIN_SIZE);
     if (bytes_equal(m->queue, CONTENT_REPLY_TO)) {
         r.q.counts.consumers = 1;
         send_reply(ch, &r.call);
-    } else if (queue_read(&reader, m, &r.q)) {
+    } else if (queue_read(&reader, m, &r.pool, &r.q)) {
         start(ch, &r);
     } else {
+        release_declaration(&r.call);
         channel_fail(ch, reader.code, r.call.method, "%s", reader.error.text);
     }
 }

@@ -22,6 +22,7 @@ struct declarer channels_declarer(const struct channels *a) {
                              .vhost = c->vhost,
                              .prefix = a->prefix,
                              .unbound = &c->unbound,
+                             .exact = c->server->config->exact_answers,
                              .strict = c->server->config->strict_declarations};
 }
 

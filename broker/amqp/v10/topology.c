@@ -65,7 +65,7 @@ static bool put_queue(struct topology_request *r) {
                               .exclusive = flag(r, "exclusive", false),
                               .auto_delete = flag(r, "auto_delete", false),
                               .arguments = r->arguments};
-    return queue_read(&r->by, &m, &r->q) && declare_queue(&r->by, &r->q) && describe_queue(r);
+    return queue_read(&r->by, &m, &r->pool, &r->q) && declare_queue(&r->by, &r->q) && describe_queue(r);
 }
 
 static bool report_count(struct topology_request *r) {

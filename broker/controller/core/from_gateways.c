@@ -8,6 +8,7 @@
 
 #include "base/body.h"
 #include "base/expression.h"
+#include "client/json/arguments.h"
 #include "controller/core/core.h"
 #include "controller/core/vhosts.h"
 #include "model/password_hash.h"
@@ -19,7 +20,7 @@
 /* in NULL: the defaults. */
 static bool settings_of(const Mr__Settings *in, struct mailbox_settings *out) {
     settings_default(out);
-    return !in || settings_read_message(in, out);
+    return !in || (!in->keeps_unrouted && settings_read_message(in, out));
 }
 
 static bool name_fits(const char *name, char *out) {
@@ -60,8 +61,14 @@ static bool deletion_of(const Mr__MailboxName *m, struct command *out) {
 /* The arguments are only a record, so a cluster that cannot keep them still creates the mailbox. */
 static bool creation_of(const struct controller *c, const Mr__MailboxCreate *m, struct command *out) {
     out->type = COMMAND_MAILBOX_CREATE;
-    if (metadata_level(c->metadata) >= LEVEL_SAFETY && strlen(m->arguments) <= DECLARATION_ARGUMENTS_BYTES_MAX)
-        strcpy(out->mailbox_create.arguments, m->arguments);
+    unsigned level = metadata_level(c->metadata);
+    if (level >= LEVEL_SAFETY && arguments_from_text(m->arguments, &out->room)) {
+        out->mailbox_create.typed = level >= LEVEL_TENANTS;
+        if (out->mailbox_create.typed)
+            out->mailbox_create.arguments = arguments_in(&out->room);
+        else
+            declaration_text(arguments_in(&out->room), out->mailbox_create.text);
+    }
     return name_fits(m->name, out->mailbox_create.name) && settings_of(m->settings, &out->mailbox_create.settings);
 }
 
@@ -71,18 +78,54 @@ static bool ignored_of(const Mr__MailboxCreate *m, struct command *out) {
     return name_fits(m->name, out->mailbox_update.name) && settings_of(m->settings, &out->mailbox_update.settings);
 }
 
-static bool policy_of(const Mr__PolicyChange *m, struct command *out, struct err_detail *detail) {
+/* A client of release 0.3 sees only the settings of a policy, so the policy keeps its other keys. */
+static enum err keep_unseen(const struct controller *c, struct command *out, struct err_detail *detail) {
+    struct policy *p = &out->policy.item;
+    const struct policy *old =
+        policies_find(metadata_policies(c->metadata), p->prefix, policy_layer(p), p->name);
+    struct argument a;
+    if (old && !policy_is_for_queues(old))
+        return err_set(detail, ERR_EXISTS,
+                       "policy '%.100s' exists, and only a client of release 0.4 can see it", p->name);
+    if (!old || old->flags != p->flags)
+        return ERR_OK;
+    for (struct arguments rest = old->definition; arguments_next(&rest, &a);)
+        if (!queue_policy_key_is_setting(&a))
+            arguments_add(&out->room, &a);
+    if (p->target == POLICY_TO_ALL)
+        p->target = old->target;
+    return ERR_OK;
+}
+
+static enum err definition_of(const struct controller *c, const Mr__PolicyChange *m, struct command *out,
+                              struct err_detail *detail) {
+    struct policy *p = &out->policy.item;
+    if (!m->definition[0] && keep_unseen(c, out, detail) != ERR_OK)
+        return detail->code;
+    if (m->definition[0] && !arguments_from_text(m->definition, &out->room))
+        return err_set(detail, ERR_INVALID,
+                       "wrong definition, expected a JSON object of " ARGUMENTS_EXPECTED);
+    if (metadata_level(c->metadata) < LEVEL_TENANTS && !out->room.size && !m->target)
+        return ERR_OK;
+    struct wrong_argument wrong =
+        policy_define(p, m->target ? m->target : p->target, arguments_in(&out->room));
+    return wrong.name ? err_set(detail, ERR_INVALID, "wrong %s, expected %s", wrong.name, wrong.expected)
+                      : ERR_OK;
+}
+
+static bool policy_of(const struct controller *c, const Mr__PolicyChange *m, struct command *out,
+                      struct err_detail *detail) {
     struct decoder d = decoder_of(m->policy.data, m->policy.len);
     struct policy *p = &out->policy.item;
     char why[ERR_DETAIL_BYTES / 2];
     out->type = COMMAND_POLICY;
     out->policy.removed = m->removed;
-    if (!policy_decode(&d, p) || strcmp(p->name, m->name) != 0)
+    if (!policy_decode(&d, p) || strcmp(p->name, m->name) != 0 || p->typed || m->target >= POLICY_TARGETS)
         err_set(detail, ERR_INVALID, "malformed policy");
     else if (!expression_check(p->pattern, why, sizeof why))
         err_set(detail, ERR_INVALID, "pattern '%.80s' is not valid: %s", p->pattern, why);
     else
-        return true;
+        return m->removed || definition_of(c, m, out, detail) == ERR_OK;
     return false;
 }
 
@@ -99,7 +142,7 @@ static bool command_of(const struct controller *c, const Mr__Request *m, struct 
     case MR__REQUEST__WHAT_MAILBOX_IGNORED:
         return ignored_of(m->mailbox_ignored, out);
     case MR__REQUEST__WHAT_POLICY_CHANGE:
-        return policy_of(m->policy_change, out, detail);
+        return policy_of(c, m->policy_change, out, detail);
     case MR__REQUEST__WHAT_MAILBOX_UPDATE:
         out->type = COMMAND_MAILBOX_UPDATE;
         fits = name_fits(m->mailbox_update->name, out->mailbox_update.name) &&
@@ -226,6 +269,7 @@ static void on_change(struct controller_link *l, const Mr__Request *m) {
                     : changes_vhost(m) ? vhosts_command_of(l->controller, m, &command, &detail)
                     : command_of(l->controller, m, &command, &detail);
     if (!fits) {
+        encoder_free(&command.room);
         controller_refuse(l, m->request, detail.code, detail.text);
         return;
     }
@@ -264,8 +308,18 @@ static void on_policy_list(struct controller_link *l, const Mr__Request *m) {
         controller_refuse(l, m->request, ERR_UNAVAILABLE, TEXT_CATCHING_UP);
         return;
     }
-    policies_encode(metadata_policies(l->controller->metadata), &e);
-    controller_respond(l, m->request, NEW(response, .policies = {e.size, e.data}));
+    const struct policies *table = metadata_policies(l->controller->metadata);
+    const struct policy_scope *scope = &table->all;
+    if (m->policy_list->vhost[0] && strlen(m->policy_list->vhost) < ROUTE_NAME_BYTES) {
+        char prefix[ROUTE_PREFIX_BYTES];
+        route_prefix(m->policy_list->vhost, prefix);
+        scope = policies_of_host(table, prefix);
+    }
+    policies_encode_at(scope, m->policy_list->level, &e);
+    bool typed = metadata_level(l->controller->metadata) >= LEVEL_TENANTS;
+    controller_respond(l, m->request,
+                       NEW(response, .policies = {e.size, e.data}, .policies_typed = typed,
+                           .policies_total = (uint32_t)table->all.count));
     encoder_free(&e);
 }
 

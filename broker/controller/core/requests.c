@@ -252,8 +252,8 @@ static void propose_here(struct controller *c, struct request *r) {
         answer(c, r, ERR_OK, "");
         return;
     }
-    r->matching = command.type == COMMAND_MAILBOX_CREATE &&
-                  !control_choose_policies(c->control, &command, &r->search, controller_now(c), &c->control_effects);
+    r->matching =
+        !control_choose_policies(c->control, &command, &r->search, controller_now(c), &c->control_effects);
     if (r->matching) {
         command_free(&command);
         return; /* a later tick goes on */
@@ -525,12 +525,22 @@ static uint64_t mailbox_changed(const struct controller *c, const struct request
     return b ? b->id : 0;
 }
 
+/* For a request that changes a policy. */
+static struct policy_walk walk_of(const struct controller *c, const struct request *r) {
+    struct command command;
+    if (!command_decode(r->command->data, r->command->size, &command))
+        return (struct policy_walk){0};
+    struct policy_walk walk = metadata_policy_scope(c->metadata, command.policy.item.prefix)->walk;
+    command_free(&command);
+    return walk;
+}
+
 static bool deletes_vhost(const struct request *r) {
     return r->command->data[0] == COMMAND_VHOST_DELETE;
 }
 
 static bool slices_remain(const struct controller *c, const struct request *r) {
-    return deletes_vhost(r) ? vhosts_still_deleting(c, r->command) : metadata_policy_walk(c->metadata).next != 0;
+    return deletes_vhost(r) ? vhosts_still_deleting(c, r->command) : walk_of(c, r).next != 0;
 }
 
 void requests_answer_visible(struct controller *c) {
@@ -565,7 +575,8 @@ static void mark_applied(struct controller *c, struct request *r, uint64_t index
     r->visible_by = visible_by(c, r);
     if (!needs_confirmation(type))
         return;
-    if (routes || type == COMMAND_VHOST_DELETE)
+    bool alternates = type == COMMAND_POLICY && (r->leases_index || walk_of(c, r).with_exchanges);
+    if (routes || alternates || type == COMMAND_VHOST_DELETE)
         r->leases_index = c->routes_index;
     if (type == COMMAND_POLICY || type == COMMAND_VHOST_DELETE)
         r->walks = r->result.code == ERR_OK && slices_remain(c, r);

@@ -10,19 +10,27 @@
 
 static mr_settings settings;
 
+static struct wrong_argument read_settings(const amqp_queue_declare_t *m) {
+    amqp_pool_t pool;
+    init_amqp_pool(&pool, AMQP_FRAME_MIN_SIZE);
+    struct wrong_argument wrong = arguments_settings(arguments_read(m, &pool), "", &settings);
+    empty_amqp_pool(&pool);
+    return wrong;
+}
+
 /* Returns the name of the wrong argument, or "". */
 static const char *declare(amqp_table_entry_t *entries) {
     amqp_queue_declare_t m = {.durable = 1, .arguments.entries = entries};
     while (entries[m.arguments.num_entries].key.len)
         m.arguments.num_entries++;
-    const char *wrong = arguments_read(&m, "", &settings).name;
+    const char *wrong = read_settings(&m).name;
     return wrong ? wrong : "";
 }
 
 Test(arguments, only_transient_queues_that_end_by_themselves_have_durability_none) {
     for (int flags = 0; flags < 8; flags++) {
         amqp_queue_declare_t m = {.durable = flags & 1, .exclusive = flags & 2, .auto_delete = flags & 4};
-        arguments_read(&m, "", &settings);
+        read_settings(&m);
         cr_expect_eq(settings.durability, m.durable ? MR_SYNCED : flags ? MR_NONE : MR_WRITTEN);
         cr_expect_eq(settings.replicas, 3);
     }

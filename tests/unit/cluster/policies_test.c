@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "control_story.h"
 #include "fixture.h"
 
@@ -19,14 +20,14 @@ static struct declaration queue(const char *arguments) {
     struct declaration d = native();
     d.own.limit_ready = true;
     d.own.ack_timeout = QUEUE_ACK_TIMEOUT_US;
-    strcpy(d.arguments, arguments);
+    declaration_set_text(&d, arguments);
     return d;
 }
 
 static struct mailbox_settings settled(struct declaration *d, const struct policy *p,
                                        const struct policy *op) {
     struct mailbox_settings s;
-    policies_settle((const struct policy *[]){p, op}, "box", d, &s);
+    settings_in_force((const struct policy *[]){p, op}, "box", d, &s);
     cr_assert_eq(settings_check(&s, NULL), ERR_OK);
     return s;
 }
@@ -74,7 +75,7 @@ Test(policies, dead_letters_and_conflicts) {
                .settings = {.dead_letter_exchange = "amq.default", .dead_letter_key = "dead"});
     struct declaration d = native();
     strcpy(d.own.dead_letter_key, "payroll");
-    cr_expect_str_eq((char *)memcpy(d.arguments, settled(&d, p, NULL).dead_letter_key, 5), "dead");
+    cr_expect_str_eq((char *)memcpy(d.text, settled(&d, p, NULL).dead_letter_key, 5), "dead");
     d = native();
     strcpy(d.own.dead_letter, "own");
     struct mailbox_settings s = settled(&d, p, NULL);
@@ -96,7 +97,7 @@ Test(policies, a_declaration_hides_the_owner_and_survives_no_cut) {
     declaration_encode(&d, &s, &e);
     cr_expect_null(memmem(e.data, e.size, "aaaa", 4));
     cr_assert(declaration_decode(e.data, e.size, &s, &read));
-    cr_expect(settings_equal(&read.own, &d.own) && strcmp(read.arguments, d.arguments) == 0);
+    cr_expect(settings_equal(&read.own, &d.own) && strcmp(read.text, d.text) == 0);
     for (size_t size = 1; size < e.size; size++)
         cr_expect(!declaration_decode(e.data, size, &s, &read) && settings_equal(&read.own, &s));
     encoder_free(&e);
@@ -154,7 +155,7 @@ STORY(policies, a_new_controller_continues_the_walk_and_a_checkpoint_has_it, sto
     fixture_apply(s->m, &all, NULL);
     struct command outdated = {.type = COMMAND_POLICIES_MATCHED, .matched = {.version = 1, .first = 1}};
     cr_expect_eq(fixture_apply(s->m, &outdated, NULL).code, ERR_STALE);
-    cr_expect_eq(metadata_policy_walk(s->m).next, 1);
+    cr_expect_eq(metadata_policy_scope(s->m, "")->walk.next, 1);
     for (int round = 0; round < 2; round++) {
         struct encoder first = {0}, second = {0};
         struct metadata_changes changes = {0};
@@ -164,7 +165,7 @@ STORY(policies, a_new_controller_continues_the_walk_and_a_checkpoint_has_it, sto
         cr_assert(metadata_restore(copy, &d, &changes));
         metadata_encode(copy, &second);
         cr_expect(first.size == second.size && memcmp(first.data, second.data, first.size) == 0);
-        cr_expect_eq(metadata_policy_walk(copy).next, round ? 0 : 1);
+        cr_expect_eq(metadata_policy_scope(copy, "")->walk.next, round ? 0 : 1);
         cr_expect_eq(limit_of(copy, name), round ? 2 : 0);
         encoder_free(&first);
         encoder_free(&second);
@@ -172,4 +173,36 @@ STORY(policies, a_new_controller_continues_the_walk_and_a_checkpoint_has_it, sto
         lead_metadata(s);
         world_run(s->world, MS(200));
     }
+}
+
+STORY(policies, a_change_leaves_other_hosts_alone, story_new(3, 1)) {
+    create(s, "vh.a.q", 1, 3);
+    struct command c = change_of("p", "", 0, 1);
+    strcpy(c.policy.item.vhost, "a");
+    fixture_apply(s->m, &c, NULL);
+    struct policy_walk unfinished = metadata_policy_scope(s->m, "vh.a.")->walk;
+    strcpy(c.policy.item.vhost, "b");
+    fixture_apply(s->m, &c, NULL);
+    const struct policy_scope *a = metadata_policy_scope(s->m, "vh.a."),
+                              *b = metadata_policy_scope(s->m, "vh.b.");
+    cr_expect(a->count == 1 && a->walk.next && a->walk.version == unfinished.version);
+    cr_expect(b->count == 1 && !b->walk.next);
+    struct placing p = fixture_placing(3, (unsigned[]){1, 2, 3});
+    cr_expect_eq(fixture_create(s->m, "vh.c.q", NULL, &p, 1).code, ERR_OK, "its choice is not outdated");
+}
+
+Test(policies, a_walk_outlasts_the_rise_of_the_level) {
+    struct metadata *m = metadata_new();
+    struct placing p = fixture_placing(3, (unsigned[]){1, 2, 3});
+    struct command change = change_of("p", "", 0, 1), rise = {.type = COMMAND_LEVEL, .level = LEVEL_TENANTS};
+    fixture_form_at(m, 3, 1, LEVEL_SAFETY);
+    fixture_create(m, "q", NULL, &p, 1);
+    fixture_apply(m, &change, NULL);
+    cr_expect_eq(fixture_create(m, "vh.c.q", NULL, &p, 1).code, ERR_STALE, "as in release 0.3");
+    struct command slice = {.type = COMMAND_POLICIES_MATCHED,
+                            .matched = {.version = metadata_index(m), .first = 1}};
+    fixture_apply(m, &rise, NULL);
+    cr_expect_eq(fixture_apply(m, &slice, NULL).code, ERR_STALE, "its numbers count all hosts");
+    cr_expect_eq(metadata_policy_scope(m, "q")->walk.next, 1);
+    metadata_free(m);
 }

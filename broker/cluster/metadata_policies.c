@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The commands that change policies, and that bring the leading controller's choices to what they match. */
+#include <string.h>
+
+#include "cluster/metadata_apply.h"
+
+const struct policies *metadata_policies(const struct metadata *m) {
+    return &m->policies;
+}
+
+const struct policy_scope *metadata_policy_scope(const struct metadata *m, const char *stored_name) {
+    return m->level < LEVEL_TENANTS ? &m->policies.all : policies_of_host(&m->policies, stored_name);
+}
+
+/* ---- choices ---- */
+
+void policies_chosen(const struct metadata *m, const char *name, const struct policy_choice *choice,
+                     const struct policy *out[POLICY_LAYERS]) {
+    const struct policy_scope *scope = metadata_policy_scope(m, name);
+    for (int i = 0; i < POLICY_LAYERS; i++) {
+        uint32_t number = choice->numbers[i];
+        out[i] = number && number <= scope->count ? scope->items[number - 1] : NULL;
+    }
+}
+
+bool policies_choice_current(struct apply *a, const char *name, const struct command *create) {
+    if (create->policies_version != metadata_policy_scope(a->m, name)->walk.version)
+        refuse(a, ERR_STALE, "the policies changed meanwhile");
+    return a->result->code == ERR_OK;
+}
+
+bool metadata_exchange_needs_policy(const struct metadata *m, const struct command *c) {
+    if (c->type != COMMAND_EXCHANGE || c->exchange.action != EXCHANGE_CREATE)
+        return false;
+    const char *name = c->exchange.exchange;
+    return metadata_policy_scope(m, name)->alternates && !exchange_is_built_in(name) &&
+           !exchanges_find(&m->exchanges, name);
+}
+
+void exchange_take_policy(struct apply *a, const char *name, const struct policy_choice *choice) {
+    const struct policy *policies[POLICY_LAYERS];
+    policies_chosen(a->m, name, choice, policies);
+    const struct policy *p = policies[POLICY_ORDINARY];
+    exchanges_set_policy_alternate(&a->m->exchanges, name, p ? p->alternate : "");
+}
+
+/* ---- walks ---- */
+
+static void walk_begin(struct metadata *m, const char *prefix, bool with_exchanges) {
+    struct policy_walk walk = {.version = m->index, .next = 1, .with_exchanges = with_exchanges};
+    if (m->level < LEVEL_TENANTS) {
+        m->policies.all.walk = walk;
+        return;
+    }
+    if (!metadata_mailbox_next_in(m, prefix, 0))
+        walk.next = with_exchanges ? POLICY_WALK_EXCHANGES : 0;
+    policies_set_walk(&m->policies, prefix, &walk);
+}
+
+/* Choices now count within a host, so the new versions refuse those that are on their way. An unfinished walk
+ * begins again in every host, because it may be for a host's last policy, which is gone. */
+void policies_migrate(struct apply *a) {
+    struct policies *table = &a->m->policies;
+    for (size_t i = 0; i < table->hosts.count; i++)
+        table->hosts.items[i]->walk.version = a->m->index;
+    if (table->all.walk.next) {
+        VHOSTS_EACH(metadata_vhosts(a->m), v) {
+            walk_begin(a->m, v->prefix, false);
+        }
+    }
+    table->all.walk = (struct policy_walk){0};
+}
+
+void apply_policy(struct apply *a, const struct command *c) {
+    const struct policy *p = &c->policy.item;
+    const struct policy_scope *before = metadata_policy_scope(a->m, p->prefix);
+    bool with_exchanges = p->alternate[0] || before->alternates || before->walk.with_exchanges;
+    struct err_detail detail = {0};
+    if (a->m->level < command_level(c))
+        refuse(a, ERR_VERSION, "all nodes must be upgraded first");
+    else if ((c->policy.removed ? policies_remove : policies_put)(&a->m->policies, p, &detail))
+        refuse(a, detail.code, "%s", detail.text);
+    else
+        walk_begin(a->m, p->prefix, with_exchanges);
+}
+
+void apply_policies_matched(struct apply *a, const struct command *c) {
+    const struct policy_scope *scope = metadata_policy_scope(a->m, c->matched.prefix);
+    struct policy_walk walk = scope->walk;
+    bool continues = c->matched.first == walk.next && strcmp(c->matched.first_exchange, walk.exchange) == 0;
+    if (!walk.next || c->matched.version != walk.version || !continues) {
+        refuse(a, ERR_STALE, "%s", err_text(ERR_STALE));
+        return;
+    }
+    for (uint32_t i = 0; i < c->matched.count; i++) {
+        const struct policy_match *match = &c->matched.items[i];
+        const struct metadata_mailbox *b = metadata_mailbox(a->m, match->mailbox);
+        if (b)
+            mailbox_take_policies(a, &metadata_slot_named(a->m, b->name)->mailbox, &match->choice);
+        else if (!match->mailbox)
+            exchange_take_policy(a, match->exchange, &match->choice);
+    }
+    walk.next = c->matched.next;
+    name_copy(walk.exchange, c->matched.next_exchange);
+    if (a->m->level < LEVEL_TENANTS)
+        a->m->policies.all.walk.next = walk.next;
+    else
+        policies_set_walk(&a->m->policies, scope->prefix, &walk);
+}

@@ -1,0 +1,143 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Derives the settings of a mailbox from its declaration, an operator's choices and its policies. */
+#include <string.h>
+
+#include "model/policies.h"
+
+enum {
+    FIELDS_LENGTH = SETTINGS_MAX_MESSAGES | SETTINGS_MAX_BYTES,
+    FIELDS_LIMIT = FIELDS_LENGTH | SETTINGS_TTL | SETTINGS_MAX_DELIVERIES | SETTINGS_EXPIRES,
+    FIELDS_TARGET = SETTINGS_DEAD_LETTER | SETTINGS_DEAD_LETTER_EXCHANGE
+};
+
+static bool is_default(const struct mailbox_settings *s, uint32_t fields) {
+    SETTINGS_FOREACH(row) {
+        if (row->update & fields &&
+            (setting_is_text(row) ? setting_is_on(row, s) : setting_get(s, row->place) != row->initial))
+            return false;
+    }
+    return true;
+}
+
+/* field: of one number, where 0 means no limit. */
+static bool is_lower(const struct mailbox_settings *a, const struct mailbox_settings *b, uint32_t field) {
+    const struct setting *row = settings_table;
+    while (row->update != field)
+        row++;
+    uint64_t x = setting_get(a, row->place), y = setting_get(b, row->place);
+    return x && (!y || x < y);
+}
+
+static bool has_default_timeout(const struct mailbox_settings *s) {
+    return s->ack_timeout == (s->limit_ready ? QUEUE_ACK_TIMEOUT_US : ACK_TIMEOUT_DEFAULT_US);
+}
+
+/* s: the settings so far. */
+static bool policy_wins(const struct mailbox_settings *policy, uint32_t field, const char *mailbox,
+                        const struct declaration *d, const struct mailbox_settings *s) {
+    uint32_t decided = d->policies[POLICY_ORDINARY].fields | d->policies[POLICY_OF_OPERATOR].fields;
+    bool open = !((d->chosen | decided) & field);
+    if ((field & FIELDS_LENGTH && s->limit_zero && is_default(s, FIELDS_LENGTH)) ||
+        (field == SETTINGS_TTL && s->ttl_zero))
+        return false; /* nothing is lower */
+    if (field & FIELDS_LIMIT)
+        return is_lower(policy, s, field);
+    if (field == SETTINGS_ACK_TIMEOUT)
+        return is_lower(policy, s, field) || (open && !(d->said.fields & field) && has_default_timeout(s));
+    if (field & FIELDS_TARGET)
+        return !is_default(policy, field) && is_default(s, FIELDS_TARGET) &&
+               strcmp(policy->dead_letter, mailbox) != 0;
+    /* With the default exchange, a key of its own would let the mailbox's user publish to any queue. */
+    if (field == SETTINGS_DEAD_LETTER_KEY)
+        return s->dead_letter_exchange[0] &&
+               (!s->dead_letter_key[0] ||
+                (decided & SETTINGS_DEAD_LETTER_EXCHANGE && route_is_default(s->dead_letter_exchange)));
+    return field != SETTINGS_OVERFLOW && !(decided & field) && is_default(s, field) &&
+           (field != SETTINGS_REPLICAS || open);
+}
+
+/* False: the mailbox has not chosen, and *out is its default. A queue without a limit has the setting
+ * `reject` whatever it has declared, so only its arguments can tell. */
+static bool own_overflow(const struct declaration *d, enum overflow *out) {
+    bool said = d->said.fields & SETTINGS_OVERFLOW;
+    *out = d->own.overflow;
+    if (d->chosen & SETTINGS_OVERFLOW)
+        return true;
+    if (!d->own.limit_ready)
+        return *out != OVERFLOW_REJECT;
+    if (!settings_limit_length(&d->own))
+        *out = said ? d->said.overflow : OVERFLOW_DROP_OLDEST;
+    return said || *out == OVERFLOW_REJECT;
+}
+
+static void settle_overflow(const struct policy *const policies[POLICY_LAYERS], struct declaration *d,
+                            struct mailbox_settings *s) {
+    enum overflow own;
+    bool chosen = own_overflow(d, &own);
+    for (int i = POLICY_LAYERS; i-- > 0 && (!chosen || s->quorum);) {
+        if (policies[i] && policies[i]->fields & SETTINGS_OVERFLOW) {
+            s->overflow = policies[i]->settings.overflow;
+            d->policies[i].fields |= SETTINGS_OVERFLOW;
+            return;
+        }
+    }
+    if (settings_limit_length(s))
+        s->overflow = own;
+}
+
+/* A target from a policy means for a queue what x-dead-letter-exchange means. A policy that was set below
+ * LEVEL_TENANTS keeps its meaning. */
+static void settle_dead_letters(const struct policy *const policies[POLICY_LAYERS], struct declaration *d,
+                                struct mailbox_settings *s) {
+    uint32_t decided = d->policies[POLICY_ORDINARY].fields | d->policies[POLICY_OF_OPERATOR].fields;
+    bool causes_open = s->limit_ready && !s->dead_letter_on && !(decided & SETTINGS_DEAD_LETTER_ON);
+    const struct queue_choices *strategy = &d->said;
+    for (int i = 0; i < POLICY_LAYERS; i++) {
+        if (!policies[i] || !policies[i]->typed)
+            continue;
+        if (causes_open && d->policies[i].fields & FIELDS_TARGET) {
+            s->dead_letter_on = DEAD_LETTER_ON_EXPIRED | DEAD_LETTER_ON_OVERFLOW;
+            d->policies[i].fields |= SETTINGS_DEAD_LETTER_ON;
+        }
+        if (!strategy->has_strategy)
+            strategy = &policies[i]->said;
+    }
+    s->keeps_unrouted = strategy->at_least_once;
+}
+
+uint32_t settings_chosen_defaults(const struct declaration *d) {
+    uint32_t defaults = 0;
+    if (d->own.limit_ready || d->own.overflow == OVERFLOW_REJECT)
+        defaults |= SETTINGS_OVERFLOW;
+    if (has_default_timeout(&d->own))
+        defaults |= SETTINGS_ACK_TIMEOUT;
+    if (is_default(&d->own, SETTINGS_REPLICAS))
+        defaults |= SETTINGS_REPLICAS;
+    return d->chosen & defaults;
+}
+
+void settings_in_force(const struct policy *const policies[POLICY_LAYERS], const char *mailbox,
+                       struct declaration *d, struct mailbox_settings *out) {
+    struct err_detail unused;
+    *out = d->own;
+    memset(d->policies, 0, sizeof d->policies);
+    for (int i = 0; i < POLICY_LAYERS; i++) {
+        const struct policy *p = policies[i];
+        if (!p)
+            continue;
+        strcpy(d->policies[i].name, p->name);
+        for (uint32_t field = 1; field <= POLICY_FIELDS; field *= 2) {
+            if (!(p->fields & field) || !policy_wins(&p->settings, field, mailbox, d, out))
+                continue;
+            struct mailbox_settings next = *out;
+            settings_merge(&next, &p->settings, field);
+            if (settings_check(&next, &unused) != ERR_OK)
+                continue;
+            *out = next;
+            d->policies[POLICY_ORDINARY].fields &= ~field;
+            d->policies[i].fields |= field;
+        }
+    }
+    settle_overflow(policies, d, out);
+    settle_dead_letters(policies, d, out);
+}
