@@ -211,10 +211,15 @@ static bool user_of(const struct controller *c, const Mr__UserChange *m, struct 
         return false;
     }
     const struct user *author = users_find(metadata_users(c->metadata), m->author);
+    bool may = user_allows(author, MAY_ADMINISTER, (struct user_object){0}) == ANSWER_YES;
     bool administrator =
         m->key.len == USER_KEY_BYTES &&
         (login_administrator(c->keys->administrators, m->author, m->key.data) ||
-         (author && author->admin && user_has_key(author, m->key.data, c->calls->wall(c->host) / USEC_S)));
+         (may && user_has_key(author, m->key.data, c->calls->wall(c->host) / USEC_S)));
+    if (!administrator && may && password_hash_of(author)) {
+        err_set(detail, ERR_UNAVAILABLE, "the key of the administrator's first login is not stored yet");
+        return false;
+    }
     if (!administrator || !login_verify_change(m->key.data, c->config->cluster, m->change.data, m->change.len,
                                                m->signature.data, m->signature.len)) {
         err_set(detail, ERR_DENIED, "only an administrator may change users");
