@@ -77,7 +77,8 @@ void clients_disconnect_all(struct sim *s) {
 }
 
 bool clients_done(struct sim *s, char *reason, size_t size) {
-    if (!life_settled(s, reason, size) || !owner_done(s, reason, size) || !late_done(s, reason, size))
+    if (!life_settled(s, reason, size) || !owner_done(s, reason, size) || !late_done(s, reason, size) ||
+        !tenant_done(s, reason, size))
         return false;
     for (int i = 0; i < s->clients->publishers_count; i++) {
         struct publisher *p = &s->clients->publishers[i];
@@ -112,5 +113,6 @@ void clients_free(struct sim *s) {
         free(s->clients->consumers[i].held);
     free(s->clients->owner);
     free(s->clients->late);
+    free(s->clients->tenant);
     free(s->clients);
 }

@@ -156,6 +156,7 @@ struct clients {
     bool routes_dead_letters; /* through an exchange, to the first ROUTED_TARGETS mailboxes */
     bool routes_missing;      /* its bindings have not reached all shards yet */
     unsigned early_batches;   /* with attributes, before the cluster has their level */
+    struct tenant *tenant;    /* NULL: none */
     struct late *late;        /* NULL: none */
     struct owner *owner;      /* NULL: none */
     bool dead_letters_lost;   /* mailboxes were purged or deleted: their dead letters cannot be counted */
@@ -189,6 +190,9 @@ bool payload_check(const uint8_t *data, size_t size, struct stamp *out);
 /* late.c: requests that arrive late or twice */
 void late_start(struct sim *s);
 bool late_done(struct sim *s, char *reason, size_t size);
+/* tenants.c */
+void tenant_start(struct sim *s);
+bool tenant_done(struct sim *s, char *reason, size_t size);
 
 /* life.c: mailboxes and subscriptions are created, changed and deleted */
 void life_start(struct sim *s);

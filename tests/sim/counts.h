@@ -94,6 +94,9 @@
     X(ids_known)                                                                                             \
     X(routed_dead_letters)                                                                                   \
     X(late_requests)                                                                                         \
+    X(vhost_limits)                                                                                          \
+    X(vhosts_deleted)                                                                                        \
+    X(vhosts_emptied) /* deleted step by step, without records */                                            \
     X(owned_ended)                                                                                           \
     X(expired)                                                                                               \
     X(overflowed)                                                                                            \

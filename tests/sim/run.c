@@ -145,7 +145,7 @@ void sim_run(uint64_t seed, bool trace, struct sim_result *out) {
     struct sim *s = sim_new(seed, trace, out);
     swarm_draw(s);
     releases_draw(s);
-    world_make(s, s->nodes_count, s->shards_per_node, SIM_PARTITIONS_MAX);
+    world_make(s, s->nodes_count, s->shards_per_node, SIM_PARTITIONS_MAX + SIM_TENANT_PARTITIONS);
     sim_add_nodes(s);
     releases_start(s);
     branches_make(s);
@@ -155,6 +155,7 @@ void sim_run(uint64_t seed, bool trace, struct sim_result *out) {
     sim_begin(s);
     clients_start(s);
     late_start(s);
+    tenant_start(s);
     s->faults_started = true;
     faults_start(s);
     usec_t faults_end_at = s->now + s->swarm.faults_duration;

@@ -31,6 +31,7 @@ enum {
     SIM_SHARDS_MAX = 2, /* per node */
     SIM_MAILBOXES_MAX = 8,
     SIM_PARTITIONS_MAX = 32, /* used by clients, in all mailboxes together; their ids start at 1 */
+    SIM_TENANT_PARTITIONS = 8, /* further ids, for tenants.c */
     SIM_SUBSCRIPTIONS_MAX = 3,
     SIM_PUBLISHERS_MAX = 8,
     SIM_CONSUMERS_MAX = 24,
