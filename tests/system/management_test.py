@@ -191,7 +191,7 @@ class Management(harness.Case):
                                       (400, {'arguments': 1}, {}), (400, {'arguments': {'x-expires': 'soon'}}, {})):
             self.assertEqual(self.status('PUT', 'queues/@/q', body, **headers), status, (body, headers))
         self.assertEqual([self.status('PUT', 'queues/@/' + name) for name in ('a%00b', 'x' * 256, '/')], [400] * 3)
-        self.assertEqual(self.get('queues/@'), [])
+        self.assertEqual(self.ask('GET', 'queues/@'), MISSING)
         self.assertEqual(self.status('DELETE', 'v1/mailboxes/x/purge'), 405)
         for request in ('GET', 'users'), ('PUT', 'policies/@/p'), ('POST', 'queues/@/q/get'), ('DELETE', 'overview'):
             status, reply = self.ask(*request, {})
