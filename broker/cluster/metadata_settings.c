@@ -53,12 +53,19 @@ static uint64_t quota_bytes_of(const struct metadata *m, const struct metadata_m
     return quota_bytes(m, &d, &b->settings);
 }
 
+/* A pattern that begins with the prefix of a virtual host matches only there. */
+static const struct metadata_mailbox *next_candidate(const struct metadata *m, const struct user_rule *r,
+                                                     uint64_t after) {
+    size_t prefix = route_prefix_size(r->pattern);
+    bool in_one_host = prefix && strcspn(r->pattern, "*") >= prefix;
+    return in_one_host ? metadata_mailbox_next_in(m, r->pattern, after) : metadata_mailbox_next(m, after);
+}
+
 /* Check the mailbox against the limits of this rule. `old`: its current settings. */
 static bool within_rule(struct apply *a, const struct user_rule *r, const char *name, uint64_t max_bytes,
                         const struct metadata_mailbox *old) {
     uint64_t count = 1, bytes = max_bytes;
-    for (size_t i = 0; i < a->m->mailboxes_count; i++) {
-        const struct metadata_mailbox *b = &a->m->mailboxes[i]->mailbox;
+    for (const struct metadata_mailbox *b = next_candidate(a->m, r, 0); b; b = next_candidate(a->m, r, b->id)) {
         if (b == old || !user_pattern_matches(r->pattern, b->name))
             continue;
         count++;

@@ -64,7 +64,7 @@ enum err vhost_check(const struct vhost *v, struct err_detail *detail) {
         return err_set(detail, ERR_INVALID, "%s of a virtual host: expected at most %d bytes of UTF-8",
                        is_text(v->tags) ? "description" : "tags", VHOST_TEXT_BYTES_MAX);
     if (v->default_queue_type >= VHOST_TYPES)
-        return err_set(detail, ERR_INVALID, "default queue type: expected classic or quorum");
+        return err_set(detail, ERR_INVALID, "wrong default_queue_type, expected classic or quorum");
     for (int i = 0; i < VHOST_LIMITS; i++)
         if (v->limits[i] > INT64_MAX && v->limits[i] != VHOST_UNLIMITED)
             return err_set(detail, ERR_INVALID, "%s is too large", vhost_limits[i].name);

@@ -92,4 +92,8 @@ void fuzz_seeds(void) {
     create.mailbox_create.count = 1;
     create.mailbox_create.placing = &placing;
     seed_command(&create);
+    struct vhost host = vhost_named("shop");
+    host.limits[VHOST_QUEUES] = 1;
+    for (enum command_type type = COMMAND_VHOST_CREATE; type <= COMMAND_VHOST_SWEEP; type++)
+        seed_command(&(struct command){.type = type, .vhost = {&host, VHOST_SET_ALL}});
 }

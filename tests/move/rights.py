@@ -247,7 +247,7 @@ def http_outcomes(host, user, vhost):
 def is_known(user, vhost, operation, outcome):
     """Where mailroom's answer differs on purpose. None of these shows anything that the user could not see."""
     if vhost == 'misspelt' and re.match('GET (queues|exchanges|aliveness-test)/', operation):
-        return outcome in (200, 401, (200, []), (401, []))  # every virtual host exists, and this one is empty
+        return outcome in (401, (401, []))  # a user without a right there does not learn that it is missing
     return outcome == 200 and (operation == 'GET federation-links'  # always empty
                                or operation == f'GET vhosts/{shop.quote(vhost)}' and vhost in shop.USERS[user][2]
                                or (user, operation) == ('boss', 'GET aliveness-test/shop'))
