@@ -16,12 +16,14 @@ SELECTIONS = {'--all': ALL, '--quick': ['unit', 'short-sim', 'cluster:story']}
 # "nodes" has the tests of these suites, except those that need an earlier release, and those that take long.
 NODE_SUITES = ('cluster', 'system', 'manual')
 TAKE_LONG = ('system:installed', 'cluster:packages',  # these two compile or install
-             'cluster:changes', 'cluster:dashboard', 'cluster:durability', 'cluster:monitoring', 'cluster:sizes',
-             'cluster:upgrade', 'cluster:year', 'system:broadcast', 'system:holding', 'system:readiness',
-             'system:saving', 'system:storage')
+             'cluster:admin_port', 'cluster:changes', 'cluster:dashboard', 'cluster:dispatch', 'cluster:durability',
+             'cluster:garbage', 'cluster:identity', 'cluster:monitoring', 'cluster:processes', 'cluster:quarantine',
+             'cluster:sizes', 'cluster:small_disk', 'cluster:tls', 'cluster:upgrade', 'cluster:year',
+             'system:balance', 'system:broadcast', 'system:containers', 'system:generations', 'system:holding',
+             'system:http_crowd', 'system:readiness', 'system:saving', 'system:storage')
 MUTATED = 'tests/sim/sim_mutated'
-# The other builds compile quickly: little optimisation, and line numbers as the only debug information.
-LIGHT = ['-Ddebug=false', '-Dc_args=-g1', '-Db_lundef=false']
+LINES_ONLY = ['-Ddebug=false', '-Dc_args=-g1']  # more debug information takes a quarter longer to compile
+LIGHT = [*LINES_ONLY, '-Db_lundef=false']
 SANITIZERS = {
     'asan': ('address,undefined', {'ASAN_OPTIONS': 'detect_stack_use_after_return=1',
                                    'UBSAN_OPTIONS': 'halt_on_error=1:print_stacktrace=1'}),
@@ -116,7 +118,8 @@ def main_build(names: list[str], others: list[Job]) -> Job:
     def targets() -> list[str]:
         return [name for name, target in targets_of('build').items() if target['build_by_default'] and name != MUTATED]
 
-    return build('build', [], tests, targets=targets)
+    configured = (ROOT / 'build/build.ninja').exists()  # then it keeps its options
+    return build('build', [] if configured else LINES_ONLY, tests, targets=targets)
 
 
 def sanitized(kind: str, names: list[str]) -> Job:
