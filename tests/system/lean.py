@@ -17,7 +17,7 @@ FRAME_BYTES = 131072
 class Connection:
     """It has opened channel 1. `tls` is an ssl.SSLContext."""
 
-    def __init__(self, address, user=None, tls=None, vhost='/', timeout=2 * harness.PATIENCE):
+    def __init__(self, address, user=None, tls=None, vhost='/', timeout=2 * harness.PATIENCE, capabilities=None):
         self.socket = socket.create_connection(address, timeout)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls:
@@ -27,7 +27,7 @@ class Connection:
         self.socket.sendall(frame.ProtocolHeader().marshal())
         self.reply()
         login = f'\0{user.name}\0{user.secret}' if user else '\0guest\0guest'
-        self.call(spec.Connection.StartOk({}, response=login), 0)
+        self.call(spec.Connection.StartOk({'capabilities': capabilities or {}}, response=login), 0)
         self.send(spec.Connection.TuneOk(2047, FRAME_BYTES, 0), 0)
         self.call(spec.Connection.Open(vhost), 0)
         self.call(spec.Channel.Open())
