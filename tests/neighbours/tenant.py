@@ -45,9 +45,9 @@ class Tenant:
         padding = '-' if self.mix.patterns and number >= COSTLY_NAMES else 'x'
         return f'{kind}{number}_'.ljust(self.mix.names - 5, padding) + '.jobs'
 
-    def connect(self, number, confirms=False):
+    def connect(self, number, confirms=False, **options):
         node = self.cluster.nodes[number % 3]
-        connection = lean.Connection((node.address, node.amqp_port), self.user, self.tls, VHOST, PATIENCE)
+        connection = lean.Connection((node.address, node.amqp_port), self.user, self.tls, VHOST, PATIENCE, **options)
         self.cluster.cleanup.callback(connection.drop)
         if confirms:
             connection.call(spec.Confirm.Select())
