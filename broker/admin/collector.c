@@ -25,10 +25,7 @@ static const struct series {
     {MR_COUNT_USER_CHANNELS, true, "mailroom_user_channels_limit", "a user's max-channels"},
 };
 
-static void add_connections(struct collector *c, struct text *out) {
-    const mr_connection_count_list *list;
-    if (mr_connection_counts(c->client, NULL, NULL, COUNT_MS, &list, NULL) != MR_OK)
-        return;
+static void add_users(const mr_connection_count_list *list, struct text *out) {
     for (const struct series *s = series; s < series + sizeof series / sizeof *series; s++) {
         metrics_head(out, s->name, "gauge", s->help);
         for (size_t i = 0; i < list->count; i++) {
@@ -40,17 +37,21 @@ static void add_connections(struct collector *c, struct text *out) {
             text_add(out, "} %" PRIu64 "\n", s->of_limit ? (uint64_t)n->limit : n->open);
         }
     }
-    mr_info_free(list);
 }
 
 static void write_metrics(struct collector *c, const mr_stats *stats) {
     struct text t = {0};
     mailbox_metrics_add(&c->mailboxes, stats, (int64_t)time(NULL) * 1000000, &t);
+    const mr_connection_count_list *counts;
     const mr_vhost_list *vhosts;
-    if (proxy_vhosts_known(c->client, NULL, API_CALL_MS, &vhosts, NULL) == MR_OK)
+    if (mr_connection_counts(c->client, NULL, NULL, COUNT_MS, &counts, NULL) == MR_OK)
+        add_users(counts, &t);
+    if (proxy_vhosts_known(c->client, NULL, API_CALL_MS, &vhosts, NULL) == MR_OK) {
+        mr_vhosts_add_counts(vhosts, counts);
         vhost_metrics_add(vhosts, &t);
+    }
+    mr_info_free(counts);
     mr_info_free(vhosts);
-    add_connections(c, &t);
     pthread_mutex_lock(&c->lock);
     struct text old = c->metrics;
     c->metrics = t;

@@ -19,7 +19,7 @@
 #define START_US   (1500 * USEC_MS) /* for the fronts and peers to connect to a new controller */
 #define SILENT_US  (3 * USEC_S)     /* until then, only the controller of a silent node may be restarting */
 
-enum { FRONTS_MAX = 2 * TREE_CHILDREN_MAX, ROUNDS_MAX = 1024, FRAME_LIMITS = 8192 };
+enum { FRONTS_MAX = 2 * TREE_CHILDREN_MAX, ROUNDS_MAX = 1024, CLIENTS_ROUNDS_MAX = 8, FRAME_LIMITS = 8192 };
 
 struct census_round {
     struct loop_timer timer; /* first */
@@ -165,6 +165,7 @@ static void finish(struct loop_timer *timer) {
     loop_timer_stop(p->loop, &r->timer);
     DL_DELETE(p->census.rounds, r);
     p->census.rounds_count--;
+    p->census.clients_rounds -= r->for_client;
     census_clear(&r->sums);
     free(r->awaited);
     free(r);
@@ -203,6 +204,7 @@ static struct census_round *begin(struct controller_process *p, struct controlle
                                .incomplete = now - p->census.started_at < START_US};
     DL_APPEND(p->census.rounds, r);
     p->census.rounds_count++;
+    p->census.clients_rounds += for_client;
     for (unsigned i = 0; i < FRONTS_MAX; i++) {
         struct controller_link *l = front_at(p, i);
         if (l && (l != from || for_client))
@@ -252,6 +254,10 @@ void census_serve(struct controller_process *p, struct controller_link *l, uint6
     size_t count = m->connection_count->n_keys;
     if (metadata_level(p->controller.metadata) < LEVEL_TENANTS) {
         controller_refuse(l, number, ERR_VERSION, "all nodes must be upgraded first: earlier releases do not count");
+        return;
+    }
+    if (p->census.clients_rounds == CLIENTS_ROUNDS_MAX) { /* they must not delay admissions */
+        controller_refuse(l, number, ERR_BUSY, "too many counts of connections in progress; try again");
         return;
     }
     for (size_t i = 0; i < count; i++) {

@@ -29,7 +29,7 @@ struct census_state {
     struct census_entry *limits, *news;
     uint64_t users_version;
     struct census_round *rounds; /* oldest first */
-    size_t rounds_count;
+    size_t rounds_count, clients_rounds;
     uint64_t number;
 };
 

@@ -64,7 +64,24 @@ static void hide_newer_rules(ProtobufCBinaryData *table) {
     users_free(&users);
 }
 
+static bool is_own_count(const struct session *s, const char *key) {
+    if (key[0] != CENSUS_VHOST)
+        return key[0] && strcmp(key + 1, s->user) == 0;
+    struct vhost host = vhost_named(key + 1);
+    return rights_allow(s, MAY_SEE_HOST, host.prefix);
+}
+
+static void hide_other_counts(const struct session *s, Mr__Census *m) {
+    size_t kept = 0;
+    for (size_t i = 0; i < m->n_items; i++)
+        if (is_own_count(s, m->items[i]->key))
+            m->items[kept++] = m->items[i];
+    m->n_items = kept;
+}
+
 void rewrite_response(const struct session *s, Mr__Response *m) {
+    if (m->census && !rights_allow(s, MAY_OBSERVE, ""))
+        hide_other_counts(s, m->census);
     if (m->what_case == MR__RESPONSE__WHAT_USERS && link_level(s->link) < LEVEL_SAFETY)
         hide_newer_rules(&m->users);
     /* the text names nodes and mailboxes, and ids of operations can be guessed */

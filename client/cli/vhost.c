@@ -103,6 +103,16 @@ static void print_field(const char *name, const char *value) {
         print_line(stdout, "  %-20s%s", name, value);
 }
 
+/* Connections are not counted while a node runs an earlier release. */
+static int fetch(struct cli *cli, const char *name, const mr_vhost_list **list, mr_error *error) {
+    const mr_connection_count_list *counts = NULL;
+    int code = mr_vhosts(cli->client, name, MR_TIMEOUT_DEFAULT, list, error);
+    if (code == MR_OK && mr_connection_counts(cli->client, NULL, name, MR_TIMEOUT_DEFAULT, &counts, NULL) == MR_OK)
+        mr_vhosts_add_counts(*list, counts);
+    mr_info_free(counts);
+    return code;
+}
+
 static int show(struct cli *cli, char **argv) {
     const char *name;
     const mr_vhost_list *found;
@@ -111,7 +121,7 @@ static int show(struct cli *cli, char **argv) {
     int code = begin(cli, NULL, argv, &name);
     if (code != EXIT_DONE)
         return code;
-    if (mr_vhosts(cli->client, name, MR_TIMEOUT_DEFAULT, &found, &error) != MR_OK)
+    if (fetch(cli, name, &found, &error) != MR_OK)
         return cli_fail(cli, &error);
     const mr_vhost *v = found->vhosts[0];
     if (cli->json) {
@@ -160,7 +170,7 @@ static int list(struct cli *cli, char **argv) {
     int code = cli_begin(cli, NULL, argv, &p, "");
     if (code != EXIT_DONE)
         return code;
-    if (mr_vhosts(cli->client, NULL, MR_TIMEOUT_DEFAULT, &all, &error) != MR_OK)
+    if (fetch(cli, NULL, &all, &error) != MR_OK)
         return cli_fail(cli, &error);
     if (cli->json) {
         json_t *items = json_array();

@@ -990,7 +990,7 @@ typedef struct mr_vhost {
     /* Only in lists: */
     int deleting;
     const char *prefix; /* of the names of its mailboxes and exchanges */
-    uint64_t usage[MR_VHOST_LIMITS_MAX];
+    uint64_t usage[MR_VHOST_LIMITS_MAX]; /* for connections, see mr_vhosts_add_counts */
 } mr_vhost;
 
 typedef struct mr_vhost_list {
@@ -1399,9 +1399,11 @@ typedef struct mr_connection_count_list {
 } mr_connection_count_list;
 
 /* Count the cluster's connections and channels: those of a user, then those of a virtual host. If both are NULL,
- * all that are open or limited. Needs the right to observe. */
+ * all that are open or limited. Without the right to observe, only those of the caller and its virtual hosts. */
 MR_API int mr_connection_counts(mr_client *client, const char *user, const char *vhost, int64_t timeout_ms,
                                 const mr_connection_count_list **list, mr_error *error);
+/* Enter these counts as the usage in a list from mr_vhosts, which does not ask every node. Both may be NULL. */
+MR_API void mr_vhosts_add_counts(const mr_vhost_list *list, const mr_connection_count_list *counts);
 /* Close a connection; its client may connect again. Needs an administrator. MR_ENOTFOUND. */
 MR_API int mr_connection_close(mr_client *client, const char *node, uint64_t id, int64_t timeout_ms,
                                mr_error *error);

@@ -152,6 +152,22 @@ int proxy_vhosts_known(mr_client *c, const char *name, int64_t timeout_ms, const
     return list_get(c, MR__REQUEST__WHAT_VHOST_KNOWN, name, timeout_ms, list, error);
 }
 
+static int by_prefix(const void *prefix, const void *item) {
+    return strcmp(prefix, (*(const mr_vhost *const *)item)->prefix);
+}
+
+void mr_vhosts_add_counts(const mr_vhost_list *list, const mr_connection_count_list *counts) {
+    for (size_t i = 0; list && counts && i < counts->count; i++) {
+        const mr_connection_count *n = counts->counts[i];
+        if (n->kind != MR_COUNT_VHOST_CONNECTIONS || strlen(n->name) >= ROUTE_NAME_BYTES)
+            continue;
+        struct vhost named = vhost_named(n->name);
+        mr_vhost **found = bsearch(named.prefix, list->vhosts, list->count, sizeof(void *), by_prefix);
+        if (found)
+            (*found)->usage[VHOST_CONNECTIONS] = n->open;
+    }
+}
+
 /* ---- deleted hosts ---- */
 
 static struct {

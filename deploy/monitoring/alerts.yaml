@@ -197,6 +197,15 @@ groups:
         annotations:
           summary: "{{ $value | humanize }} messages a second are refused: {{ $labels.reason }}"
           action: "Publishers get this error; 'full' means a limit of the mailbox."
+      - alert: MailroomUserNearLimit
+        expr: >-
+          max without (instance) (mailroom_user_connections / (mailroom_user_connections_limit > 0)) >= 0.9
+          or max without (instance) (mailroom_user_channels / (mailroom_user_channels_limit > 0)) >= 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "User {{ $labels.user }} is near its limit of connections or channels"
+          action: "Run 'mailroom connection list'. Look for a leak, or raise the limit."
       # A limit of 0 closes a virtual host on purpose.
       - alert: MailroomVhostNearLimit
         expr: max without (instance) (mailroom_vhost_usage / (mailroom_vhost_limit > 0)) >= 0.9

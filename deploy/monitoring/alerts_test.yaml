@@ -306,6 +306,19 @@ tests:
             exp_annotations:
               summary: "n1 has reached limits.memory: publishes are refused"
               action: "Raise the limit, or let the consumers catch up."
+  - name: a user near a limit
+    interval: 30s
+    input_series:
+      - {series: 'mailroom_user_channels{instance="n1",user="app"}', values: '19x30'}
+      - {series: 'mailroom_user_channels_limit{instance="n1",user="app"}', values: '20x30'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: MailroomUserNearLimit
+        exp_alerts:
+          - exp_labels: {severity: warning, user: app}
+            exp_annotations:
+              summary: "User app is near its limit of connections or channels"
+              action: "Run 'mailroom connection list'. Look for a leak, or raise the limit."
   - name: a virtual host near a limit is reported once
     interval: 30s
     input_series:

@@ -73,6 +73,14 @@ class Limits(harness.Case):
             second.channel()
         first.channel()
 
+    def test_a_virtual_host(self):
+        self.cluster.cli('vhost create small --max-connections 2')
+        users = self.user(), None, None
+        admitted = [bool(self.connect(i, user, virtual_host='small')) for i, user in enumerate(users)]
+        self.assertEqual(admitted, [True, True, False])
+        self.assertTrue(self.connect(2, None))
+        self.assertEqual(self.cluster.json('vhost show small', user=users[0])['usage']['connections'], 2)
+
     def test_limits_are_imported_and_exported(self):
         limited = dict(hashed('imported'), limits={'max-connections': 0, 'max-channels': -1})
         self.assertEqual(self.cluster.json('definitions apply -', input=definitions([limited], []))['not_carried_over'], [])
