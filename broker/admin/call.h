@@ -11,7 +11,7 @@
 struct call {
     struct http_request *request;
     mr_client *client;
-    const char *identity; /* see struct caller */
+    const char *identity;               /* see struct caller */
     int64_t since_ms;                   /* of the reply's data, if it is older than the request; else 0 */
     char name[2 * MR_ERROR_TEXT_BYTES]; /* the NAME in the path */
 };

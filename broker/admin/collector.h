@@ -35,8 +35,8 @@ struct collector {
 };
 
 void collector_run(struct collector *c);
-/* Any thread: the latest metrics of the cluster, without the mailboxes that the reader may not see. Nothing if
- * the gateway has not replied for API_METRICS_MS. */
+/* Any thread: the latest metrics of the cluster, without the mailboxes that the reader may not see. Nothing
+ * if the gateway has not replied for API_METRICS_MS. */
 void collector_metrics(struct collector *c, mr_client *reader, struct text *out);
 void collector_set_latencies(struct collector *c, const struct latencies *l); /* any thread */
 

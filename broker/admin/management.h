@@ -17,7 +17,6 @@
 #include "front/logins.h"
 #include "model/vhosts.h"
 
-
 enum { MANAGEMENT_CALL_MS = 2000 };
 
 struct management {

@@ -22,7 +22,8 @@ json_t *vhosts_known(struct inquiry *q) {
 /* Only a host that this node does not know costs a question to the leading controller. */
 bool vhost_exists(struct inquiry *q) {
     const mr_vhost_list *list = NULL;
-    if (q->prefix[0] && proxy_vhosts_known(q->by.client, q->vhost, MANAGEMENT_CALL_MS, &list, NULL) == MR_ENOTFOUND)
+    if (q->prefix[0] &&
+        proxy_vhosts_known(q->by.client, q->vhost, MANAGEMENT_CALL_MS, &list, NULL) == MR_ENOTFOUND)
         mr_vhosts(q->by.client, q->vhost, MANAGEMENT_CALL_MS, &list, &q->by.error);
     mr_info_free(list);
     return !q->by.error.code;
@@ -51,8 +52,9 @@ static json_t *describe(struct inquiry *q, const mr_stats *stats, const mr_vhost
     json_t *metadata = json_pack("{s:o, s:o, s:s}", "description", json_name(v->description), "tags",
                                  json_vhost_tags(v->tags), "default_queue_type",
                                  v->default_queue_type[0] ? v->default_queue_type : "classic");
-    json_t *json = json_pack("{s:o, s:o, s:b, s:o}", "name", json_name(q->vhost ? q->vhost : v->name), "metadata",
-                             metadata, "tracing", false, "message_stats", totals_message_stats(&t));
+    json_t *json =
+        json_pack("{s:o, s:o, s:b, s:o}", "name", json_name(q->vhost ? q->vhost : v->name), "metadata",
+                  metadata, "tracing", false, "message_stats", totals_message_stats(&t));
     json_object_update(json, metadata);
     totals_set_messages(json, &t);
     return json;
@@ -100,7 +102,8 @@ static bool read_record(struct inquiry *q, mr_vhost *v, char tags[VHOST_TEXT_BYT
     const json_t *given = json_object_get(q->input, "tags");
     if (given && !vhost_tags_read(given, tags))
         return declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "wrong tags, expected " VHOST_TAGS_EXPECTED);
-    if (!read_text(q, "description", &v->description) || !read_text(q, "defaultqueuetype", &v->default_queue_type) ||
+    if (!read_text(q, "description", &v->description) ||
+        !read_text(q, "defaultqueuetype", &v->default_queue_type) ||
         !read_text(q, "default_queue_type", &v->default_queue_type))
         return false;
     if (given)

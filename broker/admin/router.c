@@ -85,8 +85,8 @@ static bool may_request(mr_client *client, struct http_request *request, mr_erro
     bool shown = access_allows(client, action, "");
     if (shown && access_allows(client, MAY_USE_HTTP, ""))
         return true;
-    error_of(error, MR_EDENIED, "user '%.64s' may not do this: the right '%s' is required", http_user(request),
-             user_action_text(NULL, shown ? MAY_USE_HTTP : action, OBJECT_NONE));
+    error_of(error, MR_EDENIED, "user '%.64s' may not do this: the right '%s' is required",
+             http_user(request), user_action_text(NULL, shown ? MAY_USE_HTTP : action, OBJECT_NONE));
     log_event(LOG_WARN, EVENT_DENIED, http_user(request), "denied at the admin port: %s", error->text);
     return false;
 }
@@ -106,7 +106,8 @@ bool caller_begin(struct caller *c, struct http_request *request, struct http_an
         return false;
     }
     struct access access = access_of(c->client);
-    snprintf(c->identity, sizeof c->identity, "%d %" PRIx64 " %s", access.of_node, access.rights, http_user(request));
+    snprintf(c->identity, sizeof c->identity, "%d %" PRIx64 " %s", access.of_node, access.rights,
+             http_user(request));
     return true;
 }
 

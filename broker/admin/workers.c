@@ -34,8 +34,7 @@ struct workers {
 /* The cached reply for this request; else the oldest entry, emptied. */
 static struct cached *cached_of(struct worker *w, struct http_request *request, const char *identity) {
     struct text target = {0};
-    text_add(&target, "%s\n%s %s", identity, http_method(request),
-             http_target(request));
+    text_add(&target, "%s\n%s %s", identity, http_method(request), http_target(request));
     struct cached *oldest = w->cached;
     for (struct cached *c = w->cached; c < w->cached + API_CACHED_MAX; c++) {
         if (!api_is_current(w->api, c->at_ms)) {
@@ -54,7 +53,8 @@ static struct cached *cached_of(struct worker *w, struct http_request *request, 
     return oldest;
 }
 
-static struct http_answer reply_of_api(struct worker *w, struct http_request *request, const struct caller *caller) {
+static struct http_answer reply_of_api(struct worker *w, struct http_request *request,
+                                       const struct caller *caller) {
     bool too_large = http_argument(request, "at"); /* a whole message */
     bool kept = !http_posted(request) && !too_large && api_terms_of(request).work != WORK_AT_ONCE;
     struct cached once = {0}, *c = kept ? cached_of(w, request, caller->identity) : &once;
@@ -139,11 +139,12 @@ void workers_handle(void *ctx, struct http_request *request) {
 static int start(struct workers *all, struct worker *w, void *(*work)(void *worker), unsigned threads) {
     pthread_t thread;
     struct api *a = w->api = all->api;
-    w->lane = lane_new(&(struct lane_options){.threads = threads,
-                                              .unsent_bytes = a->management.config->memory_bytes_max / API_UNSENT_SHARE,
-                                              .costly = w == &all->listers,
-                                              .answer = reply,
-                                              .ctx = w});
+    w->lane = lane_new(
+        &(struct lane_options){.threads = threads,
+                               .unsent_bytes = a->management.config->memory_bytes_max / API_UNSENT_SHARE,
+                               .costly = w == &all->listers,
+                               .answer = reply,
+                               .ctx = w});
     int e = 0;
     while (threads-- && !e)
         e = pthread_create(&thread, NULL, work, w);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The link on which the node's controller lists, counts and closes connections (peering/roster.h). It is dialled with
- * the first connection, so that an unused process starts none of nng's threads. */
+/* The link on which the node's controller lists, counts and closes connections (peering/roster.h). It is
+ * dialled with the first connection, so that an unused process starts none of nng's threads. */
 #include <stdio.h>
 #include <string.h>
 
@@ -18,7 +18,8 @@ static void list_connections(void *ctx, struct roster_page *page) {
                        NEW(connection, .id = c->id,
                            .protocol = (char *)(c->protocol == &protocol_091 ? "amqp-0-9-1" : "amqp-1.0"),
                            .address = c->stream.peer, .name = c->name, .user = c->user, .since = c->since,
-                           .consumers = c->consumers, .tls = c->stream.tls != NULL, .of_node = access_of(c->client).of_node,
+                           .consumers = c->consumers, .tls = c->stream.tls != NULL,
+                           .of_node = access_of(c->client).of_node,
                            .vhost = c->vhost[0] ? c->vhost : (char *)"/", .blocked = (char *)c->blocked));
 }
 

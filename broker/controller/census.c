@@ -189,8 +189,8 @@ static void ask_peers(struct census_round *r, const Mr__CensusAsk *m) {
 }
 
 /* A front counts its own places itself. */
-static struct census_round *begin(struct controller_process *p, struct controller_link *from, const Mr__CensusAsk *m,
-                                  bool for_client, usec_t timeout) {
+static struct census_round *begin(struct controller_process *p, struct controller_link *from,
+                                  const Mr__CensusAsk *m, bool for_client, usec_t timeout) {
     struct census_round *r = xcalloc(1, sizeof *r);
     usec_t now = loop_now(p->loop);
     if (p->census.rounds_count == ROUNDS_MAX)
@@ -247,13 +247,15 @@ void census_link_gone(struct controller_process *p, uint64_t link) {
     }
 }
 
-void census_serve(struct controller_process *p, struct controller_link *l, uint64_t number, const Mr__Request *m) {
+void census_serve(struct controller_process *p, struct controller_link *l, uint64_t number,
+                  const Mr__Request *m) {
     enum { KEYS_MAX = 16 };
     char *keys[KEYS_MAX];
     struct census_entry *sums = NULL;
     size_t count = m->connection_count->n_keys;
     if (metadata_level(p->controller.metadata) < LEVEL_TENANTS) {
-        controller_refuse(l, number, ERR_VERSION, "all nodes must be upgraded first: earlier releases do not count");
+        controller_refuse(l, number, ERR_VERSION,
+                          "all nodes must be upgraded first: earlier releases do not count");
         return;
     }
     if (p->census.clients_rounds == CLIENTS_ROUNDS_MAX) { /* they must not delay admissions */
@@ -268,7 +270,9 @@ void census_serve(struct controller_process *p, struct controller_link *l, uint6
             return;
         }
         struct vhost host = vhost_named(key[0] == CENSUS_VHOST ? key + 1 : "/");
-        keys[i] = (key[0] == CENSUS_VHOST ? census_of(&sums, CENSUS_VHOST, host.prefix) : census_at(&sums, key))->item.key;
+        keys[i] =
+            (key[0] == CENSUS_VHOST ? census_of(&sums, CENSUS_VHOST, host.prefix) : census_at(&sums, key))
+                ->item.key;
     }
     for (const struct census_entry *e = p->census.limits; e && !count; e = e->hh.next)
         census_at(&sums, e->item.key);

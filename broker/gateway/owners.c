@@ -24,7 +24,8 @@ void rights_consumer_id(const struct session *s, const uint8_t id[CONSUMER_ID_BY
 
 static bool id_parse(const char *hex, uint8_t out[CONSUMER_ID_BYTES]) {
     size_t size = strlen(hex);
-    return size == 2 * CONSUMER_ID_BYTES && sodium_hex2bin(out, CONSUMER_ID_BYTES, hex, size, NULL, NULL, NULL) == 0;
+    return size == 2 * CONSUMER_ID_BYTES &&
+           sodium_hex2bin(out, CONSUMER_ID_BYTES, hex, size, NULL, NULL, NULL) == 0;
 }
 
 ProtobufCBinaryData rights_owner(const struct map_mailbox *box, uint8_t out[CONSUMER_ID_BYTES]) {
@@ -47,7 +48,7 @@ bool owner_is_mute(const struct session *s, const struct map_mailbox *box) {
 }
 
 bool owner_lets_read(const struct session *s, const struct map_mailbox *box, ProtobufCBinaryData owner,
-                      char text[ERR_DETAIL_BYTES]) {
+                     char text[ERR_DETAIL_BYTES]) {
     uint8_t wanted[CONSUMER_ID_BYTES], given[CONSUMER_ID_BYTES];
     if (!rights_owner(box, wanted).len)
         return true;

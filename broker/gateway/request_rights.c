@@ -34,8 +34,8 @@ static bool may_publish_through(const struct session *s, const char *exchange, c
         snprintf(target, sizeof target, "%.*s*", (int)route_prefix_size(exchange), exchange);
         if (may_publish_to_all(s, target))
             return true;
-        return rights_deny(s, text, "publish to '%s', so dead letters to the default exchange need a routing key",
-                           target);
+        return rights_deny(
+            s, text, "publish to '%s', so dead letters to the default exchange need a routing key", target);
     }
     map_resolve(&s->gateway->map, target, &name);
     bool has_older = route_candidates(target, &names) && names.older[0];
@@ -47,12 +47,14 @@ static bool may_publish_through(const struct session *s, const char *exchange, c
 static bool may_divert(const struct session *s, struct user_object from, const Mr__Settings *settings,
                        uint32_t fields, char *text) {
     bool to_mailbox = settings && fields & SETTINGS_DEAD_LETTER && settings->dead_letter[0];
-    bool to_exchange = settings && fields & SETTINGS_DEAD_LETTER_EXCHANGE && settings->dead_letter_exchange[0];
+    bool to_exchange =
+        settings && fields & SETTINGS_DEAD_LETTER_EXCHANGE && settings->dead_letter_exchange[0];
     if ((to_mailbox || to_exchange) && !rights_on(s, MAY_DRAIN, from, text))
         return false;
     if (to_mailbox && !rights_on_mailbox(s, MAY_PUBLISH, settings->dead_letter, text))
         return false;
-    return !to_exchange || may_publish_through(s, settings->dead_letter_exchange, settings->dead_letter_key, text);
+    return !to_exchange ||
+           may_publish_through(s, settings->dead_letter_exchange, settings->dead_letter_key, text);
 }
 
 static bool leads_to(const char *declared, const char *mailbox) {
@@ -64,7 +66,8 @@ static bool leads_to(const char *declared, const char *mailbox) {
 }
 
 /* A permission on a declared name holds only for the mailboxes that this name can lead to. */
-static bool may_create(const struct session *s, enum user_action action, const Mr__MailboxCreate *m, char *text) {
+static bool may_create(const struct session *s, enum user_action action, const Mr__MailboxCreate *m,
+                       char *text) {
     const char *declared = m->settings && m->settings->declared_name[0] ? m->settings->declared_name : NULL;
     struct user_object wanted = {OBJECT_MAILBOX, m->name, declared, .lasting = true};
     struct user_object present = rights_mailbox(s, m->name, declared);
@@ -72,7 +75,8 @@ static bool may_create(const struct session *s, enum user_action action, const M
     if (!rights_on(s, action, present, text) || (!temporary && !rights_on(s, action, wanted, text)))
         return false;
     if (declared && !leads_to(declared, m->name) && !rights_on(s, MAY_NAME_FREELY, wanted, NULL))
-        return rights_deny(s, text, "create mailbox '%.128s' with a declared name that does not lead to it", m->name);
+        return rights_deny(s, text, "create mailbox '%.128s' with a declared name that does not lead to it",
+                           m->name);
     return may_divert(s, present, m->settings, DEAD_LETTER_FIELDS, text);
 }
 
@@ -112,8 +116,9 @@ static bool sees_whole_user(const struct session *s, const Mr__UserChange *m, ch
     replaced.hash_check = 0;
     if (user_level(&replaced) < LEVEL_SAFETY)
         return true;
-    return rights_deny(s, text, "change user '%.64s' with a client before release 0.3, which cannot see all its rights",
-                       u->name);
+    return rights_deny(
+        s, text, "change user '%.64s' with a client before release 0.3, which cannot see all its rights",
+        u->name);
 }
 
 /* ---- all requests ---- */
@@ -137,7 +142,8 @@ static bool may_request(const struct session *s, const Mr__Request *m, char *tex
     case ON_CLUSTER:
         return rights_on(s, row->action, (struct user_object){0}, text);
     case ON_USER:
-        return rights_on(s, row->action, (struct user_object){0}, text) && sees_whole_user(s, m->user_change, text);
+        return rights_on(s, row->action, (struct user_object){0}, text) &&
+               sees_whole_user(s, m->user_change, text);
     case ON_MAILBOX:
         if (row->action == MAY_COUNT) /* the reply depends on this match, so wait for it */
             rights_on_mailbox(s, MAY_SEE, name, NULL);
@@ -150,7 +156,8 @@ static bool may_request(const struct session *s, const Mr__Request *m, char *tex
         return may_create(s, row->action, m->mailbox_create, text);
     case ON_SETTINGS:
         return may_change(s, row->action, name, text) &&
-               may_divert(s, rights_mailbox(s, name, NULL), m->mailbox_update->settings, m->mailbox_update->fields, text);
+               may_divert(s, rights_mailbox(s, name, NULL), m->mailbox_update->settings,
+                          m->mailbox_update->fields, text);
     case ON_EXCHANGE:
         return may_change_exchange(s, row->action, m->exchange_change, text);
     }
@@ -162,7 +169,8 @@ static void describe(const Mr__Request *m, char *out, size_t size) {
     static const char *const changes[] = {"create", "delete", "bind", "unbind"};
     const char *object = name_in(m);
     struct exchange_change change;
-    snprintf(out, size, "%s%s%s", protobuf_c_message_descriptor_get_field(m->base.descriptor, m->what_case)->name,
+    snprintf(out, size, "%s%s%s",
+             protobuf_c_message_descriptor_get_field(m->base.descriptor, m->what_case)->name,
              object[0] ? " " : "", object);
     for (size_t i = strcspn(out, " "); i-- > 0;)
         out[i] = out[i] == '_' ? ' ' : out[i];

@@ -7,9 +7,9 @@
 
 /* ---- requests ---- */
 
-/* A mailbox without a declared name keeps the names of release 0.1, also "vh.HOST.NAME" in the virtual host "/".
- * So a new one in a virtual host, or by a permission, gets a declared name, unless its name may be the escape of
- * another. */
+/* A mailbox without a declared name keeps the names of release 0.1, also "vh.HOST.NAME" in the virtual host
+ * "/". So a new one in a virtual host, or by a permission, gets a declared name, unless its name may be the
+ * escape of another. */
 static void declare_in_host(const struct session *s, char *name, Mr__Settings *settings) {
     const struct map_mailbox *box = map_find(&s->gateway->map, name);
     char *queue = name + route_prefix_size(name);
@@ -21,13 +21,15 @@ static void declare_in_host(const struct session *s, char *name, Mr__Settings *s
 
 bool rewrite_request(const struct session *s, const Mr__Request *m, struct declaration *room) {
     const uint32_t pair = SETTINGS_DEAD_LETTER_EXCHANGE | SETTINGS_DEAD_LETTER_KEY;
-    Mr__Settings *created = m->what_case == MR__REQUEST__WHAT_MAILBOX_CREATE ? m->mailbox_create->settings : NULL;
+    Mr__Settings *created =
+        m->what_case == MR__REQUEST__WHAT_MAILBOX_CREATE ? m->mailbox_create->settings : NULL;
     Mr__MailboxUpdate *u = m->what_case == MR__REQUEST__WHAT_MAILBOX_UPDATE ? m->mailbox_update : NULL;
     if (created) {
         declare_in_host(s, m->mailbox_create->name, created);
         owner_hash(s, created->owner);
     }
-    if (!u || !u->settings || !(u->fields & DEAD_LETTER_FIELDS) || s->rights.all || !rights_on_mailbox(s, MAY_MANAGE, u->name, NULL))
+    if (!u || !u->settings || !(u->fields & DEAD_LETTER_FIELDS) || s->rights.all ||
+        !rights_on_mailbox(s, MAY_MANAGE, u->name, NULL))
         return true;
     struct map_mailbox *box = map_find(&s->gateway->map, u->name);
     if (box && u->fields & pair) { /* exchange and key are checked together, so they are set together */

@@ -49,8 +49,8 @@ static bool is_limited(const struct places *p, struct claim *c) {
     return false;
 }
 
-static const Mr__CensusItem *limit_reached(const struct places *p, struct claim *c, struct census_entry *others,
-                                           bool with_wanted) {
+static const Mr__CensusItem *limit_reached(const struct places *p, struct claim *c,
+                                           struct census_entry *others, bool with_wanted) {
     KEYS_EACH(c, e) {
         const struct census_entry *limit = census_find(p->limits, (*e)->item.key);
         const struct census_entry *other = census_find(others, (*e)->item.key);
@@ -155,7 +155,8 @@ static void on_limits(struct places *p, const Mr__CensusLimits *m) {
 }
 
 bool places_receive(struct places *p, struct link *link, const struct frame *frame) {
-    bool ours = frame->type == FRAME_CENSUS_ASK || frame->type == FRAME_CENSUS || frame->type == FRAME_CENSUS_LIMITS;
+    bool ours =
+        frame->type == FRAME_CENSUS_ASK || frame->type == FRAME_CENSUS || frame->type == FRAME_CENSUS_LIMITS;
     const void *m = ours ? frame_read(link, frame) : NULL;
     if (m && frame->type == FRAME_CENSUS_ASK)
         on_ask(p, link, m);
@@ -173,7 +174,8 @@ const char *places_most(const struct places *p, char text[ERR_DETAIL_BYTES]) {
             most = &e->item;
     if (!most)
         return "";
-    snprintf(text, ERR_DETAIL_BYTES, "; user '%.128s' has the most connections, %u", most->key + 1, most->held);
+    snprintf(text, ERR_DETAIL_BYTES, "; user '%.128s' has the most connections, %u", most->key + 1,
+             most->held);
     return text;
 }
 
@@ -226,15 +228,17 @@ void claim_refusal(const Mr__CensusItem *reached, const char *user, const char *
     bool of_host = reached->key[0] == CENSUS_VHOST;
     if (of_host)
         snprintf(text, ERR_DETAIL_BYTES,
-                 "access to vhost '%.70s' refused for user '%.70s': connection limit (%u) is reached", vhost, user,
-                 reached->limit);
-    else if (reached->key[0] == CENSUS_USER)
-        snprintf(text, ERR_DETAIL_BYTES, "connection refused for user '%.128s': user connection limit (%u) is reached",
+                 "access to vhost '%.70s' refused for user '%.70s': connection limit (%u) is reached", vhost,
                  user, reached->limit);
-    else
+    else if (reached->key[0] == CENSUS_USER)
         snprintf(text, ERR_DETAIL_BYTES,
-                 "number of channels opened for user '%.128s' has reached the maximum allowed user limit of (%u)", user,
+                 "connection refused for user '%.128s': user connection limit (%u) is reached", user,
                  reached->limit);
+    else
+        snprintf(
+            text, ERR_DETAIL_BYTES,
+            "number of channels opened for user '%.128s' has reached the maximum allowed user limit of (%u)",
+            user, reached->limit);
     log_event(LOG_WARN, EVENT_LIMIT_REACHED, of_host ? vhost : user, "%s: %s, from %s",
               reached->key[0] == CENSUS_CHANNELS ? "max-channels" : "max-connections", text, peer);
 }

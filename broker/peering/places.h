@@ -2,14 +2,14 @@
 /*
  * The limits of connections and channels, in a gateway or an amqp process.
  *
- * Each process counts the places that its own clients hold, and nobody else stores that. So a place is free as
- * soon as its client, process or node has gone, and a new controller has nothing to recover. A client without
- * a limit gets its place at once. For the others, the process first marks the place as wanted, and then has its
- * controller count in all other processes of the cluster (controller/census.c).
+ * Each process counts the places that its own clients hold, and nobody else stores that. So a place is free
+ * as soon as its client, process or node has gone, and a new controller has nothing to recover. A client
+ * without a limit gets its place at once. For the others, the process first marks the place as wanted, and
+ * then has its controller count in all other processes of the cluster (controller/census.c).
  *
  * Of two processes that want the last place, at least one sees the other's mark, so no limit is exceeded. If
- * only such marks are in the way, it withdraws its own and counts again after a random pause. It does the same
- * while a process has not answered. After PLACES_WAIT_US it decides by those that have.
+ * only such marks are in the way, it withdraws its own and counts again after a random pause. It does the
+ * same while a process has not answered. After PLACES_WAIT_US it decides by those that have.
  */
 #ifndef MAILROOM_PEERING_PLACES_H
 #define MAILROOM_PEERING_PLACES_H

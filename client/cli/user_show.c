@@ -19,7 +19,8 @@ static void print_limits(const mr_user_rule *r) {
 
 /* "publish orders.*, consume jobs" */
 static void print_rights(const mr_user *u) {
-    static const char *const tags[] = {"imported", "management", "impersonate", "local"}; /* MR_USER_*, by bit */
+    static const char *const tags[] = {"imported", "management", "impersonate",
+                                       "local"}; /* MR_USER_*, by bit */
     const mr_access *a = mr_user_access(u);
     const char *between = "";
     if (u->admin || u->observe) {
@@ -73,12 +74,14 @@ static void show_text(const mr_user *u) {
     printf("%s\n  rights: ", u->name);
     print_rights(u);
     for (const mr_user_permission *p = a->permissions; p < a->permissions + a->permissions_count; p++)
-        print_line(stdout, "  in %s: configure '%s', write '%s', read '%s'", p->vhost, p->configure, p->write, p->read);
+        print_line(stdout, "  in %s: configure '%s', write '%s', read '%s'", p->vhost, p->configure, p->write,
+                   p->read);
     for (size_t i = 0; i < u->keys_count; i++) {
         const mr_user_key *k = &u->keys[i];
         char until[CERTIFICATE_DATE_BYTES];
         printf("  key %s: %s", label_of(k),
-               password_label_method(k->label) ? "RabbitMQ's hash, until the first login by AMQP or HTTP" : k->key);
+               password_label_method(k->label) ? "RabbitMQ's hash, until the first login by AMQP or HTTP"
+                                               : k->key);
         if (k->expires)
             printf(", %s %s", k->expires > time(NULL) ? "until" : "expired on",
                    certificate_date(k->expires, until));
@@ -123,4 +126,5 @@ const struct command command_user_list = {
     "list the users and their rights\n"
     "Administrators named in the nodes' own files 'administrators' are not listed.\n",
     list};
-const struct command command_user_show = {"user show", "NAME", "show the rights, keys and connections of a user\n", show};
+const struct command command_user_show = {"user show", "NAME",
+                                          "show the rights, keys and connections of a user\n", show};

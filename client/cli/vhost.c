@@ -54,7 +54,8 @@ static int change(struct cli *cli, char **argv) {
     struct arg args[OWN_ARGS + VHOST_LIMITS + 1] = {
         {"--description", ARG_TEXT, &v.description, .expected = "a text"},
         {"--tags", ARG_CUSTOM, tags, &has_tags, VHOST_TAGS_EXPECTED, .parse_custom = tags_parse},
-        {"--default-queue-type", ARG_CHOICE, &type, &has_type, VHOST_TYPES_EXPECTED, .words = vhost_type_words}};
+        {"--default-queue-type", ARG_CHOICE, &type, &has_type, VHOST_TYPES_EXPECTED,
+         .words = vhost_type_words}};
     for (int i = 0; i < VHOST_LIMITS; i++) {
         limits[i] = (struct limit_arg){&v, i};
         snprintf(limits[i].option, OPTION_BYTES, "--%s", vhost_limits[i].name);
@@ -107,7 +108,8 @@ static void print_field(const char *name, const char *value) {
 static int fetch(struct cli *cli, const char *name, const mr_vhost_list **list, mr_error *error) {
     const mr_connection_count_list *counts = NULL;
     int code = mr_vhosts(cli->client, name, MR_TIMEOUT_DEFAULT, list, error);
-    if (code == MR_OK && mr_connection_counts(cli->client, NULL, name, MR_TIMEOUT_DEFAULT, &counts, NULL) == MR_OK)
+    if (code == MR_OK &&
+        mr_connection_counts(cli->client, NULL, name, MR_TIMEOUT_DEFAULT, &counts, NULL) == MR_OK)
         mr_vhosts_add_counts(*list, counts);
     mr_info_free(counts);
     return code;
@@ -184,8 +186,8 @@ static int list(struct cli *cli, char **argv) {
     return code;
 }
 
-#define CHANGE_USAGE \
-    "VHOST [--description TEXT] [--tags A,B] [--default-queue-type classic|quorum|none]\n" \
+#define CHANGE_USAGE                                                                                         \
+    "VHOST [--description TEXT] [--tags A,B] [--default-queue-type classic|quorum|none]\n"                   \
     "    [--max-connections N] [--max-queues N] [--max-bindings N] [--max-messages N] [--max-bytes SIZE]"
 
 const struct command command_vhost_create = {
@@ -202,9 +204,12 @@ const struct command command_vhost_create = {
     change};
 const struct command command_vhost_update = {
     "vhost update", CHANGE_USAGE,
-    "change a virtual host\nThe options are those of 'vhost create'. A lower limit removes nothing.\n", change};
-const struct command command_vhost_list = {"vhost list", "", "list the virtual hosts, with usage and limits\n", list};
-const struct command command_vhost_show = {"vhost show", "VHOST", "show a virtual host, with usage and limits\n", show};
+    "change a virtual host\nThe options are those of 'vhost create'. A lower limit removes nothing.\n",
+    change};
+const struct command command_vhost_list = {"vhost list", "",
+                                           "list the virtual hosts, with usage and limits\n", list};
+const struct command command_vhost_show = {"vhost show", "VHOST",
+                                           "show a virtual host, with usage and limits\n", show};
 const struct command command_vhost_delete = {
     "vhost delete", "VHOST",
     "delete a virtual host with all its messages\n"

@@ -16,8 +16,8 @@ static bool find_password(const mr_user *has, struct user_key *out, uint8_t salt
     return false;
 }
 
-/* Release 0.3 kept no check of a hash after the first login. Such a hash is stored again, with the same salt, so
- * that an unchanged password leads to the same key. */
+/* Release 0.3 kept no check of a hash after the first login. Such a hash is stored again, with the same salt,
+ * so that an unchanged password leads to the same key. */
 static void key_of_hash(const char *encoded, const struct password_hash *hash, const mr_user *has,
                         struct user_key *key) {
     uint8_t salt[PASSWORD_SALT_BYTES];

@@ -13,7 +13,7 @@ struct import {
     struct document *d;
     const char *vhost; /* of an export of one virtual host */
     json_t *existing;  /* by name: whether the cluster has this user */
-    json_t *users; /* of the new document */
+    json_t *users;     /* of the new document */
 };
 
 #define skip(t, ...) apply_skip((t)->apply, __VA_ARGS__)
@@ -114,8 +114,7 @@ static void read_user(struct import *t, json_t *user) {
     if (strcmp(name, "admin") == 0 && !exists(t, name))
         apply_warn(t->apply, "user admin: the nodes' first administrator usually has this name too; "
                              "they stay two logins, each with its own rights");
-    if (guest &&
-        !exists(t, name)) { /* the file does not have RabbitMQ's loopback_users */
+    if (guest && !exists(t, name)) { /* the file does not have RabbitMQ's loopback_users */
         json_object_set_new(out, "local", json_true());
         skip(t, "logins from other machines, which RabbitMQ refuses by default; see 'mailroom user update "
                 "--no-local'");
@@ -202,7 +201,8 @@ json_t *rabbitmq_users(struct apply *a, const char *vhost) {
     if (a->error.code || (!json_array_size(document_list(t.d, root, "users")) &&
                           !json_array_size(document_list(t.d, root, "permissions"))))
         return t.users;
-    if (a->options->logged_in && mr_users_size(a->client, MR_TIMEOUT_DEFAULT, &count, &bytes, &error) == MR_OK) {
+    if (a->options->logged_in &&
+        mr_users_size(a->client, MR_TIMEOUT_DEFAULT, &count, &bytes, &error) == MR_OK) {
         a->imports_users = true;
         t.existing = json_object();
         read_all(&t, "users", read_user);

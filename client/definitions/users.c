@@ -61,8 +61,9 @@ json_t *users_export(mr_client *client, mr_error *error) {
     json_t *all = json_object();
     mr_users(client, MR_TIMEOUT_DEFAULT, &list, error);
     for (size_t i = 0; list && i < list->count; i++)
-        json_object_set_new(all, list->users[i]->name,
-                            user_export(list->users[i], mr_user_access(list->users[i]), mr_user_limits_of(list->users[i])));
+        json_object_set_new(
+            all, list->users[i]->name,
+            user_export(list->users[i], mr_user_access(list->users[i]), mr_user_limits_of(list->users[i])));
     mr_info_free(list);
     return all;
 }
@@ -250,7 +251,8 @@ static int64_t limit_read(struct document *d, json_t *user, const char *key, int
 }
 
 /* has: NULL if it does not exist. size: of all users; it follows the change. */
-static void user_apply(struct apply *a, const char *name, json_t *user, const mr_user *has, struct size *size) {
+static void user_apply(struct apply *a, const char *name, json_t *user, const mr_user *has,
+                       struct size *size) {
     struct document *d = a->document;
     size_t errors = d->errors_count;
     document_place(d, "user", name);
@@ -308,7 +310,8 @@ static void user_read_and_apply(struct apply *a, const char *name, json_t *user,
                                 struct size *size) {
     enum { ATTEMPTS = 1000 };
     if (list || !user_name_valid(name)) {
-        const mr_user *const *found = list ? bsearch(name, list->users, list->count, sizeof(void *), by_name) : NULL;
+        const mr_user *const *found =
+            list ? bsearch(name, list->users, list->count, sizeof(void *), by_name) : NULL;
         user_apply(a, name, user, found ? *found : NULL, size);
         if (!was_overtaken(a))
             return;

@@ -21,8 +21,8 @@ struct credentials {
     char *environment_password;   /* $MAILROOM_PASSWORD when the client was opened, or NULL */
     struct tls_keys *system_keys; /* the system's authorities as they were read last; NULL: not needed yet */
     usec_t system_read_at;
-    struct user told;    /* by the gateway, without keys; its name is "" until then */
-    bool told_stored;    /* see proxy_user_is_stored */
+    struct user told; /* by the gateway, without keys; its name is "" until then */
+    bool told_stored; /* see proxy_user_is_stored */
     bool told_of_node;
     bool expelled;       /* see proxy_is_expelled */
     bool for_remote;     /* see Hello */

@@ -31,8 +31,10 @@ static int record_take(const mr_vhost *in, struct vhost *out, mr_error *error) {
         out->description = in->description;
     if (in->fields & VHOST_SET_TAGS && in->tags)
         out->tags = in->tags;
-    const char *type = in->fields & VHOST_SET_QUEUE_TYPE && in->default_queue_type ? in->default_queue_type : "";
-    while (out->default_queue_type < VHOST_TYPES && strcmp(type, vhost_queue_types[out->default_queue_type]) != 0)
+    const char *type =
+        in->fields & VHOST_SET_QUEUE_TYPE && in->default_queue_type ? in->default_queue_type : "";
+    while (out->default_queue_type < VHOST_TYPES &&
+           strcmp(type, vhost_queue_types[out->default_queue_type]) != 0)
         out->default_queue_type++;
     for (int i = 0; i < VHOST_LIMITS; i++)
         if (in->fields & (unsigned)VHOST_SET_LIMIT << i && in->limits[i] >= 0)
@@ -143,7 +145,8 @@ static int list_get(mr_client *c, Mr__Request__WhatCase what_case, const char *n
     return code;
 }
 
-int mr_vhosts(mr_client *c, const char *name, int64_t timeout_ms, const mr_vhost_list **list, mr_error *error) {
+int mr_vhosts(mr_client *c, const char *name, int64_t timeout_ms, const mr_vhost_list **list,
+              mr_error *error) {
     return list_get(c, MR__REQUEST__WHAT_VHOST_LIST, name, timeout_ms, list, error);
 }
 

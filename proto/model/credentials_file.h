@@ -28,7 +28,7 @@ struct credentials_file {
     const char *servers, *user, *secret, *password, *authorities; /* NULL: missing */
     bool forwards;                                                /* the password is from a line `forward` */
     bool for_remote;
-    char *memory;                                                 /* holds these texts */
+    char *memory; /* holds these texts */
     size_t size;
 };
 

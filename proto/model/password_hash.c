@@ -91,8 +91,8 @@ void password_hash_replace(struct user_key *digest, const uint8_t key[USER_KEY_B
 uint64_t password_hash_check(const struct user_key *digest, const uint8_t key[USER_KEY_BYTES]) {
     enum { PASSES = 1, MEMORY_BYTES = 8 << 20 };
     uint8_t out[crypto_pwhash_BYTES_MIN];
-    if (sodium_init() < 0 || crypto_pwhash(out, sizeof out, (const char *)digest->key, USER_KEY_BYTES, key, PASSES,
-                                           MEMORY_BYTES, crypto_pwhash_ALG_ARGON2ID13) != 0)
+    if (sodium_init() < 0 || crypto_pwhash(out, sizeof out, (const char *)digest->key, USER_KEY_BYTES, key,
+                                           PASSES, MEMORY_BYTES, crypto_pwhash_ALG_ARGON2ID13) != 0)
         return 0;
     return get_u64(out);
 }

@@ -36,9 +36,9 @@ enum user_action {
     MAY_CONSUME,
     MAY_MANAGE,
     MAY_NAME_FREELY, /* create it with a declared name that does not lead to it */
-    MAY_DRAIN,     /* purge it, or lead its messages elsewhere */
-    MAY_FEED,      /* make it the target of a binding, or an alternate */
-    MAY_BIND_FROM, /* bind a mailbox to this exchange */
+    MAY_DRAIN,       /* purge it, or lead its messages elsewhere */
+    MAY_FEED,        /* make it the target of a binding, or an alternate */
+    MAY_BIND_FROM,   /* bind a mailbox to this exchange */
     USER_ACTIONS
 };
 

@@ -34,7 +34,8 @@ static const struct request_row rows[] = {
 
     ROW(VHOST_CREATE, CHANGES, METADATA, .level = LEVEL_TENANTS, .catches_up = true),
     ROW(VHOST_UPDATE, CHANGES, METADATA, .level = LEVEL_TENANTS, .catches_up = true),
-    ROW(VHOST_DELETE, CHANGES, METADATA, .level = LEVEL_TENANTS, .done_before = ERR_NOT_FOUND, .catches_up = true),
+    ROW(VHOST_DELETE, CHANGES, METADATA, .level = LEVEL_TENANTS, .done_before = ERR_NOT_FOUND,
+        .catches_up = true),
     ROW(VHOST_LIST, READS, CONTROLLER, MAY_ASK, .level = LEVEL_TENANTS, .catches_up = true),
     ROW(VHOST_KNOWN, READS, CONTROLLER, MAY_ASK, .level = LEVEL_TENANTS),
 

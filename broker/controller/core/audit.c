@@ -42,7 +42,8 @@ static void describe_user(const struct controller *c, const Mr__UserChange *m, c
     }
     for (int i = 0; i < USER_LIMITS; i++)
         if (u->limits[i].set)
-            APPEND(text, ", at most %u %s", u->limits[i].most, i == USER_CHANNELS ? "channels" : "connections");
+            APPEND(text, ", at most %u %s", u->limits[i].most,
+                   i == USER_CHANNELS ? "channels" : "connections");
     if (u->tags & USER_IMPERSONATE)
         APPEND(text, ", impersonate");
     for (uint32_t i = 0; i < u->permissions_count; i++) {

@@ -207,8 +207,10 @@ static bool read_source(struct backup *b, struct source *s) {
         s->id = s->wanted ? now->id : 0;
         s->partitions = now ? now->partitions_count : 0;
     } else if (goes_on(b) && error.code == MR_EDENIED) {
-        folder_fail(&b->folder, error.code, "a backup reads all mailboxes: allow that with "
-                    "\"mailroom user update NAME --consume '*'\"; %s", error.text);
+        folder_fail(&b->folder, error.code,
+                    "a backup reads all mailboxes: allow that with "
+                    "\"mailroom user update NAME --consume '*'\"; %s",
+                    error.text);
     } else if (goes_on(b)) {
         folder_fail(&b->folder, error.code, "mailbox %s: %s", s->name, error.text);
     }

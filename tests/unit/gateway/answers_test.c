@@ -145,8 +145,9 @@ static void ask_about_mailbox(char *name) {
             NEW(mailbox_create, .name = name, .settings = NEW(settings, .owner = (char *)OWNER)));
     request("mailbox_create as order@", name,
             NEW(mailbox_create, .name = name, .settings = NEW(settings, .declared_name = (char *)"order@")));
-    request("mailbox_create with dead letters to", name,
-            NEW(mailbox_create, .name = (char *)"vh.a.order", .settings = NEW(settings, .dead_letter = name)));
+    request(
+        "mailbox_create with dead letters to", name,
+        NEW(mailbox_create, .name = (char *)"vh.a.order", .settings = NEW(settings, .dead_letter = name)));
     request("mailbox_update", name, NEW(mailbox_update, .name = name));
     request("mailbox_update with dead letters through", name,
             NEW(mailbox_update, .name = (char *)"vh.a.orders", .fields = SETTINGS_DEAD_LETTER_EXCHANGE,
