@@ -192,6 +192,9 @@ enum err limits_fit(const struct dispatcher *d, uint64_t messages, uint64_t byte
 
 /* A target that is only busy may be waiting for this mailbox, in a cycle. */
 static bool is_dead_end(const struct dispatcher *d) {
+    for (size_t i = 0; i < d->queues_count; i++)
+        if (d->queues[i]->unrouted.below)
+            return true;
     return d->letters.error != ERR_OK || (d->letters.refusal != ERR_OK && d->letters.refusal != ERR_BUSY);
 }
 
