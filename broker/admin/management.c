@@ -92,7 +92,7 @@ static amqp_field_value_t field_of(json_t *json, amqp_pool_t *pool, int depth) {
     json_t *item;
     size_t i;
     if (json_is_string(json))
-        return field_of_text(bytes_text(json_string_value(json)));
+        return field_of_text((amqp_bytes_t){json_string_length(json), (void *)json_string_value(json)});
     if (json_is_integer(json))
         return field_of_integer(json_integer_value(json));
     if (json_is_real(json))
@@ -113,13 +113,30 @@ static amqp_field_value_t field_of(json_t *json, amqp_pool_t *pool, int depth) {
     return v;
 }
 
+/* Only arguments may have a zero byte: other texts would end there. */
+// NOLINTNEXTLINE(misc-no-recursion): jansson limits the depth
+static bool has_nul(json_t *json) {
+    const char *key;
+    json_t *item;
+    json_object_foreach(json, key, item) {
+        if (strcmp(key, "arguments") != 0 && has_nul(item))
+            return true;
+    }
+    for (size_t i = 0; i < json_array_size(json); i++)
+        if (has_nul(json_array_get(json, i)))
+            return true;
+    return json_is_string(json) && strlen(json_string_value(json)) != json_string_length(json);
+}
+
 /* Some tools send flags as text, and no arguments as an empty list. */
 static bool read_input(struct inquiry *q) {
     static const char *const flags[] = {"durable", "auto_delete", "internal"};
     const struct text *body = http_posted(q->request);
-    q->input = body->size ? json_loadb(body->data, body->size, JSON_REJECT_DUPLICATES, NULL) : json_object();
+    q->input = body->size ? json_loadb(body->data, body->size, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, NULL) : json_object();
     if (!json_is_object(q->input))
         return declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "wrong body, expected a JSON object");
+    if (has_nul(q->input))
+        return declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "wrong body, expected texts without a zero byte");
     for (size_t i = 0; i < sizeof flags / sizeof *flags; i++) {
         const json_t *flag = json_object_get(q->input, flags[i]);
         const char *text = json_string_value(flag);

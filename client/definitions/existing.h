@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The mailboxes and exchanges that the cluster has. For a small document, each is asked for by name, so its cost
+ * does not depend on other tenants. The cluster's totals are then unknown, and only the cluster checks them.
+ * Errors go to a->error.
+ */
+#ifndef MAILROOM_DEFINITIONS_EXISTING_H
+#define MAILROOM_DEFINITIONS_EXISTING_H
+
+#include "client/definitions/definitions.h"
+
+struct apply;
+
+struct existing { /* starts as 0 */
+    bool by_name;
+    const mr_mailbox_list *mailboxes; /* NULL: not listed */
+    struct asked_mailbox *asked;
+    size_t asked_count, asked_capacity;
+};
+
+void existing_begin(struct apply *a);
+void existing_free(struct existing *e);
+
+/* As it was when it was first asked for. NULL: it did not exist. */
+const mr_declared *existing_mailbox(struct apply *a, const char *name);
+/* These two add to a->exchanges. NULL: it is neither there nor in the cluster. */
+const struct exchange *existing_exchange(struct apply *a, const char *name);
+void existing_bindings(struct apply *a, const struct exchange_change *like);
+
+#endif

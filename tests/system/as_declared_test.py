@@ -1,0 +1,146 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Exchanges and bindings as they were declared, and input that must not be read as something else."""
+
+import concurrent.futures
+import json
+import types
+
+import pika
+
+import earlier
+import harness
+from definitions_test import WAYS, api, apply, managing
+
+
+class Bindings(harness.Case):
+    def connect(self, node):
+        self.node = node
+        self.channel = node.pika().channel()
+        self.channel.confirm_delivery()
+        self.channel.queue_declare(self.name, durable=True)
+
+    def routed(self, exchange, **headers):
+        self.channel.basic_publish(exchange, 'k', b'', pika.BasicProperties(headers=headers))
+        return self.channel.queue_purge(self.name).method.message_count
+
+    def listed(self, exchange):
+        return api(self.node, 'GET', 'bindings', '/', 'e', exchange, 'q', self.name)
+
+
+class Declared(Bindings):
+    shared = dict(count=1, tls=True, config={'amqp': {'strict_declarations': True}})
+
+    def setUp(self):
+        super().setUp()
+        self.connect(self.cluster['n1'])
+        self.addCleanup(self.channel.connection.close)
+
+    def test_twins_are_removed_one_by_one(self):
+        for team in 'abc':
+            self.channel.queue_bind(self.name, 'amq.topic', 'k', {'team': team})
+        self.assertEqual(self.routed('amq.topic'), 1)
+        for _ in range(2):
+            self.channel.queue_unbind(self.name, 'amq.topic', 'k', {'team': 'a'})
+        for binding, team in zip(self.listed('amq.topic'), 'bc', strict=True):
+            self.assertEqual((binding['arguments'], self.routed('amq.topic')), ({'team': team}, 1))
+            api(self.node, 'DELETE', 'bindings', '/', 'e', 'amq.topic', 'q', self.name, binding['properties_key'])
+        self.assertEqual(self.routed('amq.topic'), 0)
+
+    def test_amqp_1_0_lists_typed_arguments(self):
+        arguments = {'n': 2, 'half': 0.1, 'x-more': [None, {'a': True}]}
+        with managing(self.node) as manage:
+            manage('POST', '/bindings', dict(source='amq.match', destination_queue=self.name, arguments=arguments))
+            self.assertEqual(self.node.json('definitions apply -', input=self.node.cli('definitions export').stdout)['changes'], [])
+            [listed] = manage('GET', f'/bindings?src=amq.match&dstq={self.name}&key=')
+            self.assertEqual(listed['arguments'], arguments)
+            manage('DELETE', listed['location'])
+        self.assertEqual(self.listed('amq.match'), [])
+
+    def test_durable_is_compared(self):
+        self.channel.exchange_declare(self.name, durable=False)
+        with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, "inequivalent arg 'durable'"):
+            self.channel.exchange_declare(self.name, durable=True)
+
+    def test_every_way_refuses_the_same(self):
+        exchange = dict(name='x', type='direct', durable=True, auto_delete=False, internal=False, arguments={})
+        binding = dict(source='amq.match', destination=self.name, destination_type='queue', routing_key='')
+        for cause, exchanges, bindings in (
+                ('x-delayed-type.*expected', [{**exchange, 'type': 'x-delayed-message'}], []),
+                ('alternate-exchange.*expected', [{**exchange, 'arguments': {'alternate-exchange': 5}}], []),
+                ('x-match.*expected', [], [{**binding, 'arguments': {'x-match': 'any-thing'}}]),
+                ('NUL|JSON', [], [{**binding, 'arguments': {'k\0x': 'v'}}])):
+            for way in WAYS:
+                with self.subTest(way.__name__), self.assertRaisesRegex((harness.Failed, pika.exceptions.AMQPError), cause):
+                    way(self.node, '/', types.SimpleNamespace(queues=[], exchanges=exchanges, bindings=bindings))
+
+    def test_a_zero_byte_cuts_no_name(self):
+        self.channel.basic_publish('', self.name, b'stays')
+        self.assertEqual(self.node.http(f'/api/v1/mailboxes/{self.name}/purge%00zz', data=b'{}',
+                                        headers={'Content-Type': 'application/json'})[0], 400)
+        with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, 'zero byte'):
+            self.routed('', CC=[self.name + '\0zz'])
+        self.assertEqual(self.channel.connection.channel().queue_purge(self.name).method.message_count, 1)
+
+    def test_yaml_tags(self):
+        for value in '!orders', '! orders', '!ENV ${A}', '!!int a', '!!null a', '!x [a]', '!!str {a: b}', '!!set {a}':
+            result = self.node.cli('definitions apply -', input=f'policies:\n- name: p\n  pattern: {value}\n', check=False)
+            self.assertRegex(result.stderr, 'line 3: the YAML tag(?s:.*)nothing was changed')
+            file = self.cluster.folder / 'tagged.yaml'
+            file.write_text(f'node: a\nzone: {value}\n')
+            self.assertIn('the YAML tag', harness.run([harness.MAILROOMD, '--check-config', file], check=False).stderr)
+        self.node.cli('definitions apply -', input="""exchanges: !!map
+          tagged: {<<: {type: direct}, arguments: {'<<': !!str 1, a: !!int '1', b: !!str null, c: 1, d: '1', e: !!null ~}}""")
+        self.assertEqual(api(self.node, 'GET', 'exchanges', '/', 'tagged')['arguments'],
+                         {'<<': '1', 'a': 1, 'b': 'null', 'c': 1, 'd': '1', 'e': None})
+
+    def test_applies_at_the_same_time(self):
+        text = json.dumps(dict(
+            vhosts={'both': {'max-queues': 4}}, policies=[dict(name='p', vhost='both', pattern='', ttl='1h')],
+            mailboxes={f'vh.both.{i}': {'subscriptions': {'s': {'from': '1h', 'paused': True}}} for i in range(4)},
+            exchanges={'vh.both.x': dict(type='topic', bindings=[{'mailbox': 'vh.both.0'}])}))
+        with concurrent.futures.ThreadPoolExecutor(8) as pool:
+            list(pool.map(lambda _: self.node.cli('definitions apply -', input=text), range(8)))
+        self.assertEqual(self.node.json('definitions apply -', input=text)['changes'], [])
+
+
+class Upgrade(Bindings):
+    def test_from_release_0_3(self):
+        old = earlier.V0_3
+        old.build()
+        cluster = self.start(2, program=old.mailroomd)
+        first, last = cluster.nodes
+        exchange = dict(name='x', type='headers', durable=False, arguments={'team': 1})
+
+        def upgrade(node):
+            node.program = harness.MAILROOMD
+            node.restart()
+            cluster.wait()
+
+        upgrade(first)
+        self.connect(first)
+        self.assertEqual([len(apply(node, '/', exchanges=[exchange])) for node in (last, first)], [1, 0])
+        for number in 1, 2:
+            self.channel.queue_bind(self.name, 'x', 'k', {'n': number})
+        self.assertIn('upgraded', first.cli('exchange create y --type direct --transient', check=False).stderr)
+        upgrade(last)
+        harness.until(lambda: first.cli('exchange create y --type direct --transient'), 'the new level')
+        self.connect(first)
+        self.assertEqual(self.routed('x', n=1), 1)
+        self.channel.queue_unbind(self.name, 'x', 'k', {'n': 1})
+        self.channel.exchange_declare('x', 'headers', arguments={'team': 1})
+        for value in 2, '2':
+            self.channel.queue_bind(self.name, 'x', 'k', {'n': value})
+        self.assertEqual([self.routed('x', n=n) for n in (1, 2)], [0, 1])
+        cluster.restart()
+        self.connect(last)
+        self.assertLessEqual(exchange.items(), api(last, 'GET', 'exchanges', '/', 'x').items())
+        self.assertCountEqual([b['arguments'] for b in self.listed('x')], [{'n': 2}, {'n': '2'}])
+        self.assertEqual(last.cli('exchange list', program=old.mailroom).stdout.count('n=2'), 1)
+        last.cli('publish --exchange x --header n=2 k text', program=old.mailroom)
+        self.assertEqual(self.routed('x'), 1)
+        last.cli(f'exchange unbind x {self.name} --key k --header n=2', program=old.mailroom)
+        self.assertEqual(self.listed('x'), [])
+
+
+if __name__ == '__main__':
+    harness.main()
