@@ -11,7 +11,6 @@
 #include "base/xalloc.h"
 #include "client/json/json.h"
 
-
 static bool list_nothing(struct inquiry *q) {
     return true;
 }
@@ -132,11 +131,13 @@ static bool has_nul(json_t *json) {
 static bool read_input(struct inquiry *q) {
     static const char *const flags[] = {"durable", "auto_delete", "internal"};
     const struct text *body = http_posted(q->request);
-    q->input = body->size ? json_loadb(body->data, body->size, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, NULL) : json_object();
+    q->input = body->size ? json_loadb(body->data, body->size, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, NULL)
+                          : json_object();
     if (!json_is_object(q->input))
         return declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "wrong body, expected a JSON object");
     if (has_nul(q->input))
-        return declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "wrong body, expected texts without a zero byte");
+        return declare_fail(&q->by, AMQP_PRECONDITION_FAILED,
+                            "wrong body, expected texts without a zero byte");
     for (size_t i = 0; i < sizeof flags / sizeof *flags; i++) {
         const json_t *flag = json_object_get(q->input, flags[i]);
         const char *text = json_string_value(flag);

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The mailboxes and exchanges that the cluster has. For a small document, each is asked for by name, so its cost
- * does not depend on other tenants. The cluster's totals are then unknown, and only the cluster checks them.
- * Errors go to a->error.
+ * The mailboxes and exchanges that the cluster has. For a small document, each is asked for by name, so its
+ * cost does not depend on other tenants. The cluster's totals are then unknown, and only the cluster checks
+ * them. Errors go to a->error.
  */
 #ifndef MAILROOM_DEFINITIONS_EXISTING_H
 #define MAILROOM_DEFINITIONS_EXISTING_H

@@ -91,7 +91,9 @@ int binding_compare(const struct binding *a, const struct binding *b) {
     int order = binding_compare_routes(a, b);
     order = order ? order : a->recorded - b->recorded;
     order = order ? order : a->arguments_size - b->arguments_size;
-    return order || !a->arguments_size ? order : memcmp(a->arguments, b->arguments, a->arguments_size);
+    if (order || !a->arguments_size)
+        return order;
+    return memcmp(binding_declared(a).arguments.data, binding_declared(b).arguments.data, a->arguments_size);
 }
 
 static int by_binding(const void *binding, const struct avl_node *node) {
@@ -287,11 +289,13 @@ static const struct binding *binding_insert(struct exchanges *x, struct exchange
     added->binding = *b;
     added->binding.key = memcpy(added->key, b->key, key_size);
     added->binding.mailbox = t->name;
-    added->binding.headers =
-        b->headers_size ? memcpy(added->key + key_size, b->headers, b->headers_size) : NULL;
-    added->binding.arguments =
-        b->arguments_size ? memcpy(added->key + key_size + b->headers_size, b->arguments, b->arguments_size)
-                          : NULL;
+    uint8_t *headers = (uint8_t *)added->key + key_size;
+    added->binding.headers = headers;
+    added->binding.of_change = false;
+    if (b->headers_size)
+        memcpy(headers, b->headers, b->headers_size);
+    if (b->arguments_size)
+        memcpy(headers + b->headers_size, binding_declared(b).arguments.data, b->arguments_size);
     x->declared_bytes += b->arguments_size;
     DL_APPEND(t->bindings, added);
     t->count++;

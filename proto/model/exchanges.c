@@ -54,7 +54,12 @@ bool binding_header_next(struct decoder *d, struct route_header *out) {
 }
 
 struct as_declared binding_declared(const struct binding *b) {
-    return (struct as_declared){.recorded = b->recorded, .arguments = {b->arguments, b->arguments_size}};
+    struct as_declared out = {.recorded = b->recorded};
+    if (b->arguments_size && b->of_change)
+        out.arguments = AVL_ITEM(b->headers, struct exchange_change, headers)->declared.arguments;
+    else if (b->arguments_size)
+        out.arguments = (struct arguments){b->headers + b->headers_size, b->arguments_size};
+    return out;
 }
 
 /* A byte of DECLARED_*, then the name with its NUL, then the arguments. */
@@ -267,7 +272,7 @@ struct binding exchange_change_binding(const struct exchange_change *c) {
                             .headers = c->headers,
                             .recorded = c->declared.recorded,
                             .arguments_size = (uint16_t)c->declared.arguments.size,
-                            .arguments = c->declared.arguments.data};
+                            .of_change = true};
 }
 
 unsigned exchange_change_level(const struct exchange_change *c) {
@@ -423,6 +428,21 @@ static enum err create(struct exchanges *x, const struct exchange_change *c, uns
     return ERR_OK;
 }
 
+/* No client may store a binding that a restore would refuse. Without headers, an export has only its
+ * arguments. */
+static bool can_be_exported(const struct exchange_change *c, enum exchange_type type) {
+    struct decoder d = decoder_of(c->headers, c->binding.headers_size);
+    size_t count = 0;
+    for (struct route_header h; binding_header_next(&d, &h); count++)
+        if (!h.name_size || memchr(h.name, 0, h.name_size))
+            return false;
+    if (count || !c->declared.arguments.size)
+        return count <= BINDING_HEADERS_MAX;
+    struct exchange_change read = {0};
+    struct wrong_argument wrong = binding_arguments_read(c->declared.arguments, type, &read);
+    return !wrong.name && !read.binding.headers_size && read.binding.match_any <= c->binding.match_any;
+}
+
 static enum err bind(struct exchanges *x, const struct exchange_change *c, unsigned level,
                      struct err_detail *detail) {
     struct exchange added = {0};
@@ -432,14 +452,10 @@ static enum err bind(struct exchanges *x, const struct exchange_change *c, unsig
     if (!exchanges_find(x, c->exchange) && !exchange_is_predeclared(c->exchange, &added.type))
         return err_set(detail, ERR_NOT_FOUND, "exchange '%s' not found", c->exchange);
     const struct binding *old = binding_meant(x, c);
-    if (b.recorded && !b.headers_size) { /* an export would have only the arguments */
-        struct exchange_change read = {0};
-        const struct exchange *source = exchanges_find(x, c->exchange);
-        struct wrong_argument wrong =
-            binding_arguments_read(c->declared.arguments, source ? source->type : added.type, &read);
-        if (wrong.name || read.binding.headers_size || read.binding.match_any > b.match_any)
-            return err_set(detail, ERR_INVALID, "the binding's arguments do not agree with its headers");
-    }
+    const struct exchange *source = exchanges_find(x, c->exchange);
+    if (level >= LEVEL_TENANTS && !can_be_exported(c, source ? source->type : added.type))
+        return err_set(detail, ERR_INVALID,
+                       "the binding's headers are malformed, or do not agree with its arguments");
     if (old && !supplies(x, c, old->recorded))
         return ERR_OK;
     if (!old && check_room(x, c, level, detail) != ERR_OK)

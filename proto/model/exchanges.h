@@ -58,10 +58,11 @@ struct binding {
     bool to_exchange; /* `mailbox` names an exchange */
     bool match_any;   /* one of the headers is enough */
     bool foreign;     /* in a client's copy: its user may not publish to the mailbox directly */
-    bool recorded;
+    /* Read the record with binding_declared. A pointer to the arguments would make each binding larger, so
+     * they follow the headers, or are in the exchange_change that has the headers. */
+    bool recorded : 1, of_change : 1;
     uint16_t headers_size, arguments_size;
-    const uint8_t *headers;   /* read them with binding_header_next */
-    const uint8_t *arguments; /* read them with binding_declared */
+    const uint8_t *headers; /* read them with binding_header_next */
 };
 
 /* It too stays at its address until it is removed. */

@@ -45,7 +45,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     exchanges_decode(&d, &table);
     exchanges_decode(&again, &copy);
     table.edits = &edits;
-    for (struct exchange_change change; exchange_change_decode(&d, &change);) {
+    for (struct exchange_change change; exchange_edit_next(&d, &change);) {
         struct route_header header = {change.exchange, strlen(change.exchange), "", 0};
         exchanges_change(&table, &change, NULL);
         route_targets(&table, change.exchange,
@@ -56,14 +56,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         EXPECT(exchange_edits_apply(&copy, &d) && copy.bytes == table.bytes && copy.count == table.count);
     }
     encoder_free(&edits);
-    for (unsigned level = LEVEL_PARTITIONS; level <= LEVEL_JOBS; level++) {
+    for (unsigned level = LEVEL_PARTITIONS; level <= RELEASE_LEVEL; level++) {
         struct encoder e = {0};
         exchanges_encode_at(&table, level, &e);
         d = decoder_of(e.data, e.size);
         EXPECT(exchanges_decode(&d, &copy));
         encoder_free(&e);
     }
-    EXPECT(copy.bytes == table.bytes);
+    EXPECT(copy.bytes == table.bytes && copy.declared_bytes == table.declared_bytes);
     routes_free(&routes);
     exchanges_free(&copy);
     exchanges_free(&table);
@@ -78,6 +78,15 @@ void fuzz_seeds(void) {
         {.action = EXCHANGE_BIND,
          .exchange = "amq.fanout",
          .binding = {.mailbox = "events", .to_exchange = true}},
+        {.action = EXCHANGE_BIND,
+         .exchange = "events",
+         .binding = {.key = "a.*.#", .mailbox = "orders"},
+         .declared = {.recorded = true, .arguments = {(const uint8_t *)"\1a\4\1b", 5}}},
+        {.action = EXCHANGE_CREATE,
+         .exchange = "events",
+         .type = EXCHANGE_TOPIC,
+         .alternate = "amq.fanout",
+         .declared = {.recorded = true, .name = "events"}},
         {.action = EXCHANGE_DELETE, .exchange = "events"}};
     const size_t count = sizeof changes / sizeof *changes;
     struct exchanges table = {0};
@@ -85,9 +94,9 @@ void fuzz_seeds(void) {
         fuzz_seed(names[i], strlen(names[i]));
     for (size_t applied = 0; applied < count; applied++) { /* the table so far, then the other changes */
         struct encoder e = {0};
-        exchanges_encode_at(&table, LEVEL_JOBS, &e);
+        exchanges_encode_at(&table, RELEASE_LEVEL, &e);
         for (size_t i = applied; i < count; i++)
-            exchange_change_encode(&changes[i], &e);
+            exchange_edit_encode(&changes[i], &e);
         fuzz_finish(&e);
         EXPECT(exchanges_change(&table, &changes[applied], NULL) == ERR_OK);
     }
