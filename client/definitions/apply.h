@@ -10,6 +10,7 @@
 #define MAILROOM_DEFINITIONS_APPLY_H
 
 #include "client/definitions/definitions.h"
+#include "client/definitions/existing.h"
 #include "client/definitions/values.h"
 #include "client/json/declared.h"
 #include "client/json/json.h"
@@ -22,16 +23,16 @@ struct apply {
     const struct definitions_options *options;
     struct definitions_result *result;
     struct document *document;
-    const mr_mailbox_list *mailboxes; /* of the cluster, before any change */
-    const mr_policy_list *policies;   /* the same; NULL: not fetched */
-    json_t *defined;                  /* the mailboxes of the document, by name */
-    struct exchanges exchanges;       /* of the cluster, with the changes so far */
-    json_t *vhosts;                   /* vhosts.c: of the cluster, before any change; the document owns it */
+    struct existing existing;
+    const mr_policy_list *policies; /* of the cluster, before any change; NULL: not fetched */
+    json_t *defined;                /* the mailboxes of the document, by name */
+    struct exchanges exchanges;     /* of the cluster, with the changes so far */
+    json_t *vhosts;                 /* vhosts.c: of the cluster, before any change; the document owns it */
     bool lacks_vhost_records;
-    bool writes;                      /* the second pass */
-    bool imports_users;               /* they are from RabbitMQ's file */
-    json_t *passwords;                /* passwords.c: keys by user; the document owns it */
-    mr_error error;                   /* of a request; it ends the pass */
+    bool writes;        /* the second pass */
+    bool imports_users; /* they are from RabbitMQ's file */
+    json_t *passwords;  /* passwords.c: keys by user; the document owns it */
+    mr_error error;     /* of a request; it ends the pass */
 };
 
 /* Call it after each change, or in its place if the pass does not write. */
@@ -41,8 +42,6 @@ void apply_note(struct apply *a, const char *verb, const char *format, ...)
 void apply_skip(struct apply *a, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Has no effect in the second pass. */
 void apply_warn(struct apply *a, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* Its own settings, without policies. NULL: it is not in the list. */
-const mr_settings *mailboxes_find(const mr_mailbox_list *list, const char *name);
 
 /* Each kind has a file. The exports return an empty or partial mapping after an error. */
 json_t *mailboxes_export(mr_client *client, const mr_mailbox_list *list, mr_error *error);
@@ -66,6 +65,8 @@ void policies_apply(struct apply *a);
 
 /* mailboxes: bindings to others are left out. */
 json_t *exchanges_export(mr_client *client, json_t *mailboxes, mr_error *error);
+/* False: its key or headers are too long. */
+bool binding_change(const char *exchange, const mr_binding *b, struct exchange_change *c);
 void exchanges_apply(struct apply *a, json_t *exchanges);
 void bindings_apply(struct apply *a, json_t *exchanges);
 

@@ -107,7 +107,8 @@ static void run_pass(struct apply *a) {
     struct document *d = a->document;
     d->place[0] = 0;
     json_array_clear(a->result->changes);
-    document_keys(d, d->root, (const char *const[]){"mailboxes", "policies", "exchanges", "users", "vhosts", NULL});
+    document_keys(d, d->root,
+                  (const char *const[]){"mailboxes", "policies", "exchanges", "users", "vhosts", NULL});
     json_t *exchanges = document_named(d, d->root, "exchanges"), *users = document_named(d, d->root, "users");
     a->defined = document_named(d, d->root, "mailboxes");
     a->exchanges = (struct exchanges){0};
@@ -146,7 +147,7 @@ int definitions_apply(mr_client *client, struct document *d, const struct defini
     struct apply a = begin(client, options, result);
     a.document = d;
     if (is_good(&a))
-        mr_mailboxes(client, MR_TIMEOUT_DEFAULT, &a.mailboxes, &a.error);
+        existing_begin(&a);
     if (is_good(&a) && rabbitmq_recognises(d->root))
         rabbitmq_translate(&a);
     if (is_good(&a))
@@ -155,7 +156,7 @@ int definitions_apply(mr_client *client, struct document *d, const struct defini
     if (a.writes)
         run_pass(&a);
     collect_errors(&a);
-    mr_info_free(a.mailboxes);
+    existing_free(&a.existing);
     mr_info_free(a.policies);
     return result->error.code;
 }

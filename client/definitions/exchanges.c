@@ -80,8 +80,7 @@ json_t *exchanges_export(mr_client *client, json_t *mailboxes, mr_error *error) 
 
 /* ---- apply ---- */
 
-/* False: its key or headers are too long. */
-static bool change_of(const char *exchange, const mr_binding *b, struct exchange_change *c) {
+bool binding_change(const char *exchange, const mr_binding *b, struct exchange_change *c) {
     struct route_header headers[MR_HEADERS_MAX];
     *c = (struct exchange_change){.action = EXCHANGE_BIND,
                                   .binding = {.to_exchange = b->to_exchange, .match_any = b->match_any},
@@ -98,37 +97,11 @@ static bool change_of(const char *exchange, const mr_binding *b, struct exchange
     return exchange_change_headers(c, headers, b->headers_count);
 }
 
-bool exchanges_fetch(mr_client *client, struct exchanges *table, mr_error *error) {
-    bool by_headers = false;
-    const mr_exchange_list *list = NULL;
-    mr_exchanges(client, 0, MR_TIMEOUT_DEFAULT, &list, error);
-    for (size_t i = 0; list && i < list->count; i++) {
-        const mr_exchange *x = list->exchanges[i];
-        struct exchange e = {.type = (enum exchange_type)x->type,
-                             .auto_delete = x->auto_delete,
-                             .internal = x->internal,
-                             .delayed = x->delayed,
-                             .declared = declared_from_public(&x->declared)};
-        by_headers |= e.type == EXCHANGE_HEADERS && x->bindings_count;
-        name_copy(e.name, x->name);
-        name_copy(e.alternate, x->alternate);
-        exchanges_put(table, &e);
-        exchanges_set_policy_alternate(table, x->name, x->policy_alternate);
-    }
-    for (size_t i = 0; list && i < list->count; i++)
-        for (size_t k = 0; k < list->exchanges[i]->bindings_count; k++) {
-            struct exchange_change c;
-            if (change_of(list->exchanges[i]->name, list->exchanges[i]->bindings[k], &c))
-                exchanges_change(table, &c, NULL);
-        }
-    table->with_records = list && list->records;
-    mr_info_free(list);
-    return by_headers;
-}
-
 /* True: the cluster needs the change. */
 static bool try_change(struct apply *a, json_t *source, struct exchange_change *c) {
     struct err_detail detail;
+    if (a->error.code)
+        return false;
     if (!a->exchanges.with_records)
         c->declared = (struct as_declared){0};
     uint64_t version = a->exchanges.version;
@@ -196,7 +169,7 @@ static void exchange_apply(struct apply *a, const char *name, json_t *exchange) 
                                        "delayed",   "bindings",      "name",        "durable",
                                        "arguments", "declared-name", NULL};
     struct document *d = a->document;
-    const struct exchange *found = exchanges_find(&a->exchanges, name);
+    const struct exchange *found = existing_exchange(a, name);
     document_place(d, "exchange", name);
     document_keys(d, exchange, keys);
     if (exchange_is_built_in(name)) {
@@ -226,7 +199,8 @@ static void exchange_apply(struct apply *a, const char *name, json_t *exchange) 
 void exchanges_apply(struct apply *a, json_t *exchanges) {
     const char *name;
     json_t *exchange;
-    exchanges_fetch(a->client, &a->exchanges, &a->error);
+    if (!a->existing.by_name && !a->error.code)
+        exchanges_fetch(a->client, &a->exchanges, &a->error);
     json_object_foreach(exchanges, name, exchange) {
         if (!a->error.code)
             exchange_apply(a, name, exchange);
@@ -274,6 +248,7 @@ static bool use_arguments(struct apply *a, json_t *binding, struct exchange_chan
 static void binding_add(struct apply *a, json_t *binding, struct exchange_change *c) {
     struct encoder room = {0};
     struct public_headers headers;
+    existing_bindings(a, c);
     c->declared = arguments_of(a->document, binding, &room);
     bool valid = !c->declared.recorded || use_arguments(a, binding, c);
     if (valid && try_change(a, binding, c)) {
@@ -310,14 +285,13 @@ static void binding_apply(struct apply *a, const char *exchange, json_t *binding
                           .headers = headers};
     if (!name_valid(b.mailbox) || (to_exchange && document_get(binding, "mailbox"))) {
         document_invalid(d, binding, kind, "one target: the name of a mailbox or of an exchange");
-    } else if (!to_exchange && !json_object_get(a->defined, b.mailbox) &&
-               !mailboxes_find(a->mailboxes, b.mailbox)) {
+    } else if (!to_exchange && !json_object_get(a->defined, b.mailbox) && !existing_mailbox(a, b.mailbox)) {
         document_error(d, binding, "mailbox '%s' is neither in the file nor in the cluster", b.mailbox);
     } else if (json_is_null(json_object_get(binding, "key"))) {
         document_error(d, binding, "key has no value; # starts a comment, so write '#' in quotes");
     } else if (b.match_any < 0) {
         document_invalid(d, binding, "match", "all or any");
-    } else if (!change_of(exchange, &b, &c)) {
+    } else if (!binding_change(exchange, &b, &c)) {
         document_error(d, binding, "expected a key of at most %d bytes and headers of at most %d",
                        EXCHANGE_KEY_BYTES_MAX, BINDING_HEADERS_BYTES_MAX);
     } else {

@@ -8,21 +8,6 @@
 #include "client/lib/settings_public.h"
 #include "model/policies.h"
 
-static int by_name(const void *name, const void *item) {
-    return strcmp(name, (*(const mr_mailbox_info *const *)item)->name);
-}
-
-static const mr_declared *declared_find(const mr_mailbox_list *list, const char *name) {
-    const mr_mailbox_info *const *found =
-        bsearch(name, list->mailboxes, list->count, sizeof(void *), by_name);
-    return found ? (*found)->declared : NULL;
-}
-
-const mr_settings *mailboxes_find(const mr_mailbox_list *list, const char *name) {
-    const mr_declared *declared = declared_find(list, name);
-    return declared ? declared->own : NULL;
-}
-
 static const char *key_of(const struct setting *row) {
     return row->option + strlen("--");
 }
@@ -233,6 +218,8 @@ static void subscription_apply(struct apply *a, const char *mailbox, const char 
     if (!has && a->writes)
         mr_subscription_create(a->client, mailbox, name, from.from, from.value, MR_TIMEOUT_DEFAULT,
                                &a->error);
+    if (a->error.code == MR_EEXISTS) /* another client has just created it */
+        a->error.code = MR_OK;
     if (!has)
         apply_note(a, "create", "%s", "");
     bool was_paused = has && has->paused, paused = document_flag(d, wanted, "paused", was_paused);
@@ -248,7 +235,7 @@ static void subscriptions_apply(struct apply *a, const char *mailbox, json_t *al
     const mr_subscription_list *list = NULL;
     const char *name;
     json_t *one;
-    if (json_object_size(all) && mailboxes_find(a->mailboxes, mailbox))
+    if (json_object_size(all) && existing_mailbox(a, mailbox))
         mr_subscriptions(a->client, mailbox, MR_TIMEOUT_DEFAULT, &list, &a->error);
     size_t count = list ? list->count : gets_default;
     json_object_foreach(all, name, one) {
@@ -308,9 +295,9 @@ static unsigned chosen_read(struct document *d, json_t *mailbox, const struct ma
 
 /* Returns the number of new partitions. */
 static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) {
-    const mr_settings *existing = mailboxes_find(a->mailboxes, name);
+    const mr_declared *existing = existing_mailbox(a, name);
     struct mailbox_settings has, wanted;
-    settings_from_public(existing, &has, NULL);
+    settings_from_public(existing ? existing->own : NULL, &has, NULL);
     wanted = has;
     document_place(a->document, "mailbox", name);
     if (!settings_read(a, mailbox,
@@ -320,15 +307,17 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
     const char *arguments = arguments_read(a->document, mailbox);
     unsigned chosen = chosen_read(a->document, mailbox, &wanted);
     if (wanted.dead_letter[0] && !json_object_get(a->defined, wanted.dead_letter) &&
-        !mailboxes_find(a->mailboxes, wanted.dead_letter))
+        !existing_mailbox(a, wanted.dead_letter))
         apply_warn(a, "mailbox %s: its dead-letter mailbox '%s' does not exist", name, wanted.dead_letter);
     if (wanted.dead_letter_exchange[0] && !exchange_is_built_in(wanted.dead_letter_exchange) &&
-        !exchanges_find(&a->exchanges, wanted.dead_letter_exchange))
+        !existing_exchange(a, wanted.dead_letter_exchange))
         apply_warn(a, "mailbox %s: its dead-letter exchange '%s' does not exist", name,
                    wanted.dead_letter_exchange);
+    if (a->error.code)
+        return 0;
     if (existing) {
         wanted.no_default = has.no_default; /* it only acts at creation */
-        mailbox_update(a, name, mailbox, &has, &wanted, chosen & ~declared_find(a->mailboxes, name)->chosen);
+        mailbox_update(a, name, mailbox, &has, &wanted, chosen & ~existing->chosen);
     } else {
         mr_settings settings;
         settings_to_public(&wanted, &settings);
@@ -347,9 +336,10 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
 void mailboxes_apply(struct apply *a) {
     const char *name;
     json_t *mailbox;
-    size_t count = a->mailboxes->count, partitions = 0;
+    const mr_mailbox_list *listed = a->existing.mailboxes;
+    size_t count = listed ? listed->count : 0, partitions = 0;
     for (size_t i = 0; i < count; i++)
-        partitions += a->mailboxes->mailboxes[i]->settings->partitions;
+        partitions += listed->mailboxes[i]->settings->partitions;
     json_object_foreach(a->defined, name, mailbox) {
         size_t added = a->error.code ? 0 : mailbox_apply(a, name, mailbox);
         count += added > 0;

@@ -1,5 +1,5 @@
 definitions_sources = files(
-  'definitions.c', 'document.c', 'exchanges.c', 'guess.c', 'mailboxes.c', 'passwords.c', 'policies.c',
+  'definitions.c', 'document.c', 'exchanges.c', 'existing.c', 'guess.c', 'mailboxes.c', 'passwords.c', 'policies.c',
   'rabbitmq.c', 'rabbitmq_policies.c', 'rabbitmq_users.c', 'rabbitmq_vhosts.c', 'users.c', 'values.c', 'vhosts.c')
 definitions_dependencies = [client_json, expression, login]
 

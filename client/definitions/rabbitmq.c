@@ -34,7 +34,8 @@ bool rabbitmq_recognises(json_t *root) {
     for (size_t i = 0; i < sizeof signs / sizeof *signs; i++)
         found = found || json_object_get(root, signs[i]);
     return found && !document_get(root, "mailboxes") && !json_is_object(exchanges) &&
-           !json_is_object(json_object_get(root, "queues")) && !json_is_object(json_object_get(root, "vhosts"));
+           !json_is_object(json_object_get(root, "queues")) &&
+           !json_is_object(json_object_get(root, "vhosts"));
 }
 
 #define skip(t, ...) apply_skip((t)->apply, __VA_ARGS__)
@@ -198,7 +199,7 @@ static void read_queue(struct translation *t, json_t *queue) {
     struct mailbox_settings s;
     read_settings(t, queue, prefix, arguments, &s);
     snprintf(s.declared_name, sizeof s.declared_name, "%s", name);
-    if (mailboxes_find(t->apply->mailboxes, mailbox)) { /* it may be one that no AMQP client declared */
+    if (existing_mailbox(t->apply, mailbox)) { /* it may be one that no AMQP client declared */
         s.declared_name[0] = 0;
         s.limit_ready = false;
     }
@@ -229,10 +230,9 @@ static void read_exchange(struct translation *t, json_t *exchange) {
         return;
     if (strcmp(type, EXCHANGE_DELAYED) == 0)
         routing = take_text(t, rest, EXCHANGE_DELAYED_TYPE, type);
-    if (!exchange_type_known(routing) || strncmp(declared, "amq.", strlen("amq.")) == 0) {
-        skip(t,
-             exchange_type_known(routing) ? "mailroom has no such built-in %s exchange"
-                                          : "the type %s is not supported",
+    bool known = exchange_type_known(routing) || choice_parse(routing, exchange_types) >= 0;
+    if (!known || strncmp(declared, "amq.", strlen("amq.")) == 0) {
+        skip(t, known ? "mailroom has no such built-in %s exchange" : "the type %s is not supported",
              routing);
         json_object_set_new(t->left_out, name, json_null());
         return;
