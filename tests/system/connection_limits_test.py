@@ -83,7 +83,8 @@ class Limits(harness.Case):
 
     def test_limits_are_imported_and_exported(self):
         limited = dict(hashed('imported'), limits={'max-connections': 0, 'max-channels': -1})
-        self.assertEqual(self.cluster.json('definitions apply -', input=definitions([limited], []))['not_carried_over'], [])
+        applied = self.cluster.json('definitions apply -', input=definitions([limited], []))
+        self.assertEqual(applied['not_carried_over'], [])
         exported = self.cluster.cli('definitions export').stdout
         self.cluster.cli('user delete imported')
         self.cluster.cli('definitions apply -', input=exported)

@@ -132,7 +132,8 @@ class OwnClusters(harness.Case):
         harness.run([*node.host.prefix, 'curl', '-f', '--noproxy', '*', '--cacert', cluster.secure / 'ca.crt',
                      '--connect-to', '::127.0.0.1:', '-u', f'near:{user.secret}',
                      f'https://{node.address}:{node.admin_port}/api/v1/user'])
-        self.assertEqual(node.http('/api/v1/user', user), node.http('/api/v1/user', login('near', cluster.admin.secret)))
+        wrong = login('near', cluster.admin.secret)
+        self.assertEqual(node.http('/api/v1/user', user), node.http('/api/v1/user', wrong))
 
     def test_beside_a_node_of_the_earlier_release(self):
         earlier.V0_3.build()
