@@ -13,6 +13,8 @@
 #include "model/queue_arguments.h"
 
 struct translation {
+    bool
+        default_quorum; /* the default type for the queue that is being read; mailbox_of sets the cluster's */
     struct apply *apply;
     struct document *d;
     const char *vhost;      /* of an export of one virtual host */
@@ -128,6 +130,7 @@ static void read_settings(struct translation *t, json_t *queue, const char *pref
     const struct queue_declaration q = {.prefix = prefix,
                                         .durable = document_flag(t->d, queue, "durable", true),
                                         .auto_delete = document_flag(t->d, queue, "auto_delete", false),
+                                        .default_quorum = t->default_quorum,
                                         .from_file = true,
                                         .arguments = arguments_in(&typed)};
     struct wrong_argument wrong = queue_settings(&q, s);
@@ -145,8 +148,9 @@ static void read_settings(struct translation *t, json_t *queue, const char *pref
         skip(t, "x-max-priority: priorities from %d on are equal", MAILBOX_PRIORITIES_MAX - 1);
 }
 
+/* Of the queue's virtual host in this file; "undefined": the file names none. */
 static const char *default_type(struct translation *t, json_t *queue) {
-    const char *vhost = vhost_of(t, queue), *type = "classic";
+    const char *vhost = vhost_of(t, queue), *type = "undefined";
     json_t *vhosts = document_list(t->d, t->d->root, "vhosts");
     for (size_t i = 0; i < json_array_size(vhosts); i++) {
         json_t *v = json_array_get(vhosts, i);
@@ -154,7 +158,7 @@ static const char *default_type(struct translation *t, json_t *queue) {
             type = document_text(t->d, document_get(v, "metadata"), "default_queue_type",
                                  document_text(t->d, v, "default_queue_type", type));
     }
-    return strcmp(type, "undefined") == 0 ? "classic" : type;
+    return type;
 }
 
 /* The gateway names the mailbox, but does not know the earlier queues of this file. NULL: left out. */
@@ -168,6 +172,7 @@ static const char *mailbox_of(struct translation *t, const char *prefix, const c
     if (!json_object_get(t->queues, address) && route_candidates(address, &names) &&
         mr_mailbox_resolve(t->apply->client, address, MR_TIMEOUT_DEFAULT, &resolved, &t->apply->error) ==
             MR_OK) {
+        t->default_quorum = resolved->default_quorum;
         bool taken = json_object_get(t->mailboxes, resolved->mailbox);
         json_object_set_new(t->queues, address, json_string(taken ? names.hashed : resolved->mailbox));
         mr_info_free(resolved);
@@ -179,10 +184,14 @@ static void read_queue(struct translation *t, json_t *queue) {
     char prefix[ROUTE_PREFIX_BYTES];
     const char *name = begin(t, "queue", queue, "name", prefix);
     json_t *arguments = arguments_of(t, queue);
-    const char *type = document_text(t->d, queue, "type", default_type(t, queue));
+    const char *type = document_text(t->d, queue, "type", "undefined");
     type = take_text(t, arguments, "x-queue-type", type);
+    bool has_type = strcmp(type, "undefined") != 0;
+    if (!has_type)
+        type = default_type(t, queue);
+    bool is_open = strcmp(type, "undefined") == 0;
     bool quorum = strstr(type, "quorum"); /* also "rabbit_quorum_queue" */
-    const char *mailbox = mailbox_of(t, prefix, name, !quorum && !strstr(type, "classic"));
+    const char *mailbox = mailbox_of(t, prefix, name, !is_open && !quorum && !strstr(type, "classic"));
     if (!name[0])
         skip(t, "it has no name");
     else if (!mailbox)
@@ -192,14 +201,17 @@ static void read_queue(struct translation *t, json_t *queue) {
     skip_other_keys(
         t, queue,
         (const char *const[]){"name", "vhost", "type", "durable", "auto_delete", "arguments", NULL});
-    json_object_set_new(arguments, "x-queue-type", json_string(quorum ? "quorum" : "classic"));
-    bool limited = policies_note_queue(&t->policies, vhost_of(t, queue), name, quorum);
-    if (quorum && t->limits_deliveries && !limited && !document_get(arguments, "x-delivery-limit"))
-        skip(t, "RabbitMQ's default delivery-limit of 20; see 'mailroom mailbox update --max-deliveries'");
+    const mr_declared *existing = existing_mailbox(t->apply, mailbox);
     struct mailbox_settings s;
+    if (has_type)
+        json_object_set_new(arguments, "x-queue-type", json_string(quorum ? "quorum" : "classic"));
+    t->default_quorum = (is_open ? t->default_quorum : quorum) && (!existing || existing->own->quorum);
     read_settings(t, queue, prefix, arguments, &s);
+    bool limited = policies_note_queue(&t->policies, vhost_of(t, queue), name, s.quorum);
+    if (s.quorum && t->limits_deliveries && !limited && !document_get(arguments, "x-delivery-limit"))
+        skip(t, "RabbitMQ's default delivery-limit of 20; see 'mailroom mailbox update --max-deliveries'");
     snprintf(s.declared_name, sizeof s.declared_name, "%s", name);
-    if (existing_mailbox(t->apply, mailbox)) { /* it may be one that no AMQP client declared */
+    if (existing) { /* it may be one that no AMQP client declared */
         s.declared_name[0] = 0;
         s.limit_ready = false;
     }
@@ -259,6 +271,9 @@ static void read_exchange(struct translation *t, json_t *exchange) {
                   document_flag(t->d, exchange, "internal", false), "delayed", false, "durable",
                   document_flag(t->d, exchange, "durable", true), "declared-name",
                   json_string_nocheck(declared), "arguments", declared_arguments(exchange), "bindings"));
+    /* An import of release 0.3 may have made the policy's alternate the exchange's own. */
+    if (t->policies.typed && !has_alternate && json_object_get(policy, EXCHANGE_ALTERNATE))
+        json_object_del(json_object_get(t->exchanges, name), "alternate");
 }
 
 static void read_binding(struct translation *t, json_t *binding) {

@@ -205,8 +205,11 @@ class Declared(harness.Case):
         self.declare('after')
         self.declare('classic', x_queue_type='classic')
         self.channel.queue_declare('transient')
+        self.cli('definitions apply -', input=json.dumps({'rabbit_version': '4.2.0', 'queues': [
+            {'name': 'before'}, {'name': 'imported'}, {'name': 'short', 'auto_delete': True}]}))
         self.rebuild('mailbox delete before', 'mailbox delete after')
-        self.assertEqual([m['declared_name'] for m in self.cli('mailbox list')['mailboxes'] if m['quorum']], ['after'])
+        self.assertEqual([m['declared_name'] for m in self.cli('mailbox list')['mailboxes'] if m['quorum']],
+                         ['after', 'imported'])
 
     def test_quota(self):
         self.cluster.user('limited', '--manage vh.quota.* --max-bytes 1MiB')

@@ -121,15 +121,18 @@ class Release(release_0_2_test.Release):
         declare('n1', 'mixed')
         declare('n1', 'old')
         self.assertEqual((shown('old'), shown('mixed')), (('drop-oldest', []), ('reject', [])))
+        file = json.dumps({'rabbit_version': '4.2.0', 'exchanges': [{'name': 'in', 'type': 'fanout'}],
+                           'policies': [{'name': 'p', 'pattern': '^in', 'definition': {'alternate-exchange': 'rest'}}]})
         alternate = 'policy set rest ^x --alternate rest'
         for node in cluster.nodes:
             self.assertEqual(node.json(alternate, check=False)['error']['code'], 'VERSION')
-            node.cli('definitions apply -', input=SITE)
+            node.cli('definitions apply -', input=file)
         cluster['n2'].cli('node upgrade --binary next n2')
         self.wait_for_new_features(cluster)
         cluster.cli(alternate)
         cluster.cli('policy set rest ^y', **self.old)
         self.assertIn('alternate-exchange', cluster.cli('policy list').stdout)
+        cluster.cli('definitions apply -', input=file)
         self.assertEqual(shown('old'), ('drop-oldest', []))
         declare('n2', 'old')
         self.assertEqual(shown('old'), ('reject', []))

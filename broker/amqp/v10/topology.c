@@ -26,10 +26,9 @@ static bool owns(struct declarer *d, const struct queue_mailbox *q) {
     return ((struct topology_request *)d)->owns;
 }
 
-/* The arguments are those of the request. */
 static bool describe_queue(struct topology_request *r) {
     const mr_mailbox_info *m;
-    struct amqp_value arguments;
+    struct encoder arguments = {0};
     if (mr_mailbox_show(r->by.client, r->q.queue.mailbox, MR_TIMEOUT_DEFAULT, &m, &r->by.error) != MR_OK)
         return false;
     struct queue_counts counts = queue_counts_of(m, &r->q.queue);
@@ -44,11 +43,9 @@ static bool describe_queue(struct topology_request *r) {
     amqp_write_uint(field(r, "consumer_count"), counts.consumers);
     amqp_write_string(field(r, "leader"), m->partitions[0]->leader);
     amqp_write_strings(field(r, "replicas"), m->partitions[0]->replicas, m->partitions[0]->replicas_count);
-    size_t inner = amqp_begin(field(r, "arguments"), AMQP_MAP32);
-    bool given = amqp_find(&r->body, "arguments", &arguments);
-    if (given)
-        encode_raw(&r->result, arguments.data, arguments.size);
-    amqp_end(&r->result, inner, given ? arguments.count : 0);
+    amqp_write_arguments(field(r, "arguments"),
+                         arguments_shown(m->declared->arguments, m->declared->own, &arguments));
+    encoder_free(&arguments);
     amqp_end(&r->result, map, 2 * 11);
     mr_info_free(m);
     r->status = r->q.created ? 201 : 200;
