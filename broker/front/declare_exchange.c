@@ -29,15 +29,37 @@ static bool check_argument(struct declarer *d, const struct exchange_request *x,
                                        wrong.name, x->exchange.declared, d->vhost, wrong.expected);
 }
 
-/* *out points into `pool`. */
-static bool read_table(struct declarer *d, const struct exchange_request *x, const amqp_table_t *table,
-                       amqp_pool_t *pool, struct arguments *out) {
+/* *out points into `pool`. False: the table is too large or too deep to be recorded. */
+static bool read_table(const amqp_table_t *table, amqp_pool_t *pool, struct arguments *out) {
     struct encoder e = {0};
-    bool fits = arguments_from_table(table, &e);
+    bool fits = arguments_from_table(table, &e) && e.size <= DECLARED_ARGUMENTS_BYTES_MAX;
+    *out = (struct arguments){0};
     if (fits)
         *out = (struct arguments){(const uint8_t *)pool_text(pool, (amqp_bytes_t){e.size, e.data}), e.size};
     encoder_free(&e);
-    return fits || check_argument(d, x, (struct wrong_argument){"arguments", ARGUMENTS_EXPECTED});
+    return fits;
+}
+
+/* As much of a value as routing can use. A number whose text in a message's header depends on its width
+ * becomes that text, because a typed table keeps no widths. */
+static amqp_field_value_t routing_value(amqp_field_value_t v, amqp_pool_t *pool) {
+    amqp_bytes_t text;
+    if (!field_as_text(&v, pool_alloc(pool, FIELD_TEXT_BYTES), &text))
+        return (amqp_field_value_t){.kind = AMQP_FIELD_KIND_ARRAY, .value.array = amqp_empty_array};
+    if (text.len > BINDING_HEADERS_BYTES_MAX) /* it stays too long for a header or a name */
+        text.len = BINDING_HEADERS_BYTES_MAX;
+    bool by_width =
+        v.kind == AMQP_FIELD_KIND_F32 || v.kind == AMQP_FIELD_KIND_U64 || v.kind == AMQP_FIELD_KIND_TIMESTAMP;
+    return by_width || field_is_text(&v) ? field_of_text(text) : v;
+}
+
+static bool read_for_routing(struct declarer *d, const struct exchange_request *x, amqp_table_t table,
+                             amqp_pool_t *pool, struct arguments *out) {
+    table_reserve(&table, pool, 0);
+    for (int i = 0; i < table.num_entries; i++)
+        table.entries[i].value = routing_value(table.entries[i].value, pool);
+    return read_table(&table, pool, out) ||
+           check_argument(d, x, (struct wrong_argument){"arguments", ARGUMENTS_EXPECTED});
 }
 
 static bool exists(struct declarer *d, const struct exchange_name *name) {
@@ -79,9 +101,12 @@ bool exchange_read(struct declarer *d, const amqp_exchange_declare_t *m, amqp_po
         .internal = m->internal,
         .declared = {.recorded = true, .transient = !m->durable, .name = x->exchange.declared}};
     name_copy(c->exchange, x->exchange.stored);
-    if (!read_table(d, x, &m->arguments, pool, &c->declared.arguments))
+    bool kept = read_table(&m->arguments, pool, &c->declared.arguments);
+    if (!kept && !read_for_routing(d, x, m->arguments, pool, &c->declared.arguments))
         return false;
     struct wrong_argument wrong = exchange_arguments_read(type, c);
+    if (!kept)
+        c->declared.arguments = (struct arguments){0};
     x->options = exchange_to_public(c);
     return check_argument(d, x, wrong);
 }
@@ -171,23 +196,6 @@ bool delete_exchange(struct declarer *d, struct exchange_request *x) {
 
 /* ---- bindings ---- */
 
-/* A typed table does not keep the width of a number, but the text of a message's header depends on it. */
-static amqp_table_t with_numbers_as_text(amqp_table_t table, amqp_pool_t *pool) {
-    table_reserve(&table, pool, 0);
-    for (int i = 0; i < table.num_entries; i++) {
-        amqp_field_value_t *v = &table.entries[i].value;
-        amqp_bytes_t text;
-        if (v->kind == AMQP_FIELD_KIND_F32 || v->kind == AMQP_FIELD_KIND_U64 ||
-            v->kind == AMQP_FIELD_KIND_TIMESTAMP) {
-            field_as_text(v, pool_alloc(pool, FIELD_TEXT_BYTES), &text);
-            *v = field_of_text(text);
-        } else if (v->kind == AMQP_FIELD_KIND_DECIMAL) { /* has no text, like an array */
-            *v = (amqp_field_value_t){.kind = AMQP_FIELD_KIND_ARRAY, .value.array = amqp_empty_array};
-        }
-    }
-    return table;
-}
-
 bool binding_read(struct declarer *d, const amqp_table_t *arguments, amqp_pool_t *pool,
                   struct exchange_request *x) {
     x->binding = (mr_binding_options){.struct_size = sizeof x->binding,
@@ -195,14 +203,12 @@ bool binding_read(struct declarer *d, const amqp_table_t *arguments, amqp_pool_t
                                       .target = x->to_exchange ? x->other.stored : x->queue.mailbox,
                                       .to_exchange = x->to_exchange,
                                       .key = x->key};
-    const amqp_table_t matched = with_numbers_as_text(*arguments, pool);
-    struct as_declared declared = {.recorded = true};
+    struct as_declared declared = {0};
     if (!read_name(d, &x->exchange) || (x->to_exchange && !read_name(d, &x->other)))
         return false;
-    if (!read_table(d, x, arguments, pool, &declared.arguments))
-        return false;
+    declared.recorded = read_table(arguments, pool, &declared.arguments);
     x->binding.declared = declared_to_public(&declared);
-    return read_table(d, x, &matched, pool, &x->matched);
+    return read_for_routing(d, x, *arguments, pool, &x->matched);
 }
 
 static const char *target_kind(const struct exchange_request *x) {

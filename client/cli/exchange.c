@@ -221,7 +221,6 @@ const struct command command_exchange_create = {
     "create an exchange, which routes messages to mailboxes\n"
     "  --type TYPE           which bindings match. direct: those with the routing key; fanout: all;\n"
     "                        topic: patterns of words and dots, with * for one word and # for any\n"
-    "  --arguments JSON  in place of these two, as an AMQP client declares them\n"
     "                        number; headers: those whose headers the message has\n"
     "  --alternate EXCHANGE  gets the messages that match no binding\n"
     "  --auto-delete         delete the exchange with its last binding\n"
@@ -235,7 +234,8 @@ const struct command command_exchange_bind = {
     "  --to-exchange  TARGET is another exchange\n"
     "  --key K        routing key or pattern, for a direct or topic exchange\n"
     "  --header K=V   for a headers exchange; may be repeated\n"
-    "  --match MODE   a message needs all of the headers (default), or any\n",
+    "  --match MODE   a message needs all of the headers (default), or any\n"
+    "  --arguments JSON  in place of these two, as an AMQP client declares them\n",
     change_binding};
 const struct command command_exchange_unbind = {
     "exchange unbind", BINDING_USAGE, "remove a binding\nGive the options with which it was made.\n",

@@ -102,7 +102,7 @@ static bool try_change(struct apply *a, json_t *source, struct exchange_change *
     struct err_detail detail;
     if (a->error.code)
         return false;
-    if (!a->exchanges.with_records)
+    if (!a->exchanges.with_records || !c->declared.recorded)
         c->declared = (struct as_declared){0};
     uint64_t version = a->exchanges.version;
     if (exchanges_change(&a->exchanges, c, &detail) != ERR_OK)
@@ -110,14 +110,34 @@ static bool try_change(struct apply *a, json_t *source, struct exchange_change *
     return a->exchanges.version != version;
 }
 
-/* The result points into *room. */
+static bool table_fits(json_t *given, struct encoder *room) {
+    bool fits = arguments_from_json(given, room) && room->size <= DECLARED_ARGUMENTS_BYTES_MAX;
+    if (!fits)
+        room->size = 0;
+    return fits;
+}
+
+/* As much of each value as routing can use. */
+static json_t *for_routing(struct document *d, json_t *arguments) {
+    json_t *out = document_keep(d, json_copy(arguments), 0), *value;
+    const char *key;
+    json_object_foreach(arguments, key, value) {
+        if (json_is_array(value) || json_is_object(value))
+            json_object_set_new_nocheck(out, key, json_array());
+        else if (json_string_length(value) > BINDING_HEADERS_BYTES_MAX)
+            json_object_set_new_nocheck(
+                out, key, json_stringn_nocheck(json_string_value(value), BINDING_HEADERS_BYTES_MAX));
+    }
+    return out;
+}
+
+/* The result points into *room. If it is not `recorded`, its arguments serve only to find the routing. */
 static struct as_declared arguments_of(struct document *d, json_t *entry, struct encoder *room) {
     json_t *given = document_get(entry, "arguments");
-    if (!arguments_from_json(given, room) || room->size > DECLARED_ARGUMENTS_BYTES_MAX) {
+    bool fits = table_fits(given, room);
+    if (!fits && !table_fits(for_routing(d, given), room))
         document_invalid(d, entry, "arguments", "names with values, " ARGUMENTS_EXPECTED);
-        room->size = 0;
-    }
-    return (struct as_declared){.recorded = given, .arguments = arguments_in(room)};
+    return (struct as_declared){.recorded = given && fits, .arguments = arguments_in(room)};
 }
 
 static bool check_argument(struct document *d, json_t *entry, struct wrong_argument wrong) {
@@ -153,6 +173,8 @@ static void entry_read(struct document *d, json_t *entry, const struct exchange 
     c->declared.name = document_text(d, entry, "declared-name", NULL);
     if (c->declared.name && strlen(c->declared.name) >= ROUTE_NAME_BYTES)
         document_invalid(d, entry, "declared-name", "at most 255 bytes");
+    if (!c->declared.recorded)
+        c->declared.arguments.size = 0;
     c->declared.recorded |= c->declared.name || document_get(entry, "durable");
 }
 
@@ -250,7 +272,7 @@ static void binding_add(struct apply *a, json_t *binding, struct exchange_change
     struct public_headers headers;
     existing_bindings(a, c);
     c->declared = arguments_of(a->document, binding, &room);
-    bool valid = !c->declared.recorded || use_arguments(a, binding, c);
+    bool valid = !c->declared.arguments.size || use_arguments(a, binding, c);
     if (valid && try_change(a, binding, c)) {
         mr_binding_options o = {.struct_size = sizeof o,
                                 .exchange = c->exchange,

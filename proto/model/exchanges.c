@@ -346,14 +346,20 @@ bool exchanges_bound(const struct exchanges *x, const struct exchange_change *c)
 }
 
 static bool has_room(const struct exchanges *x, const struct exchange_change *c, size_t bytes) {
-    return x->bytes + x->declared_bytes + CHANGE_BYTES + c->binding.headers_size +
-               c->declared.arguments.size <=
-           bytes;
+    return x->bytes + CHANGE_BYTES + c->binding.headers_size <= bytes;
 }
 
-/* The change has the record that an existing exchange or binding lacks. In a full table, it goes without. */
+/* Arguments have room of their own, so that they cannot take that of routing. Large ones get only its first
+ * part. */
+static bool arguments_fit(const struct exchanges *x, const struct exchange_change *c) {
+    enum { SMALL_BYTES = 1536, LARGE_ROOM_BYTES = 2 << 20, ROOM_BYTES = 12 << 20 };
+    size_t size = c->declared.arguments.size;
+    return !size || x->declared_bytes + size <= (size <= SMALL_BYTES ? ROOM_BYTES : LARGE_ROOM_BYTES);
+}
+
+/* The change has the record that an existing exchange or binding lacks. */
 static bool supplies(const struct exchanges *x, const struct exchange_change *c, bool recorded) {
-    return c->declared.recorded && !recorded && has_room(x, c, EXCHANGES_BYTES_MAX);
+    return c->declared.recorded && !recorded && arguments_fit(x, c);
 }
 
 bool exchanges_outgrow_small(const struct exchanges *x, const struct exchange_change *c) {
@@ -421,6 +427,8 @@ static enum err create(struct exchanges *x, const struct exchange_change *c, uns
     struct exchange added = {
         .type = c->type, .auto_delete = c->auto_delete, .internal = c->internal, .delayed = c->delayed};
     added.declared = c->declared;
+    if (!arguments_fit(x, c))
+        added.declared.arguments = (struct arguments){0};
     name_copy(added.alternate, c->alternate);
     name_copy(added.name, c->exchange);
     exchanges_put(x, &added);
@@ -478,6 +486,11 @@ enum err exchanges_change_at(struct exchanges *x, const struct exchange_change *
         return err_set(detail, ERR_INVALID, TEXT_BAD_NAME, "exchange", c->exchange, NAME_BYTES_MAX);
     if (c->action == EXCHANGE_CREATE)
         return create(x, c, level, detail);
+    if (c->action == EXCHANGE_BIND && !arguments_fit(x, c)) {
+        struct exchange_change unrecorded = *c;
+        unrecorded.declared = (struct as_declared){0};
+        return bind(x, &unrecorded, level, detail);
+    }
     if (c->action == EXCHANGE_BIND)
         return bind(x, c, level, detail);
     const struct exchange *found = exchanges_find(x, c->exchange);

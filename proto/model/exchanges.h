@@ -26,7 +26,7 @@
 
 enum {
     EXCHANGES_ITEMS_MAX = 300000,        /* exchanges and bindings together */
-    EXCHANGES_BYTES_MAX = 32 << 20,      /* names, keys, headers and arguments */
+    EXCHANGES_BYTES_MAX = 32 << 20,      /* names, keys and headers */
     EXCHANGES_SMALL_BYTES_MAX = 1 << 20, /* the only limit below LEVEL_SAFETY, where a table is one frame */
     EXCHANGE_KEY_BYTES_MAX = 255,
     BINDING_HEADERS_MAX = 64,

@@ -56,6 +56,17 @@ class Declared(Bindings):
             manage('DELETE', listed['location'])
         self.assertEqual(self.listed('amq.match'), [])
 
+    def test_large_arguments_route_without_being_kept(self):
+        for number in range(40):
+            size = 60_000 if number else 70_000
+            self.channel.queue_bind(self.name, 'amq.headers', '', {'n': number, 'x-note': 'a' * size})
+        apply(self.node, '/', bindings=[dict(source='amq.headers', destination=self.name,
+                                             arguments={'n': 40, 'x-note': 'a' * 70_000})])
+        self.channel.queue_bind(self.name, 'amq.headers', '', {'n': 41, 'x-note': 'small'})
+        self.assertEqual([self.routed('amq.headers', n=n) for n in (0, 39, 40, 42)], [1, 1, 1, 0])
+        self.assertEqual(sum('x-note' in b['arguments'] for b in self.listed('amq.headers')), (2 << 20) // 60_000 + 1)
+        self.channel.queue_delete(self.name)
+
     def test_durable_is_compared(self):
         self.channel.exchange_declare(self.name, durable=False)
         with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, "inequivalent arg 'durable'"):

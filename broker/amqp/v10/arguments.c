@@ -66,11 +66,11 @@ static bool has_its_elements(const struct amqp_value *v) {
 
 static bool read_field(const struct amqp_value *v, amqp_pool_t *pool, int depth, amqp_field_value_t *out) {
     bool is_map = amqp_kind(v) == AMQP_MAP8;
-    if (!is_map && amqp_kind(v) != AMQP_LIST8) {
+    if (depth > ARGUMENTS_DEPTH_MAX || (!is_map && amqp_kind(v) != AMQP_LIST8)) {
         *out = scalar_of(v, pool);
         return true;
     }
-    if (depth > ARGUMENTS_DEPTH_MAX || !has_its_elements(v))
+    if (!has_its_elements(v))
         return false;
     out->kind = is_map ? AMQP_FIELD_KIND_TABLE : AMQP_FIELD_KIND_ARRAY;
     return is_map ? read_map(v, pool, depth, &out->value.table)

@@ -6,7 +6,7 @@
 #include "amqp/value.h"
 #include "front/table.h"
 
-/* *out points into the map and the pool. False: no map with names as keys, or nested too deeply. */
+/* *out points into the map and the pool. False: no map with names as keys. */
 bool amqp_read_arguments(const struct amqp_value *map, amqp_pool_t *pool, amqp_table_t *out);
 /* The table must be valid. */
 void amqp_write_arguments(struct encoder *e, struct arguments table);
