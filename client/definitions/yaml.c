@@ -228,28 +228,31 @@ static int add_text(yaml_document_t *doc, const char *text, size_t size, bool qu
     return node;
 }
 
-static int add_value(yaml_document_t *doc, json_t *value) {
+enum { FLOW_DEPTH = 6 }; /* deeper values go on one line, because indenting would multiply their size */
+
+static int add_value(yaml_document_t *doc, json_t *value, int depth) {
     const char *key;
     json_t *item;
-    char text[32];
+    char text[32] = "";
+    bool flows = depth >= FLOW_DEPTH || json_is_string(json_array_get(value, 0));
     int node;
     if (json_is_object(value)) {
-        node = yaml_document_add_mapping(doc, NULL, YAML_ANY_MAPPING_STYLE);
+        node = yaml_document_add_mapping(doc, NULL, flows ? YAML_FLOW_MAPPING_STYLE : YAML_ANY_MAPPING_STYLE);
         json_object_foreach(value, key, item) {
             int name = add_text(doc, key, strlen(key), needs_quotes(key));
-            yaml_document_append_mapping_pair(doc, node, name, add_value(doc, item));
+            yaml_document_append_mapping_pair(doc, node, name, add_value(doc, item, depth + 1));
         }
     } else if (json_is_array(value)) {
-        node = yaml_document_add_sequence(doc, NULL,
-                                          json_is_string(json_array_get(value, 0)) ? YAML_FLOW_SEQUENCE_STYLE
-                                                                                   : YAML_ANY_SEQUENCE_STYLE);
+        node =
+            yaml_document_add_sequence(doc, NULL, flows ? YAML_FLOW_SEQUENCE_STYLE : YAML_ANY_SEQUENCE_STYLE);
         for (size_t i = 0; i < json_array_size(value); i++)
-            yaml_document_append_sequence_item(doc, node, add_value(doc, json_array_get(value, i)));
+            yaml_document_append_sequence_item(doc, node,
+                                               add_value(doc, json_array_get(value, i), depth + 1));
     } else if (json_is_string(value)) {
         node = add_text(doc, json_string_value(value), json_string_length(value),
                         needs_quotes(json_string_value(value)));
     } else {
-        node = add_text(doc, text, json_dumpb(value, text, sizeof text, JSON_ENCODE_ANY), false);
+        node = add_text(doc, text, json_dumpb(value, text, sizeof text - 1, JSON_ENCODE_ANY), false);
     }
     return node;
 }
@@ -258,7 +261,7 @@ bool yaml_write(FILE *to, json_t *root) {
     yaml_emitter_t emitter;
     yaml_document_t doc;
     yaml_document_initialize(&doc, NULL, NULL, NULL, 1, 1);
-    add_value(&doc, root);
+    add_value(&doc, root, 0);
     yaml_emitter_initialize(&emitter);
     yaml_emitter_set_output_file(&emitter, to);
     yaml_emitter_set_unicode(&emitter, 1);

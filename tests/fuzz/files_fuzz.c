@@ -37,7 +37,8 @@ static void write_and_read(const char *data, size_t size) {
     char *key = strndup(data, size), *text;
     json_t *value = json_stringn_nocheck(data, size), *table = json_pack("{s:[O]}", "list", value);
     json_object_set_new_nocheck(table, key, value);
-    json_t *root = json_pack("{s:[{s:O, s:o}]}", "list", "headers", table, "arguments", table);
+    json_t *root = json_pack("{s:[{s:O, s:{s:[[o]], s:i, s:f}}]}", "list", "headers", table, "arguments",
+                             "deep", table, "integer", 7, "real", 0.1);
     FILE *file = open_memstream(&text, &size);
     CHECK(yaml_write(file, root) && fclose(file) == 0);
     CHECK(document_parse(&d, text, size) && json_equal(d.root, root));

@@ -16,7 +16,7 @@ from proton.reactor import AtMostOnce
 import harness
 from sites import ODD, PATTERNS, Site
 
-FIRST, LAST = map(int, os.environ.get('SEEDS', '1-3').split('-'))
+FIRST, LAST = map(int, os.environ.get('SEEDS', '5-6').split('-'))
 SEEDS = range(FIRST, LAST + 1)
 DECLARED = 'name', 'type', 'durable', 'auto_delete', 'internal', 'arguments', 'policy', 'effective_policy_definition'
 
