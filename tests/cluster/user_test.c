@@ -15,7 +15,8 @@ STORY(user, rights_can_be_added_replaced_and_removed, .nodes = 1, .tls = "requir
                   "web                         1  publish orders.*, publish jobs, consume jobs\n");
     SHELL(c, 0, "mailroom user update web --publish '' --manage 'jobs*' --observe");
     SHELL(c, 0, "mailroom --json user show web");
-    output_members("", "name admin observe rules keys permissions imported management impersonate local");
+    output_members("", "name admin observe rules keys permissions imported management impersonate local "
+                   "max_connections max_channels connections channels");
     output_members("rules.0", "pattern publish consume manage max_mailboxes max_bytes");
     output_members("keys.0", "label key expires");
     cr_assert_str_eq(output_text("rules.0.pattern"), "jobs");
