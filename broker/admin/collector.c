@@ -10,7 +10,7 @@
 #include "admin/metrics.h"
 #include "admin/vhost_metrics.h"
 #include "client/json/tally.h"
-#include "client/lib/vhosts.h"
+#include "client/lib/proxy.h"
 
 enum { COUNT_MS = 1000 };
 

@@ -10,7 +10,7 @@
 #include "client/json/declared.h"
 #include "client/json/json.h"
 #include "client/json/tally.h"
-#include "client/lib/vhosts.h"
+#include "client/lib/proxy.h"
 
 /* ---- virtual hosts ---- */
 

@@ -3,8 +3,9 @@
 #include <string.h>
 
 #include "admin/management.h"
+#include "base/log.h"
 #include "client/json/vhost.h"
-#include "client/lib/vhosts.h"
+#include "client/lib/proxy.h"
 
 /* ---- reading ---- */
 
@@ -117,6 +118,7 @@ static bool read_record(struct inquiry *q, mr_vhost *v, char tags[VHOST_TEXT_BYT
 
 /* An imported administrator gets all permissions in a new virtual host, as in RabbitMQ. */
 bool vhost_put(struct inquiry *q) {
+    enum { NOTES = MR_VHOST_SET_DESCRIPTION | MR_VHOST_SET_TAGS };
     char tags[VHOST_TEXT_BYTES_MAX + 1];
     mr_vhost v = {.struct_size = sizeof v, .name = q->vhost, .tags = tags};
     mr_client *client = q->by.client;
@@ -124,6 +126,12 @@ bool vhost_put(struct inquiry *q) {
     if (!may_change(q) || !read_record(q, &v, tags))
         return false;
     int code = mr_vhost_update(client, &v, MR_TIMEOUT_DEFAULT, &error);
+    if (code == MR_EVERSION && v.fields & NOTES) { /* release 0.3.0 ignored them */
+        log_warn("virtual host '%s': description and tags are not kept until all nodes are upgraded",
+                 q->vhost);
+        v.fields &= ~(unsigned)NOTES;
+        code = mr_vhost_update(client, &v, MR_TIMEOUT_DEFAULT, &error);
+    }
     bool is_new = code == MR_ENOTFOUND;
     if (is_new)
         code = mr_vhost_create(client, &v, MR_TIMEOUT_DEFAULT, &error);

@@ -63,7 +63,8 @@ void vhost_metrics_add(const mr_vhost_list *list, struct text *out) {
     for (const struct ranked *r = all; r < end; r++)
         for (int i = 0; i < VHOST_LIMITS; i++)
             add_series(out, "mailroom_vhost_usage", r->vhost, i, r->vhost->usage[i]);
-    metrics_head(out, "mailroom_vhost_limit", "gauge", "what a virtual host may have; absent without a limit");
+    metrics_head(out, "mailroom_vhost_limit", "gauge",
+                 "what a virtual host may have; absent without a limit");
     for (const struct ranked *r = all; r < end; r++)
         for (int i = 0; i < VHOST_LIMITS; i++)
             if (r->vhost->limits[i] >= 0)

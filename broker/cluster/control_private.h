@@ -153,6 +153,7 @@ struct control {
     usec_t sweep_at, plan_at, drops_at;
     bool plan_wanted;
 
+    uint64_t vhosts_closed;   /* deletions up to this index have had their wait for connections */
     uint64_t vhost_sweep_tag; /* of the slice that was proposed last */
     usec_t vhost_sweep_at;    /* the next one waits for its success, or until then */
 

@@ -110,7 +110,8 @@ uint64_t metadata_vhost_bindings(const struct metadata *m, const char *stored_na
 
 /* ---- which hosts are in use ---- */
 
-bool metadata_vhost_mention(const struct metadata *m, struct vhosts *all, const char *stored_name, const char *name) {
+bool metadata_vhost_mention(const struct metadata *m, struct vhosts *all, const char *stored_name,
+                            const char *name) {
     const struct vhost *old = vhosts_find(all, stored_name);
     char derived[ROUTE_NAME_BYTES];
     bool completes_name = old && name && route_vhost_is_shortened(old->name);
@@ -209,7 +210,8 @@ bool metadata_vhost_removal(const struct metadata *m, const char *prefix, struct
         if (!has_right_only_in(&m->users.items[i], prefix))
             continue;
         out->type = COMMAND_USER;
-        out->user = (struct user_change){.version = m->users.version, .user = user_without(&m->users.items[i], prefix)};
+        out->user = (struct user_change){.version = m->users.version,
+                                         .user = user_without(&m->users.items[i], prefix)};
         return true;
     }
     return false;

@@ -63,24 +63,28 @@ static const char *adds_to(const struct command *c) {
         return c->mailbox_create.name;
     if (c->type == COMMAND_POLICY && !c->policy.removed)
         return c->policy.item.prefix;
-    if (c->type == COMMAND_EXCHANGE && (c->exchange.action == EXCHANGE_CREATE || c->exchange.action == EXCHANGE_BIND))
+    if (c->type == COMMAND_EXCHANGE &&
+        (c->exchange.action == EXCHANGE_CREATE || c->exchange.action == EXCHANGE_BIND))
         return c->exchange.exchange;
     return NULL;
 }
 
-static void check_queues(struct apply *a, const struct vhost *v, const char *name, const struct mailbox_settings *s) {
+static void check_queues(struct apply *a, const struct vhost *v, const char *name,
+                         const struct mailbox_settings *s) {
     bool is_new = !metadata_mailbox_named(a->m, name) && metadata_is_queue(name, s);
     if (is_new && metadata_vhost_queues(a->m, name) >= v->limits[VHOST_QUEUES])
         refuse(a, ERR_LIMIT,
-               "cannot declare queue '%.64s': queue limit in vhost '%.64s' (%" PRIu64 ") is reached (max-queues)",
+               "cannot declare queue '%.64s': queue limit in vhost '%.64s' (%" PRIu64
+               ") is reached (max-queues)",
                route_queue_declared(name, s->declared_name), v->name, v->limits[VHOST_QUEUES]);
 }
 
 static void check_bindings(struct apply *a, const struct vhost *v, const struct exchange_change *c) {
     bool full = metadata_vhost_bindings(a->m, v->prefix) >= v->limits[VHOST_BINDINGS];
     if (full && !exchanges_bound(&a->m->exchanges, c))
-        refuse(a, ERR_LIMIT, "cannot bind: binding limit in vhost '%.64s' (%" PRIu64 ") is reached (max-bindings)",
-               v->name, v->limits[VHOST_BINDINGS]);
+        refuse(a, ERR_LIMIT,
+               "cannot bind: binding limit in vhost '%.64s' (%" PRIu64 ") is reached (max-bindings)", v->name,
+               v->limits[VHOST_BINDINGS]);
 }
 
 static bool is_marker(const char *exchange, bool internal) {
@@ -98,7 +102,7 @@ bool vhosts_admit(struct apply *a, const struct command *c) {
         memcpy(added.prefix, name, route_prefix_size(name));
         has_room(a, &added);
     } else if (v->deleting) {
-        refuse(a, ERR_NOT_FOUND, TEXT_DELETING, v->name);
+        refuse(a, ERR_INVALID, TEXT_DELETING, v->name);
     } else if (c->type == COMMAND_MAILBOX_CREATE) {
         check_queues(a, v, name, &c->mailbox_create.settings);
     } else if (c->type == COMMAND_EXCHANGE && c->exchange.action == EXCHANGE_BIND) {
@@ -174,6 +178,7 @@ void apply_vhost_delete(struct apply *a, const struct command *c) {
     } else if (!old->deleting) {
         struct vhost v = *old;
         v.deleting = true;
+        v.made = a->m->index;
         a->m->vhosts_deleting++;
         vhosts_put(&a->m->vhosts, &v);
         note_change(a, v.prefix);

@@ -23,7 +23,7 @@ void vhosts_follow_map(struct gateway *g, const Mr__MapVhosts *m) {
     const struct vhost *old = vhosts_from(&g->vhosts, m->from);
     while (old && (!m->before[0] || strcmp(old->prefix, m->before) < 0)) {
         const struct vhost *now = vhosts_find(&range, old->prefix), *next = vhost_next(old);
-        bool ended = !now || now->made != old->made || now->deleting != old->deleting;
+        bool ended = !now || now->made != old->made;
         if (ended && old->prefix[0])
             tell_end(g, old->prefix);
         vhosts_remove(&g->vhosts, old->prefix);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The virtual hosts of RabbitMQ's definitions. Its releases put their settings into an entry of `vhosts`, into
- * that entry's `metadata` and `limits`, into parameters, or at the top of the export of one host. */
+/* The virtual hosts of RabbitMQ's definitions. Its releases put their settings into an entry of `vhosts`,
+ * into that entry's `metadata` and `limits`, into parameters, or at the top of the export of one host. */
 #include <string.h>
 
 #include "client/definitions/vhosts.h"
@@ -29,10 +29,12 @@ static void read_limits(struct apply *a, json_t *limits, json_t *out) {
     for (size_t i = 0; valid && i < json_array_size(limits); i++) {
         json_t *item = json_array_get(limits, i);
         name = json_string_value(json_array_get(item, 0));
-        valid = (name ? json_object_set(all, name, json_array_get(item, 1)) : json_object_update(all, item)) == 0;
+        valid =
+            (name ? json_object_set(all, name, json_array_get(item, 1)) : json_object_update(all, item)) == 0;
     }
     if (!valid)
-        document_error(a->document, limits, "limits: expected names with numbers, like {\"max-queues\": 100}");
+        document_error(a->document, limits,
+                       "limits: expected names with numbers, like {\"max-queues\": 100}");
     json_object_foreach(all, name, value) {
         if (!take_limit(name, value, out))
             apply_skip(a, "mailroom has no limit %s", name);
@@ -85,18 +87,20 @@ static void skip_without_records(struct apply *a, json_t *all) {
 json_t *rabbitmq_vhosts(struct apply *a, const char *vhost) {
     struct document *d = a->document;
     json_t *all = json_object(), *item;
-    json_t *entries = document_list(d, d->root, "vhosts"), *parameters = document_list(d, d->root, "parameters");
+    json_t *entries = document_list(d, d->root, "vhosts"),
+           *parameters = document_list(d, d->root, "parameters");
     size_t i;
     if (document_get(d->root, "metadata") || document_get(d->root, "limits"))
         read_settings(a, d->root, entry_named(a, all, vhost));
     json_array_foreach(entries, i, item) {
-        const char *name =
-            json_is_object(item) ? document_text(d, item, "name", "") : document_scalar(d, item, "vhosts", "");
+        const char *name = json_is_object(item) ? document_text(d, item, "name", "")
+                                                : document_scalar(d, item, "vhosts", "");
         read_settings(a, item, entry_named(a, all, name));
     }
     json_array_foreach(parameters, i, item) {
         if (strcmp(document_text(d, item, "component", ""), RABBITMQ_VHOST_LIMITS) == 0)
-            read_limits(a, document_get(item, "value"), entry_named(a, all, document_text(d, item, "vhost", vhost)));
+            read_limits(a, document_get(item, "value"),
+                        entry_named(a, all, document_text(d, item, "vhost", vhost)));
     }
     if (json_object_size(all) && !a->error.code)
         skip_without_records(a, all);

@@ -12,7 +12,8 @@ enum { FETCHED_SINGLY = 16 /* hosts of a document; for more, the whole list is c
 static json_t *entry_of(const mr_vhost *v) {
     json_t *out = json_object();
     if (v->fields & MR_VHOST_SET_DESCRIPTION)
-        json_object_set_new(out, "description", v->description[0] ? json_string_nocheck(v->description) : json_null());
+        json_object_set_new(out, "description",
+                            v->description[0] ? json_string_nocheck(v->description) : json_null());
     if (v->fields & MR_VHOST_SET_TAGS)
         json_object_set_new(out, "tags", v->tags[0] ? json_vhost_tags(v->tags) : json_null());
     if (v->fields & MR_VHOST_SET_QUEUE_TYPE)
@@ -20,11 +21,13 @@ static json_t *entry_of(const mr_vhost *v) {
                             v->default_queue_type[0] ? json_string(v->default_queue_type) : json_null());
     for (int i = 0; i < VHOST_LIMITS; i++)
         if (v->fields & (unsigned)MR_VHOST_SET_LIMIT << i)
-            json_object_set_new(out, vhost_limits[i].name, v->limits[i] < 0 ? json_null() : json_integer(v->limits[i]));
+            json_object_set_new(out, vhost_limits[i].name,
+                                v->limits[i] < 0 ? json_null() : json_integer(v->limits[i]));
     return out;
 }
 
-/* A host without settings needs no entry if it always exists, or if no file can name it: its contents bring it back. */
+/* A host without settings needs no entry if it always exists, or if no file can name it: its contents bring
+ * it back. */
 static bool is_exported(const mr_vhost *v) {
     struct vhost named = vhost_named(v->name);
     size_t size = strlen(v->name);
@@ -56,8 +59,8 @@ static json_t *entries_of(struct document *d) {
     json_t *list = document_list(d, d->root, "vhosts"), *named = document_keep(d, json_object(), 0);
     for (size_t i = 0; i < json_array_size(list); i++) {
         json_t *item = json_array_get(list, i);
-        const char *name =
-            json_is_object(item) ? document_text(d, item, "name", "") : document_scalar(d, item, "vhosts", "");
+        const char *name = json_is_object(item) ? document_text(d, item, "name", "")
+                                                : document_scalar(d, item, "vhosts", "");
         if (json_object_get(named, name))
             document_error(d, item, "vhosts: '%.200s' is given twice", name);
         json_object_set_nocheck(named, name, json_is_object(item) ? item : json_null());
@@ -65,7 +68,8 @@ static json_t *entries_of(struct document *d) {
     return named;
 }
 
-static mr_vhost entry_read(struct document *d, const char *name, json_t *entry, char tags[VHOST_TEXT_BYTES_MAX + 1]) {
+static mr_vhost entry_read(struct document *d, const char *name, json_t *entry,
+                           char tags[VHOST_TEXT_BYTES_MAX + 1]) {
     enum { OWN_KEYS = 4 };
     const char *keys[OWN_KEYS + VHOST_LIMITS + 1] = {"description", "tags", "default-queue-type", "name"};
     mr_vhost v = {.struct_size = sizeof v, .name = name, .tags = tags};
@@ -86,7 +90,8 @@ static mr_vhost entry_read(struct document *d, const char *name, json_t *entry, 
     v.fields = (v.description ? MR_VHOST_SET_DESCRIPTION : 0) | (given_tags ? MR_VHOST_SET_TAGS : 0) |
                (word ? MR_VHOST_SET_QUEUE_TYPE : 0);
     for (int i = 0; i < VHOST_LIMITS; i++) {
-        const char *key = keys[OWN_KEYS + i] = vhost_limits[i].name, *text = document_text(d, entry, key, NULL);
+        const char *key = keys[OWN_KEYS + i] = vhost_limits[i].name,
+                   *text = document_text(d, entry, key, NULL);
         if (text)
             v.fields |= (unsigned)MR_VHOST_SET_LIMIT << i;
         if (text && !vhost_limit_parse(i, text, &v.limits[i]))
@@ -105,7 +110,8 @@ static void fetch(struct apply *a, const char *name) {
     if (code == MR_ENOTFOUND || code == MR_EINVALID)
         a->error.code = MR_OK;
     for (size_t i = 0; list && i < list->count; i++)
-        json_object_set_new_nocheck(a->vhosts, name ? name : list->vhosts[i]->name, entry_of(list->vhosts[i]));
+        json_object_set_new_nocheck(a->vhosts, name ? name : list->vhosts[i]->name,
+                                    entry_of(list->vhosts[i]));
     if (list)
         a->lacks_vhost_records = !list->has_records;
     mr_info_free(list);

@@ -61,11 +61,12 @@ const char *vhost_limit_expected(enum vhost_limit limit) {
 json_t *json_vhost_record(const mr_vhost *v) {
     json_t *limits = json_object(), *usage = json_object();
     for (int i = 0; i < VHOST_LIMITS; i++) {
-        json_object_set_new(limits, vhost_limits[i].counts, v->limits[i] < 0 ? json_null() : json_integer(v->limits[i]));
+        json_object_set_new(limits, vhost_limits[i].counts,
+                            v->limits[i] < 0 ? json_null() : json_integer(v->limits[i]));
         json_object_set_new(usage, vhost_limits[i].counts, json_integer((json_int_t)v->usage[i]));
     }
-    return json_pack("{s:o, s:s, s:o, s:o, s:s?, s:b, s:o, s:o}", "name", json_name(v->name), "prefix", v->prefix,
-                     "description", json_name(v->description), "tags", json_vhost_tags(v->tags), "default_queue_type",
-                     v->default_queue_type[0] ? v->default_queue_type : NULL, "deleting", v->deleting, "limits", limits,
-                     "usage", usage);
+    return json_pack("{s:o, s:s, s:o, s:o, s:s?, s:b, s:o, s:o}", "name", json_name(v->name), "prefix",
+                     v->prefix, "description", json_name(v->description), "tags", json_vhost_tags(v->tags),
+                     "default_queue_type", v->default_queue_type[0] ? v->default_queue_type : NULL,
+                     "deleting", v->deleting, "limits", limits, "usage", usage);
 }

@@ -5,6 +5,7 @@
 #include "client/lib/admin.h"
 #include "client/lib/publish.h"
 #include "client/lib/router.h"
+#include "client/lib/vhosts.h"
 #include "wire/settings_message.h"
 
 int proxy_publish(mr_client *client, struct proxy_account *account, const char *exchange, const char *name,
@@ -105,6 +106,15 @@ bool proxy_is_expelled(mr_client *client) {
 
 void proxy_user_unlock(mr_client *client) {
     client_unlock(client);
+}
+
+int proxy_vhosts_known(mr_client *client, const char *name, int64_t timeout_ms, const mr_vhost_list **list,
+                       mr_error *error) {
+    return vhosts_get(client, MR__REQUEST__WHAT_VHOST_KNOWN, name, timeout_ms, list, error);
+}
+
+void proxy_watch_vhosts(void (*ended)(void *ctx, mr_client *client, const char *prefix), void *ctx) {
+    vhosts_set_watcher(ended, ctx);
 }
 
 void proxy_prefer_gateway(mr_client *client, unsigned number) {

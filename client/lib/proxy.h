@@ -115,4 +115,12 @@ MR_API int proxy_note_ignored(mr_client *client, const char *mailbox, const mr_s
  * recently. Call it at least four times per ack timeout. */
 MR_API void proxy_extend(mr_consumer *consumer);
 
+/* mr_vhosts from what the node knows, so it also answers without a majority. */
+MR_API int proxy_vhosts_known(mr_client *client, const char *name, int64_t timeout_ms,
+                              const mr_vhost_list **list, mr_error *error);
+
+/* Before the first client is opened. `ended` is called for each client whose user may enter a host that was
+ * deleted: on any thread, with that client locked. */
+MR_API void proxy_watch_vhosts(void (*ended)(void *ctx, mr_client *client, const char *prefix), void *ctx);
+
 #endif

@@ -115,8 +115,8 @@ static bool item_read(struct info *info, const Mr__VhostInfo *in, mr_vhost *out)
     return true;
 }
 
-static int list_get(mr_client *c, Mr__Request__WhatCase what_case, const char *name, int64_t timeout_ms,
-                    const mr_vhost_list **list, mr_error *error) {
+int vhosts_get(mr_client *c, Mr__Request__WhatCase what_case, const char *name, int64_t timeout_ms,
+               const mr_vhost_list **list, mr_error *error) {
     Mr__VhostList what = MR__VHOST_LIST__INIT;
     Mr__Response *m;
     struct vhost unused;
@@ -147,12 +147,7 @@ static int list_get(mr_client *c, Mr__Request__WhatCase what_case, const char *n
 
 int mr_vhosts(mr_client *c, const char *name, int64_t timeout_ms, const mr_vhost_list **list,
               mr_error *error) {
-    return list_get(c, MR__REQUEST__WHAT_VHOST_LIST, name, timeout_ms, list, error);
-}
-
-int proxy_vhosts_known(mr_client *c, const char *name, int64_t timeout_ms, const mr_vhost_list **list,
-                       mr_error *error) {
-    return list_get(c, MR__REQUEST__WHAT_VHOST_KNOWN, name, timeout_ms, list, error);
+    return vhosts_get(c, MR__REQUEST__WHAT_VHOST_LIST, name, timeout_ms, list, error);
 }
 
 static int by_prefix(const void *prefix, const void *item) {
@@ -178,7 +173,7 @@ static struct {
     void *ctx;
 } watcher;
 
-void proxy_watch_vhosts(void (*ended)(void *ctx, mr_client *client, const char *prefix), void *ctx) {
+void vhosts_set_watcher(void (*ended)(void *ctx, mr_client *client, const char *prefix), void *ctx) {
     watcher.ended = ended;
     watcher.ctx = ctx;
 }

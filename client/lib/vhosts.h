@@ -1,18 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Calls about virtual hosts for the amqp and admin processes, like those of proxy.h. */
+/* Virtual hosts, for proxy.c and session.c. */
 #ifndef MAILROOM_CLIENT_VHOSTS_H
 #define MAILROOM_CLIENT_VHOSTS_H
 
-#include "client/include/mailroom.h"
+#include "client/lib/client.h"
 
-/* mr_vhosts from what the node knows, so it also answers without a majority. */
-MR_API int proxy_vhosts_known(mr_client *client, const char *name, int64_t timeout_ms, const mr_vhost_list **list,
-                              mr_error *error);
+/* mr_vhosts, with either of the two requests for a list. */
+int vhosts_get(mr_client *c, Mr__Request__WhatCase what_case, const char *name, int64_t timeout_ms,
+               const mr_vhost_list **list, mr_error *error);
 
-/* Before the first client is opened. `ended` is called for each client whose user may enter a host that was
- * deleted: on any thread, with that client locked. */
-MR_API void proxy_watch_vhosts(void (*ended)(void *ctx, mr_client *client, const char *prefix), void *ctx);
-
-void vhosts_ended(mr_client *client, const char *prefix); /* for session.c */
+/* See proxy_watch_vhosts. */
+void vhosts_set_watcher(void (*ended)(void *ctx, mr_client *client, const char *prefix), void *ctx);
+void vhosts_ended(mr_client *client, const char *prefix);
 
 #endif

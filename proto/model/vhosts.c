@@ -59,7 +59,8 @@ static bool is_text(const char *text) {
 
 enum err vhost_check(const struct vhost *v, struct err_detail *detail) {
     if (strlen(v->name) >= ROUTE_NAME_BYTES)
-        return err_set(detail, ERR_INVALID, "the name of a virtual host has at most %d bytes", ROUTE_NAME_BYTES - 1);
+        return err_set(detail, ERR_INVALID, "the name of a virtual host has at most %d bytes",
+                       ROUTE_NAME_BYTES - 1);
     if (!is_text(v->description) || !is_text(v->tags))
         return err_set(detail, ERR_INVALID, "%s of a virtual host: expected at most %d bytes of UTF-8",
                        is_text(v->tags) ? "description" : "tags", VHOST_TEXT_BYTES_MAX);
@@ -180,10 +181,12 @@ const struct vhost *vhost_next(const struct vhost *v) {
 enum err vhosts_check_room(const struct vhosts *all, const struct vhost *v, struct err_detail *detail) {
     const struct vhost *old = vhosts_find(all, v->prefix);
     size_t bytes = all->bytes + text_bytes(v) - (old ? text_bytes(old) : 0);
-    bool too_many = !old && all->count >= VHOSTS_MAX, too_large = bytes > all->bytes && bytes > VHOSTS_BYTES_MAX;
+    bool too_many = !old && all->count >= VHOSTS_MAX,
+         too_large = bytes > all->bytes && bytes > VHOSTS_BYTES_MAX;
     if (too_many || too_large)
-        return err_set(detail, ERR_FULL, "too many virtual hosts: a cluster has at most %d, with %d MiB of text",
-                       VHOSTS_MAX, VHOSTS_BYTES_MAX >> 20);
+        return err_set(detail, ERR_FULL,
+                       "too many virtual hosts: a cluster has at most %d, with %d MiB of text", VHOSTS_MAX,
+                       VHOSTS_BYTES_MAX >> 20);
     return ERR_OK;
 }
 

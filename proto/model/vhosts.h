@@ -16,13 +16,20 @@ enum {
 };
 
 /* Below LEVEL_TENANTS there are no records, and an internal exchange of this name keeps an empty host. */
-#define VHOST_MARKER    "mailroom.vhost"
-#define VHOST_UNLIMITED UINT64_MAX /* a limit of 0 allows nothing */
-#define TEXT_NO_VHOST   "virtual host '%.200s' not found"
+#define VHOST_MARKER             "mailroom.vhost"
+#define VHOST_UNLIMITED          UINT64_MAX /* a limit of 0 allows nothing */
+#define TEXT_NO_VHOST            "virtual host '%.200s' not found"
 #define TEXT_DEFAULT_VHOST_STAYS "the virtual host '/' cannot be deleted"
 
 /* Records contain the limits in this order: only append. MR_VHOST_* in mailroom.h. */
-enum vhost_limit { VHOST_CONNECTIONS, VHOST_QUEUES, VHOST_BINDINGS, VHOST_MESSAGES, VHOST_BYTES, VHOST_LIMITS };
+enum vhost_limit {
+    VHOST_CONNECTIONS,
+    VHOST_QUEUES,
+    VHOST_BINDINGS,
+    VHOST_MESSAGES,
+    VHOST_BYTES,
+    VHOST_LIMITS
+};
 
 struct vhost_limit_row {
     const char *name;   /* "max-queues": in options, in files and in RabbitMQ */
@@ -49,7 +56,7 @@ struct vhost {
     const char *tags; /* separated by commas */
     enum vhost_queue_type default_queue_type;
     uint64_t limits[VHOST_LIMITS];
-    uint64_t made; /* index of the entry that created it, to distinguish hosts with the same name */
+    uint64_t made; /* index of the entry that created it, or that began its deletion */
     bool deleting; /* its contents are being removed, and it takes nothing new */
     struct avl_node node;
 };

@@ -4,7 +4,8 @@
  * the other. It keeps a model of the host, and checks the invariant `tenant`:
  *
  *   a call has the result that the model gives, so limits are exact;
- *   after a call, the metadata equal the model: each queue has the policy, and a deleted host has left nothing.
+ *   after a call, the metadata equal the model: each queue has the policy, and a deleted host has left
+ * nothing.
  */
 #include <stdio.h>
 
@@ -19,7 +20,17 @@
 
 enum { TICK_US = 20000, PAUSE_US_MAX = 150000, SEEDS_OF_10000 = 3000, QUEUES = 3 };
 
-enum call { NO_CALL, CREATE_HOST, LIMIT_HOST, DELETE_HOST, DECLARE, DELETE_QUEUE, BIND, SET_POLICY, DELETE_POLICY };
+enum call {
+    NO_CALL,
+    CREATE_HOST,
+    LIMIT_HOST,
+    DELETE_HOST,
+    DECLARE,
+    DELETE_QUEUE,
+    BIND,
+    SET_POLICY,
+    DELETE_POLICY
+};
 
 struct model {
     enum { ABSENT, PRESENT, EITHER } host; /* without records, a host may end with its contents */
@@ -58,7 +69,8 @@ static void send_request(struct tenant *t, Mr__Request__WhatCase what, void *mes
     struct sim *s = t->session.sim;
     t->request = ++s->next_request;
     t->expires = s->now + REQUEST_COPY_US;
-    SEND(t->session.link, request, .request = t->request, .id = t->id, .what_case = what, .mailbox_show = message,
+    SEND(t->session.link, request, .request = t->request, .id = t->id, .what_case = what,
+         .mailbox_show = message,
          .expires = process_now(&s->processes[t->session.gateway]) + REQUEST_COPY_US);
 }
 
@@ -72,8 +84,9 @@ static void send_host(struct tenant *t, struct encoder *e) {
         v.limits[VHOST_BINDINGS] = t->number / 2;
     }
     vhost_encode(&v, e);
-    send_request(t, whats[t->call],
-                 NEW(vhost_change, .name = (char *)HOST, .record = {e->size, e->data}, .fields = vhost_fields(&v)));
+    send_request(
+        t, whats[t->call],
+        NEW(vhost_change, .name = (char *)HOST, .record = {e->size, e->data}, .fields = vhost_fields(&v)));
 }
 
 static void send_policy(struct tenant *t, struct encoder *e) {
@@ -82,7 +95,8 @@ static void send_policy(struct tenant *t, struct encoder *e) {
     p.settings.max_messages = t->number + 1;
     policy_encode(&p, e);
     send_request(t, MR__REQUEST__WHAT_POLICY_CHANGE,
-                 NEW(policy_change, .name = p.name, .policy = {e->size, e->data}, .removed = t->call == DELETE_POLICY));
+                 NEW(policy_change, .name = p.name, .policy = {e->size, e->data},
+                     .removed = t->call == DELETE_POLICY));
 }
 
 static void send_copy(struct tenant *t) {
@@ -93,15 +107,17 @@ static void send_copy(struct tenant *t) {
         Mr__Settings message;
         settings_default(&settings);
         settings_fill_message(&settings, &message);
-        send_request(t, MR__REQUEST__WHAT_MAILBOX_CREATE, NEW(mailbox_create, .name = queue, .settings = &message));
+        send_request(t, MR__REQUEST__WHAT_MAILBOX_CREATE,
+                     NEW(mailbox_create, .name = queue, .settings = &message));
     } else if (t->call == DELETE_QUEUE) {
         send_request(t, MR__REQUEST__WHAT_MAILBOX_DELETE, NEW(mailbox_name, .name = queue));
     } else if (t->call == BIND) {
         struct exchange_change change = {.action = EXCHANGE_BIND, .exchange = PREFIX "amq.fanout"};
         name_copy(change.binding.mailbox, queue);
         exchange_change_encode(&change, &e);
-        send_request(t, MR__REQUEST__WHAT_EXCHANGE_CHANGE,
-                     NEW(exchange_change, .exchange = change.exchange, .mailbox = queue, .change = {e.size, e.data}));
+        send_request(
+            t, MR__REQUEST__WHAT_EXCHANGE_CHANGE,
+            NEW(exchange_change, .exchange = change.exchange, .mailbox = queue, .change = {e.size, e.data}));
     } else if (t->call == SET_POLICY || t->call == DELETE_POLICY) {
         send_policy(t, &e);
     } else {
@@ -173,7 +189,8 @@ static const char *difference(const struct model *model, const struct metadata *
         return "the marker";
     if (has_records && model->host == (v ? ABSENT : PRESENT))
         return "the record";
-    return v && v->limits[VHOST_QUEUES] != (model->limited ? model->limit : VHOST_UNLIMITED) ? "the limit" : NULL;
+    return v && v->limits[VHOST_QUEUES] != (model->limited ? model->limit : VHOST_UNLIMITED) ? "the limit"
+                                                                                             : NULL;
 }
 
 static void check_metadata(struct sim *s, const struct tenant *t) {
@@ -206,7 +223,8 @@ static void on_frame(struct session *c, const struct frame *frame) {
     bool done_before = t->call == DELETE_HOST && t->repeated && m->code == ERR_NOT_FOUND;
     bool too_early = t->call == LIMIT_HOST && !t->had_records && m->code == ERR_VERSION;
     if (!done_before && !too_early && m->code != (exceeds_limit(t) ? ERR_LIMIT : ERR_OK))
-        sim_violation(s, "tenant", "call %d has the wrong result %s: %s", t->call, err_name((int)m->code), m->text);
+        sim_violation(s, "tenant", "call %d has the wrong result %s: %s", t->call, err_name((int)m->code),
+                      m->text);
     if (m->code == ERR_LIMIT)
         sim_count(s, RARE_vhost_limits);
     else if (!too_early)
@@ -228,8 +246,9 @@ static void on_lost(struct session *c) {
 static const struct session_calls calls = {.open = on_lost, .frame = on_frame, .lost = on_lost};
 
 static void draw_call(struct sim *s, struct tenant *t) {
-    static const enum call drawn[] = {CREATE_HOST, LIMIT_HOST, DELETE_HOST,  DECLARE,    DECLARE,    DECLARE,
-                                      BIND,        BIND,       DELETE_QUEUE, SET_POLICY, SET_POLICY, DELETE_POLICY};
+    static const enum call drawn[] = {CREATE_HOST,  LIMIT_HOST, DELETE_HOST, DECLARE,
+                                      DECLARE,      DECLARE,    BIND,        BIND,
+                                      DELETE_QUEUE, SET_POLICY, SET_POLICY,  DELETE_POLICY};
     enum call call = drawn[rng_below(&t->rng, sizeof drawn / sizeof *drawn)];
     t->number = (unsigned)rng_below(&t->rng, QUEUES);
     t->call = is_possible(t, call) ? call : NO_CALL;

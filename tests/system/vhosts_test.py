@@ -89,8 +89,8 @@ class Hosts(harness.Case):
         self.assertIn('max-queues', self.cluster.cli('mailbox create vh.small.r', check=False).stderr)
         self.assertEqual(api(self.node, 'PUT', 'queues/small/r', {})[0], 400)
         self.assertEqual(api(self.node, 'POST', 'bindings/small/e/amq.topic/q/q', {})[0], 400)
-        for metric in ('usage', 'limit'):
-            harness.until(lambda m=metric: self.node.metric(f'mailroom_vhost_{m}', vhost='small', resource='queues') == 1)
+        for metric in ('mailroom_vhost_usage', 'mailroom_vhost_limit'):
+            harness.until(lambda m=metric: self.node.metric(m, vhost='small', resource='queues') == 1)
         channel.queue_delete('q')
         channel.queue_declare('r')
         channel.queue_bind('r', 'amq.topic')
@@ -103,7 +103,8 @@ class Hosts(harness.Case):
             bindings=[dict(source='amq.topic', vhost='gone', destination='amq.fanout', destination_type='exchange')],
             policies=[dict(name='p', vhost='gone', pattern='', definition={'max-length': 1})]))
         self.cluster.user('ruled', '--publish vh.gone.* --consume vh.gone*')
-        closed = [node.pika(user, virtual_host='gone') for node in self.cluster.nodes for user in (None, login('tenant'))]
+        closed = [node.pika(user, virtual_host='gone')
+                  for node in self.cluster.nodes for user in (None, login('tenant'))]
         stays = self.node.pika(login('tenant'), virtual_host='gone2')
         self.assertEqual([api(self.node, 'DELETE', 'vhosts/gone', user=login('boss'))[0] for _ in 'ab'], [204, 404])
         for connection in closed:
@@ -136,7 +137,8 @@ class Alone(harness.Case):
     def test_a_host_above_its_limits_is_restored(self):
         cluster = self.start()
         for line in ('vhost create empty', 'mailbox create vh.a.q', 'mailbox create vh.a.r', 'publish vh.a.q 1 2 3',
-                     'publish vh.a.r 4', 'vhost update a --max-queues 1 --max-messages 0 --tags 1,true', 'backup saved'):
+                     'publish vh.a.r 4', 'vhost update a --max-queues 1 --max-messages 0 --tags 1,true',
+                     'backup saved'):
             cluster.cli(line)
         before = cluster.cli('definitions export').stdout
         connection = cluster['n1'].proton(virtual_host='vhost:a')
@@ -158,10 +160,14 @@ class Alone(harness.Case):
         old.program = earlier.V0_3.mailroomd
         cluster.start()
         self.assertEqual(api(old, 'PUT', 'vhosts/old')[0], 201)
-        self.assertEqual([api(node, 'PUT', f'vhosts/{name}')[0] for name in ('old', 'new', 'gone')], [204, 201, 201])
+        body = dict(description='text', default_queue_type='classic')
+        self.assertEqual([api(node, 'PUT', f'vhosts/{v}', body)[0] for v in ('old', 'new', 'gone')], [204, 201, 201])
+        self.assertEqual(api(node, 'POST', 'bindings/gone/e/amq.topic/e/amq.fanout', {})[0], 201)
+        cluster.user('ruled', '--publish vh.gone.*')
         for line in ('mailbox create vh.gone.q', 'mailbox create vh.used.q', 'policy set p . --ttl 1s --vhost gone'):
             cluster.cli(line)
         self.assertEqual([api(node, 'DELETE', 'vhosts/gone')[0] for _ in 'ab'], [204, 404])
+        self.assertNotIn('gone', node.cli('definitions export').stdout)
         self.assertIn('upgraded', node.cli('vhost update old --max-queues 1', check=False).stderr)
         for one in (old, node):
             one.cli('definitions apply -', input='{"vhosts": [{"name": "/", "metadata": {"description": "text"}}]}')

@@ -33,7 +33,8 @@ static Mr__VhostInfo *info_of(struct controller *c, const struct vhost *v) {
                                           [VHOST_BINDINGS] = metadata_vhost_bindings(c->metadata, v->prefix),
                                           [VHOST_MESSAGES] = (uint64_t)stored.messages,
                                           [VHOST_BYTES] = (uint64_t)stored.bytes};
-    return PART(c, vhost_info, .prefix = (char *)v->prefix, .record = record_of(c, v), .n_usage = VHOST_LIMITS,
+    return PART(c, vhost_info, .prefix = (char *)v->prefix, .record = record_of(c, v),
+                .n_usage = VHOST_LIMITS,
                 .usage = memcpy(controller_part(c, sizeof usage), usage, sizeof usage));
 }
 
@@ -56,8 +57,8 @@ void on_vhost_list(struct controller_link *l, const Mr__Request *m) {
         v = asked->name[0] ? NULL : vhost_next(v);
     }
     controller_respond(l, m->request,
-                       NEW(response, .vhosts = items, .n_vhosts = count, .vhosts_next = (char *)(v ? v->prefix : ""),
- .incomplete = all == &room));
+                       NEW(response, .vhosts = items, .n_vhosts = count,
+                           .vhosts_next = (char *)(v ? v->prefix : ""), .incomplete = all == &room));
     vhosts_free(&room);
 }
 

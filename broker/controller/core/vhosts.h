@@ -6,7 +6,8 @@
 #include "controller/core/core.h"
 
 void on_vhost_list(struct controller_link *l, const Mr__Request *m);
-/* The command for a request to create, update or delete a host. False: *detail is the reply, perhaps ERR_OK. */
+/* The command for a request to create, update or delete a host. False: *detail is the reply, perhaps ERR_OK.
+ */
 bool vhosts_command_of(const struct controller *c, const Mr__Request *m, struct command *out,
                        struct err_detail *detail);
 /* Whether the host of this applied VHOST_DELETE is still being emptied. */

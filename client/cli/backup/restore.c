@@ -9,7 +9,6 @@
 #include "client/cli/backup/folder.h"
 #include "client/cli/backup/lines.h"
 #include "client/cli/definitions.h"
-#include "model/vhosts.h"
 
 struct restore {
     struct cli *cli;
@@ -19,7 +18,6 @@ struct restore {
     bool dry_run;
     struct progress progress;
     size_t changes;          /* of definitions */
-    json_t *limits;          /* of virtual hosts; they are set last */
     uint64_t stored, known;  /* messages: by this attempt; by an earlier one */
     json_t *intact, *failed; /* names of mailboxes */
     int code;                /* of the latest that has failed */
@@ -55,33 +53,6 @@ static void keep_only(struct restore *r, struct document *d) {
     d->root = document_keep(d, json_pack("{s:o, s:o}", "mailboxes", mailboxes, "exchanges", exchanges), 0);
 }
 
-/* A virtual host may have stored more than its limits, which would then make the restore wait for ever. */
-static void put_off_limits(struct restore *r, json_t *vhosts) {
-    const char *name;
-    json_t *entry;
-    json_object_foreach(vhosts, name, entry) {
-        json_t *later = json_object();
-        for (int i = VHOST_MESSAGES; i <= VHOST_BYTES; i++) {
-            json_object_set(later, vhost_limits[i].name, json_object_get(entry, vhost_limits[i].name));
-            json_object_del(entry, vhost_limits[i].name);
-        }
-        if (json_object_size(later))
-            json_object_set_nocheck(r->limits, name, later);
-        json_decref(later);
-    }
-}
-
-static int restore_limits(struct restore *r) {
-    struct document d = {.file = FOLDER_DEFINITIONS};
-    size_t changes = 0;
-    document_parse(&d, "{}", strlen("{}"));
-    json_object_set(d.root, "vhosts", r->limits);
-    int code = definitions_apply_and_print(r->cli, &d, false, &changes);
-    r->changes += changes;
-    document_free(&d);
-    return code;
-}
-
 static int restore_definitions(struct restore *r) {
     char path[PATH_MAX];
     struct document d = {.file = folder_path(&r->folder, FOLDER_DEFINITIONS, path)};
@@ -92,8 +63,6 @@ static int restore_definitions(struct restore *r) {
     int code = r->folder.error.code ? EXIT_DONE : definitions_read(r->cli, path, &d);
     if (d.root && json_object_size(r->only))
         keep_only(r, &d);
-    if (!r->dry_run)
-        put_off_limits(r, json_object_get(d.root, "vhosts"));
     if (d.root && !cli_credentials(r->cli) && json_object_size(json_object_get(d.root, "users"))) {
         cli_warn(r->cli, "users are left out, because the cluster has no logins");
         json_object_del(d.root, "users");
@@ -263,15 +232,12 @@ static int restore_all(struct restore *r) {
     if (code != EXIT_DONE)
         return code;
     restore_messages(r);
-    if (json_object_size(r->limits) && !r->folder.error.code)
-        code = restore_limits(r);
-    return code == EXIT_DONE ? report(r) : code;
+    return report(r);
 }
 
 static int run_restore(struct cli *cli, char **argv) {
     struct restore r = {.cli = cli,
                         .only = json_object(),
-                        .limits = json_object(),
                         .intact = json_array(),
                         .failed = json_array(),
                         .progress = {"read", isatty(STDERR_FILENO) ? PROGRESS_TERMINAL : PROGRESS_LINES}};
@@ -290,7 +256,6 @@ static int run_restore(struct cli *cli, char **argv) {
     folder_close(&r.folder);
     json_decref(r.index);
     json_decref(r.only);
-    json_decref(r.limits);
     json_decref(r.intact);
     json_decref(r.failed);
     return code;

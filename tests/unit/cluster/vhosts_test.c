@@ -63,12 +63,13 @@ Test(vhosts, a_deletion_goes_on_in_slices_after_a_restart) {
         declare(m, i % 2 ? "vh.a." : "vh.ab.", i);
     cr_assert_eq(change(m, COMMAND_VHOST_DELETE, vhost_named("a")), ERR_OK);
     for (; metadata_vhost_deleting(m); slices++, restart(m)) {
-        cr_expect_eq(declare(m, "vh.a.", 0), ERR_NOT_FOUND);
+        cr_expect_eq(declare(m, "vh.a.", 0), ERR_INVALID);
         cr_assert_eq(change(m, COMMAND_VHOST_SWEEP, vhost_named("a")), ERR_OK);
     }
     cr_expect(slices > 2 && !metadata_vhost(m, "vh.a.") && metadata_mailboxes_count(m) == 200);
     cr_expect_eq(declare(m, "vh.a.", 0), ERR_OK);
-    cr_expect_eq(change(m, COMMAND_VHOST_SWEEP, vhost_named("a")), ERR_STALE, "a late slice spares the new host");
+    cr_expect_eq(change(m, COMMAND_VHOST_SWEEP, vhost_named("a")), ERR_STALE,
+                 "a late slice spares the new host");
     metadata_free(m);
 }
 

@@ -33,3 +33,20 @@ Test(controller_vhosts, new_commands_are_refused_until_all_nodes_are_upgraded) {
     cr_expect_not_null(metadata_vhost(w->hosts[2].core.metadata, "vh.shop."));
     world_free(w);
 }
+
+Test(controller_vhosts, a_deletion_outlasts_a_late_declaration_and_its_controller) {
+    struct world *w = world_new(3);
+    struct vhost v = vhost_named("shop");
+    world_form(w);
+    create(w);
+    struct host *leader = world_leader(w);
+    world_request(leader, 2, &(struct command){.type = COMMAND_VHOST_DELETE, .vhost.item = &v}, 0);
+    world_run(w, 50 * USEC_MS);
+    world_request(leader, 3, &(struct command){.type = COMMAND_EXCHANGE, .exchange.exchange = "vh.shop.x"},
+                  0);
+    world_run(w, 50 * USEC_MS);
+    world_kill(w, leader->index);
+    world_run(w, 3 * USEC_S);
+    cr_expect_null(metadata_vhost(world_leader(w)->core.metadata, v.prefix));
+    world_free(w);
+}
