@@ -16,7 +16,7 @@
 #include "base/xalloc.h"
 #include "journal/disk.h"
 
-enum { PIECES_MAX = 512 };
+enum { PIECES_MAX = 512, PAGE_BYTES = 4096 };
 
 struct disk_file {
     int fd;
@@ -223,6 +223,7 @@ struct disk *disk_posix(void) {
                                .sync_folder = posix_sync_folder,
                                .rename = posix_rename,
                                .remove = posix_remove,
-                               .space = posix_space};
+                               .space = posix_space,
+                               .fill_bytes = PAGE_BYTES};
     return &disk;
 }

@@ -229,18 +229,27 @@ bool store_unfilled(const struct store *s) {
     return s->spare && s->spare_filled < s->spare_bytes && !store_failed(s);
 }
 
-void store_fill(struct store *s) {
+static int write_zeros(struct store *s, size_t bytes) {
     static uint8_t zeros[STORE_FILL_STEP_BYTES]; /* always zeros */
+    size_t each = s->disk->fill_bytes ? s->disk->fill_bytes : bytes;
+    int error = 0;
+    for (size_t at = 0; at < bytes && !error; at += each) {
+        struct iovec piece = {zeros, bytes - at < each ? bytes - at : each};
+        error = s->disk->write(s->disk, s->spare, s->spare_filled + at, &piece, 1);
+    }
+    return error;
+}
+
+void store_fill(struct store *s) {
     uint64_t left = s->spare_bytes - s->spare_filled;
-    struct iovec piece = {zeros, left < sizeof zeros ? (size_t)left : sizeof zeros};
-    bool busy = s->written >= sizeof zeros;
+    size_t bytes = left < STORE_FILL_STEP_BYTES ? (size_t)left : STORE_FILL_STEP_BYTES;
+    bool busy = s->written >= STORE_FILL_STEP_BYTES;
     s->written = 0;
     if (busy || !store_unfilled(s))
         return;
-    if (s->disk->write(s->disk, s->spare, s->spare_filled, &piece, 1) != 0 ||
-        s->disk->sync(s->disk, s->spare) != 0)
+    if (write_zeros(s, bytes) != 0 || s->disk->sync(s->disk, s->spare) != 0)
         spare_close(s); /* creating the next one removes the name */
-    s->spare_filled += piece.iov_len;
+    s->spare_filled += bytes;
 }
 
 static int give_name(struct store *s, const char *from, const char *to, struct disk_file **file) {
