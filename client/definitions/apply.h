@@ -29,6 +29,7 @@ struct apply {
     struct exchanges exchanges;     /* of the cluster, with the changes so far */
     json_t *vhosts;                 /* vhosts.c: of the cluster, before any change; the document owns it */
     bool lacks_vhost_records;
+    bool vhosts_optional; /* a user who may not change them still imports the rest */
     bool writes;        /* the second pass */
     bool imports_users; /* they are from RabbitMQ's file */
     json_t *passwords;  /* passwords.c: keys by user; the document owns it */

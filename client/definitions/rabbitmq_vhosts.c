@@ -90,6 +90,7 @@ json_t *rabbitmq_vhosts(struct apply *a, const char *vhost) {
     json_t *entries = document_list(d, d->root, "vhosts"),
            *parameters = document_list(d, d->root, "parameters");
     size_t i;
+    a->vhosts_optional = true;
     if (document_get(d->root, "metadata") || document_get(d->root, "limits"))
         read_settings(a, d->root, entry_named(a, all, vhost));
     json_array_foreach(entries, i, item) {

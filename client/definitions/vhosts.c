@@ -171,10 +171,13 @@ static void entry_apply(struct apply *a, const mr_vhost *v, json_t *entry) {
         document_error(a->document, entry, "all nodes must be upgraded first%s", changes);
     if (a->writes && (old || mr_vhost_create(a->client, v, MR_TIMEOUT_DEFAULT, &a->error) == MR_EEXISTS))
         a->error.code = mr_vhost_update(a->client, v, MR_TIMEOUT_DEFAULT, &a->error);
-    if (a->error.code == MR_EDENIED && !changes[0]) /* this user's first declaration creates the host */
-        a->error.code = MR_OK;
-    else
-        apply_note(a, old ? "update" : "create", "%s", changes);
+    apply_note(a, old ? "update" : "create", "%s", changes);
+    bool may_be_left = !changes[0] || a->vhosts_optional; /* a declaration creates a host without settings */
+    if (a->error.code != MR_EDENIED || !may_be_left)
+        return;
+    a->error.code = MR_OK;
+    if (changes[0])
+        apply_skip(a, "only an administrator may set%s", changes + strlen(":"));
 }
 
 void vhosts_apply(struct apply *a) {

@@ -73,6 +73,8 @@ class Hosts(harness.Case):
         self.assertEqual(names(self.cluster, user=user), ['page29'])
         for line in ('show page00', 'update page29 --max-queues 9', 'delete page29', 'create other'):
             self.assertEqual(self.cluster.cli('vhost ' + line, user=user, check=False).returncode, 1, line)
+        file = json.dumps(dict(vhosts=[dict(name='page29', tags=['a'])], queues=[dict(name='q', vhost='page29')]))
+        self.assertIn('only an administrator', str(self.cluster.json('definitions apply -', input=file, user=user)))
 
     def test_limits_hold_on_every_way_in(self):
         self.cluster.cli('vhost create small --max-queues 1 --max-bindings 1')
