@@ -22,6 +22,7 @@ struct translation {
     struct rabbitmq_policies policies;
     json_t *mailboxes, *exchanges; /* of the new document */
     json_t *queues;                /* their mailboxes, by address; null: left out */
+    json_t *default_types;         /* of queues, by virtual host */
     json_t *left_out;              /* exchanges, as a set */
 };
 
@@ -149,18 +150,6 @@ static void read_settings(struct translation *t, json_t *queue, const char *pref
 }
 
 /* Of the queue's virtual host in this file; "undefined": the file names none. */
-static const char *default_type(struct translation *t, json_t *queue) {
-    const char *vhost = vhost_of(t, queue), *type = "undefined";
-    json_t *vhosts = document_list(t->d, t->d->root, "vhosts");
-    for (size_t i = 0; i < json_array_size(vhosts); i++) {
-        json_t *v = json_array_get(vhosts, i);
-        if (strcmp(document_text(t->d, v, "name", ""), vhost) == 0)
-            type = document_text(t->d, document_get(v, "metadata"), "default_queue_type",
-                                 document_text(t->d, v, "default_queue_type", type));
-    }
-    return type;
-}
-
 /* The gateway names the mailbox, but does not know the earlier queues of this file. NULL: left out. */
 static const char *mailbox_of(struct translation *t, const char *prefix, const char *queue, bool left_out) {
     char address[ROUTE_ADDRESS_BYTES];
@@ -188,7 +177,7 @@ static void read_queue(struct translation *t, json_t *queue) {
     type = take_text(t, arguments, "x-queue-type", type);
     bool has_type = strcmp(type, "undefined") != 0;
     if (!has_type)
-        type = default_type(t, queue);
+        type = rabbitmq_default_type(t->apply, t->default_types, vhost_of(t, queue));
     bool is_open = strcmp(type, "undefined") == 0;
     bool quorum = strstr(type, "quorum"); /* also "rabbit_quorum_queue" */
     const char *mailbox = mailbox_of(t, prefix, name, !is_open && !quorum && !strstr(type, "classic"));
@@ -329,7 +318,9 @@ void rabbitmq_translate(struct apply *a) {
                             .mailboxes = json_object(),
                             .exchanges = json_object(),
                             .queues = document_keep(d, json_object(), 0),
+                            .default_types = document_keep(d, json_object(), 0),
                             .left_out = document_keep(d, json_object(), 0)};
+    json_t *vhosts = rabbitmq_vhosts(a, t.vhost, t.default_types);
     for (size_t i = 0; i < sizeof sections / sizeof *sections; i++) {
         json_t *items = document_list(d, d->root, sections[i].key);
         for (size_t k = 0; k < json_array_size(items) && !a->error.code; k++)
@@ -337,7 +328,7 @@ void rabbitmq_translate(struct apply *a) {
     }
     policies_note_built_in(&t.policies);
     free(t.policies.items);
-    json_t *vhosts = rabbitmq_vhosts(a, t.vhost), *users = rabbitmq_users(a, t.vhost);
+    json_t *users = rabbitmq_users(a, t.vhost);
     d->root =
         document_keep(d, json_pack("{s:o, s:o}", "mailboxes", t.mailboxes, "exchanges", t.exchanges), 0);
     json_object_set_new(d->root, "users", users);

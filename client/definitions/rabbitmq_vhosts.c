@@ -41,7 +41,8 @@ static void read_limits(struct apply *a, json_t *limits, json_t *out) {
     }
 }
 
-static void read_settings(struct apply *a, json_t *source, json_t *out) {
+/* Returns the default queue type as the file has it; NULL: none. */
+static json_t *read_settings(struct apply *a, json_t *source, json_t *out) {
     json_t *all = document_keep(a->document, json_object(), 0), *value;
     const char *key;
     json_object_update(all, source);
@@ -55,13 +56,15 @@ static void read_settings(struct apply *a, json_t *source, json_t *out) {
             take_limit(key, value, out);
     }
     const char *type = document_text(a->document, all, "default_queue_type", "undefined");
+    bool has_type = type[0] && !choice_equal(type, "undefined");
     if (choice_equal(type, "quorum") || choice_equal(type, "rabbit_quorum_queue"))
         json_object_set_new(out, "default-queue-type", json_string("quorum"));
     else if (choice_equal(type, "classic") || choice_equal(type, "rabbit_classic_queue"))
         json_object_set_new(out, "default-queue-type", json_string("classic"));
-    else if (type[0] && !choice_equal(type, "undefined"))
+    else if (has_type)
         apply_skip(a, "the default queue type %s is not supported", type);
     read_limits(a, document_get(source, "limits"), out);
+    return has_type ? json_string(type) : NULL;
 }
 
 /* Almost every file describes "/", and must be usable before all nodes are upgraded. */
@@ -84,7 +87,7 @@ static void skip_without_records(struct apply *a, json_t *all) {
     json_object_clear(all);
 }
 
-json_t *rabbitmq_vhosts(struct apply *a, const char *vhost) {
+json_t *rabbitmq_vhosts(struct apply *a, const char *vhost, json_t *types) {
     struct document *d = a->document;
     json_t *all = json_object(), *item;
     json_t *entries = document_list(d, d->root, "vhosts"),
@@ -92,11 +95,11 @@ json_t *rabbitmq_vhosts(struct apply *a, const char *vhost) {
     size_t i;
     a->vhosts_optional = true;
     if (document_get(d->root, "metadata") || document_get(d->root, "limits"))
-        read_settings(a, d->root, entry_named(a, all, vhost));
+        json_object_set_new_nocheck(types, vhost, read_settings(a, d->root, entry_named(a, all, vhost)));
     json_array_foreach(entries, i, item) {
         const char *name = json_is_object(item) ? document_text(d, item, "name", "")
                                                 : document_scalar(d, item, "vhosts", "");
-        read_settings(a, item, entry_named(a, all, name));
+        json_object_set_new_nocheck(types, name, read_settings(a, item, entry_named(a, all, name)));
     }
     json_array_foreach(parameters, i, item) {
         if (strcmp(document_text(d, item, "component", ""), RABBITMQ_VHOST_LIMITS) == 0)
@@ -106,4 +109,17 @@ json_t *rabbitmq_vhosts(struct apply *a, const char *vhost) {
     if (json_object_size(all) && !a->error.code)
         skip_without_records(a, all);
     return all;
+}
+
+const char *rabbitmq_default_type(struct apply *a, json_t *types, const char *vhost) {
+    if (!json_object_get(types, vhost)) {
+        const mr_vhost_list *list;
+        int code = mr_vhosts(a->client, vhost, MR_TIMEOUT_DEFAULT, &list, &a->error);
+        if (code == MR_ENOTFOUND || code == MR_EVERSION || code == MR_EINVALID)
+            a->error.code = MR_OK;
+        const char *type = list ? list->vhosts[0]->default_queue_type : "";
+        json_object_set_new_nocheck(types, vhost, json_string(type[0] ? type : "classic"));
+        mr_info_free(list);
+    }
+    return json_string_value(json_object_get(types, vhost));
 }

@@ -133,6 +133,8 @@ class Hosts(harness.Case):
         self.apply(dict(rabbit_version='4.2.5', original_vhost_name='r0', limits={'max-queues': 0}))
         self.assertEqual([limits(self.cluster, f'r{n}') for n in range(4)], [{'queues': n} for n in range(4)])
         self.assertEqual(self.cluster.json('vhost show r2')['default_queue_type'], 'quorum')
+        self.apply(dict(queues=[dict(name='q', vhost='r2', durable=True)]))
+        self.assertEqual(harness.until(lambda: api(self.node, 'GET', 'queues/r2/q')[1].get('type')), 'quorum')
 
 
 class Alone(harness.Case):

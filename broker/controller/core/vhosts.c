@@ -69,6 +69,7 @@ static bool older_command_of(const struct controller *c, enum command_type type,
                              struct command *out, struct err_detail *detail) {
     struct vhosts room = {0};
     const struct vhost *old = vhosts_named(table_of(c, &room), given->name);
+    const char *prefix = old ? old->prefix : given->prefix;
     *detail = (struct err_detail){0};
     if (!controller_confirmed(c)) {
         err_set(detail, ERR_UNAVAILABLE, TEXT_CATCHING_UP);
@@ -76,12 +77,14 @@ static bool older_command_of(const struct controller *c, enum command_type type,
         out->type = COMMAND_EXCHANGE;
         out->exchange.internal = true;
         route_exchange_name(given->prefix, VHOST_MARKER, out->exchange.exchange);
-    } else if (!old) {
-        err_set(detail, ERR_NOT_FOUND, TEXT_NO_VHOST, given->name);
-    } else if (type == COMMAND_VHOST_DELETE && !old->prefix[0]) {
+    } else if (type == COMMAND_VHOST_DELETE && !prefix[0]) {
         err_set(detail, ERR_INVALID, TEXT_DEFAULT_VHOST_STAYS);
-    } else if (type == COMMAND_VHOST_DELETE) {
-        metadata_vhost_removal(c->metadata, old->prefix, out);
+    } else {
+        /* rules do not keep a host in use, so they may be all that is left of it */
+        bool found =
+            type == COMMAND_VHOST_DELETE ? metadata_vhost_removal(c->metadata, prefix, out) : old != NULL;
+        if (!found)
+            err_set(detail, ERR_NOT_FOUND, TEXT_NO_VHOST, given->name);
     }
     vhosts_free(&room);
     return out->type != 0;
