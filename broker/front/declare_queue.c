@@ -68,7 +68,7 @@ bool queue_resolve(struct declarer *d, struct queue_mailbox *q) {
     q->exists = found->settings;
     q->default_quorum = found->default_quorum;
     if (q->exists) {
-        q->incomplete = found->keeps_arguments && !found->declared->recorded;
+        q->incomplete = found->keeps_arguments && !mr_declared_complete(found->declared);
         snprintf(q->recorded, sizeof q->recorded, "%s", q->incomplete ? found->declared->arguments : "");
         q->settings = *found->declared->own;
         memcpy(q->settings.owner, found->settings->owner, sizeof q->settings.owner);

@@ -202,6 +202,8 @@ static int list(struct cli *cli, char **argv) {
                    declared_note("exchange", x->name, x->declared.name, note), exchange_type_word(x->type),
                    x->auto_delete ? ", auto-delete" : "", x->internal ? ", internal" : "",
                    x->delayed ? ", delayed" : "", x->alternate[0] ? ", alternate " : "", x->alternate);
+        if (x->policy_alternate[0])
+            print_line(stdout, "  alternate %s, from a policy", x->policy_alternate);
         for (size_t k = 0; k < x->bindings_count; k++)
             print_binding(x->bindings[k], &names);
     }

@@ -40,7 +40,7 @@ static char *definition_of(const char *alternate, int strategy) {
 static int set(struct cli *cli, char **argv) {
     struct settings_args s;
     struct positionals p;
-    mr_policy policy = {.struct_size = sizeof policy, .settings = &s.settings};
+    mr_full_policy policy = {.struct_size = sizeof policy, .settings = &s.settings};
     bool of_operator = false;
     int target = MR_APPLY_TO_ALL, strategy = -1;
     const char *alternate = NULL;
@@ -87,7 +87,7 @@ static int set(struct cli *cli, char **argv) {
     char *definition = definition_of(alternate, strategy);
     policy.definition = definition;
     mr_error error;
-    code = mr_policy_set(cli->client, &policy, MR_TIMEOUT_DEFAULT, &error);
+    code = mr_full_policy_set(cli->client, &policy, MR_TIMEOUT_DEFAULT, &error);
     free(definition);
     return code == MR_OK ? cli_done(cli, "set", policy.name) : cli_fail(cli, &error);
 }
@@ -112,7 +112,7 @@ static int delete_policy(struct cli *cli, char **argv) {
     return cli_done(cli, "deleted", p.items[0]);
 }
 
-static const char *reach_note(const mr_policy *p) {
+static const char *reach_note(const mr_full_policy *p) {
     if ((p->flags & POLICY_NO_QUEUES) == POLICY_NO_QUEUES)
         return p->apply_to == MR_APPLY_TO_EXCHANGES ? ", only for exchanges" : ", for no queues";
     if (p->flags & MR_POLICY_ONLY_CLASSIC)
@@ -120,7 +120,7 @@ static const char *reach_note(const mr_policy *p) {
     return p->flags & MR_POLICY_ONLY_QUORUM ? ", only for quorum queues" : "";
 }
 
-static void print_policy(const mr_policy *p) {
+static void print_policy(const mr_full_policy *p) {
     struct mailbox_settings s;
     settings_from_public(p->settings, &s, NULL);
     print_line(stdout, "%s%s: virtual host '%s', pattern '%s', priority %" PRId64 "%s", p->name,
@@ -136,7 +136,7 @@ static void print_policy(const mr_policy *p) {
 
 static int list(struct cli *cli, char **argv) {
     struct positionals p;
-    const mr_policy_list *all;
+    const mr_full_policy_list *all;
     mr_error error;
     int code = cli_begin(cli, NULL, argv, &p, "");
     if (code != EXIT_DONE)

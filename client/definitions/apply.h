@@ -24,7 +24,7 @@ struct apply {
     struct definitions_result *result;
     struct document *document;
     struct existing existing;
-    const mr_policy_list *policies; /* of the cluster, before any change; NULL: not fetched */
+    const mr_full_policy_list *policies; /* of the cluster, before any change; NULL: not fetched */
     json_t *defined;                /* the mailboxes of the document, by name */
     struct exchanges exchanges;     /* of the cluster, with the changes so far */
     json_t *vhosts;                 /* vhosts.c: of the cluster, before any change; the document owns it */
@@ -58,8 +58,8 @@ bool table_read(struct document *d, json_t *mapping, const char *key, struct enc
 const char *table_text(struct document *d, struct arguments table);
 void mailboxes_apply(struct apply *a);
 
-json_t *policy_export(const mr_policy *p);
-json_t *policies_export(const mr_policy_list *list);
+json_t *policy_export(const mr_full_policy *p);
+json_t *policies_export(const mr_full_policy_list *list);
 /* Adds an error if it is not. pattern: that of `source`; may be NULL. */
 bool pattern_valid(struct document *d, json_t *source, const char *pattern);
 void policies_apply(struct apply *a);

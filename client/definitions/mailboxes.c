@@ -91,8 +91,8 @@ static json_t *mailbox_export(const mr_declared *declared, const mr_subscription
     settings_from_public(declared->own, &s, NULL);
     s.no_default |= !subscription_find(list, "default");
     json_t *mailbox = settings_export(&s, 0), *subscriptions = json_object();
-    if (declared->chosen)
-        json_object_set_new(mailbox, "chosen", chosen_export(declared->chosen));
+    if (mr_declared_chosen(declared))
+        json_object_set_new(mailbox, "chosen", chosen_export(mr_declared_chosen(declared)));
     if (needs_arguments(declared, &s))
         json_object_set_new(mailbox, "arguments", json_string(declared->arguments));
     for (size_t i = 0; i < list->count; i++) {
@@ -275,7 +275,7 @@ static const char *arguments_read(struct document *d, json_t *mailbox) {
     return text;
 }
 
-/* As mr_declared.chosen. */
+/* As mr_declared_chosen. */
 static unsigned chosen_read(struct document *d, json_t *mailbox, const struct mailbox_settings *own) {
     json_t *keys = document_list(d, mailbox, "chosen");
     struct declaration declared = {.own = *own};
@@ -317,7 +317,7 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
         return 0;
     if (existing) {
         wanted.no_default = has.no_default; /* it only acts at creation */
-        mailbox_update(a, name, mailbox, &has, &wanted, chosen & ~existing->chosen);
+        mailbox_update(a, name, mailbox, &has, &wanted, chosen & ~mr_declared_chosen(existing));
     } else {
         mr_settings settings;
         settings_to_public(&wanted, &settings);

@@ -9,7 +9,7 @@
 #include "client/lib/settings_public.h"
 #include "model/policy_table.h"
 
-json_t *policy_export(const mr_policy *p) {
+json_t *policy_export(const mr_full_policy *p) {
     struct mailbox_settings s;
     settings_from_public(p->settings, &s, NULL);
     json_t *out = json_object();
@@ -31,7 +31,7 @@ json_t *policy_export(const mr_policy *p) {
     return out;
 }
 
-json_t *policies_export(const mr_policy_list *list) {
+json_t *policies_export(const mr_full_policy_list *list) {
     json_t *all = json_array();
     for (size_t i = 0; i < list->count; i++)
         json_array_append_new(all, policy_export(list->policies[i]));
@@ -41,16 +41,16 @@ json_t *policies_export(const mr_policy_list *list) {
 /* ---- apply ---- */
 
 struct wanted {
-    mr_policy policy;
+    mr_full_policy policy;
     mr_settings settings;
     size_t position;
 };
 
-static void policy_place(struct document *d, const mr_policy *p) {
+static void policy_place(struct document *d, const mr_full_policy *p) {
     rabbitmq_place(d, p->flags & MR_POLICY_OPERATOR ? "operator policy" : "policy", p->name, p->vhost);
 }
 
-static bool same_name(const mr_policy *a, const mr_policy *b) {
+static bool same_name(const mr_full_policy *a, const mr_full_policy *b) {
     return strcmp(a->name, b->name) == 0 && strcmp(a->vhost, b->vhost) == 0 &&
            !((a->flags ^ b->flags) & MR_POLICY_OPERATOR);
 }
@@ -67,7 +67,8 @@ bool pattern_valid(struct document *d, json_t *source, const char *pattern) {
 }
 
 /* Adds the definition and its settings, as the cluster will. */
-static void definition_read(struct document *d, json_t *entry, mr_policy *p, struct mailbox_settings *s) {
+static void definition_read(struct document *d, json_t *entry, mr_full_policy *p,
+                            struct mailbox_settings *s) {
     const char *alternate = document_text(d, entry, "alternate", NULL);
     const char *strategy = document_text(d, entry, POLICY_KEY_STRATEGY, NULL);
     struct policy defined = {.flags = p->flags, .fields = p->fields, .settings = *s};
@@ -103,11 +104,11 @@ static void policy_read(struct apply *a, json_t *entry, const char *name, struct
                                        "operator", "definition", "alternate", POLICY_KEY_STRATEGY, NULL};
     struct document *d = a->document;
     struct mailbox_settings s;
-    mr_policy *p = &out->policy;
-    *p = (mr_policy){.struct_size = sizeof *p,
-                     .name = name ? name : document_text(d, entry, "name", ""),
-                     .vhost = document_text(d, entry, "vhost", "/"),
-                     .flags = document_flag(d, entry, "operator", false) ? MR_POLICY_OPERATOR : 0};
+    mr_full_policy *p = &out->policy;
+    *p = (mr_full_policy){.struct_size = sizeof *p,
+                          .name = name ? name : document_text(d, entry, "name", ""),
+                          .vhost = document_text(d, entry, "vhost", "/"),
+                          .flags = document_flag(d, entry, "operator", false) ? MR_POLICY_OPERATOR : 0};
     policy_place(d, p);
     if (!p->name[0] || strlen(p->name) > POLICY_NAME_BYTES_MAX)
         document_invalid(d, entry, "name", "1 to 255 bytes");
@@ -127,8 +128,8 @@ static void policy_read(struct apply *a, json_t *entry, const char *name, struct
 }
 
 /* True: it is new. */
-static bool policy_apply(struct apply *a, const mr_policy *p) {
-    const mr_policy *old = NULL;
+static bool policy_apply(struct apply *a, const mr_full_policy *p) {
+    const mr_full_policy *old = NULL;
     for (size_t i = 0; i < a->policies->count && !old; i++)
         old = same_name(a->policies->policies[i], p) ? a->policies->policies[i] : NULL;
     json_t *has = old ? policy_export(old) : NULL, *wanted = policy_export(p);
@@ -138,7 +139,7 @@ static bool policy_apply(struct apply *a, const mr_policy *p) {
         document_error(a->document, NULL, "for its definition or apply-to, all nodes must be upgraded first");
     } else if (!json_equal(has, wanted)) {
         if (a->writes)
-            mr_policy_set(a->client, p, MR_TIMEOUT_DEFAULT, &a->error);
+            mr_full_policy_set(a->client, p, MR_TIMEOUT_DEFAULT, &a->error);
         apply_note(a, old ? "replace" : "create", "%s", "");
     }
     json_decref(has);

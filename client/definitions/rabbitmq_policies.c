@@ -145,15 +145,15 @@ static void translate(struct rabbitmq_policies *all, struct rabbitmq_policy *p, 
     else if (!of_exchanges)
         apply_skip(all->apply, "it applies to no classic or quorum queue");
     settings_to_public(&defined.settings, &settings);
-    const mr_policy out = {.name = unique_name(all, p),
-                           .vhost = p->vhost,
-                           .pattern = p->pattern,
-                           .settings = &settings,
-                           .fields = defined.fields,
-                           .flags = defined.flags,
-                           .priority = p->priority,
-                           .definition = all->typed ? table_text(d, definition) : "",
-                           .apply_to = all->typed ? p->target : policy_target_of(defined.flags)};
+    const mr_full_policy out = {.name = unique_name(all, p),
+                                .vhost = p->vhost,
+                                .pattern = p->pattern,
+                                .settings = &settings,
+                                .fields = defined.fields,
+                                .flags = defined.flags,
+                                .priority = p->priority,
+                                .definition = all->typed ? table_text(d, definition) : "",
+                                .apply_to = all->typed ? p->target : policy_target_of(defined.flags)};
     if (all->typed || policy_is_for_queues(&defined))
         json_array_append_new(all->translated, policy_export(&out));
 }
@@ -161,7 +161,7 @@ static void translate(struct rabbitmq_policies *all, struct rabbitmq_policy *p, 
 /* ---- reading ---- */
 
 static bool cluster_keeps_definitions(struct apply *a) {
-    const mr_policy_list *list = NULL;
+    const mr_full_policy_list *list = NULL;
     mr_policies_in(a->client, "/", MR_TIMEOUT_DEFAULT, &list, &a->error);
     bool keeps = list && list->keeps_definitions;
     mr_info_free(list);

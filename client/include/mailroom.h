@@ -881,9 +881,13 @@ typedef struct mr_declared {
     const char *policy, *operator_policy;    /* "": none */
     unsigned policy_fields, operator_fields; /* MR_UPDATE_*: the settings that they decide */
     const mr_settings *ignored;              /* of a later AMQP declaration that had no effect; NULL: none */
-    unsigned chosen; /* MR_UPDATE_*: an update has set these to a default, which now goes before a policy */
-    int recorded;    /* 1: `arguments` are complete; 0: an earlier release may have left some out */
 } mr_declared;
+
+/* These two take a pointer that the library has returned, not one to a copy. The first gives the settings
+ * (MR_UPDATE_*) that an update has set to their default, which now goes before a policy. */
+MR_API unsigned mr_declared_chosen(const mr_declared *declared);
+/* 0: the mailbox has no `arguments`, or an earlier release may have left some out. */
+MR_API int mr_declared_complete(const mr_declared *declared);
 
 typedef struct mr_mailbox_info {
     const char *name;
@@ -934,20 +938,11 @@ typedef struct mr_policy {
     unsigned fields; /* MR_UPDATE_*: the settings that it has. The others are not read */
     unsigned flags;  /* MR_POLICY_* */
     int64_t priority;
-    /* A JSON object with RabbitMQ's keys, such as "alternate-exchange"; may be NULL. It is kept as given, and
-     * supplies the settings that `fields` does not name. */
-    const char *definition;
-    /* MR_APPLY_TO_*. In a list, `flags` has the types of queues that remain for the definition's keys; both
-     * MR_POLICY_ONLY_* mean none. */
-    int64_t apply_to;
 } mr_policy;
 
 typedef struct mr_policy_list {
     size_t count;
     const mr_policy *const *policies; /* highest priority first; then oldest first */
-    size_t total;                     /* of all virtual hosts */
-    int keeps_definitions; /* 0: until all nodes have release 0.4, a definition or a later MR_APPLY_TO_* than
-                              MR_APPLY_TO_QUORUM gives MR_EVERSION */
 } mr_policy_list;
 
 /* Create or replace a policy. Returns when all mailboxes have the result. These three calls give
@@ -956,10 +951,39 @@ MR_API int mr_policy_set(mr_client *client, const mr_policy *policy, int64_t tim
 /* flags: MR_POLICY_OPERATOR or 0. MR_ENOTFOUND. */
 MR_API int mr_policy_delete(mr_client *client, const char *vhost, const char *name, unsigned flags,
                             int64_t timeout_ms, mr_error *error);
+/* Leaves out the policies that apply to no queues. */
 MR_API int mr_policies(mr_client *client, int64_t timeout_ms, const mr_policy_list **list, mr_error *error);
+
+/* The fields of mr_policy, and what else was said about the policy. */
+typedef struct mr_full_policy {
+    size_t struct_size;
+    const char *name, *vhost, *pattern;
+    const mr_settings *settings;
+    unsigned fields, flags;
+    int64_t priority;
+    /* A JSON object with RabbitMQ's keys, such as "alternate-exchange"; may be NULL. It is kept as given, and
+     * supplies the settings that `fields` does not name. */
+    const char *definition;
+    /* MR_APPLY_TO_*. In a list, `flags` has the types of queues that remain for the definition's keys; both
+     * MR_POLICY_ONLY_* mean none. */
+    int64_t apply_to;
+} mr_full_policy;
+
+typedef struct mr_full_policy_list {
+    size_t count;
+    const mr_full_policy *const *policies; /* ordered as in mr_policy_list */
+    size_t total;                          /* of all virtual hosts */
+    int keeps_definitions; /* 0: until all nodes have release 0.4, a definition or a later MR_APPLY_TO_* than
+                              MR_APPLY_TO_QUORUM gives MR_EVERSION */
+} mr_full_policy_list;
+
+/* As mr_policy_set, which keeps the keys of a definition that are no settings. This call replaces them too.
+ */
+MR_API int mr_full_policy_set(mr_client *client, const mr_full_policy *policy, int64_t timeout_ms,
+                              mr_error *error);
 /* The policies of one virtual host; NULL: of all. */
 MR_API int mr_policies_in(mr_client *client, const char *vhost, int64_t timeout_ms,
-                          const mr_policy_list **list, mr_error *error);
+                          const mr_full_policy_list **list, mr_error *error);
 
 /* What a virtual host can be limited in; docs/tenants.md says what happens at each limit. */
 enum {
@@ -1100,7 +1124,7 @@ typedef struct mr_resolved {
     const mr_settings *settings; /* NULL: the mailbox does not exist; this is the name for it */
     const mr_declared *declared; /* NULL: the same */
     int default_quorum;          /* 1: the default queue type of its virtual host is quorum */
-    int keeps_arguments;         /* 1: all nodes have release 0.4, so mr_declared.recorded can be 1 */
+    int keeps_arguments;         /* 1: all nodes have release 0.4, so mr_declared_complete can be 1 */
 } mr_resolved;
 
 /* Find the mailbox for a queue address. */

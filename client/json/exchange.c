@@ -63,13 +63,13 @@ char *json_exchanges_line(const mr_exchange_list *list, const char *vhost, struc
         if (!declared_in_vhost(vhost, x->name))
             continue;
         add_object(&out, !listed++,
-                   json_pack("{s:o, s:s, s:o, s:b, s:b, s:b, s:o, s:o, s:o, s:b, s:o}", "name",
+                   json_pack("{s:o, s:s, s:o, s:b, s:b, s:b, s:o, s:o, s:o, s:b, s:o, s:o}", "name",
                              json_name(x->name), "type", exchange_type_word(x->type), "alternate",
                              json_name(x->alternate), "auto_delete", x->auto_delete, "internal", x->internal,
                              "delayed", x->delayed, "vhost", json_vhost(x->name), "declared_name",
                              json_name(x->declared.name), "alternate_declared_name",
                              json_exchange_name(x->alternate), "durable", !x->declared.transient, "arguments",
-                             json_exchange_arguments(x)));
+                             json_exchange_arguments(x), "policy_alternate", json_name(x->policy_alternate)));
         add_text(&out, ",\"bindings\":[");
         for (size_t k = 0; k < x->bindings_count; k++) {
             add_object(&out, !k, binding_json(x->bindings[k], names));

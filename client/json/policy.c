@@ -5,17 +5,17 @@ const char *const policy_targets[] = {"all", "classic", "quorum", "queues", "exc
 const char *const policy_strategies[] = {"at-most-once", "at-least-once", NULL};
 
 /* The types of queues that the policy reaches; if none, what it was said to apply to. */
-static const char *reach_of(const mr_policy *p) {
+static const char *reach_of(const mr_full_policy *p) {
     bool classic = !(p->flags & MR_POLICY_ONLY_QUORUM), quorum = !(p->flags & MR_POLICY_ONLY_CLASSIC);
     if (classic != quorum)
         return policy_targets[classic ? MR_APPLY_TO_CLASSIC : MR_APPLY_TO_QUORUM];
     return policy_targets[classic ? MR_APPLY_TO_ALL : p->apply_to];
 }
 
-json_t *json_policies(const mr_policy_list *list, const char *vhost) {
+json_t *json_policies(const mr_full_policy_list *list, const char *vhost) {
     json_t *all = json_array();
     for (size_t i = 0; i < list->count; i++) {
-        const mr_policy *p = list->policies[i];
+        const mr_full_policy *p = list->policies[i];
         if (!policy_in_vhost(p, vhost))
             continue;
         json_array_append_new(

@@ -15,10 +15,10 @@ extern const char *const policy_strategies[];
 #define POLICY_ALTERNATE_NEEDS     "an ordinary policy that applies to all or to exchanges"
 
 /* vhost NULL: any. */
-static inline bool policy_in_vhost(const mr_policy *p, const char *vhost) {
+static inline bool policy_in_vhost(const mr_full_policy *p, const char *vhost) {
     return !vhost || strcmp(p->vhost, vhost) == 0;
 }
-json_t *json_policies(const mr_policy_list *list, const char *vhost);
+json_t *json_policies(const mr_full_policy_list *list, const char *vhost);
 /* Sets "arguments", "policy", "operator_policy", and "origins" for the settings that these decide. */
 void json_set_origins(json_t *mailbox, const mr_declared *declared);
 /* mailbox.c: the settings that `fields` (MR_UPDATE_*) names. */

@@ -13,6 +13,8 @@ static_assert((int)MR_POLICY_OPERATOR == POLICY_OPERATOR &&
                   (int)MR_POLICY_ONLY_QUORUM == POLICY_ONLY_QUORUM,
               "the flags are passed on as they are");
 static_assert((int)MR_APPLY_TO_STREAMS == POLICY_TO_STREAMS, "so are the targets");
+static_assert(offsetof(mr_full_policy, definition) == sizeof(mr_policy),
+              "a full policy begins with a policy");
 
 #define NO_DEFINITION "{}"
 
@@ -35,18 +37,34 @@ static const char *json_piece(struct info *info, struct arguments table) {
     return piece;
 }
 
+/* The public struct keeps the size that it has in release 0.3. */
+struct declared {
+    mr_declared public;
+    unsigned chosen;
+    bool complete;
+};
+
+unsigned mr_declared_chosen(const mr_declared *declared) {
+    return declared ? ((const struct declared *)declared)->chosen : 0;
+}
+
+int mr_declared_complete(const mr_declared *declared) {
+    return declared && ((const struct declared *)declared)->complete;
+}
+
 const mr_declared *declared_read(struct info *info, ProtobufCBinaryData bytes, const mr_settings *in_force) {
-    mr_declared *out = info_piece(info, sizeof *out);
+    struct declared *all = info_piece(info, sizeof *all);
+    mr_declared *out = &all->public;
     struct mailbox_settings s;
     struct declaration d;
-    *out = (mr_declared){.own = in_force, .arguments = "", .policy = "", .operator_policy = ""};
+    *all = (struct declared){{.own = in_force, .arguments = "", .policy = "", .operator_policy = ""}};
     if (!bytes.len || settings_from_public(in_force, &s, NULL) != ERR_OK ||
         !declaration_decode(bytes.data, bytes.len, &s, &d))
         return out;
+    all->chosen = settings_chosen_defaults(&d);
+    all->complete = d.typed;
     *out = (mr_declared){.own = settings_equal(&d.own, &s) ? in_force : settings_piece(info, &d.own),
                          .arguments = d.typed ? json_piece(info, d.arguments) : text_piece(info, d.text),
-                         .chosen = settings_chosen_defaults(&d),
-                         .recorded = d.typed,
                          .policy = text_piece(info, d.policies[POLICY_ORDINARY].name),
                          .operator_policy = text_piece(info, d.policies[POLICY_OF_OPERATOR].name),
                          .policy_fields = d.policies[POLICY_ORDINARY].fields,
@@ -68,7 +86,7 @@ unsigned policy_change_level(const Mr__PolicyChange *m) {
     return m->target || strlen(m->definition) > strlen(NO_DEFINITION) ? LEVEL_TENANTS : LEVEL_SAFETY;
 }
 
-static int change(mr_client *c, const mr_policy *in, bool removed, int64_t timeout_ms, mr_error *error) {
+static int change(mr_client *c, const mr_full_policy *in, bool removed, int64_t timeout_ms, mr_error *error) {
     struct policy p = {.priority = in->priority, .flags = in->flags, .fields = in->fields};
     struct err_detail detail;
     int code = flags_check(in->flags, POLICY_FLAGS, "flags", error);
@@ -105,54 +123,64 @@ static int change(mr_client *c, const mr_policy *in, bool removed, int64_t timeo
     return code;
 }
 
-int mr_policy_set(mr_client *c, const mr_policy *policy, int64_t timeout_ms, mr_error *error) {
-    mr_policy given;
+int mr_full_policy_set(mr_client *c, const mr_full_policy *policy, int64_t timeout_ms, mr_error *error) {
+    mr_full_policy given;
     int code = argument_check(policy, "policy", error);
     if (code == MR_OK)
         code = options_copy(&given, sizeof given, policy, "policy", error);
-    if (code == MR_OK && !given.definition && policy->struct_size > offsetof(mr_policy, definition))
+    if (code == MR_OK && !given.definition)
         given.definition = NO_DEFINITION;
+    return code == MR_OK ? change(c, &given, false, timeout_ms, error) : code;
+}
+
+int mr_policy_set(mr_client *c, const mr_policy *policy, int64_t timeout_ms, mr_error *error) {
+    mr_full_policy given = {0};
+    int code = argument_check(policy, "policy", error);
+    if (code == MR_OK)
+        code = options_copy(&given, sizeof *policy, policy, "policy", error);
     return code == MR_OK ? change(c, &given, false, timeout_ms, error) : code;
 }
 
 int mr_policy_delete(mr_client *c, const char *vhost, const char *name, unsigned flags, int64_t timeout_ms,
                      mr_error *error) {
-    return change(c, &(mr_policy){.name = name, .vhost = vhost, .pattern = "", .flags = flags}, true,
+    return change(c, &(mr_full_policy){.name = name, .vhost = vhost, .pattern = "", .flags = flags}, true,
                   timeout_ms, error);
 }
 
 /* The items of a list lie in memory in their order. */
 static int by_priority(const void *a, const void *b) {
-    const mr_policy *x = *(const mr_policy *const *)a, *y = *(const mr_policy *const *)b;
+    const mr_full_policy *x = *(const mr_full_policy *const *)a, *y = *(const mr_full_policy *const *)b;
     if (x->priority != y->priority)
         return x->priority > y->priority ? -1 : 1;
     return x < y ? -1 : x > y;
 }
 
-static const mr_policy_list *list_new(const struct policy_scope *all, size_t total, bool typed) {
-    struct info *info = info_new(NULL, sizeof(mr_policy_list));
-    mr_policy **items = info_list(info, all->count, sizeof **items);
-    mr_policy_list *list = info_public(info);
+static const mr_full_policy_list *list_new(const struct policy_scope *all, size_t item_size, size_t total,
+                                           bool typed) {
+    struct info *info = info_new(NULL, sizeof(mr_full_policy_list));
+    mr_full_policy **items = info_list(info, all->count, sizeof **items);
+    mr_full_policy_list *list = info_public(info);
     for (size_t i = 0; i < all->count; i++) {
         const struct policy *p = all->items[i];
-        *items[i] = (mr_policy){.struct_size = sizeof(mr_policy),
-                                .name = info_text(info, p->name),
-                                .vhost = info_text(info, p->vhost),
-                                .pattern = info_text(info, p->pattern),
-                                .settings = settings_piece(info, &p->settings),
-                                .fields = p->fields,
-                                .flags = p->flags,
-                                .priority = p->priority,
-                                .definition = json_piece(info, p->definition),
-                                .apply_to = p->target};
+        *items[i] = (mr_full_policy){.struct_size = item_size,
+                                     .name = info_text(info, p->name),
+                                     .vhost = info_text(info, p->vhost),
+                                     .pattern = info_text(info, p->pattern),
+                                     .settings = settings_piece(info, &p->settings),
+                                     .fields = p->fields,
+                                     .flags = p->flags,
+                                     .priority = p->priority,
+                                     .definition = json_piece(info, p->definition),
+                                     .apply_to = p->target};
     }
     qsort(items, all->count, sizeof *items, by_priority);
-    *list = (mr_policy_list){all->count, (const mr_policy *const *)items, total, typed};
+    *list = (mr_full_policy_list){all->count, (const mr_full_policy *const *)items, total, typed};
     return list;
 }
 
-int mr_policies_in(mr_client *c, const char *vhost, int64_t timeout_ms, const mr_policy_list **list,
-                   mr_error *error) {
+/* level: of the release whose struct the caller knows. A program may copy an item and pass the copy on. */
+static int list_at(mr_client *c, unsigned level, const char *vhost, int64_t timeout_ms,
+                   const mr_full_policy_list **list, mr_error *error) {
     Mr__PolicyList what = MR__POLICY_LIST__INIT;
     char name[ROUTE_NAME_BYTES], prefix[ROUTE_PREFIX_BYTES];
     Mr__Response *m;
@@ -163,14 +191,15 @@ int mr_policies_in(mr_client *c, const char *vhost, int64_t timeout_ms, const mr
     if (text_take(name, sizeof name, vhost ? vhost : "", "virtual host", error) != MR_OK)
         return MR_EINVALID;
     route_prefix(name[0] ? name : "/", prefix);
-    what.level = LEVEL_TENANTS;
+    size_t item_size = level < LEVEL_TENANTS ? sizeof(mr_policy) : sizeof(mr_full_policy);
+    what.level = level;
     what.vhost = name;
     int code = call_run(c, MR__REQUEST__WHAT_POLICY_LIST, &what, timeout_ms, &m, error);
     if (code != MR_OK)
         return code;
     struct decoder d = decoder_of(m->policies.data, m->policies.len);
     if (policies_decode(&d, &all)) /* a node of release 0.3 sends those of all hosts */
-        *list = list_new(vhost ? policies_of_host(&all, prefix) : &all.all,
+        *list = list_new(vhost ? policies_of_host(&all, prefix) : &all.all, item_size,
                          m->policies_total ? m->policies_total : all.all.count, m->policies_typed);
     else
         code = error_set(error, MR_EPROTOCOL, "the response does not match the request");
@@ -180,5 +209,15 @@ int mr_policies_in(mr_client *c, const char *vhost, int64_t timeout_ms, const mr
 }
 
 int mr_policies(mr_client *c, int64_t timeout_ms, const mr_policy_list **list, mr_error *error) {
-    return mr_policies_in(c, NULL, timeout_ms, list, error);
+    const mr_full_policy_list *full = NULL;
+    if (!list)
+        return argument_check(list, "list", error);
+    int code = list_at(c, LEVEL_SAFETY, NULL, timeout_ms, &full, error);
+    *list = (const mr_policy_list *)full;
+    return code;
+}
+
+int mr_policies_in(mr_client *c, const char *vhost, int64_t timeout_ms, const mr_full_policy_list **list,
+                   mr_error *error) {
+    return list_at(c, LEVEL_TENANTS, vhost, timeout_ms, list, error);
 }
