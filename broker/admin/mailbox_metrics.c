@@ -10,6 +10,7 @@
 #include <uthash.h>
 
 #include "admin/metrics.h"
+#include "base/states.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
 #include "model/queue_names.h"
@@ -93,7 +94,7 @@ static uint64_t count(struct subscription_counters *c, const mr_mailbox_stats *m
 
 /* Its messages wait by design. */
 static bool needs_no_consumer(const mr_verdict *v) {
-    return strcmp(v->state, "dead-letters") == 0 || strcmp(v->state, "expiring") == 0;
+    return state_is(v->state, STATE_DEAD_LETTERS) || state_is(v->state, STATE_EXPIRING);
 }
 
 static struct row row_of(struct mailbox_metrics *m, const mr_mailbox_stats *box,

@@ -6,6 +6,7 @@
 
 #include "admin/errors.h"
 #include "admin/management.h"
+#include "base/states.h"
 #include "client/json/json.h"
 #include "supervisor/child.h"
 
@@ -132,9 +133,10 @@ bool aliveness_get(struct inquiry *q) {
 /* ---- nodes ---- */
 
 static json_t *describe_node(const mr_node_info *n) {
-    bool running = strcmp(n->state, "dead") != 0 && n->processes_count;
+    bool drains = state_is(n->state, STATE_DRAINING) || state_is(n->state, STATE_DRAINED);
+    bool running = !state_is(n->state, STATE_DEAD) && n->processes_count;
     json_t *json = json_pack("{s:s, s:s, s:b, s:b, s:[]}", "name", n->name, "type", "disc", "running",
-                             running, "being_drained", strncmp(n->state, "drain", 5) == 0, "partitions");
+                             running, "being_drained", drains, "partitions");
     if (running)
         json_object_update_new(
             json, json_pack("{s:I, s:I, s:b, s:I, s:I, s:b, s:I, s:I, s:I}", "mem_used",
@@ -153,7 +155,7 @@ static bool describe_nodes(struct inquiry *q, const char *name, json_t *(*descri
         return false;
     for (size_t i = 0; i < cluster->nodes_count; i++) {
         const mr_node_info *n = cluster->nodes[i];
-        if (strcmp(n->state, "left") == 0)
+        if (state_is(n->state, STATE_LEFT))
             continue;
         if (!name)
             listing_add(q, describe(n));

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/level.h"
+#include "base/states.h"
 #include "base/xalloc.h"
 #include "controller/process.h"
 #include "peering/roster.h"
@@ -162,7 +163,7 @@ void node_requests_ordered(struct controller_process *p, const struct child_orde
     if (l && answer->code)
         controller_refuse(l, r->requester_number, answer->code, answer->text);
     else if (l)
-        reply_operation(l, r->requester_number, answer->operation, "running", "");
+        reply_operation(l, r->requester_number, answer->operation, state_word(STATE_RUNNING), "");
     free(r);
 }
 
@@ -174,7 +175,7 @@ static bool reply_progress(struct controller_link *l, uint64_t number, uint64_t 
         return false;
     if (o->id != id)
         controller_refuse(l, number, ERR_NOT_FOUND, "operation not found, or a later one has started");
-    else if (seen && strcmp(o->state, "running") == 0 && strcmp(o->text, seen) == 0)
+    else if (seen && state_is(o->state, STATE_RUNNING) && strcmp(o->text, seen) == 0)
         return false;
     else
         reply_operation(l, number, id, o->state, o->text);

@@ -12,6 +12,7 @@
 
 #include "base/counters.h"
 #include "base/log.h"
+#include "base/states.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
 #include "gateway/lists.h"
@@ -214,7 +215,7 @@ static void apply_mailbox(struct gateway *g, const Mr__MapMailbox *in) {
 
 static void apply_node(struct gateway *g, const Mr__MapNode *in) {
     map_node_put(&g->map, in->name, in->state, in->client_address);
-    if (strcmp(in->state, "left") == 0)
+    if (state_is(in->state, STATE_LEFT))
         return;
     for (size_t i = 0; i < in->n_shards; i++) {
         const Mr__MemberAddress *a = in->shards[i];

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/states.h"
 #include "config/address.h"
 #include "base/counters.h"
 #include "base/log.h"
@@ -97,7 +98,7 @@ static void send_welcome(struct session *s, const Mr__Hello *hello) {
     m.gateways = g->count;
     m.addresses = addresses; /* of the nodes to which the client library may connect instead */
     for (struct map_node *n = g->map.nodes; n && m.n_addresses < CONFIG_NODES_MAX; n = n->hh.next)
-        if (n->client_address[0] && strcmp(n->state, "left") != 0)
+        if (n->client_address[0] && !state_is(n->state, STATE_LEFT))
             addresses[m.n_addresses++] = n->client_address;
     if (hello_answer(s->link, &ours, hello, &m, &agreed) != ERR_OK)
         return;

@@ -2,6 +2,7 @@
 /* The connections of the nodes. Each node sends its native and its AMQP connections page by page. */
 #include <stdlib.h>
 
+#include "base/states.h"
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
 
@@ -65,8 +66,8 @@ static int read_cluster(mr_client *c, int64_t timeout_ms, usec_t deadline, struc
         return code;
     for (size_t i = 0; i < cluster->nodes_count; i++) {
         const mr_node_info *n = cluster->nodes[i];
-        if (strcmp(n->state, "left") != 0 &&
-            (strcmp(n->state, "dead") == 0 || read_node(c, n->name, deadline, NODE_MS, all, NULL) != MR_OK))
+        if (!state_is(n->state, STATE_LEFT) &&
+            (state_is(n->state, STATE_DEAD) || read_node(c, n->name, deadline, NODE_MS, all, NULL) != MR_OK))
             *complete = 0;
     }
     mr_info_free(cluster);

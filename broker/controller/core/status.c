@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "base/counters.h"
 #include "base/level.h"
+#include "base/states.h"
 #include "base/xalloc.h"
 #include "cluster/operation.h"
 #include "controller/core/core.h"
@@ -21,10 +22,10 @@ enum { OPERATIONS_SHOWN_MAX = 64 };
 
 static const char *state_of_node(struct controller *c, const struct metadata_node *n) {
     if (n->state == NODE_LEFT)
-        return "left";
+        return state_word(STATE_LEFT);
     if (strcmp(n->info.name, c->config->node) != 0 && detector_node(c->detector, n->id) != DETECTOR_UP)
         return detector_node_word(detector_node(c->detector, n->id));
-    return n->state == NODE_ALIVE ? "alive" : "draining";
+    return n->state == NODE_ALIVE ? state_word(STATE_ALIVE) : state_word(STATE_DRAINING);
 }
 
 static Mr__Settings *settings_message(struct controller *c, const struct mailbox_settings *s) {
@@ -176,8 +177,8 @@ void status_map_turn(struct controller *c) {
     c->map_confirmed = confirmed;
     for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++) {
         const char *state = state_of_node(c, metadata_node_at(c->metadata, i));
-        nodes += strcmp(state, "left") != 0;
-        alive += strcmp(state, "alive") == 0 || strcmp(state, "draining") == 0;
+        nodes += !state_is(state, STATE_LEFT);
+        alive += state_is(state, STATE_ALIVE) || state_is(state, STATE_DRAINING);
     }
     counters_set(COUNTER_nodes, nodes);
     counters_set(COUNTER_nodes_alive, alive);
