@@ -41,8 +41,7 @@ static json_t *describe_built_in(const char *stored, json_t *vhost) {
 }
 
 static bool is_declared(const mr_exchange *x) {
-    return !exchange_is_built_in(x->name) &&
-           strcmp(x->name + route_prefix_size(x->name), VHOST_MARKER) != 0;
+    return !exchange_is_built_in(x->name) && strcmp(x->name + route_prefix_size(x->name), VHOST_MARKER) != 0;
 }
 
 static bool list_all(struct inquiry *q, const mr_exchange_list **list) {

@@ -3,13 +3,17 @@
 
 import concurrent.futures
 import json
+import socket
 import types
 
 import pika
+import proton
 
 import earlier
 import harness
 from definitions_test import WAYS, api, apply, managing
+
+REFUSALS = harness.Failed, pika.exceptions.AMQPError
 
 
 class Bindings(harness.Case):
@@ -50,7 +54,8 @@ class Declared(Bindings):
         arguments = {'n': 2, 'half': 0.1, 'x-more': [None, {'a': True}]}
         with managing(self.node) as manage:
             manage('POST', '/bindings', dict(source='amq.match', destination_queue=self.name, arguments=arguments))
-            self.assertEqual(self.node.json('definitions apply -', input=self.node.cli('definitions export').stdout)['changes'], [])
+            exported = self.node.cli('definitions export').stdout
+            self.assertEqual(self.node.json('definitions apply -', input=exported)['changes'], [])
             [listed] = manage('GET', f'/bindings?src=amq.match&dstq={self.name}&key=')
             self.assertEqual(listed['arguments'], arguments)
             manage('DELETE', listed['location'])
@@ -81,7 +86,7 @@ class Declared(Bindings):
                 ('x-match.*expected', [], [{**binding, 'arguments': {'x-match': 'any-thing'}}]),
                 ('NUL|JSON', [], [{**binding, 'arguments': {'k\0x': 'v'}}])):
             for way in WAYS:
-                with self.subTest(way.__name__), self.assertRaisesRegex((harness.Failed, pika.exceptions.AMQPError), cause):
+                with self.subTest(way.__name__), self.assertRaisesRegex(REFUSALS, cause):
                     way(self.node, '/', types.SimpleNamespace(queues=[], exchanges=exchanges, bindings=bindings))
 
     def test_a_zero_byte_cuts_no_name(self):
@@ -94,13 +99,16 @@ class Declared(Bindings):
 
     def test_yaml_tags(self):
         for value in '!orders', '! orders', '!ENV ${A}', '!!int a', '!!null a', '!x [a]', '!!str {a: b}', '!!set {a}':
-            result = self.node.cli('definitions apply -', input=f'policies:\n- name: p\n  pattern: {value}\n', check=False)
+            result = self.node.cli('definitions apply -', input=f'policies:\n- name: p\n  pattern: {value}\n',
+                                   check=False)
             self.assertRegex(result.stderr, 'line 3: the YAML tag(?s:.*)nothing was changed')
             file = self.cluster.folder / 'tagged.yaml'
             file.write_text(f'node: a\nzone: {value}\n')
             self.assertIn('the YAML tag', harness.run([harness.MAILROOMD, '--check-config', file], check=False).stderr)
         self.node.cli('definitions apply -', input="""exchanges: !!map
-          tagged: {<<: {type: direct}, arguments: {'<<': !!str 1, a: !!int '1', b: !!str null, c: 1, d: '1', e: !!null ~}}""")
+          tagged:
+            <<: {type: direct}
+            arguments: {'<<': !!str 1, a: !!int '1', b: !!str null, c: 1, d: '1', e: !!null ~}""")
         self.assertEqual(api(self.node, 'GET', 'exchanges', '/', 'tagged')['arguments'],
                          {'<<': '1', 'a': 1, 'b': 'null', 'c': 1, 'd': '1', 'e': None})
 
@@ -112,6 +120,26 @@ class Declared(Bindings):
         with concurrent.futures.ThreadPoolExecutor(8) as pool:
             list(pool.map(lambda _: self.node.cli('definitions apply -', input=text), range(8)))
         self.assertEqual(self.node.json('definitions apply -', input=text)['changes'], [])
+
+
+class ZeroByte(harness.Case):
+    def test_amqp_1_0_names(self):
+        node = self.start(1).nodes[0]
+        node.cli('mailbox create q')
+        for host, address in ('vhost:a#z', 'q'), ('localhost', 'q#z'):
+            connection, transport = proton.Connection(), proton.Transport()
+            connection.hostname = host
+            transport.bind(connection)
+            session = connection.session()
+            sender = session.sender('s')
+            sender.target.address = address
+            for endpoint in connection, session, sender:
+                endpoint.open()
+            sender.close()
+            connection.close()
+            with socket.create_connection((node.address, node.amqp_port), harness.PATIENCE) as raw:
+                raw.sendall(transport.peek(4096).replace(b'#z', b'\0z'))  # Proton would cut the name itself
+                self.assertIn(b'zero byte', raw.makefile('rb').read())
 
 
 class Upgrade(Bindings):

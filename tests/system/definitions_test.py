@@ -72,7 +72,8 @@ def by_amqp(node, host, site):
 
 
 def by_amqp_1_0(node, host, site):
-    requests = [('PUT', path(kind, item['name']), item) for kind in ('exchanges', 'queues') for item in getattr(site, kind)]
+    requests = [('PUT', path(kind, item['name']), item)
+                for kind in ('exchanges', 'queues') for item in getattr(site, kind)]
     requests += [('POST', '/bindings', {**b, 'destination_' + b['destination_type']: b['destination'],
                                         'binding_key': b['routing_key']}) for b in site.bindings]
     with managing(node, virtual_host='vhost:' + host, sni='localhost') as manage:
@@ -96,7 +97,8 @@ def by_command_line(node, host, site):
                  *filter(flags.get, flags), '--', x['name'])
     for b in site.bindings:
         node.cli('exchange bind' + ' --to-exchange' * (b['destination_type'] == 'exchange'), '--vhost', host,
-                 '--key=' + b['routing_key'], '--arguments', json.dumps(b['arguments']), '--', b['source'], b['destination'])
+                 '--key=' + b['routing_key'], '--arguments', json.dumps(b['arguments']),
+                 '--', b['source'], b['destination'])
 
 
 WAYS = by_amqp, by_amqp_1_0, by_http, by_command_line, by_file
@@ -160,7 +162,7 @@ class Properties(harness.Case):
                     for policy in site.policies * (number % 2):
                         type_policy(node, host, policy)
                     text = json.dumps(state(node, host, DECLARED[:-1]))
-                    states.append(json.loads(re.sub(host + '|_7f-[0-9a-f]{24}', '', text)))  # a hash covers the host too
+                    states.append(json.loads(re.sub(host + '|_7f-[0-9a-f]{24}', '', text)))  # hashes cover the host
                     self.assert_as_declared(site, states[-1])
                     self.assert_same(states[0], states[-1])
                     self.assertEqual(by_file(node, host, site), [])

@@ -3,10 +3,10 @@
 
 import random
 
-ODD = ['<<', '!x', '! a', '~', 'null', 'true', 'No', '1.10', '007', '1e3', '-1', '""', "it's", 'a: b', '- a', '#', '*', '&a',
-       '? ', ' a', 'a ', '%2F', 'a/b', 'a+b~c', '{x}', '[', 'a,b', '|', '>', '@', '\\', '\t', 'a\nb', '\r', '\x7f', '\x85',
-       '\xa0', '\u2028', '\ufeff', 'für', '😀', '${A}', '---', 'name', 'arguments', '_3a', ':', 'x_-', 'vh.a.b', 'é' * 60,
-       'long' * 60]
+ODD = ['<<', '!x', '! a', '~', 'null', 'true', 'No', '1.10', '007', '1e3', '-1', '""', "it's", 'a: b', '- a', '#',
+       '*', '&a', '? ', ' a', 'a ', '%2F', 'a/b', 'a+b~c', '{x}', '[', 'a,b', '|', '>', '@', '\\', '\t', 'a\nb',
+       '\r', '\x7f', '\x85', '\xa0', '\u2028', '\ufeff', 'für', '😀', '${A}', '---', 'name', 'arguments', '_3a',
+       ':', 'x_-', 'vh.a.b', 'é' * 60, 'long' * 60]
 NUMBERS = [0, 1, -1, 2 ** 31, 2 ** 53 + 1, 2 ** 63 - 1, -2 ** 63]
 TYPES = ['direct', 'fanout', 'topic', 'headers']
 PATTERNS = ['', '.*', '^a', '[^a]', '!|<', 'r|é', '^.{1,3}$', '\\s']
@@ -62,8 +62,8 @@ class Site(random.Random):
         return limits
 
     def queue(self, name):
-        known = {**self.limits(), **self.some({'queue-type': ['classic', 'quorum'], 'consumer-timeout': [30000, 1800000],
-                                               'single-active-consumer': [True, False]})}
+        known = self.limits() | self.some({'queue-type': ['classic', 'quorum'], 'consumer-timeout': [30000, 1800000],
+                                           'single-active-consumer': [True, False]})
         if known.get('queue-type') == 'quorum':
             known.update(self.some({'delivery-limit': [0, 5], 'dead-letter-strategy': ['at-least-once']}))
         durable = known.get('queue-type') != 'classic' or self.flag()
@@ -79,7 +79,9 @@ class Site(random.Random):
 
     def policy(self, name, priority):
         target = self.choice(['all', 'all', 'queues', 'classic_queues', 'quorum_queues'])
-        definition = {'max-length': 7, **self.limits(), **self.some({'alternate-exchange': ODD} if target == 'all' else {})}
+        definition = {'max-length': 7, **self.limits()}
+        if target == 'all':
+            definition |= self.some({'alternate-exchange': ODD})
         return {'name': name, 'pattern': self.choice(PATTERNS), 'priority': priority, 'definition': definition,
                 'apply-to': target}
 
@@ -88,9 +90,9 @@ class Site(random.Random):
         return [f'--{key}' if value is None else f'--{key}={value}' for key, value in self.some(choices).items()]
 
     def host_options(self):
-        return self.options({'description': ODD, 'tags': ['a,b', 'null', '1'], 'max-connections': [20], 'max-queues': [4, 9],
-                             'default-queue-type': ['classic', 'quorum'], 'max-bindings': [8], 'max-messages': [0, 2 ** 40],
-                             'max-bytes': ['1025B', '3GiB']})
+        return self.options({'description': ODD, 'tags': ['a,b', 'null', '1'], 'max-connections': [20],
+                             'default-queue-type': ['classic', 'quorum'], 'max-bindings': [8],
+                             'max-queues': [4, 9], 'max-messages': [0, 2 ** 40], 'max-bytes': ['1025B', '3GiB']})
 
     def setting_options(self):
         return self.options({'overflow': ['reject', 'drop-oldest'], 'max-messages': [0, 3], 'ttl': ['0s', '1500ms'],
