@@ -65,7 +65,8 @@ static const struct metadata_mailbox *next_candidate(const struct metadata *m, c
 static bool within_rule(struct apply *a, const struct user_rule *r, const char *name, uint64_t max_bytes,
                         const struct metadata_mailbox *old) {
     uint64_t count = 1, bytes = max_bytes;
-    for (const struct metadata_mailbox *b = next_candidate(a->m, r, 0); b; b = next_candidate(a->m, r, b->id)) {
+    for (const struct metadata_mailbox *b = next_candidate(a->m, r, 0); b;
+         b = next_candidate(a->m, r, b->id)) {
         if (b == old || !user_pattern_matches(r->pattern, b->name))
             continue;
         count++;

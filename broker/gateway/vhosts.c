@@ -40,7 +40,7 @@ bool vhosts_pass_page(const struct session *s, Mr__VhostList *request, const Mr_
     bool sees_all = rights_allow(s, MAY_ADMINISTER, "");
     shown.vhosts = xcalloc(page->n_vhosts, sizeof(Mr__VhostInfo *));
     shown.n_vhosts = 0;
-    shown.more = page->vhosts_next[0];
+    shown.more = page->vhosts_next[0] != 0;
     shown.vhosts_next = (char *)"";
     for (size_t i = 0; i < page->n_vhosts; i++)
         if (sees_all || rights_allow(s, MAY_SEE_HOST, page->vhosts[i]->prefix))
