@@ -299,7 +299,7 @@ static bool refuse_if_newer(struct controller *c, struct request *r, const struc
         return false;
     bool newer = command_level(&command) > level;
     command_free(&command);
-    snprintf(text, sizeof text, "all nodes must be upgraded first: node %s runs an earlier release", leader->name);
+    snprintf(text, sizeof text, "all nodes must be upgraded first: node %.64s runs an earlier release", leader->name);
     if (newer)
         answer(c, r, ERR_VERSION, text);
     return newer;
