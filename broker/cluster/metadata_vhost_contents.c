@@ -50,10 +50,8 @@ void metadata_contents_clear(struct metadata *m) {
 
 /* ---- mailboxes ---- */
 
-/* The mailboxes of direct reply-to are no queues to their users, and end with their channels. */
 bool metadata_is_queue(const char *mailbox, const struct mailbox_settings *s) {
-    static const char replies[] = "amq.gen.reply-to.";
-    return !s->owner[0] || strncmp(mailbox + route_prefix_size(mailbox), replies, strlen(replies)) != 0;
+    return !s->owner[0] || !route_is_for_replies(mailbox);
 }
 
 void metadata_contents_add(struct metadata *m, struct mailbox_slot *slot) {

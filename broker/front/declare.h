@@ -13,10 +13,10 @@
 #include "front/arguments.h"
 #include "front/unbound.h"
 #include "model/declaration.h"
+#include "model/queue_names.h"
 
-/* Prefixes of the names that the broker chooses. */
-#define QUEUE_NAMED    "amq.gen."
-#define QUEUE_REPLY_TO "amq.gen.reply-to."
+/* The prefix of the names that the broker chooses. */
+#define QUEUE_NAMED "amq.gen."
 
 enum { BINDING_HASH_BYTES = 9 };
 

@@ -251,6 +251,14 @@ static size_t headers_read(struct document *d, json_t *binding, mr_header out[MR
     return count;
 }
 
+/* An export has AMQP's other types as tables, which do not tell the text by which the binding routes. */
+static bool has_only_scalars(struct arguments rest) {
+    for (struct argument one; arguments_next(&rest, &one);)
+        if (one.type == ARGUMENT_ARRAY || one.type == ARGUMENT_TABLE)
+            return false;
+    return true;
+}
+
 /* The arguments decide the routing, unless the entry has headers too. False: they are wrong. */
 static bool use_arguments(struct apply *a, json_t *binding, struct exchange_change *c) {
     const struct exchange *source = exchanges_find(&a->exchanges, c->exchange);
@@ -261,7 +269,7 @@ static bool use_arguments(struct apply *a, json_t *binding, struct exchange_chan
         return check_argument(a->document, binding, binding_arguments_read(c->declared.arguments, type, c));
     binding_arguments_read(c->declared.arguments, type, &read);
     const struct binding given = exchange_change_binding(c), derived = exchange_change_binding(&read);
-    if (binding_compare_routes(&given, &derived) != 0)
+    if (binding_compare_routes(&given, &derived) != 0 && has_only_scalars(c->declared.arguments))
         apply_warn(a, "exchange %s: the binding to %s routes by its headers, which differ from its arguments",
                    c->exchange, c->binding.mailbox);
     return true;

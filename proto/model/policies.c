@@ -110,11 +110,9 @@ static bool is_in_host(const struct policy *p, const char *mailbox) {
     return strncmp(p->prefix, mailbox, size) == 0 && !p->prefix[size];
 }
 
-/* The mailboxes of direct reply-to are no queues to their users. */
 bool policy_aims_at(const struct policy *p, const char *mailbox, const struct mailbox_settings *s) {
-    static const char replies[] = "amq.gen.reply-to.";
     return is_in_host(p, mailbox) && !(p->flags & (s->quorum ? POLICY_ONLY_CLASSIC : POLICY_ONLY_QUORUM)) &&
-           strncmp(mailbox + strlen(p->prefix), replies, strlen(replies)) != 0;
+           !route_is_for_replies(mailbox);
 }
 
 bool policy_aims_at_exchanges(const struct policy *p) {

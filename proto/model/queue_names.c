@@ -152,6 +152,10 @@ bool route_is_default(const char *exchange) {
 
 /* ---- queues ---- */
 
+bool route_is_for_replies(const char *mailbox) {
+    return strncmp(mailbox + route_prefix_size(mailbox), QUEUE_REPLY_TO, strlen(QUEUE_REPLY_TO)) == 0;
+}
+
 void route_address(const char *prefix, const char *name, char out[ROUTE_ADDRESS_BYTES]) {
     snprintf(out, ROUTE_ADDRESS_BYTES, "%s:%s", prefix, name);
 }

@@ -6,8 +6,6 @@
 #include "model/exchanges.h"
 #include "model/permissions.h"
 
-#define REPLY_QUEUE "amq.gen.reply-to."
-
 const struct user *const user_unrestricted = &(const struct user){.admin = true};
 const struct user *const user_observer = &(const struct user){.observe = true};
 
@@ -132,7 +130,7 @@ static enum user_answer by_permission(const struct user *u, enum user_action act
         return ANSWER_NO;
     const char *subject = subject_of(action, o, room);
     bool for_replies = o.kind == OBJECT_MAILBOX && !o.lasting && subject &&
-                       strncmp(subject, REPLY_QUEUE, strlen(REPLY_QUEUE)) == 0;
+                       strncmp(subject, QUEUE_REPLY_TO, strlen(QUEUE_REPLY_TO)) == 0;
     return for_replies && a->on_replies ? ANSWER_YES : answers[permission_match(p, a->permits, subject)];
 }
 

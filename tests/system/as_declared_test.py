@@ -2,6 +2,7 @@
 """Exchanges and bindings as they were declared, and input that must not be read as something else."""
 
 import concurrent.futures
+import decimal
 import json
 import socket
 import types
@@ -60,6 +61,11 @@ class Declared(Bindings):
             self.assertEqual(listed['arguments'], arguments)
             manage('DELETE', listed['location'])
         self.assertEqual(self.listed('amq.match'), [])
+
+    def test_an_export_applies_without_warnings(self):
+        self.channel.queue_bind(self.name, 'amq.headers', '', {'price': decimal.Decimal('1.5'), 'list': [1]})
+        exported = self.node.cli('definitions export').stdout
+        self.assertEqual(self.node.cli('definitions apply -', input=exported).stderr, '')
 
     def test_large_arguments_route_without_being_kept(self):
         for number in range(40):

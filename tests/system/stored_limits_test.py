@@ -97,6 +97,38 @@ class Limits(harness.Case):
             worker.send(spec.Basic.Reject(worker.reply().delivery_tag, requeue=False))
         harness.until(lambda: self.cluster.json('mailbox show vh.d.dead')['partitions'][0]['messages'] == 10)
 
+    def test_multiplied_dead_letters_reach_only_consumers(self):
+        publisher, worker = self.connect('g'), self.connect('g')
+        for queue in 'idle', 'watched':
+            worker.call(spec.Queue.Declare(queue=queue, durable=True))
+            worker.call(spec.Queue.Bind(queue=queue, exchange='amq.fanout'))
+        worker.call(spec.Queue.Declare(queue='q', durable=True, arguments={'x-dead-letter-exchange': 'amq.fanout'}))
+        publisher.publish('', 'q')
+        publisher.await_confirms()
+        self.cluster.cli('vhost update g --max-messages 0')
+        self.await_stored('g', 1)
+        self.assertEqual(self.publish_until_blocked(publisher, '', 'idle'), 0)
+        worker.call(spec.Basic.Consume(queue='watched'))
+        worker.call(spec.Basic.Consume(queue='q'))
+        worker.send(spec.Basic.Reject(worker.reply().delivery_tag, requeue=False))
+        self.assertEqual(worker.reply().exchange, 'amq.fanout')
+        self.await_stored('g', 2)
+        self.assertEqual(self.cluster.json('mailbox show vh.g.idle')['partitions'][0]['messages'], 0)
+
+    def test_direct_replies_pass_at_the_limit(self):
+        caller, replier = self.connect('h'), self.connect('h')
+        caller.call(spec.Queue.Declare(queue='q', durable=True))
+        caller.call(spec.Basic.Consume(queue='amq.rabbitmq.reply-to', no_ack=True))
+        caller.publish('', 'q', reply_to='amq.rabbitmq.reply-to')
+        self.await_confirm(caller)
+        self.cluster.cli('vhost update h --max-messages 0')
+        self.await_stored('h', 1)
+        with self.cluster.nodes[0].pika(virtual_host='h') as worker:
+            _, properties, _ = next(worker.channel().consume('q'))
+        for body in b'first', b'second':
+            replier.publish('', properties.reply_to, body=body)
+            self.assertEqual(caller.reply().body, body)
+
     def test_waiting_dead_letters_take_twice_the_cap(self):
         publisher, other = self.connect('e'), self.connect('e')
         other.call(spec.Queue.Declare(queue='q', durable=True,

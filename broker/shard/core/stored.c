@@ -221,12 +221,19 @@ void stored_free(struct shard_stored *all) {
 
 /* ---- refusing ---- */
 
-/* Dead letters must reach their consumers at the limit too, but an exchange can multiply them. So they get
- * twice the room, and may always enter an empty partition. Only administrators restore. */
+static bool has_idle_consumer(const struct hosted_partition *h) {
+    return !h->stored.amount.messages && mailbox_consumers(h->partition->mailbox);
+}
+
+/* Consumers must go on at the limit, so a dead letter or a direct reply always reaches one that waits. Other
+ * dead letters get only twice the room, because an exchange can multiply them. Only administrators restore.
+ */
 struct mailbox_refusal stored_refusal(const struct hosted_partition *h, uint8_t batch_flags) {
     const struct limited_vhost *v = vhost_of(&h->shard->stored, h->name);
     bool dead_letters = batch_flags & BATCH_FLAG_DEAD_LETTER;
-    if (!v || batch_flags & BATCH_FLAG_RESTORED || (dead_letters && !h->stored.amount.messages))
+    if (!v || batch_flags & BATCH_FLAG_RESTORED)
+        return (struct mailbox_refusal){0};
+    if ((dead_letters || (h->settings.owner[0] && route_is_for_replies(h->name))) && has_idle_consumer(h))
         return (struct mailbox_refusal){0};
     struct stored_amount used = v->sum;
     add(&used, 1, v->unreported);
