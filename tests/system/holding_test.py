@@ -19,6 +19,7 @@ from harness import until
 
 MIB = 1 << 20
 SMALL = {'limits': {'memory': '128MiB', 'message': '1MiB'}, 'failure': {'timeout': '3s'}}
+BEYOND_BUFFERS = 60  # MiB: a node reads 16 of a blocked connection, and the kernel's buffers can grow to 36
 TEXTS = [str(i) for i in range(20)]
 
 
@@ -208,20 +209,21 @@ class WithoutLeader(Publishers):
         wire.publish('jobs', 'job')
         wire.send(1, spec.Basic.Get(queue='jobs'))
         until(lambda: wire.methods(1) == ['Basic.GetOk'] or wire.send(1, spec.Basic.Get(queue='jobs')))
-        sent = self.flood(wire, self.stuck[0], 30, pika.frame.Method(1, spec.Basic.Ack(1)).marshal())
+        sent = self.flood(wire, self.stuck[0], BEYOND_BUFFERS, pika.frame.Method(1, spec.Basic.Ack(1)).marshal())
         for _ in range(8):  # at least a second each
             until(lambda: wire.frame()[0] == spec.FRAME_HEARTBEAT)
         self.assertFalse(sent.done())
         self.assertIsNone(self.node.pika().channel().basic_get('jobs')[0])
         self.lost.start()
         sent.result(harness.PATIENCE)
-        until(lambda: stored(self.node, self.stuck[0]) == 31 and stored(self.node, 'jobs') == 0, 'all messages')
+        until(lambda: stored(self.node, self.stuck[0]) == BEYOND_BUFFERS + 1 and stored(self.node, 'jobs') == 0,
+              'all messages')
 
     def test_a_peer_that_has_gone_is_noticed(self):
         self.node.cli('publish healthy a b')
         wire = self.wire(self.node, spec.Basic.Get(queue='healthy'))
         wire.frame(), wire.frame()
-        sent = self.flood(wire, self.stuck[0], 30)
+        sent = self.flood(wire, self.stuck[0], BEYOND_BUFFERS)
         script = ('import sys, proton, proton.utils\n'
                   'c = proton.utils.BlockingConnection(sys.argv[1], timeout=None)\n'
                   'r = c.create_receiver("healthy")\n'

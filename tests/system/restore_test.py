@@ -193,6 +193,7 @@ class Faults(harness.Case):
         cluster.cli('exchange delete x')
         self.assertEqual(cluster.json('restore --mailbox jobs', self.folder)['restored'], 5000)
         self.assertEqual([m['name'] for m in cluster.json('mailbox list')['mailboxes']], ['jobs'])
+        cluster.cli('mailbox update jobs --max-messages 0')  # one partition may have more than its half
         cluster.cli('publish any routed --exchange x')
         self.assertEqual(sorted(waiting(cluster, 'jobs')), sorted([*self.jobs, 'routed']))
 
