@@ -42,9 +42,8 @@ class Monitoring(harness.Case):
         events = (harness.ROOT / 'proto/base/events.h').read_text()
         self.assertEqual(set(re.findall(r'X\(\w+, "(.*?)"', events)), documented('Events'))
         table = (harness.ROOT / 'broker/admin/api.c').read_text().split('routes[] = {')[1].split('};')[0]
-        rows = re.findall(r'\{"(.*?)", (?:NULL|"(.*?)"), (\w+)', table)
-        routes = {f'{"POST" if get == "NULL" else "GET"} {re.sub("/$", "/NAME", start)}{end}'
-                  for start, end, get in rows}
+        rows = re.findall(r'\{"v1/(.*?)", \{.*?\}, (\.post)?', table)
+        routes = {f'{"POST" if post else "GET"} {path.replace("/K", "/NAME")}' for path, post in rows}
         self.assertEqual(routes | {'GET node'}, documented('JSON API'))
         self.cluster.cli('mailbox create n1')
         for method, path in map(str.split, routes):
