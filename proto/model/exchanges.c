@@ -345,6 +345,19 @@ bool exchanges_bound(const struct exchanges *x, const struct exchange_change *c)
     return binding_meant(x, c);
 }
 
+/* Programs may leave out arguments that do not route: release 0.3 ignores them. */
+static void unbind(struct exchanges *x, const struct exchange_change *given) {
+    struct exchange_change c = *given;
+    if (!c.declared.arguments.size && !binding_meant(x, &c))
+        c.declared = (struct as_declared){0};
+    const struct binding *bound = binding_meant(x, &c);
+    if (!bound)
+        return;
+    for (; bound; bound = binding_meant(x, &c))
+        exchanges_remove_binding(x, bound);
+    x->version++;
+}
+
 static bool has_room(const struct exchanges *x, const struct exchange_change *c, size_t bytes) {
     return x->bytes + CHANGE_BYTES + c->binding.headers_size <= bytes;
 }
@@ -499,14 +512,10 @@ enum err exchanges_change_at(struct exchanges *x, const struct exchange_change *
     if (c->action == EXCHANGE_DELETE && c->if_unused && found->count)
         return err_set(detail, ERR_EXISTS, "exchange '%s' in use: it has bindings", c->exchange);
     if (c->action == EXCHANGE_UNBIND) {
-        const struct binding *bound = binding_meant(x, c);
-        if (!bound)
-            return ERR_OK;
-        for (; bound; bound = binding_meant(x, c))
-            exchanges_remove_binding(x, bound);
-    } else {
-        exchanges_remove(x, found);
+        unbind(x, c);
+        return ERR_OK;
     }
+    exchanges_remove(x, found);
     x->version++;
     return ERR_OK;
 }
