@@ -520,6 +520,7 @@ void publish_fail_all(mr_client *c, int code, const char *text);
 /* The program has deleted this mailbox, so forget its ids: a new one with the same name has others. Any
  * thread, without the lock. */
 void mailbox_deleted(mr_client *c, const char *name);
+void mailboxes_vhost_ended(mr_client *c, const char *prefix);
 void mailbox_free(struct mailbox *m);
 void mailboxes_leave(mr_client *c); /* closing: the leaders may forget this producer */
 void on_mailbox_info(struct session *s, const Mr__MailboxInfo *info);

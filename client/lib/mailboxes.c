@@ -300,3 +300,15 @@ bool lookup_failed(mr_client *c, uint64_t request, int code, const char *text) {
         mailbox_remove(m);
     return true;
 }
+
+static void fail_without_vhost(struct batch *b) {
+    batch_complete(b, NULL, MR_EUNKNOWN, "the virtual host is deleted");
+}
+
+/* Messages that wait must not reach the next host of that name, which may be another tenant's. */
+void mailboxes_vhost_ended(mr_client *c, const char *prefix) {
+    size_t size = strlen(prefix);
+    for (struct mailbox *m = c->mailboxes; m; m = m->hh.next)
+        if (route_prefix_size(m->target) == size && memcmp(m->target, prefix, size) == 0)
+            each_batch(m, fail_without_vhost);
+}

@@ -215,6 +215,7 @@ static void on_vhost_ended(void *ctx, struct link *link, const void *header, str
     const struct session *s = ctx;
     const Mr__VhostEnded *m = header;
     vhosts_ended(s->client, m->prefix);
+    mailboxes_vhost_ended(s->client, m->prefix);
 }
 
 #define FORWARD(function, type)                                                                              \
