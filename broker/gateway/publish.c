@@ -136,6 +136,7 @@ static bool send_one(void *ctx, const struct publish *p) {
     struct body *body = p->body;
     m.request = p->number;
     m.partition = p->queue->partition;
+    m.only_moves = p->only_moves;
     return l->link && frame_send_shard_publish(l->link, &m, &body, 1) == ERR_OK;
 }
 
@@ -307,6 +308,6 @@ void on_forward_publish(void *ctx, struct link *link, const void *header, struct
     else if (g->inflight.bytes + body->size > g->publish_bytes)
         send_forward_reply(g, l->owner, m->request, ERR_NO_MEMORY, TEXT_GATEWAY_FULL);
     else
-        inflight_add(&g->inflight, l->owner, m->request, box->partitions[number]->id, body,
-                     loop_now(g->loop));
+        inflight_add(&g->inflight, l->owner, m->request, box->partitions[number]->id, body, loop_now(g->loop))
+            ->only_moves = m->only_moves;
 }

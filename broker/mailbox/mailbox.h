@@ -240,6 +240,7 @@ struct mailbox_effect {
             uint64_t intent;           /* log index of the entry that names the targets */
             uint32_t copy;             /* which of them */
             uint32_t target_partition; /* modulo the target's number of partitions */
+            bool only_copy;            /* no other target, subscription or retention has these messages */
             char *target;              /* owned by the effects, like the body */
             struct body *body;
         } dead_letter;

@@ -83,7 +83,7 @@ mr_verdict verdict_of_partitions(const char *state) {
         {"mailbox-full", "publishes are refused because the mailbox has reached its limit",
          "Raise the limit, or let the consumers catch up", true},
         {"vhost-full", "publishers wait because the virtual host stores as much as its limit allows",
-         "Let the consumers catch up, or raise the limit. 'mailroom vhost list' shows it", true},
+         "Let the consumers catch up, retain less, or raise the limit. 'mailroom vhost list' shows it", true},
         {"ids-full",
          "messages with new ids are refused because the dedup window holds the most ids that it can",
          "Shorten --dedup-window, or use a mailbox with more partitions", true}};

@@ -97,6 +97,35 @@ class Limits(harness.Case):
             worker.send(spec.Basic.Reject(worker.reply().delivery_tag, requeue=False))
         harness.until(lambda: self.cluster.json('mailbox show vh.d.dead')['partitions'][0]['messages'] == 10)
 
+    def test_a_cycle_of_retries_turns_far_above_the_limit(self):
+        worker = self.connect('i')
+        for queue, target, more in ('work', 'retry', {}), ('retry', 'work', {'x-message-ttl': 1}):
+            worker.call(spec.Queue.Declare(queue=queue, durable=True, arguments={
+                'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': target, **more}))
+        worker.publish('', 'work', 30)
+        worker.await_confirms()
+        self.cluster.cli('vhost update i --max-messages 5')
+        self.await_stored('i', 30)
+        worker.call(spec.Basic.Consume(queue='work'))
+        for _ in range(30):
+            worker.send(spec.Basic.Reject(worker.reply().delivery_tag, requeue=False))
+        for _ in range(30):
+            worker.send(spec.Basic.Ack(worker.reply().delivery_tag))
+        self.await_stored('i', 0)
+
+    def test_held_messages_end_with_their_host(self):
+        self.cluster.cli('vhost create j --max-messages 0')
+        earlier = self.connect('j')
+        earlier.call(spec.Queue.Declare(queue='q', durable=True))
+        self.publish_until_blocked(earlier, '', 'q', body=b'earlier')
+        self.cluster.cli('vhost delete j')
+        self.assertRaisesRegex(harness.Failed, '320', self.await_confirm, earlier)
+        later = self.connect('j')
+        later.call(spec.Queue.Declare(queue='q', durable=True))
+        later.publish('', 'q', body=b'later')
+        self.await_confirm(later)
+        self.await_stored('j', 1)
+
     def test_multiplied_dead_letters_reach_only_consumers(self):
         publisher, worker = self.connect('g'), self.connect('g')
         for queue in 'idle', 'watched':

@@ -44,6 +44,7 @@ struct publish {
     usec_t return_after;         /* see inflight_stalled; 0: never */
     bool held;                   /* to be sent (again) */
     bool was_sent;               /* without a reply, its outcome is unknown */
+    bool only_moves;             /* see ForwardPublish */
     struct publish *next, *prev; /* in the queue, by number */
     struct publish *next_owned, *prev_owned;
     struct publish *next_aged, *prev_aged; /* of all queues, by deadline */

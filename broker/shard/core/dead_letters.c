@@ -66,6 +66,7 @@ void dead_letters_forward(struct hosted_partition *h, const struct mailbox_effec
     out.request = f->request;
     out.mailbox = e->dead_letter.target;
     out.partition = e->dead_letter.target_partition;
+    out.only_moves = e->dead_letter.only_copy && stored_in_same_vhost(h, out.mailbox);
     if (!l || frame_send_forward_publish(shard_out(l), &out, &body, 1) != ERR_OK)
         finish(s, f, ERR_UNAVAILABLE);
 }

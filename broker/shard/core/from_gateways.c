@@ -116,7 +116,7 @@ static void on_publish(struct shard_link *l, struct hosted_partition *h, const v
     struct batch_header header;
     batch_read_header(body->data, &header);
     stored_count(h); /* it may have begun to lead in this turn */
-    h->partition->refusal = stored_refusal(h, header.flags);
+    h->partition->refusal = m->only_moves ? (struct mailbox_refusal){0} : stored_refusal(h, header.flags);
     if (h->partition->refusal.code == ERR_OK)
         h->partition->refusal.code = budget_refusal(h, &h->partition->refusal.text);
     partition_publish(h->partition, (struct mailbox_origin){l->id, m->request}, body, now);

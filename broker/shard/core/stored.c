@@ -221,6 +221,11 @@ void stored_free(struct shard_stored *all) {
 
 /* ---- refusing ---- */
 
+bool stored_in_same_vhost(const struct hosted_partition *h, const char *target) {
+    size_t size = route_prefix_size(h->name);
+    return size == route_prefix_size(target) && memcmp(h->name, target, size) == 0;
+}
+
 static bool has_idle_consumer(const struct hosted_partition *h) {
     return !h->stored.amount.messages && mailbox_consumers(h->partition->mailbox);
 }

@@ -40,6 +40,8 @@ bool stored_turn(struct shard *s);
 void stored_free(struct shard_stored *all);
 void on_stored_sums(struct shard_link *l, struct hosted_partition *h, const void *message, struct body *body);
 
+/* target: the name or address of a mailbox. */
+bool stored_in_same_vhost(const struct hosted_partition *h, const char *target);
 /* Why the partition's virtual host has no room for a batch with these flags; code ERR_OK: it has. */
 struct mailbox_refusal stored_refusal(const struct hosted_partition *h, uint8_t batch_flags);
 
