@@ -25,15 +25,15 @@ struct apply {
     struct document *document;
     struct existing existing;
     const mr_full_policy_list *policies; /* of the cluster, before any change; NULL: not fetched */
-    json_t *defined;                /* the mailboxes of the document, by name */
-    struct exchanges exchanges;     /* of the cluster, with the changes so far */
-    json_t *vhosts;                 /* vhosts.c: of the cluster, before any change; the document owns it */
+    json_t *defined;                     /* the mailboxes of the document, by name */
+    struct exchanges exchanges;          /* of the cluster, with the changes so far */
+    json_t *vhosts; /* vhosts.c: of the cluster, before any change; the document owns it */
     bool lacks_vhost_records;
     bool vhosts_optional; /* a user who may not change them still imports the rest */
-    bool writes;        /* the second pass */
-    bool imports_users; /* they are from RabbitMQ's file */
-    json_t *passwords;  /* passwords.c: keys by user; the document owns it */
-    mr_error error;     /* of a request; it ends the pass */
+    bool writes;          /* the second pass */
+    bool imports_users;   /* they are from RabbitMQ's file */
+    json_t *passwords;    /* passwords.c: keys by user; the document owns it */
+    mr_error error;       /* of a request; it ends the pass */
 };
 
 /* Call it after each change, or in its place if the pass does not write. */

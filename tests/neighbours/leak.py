@@ -7,7 +7,6 @@ import random
 import threading
 
 import harness
-import lean
 import tenant
 from pika import spec
 

@@ -37,7 +37,8 @@ class Protocols(harness.Case):
             if kind == 'queues':
                 channel.queue_declare(self.name, **{'durable': True, **body})
             else:
-                channel.exchange_declare(self.name, body['type'], durable=True, auto_delete=body.get('auto_delete', False))
+                channel.exchange_declare(self.name, body['type'], durable=True,
+                                         auto_delete=body.get('auto_delete', False))
         except pika.exceptions.ChannelClosedByBroker as error:
             code = error.reply_code
         return (code, self.manage('PUT', f'/{kind}/{self.name}', body)[0],
