@@ -97,21 +97,33 @@ class Limits(harness.Case):
             worker.send(spec.Basic.Reject(worker.reply().delivery_tag, requeue=False))
         harness.until(lambda: self.cluster.json('mailbox show vh.d.dead')['partitions'][0]['messages'] == 10)
 
-    def test_a_cycle_of_retries_turns_far_above_the_limit(self):
-        worker = self.connect('i')
-        for queue, target, more in ('work', 'retry', {}), ('retry', 'work', {'x-message-ttl': 1}):
-            worker.call(spec.Queue.Declare(queue=queue, durable=True, arguments={
-                'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': target, **more}))
+    def retry_far_above_the_limit(self, vhost, audited):
+        worker = self.connect(vhost)
+        worker.call(spec.Queue.Declare(queue='work', durable=True, arguments={'x-dead-letter-exchange': 'amq.fanout'}))
+        worker.call(spec.Queue.Declare(queue='retry', durable=True, arguments={
+            'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': 'work', 'x-message-ttl': 1}))
+        worker.call(spec.Queue.Bind(queue='retry', exchange='amq.fanout'))
+        if audited:
+            auditor = self.connect(vhost)
+            auditor.call(spec.Queue.Declare(queue='audit', durable=True))
+            auditor.call(spec.Queue.Bind(queue='audit', exchange='amq.fanout'))
+            auditor.call(spec.Basic.Consume(queue='audit', no_ack=True))
         worker.publish('', 'work', 30)
         worker.await_confirms()
-        self.cluster.cli('vhost update i --max-messages 5')
-        self.await_stored('i', 30)
+        self.cluster.cli('vhost update --max-messages 5', vhost)
+        self.await_stored(vhost, 30)
         worker.call(spec.Basic.Consume(queue='work'))
         for _ in range(30):
             worker.send(spec.Basic.Reject(worker.reply().delivery_tag, requeue=False))
         for _ in range(30):
             worker.send(spec.Basic.Ack(worker.reply().delivery_tag))
-        self.await_stored('i', 0)
+        self.await_stored(vhost, 0)
+
+    def test_a_cycle_of_retries_turns_far_above_the_limit(self):
+        self.retry_far_above_the_limit('i', audited=False)
+
+    def test_an_audited_cycle_turns_too(self):
+        self.retry_far_above_the_limit('k', audited=True)
 
     def test_held_messages_end_with_their_host(self):
         self.cluster.cli('vhost create j --max-messages 0')

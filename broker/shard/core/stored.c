@@ -18,7 +18,9 @@ enum {
     REPORT_LIMITED_US = 50000, /* after a small change in a host with one */
     REPORT_STEPS = 100,        /* a change by this part of a limit is reported at once */
     REPORT_PARTITIONS_MAX = 2048,
-    UNSEEN_MAX = 16
+    UNSEEN_MAX = 16,
+    BURST_MESSAGES = 65536, /* these two are more than publishers overshoot */
+    BURST_BYTES = 16 << 20
 };
 
 struct limited_vhost {
@@ -230,6 +232,11 @@ static bool has_idle_consumer(const struct hosted_partition *h) {
     return !h->stored.amount.messages && mailbox_consumers(h->partition->mailbox);
 }
 
+/* One burst can take a host beyond twice a small limit. Its cycles of retries must still turn. */
+static bool is_empty_retry_queue(const struct hosted_partition *h) {
+    return !h->stored.amount.messages && (h->settings.dead_letter[0] || h->settings.dead_letter_exchange[0]);
+}
+
 /* Consumers must go on at the limit, so a dead letter or a direct reply always reaches one that waits. Other
  * dead letters get only twice the room, because an exchange can multiply them. Only administrators restore.
  */
@@ -244,6 +251,8 @@ struct mailbox_refusal stored_refusal(const struct hosted_partition *h, uint8_t 
     add(&used, 1, v->unreported);
     for (size_t i = 0; i < v->unseen_count; i++)
         add(&used, 1, v->unseen[i].change);
+    if (dead_letters && is_empty_retry_queue(h))
+        add(&used, -1, (struct stored_amount){BURST_MESSAGES, BURST_BYTES});
     int room = dead_letters ? 2 : 1;
     if (used.messages / room >= v->limit.messages)
         return (struct mailbox_refusal){ERR_BUSY, "the virtual host has reached its limit max-messages",
