@@ -345,11 +345,17 @@ bool exchanges_bound(const struct exchanges *x, const struct exchange_change *c)
     return binding_meant(x, c);
 }
 
-/* Programs may leave out arguments that do not route: release 0.3 ignores them. */
+static bool has_later_twin(const struct binding *b) {
+    const struct binding *next = b ? binding_next(b) : NULL;
+    return next && binding_compare_routes(b, next) == 0;
+}
+
+/* Arguments that do not route only choose among twins. Programs for release 0.3 need not repeat them. */
 static void unbind(struct exchanges *x, const struct exchange_change *given) {
     struct exchange_change c = *given;
-    if (!c.declared.arguments.size && !binding_meant(x, &c))
-        c.declared = (struct as_declared){0};
+    c.declared = (struct as_declared){0};
+    if (binding_meant(x, given) || (given->declared.arguments.size && has_later_twin(binding_meant(x, &c))))
+        c = *given;
     const struct binding *bound = binding_meant(x, &c);
     if (!bound)
         return;

@@ -51,6 +51,12 @@ class Declared(Bindings):
             api(self.node, 'DELETE', 'bindings', '/', 'e', 'amq.topic', 'q', self.name, binding['properties_key'])
         self.assertEqual(self.routed('amq.topic'), 0)
 
+    def test_an_unbind_need_not_repeat_what_does_not_route(self):
+        for exchange, bound, unbound in ('amq.direct', {}, {'a': 1}), ('amq.match', {'x-match': 'all'}, {'x-b': 1}):
+            self.channel.queue_bind(self.name, exchange, 'k', bound)
+            self.channel.queue_unbind(self.name, exchange, 'k', unbound)
+            self.assertEqual(self.listed(exchange), [])
+
     def test_amqp_1_0_lists_typed_arguments(self):
         arguments = {'n': 2, 'half': 0.1, 'x-more': [None, {'a': True}]}
         with managing(self.node) as manage:
