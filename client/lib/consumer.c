@@ -653,8 +653,11 @@ void mr_consumer_close_async(mr_consumer *k) {
     mr_client *c = k->client;
     client_keep(c);
     client_lock(c);
-    consumer_abandon(k);
+    bool has_handle = !k->orphan; /* mr_client_close can take it before the callback that brings it runs */
+    if (has_handle)
+        consumer_abandon(k);
     client_unlock(c);
-    consumer_drop(k);
+    if (has_handle)
+        consumer_drop(k);
     client_drop(c);
 }
