@@ -297,19 +297,18 @@ struct search {
     const char *hash;
 };
 
-static void describe_if_named(void *search, const mr_binding *b) {
+static void describe_named(void *search, const mr_binding *b) {
     struct search *s = search;
-    char hash[BINDING_HASH_BYTES];
-    if (!s->inquiry->object && strcmp(binding_hash(b, hash), s->hash) == 0)
-        s->inquiry->object =
-            describe_binding(s->inquiry, s->request->exchange.stored, b,
-                             json_name(s->request->exchange.declared), json_name(s->request->queue.name));
+    s->inquiry->object =
+        describe_binding(s->inquiry, s->request->exchange.stored, b, json_name(s->request->exchange.declared),
+                         json_name(s->request->queue.name));
 }
 
 bool binding_get(struct inquiry *q) {
     struct exchange_request x = request_of(q);
     struct search s = {q, &x, read_properties(q, &x)};
-    return s.hash && bindings_visit(&q->by, &x, describe_if_named, &s) && (q->object || inquiry_not_found(q));
+    return s.hash && binding_visit_hashed(&q->by, &x, s.hash, describe_named, &s) &&
+           (q->object || inquiry_not_found(q));
 }
 
 bool binding_remove(struct inquiry *q) {

@@ -134,6 +134,10 @@ const char *binding_hash(const mr_binding *b, char out[BINDING_HASH_BYTES]);
 /* Visits the bindings with the ends and key of the request. */
 typedef void binding_visit(void *ctx, const mr_binding *b);
 bool bindings_visit(struct declarer *d, struct exchange_request *x, binding_visit *visit, void *ctx);
+/* Visits the binding with this hash. Failing that, the hash of the routing alone names one, as in release
+ * 0.3. */
+bool binding_visit_hashed(struct declarer *d, struct exchange_request *x, const char *hash,
+                          binding_visit *visit, void *ctx);
 /* After declare_binding: sets x->hash to the one under which the cluster lists that binding. */
 bool binding_find_hash(struct declarer *d, struct exchange_request *x);
 /* Deletes the one of these that has this hash. *found may be NULL. */

@@ -342,18 +342,43 @@ bool binding_find_hash(struct declarer *d, struct exchange_request *x) {
     return !x->matched.size || bindings_visit(d, x, take_hash, x);
 }
 
+struct named {
+    const char *hash;
+    binding_visit *visit;
+    void *ctx;
+    bool by_routing, found;
+};
+
+static void visit_if_named(void *named, const mr_binding *b) {
+    struct named *n = named;
+    char hash[BINDING_HASH_BYTES];
+    if (n->by_routing)
+        routing_hash(b->headers, b->headers_count, b->match_any, hash);
+    else
+        binding_hash(b, hash);
+    if (n->found || strcmp(hash, n->hash) != 0)
+        return;
+    n->found = true;
+    n->visit(n->ctx, b);
+}
+
+bool binding_visit_hashed(struct declarer *d, struct exchange_request *x, const char *hash,
+                          binding_visit *visit, void *ctx) {
+    struct named n = {hash, visit, ctx};
+    if (!bindings_visit(d, x, visit_if_named, &n))
+        return false;
+    n.by_routing = true;
+    return n.found || bindings_visit(d, x, visit_if_named, &n);
+}
+
 struct removal {
     struct declarer *declarer;
     mr_binding_options binding;
-    const char *hash;
     bool found;
 };
 
-static void remove_if_named(void *ctx, const mr_binding *b) {
+static void remove_named(void *ctx, const mr_binding *b) {
     struct removal *r = ctx;
-    char hash[BINDING_HASH_BYTES];
-    if (r->found || strcmp(binding_hash(b, hash), r->hash) != 0)
-        return;
     r->found = true;
     r->binding.declared = b->declared;
     r->binding.headers = b->headers;
@@ -365,8 +390,8 @@ static void remove_if_named(void *ctx, const mr_binding *b) {
 }
 
 bool delete_hashed_binding(struct declarer *d, struct exchange_request *x, const char *hash, bool *found) {
-    struct removal r = {d, x->binding, hash};
-    bool done = may_change(d, x) && bindings_visit(d, x, remove_if_named, &r);
+    struct removal r = {d, x->binding};
+    bool done = may_change(d, x) && binding_visit_hashed(d, x, hash, remove_named, &r);
     if (found)
         *found = r.found;
     return done;

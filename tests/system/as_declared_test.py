@@ -57,6 +57,15 @@ class Declared(Bindings):
             self.channel.queue_unbind(self.name, exchange, 'k', unbound)
             self.assertEqual(self.listed(exchange), [])
 
+    def test_the_key_without_arguments_names_a_binding_too(self):
+        self.channel.queue_bind(self.name, 'amq.direct', 'k', {'a': 1})
+        path = 'bindings', '/', 'e', 'amq.direct', 'q', self.name, 'k'
+        self.assertEqual(api(self.node, 'GET', *path)['arguments'], {'a': 1})
+        self.channel.queue_bind(self.name, 'amq.direct', 'k')
+        for left in [{'a': 1}], []:
+            api(self.node, 'DELETE', *path)
+            self.assertEqual([binding['arguments'] for binding in self.listed('amq.direct')], left)
+
     def test_amqp_1_0_lists_typed_arguments(self):
         arguments = {'n': 2, 'half': 0.1, 'x-more': [None, {'a': True}]}
         with managing(self.node) as manage:
