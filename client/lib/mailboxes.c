@@ -9,6 +9,7 @@
 
 #include "base/xalloc.h"
 #include "client/lib/publish.h"
+#include "model/vhosts.h"
 
 #define LOOKUP_PAUSE_MIN_USEC (10 * USEC_MS)
 #define LOOKUP_PAUSE_MAX_USEC (200 * USEC_MS)
@@ -307,8 +308,7 @@ static void fail_without_vhost(struct batch *b) {
 
 /* Messages that wait must not reach the next host of that name, which may be another tenant's. */
 void mailboxes_vhost_ended(mr_client *c, const char *prefix) {
-    size_t size = strlen(prefix);
     for (struct mailbox *m = c->mailboxes; m; m = m->hh.next)
-        if (route_prefix_size(m->target) == size && memcmp(m->target, prefix, size) == 0)
+        if (vhost_contains(prefix, m->target))
             each_batch(m, fail_without_vhost);
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/level.h"
+#include "model/vhosts.h"
 
 enum { ENCODED_TYPED = 1 << 20 }; /* among the flags: target and definition follow the settings */
 
@@ -105,13 +106,9 @@ bool policy_decode(struct decoder *d, struct policy *out) {
     return valid && !d->failed && out->target < POLICY_TARGETS;
 }
 
-static bool is_in_host(const struct policy *p, const char *mailbox) {
-    size_t size = route_prefix_size(mailbox);
-    return strncmp(p->prefix, mailbox, size) == 0 && !p->prefix[size];
-}
-
 bool policy_aims_at(const struct policy *p, const char *mailbox, const struct mailbox_settings *s) {
-    return is_in_host(p, mailbox) && !(p->flags & (s->quorum ? POLICY_ONLY_CLASSIC : POLICY_ONLY_QUORUM)) &&
+    return vhost_contains(p->prefix, mailbox) &&
+           !(p->flags & (s->quorum ? POLICY_ONLY_CLASSIC : POLICY_ONLY_QUORUM)) &&
            !route_is_for_replies(mailbox);
 }
 
