@@ -98,7 +98,7 @@ static bool read_text(struct inquiry *q, const char *key, const char **out) {
     return true;
 }
 
-/* What the body does not name stays as it is. */
+/* Settings that the body does not name are unchanged. */
 static bool read_record(struct inquiry *q, mr_vhost *v, char tags[VHOST_TEXT_BYTES_MAX + 1]) {
     const json_t *given = json_object_get(q->input, "tags");
     if (given && !vhost_tags_read(given, tags))

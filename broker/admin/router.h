@@ -28,7 +28,7 @@ void router_start(struct logins *logins, mr_client *own);
 /* An http_guard. */
 void router_admit(void *ctx, struct http_request *request);
 
-/* Who has sent an admitted request. */
+/* The sender of an admitted request. */
 struct caller {
     mr_client *client;
     char identity[MR_NAME_BYTES_MAX + 24]; /* equal only for logins that get equal replies */

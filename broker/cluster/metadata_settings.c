@@ -38,7 +38,7 @@ static bool dead_letter_valid(struct apply *a, const char *name, const char *tar
     return true;
 }
 
-/* What a mailbox takes of a quota. A policy may be deleted, so what it saves of the mailbox's own length
+/* A mailbox's share of a quota. A policy may be deleted, so the bytes by which it lowers the mailbox's cap
  * cannot be given to others. */
 static uint64_t quota_bytes(const struct metadata *m, const struct declaration *d,
                             const struct mailbox_settings *in_force) {

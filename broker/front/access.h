@@ -11,7 +11,7 @@
 #include "model/permissions.h"
 #include "model/rights.h"
 
-/* Who has logged in. A name does not tell that: a node's administrator may have the name of a user. */
+/* The identity of a login. A name is not enough: a node's administrator may have the name of a user. */
 struct access {
     uint64_t rights; /* a digest; logins with equal names and digests get equal answers */
     bool of_node;    /* an administrator of the node, not a user of the cluster */

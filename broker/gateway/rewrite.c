@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What the gateway adds to requests before their rights are checked, and what it hides in replies. */
+/* The gateway completes requests before their rights are checked, and hides parts of replies. */
 #include <string.h>
 
 #include "base/check.h"

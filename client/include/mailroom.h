@@ -916,7 +916,7 @@ enum {
     MR_POLICY_ONLY_QUORUM = 4
 };
 
-/* What a policy applies to. There are no streams, so a policy for them is only kept. */
+/* The targets of a policy. There are no streams, so a policy for them is only kept. */
 enum {
     MR_APPLY_TO_ALL,
     MR_APPLY_TO_CLASSIC,
@@ -985,7 +985,7 @@ MR_API int mr_full_policy_set(mr_client *client, const mr_full_policy *policy, i
 MR_API int mr_policies_in(mr_client *client, const char *vhost, int64_t timeout_ms,
                           const mr_full_policy_list **list, mr_error *error);
 
-/* What a virtual host can be limited in; docs/tenants.md says what happens at each limit. */
+/* The limits of a virtual host; docs/tenants.md says what happens at each limit. */
 enum {
     MR_VHOST_CONNECTIONS,
     MR_VHOST_QUEUES,
@@ -1559,7 +1559,7 @@ MR_API int mr_user_delete(mr_client *client, const char *name, int64_t timeout_m
 
 enum { MR_EXCHANGE_DIRECT = 0, MR_EXCHANGE_FANOUT = 1, MR_EXCHANGE_TOPIC = 2, MR_EXCHANGE_HEADERS = 3 };
 
-/* What a client has said about an exchange or a binding. It is stored for tools, and does not affect routing.
+/* The declaration of an exchange or a binding. It is stored for tools, and does not affect routing.
  * Bindings that differ only in their arguments are separate; options without a record mean all of them. */
 typedef struct mr_as_declared {
     int recorded;          /* 0: in options, there is none; in a list, it is derived from the routing */

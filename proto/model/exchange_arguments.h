@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * What the arguments of an exchange or a binding mean for routing, and the reverse. AMQP, HTTP, the command
+ * Translates the arguments of an exchange or a binding into routing, and back. AMQP, HTTP, the command
  * line and definitions files all read them here. Unknown arguments have no effect. Pure.
  */
 #ifndef MAILROOM_MODEL_EXCHANGE_ARGUMENTS_H

@@ -43,7 +43,7 @@ struct route_header {
     size_t value_size;
 };
 
-/* What a client has said about an exchange or a binding. */
+/* The declaration of an exchange or a binding. */
 struct as_declared {
     bool recorded;    /* false: it is not known, and the other fields are 0 */
     bool transient;   /* an exchange that is not durable; it is stored all the same */

@@ -14,7 +14,7 @@ enum { POLICY_PATTERN_BYTES_MAX = 2048, POLICY_FIELDS = 2 * SETTINGS_EXPIRES - 1
 #define POLICY_KEY_ALTERNATE "alternate-exchange"
 #define POLICY_KEY_STRATEGY  "dead-letter-strategy"
 
-/* What a policy was said to apply to. These numbers are stored. */
+/* The declared target of a policy. These numbers are stored. */
 enum policy_target {
     POLICY_TO_ALL,
     POLICY_TO_CLASSIC,

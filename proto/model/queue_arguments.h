@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * What RabbitMQ's flags and arguments of a queue mean, and the keys of its policies, on every way in.
+ * The meaning of RabbitMQ's queue flags and arguments, and of the keys of its policies, on every way in.
  * docs/amqp.md lists them. A new argument for an existing setting is one row in queue_arguments.c. Pure.
  */
 #ifndef MAILROOM_MODEL_QUEUE_ARGUMENTS_H
@@ -26,7 +26,7 @@ struct wrong_argument {
     const char *expected;
 };
 
-/* What was said, where settings cannot tell it from a default. */
+/* Declared choices that the settings cannot tell from defaults. */
 struct queue_choices {
     uint32_t fields; /* enum settings_field: those that were named */
     enum overflow overflow;

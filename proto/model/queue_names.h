@@ -45,7 +45,7 @@ const char *route_queue_note(const char *mailbox, const char *declared_name, cha
 /* Where a default exchange routes a key to: a mailbox's name, or an address. False: the key is empty. */
 bool route_default_target(const char *exchange, const char *key, char out[ROUTE_ADDRESS_BYTES]);
 
-/* The mailboxes of direct reply-to. They are no queues to their users, and end with their channels. */
+/* The mailboxes of direct reply-to. Users do not see them as queues, and they end with their channels. */
 #define QUEUE_REPLY_TO "amq.gen.reply-to."
 bool route_is_for_replies(const char *mailbox);
 

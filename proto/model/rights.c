@@ -9,7 +9,7 @@
 const struct user *const user_unrestricted = &(const struct user){.admin = true};
 const struct user *const user_observer = &(const struct user){.observe = true};
 
-/* What a user is, by its flags and tags. */
+/* A user's roles, from its flags and tags. */
 enum role {
     ANYBODY = 1 << 0,
     ADMINISTRATOR = 1 << 1,
@@ -97,7 +97,7 @@ const char *user_plain_name(const char *mailbox) {
     return route_default_target(mailbox, queue, target) && !route_is_address(target) ? queue : NULL;
 }
 
-/* What the expressions are matched against; NULL: it is not known. */
+/* The name that the expressions are matched against; NULL: it is not known. */
 static const char *subject_of(enum user_action action, struct user_object o, char room[ROUTE_NAME_BYTES]) {
     char prefix[ROUTE_PREFIX_BYTES] = "", again[NAME_BYTES_MAX + 1];
     if (o.kind == OBJECT_MAILBOX && action == MAY_PUBLISH)

@@ -120,7 +120,7 @@ void user_permit(struct user *u, const char *vhost, const char *const expression
 bool user_revoke(struct user *u, const char *vhost);
 /* Check names, patterns and limits. ERR_INVALID: detail names what is wrong. */
 enum err user_check(const struct user *u, struct err_detail *detail);
-/* What it counts against USERS_BYTES_MAX. */
+/* The bytes that the user counts against USERS_BYTES_MAX. */
 size_t user_bytes(const struct user *u);
 /* The release level that it needs. */
 unsigned user_level(const struct user *u);

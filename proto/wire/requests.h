@@ -23,7 +23,7 @@ enum request_kind {
     REQUEST_ONCE     /* never repeated, so its only copy lasts until the call's deadline */
 };
 
-/* Who carries a request out. */
+/* The role that carries a request out. */
 enum request_server {
     SERVED_BY_NOBODY, /* a request of a later release */
     SERVED_BY_GATEWAY,
@@ -32,7 +32,7 @@ enum request_server {
     SERVED_BY_NAMED_NODE
 };
 
-/* What a request acts on. A mailbox's name or address is the first field of its message. */
+/* The object of a request. A mailbox's name or address is the first field of its message. */
 enum request_object {
     ON_CLUSTER,
     ON_MAILBOX,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * What each virtual host stores in the whole cluster: the sum of the latest report about each partition
+ * The usage of each virtual host in the whole cluster: the sum of the latest report about each partition
  * (shard/core/stored.h). A partition counts once while its leader moves, and still counts while it has none.
  * Every controller keeps these sums, so the limits hold without a leading one.
  */
