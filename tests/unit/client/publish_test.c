@@ -326,7 +326,11 @@ STORY(publish, a_full_mailbox_refuses_all_messages_at_once, f->full = true) {
         cr_assert_eq(mr_publish_async(client, "orders", &p, 60000, 0, on_outcome, &o, NULL), MR_OK);
     cr_assert_eq(mr_client_flush(client, 60000, NULL), MR_OK);
     cr_expect(o.failed == MESSAGES && o.code == MR_EFULL, "%d failed, code %d", o.failed, o.code);
-    cr_expect_lt(clock_now() - before, 15 * USEC_S); /* a pause of 100 ms for each batch would take 20 s */
+#ifdef __SANITIZE_THREAD__ /* copying is slow; a pause of 100 ms for each batch would still take longer */
+    cr_expect_lt(clock_now() - before, 15 * USEC_S);
+#else
+    cr_expect_lt(clock_now() - before, 5 * USEC_S);
+#endif
     SCRIPT(f, f->full = false);
     publish_numbered(client, &o, 0, 1, 5000);
     cr_expect_eq(mr_client_flush(client, 5000, NULL), MR_OK);
