@@ -10,6 +10,7 @@
 
 #include "base/xalloc.h"
 #include "fake.h"
+#include "client/lib/client.h"
 
 static mr_consumer *open_consumer(mr_client *client, uint32_t credit) {
     mr_consumer_options o = {.struct_size = sizeof o, .credit = credit};
@@ -405,6 +406,35 @@ STORY(consume, a_consumer_can_be_opened_without_waiting_and_its_credit_changed, 
     FAKE_WAIT(f, f->credit == 0);
     cr_assert(mr_consumer_credit(k, 1000001, NULL) == MR_EINVALID);
     mr_message_free(m);
+}
+
+static mr_client *closing;
+static atomic_bool closed_late;
+
+static void close_after_the_client(void *ctx, mr_consumer *k, const mr_error *error) {
+    struct timespec deadline;
+    clock_gettime(CLOCK_MONOTONIC, &deadline);
+    deadline.tv_sec += 30;
+    on_opened(ctx, k, error);
+    pthread_mutex_lock(&closing->lock);
+    while (!closing->closed && pthread_cond_timedwait(&closing->changed, &closing->lock, &deadline) == 0) {
+    }
+    bool late = closing->closed;
+    pthread_mutex_unlock(&closing->lock);
+    mr_consumer_close_async(k);
+    fake_lock(ctx);
+    atomic_store(&closed_late, late);
+    fake_unlock(ctx);
+}
+
+GATEWAY_STORY(consume, a_callback_can_close_its_new_consumer_while_the_client_closes) {
+    closing = fake_client(f, 5000);
+    atomic_store(&joined, NULL);
+    cr_assert(mr_consumer_open_async(closing, "orders", NULL, 30000, close_after_the_client, f, NULL) == MR_OK);
+    FAKE_WAIT(f, atomic_load(&joined));
+    mr_client_close(closing, 0, NULL);
+    FAKE_WAIT(f, atomic_load(&closed_late));
+    atomic_store(&joined, NULL);
 }
 
 static int refusal_of(struct fake *f, int64_t timeout_ms, int64_t close_ms) {
