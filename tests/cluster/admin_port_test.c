@@ -52,8 +52,8 @@ STORY(admin_port, its_certificate_is_renewed_without_a_restart, .nodes = 1, .tls
     SHELL(c, 35, "curl -s --tls-max 1.2 --cacert secure/ca.crt https://127.0.0.1:$PORT/healthz");
     SHELL(c, 0, "! curl -sf http://127.0.0.1:$PORT/healthz");
     cr_assert(is_renewed(), "%s", shell_errors());
-    SHELL(c, 0, "mailroom certificate renew secure");
-    cr_assert_not(is_renewed());
+    SHELL(c, 0, "cp secure/n1/admin.crt earlier.crt && mailroom certificate renew secure");
+    SHELL(c, 1, "cmp earlier.crt secure/n1/admin.crt");
     kill(c->nodes[0].pid, SIGHUP);
     UNTIL(c, is_renewed());
     kill(node_process(c, 0, "gateway"), SIGKILL); /* the restarted gateway only knows the new keys */
