@@ -154,7 +154,7 @@ void publish_turn(struct gateway *g) {
 
 /* To the shard that has sent the dead letter. */
 static void send_forward_reply(struct gateway *g, uint64_t owner, uint64_t request, enum err code,
-                               const char *text) {
+                               const char *text, const Mr__Refused *by_leader) {
     struct shard_link *l = shards_owner(g, owner);
     Mr__ForwardReply m = MR__FORWARD_REPLY__INIT;
     if (!l)
@@ -162,6 +162,7 @@ static void send_forward_reply(struct gateway *g, uint64_t owner, uint64_t reque
     m.request = request;
     m.code = code;
     m.text = (char *)(uintptr_t)text;
+    m.dead_end = by_leader ? by_leader->dead_end : 0;
     frame_send_forward_reply(l->link, &m, NULL, 0);
 }
 
@@ -180,7 +181,7 @@ static void handle_receipt(struct gateway *g, const Mr__Receipt *r) {
             result->known = memcpy(xcalloc(r->n_known, sizeof *r->known), r->known, r->n_known * sizeof *r->known);
         counters_time(HISTOGRAM_receipt_seconds, age, messages_in(p->body));
     } else {
-        send_forward_reply(g, p->owner, p->request, ERR_OK, "");
+        send_forward_reply(g, p->owner, p->request, ERR_OK, "", NULL);
     }
     map_measure(&g->map, p->queue->partition, age);
     p->queue->receipt_at = loop_now(g->loop);
@@ -193,7 +194,7 @@ static void fail_publish(struct gateway *g, struct publish *p, enum err code, co
     if (s)
         refuse(s, p->request, p->body, code, text, by_leader);
     else
-        send_forward_reply(g, p->owner, p->request, code, text);
+        send_forward_reply(g, p->owner, p->request, code, text, by_leader);
     inflight_remove(&g->inflight, p);
 }
 
@@ -301,12 +302,12 @@ void on_forward_publish(void *ctx, struct link *link, const void *header, struct
     /* the mailbox may have been recreated with fewer partitions */
     uint32_t number = box && box->partition_count ? m->partition % box->partition_count : 0;
     if (error)
-        send_forward_reply(g, l->owner, m->request, ERR_INVALID, error);
+        send_forward_reply(g, l->owner, m->request, ERR_INVALID, error, NULL);
     else if (!box || !box->partitions[number])
         send_forward_reply(g, l->owner, m->request, box ? ERR_UNAVAILABLE : map_lacks(&g->map),
-                           "dead-letter mailbox not found");
+                           "dead-letter mailbox not found", NULL);
     else if (g->inflight.bytes + body->size > g->publish_bytes)
-        send_forward_reply(g, l->owner, m->request, ERR_NO_MEMORY, TEXT_GATEWAY_FULL);
+        send_forward_reply(g, l->owner, m->request, ERR_NO_MEMORY, TEXT_GATEWAY_FULL, NULL);
     else
         inflight_add(&g->inflight, l->owner, m->request, box->partitions[number]->id, body, loop_now(g->loop))
             ->only_moves = m->only_moves;

@@ -102,8 +102,8 @@ static void request_free(struct gateway *g, struct stats_request *r) {
 static size_t severity(const char *state) {
     static const char *const ranking[] = {"",          "ok",          "activating",   "electing",
                                           "damaged",   "no-majority", "quarantined",  "key-blocked",
-                                          "no-credit", "no-consumer", "mailbox-full", "vhost-full",
-                                          "disk-full"};
+                                          "no-credit", "no-consumer", "waiting-full", "mailbox-full",
+                                          "vhost-full", "disk-full"};
     size_t i = 0;
     while (i < sizeof ranking / sizeof *ranking && strcmp(ranking[i], state) != 0)
         i++;

@@ -285,6 +285,7 @@ struct letters { /* dead_letters.c */
     } pass;
     struct encoder done, cancelled, splitting; /* intents for the next entries */
     enum err refusal;                          /* of some target */
+    uint32_t dead_end_ahead;                   /* see mailbox_dead_end_ahead; 0: none */
     bool overtaking;                           /* later intents could pass some that wait */
 };
 
@@ -580,6 +581,8 @@ void propose_empty_batch(struct dispatcher *d); /* its stamp expires ids */
 /* limits.c */
 /* Dead letters and scheduled messages would take more than twice max-bytes with such a batch. */
 bool limits_much_waiting(const struct dispatcher *d, uint64_t bytes, uint8_t flags);
+bool limits_publishers_wait(const struct dispatcher *d);
+uint32_t limits_steps_to_dead_end(const struct dispatcher *d); /* 0: dead letters can leave */
 bool limits_full(const struct dispatcher *d); /* no room for one more small message */
 bool limits_too_large(const struct dispatcher *d, const struct batch_message *m); /* even for an empty one */
 /* Whether a batch with these flags fits, if need be after the oldest messages are dropped. */

@@ -405,6 +405,8 @@ static struct lane *pass_on(struct dispatcher *d, struct lane *lane) {
     }
     if (!lane) {
         all->refusal = all->pass.refusal;
+        if (all->refusal == ERR_OK)
+            all->dead_end_ahead = 0;
         all->overtaking = all->pass.overtaking;
         all->pass.refusal = ERR_OK;
         all->pass.overtaking = false;

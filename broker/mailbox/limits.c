@@ -8,7 +8,7 @@
  */
 #include "mailbox/dispatcher.h"
 
-enum { TRIM_RUNS_PER_TURN = 16384 };
+enum { TRIM_RUNS_PER_TURN = 16384, DEAD_END_STEPS_MAX = 16 };
 
 struct amount {
     uint64_t messages, bytes;
@@ -190,17 +190,26 @@ enum err limits_fit(const struct dispatcher *d, uint64_t messages, uint64_t byte
     return rest.messages || rest.bytes ? ERR_FULL : ERR_OK;
 }
 
-/* A target that is only busy may be waiting for this mailbox, in a cycle. */
-static bool is_dead_end(const struct dispatcher *d) {
+void mailbox_dead_end_ahead(struct mailbox *m, uint32_t steps) {
+    if (m->dispatcher)
+        m->dispatcher->letters.dead_end_ahead = steps;
+}
+
+/* A busy target may be waiting for this mailbox, in a cycle. The steps then grow with each refusal, until one
+ * mailbox gives way. */
+uint32_t limits_steps_to_dead_end(const struct dispatcher *d) {
+    const struct letters *all = &d->letters;
     for (size_t i = 0; i < d->queues_count; i++)
         if (d->queues[i]->unrouted.below)
-            return true;
-    return d->letters.error != ERR_OK || (d->letters.refusal != ERR_OK && d->letters.refusal != ERR_BUSY);
+            return 1;
+    if (all->error != ERR_OK || (all->refusal != ERR_OK && all->refusal != ERR_BUSY))
+        return 1;
+    return all->dead_end_ahead && all->dead_end_ahead < DEAD_END_STEPS_MAX ? all->dead_end_ahead + 1 : 0;
 }
 
 bool limits_much_waiting(const struct dispatcher *d, uint64_t bytes, uint8_t flags) {
     const struct mailbox_settings *s = &d->latest_settings;
-    if (!s->max_bytes || (flags & BATCH_FLAG_DEAD_LETTER && !is_dead_end(d)))
+    if (!s->max_bytes || (flags & BATCH_FLAG_DEAD_LETTER && !limits_steps_to_dead_end(d)))
         return false;
     uint64_t cap = share(d, s->max_bytes), waiting = 0, added = 0;
     for (size_t i = 0; i < d->queues_count; i++)
@@ -229,7 +238,11 @@ struct stored_amount mailbox_stored(const struct mailbox *m) {
 
 bool limits_full(const struct dispatcher *d) {
     uint64_t least = d->latest_settings.limit_ready ? 1 : BATCH_HEADER_BYTES + 1;
-    return limits_fit(d, 1, least, 0) != ERR_OK || limits_much_waiting(d, d->waiting_refused, BATCH_FLAG_SCHEDULED);
+    return limits_fit(d, 1, least, 0) != ERR_OK;
+}
+
+bool limits_publishers_wait(const struct dispatcher *d) {
+    return limits_much_waiting(d, d->waiting_refused, BATCH_FLAG_SCHEDULED);
 }
 
 void limits_make_room(struct dispatcher *d, uint64_t messages, uint64_t bytes) {

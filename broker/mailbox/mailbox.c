@@ -299,6 +299,7 @@ void mailbox_stats(const struct mailbox *m, struct mailbox_stats *out) {
                                   .next_offset = m->ledger.next_offset,
                                   .first_offset = oldest ? oldest->base : m->ledger.next_offset,
                                   .full = m->dispatcher && limits_full(m->dispatcher),
+                                  .much_waiting = m->dispatcher && limits_publishers_wait(m->dispatcher),
                                   .subscriptions = m->ledger.subscriptions_count};
 }
 

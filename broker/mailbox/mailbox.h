@@ -182,6 +182,7 @@ struct mailbox_effect {
             uint64_t last;    /* OUT_OF_ORDER: the last accepted sequence */
             const char *text; /* static, or valid until the next call */
             enum reason reason;
+            uint32_t dead_end;
         } refused;
         struct {
             struct consumer_id consumer;
@@ -354,6 +355,7 @@ struct mailbox_refusal { /* why the host cannot store a batch; NULL or ERR_OK: i
     enum err code;
     const char *text; /* NULL: that of the code */
     enum reason reason;
+    uint32_t dead_end; /* for the sender's mailbox_dead_end_ahead; 0: none */
 };
 /* Publish a batch. The caller has checked it (batch_check) and has the only reference, because the mailbox
  * writes offset and time into it (batch_stamp). The mailbox adds a reference.
@@ -447,6 +449,9 @@ bool mailbox_delivery_stands(const struct mailbox *m, const struct mailbox_effec
 /* Ordered dispatch has passed messages whose removal is not committed yet, so a new leader could still
  * deliver them. Send neither this DELIVER effect nor later ones until that has changed. */
 bool mailbox_delivery_waits(const struct mailbox *m, const struct mailbox_effect *deliver);
+/* A target refuses dead letters because its own cannot leave. `steps` is 1 if the target is that dead end, and
+ * one more for each mailbox between them. */
+void mailbox_dead_end_ahead(struct mailbox *m, uint32_t steps);
 /* The target has stored the dead letter of `intent` (ERR_OK) or refused it. After a refusal, it is sent again
  * later, and the statistics show the reason. */
 void mailbox_dead_lettered(struct mailbox *m, uint64_t intent, uint32_t copy, enum err code, usec_t now,
@@ -551,6 +556,7 @@ struct mailbox_stats {
     uint64_t next_offset;
     uint64_t first_offset; /* oldest still stored */
     bool full;             /* on the leader: publishes are refused because of a limit */
+    bool much_waiting;     /* on the leader: publishers wait for dead letters or scheduled messages to leave */
     size_t subscriptions;
 };
 /* Consecutive unsettled messages of one batch in the same state. */

@@ -290,6 +290,7 @@ static enum err store(struct dispatcher *d, struct publisher *p, struct mailbox_
         d->waiting_refused = proposal.bytes;
         why->text = "the mailbox's waiting dead letters and scheduled messages have reached twice its max-bytes";
         why->reason = REASON_MUCH_WAITING;
+        why->dead_end = limits_steps_to_dead_end(d);
         return ERR_BUSY;
     }
     d->waiting_refused = 0;
@@ -342,7 +343,9 @@ void mailbox_publish(struct mailbox *m, struct mailbox_origin origin, struct bod
     }
     if (code != ERR_OK) {
         uint64_t last = code == ERR_OUT_OF_ORDER ? p->last : 0;
-        refuse(fx, &h.producer, origin, h.sequence, code, last, why.text)->refused.reason = why.reason;
+        struct mailbox_effect *e = refuse(fx, &h.producer, origin, h.sequence, code, last, why.text);
+        e->refused.reason = why.reason;
+        e->refused.dead_end = why.dead_end;
         return;
     }
     dispatch_all(d);

@@ -382,7 +382,7 @@ static void explain_partitions(struct explain *x, const char *code, const mr_par
 static void explain_all_partitions(struct explain *x) {
     static const char *const codes[] = {"quarantined",  "no-majority",  "damaged",   "no-leader",
                                         "no-progress",  "disk-stalled", "disk-full", "memory-full",
-                                        "vhost-full",   "mailbox-full", "ids-full"};
+                                        "vhost-full",   "mailbox-full", "ids-full",  "waiting-full"};
     for (size_t c = 0; c < sizeof codes / sizeof *codes; c++) {
         const mr_partition_info *first = NULL;
         uint32_t count = 0;

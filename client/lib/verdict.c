@@ -84,6 +84,11 @@ mr_verdict verdict_of_partitions(const char *state) {
          "Raise the limit, or let the consumers catch up", true},
         {"vhost-full", "publishers wait because the virtual host stores as much as its limit allows",
          "Let the consumers catch up, retain less, or raise the limit. 'mailroom vhost list' shows it", true},
+        {"waiting-full",
+         "publishers wait because waiting dead letters and scheduled messages take twice the mailbox's "
+         "max-bytes",
+         "Let the dead-letter target take the dead letters, schedule fewer messages, or raise max-bytes",
+         true},
         {"ids-full",
          "messages with new ids are refused because the dedup window holds the most ids that it can",
          "Shorten --dedup-window, or use a mailbox with more partitions", true}};

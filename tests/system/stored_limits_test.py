@@ -179,6 +179,16 @@ class Limits(harness.Case):
         other.call(spec.Exchange.Declare(exchange='late', type='fanout'))
         self.await_confirm(publisher)
 
+    def test_a_chain_of_dead_letters_fills_from_its_end(self):
+        publisher, other = self.connect('l'), self.connect('l')
+        for queue, exchange, key in ('c', 'late', ''), ('b', '', 'c'), ('a', '', 'b'):
+            other.call(spec.Queue.Declare(queue=queue, durable=True, arguments={
+                'x-max-length-bytes': 5000, 'x-dead-letter-exchange': exchange, 'x-dead-letter-routing-key': key}))
+        self.publish_until_blocked(publisher, '', 'a', most=3000, body=bytes(1000))
+        other.call(spec.Exchange.Declare(exchange='late', type='fanout'))
+        self.await_confirm(publisher)
+        self.await_stored('l', 3 * 5)
+
     def test_scheduled_messages_take_twice_the_cap(self):
         publisher = self.connect('f')
         publisher.call(spec.Exchange.Declare(exchange='later', type='x-delayed-message',
@@ -187,6 +197,7 @@ class Limits(harness.Case):
         publisher.call(spec.Queue.Bind(queue='q', exchange='later'))
         count = self.publish_until_blocked(publisher, 'later', '', body=bytes(10_000), headers={'x-delay': 3_600_000})
         self.assertEqual(count, 10)
+        self.assertEqual(self.cluster.json('explain vh.f.q', check=False)['findings'][0]['code'], 'waiting-full')
         self.cluster.cli('mailbox purge vh.f.q')
         self.await_confirm(publisher)
 

@@ -64,6 +64,7 @@ const reasons = {
     'disk-stalled': 'Disk has stalled',
     'vhost-full': 'Virtual host at its limit',
     'memory-full': 'Memory limit reached',
+    'waiting-full': 'Too much dead or scheduled',
     'ids-full': 'Too many ids',
     'no-progress': 'Cannot commit',
     'retry-limit': 'Too many retries',

@@ -76,6 +76,8 @@ void on_forward_reply(struct shard_link *l, struct hosted_partition *none, const
     const Mr__ForwardReply *m = message;
     struct forward *f;
     HASH_FIND(hh, l->shard->forwards, &m->request, sizeof m->request, f);
+    if (f && m->dead_end && f->partition->partition)
+        mailbox_dead_end_ahead(f->partition->partition->mailbox, m->dead_end);
     if (f)
         finish(l->shard, f, m->code);
 }

@@ -75,6 +75,7 @@ static void refuse(struct shard_link *l, uint64_t request, struct mailbox_refusa
     refused.request = request;
     refused.code = why.code;
     refused.reason = why.reason;
+    refused.dead_end = why.dead_end;
     refused.text = (char *)(uintptr_t)(why.text ? why.text : err_text(why.code));
     refused.last = last;
     m.refused = &list;
@@ -492,7 +493,8 @@ void gateways_effect(struct hosted_partition *h, const struct mailbox_effect *e)
         report_limits(h, e);
         if ((l = gateways_find(h->shard, e->refused.origin.link)))
             refuse(l, e->refused.origin.request,
-                   (struct mailbox_refusal){e->refused.code, e->refused.text, e->refused.reason}, e->refused.last);
+                   (struct mailbox_refusal){e->refused.code, e->refused.text, e->refused.reason, e->refused.dead_end},
+                   e->refused.last);
         break;
     case MAILBOX_SETTLED:
         if ((l = gateways_find(h->shard, e->settled.origin.link)))

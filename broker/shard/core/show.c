@@ -125,6 +125,8 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
         return;
     const struct mailbox *m = h->partition->mailbox;
     mailbox_stats(m, &stats);
+    if (!obstacle && stats.much_waiting)
+        show->reason = (char *)"waiting-full";
     if (!obstacle && (stats.full || stats.ids >= MAILBOX_IDS_MAX))
         show->reason = (char *)(uintptr_t)(stats.full ? state_word(STATE_MAILBOX_FULL) : "ids-full");
     if (!obstacle && stored_refusal(h, 0).code != ERR_OK)
