@@ -112,12 +112,12 @@ static void run_pass(struct apply *a) {
     json_t *exchanges = document_named(d, d->root, "exchanges"), *users = document_named(d, d->root, "users");
     a->defined = document_named(d, d->root, "mailboxes");
     a->exchanges = (struct exchanges){0};
-    vhosts_raise_limits(a);
+    vhosts_apply(a);
     exchanges_apply(a, exchanges);
     policies_apply(a);
     mailboxes_apply(a);
     bindings_apply(a, exchanges);
-    vhosts_apply(a);
+    vhosts_finish(a);
     users_apply(a, users);
     exchanges_free(&a->exchanges);
 }

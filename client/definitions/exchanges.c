@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "client/definitions/apply.h"
+#include "client/definitions/vhosts.h"
 #include "client/json/arguments.h"
 #include "client/lib/exchanges_public.h"
 
@@ -281,7 +282,9 @@ static void binding_add(struct apply *a, json_t *binding, struct exchange_change
     existing_bindings(a, c);
     c->declared = arguments_of(a->document, binding, &room);
     bool valid = !c->declared.arguments.size || use_arguments(a, binding, c);
+    size_t before = a->exchanges.bindings_count;
     if (valid && try_change(a, binding, c)) {
+        vhosts_count(a, c->exchange, VHOST_BINDINGS, a->exchanges.bindings_count > before);
         mr_binding_options o = {.struct_size = sizeof o,
                                 .exchange = c->exchange,
                                 .target = c->binding.mailbox,

@@ -16,6 +16,7 @@ struct existing { /* starts as 0 */
     const mr_mailbox_list *mailboxes; /* NULL: not listed */
     struct asked_mailbox *asked;
     size_t asked_count, asked_capacity;
+    json_t *totals; /* vhosts.c: by prefix and limit, with what the document adds; the document owns it */
 };
 
 void existing_begin(struct apply *a);

@@ -101,7 +101,7 @@ static mr_vhost entry_read(struct document *d, const char *name, json_t *entry,
     return v;
 }
 
-/* ---- applying ---- */
+/* ---- the cluster's hosts ---- */
 
 /* name NULL: all. */
 static void fetch(struct apply *a, const char *name) {
@@ -129,23 +129,104 @@ static void fetch_all(struct apply *a, json_t *entries) {
     }
 }
 
-void vhosts_raise_limits(struct apply *a) {
+/* ---- room for the document's queues and bindings ---- */
+
+static json_int_t needed(const struct apply *a, const char *prefix, enum vhost_limit limit) {
+    const json_t *of_host = json_object_get(a->existing.totals, prefix);
+    return json_integer_value(json_object_get(of_host, vhost_limits[limit].name));
+}
+
+void vhosts_count(struct apply *a, const char *stored_name, enum vhost_limit limit, size_t added) {
+    char prefix[ROUTE_PREFIX_BYTES];
+    if (a->writes || !added)
+        return;
+    snprintf(prefix, sizeof prefix, "%.*s", (int)route_prefix_size(stored_name), stored_name);
+    if (!a->existing.totals)
+        a->existing.totals = document_keep(a->document, json_object(), 0);
+    if (!json_object_get(a->existing.totals, prefix))
+        json_object_set_new(a->existing.totals, prefix, json_object());
+    json_object_set_new(json_object_get(a->existing.totals, prefix), vhost_limits[limit].name,
+                        json_integer(needed(a, prefix, limit) + (json_int_t)added));
+}
+
+static bool names_limit(const mr_vhost *v, enum vhost_limit limit) {
+    return v->fields & (unsigned)MR_VHOST_SET_LIMIT << limit;
+}
+
+static bool is_too_low(const mr_vhost *v, enum vhost_limit limit, json_int_t count) {
+    return names_limit(v, limit) && v->limits[limit] >= 0 && v->limits[limit] < count;
+}
+
+static void check_host(struct apply *a, const mr_vhost *has, json_t *entry) {
     char tags[VHOST_TEXT_BYTES_MAX + 1];
-    const char *name;
-    json_t *entries = a->writes ? entries_of(a->document) : NULL, *entry;
-    json_object_foreach(entries, name, entry) {
-        mr_vhost v = entry_read(a->document, name, entry, tags);
-        unsigned higher = 0;
-        for (int i = 0; i < VHOST_LIMITS; i++) {
-            const json_t *old = json_object_get(json_object_get(a->vhosts, name), vhost_limits[i].name);
-            if (old && (v.limits[i] < 0 || v.limits[i] > json_integer_value(old)))
-                higher |= (unsigned)MR_VHOST_SET_LIMIT << i;
-        }
-        v.fields &= higher;
-        if (v.fields && mr_vhost_update(a->client, &v, MR_TIMEOUT_DEFAULT, &a->error) != MR_OK)
-            return;
+    const mr_vhost given = entry ? entry_read(a->document, has->name, entry, tags) : (mr_vhost){0};
+    document_place(a->document, "vhost", has->name);
+    for (int i = 0; i < VHOST_LIMITS; i++) {
+        if (!needed(a, has->prefix, i))
+            continue;
+        vhosts_count(a, has->prefix, i, has->usage[i]);
+        json_int_t count = needed(a, has->prefix, i);
+        const mr_vhost *deciding = names_limit(&given, i) ? &given : has;
+        if (is_too_low(has, i, count) && is_too_low(deciding, i, count))
+            document_error(a->document, entry, "it would have %lld %s, but its limit is %lld (%s)", count,
+                           vhost_limits[i].counts, (long long)deciding->limits[i], vhost_limits[i].name);
     }
 }
+
+/* name NULL: all. Only the cluster checks a host that the user cannot see. */
+static void check_hosts(struct apply *a, const char *name, json_t *entries) {
+    const mr_vhost_list *list;
+    int code = mr_vhosts(a->client, name, MR_TIMEOUT_DEFAULT, &list, &a->error);
+    if (code == MR_ENOTFOUND || code == MR_EINVALID || code == MR_EDENIED || code == MR_EVERSION)
+        a->error.code = MR_OK;
+    for (size_t i = 0; list && i < list->count; i++)
+        check_host(a, list->vhosts[i], json_object_get(entries, list->vhosts[i]->name));
+    mr_info_free(list);
+}
+
+static void check_room(struct apply *a, json_t *entries) {
+    char name[ROUTE_NAME_BYTES];
+    const char *key;
+    json_t *unused;
+    json_object_foreach(a->defined, key, unused) {
+        vhosts_count(a, key, VHOST_QUEUES, !existing_mailbox(a, key));
+    }
+    bool singly = json_object_size(a->existing.totals) <= FETCHED_SINGLY;
+    if (!singly && !a->error.code)
+        check_hosts(a, NULL, entries);
+    json_object_foreach(a->existing.totals, key, unused) {
+        route_vhost(key, name);
+        if (singly && !a->error.code)
+            check_hosts(a, name, entries);
+    }
+}
+
+static mr_vhost with_room(const struct apply *a, mr_vhost v) {
+    const struct vhost named = vhost_named(v.name);
+    for (int i = 0; i < VHOST_LIMITS; i++)
+        if (is_too_low(&v, i, needed(a, named.prefix, i)))
+            v.limits[i] = needed(a, named.prefix, i);
+    return v;
+}
+
+static void take_room_back(struct apply *a, mr_vhost v) {
+    const mr_vhost so_far = with_room(a, v);
+    v.fields = 0;
+    for (int i = 0; i < VHOST_LIMITS; i++) {
+        if (so_far.limits[i] == v.limits[i])
+            continue;
+        v.fields |= (unsigned)MR_VHOST_SET_LIMIT << i;
+        apply_warn(a, "%s: its %lld %s exceed %s, which is lowered to %lld once they exist",
+                   a->document->place, (long long)so_far.limits[i], vhost_limits[i].counts,
+                   vhost_limits[i].name, (long long)v.limits[i]);
+    }
+    if (v.fields && a->writes)
+        mr_vhost_update(a->client, &v, MR_TIMEOUT_DEFAULT, &a->error);
+    if (a->error.code == MR_EDENIED && a->vhosts_optional)
+        a->error.code = MR_OK;
+}
+
+/* ---- changes ---- */
 
 /* ": tags, max-queues"; "": the host has all that is wanted. */
 static void describe_changes(const mr_vhost *v, const json_t *old, char out[DOCUMENT_TEXT_BYTES]) {
@@ -169,8 +250,9 @@ static void entry_apply(struct apply *a, const mr_vhost *v, json_t *entry) {
         return;
     if (changes[0] && a->lacks_vhost_records)
         document_error(a->document, entry, "all nodes must be upgraded first%s", changes);
-    if (a->writes && (old || mr_vhost_create(a->client, v, MR_TIMEOUT_DEFAULT, &a->error) == MR_EEXISTS))
-        a->error.code = mr_vhost_update(a->client, v, MR_TIMEOUT_DEFAULT, &a->error);
+    const mr_vhost first = with_room(a, *v);
+    if (a->writes && (old || mr_vhost_create(a->client, &first, MR_TIMEOUT_DEFAULT, &a->error) == MR_EEXISTS))
+        a->error.code = mr_vhost_update(a->client, &first, MR_TIMEOUT_DEFAULT, &a->error);
     apply_note(a, old ? "update" : "create", "%s", changes);
     bool may_be_left = !changes[0] || a->vhosts_optional; /* a declaration creates a host without settings */
     if (a->error.code != MR_EDENIED || !may_be_left)
@@ -195,6 +277,27 @@ void vhosts_apply(struct apply *a) {
         if (a->error.code)
             return;
         mr_vhost v = entry_read(d, name, entry, tags);
-        entry_apply(a, &v, entry);
+        if (v.fields)
+            entry_apply(a, &v, entry);
+    }
+}
+
+void vhosts_finish(struct apply *a) {
+    char tags[VHOST_TEXT_BYTES_MAX + 1];
+    const char *name;
+    if (a->error.code || a->document->errors_count)
+        return;
+    a->document->place[0] = 0;
+    json_t *entries = entries_of(a->document), *entry;
+    if (!a->writes)
+        check_room(a, entries);
+    json_object_foreach(entries, name, entry) {
+        if (a->error.code || a->document->errors_count)
+            return;
+        mr_vhost v = entry_read(a->document, name, entry, tags);
+        if (v.fields)
+            take_room_back(a, v);
+        else /* so late, a cluster without records needs a marker only for a host that stays empty */
+            entry_apply(a, &v, entry);
     }
 }

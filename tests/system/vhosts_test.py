@@ -97,6 +97,29 @@ class Hosts(harness.Case):
         channel.queue_declare('r')
         channel.queue_bind('r', 'amq.topic')
 
+    def test_a_file_beyond_a_limit_changes_nothing(self):
+        def file(queues, keys, **host):
+            bindings = [dict(mailbox='vh.tight.a', key=key) for key in keys]
+            return dict(vhosts={'tight': host}, mailboxes=[f'vh.tight.{q}' for q in queues],
+                        exchanges={'vh.tight.x': dict(type='direct', bindings=bindings)})
+        self.apply(file('a', 'k', **{'max-queues': 2, 'max-bindings': 2}))
+        before = self.cluster.cli('definitions export').stdout
+        for words, document in ('3 queues', file('bc', 'k')), ('3 bindings', file('b', 'lm')):
+            for line in 'definitions apply - --dry-run', 'definitions apply -':
+                self.assertIn(words, self.cluster.cli(line, input=json.dumps(document), check=False).stderr)
+        self.assertEqual(self.cluster.cli('definitions export').stdout, before)
+        self.apply(file('abc', 'kll', **{'max-queues': 3}))
+
+    def test_a_file_that_fails_halfway_has_set_and_listed_its_limits(self):
+        self.cluster.user('few', '--manage vh.half.* --max-mailboxes 1')
+        self.cluster.cli('vhost create raised --max-queues 1')
+        file = dict(vhosts={'half': {'max-queues': 2, 'max-bytes': 9}, 'raised': {'max-queues': 2}},
+                    mailboxes=['vh.half.a', 'vh.half.b'])
+        result = self.cluster.cli('definitions apply -', input=json.dumps(file), check=False)
+        self.assertIn('at most 1 mailboxes', result.stderr)
+        self.assertIn('update vhost raised: max-queues', result.stdout)
+        self.assertEqual(limits(self.cluster, 'half'), {'queues': 2, 'bytes': 9})
+
     def test_a_deletion_removes_everything_and_closes_connections(self):
         self.cluster.cli('definitions apply -', input=definitions(
             [hashed('tenant'), hashed('boss', tags='administrator')],
