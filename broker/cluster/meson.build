@@ -17,6 +17,7 @@ cluster_sources = files(
   'metadata_apply.c',
   'metadata_codec.c',
   'metadata_policies.c',
+  'metadata_quotas.c',
   'metadata_requests.c',
   'metadata_rescue.c',
   'metadata_settings.c',

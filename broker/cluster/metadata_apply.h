@@ -8,6 +8,8 @@
 
 #include "cluster/metadata_private.h"
 
+struct quota_sums;
+
 struct apply {
     struct metadata *m;
     struct metadata_result *result;
@@ -38,7 +40,8 @@ bool mailbox_admitted(struct apply *a, const struct command *create);
 void mailbox_declare(struct apply *a, struct metadata_mailbox *b, const struct command *create);
 /* Refuses other settings. Records the arguments, if an earlier release has not. */
 void mailbox_declare_again(struct apply *a, struct metadata_mailbox *b, const struct command *create);
-void mailbox_take_policies(struct apply *a, struct metadata_mailbox *b, const struct policy_choice *choice);
+void mailbox_take_policies(struct apply *a, struct metadata_mailbox *b, const struct policy_choice *choice,
+                           struct quota_sums *sums);
 void apply_mailbox_update(struct apply *a, const struct command *c);
 void apply_mailbox_ignored(struct apply *a, const struct command *c);
 

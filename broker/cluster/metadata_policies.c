@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /* The commands that change policies, and that bring the leading controller's choices to what they match. */
+#include <stdlib.h>
 #include <string.h>
 
-#include "cluster/metadata_apply.h"
+#include "cluster/metadata_quotas.h"
 
 const struct policies *metadata_policies(const struct metadata *m) {
     return &m->policies;
@@ -92,14 +93,16 @@ void apply_policies_matched(struct apply *a, const struct command *c) {
         refuse(a, ERR_STALE, "%s", err_text(ERR_STALE));
         return;
     }
+    struct quota_sums sums = {0};
     for (uint32_t i = 0; i < c->matched.count; i++) {
         const struct policy_match *match = &c->matched.items[i];
         const struct metadata_mailbox *b = metadata_mailbox(a->m, match->mailbox);
         if (b)
-            mailbox_take_policies(a, &metadata_slot_named(a->m, b->name)->mailbox, &match->choice);
+            mailbox_take_policies(a, &metadata_slot_named(a->m, b->name)->mailbox, &match->choice, &sums);
         else if (!match->mailbox)
             exchange_take_policy(a, match->exchange, &match->choice);
     }
+    free(sums.items);
     walk.next = c->matched.next;
     name_copy(walk.exchange, c->matched.next_exchange);
     if (a->m->level < LEVEL_TENANTS)

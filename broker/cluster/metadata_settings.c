@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/xalloc.h"
-#include "cluster/metadata_apply.h"
+#include "cluster/metadata_quotas.h"
 
 static void declaration_of(const struct metadata_mailbox *b, struct declaration *out) {
     declaration_decode(b->declaration, b->declaration_size, &b->settings, out);
@@ -38,63 +38,6 @@ static bool dead_letter_valid(struct apply *a, const char *name, const char *tar
     return true;
 }
 
-/* A mailbox's share of a quota. A policy may be deleted, so the bytes by which it lowers the mailbox's cap
- * cannot be given to others. */
-static uint64_t quota_bytes(const struct metadata *m, const struct declaration *d,
-                            const struct mailbox_settings *in_force) {
-    return d->own.max_bytes || m->level < LEVEL_TENANTS ? d->own.max_bytes : in_force->max_bytes;
-}
-
-static uint64_t quota_bytes_of(const struct metadata *m, const struct metadata_mailbox *b) {
-    struct declaration d;
-    if (!b->declaration_size)
-        return b->settings.max_bytes;
-    declaration_of(b, &d);
-    return quota_bytes(m, &d, &b->settings);
-}
-
-/* A pattern that begins with the prefix of a virtual host matches only there. */
-static const struct metadata_mailbox *next_candidate(const struct metadata *m, const struct user_rule *r,
-                                                     uint64_t after) {
-    size_t prefix = route_prefix_size(r->pattern);
-    bool in_one_host = prefix && strcspn(r->pattern, "*") >= prefix;
-    return in_one_host ? metadata_mailbox_next_in(m, r->pattern, after) : metadata_mailbox_next(m, after);
-}
-
-/* Check the mailbox against the limits of this rule. `old`: its current settings. */
-static bool within_rule(struct apply *a, const struct user_rule *r, const char *name, uint64_t max_bytes,
-                        const struct metadata_mailbox *old) {
-    uint64_t count = 1, bytes = max_bytes;
-    for (const struct metadata_mailbox *b = next_candidate(a->m, r, 0); b;
-         b = next_candidate(a->m, r, b->id)) {
-        if (b == old || !user_pattern_matches(r->pattern, b->name))
-            continue;
-        count++;
-        bytes += r->bytes_max ? quota_bytes_of(a->m, b) : 0;
-    }
-    if (r->mailboxes_max && count > r->mailboxes_max && !old)
-        refuse(a, ERR_FULL, "at most %u mailboxes may be named %s", r->mailboxes_max, r->pattern);
-    else if (r->bytes_max && !max_bytes)
-        refuse(a, ERR_INVALID, "mailbox %s needs max-bytes: mailboxes named %s may have %llu bytes in total",
-               name, r->pattern, (unsigned long long)r->bytes_max);
-    else if (r->bytes_max && bytes > r->bytes_max)
-        refuse(a, ERR_FULL, "the mailboxes named %s would have more than %llu bytes", r->pattern,
-               (unsigned long long)r->bytes_max);
-    return a->result->code == ERR_OK;
-}
-
-static bool within_quotas(struct apply *a, const char *name, uint64_t max_bytes,
-                          const struct metadata_mailbox *old) {
-    for (size_t i = 0; i < a->m->users.count; i++)
-        for (uint32_t k = 0; k < a->m->users.items[i].rules_count; k++) {
-            const struct user_rule *r = &a->m->users.items[i].rules[k];
-            if ((r->mailboxes_max || r->bytes_max) && user_pattern_matches(r->pattern, name) &&
-                !within_rule(a, r, name, max_bytes, old))
-                return false;
-        }
-    return true;
-}
-
 bool mailbox_settings_valid(struct apply *a, const char *name, const struct mailbox_settings *s) {
     struct err_detail detail;
     if (!name_valid(name))
@@ -106,10 +49,18 @@ bool mailbox_settings_valid(struct apply *a, const char *name, const struct mail
 
 /* ---- new mailboxes ---- */
 
+/* Neither a program nor a policy can give a cap to a mailbox of direct reply-to. */
+static bool is_capped_by_quota(const struct metadata *m, const struct command *create) {
+    const struct mailbox_settings *s = &create->mailbox_create.settings;
+    return m->level >= LEVEL_TENANTS && !s->max_bytes && !metadata_is_queue(create->mailbox_create.name, s);
+}
+
 void metadata_settle_new(const struct metadata *m, const struct command *create, struct declaration *d,
                          struct mailbox_settings *in_force) {
     const struct policy *policies[POLICY_LAYERS];
     *d = (struct declaration){.own = create->mailbox_create.settings};
+    if (is_capped_by_quota(m, create))
+        d->own.max_bytes = quota_for_replies(m, create->mailbox_create.name);
     if (m->level >= LEVEL_TENANTS && create->mailbox_create.typed)
         declaration_set_arguments(d, create->mailbox_create.arguments);
     else if (m->level >= LEVEL_SAFETY) /* earlier checkpoints cannot hold the text */
@@ -178,23 +129,33 @@ static void mailbox_settle(struct apply *a, struct metadata_mailbox *b, struct d
         metadata_changed_mailbox(a->changes, b->id);
 }
 
-void mailbox_take_policies(struct apply *a, struct metadata_mailbox *b, const struct policy_choice *choice) {
+void mailbox_take_policies(struct apply *a, struct metadata_mailbox *b, const struct policy_choice *choice,
+                           struct quota_sums *sums) {
     const struct policy *policies[POLICY_LAYERS];
     struct declaration d;
     declaration_of(b, &d);
     policies_chosen(a->m, b->name, choice, policies);
+    if (a->m->level >= LEVEL_TENANTS && !d.own.max_bytes) {
+        struct mailbox_settings next;
+        settings_in_force(policies, b->name, &d, &next);
+        /* the overflow stays with the cap, so that a queue that has rejected does not begin to drop */
+        if (!quotas_follow_policy(a->m, sums, b, next.max_bytes))
+            settings_merge(&d.own, &b->settings, SETTINGS_MAX_BYTES | SETTINGS_OVERFLOW);
+    }
     mailbox_settle(a, b, &d, policies);
 }
 
 /* A program may also pass on the settings that it has been shown. */
 void mailbox_declare_again(struct apply *a, struct metadata_mailbox *b, const struct command *create) {
-    const struct mailbox_settings *s = &create->mailbox_create.settings;
+    struct mailbox_settings s = create->mailbox_create.settings;
     const struct policy *policies[POLICY_LAYERS];
     struct encoder room = {0};
     struct declaration d;
     declaration_of(b, &d);
-    const char *differs = settings_difference(&d.own, s);
-    if (differs && settings_difference(&b->settings, s))
+    if (is_capped_by_quota(a->m, create))
+        s.max_bytes = d.own.max_bytes;
+    const char *differs = settings_difference(&d.own, &s);
+    if (differs && settings_difference(&b->settings, &s))
         refuse(a, ERR_EXISTS, "mailbox %s already exists with a different %s", b->name, differs);
     if (differs || a->m->level < LEVEL_TENANTS ||
         !declaration_is_completed_by(&d, create->mailbox_create.arguments))

@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "cluster/metadata_quotas.h"
+
+#include <string.h>
+
+#include "base/xalloc.h"
+
+/* These numbers are an effect of a log entry, so others need another release level. */
+enum { REPLY_SHARES = 16, REPLY_BYTES_MIN = 4 << 10, REPLY_BYTES_MAX = 16 << 20 };
+
+struct quota_use {
+    const struct user_rule *rule;
+    uint64_t mailboxes, bytes;
+};
+
+uint64_t quota_bytes(const struct metadata *m, const struct declaration *d,
+                     const struct mailbox_settings *in_force) {
+    return d->own.max_bytes || m->level < LEVEL_TENANTS ? d->own.max_bytes : in_force->max_bytes;
+}
+
+static uint64_t quota_bytes_of(const struct metadata *m, const struct metadata_mailbox *b) {
+    struct declaration d;
+    if (!b->declaration_size)
+        return b->settings.max_bytes;
+    declaration_decode(b->declaration, b->declaration_size, &b->settings, &d);
+    return quota_bytes(m, &d, &b->settings);
+}
+
+/* A pattern that begins with the prefix of a virtual host matches only there. */
+static const struct metadata_mailbox *next_candidate(const struct metadata *m, const struct user_rule *r,
+                                                     uint64_t after) {
+    size_t prefix = route_prefix_size(r->pattern);
+    bool in_one_host = prefix && strcspn(r->pattern, "*") >= prefix;
+    return in_one_host ? metadata_mailbox_next_in(m, r->pattern, after) : metadata_mailbox_next(m, after);
+}
+
+struct rule_cursor {
+    size_t user;
+    uint32_t rule;
+};
+
+/* The next rule that has a quota and matches the mailbox; NULL: none. */
+static const struct user_rule *next_quota(const struct metadata *m, const char *name,
+                                          struct rule_cursor *at) {
+    for (; at->user < m->users.count; at->user++, at->rule = 0)
+        while (at->rule < m->users.items[at->user].rules_count) {
+            const struct user_rule *r = &m->users.items[at->user].rules[at->rule++];
+            if ((r->mailboxes_max || r->bytes_max) && user_pattern_matches(r->pattern, name))
+                return r;
+        }
+    return NULL;
+}
+
+static struct quota_use use_of(const struct metadata *m, const struct user_rule *r,
+                               const struct metadata_mailbox *left_out) {
+    struct quota_use use = {.rule = r};
+    for (const struct metadata_mailbox *b = next_candidate(m, r, 0); b; b = next_candidate(m, r, b->id)) {
+        if (b == left_out || !user_pattern_matches(r->pattern, b->name))
+            continue;
+        use.mailboxes++;
+        use.bytes += r->bytes_max ? quota_bytes_of(m, b) : 0;
+    }
+    return use;
+}
+
+static uint64_t bytes_left(struct quota_use use) {
+    return use.bytes < use.rule->bytes_max ? use.rule->bytes_max - use.bytes : 0;
+}
+
+/* Check the mailbox against the limits of this rule. `old`: its current settings. */
+static bool within_rule(struct apply *a, const struct user_rule *r, const char *name, uint64_t max_bytes,
+                        const struct metadata_mailbox *old) {
+    struct quota_use others = use_of(a->m, r, old);
+    uint64_t count = others.mailboxes + 1, bytes = others.bytes + max_bytes;
+    if (r->mailboxes_max && count > r->mailboxes_max && !old)
+        refuse(a, ERR_FULL, "at most %u mailboxes may be named %s", r->mailboxes_max, r->pattern);
+    else if (r->bytes_max && !max_bytes)
+        refuse(a, ERR_INVALID, "mailbox %s needs max-bytes: mailboxes named %s may have %llu bytes in total",
+               name, r->pattern, (unsigned long long)r->bytes_max);
+    else if (r->bytes_max && bytes > r->bytes_max)
+        refuse(a, ERR_FULL, "the mailboxes named %s would have more than %llu bytes", r->pattern,
+               (unsigned long long)r->bytes_max);
+    return a->result->code == ERR_OK;
+}
+
+bool within_quotas(struct apply *a, const char *name, uint64_t max_bytes,
+                   const struct metadata_mailbox *old) {
+    struct rule_cursor at = {0};
+    for (const struct user_rule *r; (r = next_quota(a->m, name, &at));)
+        if (!within_rule(a, r, name, max_bytes, old))
+            return false;
+    return true;
+}
+
+uint64_t quota_for_replies(const struct metadata *m, const char *name) {
+    struct rule_cursor at = {0};
+    uint64_t bytes = REPLY_BYTES_MAX;
+    bool limited = false;
+    for (const struct user_rule *r; (r = next_quota(m, name, &at));) {
+        if (!r->bytes_max)
+            continue;
+        uint64_t share = bytes_left(use_of(m, r, NULL)) / REPLY_SHARES;
+        bytes = share < bytes ? share : bytes;
+        limited = true;
+    }
+    if (!limited)
+        return 0;
+    return bytes < REPLY_BYTES_MIN ? REPLY_BYTES_MIN : bytes;
+}
+
+static struct quota_use *use_in(struct quota_sums *sums, const struct metadata *m,
+                                const struct user_rule *r) {
+    for (size_t i = 0; i < sums->count; i++)
+        if (sums->items[i].rule == r)
+            return &sums->items[i];
+    xgrow(&sums->items, &sums->capacity, sums->count + 1, sizeof *sums->items);
+    sums->items[sums->count] = use_of(m, r, NULL);
+    return &sums->items[sums->count++];
+}
+
+bool quotas_follow_policy(const struct metadata *m, struct quota_sums *sums, const struct metadata_mailbox *b,
+                          uint64_t max_bytes) {
+    uint64_t before = b->settings.max_bytes;
+    bool loosens = before && (!max_bytes || max_bytes > before);
+    struct rule_cursor at = {0};
+    for (const struct user_rule *r; loosens && (r = next_quota(m, b->name, &at));)
+        if (r->bytes_max && (!max_bytes || max_bytes - before > bytes_left(*use_in(sums, m, r))))
+            return false;
+    for (size_t i = 0; i < sums->count; i++)
+        if (user_pattern_matches(sums->items[i].rule->pattern, b->name))
+            sums->items[i].bytes = sums->items[i].bytes - before + max_bytes;
+    return true;
+}

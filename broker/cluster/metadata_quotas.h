@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The quotas of users' rules: they bound the number of matching mailboxes, and the sum of their byte caps. */
+#ifndef MAILROOM_CLUSTER_METADATA_QUOTAS_H
+#define MAILROOM_CLUSTER_METADATA_QUOTAS_H
+
+#include "cluster/metadata_apply.h"
+
+/* A mailbox's share of a quota. A policy may be deleted, so the bytes by which it lowers the mailbox's cap
+ * cannot be given to others. */
+uint64_t quota_bytes(const struct metadata *m, const struct declaration *d,
+                     const struct mailbox_settings *in_force);
+/* False: the command is refused. old: NULL for a new mailbox. */
+bool within_quotas(struct apply *a, const char *name, uint64_t max_bytes, const struct metadata_mailbox *old);
+/* The cap for a new mailbox of direct reply-to; 0: no quota asks for one. */
+uint64_t quota_for_replies(const struct metadata *m, const char *name);
+
+/* Lets a command that changes many mailboxes add up each quota once. Starts as 0; free `items`. */
+struct quota_sums {
+    struct quota_use *items;
+    size_t count, capacity;
+};
+
+/* Before policies give this cap to a mailbox without one of its own. False: a quota has no room for that. */
+bool quotas_follow_policy(const struct metadata *m, struct quota_sums *sums, const struct metadata_mailbox *b,
+                          uint64_t max_bytes);
+
+#endif
