@@ -168,6 +168,16 @@ bool queue_read(struct declarer *d, const amqp_queue_declare_t *m, amqp_pool_t *
     return true;
 }
 
+static void warn_of_unknown_strategy(const struct declarer *d, const struct queue_request *r) {
+    struct arguments all = r->declaration.arguments;
+    struct argument unused;
+    if (arguments_find(all, "x-dead-letter-strategy", &unused) && !queue_choices(all).has_strategy)
+        log_event(LOG_WARN, EVENT_DECLARE_MISMATCH, r->queue.mailbox,
+                  "user '%s' declared queue '%s' with an x-dead-letter-strategy that has no effect: expected "
+                  "at-least-once or at-most-once",
+                  d->user, r->queue.name);
+}
+
 bool queue_create(struct declarer *d, struct queue_request *r) {
     mr_settings s = r->settings;
     char *arguments = arguments_json_text(r->declaration.arguments);
@@ -183,6 +193,8 @@ bool queue_create(struct declarer *d, struct queue_request *r) {
     }
     free(arguments);
     r->created = code == MR_OK;
+    if (r->created)
+        warn_of_unknown_strategy(d, r);
     if (r->created && (r->exclusive || s.auto_delete))
         unbound_queue_created(d->unbound);
     return r->created;

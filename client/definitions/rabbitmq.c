@@ -10,6 +10,7 @@
 #include "client/definitions/vhosts.h"
 #include "client/json/arguments.h"
 #include "model/exchange_arguments.h"
+#include "model/policies.h"
 #include "model/queue_arguments.h"
 
 struct translation {
@@ -138,6 +139,8 @@ static void read_settings(struct translation *t, json_t *queue, const char *pref
     for (struct arguments rest = q.arguments; arguments_next(&rest, &a);)
         if (!queue_argument_known(&a, false))
             skip(t, "mailroom has no setting for %.*s", (int)a.name_size, a.name);
+    if (arguments_find(q.arguments, "x-" POLICY_KEY_STRATEGY, &a) && !queue_choices(q.arguments).has_strategy)
+        skip(t, "x-" POLICY_KEY_STRATEGY " has no effect: expected " POLICY_STRATEGIES_EXPECTED);
     encoder_free(&typed);
     if (wrong.name) {
         document_invalid(t->d, arguments, wrong.name, wrong.expected);

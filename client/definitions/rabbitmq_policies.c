@@ -97,6 +97,8 @@ static void note_differences(struct rabbitmq_policies *all, const struct policy 
     for (struct arguments rest = p->definition; arguments_next(&rest, &key);) {
         if (!queue_argument_known(&key, true) && !argument_named(&key, POLICY_KEY_ALTERNATE))
             apply_skip(a, "%.*s has no effect", (int)key.name_size, key.name);
+        if (argument_named(&key, POLICY_KEY_STRATEGY) && !said.has_strategy)
+            apply_skip(a, POLICY_KEY_STRATEGY " has no effect: expected " POLICY_STRATEGIES_EXPECTED);
         if (argument_named(&key, "overflow") && argument_is(&key, "reject-publish-dlx"))
             apply_skip(a, "overflow reject-publish-dlx acts as reject-publish");
     }

@@ -67,6 +67,14 @@ class FromRabbitMQ(harness.Case):
         self.assertEqual(self.settings('priorities'), {'q': None})
         self.expect_note(result, 'policy p ', 'max-priority')
 
+    def test_misspelt(self):
+        result = self.apply([policy('p', '', {'dead-letter-strategy': 'atleast-once'})],
+                            [queue('q', 'quorum', dead_letter_strategy='atleast-once')])
+        for place in 'policy p ', 'queue q ':
+            self.expect_note(result, place, 'dead-letter-strategy has no effect')
+        self.cluster['n1'].pika().channel().queue_declare('misspelt', arguments={'x-dead-letter-strategy': 'once'})
+        harness.until(lambda: 'x-dead-letter-strategy' in self.cluster.cli('events').stdout)
+
     def test_patterns(self):
         result = self.apply([policy('all', '.*', {'max-length': 1}), policy('keep', '(?i)^audit', {'max-length': 2}, 9),
                              policy('ends', r'(?<!no)end\b', {'max-length': 3}, 9)],
@@ -218,6 +226,33 @@ class Declared(harness.Case):
         self.declare('first')
         with self.assertRaisesRegex(pika.exceptions.AMQPError, 'more than'):
             self.declare('second')
+
+    def test_outlived(self):
+        self.cluster.user('capped', '--manage vh.outlived.* --max-bytes 1000')
+        self.addCleanup(self.cluster.cli, 'user delete capped')
+        self.cli('policy set length . --max-bytes 300')
+        self.declare('a')
+        self.declare('b')
+        for line, caps in (('set length . --max-bytes 400 --overflow reject', [400, 400]),
+                           ('set length . --max-bytes 600 --overflow reject', [600, 400]),
+                           ('delete length', [600, 400])):
+            self.cli('policy ' + line)
+            self.assertEqual([(m['max_bytes'], m['overflow']) for m in self.cli('mailbox list')['mailboxes']],
+                             [(cap, 'reject') for cap in caps], line)
+        self.declare('a')
+
+    def test_replies(self):
+        self.cluster.user('caller', '--manage vh.replies.* --max-bytes 1MiB')
+        self.addCleanup(self.cluster.cli, 'user delete caller')
+        channel, replies = self.connection.channel(), []
+        channel.confirm_delivery()
+        channel.queue_declare('q', arguments={'x-max-length-bytes': 512 << 10})
+        channel.basic_consume('amq.rabbitmq.reply-to', lambda *got: replies.append(len(got[3])), auto_ack=True)
+        channel.basic_publish('', 'q', b'', pika.BasicProperties(reply_to='amq.rabbitmq.reply-to'))
+        channel.basic_publish('', channel.basic_get('q', auto_ack=True)[1].reply_to, bytes(30000))
+        harness.until(lambda: self.connection.process_data_events() or replies == [30000])
+        with self.assertRaisesRegex(pika.exceptions.AMQPError, 'more than'):
+            channel.queue_declare('rest', arguments={'x-max-length-bytes': 512 << 10})
 
     def test_exact(self):
         self.declare('q')
