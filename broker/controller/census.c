@@ -177,10 +177,18 @@ static void ask(struct census_round *r, struct controller_link *l, const Mr__Cen
     r->awaited[r->awaited_count++] = l->id;
 }
 
+/* The clients of a dead node need their places elsewhere before their messages go to other consumers. */
+static bool is_gone(const struct controller *c, const struct peer *peer) {
+    const struct metadata_node *n = metadata_node_named(c->metadata, peer->name);
+    bool long_silent =
+        !peer->heard_at || controller_now(c) - peer->heard_at > SILENT_US + c->config->heartbeat;
+    return long_silent || (n && detector_dead_since(c->detector, n->id) != USEC_NEVER);
+}
+
 static void ask_peers(struct census_round *r, const Mr__CensusAsk *m) {
     struct controller *c = &r->process->controller;
     PEERS_EACH(c, peer) {
-        if (!peer->heard_at || controller_now(c) - peer->heard_at > SILENT_US + c->config->heartbeat)
+        if (is_gone(c, peer))
             continue;
         r->incomplete |= !peer->link;
         if (peer->link && link_level(peer->link->link) >= LEVEL_TENANTS)
