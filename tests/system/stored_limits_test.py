@@ -202,6 +202,22 @@ class Limits(harness.Case):
         self.await_confirm(publisher)
 
 
+class Restart(harness.Case):
+    def test_a_full_host_takes_nothing_while_its_partitions_open(self):
+        cluster = self.start(3)
+        cluster.cli('mailbox create vh.a.full --partitions 32')
+        cluster.cli('publish vh.a.full x --count 1000')
+        cluster.cli('mailbox create vh.a.q')
+        cluster.cli('vhost update a --max-messages 1000')
+        harness.until(lambda: all(node.json('vhost show a')['usage']['messages'] == 1000 for node in cluster.nodes))
+        cluster.kill()
+        for node in cluster.nodes:
+            node.background('--timeout 60s publish vh.a.q x')
+        cluster.start()
+        harness.until(lambda: "publishers in 'a' wait" in cluster.cli('events').stdout, 'the refusal')
+        self.assertEqual(cluster.json('mailbox show vh.a.q')['partitions'][0]['messages'], 0)
+
+
 class Shortage(harness.Case):
     def test_explain_names_who_holds_the_memory(self):
         cluster = self.start(1, config={'limits': {'memory': '128MiB'}})

@@ -83,6 +83,10 @@ static void take_report(struct controller *c, const Mr__PartitionStored *in) {
         *p = (struct stored_partition){.id = in->partition, .vhost = v};
         v->partitions++;
         HASH_ADD(hh, all->partitions, id, sizeof p->id, p);
+        if (p->id < all->awaited_below && all->awaited) {
+            all->awaited--;
+            all->complete_at = controller_now(c) + COMPLETE_AFTER_US;
+        }
     }
     if (!p || in->epoch < p->epoch)
         return;
@@ -177,14 +181,23 @@ static void end_changes(struct stored_sums *all) {
     }
 }
 
+static void await_reports(struct controller *c) {
+    struct stored_sums *all = &c->stored;
+    all->awaited_below = metadata_next_partition(c->metadata);
+    all->awaited = metadata_partitions_count(c->metadata);
+    for (const struct stored_partition *p = all->partitions; p; p = p->hh.next)
+        all->awaited -= metadata_partition(c->metadata, p->id) != NULL;
+    all->complete_at = controller_now(c) + COMPLETE_AFTER_US;
+}
+
 void stored_sums_turn(struct controller *c) {
     struct stored_sums *all = &c->stored;
     bool all_wanted = false;
     if (!c->caught_up) /* the shards' limits may be newer than this controller's */
         return;
-    if (!all->began)
-        all->began = controller_now(c);
-    if (!all->complete && controller_now(c) >= all->began + COMPLETE_AFTER_US) {
+    if (!all->complete_at)
+        await_reports(c);
+    if (!all->complete && (!all->awaited || controller_now(c) >= all->complete_at)) {
         all->complete = true;
         resend_all(c);
     }

@@ -20,8 +20,11 @@ struct stored_sums {
     struct stored_partition *partitions; /* by id */
     struct stored_vhost *vhosts;         /* by prefix */
     struct stored_vhost *changed;        /* in this turn */
-    usec_t began;
-    bool complete; /* all shards that are up have had time to report */
+    /* After the start, publishers of limited hosts wait until the partitions of that time have reported. */
+    uint64_t awaited_below; /* their ids; 0: the metadata have not caught up */
+    size_t awaited;
+    usec_t complete_at; /* without the rest, which may have no leader */
+    bool complete;
 };
 
 struct stored_sum stored_in_vhost(const struct controller *c, const char *prefix);

@@ -260,5 +260,7 @@ struct mailbox_refusal stored_refusal(const struct hosted_partition *h, uint8_t 
     if (used.bytes / room >= v->limit.bytes)
         return (struct mailbox_refusal){ERR_BUSY, "the virtual host has reached its limit max-bytes",
                                         REASON_VHOST_FULL};
+    if (!v->sum_complete)
+        return (struct mailbox_refusal){ERR_BUSY, "the node is still counting what the virtual host stores"};
     return (struct mailbox_refusal){0};
 }
