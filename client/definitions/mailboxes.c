@@ -69,13 +69,20 @@ static json_t *subscription_export(const mr_subscription_info *s) {
     return json_pack("{s:o*, s:o*}", "from", from, "paused", s->paused ? json_true() : NULL);
 }
 
-static json_t *chosen_export(unsigned fields) {
-    json_t *keys = json_array();
+void settings_pin(json_t *mapping, uint32_t fields) {
     SETTINGS_FOREACH(row) {
-        if (row->update & fields)
-            json_array_append_new(keys, json_string(key_of(row)));
+        json_t *value = row->update & fields ? json_object_get(mapping, key_of(row)) : NULL;
+        if (value)
+            json_object_set_new(mapping, key_of(row), json_pack("[O]", value));
     }
-    return keys;
+}
+
+static bool has_inactive_strategy(const mr_declared *declared) {
+    struct encoder e = {0};
+    bool inactive = !mr_declared_complete(declared) && arguments_from_text(declared->arguments, &e) &&
+                    queue_choices(arguments_in(&e)).has_strategy;
+    encoder_free(&e);
+    return inactive;
 }
 
 /* A mailbox without a record shows the arguments that stand for its settings. */
@@ -90,9 +97,11 @@ static json_t *mailbox_export(const mr_declared *declared, const mr_subscription
     struct mailbox_settings s;
     settings_from_public(declared->own, &s, NULL);
     s.no_default |= !subscription_find(list, "default");
-    json_t *mailbox = settings_export(&s, 0), *subscriptions = json_object();
-    if (mr_declared_chosen(declared))
-        json_object_set_new(mailbox, "chosen", chosen_export(mr_declared_chosen(declared)));
+    uint32_t pinned = mr_declared_chosen(declared);
+    if (has_inactive_strategy(declared))
+        pinned |= SETTINGS_DEAD_LETTER_EXCHANGE;
+    json_t *mailbox = settings_export(&s, pinned), *subscriptions = json_object();
+    settings_pin(mailbox, pinned);
     if (needs_arguments(declared, &s))
         json_object_set_new(mailbox, "arguments", json_string(declared->arguments));
     for (size_t i = 0; i < list->count; i++) {
@@ -275,22 +284,19 @@ static const char *arguments_read(struct document *d, json_t *mailbox) {
     return text;
 }
 
-/* As mr_declared_chosen. */
-static unsigned chosen_read(struct document *d, json_t *mailbox, const struct mailbox_settings *own) {
-    json_t *keys = document_list(d, mailbox, "chosen");
-    struct declaration declared = {.own = *own};
-    for (size_t i = 0; i < json_array_size(keys); i++) {
-        const char *key = document_scalar(d, json_array_get(keys, i), "chosen", "");
-        uint32_t field = 0;
-        SETTINGS_FOREACH(row) {
-            if (strcmp(key, key_of(row)) == 0)
-                field = row->update & DECLARATION_CHOOSABLE;
-        }
-        if (!field)
-            document_invalid(d, mailbox, "chosen", "a list of overflow, ack-timeout or replicas");
-        declared.chosen |= field;
+uint32_t settings_pinned(json_t *mapping, uint32_t fields) {
+    uint32_t pinned = 0;
+    SETTINGS_FOREACH(row) {
+        if (row->update & fields && json_is_array(document_get(mapping, key_of(row))))
+            pinned |= row->update;
     }
-    return settings_chosen_defaults(&declared);
+    return pinned;
+}
+
+/* As mr_declared_chosen. */
+static unsigned chosen_read(json_t *mailbox, const struct mailbox_settings *own) {
+    const struct declaration d = {.own = *own, .chosen = settings_pinned(mailbox, DECLARATION_CHOOSABLE)};
+    return settings_chosen_defaults(&d);
 }
 
 /* Returns the number of new partitions. */
@@ -300,12 +306,11 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
     settings_from_public(existing ? existing->own : NULL, &has, NULL);
     wanted = has;
     document_place(a->document, "mailbox", name);
-    if (!settings_read(a, mailbox,
-                       (const char *const[]){"subscriptions", "name", "arguments", "chosen", NULL}, &wanted,
+    if (!settings_read(a, mailbox, (const char *const[]){"subscriptions", "name", "arguments", NULL}, &wanted,
                        NULL))
         return 0;
     const char *arguments = arguments_read(a->document, mailbox);
-    unsigned chosen = chosen_read(a->document, mailbox, &wanted);
+    unsigned chosen = chosen_read(mailbox, &wanted);
     if (wanted.dead_letter[0] && !json_object_get(a->defined, wanted.dead_letter) &&
         !existing_mailbox(a, wanted.dead_letter))
         apply_warn(a, "mailbox %s: its dead-letter mailbox '%s' does not exist", name, wanted.dead_letter);
@@ -321,7 +326,11 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
     } else {
         mr_settings settings;
         settings_to_public(&wanted, &settings);
-        if (a->writes)
+        bool incomplete = a->document->before_pins || settings_pinned(mailbox, SETTINGS_DEAD_LETTER_EXCHANGE);
+        if (a->writes && incomplete)
+            mr_mailbox_declare_incomplete(a->client, name, &settings, arguments, MR_TIMEOUT_DEFAULT,
+                                          &a->error);
+        else if (a->writes)
             mr_mailbox_declare(a->client, name, &settings, arguments, MR_TIMEOUT_DEFAULT, NULL, &a->error);
         if (a->writes && chosen && !a->error.code)
             mr_mailbox_update(a->client, name, chosen, &settings, MR_TIMEOUT_DEFAULT, &a->error);

@@ -9,6 +9,12 @@
 #include "client/lib/settings_public.h"
 #include "model/policy_table.h"
 
+enum { FIELDS_TARGET = SETTINGS_DEAD_LETTER | SETTINGS_DEAD_LETTER_EXCHANGE };
+
+static bool needs_pin(const mr_full_policy *p) {
+    return p->plain_target && p->fields & FIELDS_TARGET && !(p->fields & SETTINGS_DEAD_LETTER_ON);
+}
+
 json_t *policy_export(const mr_full_policy *p) {
     struct mailbox_settings s;
     settings_from_public(p->settings, &s, NULL);
@@ -33,8 +39,12 @@ json_t *policy_export(const mr_full_policy *p) {
 
 json_t *policies_export(const mr_full_policy_list *list) {
     json_t *all = json_array();
-    for (size_t i = 0; i < list->count; i++)
-        json_array_append_new(all, policy_export(list->policies[i]));
+    for (size_t i = 0; i < list->count; i++) {
+        json_t *entry = policy_export(list->policies[i]);
+        if (needs_pin(list->policies[i]))
+            settings_pin(entry, FIELDS_TARGET);
+        json_array_append_new(all, entry);
+    }
     return all;
 }
 
@@ -124,6 +134,7 @@ static void policy_read(struct apply *a, json_t *entry, const char *name, struct
     settings_default(&s);
     settings_read(a, entry, keys, &s, &p->fields);
     definition_read(d, entry, p, &s);
+    p->plain_target = d->before_pins || settings_pinned(entry, FIELDS_TARGET);
     settings_to_public(&s, &out->settings);
 }
 
@@ -135,9 +146,11 @@ static bool policy_apply(struct apply *a, const mr_full_policy *p) {
     json_t *has = old ? policy_export(old) : NULL, *wanted = policy_export(p);
     policy_place(a->document, p);
     bool is_typed = p->apply_to > MR_APPLY_TO_QUORUM || json_object_get(wanted, "definition");
+    /* Release 0.3 writes no pins, so its files leave an equal policy as it is. */
+    bool gains_pin = old && !old->plain_target && needs_pin(p) && !is_typed && !a->document->before_pins;
     if (is_typed && !a->policies->keeps_definitions) {
         document_error(a->document, NULL, "for its definition or apply-to, all nodes must be upgraded first");
-    } else if (!json_equal(has, wanted)) {
+    } else if (gains_pin || !json_equal(has, wanted)) {
         if (a->writes)
             mr_full_policy_set(a->client, p, MR_TIMEOUT_DEFAULT, &a->error);
         apply_note(a, old ? "replace" : "create", "%s", "");

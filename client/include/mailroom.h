@@ -888,6 +888,10 @@ typedef struct mr_declared {
 MR_API unsigned mr_declared_chosen(const mr_declared *declared);
 /* 0: the mailbox has no `arguments`, or an earlier release may have left some out. */
 MR_API int mr_declared_complete(const mr_declared *declared);
+/* As mr_mailbox_declare, to restore such a mailbox. A dead-letter strategy among the arguments has no effect
+ * until the next declaration. */
+MR_API int mr_mailbox_declare_incomplete(mr_client *client, const char *mailbox, const mr_settings *settings,
+                                         const char *arguments, int64_t timeout_ms, mr_error *error);
 
 typedef struct mr_mailbox_info {
     const char *name;
@@ -967,6 +971,9 @@ typedef struct mr_full_policy {
     /* MR_APPLY_TO_*. In a list, `flags` has the types of queues that remain for the definition's keys; both
      * MR_POLICY_ONLY_* mean none. */
     int64_t apply_to;
+    /* 1: as in release 0.3, the dead-letter target does not imply expired and overflowed messages. Has no
+     * effect with a definition, or with a later MR_APPLY_TO_* than MR_APPLY_TO_QUORUM. */
+    int64_t plain_target;
 } mr_full_policy;
 
 typedef struct mr_full_policy_list {

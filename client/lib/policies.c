@@ -116,6 +116,7 @@ static int change(mr_client *c, const mr_full_policy *in, bool removed, int64_t 
     what.name = p.name;
     what.policy = (ProtobufCBinaryData){e.size, e.data};
     what.removed = removed;
+    what.plain_target = in->plain_target != 0;
     what.target = in->apply_to > POLICY_TO_QUORUM ? (uint32_t)in->apply_to : 0;
     what.definition = (char *)(in->definition ? in->definition : "");
     code = call_run(c, MR__REQUEST__WHAT_POLICY_CHANGE, &what, timeout_ms, NULL, error);
@@ -171,7 +172,8 @@ static const mr_full_policy_list *list_new(const struct policy_scope *all, size_
                                      .flags = p->flags,
                                      .priority = p->priority,
                                      .definition = json_piece(info, p->definition),
-                                     .apply_to = p->target};
+                                     .apply_to = p->target,
+                                     .plain_target = !p->typed};
     }
     qsort(items, all->count, sizeof *items, by_priority);
     *list = (mr_full_policy_list){all->count, (const mr_full_policy *const *)items, total, typed};

@@ -108,13 +108,14 @@ static int change(mr_client *c, Mr__Request__WhatCase what_case, void *what, int
 
 /* later: as in call_change. */
 static int mailbox_create(mr_client *c, const char *mailbox, const mr_settings *settings, const char *arguments,
-                          int64_t timeout_ms, struct callback *later, mr_error *error) {
+                          bool incomplete, int64_t timeout_ms, struct callback *later, mr_error *error) {
     struct mailbox_settings s;
     Mr__Settings wire;
     Mr__MailboxCreate what = MR__MAILBOX_CREATE__INIT;
     what.name = (char *)mailbox;
     what.settings = &wire;
     what.arguments = (char *)arguments;
+    what.incomplete = incomplete;
     int code = name_check("mailbox", mailbox, error);
     if (code == MR_OK)
         code = settings_convert(settings, NULL, &s, &wire, error);
@@ -125,21 +126,29 @@ static int mailbox_create(mr_client *c, const char *mailbox, const mr_settings *
 
 int mr_mailbox_create(mr_client *c, const char *mailbox, const mr_settings *settings, int64_t timeout_ms,
                       mr_error *error) {
-    return mailbox_create(c, mailbox, settings, "", timeout_ms, NULL, error);
+    return mailbox_create(c, mailbox, settings, "", false, timeout_ms, NULL, error);
+}
+
+static const char *arguments_to_send(const char *arguments) {
+    return arguments && strlen(arguments) <= ARGUMENTS_TEXT_BYTES_MAX ? arguments : "";
 }
 
 int mr_mailbox_declare(mr_client *c, const char *mailbox, const mr_settings *settings, const char *arguments,
                        int64_t timeout_ms, mr_temporary **owner, mr_error *error) {
-    if (!arguments || strlen(arguments) > ARGUMENTS_TEXT_BYTES_MAX)
-        arguments = "";
+    arguments = arguments_to_send(arguments);
     return owner ? temporary_open(c, mailbox, settings, arguments, timeout_ms, owner, error)
-                 : mailbox_create(c, mailbox, settings, arguments, timeout_ms, NULL, error);
+                 : mailbox_create(c, mailbox, settings, arguments, false, timeout_ms, NULL, error);
+}
+
+int mr_mailbox_declare_incomplete(mr_client *c, const char *mailbox, const mr_settings *settings,
+                                  const char *arguments, int64_t timeout_ms, mr_error *error) {
+    return mailbox_create(c, mailbox, settings, arguments_to_send(arguments), true, timeout_ms, NULL, error);
 }
 
 int mr_mailbox_create_async(mr_client *c, const char *mailbox, const mr_settings *settings,
                             int64_t timeout_ms, mr_done done, void *ctx, mr_error *error) {
-    return mailbox_create(c, mailbox, settings, "", timeout_ms, &(struct callback){.done = done, .ctx = ctx},
-                          error);
+    return mailbox_create(c, mailbox, settings, "", false, timeout_ms,
+                          &(struct callback){.done = done, .ctx = ctx}, error);
 }
 
 static int mailbox_update(mr_client *c, const char *mailbox, unsigned fields, const mr_settings *settings,

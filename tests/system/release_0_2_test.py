@@ -115,6 +115,27 @@ class Release(release_test.Data):
             death, = properties.headers['x-death']
             self.assertEqual((body, death['queue'], death['reason']), (b'dies', 'Köln', 'rejected'))
 
+    def test_a_queue_that_is_declared_again_rejects_under_a_length_policy(self):
+        cluster = self.old_cluster(1)
+        node = cluster['n1']
+
+        def declare():
+            channel = node.pika().channel()
+            channel.queue_declare('q', durable=True, arguments={'x-overflow': 'reject-publish'})
+            return channel
+        declare().connection.close()
+        node.stop()
+        node.program = harness.MAILROOMD
+        cluster.start()
+        self.wait_for_new_features(cluster)
+        cluster.cli('policy set cap ^q --max-messages 1')
+        channel = declare()
+        channel.confirm_delivery()
+        channel.basic_publish('', 'q', 'oldest')
+        with self.assertRaises(pika.exceptions.NackError):
+            channel.basic_publish('', 'q', 'too many')
+        self.assertEqual(bodies(cluster.consume('q', 1)), ['oldest'])
+
 
 class Programs(release_test.Programs):
     release = earlier.V0_2

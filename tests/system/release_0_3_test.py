@@ -137,6 +137,57 @@ class Release(release_0_2_test.Release):
         declare('n2', 'old')
         self.assertEqual(shown('old'), ('reject', []))
 
+    def test_exports_and_backups_of_its_data_give_equal_settings(self):
+        source = self.old_cluster(1)
+        strategy = {'x-dead-letter-strategy': 'at-least-once'}
+        queues = {'plain': {}, 'chosen': {}, 'capped': {}, 'strategy': strategy,
+                  'own': {**strategy, 'x-dead-letter-exchange': 'amq.direct'}}
+
+        def declare(cluster):
+            with cluster['n1'].pika() as connection:
+                for name, arguments in queues.items():
+                    connection.channel().queue_declare(name, durable=True, arguments=arguments)
+
+        def shown(cluster):
+            mailboxes = {name: cluster.json('mailbox show', name) for name in queues}
+            return {name: (m['overflow'], m['dead_letter_on'], m['origins']) for name, m in mailboxes.items()}
+
+        def reject_one(cluster, name):
+            cluster.cli('publish', name, 'x')
+            cluster.cli(f'consume {name} --count 1 --exec "exit 65"')
+
+        def check(line, **how):
+            with self.subTest(line):
+                copy = self.start(tls=True)
+                copy.cli(line, **how)
+                self.assertEqual(shown(copy), expected)
+                for name in 'own', 'strategy':
+                    reject_one(copy, name)
+                    harness.until(lambda: not copy.json('mailbox show', name)['partitions'][0]['messages'], 'a drop')
+                declare(copy)
+                reject_one(copy, 'own')
+                harness.until(lambda: 'no binding matches' in copy.cli('explain own', check=False).stdout, 'a wait')
+                copy.kill()
+        declare(source)
+        source.cli('policy set all . --max-messages 9 --ack-timeout 2h --dead-letter-exchange amq.fanout', **self.old)
+        source.cli('policy set cap ^capped --operator --dead-letter-on expired', **self.old)
+        expected = shown(source)
+        source.cli('backup by_old', **self.old)
+        check(f'restore {source.folder}/by_old')
+
+        source.cli('mailbox update chosen --overflow reject --ack-timeout 30m', **self.old)
+        expected = shown(source)
+        source.cli('backup before')
+        export = source.cli('definitions export --json').stdout
+        self.assertEqual(source.json('definitions apply -', input=export, **self.old)['changes'], [])
+        self.old_cluster(1).cli('restore', source.folder / 'before', **self.old)
+        check('definitions apply -', input=export)
+
+        source.cli('node upgrade --binary next n1')
+        self.wait_for_new_features(source)
+        source.cli('backup after')
+        check(f'restore {source.folder}/after')
+
     def test_saved_messages_and_a_large_table_of_bindings_stay(self):
         cluster = self.old_cluster(1)
         bindings = [{'mailbox': 'frames', 'key': f'{i:0250}', 'headers': {'h': f'{i:0900}'}} for i in range(1000)]

@@ -63,7 +63,7 @@ static bool creation_of(const struct controller *c, const Mr__MailboxCreate *m, 
     out->type = COMMAND_MAILBOX_CREATE;
     unsigned level = metadata_level(c->metadata);
     if (level >= LEVEL_SAFETY && arguments_from_text(m->arguments, &out->room)) {
-        out->mailbox_create.typed = level >= LEVEL_TENANTS;
+        out->mailbox_create.typed = level >= LEVEL_TENANTS && !m->incomplete;
         if (out->mailbox_create.typed)
             out->mailbox_create.arguments = arguments_in(&out->room);
         else
@@ -105,7 +105,8 @@ static enum err definition_of(const struct controller *c, const Mr__PolicyChange
     if (m->definition[0] && !arguments_from_text(m->definition, &out->room))
         return err_set(detail, ERR_INVALID,
                        "wrong definition, expected a JSON object of " ARGUMENTS_EXPECTED);
-    if (metadata_level(c->metadata) < LEVEL_TENANTS && !out->room.size && !m->target)
+    bool as_release_0_3 = m->plain_target || metadata_level(c->metadata) < LEVEL_TENANTS;
+    if (as_release_0_3 && !out->room.size && !m->target)
         return ERR_OK;
     struct wrong_argument wrong =
         policy_define(p, m->target ? m->target : p->target, arguments_in(&out->room));

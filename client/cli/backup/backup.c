@@ -320,6 +320,7 @@ static json_t *commit(struct backup *b, int64_t began_us) {
     json_t *index =
         json_pack("{s:O, s:o, s:I, s:o}", "summary", summary, "cluster", json_sprintf("%" PRIx64, b->cluster),
                   "definitions_crc", (json_int_t)crc, "mailboxes", files);
+    json_object_set_new(index, "pins", json_true()); /* see before_pins in struct document */
     if (goes_on(b))
         folder_commit(&b->folder, index);
     json_decref(index);

@@ -61,6 +61,7 @@ static int restore_definitions(struct restore *r) {
         crc != json_integer_value(json_object_get(r->index, "definitions_crc")))
         folder_fail(&r->folder, MR_EINVALID, "%.200s is damaged: its checksum does not match", path);
     int code = r->folder.error.code ? EXIT_DONE : definitions_read(r->cli, path, &d);
+    d.before_pins = !json_is_true(json_object_get(r->index, "pins"));
     if (d.root && json_object_size(r->only))
         keep_only(r, &d);
     if (d.root && !cli_credentials(r->cli) && json_object_size(json_object_get(d.root, "users"))) {
