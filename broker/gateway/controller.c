@@ -101,7 +101,18 @@ static enum err send_mailboxes(void *ctx, const struct session *s, Mr__Response 
     return e;
 }
 
-static const struct list_kind of_mailboxes = {.send = send_mailboxes};
+static bool is_in_host(void *prefix, const struct map_mailbox *box) {
+    return !prefix || vhost_contains(prefix, box->name);
+}
+
+static void list_mailboxes(struct session *s, const struct request *r) {
+    static const struct list_kind kind = {.wants = is_in_host, .send = send_mailboxes, .end = free};
+    const char *vhost = r->message->mailbox_list->vhost;
+    char *prefix = vhost[0] && strlen(vhost) < ROUTE_NAME_BYTES ? xmalloc(ROUTE_PREFIX_BYTES) : NULL;
+    if (prefix)
+        route_prefix(vhost, prefix);
+    lists_add(s, r->client_request, r->deadline, "", &kind, prefix);
+}
 
 static void on_response(void *ctx, struct link *link, const void *header, struct body *body) {
     struct gateway *g = ctx;
@@ -134,8 +145,8 @@ static void on_response(void *ctx, struct link *link, const void *header, struct
     bool exchanges = what == MR__REQUEST__WHAT_EXCHANGE_LIST && m->what_case == MR__RESPONSE__WHAT_EXCHANGES;
     if (s)
         rewrite_response(s, m);
-    if (s && m->mailbox_list)
-        lists_add(s, m->request, r->deadline, "", &of_mailboxes, NULL);
+    if (s && m->mailbox_list && what == MR__REQUEST__WHAT_MAILBOX_LIST)
+        list_mailboxes(s, r);
     else if (s && exchanges)
         exchange_list_begin(s, m->request, r->deadline, r->message->exchange_list);
     else if (s && frame_send_response(s->link, m, NULL, 0) == ERR_TOO_LARGE)

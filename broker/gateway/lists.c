@@ -46,7 +46,8 @@ static enum list_step begin(struct list *l) {
     const struct map_mailbox *first = l->kind->without_mailboxes ? NULL : map->by_id;
     l->ids = xcalloc(HASH_CNT(hh_id, first) + 1, sizeof *l->ids);
     for (const struct map_mailbox *box = first; box; box = box->hh_id.next)
-        l->ids[l->count++] = box->id;
+        if (!l->kind->wants || l->kind->wants(l->ctx, box))
+            l->ids[l->count++] = box->id;
     return LIST_GO_ON;
 }
 

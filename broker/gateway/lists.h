@@ -23,6 +23,8 @@ struct list_kind {
                      size_t count);
     void (*end)(void *ctx); /* may be NULL */
     bool without_mailboxes; /* the reply is one call of `send` */
+    /* Others are treated as if the map lacked them; may be NULL. */
+    bool (*wants)(void *ctx, const struct map_mailbox *box);
 };
 
 /* only: the name of the one mailbox to list, valid until the end; "": all. */

@@ -53,6 +53,7 @@ static void query_free(struct gateway *g, struct partition_query *q) {
     for (size_t i = 0; i < q->count; i++)
         if (q->parts[i].show)
             mr__partition_show__free_unpacked(q->parts[i].show, NULL);
+    mr__price_ask__free_unpacked(q->price, NULL);
     HASH_DEL(g->queries, q);
     free(q->parts);
     free(q);
@@ -95,6 +96,7 @@ static void send_query(struct gateway *g, struct partition_query *q, const struc
         m.request = q->number;
         m.partition = p->id;
         m.peek = q->kind == QUERY_PEEK ? &q->peek : NULL;
+        m.price = q->price;
         m.touch = q->kind == QUERY_RESOLVE;
         e = frame_send_show_partition(l->link, &m, NULL, 0);
         l->peeks += e == ERR_OK && m.peek;
@@ -127,6 +129,9 @@ static void begin_query(struct session *s, const Mr__Request *m, enum query_kind
     q->count = q->left = box->partition_count;
     q->parts = xcalloc(q->count, sizeof *q->parts);
     name_copy(q->subscription, subscription);
+    const Mr__PriceAsk *price = kind == QUERY_SHOW ? m->mailbox_show->price : NULL;
+    if (price && mr__price_ask__get_packed_size(price) <= 2 * sizeof box->settings) /* each partition gets a copy */
+        q->price = message_copy(price);
     if (kind == QUERY_PEEK) {
         q->peek = *m->mailbox_peek;
         q->peek.name = (char *)(uintptr_t)protobuf_c_empty_string;

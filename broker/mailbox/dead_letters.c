@@ -20,6 +20,8 @@
 enum {
     PAUSE_FIRST_US = 100000,
     PAUSE_US_MAX = 2000000,
+    BINDINGS_QUIET_US = 2000000,
+    BINDINGS_US_MAX = 60000000,
     UNROUTED_PAUSE_US = 100,    /* for each letter that waits for a route, between two tries of all */
     ROUTING_STEPS_MAX = 200000, /* in one turn; the last message may exceed it */
     TARGET_STEPS = 16,          /* for writing a target to the log, and for its lane */
@@ -35,10 +37,6 @@ struct fetched { /* a batch with dying messages */
     uint32_t bytes;
     bool needed;       /* in this turn */
 };
-
-bool dead_letters_wanted(const struct mailbox_settings *s) {
-    return s->dead_letter[0] || s->dead_letter_exchange[0];
-}
 
 void dead_letters_start(struct queue *q, const struct range *r, enum dead_letter_reason reason,
                         const struct reply_to *reply_to) {
@@ -261,6 +259,21 @@ static bool has_room(const struct dispatcher *d) {
     return HASH_COUNT(d->ledger->dead_letters_by_intent) + all->proposed < MAILBOX_DEAD_LETTERS_MAX;
 }
 
+/* An exchange gets its bindings after its creation. Letters that have waited for it are not dropped until the
+ * exchanges have stopped changing. */
+static bool awaits_bindings(struct dispatcher *d) {
+    struct letters *all = &d->letters;
+    if (d->now >= all->bindings.until || d->latest_settings.keeps_unrouted)
+        return false;
+    if (all->bindings.version != d->exchanges->version) {
+        all->bindings.version = d->exchanges->version;
+        all->bindings.quiet_at = d->now + BINDINGS_QUIET_US;
+    }
+    if (d->now >= all->bindings.quiet_at)
+        all->bindings.until = 0;
+    return all->bindings.until;
+}
+
 /* Consecutive messages with equal targets share an intent. False: the queue has to wait. */
 static bool route(struct queue *q) {
     struct dispatcher *d = q->dispatcher;
@@ -280,7 +293,10 @@ static bool route(struct queue *q) {
     memcpy(plan.key, d->latest_settings.dead_letter_key, sizeof plan.key);
     for (; at < count && has_room(d) && dying_may_route(d); at += plan.count) {
         size_t bytes = messages[at].message.bytes;
-        if (!dying_route(d, &plan, &messages[at], &targets)) {
+        bool has_exchange = dying_route(d, &plan, &messages[at], &targets);
+        if (!has_exchange && d->exchanges)
+            d->letters.bindings.until = d->now + BINDINGS_US_MAX;
+        if (!has_exchange || (targets.unbound && awaits_bindings(d))) {
             back_off(d, ERR_NOT_FOUND);
             break;
         }

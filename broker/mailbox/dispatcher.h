@@ -21,6 +21,7 @@
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
 #include "mailbox/ranges.h"
+#include "model/removal.h"
 
 enum { LOCAL_INDEX_BITS = 40 }; /* durability none: counter of a leader's entries */
 
@@ -285,6 +286,10 @@ struct letters { /* dead_letters.c */
     } pass;
     struct encoder done, cancelled, splitting; /* intents for the next entries */
     enum err refusal;                          /* of some target */
+    struct { /* after the dead-letter exchange was missing: see awaits_bindings */
+        usec_t until, quiet_at;
+        uint64_t version; /* of the exchanges */
+    } bindings;
     uint32_t dead_end_ahead;                   /* see mailbox_dead_end_ahead; 0: none */
     bool overtaking;                           /* later intents could pass some that wait */
 };
@@ -581,6 +586,14 @@ void propose_empty_batch(struct dispatcher *d); /* its stamp expires ids */
 /* limits.c */
 /* Dead letters and scheduled messages would take more than twice max-bytes with such a batch. */
 bool limits_much_waiting(const struct dispatcher *d, uint64_t bytes, uint8_t flags);
+struct amount {
+    uint64_t messages, bytes;
+};
+bool limits_by_queue(const struct dispatcher *d, const struct mailbox_settings *s);
+uint64_t limits_counted_kinds(const struct dispatcher *d);
+struct amount limits_queue_amount(const struct queue *q);
+/* By how much `has` and the scheduled messages exceed the limits of these settings. */
+struct amount limits_excess(const struct dispatcher *d, const struct mailbox_settings *s, struct amount has);
 bool limits_publishers_wait(const struct dispatcher *d);
 uint32_t limits_steps_to_dead_end(const struct dispatcher *d); /* 0: dead letters can leave */
 bool limits_full(const struct dispatcher *d); /* no room for one more small message */
@@ -611,7 +624,6 @@ size_t expiry_memory(const struct dispatcher *d);
 void expiry_free(struct dispatcher *d);
 
 /* dead_letters.c */
-bool dead_letters_wanted(const struct mailbox_settings *s);
 /* Proposes dead letters; or drops the messages if there is no target for them. */
 void dead_letters_start(struct queue *q, const struct range *r, enum dead_letter_reason reason,
                         const struct reply_to *reply_to);

@@ -10,10 +10,6 @@
 
 enum { TRIM_RUNS_PER_TURN = 16384, DEAD_END_STEPS_MAX = 16 };
 
-struct amount {
-    uint64_t messages, bytes;
-};
-
 /* This partition's part of a limit of the whole mailbox; 0: no limit. */
 static uint64_t share(const struct dispatcher *d, uint64_t limit) {
     uint64_t parts = d->ledger->settings.partitions ? d->ledger->settings.partitions : 1;
@@ -75,14 +71,17 @@ static void drop_oldest(struct dispatcher *d, uint64_t messages, uint64_t bytes)
     propose(d, p, encoder_body(&e));
 }
 
-static bool by_queue(const struct dispatcher *d) {
-    const struct mailbox_settings *s = &d->latest_settings;
+bool limits_by_queue(const struct dispatcher *d, const struct mailbox_settings *s) {
     return s->limit_ready ||
            (s->overflow == OVERFLOW_DROP_OLDEST && dead_letters_wanted(s) && has_level(d, LEVEL_JOBS));
 }
 
+static bool by_queue(const struct dispatcher *d) {
+    return limits_by_queue(d, &d->latest_settings);
+}
+
 /* The kinds in a queue's map that count against its limits. */
-static uint64_t counted_kinds(const struct dispatcher *d) {
+uint64_t limits_counted_kinds(const struct dispatcher *d) {
     uint64_t ready = UINT64_MAX << MESSAGE_STATES | 1 << MESSAGE_READY | 1 << MESSAGE_BLOCKED |
                      1 << MESSAGE_MAYBE_DELIVERED | 1 << MESSAGE_UNCLAIMED;
     uint64_t held = 1 << MESSAGE_DELIVERED | 1 << MESSAGE_REQUEUEING | 1 << MESSAGE_DELAYED;
@@ -103,7 +102,7 @@ static int enters(uint64_t kinds, enum message_state from, enum message_state to
 void limits_moved(struct queue *q, const struct range *r, enum message_state to) {
     const struct batches *all = &q->dispatcher->ledger->batches;
     uint64_t bytes = 0, at = r->first;
-    int limited = enters(counted_kinds(q->dispatcher), state_of(r), to);
+    int limited = enters(limits_counted_kinds(q->dispatcher), state_of(r), to);
     int dying = enters(dying_kinds(q->dispatcher), state_of(r), to);
     if (!limited && !dying)
         return;
@@ -113,10 +112,10 @@ void limits_moved(struct queue *q, const struct range *r, enum message_state to)
     q->dying_bytes += (uint64_t)dying * bytes;
 }
 
-static struct amount queue_amount(const struct queue *q) {
+struct amount limits_queue_amount(const struct queue *q) {
     struct amount sum = {0, q->limited_bytes};
     for (unsigned state = 0; state < MESSAGE_STATES; state++)
-        sum.messages += counted_kinds(q->dispatcher) >> state & 1 ? q->counts[state] : 0;
+        sum.messages += limits_counted_kinds(q->dispatcher) >> state & 1 ? q->counts[state] : 0;
     return sum;
 }
 
@@ -132,7 +131,7 @@ static struct amount used(const struct dispatcher *d, bool of_queues) {
     struct amount sum =
         of_queues ? (struct amount){0} : (struct amount){d->ledger->messages, d->ledger->bytes};
     for (size_t i = 0; of_queues && i < d->queues_count; i++) {
-        struct amount one = queue_amount(d->queues[i]);
+        struct amount one = limits_queue_amount(d->queues[i]);
         sum.messages = one.messages > sum.messages ? one.messages : sum.messages;
         sum.bytes = one.bytes > sum.bytes ? one.bytes : sum.bytes;
     }
@@ -147,11 +146,16 @@ static bool holds_none(const struct mailbox_settings *s) {
     return s->limit_zero && s->limit_ready && !s->max_messages && !s->max_bytes;
 }
 
-static struct amount over(const struct dispatcher *d, struct amount sum, uint64_t messages, uint64_t bytes) {
-    if (holds_none(&d->latest_settings))
+static struct amount over(const struct dispatcher *d, const struct mailbox_settings *s, struct amount sum,
+                          uint64_t messages, uint64_t bytes) {
+    if (holds_none(s))
         return (struct amount){sum.messages + messages, 0};
-    return (struct amount){excess(sum.messages, messages, share(d, d->latest_settings.max_messages)),
-                           excess(sum.bytes, bytes, share(d, d->latest_settings.max_bytes))};
+    return (struct amount){excess(sum.messages, messages, share(d, s->max_messages)),
+                           excess(sum.bytes, bytes, share(d, s->max_bytes))};
+}
+
+struct amount limits_excess(const struct dispatcher *d, const struct mailbox_settings *s, struct amount has) {
+    return over(d, s, has, scheduled(d).messages, scheduled(d).bytes);
 }
 
 static bool limited(const struct dispatcher *d) {
@@ -186,7 +190,7 @@ enum err limits_fit(const struct dispatcher *d, uint64_t messages, uint64_t byte
         return ERR_TOO_LARGE;
     /* Dying messages take no room from arriving dead letters: a full cycle would never move again. */
     struct amount sum = drops ? scheduled(d) : used(d, by_queue(d) || (dead_letters && most_dying(d)));
-    struct amount rest = over(d, sum, messages, bytes);
+    struct amount rest = over(d, s, sum, messages, bytes);
     return rest.messages || rest.bytes ? ERR_FULL : ERR_OK;
 }
 
@@ -248,7 +252,7 @@ bool limits_publishers_wait(const struct dispatcher *d) {
 void limits_make_room(struct dispatcher *d, uint64_t messages, uint64_t bytes) {
     if (!limited(d) || messages == 0 || d->latest_settings.overflow != OVERFLOW_DROP_OLDEST)
         return;
-    struct amount rest = over(d, used(d, false), messages, bytes);
+    struct amount rest = over(d, &d->latest_settings, used(d, false), messages, bytes);
     for (size_t i = 0; by_queue(d) && i < d->queues_count; i++)
         d->queues[i]->dirty = true;
     if (!by_queue(d) && (rest.messages || rest.bytes))
@@ -262,8 +266,8 @@ void limits_trim(struct queue *q) {
     if (!limited(d) || d->latest_settings.overflow != OVERFLOW_DROP_OLDEST || !by_queue(d) || recovering(d))
         return;
     for (size_t runs = 0; runs < TRIM_RUNS_PER_TURN; runs++) {
-        struct amount rest = over(d, queue_amount(q), scheduled(d).messages, scheduled(d).bytes);
-        if ((!rest.messages && !rest.bytes) || !(found = ranges_find_any(&q->messages, at, counted_kinds(d))))
+        struct amount rest = limits_excess(d, &d->latest_settings, limits_queue_amount(q));
+        if ((!rest.messages && !rest.bytes) || !(found = ranges_find_any(&q->messages, at, limits_counted_kinds(d))))
             return;
         struct range r = *found;
         if (state_of(&r) == MESSAGE_MAYBE_DELIVERED ||

@@ -466,6 +466,13 @@ bool mailbox_subscribe(struct mailbox *m, const char *subscription, enum subscri
 void mailbox_unsubscribe(struct mailbox *m, const char *subscription, struct mailbox_effects *fx);
 /* Limits apply at once, all other settings when they are committed. */
 void mailbox_settings(struct mailbox *m, const struct mailbox_settings *settings, struct mailbox_effects *fx);
+struct mailbox_price { /* as mr_price */
+    uint64_t removed, dead_letters, sooner;
+    usec_t sooner_in;
+    bool at_most;
+};
+/* What these settings would remove on the leader; NULL: what deleting the mailbox would. */
+struct mailbox_price mailbox_price(struct mailbox *m, const struct mailbox_settings *after, usec_t now);
 /* Purge all unsettled messages, including leased, dying and scheduled ones, and end the retention of all
  * others. */
 void mailbox_purge(struct mailbox *m, struct mailbox_effects *fx);

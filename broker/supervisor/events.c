@@ -27,6 +27,7 @@ static enum object object_of(enum event_kind kind) {
         return OBJECT_OTHER;
     case EVENT_MAILBOX_ADMINISTRATION:
     case EVENT_DECLARE_MISMATCH:
+    case EVENT_MESSAGES_REMOVED:
         return OBJECT_MAILBOX;
     case EVENT_EXCHANGE_ADMINISTRATION:
     case EVENT_EXCHANGE_MISMATCH:

@@ -64,8 +64,8 @@ static void print_all(FILE *to, const char *before, const json_t *texts) {
         print_line(to, "%s%s", before, json_string_value(json_array_get(texts, i)));
 }
 
-static void print_change(void *to, const char *text) {
-    print_line(to, "%s", text);
+static void print_change(void *cli, const char *text) {
+    print_line(stdout, "%s", text);
 }
 
 static void print_errors(const struct cli *cli, const struct definitions_result *r) {
@@ -79,10 +79,13 @@ static void print_errors(const struct cli *cli, const struct definitions_result 
 
 static void print_result(const struct cli *cli, const struct definitions_result *r, bool dry_run) {
     if (cli->json) {
-        json_print(json_pack("{s:O, s:O, s:b, s:o*}", "changes", r->changes, "not_carried_over", r->skipped,
-                             "dry_run", dry_run, "error", r->error.code ? json_error(&r->error) : NULL));
+        json_print(json_pack("{s:O, s:O, s:O, s:o, s:b, s:o*}", "changes", r->changes, "not_carried_over",
+                             r->skipped, "left_out", r->left_out, "price", price_json(r->price), "dry_run",
+                             dry_run, "error", r->error.code ? json_error(&r->error) : NULL));
     } else if (!r->error.code) {
         print_all(stdout, "would ", dry_run ? r->changes : NULL);
+        if (dry_run)
+            price_print(r->price);
         if (!json_array_size(r->changes))
             puts("nothing to change");
         print_all(stdout, "not carried over: ", r->skipped);
@@ -114,29 +117,43 @@ int definitions_read(const struct cli *cli, const char *path, struct document *d
     return code;
 }
 
-int definitions_apply_and_print(struct cli *cli, struct document *d, bool dry_run, size_t *changes) {
+static bool agrees(void *cli, const struct price *price) {
+    return price_agreed(cli, price, false);
+}
+
+int definitions_apply_and_print(struct cli *cli, struct document *d, const struct apply_mode *mode) {
     const struct definitions_options options = {.vhost = cli->vhost,
                                                 .logged_in = cli_credentials(cli),
-                                                .dry_run = dry_run,
-                                                .on_change = changes || cli->json ? NULL : print_change,
-                                                .arg = stdout};
+                                                .dry_run = mode->dry_run,
+                                                .keeps = mode->keeps,
+                                                .keeps_declared = mode->keeps_declared,
+                                                .agrees = mode->yes ? NULL : agrees,
+                                                .on_change = mode->result || cli->json ? NULL : print_change,
+                                                .arg = cli};
     struct definitions_result result;
     int code = definitions_apply(cli->client, d, &options, &result);
     fflush(stdout);
     print_warnings(cli, result.warnings);
+    for (size_t i = 0; i < json_array_size(result.left_out); i++)
+        cli_warn(cli, "left out: %s", json_string_value(json_array_get(result.left_out, i)));
+    if (result.began)
+        price_report(cli, result.price);
     if (code != MR_OK)
         print_errors(cli, &result);
-    if (code != MR_OK || !changes)
-        print_result(cli, &result, dry_run);
-    if (changes)
-        *changes = json_array_size(result.changes);
-    definitions_result_free(&result);
+    bool lists_changes = mode->dry_run && !cli->json && json_array_size(result.changes);
+    if (code != MR_OK || !mode->result || lists_changes)
+        print_result(cli, &result, mode->dry_run);
+    if (mode->result)
+        *mode->result = result;
+    else
+        definitions_result_free(&result);
     return exit_code_of(code);
 }
 
 static int run_apply(struct cli *cli, char **argv) {
-    bool dry_run = false;
-    const struct arg args[] = {{"--dry-run", ARG_FLAG, &dry_run}, {.kind = ARG_END}};
+    struct apply_mode mode = {0};
+    const struct arg args[] = {
+        CONSENT_ARGS(mode), {"--at-start", ARG_FLAG, &mode.keeps_declared}, {.kind = ARG_END}};
     struct positionals p;
     int code = args_parse(cli, args, argv, &p);
     if (code == EXIT_DONE)
@@ -146,9 +163,10 @@ static int run_apply(struct cli *cli, char **argv) {
     if (code != EXIT_DONE)
         return code;
     struct document d = {.file = strcmp(p.items[0], "-") == 0 ? "standard input" : p.items[0]};
+    mode.keeps = mode.keeps_declared ? PRICE_KEEPS_MESSAGES : PRICE_ANY;
     code = definitions_read(cli, p.items[0], &d);
     if (code == EXIT_DONE)
-        code = definitions_apply_and_print(cli, &d, dry_run, NULL);
+        code = definitions_apply_and_print(cli, &d, &mode);
     document_free(&d);
     return code;
 }
@@ -160,10 +178,11 @@ const struct command command_definitions_export = {
     "their public keys, so their credentials and passwords stay valid.\n",
     run_export};
 const struct command command_definitions_apply = {
-    "definitions apply", "FILE [--dry-run]",
+    "definitions apply", "FILE" CONSENT_USAGE " [--at-start]",
     "create and update what a definitions file describes\n"
     "Checks the whole file first, and can be repeated. Anything that it does not name stays as it is.\n"
     "FILE is YAML or JSON as 'definitions export' prints it, or the definitions.json of RabbitMQ;\n"
-    "- is standard input.\n"
-    "  --dry-run  only print what would change\n",
+    "- is standard input.\n" CONSENT_HELP
+    "  --at-start           for a file that is applied at each start: leave out changes that would remove\n"
+    "                       messages. RabbitMQ's file also leaves existing queues and exchanges alone\n",
     run_apply};

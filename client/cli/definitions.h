@@ -3,7 +3,7 @@
 #ifndef MAILROOM_CLI_DEFINITIONS_H
 #define MAILROOM_CLI_DEFINITIONS_H
 
-#include "client/cli/cli.h"
+#include "client/cli/price.h"
 #include "client/definitions/definitions.h"
 
 #define DEFINITIONS_BYTES_MAX (64 * MIB)
@@ -15,9 +15,18 @@ bool definitions_all_reachable(const struct cli *cli, mr_error *error);
 json_t *definitions_collect(const struct cli *cli, mr_error *error);
 /* False: a write error, or DEFINITIONS_NOT_UTF8. */
 bool definitions_write(FILE *to, json_t *root, bool json);
-/* These two print their errors, and return an exit code. The second also prints those in the document.
- * changes: NULL prints them; otherwise it gets their number. */
+
+struct apply_mode {
+    bool dry_run, yes;
+    enum price_limit keeps; /* these two as in definitions_options */
+    bool keeps_declared;
+    /* Not NULL: gets the result, which the caller frees. Then only problems and the text of a dry run are
+     * printed. */
+    struct definitions_result *result;
+};
+
+/* These two print their errors, and return an exit code. The second also prints those in the document. */
 int definitions_read(const struct cli *cli, const char *path, struct document *d);
-int definitions_apply_and_print(struct cli *cli, struct document *d, bool dry_run, size_t *changes);
+int definitions_apply_and_print(struct cli *cli, struct document *d, const struct apply_mode *mode);
 
 #endif

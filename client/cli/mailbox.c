@@ -5,13 +5,18 @@
 #include <string.h>
 
 #include "base/states.h"
-#include "client/cli/cli.h"
+#include "client/cli/price.h"
 
+/* consent: NULL if the command lacks these options. */
 static int settings_parse(struct cli *cli, char **argv, struct settings_args *s, struct settings_targets *t,
-                          struct positionals *p) {
-    struct arg args[SETTINGS_ARGS + 1] = {0};
+                          struct consent *consent, struct positionals *p) {
+    struct arg args[CONSENT_ARGS_COUNT + SETTINGS_ARGS + 1] = {0};
+    if (consent) {
+        const struct arg first[] = {CONSENT_ARGS(*consent)};
+        memcpy(args, first, sizeof first);
+    }
     settings_args_init(s);
-    settings_args_table(s, args);
+    settings_args_table(s, args + (consent ? CONSENT_ARGS_COUNT : 0));
     settings_targets_table(t, args);
     int code = args_names(cli, args, argv, p, "NAME");
     settings_args_apply(s);
@@ -22,7 +27,7 @@ static int create(struct cli *cli, char **argv) {
     struct settings_args s;
     struct positionals p;
     struct settings_targets t = {0};
-    int code = settings_parse(cli, argv, &s, &t, &p);
+    int code = settings_parse(cli, argv, &s, &t, NULL, &p);
     if (code == EXIT_DONE)
         code = settings_connect(cli, &t, &s.settings);
     if (code != EXIT_DONE)
@@ -56,7 +61,8 @@ static int update(struct cli *cli, char **argv) {
     struct settings_args s;
     struct positionals p;
     struct settings_targets t = {0};
-    int code = settings_parse(cli, argv, &s, &t, &p);
+    struct consent consent = {0};
+    int code = settings_parse(cli, argv, &s, &t, &consent, &p);
     if (code != EXIT_DONE)
         return code;
     if (s.fixed)
@@ -66,11 +72,16 @@ static int update(struct cli *cli, char **argv) {
     code = settings_connect(cli, &t, &s.settings);
     if (code != EXIT_DONE)
         return code;
-    unsigned fields = s.fields & ~(unsigned)MR_UPDATE_REPLICAS;
-    mr_error error;
-    if (fields &&
-        mr_mailbox_update(cli->client, p.items[0], fields, &s.settings, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
-        return cli_fail(cli, &error);
+    struct change c = {CHANGE_MAILBOX_UPDATE, .name = p.items[0], .fields = s.fields, .settings = s.settings};
+    struct price *price;
+    mr_error error = {0};
+    if (!change_begin(cli, &c, consent, &price, &code))
+        return code;
+    c.fields &= ~(unsigned)MR_UPDATE_REPLICAS;
+    if (c.fields)
+        change_make(cli->client, &c, &error);
+    if ((code = change_end(cli, price, &error)) != EXIT_DONE)
+        return code;
     uint64_t operation = 0;
     if (s.fields & MR_UPDATE_REPLICAS &&
         mr_mailbox_resize(cli->client, p.items[0], s.settings.replicas, MR_TIMEOUT_DEFAULT,
@@ -274,8 +285,8 @@ const struct command command_mailbox_create = {
     create};
 
 const struct command command_mailbox_update = {
-    "mailbox update", "NAME OPTION...",
-    "change settings of a mailbox\n" SETTINGS_TABLE(NO_HELP, HELP)
+    "mailbox update", "NAME OPTION..." CONSENT_USAGE,
+    "change settings of a mailbox\n" CONSENT_HELP SETTINGS_TABLE(NO_HELP, HELP)
     "Settings that are not given stay as they are; 0s or '' turns one off. --replicas prints the\n"
     "progress until the copies are complete.\n",
     update};

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/expression.h"
-#include "client/cli/cli.h"
+#include "client/cli/price.h"
 #include "client/json/policy.h"
 #include "client/lib/settings_public.h"
 #include "model/policies.h"
@@ -40,12 +40,13 @@ static char *definition_of(const char *alternate, int strategy) {
 static int set(struct cli *cli, char **argv) {
     struct settings_args s;
     struct positionals p;
-    mr_full_policy policy = {.struct_size = sizeof policy, .settings = &s.settings};
+    mr_full_policy policy = {.struct_size = sizeof policy};
     bool of_operator = false;
     int target = MR_APPLY_TO_ALL, strategy = -1;
     const char *alternate = NULL;
     char why[ERR_DETAIL_BYTES];
-    enum { OWN_ARGS = 5 };
+    struct consent consent = {0};
+    enum { OWN_ARGS = 5 + CONSENT_ARGS_COUNT };
     struct arg args[OWN_ARGS + SETTINGS_ARGS + 1] = {
         {"--priority", ARG_CUSTOM, &policy.priority, .expected = "an integer",
          .parse_custom = priority_parse},
@@ -53,7 +54,8 @@ static int set(struct cli *cli, char **argv) {
         {"--alternate", ARG_TEXT, &alternate},
         {"--dead-letter-strategy", ARG_CHOICE, &strategy, .expected = POLICY_STRATEGIES_EXPECTED,
          .words = policy_strategies},
-        {"--operator", ARG_FLAG, &of_operator}};
+        {"--operator", ARG_FLAG, &of_operator},
+        CONSENT_ARGS(consent)};
     struct settings_targets targets = {0};
     settings_args_init(&s);
     settings_args_table(&s, args + OWN_ARGS);
@@ -86,17 +88,18 @@ static int set(struct cli *cli, char **argv) {
     policy.apply_to = target;
     char *definition = definition_of(alternate, strategy);
     policy.definition = definition;
-    mr_error error;
-    code = mr_full_policy_set(cli->client, &policy, MR_TIMEOUT_DEFAULT, &error);
+    const struct change c = {CHANGE_POLICY_SET, .policy = policy, .settings = s.settings};
+    code = change_run(cli, &c, consent, "set", policy.name);
     free(definition);
-    return code == MR_OK ? cli_done(cli, "set", policy.name) : cli_fail(cli, &error);
+    return code;
 }
 
 static int delete_policy(struct cli *cli, char **argv) {
     bool of_operator = false;
-    const struct arg args[] = {{"--operator", ARG_FLAG, &of_operator}, {.kind = ARG_END}};
+    struct consent consent = {0};
+    const struct arg args[] = {
+        {"--operator", ARG_FLAG, &of_operator}, CONSENT_ARGS(consent), {.kind = ARG_END}};
     struct positionals p;
-    mr_error error;
     int code = args_parse(cli, args, argv, &p);
     if (code == EXIT_DONE)
         code = args_count(cli, &p, 1, 1, "NAME");
@@ -106,10 +109,10 @@ static int delete_policy(struct cli *cli, char **argv) {
         code = cli_client(cli, 0);
     if (code != EXIT_DONE)
         return code;
-    if (mr_policy_delete(cli->client, cli->vhost, p.items[0], of_operator ? MR_POLICY_OPERATOR : 0,
-                         MR_TIMEOUT_DEFAULT, &error) != MR_OK)
-        return cli_fail(cli, &error);
-    return cli_done(cli, "deleted", p.items[0]);
+    const mr_full_policy policy = {
+        .name = p.items[0], .vhost = cli->vhost, .flags = of_operator ? MR_POLICY_OPERATOR : 0};
+    return change_run(cli, &(struct change){CHANGE_POLICY_DELETE, .policy = policy}, consent, "deleted",
+                      policy.name);
 }
 
 static const char *reach_note(const mr_full_policy *p) {
@@ -157,7 +160,7 @@ static int list(struct cli *cli, char **argv) {
 
 /* clang-format off */
 const struct command command_policy_set = {
-    "policy set", "NAME PATTERN [--priority N] [--apply-to TYPE] [--operator] [OPTION]...",
+    "policy set", "NAME PATTERN [--priority N] [--apply-to TYPE] [--operator]" CONSENT_USAGE " [OPTION]...",
     "give settings to all mailboxes whose names match a pattern, also to later ones\n"
     "PATTERN is a regular expression (PCRE2) that may match anywhere in a declared name, in the\n"
     "virtual host / or that of --vhost. A policy of the same name is replaced. Of two limits, the\n"
@@ -169,6 +172,7 @@ const struct command command_policy_set = {
     "  --dead-letter-strategy at-least-once\n"
     "                       dead letters without a route wait; the policy is then for quorum queues\n"
     "  --operator           chosen apart from the other policies, and applied in addition\n"
+    CONSENT_HELP
     SETTINGS_TABLE(NO_HELP, HELP),
     set};
 /* clang-format on */
@@ -176,7 +180,7 @@ const struct command command_policy_list = {
     "policy list", "",
     "list the policies, highest priority first\nWith --vhost, only those of that virtual host.\n", list};
 const struct command command_policy_delete = {
-    "policy delete", "NAME [--operator]",
+    "policy delete", "NAME [--operator]" CONSENT_USAGE,
     "delete a policy\nIts mailboxes get the next matching policy, or return to their own settings.\n"
-    "  --operator  the operator policy of this name\n",
+    "  --operator           the operator policy of this name\n" CONSENT_HELP,
     delete_policy};

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/cli/cli.h"
+#include "client/cli/price.h"
 #include "client/json/vhost.h"
 
 enum { OPTION_BYTES = 32, USAGE_BYTES = 80, USAGE_WIDTH = 14, NAME_WIDTH_MAX = 40 };
@@ -76,14 +76,11 @@ static int change(struct cli *cli, char **argv) {
 }
 
 static int delete_vhost(struct cli *cli, char **argv) {
-    const char *name;
-    mr_error error;
-    int code = begin(cli, NULL, argv, &name);
-    if (code != EXIT_DONE)
-        return code;
-    if (mr_vhost_delete(cli->client, name, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
-        return cli_fail(cli, &error);
-    return cli_done(cli, "deleted", name);
+    struct change c = {CHANGE_VHOST_DELETE};
+    struct consent consent = {0};
+    const struct arg args[] = {CONSENT_ARGS(consent), {.kind = ARG_END}};
+    int code = begin(cli, args, argv, &c.name);
+    return code == EXIT_DONE ? change_run(cli, &c, consent, "deleted", c.name) : code;
 }
 
 /* ---- reading ---- */
@@ -211,8 +208,8 @@ const struct command command_vhost_list = {"vhost list", "",
 const struct command command_vhost_show = {"vhost show", "VHOST",
                                            "show a virtual host, with usage and limits\n", show};
 const struct command command_vhost_delete = {
-    "vhost delete", "VHOST",
+    "vhost delete", "VHOST" CONSENT_USAGE,
     "delete a virtual host with all its messages\n"
     "Its mailboxes, exchanges and policies go too, and the rights that name only this host.\n"
-    "Its AMQP connections are closed.\n",
+    "Its AMQP connections are closed.\n" CONSENT_HELP,
     delete_vhost};

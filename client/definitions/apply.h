@@ -18,6 +18,13 @@
 #include "model/exchanges.h"
 #include "model/queue_arguments.h"
 
+struct postponed_changes {
+    struct postponed *items;
+    size_t count, capacity;
+    size_t seen;   /* changes of this pass, also those that are not postponed */
+    size_t passed; /* items that the second pass has come to */
+};
+
 struct apply {
     mr_client *client;
     const struct definitions_options *options;
@@ -26,8 +33,11 @@ struct apply {
     struct existing existing;
     const mr_full_policy_list *policies; /* of the cluster, before any change; NULL: not fetched */
     json_t *defined;                     /* the mailboxes of the document, by name */
-    struct exchanges exchanges;          /* of the cluster, with the changes so far */
-    json_t *vhosts; /* vhosts.c: of the cluster, before any change; the document owns it */
+    json_t *defined_exchanges;
+    struct exchanges exchanges; /* of the cluster, with the changes so far */
+    json_t *vhosts;             /* vhosts.c: of the cluster, before any change; the document owns it */
+    struct postponed_changes postponed;
+    bool keeps_declared; /* the option, if the file is from RabbitMQ */
     bool lacks_vhost_records;
     bool vhosts_optional; /* a user who may not change them still imports the rest */
     bool writes;          /* the second pass */
@@ -41,7 +51,11 @@ void apply_note(struct apply *a, const char *verb, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Notes something at the document's place that is not carried over. */
 void apply_skip(struct apply *a, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* Has no effect in the second pass. */
+/* postponed.c: makes and notes a change that has a price, now or in postponed_apply. */
+void apply_change(struct apply *a, const struct change *c, const char *verb, const char *details);
+void postponed_apply(struct apply *a);
+/* These two have no effect in the second pass. The first notes a change that is left out. */
+void apply_leave(struct apply *a, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void apply_warn(struct apply *a, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* Each kind has a file. The exports return an empty or partial mapping after an error. */
@@ -60,6 +74,8 @@ uint32_t settings_pinned(json_t *mapping, uint32_t fields);
 bool table_read(struct document *d, json_t *mapping, const char *key, struct encoder *out);
 /* As JSON text that the document owns. */
 const char *table_text(struct document *d, struct arguments table);
+/* Notes how the mailbox differs from a declaration that is not applied to it. */
+void mailbox_leave(struct apply *a, const mr_declared *existing, const struct mailbox_settings *declared);
 void mailboxes_apply(struct apply *a);
 
 json_t *policy_export(const mr_full_policy *p);

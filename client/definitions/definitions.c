@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
+#include <stdlib.h>
+
 #include "client/definitions/apply.h"
 #include "client/definitions/vhosts.h"
 
@@ -6,8 +8,12 @@
 
 static struct apply begin(mr_client *client, const struct definitions_options *options,
                           struct definitions_result *result) {
-    *result = (struct definitions_result){
-        .changes = json_array(), .warnings = json_array(), .skipped = json_array(), .errors = json_array()};
+    *result = (struct definitions_result){.changes = json_array(),
+                                          .warnings = json_array(),
+                                          .skipped = json_array(),
+                                          .errors = json_array(),
+                                          .left_out = json_array(),
+                                          .price = price_new(client)};
     return (struct apply){.client = client, .options = options, .result = result};
 }
 
@@ -16,6 +22,8 @@ void definitions_result_free(struct definitions_result *result) {
     json_decref(result->warnings);
     json_decref(result->skipped);
     json_decref(result->errors);
+    json_decref(result->left_out);
+    price_free(result->price);
 }
 
 void apply_note(struct apply *a, const char *verb, const char *format, ...) {
@@ -51,6 +59,17 @@ void apply_warn(struct apply *a, const char *format, ...) {
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
     json_array_append_new(a->result->warnings, json_name(text));
+}
+
+void apply_leave(struct apply *a, const char *format, ...) {
+    char text[4 * DOCUMENT_TEXT_BYTES];
+    if (a->writes || a->error.code)
+        return;
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    json_array_append_new(a->result->left_out, json_name(text));
 }
 
 /* ---- export ---- */
@@ -111,12 +130,16 @@ static void run_pass(struct apply *a) {
                   (const char *const[]){"mailboxes", "policies", "exchanges", "users", "vhosts", NULL});
     json_t *exchanges = document_named(d, d->root, "exchanges"), *users = document_named(d, d->root, "users");
     a->defined = document_named(d, d->root, "mailboxes");
+    a->defined_exchanges = exchanges;
     a->exchanges = (struct exchanges){0};
+    if (!a->existing.by_name)
+        exchanges_fetch(a->client, &a->exchanges, &a->error);
     vhosts_apply(a);
-    exchanges_apply(a, exchanges);
     policies_apply(a);
     mailboxes_apply(a);
+    exchanges_apply(a, exchanges); /* dead letters that wait for a new exchange need its bindings soon */
     bindings_apply(a, exchanges);
+    postponed_apply(a);
     vhosts_finish(a);
     users_apply(a, users);
     exchanges_free(&a->exchanges);
@@ -152,11 +175,17 @@ int definitions_apply(mr_client *client, struct document *d, const struct defini
         rabbitmq_translate(&a);
     if (is_good(&a))
         run_pass(&a);
-    result->began = a.writes = is_good(&a) && !options->dry_run && json_array_size(result->changes);
+    bool would_write = is_good(&a) && !options->dry_run && json_array_size(result->changes);
+    if (would_write && options->agrees && !options->agrees(options->arg, result->price)) {
+        d->place[0] = 0;
+        a.error = (mr_error){.code = MR_EUNSAFE, .text = "not confirmed"};
+    }
+    result->began = a.writes = would_write && is_good(&a);
     if (a.writes)
         run_pass(&a);
     collect_errors(&a);
     existing_free(&a.existing);
+    free(a.postponed.items);
     mr_info_free(a.policies);
     return result->error.code;
 }

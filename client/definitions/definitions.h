@@ -7,6 +7,7 @@
 #define MAILROOM_DEFINITIONS_DEFINITIONS_H
 
 #include "client/definitions/document.h"
+#include "client/definitions/price.h"
 #include "client/include/mailroom.h"
 #include "model/exchanges.h"
 
@@ -14,7 +15,10 @@ struct definitions_options {
     const char *vhost; /* for the entries of a RabbitMQ file that name none; may be NULL */
     bool logged_in;    /* false: the cluster has no users */
     bool dry_run;
-    void (*on_change)(void *arg, const char *text); /* after each change of the cluster; may be NULL */
+    enum price_limit keeps; /* changes with a higher price are left out */
+    bool keeps_declared;    /* a RabbitMQ file leaves existing queues and exchanges alone */
+    bool (*agrees)(void *arg, const struct price *price); /* before the first change; NULL: always */
+    void (*on_change)(void *arg, const char *text);       /* after each change of the cluster; may be NULL */
     void *arg;
 };
 
@@ -22,10 +26,12 @@ struct definitions_result {
     /* Lists of texts */
     json_t *changes; /* that were made, or that a dry run would make */
     json_t *warnings;
-    json_t *skipped; /* what a file from RabbitMQ has and mailroom has not */
-    json_t *errors;  /* with their places in the document */
-    mr_error error;  /* of the request that failed, or else the first error in the document */
-    bool began;      /* false: the cluster is unchanged, also after an error */
+    json_t *skipped;  /* what a file from RabbitMQ has and mailroom has not */
+    json_t *errors;   /* with their places in the document */
+    json_t *left_out; /* because of `keeps` or `keeps_declared` */
+    struct price *price;
+    mr_error error; /* of the request that failed, or else the first error in the document */
+    bool began;     /* false: the cluster is unchanged, also after an error */
 };
 
 /* Both calls fill *result; free it in any case. After an error, the export is partial or NULL. */

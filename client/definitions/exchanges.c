@@ -106,7 +106,12 @@ static bool try_change(struct apply *a, json_t *source, struct exchange_change *
     if (!a->exchanges.with_records || !c->declared.recorded)
         c->declared = (struct as_declared){0};
     uint64_t version = a->exchanges.version;
-    if (exchanges_change(&a->exchanges, c, &detail) != ERR_OK)
+    bool stays =
+        a->keeps_declared && c->action == EXCHANGE_CREATE && exchanges_find(&a->exchanges, c->exchange);
+    enum err code = exchanges_change(&a->exchanges, c, &detail);
+    if (code != ERR_OK && stays)
+        apply_leave(a, "update %s: %s", a->document->place, detail.text);
+    else if (code != ERR_OK)
         document_error(a->document, source, "%s", detail.text);
     return a->exchanges.version != version;
 }
@@ -222,8 +227,6 @@ static void exchange_apply(struct apply *a, const char *name, json_t *exchange) 
 void exchanges_apply(struct apply *a, json_t *exchanges) {
     const char *name;
     json_t *exchange;
-    if (!a->existing.by_name && !a->error.code)
-        exchanges_fetch(a->client, &a->exchanges, &a->error);
     json_object_foreach(exchanges, name, exchange) {
         if (!a->error.code)
             exchange_apply(a, name, exchange);

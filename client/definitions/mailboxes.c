@@ -186,12 +186,20 @@ bool settings_read(struct apply *a, json_t *mapping, const char *const *other_ke
     return d->errors_count == errors;
 }
 
+static void add_difference(char changes[DOCUMENT_TEXT_BYTES], const struct setting *row,
+                           const struct mailbox_settings *has, const struct mailbox_settings *wanted) {
+    char from[SETTING_EXPECTED_BYTES], to[SETTING_EXPECTED_BYTES];
+    size_t size = strlen(changes);
+    snprintf(changes + size, DOCUMENT_TEXT_BYTES - size, "%s %s '%s' to '%s'", size ? "," : ":", key_of(row),
+             setting_format(row, has, from), setting_format(row, wanted, to));
+}
+
 /* chosen: settings to update even if their values stay. */
 static void mailbox_update(struct apply *a, const char *name, json_t *mailbox,
                            const struct mailbox_settings *has, const struct mailbox_settings *wanted,
                            unsigned chosen) {
-    char changes[DOCUMENT_TEXT_BYTES] = "", from[SETTING_EXPECTED_BYTES], to[SETTING_EXPECTED_BYTES];
-    unsigned fields = 0;
+    char changes[DOCUMENT_TEXT_BYTES] = "", from[SETTING_EXPECTED_BYTES];
+    struct change c = {CHANGE_MAILBOX_UPDATE, .name = name};
     SETTINGS_FOREACH(row) {
         if (!differs(row, has, wanted) && !(row->update & chosen))
             continue;
@@ -199,17 +207,25 @@ static void mailbox_update(struct apply *a, const char *name, json_t *mailbox,
             document_error(a->document, document_get(mailbox, key_of(row)),
                            "it exists with %s '%s', which is fixed when a mailbox is created", key_of(row),
                            setting_format(row, has, from));
-        size_t size = strlen(changes);
-        snprintf(changes + size, sizeof changes - size, "%s %s '%s' to '%s'", size ? "," : ":", key_of(row),
-                 setting_format(row, has, from), setting_format(row, wanted, to));
-        fields |= row->update;
+        add_difference(changes, row, has, wanted);
+        c.fields |= row->update;
     }
-    mr_settings settings;
-    settings_to_public(wanted, &settings);
-    if (fields && a->writes)
-        mr_mailbox_update(a->client, name, fields, &settings, MR_TIMEOUT_DEFAULT, &a->error);
-    if (fields)
-        apply_note(a, "update", "%s", changes);
+    settings_to_public(wanted, &c.settings);
+    if (c.fields)
+        apply_change(a, &c, "update", changes);
+}
+
+void mailbox_leave(struct apply *a, const mr_declared *existing, const struct mailbox_settings *declared) {
+    char changes[DOCUMENT_TEXT_BYTES] = "";
+    struct mailbox_settings has;
+    settings_from_public(existing->own, &has, NULL);
+    SETTINGS_FOREACH(row) {
+        if (differs(row, &has, declared))
+            add_difference(changes, row, &has, declared);
+    }
+    if (changes[0])
+        apply_leave(a, "update %s%s; the queue exists, and differs from the file", a->document->place,
+                    changes);
 }
 
 /* has: NULL if it does not exist. One that exists keeps its position. */
@@ -315,6 +331,7 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
         !existing_mailbox(a, wanted.dead_letter))
         apply_warn(a, "mailbox %s: its dead-letter mailbox '%s' does not exist", name, wanted.dead_letter);
     if (wanted.dead_letter_exchange[0] && !exchange_is_built_in(wanted.dead_letter_exchange) &&
+        !json_object_get(a->defined_exchanges, wanted.dead_letter_exchange) &&
         !existing_exchange(a, wanted.dead_letter_exchange))
         apply_warn(a, "mailbox %s: its dead-letter exchange '%s' does not exist", name,
                    wanted.dead_letter_exchange);
@@ -332,6 +349,8 @@ static size_t mailbox_apply(struct apply *a, const char *name, json_t *mailbox) 
                                           &a->error);
         else if (a->writes)
             mr_mailbox_declare(a->client, name, &settings, arguments, MR_TIMEOUT_DEFAULT, NULL, &a->error);
+        else
+            price_create(a->result->price, name, &settings, arguments, chosen);
         if (a->writes && chosen && !a->error.code)
             mr_mailbox_update(a->client, name, chosen, &settings, MR_TIMEOUT_DEFAULT, &a->error);
         apply_note(a, "create", "%s", "");

@@ -151,9 +151,8 @@ static bool policy_apply(struct apply *a, const mr_full_policy *p) {
     if (is_typed && !a->policies->keeps_definitions) {
         document_error(a->document, NULL, "for its definition or apply-to, all nodes must be upgraded first");
     } else if (gains_pin || !json_equal(has, wanted)) {
-        if (a->writes)
-            mr_full_policy_set(a->client, p, MR_TIMEOUT_DEFAULT, &a->error);
-        apply_note(a, old ? "replace" : "create", "%s", "");
+        const struct change c = {CHANGE_POLICY_SET, .policy = *p, .settings = *p->settings};
+        apply_change(a, &c, old ? "replace" : "create", "");
     }
     json_decref(has);
     json_decref(wanted);

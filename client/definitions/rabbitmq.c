@@ -152,7 +152,6 @@ static void read_settings(struct translation *t, json_t *queue, const char *pref
         skip(t, "x-max-priority: priorities from %d on are equal", MAILBOX_PRIORITIES_MAX - 1);
 }
 
-/* Of the queue's virtual host in this file; "undefined": the file names none. */
 /* The gateway names the mailbox, but does not know the earlier queues of this file. NULL: left out. */
 static const char *mailbox_of(struct translation *t, const char *prefix, const char *queue, bool left_out) {
     char address[ROUTE_ADDRESS_BYTES];
@@ -203,6 +202,11 @@ static void read_queue(struct translation *t, json_t *queue) {
     if (s.quorum && t->limits_deliveries && !limited && !document_get(arguments, "x-delivery-limit"))
         skip(t, "RabbitMQ's default delivery-limit of 20; see 'mailroom mailbox update --max-deliveries'");
     snprintf(s.declared_name, sizeof s.declared_name, "%s", name);
+    if (existing && t->apply->keeps_declared) {
+        mailbox_leave(t->apply, existing, &s);
+        json_object_set_new(t->mailboxes, mailbox, json_object());
+        return;
+    }
     if (existing) { /* it may be one that no AMQP client declared */
         s.declared_name[0] = 0;
         s.limit_ready = false;
@@ -323,6 +327,7 @@ void rabbitmq_translate(struct apply *a) {
                             .queues = document_keep(d, json_object(), 0),
                             .default_types = document_keep(d, json_object(), 0),
                             .left_out = document_keep(d, json_object(), 0)};
+    a->keeps_declared = a->options->keeps_declared;
     json_t *vhosts = rabbitmq_vhosts(a, t.vhost, t.default_types);
     for (size_t i = 0; i < sizeof sections / sizeof *sections; i++) {
         json_t *items = document_list(d, d->root, sections[i].key);

@@ -913,6 +913,24 @@ MR_API int mr_mailbox_show(mr_client *client, const char *mailbox, int64_t timeo
                            const mr_mailbox_info **info, mr_error *error);
 /* List the mailboxes with their settings. */
 MR_API int mr_mailboxes(mr_client *client, int64_t timeout_ms, const mr_mailbox_list **list, mr_error *error);
+/* Only those of one virtual host; NULL: all. A node of an earlier release than 0.4 lists all. */
+MR_API int mr_mailboxes_in(mr_client *client, const char *vhost, int64_t timeout_ms, const mr_mailbox_list **list,
+                           mr_error *error);
+
+typedef struct mr_price {
+    uint64_t removed;      /* stored messages; of several subscriptions, the one that loses most counts */
+    uint64_t dead_letters; /* those of them that go to the dead-letter target */
+    uint64_t sooner;       /* other messages, which would expire sooner than now, */
+    int64_t sooner_in_ms;  /* the first of them after this time */
+    int at_most;           /* 1: `removed` is only an upper bound */
+    int incomplete;        /* 1: a leader did not reply, and its messages are not counted */
+} mr_price;
+
+enum { MR_PRICE_DROPS_UNROUTED = 1 }; /* the change also ends the dead-letter strategy at-least-once */
+
+/* Count what would go if these settings were in force; with NULL, if the mailbox were deleted. Changes nothing. */
+MR_API int mr_mailbox_price(mr_client *client, const char *mailbox, const mr_settings *settings, unsigned flags,
+                            int64_t timeout_ms, const mr_price **price, mr_error *error);
 
 enum {
     MR_POLICY_OPERATOR = 1,     /* it is chosen apart from the others, and applies in addition */
@@ -974,6 +992,7 @@ typedef struct mr_full_policy {
     /* 1: as in release 0.3, the dead-letter target does not imply expired and overflowed messages. Has no
      * effect with a definition, or with a later MR_APPLY_TO_* than MR_APPLY_TO_QUORUM. */
     int64_t plain_target;
+    uint64_t age_rank; /* in a list: 0 for its oldest policy, then 1, and so on. Ignored in a change */
 } mr_full_policy;
 
 typedef struct mr_full_policy_list {

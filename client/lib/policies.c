@@ -148,12 +148,11 @@ int mr_policy_delete(mr_client *c, const char *vhost, const char *name, unsigned
                   timeout_ms, error);
 }
 
-/* The items of a list lie in memory in their order. */
 static int by_priority(const void *a, const void *b) {
     const mr_full_policy *x = *(const mr_full_policy *const *)a, *y = *(const mr_full_policy *const *)b;
     if (x->priority != y->priority)
         return x->priority > y->priority ? -1 : 1;
-    return x < y ? -1 : x > y;
+    return x->age_rank < y->age_rank ? -1 : x->age_rank > y->age_rank;
 }
 
 static const mr_full_policy_list *list_new(const struct policy_scope *all, size_t item_size, size_t total,
@@ -173,7 +172,8 @@ static const mr_full_policy_list *list_new(const struct policy_scope *all, size_
                                      .priority = p->priority,
                                      .definition = json_piece(info, p->definition),
                                      .apply_to = p->target,
-                                     .plain_target = !p->typed};
+                                     .plain_target = !p->typed,
+                                     .age_rank = i};
     }
     qsort(items, all->count, sizeof *items, by_priority);
     *list = (mr_full_policy_list){all->count, (const mr_full_policy *const *)items, total, typed};

@@ -301,7 +301,13 @@ int mr_mailbox_show(mr_client *c, const char *mailbox, int64_t timeout_ms, const
 }
 
 int mr_mailboxes(mr_client *c, int64_t timeout_ms, const mr_mailbox_list **list, mr_error *error) {
-    Mr__Empty what = MR__EMPTY__INIT;
+    return mr_mailboxes_in(c, NULL, timeout_ms, list, error);
+}
+
+int mr_mailboxes_in(mr_client *c, const char *vhost, int64_t timeout_ms, const mr_mailbox_list **list,
+                    mr_error *error) {
+    Mr__MailboxesGet what = MR__MAILBOXES_GET__INIT;
+    what.vhost = (char *)(vhost ? vhost : "");
     int code = result_check(list, "list", error);
     return code == MR_OK ? ask(c, MR__REQUEST__WHAT_MAILBOX_LIST, &what, timeout_ms, list, error) : code;
 }

@@ -52,6 +52,7 @@ enum { LOG_LINES = 10, LOG_PERIOD_S = 10 };
     X(NAME_MISMATCH, "name-mismatch", 1, 600)                                                                \
     X(DEAD_LETTER_DROPPED, "dead-letter-dropped", 1, 600)                                                    \
     X(MESSAGE_DROPPED, "message-dropped", 1, 60)                                                             \
+    X(MESSAGES_REMOVED, "messages-removed", LOG_LINES, LOG_PERIOD_S)                                         \
     X(CONSUMER_REPLACED, "consumer-replaced", 2, 60)                                                         \
     X(ACK_TIMEOUT, "ack-timeout", 2, 600)                                                                    \
     X(UPGRADE, "upgrade", 100, 10)                                                                           \

@@ -383,7 +383,7 @@ static void send_last_request(struct role *r, struct role_end *e) {
     request.request = UINT64_MAX;
     request.deadline_us = USEC_S;
     request.what_case = MR__REQUEST__WHAT_MAILBOX_LIST;
-    request.mailbox_list = NEW(empty);
+    request.mailbox_list = NEW(mailboxes_get);
     if (r->ends_with_request)
         frame_send_request(e->link, &request, NULL, 0);
     else

@@ -413,4 +413,10 @@ void dead_letters_forward(struct hosted_partition *h, const struct mailbox_effec
 bool origin_unverified(const struct body *batch);
 void dead_letters_forget(struct hosted_partition *h);
 
+/* ---- price.c ---- */
+
+bool price_show(const struct hosted_partition *h, const Mr__PriceAsk *ask, Mr__Price *out); /* false: malformed */
+/* Before the mailbox gets these settings; NULL: before it is deleted. */
+void price_report(const struct hosted_partition *h, const struct mailbox_settings *after);
+
 #endif

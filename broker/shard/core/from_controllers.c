@@ -104,6 +104,7 @@ void reconcile_subscriptions(struct hosted_partition *h) {
     bool waits = p->log->applied < h->desired_proposed;
     size_t effects = p->mailbox_effects.count;
     h->desired_due = waits; /* called again when they are applied */
+    price_report(h, &h->settings);
     mailbox_settings(p->mailbox, &h->settings, &p->mailbox_effects);
     h->desired_due |= !subscribe_from(h, waits ? h->desired_made + 1 : 0);
     if (!waits)
@@ -261,8 +262,10 @@ static void on_removed(struct shard *s, struct hosted_partition *h, const Mr__Pa
     note_removed(&s->work, m->partition);
     if (!h)
         return;
-    if (h->partition)
+    if (h->partition) {
+        price_report(h, NULL);
         drop(h, (m->epoch > h->record.epoch ? m->epoch : h->record.epoch) + 1);
+    }
     if (journal_get(s->journal, h->id, &jp) && jp.dropped)
         journal_forget(s->journal, h->id);
     shard_forget(h);

@@ -168,8 +168,11 @@ void on_show_partition(struct shard_link *l, struct hosted_partition *h, const v
         shown.code = ERR_NOT_FOUND;
     if (known && known->partition) {
         shown.show = &details;
-        show(known, h != NULL, true, &details);
+        show(known, h != NULL, !m->price, &details);
     }
+    Mr__Price price;
+    if (h && m->price && price_show(h, m->price, &price))
+        details.price = &price;
     frame_send_show_partition_reply(shard_out(l), &shown, NULL, 0);
     free_show(&details);
 }

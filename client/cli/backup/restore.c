@@ -70,8 +70,12 @@ static int restore_definitions(struct restore *r) {
     }
     if (r->folder.error.code)
         code = cli_fail(r->cli, &r->folder.error);
+    struct definitions_result result = {0};
+    const struct apply_mode mode = {.dry_run = r->dry_run, .keeps = PRICE_KEEPS_LIVES, .result = &result};
     if (code == EXIT_DONE)
-        code = definitions_apply_and_print(r->cli, &d, r->dry_run, &r->changes);
+        code = definitions_apply_and_print(r->cli, &d, &mode);
+    r->changes = json_array_size(result.changes);
+    definitions_result_free(&result);
     document_free(&d);
     return code;
 }

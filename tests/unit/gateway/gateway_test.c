@@ -653,7 +653,7 @@ static void map_add_many(struct world *w, unsigned from, unsigned to) {
 
 static void request_list(struct world *w, struct end *c) {
     SEND(c->link, request, .request = 12, .deadline_us = 60 * USEC_S,
-         .what_case = MR__REQUEST__WHAT_MAILBOX_LIST, .mailbox_list = NEW(empty));
+         .what_case = MR__REQUEST__WHAT_MAILBOX_LIST, .mailbox_list = NEW(mailboxes_get));
     const Mr__Request *r = end_expect(&w->controller, FRAME_REQUEST);
     SEND(w->controller.link, response, .request = r->request, .mailbox_list = NEW(mailbox_list));
 }

@@ -1,0 +1,259 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/definitions/outlook.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/expression.h"
+#include "base/xalloc.h"
+#include "client/json/arguments.h"
+#include "client/lib/settings_public.h"
+
+enum { SHOWN_MAX = 4 }; /* then all mailboxes are listed, which does not wait for leaders */
+
+/* ---- policies ---- */
+
+bool outlook_policy(const struct outlook *o, const mr_full_policy *in, struct policy *out,
+                    struct encoder *room, mr_error *error) {
+    struct err_detail detail = {0};
+    struct wrong_argument wrong = {0};
+    enum policy_target target = (enum policy_target)in->apply_to;
+    *out = (struct policy){.priority = in->priority,
+                           .flags = (in->flags & POLICY_OPERATOR) | policy_flags_of(target),
+                           .fields = in->fields,
+                           .target = target};
+    snprintf(out->name, sizeof out->name, "%s", in->name);
+    snprintf(out->vhost, sizeof out->vhost, "%s", in->vhost && in->vhost[0] ? in->vhost : "/");
+    snprintf(out->pattern, sizeof out->pattern, "%s", in->pattern ? in->pattern : "");
+    route_prefix(out->vhost, out->prefix);
+    settings_from_public(in->fields ? in->settings : NULL, &out->settings, NULL);
+    if (in->definition)
+        arguments_from_text(in->definition, room);
+    if (room->size || target > POLICY_TO_QUORUM || (o->typed && !in->plain_target))
+        wrong = policy_define(out, target, arguments_in(room));
+    if (wrong.name)
+        err_set(&detail, ERR_INVALID, "wrong %s, expected %s", wrong.name, wrong.expected);
+    else if (policy_check(out, &detail) == ERR_OK)
+        return true;
+    error->code = (int)detail.code;
+    snprintf(error->text, sizeof error->text, "%s", detail.text);
+    return false;
+}
+
+static struct outlook_host *host_of(struct outlook *o, const char *stored_name) {
+    struct outlook_host *h;
+    HASH_FIND(hh, o->hosts, stored_name, route_prefix_size(stored_name), h);
+    if (!h) {
+        h = xcalloc(1, sizeof *h);
+        memcpy(h->prefix, stored_name, route_prefix_size(stored_name));
+        HASH_ADD(hh, o->hosts, prefix, strlen(h->prefix), h);
+    }
+    return h;
+}
+
+/* vhost NULL: of all hosts that lack theirs. */
+static bool fetch_policies(struct outlook *o, const char *vhost, mr_error *error) {
+    const mr_full_policy_list *list;
+    struct err_detail unused;
+    struct policy p;
+    if (o->has_all_policies)
+        return true;
+    if (mr_policies_in(o->client, vhost, MR_TIMEOUT_DEFAULT, &list, error) != MR_OK)
+        return false;
+    o->typed = list->keeps_definitions;
+    o->has_all_policies = !vhost;
+    const mr_full_policy **by_age = xcalloc(list->count + 1, sizeof(mr_full_policy *));
+    for (size_t i = 0; i < list->count; i++)
+        by_age[list->policies[i]->age_rank] = list->policies[i];
+    for (size_t i = 0; i < list->count && !error->code; i++) {
+        struct encoder room = {0};
+        if (outlook_policy(o, by_age[i], &p, &room, error) && !host_of(o, p.prefix)->has_policies)
+            policies_put(&o->policies, &p, &unused);
+        encoder_free(&room);
+    }
+    free(by_age);
+    mr_info_free(list);
+    return !error->code;
+}
+
+/* ---- mailboxes ---- */
+
+static void keep_info(struct outlook *o, const void *info) {
+    xgrow(&o->infos, &o->infos_capacity, o->infos_count + 1, sizeof *o->infos);
+    o->infos[o->infos_count++] = info;
+}
+
+static struct outlook_mailbox *find(const struct outlook *o, const char *name) {
+    struct outlook_mailbox *m;
+    HASH_FIND_STR(o->mailboxes, name, m);
+    return m;
+}
+
+struct outlook_mailbox *outlook_create(struct outlook *o, const char *name, const char *arguments) {
+    struct outlook_mailbox *m = xcalloc(1, sizeof *m);
+    name_copy(m->name, name);
+    m->arguments = arguments ? xstrdup(arguments) : NULL;
+    HASH_ADD_STR(o->mailboxes, name, m);
+    return m;
+}
+
+static void add_mailbox(struct outlook *o, const mr_mailbox_info *info) {
+    if (find(o, info->name))
+        return;
+    struct outlook_mailbox *m = outlook_create(o, info->name, NULL);
+    struct outlook_host *h = host_of(o, m->name);
+    m->info = info;
+    m->next_in_host = h->mailboxes;
+    h->mailboxes = m;
+}
+
+/* vhost NULL: all. */
+static bool list_mailboxes(struct outlook *o, const char *vhost, mr_error *error) {
+    const mr_mailbox_list *list;
+    if (mr_mailboxes_in(o->client, vhost, MR_TIMEOUT_DEFAULT, &list, error) != MR_OK)
+        return false;
+    keep_info(o, list);
+    for (size_t i = 0; i < list->count; i++) {
+        add_mailbox(o, list->mailboxes[i]);
+        host_of(o, list->mailboxes[i]->name)->has_mailboxes = true;
+    }
+    return true;
+}
+
+struct outlook_host *outlook_host(struct outlook *o, const char *vhost, mr_error *error) {
+    char prefix[ROUTE_PREFIX_BYTES];
+    vhost = vhost && vhost[0] ? vhost : "/";
+    route_prefix(vhost, prefix);
+    struct outlook_host *h = host_of(o, prefix);
+    h->has_policies = h->has_policies || fetch_policies(o, vhost, error);
+    h->has_mailboxes = h->has_mailboxes || (h->has_policies && list_mailboxes(o, vhost, error));
+    return error->code ? NULL : h;
+}
+
+struct outlook_mailbox *outlook_mailbox(struct outlook *o, const char *name, mr_error *error) {
+    const mr_mailbox_info *info;
+    if (!find(o, name) && o->shown++ == SHOWN_MAX && !list_mailboxes(o, NULL, error))
+        return NULL;
+    if (!find(o, name)) {
+        if (mr_mailbox_show(o->client, name, MR_TIMEOUT_DEFAULT, &info, error) != MR_OK)
+            return NULL;
+        keep_info(o, info);
+        add_mailbox(o, info);
+    }
+    struct outlook_mailbox *m = find(o, name);
+    bool needs_policies = !m->info || m->info->declared->policy[0] || m->info->declared->operator_policy[0];
+    if (needs_policies && !o->policies_hidden && !host_of(o, name)->has_policies &&
+        !fetch_policies(o, NULL, error)) {
+        o->policies_hidden = error->code == MR_EDENIED || error->code == MR_EVERSION;
+        if (o->policies_hidden)
+            error->code = MR_OK;
+    }
+    return error->code ? NULL : m;
+}
+
+void outlook_free(struct outlook *o) {
+    struct outlook_mailbox *m = o->mailboxes;
+    struct outlook_host *h = o->hosts;
+    HASH_CLEAR(hh, o->mailboxes);
+    HASH_CLEAR(hh, o->hosts);
+    for (struct outlook_mailbox *next; m; m = next) {
+        next = m->hh.next;
+        free(m->arguments);
+        free(m->prospect);
+        free(m);
+    }
+    for (struct outlook_host *next; h; h = next) {
+        next = h->hh.next;
+        free(h);
+    }
+    for (size_t i = 0; i < o->infos_count; i++)
+        mr_info_free(o->infos[i]);
+    free(o->infos);
+    policies_free(&o->policies);
+}
+
+/* ---- settings in force ---- */
+
+static const char *policy_name(const struct outlook_mailbox *m, enum policy_layer layer) {
+    if (m->prospect)
+        return m->prospect->policies[layer];
+    return layer == POLICY_ORDINARY ? m->info->declared->policy : m->info->declared->operator_policy;
+}
+
+static bool is_tried(const struct tried_policy *tried, enum policy_layer layer, const char *name) {
+    return tried && policy_layer(&tried->policy) == layer && strcmp(tried->policy.name, name) == 0;
+}
+
+static bool matches(const struct policy *p, const char *mailbox, const char *declared_name) {
+    return expression_match(p->pattern, route_queue_declared(mailbox, declared_name)) == EXPRESSION_YES;
+}
+
+bool outlook_concerns(const struct outlook_mailbox *m, const struct tried_policy *tried) {
+    const struct policy *p = &tried->policy;
+    return strcmp(policy_name(m, policy_layer(p)), p->name) == 0 ||
+           (!tried->deleted && matches(p, m->name, m->info->settings->declared_name));
+}
+
+void outlook_choose(const struct outlook *o, const struct outlook_mailbox *m,
+                    const struct tried_policy *tried, struct prospect *p) {
+    const struct policy_scope *scope = policies_of_host(&o->policies, m->name);
+    const struct policy *best[POLICY_LAYERS] = {0},
+                        *setting = tried && !tried->deleted ? &tried->policy : NULL;
+    for (size_t i = 0; i <= scope->count; i++) { /* a replaced policy keeps its place; a new one comes last */
+        const struct policy *one = i < scope->count ? scope->items[i] : NULL;
+        if (!one || is_tried(tried, policy_layer(one), one->name))
+            one = setting;
+        if (!one || !policy_aims_at(one, m->name, &p->own))
+            continue;
+        const struct policy **rival = &best[policy_layer(one)];
+        if ((!*rival || one->priority > (*rival)->priority) && matches(one, m->name, p->own.declared_name))
+            *rival = one;
+    }
+    for (int i = 0; i < POLICY_LAYERS; i++)
+        snprintf(p->policies[i], sizeof p->policies[i], "%s", best[i] ? best[i]->name : "");
+}
+
+/* A policy that the user may not read shows in the settings that it decides. */
+static const struct policy *hidden_policy(const mr_mailbox_info *info, enum policy_layer layer,
+                                          struct policy *out) {
+    *out = (struct policy){.fields = layer == POLICY_ORDINARY ? info->declared->policy_fields
+                                                              : info->declared->operator_fields};
+    settings_from_public(info->settings, &out->settings, NULL);
+    return out;
+}
+
+void outlook_derive(const struct outlook *o, const struct outlook_mailbox *m,
+                    const struct tried_policy *tried, struct prospect *p) {
+    const struct policy *policies[POLICY_LAYERS];
+    struct policy hidden[POLICY_LAYERS];
+    struct declaration d = {.own = p->own, .chosen = p->chosen};
+    struct encoder room = {0};
+    const char *arguments = m->info ? m->info->declared->arguments : m->arguments;
+    if (m->info && !mr_declared_complete(m->info->declared))
+        declaration_set_text(&d, arguments);
+    else if (arguments && arguments_from_text(arguments, &room))
+        declaration_set_arguments(&d, arguments_in(&room));
+    for (int i = 0; i < POLICY_LAYERS; i++) {
+        policies[i] = policies_find(&o->policies, m->name, i, p->policies[i]);
+        if (is_tried(tried, i, p->policies[i]))
+            policies[i] = &tried->policy;
+        else if (!policies[i] && p->policies[i][0] && m->info)
+            policies[i] = hidden_policy(m->info, i, &hidden[i]);
+    }
+    settings_in_force(policies, m->name, &d, &p->in_force);
+    encoder_free(&room);
+}
+
+void outlook_prospect(const struct outlook *o, const struct outlook_mailbox *m, struct prospect *out) {
+    if (m->prospect) {
+        *out = *m->prospect;
+        return;
+    }
+    *out = (struct prospect){.chosen = mr_declared_chosen(m->info->declared)};
+    settings_from_public(m->info->declared->own, &out->own, NULL);
+    for (int i = 0; i < POLICY_LAYERS; i++)
+        snprintf(out->policies[i], sizeof out->policies[i], "%s", policy_name(m, i));
+    outlook_derive(o, m, NULL, out);
+    out->kept_unrouted = out->in_force.keeps_unrouted;
+}

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+/* A copy of the mailboxes and policies that changes concern, on which price.c tries the changes. It fetches
+ * only the virtual hosts that it needs. */
+#ifndef MAILROOM_DEFINITIONS_OUTLOOK_H
+#define MAILROOM_DEFINITIONS_OUTLOOK_H
+
+#include <uthash.h>
+
+#include "client/include/mailroom.h"
+#include "model/policy_table.h"
+
+/* The state of a mailbox that changes alter. */
+struct prospect {
+    struct mailbox_settings own, in_force;
+    uint32_t chosen;
+    char policies[POLICY_LAYERS][POLICY_NAME_BYTES_MAX + 1];
+    mr_price price;
+    bool deleted;
+    bool kept_unrouted; /* before all changes; mr_settings lacks this setting */
+};
+
+struct outlook_mailbox {
+    char name[NAME_BYTES_MAX + 1];
+    const mr_mailbox_info *info; /* NULL: it is new */
+    char *arguments;             /* of a new one; may be NULL */
+    struct prospect *prospect;   /* NULL: no change concerns it */
+    struct outlook_mailbox *next_in_host;
+    UT_hash_handle hh;
+};
+
+struct outlook_host {
+    char prefix[ROUTE_PREFIX_BYTES];
+    bool has_policies, has_mailboxes;
+    struct outlook_mailbox *mailboxes; /* without the new ones */
+    UT_hash_handle hh;
+};
+
+/* Starts as 0, but for `client`. */
+struct outlook {
+    mr_client *client;
+    struct outlook_mailbox *mailboxes;
+    struct outlook_host *hosts;
+    struct policies policies;
+    bool has_all_policies, policies_hidden; /* the user may not list them */
+    bool typed;                             /* the cluster keeps the definitions of policies */
+    size_t shown;                           /* mailboxes that were fetched singly */
+    const void **infos;                     /* for mr_info_free */
+    size_t infos_count, infos_capacity;
+};
+
+/* These two return NULL after an error. */
+struct outlook_host *outlook_host(struct outlook *o, const char *vhost, mr_error *error);
+struct outlook_mailbox *outlook_mailbox(struct outlook *o, const char *name, mr_error *error);
+struct outlook_mailbox *outlook_create(struct outlook *o, const char *name, const char *arguments);
+void outlook_free(struct outlook *o);
+
+/* As the cluster would store it. *out points into the empty encoder. */
+bool outlook_policy(const struct outlook *o, const mr_full_policy *in, struct policy *out,
+                    struct encoder *room, mr_error *error);
+
+/* A policy that is tried, and is not in the table yet. */
+struct tried_policy {
+    struct policy policy;
+    bool deleted;
+};
+
+/* The mailbox after the changes so far. */
+void outlook_prospect(const struct outlook *o, const struct outlook_mailbox *m, struct prospect *out);
+/* Whether the policy has the mailbox, or matches it. */
+bool outlook_concerns(const struct outlook_mailbox *m, const struct tried_policy *tried);
+/* The first sets the names of the policies, the second the settings in force. tried may be NULL. */
+void outlook_choose(const struct outlook *o, const struct outlook_mailbox *m,
+                    const struct tried_policy *tried, struct prospect *p);
+void outlook_derive(const struct outlook *o, const struct outlook_mailbox *m,
+                    const struct tried_policy *tried, struct prospect *p);
+
+#endif

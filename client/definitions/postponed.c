@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Orders the changes of policies and mailboxes. One that would remove messages is postponed until the rest of
+ * the document is applied: that may make it harmless, or give its dead letters a route.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/xalloc.h"
+#include "client/definitions/apply.h"
+
+struct postponed {
+    struct change change;
+    size_t number; /* among the changes of a pass */
+    const char *verb, *place, *details;
+    enum turn { TURN_OPEN, TURN_HARMLESS, TURN_COSTLY, TURN_NEVER } turn;
+};
+
+static void make(struct apply *a, const struct change *c, const char *verb, const char *details) {
+    if (a->writes)
+        change_make(a->client, c, &a->error);
+    apply_note(a, verb, "%s", details);
+}
+
+/* Among policies of equal priority the oldest applies, so these must keep their order. */
+static bool would_overtake(const struct apply *a, const struct change *c, size_t earlier) {
+    for (size_t i = 0; c->kind == CHANGE_POLICY_SET && i < earlier; i++) {
+        const struct postponed *other = &a->postponed.items[i];
+        const mr_full_policy *x = &other->change.policy, *y = &c->policy;
+        if (other->turn == TURN_OPEN && other->change.kind == c->kind && x->priority == y->priority &&
+            x->flags == y->flags && strcmp(x->vhost, y->vhost) == 0)
+            return true;
+    }
+    return false;
+}
+
+static bool add_if_harmless(struct apply *a, const struct change *c, size_t earlier) {
+    enum price_limit limit = a->options->keeps ? a->options->keeps : PRICE_KEEPS_MESSAGES;
+    return !would_overtake(a, c, earlier) && price_add(a->result->price, c, limit, &a->error);
+}
+
+static const char *kept_text(struct document *d, const char *text) {
+    return json_string_value(document_keep(d, json_string_nocheck(text), 0));
+}
+
+void apply_change(struct apply *a, const struct change *c, const char *verb, const char *details) {
+    struct postponed_changes *all = &a->postponed;
+    struct document *d = a->document;
+    size_t number = all->seen++;
+    if (d->errors_count)
+        return;
+    if (a->writes && all->passed < all->count && all->items[all->passed].number == number) {
+        all->passed++;
+    } else if (a->writes || add_if_harmless(a, c, all->count)) {
+        make(a, c, verb, details);
+    } else {
+        xgrow(&all->items, &all->capacity, all->count + 1, sizeof *all->items);
+        all->items[all->count++] =
+            (struct postponed){*c, number, verb, kept_text(d, d->place), kept_text(d, details)};
+    }
+}
+
+static enum turn decide(struct apply *a, size_t i, enum turn turn) {
+    const struct postponed *p = &a->postponed.items[i];
+    if (turn == TURN_HARMLESS)
+        return add_if_harmless(a, &p->change, i) ? turn : TURN_OPEN;
+    if (price_add(a->result->price, &p->change, a->options->keeps, &a->error))
+        return turn;
+    apply_leave(a, "%s %s%s; %s", p->verb, p->place, p->details, price_refusal(a->result->price));
+    return TURN_NEVER;
+}
+
+void postponed_apply(struct apply *a) {
+    struct document *d = a->document;
+    a->postponed.seen = 0;
+    for (enum turn turn = TURN_HARMLESS; turn <= TURN_COSTLY; turn++)
+        for (size_t i = 0; i < a->postponed.count && !a->error.code && !d->errors_count; i++) {
+            struct postponed *p = &a->postponed.items[i];
+            snprintf(d->place, sizeof d->place, "%s", p->place);
+            if (p->turn == TURN_OPEN)
+                p->turn = decide(a, i, turn);
+            if (p->turn == turn)
+                make(a, &p->change, p->verb, p->details);
+        }
+}

@@ -1,0 +1,356 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/definitions/price.h"
+
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/xalloc.h"
+#include "client/definitions/outlook.h"
+#include "client/json/declared.h"
+#include "client/json/json.h"
+#include "client/lib/settings_public.h"
+#include "model/removal.h"
+
+enum { ASKED_SINGLY = 64 }; /* then the statistics tell which mailboxes need no question */
+
+struct price {
+    struct outlook outlook;
+    size_t asked;
+    const mr_stats *stats;
+    char refusal[2 * PRICE_TEXT_BYTES];
+};
+
+/* What one change does. */
+struct attempt {
+    struct price *price;
+    enum price_limit limit;
+    mr_error *error;
+    bool refused;
+    struct altered {
+        struct outlook_mailbox *mailbox;
+        struct prospect *prospect;
+    } * items;
+    size_t count, capacity;
+};
+
+struct price *price_new(mr_client *client) {
+    struct price *p = xcalloc(1, sizeof *p);
+    p->outlook.client = client;
+    return p;
+}
+
+void price_free(struct price *p) {
+    if (!p)
+        return;
+    outlook_free(&p->outlook);
+    mr_info_free(p->stats);
+    free(p);
+}
+
+static bool exceeds(const mr_price *price, enum price_limit limit) {
+    bool soon = price->sooner && (limit == PRICE_KEEPS_LIVES || price->sooner_in_ms < REMOVAL_SOON_MS);
+    return limit != PRICE_ANY && (price->removed || price->incomplete || soon);
+}
+
+static void settings_now(const struct outlook_mailbox *m, const struct prospect *p,
+                         struct mailbox_settings *out) {
+    settings_from_public(m->info->settings, out, NULL);
+    out->keeps_unrouted = p->kept_unrouted;
+}
+
+/* ---- the result ---- */
+
+static void add_difference(json_t *all, const char *setting, const char *from, const char *to) {
+    if (strcmp(from, to) != 0)
+        json_array_append_new(all, json_pack("{s:s, s:o, s:o}", "setting", setting, "from", json_name(from),
+                                             "to", json_name(to)));
+}
+
+static json_t *differences(const struct outlook_mailbox *m, const struct prospect *p) {
+    static const char *const strategies[] = {"at-most-once", "at-least-once"};
+    char from[SETTING_EXPECTED_BYTES], to[SETTING_EXPECTED_BYTES];
+    struct mailbox_settings now;
+    json_t *all = json_array();
+    settings_now(m, p, &now);
+    add_difference(all, "policy", m->info->declared->policy, p->policies[POLICY_ORDINARY]);
+    add_difference(all, "operator-policy", m->info->declared->operator_policy,
+                   p->policies[POLICY_OF_OPERATOR]);
+    SETTINGS_FOREACH(row) {
+        if (row->update)
+            add_difference(all, row->option + strlen("--"), setting_format(row, &now, from),
+                           setting_format(row, &p->in_force, to));
+    }
+    add_difference(all, POLICY_KEY_STRATEGY, strategies[now.keeps_unrouted],
+                   strategies[p->in_force.keeps_unrouted]);
+    return all;
+}
+
+static json_t *mailbox_json(const struct outlook_mailbox *m, const struct prospect *p) {
+    const mr_price *price = &p->price;
+    json_t *out = json_pack("{s:s, s:o, s:b, s:b, s:I, s:I, s:I, s:I, s:b, s:b}", "mailbox", m->name,
+                            "settings", differences(m, p), "deleted", p->deleted, "loses_messages",
+                            exceeds(price, PRICE_KEEPS_MESSAGES), "removed", (json_int_t)price->removed,
+                            "dead_letters", (json_int_t)price->dead_letters, "sooner",
+                            (json_int_t)price->sooner, "sooner_in_ms", (json_int_t)price->sooner_in_ms,
+                            "at_most", price->at_most, "incomplete", price->incomplete);
+    json_set_queue(out, m->name, route_queue_declared(m->name, p->own.declared_name));
+    return out;
+}
+
+json_t *price_json(const struct price *p) {
+    json_t *all = json_array();
+    uint64_t removed = 0;
+    for (const struct outlook_mailbox *m = p->outlook.mailboxes; m; m = m->hh.next) {
+        if (!m->info || !m->prospect)
+            continue;
+        json_t *one = mailbox_json(m, m->prospect);
+        if (m->prospect->deleted || m->prospect->price.removed ||
+            json_array_size(json_object_get(one, "settings")))
+            json_array_append(all, one);
+        json_decref(one);
+        removed += m->prospect->price.removed;
+    }
+    return json_pack("{s:I, s:o}", "removed", (json_int_t)removed, "mailboxes", all);
+}
+
+bool price_removes_messages(const struct price *p) {
+    for (const struct outlook_mailbox *m = p->outlook.mailboxes; m; m = m->hh.next)
+        if (m->prospect && exceeds(&m->prospect->price, PRICE_KEEPS_MESSAGES))
+            return true;
+    return false;
+}
+
+__attribute__((format(printf, 2, 3))) static void add_clause(char out[PRICE_TEXT_BYTES], const char *format,
+                                                             ...) {
+    size_t size = strlen(out);
+    va_list args;
+    va_start(args, format);
+    size += (size_t)snprintf(out + size, PRICE_TEXT_BYTES - size, "%s", size ? ", " : "");
+    vsnprintf(out + size, PRICE_TEXT_BYTES - size, format, args);
+    va_end(args);
+}
+
+const char *price_text(const json_t *mailbox, bool made, char out[PRICE_TEXT_BYTES]) {
+    json_int_t removed = json_integer_value(json_object_get(mailbox, "removed"));
+    json_int_t dead_letters = json_integer_value(json_object_get(mailbox, "dead_letters"));
+    json_int_t sooner = json_integer_value(json_object_get(mailbox, "sooner"));
+    json_int_t seconds = (json_integer_value(json_object_get(mailbox, "sooner_in_ms")) + 999) / 1000;
+    char duration[32];
+    out[0] = 0;
+    if (removed)
+        add_clause(out, "%s %s%lld stored message%s", made ? "removes" : "would remove",
+                   json_is_true(json_object_get(mailbox, "at_most")) ? "up to " : "", removed,
+                   removed == 1 ? "" : "s");
+    if (dead_letters)
+        add_clause(out, "%lld of them as dead letters", dead_letters);
+    if (sooner)
+        add_clause(out, "%s %lld %s message%s expire sooner (the first in %s)", made ? "lets" : "would let",
+                   sooner, removed ? "other" : "stored", sooner == 1 ? "" : "s",
+                   duration_format(seconds * USEC_S, duration));
+    if (json_is_true(json_object_get(mailbox, "incomplete")))
+        add_clause(out, "may remove messages that cannot be counted now");
+    return out;
+}
+
+const char *price_refusal(const struct price *p) {
+    return p->refusal;
+}
+
+/* ---- counting ---- */
+
+static int by_name(const void *name, const void *item) {
+    return strcmp(name, (*(const mr_mailbox_stats *const *)item)->name);
+}
+
+/* False: the mailbox's leaders have to be asked. Each question would wait for a missing leader. */
+static bool known_from_stats(struct price *p, const char *name, bool retains, mr_price *out) {
+    if (p->asked++ == ASKED_SINGLY)
+        mr_stats_get(p->outlook.client, NULL, MR_TIMEOUT_DEFAULT, &p->stats, NULL);
+    const mr_mailbox_stats *const *found =
+        p->stats ? bsearch(name, p->stats->mailboxes, p->stats->count, sizeof(void *), by_name) : NULL;
+    if (!found)
+        return false;
+    *out = (mr_price){.removed = (*found)->messages + (*found)->scheduled};
+    out->at_most = out->incomplete = (*found)->without_leader != 0;
+    return out->incomplete || (p->stats->complete && !out->removed && !retains);
+}
+
+static mr_price count(struct price *p, const struct outlook_mailbox *m, const struct prospect *next,
+                      mr_error *error) {
+    struct mailbox_settings now;
+    mr_settings after;
+    mr_price price = {0};
+    const mr_price *reply;
+    settings_now(m, next, &now);
+    bool retains = now.retain_time || now.retain_bytes;
+    if ((!next->deleted && !settings_may_remove(&now, &next->in_force)) ||
+        known_from_stats(p, m->name, retains, &price))
+        return price;
+    settings_to_public(&next->in_force, &after);
+    unsigned flags = now.keeps_unrouted && !next->in_force.keeps_unrouted ? MR_PRICE_DROPS_UNROUTED : 0;
+    int code = mr_mailbox_price(p->outlook.client, m->name, next->deleted ? NULL : &after, flags,
+                                MR_TIMEOUT_DEFAULT, &reply, error);
+    price = reply ? *reply : (mr_price){.incomplete = code != MR_ENOTFOUND};
+    if (code == MR_ENOTFOUND || code == MR_EDENIED)
+        error->code = MR_OK;
+    if (price.incomplete && p->asked < ASKED_SINGLY)
+        p->asked = ASKED_SINGLY;
+    /* an earlier release does not tell how many messages it retains */
+    price.incomplete |= price.at_most && settings_retain_less(&now, &next->in_force);
+    mr_info_free(reply);
+    return price;
+}
+
+/* A later change does not bring back what an earlier one has removed, so the highest price stays. */
+static void alter(struct attempt *a, struct outlook_mailbox *m, const struct prospect *next) {
+    struct prospect *copy = memcpy(xmalloc(sizeof *copy), next, sizeof *copy);
+    char text[PRICE_TEXT_BYTES];
+    xgrow(&a->items, &a->capacity, a->count + 1, sizeof *a->items);
+    a->items[a->count++] = (struct altered){m, copy};
+    mr_price price = count(a->price, m, next, a->error);
+    if (price.removed >= next->price.removed)
+        copy->price = price;
+    a->refused = exceeds(&price, a->limit);
+    if (!a->refused)
+        return;
+    json_t *json = mailbox_json(m, copy);
+    snprintf(a->price->refusal, sizeof a->price->refusal, "in mailbox %s, it %s", m->name,
+             price_text(json, false, text));
+    json_decref(json);
+}
+
+/* ---- changes ---- */
+
+static bool goes_on(const struct attempt *a) {
+    return !a->refused && !a->error->code;
+}
+
+static void check(struct attempt *a, enum err code, const struct err_detail *detail) {
+    a->error->code = (int)code;
+    if (code != ERR_OK)
+        snprintf(a->error->text, sizeof a->error->text, "%s", detail->text);
+}
+
+static mr_full_policy policy_of(const struct change *c) {
+    mr_full_policy policy = c->policy;
+    policy.settings = &c->settings;
+    return policy;
+}
+
+static void try_policy(struct attempt *a, const struct change *c) {
+    struct outlook *o = &a->price->outlook;
+    struct tried_policy tried = {.deleted = c->kind == CHANGE_POLICY_DELETE};
+    struct encoder room = {0};
+    struct err_detail detail;
+    struct prospect next;
+    const mr_full_policy given = policy_of(c);
+    struct outlook_host *h = outlook_host(o, given.vhost, a->error);
+    if (!h)
+        return;
+    outlook_policy(o, &given, &tried.policy, &room, a->error);
+    for (struct outlook_mailbox *m = h->mailboxes; m && goes_on(a); m = m->next_in_host) {
+        if (!outlook_concerns(m, &tried))
+            continue;
+        outlook_prospect(o, m, &next);
+        outlook_choose(o, m, &tried, &next);
+        outlook_derive(o, m, &tried, &next);
+        alter(a, m, &next);
+    }
+    if (goes_on(a))
+        check(a, (tried.deleted ? policies_remove : policies_put)(&o->policies, &tried.policy, &detail),
+              &detail);
+    encoder_free(&room);
+}
+
+static void try_update(struct attempt *a, const struct change *c) {
+    struct outlook *o = &a->price->outlook;
+    struct outlook_mailbox *m = outlook_mailbox(o, c->name, a->error);
+    struct mailbox_settings given;
+    struct err_detail detail;
+    struct prospect next;
+    if (!m)
+        return;
+    outlook_prospect(o, m, &next);
+    settings_from_public(&c->settings, &given, NULL);
+    settings_merge(&next.own, &given, c->fields);
+    next.chosen |= c->fields & DECLARATION_CHOOSABLE;
+    check(a, settings_check(&next.own, &detail), &detail);
+    if (!goes_on(a))
+        return;
+    outlook_derive(o, m, NULL, &next);
+    alter(a, m, &next);
+}
+
+static void try_deletion(struct attempt *a, const char *vhost) {
+    const mr_vhost_list *found = NULL;
+    struct err_detail detail;
+    if (strcmp(vhost, "/") == 0)
+        check(a, err_set(&detail, ERR_INVALID, "the virtual host / cannot be deleted"), &detail);
+    else
+        mr_vhosts(a->price->outlook.client, vhost, MR_TIMEOUT_DEFAULT, &found, a->error);
+    struct outlook_host *h = found ? outlook_host(&a->price->outlook, vhost, a->error) : NULL;
+    mr_info_free(found);
+    struct prospect next;
+    for (struct outlook_mailbox *m = h ? h->mailboxes : NULL; m && goes_on(a); m = m->next_in_host) {
+        outlook_prospect(&a->price->outlook, m, &next);
+        next.deleted = true;
+        alter(a, m, &next);
+    }
+}
+
+bool price_add(struct price *p, const struct change *c, enum price_limit limit, mr_error *error) {
+    struct attempt a = {.price = p, .limit = limit, .error = error};
+    *error = (mr_error){0};
+    if (c->kind == CHANGE_MAILBOX_UPDATE)
+        try_update(&a, c);
+    else if (c->kind == CHANGE_VHOST_DELETE)
+        try_deletion(&a, c->name);
+    else
+        try_policy(&a, c);
+    bool added = goes_on(&a);
+    for (size_t i = 0; i < a.count; i++) {
+        free(added ? a.items[i].mailbox->prospect : a.items[i].prospect);
+        if (added)
+            a.items[i].mailbox->prospect = a.items[i].prospect;
+    }
+    free(a.items);
+    return added;
+}
+
+void price_create(struct price *p, const char *mailbox, const mr_settings *own, const char *arguments,
+                  unsigned chosen) {
+    struct outlook_mailbox *m = outlook_create(&p->outlook, mailbox, arguments);
+    m->prospect = xcalloc(1, sizeof *m->prospect);
+    m->prospect->chosen = chosen;
+    settings_from_public(own, &m->prospect->own, NULL);
+}
+
+bool price_settings(struct price *p, const char *mailbox, struct mailbox_settings *out, mr_error *error) {
+    struct prospect prospect;
+    *error = (mr_error){0};
+    const struct outlook_mailbox *m = outlook_mailbox(&p->outlook, mailbox, error);
+    if (!m)
+        return false;
+    outlook_prospect(&p->outlook, m, &prospect);
+    if (!m->info) {
+        outlook_choose(&p->outlook, m, NULL, &prospect);
+        outlook_derive(&p->outlook, m, NULL, &prospect);
+    }
+    *out = prospect.in_force;
+    return true;
+}
+
+int change_make(mr_client *client, const struct change *c, mr_error *error) {
+    const mr_full_policy p = policy_of(c);
+    switch (c->kind) {
+    case CHANGE_POLICY_SET:
+        return mr_full_policy_set(client, &p, MR_TIMEOUT_DEFAULT, error);
+    case CHANGE_POLICY_DELETE:
+        return mr_policy_delete(client, p.vhost, p.name, p.flags, MR_TIMEOUT_DEFAULT, error);
+    case CHANGE_MAILBOX_UPDATE:
+        return mr_mailbox_update(client, c->name, c->fields, &c->settings, MR_TIMEOUT_DEFAULT, error);
+    default:
+        return mr_vhost_delete(client, c->name, MR_TIMEOUT_DEFAULT, error);
+    }
+}

@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * The price of changes, before they are made: which settings in force they alter in which mailboxes, and how
+ * many stored messages that removes. The settings are derived as the cluster derives them; the leaders count
+ * the messages. The calls block, and change nothing in the cluster.
+ */
+#ifndef MAILROOM_DEFINITIONS_PRICE_H
+#define MAILROOM_DEFINITIONS_PRICE_H
+
+#include <jansson.h>
+
+#include "client/include/mailroom.h"
+#include "model/settings.h"
+
+struct price;
+
+enum price_limit {
+    PRICE_ANY,
+    PRICE_KEEPS_MESSAGES, /* none goes now or within REMOVAL_SOON_MS */
+    PRICE_KEEPS_LIVES     /* none goes sooner than before */
+};
+
+enum change_kind { CHANGE_POLICY_SET, CHANGE_POLICY_DELETE, CHANGE_MAILBOX_UPDATE, CHANGE_VHOST_DELETE };
+
+struct change {
+    enum change_kind kind;
+    mr_full_policy policy; /* its own pointer to settings is not used */
+    const char *name;      /* of the mailbox or virtual host */
+    unsigned fields;       /* of the update */
+    mr_settings settings;  /* of the update or policy */
+};
+
+struct price *price_new(mr_client *client);
+void price_free(struct price *p); /* p may be NULL */
+
+/* Adds a change after the earlier ones. False: it is not added, because of an error or the limit. */
+bool price_add(struct price *p, const struct change *c, enum price_limit limit, mr_error *error);
+/* After the limit has refused a change: "in mailbox orders, it would remove 490 stored messages". */
+const char *price_refusal(const struct price *p);
+/* Notes a mailbox that will be created, for price_settings. arguments may be NULL. */
+void price_create(struct price *p, const char *mailbox, const mr_settings *own, const char *arguments,
+                  unsigned chosen);
+/* The settings in force after all changes. */
+bool price_settings(struct price *p, const char *mailbox, struct mailbox_settings *out, mr_error *error);
+
+bool price_removes_messages(const struct price *p); /* also if that cannot be known */
+/* A new value; docs/policies.md has the fields. */
+json_t *price_json(const struct price *p);
+
+enum { PRICE_TEXT_BYTES = 384 };
+/* For a mailbox of price_json: "would remove 95 stored messages"; "": it loses none. */
+const char *price_text(const json_t *mailbox, bool made, char out[PRICE_TEXT_BYTES]);
+
+int change_make(mr_client *client, const struct change *c, mr_error *error);
+
+#endif

@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: Apache-2.0
+/* Which changes of the settings in force can remove stored messages. mailbox/price.c counts them. */
+#ifndef MAILROOM_MODEL_REMOVAL_H
+#define MAILROOM_MODEL_REMOVAL_H
+
+#include "model/settings.h"
+
+/* A message that a change lets expire within this time goes before anybody can react. */
+enum { REMOVAL_SOON_MS = 30000 };
+
+/* 0 means no limit. */
+static inline bool limit_is_lower(uint64_t before, uint64_t after) {
+    return after && (!before || after < before);
+}
+
+static inline bool settings_drop_oldest(const struct mailbox_settings *s) {
+    return settings_limit_length(s) && s->overflow == OVERFLOW_DROP_OLDEST;
+}
+
+static inline bool dead_letters_wanted(const struct mailbox_settings *s) {
+    return s->dead_letter[0] || s->dead_letter_exchange[0];
+}
+
+/* With a dead-letter target, a mailbox drops its excess at once instead of with the next publish. */
+static inline bool settings_hold_less(const struct mailbox_settings *before,
+                                      const struct mailbox_settings *after) {
+    bool falls_to_zero = after->limit_zero && !after->max_messages && !after->max_bytes &&
+                         (before->max_messages || before->max_bytes);
+    return settings_drop_oldest(after) && (!settings_drop_oldest(before) || falls_to_zero ||
+                                           limit_is_lower(before->max_messages, after->max_messages) ||
+                                           limit_is_lower(before->max_bytes, after->max_bytes) ||
+                                           dead_letters_wanted(before) != dead_letters_wanted(after));
+}
+
+static inline bool settings_retain_less(const struct mailbox_settings *before,
+                                        const struct mailbox_settings *after) {
+    return (before->retain_time || before->retain_bytes) &&
+           ((!after->retain_time && !after->retain_bytes) ||
+            limit_is_lower(before->retain_bytes, after->retain_bytes) ||
+            limit_is_lower((uint64_t)before->retain_time, (uint64_t)after->retain_time));
+}
+
+static inline bool settings_may_remove(const struct mailbox_settings *before,
+                                       const struct mailbox_settings *after) {
+    bool strands_dead_letters = (dead_letters_wanted(before) && !dead_letters_wanted(after)) ||
+                                (before->keeps_unrouted && !after->keeps_unrouted);
+    return strands_dead_letters || settings_hold_less(before, after) || settings_retain_less(before, after) ||
+           limit_is_lower((uint64_t)before->ttl, (uint64_t)after->ttl) ||
+           limit_is_lower((uint64_t)before->expires, (uint64_t)after->expires);
+}
+
+#endif
