@@ -138,10 +138,11 @@ const char *price_text(const json_t *mailbox, bool made, char out[PRICE_TEXT_BYT
     json_int_t seconds = (json_integer_value(json_object_get(mailbox, "sooner_in_ms")) + 999) / 1000;
     char duration[32];
     out[0] = 0;
+    const char *verb = made ? "removes" : "would remove";
+    if (json_is_true(json_object_get(mailbox, "at_most")))
+        verb = "may remove up to";
     if (removed)
-        add_clause(out, "%s %s%lld stored message%s", made ? "removes" : "would remove",
-                   json_is_true(json_object_get(mailbox, "at_most")) ? "up to " : "", removed,
-                   removed == 1 ? "" : "s");
+        add_clause(out, "%s %lld stored message%s", verb, removed, removed == 1 ? "" : "s");
     if (dead_letters)
         add_clause(out, "%lld of them as dead letters", dead_letters);
     if (sooner)

@@ -85,6 +85,12 @@ class Commands(Case):
         self.cluster.cli(line)
         self.await_stored('dying', 0)
 
+    def test_dead_letters_that_would_lose_their_strategy(self):
+        self.cluster.cli('policy set careful ^unrouted --dead-letter-strategy at-least-once')
+        self.queue('unrouted', 10, message_ttl=1, queue_type='quorum', dead_letter_exchange='amq.direct')
+        harness.until(lambda: self.price('policy delete careful')['removed'] == 10)
+        self.assertEqual(self.price('mailbox update unrouted --max-messages 5')['removed'], 0)
+
     def test_times(self):
         self.queue('aged', 7)
         self.assertEqual(self.price('mailbox update aged --ttl 1ms --dead-letter x')['removed'], 7)
@@ -161,7 +167,8 @@ class Drawn(Case):
         policy = rng.choice(['p', 'q', 'r', 'o --operator'])
         setting = (f'policy set {policy} {rng.choice(["a", "b", "."])} --priority {rng.randrange(2)} {options} '
                    f'--apply-to {rng.choice(["all", "all", "quorum", "classic"])}')
-        return rng.choice([setting, setting, f'policy delete {policy}', f'mailbox update {rng.choice(names)} {options}'])
+        update = f'mailbox update {rng.choice(names)} {options}'
+        return rng.choice([setting, setting, update, f'policy delete {policy}'])
 
     def in_force(self, name):
         lines = [line.split() for line in self.cluster.cli('mailbox show', name).stdout.splitlines()]
