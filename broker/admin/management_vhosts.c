@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "admin/management.h"
+#include "base/level.h"
 #include "base/log.h"
 #include "client/json/vhost.h"
 #include "client/lib/proxy.h"
@@ -127,7 +128,7 @@ bool vhost_put(struct inquiry *q) {
         return false;
     int code = mr_vhost_update(client, &v, MR_TIMEOUT_DEFAULT, &error);
     if (code == MR_EVERSION && v.fields & NOTES) { /* release 0.3.0 ignored them */
-        log_warn("virtual host '%s': description and tags are not kept until all nodes are upgraded",
+        log_warn("virtual host '%s': description and tags are not kept: " TEXT_UNFINISHED,
                  q->vhost);
         v.fields &= ~(unsigned)NOTES;
         code = mr_vhost_update(client, &v, MR_TIMEOUT_DEFAULT, &error);

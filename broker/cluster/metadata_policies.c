@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "cluster/metadata_quotas.h"
 
 const struct policies *metadata_policies(const struct metadata *m) {
@@ -78,7 +79,7 @@ void apply_policy(struct apply *a, const struct command *c) {
     bool with_exchanges = p->alternate[0] || before->alternates || before->walk.with_exchanges;
     struct err_detail detail = {0};
     if (a->m->level < command_level(c))
-        refuse(a, ERR_VERSION, "all nodes must be upgraded first");
+        refuse(a, ERR_VERSION, TEXT_UNFINISHED);
     else if ((c->policy.removed ? policies_remove : policies_put)(&a->m->policies, p, &detail))
         refuse(a, detail.code, "%s", detail.text);
     else

@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "base/xalloc.h"
 #include "cluster/metadata_apply.h"
 
@@ -148,7 +149,7 @@ void apply_vhost_set(struct apply *a, const struct command *c) {
     const struct vhost *given = c->vhost.item, *old = vhosts_named(&a->m->vhosts, given->name);
     bool creates = c->type == COMMAND_VHOST_CREATE;
     if (a->m->level < LEVEL_TENANTS)
-        refuse(a, ERR_VERSION, "all nodes must be upgraded first");
+        refuse(a, ERR_VERSION, TEXT_UNFINISHED);
     else if (!old && !creates)
         refuse(a, ERR_NOT_FOUND, TEXT_NO_VHOST, given->name);
     else if (old && old->deleting) /* after ERR_STALE, the client tries again */

@@ -12,6 +12,7 @@
  *   run             path                    <data>/run
  *   upgrade_from    path                    folder of the running binary ("" here)
  *   upgrade_grace   duration                1h
+ *   upgrade_trial   duration                24h
  *   listen.client   host:port               127.0.0.1:7400
  *   listen.cluster  host:port               127.0.0.1:7410; shard i listens on port + 1 + i
  *   listen.admin    host:port               127.0.0.1:7480
@@ -57,6 +58,9 @@
 #include "base/log.h"
 #include "base/units.h"
 
+#define CONFIG_TRIAL_US     (86400 * USEC_S)
+#define CONFIG_TRIAL_US_MAX (36500 * CONFIG_TRIAL_US)
+
 enum {
     CONFIG_NAME_BYTES_MAX = 64,
     CONFIG_PATH_BYTES_MAX = 1024,
@@ -94,6 +98,7 @@ struct config {
     char data[CONFIG_PATH_BYTES_MAX + 1];
     char run[CONFIG_PATH_BYTES_MAX + 1];
     char upgrade_from[CONFIG_PATH_BYTES_MAX + 1]; /* "" = the running binary's folder */
+    usec_t upgrade_trial;                         /* -1: not set */
     usec_t upgrade_grace;                         /* an old amqp process keeps its connections so long */
     struct config_address listen_client;
     struct config_address listen_cluster;

@@ -17,6 +17,7 @@ static const struct use uses[] = {
     USE(zone, CONFIG_CONTROLLER),
     USE(upgrade_from, 0),
     USE(upgrade_grace, 0),
+    USE(upgrade_trial, CONFIG_CONTROLLER),
     USE(shards, 0), /* the data folder fixes it */
     USE(log, 0),    /* all read it from the board */
     USE(listen_client, CONFIG_GATEWAY | CONFIG_ADMIN | CONFIG_AMQP | CONFIG_CONNECTIONS),

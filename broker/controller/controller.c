@@ -22,6 +22,7 @@
 #include "controller/process.h"
 #include "journal/store.h"
 #include "supervisor/node.h"
+#include "supervisor/trial_file.h"
 #include "wire/turn_meter.h"
 
 #define PROCESS_OF(timer, field)                                                                             \
@@ -152,6 +153,32 @@ static const struct controller_calls calls = {.now = now,
                                               .changed = census_changed,
     .serve = node_requests_serve};
 
+/* ---- this node's trial of an upgrade ---- */
+
+static void note_trial(struct controller_process *p) {
+    enum { NOTES_PER_TRIAL = 2000 };
+    const struct controller *c = &p->controller;
+    struct trial_note note = {c->level, c->logs.starts, now(p) - p->trial_began, c->trial_ends - p->trial_began};
+    unsigned agreed = node_level(p->config);
+    p->trial_note_due = agreed < c->level ? now(p) + USEC_S + note.length / NOTES_PER_TRIAL : USEC_NEVER;
+    if (agreed && agreed < c->level)
+        trial_file_write(p->config, &note);
+}
+
+/* To go back, an operator must remove upgrade_trial from the configuration. That must not end a long trial. */
+static void resume_trial(struct controller_process *p) {
+    struct controller *c = &p->controller;
+    struct trial_note note = trial_file_read(p->config);
+    if (note.level != c->level || note.start + 1 != c->logs.starts)
+        note = (struct trial_note){0};
+    usec_t length = p->config->upgrade_trial;
+    if (length < 0)
+        length = note.length > CONFIG_TRIAL_US ? note.length : CONFIG_TRIAL_US;
+    p->trial_began = now(p) - note.ran;
+    c->trial_ends = p->trial_began + (length < CONFIG_TRIAL_US_MAX ? length : CONFIG_TRIAL_US_MAX);
+    note_trial(p);
+}
+
 /* ---- the turn ---- */
 
 /* A tick that is due just before or after the next heartbeat shares its wake-up. */
@@ -196,6 +223,8 @@ static void on_heartbeat_timer(struct loop_timer *timer) {
     controller_beat(&p->controller);
     security_remind(&p->security);
     node_requests_tick(p);
+    if (now(p) >= p->trial_note_due)
+        note_trial(p);
     counters_set(COUNTER_leads_cluster, p->controller.leads);
     counters_set(COUNTER_reaches_cluster, controller_confirmed(&p->controller));
     loop_timer_start(p->loop, timer, loop_now(p->loop) + controller_beat_interval(&p->controller));
@@ -262,6 +291,7 @@ struct controller_process *controller_process_open(struct child *child, int *exi
         *exit_code = detail.code == ERR_VERSION || detail.code == ERR_INVALID ? CHILD_EXIT_OPERATOR : 1;
         return NULL;
     }
+    resume_trial(p);
     p->child_watch = (struct loop_watch){.fd = child_fd(child), .events = POLLIN, .fire = on_child};
     p->beat_timer.fire = on_beat;
     p->tick_timer.fire = on_tick;
@@ -278,6 +308,7 @@ void controller_process_close(struct controller_process *p) {
     struct loop_timer *timers[] = {&p->beat_timer, &p->tick_timer, &p->heartbeat_timer, &p->stop_timer};
     for (size_t i = 0; i < sizeof timers / sizeof timers[0]; i++)
         loop_timer_stop(p->loop, timers[i]);
+    note_trial(p);
     controller_hang_up(&p->controller);
     node_requests_close(p);
     census_close(p);

@@ -49,6 +49,7 @@ struct controller_process {
     uint64_t descriptors;               /* of the one that has the most */
     uint64_t disk_reserve_bytes;
     usec_t memory_due;
+    usec_t trial_began, trial_note_due; /* as if the node had run without a break */
     struct loop_watch child_watch;
     struct loop_timer beat_timer, tick_timer, heartbeat_timer, stop_timer;
 };

@@ -10,7 +10,7 @@ supervisor = declare_dependency(
     'handover.c',
     'keys.c',
     'local.c',
-    'node.c',
+    'node.c', 'trial_file.c',
     'notify.c',
     'old.c',
     'ports.c',

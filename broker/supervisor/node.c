@@ -17,6 +17,7 @@
 #include "base/level.h"
 #include "config/machine.h"
 #include "supervisor/child.h"
+#include "supervisor/trial_file.h"
 
 enum {
     NODE_FOLDER_MODE = 0700,
@@ -208,6 +209,10 @@ enum err node_check_level(const struct config *config, struct err_detail *detail
     unsigned level;
     char release[32];
     enum err e = read_level(config, &level, release, detail);
+    uint64_t tried = trial_file_read(config).level;
+    bool skips_trial = level < tried && tried < mailroom_level;
+    if (!e && skips_trial)
+        return err_set(detail, ERR_INVALID, "the release before is still on trial: run " TEXT_FINISH_COMMAND " with it");
     if (e || level <= mailroom_level)
         return e;
     return err_set(
@@ -223,6 +228,8 @@ enum err node_note_level(const struct config *config, unsigned level, struct err
     if (read_level(config, &noted, release, detail) == ERR_OK && noted >= level)
         return ERR_OK;
     snprintf(text, sizeof text, "%u of release %.31s\n", level, mailroom_release);
+    if (level == mailroom_level)
+        trial_file_remove(config);
     return write_file(config->data, "level", text, detail);
 }
 

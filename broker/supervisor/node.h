@@ -10,6 +10,7 @@
  *            then controller/core/forming.c checks the metadata)
  *   level    the release level of the cluster's metadata (base/level.h), and a release that has
  *            it: earlier releases must not start here any more
+ *   trial    the progress of an upgrade's trial (trial_file.h)
  *   deaths   the last obituaries (deaths.h)
  *   events   the last events (events.h)
  */
@@ -35,7 +36,8 @@ enum err node_check(struct config *config, struct err_detail *detail);
  * runs. */
 enum err node_take_over(const struct config *now, struct config *next, struct err_detail *detail);
 
-/* ERR_INVALID: the cluster has been upgraded to a release level that this binary does not have. */
+/* ERR_INVALID: the cluster has been upgraded to a release level that this binary does not have, or an
+ * earlier release is still on trial. */
 enum err node_check_level(const struct config *config, struct err_detail *detail);
 /* For the controller: from now on, the metadata need this release level. */
 enum err node_note_level(const struct config *config, unsigned level, struct err_detail *detail);

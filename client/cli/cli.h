@@ -63,6 +63,7 @@ extern const struct command command_mailbox_create, command_mailbox_update, comm
     command_user_key_remove, command_mailbox_peek, command_mailbox_redrive, command_mailbox_export,
     command_mailbox_import, command_subscription_pause, command_subscription_resume, command_exchange_create,
     command_exchange_bind, command_exchange_unbind, command_exchange_list, command_exchange_delete,
+    command_finish_upgrade,
     command_request, command_balance_pause, command_balance_resume, command_connection_list,
     command_connection_close, command_definitions_export, command_definitions_apply, command_completion;
 

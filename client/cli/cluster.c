@@ -36,6 +36,8 @@ const char *node_usage_text(const mr_node_info *n, char out[NODE_USAGE_BYTES]) {
 static void print_warnings(const mr_cluster_info *c) {
     for (size_t i = 0; i < c->warnings_count; i++)
         print_line(stdout, "warning: %s", c->warnings[i]->text);
+    if (c->trial[0])
+        print_line(stdout, "%s", c->trial);
     if (c->balancing_paused)
         printf("balancing is paused: see 'mailroom cluster balance resume'\n");
 }
@@ -159,6 +161,22 @@ static int balance(struct cli *cli, char **argv) {
     return cli_done(cli, "balancing", paused ? "paused" : "resumed");
 }
 
+static int finish_upgrade(struct cli *cli, char **argv) {
+    struct positionals p;
+    mr_error error;
+    int code = cli_begin(cli, NULL, argv, &p, "");
+    if (code != EXIT_DONE)
+        return code;
+    if (mr_cluster_finish_upgrade(cli->client, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
+        return cli_fail(cli, &error);
+    return cli_done(cli, "upgrade", "finished");
+}
+
+const struct command command_finish_upgrade = {
+    "cluster finish-upgrade", "",
+    "end the trial of an upgrade now\n"
+    "New features work afterwards, and no node can go back. All nodes must be up and upgraded.\n",
+    finish_upgrade};
 const struct command command_balance_pause = {
     "cluster balance pause", "",
     "stop moving leaders and replicas for balance\nFailovers, repairs and drains go on.\n", balance};

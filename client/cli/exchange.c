@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "client/cli/cli.h"
 #include "client/json/arguments.h"
 #include "client/lib/exchanges_public.h"
@@ -40,7 +41,7 @@ static int check_records(const struct cli *cli, const char *exchange, enum excha
     return records
                ? EXIT_DONE
                : cli_failed(cli, MR_EVERSION,
-                            "all nodes must be upgraded first: --arguments and --transient need release 0.4");
+                            "--arguments and --transient: " TEXT_UNFINISHED);
 }
 
 static int create(struct cli *cli, char **argv) {

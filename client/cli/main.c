@@ -56,6 +56,7 @@ const struct command *const commands[] = {
     &command_definitions_export,
     &command_definitions_apply,
     &command_cluster_status,
+    &command_finish_upgrade,
     &command_balance_pause,
     &command_balance_resume,
     &command_node_drain,

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/expression.h"
+#include "base/level.h"
 #include "base/xalloc.h"
 #include "client/definitions/apply.h"
 #include "client/lib/settings_public.h"
@@ -149,7 +150,7 @@ static bool policy_apply(struct apply *a, const mr_full_policy *p) {
     /* Release 0.3 writes no pins, so its files leave an equal policy as it is. */
     bool gains_pin = old && !old->plain_target && needs_pin(p) && !is_typed && !a->document->before_pins;
     if (is_typed && !a->policies->keeps_definitions) {
-        document_error(a->document, NULL, "for its definition or apply-to, all nodes must be upgraded first");
+        document_error(a->document, NULL, "for its definition or apply-to, " TEXT_UNFINISHED);
     } else if (gains_pin || !json_equal(has, wanted)) {
         const struct change c = {CHANGE_POLICY_SET, .policy = *p, .settings = *p->settings};
         apply_change(a, &c, old ? "replace" : "create", "");

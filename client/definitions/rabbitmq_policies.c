@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/expression.h"
+#include "base/level.h"
 #include "base/xalloc.h"
 #include "client/lib/settings_public.h"
 #include "model/policies.h"
@@ -107,7 +108,7 @@ static void note_differences(struct rabbitmq_policies *all, const struct policy 
     if (s.limit_zero)
         apply_skip(a, "a length limit of 0 has no effect; declare the queues with it");
     if (said.at_least_once && !all->typed)
-        apply_skip(a, POLICY_KEY_STRATEGY ": all nodes must be upgraded first");
+        apply_skip(a, POLICY_KEY_STRATEGY ": " TEXT_UNFINISHED);
     if (!p->fields && !p->alternate[0] && !said.has_strategy)
         apply_skip(a, "it has no setting, so its pattern '%s' only keeps other policies away", p->pattern);
 }

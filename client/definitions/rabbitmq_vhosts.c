@@ -3,6 +3,7 @@
  * into that entry's `metadata` and `limits`, into parameters, or at the top of the export of one host. */
 #include <string.h>
 
+#include "base/level.h"
 #include "client/definitions/vhosts.h"
 #include "client/json/vhost.h"
 
@@ -81,7 +82,7 @@ static void skip_without_records(struct apply *a, json_t *all) {
         document_place(a->document, "vhost", name);
         json_object_foreach(entry, key, value) {
             if (json_is_number(value) || json_string_length(value) || json_array_size(value))
-                apply_skip(a, "%s: all nodes must be upgraded first", key);
+                apply_skip(a, "%s: " TEXT_UNFINISHED, key);
         }
     }
     json_object_clear(all);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/expression.h"
+#include "base/level.h"
 #include "base/xalloc.h"
 #include "client/definitions/apply.h"
 #include "model/password.h"
@@ -229,7 +230,7 @@ static void user_store(struct apply *a, const struct wanted_user *w) {
     int code = mr_user_store(a->client, &w->user, &w->access, &w->limits, MR_TIMEOUT_DEFAULT, &a->error);
     if (code == MR_EVERSION && a->imports_users &&
         mr_user_store(a->client, &w->user, &w->access, NULL, MR_TIMEOUT_DEFAULT, &a->error) == MR_OK)
-        apply_skip(a, "its limits on connections and channels: upgrade all nodes, and apply the file again");
+        apply_skip(a, "its limits on connections and channels: " TEXT_UNFINISHED);
 }
 
 static void user_write(struct apply *a, json_t *source, const struct wanted_user *w, bool exists) {

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/level.h"
 #include "base/utf8.h"
 #include "client/json/vhost.h"
 
@@ -249,7 +250,7 @@ static void entry_apply(struct apply *a, const mr_vhost *v, json_t *entry) {
     if (old && !changes[0])
         return;
     if (changes[0] && a->lacks_vhost_records)
-        document_error(a->document, entry, "all nodes must be upgraded first%s", changes);
+        document_error(a->document, entry, TEXT_UNFINISHED "%s", changes);
     const mr_vhost first = with_room(a, *v);
     if (a->writes && (old || mr_vhost_create(a->client, &first, MR_TIMEOUT_DEFAULT, &a->error) == MR_EEXISTS))
         a->error.code = mr_vhost_update(a->client, &first, MR_TIMEOUT_DEFAULT, &a->error);

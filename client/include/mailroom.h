@@ -1325,6 +1325,8 @@ typedef struct mr_cluster_info {
     uint64_t rebuilding;  /* partitions with a replica that is being filled */
     size_t warnings_count;
     const mr_warning *const *warnings;
+    const char *trial;     /* of an upgrade, for people; "": none. See mr_cluster_finish_upgrade */
+    int64_t trial_ends_us; /* since 1970: it does not end by itself before that; 0: no trial */
 } mr_cluster_info;
 
 /* The nodes of the cluster, its running operations, and warnings. */
@@ -1333,6 +1335,10 @@ MR_API int mr_cluster_status(mr_client *client, int64_t timeout_ms, const mr_clu
 
 /* Stop (1) or resume (0) the moves that only balance the cluster. Failovers, repairs and drains go on. */
 MR_API int mr_cluster_balancing_pause(mr_client *client, int paused, int64_t timeout_ms, mr_error *error);
+
+/* End the trial of an upgrade: new features work, and no node can go back. MR_OK also without a trial.
+ * MR_EVERSION: a node is down, or still runs an earlier release. */
+MR_API int mr_cluster_finish_upgrade(mr_client *client, int64_t timeout_ms, mr_error *error);
 
 /* How a process of a node died. Processes that were asked to stop are not listed. */
 typedef struct mr_death {

@@ -51,13 +51,16 @@ json_t *json_cluster(const mr_cluster_info *c) {
         json_array_append_new(warnings, json_pack("{s:s, s:o, s:o}", "kind", w->kind, "subject",
                                                   json_name(w->subject), "text", json_name(w->text)));
     }
-    return json_pack("{s:s, s:s, s:o, s:{s:I, s:I, s:I, s:I, s:I}, s:o, s:o, s:s, s:b, s:b, s:o}", "cluster",
+    json_t *trial = c->trial[0] ? json_pack("{s:I, s:o}", "ends_us", (json_int_t)c->trial_ends_us, "text",
+                                            json_name(c->trial))
+                                : json_null();
+    return json_pack("{s:s, s:s, s:o, s:{s:I, s:I, s:I, s:I, s:I}, s:o, s:o, s:s, s:b, s:b, s:o, s:o}", "cluster",
                      c->cluster, "controller", c->controller, "nodes", nodes, "partitions", "total",
                      (json_int_t)c->partitions, "without_leader", (json_int_t)c->without_leader,
                      "under_replicated", (json_int_t)c->under_replicated, "quarantined",
                      (json_int_t)c->quarantined, "rebuilding", (json_int_t)c->rebuilding, "operations",
                      operations, "waiting_for", waiting, "node", c->node, "cut_off", c->cut_off,
-                     "balancing_paused", c->balancing_paused, "warnings", warnings);
+                     "balancing_paused", c->balancing_paused, "warnings", warnings, "trial", trial);
 }
 
 /* The id is text, because JavaScript rounds large numbers. */

@@ -113,7 +113,7 @@ int address_check(const char *mailbox, mr_error *error); /* a mailbox's name, or
 #define TEXT_NO_RANDOM "cannot get random bytes: %s"
 #define TEXT_NO_THREAD "cannot start a thread: %s"
 #define TEXT_NO_FD     "cannot open a descriptor: %s"
-#define TEXT_UPGRADE   "%s: not available until all nodes are upgraded"
+#define TEXT_UPGRADE   "%s: " TEXT_UNFINISHED
 
 /* ---- publishing ---- */
 

@@ -434,6 +434,11 @@ int mr_cluster_balancing_pause(mr_client *c, int paused, int64_t timeout_ms, mr_
     return change(c, MR__REQUEST__WHAT_BALANCING_PAUSE, &what, timeout_ms, NULL, error);
 }
 
+int mr_cluster_finish_upgrade(mr_client *c, int64_t timeout_ms, mr_error *error) {
+    Mr__Empty what = MR__EMPTY__INIT;
+    return change(c, MR__REQUEST__WHAT_FINISH_UPGRADE, &what, timeout_ms, NULL, error);
+}
+
 /* --- one node ---------------------------------------------------------------- */
 
 int mr_node_deaths(mr_client *c, const char *node, int64_t timeout_ms, const mr_death_list **list,

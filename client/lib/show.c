@@ -343,6 +343,8 @@ static bool cluster_read(struct info *info, const Mr__Response *response, void *
                                                 .cut_off = in->cut_off,
                                                 .balancing_paused = in->balancing_paused,
                                                 .rebuilding = in->rebuilding,
+                                                .trial = in->trial,
+                                                .trial_ends_us = in->trial_ends_us,
                                                 .warnings_count = in->n_warnings,
                                                 .warnings = (const mr_warning *const *)warnings};
     return true;

@@ -6,7 +6,7 @@
  *   a process      has the level of its binary: mailroom_level
  *   a connection   has the lower level of its two ends: link_level()
  *   the cluster    has the lowest level of all processes that store data. The leading controller
- *                  commits it when it rises: metadata_level()
+ *                  commits a higher one after the trial (controller/core/trial.c): metadata_level()
  *   a partition    has the level of its log and checkpoints; at most the cluster's
  *
  * Features that need a level are disabled until the cluster has it; until then, any node can return to
@@ -52,6 +52,9 @@ enum {
     LEVEL_OLDEST = LEVEL_SAFETY
 };
 
+#define TEXT_FINISH_COMMAND "'mailroom cluster finish-upgrade'"
+/* For every refusal of a feature that needs a higher level. */
+#define TEXT_UNFINISHED "the upgrade is not finished: when all nodes are upgraded, run " TEXT_FINISH_COMMAND
 #define TEXT_OLDEST_ADVICE "upgrade all nodes to 0.3.0 first, or stop all nodes and start them with this release"
 
 /* The level of this process: RELEASE_LEVEL, unless a test simulates an earlier release. */

@@ -247,7 +247,7 @@ STORY(commands, the_cluster_shows_its_nodes) {
     SHELL(c, 0, "mailroom mailbox create a --partitions 4 && mailroom --json cluster status --wait");
     output_members(
         "",
-        "cluster controller nodes partitions operations waiting_for node cut_off balancing_paused warnings");
+        "cluster controller nodes partitions operations waiting_for node cut_off balancing_paused warnings trial");
     output_members("nodes.0",
                    "name state address leaders replicas processes certificate_s insecure zone load "
                    "disk_free_bytes disk_used_bytes memory_bytes memory_limit_bytes clock_offset_us "

@@ -3,7 +3,7 @@
  * Two releases side by side. Some nodes, or all, start with an older release level (base/level.h). While
  * faults are injected, nodes are upgraded one by one, and some are downgraded. As in supervisor/upgrade.c,
  * shards are replaced first and the controller last; each hands over its partitions first. Many seeds end
- * with all nodes upgraded, the others with both releases.
+ * with all nodes upgraded, others with both releases, and in some all nodes go back during the trial.
  *
  * One more invariant: no data is written that needs a higher level than the metadata group has committed; the
  * group commits a level only when all nodes support it; and a process that cannot read its data stops. The
@@ -21,6 +21,8 @@ enum {
     MIXED_OF_10000 = 1500, /* seeds with two releases */
     ALL_OF_10000 = 6000,   /* of these: all nodes start with the older one */
     STAY_OF_10000 = 3000,  /* of these: some nodes are never upgraded */
+    BACK_OF_10000 = 5000,  /* of the latter: instead, all are upgraded and go back */
+    TRIAL_OF_10000 = 3000, /* of the others: a short trial */
     REPLACE_US_MAX = 100000,
     HANDOVER_US = 2000000, /* time to hand over partitions */
     OPERATOR_US = 500000
@@ -44,6 +46,14 @@ void releases_draw(struct sim *s) {
         sim_between(&s->releases, w->faults_duration / 16, w->faults_duration / s->nodes_count);
     if (sim_chance(&s->releases, 5000))
         w->interval[FAULT_go_back] = sim_between(&s->releases, w->faults_duration / 8, w->faults_duration);
+    struct rng trial = {.state = ~s->releases.state};
+    w->all_go_back = w->stays_mixed && sim_chance(&trial, BACK_OF_10000);
+    if (w->all_go_back) {
+        w->upgrade_trial = CONFIG_TRIAL_US;
+        w->interval[FAULT_upgrade] = w->faults_duration / 4 / s->nodes_count;
+    } else if (sim_chance(&trial, TRIAL_OF_10000)) {
+        w->upgrade_trial = sim_between(&trial, 1, 4 * USEC_S);
+    }
 }
 
 /* ---- replacing the processes of a node ---- */
@@ -135,16 +145,22 @@ static bool must_upgrade(const struct sim *s, const struct node *n) {
     return s->faults_over && !s->swarm.stays_mixed && n->level < RELEASE_LEVEL;
 }
 
+static bool must_go_back(const struct sim *s, const struct node *n) {
+    return s->swarm.all_go_back && s->faults_over && n->level > s->swarm.older_level;
+}
+
 static void on_operator(struct sim *s, struct event *e) {
     (void)e;
     sim_at(s, s->now + sim_between(&s->releases, OPERATOR_US / 2, OPERATOR_US), on_operator);
     for (int i = 0; i < s->nodes_count; i++)
         if (must_upgrade(s, &s->nodes[i]))
             install(s, i, RELEASE_LEVEL);
+        else if (must_go_back(s, &s->nodes[i]))
+            install(s, i, s->swarm.older_level);
 }
 
 void releases_start(struct sim *s) {
-    bool all = sim_chance(&s->releases, ALL_OF_10000);
+    bool all = sim_chance(&s->releases, ALL_OF_10000) || s->swarm.all_go_back;
     for (int i = 0; i < s->nodes_count; i++) {
         bool older = s->swarm.older_level && (all || sim_chance(&s->releases, 5000));
         s->nodes[i].level = older ? s->swarm.older_level : RELEASE_LEVEL;
@@ -200,6 +216,8 @@ static void on_level_committed(struct process *p, uint32_t level) {
     struct sim *s = p->sim;
     if (level <= s->level)
         return;
+    if (s->swarm.all_go_back && level > s->swarm.older_level)
+        sim_violation(s, "agreement", "%s commits release level %u during the trial", p->name, level);
     s->level = level;
     s->had_older_level |= level < RELEASE_LEVEL;
     sim_trace(s, "the cluster has release level %u", level);
@@ -250,7 +268,7 @@ bool releases_settled(struct sim *s, char *reason, size_t size) {
     for (int i = 0; i < s->nodes_count; i++) {
         const struct node *n = &s->nodes[i];
         lowest = n->level < lowest ? n->level : lowest;
-        if (n->replacing || (!s->swarm.stays_mixed && n->level < RELEASE_LEVEL)) {
+        if (n->replacing || must_go_back(s, n) || (!s->swarm.stays_mixed && n->level < RELEASE_LEVEL)) {
             snprintf(reason, size, "node %s is being upgraded", n->name);
             return false;
         }

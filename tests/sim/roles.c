@@ -56,6 +56,7 @@ static void configure(struct config *c, const struct process *p) {
                          .timeout = s->failure_timeout,
                          .replace_after = s->rebuild_grace,
                          .rebuild_grace = s->rebuild_grace,
+                         .upgrade_trial = s->swarm.upgrade_trial,
                          .message_bytes_max = MESSAGE_BYTES_MAX,
                          .memory_bytes_max = MEMORY_BYTES_MAX,
                          .segment_bytes = s->segment_bytes};
@@ -278,6 +279,18 @@ enum err node_note_level(const struct config *config, uint32_t level, struct err
     if (level > n->recorded_level)
         n->recorded_level = level;
     return ERR_OK;
+}
+
+struct trial_note trial_file_read(const struct config *config) {
+    struct process *p = sim_running();
+    (void)config;
+    return p->sim->nodes[p->node].trial;
+}
+
+void trial_file_write(const struct config *config, const struct trial_note *note) {
+    struct process *p = sim_running();
+    (void)config;
+    p->sim->nodes[p->node].trial = *note;
 }
 
 unsigned node_level(const struct config *config) {

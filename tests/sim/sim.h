@@ -25,6 +25,7 @@
 #include "proto/frames.h"
 #include "replica/replica.h"
 #include "shard/core/partition.h"
+#include "supervisor/trial_file.h"
 
 enum {
     SIM_NODES_MAX = 129,
@@ -134,6 +135,7 @@ struct node {
     bool removed;            /* at any time before */
     uint32_t level;          /* installed release; its processes start with it */
     uint32_t recorded_level; /* release level in the data folder */
+    struct trial_note trial; /* in the data folder */
     bool replacing;          /* some processes still run another release */
     bool downgraded;         /* at any time before, or it joined with an earlier release */
     bool too_old;            /* a process has stopped because its release is too old */
@@ -204,6 +206,8 @@ struct swarm {
     bool clocks_differ;
     bool timeouts_differ; /* each start of a shard draws its failure timeout */
     uint32_t older_level; /* older release level that some nodes start with; 0: all nodes have the newest */
+    usec_t upgrade_trial;
+    bool all_go_back;     /* after the faults, which the trial outlasts */
     bool stays_mixed;     /* at the end, some nodes still have the older level */
     int victim;           /* the only node whose disks may be damaged; -1: none */
 };

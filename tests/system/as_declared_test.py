@@ -183,6 +183,7 @@ class Upgrade(Bindings):
             self.channel.queue_bind(self.name, 'x', 'k', {'n': number})
         self.assertIn('upgraded', first.cli('exchange create y --type direct --transient', check=False).stderr)
         upgrade(last)
+        harness.until(lambda: cluster.cli('cluster finish-upgrade'), 'the end of the trial')
         harness.until(lambda: first.cli('exchange create y --type direct --transient'), 'the new level')
         self.connect(first)
         self.assertEqual(self.routed('x', n=1), 1)

@@ -108,6 +108,7 @@ class Data(Case):
                 self.assertEqual({name: getattr(properties, name) for name in PROPERTIES}, PROPERTIES)
 
     def wait_for_new_features(self, cluster):
+        harness.until(lambda: cluster.cli('cluster finish-upgrade'), 'the end of the trial')
         for node in cluster.nodes:
             harness.until(lambda: (node.data / 'level').read_text().split()[0] == LEVEL, 'the new release level')
         harness.until(lambda: cluster.cli('mailbox create urgent --priorities 3'), 'the new features')
@@ -122,8 +123,9 @@ class Data(Case):
         known = metrics()
         node.program = harness.MAILROOMD
         cluster.restart()
-        self.wait_for_new_features(cluster)
         self.read_back(cluster, ['before'])
+        self.assertTrue(cluster.json('cluster status')['trial'])
+        self.wait_for_new_features(cluster)
         harness.until(lambda: known <= metrics(), f'the metrics {known - metrics()}')
         node.stop()
         node.program = self.release.mailroomd

@@ -201,7 +201,8 @@ class Alone(harness.Case):
             self.assertCountEqual([host['name'] for host in api(one, 'GET', 'vhosts')[1]], ['/', 'new', 'old', 'used'])
         old.program = harness.MAILROOMD
         old.restart()
-        harness.until(lambda: cluster.cli('vhost update old --max-queues 1'), 'the new level')
+        harness.until(lambda: cluster.cli('cluster finish-upgrade'), 'the end of the trial')
+        cluster.cli('vhost update old --max-queues 1')
         self.assertEqual(names(cluster), ['/', 'new', 'old', 'used'])
         self.assertNotIn('mailroom.vhost', cluster.cli('exchange list').stdout)
 

@@ -46,6 +46,7 @@ export function health(cluster, mailboxFeed, vhost) {
         level: levels[Math.max(...parts.map(([level]) => levels.indexOf(level)))],
         text: parts.map(([, text]) => text).filter(Boolean).join(' '),
         more: dead ? `${plural(dead, 'mailbox holds', 'mailboxes hold')} dead letters.` : '',
-        notes: [...warnings.map(w => w.text), ...cluster?.balancing_paused ? ['balancing is paused'] : []],
+        notes: [...warnings.map(w => w.text), ...cluster?.balancing_paused ? ['balancing is paused'] : [],
+            ...cluster?.trial ? [cluster.trial.text] : []],
     };
 }

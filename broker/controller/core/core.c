@@ -191,6 +191,7 @@ void controller_on_timer(struct controller *c) {
     if (c->leads)
         control_tick(c->control, now, &c->control_effects);
     group_run(c);
+    trial_tick(c);
     forming_check(c);
     controllers_try_addresses(c);
     requests_tick(c);

@@ -51,6 +51,8 @@ enum {
     "node %.64s has founded a second cluster; the first one has node %.64s. It confirms no more messages. "     \
     "To rejoin: export its mailboxes, stop it, set 'cluster.join', empty its data folder, start it, and import"
 
+#define TEXT_CANNOT_FINISH "the upgrade cannot be finished: "
+
 struct controller;
 
 /* ---- connections ---- */
@@ -88,6 +90,8 @@ struct introduction {
     uint64_t cluster_id;
     uint32_t level;  /* lowest of its controller and shards; 0: not received since it connected */
     uint64_t number; /* rises with each introduction since its controller started */
+    usec_t trial_ends; /* by the receiver's clock */
+    bool old_amqp;     /* see forming_has_old_amqp */
 };
 
 /* Another controller, known by name (from the configuration or the metadata). */
@@ -312,6 +316,10 @@ struct controller {
     uint64_t caller_cluster; /* the last controller of another cluster that runs an earlier release */
     member_t caller;
 
+    /* trial.c */
+    usec_t trial_ends; /* of this node; the host sets it before the first event */
+    bool trial_seen, trial_reported;
+
     /* warnings.c */
     usec_t survey_at;
     uint64_t survey_index;
@@ -479,6 +487,7 @@ void forming_start(struct controller *c);
 void forming_check(struct controller *c);
 /* The lowest release level of this node's old amqp processes; 0: there is none. */
 void forming_old_level(struct controller *c, uint32_t level);
+bool forming_has_old_amqp(const struct controller *c); /* one of them has a lower level than this process */
 void forming_introduce(struct controller *c, struct peer *p); /* sends this node's introduction */
 void forming_check_folder(struct controller *c); /* ends the process if the folder belongs to another node */
 /* The lowest release level of all nodes, and the name of a node that has it. An unreachable node may return
@@ -487,6 +496,14 @@ uint32_t forming_level(struct controller *c, const char **lowest);
 /* That node has no level in common with this one. Ends this one if the cluster still has that level. */
 void forming_met_oldest(struct controller *c, const char *node);
 const char *forming_founder(const struct controller *c); /* the lowest name of `initial`; "": joins */
+
+/* ---- trial.c; for the files of this folder ---- */
+uint32_t trial_level(struct controller *c); /* to which the cluster may rise without an operator */
+/* Whether the release levels allow the command. *wait: ask again at a later tick, whatever the result. */
+enum err trial_check(struct controller *c, const struct command *command, bool by_operator, bool *wait,
+                     struct err_detail *detail);
+void trial_add(struct controller *c, Mr__ClusterStatus *status);
+void trial_tick(struct controller *c);
 
 /* ---- second_cluster.c ---- */
 /* A controller of another cluster with the same name has dialled this one. */

@@ -61,6 +61,10 @@ static uint32_t own_level(const struct controller *c) {
     return level > agreed ? level : agreed;
 }
 
+bool forming_has_old_amqp(const struct controller *c) {
+    return c->old_level && c->old_level < c->level;
+}
+
 void forming_old_level(struct controller *c, uint32_t level) {
     uint32_t before = own_level(c);
     c->old_level = level;
@@ -74,11 +78,13 @@ void forming_introduce(struct controller *c, struct peer *p) {
     if (!p->link || !shards_own_known(c))
         return;
     struct node_info node = own_node(c);
+    usec_t left = metadata_level(c->metadata) < c->level ? c->trial_ends - controller_now(c) : 0;
     SEND(p->link->link, introduce, .node = node.name, .controller = node.controller, .shards = node.shards,
          .n_shards = node.shards_count, .empty = c->empty, .cluster_address = node.cluster_address,
          .client_address = node.client_address, .admin_address = node.admin_address,
          .cluster_id = metadata_cluster_id(c->metadata), .join = c->config->join_count > 0,
-         .starts = node.starts, .zone = node.zone, .level = own_level(c), .number = ++c->introductions);
+         .starts = node.starts, .zone = node.zone, .level = own_level(c), .number = ++c->introductions,
+         .trial_left_us = left > 0 ? left : 0, .old_amqp = forming_has_old_amqp(c));
 }
 
 static bool same_node(const struct node_info *a, const struct node_info *b) {
@@ -159,8 +165,11 @@ void on_introduce(struct controller_link *l, const void *message, struct body *b
                               .join = m->join,
                               .cluster_id = m->cluster_id,
                               .level = m->level,
+                              .old_amqp = m->old_amqp,
                               .number = m->number};
     struct node_info *n = &in.node;
+    if (m->trial_left_us > 0 && m->trial_left_us <= CONFIG_TRIAL_US_MAX)
+        in.trial_ends = controller_now(l->controller) + m->trial_left_us;
     if (who && strcmp(who->node, m->node) != 0) {
         link_refuse(l->link, ERR_UNTRUSTED,
                     "the certificate of node %.60s does not allow it to introduce node %.60s", who->node,
@@ -349,9 +358,8 @@ void forming_check(struct controller *c) {
     PEERS_EACH(c, p)
     if (p->introduced && p->link)
         propose_node(c, &p->introduction);
-    /* when all nodes have been upgraded, a higher level enables the new formats */
-    const char *lowest;
-    struct command raise = {.type = COMMAND_LEVEL, .level = forming_level(c, &lowest)};
+    /* after the trial of an upgrade, a higher level enables the new formats */
+    struct command raise = {.type = COMMAND_LEVEL, .level = trial_level(c)};
     if (c->leads && raise.level > metadata_level(c->metadata))
         requests_own_change(c, &raise);
 }

@@ -184,6 +184,10 @@ static bool command_of(const struct controller *c, const Mr__Request *m, struct 
                name_fits(m->subscription_pause->name, out->subscription.name);
         out->subscription.value = m->subscription_pause->paused != 0;
         break;
+    case MR__REQUEST__WHAT_FINISH_UPGRADE:
+        out->type = COMMAND_LEVEL;
+        out->level = c->level;
+        break;
     case MR__REQUEST__WHAT_BALANCING_PAUSE:
         out->type = COMMAND_BALANCING;
         out->paused = m->balancing_pause->paused;

@@ -105,23 +105,6 @@ bool requests_removing(const struct controller *c, const char *node) {
     return found;
 }
 
-/* A request may need a higher release level than the cluster has. *wait: all nodes support that level, and it
- * will be committed soon. */
-static enum err check_level(struct controller *c, const struct command *command, bool *wait,
-                            struct err_detail *detail) {
-    const char *lowest;
-    uint32_t level = forming_level(c, &lowest), needs = command_level(command);
-    *wait = needs > metadata_level(c->metadata) && (needs <= level || needs <= LEVEL_OLDEST);
-    if (command->type == COMMAND_LEVEL && command->level > level)
-        return err_set(detail, ERR_STALE, "node %s returned to an earlier release", lowest);
-    if (needs <= metadata_level(c->metadata) || *wait)
-        return ERR_OK;
-    const struct peer *p = controllers_named(c, lowest);
-    bool up = strcmp(lowest, c->config->node) == 0 || (p && p->link);
-    return err_set(detail, ERR_VERSION, "all nodes must be upgraded first: node %s %s", lowest,
-                   up ? "runs an earlier release" : "is down, and may run an earlier release");
-}
-
 /* Another controller proposes a node that has restarted, but the metadata has a later introduction. */
 static bool is_outdated(const struct controller *c, const struct request *r, const struct node_info *info) {
     const struct metadata_node *n = metadata_node_named(c->metadata, info->name);
@@ -267,7 +250,7 @@ static void propose_here(struct controller *c, struct request *r) {
     if (err == ERR_OK && command.type == COMMAND_EXCHANGE)
         err = check_table_memory(c, &command.exchange, &detail);
     if (err == ERR_OK) /* last: a removal that is impossible must not raise the level */
-        err = check_level(c, &command, &wait, &detail);
+        err = trial_check(c, &command, r->terms.from != FROM_SELF, &wait, &detail);
     if (wait) {
         command_free(&command);
         return; /* a later tick proposes it */
@@ -297,9 +280,11 @@ static bool refuse_if_newer(struct controller *c, struct request *r, const struc
     struct command command;
     if (level >= RELEASE_LEVEL || !r->command || !command_decode(r->command->data, r->command->size, &command))
         return false;
-    bool newer = command_level(&command) > level;
+    bool finishes = command.type == COMMAND_LEVEL;
+    bool newer = (finishes ? command.level : command_level(&command)) > level;
     command_free(&command);
-    snprintf(text, sizeof text, "all nodes must be upgraded first: node %.64s runs an earlier release", leader->name);
+    snprintf(text, sizeof text, "%snode %.64s runs an earlier release",
+             finishes ? TEXT_CANNOT_FINISH : TEXT_UNFINISHED "; ", leader->name);
     if (newer)
         answer(c, r, ERR_VERSION, text);
     return newer;
@@ -321,6 +306,11 @@ static void process_request(struct controller *c, struct request *r) {
             c->user_waits = true;
         else
             propose_here(c, r);
+        return;
+    }
+    /* another leader would take it for an operator's request to end the trial */
+    if (r->terms.from == FROM_SELF && r->command && r->command->data[0] == COMMAND_LEVEL) {
+        unlink_request(c, r);
         return;
     }
     /* forward a proposal only once: the controller that sent it retries with the next leader */

@@ -180,7 +180,7 @@ static const struct {
     {"node: \x01\n", "m:1: not valid YAML (control characters"},
     {LEAST "---\nnode: n2\n", "m:5: the file has a second YAML document, expected only one"},
     {LEAST "colour: red\n",
-     "m:4: unknown key 'colour', expected one of node, data, run, upgrade_from, upgrade_grace, listen, "
+     "m:4: unknown key 'colour', expected one of node, data, run, upgrade_from, upgrade_grace, upgrade_trial, listen, "
      "advertise, shards, cluster, failure, limits, tls, sandbox, insecure, log"},
     {LEAST "listen:\n  clint: 127.0.0.1:1\n",
      "m:5: listen: unknown key 'clint', expected one of client, cluster, admin"},

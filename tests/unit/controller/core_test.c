@@ -570,8 +570,8 @@ Test(controller_core, the_new_level_is_refused_until_all_nodes_are_upgraded) {
     cr_expect_eq(metadata_level(leader->core.metadata), LEVEL_OLDEST);
     world_request(leader, 1, &(struct command){.type = COMMAND_LEVEL, .level = RELEASE_LEVEL}, 0);
     cr_assert_eq(leader->answers_count, 1);
-    cr_expect_eq(leader->answers[0].code, ERR_STALE);
-    cr_expect_not_null(strstr(leader->answers[0].text, "n3 returned to an earlier release"), "%s",
+    cr_expect_eq(leader->answers[0].code, ERR_VERSION);
+    cr_expect_not_null(strstr(leader->answers[0].text, "n3 runs an earlier release"), "%s",
                        leader->answers[0].text);
     world_kill(w, 2);
     world_run(w, USEC_S);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "supervisor/node.h"
+#include "supervisor/trial_file.h"
 
 #include <criterion/criterion.h>
 #include <fcntl.h>
@@ -97,6 +98,23 @@ STORY(node, a_folder_belongs_to_one_node_of_one_cluster) {
     put_file("owner", "n1\n");
     cr_assert_eq(open_and_close(1, &shards, &d), ERR_IO);
     cr_assert_not_null(strstr(d.text, "owner is damaged"), "%s", d.text);
+}
+
+STORY(node, a_further_release_cannot_start_during_a_trial) {
+    struct config c = config_with(1);
+    struct err_detail d = {0};
+    int lock;
+    cr_assert_eq(node_open(&c, &lock, &d), ERR_OK, "%s", d.text);
+    close(lock);
+    cr_expect_eq(node_note_level(&c, LEVEL_OLDEST, &d), ERR_OK);
+    trial_file_write(&c, &(struct trial_note){.level = RELEASE_LEVEL});
+    cr_expect_eq(node_check(&c, &d), ERR_OK);
+    mailroom_level = RELEASE_LEVEL + 1;
+    cr_expect_eq(node_check(&c, &d), ERR_INVALID);
+    cr_expect_not_null(strstr(d.text, "finish-upgrade"), "%s", d.text);
+    cr_expect_eq(node_note_level(&c, RELEASE_LEVEL, &d), ERR_OK);
+    cr_expect_eq(node_check(&c, &d), ERR_OK);
+    config_free(&c);
 }
 
 STORY(node, an_earlier_release_cannot_start_after_the_cluster_is_upgraded) {
