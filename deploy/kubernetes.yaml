@@ -36,6 +36,7 @@ spec:
   template:
     metadata: { labels: { app: mailroom } }
     spec:
+      terminationGracePeriodSeconds: 120 # a stop saves the messages with durability none
       enableServiceLinks: false
       automountServiceAccountToken: false
       securityContext:
