@@ -264,7 +264,7 @@ static enum err read_pair(struct reader *r, const yaml_node_t *mapping, const ya
         k++;
     if (!k->name) {
         const yaml_node_t *key = node_at(r, pair->key);
-        char expected[160] = "";
+        char expected[256] = "";
         for (size_t n = 0; keys->name && n < sizeof expected; keys++)
             n += (size_t)snprintf(expected + n, sizeof expected - n, "%s%s", n ? ", " : "", keys->name);
         return REFUSE(r, key, "unknown key %.64s, expected one of %s", value_text(r, key), expected);
