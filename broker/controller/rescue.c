@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/lineage.h"
 #include "base/log.h"
 #include "controller/core/core.h"
 #include "controller/spare.h"
@@ -208,7 +209,7 @@ static enum err continue_alone(const struct config *config, const struct content
     if (!accept_loss)
         return err_set(detail, ERR_UNSAFE,
                        "nothing was changed. If the other nodes are lost for good, add --accept-loss");
-    metadata_keep_only(c->m, own->id, rescue_random() | 1);
+    metadata_keep_only(c->m, own->id, lineage_next(metadata_cluster_id(c->m), (uint32_t)rescue_random()));
     bool written = spare_write(&spare, config->data, c->m, c->promise, true) &&
                    write_cluster_id(config, metadata_cluster_id(c->m));
     enum err err = written

@@ -1132,6 +1132,10 @@ enum { MR_BACKUP_ID_BYTES = 16 };
 MR_API int mr_restore_open(mr_client *client, const char *mailbox, const uint8_t backup[MR_BACKUP_ID_BYTES],
                            int64_t timeout_ms, mr_restore **restore, mr_error *error);
 
+/* Ask how many messages earlier attempts have stored in a partition. The next one that is added
+ * to the partition follows those. */
+MR_API int mr_restore_continue(mr_restore *restore, uint32_t partition, uint64_t *stored, mr_error *error);
+
 /* Add the next message to a partition, modulo their number. The subscriptions in `settled` do not
  * get it. It may wait for earlier messages, and return their error; all later calls then return
  * that too. MR_EDENIED: only administrators may restore. MR_EVERSION until all nodes run release 0.3. */

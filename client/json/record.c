@@ -43,21 +43,32 @@ static uint32_t checksum(const mr_publication *m, const char *const *settled, si
     return crc;
 }
 
+/* Kept in "state": release 0.3 ignores that field, but takes a new one or another "crc" for damage. */
+static uint32_t place_checksum(json_t *record) {
+    json_t *partition = json_object_get(record, "partition"), *offset = json_object_get(record, "offset");
+    return add_number(add_number(0, (uint64_t)json_integer_value(partition)),
+                      json_is_integer(offset) ? (uint64_t)json_integer_value(offset) : UINT64_MAX);
+}
+
 /* ---- writing ---- */
 
+mr_publication record_publication(const mr_peeked *m) {
+    return (mr_publication){.payload = m->payload,
+                            .payload_size = m->payload_shown,
+                            .key = m->key,
+                            .key_size = m->key_size,
+                            .headers = m->headers,
+                            .headers_count = m->headers_count,
+                            .at_us = m->due_us,
+                            .ttl_ms = m->ttl_ms > 0 ? m->ttl_ms : 0,
+                            .id = m->id,
+                            .priority = m->priority,
+                            .deaths = m->deaths,
+                            .deaths_count = m->deaths_count};
+}
+
 json_t *record_write(const mr_peeked *m, bool with_settled) {
-    const mr_publication p = {.payload = m->payload,
-                              .payload_size = m->payload_shown,
-                              .key = m->key,
-                              .key_size = m->key_size,
-                              .headers = m->headers,
-                              .headers_count = m->headers_count,
-                              .at_us = m->due_us,
-                              .ttl_ms = m->ttl_ms > 0 ? m->ttl_ms : 0,
-                              .id = m->id,
-                              .priority = m->priority,
-                              .deaths = m->deaths,
-                              .deaths_count = m->deaths_count};
+    const mr_publication p = record_publication(m);
     json_t *record = json_peeked(NULL, m), *headers = json_array();
     for (size_t i = 0; i < m->headers_count; i++) {
         json_t *header = json_object();
@@ -69,6 +80,8 @@ json_t *record_write(const mr_peeked *m, bool with_settled) {
     json_object_del(record, "body_size");
     json_object_del(record, "attempt");
     json_object_del(record, "state");
+    if (with_settled)
+        json_object_set_new(record, "state", json_integer(place_checksum(record)));
     size_t settled_count = with_settled ? m->settled_count : 0;
     if (settled_count)
         json_object_set_new(record, "settled", json_array());
@@ -206,6 +219,17 @@ static void read_settled(struct record *r, json_t *names) {
         wrong(r, "settled", "a list with at most 256 names");
 }
 
+static void read_place(struct record *r, json_t *object) {
+    const char *time = json_string_value(json_object_get(object, "time"));
+    json_t *crc = json_object_get(object, "state");
+    r->partition = (uint32_t)json_integer_value(json_object_get(object, "partition"));
+    r->has_offset = field_of(object, "offset");
+    r->offset = (uint64_t)json_integer_value(json_object_get(object, "offset"));
+    r->misplaced = json_is_integer(crc) && json_integer_value(crc) != place_checksum(object);
+    if (!time || !instant_parse(time, &r->time_us))
+        r->time_us = 0;
+}
+
 static const char *unknown_field(json_t *object) {
     static const char *const fields[] = {
         "body",  "body_base64", "key",    "key_base64", "id",        "id_base64", "priority", "ttl_ms",
@@ -242,8 +266,7 @@ bool record_read(json_t *object, struct record *out) {
     read_headers(out, field_of(object, "headers"));
     read_deaths(out, field_of(object, "deaths"));
     read_settled(out, field_of(object, "settled"));
-    out->partition = (uint32_t)json_integer_value(json_object_get(object, "partition"));
-    out->has_offset = field_of(object, "offset");
+    read_place(out, object);
     out->changed = field_of(object, "crc") &&
                    get_number(out, object, "crc", INT64_MAX) != checksum(m, out->settled, out->settled_count);
     /* A message with an offset has left the schedule. Scheduling it again would change the order. */

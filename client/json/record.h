@@ -12,7 +12,9 @@
 
 enum { RECORD_DEATHS_MAX = 64, RECORD_SETTLED_MAX = 256 };
 
-/* with_settled: also the subscriptions that have settled it. */
+/* The result points into the message. */
+mr_publication record_publication(const mr_peeked *message);
+/* with_settled: for a backup; also the subscriptions that have settled it, and a checksum of its place. */
 json_t *record_write(const mr_peeked *message, bool with_settled);
 
 struct record {
@@ -22,6 +24,9 @@ struct record {
     char error[160];
     uint32_t partition;
     bool has_offset; /* it had left the schedule */
+    bool misplaced;  /* the checksum of its partition and offset does not match */
+    uint64_t offset;
+    int64_t time_us;
     size_t settled_count;
     const char *settled[RECORD_SETTLED_MAX];
     mr_header headers[MR_HEADERS_MAX];

@@ -51,6 +51,8 @@ void shared_encode(const struct outgoing *o, bool by_reference, struct shared_me
 /* A new batch for the copy waits in `line`. */
 void shared_accept(struct mailbox *m, const struct shared_message *message, const struct entry *e,
                    struct pacing_line *line);
+/* As `duplicate` in its receipt: a RESTORED batch was not stored, because the numbers end at `offset`. */
+enum { RECEIPT_RESTORE_GAP = -1 };
 /* Takes the bytes of a finished RESTORED batch, and sends them like a single message. `error` is not NULL. */
 int publish_restored(mr_client *c, const char *mailbox, uint32_t partition, struct batch_builder *finished,
                      const struct entry *e, mr_error *error);

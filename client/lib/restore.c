@@ -69,13 +69,13 @@ static void run_end(mr_restore *r) {
     r->run_bytes = 0;
 }
 
-static void send_batch(mr_restore *r) {
+static mr_receipt send_built(mr_restore *r) {
     mr_client *c = r->client;
     uint64_t last = r->numbers[r->partition], count = r->built.count;
     mr_receipt receipt = {0};
     usec_t deadline;
     if (!count || r->failure.code || client_wait_start(c, r->timeout_ms, &deadline, &r->failure) != MR_OK)
-        return;
+        return receipt;
     run_end(r);
     batch_append_settled(&r->built, r->list.data, r->list.size);
     r->list.size = 0;
@@ -86,7 +86,16 @@ static void send_batch(mr_restore *r) {
     client_lock(c);
     int code = publish_restored(c, r->mailbox, r->partition, &r->built, &e, &r->failure);
     client_unlock(c);
-    if (publish_wait(w, code, deadline, &receipt, &r->failure) == MR_OK && receipt.duplicate)
+    publish_wait(w, code, deadline, &receipt, &r->failure);
+    return receipt;
+}
+
+static void send_batch(mr_restore *r) {
+    uint64_t count = r->built.count;
+    mr_receipt receipt = send_built(r);
+    if (receipt.duplicate == RECEIPT_RESTORE_GAP)
+        error_set(&r->failure, MR_ESTALE, "the partition has lost earlier messages of this restore");
+    else if (receipt.duplicate)
         r->known += count;
 }
 
@@ -151,6 +160,19 @@ int mr_restore_add(mr_restore *r, uint32_t partition, const mr_publication *mess
         append(r, partition % r->partitions_count, &o, &names, settled_count);
     encoder_free(&names);
     encoder_free(&o.deaths);
+    return result(r, error);
+}
+
+/* A leader refuses a message that leaves a gap, and names the last number that it has. */
+int mr_restore_continue(mr_restore *r, uint32_t partition, uint64_t *stored, mr_error *error) {
+    const mr_publication empty = {.struct_size = sizeof empty};
+    if (argument_check(r, "restore", error) != MR_OK || argument_check(stored, "stored", error) != MR_OK)
+        return MR_EINVALID;
+    uint64_t *number = &r->numbers[partition % r->partitions_count];
+    send_batch(r);
+    *number = INT64_MAX - 1;
+    mr_restore_add(r, partition, &empty, NULL, 0, NULL);
+    *stored = *number = send_built(r).offset;
     return result(r, error);
 }
 

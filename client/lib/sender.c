@@ -538,7 +538,7 @@ static void on_refused(mr_client *c, const Mr__Refused *r) {
         partition_set_stalled(p, false);
     }
     if ((r->code == ERR_OUT_OF_ORDER || r->code == ERR_FORGOTTEN) && b->restored) {
-        batch_complete(b, NULL, MR_ESTALE, "the partition has lost earlier messages of this restore");
+        batch_complete(b, &(mr_receipt){.offset = r->last, .duplicate = RECEIPT_RESTORE_GAP}, MR_OK, "");
     } else if ((r->code == ERR_OUT_OF_ORDER || r->code == ERR_FORGOTTEN) && b->sequence <= p->full_until &&
         !may_fit(b, p)) {
         /* it was sent behind one that had no room */

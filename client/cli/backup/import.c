@@ -13,6 +13,7 @@
 struct importer {
     struct cli *cli;
     const char *mailbox;
+    bool skips_known;
     struct reader reader;
     struct progress progress;
     pthread_mutex_t lock; /* for the rest, which the callbacks change */
@@ -76,7 +77,10 @@ static void import_lines(struct importer *im) {
 }
 
 static int import_report(const struct importer *im) {
-    if (im->duplicates)
+    if (im->duplicates && im->skips_known)
+        cli_warn(im->cli, "%" PRIu64 " messages were left out, because the mailbox knows their ids",
+                 im->duplicates);
+    else if (im->duplicates)
         cli_warn(im->cli,
                  "%" PRIu64 " messages with known ids were left out: upgrade all nodes to store them",
                  im->duplicates);
@@ -111,6 +115,8 @@ static int check_mailbox(const struct importer *im) {
         !list->count)
         cli_warn(im->cli, "mailbox '%s' has no subscription and no --retain, so it keeps no message",
                  im->mailbox);
+    if (im->skips_known && !mailbox->settings->dedup_window_ms)
+        cli_warn(im->cli, "mailbox '%s' has no --dedup-window, so it knows no ids", im->mailbox);
     mr_info_free(list);
     mr_info_free(mailbox);
     return EXIT_DONE;
@@ -131,6 +137,7 @@ static int run_import(struct cli *cli, char **argv) {
     const struct arg args[] = {{"--file", ARG_TEXT, &file},
                                {"--skip", ARG_NUMBER, &im.reader.skip},
                                {"--edited", ARG_FLAG, &im.reader.edited},
+                               {"--skip-known-ids", ARG_FLAG, &im.skips_known},
                                {.kind = ARG_END}};
     struct positionals p;
     int code = args_parse(cli, args, argv, &p);
@@ -145,7 +152,7 @@ static int run_import(struct cli *cli, char **argv) {
     if (!reader_open(&im.reader, file))
         return cli_failed(cli, MR_EIO, "%.150s: %s", file, input_error(&im.reader.input));
     im.mailbox = p.items[0];
-    cli->client_flags = MR_CLIENT_ANY_ID;
+    cli->client_flags = im.skips_known ? 0 : MR_CLIENT_ANY_ID;
     code = cli_client(cli, IMPORT_WINDOW_BYTES);
     if (code == EXIT_DONE)
         code = check_mailbox(&im);
@@ -156,11 +163,12 @@ static int run_import(struct cli *cli, char **argv) {
 }
 
 const struct command command_mailbox_import = {
-    "mailbox import", "NAME [F | --file F] [--skip N] [--edited]",
+    "mailbox import", "NAME [F | --file F] [--skip N] [--edited] [--skip-known-ids]",
     "publish the messages of an export\n"
     "Restores bodies, keys, headers and attributes into a mailbox that exists. At a damaged or\n"
     "missing line it stops, and prints the line's number and how many messages were stored.\n"
-    "  --file F  read this file instead of standard input\n"
-    "  --skip N  leave out the first N lines, to continue after an error\n"
-    "  --edited  accept a file in which lines were changed or removed\n",
+    "  --file F          read this file instead of standard input\n"
+    "  --skip N          leave out the first N lines, to continue after an error\n"
+    "  --edited          accept a file in which lines were changed or removed\n"
+    "  --skip-known-ids  leave out messages whose id is in the mailbox's dedup window\n",
     run_import};

@@ -113,7 +113,11 @@ static bool parse_line(struct reader *r) {
     const char *advice = r->offers_edited ? "; if you changed the file, use --edited" : "";
     if (!r->edited && r->record.changed)
         return fail(r, MR_EINVALID, "damaged: the checksum does not match%s", advice);
-    if (!r->edited && !resumes && number && number != previous + 1)
+    json_int_t crc = json_integer_value(json_object_get(r->object, "crc"));
+    bool repeated = number == previous && crc == r->previous_crc;
+    r->previous_crc = crc;
+    r->after_gap = !resumes && number && number != previous + 1;
+    if (!r->edited && r->after_gap && (!r->allows_gaps || repeated))
         return fail(r, MR_EINVALID, "lines before it are missing or repeated%s", advice);
     return true;
 }
@@ -132,6 +136,7 @@ bool reader_next(struct reader *r, size_t message_limit) {
         if (in->line > r->skip && strspn(in->data, " \t\r") < in->size && (parse_line(r) || r->error.code))
             return !r->error.code;
     }
+    r->ended = true;
     if (result == INPUT_TOO_LARGE)
         return fail(r, MR_ETOOLARGE, "too long for a message that the cluster accepts");
     if (result == INPUT_FAILED)

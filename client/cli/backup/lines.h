@@ -45,16 +45,20 @@ bool writer_add(struct writer *w, const mr_peeked *message);
 /* Writes the held line; if the export is complete, as its last one. */
 void writer_end(struct writer *w, bool complete);
 
-struct reader {         /* set the first three, or leave all 0 */
+struct reader {         /* set the first four, or leave all 0 */
     bool offers_edited; /* the command has the option --edited */
     bool edited;        /* lines may have been changed or removed */
+    bool allows_gaps;   /* lines may be missing */
     uint64_t skip;      /* lines to leave out */
     struct input input;
     struct record record; /* the latest */
     json_t *object;
     json_int_t previous; /* the number in the previous line; 0: it had none, or was the last of its export */
     bool any;            /* a line was read */
-    mr_error error;      /* about input.line */
+    bool after_gap;      /* lines are missing before the latest */
+    bool ended;          /* false after an error: the next line can be read */
+    json_int_t previous_crc;
+    mr_error error; /* about input.line */
 };
 
 /* False: see input_error. Call reader_close in both cases. */

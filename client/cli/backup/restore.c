@@ -1,24 +1,49 @@
 // SPDX-License-Identifier: Apache-2.0
 /* mailroom restore: the definitions first, then mailbox after mailbox. */
-#include <inttypes.h>
+#include <poll.h>
+#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/states.h"
 #include "base/xalloc.h"
 #include "client/cli/backup/folder.h"
-#include "client/cli/backup/lines.h"
+#include "client/cli/backup/keeper.h"
+#include "client/cli/backup/room.h"
 #include "client/cli/definitions.h"
+
+enum {
+    STORE_PER_READ = 3, /* storing a file takes about so many times as long as reading it */
+    MAILBOX_MS = 10,    /* and each mailbox takes this */
+    ENDING_MS = 1000,
+    SHOW_PAUSE_MS = 50,
+    ROUNDS_MAX = 3
+};
+
+struct target { /* a mailbox with messages in the backup */
+    struct saved saved;
+    int64_t ttl_ms; /* the shortest; 0: none */
+    bool drops_oldest, expires, done;
+    uint64_t stored, known; /* messages: by this attempt; by an earlier one */
+    int64_t began_ms;       /* to store them */
+    uint64_t lost_before;
+};
 
 struct restore {
     struct cli *cli;
     struct folder folder; /* has the error that ends the restore */
     json_t *index;
     json_t *only; /* the mailboxes that were asked for, as keys; empty: all */
-    bool dry_run;
+    bool dry_run, yes, accepts_loss, again, skips_damage;
     struct progress progress;
-    size_t changes;          /* of definitions */
-    uint64_t stored, known;  /* messages: by this attempt; by an earlier one */
+    struct definitions_result definitions;
+    json_t *expiring; /* for the keeper */
+    struct room room;
+    struct target *targets;
+    size_t targets_count;
+    struct missing missing;  /* of the current target */
+    uint64_t skipped;        /* damaged lines */
     json_t *intact, *failed; /* names of mailboxes */
     int code;                /* of the latest that has failed */
 };
@@ -30,20 +55,20 @@ static bool add_name(void *only, const char *name) {
 /* ---- definitions ---- */
 
 /* Keeps the chosen mailboxes, their bindings, and the exchanges of those. */
-static void keep_only(struct restore *r, struct document *d) {
+static void keep_only(struct restore *r, struct document *d, json_t *only) {
     json_t *all = document_named(d, d->root, "mailboxes"), *mailboxes = json_object(),
            *exchanges = json_object();
     json_t *value, *binding, *all_exchanges = document_named(d, d->root, "exchanges");
     const char *name;
     size_t i;
-    json_object_foreach(r->only, name, value) {
+    json_object_foreach(only, name, value) {
         if (json_object_set(mailboxes, name, json_object_get(all, name)) != 0)
             folder_fail(&r->folder, MR_ENOTFOUND, "the backup has no mailbox '%s'", name);
     }
     json_object_foreach(all_exchanges, name, value) {
         json_t *bindings = json_array();
         json_array_foreach(json_object_get(value, "bindings"), i, binding) {
-            if (json_object_get(r->only, document_text(d, binding, "mailbox", "")))
+            if (json_object_get(only, document_text(d, binding, "mailbox", "")))
                 json_array_append(bindings, binding);
         }
         if (json_array_size(bindings) && json_object_set(value, "bindings", bindings) == 0)
@@ -53,7 +78,18 @@ static void keep_only(struct restore *r, struct document *d) {
     d->root = document_keep(d, json_pack("{s:o, s:o}", "mailboxes", mailboxes, "exchanges", exchanges), 0);
 }
 
-static int restore_definitions(struct restore *r) {
+static void note_expiring(struct restore *r, struct document *d, struct price *price) {
+    json_t *all = document_named(d, d->root, "mailboxes"), *value;
+    struct mailbox_settings s;
+    const char *name;
+    mr_error error;
+    json_object_foreach(all, name, value) {
+        if (price_settings(price, name, &s, &error) && s.expires)
+            json_object_set_new(r->expiring, name, json_integer(duration_ms(s.expires)));
+    }
+}
+
+static int restore_definitions(struct restore *r, json_t *only, struct definitions_result *result) {
     char path[PATH_MAX];
     struct document d = {.file = folder_path(&r->folder, FOLDER_DEFINITIONS, path)};
     uint32_t crc;
@@ -62,123 +98,303 @@ static int restore_definitions(struct restore *r) {
         folder_fail(&r->folder, MR_EINVALID, "%.200s is damaged: its checksum does not match", path);
     int code = r->folder.error.code ? EXIT_DONE : definitions_read(r->cli, path, &d);
     d.before_pins = !json_is_true(json_object_get(r->index, "pins"));
-    if (d.root && json_object_size(r->only))
-        keep_only(r, &d);
+    if (d.root && json_object_size(only))
+        keep_only(r, &d, only);
     if (d.root && !cli_credentials(r->cli) && json_object_size(json_object_get(d.root, "users"))) {
         cli_warn(r->cli, "users are left out, because the cluster has no logins");
         json_object_del(d.root, "users");
     }
     if (r->folder.error.code)
         code = cli_fail(r->cli, &r->folder.error);
-    struct definitions_result result = {0};
-    const struct apply_mode mode = {.dry_run = r->dry_run, .keeps = PRICE_KEEPS_LIVES, .result = &result};
+    const struct apply_mode mode = {.dry_run = r->dry_run,
+                                    .yes = r->yes,
+                                    .keeps = r->accepts_loss ? PRICE_ANY : PRICE_KEEPS_LIVES,
+                                    .result = result};
     if (code == EXIT_DONE)
         code = definitions_apply_and_print(r->cli, &d, &mode);
-    r->changes = json_array_size(result.changes);
-    definitions_result_free(&result);
+    if (json_array_size(result->left_out))
+        cli_warn(r->cli, "--accept-loss also restores the definitions that remove messages");
+    if (code == EXIT_DONE && !r->dry_run)
+        note_expiring(r, &d, result->price);
     document_free(&d);
     return code;
 }
 
-/* ---- messages ---- */
+/* ---- one mailbox ---- */
 
-/* True: it is the mailbox from which the backup was made, so it has lost nothing. */
-static bool is_original(struct restore *r, const char *name, uint64_t id) {
-    const char *cluster = json_string_value(json_object_get(r->index, "cluster"));
-    const mr_mailbox_info *now = NULL;
-    mr_error error;
-    if (mr_mailbox_show(r->cli->client, name, MR_TIMEOUT_DEFAULT, &now, &error) != MR_OK &&
-        error.code != MR_ENOTFOUND)
-        folder_fail(&r->folder, error.code, "mailbox %s: %s", name, error.text);
-    bool same = now && now->id == id && cluster && now->cluster_id == strtoull(cluster, NULL, 16);
-    mr_info_free(now);
-    return same;
-}
-
-/* Returns the number of messages that it has read. `to` is NULL in a dry run. */
-static uint64_t add_lines(struct restore *r, struct reader *in, mr_restore *to) {
-    struct record *record = &in->record;
-    size_t limit = cli_message_limit(r->cli);
-    uint64_t count = 0;
-    for (; reader_next(in, limit); count++) {
-        if (record->unknown) {
-            in->error = (mr_error){.code = MR_EINVALID, .text = "damaged: it has an unknown field"};
-            break;
-        }
-        if (record->has_offset) /* whatever this machine's clock says */
-            record->message.at_us = 0;
-        if (to && mr_restore_add(to, record->partition, &record->message, record->settled,
-                                 record->settled_count, NULL))
-            break;
-        r->progress.messages++;
-        r->progress.bytes += record->message.payload_size;
-        progress_show(&r->progress);
-    }
-    return count;
-}
-
-/* A damaged file or a message that is too large concerns one mailbox. Other errors would meet the next one
- * too. */
-static void mailbox_failed(struct restore *r, const char *name, const char *place, const mr_error *error) {
+/* The restore goes on with the other mailboxes. */
+__attribute__((format(printf, 4, 5))) static void mailbox_failed(struct restore *r, const char *name,
+                                                                 int code, const char *format, ...) {
+    char text[4 * MR_ERROR_TEXT_BYTES];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
     progress_end(&r->progress);
+    print_line(stderr, "mailroom restore: mailbox %s: %s", name, text);
+    r->code = code;
+    for (size_t i = 0; i < json_array_size(r->failed); i++)
+        if (strcmp(json_string_value(json_array_get(r->failed, i)), name) == 0)
+            return;
     json_array_append_new(r->failed, json_string(name));
-    r->code = error->code;
-    if (place[0] || error->code == MR_ETOOLARGE)
-        print_line(stderr, "mailroom restore: mailbox %s: %s%s%s", name, place, error->text,
-                   error->code == MR_ETOOLARGE ? "; raise limits.message, and run it again" : "");
-    else
-        folder_fail(&r->folder, error->code, "%s", error->text);
 }
 
-static void restore_mailbox(struct restore *r, const char *name, uint64_t id, uint64_t messages) {
-    char file[FOLDER_NAME_BYTES], path[PATH_MAX], place[PATH_MAX + 32];
-    struct reader *in = xcalloc(1, sizeof *in);
-    mr_restore *to = NULL;
+static void note_error(struct restore *r, const struct target *t, const mr_error *error) {
+    const char *name = t->saved.name;
+    if (!error->code || (error->code == MR_ENOTFOUND && t->expires)) /* the next round brings it back */
+        return;
+    if (error->code == MR_ETOOLARGE)
+        mailbox_failed(r, name, error->code, "%s; raise limits.message, and run it again", error->text);
+    else if (error->code == MR_ENOTFOUND)
+        mailbox_failed(r, name, error->code, "%s", error->text);
+    else /* the next mailbox would meet this error too */
+        folder_fail(&r->folder, error->code, "mailbox %s: %s", name, error->text);
+}
+
+static bool has_all_counts(const mr_mailbox_info *live) {
+    for (size_t i = 0; i < live->partitions_count; i++)
+        if (live->partitions[i]->no_reply || !state_is(live->partitions[i]->state, STATE_OK))
+            return false;
+    return true;
+}
+
+/* Waits for the mailbox's leaders. NULL without an error: a dry run has not created the mailbox. */
+static const mr_mailbox_info *show(const struct restore *r, const struct saved *s, mr_error *error) {
+    const mr_mailbox_info *live = NULL;
+    int64_t until = now_ms() + r->cli->timeout_ms;
+    while (!error->code && !mr_mailbox_show(r->cli->client, s->name, MR_TIMEOUT_DEFAULT, &live, error)) {
+        if (live->partitions_count != s->partitions_count)
+            *error = (mr_error){.code = MR_ENOTFOUND, .text = "it was replaced during the restore"};
+        else if (has_all_counts(live))
+            return live;
+        else if (now_ms() > until)
+            *error = (mr_error){.code = MR_EUNAVAILABLE, .text = "a partition has no leader"};
+        mr_info_free(live);
+        poll(NULL, 0, SHOW_PAUSE_MS);
+    }
+    if (error->code == MR_ENOTFOUND && r->dry_run)
+        error->code = MR_OK;
+    return NULL;
+}
+
+static uint64_t count_lost(const mr_mailbox_info *live) {
+    uint64_t sum = 0;
+    for (size_t i = 0; live && i < live->partitions_count; i++) {
+        const mr_partition_info *p = live->partitions[i];
+        for (size_t k = 0; k < p->subscriptions_count; k++)
+            sum += p->subscriptions[k]->dropped + p->subscriptions[k]->expired;
+    }
+    return sum;
+}
+
+/* True: the messages are to be stored. */
+static bool check_room(struct restore *r, const char *name, int64_t rest_ms, mr_error *error) {
+    if (room_suffices(&r->room, &r->missing, rest_ms, error) || error->code)
+        return !error->code;
+    if (!r->accepts_loss) {
+        mailbox_failed(r, name, MR_EUNSAFE,
+                       "left out: %s; change that, or restore it with --mailbox %s --accept-loss",
+                       r->room.obstacle, name);
+        return false;
+    }
+    progress_end(&r->progress);
+    cli_warn(r->cli, "mailbox %s: %s", name, r->room.obstacle);
+    if (r->dry_run || !cli_may_ask(r->cli, r->yes) || cli_ask("Restore it all the same?"))
+        return true;
+    mailbox_failed(r, name, MR_EUNSAFE, "left out: not confirmed");
+    return false;
+}
+
+static bool store_line(void *restore, const struct record *line) {
+    struct restore *r = restore;
+    r->progress.messages++;
+    r->progress.bytes += line->message.payload_size;
+    progress_show(&r->progress);
+    return missing_store(&r->missing, line);
+}
+
+static void restore_mailbox(struct restore *r, struct target *t, int64_t rest_ms) {
+    const char *name = t->saved.name;
+    char text[COUNTED_BYTES];
     mr_error error = {0};
-    uint64_t count = 0, known = 0;
-    if (!reader_open(in, folder_path(&r->folder, folder_messages_name(id, name, file), path))) {
-        in->error.code = MR_EIO;
-        snprintf(in->error.text, sizeof in->error.text, "%s", input_error(&in->input));
-    } else if (r->dry_run ||
-               !mr_restore_open(r->cli->client, name, r->folder.id, MR_TIMEOUT_DEFAULT, &to, &error)) {
-        count = add_lines(r, in, to);
-    }
-    if (to)
-        mr_restore_close(to, &known, &error);
-    if (!error.code) {
-        r->stored += count - known;
-        r->known += known;
-    }
-    if (!error.code && !in->error.code && count != messages)
-        in->error =
-            (mr_error){.code = MR_EINVALID, .text = "damaged: it has not as many messages as the index says"};
-    snprintf(place, sizeof place, in->input.line ? "%s, line %" PRIu64 ": " : "%s: ", path, in->input.line);
-    if (error.code || in->error.code)
-        mailbox_failed(r, name, error.code ? "" : place, error.code ? &error : &in->error);
-    reader_close(in);
-    free(in);
+    struct missing *m = &r->missing;
+    *m = (struct missing){&t->saved, show(r, &t->saved, &error), json_object_size(r->only), r->again};
+    missing_find(m, r->folder.id, &error);
+    bool stores = m->count && check_room(r, name, rest_ms, &error);
+    t->began_ms = now_ms();
+    t->lost_before = count_lost(m->live);
+    if (stores && !r->dry_run)
+        missing_read(m, store_line, r, &error);
+    missing_close(m, &error);
+    t->stored = stores && !error.code ? m->count : 0;
+    t->known = m->known;
+    if (m->survived)
+        json_array_append_new(r->intact, json_string(name));
+    if (m->doubtful)
+        mailbox_failed(r, name, MR_EUNSAFE,
+                       "it lacks %s of an earlier attempt, which may have been consumed or lost; "
+                       "--mailbox %s --again stores all that it lacks",
+                       counted((int64_t)m->doubtful, "message", text), name);
+    note_error(r, t, &error);
+    mr_info_free(m->live);
 }
 
-static void restore_messages(struct restore *r) {
+/* The restore may have been slower than expected, or publishers may have taken the room. */
+static void check_losses(struct restore *r, const struct target *t) {
+    char text[COUNTED_BYTES];
+    mr_error error = {0};
+    bool may_have_lost = t->drops_oldest || (t->ttl_ms && now_ms() - t->began_ms >= t->ttl_ms);
+    if (!t->stored || !may_have_lost || r->dry_run || r->accepts_loss)
+        return;
+    const mr_mailbox_info *live = show(r, &t->saved, &error);
+    if (count_lost(live) > t->lost_before)
+        mailbox_failed(r, t->saved.name, MR_EUNSAFE,
+                       "a limit or time to live dropped %s during the restore; run it again, "
+                       "or allow that with --accept-loss",
+                       counted((int64_t)(count_lost(live) - t->lost_before), "message", text));
+    note_error(r, t, &error);
+    mr_info_free(live);
+}
+
+/* ---- all mailboxes ---- */
+
+static void report_damage(struct restore *r, const struct saved *s) {
+    char text[COUNTED_BYTES];
+    uint64_t lost = s->messages > s->lines ? s->messages - s->lines : 0;
+    counted((int64_t)lost, "message", text);
+    if (s->damage == MR_ETOOLARGE) {
+        mailbox_failed(r, s->name, s->damage, "%s left out; raise limits.message, and run it again", text);
+    } else if (s->damage == MR_EIO) {
+        mailbox_failed(r, s->name, s->damage, "%s left out", text);
+    } else if (s->damage && !s->skips_damage) {
+        mailbox_failed(r, s->name, s->damage, "%s left out; --skip-damaged restores all sound lines", text);
+    } else if (s->damage) {
+        cli_warn(r->cli, "mailbox %s: skipped %s in damaged or missing lines", s->name, text);
+        r->skipped += lost;
+    }
+}
+
+static void survey(struct restore *r, struct target *t) {
+    struct saved *s = &t->saved;
+    struct mailbox_settings settings;
+    const mr_mailbox_info *live = NULL;
+    mr_error error = {0};
+    if (!json_object_size(r->only))
+        mr_mailbox_show(r->cli->client, s->name, MR_TIMEOUT_DEFAULT, &live, &error);
+    t->done = missing_is_original(s, live);
+    mr_info_free(live);
+    if (t->done)
+        json_array_append_new(r->intact, json_string(s->name));
+    if (t->done && !r->dry_run)
+        return;
+    bool answered = !error.code || error.code == MR_ENOTFOUND;
+    if (!answered || !price_settings(r->room.price, s->name, &settings, &error)) {
+        note_error(r, t, &error);
+        t->done = true;
+        return;
+    }
+    s->partitions_count = settings.partitions;
+    saved_survey(s, &r->progress);
+    report_damage(r, s);
+    t->ttl_ms = room_ttl_ms(&settings, s->ttl_ms);
+    t->drops_oldest = room_drops_oldest(&settings);
+    t->expires = settings.expires;
+}
+
+/* The sooner its messages expire, the later a mailbox is restored. */
+static int by_turn(const void *first, const void *second) {
+    const struct target *a = first, *b = second;
+    if (a->ttl_ms == b->ttl_ms)
+        return strcmp(a->saved.name, b->saved.name);
+    return ttl_shorter(a->ttl_ms, b->ttl_ms) == a->ttl_ms ? 1 : -1;
+}
+
+static void survey_all(struct restore *r) {
     json_t *all = json_object_get(r->index, "mailboxes"), *entry;
+    const char *name, *cluster = json_string_value(json_object_get(r->index, "cluster"));
+    char file[FOLDER_NAME_BYTES], path[PATH_MAX];
     bool chosen = json_object_size(r->only);
-    const char *name;
+    r->targets = xcalloc(json_object_size(all) + 1, sizeof *r->targets);
     r->progress.mailboxes = json_object_size(chosen ? r->only : all);
     json_object_foreach(all, name, entry) {
         uint64_t id = (uint64_t)json_integer_value(json_object_get(entry, "id"));
         if (r->folder.error.code || (chosen && !json_object_get(r->only, name)))
             continue;
+        struct target *t = &r->targets[r->targets_count++];
+        folder_path(&r->folder, folder_messages_name(id, name, file), path);
+        t->saved =
+            (struct saved){.cli = r->cli,
+                           .name = name,
+                           .path = xstrdup(path),
+                           .id = id,
+                           .cluster = cluster ? strtoull(cluster, NULL, 16) : 0,
+                           .messages = (uint64_t)json_integer_value(json_object_get(entry, "messages")),
+                           .skips_damage = r->skips_damage};
         r->progress.mailbox++;
-        bool intact = !chosen && is_original(r, name, id);
-        if (intact)
-            json_array_append_new(r->intact, json_string(name));
-        if (!r->folder.error.code && (!intact || r->dry_run)) {
-            uint64_t stored = r->stored;
-            restore_mailbox(r, name, id, (uint64_t)json_integer_value(json_object_get(entry, "messages")));
-            r->stored = intact ? stored : r->stored;
-        }
+        survey(r, t);
     }
     progress_end(&r->progress);
+    qsort(r->targets, r->targets_count, sizeof *r->targets, by_turn);
+}
+
+static int64_t expected_ms(const struct target *t) {
+    return t->done ? 0 : STORE_PER_READ * t->saved.read_ms + MAILBOX_MS;
+}
+
+static void store_all(struct restore *r) {
+    int64_t rest_ms = ENDING_MS;
+    r->progress = (struct progress){"stored", r->progress.kind, .mailboxes = r->targets_count};
+    for (size_t i = 0; i < r->targets_count; i++)
+        rest_ms += expected_ms(&r->targets[i]);
+    for (size_t i = 0; i < r->targets_count && !r->folder.error.code; i++) {
+        struct target *t = &r->targets[i];
+        r->progress.mailbox++;
+        if (!t->done)
+            restore_mailbox(r, t, rest_ms);
+        rest_ms -= expected_ms(t);
+        t->done = true;
+    }
+    progress_end(&r->progress);
+    for (size_t i = 0; i < r->targets_count && !r->folder.error.code; i++)
+        check_losses(r, &r->targets[i]);
+}
+
+static int create_again(struct restore *r, json_t *gone) {
+    struct definitions_result result = {0};
+    int code = restore_definitions(r, gone, &result);
+    definitions_result_free(&result);
+    for (size_t i = 0; i < r->targets_count; i++) {
+        struct target *t = &r->targets[i];
+        if (!json_object_get(gone, t->saved.name))
+            continue;
+        t->done = false;
+        if (!t->saved.partitions)
+            survey(r, t);
+    }
+    return code;
+}
+
+/* A mailbox can expire in spite of the keeper, while the command is suspended or cut off. */
+static int restore_messages(struct restore *r) {
+    int code = EXIT_DONE;
+    bool repeats = true;
+    for (unsigned round = 1; repeats && code == EXIT_DONE; round++) {
+        struct keeper *keeper = keeper_start(r->cli->client, json_incref(r->expiring));
+        if (round == 1)
+            survey_all(r);
+        store_all(r);
+        json_t *gone = keeper_end(keeper, &r->folder.error), *value;
+        const char *name;
+        repeats = json_object_size(gone) && round < ROUNDS_MAX && !r->folder.error.code;
+        if (repeats)
+            code = create_again(r, gone);
+        json_object_foreach(gone, name, value) {
+            if (!repeats)
+                mailbox_failed(r, name, MR_ENOTFOUND, "it has expired during the restore");
+        }
+        json_decref(gone);
+    }
+    return code;
 }
 
 /* ---- the command ---- */
@@ -197,9 +413,25 @@ static bool index_is_whole(struct restore *r) {
            folder_fail(&r->folder, MR_EINVALID, "%.150s/" FOLDER_INDEX " is damaged", r->folder.path);
 }
 
+static void name_unsaved(struct restore *r) {
+    json_t *all = json_object_get(json_object_get(r->index, "summary"), "left_out");
+    for (size_t i = 0; i < json_array_size(all); i++) {
+        const char *name = json_string_value(json_array_get(all, i));
+        if (name && json_object_get(r->only, name))
+            mailbox_failed(r, name, MR_ENOTFOUND, "the backup has left out its messages");
+        else if (name && !json_object_size(r->only))
+            cli_warn(r->cli, "mailbox %s: the backup has left out its messages", name);
+    }
+}
+
 static int report(const struct restore *r) {
     const mr_error *error = &r->folder.error;
     char text[COUNTED_BYTES], other[COUNTED_BYTES];
+    json_int_t stored = 0, known = 0, changes = (json_int_t)json_array_size(r->definitions.changes);
+    for (size_t i = 0; i < r->targets_count; i++) {
+        stored += (json_int_t)r->targets[i].stored;
+        known += (json_int_t)r->targets[i].known;
+    }
     if (error->code) {
         print_line(stderr, "mailroom restore: %s", error->text);
         print_line(stderr, "mailroom restore: stopped; run it again to continue, which stores nothing twice");
@@ -208,16 +440,16 @@ static int report(const struct restore *r) {
                    counted((int64_t)json_array_size(r->failed), "mailbox", text));
     }
     if (r->cli->json) {
-        json_print(json_pack("{s:I, s:I, s:I, s:O, s:O, s:b, s:o*}", "restored", (json_int_t)r->stored,
-                             "restored_before", (json_int_t)r->known, "changes", (json_int_t)r->changes,
+        json_print(json_pack("{s:I, s:I, s:I, s:I, s:O, s:o, s:O, s:O, s:b, s:o*}", "restored", stored,
+                             "restored_before", known, "changes", changes, "damaged", (json_int_t)r->skipped,
+                             "left_out", r->definitions.left_out, "price", price_json(r->definitions.price),
                              "intact", r->intact, "incomplete", r->failed, "dry_run", r->dry_run, "error",
                              error->code ? json_error(error) : NULL));
     } else if (!error->code) {
-        printf("%s %s and %s\n", r->dry_run ? "would restore" : "restored",
-               counted((int64_t)r->stored, "message", text),
-               counted((int64_t)r->changes, "definition", other));
-        if (r->known)
-            printf("an earlier attempt had restored %s\n", counted((int64_t)r->known, "message", text));
+        printf("%s %s and %s\n", r->dry_run ? "would restore" : "restored", counted(stored, "message", text),
+               counted(changes, "definition", other));
+        if (known)
+            printf("an earlier attempt had restored %s\n", counted(known, "message", text));
         if (json_array_size(r->intact))
             printf("left the messages of %s that still existed; --mailbox NAME adds those of the backup\n",
                    counted((int64_t)json_array_size(r->intact), "mailbox", text));
@@ -233,22 +465,29 @@ static int restore_all(struct restore *r) {
     if (code == EXIT_DONE && !definitions_all_reachable(r->cli, &r->folder.error))
         code = cli_fail(r->cli, &r->folder.error);
     if (code == EXIT_DONE)
-        code = restore_definitions(r);
+        code = restore_definitions(r, r->only, &r->definitions);
+    r->room = (struct room){r->cli->client, r->definitions.price};
+    if (code == EXIT_DONE)
+        code = restore_messages(r);
     if (code != EXIT_DONE)
         return code;
-    restore_messages(r);
+    name_unsaved(r);
     return report(r);
 }
 
 static int run_restore(struct cli *cli, char **argv) {
     struct restore r = {.cli = cli,
                         .only = json_object(),
+                        .expiring = json_object(),
                         .intact = json_array(),
                         .failed = json_array(),
                         .progress = {"read", isatty(STDERR_FILENO) ? PROGRESS_TERMINAL : PROGRESS_LINES}};
     const struct arg args[] = {
         {"--mailbox", ARG_CUSTOM, r.only, .expected = "the name of a mailbox", .parse_custom = add_name},
-        {"--dry-run", ARG_FLAG, &r.dry_run},
+        {"--accept-loss", ARG_FLAG, &r.accepts_loss},
+        {"--again", ARG_FLAG, &r.again},
+        {"--skip-damaged", ARG_FLAG, &r.skips_damage},
+        CONSENT_ARGS(r),
         {.kind = ARG_END}};
     struct positionals p;
     int code = args_parse(cli, args, argv, &p);
@@ -258,6 +497,12 @@ static int run_restore(struct cli *cli, char **argv) {
         r.folder.path = p.items[0];
         code = restore_all(&r);
     }
+    for (size_t i = 0; i < r.targets_count; i++)
+        saved_free(&r.targets[i].saved);
+    free(r.targets);
+    room_free(&r.room);
+    definitions_result_free(&r.definitions);
+    json_decref(r.expiring);
     folder_close(&r.folder);
     json_decref(r.index);
     json_decref(r.only);
@@ -267,11 +512,15 @@ static int run_restore(struct cli *cli, char **argv) {
 }
 
 const struct command command_restore = {
-    "restore", "DIR [--mailbox NAME]... [--dry-run]",
+    "restore", "DIR [--mailbox NAME]... [--accept-loss] [--again] [--skip-damaged]" CONSENT_USAGE,
     "bring back the definitions, users and messages of a backup\n"
     "Subscriptions do not get what they had settled. Can be repeated after an interruption, and stores\n"
-    "nothing twice. A mailbox that has existed since the backup keeps its own messages. Needs an\n"
-    "administrator.\n"
+    "nothing twice. A mailbox that has existed since the backup keeps its own messages. Definitions and\n"
+    "mailboxes whose restore would remove messages are left out. Needs an administrator.\n"
     "  --mailbox NAME  only this mailbox and its bindings, also if it still exists; may be repeated\n"
-    "  --dry-run       change nothing, but read and check all files\n",
+    "  --accept-loss   restore also what makes a limit or time to live remove messages\n"
+    "  --again         store all that a mailbox does not hold now, even if consumers have had it\n"
+    "  --skip-damaged  go on after damaged or missing lines\n"
+    "  --dry-run       change nothing, but check all files, and print what would change\n"
+    "  --yes           with --accept-loss: do not ask; only a terminal is asked\n",
     run_restore};

@@ -1,0 +1,241 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/cli/backup/missing.h"
+
+#include <sodium.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <uthash.h>
+
+#include "base/lineage.h"
+#include "base/states.h"
+#include "base/xalloc.h"
+
+enum method { TAKE_IN_ORDER, TAKE_COMPARED, TAKE_NONE };
+
+struct held { /* messages with equal content */
+    uint64_t fingerprint, count, matched;
+    UT_hash_handle hh;
+};
+
+struct missing_partition {
+    enum method method;
+    uint64_t in_order, compared; /* lines that it has got under each id */
+    bool lost_some, consumed_some;
+    size_t subscriptions;
+    struct held *held;
+    bool holds_last;     /* the backup's last message, at its old offset */
+    bool reused_offsets; /* a later message has an offset of the backup */
+    uint64_t skipped;    /* so many first lines are not missing */
+    uint64_t read, absent;
+};
+
+static uint64_t mix(uint64_t hash, const void *data, size_t size) {
+    unsigned char key[crypto_shorthash_KEYBYTES] = {0};
+    memcpy(key, &hash, sizeof hash);
+    crypto_shorthash((unsigned char *)&hash, size ? data : "", size, key);
+    return hash;
+}
+
+/* A message that is only retained does not stand for one that must be delivered. */
+static uint64_t fingerprint(const mr_publication *m, bool only_retained) {
+    uint64_t hash = mix(mix(only_retained, m->payload, m->payload_size), m->key, m->key_size);
+    for (size_t i = 0; i < m->headers_count; i++)
+        hash = mix(hash, m->headers[i].value, m->headers[i].value_size);
+    return mix(hash, m->id, m->id ? strlen(m->id) : 0);
+}
+
+static struct held *held_find(const struct missing_partition *p, uint64_t print) {
+    struct held *h;
+    HASH_FIND(hh, p->held, &print, sizeof print, h);
+    return h;
+}
+
+/* ---- reading the missing lines ---- */
+
+struct filter {
+    struct missing *missing;
+    saved_visit visit;
+    void *ctx;
+    bool stopped;
+};
+
+static bool is_missing(struct missing_partition *p, const struct record *line) {
+    bool skipped = p->read++ < p->skipped;
+    if (p->method != TAKE_COMPARED)
+        return p->method == TAKE_IN_ORDER && !skipped;
+    struct held *h = held_find(p, fingerprint(&line->message, line->settled_count >= p->subscriptions));
+    return (!h || h->matched++ >= h->count) && !skipped;
+}
+
+static bool filter_line(void *ctx, const struct record *line) {
+    struct filter *f = ctx;
+    f->stopped = is_missing(&f->missing->partitions[line->partition], line) && !f->visit(f->ctx, line);
+    return !f->stopped;
+}
+
+void missing_read(struct missing *m, saved_visit visit, void *ctx, mr_error *error) {
+    struct filter f = {m, visit, ctx};
+    for (uint32_t i = 0; i < m->saved->partitions_count; i++) {
+        m->partitions[i].read = 0;
+        for (struct held *h = m->partitions[i].held; h; h = h->hh.next)
+            h->matched = 0;
+    }
+    if (!saved_read(m->saved, filter_line, &f) && !f.stopped)
+        *error = (mr_error){.code = MR_EIO, .text = "its file has changed during the restore"};
+}
+
+/* ---- what the partitions have ---- */
+
+bool missing_is_original(const struct saved *s, const mr_mailbox_info *live) {
+    return live && live->id == s->id && live->cluster_id == s->cluster;
+}
+
+static void ask_partition(struct missing *m, uint32_t number, mr_error *error) {
+    struct missing_partition *p = &m->partitions[number];
+    const mr_partition_info *live = m->live->partitions[number];
+    if (mr_restore_continue(m->in_order, number, &p->in_order, error) == MR_OK)
+        mr_restore_continue(m->compared, number, &p->compared, error);
+    p->subscriptions = live->subscriptions_count;
+    for (size_t i = 0; i < live->subscriptions_count; i++) {
+        const mr_subscription_state *s = live->subscriptions[i];
+        p->lost_some |= s->dropped || s->expired || s->purged;
+        p->consumed_some |= s->acked || s->dead;
+    }
+}
+
+static int note_held(void *ctx, const mr_peeked *message) {
+    struct missing *m = ctx;
+    struct missing_partition *p = &m->partitions[message->partition];
+    const struct saved_partition *saved = &m->saved->partitions[message->partition];
+    const mr_publication content = record_publication(message);
+    uint64_t print = fingerprint(&content, message->settled_count >= p->subscriptions);
+    struct held *h = held_find(p, print);
+    if (!h) {
+        h = xcalloc(1, sizeof *h);
+        h->fingerprint = print;
+        HASH_ADD(hh, p->held, fingerprint, sizeof print, h);
+    }
+    h->count++;
+    if (!state_is(message->state, STATE_SCHEDULED) && message->offset < saved->end) {
+        p->holds_last |= message->offset + 1 == saved->end && message->time_us == saved->last_time_us;
+        p->reused_offsets |= message->time_us > saved->last_time_us;
+    }
+    return 0;
+}
+
+/* ---- the choice ---- */
+
+static bool has_skipped_lines(const struct saved_partition *saved) {
+    return saved->early_lines < saved->lines;
+}
+
+static void choose_by_counts(const struct missing *m, struct missing_partition *p,
+                             const struct saved_partition *saved) {
+    uint64_t stored = p->in_order + p->compared;
+    bool rechecks = m->again || (stored && p->lost_some);
+    bool has_all = stored >= saved->lines && (p->in_order <= saved->early_lines || !p->consumed_some);
+    if (!saved->lines || (has_all && !rechecks))
+        p->method = TAKE_NONE;
+    else if (rechecks || p->compared || has_skipped_lines(saved))
+        p->method = TAKE_COMPARED;
+    if (!rechecks)
+        p->skipped = p->in_order < saved->early_lines ? p->in_order : saved->early_lines;
+}
+
+/* A partition of the backup's mailbox, in a cluster that may have been recovered since. */
+static bool may_have_survived(const struct missing *m, const struct missing_partition *p) {
+    return !m->chosen && m->live && m->live->id == m->saved->id && m->live->cluster_id != m->saved->cluster &&
+           p->method != TAKE_NONE && !p->in_order && !p->compared;
+}
+
+static void read_live(struct missing *m, mr_error *error) {
+    const struct saved *s = m->saved;
+    uint64_t *ends = xcalloc(s->partitions_count, sizeof *ends);
+    bool recovered = lineage_is_shared(m->live->cluster_id, s->cluster);
+    mr_mailbox_read_from(s->cli->client, s->name, ends, s->partitions_count, MR_READ_SCHEDULED, note_held, m,
+                         MR_TIMEOUT_DEFAULT, error);
+    for (uint32_t i = 0; i < s->partitions_count; i++) {
+        struct missing_partition *p = &m->partitions[i];
+        bool log_goes_on = s->partitions[i].end && ends[i] >= s->partitions[i].end && !p->reused_offsets;
+        if (!may_have_survived(m, p))
+            continue;
+        if (p->holds_last || (recovered && log_goes_on)) {
+            p->method = TAKE_NONE;
+            m->survived = true;
+        } else if (recovered && p->held) { /* its replica may have been behind */
+            p->method = TAKE_COMPARED;
+        }
+    }
+    free(ends);
+}
+
+static bool count_absent(void *ctx, const struct record *line) {
+    struct missing *m = ctx;
+    m->partitions[line->partition].absent++;
+    return true;
+}
+
+static void conclude(struct missing *m, struct missing_partition *p, const struct saved_partition *saved) {
+    uint64_t stored = p->in_order + p->compared, doubtful = 0;
+    uint64_t never_stored = saved->lines > stored ? saved->lines - stored : 0;
+    if (p->method == TAKE_COMPARED && p->absent > never_stored && p->consumed_some && !m->again) {
+        doubtful = p->absent - never_stored;
+        p->method = p->compared || has_skipped_lines(saved) ? TAKE_NONE : TAKE_IN_ORDER;
+        p->skipped = p->in_order;
+    }
+    if (p->method != TAKE_COMPARED)
+        p->absent = p->method == TAKE_IN_ORDER ? never_stored : 0;
+    m->count += p->absent;
+    m->doubtful += doubtful;
+    m->known += stored < saved->lines - p->absent ? stored : saved->lines - p->absent;
+}
+
+void missing_find(struct missing *m, const uint8_t backup[MR_BACKUP_ID_BYTES], mr_error *error) {
+    const struct saved *s = m->saved;
+    uint8_t second[MR_BACKUP_ID_BYTES];
+    bool needs_live = false, compares = false;
+    memcpy(second, backup, sizeof second);
+    second[0] ^= 1;
+    m->partitions = xcalloc(s->partitions_count, sizeof *m->partitions);
+    if (m->live && !mr_restore_open(s->cli->client, s->name, backup, MR_TIMEOUT_DEFAULT, &m->in_order, error))
+        mr_restore_open(s->cli->client, s->name, second, MR_TIMEOUT_DEFAULT, &m->compared, error);
+    for (uint32_t i = 0; i < s->partitions_count && !error->code; i++) {
+        struct missing_partition *p = &m->partitions[i];
+        if (m->live && s->partitions[i].lines)
+            ask_partition(m, i, error);
+        choose_by_counts(m, p, &s->partitions[i]);
+        needs_live |= p->method == TAKE_COMPARED || may_have_survived(m, p);
+    }
+    if (needs_live && m->live && !error->code)
+        read_live(m, error);
+    for (uint32_t i = 0; i < s->partitions_count; i++)
+        compares |= m->partitions[i].method == TAKE_COMPARED;
+    if (compares && !error->code)
+        missing_read(m, count_absent, m, error);
+    for (uint32_t i = 0; i < s->partitions_count && !error->code; i++)
+        conclude(m, &m->partitions[i], &s->partitions[i]);
+}
+
+/* ---- storing ---- */
+
+bool missing_store(struct missing *m, const struct record *line) {
+    mr_restore *to = m->partitions[line->partition].method == TAKE_COMPARED ? m->compared : m->in_order;
+    return !mr_restore_add(to, line->partition, &line->message, line->settled, line->settled_count, NULL);
+}
+
+void missing_close(struct missing *m, mr_error *error) {
+    if (m->in_order)
+        mr_restore_close(m->in_order, NULL, error->code ? NULL : error);
+    if (m->compared)
+        mr_restore_close(m->compared, NULL, error->code ? NULL : error);
+    for (uint32_t i = 0; i < m->saved->partitions_count; i++) {
+        struct held *h = m->partitions[i].held, *next;
+        HASH_CLEAR(hh, m->partitions[i].held);
+        for (; h; h = next) {
+            next = h->hh.next;
+            free(h);
+        }
+    }
+    free(m->partitions);
+}

@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Which lines of a backup a mailbox lacks, and how to store each of them once.
+ *
+ * A partition remembers how many lines it has got under the backup's id, so a repeat usually goes on after
+ * those. That count says too little once lines were skipped or messages were dropped. Then the lines are
+ * compared with the messages that the partition holds, and the missing ones are stored under a second id.
+ */
+#ifndef MAILROOM_CLI_BACKUP_MISSING_H
+#define MAILROOM_CLI_BACKUP_MISSING_H
+
+#include "client/cli/backup/saved.h"
+
+struct missing {
+    struct saved *saved;
+    const mr_mailbox_info *live; /* NULL: a dry run has not created the mailbox */
+    bool chosen;                 /* also add to partitions that have survived */
+    bool again;                  /* also add what consumers may have settled */
+
+    /* from missing_find */
+    uint64_t count;
+    uint64_t known;    /* lines that an earlier attempt has stored */
+    uint64_t doubtful; /* lines that were either consumed or lost since then */
+    bool survived;     /* some partitions are left alone */
+    struct missing_partition *partitions;
+    mr_restore *in_order, *compared;
+};
+
+/* True: the backup was made from this mailbox, in this cluster. */
+bool missing_is_original(const struct saved *s, const mr_mailbox_info *live);
+
+/* Changes nothing. Call missing_close in any case. */
+void missing_find(struct missing *m, const uint8_t backup[MR_BACKUP_ID_BYTES], mr_error *error);
+void missing_read(struct missing *m, saved_visit visit, void *ctx, mr_error *error);
+/* For a line from missing_read. False: missing_close has the error. */
+bool missing_store(struct missing *m, const struct record *line);
+/* Waits until all is stored. An earlier error stays. */
+void missing_close(struct missing *m, mr_error *error);
+
+#endif

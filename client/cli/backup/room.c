@@ -1,0 +1,221 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/cli/backup/room.h"
+
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/xalloc.h"
+#include "model/dead_letter_key.h"
+#include "model/route.h"
+
+enum {
+    MESSAGE_FIXED_BYTES = 9, /* these two as in batch.h */
+    HEADER_FIXED_BYTES = 4,
+    DEATH_BYTES = 512 /* about what a dead letter's history adds */
+};
+
+struct amount {
+    uint64_t messages, bodies, bytes;
+};
+
+struct load { /* of a partition */
+    struct amount waiting, retained;
+};
+
+struct tally {
+    struct mailbox_settings settings;
+    size_t subscriptions;
+    int64_t rest_ms;
+    struct load *live, *added;
+    struct amount expiring;
+};
+
+int64_t room_ttl_ms(const struct mailbox_settings *s, int64_t own_ms) {
+    return s->ttl_zero ? 1 : ttl_shorter(duration_ms(s->ttl), own_ms);
+}
+
+bool room_drops_oldest(const struct mailbox_settings *s) {
+    return s->overflow == OVERFLOW_DROP_OLDEST && (s->max_messages || s->max_bytes || s->limit_zero);
+}
+
+__attribute__((format(printf, 2, 3))) static void refuse(struct room *r, const char *format, ...) {
+    va_list args;
+    va_start(args, format);
+    vsnprintf(r->obstacle, sizeof r->obstacle, format, args);
+    va_end(args);
+}
+
+/* ---- counting ---- */
+
+static void amount_add(struct amount *a, const mr_publication *m) {
+    a->messages++;
+    a->bodies += m->payload_size;
+    a->bytes += MESSAGE_FIXED_BYTES + m->payload_size + m->key_size + (m->id ? strlen(m->id) : 0);
+    for (size_t i = 0; i < m->headers_count; i++)
+        a->bytes += HEADER_FIXED_BYTES + strlen(m->headers[i].name) + m->headers[i].value_size;
+}
+
+/* True: the message will be ready during the restore. wait_ms: until it is due. */
+static bool load_add(const struct tally *t, struct load *l, const mr_publication *m, size_t settled,
+                     int64_t wait_ms) {
+    bool retained = settled && settled >= t->subscriptions, due = wait_ms <= t->rest_ms;
+    if (due || !t->settings.limit_ready)
+        amount_add(retained ? &l->retained : &l->waiting, m);
+    return due && !retained;
+}
+
+static int64_t wait_ms_of(const mr_publication *m) {
+    return m->at_us > wall_us() ? duration_ms(m->at_us - wall_us()) : 0;
+}
+
+static int count_live(void *ctx, const mr_peeked *message) {
+    struct tally *t = ctx;
+    const mr_publication m = record_publication(message);
+    if (message->partition < t->settings.partitions)
+        load_add(t, &t->live[message->partition], &m, message->settled_count, wait_ms_of(&m));
+    return 0;
+}
+
+static bool count_added(void *ctx, const struct record *line) {
+    struct tally *t = ctx;
+    const mr_publication *m = &line->message;
+    int64_t ttl_ms = room_ttl_ms(&t->settings, m->ttl_ms), wait_ms = wait_ms_of(m);
+    bool ready = load_add(t, &t->added[line->partition], m, line->settled_count, wait_ms);
+    if (ready && ttl_ms && ttl_ms <= t->rest_ms - wait_ms)
+        amount_add(&t->expiring, m);
+    return true;
+}
+
+/* Counts what the mailbox holds. live may be NULL. */
+static void tally_begin(struct room *r, struct tally *t, const mr_mailbox_info *live, mr_error *error) {
+    const struct mailbox_settings *s = &t->settings;
+    t->live = xcalloc(s->partitions, sizeof *t->live);
+    t->added = xcalloc(s->partitions, sizeof *t->added);
+    t->subscriptions = live ? live->partitions[0]->subscriptions_count : 1;
+    if (live && (room_drops_oldest(s) || s->retain_bytes))
+        mr_mailbox_read(r->client, live->name, NULL, count_live, t, MR_TIMEOUT_DEFAULT, error);
+    for (size_t i = 0; live && i < live->partitions_count && i < s->partitions; i++)
+        if (live->partitions[i]->bytes > t->live[i].waiting.bytes) /* with the headers of its batches */
+            t->live[i].waiting.bytes = live->partitions[i]->bytes;
+}
+
+static void tally_free(struct tally *t) {
+    free(t->live);
+    free(t->added);
+}
+
+/* ---- limits ---- */
+
+static bool exceeds_share(const struct tally *t, uint32_t partition, uint64_t used, uint64_t limit) {
+    uint64_t share = limit / t->settings.partitions + (partition < limit % t->settings.partitions);
+    return limit && used > (share ? share : 1);
+}
+
+/* The setting that would remove messages; NULL: none. */
+static const char *exceeded_limit(const struct tally *t) {
+    const struct mailbox_settings *s = &t->settings;
+    for (uint32_t i = 0; i < s->partitions; i++) {
+        const struct amount *live = &t->live[i].waiting, *added = &t->added[i].waiting;
+        uint64_t retained = t->live[i].retained.bytes, more = t->added[i].retained.bytes;
+        uint64_t bytes = s->limit_ready ? live->bodies + added->bodies : live->bytes + added->bytes;
+        bool holds_none = !s->max_messages && !s->max_bytes;
+        if (s->retain_bytes && retained && more && retained + more > s->retain_bytes)
+            return "retain";
+        if (!room_drops_oldest(s) || !added->messages)
+            continue;
+        if (holds_none || exceeds_share(t, i, live->messages + added->messages, s->max_messages))
+            return "max-messages";
+        if (exceeds_share(t, i, bytes, s->max_bytes))
+            return "max-bytes";
+    }
+    return NULL;
+}
+
+/* ---- messages that expire as dead letters ---- */
+
+/* False: there is no such mailbox. */
+static bool check_target(struct room *r, const char *address, struct amount letters, mr_error *error) {
+    const mr_resolved *target = NULL;
+    const mr_mailbox_info *live = NULL;
+    struct tally t = {0};
+    bool exists = mr_mailbox_resolve(r->client, address, MR_TIMEOUT_DEFAULT, &target, error) == MR_OK &&
+                  price_settings(r->price, target->mailbox, &t.settings, error);
+    if (exists && room_drops_oldest(&t.settings)) {
+        if (target->settings)
+            mr_mailbox_show(r->client, target->mailbox, MR_TIMEOUT_DEFAULT, &live, error);
+        tally_begin(r, &t, live, error);
+        letters.bytes += letters.messages * DEATH_BYTES;
+        for (uint32_t i = 0; i < t.settings.partitions; i++) /* any one may get them all */
+            t.added[i].waiting = letters;
+        if (exceeded_limit(&t))
+            refuse(r, "its messages would expire into %s, whose %s would then drop messages", target->mailbox,
+                   exceeded_limit(&t));
+        tally_free(&t);
+    }
+    if (error->code == MR_ENOTFOUND)
+        error->code = MR_OK;
+    mr_info_free(target);
+    mr_info_free(live);
+    return exists;
+}
+
+/* False: the dead letters would reach no mailbox. */
+static bool check_exchange(struct room *r, const struct tally *t, mr_error *error) {
+    const struct mailbox_settings *s = &t->settings;
+    const struct route_message keyed = {.key = dead_letter_key_read(s->dead_letter_key)};
+    struct routes routes = {0};
+    bool has_key = s->dead_letter_key[0], reached = !has_key && route_is_default(s->dead_letter_exchange);
+    if (!r->has_exchanges)
+        exchanges_fetch(r->client, &r->exchanges, error);
+    r->has_exchanges = true;
+    if (has_key)
+        route_targets(&r->exchanges, s->dead_letter_exchange, &keyed, &routes);
+    if (!reached && (!has_key || routes.by_headers))
+        route_targets(&r->exchanges, s->dead_letter_exchange, NULL, &routes);
+    for (size_t i = 0; i < routes.count && !error->code; i++)
+        reached |= check_target(r, routes.items[i].mailbox, t->expiring, error);
+    routes_free(&routes);
+    return reached;
+}
+
+/* exists false: a dry run, which has not created the bindings either. */
+static void check_expiry(struct room *r, const struct tally *t, bool exists, mr_error *error) {
+    const struct mailbox_settings *s = &t->settings;
+    char text[COUNTED_BYTES];
+    bool kept =
+        s->dead_letter_on & DEAD_LETTER_ON_EXPIRED && (s->dead_letter[0] || s->dead_letter_exchange[0]);
+    if (kept && s->dead_letter_exchange[0])
+        kept = check_exchange(r, t, error) || s->keeps_unrouted || !exists;
+    else if (kept) /* the dead letters wait for a missing mailbox */
+        check_target(r, s->dead_letter, t->expiring, error);
+    if (!kept)
+        refuse(r, "the time to live (ttl) of %s would end during the restore",
+               counted((int64_t)t->expiring.messages, "message", text));
+}
+
+bool room_suffices(struct room *r, struct missing *m, int64_t rest_ms, mr_error *error) {
+    struct tally t = {.rest_ms = rest_ms};
+    char text[COUNTED_BYTES];
+    r->obstacle[0] = 0;
+    if (!price_settings(r->price, m->saved->name, &t.settings, error))
+        return false;
+    int64_t ttl_ms = room_ttl_ms(&t.settings, m->saved->ttl_ms);
+    bool may_expire = ttl_ms && ttl_ms <= rest_ms;
+    if (!may_expire && !room_drops_oldest(&t.settings) && !t.settings.retain_bytes)
+        return true;
+    tally_begin(r, &t, m->live, error);
+    if (!error->code)
+        missing_read(m, count_added, &t, error);
+    if (exceeded_limit(&t))
+        refuse(r, "with %s more, its %s would drop messages", counted((int64_t)m->count, "message", text),
+               exceeded_limit(&t));
+    else if (t.expiring.messages && !error->code)
+        check_expiry(r, &t, m->live, error);
+    tally_free(&t);
+    return !r->obstacle[0] && !error->code;
+}
+
+void room_free(struct room *r) {
+    exchanges_free(&r->exchanges);
+}

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "client/cli/backup/saved.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/xalloc.h"
+
+enum { DAMAGES_PRINTED_MAX = 100 };
+
+struct pass {
+    struct saved *saved;
+    struct reader reader;
+    bool surveys;
+    uint64_t damages;
+};
+
+static void note_damage(struct pass *p, int code, const char *text) {
+    struct saved *s = p->saved;
+    char line[32] = "";
+    if (!p->surveys)
+        return;
+    s->damage = code;
+    if (p->reader.input.line)
+        snprintf(line, sizeof line, ", line %" PRIu64, p->reader.input.line);
+    if (p->damages++ < DAMAGES_PRINTED_MAX)
+        print_line(stderr, "mailroom restore: mailbox %s: %s%s: %s", s->name, s->path, line, text);
+}
+
+static struct pass *pass_open(struct saved *s, bool surveys) {
+    struct pass *p = xcalloc(1, sizeof *p);
+    p->saved = s;
+    p->surveys = surveys;
+    p->reader.allows_gaps = s->skips_damage;
+    p->reader.ended = !reader_open(&p->reader, s->path);
+    if (p->reader.ended)
+        note_damage(p, MR_EIO, input_error(&p->reader.input));
+    return p;
+}
+
+static void pass_close(struct pass *p) {
+    reader_close(&p->reader);
+    free(p);
+}
+
+static const char *flaw_of(const struct pass *p) {
+    const struct record *line = &p->reader.record;
+    if (line->unknown)
+        return "damaged: it has an unknown field";
+    if (line->misplaced || line->partition >= p->saved->partitions_count)
+        return "damaged: its partition or offset is wrong";
+    return NULL;
+}
+
+/* The next sound line; NULL: the end. */
+static const struct record *pass_next(struct pass *p, size_t message_limit) {
+    struct reader *in = &p->reader;
+    while (!in->ended) {
+        in->error.code = MR_OK;
+        bool parsed = reader_next(in, message_limit);
+        if (parsed && !flaw_of(p)) {
+            if (in->after_gap && !p->damages)
+                note_damage(p, MR_EINVALID, "lines before it are missing");
+            if (in->record.has_offset) /* whatever this machine's clock says */
+                in->record.message.at_us = 0;
+            return &in->record;
+        }
+        if (parsed)
+            note_damage(p, MR_EINVALID, flaw_of(p));
+        else if (in->error.code)
+            note_damage(p, in->error.code, in->error.text);
+        in->ended |= !p->saved->skips_damage;
+    }
+    return NULL;
+}
+
+static void count_line(struct saved *s, const struct record *line) {
+    struct saved_partition *p = &s->partitions[line->partition];
+    s->lines++;
+    p->lines++;
+    p->early_lines += !s->damage;
+    if (line->has_offset && line->offset >= p->end) {
+        p->end = line->offset + 1;
+        p->last_time_us = line->time_us;
+    }
+    s->ttl_ms = ttl_shorter(s->ttl_ms, line->message.ttl_ms);
+}
+
+void saved_survey(struct saved *s, struct progress *progress) {
+    size_t limit = cli_message_limit(s->cli);
+    int64_t began = now_ms();
+    struct pass *p = pass_open(s, true);
+    s->partitions = xcalloc(s->partitions_count, sizeof *s->partitions);
+    for (const struct record *line; (line = pass_next(p, limit));) {
+        count_line(s, line);
+        progress->messages++;
+        progress->bytes += line->message.payload_size;
+        progress_show(progress);
+    }
+    if (!s->damage && s->lines != s->messages)
+        note_damage(p, MR_EINVALID, "damaged: it has not as many messages as the index says");
+    pass_close(p);
+    s->read_ms = now_ms() - began;
+}
+
+bool saved_read(struct saved *s, saved_visit visit, void *ctx) {
+    size_t limit = cli_message_limit(s->cli);
+    struct pass *p = pass_open(s, false);
+    uint64_t count = 0;
+    for (const struct record *line; (line = pass_next(p, limit)) && visit(ctx, line);)
+        count++;
+    pass_close(p);
+    return count == s->lines;
+}
+
+void saved_free(struct saved *s) {
+    free(s->path);
+    free(s->partitions);
+}

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+/* One mailbox of a backup, as a restore reads it: first to check and count its lines, then to use them. */
+#ifndef MAILROOM_CLI_BACKUP_SAVED_H
+#define MAILROOM_CLI_BACKUP_SAVED_H
+
+#include "client/cli/backup/lines.h"
+
+struct saved_partition {
+    uint64_t lines;       /* that are sound */
+    uint64_t early_lines; /* of these, before the file's first damage */
+    uint64_t end;         /* the offset after its last message */
+    int64_t last_time_us; /* when that message was stored */
+};
+
+struct saved {
+    struct cli *cli;
+    const char *name;
+    char *path;
+    uint64_t id, cluster, messages; /* as the index has them */
+    uint32_t partitions_count;
+    bool skips_damage;
+
+    /* from saved_survey */
+    struct saved_partition *partitions;
+    uint64_t lines;
+    int damage;     /* the code of the latest; 0: none */
+    int64_t ttl_ms; /* the shortest that a message has; 0: none */
+    int64_t read_ms;
+};
+
+/* False: stop reading. */
+typedef bool (*saved_visit)(void *ctx, const struct record *line);
+
+/* Prints each damage. */
+void saved_survey(struct saved *s, struct progress *progress);
+/* Visits the lines that the survey has counted. False: not all of them. */
+bool saved_read(struct saved *s, saved_visit visit, void *ctx);
+void saved_free(struct saved *s);
+
+/* The shorter of two times to live; 0: none. */
+static inline int64_t ttl_shorter(int64_t a, int64_t b) {
+    return a && (!b || a < b) ? a : b;
+}
+
+#endif

@@ -1,0 +1,158 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A restore only adds: limits, times to live, repeats, damaged lines and recovered clusters."""
+
+import os
+import re
+import signal
+
+import harness
+from restore_test import consume, publish, waiting
+
+
+class OneNode(harness.Case):
+    shared = {}
+
+    def define(self, text):
+        for mailbox in self.cluster.json('mailbox list')['mailboxes']:
+            self.cluster.cli('mailbox delete', mailbox['name'], check=False)
+        self.cluster.cli('definitions apply -', input=f'mailboxes: {text}')
+
+    def back_up_and_delete(self, *mailboxes):
+        self.cluster.cli('backup', self.name)
+        for name in mailboxes:
+            self.cluster.cli('mailbox delete', name)
+
+    def restore(self, options=''):
+        return self.cluster.json(f'restore {self.name} {options}')
+
+    def refused(self, pattern, options=''):
+        for more in '--dry-run', '':
+            result = self.cluster.cli(f'restore {self.name} {options} {more}', check=False)
+            self.assertEqual(result.returncode, 1, result.stderr)
+            self.assertRegex(result.stderr, pattern)
+
+    def file(self, mailbox):
+        return next((self.cluster.folder / self.name).glob(f'*/*-{mailbox}.jsonl'))
+
+    def test_an_older_limit_needs_the_option(self):
+        self.define('{q: {limit-ready: true, overflow: drop-oldest, max-messages: 2}}')
+        self.back_up_and_delete()
+        self.cluster.cli('mailbox update q --max-messages 0')
+        live = publish(self.cluster, 'q', 5)
+        self.assertEqual(len(self.restore()['left_out']), 1)
+        self.assertEqual(self.restore('--accept-loss --dry-run')['price']['removed'], 3)
+        self.assertEqual(waiting(self.cluster, 'q'), live)
+        self.restore('--accept-loss')
+        harness.until(lambda: waiting(self.cluster, 'q') == live[3:])
+
+    def test_live_messages_keep_their_room(self):
+        for limit in 'max-messages: 8', 'max-bytes: 24B':
+            self.define(f'{{q: {{limit-ready: true, overflow: drop-oldest, {limit}}}, z: }}')
+            saved, other = publish(self.cluster, 'q', 5), publish(self.cluster, 'z', 1)
+            self.back_up_and_delete('q', 'z')
+            self.cluster.cli('definitions apply -', input='mailboxes: {q: {limit-ready: true}}')
+            live = publish(self.cluster, 'q', 4, first=5)
+            self.refused(f'q: left out.*{limit.split(":")[0]}.*--accept-loss')
+            self.assertEqual((waiting(self.cluster, 'q'), waiting(self.cluster, 'z')), (live, other))
+            consume(self.cluster, 'q', 1)
+            self.assertEqual([self.restore()['restored'] for _ in range(2)], [5, 0])
+            self.assertEqual(waiting(self.cluster, 'q'), live[1:] + saved)
+
+    def test_a_repeat_brings_back_what_was_dropped_or_fails(self):
+        self.define('{q: {limit-ready: true, overflow: drop-oldest}}')
+        saved = publish(self.cluster, 'q', 5) + publish(self.cluster, 'q', 5, '--header', 'a=b', '--ttl', '1h')
+        saved += publish(self.cluster, 'q', 5)
+        self.back_up_and_delete('q')
+        self.cluster.cli('policy set cap q --max-messages 3')
+        self.refused('left out')
+        self.restore('--accept-loss')
+        harness.until(lambda: len(waiting(self.cluster, 'q')) == 3)
+        self.refused('left out')
+        self.cluster.cli('policy delete cap')
+        self.assertEqual([self.restore()['restored'] for _ in range(2)], [12, 0])
+        self.assertCountEqual(waiting(self.cluster, 'q'), saved)
+        consume(self.cluster, 'q', 1)
+        self.cluster.cli('mailbox purge q')
+        self.refused('lacks 15 messages.*--again')
+        self.assertEqual([self.restore('--again')['restored'] for _ in range(2)], [15, 0])
+        self.assertEqual(waiting(self.cluster, 'q'), saved)
+
+    def test_messages_may_expire_only_into_a_mailbox_with_room(self):
+        self.define('{q: , dead: {overflow: drop-oldest, max-messages: 3}}')
+        saved = publish(self.cluster, 'q', 3)
+        publish(self.cluster, 'dead', 1)
+        self.back_up_and_delete('q')
+        self.cluster.cli('mailbox create q --ttl 10ms')
+        self.refused('time to live.*--accept-loss')
+        self.cluster.cli('mailbox update q --dead-letter dead --dead-letter-on expired')
+        self.refused('expire into dead')
+        consume(self.cluster, 'dead', 1)
+        self.restore()
+        harness.until(lambda: waiting(self.cluster, 'dead') == saved and not waiting(self.cluster, 'q'))
+        self.assertEqual(self.restore()['restored'], 0)
+
+    def test_a_mailbox_outlasts_a_suspended_restore(self):
+        self.define('{q: , z: }')
+        saved = publish(self.cluster, 'q', 3)
+        publish(self.cluster, 'z', 1)
+        self.back_up_and_delete('q')
+        self.cluster.cli('mailbox delete z')
+        self.cluster.cli('policy set brief q --expires 3s')
+        self.addCleanup(self.cluster.cli, 'policy delete brief')
+        file = self.file('z')
+        whole = file.rename(file.with_suffix('.whole'))
+        os.mkfifo(file)
+        restore = self.cluster.background('restore', self.name)
+        with file.open('w') as pipe:
+            restore.send_signal(signal.SIGSTOP)
+            pipe.write(whole.read_text())
+        whole.rename(file)
+        harness.until(lambda: self.cluster.cli('mailbox show q', check=False).returncode)
+        restore.send_signal(signal.SIGCONT)
+        self.assertEqual(restore.wait(harness.PATIENCE), 0)
+        self.assertEqual(waiting(self.cluster, 'q'), saved)
+
+    def test_damaged_lines_are_skipped_and_can_follow_later(self):
+        self.define('{q: {partitions: 2, route: key}}')
+        saved = publish(self.cluster, 'q', 10, '--key', 'k')
+        self.back_up_and_delete('q')
+        whole = self.file('q').read_text()
+        lines = whole.splitlines(keepends=True)
+        lines[2] = re.sub(r'(?<="partition":)\d', lambda digit: str(1 - int(digit[0])), lines[2])
+        lines[4], lines[6], lines[8] = '{"\0\n', '', lines[8] * 2
+        self.file('q').write_text(''.join(lines))
+        self.refused('line 3: damaged.*\n.*--skip-damaged')
+        results = [self.restore('--skip-damaged') for _ in range(2)]
+        self.assertEqual([(result['restored'], result['damaged']) for result in results], [(5, 3), (0, 3)])
+        self.file('q').write_text(whole)
+        self.restore()
+        self.assertCountEqual(waiting(self.cluster, 'q'), saved)
+
+    def test_an_import_can_leave_out_known_ids(self):
+        self.define('{q: {dedup-window: 1h}}')
+        results = [self.cluster.json(f'mailbox import q {option}', input='{"body": "", "id": "a"}')
+                   for option in ('--skip-known-ids', '--skip-known-ids', '')]
+        self.assertEqual([(r['imported'], r['duplicates']) for r in results], [(1, 0), (0, 1), (1, 0)])
+
+
+class Recovered(harness.Case):
+    def test_only_lost_partitions_are_restored(self):
+        cluster = self.start(3)
+        cluster.cli('mailbox create spread --partitions 6 --replicas 1 --route key')
+        cluster.cli('mailbox import spread', input=''.join(f'{{"key":"{i}","body":"{i}"}}\n' for i in range(60)))
+        cluster.cli('mailbox create done --replicas 1')
+        publish(cluster, 'done', 3)
+        cluster.cli('backup saved')
+        consume(cluster, 'done', 3)
+        survivor = cluster.leader('done')
+        cluster.kill()
+        harness.run([harness.MAILROOMD, '--config', survivor.config_file, '--recover-cluster', '--accept-loss'])
+        survivor.start()
+        lost = 60 - len(waiting(cluster, 'spread'))
+        self.assertTrue(0 < lost < 60)
+        self.assertEqual([cluster.json('restore saved')['restored'] for _ in range(2)], [lost, 0])
+        self.assertCountEqual(waiting(cluster, 'spread'), map(str, range(60)))
+
+
+if __name__ == '__main__':
+    harness.main()
