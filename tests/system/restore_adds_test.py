@@ -50,13 +50,22 @@ class OneNode(harness.Case):
             self.define(f'{{q: {{limit-ready: true, overflow: drop-oldest, {limit}}}, z: }}')
             saved, other = publish(self.cluster, 'q', 5), publish(self.cluster, 'z', 1)
             self.back_up_and_delete('q', 'z')
-            self.cluster.cli('definitions apply -', input='mailboxes: {q: {limit-ready: true}}')
+            self.cluster.cli('definitions apply -', input='mailboxes: {q: {limit-ready: true, max-bytes: 1MiB}}')
             live = publish(self.cluster, 'q', 4, first=5)
             self.refused(f'q: left out.*{limit.split(":")[0]}.*--accept-loss')
             self.assertEqual((waiting(self.cluster, 'q'), waiting(self.cluster, 'z')), (live, other))
             consume(self.cluster, 'q', 1)
             self.assertEqual([self.restore()['restored'] for _ in range(2)], [5, 0])
             self.assertEqual(waiting(self.cluster, 'q'), live[1:] + saved)
+
+    def test_messages_from_before_a_byte_limit_keep_their_room(self):
+        self.define('{q: {limit-ready: true, overflow: drop-oldest}}')
+        publish(self.cluster, 'q', 1, padding='.' * 980)
+        self.back_up_and_delete()
+        consume(self.cluster, 'q', 1)
+        publish(self.cluster, 'q', 2)
+        self.cluster.cli('mailbox update q --max-bytes 1000')
+        self.refused('left out.*max-bytes', '--mailbox q')
 
     def test_a_repeat_brings_back_what_was_dropped_or_fails(self):
         self.define('{q: {limit-ready: true, overflow: drop-oldest}}')

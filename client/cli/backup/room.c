@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/xalloc.h"
+#include "client/lib/settings_public.h"
 #include "model/dead_letter_key.h"
 #include "model/route.h"
 
@@ -132,6 +133,24 @@ static const char *exceeded_limit(const struct tally *t) {
     return NULL;
 }
 
+/* Messages that were stored before a queue had max-bytes weigh more than their bodies. So the leaders are
+ * asked whether the live ones fit into the room that the restore leaves them. */
+static bool displaces_live(struct room *r, const struct tally *t, const char *name, mr_error *error) {
+    const mr_price *price = NULL;
+    mr_settings rest;
+    uint64_t added = 0;
+    for (uint32_t i = 0; i < t->settings.partitions; i++)
+        added += t->added[i].waiting.bodies;
+    if (!room_drops_oldest(&t->settings) || !t->settings.limit_ready || added >= t->settings.max_bytes)
+        return false;
+    settings_to_public(&t->settings, &rest);
+    rest.max_bytes -= added;
+    mr_mailbox_price(r->client, name, &rest, 0, MR_TIMEOUT_DEFAULT, &price, error);
+    bool displaces = price && price->removed;
+    mr_info_free(price);
+    return displaces;
+}
+
 /* ---- messages that expire as dead letters ---- */
 
 /* False: there is no such mailbox. */
@@ -207,9 +226,12 @@ bool room_suffices(struct room *r, struct missing *m, int64_t rest_ms, mr_error 
     tally_begin(r, &t, m->live, error);
     if (!error->code)
         missing_read(m, count_added, &t, error);
-    if (exceeded_limit(&t))
+    const char *limit = exceeded_limit(&t);
+    if (!limit && m->live && !error->code && displaces_live(r, &t, m->saved->name, error))
+        limit = "max-bytes";
+    if (limit)
         refuse(r, "with %s more, its %s would drop messages", counted((int64_t)m->count, "message", text),
-               exceeded_limit(&t));
+               limit);
     else if (t.expiring.messages && !error->code)
         check_expiry(r, &t, m->live, error);
     tally_free(&t);
