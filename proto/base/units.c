@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
+#include <time.h>
 
 struct unit {
     const char *name;
@@ -256,4 +257,11 @@ char *duration_about(usec_t t, char out[32]) {
     while (i < 4 && t < 2 * units[i])
         i++;
     return duration_format(t / units[i] * units[i], out);
+}
+
+char *instant_format(usec_t at, char out[32]) {
+    struct tm utc = {0};
+    gmtime_r(&(time_t){at / USEC_S}, &utc);
+    strftime(out, 32, "%Y-%m-%dT%H:%M:%SZ", &utc);
+    return out;
 }

@@ -52,6 +52,7 @@ static inline int64_t duration_ms(usec_t t) {
 char *duration_format(usec_t t, char out[32]);
 /* Rounded for people: "25s", "3m". */
 char *duration_about(usec_t t, char out[32]);
+char *instant_format(usec_t at, char out[32]); /* "2026-01-31T12:00:00Z" */
 char *size_format(uint64_t bytes, char out[32]);
 
 #endif

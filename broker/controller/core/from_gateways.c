@@ -130,6 +130,13 @@ static bool policy_of(const struct controller *c, const Mr__PolicyChange *m, str
     return false;
 }
 
+static bool update_of(const Mr__MailboxUpdate *m, struct command *out) {
+    out->type = COMMAND_MAILBOX_UPDATE;
+    out->mailbox_update.fields = m->fields;
+    return name_fits(m->name, out->mailbox_update.name) &&
+           settings_of(m->settings, &out->mailbox_update.settings);
+}
+
 /* False: not a command, or its fields are invalid; see *detail. */
 static bool command_of(const struct controller *c, const Mr__Request *m, struct command *out,
                        struct err_detail *detail) {
@@ -145,11 +152,7 @@ static bool command_of(const struct controller *c, const Mr__Request *m, struct 
     case MR__REQUEST__WHAT_POLICY_CHANGE:
         return policy_of(c, m->policy_change, out, detail);
     case MR__REQUEST__WHAT_MAILBOX_UPDATE:
-        out->type = COMMAND_MAILBOX_UPDATE;
-        fits = name_fits(m->mailbox_update->name, out->mailbox_update.name) &&
-               settings_of(m->mailbox_update->settings, &out->mailbox_update.settings);
-        out->mailbox_update.fields = m->mailbox_update->fields;
-        break;
+        return update_of(m->mailbox_update, out);
     case MR__REQUEST__WHAT_MAILBOX_DELETE:
         fits = deletion_of(m->mailbox_delete, out);
         break;

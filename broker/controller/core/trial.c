@@ -7,7 +7,6 @@
  * time (supervisor/trial_file.h), and tells the others in its introduction how much is left.
  */
 #include <stdio.h>
-#include <time.h>
 
 #include "base/level.h"
 #include "controller/core/core.h"
@@ -43,7 +42,7 @@ static bool find_obstacle(struct controller *c, char text[ERR_DETAIL_BYTES]) {
     if (!own && !(p && p->link))
         why = "is down, and may run an earlier release: start or remove it";
     else if (own ? forming_has_old_amqp(c) : p->introduction.old_amqp)
-        why = "has an amqp process of an earlier release, which 'mailroom node upgrade --close-connections' ends";
+        why = "has an old amqp process: see 'mailroom node upgrade --close-connections'";
     snprintf(text, ERR_DETAIL_BYTES, "node %.64s %s", node, why);
     return true;
 }
@@ -86,11 +85,9 @@ static bool is_on(const struct controller *c) {
 
 /* Returns the earliest end, by the wall clock. */
 static usec_t describe(struct controller *c, char text[TEXT_BYTES]) {
-    char obstacle[ERR_DETAIL_BYTES], date[32] = "";
+    char obstacle[ERR_DETAIL_BYTES], date[32];
     usec_t ends = c->calls->wall(c->host) + time_left(c);
-    struct tm parts;
-    if (gmtime_r(&(time_t){ends / USEC_S}, &parts))
-        strftime(date, sizeof date, "%Y-%m-%dT%H:%M:%SZ", &parts);
+    instant_format(ends, date);
     if (!find_obstacle(c, obstacle))
         snprintf(text, TEXT_BYTES,
                  "the upgrade is on trial: nodes can go back until %s, or until " TEXT_FINISH_COMMAND, date);
