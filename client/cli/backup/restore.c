@@ -18,7 +18,7 @@ enum {
     MAILBOX_MS = 10,    /* and each mailbox takes this */
     ENDING_MS = 1000,
     SHOW_PAUSE_MS = 50,
-    ROUNDS_MAX = 3
+    ROUNDS_MAX = 4
 };
 
 struct target { /* a mailbox with messages in the backup */
@@ -42,6 +42,8 @@ struct restore {
     struct room room;
     struct target *targets;
     size_t targets_count;
+    unsigned round;
+    bool repeats;            /* another round is needed */
     struct missing missing;  /* of the current target */
     uint64_t skipped;        /* damaged lines */
     json_t *intact, *failed; /* names of mailboxes */
@@ -139,9 +141,12 @@ __attribute__((format(printf, 4, 5))) static void mailbox_failed(struct restore 
     json_array_append_new(r->failed, json_string(name));
 }
 
-static void note_error(struct restore *r, const struct target *t, const mr_error *error) {
+static void note_error(struct restore *r, struct target *t, const mr_error *error) {
     const char *name = t->saved.name;
-    if (!error->code || (error->code == MR_ENOTFOUND && t->expires)) /* the next round brings it back */
+    bool has_expired = error->code == MR_ENOTFOUND && t->expires && r->round < ROUNDS_MAX;
+    t->done &= !has_expired;
+    r->repeats |= has_expired;
+    if (!error->code || has_expired)
         return;
     if (error->code == MR_ETOOLARGE)
         mailbox_failed(r, name, error->code, "%s; raise limits.message, and run it again", error->text);
@@ -228,6 +233,7 @@ static void restore_mailbox(struct restore *r, struct target *t, int64_t rest_ms
     missing_close(m, &error);
     t->stored = stores && !error.code ? m->count : 0;
     t->known = m->known;
+    t->done = true;
     if (m->survived)
         json_array_append_new(r->intact, json_string(name));
     if (m->doubtful)
@@ -240,7 +246,7 @@ static void restore_mailbox(struct restore *r, struct target *t, int64_t rest_ms
 }
 
 /* The restore may have been slower than expected, or publishers may have taken the room. */
-static void check_losses(struct restore *r, const struct target *t) {
+static void check_losses(struct restore *r, struct target *t) {
     char text[COUNTED_BYTES];
     mr_error error = {0};
     bool may_have_lost = t->drops_oldest || (t->ttl_ms && now_ms() - t->began_ms >= t->ttl_ms);
@@ -349,10 +355,10 @@ static void store_all(struct restore *r) {
     for (size_t i = 0; i < r->targets_count && !r->folder.error.code; i++) {
         struct target *t = &r->targets[i];
         r->progress.mailbox++;
+        int64_t own_ms = expected_ms(t);
         if (!t->done)
             restore_mailbox(r, t, rest_ms);
-        rest_ms -= expected_ms(t);
-        t->done = true;
+        rest_ms -= own_ms;
     }
     progress_end(&r->progress);
     for (size_t i = 0; i < r->targets_count && !r->folder.error.code; i++)
@@ -377,23 +383,24 @@ static int create_again(struct restore *r, json_t *gone) {
 /* A mailbox can expire in spite of the keeper, while the command is suspended or cut off. */
 static int restore_messages(struct restore *r) {
     int code = EXIT_DONE;
-    bool repeats = true;
-    for (unsigned round = 1; repeats && code == EXIT_DONE; round++) {
+    do {
+        r->repeats = false;
         struct keeper *keeper = keeper_start(r->cli->client, json_incref(r->expiring));
-        if (round == 1)
+        if (++r->round == 1)
             survey_all(r);
         store_all(r);
         json_t *gone = keeper_end(keeper, &r->folder.error), *value;
         const char *name;
-        repeats = json_object_size(gone) && round < ROUNDS_MAX && !r->folder.error.code;
-        if (repeats)
+        bool creates = json_object_size(gone) && r->round < ROUNDS_MAX && !r->folder.error.code;
+        r->repeats |= creates;
+        if (creates)
             code = create_again(r, gone);
         json_object_foreach(gone, name, value) {
-            if (!repeats)
+            if (!creates)
                 mailbox_failed(r, name, MR_ENOTFOUND, "it has expired during the restore");
         }
         json_decref(gone);
-    }
+    } while (r->repeats && code == EXIT_DONE && !r->folder.error.code);
     return code;
 }
 
