@@ -190,8 +190,11 @@ static void on_query(struct session *s, const Mr__Request *m, enum query_kind ki
         reply_resolved(s, m->request, box, name.mailbox, subscription);
     else if (code)
         request_reply(g, s->number, m->request, code, text);
+    else if (peek && peek->backup && !rights_allow(s, MAY_ADMINISTER, ""))
+        request_reply(g, s->number, m->request, ERR_DENIED, "only an administrator may hold messages for a backup");
     else if (peek && peek->partition >= box->partition_count)
-        request_reply(g, s->number, m->request, ERR_INVALID, "the mailbox has no such partition");
+        request_reply(g, s->number, m->request, peek->backup ? ERR_NOT_FOUND : ERR_INVALID,
+                      "the mailbox has no such partition");
     else
         begin_query(s, m, kind, box, subscription, deadline);
 }
@@ -452,6 +455,11 @@ static void reply_peek(struct gateway *g, struct partition_query *q, const Mr__S
     m.n_peeked = reply->n_peeked;
     m.next = reply->next;
     m.end = reply->end;
+    m.held = reply->held;
+    if (m.held) {
+        m.held->mailbox = q->mailbox;
+        m.held->partitions = (uint32_t)q->count;
+    }
     for (size_t i = 0; i < m.n_peeked; i++)
         m.peeked[i]->partition = q->peek.partition;
     if (s && frame_send_response(s->link, &m, NULL, 0) == ERR_TOO_LARGE)

@@ -3,6 +3,7 @@
  * The dispatcher: creation from the ledger, updates after changes of the ledger, turns, timers.
  */
 #include "mailbox/dispatcher.h"
+#include "mailbox/hold.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -226,6 +227,7 @@ void mailbox_unlead(struct mailbox *m, struct mailbox_effects *fx) {
     if (!d)
         return;
     d->fx = fx;
+    holds_drop(m, 0);
     while (d->queues_count)
         queue_free(d->queues[--d->queues_count]);
     waiters_answer(d, d->dying.waiters, false, NULL);

@@ -379,6 +379,7 @@ struct mailbox {
     struct mailbox_options options;
     struct ledger ledger;
     struct dispatcher *dispatcher; /* NULL: does not lead */
+    struct hold *holds;            /* only while it leads */
     struct ledger_changes changes; /* reused for each entry */
     uint32_t usable_level;         /* release level that all nodes have */
     bool loaded;                   /* by mailbox_load, for the next mailbox_lead */

@@ -17,6 +17,7 @@
 #include "mailbox/ranges.h"
 
 enum { ALLOCATION_BYTES = 16 /* what malloc adds, about */, STORED_BYTES_BITS = 29, BATCH_EXTRA_FEW = 2 };
+enum { BODY_OVERHEAD_BYTES = 384 /* of the frame in which a batch arrived, about */ };
 
 struct stored_batch {
     uint64_t index, base; /* log index; first offset */
@@ -193,6 +194,8 @@ struct ledger_changes {
     size_t count, capacity;
     uint64_t *dead; /* indexes of batches that are no longer needed; the caller of ledger_apply owns it */
     size_t dead_count, dead_capacity;
+    void (*before_death)(void *ctx, const struct stored_batch *batch); /* may be NULL */
+    void *ctx;
 };
 
 /* The initial state of a mailbox with these settings. */
@@ -253,6 +256,9 @@ void ids_free(struct ids *ids);
 struct scheduled_batch schedule_describe(const struct body *body);               /* without index and body */
 struct scheduled_batch *schedule_from(const struct schedule *s, uint64_t index); /* the first that is alive */
 struct scheduled_batch *schedule_find(const struct schedule *s, uint64_t index);
+/* See mailbox_peek_scheduled and mailbox_skew. */
+struct mailbox_peeked schedule_peek(const struct schedule *all, usec_t skew, uint64_t index, struct due *from,
+                                    struct due until);
 
 struct dead_letter *dead_letter_find(const struct ledger *l, uint64_t intent);
 

@@ -148,6 +148,8 @@ static void end_unless_retained(struct ledger *l, struct stored_batch *r, struct
     bool retention = l->settings.retain_time || l->settings.retain_bytes;
     if (retention && batch_end(r) > l->release_below)
         return;
+    if (changes->before_death)
+        changes->before_death(changes->ctx, r);
     ledger_batch_dead(changes, r->index);
     if (l->batches.extras) {
         struct batch_extra *x = batch_extra_make(&l->batches, r);

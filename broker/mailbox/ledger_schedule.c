@@ -65,6 +65,22 @@ struct scheduled_batch *schedule_find(const struct schedule *s, uint64_t index) 
     return b && b->index == index ? b : NULL;
 }
 
+struct mailbox_peeked schedule_peek(const struct schedule *all, usec_t skew, uint64_t index, struct due *from,
+                                    struct due until) {
+    for (const struct scheduled_batch *b = schedule_from(all, index); b && b < all->items + all->count; b++) {
+        usec_t to_wall = b->wall_time ? 0 : skew;
+        struct due next = {b->next.time + to_wall, b->next.number},
+                   last = {b->last.time + to_wall, b->last.number};
+        if (b->taken == b->count || due_before(last, *from) || due_before(until, next))
+            continue;
+        if (due_before(*from, next))
+            *from = next;
+        return (struct mailbox_peeked){
+            .index = b->index, .count = b->count, .to_wall = to_wall, .state = "scheduled", .body = b->body};
+    }
+    return (struct mailbox_peeked){0};
+}
+
 static uint64_t bytes_left(const struct scheduled_batch *b) {
     return (uint64_t)b->bytes * (b->count - b->taken) / b->count;
 }

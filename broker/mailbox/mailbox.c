@@ -11,11 +11,9 @@
 #include <utlist.h>
 
 #include "mailbox/dispatcher.h"
+#include "mailbox/hold.h"
 
-enum {
-    CHANGES_KEPT_MAX = 64,    /* a larger array is freed after use */
-    BODY_OVERHEAD_BYTES = 384 /* of the frame in which a batch arrived, about */
-};
+enum { CHANGES_KEPT_MAX = 64 /* a larger array is freed after use */ };
 
 /* ---- life ---- */
 
@@ -43,6 +41,8 @@ void entry_apply(struct mailbox *m, const struct entry *e, struct mailbox_effect
     struct ledger_changes changes = m->changes; /* a copy: with durability none, a change may apply entries */
     m->changes = (struct ledger_changes){0};
     changes.count = 0;
+    changes.before_death = m->holds ? holds_keep : NULL;
+    changes.ctx = m;
     ledger_apply(&m->ledger, e, &changes);
     if (changes.dead) {
         struct mailbox_effect *dead = effect_add(fx, MAILBOX_DEAD_BATCHES);
@@ -408,19 +408,7 @@ bool mailbox_consumer_stats(const struct mailbox *m, size_t subscription, const 
 
 struct mailbox_peeked mailbox_peek_scheduled(const struct mailbox *m, uint64_t index, struct due *from,
                                              struct due until) {
-    const struct schedule *all = &m->ledger.schedule;
-    for (const struct scheduled_batch *b = schedule_from(all, index); b && b < all->items + all->count; b++) {
-        usec_t to_wall = b->wall_time ? 0 : mailbox_skew(m);
-        struct due next = {b->next.time + to_wall, b->next.number},
-                   last = {b->last.time + to_wall, b->last.number};
-        if (b->taken == b->count || due_before(last, *from) || due_before(until, next))
-            continue;
-        if (due_before(*from, next))
-            *from = next;
-        return (struct mailbox_peeked){
-            .index = b->index, .count = b->count, .to_wall = to_wall, .state = "scheduled", .body = b->body};
-    }
-    return (struct mailbox_peeked){0};
+    return schedule_peek(&m->ledger.schedule, mailbox_skew(m), index, from, until);
 }
 
 size_t mailbox_settled_by(const struct mailbox *m, uint64_t offset, const char *names[MAILBOX_SUBSCRIPTIONS_MAX]) {

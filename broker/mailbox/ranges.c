@@ -13,6 +13,17 @@ struct place { /* a position: chunk and item; chunk == count: the end */
     uint32_t item;
 };
 
+struct ranges ranges_copy(const struct ranges *s) {
+    struct ranges copy = {.count = s->count, .capacity = s->count, .total = s->total};
+    copy.chunks = s->count ? xmalloc(s->count * sizeof *s->chunks) : NULL;
+    for (size_t i = 0; i < s->count; i++) {
+        const struct range_chunk *c = &s->chunks[i];
+        copy.chunks[i] = *c;
+        copy.chunks[i].items = memcpy(xmalloc(c->capacity * sizeof *c->items), c->items, c->count * sizeof *c->items);
+    }
+    return copy;
+}
+
 void ranges_free(struct ranges *s) {
     for (size_t i = 0; i < s->count; i++)
         free(s->chunks[i].items);

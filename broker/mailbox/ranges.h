@@ -36,6 +36,7 @@ struct ranges { /* all zero: empty */
 };
 
 void ranges_free(struct ranges *s); /* afterwards, the map is empty and usable */
+struct ranges ranges_copy(const struct ranges *s);
 /* The first range that ends above `offset`: the one that covers it, or the next; NULL: none. */
 const struct range *ranges_from(const struct ranges *s, uint64_t offset);
 /* The range that covers `offset`, or NULL. */

@@ -2,7 +2,7 @@
 /*
  * Keeps the log for a peer that is catching up. A checkpoint would delete the entries that follow the peer's
  * snapshot, so the peer would need another snapshot, and another. The leader therefore postpones its
- * checkpoints.
+ * checkpoints. The same keeps settled messages for a backup that has not read them yet.
  *
  * If publishers take 70 % of a link, they add 7/3 of the copied data before the peer is current. So the logs
  * of one journal may together grow by KEPT_FACTOR times the data that the journal needs. Beyond that, and
@@ -59,7 +59,8 @@ static bool must_give_way(const struct rlog *l) {
 }
 
 bool keep_log(struct rlog *l) {
-    if (!replica_feeds_from_log(l->replica, l->checkpoint_base) || MUTATED(log_not_kept))
+    bool for_owner = l->machine->needs_log && l->machine->needs_log(l->owner);
+    if (!(for_owner || replica_feeds_from_log(l->replica, l->checkpoint_base)) || MUTATED(log_not_kept))
         return false;
     if (!l->kept.prev)
         keep_begin(l);

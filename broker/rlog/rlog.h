@@ -59,9 +59,11 @@ struct machine {
     /* Carry out all effects, of the log and of the owner's other parts. */
     void (*run)(void *owner, usec_t now);
     void (*problem)(void *owner, enum rlog_problem problem, uint64_t index);
+    /* True: the owner still reads dead batches, so checkpoints should wait. May be NULL. */
+    bool (*needs_log)(void *owner);
 };
 
-/* A log whose checkpoint is postponed for a peer (keep.c). */
+/* A log whose checkpoint is postponed for a peer or a backup (keep.c). */
 struct kept_log {
     uint64_t bytes;   /* written since then */
     uint64_t allowed; /* for rlogs.kept_bytes */
@@ -194,7 +196,7 @@ void rlog_unreadable(struct rlog *l, uint64_t index, usec_t now);
 enum err rlog_read_entry(struct rlog *l, uint64_t index, struct entry *out);
 
 /* for the files of this folder */
-bool keep_log(struct rlog *l); /* a checkpoint is wanted. True: postpone it for a peer */
+bool keep_log(struct rlog *l); /* a checkpoint is wanted. True: postpone it */
 void keep_count(struct rlog *l, const struct entry *entry);
 void keep_end(struct rlog *l);
 void rlog_fetch(struct rlog *l, uint64_t from, uint64_t to, member_t reader, usec_t now);

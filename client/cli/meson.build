@@ -4,7 +4,7 @@ cli_sources = files(
   'names.c', 'node.c', 'operation.c', 'output.c', 'policy.c', 'price.c', 'vhost.c', 'publish.c', 'redrive.c', 'request.c', 'settings.c',
   'subscription.c', 'top.c', 'user.c', 'user_permissions.c', 'user_show.c',
   'backup/keeper.c', 'backup/missing.c', 'backup/room.c', 'backup/saved.c',
-  'backup/backup.c', 'backup/export.c', 'backup/folder.c', 'backup/import.c', 'backup/lines.c', 'backup/restore.c')
+  'backup/backup.c', 'backup/copy.c', 'backup/export.c', 'backup/folder.c', 'backup/import.c', 'backup/lines.c', 'backup/restore.c')
 
 mailroom_cli = executable('mailroom', 'main.c', cli_sources, nng_threads, include_directories: root,
   dependencies: [definitions, client_json, mailroom, base, certificate, expression, login, dep_curses, dep_sodium, dep_threads],

@@ -1122,6 +1122,30 @@ MR_API int mr_mailbox_read_from(mr_client *client, const char *mailbox, uint64_t
                                 unsigned flags, mr_visit visit, void *ctx, int64_t timeout_ms,
                                 mr_error *error);
 
+/* A snapshot reads several mailboxes so that it misses no message that moves between them. Hold all of them,
+ * then seal all, then read each once. It has what was stored at the hold and what arrived until the seal,
+ * even if that is settled meanwhile. Needs an administrator. MR_ETOOLATE: a leader has lost its hold, so
+ * start again. MR_ENOTFOUND: the mailbox was deleted. MR_EVERSION: a node is older than release 0.4. */
+typedef struct mr_snapshot mr_snapshot;
+typedef struct mr_held { /* valid until mr_snapshot_close */
+    uint64_t id;         /* of the mailbox */
+    uint64_t messages;   /* after the seal: at most so many */
+    int untouched;       /* 1: none of its messages had ever been settled before the hold */
+} mr_held;
+MR_API int mr_snapshot_open(mr_client *client, mr_snapshot **snapshot, mr_error *error);
+MR_API int mr_snapshot_hold(mr_snapshot *snapshot, const char *mailbox, int64_t timeout_ms,
+                            const mr_held **held, mr_error *error);
+MR_API int mr_snapshot_seal(mr_snapshot *snapshot, const mr_held *held, int64_t timeout_ms, mr_error *error);
+MR_API int mr_snapshot_read(mr_snapshot *snapshot, const mr_held *held, mr_visit visit, void *ctx,
+                            int64_t timeout_ms, mr_error *error);
+/* Call it every few seconds: holds end after 20. It does not wait, and is the only call that another thread
+ * may make meanwhile. */
+MR_API void mr_snapshot_renew(mr_snapshot *snapshot);
+MR_API void mr_snapshot_close(mr_snapshot *snapshot); /* before mr_client_close */
+
+/* The id of the cluster to which the client has last connected; 0: none, or it had not formed yet. */
+MR_API uint64_t mr_client_cluster_id(mr_client *client);
+
 typedef struct mr_restore mr_restore;
 enum { MR_BACKUP_ID_BYTES = 16 };
 

@@ -20,6 +20,7 @@ struct peek {
     uint64_t end; /* visit: the first offset to leave out */
     uint8_t owner[16];
     struct proxy_place start;
+    const Mr__HoldState *held; /* NULL, or the hold from which each page must come */
 };
 
 static int by_due(const void *one, const void *other) {
@@ -27,6 +28,15 @@ static int by_due(const void *one, const void *other) {
     if (a->due == b->due && a->offset == b->offset)
         return (a->partition > b->partition) - (a->partition < b->partition);
     return a->due != b->due ? (a->due > b->due) - (a->due < b->due) : (a->offset > b->offset) - (a->offset < b->offset);
+}
+
+static int fetch_page(const struct peek *p, Mr__MailboxPeek *what, Mr__Response **page, mr_error *error) {
+    int code = call_run(p->client, MR__REQUEST__WHAT_MAILBOX_PEEK, what, p->timeout_ms, page, error);
+    if (p->held && code == MR_ETOOLATE)
+        return held_check(p->held, NULL, error);
+    if (p->held && code == MR_OK && (code = held_check(p->held, (*page)->held, error)) != MR_OK)
+        mr__response__free_unpacked(*page, NULL);
+    return code;
 }
 
 /* These two take the response. */
@@ -60,7 +70,7 @@ static int complete_last(struct peek *p, Mr__Response *page, mr_error *error) {
     while (last && last->body.len < last->body_size) {
         Mr__Response *response;
         rest.body_from = last->body.len;
-        int code = call_run(p->client, MR__REQUEST__WHAT_MAILBOX_PEEK, &rest, p->timeout_ms, &response, error);
+        int code = fetch_page(p, &rest, &response, error);
         if (code != MR_OK)
             return code;
         const Mr__PeekedMessage *piece = response->n_peeked ? response->peeked[0] : NULL;
@@ -87,7 +97,7 @@ static int peek_partition(struct peek *p, uint32_t partition, mr_error *error) {
     const uint64_t first = p->what.from;
     do {
         Mr__Response *response;
-        code = call_run(p->client, MR__REQUEST__WHAT_MAILBOX_PEEK, &p->what, p->timeout_ms, &response, error);
+        code = fetch_page(p, &p->what, &response, error);
         if (code != MR_OK)
             return code;
         if (p->what.from == first && response->end > p->end) /* the end came from a leader that had been replaced */
@@ -225,6 +235,17 @@ static int read_scheduled(struct peek *p, size_t partitions, mr_error *error) {
         code = peek_partition(p, i, error);
     p->what.scheduled = false;
     return code;
+}
+
+int peek_held(mr_client *c, Mr__MailboxPeek what, const Mr__HoldState *held, mr_visit visit, void *ctx, int64_t timeout_ms,
+              mr_error *error) {
+    struct peek p = {.client = c, .what = what, .timeout_ms = timeout_ms, .visit = visit, .ctx = ctx, .held = held};
+    p.end = UINT64_MAX;
+    p.what.messages = READ_PAGE_MESSAGES;
+    p.what.whole = p.what.scheduled = true;
+    int code = peek_partition(&p, what.partition, error);
+    p.what.scheduled = false;
+    return code == MR_OK ? peek_partition(&p, what.partition, error) : code;
 }
 
 int mr_mailbox_read(mr_client *c, const char *mailbox, const char *subscription, mr_visit visit, void *ctx,

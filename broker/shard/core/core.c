@@ -457,6 +457,7 @@ void shard_turn(struct shard *s) {
     usec_t now = shard_now(s);
     shard_clock_turn(s);
     budget_turn(s);
+    backups_turn(s);
     peeks_turn(s);
     bool unfinished = rlogs_continue(&s->logs, now);
     unfinished |= leases_wake(s);
@@ -470,6 +471,7 @@ void shard_turn(struct shard *s) {
         struct hosted_partition *h = s->pumped[i];
         shard_activate(h);
         budget_count(h);
+        backups_count(h);
         stored_count(h);
         own_reads_count(h);
         leases_update(h);

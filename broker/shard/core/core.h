@@ -20,6 +20,7 @@
 #include "journal/journal.h"
 #include "model/exchange_news.h"
 #include "proto/batch.h"
+#include "shard/core/backups.h"
 #include "shard/core/behind.h"
 #include "shard/core/budget.h"
 #include "shard/core/clocks.h"
@@ -212,6 +213,7 @@ struct hosted_partition {
     struct partition_work work;
     struct partition_memory memory;
     struct partition_progress progress;
+    size_t held_bytes; /* its part of shard_backups.held_bytes */
     struct partition_stored stored;
     struct partition_behind behind;
     bool used;                 /* auto-delete: the metadata says that the mailbox has had a consumer */
@@ -268,6 +270,7 @@ struct shard {
     struct exchange_news news;
     bool exchanges_known;
     usec_t exchanges_until; /* their lease, from LEVEL_SAFETY on: controller/core/leases.c */
+    struct shard_backups backups;
     struct peek *peeks;     /* that wait for the confirmation of their leader */
     struct hosted_partition **forgotten; /* freed as soon as no list has them */
     size_t forgotten_count, forgotten_capacity;

@@ -9,6 +9,7 @@
 #include "testing/fault.h"
 #include "base/level.h"
 #include "base/xalloc.h"
+#include "mailbox/hold.h"
 
 enum { GATEWAYS_MAX = 1024, DEAD_PER_TURN = 65536, PUMPS_PER_TURN = 3 };
 
@@ -283,11 +284,17 @@ static void problem(void *owner, enum rlog_problem problem, uint64_t index) {
     p->host->problem(p->host_context, p, problem, index);
 }
 
+static bool needs_log(void *owner) {
+    const struct partition *p = owner;
+    return holds_need_log(p->mailbox);
+}
+
 static const struct machine machine = {.apply = apply,
                                        .checkpoint = checkpoint,
                                        .restore = restore,
                                        .effect = on_replica_effect,
                                        .run = run,
+                                       .needs_log = needs_log,
                                        .problem = problem};
 
 /* ---- start and stop ---- */

@@ -55,9 +55,10 @@ static ProtobufCBinaryData copy(struct found *f, struct batch_string s, size_t m
     return (ProtobufCBinaryData){size, size ? memcpy(xmalloc(size), s.data, size) : NULL};
 }
 
-static void copy_settled(struct found *f, const struct mailbox *box) {
+static void copy_settled(struct found *f, const struct mailbox *box, const struct hold *hold) {
     const char *names[MAILBOX_SUBSCRIPTIONS_MAX];
-    size_t count = mailbox_settled_by(box, f->message.offset, names);
+    size_t count =
+        hold ? hold_settled_by(hold, f->message.offset, names) : mailbox_settled_by(box, f->message.offset, names);
     f->message.settled = count ? xmalloc(count * sizeof(char *)) : NULL;
     for (size_t i = 0; i < count; i++) {
         f->message.settled[f->message.n_settled++] = xstrdup(names[i]);
@@ -140,7 +141,7 @@ static void add(struct peek *p, const struct mailbox *box, const struct batch_me
         return;
     struct found *f = found_new(p, m, at);
     if (p->what.stored && !p->what.scheduled)
-        copy_settled(f, box);
+        copy_settled(f, box, hold_find(box, p->what.backup));
     xgrow(&p->found, &p->capacity, p->count + 1, sizeof(Mr__PeekedMessage *));
     memmove(&p->found[low + 1], &p->found[low], (p->count++ - low) * sizeof(Mr__PeekedMessage *));
     p->found[low] = &f->message;
@@ -168,17 +169,26 @@ static void collect(const struct hosted_partition *hosted, struct peek *p, const
 
 /* Sets p->run; its count is 0 at the end. */
 static enum err next_run(struct peek *p, const struct mailbox *m) {
+    const struct hold *hold = hold_find(m, p->what.backup);
+    if (p->what.backup && !(hold && hold_state(hold).sealed))
+        return ERR_TOO_LATE;
     p->skew = mailbox_skew(m);
     if (p->what.scheduled) {
         struct due until = is_full(p) ? position(p, p->count - 1) : (struct due){INT64_MAX, UINT64_MAX};
         p->from = (struct due){p->what.from_due, p->what.from};
-        p->run = mailbox_peek_scheduled(m, p->run.index + 1, &p->from, until);
+        p->run = hold ? hold_peek_scheduled(hold, p->run.index + 1, &p->from, until)
+                      : mailbox_peek_scheduled(m, p->run.index + 1, &p->from, until);
         return ERR_OK;
     }
     uint64_t from = p->run.count ? p->run.first + p->run.count : p->what.from;
     p->run.count = 0;
-    enum err code =
-        is_full(p) ? ERR_OK : mailbox_peek(m, p->what.stored ? NULL : p->subscription, from, &p->run);
+    enum err code = ERR_OK;
+    if (is_full(p))
+        return ERR_OK;
+    if (hold)
+        p->run = hold_peek(hold, from);
+    else
+        code = mailbox_peek(m, p->what.stored ? NULL : p->subscription, from, &p->run);
     p->from = (struct due){0, p->run.first};
     return code;
 }
@@ -190,6 +200,12 @@ static void reply(struct shard *shard, struct peek *p, enum err code) {
     const size_t most = FRAME_HEADER_BYTES_MAX - PEEK_VALUE_BYTES_MAX; /* only huge headers exceed it */
     if (p->bytes > most && p->count > 1)
         drop_last(p);
+    const struct hosted_partition *h = shard_leader(shard, p->partition);
+    Mr__HoldState held = MR__HOLD_STATE__INIT;
+    if (h && p->what.backup) {
+        backups_describe(h, p->what.backup, &held);
+        m.held = &held;
+    }
     m.request = p->request;
     m.partition = p->partition;
     m.code = p->bytes > most ? ERR_TOO_LARGE : code;
@@ -225,7 +241,9 @@ static void on_batch(struct wanted_batch *wanted, struct shard *shard, struct bo
     struct hosted_partition *h = wanted->index ? shard_leader(shard, p->partition) : NULL;
     if (h && batch)
         collect(h, p, batch);
-    if (h && (batch || !mailbox_batch_live(h->partition->mailbox, wanted->index)))
+    if (h && !batch && p->what.backup) /* a checkpoint could not wait any longer */
+        reply(shard, p, ERR_TOO_LATE);
+    else if (h && (batch || !mailbox_batch_live(h->partition->mailbox, wanted->index)))
         proceed(h, p);
     else
         reply(shard, p, ERR_NOT_LEADER);
@@ -255,7 +273,12 @@ void peeks_turn(struct shard *s) {
         }
         mailbox_stats(h->partition->mailbox, &stats);
         p->end = stats.next_offset;
-        proceed(h, p);
+        if (p->what.backup)
+            backups_step(h, p->what.backup, p->what.step);
+        if (p->what.messages)
+            proceed(h, p);
+        else
+            reply(s, p, ERR_OK);
     }
 }
 
@@ -287,7 +310,11 @@ void peek_partition(struct shard_link *l, struct hosted_partition *h, const Mr__
                     : !mailbox_admits(h->partition->mailbox, &owner) ? ERR_DENIED
                     : reading + unconfirmed >= PEEKS_MAX             ? ERR_BUSY
                                                                      : ERR_OK;
-    if (code != ERR_OK || !p->what.messages) {
+    bool seals = p->what.backup && p->what.step == MR__HOLD_STEP__HOLD_SEAL;
+    bool needs_majority = p->what.messages || seals;
+    if (code == ERR_OK && p->what.backup && !needs_majority)
+        backups_step(h, p->what.backup, p->what.step);
+    if (code != ERR_OK || !needs_majority) {
         reply(l->shard, p, code);
         return;
     }

@@ -7,6 +7,7 @@
 #include <inttypes.h>
 #include <sodium.h>
 #include <stdarg.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -14,10 +15,13 @@
 
 #include "base/check.h"
 #include "base/crc.h"
+#include "base/xalloc.h"
 
-#define DATA_PREFIX "data-" /* then the id */
+#define DATA_PREFIX  "data-"    /* then the id */
+#define ASIDE_PREFIX "earlier-" /* the same */
 
 enum { ID_TEXT_BYTES = 2 * MR_BACKUP_ID_BYTES + 1, READ_BYTES = 65536 };
+enum { INDEX_BYTES_MAX = 64 << 20, INDEX_VALUES_MAX = 1250000 /* both suffice for 200,000 mailboxes */ };
 
 bool folder_fail(struct folder *f, int code, const char *format, ...) {
     va_list args;
@@ -68,18 +72,31 @@ static bool lock(struct folder *f, int kind) {
            folder_fail(f, MR_EIO, "%.150s is in use by another backup or restore", f->path);
 }
 
-/* NULL without an error: there is none. */
-static json_t *index_read(struct folder *f, uint8_t id[MR_BACKUP_ID_BYTES]) {
-    char path[PATH_MAX];
-    json_error_t error;
-    snprintf(path, sizeof path, "%s/" FOLDER_INDEX, f->path);
+/* NULL: it is no JSON, or larger than any index. */
+static json_t *index_parse(FILE *file) {
+    struct stat status;
+    if (fstat(fileno(file), &status) != 0 || status.st_size > INDEX_BYTES_MAX)
+        return NULL;
+    char *text = xmalloc((size_t)status.st_size + 1);
+    size_t size = fread(text, 1, (size_t)status.st_size, file);
+    json_t *index = json_count(text, size) > INDEX_VALUES_MAX
+                        ? NULL
+                        : json_loadb(text, size, JSON_REJECT_DUPLICATES, NULL);
+    free(text);
+    return index;
+}
+
+/* NULL without an error: that folder has none. */
+static json_t *index_read(struct folder *f, const char *folder, uint8_t id[MR_BACKUP_ID_BYTES]) {
+    char path[PATH_MAX + sizeof FOLDER_INDEX];
+    snprintf(path, sizeof path, "%s/" FOLDER_INDEX, folder);
     FILE *file = fopen(path, "re");
     if (!file) {
         if (errno != ENOENT)
             fail_at(f, path, errno);
         return NULL;
     }
-    json_t *index = json_loadf(file, JSON_REJECT_DUPLICATES, &error);
+    json_t *index = index_parse(file);
     fclose(file);
     json_int_t format = json_integer_value(json_object_get(index, "format"));
     if (format == FOLDER_FORMAT && id_parse(json_string_value(json_object_get(index, "id")), id))
@@ -106,6 +123,26 @@ static void data_remove(const char *folder, const uint8_t *id) {
     rmdir(path);
 }
 
+static const char *aside_path(const char *folder, const uint8_t *id, const char *rest, char out[PATH_MAX]) {
+    char text[ID_TEXT_BYTES];
+    snprintf(out, PATH_MAX, "%s/" ASIDE_PREFIX "%s%s", folder,
+             sodium_bin2hex(text, sizeof text, id, MR_BACKUP_ID_BYTES), rest);
+    return out;
+}
+
+/* The files of a backup follow its index, if that has been put aside. Definitions are written last, so
+ * files that include them and have lost their index may be a whole backup, of any cluster. */
+static void data_retire(const char *folder, const uint8_t *id, bool without_index) {
+    char aside[PATH_MAX], from[PATH_MAX], to[PATH_MAX];
+    bool may_be_whole = without_index && access(data_path(folder, id, FOLDER_DEFINITIONS, from), F_OK) == 0;
+    if (may_be_whole)
+        mkdir(aside_path(folder, id, "", aside), S_IRWXU);
+    if (access(aside_path(folder, id, "", aside), F_OK) == 0)
+        (void)rename(data_path(folder, id, "", from), data_path(aside, id, "", to));
+    else if (!may_be_whole)
+        data_remove(folder, id);
+}
+
 /* kept: NULL if none stays. */
 static void remove_others(const struct folder *f, const uint8_t *kept) {
     uint8_t id[MR_BACKUP_ID_BYTES];
@@ -115,8 +152,27 @@ static void remove_others(const struct folder *f, const uint8_t *kept) {
     for (const struct dirent *e; (e = readdir(dir));)
         if (strncmp(e->d_name, DATA_PREFIX, strlen(DATA_PREFIX)) == 0 &&
             id_parse(e->d_name + strlen(DATA_PREFIX), id) && (!kept || memcmp(id, kept, sizeof id) != 0))
-            data_remove(f->path, id);
+            data_retire(f->path, id, !kept);
     closedir(dir);
+}
+
+/* 0: not known, as in a backup without mailboxes by release 0.3. */
+static uint64_t cluster_of(const json_t *index) {
+    const char *text = json_string_value(json_object_get(index, "cluster"));
+    return text ? strtoull(text, NULL, 16) : 0;
+}
+
+/* The index that the new backup is to replace, as index_read. It is an error if it must stay. */
+static json_t *previous_read(struct folder *f, uint8_t id[MR_BACKUP_ID_BYTES]) {
+    json_t *index = index_read(f, f->path, id);
+    bool has_no_origin = !cluster_of(index) && !json_object_size(json_object_get(index, "mailboxes"));
+    bool is_own = f->cluster && cluster_of(index) == f->cluster;
+    if (index && !has_no_origin && !is_own)
+        folder_fail(
+            f, MR_EEXISTS,
+            "%.150s has the backup of another cluster: choose another folder, or move that backup away",
+            f->path);
+    return index;
 }
 
 bool folder_create(struct folder *f) {
@@ -124,11 +180,12 @@ bool folder_create(struct folder *f) {
     char path[PATH_MAX];
     if (mkdir(f->path, S_IRWXU) != 0 && errno != EEXIST)
         return fail_at(f, f->path, errno);
-    json_t *index = lock(f, LOCK_EX) ? index_read(f, previous) : NULL;
+    json_t *index = lock(f, LOCK_EX) ? previous_read(f, previous) : NULL;
+    if (!f->error.code)
+        remove_others(f, index ? previous : NULL); /* of attempts that were killed */
+    json_decref(index);
     if (f->error.code)
         return false;
-    remove_others(f, index ? previous : NULL); /* of attempts that were killed */
-    json_decref(index);
     CHECK(sodium_init() >= 0);
     randombytes_buf(f->id, sizeof f->id);
     f->unfinished = mkdir(folder_path(f, "", path), S_IRWXU) == 0;
@@ -182,13 +239,50 @@ static bool data_sync(struct folder *f) {
     return !f->error.code;
 }
 
+static bool write_index(struct folder *f, json_t *index) {
+    FILE *file = folder_append(f, FOLDER_INDEX);
+    return file && folder_finish(f, FOLDER_INDEX, file, json_write(file, json_incref(index)) ? 0 : errno) &&
+           data_sync(f);
+}
+
+static bool supersedes(const json_t *index, const json_t *previous) {
+    const json_t *left_out = json_object_get(json_object_get(index, "summary"), "left_out");
+    for (size_t i = 0; i < json_array_size(left_out); i++)
+        if (json_object_get(json_object_get(previous, "mailboxes"),
+                            json_string_value(json_array_get(left_out, i))))
+            return false;
+    return cluster_of(previous) != 0;
+}
+
+static void put_index_aside(struct folder *f, json_t *previous, const uint8_t *id) {
+    char from[PATH_MAX], to[PATH_MAX];
+    int error = mkdir(aside_path(f->path, id, "", f->aside), S_IRWXU) == 0 || errno == EEXIST ? 0 : errno;
+    if (!error && write_index(f, previous))
+        error =
+            rename_durably(folder_path(f, FOLDER_INDEX, from), aside_path(f->path, id, "/" FOLDER_INDEX, to));
+    if (error)
+        fail_at(f, f->aside, error);
+}
+
+static bool index_reads_back(struct folder *f, const json_t *written) {
+    char path[PATH_MAX];
+    uint8_t id[MR_BACKUP_ID_BYTES];
+    json_t *index = index_read(f, folder_path(f, "", path), id);
+    bool same = json_equal(index, written);
+    json_decref(index);
+    return same || folder_fail(f, MR_EIO, "%.150s" FOLDER_INDEX " reads back changed", path);
+}
+
 bool folder_commit(struct folder *f, json_t *index) {
     char from[PATH_MAX], to[PATH_MAX], id[ID_TEXT_BYTES];
     json_object_set_new(index, "format", json_integer(FOLDER_FORMAT));
     json_object_set_new(index, "id", json_string(sodium_bin2hex(id, sizeof id, f->id, sizeof f->id)));
-    FILE *file = folder_append(f, FOLDER_INDEX);
-    if (!file || !folder_finish(f, FOLDER_INDEX, file, json_write(file, json_incref(index)) ? 0 : errno) ||
-        !data_sync(f))
+    uint8_t previous_id[MR_BACKUP_ID_BYTES];
+    json_t *previous = previous_read(f, previous_id); /* again, for a file system without locks */
+    if (previous && !f->error.code && !supersedes(index, previous))
+        put_index_aside(f, previous, previous_id);
+    json_decref(previous);
+    if (f->error.code || !write_index(f, index) || !index_reads_back(f, index))
         return false;
     snprintf(to, sizeof to, "%s/" FOLDER_INDEX, f->path);
     f->unfinished = false; /* after an error, either index may be the one on the disk */
@@ -200,7 +294,7 @@ bool folder_commit(struct folder *f, json_t *index) {
 }
 
 json_t *folder_read(struct folder *f) {
-    json_t *index = lock(f, LOCK_SH) ? index_read(f, f->id) : NULL;
+    json_t *index = lock(f, LOCK_SH) ? index_read(f, f->path, f->id) : NULL;
     if (!index)
         folder_fail(f, MR_ENOTFOUND, "%.150s has no complete backup: " FOLDER_INDEX " is missing", f->path);
     return index;

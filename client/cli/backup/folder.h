@@ -21,15 +21,18 @@ struct folder { /* set `path`; the rest starts as 0 */
     const char *path;
     int lock; /* a descriptor; 0: none */
     uint8_t id[MR_BACKUP_ID_BYTES];
-    bool unfinished; /* folder_close removes its files */
-    mr_error error;  /* the first */
+    uint64_t cluster;     /* set it for folder_create; 0: not known */
+    char aside[PATH_MAX]; /* where folder_commit has put the previous backup; "": nowhere */
+    bool unfinished;      /* folder_close removes its files */
+    mr_error error;       /* the first */
 };
 
 /* The functions return false or NULL after an error. */
 
-/* Starts a new backup. */
+/* Starts a new backup, unless the folder has one of another cluster. */
 bool folder_create(struct folder *f);
-/* Adds the format and the id to the index, makes the new backup durable, and removes the previous one. */
+/* Adds the format and the id to the index, makes the new backup durable, and removes the previous one. That
+ * moves aside instead if its cluster is not known, or if it has a mailbox that the new one has left out. */
 bool folder_commit(struct folder *f, json_t *index);
 /* Opens a backup for reading, and returns its index. */
 json_t *folder_read(struct folder *f);
