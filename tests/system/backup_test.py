@@ -30,7 +30,7 @@ class Moves(harness.Case):
         backup.send_signal(signal.SIGSTOP)
         cluster.cli('publish --lines arrived', input='\n'.join(jobs + later))
         consume(cluster, 'source', 100)
-        cluster.cli('mailbox purge source --yes')
+        cluster.cli('mailbox purge source')
         afterwards(cluster)
         backup.send_signal(signal.SIGCONT)
         self.assertEqual(backup.wait(harness.PATIENCE), 0)
@@ -44,7 +44,7 @@ class Moves(harness.Case):
         self.assertEqual(self.back_up_around_moves(afterwards=lambda cluster: cluster.nodes[0].kill('shard')), 0)
 
     def test_a_deleted_mailbox_starts_it_again(self):
-        self.assertEqual(self.back_up_around_moves(afterwards=lambda c: c.cli('mailbox delete source --yes')), 0)
+        self.assertEqual(self.back_up_around_moves(afterwards=lambda c: c.cli('mailbox delete source')), 0)
 
 
 class Folder(harness.Case):

@@ -14,7 +14,6 @@ import pika
 
 import harness
 
-# Mailboxes are read by name, so `arrived` is read before `large`, and `leaving` after it.
 SITE = """
 mailboxes:
   arrived:
