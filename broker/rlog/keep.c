@@ -2,11 +2,13 @@
 /*
  * Keeps the log for a peer that is catching up. A checkpoint would delete the entries that follow the peer's
  * snapshot, so the peer would need another snapshot, and another. The leader therefore postpones its
- * checkpoints. The same keeps settled messages for a backup that has not read them yet.
+ * checkpoints.
  *
  * If publishers take 70 % of a link, they add 7/3 of the copied data before the peer is current. So the logs
  * of one journal may together grow by KEPT_FACTOR times the data that the journal needs. Beyond that, and
  * when disk or memory become scarce, the checkpoint is written, and the peer starts again.
+ *
+ * The same keeps settled messages for a backup. That has a fixed amount to read, so only scarcity stops it.
  */
 #include <utlist.h>
 
@@ -47,7 +49,7 @@ void keep_count(struct rlog *l, const struct entry *entry) {
     l->logs->kept_bytes += bytes;
 }
 
-static bool must_give_way(const struct rlog *l) {
+static bool must_give_way(const struct rlog *l, bool for_owner) {
     const struct rlogs *s = l->logs;
     uint64_t reserve = journal_reserve(s->journal),
              margin = s->kept_bytes < reserve ? s->kept_bytes : reserve;
@@ -55,7 +57,7 @@ static bool must_give_way(const struct rlog *l) {
     bool too_long = s->kept_bytes > l->kept.allowed && l->kept.bytes > l->kept.allowed / s->keeping_count;
     bool memory_fills =
         s->kept_memory_max && l->dead * ENTRY_MEMORY_BYTES > s->kept_memory_max / s->keeping_count;
-    return disk_fills || too_long || memory_fills;
+    return disk_fills || (too_long && !for_owner) || memory_fills;
 }
 
 bool keep_log(struct rlog *l) {
@@ -64,5 +66,5 @@ bool keep_log(struct rlog *l) {
         return false;
     if (!l->kept.prev)
         keep_begin(l);
-    return !must_give_way(l);
+    return !must_give_way(l, for_owner);
 }

@@ -14,11 +14,11 @@
 
 enum {
     RENEW_MS = 3000,
-    LOSSES_MAX = 20,   /* of holds; then the backup fails */
-    DELETIONS_MAX = 5, /* attempts that a deleted mailbox ends; then a warning must do */
-    LISTINGS_MAX = 8,  /* in search of a moment without a new mailbox in use */
-    ROUNDS_FEW = 4,    /* without holds; more are only for dead letters */
-    ROUNDS_MS_MAX = 10000
+    LOSSES_MAX = 20,       /* of holds; then the backup fails */
+    DELETIONS_MAX = 5,     /* attempts that a deleted mailbox ends; then a warning must do */
+    LISTINGS_FEW = 3,      /* in search of a moment without a new mailbox in use */
+    ROUNDS_FEW = 4,        /* without holds; more are only for dead letters */
+    REPEATS_MS_MAX = 10000 /* for more than those few */
 };
 
 struct copy {
@@ -136,7 +136,7 @@ static void leave_out(struct copy *c, const char *name) {
 }
 
 static void on_deleted(struct copy *c, struct source *s) {
-    c->starts_again = s->held && c->deletions++ < DELETIONS_MAX;
+    c->starts_again = s->held && !c->backup->may_lack_moved && c->deletions++ < DELETIONS_MAX;
     if (s->held && !c->starts_again) {
         c->backup->may_lack_moved = true;
         cli_warn(c->backup->cli,
@@ -192,24 +192,37 @@ static bool hold(struct copy *c, struct source *s) {
     return s->held && s->held->untouched;
 }
 
+/* False: a mailbox has come or gone, and jobs may have slipped through it. */
+static bool hold_defined(struct copy *c) {
+    struct backup *b = c->backup;
+    bool complete = true;
+    const char *name;
+    collect_definitions(b);
+    json_t *defined = json_object_get(b->definitions, "mailboxes"), *value;
+    json_object_foreach(defined, name, value) {
+        complete &= hold(c, source_of(b, name));
+    }
+    for (struct source *s = b->sources; s; s = s->hh.next) {
+        if (s->held && !json_object_get(defined, s->name)) {
+            source_discard(b, s);
+            complete = false;
+        }
+    }
+    return complete;
+}
+
 static void hold_all(struct copy *c) {
     struct backup *b = c->backup;
     bool complete = false;
     list_sources(c);
     for (struct source *s = b->sources; s; s = s->hh.next)
         hold(c, s);
-    for (unsigned i = 0; i < LISTINGS_MAX && !complete && goes_on(c); i++) {
-        const char *name;
-        json_t *value;
-        collect_definitions(b);
-        complete = true;
-        json_object_foreach(json_object_get(b->definitions, "mailboxes"), name, value) {
-            complete &= hold(c, source_of(b, name));
-        }
-    }
+    int64_t until = now_ms() + REPEATS_MS_MAX;
+    for (unsigned i = 0; !complete && goes_on(c) && (i < LISTINGS_FEW || now_ms() < until); i++)
+        complete = hold_defined(c);
     b->may_lack_moved = !complete;
     if (!complete && goes_on(c))
-        cli_warn(b->cli, "mailboxes are created all the time: a job that moved only through new ones may be "
+        cli_warn(b->cli, "mailboxes come and go all the time: a job that moved only through new ones may be "
                          "missing");
 }
 
@@ -228,8 +241,6 @@ static void seal_and_read(struct copy *c) {
     HASH_SORT(b->sources, youngest_first);
     for (struct source *s = b->sources; s && goes_on(c); s = s->hh.next) {
         mr_error error = {0};
-        if (!json_object_get(json_object_get(b->definitions, "mailboxes"), s->name))
-            source_discard(b, s);
         if (s->held)
             mr_snapshot_seal(c->snapshot, s->held, MR_TIMEOUT_DEFAULT, &error);
         handle_error(c, s, &error);
@@ -327,7 +338,7 @@ static void copy_without_holds(struct copy *c) {
         if (worst == MISSED_NOTHING || (worst == MISSED_SOME && round >= ROUNDS_FEW))
             break;
         if (round == ROUNDS_FEW)
-            until = now_ms() + ROUNDS_MS_MAX;
+            until = now_ms() + REPEATS_MS_MAX;
     }
     if (!goes_on(c))
         return;
