@@ -12,7 +12,8 @@ COUNT = 6000  # more than one reply
 
 
 def saved(folder, mailbox='*'):
-    return [json.loads(line) for file in folder.glob(f'data-*/*-{mailbox}.jsonl') for line in file.read_text().splitlines()]
+    return [json.loads(line) for file in folder.glob(f'data-*/*-{mailbox}.jsonl')
+            for line in file.read_text().splitlines()]
 
 
 class Moves(harness.Case):
