@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/expression.h"
+#include "base/level.h"
 #include "base/xalloc.h"
 #include "client/json/arguments.h"
 #include "client/lib/settings_public.h"
@@ -30,10 +31,13 @@ bool outlook_policy(const struct outlook *o, const mr_full_policy *in, struct po
     settings_from_public(in->fields ? in->settings : NULL, &out->settings, NULL);
     if (in->definition)
         arguments_from_text(in->definition, room);
-    if (room->size || target > POLICY_TO_QUORUM || (o->typed && !in->plain_target))
+    bool needs_type = room->size || target > POLICY_TO_QUORUM;
+    if (needs_type || (o->typed && !in->plain_target))
         wrong = policy_define(out, target, arguments_in(room));
     if (wrong.name)
         err_set(&detail, ERR_INVALID, "wrong %s, expected %s", wrong.name, wrong.expected);
+    else if (needs_type && !o->typed)
+        err_set(&detail, ERR_VERSION, TEXT_UNFINISHED);
     else if (policy_check(out, &detail) == ERR_OK)
         return true;
     error->code = (int)detail.code;

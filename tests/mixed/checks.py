@@ -124,7 +124,9 @@ class Checks:
                 self.equal(f'{mailbox}/{name}: published and the sum of the states', s['published'],
                            sum(s[state] for state in (*UNSETTLED, 'acked', 'dead')))
         self.expect('keep', 'keep', stored['keep'])
-        for name in 'keep', 'dead1':
+        self.expect('vault', 'vault', stored['vault'])
+        self.expect('relay', 'its end', {id for id, job in self.sent['relay'].items() if job.finished < float('inf')})
+        for name in 'keep', 'dead1', 'vault':
             for id, times in stored[name].items():
                 if times > 1:
                     self.violate('stored twice', f'{id} is {times} times in {name}')
@@ -136,7 +138,8 @@ class Checks:
 
     def check_lifetimes(self):
         def left():
-            return {m['name'] for m in self.cluster.json('mailbox list')['mailboxes']} - {*STORES, *FLOWING, 'emptied'}
+            lasting = {*STORES, *FLOWING, 'emptied', 'mistake'}
+            return {m['name'] for m in self.cluster.json('mailbox list')['mailboxes']} - lasting
         try:
             harness.until(lambda: not left(), 'temporary queues to end', LIFETIMES_S)
         except harness.Failed:

@@ -14,6 +14,7 @@ from workers import export
 
 WAIT_MS = 300
 WINDOW_MS = 7200000
+RELAYS = ['a.relay', 'm.relay', 'z.relay']  # far apart in a backup's order
 
 
 def dead_letters_to(queue):
@@ -30,13 +31,16 @@ QUEUES = {
                'x-dead-letter-exchange': 'graves'},
     'dead1': {}, 'dead2': {'x-max-length': 5, 'x-overflow': 'reject-publish'}, 'redriven': {},
     'short': {'x-max-length': 4, 'x-max-priority': 2, **dead_letters_to('fallen')}, 'fallen': {},
+    **{name: dead_letters_to(RELAYS[i - 1]) for i, name in enumerate(RELAYS)}, 'vault': {'x-cache-ttl': WINDOW_MS},
     'txin': {}, 'txout': {}, 'single': {'x-single-active-consumer': True}, 'service': {}}
 EXCHANGES = [('others', 'fanout', {}), ('topic', 'topic', {'alternate-exchange': 'others'}),
              ('by-header', 'headers', {}), ('delay', 'x-delayed-message', {'x-delayed-type': 'fanout'}),
-             ('before-delay', 'fanout', {}), ('graves', 'fanout', {}), ('churn', 'direct', {})]
+             ('before-delay', 'fanout', {}), ('graves', 'fanout', {}), ('churn', 'direct', {}),
+             ('relay-later', 'x-delayed-message', {'x-delayed-type': 'direct'})]
 BINDINGS = [('red', 'topic', 'red.#', {}), ('odd', 'by-header', '', {'odd': 1}), ('rest', 'others', '', {}),
-            ('late', 'delay', '', {}), ('dead1', 'graves', '', {}), ('dead2', 'graves', '', {})]
-STORES = ['keep', 'dead1', 'dead2', 'redriven']  # nobody empties them
+            ('late', 'delay', '', {}), ('dead1', 'graves', '', {}), ('dead2', 'graves', '', {}),
+            *((name, 'relay-later', name, {}) for name in RELAYS)]
+STORES = ['keep', 'dead1', 'dead2', 'redriven', 'vault']  # nobody empties them
 FLOWING = [name for name in ['native', *QUEUES] if name not in STORES]
 
 
@@ -200,6 +204,27 @@ def on_fallen(w, channel, method, properties, id, body):
     channel.basic_ack(method.delivery_tag)
 
 
+# ---- jobs that are passed on ----
+
+def relay(w):
+    """Moves among three queues for some seconds, in any direction."""
+    w.publish(w.message('relay', size=10, until=now() + w.rng.uniform(1, 15), finished=float('inf')), '', RELAYS[0])
+
+
+def on_relay(w, channel, method, properties, id, body):
+    job = w.history.sent['relay'][id]
+    if now() > job.until:
+        job.finished = min(job.finished, now())
+        channel.basic_ack(method.delivery_tag)
+    elif w.rng.random() < 0.3:
+        channel.basic_reject(method.delivery_tag, requeue=False)
+    else:
+        w.channel('on').basic_publish(w.rng.choice(['', '', 'relay-later']), w.rng.choice(RELAYS), body,
+                                      pika.BasicProperties(headers={'x-delay': 50}))
+        channel.basic_ack(method.delivery_tag)
+    w.stop.wait(0.03)  # the work
+
+
 # ---- transactions ----
 
 def to_move(w):
@@ -286,7 +311,8 @@ def definitions(w):
         got.add(w.history.record('churn', body))
     if direct.id not in got:
         w.history.violate('lost', f'{direct.id} is not in the new queue {name}')
-    if bound.id not in got or unbound.id in got:
+    may_be_bound_again = w.history.restored_until > bound.began
+    if bound.id not in got or (unbound.id in got and not may_be_bound_again):
         w.history.violate('old table', f'{name}: bound {bound.id in got}, unbound {unbound.id in got}')
     admin.queue_delete(name)
     w.memory = name
@@ -314,10 +340,11 @@ def emptied(w):
 # Each step with the mean pause before it, in seconds.
 PUBLISHERS = [(routed, 0.05), (routed, 0.05), (once, 0.1), (delayed, 0.1), (cycle, 0.1), (poison, 0.25), (short, 0.1),
               (to_move, 0.15), (ordered, 0.06), (native, 0.3), (keep, 0.3), (exports, 3), (request, 0), (request, 0),
-              (definitions, 0.1), (definitions, 0.1), (emptied, 0.7)]
+              (definitions, 0.1), (definitions, 0.1), (emptied, 0.7), (relay, 0.2)]
 CONSUMERS = [(consumer('red'), 0), (consumer('red', prefetch=0), 0), (getter('odd', 1000), 0.3), (consumer('rest'), 0),
              (consumer('once'), 0), (consumer('late'), 0), (consumer('job', on_job), 0),
              (consumer('poison', on_poison), 0), (getter('short', 1), 0.4), (consumer('fallen', on_fallen), 0),
              (consumer('txin', on_move, transactions=True), 0), (consumer('txout'), 0), (consumer('single'), 0),
              (consumer('single'), 0), (consumer('service', on_request), 0), (native_consumer('default'), 0.05),
-             (native_consumer('default'), 0.05), (native_consumer('second'), 0.05), (redrive, 0.4)]
+             (native_consumer('default'), 0.05), (native_consumer('second'), 0.05), (redrive, 0.4),
+             *((consumer(name, on_relay), 0) for name in RELAYS)]

@@ -2,6 +2,7 @@
 """What the clients have sent and seen, and the violations that were found. All threads write here."""
 
 import collections
+import contextlib
 import itertools
 import time
 import zlib
@@ -40,6 +41,13 @@ class History:
         self.sent = collections.defaultdict(dict)  # flow -> id -> Message
         self.seen = collections.defaultdict(lambda: collections.defaultdict(list))  # queue -> id -> [Delivery]
         self.serial = itertools.count()
+        self.restored_until = 0
+
+    @contextlib.contextmanager
+    def restoring(self):
+        self.restored_until = float('inf')
+        yield
+        self.restored_until = now()
 
     def violate(self, kind, text):
         log(f'VIOLATION {kind}: {text}')
