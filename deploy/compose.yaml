@@ -6,7 +6,7 @@ name: mailroom
 x-node: &node
   build: { context: .., dockerfile: deploy/Containerfile }
   restart: unless-stopped
-  stop_grace_period: 30s
+  stop_grace_period: 120s
   environment:
     MAILROOMD_NODE: $${HOSTNAME}
     MAILROOMD_CLUSTER_INITIAL: n1=n1:7410,n2=n2:7410,n3=n3:7410

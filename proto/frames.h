@@ -103,6 +103,8 @@ enum { SUBSCRIBE_SOLE = 1, SUBSCRIBE_PASSIVE = 2 }; /* Subscribe.flags: MR_CONSU
     X(LEVEL, 57, Level, level)                                                                               \
     X(DISK_STATE, 58, DiskState, disk_state)                                                                 \
     X(HISTORY, 59, History, history)                                                                         \
+    X(LEAVING, 76, Leaving, leaving)                                                                         \
+    X(LEAVING_REPLY, 77, LeavingReply, leaving_reply)                                                        \
     X(STORED, 78, Stored, stored)                                                                            \
     X(STORED_SUMS, 79, StoredSums, stored_sums)                                                              \
     /* controller <-> controller */                                                                          \

@@ -51,6 +51,39 @@ class Saving(harness.Case):
         shown, = node.json('mailbox show jobs')['partitions']
         self.assertEqual((shown['messages'], shown['scheduled'], stored(node, 'large')), (0, 1, 60))
 
+    def fill_large(self, cluster, names):
+        for name in names:
+            cluster.cli(f'mailbox create {name} --durability none --replicas {name[-1]}')
+            cluster.cli(f'publish {name} --count 60', 'x' * 100_000)
+
+    def assert_large_kept(self, cluster, names):
+        for name in names:
+            until(lambda: stored(cluster, name) == 60, f'the messages of {name}')
+
+    def test_all_nodes_stop_and_the_last_one_starts_last(self):
+        cluster, names = self.start(3, PATIENT), ['a3', 'b3', 'c3', 'd2', 'e1']
+        self.fill_large(cluster, names)
+        for together in False, True, False:
+            for node in cluster.nodes if together else []:
+                node.signal(signal.SIGTERM, 'supervisor')
+            for node in cluster.nodes:
+                node.stop()
+            for node in cluster.nodes[:2]:
+                node.start(wait=False)
+            self.assert_large_kept(cluster, names[:3])
+            cluster.start()
+            self.assert_large_kept(cluster, names)
+        self.assert_kept(cluster)
+
+    def test_a_leader_goes_on_when_its_majority_returns(self):
+        cluster, names = self.start(3, PATIENT), ['a3', 'b3', 'c3', 'd2', 'e2', 'f2']
+        self.fill_large(cluster, names)
+        for stopped in cluster.nodes[:1], cluster.nodes[1:]:
+            for node in stopped:
+                node.stop()
+            cluster.start()
+            self.assert_large_kept(cluster, names)
+
     def test_a_crash_brings_nothing_back(self):
         cluster = self.start()
         self.fill(cluster, 'q')

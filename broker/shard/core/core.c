@@ -168,6 +168,7 @@ static void on_replica_effect(void *host, struct partition *p, const struct repl
         break;
     case REPLICA_STOPPED:
         h->waiting_seal.epoch = 0;
+        p->saving.for_peer = false;
         if (p->saving.wanted_until != USEC_NEVER) /* otherwise, the shard stops */
             p->saving.wanted_until = 0;
         break;
@@ -402,6 +403,7 @@ static void pump_partitions(struct shard *s, usec_t now) {
             gateways_prepare(h);
             reconcile_subscriptions(h);
             h->partition->saving.crowded = budget_crowded(s);
+            leaving_prepare(h);
             partition_pump(h->partition, now);
             seals_turn(h);
             shard_working_on(s, 0);

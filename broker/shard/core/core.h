@@ -78,6 +78,11 @@ struct shard_link {
     size_t purges_count, purges_capacity;
     struct survey *survey; /* gateways: show.c */
     struct shard_link *next, *previous;
+    bool leaves; /* the peer is stopping */
+    struct {     /* this shard is stopping (leaving.c) */
+        bool awaits_reply, may_go;
+        usec_t ask_at, progress_at;
+    } leaving;
 };
 /* To send a frame at once. */
 static inline struct link *shard_out(struct shard_link *l) {
@@ -275,6 +280,7 @@ struct shard {
     struct hosted_partition **forgotten; /* freed as soon as no list has them */
     size_t forgotten_count, forgotten_capacity;
     bool records_complete; /* this node's controller has sent the records of all partitions here */
+    bool leaves; /* it is stopping */
 };
 
 /* ---- core.c: start and stop, turns ---- */
@@ -354,7 +360,7 @@ void controllers_report(struct hosted_partition *h, enum control_report_kind kin
 void reconcile_subscriptions(struct hosted_partition *h);
 void controllers_report_all(struct shard *s, enum control_report_kind kind); /* about the whole shard */
 
-/* ---- seals.c ---- */
+/* ---- leaving.c ---- */
 struct shard_stop {
     size_t left;        /* partitions to wait for */
     usec_t progress_at; /* the last time that one of them saved messages; 0: none has */
@@ -365,6 +371,12 @@ struct shard_stop shard_leave(struct shard *s, bool ask);
 /* Then repeat this: it saves the messages of the remaining partitions with durability none. */
 struct shard_stop shard_save(struct shard *s);
 /* for the files of this folder */
+void leaving_prepare(struct hosted_partition *h); /* before each pump */
+shard_handler_call on_leaving, on_leaving_reply;
+
+/* ---- seals.c; for the files of this folder ---- */
+/* Asks for the messages to be saved. False: there is nothing to wait for. */
+bool seals_request_saving(struct hosted_partition *h, usec_t until);
 void seals_receive(struct shard_link *l, struct hosted_partition *none, const void *message, struct body *body);
 void seals_turn(struct hosted_partition *h); /* after each pump */
 void controllers_seal_reply(struct hosted_partition *h, const struct replica_seal_reply *a);

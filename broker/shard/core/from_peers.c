@@ -319,6 +319,8 @@ const struct shard_handler from_peers[FRAME_TYPES] = {
     [FRAME_CONFIRM_REPLY] = {on_confirm_reply},
     [FRAME_FENCED] = {on_fenced},
     [FRAME_HISTORY] = {on_history},
+    [FRAME_LEAVING] = {on_leaving},
+    [FRAME_LEAVING_REPLY] = {on_leaving_reply},
     [FRAME_CLOCK] = {on_clock},
     [FRAME_DISK_STATE] = {on_disk_state},
 };

@@ -22,6 +22,11 @@ bool saving_loads(const struct partition *p) {
     return p->saving.stage == SAVING_READS || p->saving.stage == SAVING_TAKES;
 }
 
+bool saving_needs_epoch(const struct partition *p) {
+    const struct saving *s = &p->saving;
+    return s->for_peer && !s->lacks_majority && s->stage == SAVING_FINISHED && saving_done(p);
+}
+
 /* Returns the index; 0: the replica no longer leads, and saving_stop follows. */
 static uint64_t propose(struct partition *p, struct encoder *e, usec_t now) {
     struct body *body = encoder_body(e);
@@ -135,7 +140,7 @@ void saving_pump(struct partition *p, usec_t now) {
     bool wanted = now < s->wanted_until;
     if (!replica_leading(p->replica))
         return;
-    if (s->stage == SAVING_READS && s->position == s->end && !wanted) {
+    if (s->stage == SAVING_READS && s->position == s->end && !wanted && !s->lacks_majority) {
         take(p, now);
     } else if (s->stage == SAVING_READS && s->position < s->end && !s->reading) {
         s->reading = true;
@@ -150,7 +155,8 @@ void saving_pump(struct partition *p, usec_t now) {
 
 usec_t saving_deadline(const struct partition *p) {
     const struct saving *s = &p->saving;
-    bool waits = s->stage == SAVING_COPIES || (s->stage == SAVING_READS && s->position == s->end);
+    bool would_take = s->stage == SAVING_READS && s->position == s->end && !s->lacks_majority;
+    bool waits = s->stage == SAVING_COPIES || would_take || saving_needs_epoch(p);
     return waits ? s->wanted_until : USEC_NEVER;
 }
 
@@ -169,6 +175,8 @@ void saving_apply(struct partition *p, const struct entry *e, usec_t now) {
     if (e->type != ENTRY_SAVED) {
         if (s->end && (e->type == ENTRY_LOST || !s->complete))
             forget(p);
+        if (s->complete)
+            p->log->checkpoint_due = e->index;
         return;
     }
     uint8_t flags = e->body->size ? e->body->data[0] : 0;

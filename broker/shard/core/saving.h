@@ -42,11 +42,14 @@ struct saving {
     /* set by the host */
     usec_t wanted_until; /* save it, and do not load it */
     bool crowded;        /* too many bytes wait for the disk: copy nothing now */
+    bool lacks_majority; /* without the replicas that are down or stopping: do not load it */
+    bool for_peer;       /* a stopping replica has asked in this epoch, so no seal may follow */
 };
 
 /* The next leader will find the messages, if this replica is sealed or stops now. */
 bool saving_done(const struct partition *p);
-bool saving_loads(const struct partition *p); /* it leads, and will serve soon */
+bool saving_loads(const struct partition *p);       /* it leads, and will serve soon */
+bool saving_needs_epoch(const struct partition *p); /* it has saved for a peer, and has a majority again */
 
 /* for partition.c */
 void saving_apply(struct partition *p, const struct entry *e, usec_t now);

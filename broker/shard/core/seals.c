@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Seals of controllers, and the replies. A leader with durability none may save its messages (saving.h)
- * before it promises; it also does so before the shard stops.
+ * before it promises.
  */
 #include "base/level.h"
 #include "shard/core/core.h"
@@ -65,8 +65,7 @@ static bool has_room(const struct hosted_partition *h) {
     return !peers_disk_full(h) && journal_space(j) > journal_reserve(j) + needed;
 }
 
-/* Asks for the messages to be saved. False: there is nothing to wait for. */
-static bool request_saving(struct hosted_partition *h, usec_t until) {
+bool seals_request_saving(struct hosted_partition *h, usec_t until) {
     struct partition *p = h->partition;
     if (h->settings.durability != DURABILITY_NONE || (mailbox_leading(p->mailbox) && !has_room(h)))
         return false;
@@ -107,7 +106,7 @@ static bool waits_for_saving(struct shard_link *l, struct hosted_partition *h, c
     usec_t now = shard_now(h->shard);
     if (!m->save || !replica_leading(p->replica) || m->epoch <= replica_epoch(p->replica) ||
         (m->if_empty && p->saving.stage == SAVING_IDLE && followers_memory_full(h)) ||
-        !request_saving(h, now + PARTITION_HOLD_US_MAX))
+        !seals_request_saving(h, now + PARTITION_HOLD_US_MAX))
         return false;
     if (p->saving.stage != SAVING_IDLE && now < p->saving.progress_at + TARGET_WAIT_US)
         send_reply(l, NEW(seal_reply, .partition = h->id, .from = h->shard->self, .saving = true));
@@ -150,43 +149,4 @@ void seals_receive(struct shard_link *l, struct hosted_partition *none, const vo
                 l, m->partition,
                 &(struct replica_seal_reply){.token = m->token, .from = s->self, .epoch = m->epoch}, true);
     }
-}
-
-/* ---- before the shard stops ---- */
-
-static uint32_t replicas_up(struct shard *s, const struct hosted_partition *h) {
-    const struct replica_set *set = &h->record.current;
-    uint32_t up = 0;
-    for (uint32_t i = 0; i < set->count; i++) {
-        struct peer *p = set->members[i] == s->self ? NULL : peers_find(s, set->members[i]);
-        up += set->members[i] == s->self || (p && p->link);
-    }
-    return up;
-}
-
-static void note_progress(struct shard_stop *out, const struct partition *p) {
-    out->left++;
-    if (p->saving.stage != SAVING_IDLE && p->saving.progress_at > out->progress_at)
-        out->progress_at = p->saving.progress_at;
-}
-
-struct shard_stop shard_leave(struct shard *s, bool ask) {
-    struct shard_stop out = {0};
-    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next) {
-        uint32_t up = h->partition && replica_leading(h->partition->replica) ? replicas_up(s, h) : 0;
-        if (up > 1 && up * 2 > h->record.current.count)
-            note_progress(&out, h->partition);
-    }
-    if (ask && out.left)
-        controllers_report_all(s, CONTROL_LEAVING);
-    return out;
-}
-
-struct shard_stop shard_save(struct shard *s) {
-    struct shard_stop out = {0};
-    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next)
-        if (h->partition && request_saving(h, USEC_NEVER) && !saving_done(h->partition) &&
-            replicas_up(s, h) * 2 > h->record.current.count)
-            note_progress(&out, h->partition);
-    return out;
 }

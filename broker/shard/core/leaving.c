@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Before a shard stops: it hands over what it leads, and sees to it that messages with durability none are
+ * saved (saving.h).
+ *
+ * Saving needs a majority, and the last nodes of a stopping cluster have none. So a shard tells its peers
+ * that it leaves, and waits for their answers. A leader whose staying replicas are no majority saves at once,
+ * while the leaving ones still store entries. No leader takes saved messages back until a majority stays. Any
+ * majority then has the messages, whichever nodes start first.
+ */
+#include "base/level.h"
+#include "shard/core/core.h"
+
+enum { ASK_US = 50000, PROGRESS_US = 1000000, REPORT_US = 500000 };
+
+static uint32_t replicas_up(struct shard *s, const struct replica_set *set, bool with_leaving) {
+    uint32_t up = 0;
+    for (uint32_t i = 0; i < set->count; i++) {
+        const struct peer *p = peers_find(s, set->members[i]);
+        if (set->members[i] == s->self)
+            up += with_leaving || !s->leaves;
+        else
+            up += p && p->link && (with_leaving || !p->link->leaves);
+    }
+    return up;
+}
+
+static bool has_majority(const struct hosted_partition *h, bool with_leaving) {
+    const struct replica_record *r = &h->record;
+    return replicas_up(h->shard, &r->current, with_leaving) * 2 > r->current.count &&
+           (!r->activating || replicas_up(h->shard, &r->previous, with_leaving) * 2 > r->previous.count);
+}
+
+static bool is_volatile(const struct hosted_partition *h) {
+    return h->partition && h->settings.durability == DURABILITY_NONE;
+}
+
+static void note_progress(struct shard_stop *out, const struct partition *p) {
+    out->left++;
+    if (p->saving.stage != SAVING_IDLE && p->saving.progress_at > out->progress_at)
+        out->progress_at = p->saving.progress_at;
+}
+
+/* ---- a peer leaves ---- */
+
+void leaving_prepare(struct hosted_partition *h) {
+    struct saving *saving = &h->partition->saving;
+    usec_t now = shard_now(h->shard);
+    saving->lacks_majority = is_volatile(h) && !has_majority(h, false);
+    if (!saving_needs_epoch(h->partition) || now < saving->wanted_until)
+        return;
+    saving->wanted_until = now + REPORT_US;
+    controllers_report(h, CONTROL_CANNOT, replica_epoch(h->partition->replica), 0);
+}
+
+void on_leaving(struct shard_link *l, struct hosted_partition *none, const void *message, struct body *body) {
+    struct shard *s = l->shard;
+    struct shard_stop unsaved = {0};
+    l->leaves = true;
+    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next) {
+        if (!is_volatile(h) || !replica_leading(h->partition->replica) || has_majority(h, false) ||
+            !has_majority(h, true))
+            continue;
+        h->partition->saving.lacks_majority = h->partition->saving.for_peer = true;
+        if (!saving_done(h->partition) && seals_request_saving(h, shard_now(s) + PARTITION_HOLD_US_MAX))
+            note_progress(&unsaved, h->partition);
+    }
+    SEND(shard_out(l), leaving_reply, .unsaved = unsaved.left,
+         .advances = unsaved.progress_at && unsaved.progress_at + PROGRESS_US > shard_now(s));
+}
+
+/* ---- this shard leaves ---- */
+
+void on_leaving_reply(struct shard_link *l, struct hosted_partition *none, const void *message,
+                      struct body *body) {
+    const Mr__LeavingReply *m = message;
+    l->leaving.awaits_reply = false;
+    l->leaving.may_go = !m->unsaved;
+    if (m->advances)
+        l->leaving.progress_at = shard_now(l->shard);
+}
+
+static bool knows_leaving(const struct shard_link *l) {
+    return l && link_level(l->link) >= LEVEL_TENANTS;
+}
+
+static void tell_peers(struct shard *s) {
+    s->leaves = true;
+    for (struct peer *p = s->peers; p; p = p->hh.next) {
+        struct shard_link *l = p->link;
+        if (!knows_leaving(l) || l->leaving.may_go || l->leaving.awaits_reply ||
+            shard_now(s) < l->leaving.ask_at)
+            continue;
+        l->leaving.awaits_reply = true;
+        l->leaving.ask_at = shard_now(s) + ASK_US;
+        SEND(shard_out(l), leaving);
+    }
+}
+
+struct shard_stop shard_leave(struct shard *s, bool ask) {
+    struct shard_stop out = {0};
+    tell_peers(s);
+    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next) {
+        bool leads = h->partition && replica_leading(h->partition->replica);
+        uint32_t up = leads ? replicas_up(s, &h->record.current, true) : 0;
+        if (up > 1 && up * 2 > h->record.current.count)
+            note_progress(&out, h->partition);
+    }
+    if (ask && out.left)
+        controllers_report_all(s, CONTROL_LEAVING);
+    return out;
+}
+
+/* Any replica may be the leader by now. NULL: they all let this shard go. */
+static const struct shard_link *awaited_peer(const struct hosted_partition *h) {
+    for (uint32_t i = 0; i < h->record.current.count; i++) {
+        const struct peer *p = peers_find(h->shard, h->record.current.members[i]);
+        if (p && knows_leaving(p->link) && !p->link->leaving.may_go)
+            return p->link;
+    }
+    return NULL;
+}
+
+struct shard_stop shard_save(struct shard *s) {
+    struct shard_stop out = {0};
+    tell_peers(s);
+    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next) {
+        if (!is_volatile(h))
+            continue;
+        bool saves =
+            seals_request_saving(h, USEC_NEVER) && !saving_done(h->partition) && has_majority(h, true);
+        const struct shard_link *awaited = awaited_peer(h);
+        if (saves || awaited)
+            note_progress(&out, h->partition);
+        if (awaited && awaited->leaving.progress_at > out.progress_at)
+            out.progress_at = awaited->leaving.progress_at;
+    }
+    return out;
+}
