@@ -424,10 +424,11 @@ static void on_lifetime(struct control *c, const struct metadata_partition *p, b
                     fx);
 }
 
-static void on_led(struct control *c, struct watch *w, const struct metadata_partition *p, usec_t now,
-                   struct control_effects *fx) {
+static void on_led(struct control *c, struct watch *w, const struct metadata_partition *p, bool has_saved,
+                   usec_t now, struct control_effects *fx) {
     if (control_led(w, p))
         return;
+    control_report_led(c, w, has_saved, now, fx);
     w->led_epoch = p->record.epoch;
     w->led_at = now;
     w->led_tries = w->led_rounds = 0;
@@ -533,7 +534,7 @@ static void on_partition_report(struct control *c, struct watch *w, const struct
         break;
     case CONTROL_LED:
         if (now_leads)
-            on_led(c, w, p, now, fx);
+            on_led(c, w, p, r->peer != 0, now, fx);
         break;
     case CONTROL_HELD:
         if (w->op && w->op->stage == STAGE_HOLD && r->from == p->record.leader)

@@ -62,7 +62,7 @@ enum control_report_kind {
     CONTROL_CAUGHT_UP,
     CONTROL_DAMAGED,
     CONTROL_MENDED,
-    CONTROL_LED,
+    CONTROL_LED, /* peer: the leader itself if it has found saved messages of durability none */
     CONTROL_HELD,
     CONTROL_DROPPED,
     CONTROL_CRASHED,

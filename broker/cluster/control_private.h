@@ -93,6 +93,7 @@ struct watch {
     usec_t occupied_until;           /* durability none: it has refused to move, so try others first */
     struct placement_step *heir;     /* its new replica leads when the set has changed; NULL: none */
     uint64_t counted_epoch, counted; /* durability none: the messages with which that epoch ended */
+    const char *uncounted;           /* why an epoch ended without that count, until the next LED; may be NULL */
     usec_t hand_over_at;             /* the next one is not before */
     uint32_t hand_overs;             /* in a row */
     usec_t proposed_at; /* when ACTIVATED, LEARNERS or CRASHES was proposed; 0: none is pending */
@@ -184,8 +185,9 @@ const char *control_node(const struct control *c, member_t member);
 void control_event(struct control *c, struct control_effects *fx, enum log_level level, enum event_kind event,
                    const char *subject, const char *format, ...) __attribute__((format(printf, 6, 7)));
 #define control_log(c, fx, level, ...) control_event((c), (fx), (level), EVENT_NONE, "", __VA_ARGS__)
+void control_report_led(struct control *c, struct watch *w, bool has_saved, usec_t now, struct control_effects *fx);
 /* The record has a new epoch because of w->op, or without an operation if that is NULL. */
-void control_report_epoch(struct control *c, const struct watch *w, const struct metadata_partition *p,
+void control_report_epoch(struct control *c, struct watch *w, const struct metadata_partition *p,
                           usec_t now, struct control_effects *fx);
 /* The mailbox has expired. */
 void control_report_end(struct control *c, const struct metadata_mailbox *b, struct control_effects *fx);

@@ -117,27 +117,37 @@ static void report_step(struct control *c, const struct op *op, const char *name
                       from, s->from_has, to, s->to_has, op->why);
 }
 
-/* Durability none: the messages have ended with the epoch w->epoch. */
-static void report_volatile(struct control *c, const struct watch *w, const char *name, usec_t now,
-                            struct control_effects *fx) {
-    const char *why = w->op ? w->op->why : "it has a new leader";
-    bool counted = w->counted_epoch == w->epoch;
-    if (counted && !w->counted)
-        return;
+/* False: too many have been named already. */
+static bool count_loss(struct control *c, usec_t now) {
     if (!c->losses++)
         c->losses_at = now;
-    if (c->losses > LOSSES_NAMED_MAX)
-        return;
-    if (counted)
+    return c->losses <= LOSSES_NAMED_MAX;
+}
+
+/* Durability none: the epoch w->epoch has ended. Without a count, only the next leader knows whether the messages
+ * were saved. */
+static void report_volatile(struct control *c, struct watch *w, const char *name, usec_t now,
+                            struct control_effects *fx) {
+    const char *why = w->op ? w->op->why : "it has a new leader";
+    if (w->counted_epoch != w->epoch)
+        w->uncounted = w->uncounted ? w->uncounted : why;
+    else if (w->counted && count_loss(c, now))
         control_event(c, fx, LOG_WARN, EVENT_DATA_LOSS, name,
                       "%s: lost %" PRIu64 " message%s with durability none (%s)", name, w->counted,
                       plural(w->counted), why);
-    else
-        control_event(c, fx, LOG_WARN, EVENT_DATA_LOSS, name,
-                      "%s: has durability none, so any messages that it held are lost (%s)", name, why);
 }
 
-void control_report_epoch(struct control *c, const struct watch *w, const struct metadata_partition *p,
+void control_report_led(struct control *c, struct watch *w, bool has_saved, usec_t now, struct control_effects *fx) {
+    char name[NAME_BYTES_MAX + 16];
+    if (w->uncounted && !has_saved && count_loss(c, now)) {
+        control_name(c, control_partition(c, w), name);
+        control_event(c, fx, LOG_WARN, EVENT_DATA_LOSS, name,
+                      "%s: has durability none, so any messages that it held are lost (%s)", name, w->uncounted);
+    }
+    w->uncounted = NULL;
+}
+
+void control_report_epoch(struct control *c, struct watch *w, const struct metadata_partition *p,
                           usec_t now, struct control_effects *fx) {
     const struct op *op = w->op;
     const char *leader = control_node(c, p->record.leader);

@@ -164,7 +164,7 @@ static void on_replica_effect(void *host, struct partition *p, const struct repl
         break;
     case REPLICA_ACTIVE:
         mailbox_use_level(p->mailbox, h->shard->cluster_level);
-        controllers_report(h, CONTROL_LED, e->epoch, 0);
+        controllers_report(h, CONTROL_LED, e->epoch, p->saving.complete ? h->shard->self : 0);
         break;
     case REPLICA_STOPPED:
         h->waiting_seal.epoch = 0;

@@ -175,8 +175,6 @@ void saving_apply(struct partition *p, const struct entry *e, usec_t now) {
     if (e->type != ENTRY_SAVED) {
         if (s->end && (e->type == ENTRY_LOST || !s->complete))
             forget(p);
-        if (s->complete)
-            p->log->checkpoint_due = e->index;
         return;
     }
     uint8_t flags = e->body->size ? e->body->data[0] : 0;
