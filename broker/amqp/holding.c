@@ -11,6 +11,8 @@
  *   - while it is not blocked, and UNROUTED_MAX of its messages wait for their routes;
  *   - at a message that would be held, when the share for those is used up;
  *   - for a moment, when the share for flowing messages is used up.
+ *
+ * With amqp.publish_timeout, a message fails after that time, which includes the time that it was not read.
  */
 #include <stdlib.h>
 
@@ -24,6 +26,7 @@
 #define LOOK_USEC   (250 * USEC_MS)
 #define EXTEND_USEC (50 * USEC_MS) /* between two visits to all consumers of a connection */
 #define PROBE_USEC  (1 * USEC_S)   /* between two frames to a client that is not read */
+#define GRACE_USEC  (2 * USEC_S)   /* for a message that has used up its time before it was read */
 
 enum {
     TRANSIT_BYTES = 256, /* what this process and the library keep about a message */
@@ -95,6 +98,48 @@ bool connection_published(const struct connection *c) {
     return !c->holding.flowing && !c->holding.account.unrouted;
 }
 
+static bool would_be_held(const struct connection *c, struct destination to) {
+    return c->holding.account.unrouted ? c->holding.held : proxy_would_wait(c->client, to.exchange, to.name);
+}
+
+/* ---- the time limit ---- */
+
+bool connection_is_overdue(const struct connection *c) {
+    usec_t timeout = c->server->config->publish_timeout, since = c->holding.backlog_since;
+    return timeout && since && loop_now(c->server->loop) - since >= timeout;
+}
+
+/* For a message that is read now. */
+static usec_t publish_deadline(const struct connection *c) {
+    usec_t timeout = c->server->config->publish_timeout, now = loop_now(c->server->loop);
+    if (!timeout || timeout > USEC_NEVER / 2)
+        return USEC_NEVER;
+    if (!c->holding.backlog_since || timeout <= GRACE_USEC)
+        return now + timeout;
+    usec_t deadline = c->holding.backlog_since + timeout;
+    return deadline > now + GRACE_USEC ? deadline : now + GRACE_USEC;
+}
+
+static void note_timeout(struct connection *c) {
+    struct holding *h = &c->holding;
+    h->timed_out_at = loop_now(c->server->loop);
+    if (!h->backlog_since)
+        h->backlog_since = h->unread_since;
+}
+
+/* A backlog ends when all of it is read. A fast publisher's socket is never empty, so a backlog also ends when
+ * its messages have stopped timing out. */
+static void review_backlog(struct connection *c, bool unread) {
+    struct holding *h = &c->holding;
+    usec_t timeout = c->server->config->publish_timeout, now = loop_now(c->server->loop);
+    bool all_read = c->stream.emptied && !c->yielded && !h->incomplete;
+    bool flows = !h->held && now - h->timed_out_at > 2 * GRACE_USEC;
+    if (!unread && (all_read || flows))
+        h->backlog_since = 0;
+    else if (unread && timeout && h->unread_since && now - h->unread_since >= timeout)
+        note_timeout(c);
+}
+
 /* ---- a message ---- */
 
 static void report_drop(const struct connection *c, const mr_error *error) {
@@ -118,7 +163,11 @@ static void on_decided(struct loop_event *event) {
     recount(c);
     if (t->held && !h->held)
         set_blocked(c);
-    if (transit_dropped(t))
+    bool timed_out = t->error && (t->error->code == MR_ETIMEOUT || t->error->code == MR_EUNKNOWN) &&
+                     c->server->config->publish_timeout;
+    if (timed_out)
+        note_timeout(c);
+    if (transit_dropped(t) || (timed_out && t->unconfirmed))
         report_drop(c, t->error);
     t->decided(t);
     connection_dirty(c);
@@ -146,8 +195,17 @@ int transit_publish(struct connection *c, struct transit *t, struct destination 
     struct loop *loop = c->server->loop;
     t->event.fire = on_decided;
     t->connection = c;
-    int code = proxy_publish(c->client, &h->account, to.exchange, to.name, message, post_decided, t, &t->held,
-                             error);
+    if (connection_is_overdue(c) && would_be_held(c, to)) {
+        *error = (mr_error){.code = MR_ETIMEOUT,
+                            .advice = MR_RETRYABLE,
+                            .text = "the message was not stored within amqp.publish_timeout"};
+        note_timeout(c);
+        if (t->unconfirmed)
+            report_drop(c, error);
+        return error->code;
+    }
+    int code = proxy_publish(c->client, &h->account, to.exchange, to.name, message, publish_deadline(c),
+                             post_decided, t, &t->held, error);
     if (code != MR_OK)
         return code;
     connection_keep(c);
@@ -179,7 +237,7 @@ bool connection_must_wait(struct connection *c, struct destination to, size_t by
     struct holding *h = &c->holding;
     bool little = h->counted_held + bytes < CONNECTION_FRAME_BYTES;
     bool room = s->held < (little ? held_bytes_max(s) : server_memory_share(s)) || takes_the_rest(c);
-    bool waits = !room && (h->account.unrouted ? h->held : proxy_would_wait(c->client, to.exchange, to.name));
+    bool waits = !room && !connection_is_overdue(c) && would_be_held(c, to);
     h->parked |= waits;
     return waits;
 }
@@ -231,6 +289,7 @@ struct unread connection_unread(struct connection *c, bool unread) {
     if (h->parked || c->blocked)
         set_blocked(c);
     h->parked = false;
+    review_backlog(c, unread);
     if (!unread) {
         h->unread_since = 0;
         return (struct unread){0};

@@ -75,6 +75,8 @@ struct holding {
     bool parked;                  /* connection_must_wait has returned true in this turn */
     struct loop_timer timer;      /* runs while it has messages without a receipt */
     usec_t unread_since;          /* 0: it is read */
+    usec_t backlog_since;         /* the time of its unread messages counts from here; 0: from when they are read */
+    usec_t timed_out_at;          /* when a message last reached amqp.publish_timeout */
     usec_t probed_at, extended_at;
 };
 
@@ -211,6 +213,8 @@ bool transit_dropped(const struct transit *t);
 bool connection_published(const struct connection *c);
 /* True: do not read this message now, because it would be held and there is no room. Ask in each turn. */
 bool connection_must_wait(struct connection *c, struct destination to, size_t bytes);
+/* True: what the client has sent has waited unread for amqp.publish_timeout. */
+bool connection_is_overdue(const struct connection *c);
 /* True: do not read it now; it gets another turn. incomplete: the bytes of its arriving messages. */
 bool connection_lacks_memory(struct connection *c, size_t incomplete);
 void connection_incomplete(struct connection *c, size_t bytes);

@@ -406,6 +406,7 @@ static const struct key processes_keys[] = {
 static const struct key amqp_keys[] = {{"strict_declarations", read_bool, FIELD(strict_declarations)},
                                        {"exact_answers", read_bool, FIELD(exact_answers)},
                                        {"rabbitmq_version", read_version, FIELD(rabbitmq_version)},
+                                       {"publish_timeout", read_duration, FIELD(publish_timeout)},
                                        {0}};
 
 static const struct key tls_clients_keys[] = {

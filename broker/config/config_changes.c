@@ -29,6 +29,7 @@ static const struct use uses[] = {
     USE(amqp_optional, 0),
     USE(gateways, CONFIG_CONTROLLER | CONFIG_GATEWAY),
     USE(amqp_processes, CONFIG_AMQP),
+    USE(publish_timeout, CONFIG_AMQP),
     USE(exact_answers, CONFIG_ADMIN | CONFIG_AMQP),
     USE(strict_declarations, CONFIG_ADMIN | CONFIG_AMQP),
     USE(rabbitmq_version, CONFIG_ADMIN | CONFIG_AMQP),

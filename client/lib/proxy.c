@@ -8,9 +8,11 @@
 #include "client/lib/vhosts.h"
 #include "wire/settings_message.h"
 
+#define DEADLINE_STEP_USEC (250 * USEC_MS) /* only patient messages with equal deadlines share a batch */
+
 int proxy_publish(mr_client *client, struct proxy_account *account, const char *exchange, const char *name,
-                  const mr_publication *message, mr_published published, void *ctx, bool *stalled,
-                  mr_error *error) {
+                  const mr_publication *message, int64_t deadline, mr_published published, void *ctx,
+                  bool *stalled, mr_error *error) {
     struct outgoing o;
     int code = outgoing_read(client, message, MR_TIMEOUT_DEFAULT, MR_IF_SUPPORTED, &o, error);
     *stalled = false;
@@ -18,7 +20,8 @@ int proxy_publish(mr_client *client, struct proxy_account *account, const char *
         o.entry.published = published;
         o.entry.ctx = ctx;
         o.entry.account = account;
-        o.entry.deadline = USEC_NEVER;
+        o.entry.deadline =
+            deadline == USEC_NEVER ? deadline : (deadline / DEADLINE_STEP_USEC + 1) * DEADLINE_STEP_USEC;
         client_lock(client);
         client->joined_stalled = false;
         code = router_publish(client, exchange, name, &o, false, error);

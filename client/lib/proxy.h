@@ -20,12 +20,13 @@ struct proxy_account {
     uint64_t skipped_in;         /* the router's last pass in which one of them had to stay */
 };
 
-/* Like mr_exchange_publish_async, or mr_publish_async if `exchange` is NULL, for a patient message: it has no
- * deadline, and waits while a disk or memory is full. The caller limits the bytes that wait, so this never
- * returns MR_EBUSY. *stalled: a copy has joined messages that have been waiting for long. */
+/* Like mr_exchange_publish_async, or mr_publish_async if `exchange` is NULL, for a patient message: it also
+ * waits while a disk or memory is full, until `deadline` (by clock_now, or USEC_NEVER). The caller limits the
+ * bytes that wait, so this never returns MR_EBUSY.
+ * *stalled: a copy has joined messages that have been waiting for long. */
 MR_API int proxy_publish(mr_client *client, struct proxy_account *account, const char *exchange,
-                         const char *name, const mr_publication *message, mr_published published, void *ctx,
-                         bool *stalled, mr_error *error);
+                         const char *name, const mr_publication *message, int64_t deadline,
+                         mr_published published, void *ctx, bool *stalled, mr_error *error);
 
 /* Before the first client is opened: with this token, the node's gateways know the sessions of this process
  * as their node's own (mr_connection.internal). */

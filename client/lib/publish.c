@@ -385,9 +385,12 @@ int outgoing_wait(mr_client *c, const struct outgoing *o, size_t copies, mr_erro
     return MR_OK;
 }
 
-struct batch *lane_room(struct mailbox *m, struct lane *lane, size_t bytes, const struct batch_attributes *a) {
+struct batch *lane_room(struct mailbox *m, struct lane *lane, size_t bytes, const struct batch_attributes *a,
+                        const struct entry *e) {
     struct batch *b = lane->batches ? lane->batches->prev : NULL;
-    if (b && b->built.size + bytes <= PUBLISH_BATCH_BYTES && b->built.count < BATCH_MESSAGES_MAX &&
+    /* A batch is resent unchanged, which must not include a patient message that has timed out. */
+    bool may_join = b && (!e->account || b->earliest == e->deadline);
+    if (may_join && b->built.size + bytes <= PUBLISH_BATCH_BYTES && b->built.count < BATCH_MESSAGES_MAX &&
         !b->asked && !b->restored && !b->shared && batch_takes(&b->built, a))
         return b;
     b = batch_new(m);
@@ -426,7 +429,7 @@ int outgoing_accept(mr_client *c, const char *exchange, const char *mailbox, con
         pacing_admit(lane->batches->prev);
         client_kick(c);
     }
-    struct batch *b = lane_room(m, lane, outgoing_bytes(o), &o->attributes);
+    struct batch *b = lane_room(m, lane, outgoing_bytes(o), &o->attributes, e);
     size_t size = b->built.count ? b->built.size : BATCH_HEADER_BYTES;
     outgoing_encode(o, &b->built);
     size_t bytes = b->built.size - size;
@@ -460,7 +463,7 @@ void shared_accept(struct mailbox *m, const struct shared_message *message, cons
     const struct batch_message *view = &message->view;
     struct lane *lane = lane_of(m, view->key.data, view->key.size, message->attributes.id);
     struct batch *b =
-        message->by_reference ? batch_new(m) : lane_room(m, lane, view->bytes, &message->attributes);
+        message->by_reference ? batch_new(m) : lane_room(m, lane, view->bytes, &message->attributes, e);
     size_t before = b->buffered;
     if (message->by_reference) {
         lane_push(m, lane, b, false);

@@ -80,7 +80,8 @@ void batch_copy(struct batch *b, const struct batch_message *m, const struct ent
 void batch_share(struct batch *b, const struct batch_builder *built, struct body *shared,
                  const struct entry *e);
 /* The batch, new or being filled, for such a message. */
-struct batch *lane_room(struct mailbox *m, struct lane *lane, size_t bytes, const struct batch_attributes *a);
+struct batch *lane_room(struct mailbox *m, struct lane *lane, size_t bytes, const struct batch_attributes *a,
+                        const struct entry *e);
 
 /* attributes.c */
 int attributes_of_publication(struct outgoing *o, mr_error *error);

@@ -94,7 +94,7 @@ void route_by_key(struct mailbox *m) {
             if (moves_whole)
                 lane_push(m, lane, b, false);
             else
-                batch_copy(lane_room(m, lane, view.bytes, &a), &view, &b->entries[i]);
+                batch_copy(lane_room(m, lane, view.bytes, &a, &b->entries[i]), &view, &b->entries[i]);
         }
         if (!moves_whole)
             batch_discard(b);

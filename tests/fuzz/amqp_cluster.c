@@ -100,7 +100,8 @@ WRAP(int, proxy_settle, mr_message *m, int kind, int64_t ms, mr_settled settled,
 }
 
 WRAP(int, proxy_publish, mr_client *c, struct proxy_account *account, const char *exchange, const char *name,
-     const mr_publication *m, mr_published published, void *ctx, bool *stalled, mr_error *error) {
+     const mr_publication *m, int64_t deadline, mr_published published, void *ctx, bool *stalled,
+     mr_error *error) {
     return add_call((struct waiting_call){.published = published, .ctx = ctx});
 }
 

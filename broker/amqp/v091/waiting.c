@@ -39,7 +39,7 @@ static bool run_again(struct call *call) {
     const struct connection *c = call->all->connection;
     int code = call->by.error.code;
     if (!call->patient || c->closing || c->stream.left || call->all->phase != PHASE_OPENED ||
-        (code != MR_ETIMEOUT && code != MR_EUNKNOWN))
+        (code != MR_ETIMEOUT && code != MR_EUNKNOWN) || connection_is_overdue(c))
         return false;
     mr_error before = call->by.error;
     call->by.error.code = MR_OK;
