@@ -39,6 +39,8 @@ struct apply {
     struct postponed_changes postponed;
     bool keeps_declared; /* the option, if the file is from RabbitMQ */
     bool lacks_vhost_records;
+    enum { UPGRADE_UNKNOWN, UPGRADE_UNFINISHED, UPGRADE_FINISHED } upgrade;
+    bool warned_of_salts;
     bool vhosts_optional; /* a user who may not change them still imports the rest */
     bool writes;          /* the second pass */
     bool imports_users;   /* they are from RabbitMQ's file */
@@ -57,6 +59,9 @@ void postponed_apply(struct apply *a);
 /* These two have no effect in the second pass. The first notes a change that is left out. */
 void apply_leave(struct apply *a, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void apply_warn(struct apply *a, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* vhosts.c: true if the cluster still has the formats of release 0.3. The cluster is asked once. */
+bool upgrade_is_unfinished(struct apply *a);
 
 /* Each kind has a file. The exports return an empty or partial mapping after an error. */
 json_t *mailboxes_export(mr_client *client, const mr_mailbox_list *list, mr_error *error);

@@ -70,13 +70,9 @@ static json_t *read_settings(struct apply *a, json_t *source, json_t *out) {
 
 /* Almost every file describes "/", and must be usable before all nodes are upgraded. */
 static void skip_without_records(struct apply *a, json_t *all) {
-    const mr_vhost_list *list;
     const char *name, *key;
     json_t *entry, *value;
-    int code = mr_vhosts(a->client, "/", MR_TIMEOUT_DEFAULT, &list, NULL);
-    bool lacks_records = code == MR_EVERSION || (list && !list->has_records);
-    mr_info_free(list);
-    if (!lacks_records)
+    if (!upgrade_is_unfinished(a))
         return;
     json_object_foreach(all, name, entry) {
         document_place(a->document, "vhost", name);

@@ -174,6 +174,17 @@ static void check_host(struct apply *a, const mr_vhost *has, json_t *entry) {
     }
 }
 
+bool upgrade_is_unfinished(struct apply *a) {
+    const mr_vhost_list *list;
+    if (a->upgrade == UPGRADE_UNKNOWN) {
+        int code = mr_vhosts(a->client, "/", MR_TIMEOUT_DEFAULT, &list, NULL);
+        bool lacks_records = code == MR_EVERSION || (list && !list->has_records);
+        a->upgrade = lacks_records ? UPGRADE_UNFINISHED : UPGRADE_FINISHED;
+        mr_info_free(list);
+    }
+    return a->upgrade == UPGRADE_UNFINISHED;
+}
+
 /* name NULL: all. Only the cluster checks a host that the user cannot see. */
 static void check_hosts(struct apply *a, const char *name, json_t *entries) {
     const mr_vhost_list *list;

@@ -9,6 +9,7 @@ import os
 import shutil
 import signal
 import time
+import types
 
 import clocks
 import earlier
@@ -125,6 +126,27 @@ class Trial(harness.Case):
 
     def test_a_single_node_goes_back_after_faults(self):
         self.round_trip(1)
+
+    def test_an_unchanged_hash_keeps_its_password_for_the_library(self):
+        cluster = self.old_cluster(1, tls=True)
+        node, names = cluster['n1'], ('before', 'during')
+        site = definitions([hashed(name, tags='administrator') for name in names],
+                           [(name, '/', '.*', '.*', '.*') for name in names])
+
+        def log_in(name):
+            node.pika(login(name)).close()
+            until(lambda: node.json('user show', name)['keys'][0]['label'].count('.') != 2, 'a key for the hash')
+        node.cli('definitions apply -', input=site, program=PREVIOUS.mailroom)
+        log_in('before')
+        node.cli('definitions apply -', input=site)
+        restart(node, 'next')
+        log_in('during')
+        for name in names:
+            file = cluster.folder / name
+            file.touch(0o600)
+            file.write_text(f'cluster test\nuser {name}\npassword secret\n' + (cluster.secure / 'ca.crt').read_text())
+            result = node.cli('definitions apply -', input=site, user=types.SimpleNamespace(credentials=file))
+            self.assertIn('a new salt', result.stderr)
 
     def test_the_end_needs_every_process_of_every_node(self):
         cluster = self.old_cluster(3)
