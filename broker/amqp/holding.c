@@ -127,8 +127,8 @@ static void note_timeout(struct connection *c) {
         h->backlog_since = h->unread_since;
 }
 
-/* A backlog ends when all of it is read. A fast publisher's socket is never empty, so a backlog also ends when
- * its messages have stopped timing out. */
+/* A backlog ends when all of it is read. A fast publisher's socket is never empty, so a backlog also ends
+ * when its messages have stopped timing out. */
 static void review_backlog(struct connection *c, bool unread) {
     struct holding *h = &c->holding;
     usec_t timeout = c->server->config->publish_timeout, now = loop_now(c->server->loop);

@@ -32,7 +32,8 @@ class Timeout(Publishers):
             wire.publish('q', 'held')
         committed.send(1, spec.Tx.Commit())
         confirmed.socket.sendall(frames('', b'held', exchange='amq.fanout'))
-        self.assertIn(sender.send(Message('held'), error_states=[]).remote_state, (Delivery.RELEASED, Delivery.MODIFIED))
+        outcome = sender.send(Message('held'), error_states=[]).remote_state
+        self.assertIn(outcome, (Delivery.RELEASED, Delivery.MODIFIED))
         self.assertEqual((reply(plain).reply_code, reply(committed).reply_code), (506, 406))
         confirmed.socket.sendall(frames('q', bytes(MIB // 2)) * BEYOND_BUFFERS)
         self.assertEqual(set(confirmed.methods(2 + BEYOND_BUFFERS)), {'Basic.Nack'})

@@ -13,8 +13,8 @@ static void publish(mr_client *client, const char *mailbox, size_t size) {
     static const char payload[MIB];
     mr_publication p = {.struct_size = sizeof p, .payload = payload, .payload_size = size};
     bool stalled;
-    cr_assert(proxy_publish(client, &account, NULL, mailbox, &p, USEC_NEVER, on_published, NULL, &stalled, NULL) ==
-              MR_OK);
+    cr_assert(proxy_publish(client, &account, NULL, mailbox, &p, USEC_NEVER, on_published, NULL, &stalled,
+                            NULL) == MR_OK);
 }
 
 /* Four such messages fill the window but for a few hundred bytes. */
