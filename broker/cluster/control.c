@@ -392,25 +392,6 @@ void control_on_seal_reply(struct control *c, uint64_t partition, const struct r
         w->promise_seen = m->promise;
 }
 
-void control_on_count(struct control *c, uint64_t partition, uint64_t epoch, uint64_t messages, bool sealed,
-                      usec_t now, struct control_effects *fx) {
-    enum { OCCUPIED_COOLS = 6 };
-    struct watch *w = watch_of(c, partition);
-    if (w && sealed) {
-        w->counted_epoch = epoch;
-        w->counted = messages;
-    } else if (w && w->op && w->op->if_empty) {
-        change_cancel(c, w->op, "its messages are only in memory, and cannot be saved", now, fx);
-        w->occupied_until = now + OCCUPIED_COOLS * c->options.cool;
-    }
-}
-
-void control_on_saving(struct control *c, uint64_t partition, usec_t now) {
-    struct watch *w = watch_of(c, partition);
-    if (w && w->op && w->op->save)
-        w->op->cancel_at = now + control_wait(c, CONTROL_PLANNED_US);
-}
-
 static void on_lifetime(struct control *c, const struct metadata_partition *p, bool over,
                         struct control_effects *fx) {
     const struct metadata_mailbox *b = metadata_mailbox(c->m, p->mailbox);

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * A partition with durability none that has lost most of its disks starts again on one replica, without an
+ * Durability none. A leader tells a seal that it is saving its messages, or how many the seal ends.
+ *
+ * A partition that has lost most of its disks starts again on one replica, without an
  * operator: it does not promise that its messages survive a failure.
  */
 #include "base/xalloc.h"
@@ -45,4 +47,23 @@ bool volatile_restart(struct control *c, struct watch *w, usec_t now) {
                                                                    .wait_lease = true},
                                                         .lossy = true};
     return true;
+}
+
+void control_on_count(struct control *c, uint64_t partition, uint64_t epoch, uint64_t messages, bool sealed,
+                      usec_t now, struct control_effects *fx) {
+    enum { OCCUPIED_COOLS = 6 };
+    struct watch *w = watch_of(c, partition);
+    if (w && sealed) {
+        w->counted_epoch = epoch;
+        w->counted = messages;
+    } else if (w && w->op && w->op->if_empty) {
+        change_cancel(c, w->op, "its messages are only in memory, and cannot be saved", now, fx);
+        w->occupied_until = now + OCCUPIED_COOLS * c->options.cool;
+    }
+}
+
+void control_on_saving(struct control *c, uint64_t partition, usec_t now) {
+    struct watch *w = watch_of(c, partition);
+    if (w && w->op && w->op->save)
+        w->op->cancel_at = now + control_wait(c, CONTROL_PLANNED_US);
 }

@@ -177,8 +177,9 @@ static uint64_t count_released(struct count *c) {
 
 static bool has_consumers(const struct dispatcher *d) {
     for (size_t i = 0; i < d->queues_count; i++)
-        if (d->queues[i]->attached)
-            return true;
+        for (const struct consumer *c = d->queues[i]->attached; c; c = c->next)
+            if (!c->role.passive)
+                return true;
     return false;
 }
 

@@ -126,6 +126,7 @@ int definitions_apply_and_print(struct cli *cli, struct document *d, const struc
                                                 .logged_in = cli_credentials(cli),
                                                 .dry_run = mode->dry_run,
                                                 .keeps = mode->keeps,
+                                                .restoring = mode->restoring,
                                                 .keeps_declared = mode->keeps_declared,
                                                 .agrees = mode->yes ? NULL : agrees,
                                                 .on_change = mode->result || cli->json ? NULL : print_change,

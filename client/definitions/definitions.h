@@ -11,9 +11,18 @@
 #include "client/include/mailroom.h"
 #include "model/exchanges.h"
 
+/* For a restore, which goes on beside mailboxes and exchanges that were made anew. */
+struct restoring {
+    /* True: `keeps` leaves out these settings, which have no room for the restored messages. */
+    bool (*too_tight)(void *arg, const char *mailbox, const struct mailbox_settings *settings);
+    void *arg;
+    json_t *conflicts; /* gets as keys the mailboxes that exist with other fixed settings */
+};
+
 struct definitions_options {
-    const char *vhost; /* for the entries of a RabbitMQ file that name none; may be NULL */
-    bool logged_in;    /* false: the cluster has no users */
+    const struct restoring *restoring; /* may be NULL */
+    const char *vhost;                 /* for the entries of a RabbitMQ file that name none; may be NULL */
+    bool logged_in;                    /* false: the cluster has no users */
     bool dry_run;
     enum price_limit keeps; /* changes with a higher price are left out */
     bool keeps_declared;    /* a RabbitMQ file leaves existing queues and exchanges alone */

@@ -106,8 +106,8 @@ static bool try_change(struct apply *a, json_t *source, struct exchange_change *
     if (!a->exchanges.with_records || !c->declared.recorded)
         c->declared = (struct as_declared){0};
     uint64_t version = a->exchanges.version;
-    bool stays =
-        a->keeps_declared && c->action == EXCHANGE_CREATE && exchanges_find(&a->exchanges, c->exchange);
+    bool stays = (a->keeps_declared || a->options->restoring) && c->action == EXCHANGE_CREATE &&
+                 exchanges_find(&a->exchanges, c->exchange);
     enum err code = exchanges_change(&a->exchanges, c, &detail);
     if (code != ERR_OK && stays)
         apply_leave(a, "update %s: %s", a->document->place, detail.text);

@@ -7,6 +7,7 @@
 #include "client/json/arguments.h"
 #include "client/lib/settings_public.h"
 #include "model/policies.h"
+#include "model/removal.h"
 
 static const char *key_of(const struct setting *row) {
     return row->option + strlen("--");
@@ -199,11 +200,14 @@ static void mailbox_update(struct apply *a, const char *name, json_t *mailbox,
                            const struct mailbox_settings *has, const struct mailbox_settings *wanted,
                            unsigned chosen) {
     char changes[DOCUMENT_TEXT_BYTES] = "", from[SETTING_EXPECTED_BYTES];
+    const struct restoring *restoring = a->options->restoring;
     struct change c = {CHANGE_MAILBOX_UPDATE, .name = name};
     SETTINGS_FOREACH(row) {
         if (!differs(row, has, wanted) && !(row->update & chosen))
             continue;
-        if (!row->update)
+        if (!row->update && restoring)
+            json_object_set_new(restoring->conflicts, name, json_string(key_of(row)));
+        else if (!row->update)
             document_error(a->document, document_get(mailbox, key_of(row)),
                            "it exists with %s '%s', which is fixed when a mailbox is created", key_of(row),
                            setting_format(row, has, from));
@@ -211,7 +215,12 @@ static void mailbox_update(struct apply *a, const char *name, json_t *mailbox,
         c.fields |= row->update;
     }
     settings_to_public(wanted, &c.settings);
-    if (c.fields)
+    if (!c.fields || (restoring && json_object_get(restoring->conflicts, name)))
+        return;
+    bool tightens = restoring && a->options->keeps && settings_may_remove(has, wanted);
+    if (tightens && restoring->too_tight(restoring->arg, name, wanted))
+        apply_leave(a, "update %s%s; restored messages could then be dropped", a->document->place, changes);
+    else
         apply_change(a, &c, "update", changes);
 }
 

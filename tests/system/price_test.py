@@ -94,6 +94,8 @@ class Commands(Case):
     def test_times(self):
         self.queue('aged', 7)
         self.assertEqual(self.price('mailbox update aged --ttl 1ms --dead-letter x')['removed'], 7)
+        holder = self.enterContext(self.cluster.nodes[0].pika())
+        holder.channel().basic_get('aged')
         for option, loses in ('--ttl 1h', False), ('--expires 1h', False), ('--expires 5s', True):
             price, = self.price(f'mailbox update aged {option}')['mailboxes']
             self.assertEqual((price['removed'], price['sooner'], price['loses_messages']), (0, 7, loses))

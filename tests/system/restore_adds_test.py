@@ -47,16 +47,50 @@ class OneNode(harness.Case):
 
     def test_live_messages_keep_their_room(self):
         for limit in 'max-messages: 8', 'max-bytes: 24B':
-            self.define(f'{{q: {{limit-ready: true, overflow: drop-oldest, {limit}}}, z: }}')
+            queue = f'q: {{limit-ready: true, overflow: drop-oldest, {limit}}}'
+            self.define(f'{{{queue}, z: }}')
             saved, other = publish(self.cluster, 'q', 5), publish(self.cluster, 'z', 1)
             self.back_up_and_delete('q', 'z')
-            self.cluster.cli('definitions apply -', input='mailboxes: {q: {limit-ready: true, max-bytes: 1MiB}}')
+            self.cluster.cli('definitions apply -', input=f'mailboxes: {{{queue}}}')
             live = publish(self.cluster, 'q', 4, first=5)
             self.refused(f'q: left out.*{limit.split(":")[0]}.*--accept-loss')
             self.assertEqual((waiting(self.cluster, 'q'), waiting(self.cluster, 'z')), (live, other))
             consume(self.cluster, 'q', 1)
             self.assertEqual([self.restore()['restored'] for _ in range(2)], [5, 0])
             self.assertEqual(waiting(self.cluster, 'q'), live[1:] + saved)
+
+    def test_a_limit_that_was_raised_for_the_restore_stays(self):
+        self.define('{q: {overflow: drop-oldest, max-messages: 8}}')
+        saved = publish(self.cluster, 'q', 6)
+        self.back_up_and_delete('q')
+        self.define('{q: {overflow: drop-oldest, max-messages: 8}}')
+        live = publish(self.cluster, 'q', 6, first=6)
+        self.refused('would drop 4 messages')
+        self.cluster.cli('mailbox update q --max-messages 12')
+        self.restore()
+        self.assertEqual(waiting(self.cluster, 'q'), live + saved)
+
+    def test_a_history_without_subscriptions_keeps_its_room(self):
+        self.define('{q: {no-default: true, retain: 10KiB}}')
+        publish(self.cluster, 'q', 8, padding='.' * 1000)
+        self.back_up_and_delete()
+        self.refused('left out.*retain', '--mailbox q')
+
+    def test_dead_letters_push_nothing_out_just_after_the_restore(self):
+        self.define('{q: {ttl: 29s, dead-letter: z, dead-letter-on: expired}, '
+                    'z: {overflow: drop-oldest, max-messages: 1}}')
+        for name in 'zq':
+            publish(self.cluster, name, 1)
+        self.back_up_and_delete('q')
+        self.refused('would expire into z')
+
+    def test_a_mailbox_with_other_fixed_settings_stops_only_itself(self):
+        self.define('{q: {partitions: 2}, z: }')
+        saved = [publish(self.cluster, name, 3) for name in 'qz']
+        self.back_up_and_delete()
+        self.define('{q: }')
+        self.refused('q: left out.*partitions')
+        self.assertEqual([waiting(self.cluster, name) for name in 'qz'], [[], saved[1]])
 
     def test_messages_from_before_a_byte_limit_keep_their_room(self):
         self.define('{q: {limit-ready: true, overflow: drop-oldest}}')

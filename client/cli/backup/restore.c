@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/states.h"
@@ -12,6 +13,7 @@
 #include "client/cli/backup/keeper.h"
 #include "client/cli/backup/room.h"
 #include "client/cli/definitions.h"
+#include "model/removal.h"
 
 enum {
     STORE_PER_READ = 3, /* storing a file takes about so many times as long as reading it */
@@ -38,7 +40,8 @@ struct restore {
     bool dry_run, yes, accepts_loss, again, skips_damage;
     struct progress progress;
     struct definitions_result definitions;
-    json_t *expiring; /* for the keeper */
+    json_t *conflicts; /* see struct restoring */
+    json_t *expiring;  /* for the keeper */
     struct room room;
     struct target *targets;
     size_t targets_count;
@@ -52,6 +55,17 @@ struct restore {
 
 static bool add_name(void *only, const char *name) {
     return name_valid(name) && json_object_set_new(only, name, json_true()) == 0;
+}
+
+/* entry: of the index. The result lacks the path. */
+static struct saved saved_of(const struct restore *r, const char *name, const json_t *entry) {
+    const char *cluster = json_string_value(json_object_get(r->index, "cluster"));
+    return (struct saved){.cli = r->cli,
+                          .name = name,
+                          .id = (uint64_t)json_integer_value(json_object_get(entry, "id")),
+                          .cluster = cluster ? strtoull(cluster, NULL, 16) : 0,
+                          .messages = (uint64_t)json_integer_value(json_object_get(entry, "messages")),
+                          .skips_damage = r->skips_damage};
 }
 
 /* ---- definitions ---- */
@@ -91,6 +105,39 @@ static void note_expiring(struct restore *r, struct document *d, struct price *p
     }
 }
 
+/* An estimate before the file is read: its size stands for the bytes of its messages. */
+static bool may_not_fit(struct restore *r, const struct saved *s, const mr_mailbox_info *live,
+                        const struct mailbox_settings *limits) {
+    char file[FOLDER_NAME_BYTES], path[PATH_MAX];
+    struct stat status = {0};
+    stat(folder_path(&r->folder, folder_messages_name(s->id, s->name, file), path), &status);
+    uint64_t messages = s->messages, bytes = (uint64_t)status.st_size;
+    for (size_t i = 0; i < live->partitions_count; i++) {
+        messages += live->partitions[i]->messages;
+        bytes += live->partitions[i]->bytes;
+    }
+    bool overflows =
+        limit_is_lower(messages, limits->max_messages) || limit_is_lower(bytes, limits->max_bytes);
+    return (settings_drop_oldest(limits) && overflows) ||
+           limit_is_lower(REMOVAL_SOON_MS * USEC_MS, (uint64_t)limits->ttl);
+}
+
+/* The index remembers the answer, because both passes over the definitions must get the same. */
+static bool too_tight(void *restore, const char *name, const struct mailbox_settings *settings) {
+    struct restore *r = restore;
+    json_t *entry = json_object_get(json_object_get(r->index, "mailboxes"), name);
+    if (entry && !json_object_get(entry, "too_tight")) {
+        const struct saved s = saved_of(r, name, entry);
+        const mr_mailbox_info *live = NULL;
+        mr_mailbox_show(r->cli->client, name, MR_TIMEOUT_DEFAULT, &live, NULL);
+        bool gets_messages = live && (json_object_size(r->only) || !missing_is_original(&s, live));
+        json_object_set_new(entry, "too_tight",
+                            json_boolean(gets_messages && may_not_fit(r, &s, live, settings)));
+        mr_info_free(live);
+    }
+    return json_is_true(json_object_get(entry, "too_tight"));
+}
+
 static int restore_definitions(struct restore *r, json_t *only, struct definitions_result *result) {
     char path[PATH_MAX];
     struct document d = {.file = folder_path(&r->folder, FOLDER_DEFINITIONS, path)};
@@ -110,6 +157,7 @@ static int restore_definitions(struct restore *r, json_t *only, struct definitio
         code = cli_fail(r->cli, &r->folder.error);
     const struct apply_mode mode = {.dry_run = r->dry_run,
                                     .yes = r->yes,
+                                    .restoring = &(struct restoring){too_tight, r, r->conflicts},
                                     .keeps = r->accepts_loss ? PRICE_ANY : PRICE_KEEPS_LIVES,
                                     .result = result};
     if (code == EXIT_DONE)
@@ -198,7 +246,7 @@ static bool check_room(struct restore *r, const char *name, int64_t rest_ms, mr_
         return !error->code;
     if (!r->accepts_loss) {
         mailbox_failed(r, name, MR_EUNSAFE,
-                       "left out: %s; change that, or restore it with --mailbox %s --accept-loss",
+                       "left out: %s; change that and restore it with --mailbox %s, or add --accept-loss",
                        r->room.obstacle, name);
         return false;
     }
@@ -303,7 +351,7 @@ static void survey(struct restore *r, struct target *t) {
     saved_survey(s, &r->progress);
     report_damage(r, s);
     t->ttl_ms = room_ttl_ms(&settings, s->ttl_ms);
-    t->drops_oldest = room_drops_oldest(&settings);
+    t->drops_oldest = settings_drop_oldest(&settings);
     t->expires = settings.expires;
 }
 
@@ -317,25 +365,18 @@ static int by_turn(const void *first, const void *second) {
 
 static void survey_all(struct restore *r) {
     json_t *all = json_object_get(r->index, "mailboxes"), *entry;
-    const char *name, *cluster = json_string_value(json_object_get(r->index, "cluster"));
+    const char *name;
     char file[FOLDER_NAME_BYTES], path[PATH_MAX];
     bool chosen = json_object_size(r->only);
     r->targets = xcalloc(json_object_size(all) + 1, sizeof *r->targets);
     r->progress.mailboxes = json_object_size(chosen ? r->only : all);
     json_object_foreach(all, name, entry) {
-        uint64_t id = (uint64_t)json_integer_value(json_object_get(entry, "id"));
-        if (r->folder.error.code || (chosen && !json_object_get(r->only, name)))
+        if (r->folder.error.code || json_object_get(r->conflicts, name) ||
+            (chosen && !json_object_get(r->only, name)))
             continue;
         struct target *t = &r->targets[r->targets_count++];
-        folder_path(&r->folder, folder_messages_name(id, name, file), path);
-        t->saved =
-            (struct saved){.cli = r->cli,
-                           .name = name,
-                           .path = xstrdup(path),
-                           .id = id,
-                           .cluster = cluster ? strtoull(cluster, NULL, 16) : 0,
-                           .messages = (uint64_t)json_integer_value(json_object_get(entry, "messages")),
-                           .skips_damage = r->skips_damage};
+        t->saved = saved_of(r, name, entry);
+        t->saved.path = xstrdup(folder_path(&r->folder, folder_messages_name(t->saved.id, name, file), path));
         r->progress.mailbox++;
         survey(r, t);
     }
@@ -420,6 +461,18 @@ static bool index_is_whole(struct restore *r) {
            folder_fail(&r->folder, MR_EINVALID, "%.150s/" FOLDER_INDEX " is damaged", r->folder.path);
 }
 
+static void name_conflicts(struct restore *r) {
+    const char *name;
+    json_t *setting;
+    json_object_foreach(r->conflicts, name, setting) {
+        mailbox_failed(
+            r, name, MR_EINVALID,
+            "left out: it exists with another value of %s, which is fixed; delete it first, or add "
+            "the backup's file with 'mailroom mailbox import'",
+            json_string_value(setting));
+    }
+}
+
 static void name_unsaved(struct restore *r) {
     json_t *all = json_object_get(json_object_get(r->index, "summary"), "left_out");
     for (size_t i = 0; i < json_array_size(all); i++) {
@@ -478,6 +531,7 @@ static int restore_all(struct restore *r) {
         code = restore_messages(r);
     if (code != EXIT_DONE)
         return code;
+    name_conflicts(r);
     name_unsaved(r);
     return report(r);
 }
@@ -486,6 +540,7 @@ static int run_restore(struct cli *cli, char **argv) {
     struct restore r = {.cli = cli,
                         .only = json_object(),
                         .expiring = json_object(),
+                        .conflicts = json_object(),
                         .intact = json_array(),
                         .failed = json_array(),
                         .progress = {"read", isatty(STDERR_FILENO) ? PROGRESS_TERMINAL : PROGRESS_LINES}};
@@ -509,6 +564,7 @@ static int run_restore(struct cli *cli, char **argv) {
     free(r.targets);
     room_free(&r.room);
     definitions_result_free(&r.definitions);
+    json_decref(r.conflicts);
     json_decref(r.expiring);
     folder_close(&r.folder);
     json_decref(r.index);

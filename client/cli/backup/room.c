@@ -8,6 +8,7 @@
 #include "base/xalloc.h"
 #include "client/lib/settings_public.h"
 #include "model/dead_letter_key.h"
+#include "model/removal.h"
 #include "model/route.h"
 
 enum {
@@ -29,15 +30,12 @@ struct tally {
     size_t subscriptions;
     int64_t rest_ms;
     struct load *live, *added;
-    struct amount expiring;
+    struct amount expiring; /* during the restore */
+    struct amount dying;    /* also just after it */
 };
 
 int64_t room_ttl_ms(const struct mailbox_settings *s, int64_t own_ms) {
     return s->ttl_zero ? 1 : ttl_shorter(duration_ms(s->ttl), own_ms);
-}
-
-bool room_drops_oldest(const struct mailbox_settings *s) {
-    return s->overflow == OVERFLOW_DROP_OLDEST && (s->max_messages || s->max_bytes || s->limit_zero);
 }
 
 __attribute__((format(printf, 2, 3))) static void refuse(struct room *r, const char *format, ...) {
@@ -60,7 +58,7 @@ static void amount_add(struct amount *a, const mr_publication *m) {
 /* True: the message will be ready during the restore. wait_ms: until it is due. */
 static bool load_add(const struct tally *t, struct load *l, const mr_publication *m, size_t settled,
                      int64_t wait_ms) {
-    bool retained = settled && settled >= t->subscriptions, due = wait_ms <= t->rest_ms;
+    bool retained = settled >= t->subscriptions, due = wait_ms <= t->rest_ms;
     if (due || !t->settings.limit_ready)
         amount_add(retained ? &l->retained : &l->waiting, m);
     return due && !retained;
@@ -85,6 +83,8 @@ static bool count_added(void *ctx, const struct record *line) {
     bool ready = load_add(t, &t->added[line->partition], m, line->settled_count, wait_ms);
     if (ready && ttl_ms && ttl_ms <= t->rest_ms - wait_ms)
         amount_add(&t->expiring, m);
+    if (ready && ttl_ms && ttl_ms <= t->rest_ms - wait_ms + REMOVAL_SOON_MS)
+        amount_add(&t->dying, m);
     return true;
 }
 
@@ -94,7 +94,7 @@ static void tally_begin(struct room *r, struct tally *t, const mr_mailbox_info *
     t->live = xcalloc(s->partitions, sizeof *t->live);
     t->added = xcalloc(s->partitions, sizeof *t->added);
     t->subscriptions = live ? live->partitions[0]->subscriptions_count : 1;
-    if (live && (room_drops_oldest(s) || s->retain_bytes))
+    if (live && (settings_drop_oldest(s) || s->retain_bytes))
         mr_mailbox_read(r->client, live->name, NULL, count_live, t, MR_TIMEOUT_DEFAULT, error);
     for (size_t i = 0; live && i < live->partitions_count && i < s->partitions; i++)
         if (live->partitions[i]->bytes > t->live[i].waiting.bytes) /* with the headers of its batches */
@@ -108,9 +108,19 @@ static void tally_free(struct tally *t) {
 
 /* ---- limits ---- */
 
-static bool exceeds_share(const struct tally *t, uint32_t partition, uint64_t used, uint64_t limit) {
+static uint64_t beyond_share(const struct tally *t, uint32_t partition, uint64_t used, uint64_t limit) {
     uint64_t share = limit / t->settings.partitions + (partition < limit % t->settings.partitions);
-    return limit && used > (share ? share : 1);
+    share += !share;
+    return limit && used > share ? used - share : 0;
+}
+
+/* "messages" if only their bytes are too many. */
+static const char *dropped_text(const struct tally *t, char out[COUNTED_BYTES]) {
+    uint64_t sum = 0;
+    for (uint32_t i = 0; settings_drop_oldest(&t->settings) && i < t->settings.partitions; i++)
+        sum += beyond_share(t, i, t->live[i].waiting.messages + t->added[i].waiting.messages,
+                            t->settings.max_messages);
+    return sum ? counted((int64_t)sum, "message", out) : "messages";
 }
 
 /* The setting that would remove messages; NULL: none. */
@@ -123,11 +133,11 @@ static const char *exceeded_limit(const struct tally *t) {
         bool holds_none = !s->max_messages && !s->max_bytes;
         if (s->retain_bytes && retained && more && retained + more > s->retain_bytes)
             return "retain";
-        if (!room_drops_oldest(s) || !added->messages)
+        if (!settings_drop_oldest(s) || !added->messages)
             continue;
-        if (holds_none || exceeds_share(t, i, live->messages + added->messages, s->max_messages))
+        if (holds_none || beyond_share(t, i, live->messages + added->messages, s->max_messages))
             return "max-messages";
-        if (exceeds_share(t, i, bytes, s->max_bytes))
+        if (beyond_share(t, i, bytes, s->max_bytes))
             return "max-bytes";
     }
     return NULL;
@@ -141,7 +151,7 @@ static bool displaces_live(struct room *r, const struct tally *t, const char *na
     uint64_t added = 0;
     for (uint32_t i = 0; i < t->settings.partitions; i++)
         added += t->added[i].waiting.bodies;
-    if (!room_drops_oldest(&t->settings) || !t->settings.limit_ready || added >= t->settings.max_bytes)
+    if (!settings_drop_oldest(&t->settings) || !t->settings.limit_ready || added >= t->settings.max_bytes)
         return false;
     settings_to_public(&t->settings, &rest);
     rest.max_bytes -= added;
@@ -160,7 +170,7 @@ static bool check_target(struct room *r, const char *address, struct amount lett
     struct tally t = {0};
     bool exists = mr_mailbox_resolve(r->client, address, MR_TIMEOUT_DEFAULT, &target, error) == MR_OK &&
                   price_settings(r->price, target->mailbox, &t.settings, error);
-    if (exists && room_drops_oldest(&t.settings)) {
+    if (exists && settings_drop_oldest(&t.settings)) {
         if (target->settings)
             mr_mailbox_show(r->client, target->mailbox, MR_TIMEOUT_DEFAULT, &live, error);
         tally_begin(r, &t, live, error);
@@ -193,7 +203,7 @@ static bool check_exchange(struct room *r, const struct tally *t, mr_error *erro
     if (!reached && (!has_key || routes.by_headers))
         route_targets(&r->exchanges, s->dead_letter_exchange, NULL, &routes);
     for (size_t i = 0; i < routes.count && !error->code; i++)
-        reached |= check_target(r, routes.items[i].mailbox, t->expiring, error);
+        reached |= check_target(r, routes.items[i].mailbox, t->dying, error);
     routes_free(&routes);
     return reached;
 }
@@ -202,26 +212,25 @@ static bool check_exchange(struct room *r, const struct tally *t, mr_error *erro
 static void check_expiry(struct room *r, const struct tally *t, bool exists, mr_error *error) {
     const struct mailbox_settings *s = &t->settings;
     char text[COUNTED_BYTES];
-    bool kept =
-        s->dead_letter_on & DEAD_LETTER_ON_EXPIRED && (s->dead_letter[0] || s->dead_letter_exchange[0]);
+    bool kept = s->dead_letter_on & DEAD_LETTER_ON_EXPIRED && dead_letters_wanted(s);
     if (kept && s->dead_letter_exchange[0])
         kept = check_exchange(r, t, error) || s->keeps_unrouted || !exists;
     else if (kept) /* the dead letters wait for a missing mailbox */
-        check_target(r, s->dead_letter, t->expiring, error);
-    if (!kept)
+        check_target(r, s->dead_letter, t->dying, error);
+    if (!kept && t->expiring.messages)
         refuse(r, "the time to live (ttl) of %s would end during the restore",
                counted((int64_t)t->expiring.messages, "message", text));
 }
 
 bool room_suffices(struct room *r, struct missing *m, int64_t rest_ms, mr_error *error) {
     struct tally t = {.rest_ms = rest_ms};
-    char text[COUNTED_BYTES];
+    char text[COUNTED_BYTES], dropped[COUNTED_BYTES];
     r->obstacle[0] = 0;
     if (!price_settings(r->price, m->saved->name, &t.settings, error))
         return false;
     int64_t ttl_ms = room_ttl_ms(&t.settings, m->saved->ttl_ms);
-    bool may_expire = ttl_ms && ttl_ms <= rest_ms;
-    if (!may_expire && !room_drops_oldest(&t.settings) && !t.settings.retain_bytes)
+    bool may_expire = ttl_ms && ttl_ms <= rest_ms + REMOVAL_SOON_MS;
+    if (!may_expire && !settings_drop_oldest(&t.settings) && !t.settings.retain_bytes)
         return true;
     tally_begin(r, &t, m->live, error);
     if (!error->code)
@@ -230,9 +239,9 @@ bool room_suffices(struct room *r, struct missing *m, int64_t rest_ms, mr_error 
     if (!limit && m->live && !error->code && displaces_live(r, &t, m->saved->name, error))
         limit = "max-bytes";
     if (limit)
-        refuse(r, "with %s more, its %s would drop messages", counted((int64_t)m->count, "message", text),
-               limit);
-    else if (t.expiring.messages && !error->code)
+        refuse(r, "with %s more, its %s would drop %s", counted((int64_t)m->count, "message", text), limit,
+               dropped_text(&t, dropped));
+    else if (t.dying.messages && !error->code)
         check_expiry(r, &t, m->live, error);
     tally_free(&t);
     return !r->obstacle[0] && !error->code;

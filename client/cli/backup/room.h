@@ -20,6 +20,5 @@ void room_free(struct room *r);
 
 /* Of a message with this time to live of its own; 0: none. */
 int64_t room_ttl_ms(const struct mailbox_settings *s, int64_t own_ms);
-bool room_drops_oldest(const struct mailbox_settings *s);
 
 #endif
