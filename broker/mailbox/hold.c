@@ -98,7 +98,11 @@ struct hold_state hold_state(const struct hold *h) {
     return h->state;
 }
 
-static void hold_free(struct hold *h) {
+bool hold_suits_new(const struct mailbox *m) {
+    return !m->ledger.next_offset && mailbox_admits(m, &(struct consumer_id){{0}});
+}
+
+static void hold_clear(struct hold *h) {
     for (size_t i = 0; i < h->subscriptions_count; i++) {
         free(h->subscriptions[i].name);
         ranges_free(&h->subscriptions[i].settled);
@@ -109,7 +113,15 @@ static void hold_free(struct hold *h) {
     ranges_free(&h->dead);
     free(h->subscriptions);
     free(h->bodies);
-    free(h);
+    *h = (struct hold){.next = h->next, .mailbox = h->mailbox, .backup = h->backup, .state = h->state};
+}
+
+void holds_give_way(struct mailbox *m) {
+    for (struct hold *h = m->holds; h; h = h->next) {
+        hold_seal(h);
+        hold_clear(h);
+        h->state.gave_way = true;
+    }
 }
 
 void holds_drop(struct mailbox *m, uint64_t backup) {
@@ -118,7 +130,8 @@ void holds_drop(struct mailbox *m, uint64_t backup) {
             at = &h->next;
         } else {
             *at = h->next;
-            hold_free(h);
+            hold_clear(h);
+            free(h);
         }
     }
 }

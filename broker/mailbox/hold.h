@@ -16,6 +16,7 @@ struct hold_state {
     usec_t began;
     bool untouched; /* nothing had ever been settled when the hold began */
     bool sealed;
+    bool gave_way;     /* to a shortage of memory, so it cannot be read */
     uint64_t messages; /* once it is sealed: the hold has at most so many */
 };
 
@@ -24,6 +25,9 @@ struct hold *hold_find(const struct mailbox *m, uint64_t backup); /* NULL: none 
 void hold_seal(struct hold *h);                                   /* a repeat has no effect */
 struct hold_state hold_state(const struct hold *h);
 void holds_drop(struct mailbox *m, uint64_t backup); /* 0: of all backups */
+void holds_give_way(struct mailbox *m);
+/* The mailbox is not temporary, and no message has got an offset yet. */
+bool hold_suits_new(const struct mailbox *m);
 
 /* As mailbox_peek, mailbox_peek_scheduled and mailbox_settled_by, for a sealed hold. */
 struct mailbox_peeked hold_peek(const struct hold *h, uint64_t from);

@@ -1125,7 +1125,7 @@ MR_API int mr_mailbox_read_from(mr_client *client, const char *mailbox, uint64_t
 /* A snapshot reads several mailboxes so that it misses no message that moves between them. Hold all of them,
  * then seal all, then read each once. It has what was stored at the hold and what arrived until the seal,
  * even if that is settled meanwhile. Needs an administrator. MR_ETOOLATE: a leader has lost its hold, so
- * start again. MR_ENOTFOUND: the mailbox was deleted. MR_EVERSION: a node is older than release 0.4. */
+ * start again. MR_ETOOLARGE: no room. MR_ENOTFOUND: deleted. MR_EVERSION: a node is older than 0.4. */
 typedef struct mr_snapshot mr_snapshot;
 typedef struct mr_held { /* valid until mr_snapshot_close */
     uint64_t id;         /* of the mailbox */

@@ -32,6 +32,8 @@ static int by_due(const void *one, const void *other) {
 
 static int fetch_page(const struct peek *p, Mr__MailboxPeek *what, Mr__Response **page, mr_error *error) {
     int code = call_run(p->client, MR__REQUEST__WHAT_MAILBOX_PEEK, what, p->timeout_ms, page, error);
+    if (p->held && code == MR_ETOOLARGE)
+        return error_set(error, code, "the leader lacked the disk space or memory to hold the messages");
     if (p->held && code == MR_ETOOLATE)
         return held_check(p->held, NULL, error);
     if (p->held && code == MR_OK && (code = held_check(p->held, (*page)->held, error)) != MR_OK)

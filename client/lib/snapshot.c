@@ -49,8 +49,8 @@ int held_check(const Mr__HoldState *begun, const Mr__HoldState *now, mr_error *e
     if (now && now->began == begun->began && now->shard == begun->shard)
         return MR_OK;
     return error_set(error, MR_ETOOLATE,
-                     "its messages are no longer held: the leader has changed, its disk or memory is short, "
-                     "or this program was silent for too long");
+                     "its messages are no longer held: the leader has changed, or this program was silent "
+                     "for too long");
 }
 
 /* *out is all zero if the gateway or the leader knows no holds. */
@@ -64,7 +64,12 @@ static int take_step(mr_snapshot *s, Mr__MailboxPeek what, int64_t timeout_ms, M
     return code;
 }
 
-/* The oldest mailbox is the least likely to be deleted. */
+/* A backup reads the largest mailbox last, so it cannot do without that one. Until the seal tells the sizes,
+ * the oldest is the least likely to be deleted. */
+static bool is_better_contact(const mr_held *a, const mr_held *b) {
+    return a->messages != b->messages ? a->messages > b->messages : a->id < b->id;
+}
+
 static void note_contact(mr_snapshot *s, struct contact contact) {
     size_t i = 0;
     client_lock(s->client);
@@ -73,7 +78,7 @@ static void note_contact(mr_snapshot *s, struct contact contact) {
     xgrow(&s->contacts, &s->contacts_capacity, i + 1, sizeof contact);
     if (i == s->contacts_count)
         s->contacts[s->contacts_count++] = contact;
-    else if (contact.mailbox->shown.id < s->contacts[i].mailbox->shown.id)
+    else if (is_better_contact(&contact.mailbox->shown, &s->contacts[i].mailbox->shown))
         s->contacts[i] = contact;
     client_unlock(s->client);
 }
@@ -138,6 +143,8 @@ int mr_snapshot_seal(mr_snapshot *s, const mr_held *held, int64_t timeout_ms, mr
         m->shown.messages += now.messages;
     }
     m->sealed = code == MR_OK;
+    for (uint32_t i = 0; m->sealed && i < m->count; i++)
+        note_contact(s, (struct contact){m->parts[i].shard, m, i});
     return code;
 }
 

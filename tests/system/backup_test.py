@@ -1,19 +1,44 @@
 # SPDX-License-Identifier: Apache-2.0
 """A backup has every job, and replaces only what it may."""
 
+import itertools
 import json
+import os
+import shutil
 import signal
-import subprocess
+import time
 
 import harness
-from restore_test import consume, files, publish
+import network
+from restore_test import consume, files, publish, waiting
 
 COUNT = 6000  # more than one reply
+MIB = 1 << 20
 
 
 def saved(folder, mailbox='*'):
     return [json.loads(line) for file in folder.glob(f'data-*/*-{mailbox}.jsonl')
             for line in file.read_text().splitlines()]
+
+
+def stopped_backup(cluster, folder):
+    """Stops while it reads the mailbox `large`, before any with more messages."""
+    def attempt():
+        shutil.rmtree(folder, ignore_errors=True)
+        backup = cluster.background('--json backup', folder)
+        while backup.poll() is None and not any(folder.glob('*/*-large.jsonl')):
+            time.sleep(0.002)
+        backup.send_signal(signal.SIGSTOP)
+        if backup.poll() is None and not any(folder.glob('*/*-source.jsonl')):
+            return backup
+        backup.kill()
+        backup.wait()
+    return harness.until(attempt, 'the backup of a large mailbox')
+
+
+def finish(backup):
+    backup.send_signal(signal.SIGCONT)
+    return json.loads(backup.communicate(timeout=harness.PATIENCE)[0])
 
 
 class Moves(harness.Case):
@@ -26,15 +51,12 @@ class Moves(harness.Case):
         publish(cluster, 'large', COUNT - 1)
         jobs = publish(cluster, 'source', COUNT)
         later = publish(cluster, 'source', 3, '--delay', '1h', first=COUNT)
-        backup = cluster.background('backup', folder, stderr=subprocess.DEVNULL)
-        harness.until(lambda: any(folder.glob('*/*-large.jsonl')), 'the backup of a large mailbox')
-        backup.send_signal(signal.SIGSTOP)
+        backup = stopped_backup(cluster, folder)
         cluster.cli('publish --lines arrived', input='\n'.join(jobs + later))
         consume(cluster, 'source', 100)
         cluster.cli('mailbox purge source')
         afterwards(cluster)
-        backup.send_signal(signal.SIGCONT)
-        self.assertEqual(backup.wait(harness.PATIENCE), 0)
+        self.assertFalse(finish(backup)['may_lack_moved'])
         return len(set(jobs + later) - {line['body'] for line in saved(folder) if not line.get('settled')})
 
     def test_settled_jobs_are_held(self):
@@ -46,6 +68,82 @@ class Moves(harness.Case):
 
     def test_a_deleted_mailbox_starts_it_again(self):
         self.assertEqual(self.back_up_around_moves(afterwards=lambda c: c.cli('mailbox delete source')), 0)
+
+    def test_jobs_that_pass_through_short_lived_queues(self):
+        cluster = self.start()
+        cluster.cli('mailbox create home')
+        jobs = publish(cluster, 'home', 1)
+        with cluster['n1'].pika() as connection:
+            channel, numbers = connection.channel(), itertools.count()
+            channel.confirm_delivery()
+
+            def move(source, target):
+                method, _, body = harness.until(lambda: (got := channel.basic_get(source))[0] and got, 'the job')
+                channel.basic_publish('', target, body)
+                channel.basic_ack(method.delivery_tag)
+
+            for _ in range(3):
+                backup = cluster.background('backup copy')
+                while backup.poll() is None:
+                    queue = channel.queue_declare(f'step{next(numbers)}', durable=True).method.queue
+                    move('home', queue)
+                    move(queue, 'home')
+                    channel.queue_delete(queue)
+                self.assertEqual(backup.returncode, 0)
+                self.assertIn(jobs[0], [line.get('body') for line in saved(cluster.folder / 'copy')])
+
+    def test_a_redrive_and_a_new_subscription(self):
+        cluster = self.start()
+        folder = cluster.folder / 'backup'
+        for line in ('large', 'source', 'jobs --dead-letter source --dead-letter-on expired --ttl 1ms'):
+            cluster.cli(f'mailbox create {line}')
+        others = publish(cluster, 'large', 2000, padding='x' * 1000)
+        jobs = publish(cluster, 'jobs', 2001)
+        harness.until(lambda: len(waiting(cluster, 'source')) == len(jobs), 'dead letters')
+        cluster.cli('mailbox update jobs --ttl 1h')
+        backup = stopped_backup(cluster, folder)
+        self.assertEqual(cluster.json('mailbox redrive source')['moved'], len(jobs))
+        cluster.cli('subscription create large late --from first')
+        cluster.cli('subscription delete large default')
+        finish(backup)
+        fresh = self.start()
+        fresh.cli('restore', folder)
+        self.assertCountEqual(waiting(fresh, 'source'), jobs)
+        self.assertEqual(waiting(fresh, 'large'), others)
+
+
+class Room(harness.Case):
+    def fill(self, options='', memory='256MiB'):
+        cluster = self.start(config={'limits': {'segment': '1MiB', 'message': '128KiB', 'memory': memory}}, start=False)
+        self.data = cluster['n1'].data
+        network.sh(f'mkdir {self.data}; mount -t tmpfs -o size=400m,mode=700 none {self.data}')
+        cluster.cleanup.callback(network.sh, f'umount -l {self.data}')
+        cluster.start()
+        cluster.cli('mailbox create large')
+        cluster.cli(f'mailbox create source {options}')
+        publish(cluster, 'large', COUNT - 1)
+        publish(cluster, 'source', 3 * COUNT, padding='x' * 1000)
+        return cluster, cluster.folder / 'backup'
+
+    def test_an_abandoned_backup_frees_the_disk(self):
+        cluster, folder = self.fill()
+        stopped_backup(cluster, folder).kill()
+        before = shutil.disk_usage(self.data).used
+        cluster.cli('mailbox purge source')
+        harness.until(lambda: shutil.disk_usage(self.data).used < before - 8 * MIB, 'free space')
+
+    def test_a_full_disk_does_not_stop_it(self):
+        cluster, folder = self.fill()
+        with open(self.data / 'filler', 'wb') as filler:
+            os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(self.data).free - 8 * MIB)
+        harness.until(lambda: 'disk' in cluster.cli('publish large x', check=False).stderr, 'a full disk')
+        backup = stopped_backup(cluster, folder)
+        before = shutil.disk_usage(self.data).used
+        consume(cluster, 'source', 2 * COUNT)
+        harness.until(lambda: shutil.disk_usage(self.data).used < before - 4 * MIB, 'free space')
+        finish(backup)
+        self.assertEqual(len(saved(folder, 'source')), COUNT)
+        self.assertNotIn('cannot read', cluster['n1'].log())
 
 
 class Folder(harness.Case):
@@ -88,4 +186,4 @@ class Folder(harness.Case):
 
 
 if __name__ == '__main__':
-    harness.main()
+    network.main()

@@ -93,10 +93,11 @@ class Release(release_0_2_test.Release):
         old = self.old_cluster(1)
         self.store(old)
         old.cli('backup whole', **self.old)
+        self.assertTrue(old.json('backup by_new')['may_lack_moved'])
         old.kill()
-        for how in ({}, self.old):
+        for folder, how in (('whole', {}), ('whole', self.old), ('by_new', {})):
             new = self.start(tls=True)
-            new.cli('restore', old.folder / 'whole', **how)
+            new.cli('restore', old.folder / folder, **how)
             self.assertEqual(self.settings(new)[0], self.in_force[0])
             self.assertCountEqual(bodies(new.consume('orders', 199)), release_test.NUMBERS[101:])
             self.assertEqual(bodies(new.consume('mail', 2)), ['high', 'low'])

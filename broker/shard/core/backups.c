@@ -36,7 +36,9 @@ void backups_step(struct hosted_partition *h, uint64_t backup, Mr__HoldStep step
         return;
     if (lease->id != backup)
         lease_end(s, lease);
-    *lease = (struct backup_lease){backup, shard_now(s) + BACKUP_LEASE_US};
+    lease->id = backup;
+    lease->until = shard_now(s) + BACKUP_LEASE_US;
+    lease->seals |= step == MR__HOLD_STEP__HOLD_SEAL;
     if (step == MR__HOLD_STEP__HOLD_BEGIN && !hold)
         hold_begin(m, backup, shard_now(s));
     else if (step == MR__HOLD_STEP__HOLD_SEAL && hold)
@@ -45,6 +47,13 @@ void backups_step(struct hosted_partition *h, uint64_t backup, Mr__HoldStep step
         holds_drop(m, backup);
     else if (step == MR__HOLD_STEP__HOLD_DROP_ALL)
         lease_end(s, lease);
+}
+
+void backups_lead(struct hosted_partition *h) {
+    const struct backup_lease *all = h->shard->backups.leases;
+    for (const struct backup_lease *l = all; l < all + SHARD_BACKUPS_MAX; l++)
+        if (l->id && !l->seals && hold_suits_new(h->partition->mailbox))
+            hold_begin(h->partition->mailbox, l->id, shard_now(h->shard));
 }
 
 void backups_describe(const struct hosted_partition *h, uint64_t backup, Mr__HoldState *out) {
@@ -66,7 +75,7 @@ void backups_count(struct hosted_partition *h) {
     uint64_t node_held = (all->held_bytes + bytes) * b->shards;
     bool too_much = node_held > b->backlog_limit / HELD_PART && node_held + backlog > b->backlog_limit;
     if (bytes && b->limit && too_much) {
-        holds_drop(h->partition->mailbox, 0);
+        holds_give_way(h->partition->mailbox);
         bytes = 0;
     }
     h->held_bytes = bytes;

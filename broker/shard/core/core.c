@@ -246,6 +246,7 @@ static size_t on_led(void *host, struct partition *p, uint64_t epoch, uint64_t *
     h->desired_due = true;
     h->desired_proposed = h->desired_made = 0;
     deliver_check(h, 1);
+    backups_lead(h);
     return gateways_led(h, epoch, gateways, max);
 }
 

@@ -172,6 +172,8 @@ static enum err next_run(struct peek *p, const struct mailbox *m) {
     const struct hold *hold = hold_find(m, p->what.backup);
     if (p->what.backup && !(hold && hold_state(hold).sealed))
         return ERR_TOO_LATE;
+    if (hold && hold_state(hold).gave_way)
+        return ERR_TOO_LARGE;
     p->skew = mailbox_skew(m);
     if (p->what.scheduled) {
         struct due until = is_full(p) ? position(p, p->count - 1) : (struct due){INT64_MAX, UINT64_MAX};
@@ -242,7 +244,7 @@ static void on_batch(struct wanted_batch *wanted, struct shard *shard, struct bo
     if (h && batch)
         collect(h, p, batch);
     if (h && !batch && p->what.backup) /* a checkpoint could not wait any longer */
-        reply(shard, p, ERR_TOO_LATE);
+        reply(shard, p, ERR_TOO_LARGE);
     else if (h && (batch || !mailbox_batch_live(h->partition->mailbox, wanted->index)))
         proceed(h, p);
     else

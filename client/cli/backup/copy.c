@@ -15,8 +15,11 @@
 enum {
     RENEW_MS = 3000,
     LOSSES_MAX = 20,       /* of holds; then the backup fails */
-    DELETIONS_MAX = 5,     /* attempts that a deleted mailbox ends; then a warning must do */
-    LISTINGS_FEW = 3,      /* in search of a moment without a new mailbox in use */
+    SHORTAGES_MAX = 1,     /* of room for holds; then the backup does without */
+    DELETIONS_MAX = 5,     /* attempts that end because sealed messages were deleted */
+    RETRIES_MS = 1000,     /* for attempts that end in any other doubt, beyond the first */
+    EARLY_MS = 1000,       /* for reads between the seals */
+    EARLY_MESSAGES = 1000, /* the most in a mailbox that is read then */
     ROUNDS_FEW = 4,        /* without holds; more are only for dead letters */
     REPEATS_MS_MAX = 10000 /* for more than those few */
 };
@@ -26,8 +29,11 @@ struct copy {
     mr_client *client;
     mr_snapshot *snapshot;
     int finished[2]; /* a pipe; closing it ends the thread that renews the snapshot */
-    bool starts_again, without_holds;
-    unsigned losses, deletions;
+    bool starts_again;
+    const char *without_holds; /* why; NULL: with them */
+    unsigned losses, shortages, deletions, doubts;
+    int64_t retries_until;
+    char doubt[FOLDER_NAME_BYTES + 64]; /* the first one of this attempt */
 
     /* of the running read */
     char file[FOLDER_NAME_BYTES];
@@ -60,12 +66,15 @@ static struct source *source_of(struct backup *b, const char *name) {
     return s;
 }
 
-static void list_sources(struct copy *c) {
+static void list_sources(struct copy *c, bool is_moment) {
     const mr_mailbox_list *list = NULL;
     mr_mailboxes(c->client, MR_TIMEOUT_DEFAULT, &list, &c->backup->folder.error);
-    for (size_t i = 0; list && i < list->count; i++)
-        if (!list->mailboxes[i]->settings->owner[0])
-            source_of(c->backup, list->mailboxes[i]->name);
+    for (size_t i = 0; list && i < list->count; i++) {
+        const mr_mailbox_info *m = list->mailboxes[i];
+        struct source *s = m->settings->owner[0] ? NULL : source_of(c->backup, m->name);
+        if (s)
+            s->listed = is_moment;
+    }
     mr_info_free(list);
 }
 
@@ -135,14 +144,17 @@ static void leave_out(struct copy *c, const char *name) {
     c->starts_again = true;
 }
 
-static void on_deleted(struct copy *c, struct source *s) {
-    c->starts_again = s->held && !c->backup->may_lack_moved && c->deletions++ < DELETIONS_MAX;
-    if (s->held && !c->starts_again) {
-        c->backup->may_lack_moved = true;
-        cli_warn(c->backup->cli,
-                 "mailbox %s was deleted meanwhile: jobs that had just left it may be missing", s->name);
-    }
-    source_discard(c->backup, s);
+/* Jobs may have left the mailbox unseen. */
+static void doubt(struct copy *c, const struct source *s, const char *what) {
+    struct backup *b = c->backup;
+    if (!s->listed)
+        return;
+    bool had_messages = s->held && s->held->messages;
+    c->starts_again =
+        !c->doubts++ || now_ms() < c->retries_until || (had_messages && c->deletions++ < DELETIONS_MAX);
+    if (!c->starts_again && !b->may_lack_moved)
+        snprintf(c->doubt, sizeof c->doubt, "%s %s", s->name, what);
+    b->may_lack_moved = true;
 }
 
 static void handle_error(struct copy *c, struct source *s, const mr_error *error) {
@@ -152,9 +164,15 @@ static void handle_error(struct copy *c, struct source *s, const mr_error *error
         return;
     progress_end(&b->progress);
     if (error->code == MR_ENOTFOUND) {
-        on_deleted(c, s);
+        doubt(c, s, "was deleted before it could be read");
+        source_discard(b, s);
     } else if (error->code == MR_EVERSION && !c->without_holds) {
-        c->starts_again = c->without_holds = true;
+        c->starts_again = true;
+        c->without_holds = "a node is older than release 0.4";
+    } else if (error->code == MR_ETOOLARGE && !c->without_holds) {
+        c->starts_again = true;
+        if (c->shortages++ == SHORTAGES_MAX)
+            c->without_holds = "a node lacks the disk space or memory to keep settled messages";
     } else if (passing && c->losses++ < LOSSES_MAX) {
         cli_warn(b->cli, "starting again because of mailbox %s: %s", s->name, error->text);
         c->starts_again = true;
@@ -181,49 +199,32 @@ static void *renew(void *ctx) {
     return NULL;
 }
 
-/* False: a job may have left the mailbox just before the hold. */
-static bool hold(struct copy *c, struct source *s) {
+static void hold(struct copy *c, struct source *s) {
     mr_error error = {0};
     if (!s || s->held || !goes_on(c))
-        return true;
+        return;
     if (mr_snapshot_hold(c->snapshot, s->name, MR_TIMEOUT_DEFAULT, &s->held, &error) == MR_OK)
         s->id = s->held->id;
     handle_error(c, s, &error);
-    return s->held && s->held->untouched;
-}
-
-/* False: a mailbox has come or gone, and jobs may have slipped through it. */
-static bool hold_defined(struct copy *c) {
-    struct backup *b = c->backup;
-    bool complete = true;
-    const char *name;
-    collect_definitions(b);
-    json_t *defined = json_object_get(b->definitions, "mailboxes"), *value;
-    json_object_foreach(defined, name, value) {
-        complete &= hold(c, source_of(b, name));
-    }
-    for (struct source *s = b->sources; s; s = s->hh.next) {
-        if (s->held && !json_object_get(defined, s->name)) {
-            source_discard(b, s);
-            complete = false;
-        }
-    }
-    return complete;
+    if (s->held && !s->held->untouched)
+        doubt(c, s, "was created and used before the backup could see it");
 }
 
 static void hold_all(struct copy *c) {
     struct backup *b = c->backup;
-    bool complete = false;
-    list_sources(c);
-    for (struct source *s = b->sources; s; s = s->hh.next)
-        hold(c, s);
-    int64_t until = now_ms() + REPEATS_MS_MAX;
-    for (unsigned i = 0; !complete && goes_on(c) && (i < LISTINGS_FEW || now_ms() < until); i++)
-        complete = hold_defined(c);
-    b->may_lack_moved = !complete;
-    if (!complete && goes_on(c))
-        cli_warn(b->cli, "mailboxes come and go all the time: a job that moved only through new ones may be "
-                         "missing");
+    const char *name;
+    json_t *value;
+    for (int pass = 0; pass < 2 && goes_on(c); pass++) {
+        list_sources(c, pass == 1);
+        for (struct source *s = b->sources; s; s = s->hh.next)
+            hold(c, s);
+    }
+    if (!goes_on(c))
+        return;
+    collect_definitions(b);
+    json_object_foreach(json_object_get(b->definitions, "mailboxes"), name, value) {
+        hold(c, source_of(b, name)); /* the jobs of a deleted mailbox may have gone there */
+    }
 }
 
 static int by_size(const struct source *a, const struct source *b) {
@@ -235,23 +236,36 @@ static int youngest_first(const struct source *a, const struct source *b) {
     return (a->id < b->id) - (a->id > b->id);
 }
 
-/* Both orders give short-lived mailboxes little time to vanish. */
+static void read_held(struct copy *c, struct source *s) {
+    mr_error error = {0};
+    if (!s->held || !goes_on(c))
+        return;
+    c->backup->progress.mailbox++;
+    read_source(c, s, 0, &error);
+    handle_error(c, s, &error);
+    s->held = NULL;
+}
+
+/* Short-lived mailboxes come first. If one vanishes all the same, older ones still catch its jobs. */
 static void seal_and_read(struct copy *c) {
     struct backup *b = c->backup;
+    int64_t early_until = now_ms() + EARLY_MS;
     HASH_SORT(b->sources, youngest_first);
     for (struct source *s = b->sources; s && goes_on(c); s = s->hh.next) {
         mr_error error = {0};
         if (s->held)
             mr_snapshot_seal(c->snapshot, s->held, MR_TIMEOUT_DEFAULT, &error);
         handle_error(c, s, &error);
+        if (s->held && s->held->messages <= EARLY_MESSAGES && now_ms() < early_until)
+            read_held(c, s);
     }
     HASH_SORT(b->sources, by_size);
-    for (struct source *s = b->sources; s && goes_on(c); s = s->hh.next) {
-        mr_error error = {0};
-        b->progress.mailbox++;
-        if (s->held)
-            read_source(c, s, 0, &error);
-        handle_error(c, s, &error);
+    for (struct source *s = b->sources; s; s = s->hh.next)
+        read_held(c, s);
+    if (b->may_lack_moved && goes_on(c)) {
+        progress_end(&b->progress);
+        cli_warn(b->cli, "mailbox %s: jobs that were only in such short-lived mailboxes may be missing",
+                 c->doubt);
     }
 }
 
@@ -266,8 +280,7 @@ static void copy_with_holds(struct copy *c) {
     int error = pthread_create(&renewer, NULL, renew, c);
     if (error)
         folder_fail(folder, MR_EIO, "cannot start a thread: %s", strerror(error));
-    if (goes_on(c))
-        hold_all(c);
+    hold_all(c);
     seal_and_read(c);
     close(c->finished[1]);
     if (!error)
@@ -329,7 +342,7 @@ static void copy_without_holds(struct copy *c) {
     int64_t until = INT64_MAX;
     for (unsigned round = 1; goes_on(c) && now_ms() < until; round++) {
         enum missed worst = MISSED_NOTHING;
-        list_sources(c);
+        list_sources(c, false);
         for (struct source *s = b->sources; s && goes_on(c); s = s->hh.next) {
             b->progress.mailbox += round == 1;
             enum missed missed = read_new(c, s);
@@ -345,18 +358,20 @@ static void copy_without_holds(struct copy *c) {
     collect_definitions(b); /* last, so that they have every mailbox into which a message has moved */
     progress_end(&b->progress);
     b->may_lack_moved = true;
-    cli_warn(b->cli, "a node is older than release 0.4: jobs that moved between mailboxes meanwhile may be "
-                     "missing, unless their consumers were paused");
+    cli_warn(b->cli,
+             "%s: jobs that moved between mailboxes meanwhile may be missing, unless their consumers were "
+             "paused",
+             c->without_holds);
 }
 
 void copy_cluster(struct backup *b) {
-    struct copy c = {.backup = b, .client = b->cli->client};
+    struct copy c = {.backup = b, .client = b->cli->client, .retries_until = now_ms() + RETRIES_MS};
     do {
         for (struct source *s = b->sources; s; s = s->hh.next)
             source_discard(b, s);
         sources_free(b);
         b->progress = (struct progress){.verb = b->progress.verb, .kind = b->progress.kind};
-        c.starts_again = false;
+        c.starts_again = b->may_lack_moved = false;
         if (c.without_holds)
             copy_without_holds(&c);
         else

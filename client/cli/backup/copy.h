@@ -14,7 +14,8 @@ struct source { /* a mailbox */
     char *name;
     uint64_t id;
     uint64_t messages;   /* in its file */
-    const mr_held *held; /* NULL: not held */
+    const mr_held *held; /* NULL: not held, or read already */
+    bool listed;         /* it existed at the moment T of README.md */
     UT_hash_handle hh;
 
     /* for nodes that know no holds */
