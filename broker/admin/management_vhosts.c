@@ -128,8 +128,7 @@ bool vhost_put(struct inquiry *q) {
         return false;
     int code = mr_vhost_update(client, &v, MR_TIMEOUT_DEFAULT, &error);
     if (code == MR_EVERSION && v.fields & NOTES) { /* release 0.3.0 ignored them */
-        log_warn("virtual host '%s': description and tags are not kept: " TEXT_UNFINISHED,
-                 q->vhost);
+        log_warn("virtual host '%s': description and tags are not kept: " TEXT_UNFINISHED, q->vhost);
         v.fields &= ~(unsigned)NOTES;
         code = mr_vhost_update(client, &v, MR_TIMEOUT_DEFAULT, &error);
     }

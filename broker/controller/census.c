@@ -262,8 +262,7 @@ void census_serve(struct controller_process *p, struct controller_link *l, uint6
     struct census_entry *sums = NULL;
     size_t count = m->connection_count->n_keys;
     if (metadata_level(p->controller.metadata) < LEVEL_TENANTS) {
-        controller_refuse(l, number, ERR_VERSION,
-                          TEXT_UNFINISHED);
+        controller_refuse(l, number, ERR_VERSION, TEXT_UNFINISHED);
         return;
     }
     if (p->census.clients_rounds == CLIENTS_ROUNDS_MAX) { /* they must not delay admissions */

@@ -38,10 +38,8 @@ static int check_records(const struct cli *cli, const char *exchange, enum excha
     if (!exchange_is_predeclared(exchange, type) && list->count)
         *type = (enum exchange_type)list->exchanges[0]->type;
     mr_info_free(list);
-    return records
-               ? EXIT_DONE
-               : cli_failed(cli, MR_EVERSION,
-                            "--arguments and --transient: " TEXT_UNFINISHED);
+    return records ? EXIT_DONE
+                   : cli_failed(cli, MR_EVERSION, "--arguments and --transient: " TEXT_UNFINISHED);
 }
 
 static int create(struct cli *cli, char **argv) {

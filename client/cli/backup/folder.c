@@ -41,7 +41,7 @@ static bool fail_at(struct folder *f, const char *path, int error) {
 static const char *data_path(const char *path, const uint8_t *id, const char *name, char out[PATH_MAX]) {
     char text[ID_TEXT_BYTES];
     sodium_bin2hex(text, sizeof text, id, MR_BACKUP_ID_BYTES);
-    snprintf(out, PATH_MAX, "%s/" DATA_PREFIX "%s/%s", path, text, name);
+    CHECK(snprintf(out, PATH_MAX, "%s/" DATA_PREFIX "%s/%s", path, text, name) < PATH_MAX); /* see lock */
     return out;
 }
 
