@@ -189,8 +189,12 @@ static bool is_tried(const struct tried_policy *tried, enum policy_layer layer, 
     return tried && policy_layer(&tried->policy) == layer && strcmp(tried->policy.name, name) == 0;
 }
 
+/* A slow pattern would hold the command up for minutes, so it counts as matching. */
 static bool matches(const struct policy *p, const char *mailbox, const char *declared_name) {
-    return expression_match(p->pattern, route_queue_declared(mailbox, declared_name)) == EXPRESSION_YES;
+    enum { MATCH_US = 20000 };
+    enum expression_result result =
+        expression_try(p->pattern, route_queue_declared(mailbox, declared_name), MATCH_US);
+    return result == EXPRESSION_YES || result == EXPRESSION_PENDING;
 }
 
 bool outlook_concerns(const struct outlook_mailbox *m, const struct tried_policy *tried) {
