@@ -471,7 +471,7 @@ struct mailbox_price { /* as mr_price */
     usec_t sooner_in;
     bool at_most;
 };
-/* What these settings would remove on the leader; NULL: what deleting the mailbox would. */
+/* Counts the messages that these settings would remove; NULL: the mailbox is deleted. Only a leader counts. */
 struct mailbox_price mailbox_price(struct mailbox *m, const struct mailbox_settings *after, usec_t now);
 /* Purge all unsettled messages, including leased, dying and scheduled ones, and end the retention of all
  * others. */

@@ -21,7 +21,7 @@ struct price {
     char refusal[2 * PRICE_TEXT_BYTES];
 };
 
-/* What one change does. */
+/* The effects of one change. */
 struct attempt {
     struct price *price;
     enum price_limit limit;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What a change removes from a partition: as a reply before the change, and as an event when it is made. */
+/* The price of a change in one partition: a reply before the change, and an event when it is made. */
 #include <inttypes.h>
 #include <stdio.h>
 
