@@ -95,8 +95,8 @@ const mr_declared *existing_mailbox(struct apply *a, const char *name) {
 
 /* ---- exchanges ---- */
 
-/* Frees the list, which may be NULL. True: some exchange routes by headers. */
-static bool take_list(const mr_exchange_list *list, struct exchanges *table) {
+/* list may be NULL. True: some exchange routes by headers. */
+static bool add_list(const mr_exchange_list *list, struct exchanges *table) {
     bool by_headers = false;
     for (size_t i = 0; list && i < list->count; i++) {
         const mr_exchange *x = list->exchanges[i];
@@ -118,14 +118,15 @@ static bool take_list(const mr_exchange_list *list, struct exchanges *table) {
                 exchanges_change(table, &c, NULL);
         }
     table->with_records = list && list->records;
-    mr_info_free(list);
     return by_headers;
 }
 
 bool exchanges_fetch(mr_client *client, struct exchanges *table, mr_error *error) {
     const mr_exchange_list *list = NULL;
     mr_exchanges(client, 0, MR_TIMEOUT_DEFAULT, &list, error);
-    return take_list(list, table);
+    bool by_headers = add_list(list, table);
+    mr_info_free(list);
+    return by_headers;
 }
 
 static void fetch_part(struct apply *a, const char *exchange, const char *key, const char *target) {
@@ -135,7 +136,8 @@ static void fetch_part(struct apply *a, const char *exchange, const char *key, c
     if (!a->existing.by_name || a->error.code)
         return;
     mr_binding_find(a->client, &o, MR_TIMEOUT_DEFAULT, &list, &a->error);
-    take_list(list, &a->exchanges);
+    add_list(list, &a->exchanges);
+    mr_info_free(list);
 }
 
 const struct exchange *existing_exchange(struct apply *a, const char *name) {
@@ -148,4 +150,42 @@ void existing_bindings(struct apply *a, const struct exchange_change *like) {
     if (like->binding.to_exchange)
         existing_exchange(a, like->binding.mailbox);
     fetch_part(a, like->exchange, like->binding.key, like->binding.mailbox);
+}
+
+/* ---- asking again ---- */
+
+static bool is_in_host(const char *stored_name, const mr_vhost *host) {
+    size_t size = strlen(host->prefix);
+    return route_prefix_size(stored_name) == size && strncmp(stored_name, host->prefix, size) == 0;
+}
+
+size_t existing_lacks_mailboxes(struct apply *a, const mr_vhost *host) {
+    const mr_mailbox_list *list;
+    const char *name;
+    json_t *unused;
+    size_t count = 0;
+    if (mr_mailboxes_in(a->client, host->name, MR_TIMEOUT_DEFAULT, &list, NULL) != MR_OK)
+        return SIZE_MAX;
+    json_object_foreach(a->defined, name, unused) {
+        if (is_in_host(name, host))
+            count += !bsearch(name, list->mailboxes, list->count, sizeof(void *), by_name);
+    }
+    mr_info_free(list);
+    return count;
+}
+
+/* The bindings of the document and the cluster together, less those of the cluster. */
+size_t existing_lacks_bindings(struct apply *a, const mr_vhost *host) {
+    const mr_exchange_list *list;
+    size_t together = 0, has = 0;
+    if (mr_exchanges(a->client, 0, MR_TIMEOUT_DEFAULT, &list, NULL) != MR_OK)
+        return SIZE_MAX;
+    add_list(list, &a->exchanges);
+    EXCHANGES_EACH(&a->exchanges, e) {
+        together += is_in_host(e->name, host) ? e->count : 0;
+    }
+    for (size_t i = 0; i < list->count; i++)
+        has += is_in_host(list->exchanges[i]->name, host) ? list->exchanges[i]->bindings_count : 0;
+    mr_info_free(list);
+    return together >= has ? together - has : SIZE_MAX;
 }

@@ -28,4 +28,8 @@ const mr_declared *existing_mailbox(struct apply *a, const char *name);
 const struct exchange *existing_exchange(struct apply *a, const char *name);
 void existing_bindings(struct apply *a, const struct exchange_change *like);
 
+/* After the first pass, these ask again how much of the document a host lacks. SIZE_MAX: unknown. */
+size_t existing_lacks_mailboxes(struct apply *a, const mr_vhost *host);
+size_t existing_lacks_bindings(struct apply *a, const mr_vhost *host);
+
 #endif

@@ -158,10 +158,35 @@ static bool is_too_low(const mr_vhost *v, enum vhost_limit limit, json_int_t cou
     return names_limit(v, limit) && v->limits[limit] >= 0 && v->limits[limit] < count;
 }
 
+/* What another client has created since the first pass is counted twice: as needed, and in the host's usage.
+ * So a sum above a limit holds only if the host still lacks as much. True: the need was lowered. */
+static bool recount(struct apply *a, const mr_vhost *has, const mr_vhost *given) {
+    bool lowered = false;
+    for (int i = 0; i < VHOST_LIMITS; i++) {
+        json_int_t need = needed(a, has->prefix, i), sum = need + (json_int_t)has->usage[i];
+        if (!need || !has->usage[i] || !is_too_low(names_limit(given, i) ? given : has, i, sum))
+            continue;
+        size_t lacks = i == VHOST_QUEUES ? existing_lacks_mailboxes(a, has) : existing_lacks_bindings(a, has);
+        if (lacks >= (size_t)need)
+            continue;
+        json_object_set_new(json_object_get(a->existing.totals, has->prefix), vhost_limits[i].name,
+                            json_integer((json_int_t)lacks));
+        lowered = true;
+    }
+    return lowered;
+}
+
 static void check_host(struct apply *a, const mr_vhost *has, json_t *entry) {
     char tags[VHOST_TEXT_BYTES_MAX + 1];
     const mr_vhost given = entry ? entry_read(a->document, has->name, entry, tags) : (mr_vhost){0};
     document_place(a->document, "vhost", has->name);
+    const mr_vhost_list *kept = NULL, *newer;
+    while (recount(a, has, &given) &&
+           mr_vhosts(a->client, has->name, MR_TIMEOUT_DEFAULT, &newer, NULL) == MR_OK) {
+        mr_info_free(kept);
+        kept = newer;
+        has = kept->vhosts[0];
+    }
     for (int i = 0; i < VHOST_LIMITS; i++) {
         if (!needed(a, has->prefix, i))
             continue;
@@ -172,6 +197,7 @@ static void check_host(struct apply *a, const mr_vhost *has, json_t *entry) {
             document_error(a->document, entry, "it would have %lld %s, but its limit is %lld (%s)", count,
                            vhost_limits[i].counts, (long long)deciding->limits[i], vhost_limits[i].name);
     }
+    mr_info_free(kept);
 }
 
 bool upgrade_is_unfinished(struct apply *a) {

@@ -135,11 +135,13 @@ class Declared(Bindings):
 
     def test_applies_at_the_same_time(self):
         text = json.dumps(dict(
-            vhosts={'both': {'max-queues': 4}}, policies=[dict(name='p', vhost='both', pattern='', ttl='1h')],
+            vhosts={'both': {'max-queues': 4, 'max-bindings': 4}},
+            policies=[dict(name='p', vhost='both', pattern='', ttl='1h')],
             mailboxes={f'vh.both.{i}': {'subscriptions': {'s': {'from': '1h', 'paused': True}}} for i in range(4)},
-            exchanges={'vh.both.x': dict(type='topic', bindings=[{'mailbox': 'vh.both.0'}])}))
+            exchanges={'vh.both.x': dict(type='topic', bindings=[{'mailbox': f'vh.both.{i}'} for i in range(4)])}))
         with concurrent.futures.ThreadPoolExecutor(8) as pool:
-            list(pool.map(lambda _: self.node.cli('definitions apply -', input=text), range(8)))
+            for result in pool.map(lambda _: self.node.cli('definitions apply -', input=text), range(8)):
+                self.assertNotIn('exceed', result.stderr)
         self.assertEqual(self.node.json('definitions apply -', input=text)['changes'], [])
 
 
