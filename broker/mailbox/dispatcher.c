@@ -199,6 +199,7 @@ void mailbox_lead(struct mailbox *m, uint64_t epoch, const uint64_t *gateways, s
                              .recovery_step_timer.kind = TIMER_RECOVERY_STEP,
                              .schedule_timer.kind = TIMER_SCHEDULE,
                              .ids_timer.kind = TIMER_IDS,
+                             .weighing.timer.kind = TIMER_WEIGHING,
                              .letters.timer.kind = TIMER_DEAD_LETTERS,
                              .proposed_number = m->ledger.schedule.numbered,
                              .filling = true};
@@ -238,6 +239,7 @@ void mailbox_unlead(struct mailbox *m, struct mailbox_effects *fx) {
     dead_letters_free(d);
     scheduler_free(d);
     expiry_free(d);
+    ranges_free(&d->weighing.reading);
     ids_free(&d->proposed_ids);
     heap_free(&d->timers);
     free(d->queues);
@@ -297,6 +299,7 @@ void mailbox_read(struct mailbox *m, uint64_t index, struct body *body, usec_t n
         return;
     scheduler_read(d, index, body);
     dead_letters_read(d, index, body);
+    weighing_read(d, index, body);
 }
 
 /* ---- turns ---- */
@@ -428,6 +431,9 @@ void mailbox_tick(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
             break;
         case TIMER_LIFETIME:
             lifetime_update(d);
+            break;
+        case TIMER_WEIGHING:
+            weighing_turn(d);
             break;
         case TIMER_TTL:
             on_ttl(d);

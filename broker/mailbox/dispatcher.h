@@ -52,6 +52,7 @@ enum timer_kind {
     TIMER_SCHEDULE,
     TIMER_IDS,
     TIMER_LIFETIME,
+    TIMER_WEIGHING,
     TIMER_TTL,         /* a message expires */
     TIMER_RETENTION,   /* the retention of a settled batch ends */
     TIMER_PRODUCERS,   /* a producer expires */
@@ -304,6 +305,14 @@ struct lifetime {
     bool in_use, used, used_recorded, ended;
 };
 
+struct weighing {
+    uint64_t next;         /* the offset at which to go on */
+    struct ranges reading; /* log indexes; a: the first offset; b: bytes */
+    size_t bytes;          /* of those */
+    bool done;
+    struct heap_node timer;
+};
+
 struct dispatcher {
     struct mailbox *mailbox;
     const struct ledger *ledger;
@@ -371,6 +380,7 @@ struct dispatcher {
     uint64_t retained_below; /* retention is being ended for batches below this offset */
     struct heap_node recovery_timer, recovery_step_timer, ttl_timer, retention_timer, producers_timer;
     struct heap_node schedule_timer, ids_timer;
+    struct weighing weighing;
     struct letters letters;
     struct lifetime lifetime;
 };
@@ -608,6 +618,12 @@ void limits_arm(struct dispatcher *d);
 void limits_changed(struct dispatcher *d); /* a SETTINGS entry is committed */
 void limits_drop_committed(struct dispatcher *d, const struct proposal *p);
 void on_retention(struct dispatcher *d);
+
+/* weighing.c */
+bool weighing_is_due(const struct dispatcher *d);
+void weighing_arm(struct dispatcher *d);
+void weighing_turn(struct dispatcher *d);
+void weighing_read(struct dispatcher *d, uint64_t index, const struct body *body);
 
 /* expiry.c */
 /* Whether the first of these messages of b has expired. Cuts r to those for which the same holds. */

@@ -34,7 +34,7 @@ enum trait {
     TRAIT_PRIORITY,
     TRAIT_TTL_LOW, /* the halves of batch_attributes.ttl */
     TRAIT_TTL_HIGH,
-    TRAIT_SIZE, /* if limits count bodies: its size + 1 */
+    TRAIT_SIZE, /* if limits count bodies: its size + 1. In memory, struct sizes has it */
     TRAITS
 };
 enum { TRAITS_TTL = 1 << TRAIT_TTL_LOW | 1 << TRAIT_TTL_HIGH };
@@ -49,13 +49,29 @@ struct batch_extra {       /* what only some mailboxes need of a batch */
     struct body *body; /* durability none: the only copy; else NULL */
 };
 
+struct batch_sizes {
+    uint32_t value : STORED_BYTES_BITS; /* the size of every body; with `each`, a place in sizes.lists */
+    bool known : 1, each : 1;
+    bool saved : 1; /* checkpoints have the sizes, as TRAIT_SIZE */
+};
+_Static_assert(sizeof(struct batch_sizes) == sizeof(uint32_t), "a backlog has one for each batch");
+
+struct sizes {
+    struct batch_sizes *items; /* one for each batch; NULL until a batch needs one */
+    size_t known;              /* batches */
+    union size_list *lists;
+    size_t lists_count, lists_capacity;
+    size_t first_free; /* a place in `lists` + 1; 0: none */
+};
+
 struct batches { /* ascending by index, base and stamp */
     struct stored_batch *items;
     struct batch_extra *extras;   /* one for each item; NULL until a batch needs one */
     size_t head, count, capacity; /* items[head .. head+count) */
     size_t dead;
     size_t with_ttl;     /* batches with messages that have their own */
-    size_t traits_bytes; /* in batch_extra.many */
+    size_t traits_bytes; /* in batch_extra.many and sizes.lists */
+    struct sizes sizes;
 };
 
 struct scheduled_batch {
@@ -239,6 +255,15 @@ const struct batch_extra *batch_extra(const struct batches *all, const struct st
 uint32_t batch_trait(const struct batches *all, const struct stored_batch *b, enum trait trait,
                      uint64_t offset, uint64_t *end);
 int64_t batch_ttl(const struct batches *all, const struct stored_batch *b, uint64_t offset, uint64_t *end);
+
+/* ledger_sizes.c */
+void sizes_note(struct batches *all, const struct stored_batch *b, const struct body *body, bool saved);
+void sizes_forget(struct batches *all, const struct stored_batch *b);
+unsigned sizes_form(const struct batches *all, const struct stored_batch *b); /* its bits in a checkpoint */
+void sizes_write(const struct batches *all, const struct stored_batch *b, struct encoder *e);
+bool sizes_read(struct batches *all, const struct stored_batch *b, bool each, struct decoder *d);
+bool batch_lacks_sizes(const struct ledger *l, const struct stored_batch *b); /* so batch_weight is too high */
+uint32_t batch_weight_steps(const struct batches *all, const struct stored_batch *b);
 /* The bytes that these of its messages count against max-bytes. */
 uint64_t batch_weight(const struct batches *all, const struct stored_batch *b, uint64_t first, uint64_t end);
 bool ledger_counts_bodies(const struct mailbox_settings *s);

@@ -8,6 +8,7 @@
 
 #include "base/body.h"
 #include "base/check.h"
+#include "base/level.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
 
@@ -69,6 +70,8 @@ static void resize(struct batches *b, size_t capacity) {
     b->items = xrealloc(b->items, capacity * sizeof *b->items);
     if (b->extras)
         b->extras = xrealloc(b->extras, capacity * sizeof *b->extras);
+    if (b->sizes.items)
+        b->sizes.items = xrealloc(b->sizes.items, capacity * sizeof *b->sizes.items);
 }
 
 struct stored_batch *batches_push(struct batches *b) {
@@ -78,6 +81,8 @@ struct stored_batch *batches_push(struct batches *b) {
     b->items[at] = (struct stored_batch){0};
     if (b->extras)
         b->extras[at] = (struct batch_extra){0};
+    if (b->sizes.items)
+        b->sizes.items[at] = (struct batch_sizes){0};
     return &b->items[at];
 }
 
@@ -96,6 +101,8 @@ void batches_sweep(struct batches *b) {
         }
         if (b->extras)
             b->extras[kept] = b->extras[i];
+        if (b->sizes.items)
+            b->sizes.items[kept] = b->sizes.items[i];
         b->items[kept++] = b->items[i];
     }
     b->head = 0;
@@ -106,10 +113,12 @@ void batches_sweep(struct batches *b) {
 }
 
 void batches_free(struct batches *b) {
-    for (size_t i = 0; b->extras && i < b->count; i++)
+    for (size_t i = 0; (b->extras || b->traits_bytes) && i < b->count; i++)
         batch_extra_free(b, &b->items[b->head + i]);
     free(b->items);
     free(b->extras);
+    free(b->sizes.items);
+    free(b->sizes.lists);
     *b = (struct batches){0};
 }
 
@@ -267,6 +276,8 @@ void batches_store(struct ledger *l, const struct entry *entry, struct ledger_ch
     r->count = h.count;
     r->bytes = h.size;
     traits_store(l, r, &h, entry->body);
+    if (l->settings.limit_ready)
+        sizes_note(&l->batches, r, entry->body, l->settings.max_bytes || l->level >= LEVEL_TENANTS);
     if (l->settings.durability == DURABILITY_NONE)
         batch_extra_make(&l->batches, r)->body = body_keep(entry->body);
     l->next_offset += h.count;

@@ -34,9 +34,10 @@ static uint8_t format_of(const struct ledger *l) {
 
 /* ---- writing ---- */
 
-static void write_traits(const struct ledger *l, const struct batch_extra *x, struct encoder *e) {
+static void write_traits(const struct ledger *l, const struct stored_batch *b, struct encoder *e) {
+    const struct batch_extra *x = batch_extra(&l->batches, b);
     if (format_of(l) > 3) {
-        encode_varint(e, x->present | (unsigned)x->each << TRAITS);
+        encode_varint(e, x->present | (unsigned)x->each << TRAITS | sizes_form(&l->batches, b));
     } else {
         encode_u8(e, !ledger_by_key(l) ? KEYS_NONE : x->each ? KEYS_EACH : KEYS_ONE);
         if (ledger_by_key(l) && !x->present)
@@ -44,6 +45,8 @@ static void write_traits(const struct ledger *l, const struct batch_extra *x, st
     }
     for (uint32_t i = 0; i < x->words; i++)
         encode_u32(e, batch_extra_words(x)[i]);
+    if (format_of(l) > 3)
+        sizes_write(&l->batches, b, e);
 }
 
 static void write_batches(const struct ledger *l, struct encoder *e) {
@@ -57,7 +60,7 @@ static void write_batches(const struct ledger *l, struct encoder *e) {
         encode_varint(e, (uint64_t)b->stamp - (uint64_t)stamp);
         encode_varint(e, b->count);
         encode_varint(e, b->bytes);
-        write_traits(l, batch_extra(&l->batches, b), e);
+        write_traits(l, b, e);
         index = b->index;
         end = batch_end(b);
         stamp = b->stamp;
@@ -237,11 +240,12 @@ static bool read_traits(struct ledger *l, const struct stored_batch *b, struct d
     }
     if (d->failed || each & ~present)
         return false;
-    if (!present)
-        return true;
-    uint32_t *words = traits_make(&l->batches, b, (uint8_t)present, (uint8_t)each);
-    for (uint32_t i = 0, count = batch_extra(&l->batches, b)->words; i < count; i++)
+    uint8_t others = (uint8_t)(present & ~(1u << TRAIT_SIZE));
+    uint32_t *words = others ? traits_make(&l->batches, b, others, (uint8_t)(each & others)) : NULL;
+    for (uint32_t i = 0, count = batch_extra(&l->batches, b)->words; words && i < count; i++)
         words[i] = decode_u32(d);
+    if (present != others && !sizes_read(&l->batches, b, each >> TRAIT_SIZE & 1, d))
+        return false;
     for (uint64_t at = b->base, end; present >> TRAIT_PRIORITY & 1 && at < batch_end(b); at = end) {
         end = UINT64_MAX;
         if (batch_trait(&l->batches, b, TRAIT_PRIORITY, at, &end) >= l->settings.priorities)

@@ -48,6 +48,7 @@ uint32_t *traits_make(struct batches *all, const struct stored_batch *b, uint8_t
 }
 
 void batch_extra_free(struct batches *all, const struct stored_batch *b) {
+    sizes_forget(all, b);
     if (!all->extras)
         return;
     struct batch_extra *x = batch_extra_make(all, b);
@@ -82,22 +83,7 @@ int64_t batch_ttl(const struct batches *all, const struct stored_batch *b, uint6
     return (int64_t)((uint64_t)batch_trait(all, b, TRAIT_TTL_HIGH, offset, end) << 32 | low);
 }
 
-uint64_t batch_weight(const struct batches *all, const struct stored_batch *b, uint64_t first, uint64_t end) {
-    uint64_t sum = 0;
-    if (!(batch_extra(all, b)->present >> TRAIT_SIZE & 1))
-        return (end - b->base) * b->bytes / b->count - (first - b->base) * b->bytes / b->count;
-    for (uint64_t stop = end; first < end; first = stop, stop = end) {
-        uint64_t size = batch_trait(all, b, TRAIT_SIZE, first, &stop) - 1;
-        sum += size * (stop - first);
-    }
-    return sum;
-}
-
 /* ---- a new batch ---- */
-
-bool ledger_counts_bodies(const struct mailbox_settings *s) {
-    return s->limit_ready && s->max_bytes;
-}
 
 static void traits_of(const struct ledger *l, const struct batch_header *h, const struct batch_message *m,
                       uint32_t out[TRAITS]) {
@@ -111,12 +97,11 @@ static void traits_of(const struct ledger *l, const struct batch_header *h, cons
     out[TRAIT_PRIORITY] = a.priority < highest ? a.priority : highest;
     out[TRAIT_TTL_LOW] = (uint32_t)a.ttl;
     out[TRAIT_TTL_HIGH] = (uint32_t)((uint64_t)a.ttl >> 32);
-    out[TRAIT_SIZE] = ledger_counts_bodies(&l->settings) ? (uint32_t)m->payload.size + 1 : 0;
 }
 
 void traits_store(struct ledger *l, const struct stored_batch *b, const struct batch_header *h,
                   const struct body *body) {
-    if (h->version == BATCH_VERSION && !ledger_by_key(l) && !ledger_counts_bodies(&l->settings))
+    if (h->version == BATCH_VERSION && !ledger_by_key(l))
         return;
     struct batch_cursor cursor = batch_messages(body->data, body->size);
     struct batch_message message;

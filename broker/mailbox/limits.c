@@ -191,6 +191,8 @@ enum err limits_fit(const struct dispatcher *d, uint64_t messages, uint64_t byte
     /* Dying messages take no room from arriving dead letters: a full cycle would never move again. */
     struct amount sum = drops ? scheduled(d) : used(d, by_queue(d) || (dead_letters && most_dying(d)));
     struct amount rest = over(d, s, sum, messages, bytes);
+    if (rest.bytes && !rest.messages && weighing_is_due(d))
+        return ERR_BUSY;
     return rest.messages || rest.bytes ? ERR_FULL : ERR_OK;
 }
 
@@ -267,6 +269,8 @@ void limits_trim(struct queue *q) {
         return;
     for (size_t runs = 0; runs < TRIM_RUNS_PER_TURN; runs++) {
         struct amount rest = limits_excess(d, &d->latest_settings, limits_queue_amount(q));
+        if (weighing_is_due(d))
+            rest.bytes = 0;
         if ((!rest.messages && !rest.bytes) || !(found = ranges_find_any(&q->messages, at, limits_counted_kinds(d))))
             return;
         struct range r = *found;
@@ -333,6 +337,7 @@ void limits_arm(struct dispatcher *d) {
     if (s->retain_bytes && l->stored_bytes - l->bytes > s->retain_bytes)
         heap_put(&d->timers, &d->retention_timer, d->now);
     arm_retain_time(d);
+    weighing_arm(d);
 }
 
 void limits_changed(struct dispatcher *d) {

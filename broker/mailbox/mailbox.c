@@ -245,6 +245,7 @@ size_t mailbox_memory(const struct mailbox *m) {
     const struct ledger *l = &m->ledger;
     const struct batches *b = &l->batches;
     size_t sum = (b->head + b->count) * (sizeof *b->items + (b->extras ? sizeof *b->extras : 0)) +
+                 (b->sizes.items ? (b->head + b->count) * sizeof *b->sizes.items : 0) +
                  b->traits_bytes + l->schedule.count * sizeof *l->schedule.items +
                  l->ids.capacity * (sizeof *l->ids.items + sizeof *l->ids.buckets) +
                  HASH_COUNT(l->producers) * (sizeof *l->producers + ALLOCATION_BYTES) +
@@ -262,7 +263,7 @@ size_t mailbox_work_bytes(const struct mailbox *m) {
     if (!d)
         return 0;
     return scheduler_reading_bytes(d) + d->moving_bytes + d->letters.reading_bytes + d->letters.fetched_bytes +
-           d->letters.packed_bytes;
+           d->letters.packed_bytes + d->weighing.bytes;
 }
 
 uint64_t mailbox_next_offset(const struct mailbox *m) {

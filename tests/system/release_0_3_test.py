@@ -105,6 +105,24 @@ class Release(release_0_2_test.Release):
             self.read_back_amqp(new['n1'])
             self.read_back_site(new)
 
+    def test_a_first_byte_cap_counts_the_bodies_that_it_stored(self):
+        cluster = self.old_cluster(1)
+        with cluster['n1'].pika() as connection:
+            channel = connection.channel()
+            channel.confirm_delivery()
+            channel.queue_declare('filled', durable=True)
+            for _ in range(300):
+                channel.basic_publish('', 'filled', 'x' * 100)
+        cluster['n1'].stop()  # writes a checkpoint
+        cluster['n1'].program = harness.MAILROOMD
+        cluster.start()
+        cluster.cli('policy set cap filled --max-bytes 10000')
+
+        def ready():
+            return cluster.json('mailbox show filled')['partitions'][0]['subscriptions'][0]['ready']
+        harness.until(lambda: ready() <= 100, 'the cap')
+        self.assertEqual(ready(), 100)
+
     def test_settings_stay_until_a_declaration_supplies_its_choice(self):
         cluster = self.old_cluster(2)
 

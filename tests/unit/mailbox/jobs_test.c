@@ -213,6 +213,51 @@ STORY(ready, limits_count_only_waiting_bodies,
     cr_expect(eq(u64, world_stats(w).ready, 1));
 }
 
+/* Stores bodies of 0 to 9 bytes in one batch, and 300 single ones of 10 bytes. */
+static void fill_and_restart(struct world *w) {
+    struct batch_builder b = {0};
+    for (size_t size = 0; size < 10; size++)
+        batch_add(&b, NULL, 0, NULL, 0, "123456789", size);
+    batch_finish(&b, &(struct producer_id){{'p'}}, 1, 0, 0, 0);
+    world_publish_bytes(w, b.data, b.size);
+    batch_builder_free(&b);
+    w->payload = 10;
+    for (int i = 0; i < 300; i++)
+        PUBLISH(w, {0});
+    world_restart(w);
+    world_wait(w, 2000000);
+}
+
+static uint64_t dropped_under(struct world *w, uint64_t cap) {
+    w->settings.max_bytes = cap;
+    mailbox_settings(w->leader, &w->settings, &w->fx);
+    world_run(w);
+    for (int i = 0; i < 5; i++) {
+        world_wait(w, 1000000);
+        world_turn(w);
+    }
+    return world_stats(w).dropped;
+}
+
+STORY(ready, a_late_cap_counts_only_bodies,
+      WORLD(.level = LEVEL_TENANTS, .settings = {.limit_ready = true, .overflow = OVERFLOW_DROP_OLDEST})) {
+    fill_and_restart(w);
+    cr_expect(eq(u64, dropped_under(w, 3045), 0));
+    cr_expect(eq(u64, dropped_under(w, 3017), 8));
+    cr_expect(eq(sz, w->reads, 0));
+}
+
+STORY(ready, a_late_cap_waits_for_sizes_that_the_checkpoint_lacks,
+      JOBS(.settings = {.limit_ready = true, .overflow = OVERFLOW_DROP_OLDEST})) {
+    fill_and_restart(w);
+    w->unreadable = true;
+    cr_expect(eq(u64, dropped_under(w, 3017), 0));
+    w->unreadable = false;
+    cr_expect(eq(u64, dropped_under(w, 3017), 8));
+    world_restart(w);
+    cr_expect(eq(u64, dropped_under(w, 3009), 9));
+}
+
 /* After a reply, the consumer does not report the message to the next leader, which may not know the drop. */
 STORY(ready, the_ack_of_a_dropped_message_waits_for_the_drop,
       JOBS(.settings = {.max_messages = 2,

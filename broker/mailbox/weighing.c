@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Below LEVEL_TENANTS, checkpoints have the sizes of bodies only for batches that were stored under a byte cap.
+ * A leader with a cap reads the other batches. Until then they weigh too much, so the cap removes nothing.
+ */
+#include "mailbox/dispatcher.h"
+
+enum { READS_MAX = 256, READ_BYTES_MAX = 1 << 20, BATCHES_PER_TURN = 4096, RETRY_US = 1000000 };
+
+bool weighing_is_due(const struct dispatcher *d) {
+    const struct batches *all = &d->ledger->batches;
+    return all->sizes.known < all->count && !d->weighing.done && ledger_counts_bodies(&d->ledger->settings);
+}
+
+static void count_in_queues(struct dispatcher *d, const struct stored_batch *b, bool adds) {
+    for (size_t i = 0; i < d->queues_count; i++) {
+        uint64_t at = b->base;
+        for (struct range r; messages_next(d->queues[i], &at, batch_end(b), &r);)
+            if (adds)
+                limits_moved(d->queues[i], &(struct range){.first = r.first, .end = r.end}, state_of(&r));
+            else
+                limits_moved(d->queues[i], &r, MESSAGE_SETTLED);
+        d->queues[i]->dirty = true;
+    }
+}
+
+static void weigh(struct dispatcher *d, const struct stored_batch *b, const struct body *body) {
+    count_in_queues(d, b, false);
+    sizes_note(&d->mailbox->ledger.batches, b, body, false);
+    count_in_queues(d, b, true);
+}
+
+static void ask(struct dispatcher *d, const struct stored_batch *b) {
+    ranges_set(&d->weighing.reading, b->index, b->index + 1, (struct range_value){.a = b->base, .b = b->bytes});
+    d->weighing.bytes += b->bytes;
+    effect_add(d->fx, MAILBOX_READ)->index = b->index;
+}
+
+void weighing_turn(struct dispatcher *d) {
+    struct weighing *w = &d->weighing;
+    const struct batches *all = &d->ledger->batches;
+    if (!weighing_is_due(d) || w->reading.total)
+        return;
+    const struct stored_batch *b = batches_from(all, w->next);
+    w->done = !b;
+    for (size_t i = 0; w->done && i < d->queues_count; i++)
+        d->queues[i]->dirty = true;
+    for (size_t seen = 0, bytes = 0;
+         b && seen < BATCHES_PER_TURN && bytes < READ_BYTES_MAX && w->reading.total < READS_MAX;
+         b = batches_next(all, b), seen++) {
+        w->next = batch_end(b);
+        if (!batch_lacks_sizes(d->ledger, b))
+            continue;
+        bytes += b->bytes;
+        if (batch_extra(all, b)->body)
+            weigh(d, b, batch_extra(all, b)->body);
+        else
+            ask(d, b);
+    }
+    weighing_arm(d);
+}
+
+void weighing_arm(struct dispatcher *d) {
+    if (weighing_is_due(d) && !d->weighing.reading.total && !d->weighing.timer.place)
+        heap_put(&d->timers, &d->weighing.timer, d->now + 1);
+}
+
+void weighing_read(struct dispatcher *d, uint64_t index, const struct body *body) {
+    struct weighing *w = &d->weighing;
+    if (!ranges_has(&w->reading, index))
+        return;
+    struct range_value asked = ranges_from(&w->reading, index)->value;
+    const struct stored_batch *b = batches_at(&d->ledger->batches, asked.a);
+    ranges_clear(&w->reading, index, index + 1);
+    w->bytes -= asked.b;
+    if (b && body && weighing_is_due(d)) {
+        weigh(d, b, body);
+    } else if (b) {
+        w->next = b->base < w->next ? b->base : w->next;
+        heap_put(&d->timers, &w->timer, d->now + RETRY_US);
+    }
+    d->work = true;
+    weighing_arm(d);
+}
