@@ -106,7 +106,8 @@ static bool is_in_host(void *prefix, const struct map_mailbox *box) {
 }
 
 static void list_mailboxes(struct session *s, const struct request *r) {
-    static const struct list_kind kind = {.wants = is_in_host, .send = send_mailboxes, .end = free};
+    static const struct list_kind kind = {.wants = is_in_host, .send = send_mailboxes, .end = free,
+                                          .reports_gaps = true};
     const char *vhost = r->message->mailbox_list->vhost;
     char *prefix = vhost[0] && strlen(vhost) < ROUTE_NAME_BYTES ? xmalloc(ROUTE_PREFIX_BYTES) : NULL;
     if (prefix)

@@ -26,7 +26,8 @@ struct list {
     void *ctx;
     uint64_t *ids; /* NULL: it has not begun. The visible ones are moved to the front */
     size_t count, checked, visible, sent;
-    bool prepared;
+    uint64_t youngest; /* the highest id at the beginning */
+    bool prepared, some_deleted;
     struct list *prev, *next;
 };
 
@@ -45,9 +46,11 @@ static enum list_step begin(struct list *l) {
     const struct map *map = &l->session->gateway->map;
     const struct map_mailbox *first = l->kind->without_mailboxes ? NULL : map->by_id;
     l->ids = xcalloc(HASH_CNT(hh_id, first) + 1, sizeof *l->ids);
-    for (const struct map_mailbox *box = first; box; box = box->hh_id.next)
+    for (const struct map_mailbox *box = first; box; box = box->hh_id.next) {
+        l->youngest = box->id > l->youngest ? box->id : l->youngest;
         if (!l->kind->wants || l->kind->wants(l->ctx, box))
             l->ids[l->count++] = box->id;
+    }
     return LIST_GO_ON;
 }
 
@@ -55,6 +58,7 @@ static enum list_step check_rights(struct list *l, usec_t until) {
     const struct session *s = l->session;
     do {
         const struct map_mailbox *box = map_find_id(&s->gateway->map, l->ids[l->checked]);
+        l->some_deleted |= !box;
         rights_begin(s);
         bool wanted = box && (!l->only[0] || strcmp(l->only, box->name) == 0);
         bool listed = wanted && rights_on_mailbox(s, MAY_SEE, box->name, NULL);
@@ -75,6 +79,13 @@ static bool client_is_behind(const struct session *s) {
     return link_queued_bytes(s->link) > 2 * limit;
 }
 
+static bool some_created(const struct list *l) {
+    for (const struct map_mailbox *box = l->session->gateway->map.by_id; box; box = box->hh_id.next)
+        if (box->id > l->youngest && !box->settings.owner[0])
+            return true;
+    return false;
+}
+
 static enum list_step send_piece(struct list *l) {
     struct session *s = l->session;
     Mr__Response m = MR__RESPONSE__INIT;
@@ -85,9 +96,12 @@ static enum list_step send_piece(struct list *l) {
     while (count < most && l->sent < l->visible)
         if ((boxes[count] = map_find_id(&s->gateway->map, l->ids[l->sent++])))
             count++;
+        else
+            l->some_deleted = true;
     m.request = l->request;
     m.clock = loop_now(s->gateway->loop);
     m.more = l->sent < l->visible;
+    m.incomplete = l->kind->reports_gaps && !m.more && l->some_deleted && some_created(l);
     enum err e = l->kind->send(l->ctx, s, &m, boxes, count);
     free(boxes);
     session_queue(s);

@@ -23,6 +23,7 @@ struct hold {
     size_t subscriptions_count;
     uint64_t retained_from; /* UINT64_MAX: no retention */
     uint64_t deleted;       /* messages, before the hold began */
+    uint64_t next_offset, next_subscription; /* when the hold began */
     uint64_t end;           /* the first offset to leave out */
     struct ranges dead;     /* batches; a: the log index; b: with durability none, the place in `bodies` */
     struct body **bodies;
@@ -58,7 +59,9 @@ struct hold *hold_begin(struct mailbox *m, uint64_t backup, usec_t now) {
     struct hold *h = xmalloc(sizeof *h);
     *h = (struct hold){.mailbox = m,
                        .backup = backup,
-                       .state = {.began = now, .untouched = l->messages == l->next_offset},
+                       .state = {.began = now, .untouched = l->messages == l->next_offset, .messages = 1},
+                       .next_offset = l->next_offset,
+                       .next_subscription = l->next_subscription,
                        .retained_from = retains ? l->release_below : UINT64_MAX,
                        .deleted = l->next_offset - l->stored_messages,
                        .end = UINT64_MAX};
@@ -80,7 +83,11 @@ void hold_seal(struct hold *h) {
     const struct ledger *l = &h->mailbox->ledger;
     if (h->state.sealed)
         return;
+    size_t known = h->subscriptions_count;
     add_subscriptions(h, false);
+    bool some_came_and_went = l->next_subscription - h->next_subscription > h->subscriptions_count - known;
+    if (some_came_and_went && h->next_offset < h->retained_from)
+        h->retained_from = h->next_offset;
     for (size_t i = 0; i < l->schedule.count; i++) {
         const struct scheduled_batch *b = &l->schedule.items[i];
         if (b->taken == b->count)
@@ -118,9 +125,8 @@ static void hold_clear(struct hold *h) {
 
 void holds_give_way(struct mailbox *m) {
     for (struct hold *h = m->holds; h; h = h->next) {
-        hold_seal(h);
         hold_clear(h);
-        h->state.gave_way = true;
+        h->state.sealed = h->state.gave_way = true;
     }
 }
 

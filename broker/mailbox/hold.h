@@ -17,7 +17,7 @@ struct hold_state {
     bool untouched; /* nothing had ever been settled when the hold began */
     bool sealed;
     bool gave_way;     /* to a shortage of memory, so it cannot be read */
-    uint64_t messages; /* once it is sealed: the hold has at most so many */
+    uint64_t messages; /* at most. Only hold_seal can make it 0, which spares the backup the read */
 };
 
 struct hold *hold_begin(struct mailbox *m, uint64_t backup, usec_t now);

@@ -1133,6 +1133,11 @@ typedef struct mr_held { /* valid until mr_snapshot_close */
     int untouched;       /* 1: none of its messages had ever been settled before the hold */
 } mr_held;
 MR_API int mr_snapshot_open(mr_client *client, mr_snapshot **snapshot, mr_error *error);
+/* Tell each mailbox that is not temporary. MR_ETOOLATE, after telling: mailboxes came and went meanwhile, so
+ * there may be no moment of which the list has all. */
+typedef void (*mr_listed)(void *ctx, const char *mailbox, uint64_t id);
+MR_API int mr_snapshot_list(mr_snapshot *snapshot, mr_listed listed, void *ctx, int64_t timeout_ms,
+                            mr_error *error);
 MR_API int mr_snapshot_hold(mr_snapshot *snapshot, const char *mailbox, int64_t timeout_ms,
                             const mr_held **held, mr_error *error);
 MR_API int mr_snapshot_seal(mr_snapshot *snapshot, const mr_held *held, int64_t timeout_ms, mr_error *error);

@@ -99,6 +99,26 @@ int mr_snapshot_open(mr_client *client, mr_snapshot **snapshot, mr_error *error)
     return MR_OK;
 }
 
+int mr_snapshot_list(mr_snapshot *s, mr_listed listed, void *ctx, int64_t timeout_ms, mr_error *error) {
+    NO_CANCEL;
+    const mr_mailbox_list *list;
+    if (!s || !listed)
+        return argument_check(NULL, "snapshot or listed", error);
+    int code = mr_mailboxes(s->client, timeout_ms, &list, error);
+    if (code != MR_OK)
+        return code;
+    const Mr__Response *response = info_response(list);
+    for (size_t i = 0; i < response->mailbox_list->n_mailboxes; i++) {
+        const Mr__MailboxBrief *m = response->mailbox_list->mailboxes[i];
+        if (!m->settings || !m->settings->owner[0])
+            listed(ctx, m->name, m->id);
+    }
+    if (response->incomplete)
+        code = error_set(error, MR_ETOOLATE, "mailboxes were created and deleted while they were listed");
+    mr_info_free(list);
+    return code;
+}
+
 int mr_snapshot_hold(mr_snapshot *s, const char *mailbox, int64_t timeout_ms, const mr_held **held,
                      mr_error *error) {
     NO_CANCEL;

@@ -92,6 +92,22 @@ class Moves(harness.Case):
                 self.assertEqual(backup.returncode, 0)
                 self.assertIn(jobs[0], [line.get('body') for line in saved(cluster.folder / 'copy')])
 
+    def test_a_job_in_queues_that_are_made_anew_is_never_missed_silently(self):
+        cluster = self.start()
+        with cluster['n1'].pika() as connection:
+            channel, source, target = connection.channel(), 'one', 'other'
+            channel.confirm_delivery()
+            channel.queue_declare(source, durable=True)
+            channel.basic_publish('', source, 'job')
+            for _ in range(5):
+                backup = cluster.background('--json backup copy')
+                while backup.poll() is None:
+                    channel.queue_declare(target, durable=True)
+                    channel.basic_publish('', target, 'job')
+                    channel.queue_delete(source)
+                    source, target = target, source
+                self.assertTrue(finish(backup)['may_lack_moved'] or saved(cluster.folder / 'copy'))
+
     def test_a_redrive_and_a_new_subscription(self):
         cluster = self.start()
         folder = cluster.folder / 'backup'

@@ -15,6 +15,8 @@
 enum {
     RENEW_MS = 3000,
     LOSSES_MAX = 20,       /* of holds; then the backup fails */
+    PAUSE_MS = 250,        /* after a loss, for each earlier one: balancing moves many leaders in a row */
+    LISTS_MAX = 5,         /* to get one that shows a single moment */
     SHORTAGES_MAX = 1,     /* of room for holds; then the backup does without */
     DELETIONS_MAX = 5,     /* attempts that end because sealed messages were deleted */
     RETRIES_MS = 1000,     /* for attempts that end in any other doubt, beyond the first */
@@ -33,7 +35,7 @@ struct copy {
     const char *without_holds; /* why; NULL: with them */
     unsigned losses, shortages, deletions, doubts;
     int64_t retries_until;
-    char doubt[FOLDER_NAME_BYTES + 64]; /* the first one of this attempt */
+    char doubt[FOLDER_NAME_BYTES + 80]; /* the first one of this attempt */
 
     /* of the running read */
     char file[FOLDER_NAME_BYTES];
@@ -66,15 +68,12 @@ static struct source *source_of(struct backup *b, const char *name) {
     return s;
 }
 
-static void list_sources(struct copy *c, bool is_moment) {
+static void list_sources(struct copy *c) {
     const mr_mailbox_list *list = NULL;
     mr_mailboxes(c->client, MR_TIMEOUT_DEFAULT, &list, &c->backup->folder.error);
-    for (size_t i = 0; list && i < list->count; i++) {
-        const mr_mailbox_info *m = list->mailboxes[i];
-        struct source *s = m->settings->owner[0] ? NULL : source_of(c->backup, m->name);
-        if (s)
-            s->listed = is_moment;
-    }
+    for (size_t i = 0; list && i < list->count; i++)
+        if (!list->mailboxes[i]->settings->owner[0])
+            source_of(c->backup, list->mailboxes[i]->name);
     mr_info_free(list);
 }
 
@@ -144,16 +143,16 @@ static void leave_out(struct copy *c, const char *name) {
     c->starts_again = true;
 }
 
-/* Jobs may have left the mailbox unseen. */
+/* Jobs may have left the mailbox unseen. s NULL: an unknown one. */
 static void doubt(struct copy *c, const struct source *s, const char *what) {
     struct backup *b = c->backup;
-    if (!s->listed)
+    if ((s && !s->listed) || !goes_on(c))
         return;
-    bool had_messages = s->held && s->held->messages;
+    bool had_messages = s && s->held && s->held->messages;
     c->starts_again =
         !c->doubts++ || now_ms() < c->retries_until || (had_messages && c->deletions++ < DELETIONS_MAX);
     if (!c->starts_again && !b->may_lack_moved)
-        snprintf(c->doubt, sizeof c->doubt, "%s %s", s->name, what);
+        snprintf(c->doubt, sizeof c->doubt, "%s%s %s", s ? "mailbox " : "mailboxes", s ? s->name : "", what);
     b->may_lack_moved = true;
 }
 
@@ -206,25 +205,59 @@ static void hold(struct copy *c, struct source *s) {
     if (mr_snapshot_hold(c->snapshot, s->name, MR_TIMEOUT_DEFAULT, &s->held, &error) == MR_OK)
         s->id = s->held->id;
     handle_error(c, s, &error);
-    if (s->held && !s->held->untouched)
+    if (s->held && s->id != s->listed)
+        doubt(c, s, "was created again before it could be read");
+    else if (s->held && !s->held->untouched)
         doubt(c, s, "was created and used before the backup could see it");
+}
+
+static void on_listed(void *backup, const char *name, uint64_t id) {
+    struct source *s = source_of(backup, name);
+    if (!s)
+        return;
+    if (s->id != id)
+        s->held = NULL; /* of an earlier mailbox with this name */
+    s->listed = id;
+}
+
+static void list_moment(struct copy *c) {
+    struct backup *b = c->backup;
+    mr_error error = {.code = MR_ETOOLATE};
+    for (int i = 0; i < LISTS_MAX && error.code == MR_ETOOLATE && goes_on(c); i++) {
+        for (struct source *s = b->sources; s; s = s->hh.next)
+            s->listed = 0;
+        mr_snapshot_list(c->snapshot, on_listed, b, MR_TIMEOUT_DEFAULT, &error);
+    }
+    if (error.code == MR_ETOOLATE)
+        doubt(c, NULL, "were created and deleted during each listing");
+    else if (error.code)
+        folder_fail(&b->folder, error.code, "%s", error.text);
+}
+
+static void hold_sources(struct copy *c) {
+    for (struct source *s = c->backup->sources; s; s = s->hh.next)
+        hold(c, s);
 }
 
 static void hold_all(struct copy *c) {
     struct backup *b = c->backup;
     const char *name;
     json_t *value;
-    for (int pass = 0; pass < 2 && goes_on(c); pass++) {
-        list_sources(c, pass == 1);
-        for (struct source *s = b->sources; s; s = s->hh.next)
-            hold(c, s);
-    }
+    if (goes_on(c))
+        list_sources(c);
+    hold_sources(c);
+    list_moment(c);
+    hold_sources(c);
     if (!goes_on(c))
         return;
     collect_definitions(b);
     json_object_foreach(json_object_get(b->definitions, "mailboxes"), name, value) {
         hold(c, source_of(b, name)); /* the jobs of a deleted mailbox may have gone there */
     }
+    /* Such a mailbox gets no file, even if its leader has not heard of the deletion and still answers. */
+    for (struct source *s = b->sources; s; s = s->hh.next)
+        if (s->held && !json_object_get(json_object_get(b->definitions, "mailboxes"), s->name))
+            doubt(c, s, "was deleted before it could be read");
 }
 
 static int by_size(const struct source *a, const struct source *b) {
@@ -264,7 +297,7 @@ static void seal_and_read(struct copy *c) {
         read_held(c, s);
     if (b->may_lack_moved && goes_on(c)) {
         progress_end(&b->progress);
-        cli_warn(b->cli, "mailbox %s: jobs that were only in such short-lived mailboxes may be missing",
+        cli_warn(b->cli, "%s: jobs that were only in such short-lived mailboxes may be missing",
                  c->doubt);
     }
 }
@@ -342,7 +375,7 @@ static void copy_without_holds(struct copy *c) {
     int64_t until = INT64_MAX;
     for (unsigned round = 1; goes_on(c) && now_ms() < until; round++) {
         enum missed worst = MISSED_NOTHING;
-        list_sources(c, false);
+        list_sources(c);
         for (struct source *s = b->sources; s && goes_on(c); s = s->hh.next) {
             b->progress.mailbox += round == 1;
             enum missed missed = read_new(c, s);
@@ -372,9 +405,12 @@ void copy_cluster(struct backup *b) {
         sources_free(b);
         b->progress = (struct progress){.verb = b->progress.verb, .kind = b->progress.kind};
         c.starts_again = b->may_lack_moved = false;
+        unsigned losses = c.losses;
         if (c.without_holds)
             copy_without_holds(&c);
         else
             copy_with_holds(&c);
+        if (c.losses > losses && backup_goes_on(b))
+            poll(NULL, 0, (int)losses * PAUSE_MS);
     } while (c.starts_again && backup_goes_on(b));
 }

@@ -15,7 +15,7 @@ struct source { /* a mailbox */
     uint64_t id;
     uint64_t messages;   /* in its file */
     const mr_held *held; /* NULL: not held, or read already */
-    bool listed;         /* it existed at the moment T of README.md */
+    uint64_t listed;     /* its id at the moment T of README.md; 0: it did not exist */
     UT_hash_handle hh;
 
     /* for nodes that know no holds */
