@@ -467,7 +467,7 @@ void mailbox_unsubscribe(struct mailbox *m, const char *subscription, struct mai
 /* Limits apply at once, all other settings when they are committed. */
 void mailbox_settings(struct mailbox *m, const struct mailbox_settings *settings, struct mailbox_effects *fx);
 struct mailbox_price { /* as mr_price */
-    uint64_t removed, dead_letters, sooner;
+    uint64_t removed, dead_letters, sooner, at_risk;
     usec_t sooner_in;
     bool at_most;
 };

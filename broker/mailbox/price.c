@@ -92,7 +92,8 @@ static struct amount oldest_of_queue(struct count *c, const struct queue *q, uin
         for (const struct stored_batch *b = batches_of(all, at);
              at < r.end && sum.bytes < bytes && c->steps > 0; b++) {
             uint64_t end = least_of(batch_end(b), r.end), whole = batch_weight(all, b, at, end);
-            c->steps -= 1 + (int64_t)batch_extra(all, b)->words;
+            c->steps -= batch_weight_steps(all, b);
+            c->price->at_most |= batch_lacks_sizes(c->d->ledger, b);
             if (whole < bytes - sum.bytes) {
                 sum.bytes += whole;
                 at = end;
@@ -173,15 +174,47 @@ static uint64_t count_released(struct count *c) {
     return released;
 }
 
-/* ---- the sum ---- */
+/* ---- later losses ---- */
 
-static bool has_consumers(const struct dispatcher *d) {
-    for (size_t i = 0; i < d->queues_count; i++)
-        for (const struct consumer *c = d->queues[i]->attached; c; c = c->next)
-            if (!c->role.passive)
-                return true;
-    return false;
+/* The messages with a time to live, which would have become dead letters. */
+static uint64_t count_mortal(struct count *c, const struct queue *q) {
+    const struct batches *all = &c->d->ledger->batches;
+    bool all_expire = c->after->ttl || c->after->ttl_zero;
+    if (!settings_end_dead_letters(c->before, c->after, DEAD_LETTER_ON_EXPIRED) ||
+        (!all_expire && !all->with_ttl))
+        return 0;
+    uint64_t mortal = all_expire ? c->d->ledger->schedule.messages : 0;
+    for (struct range r = {0}; next_range(c, q, waiting_kinds | 1 << MESSAGE_DELIVERED, &r);)
+        for (uint64_t at = r.first, end = r.end; at < r.end && c->steps > 0; at = end, end = r.end) {
+            c->steps -= STEPS_PER_RANGE;
+            if (all_expire || batch_ttl(all, batches_of(all, at), at, &end))
+                mortal += end - at;
+        }
+    return mortal;
 }
+
+/* An AMQP queue's limits count scheduled and unacked messages only once they are ready. Of bytes, only an
+ * upper bound is at hand. */
+static uint64_t excess_once_ready(const struct dispatcher *d, const struct queue *q,
+                                  const struct mailbox_settings *s) {
+    const struct schedule *scheduled = &d->ledger->schedule;
+    if (!s->limit_ready || !settings_drop_oldest(s))
+        return 0;
+    uint64_t coming = scheduled->messages + q->counts[MESSAGE_DELIVERED] + q->counts[MESSAGE_REQUEUEING] +
+                      q->counts[MESSAGE_DELAYED];
+    struct amount rest = limits_excess(
+        d, s, (struct amount){limits_queue_amount(q).messages + coming, d->ledger->bytes + scheduled->bytes});
+    return rest.bytes ? coming : least_of(coming, rest.messages);
+}
+
+/* gone: the queue's oldest messages, which go at once. */
+static uint64_t count_at_risk(struct count *c, const struct queue *q, uint64_t gone) {
+    bool drops_more = settings_drop_more(c->before, c->after);
+    uint64_t mortal = count_mortal(c, q);
+    return most_of(mortal - least_of(mortal, gone), drops_more ? excess_once_ready(c->d, q, c->after) : 0);
+}
+
+/* ---- the sum ---- */
 
 static void count_all(struct count *c) {
     const struct dispatcher *d = c->d;
@@ -189,6 +222,8 @@ static void count_all(struct count *c) {
     uint64_t overflowed = settings_hold_less(c->before, c->after) ? excess_under(c, c->after) : 0;
     for (size_t i = 0; i < d->queues_count; i++) {
         uint64_t old = count_expired(c, d->queues[i]), dead = count_stranded(c, d->queues[i]);
+        uint64_t at_risk = count_at_risk(c, d->queues[i], most_of(old, overflowed));
+        c->price->at_risk = most_of(c->price->at_risk, at_risk);
         expired = most_of(expired, old);
         stranded = most_of(stranded, dead);
     }
@@ -214,7 +249,7 @@ struct mailbox_price mailbox_price(struct mailbox *m, const struct mailbox_setti
     count_all(&c);
     if (c.steps <= 0)
         return (struct mailbox_price){.removed = stored, .at_most = true};
-    if (is_shorter(after->expires, c.before->expires) && !has_consumers(d))
+    if (is_shorter(after->expires, c.before->expires)) /* the consumers may leave at any time */
         note_sooner(&c, stored - price.removed, after->expires);
     return price;
 }

@@ -117,7 +117,7 @@ int definitions_read(const struct cli *cli, const char *path, struct document *d
     return code;
 }
 
-static bool agrees(void *cli, const struct price *price) {
+static bool agrees(void *cli, struct price *price) {
     return price_agreed(cli, price, false);
 }
 

@@ -43,6 +43,8 @@ static void print_mailbox(const json_t *mailbox) {
                text[0] ? text : "would lose no message");
     if (json_is_true(json_object_get(mailbox, "deleted")))
         puts("  would be deleted");
+    else if (!json_array_size(settings))
+        puts("  between two of the changes, although the settings end as they are");
     for (size_t i = 0; i < json_array_size(settings); i++) {
         const json_t *one = json_array_get(settings, i);
         print_line(stdout, "  %s '%s' to '%s'", text_of(one, "setting"), text_of(one, "from"),
@@ -71,19 +73,25 @@ void price_print(const struct price *p) {
     print_mailboxes(p, false);
 }
 
-bool price_agreed(const struct cli *cli, const struct price *p, bool yes) {
-    return !cli_may_ask(cli, yes) || !print_mailboxes(p, true) || cli_ask("Go on, and lose these messages?");
+bool price_agreed(const struct cli *cli, struct price *p, bool yes) {
+    while (cli_may_ask(cli, yes) && print_mailboxes(p, true)) {
+        if (!cli_ask("Go on, and lose these messages?"))
+            return false;
+        if (!price_has_risen(p))
+            break;
+        puts("The price has risen meanwhile.");
+    }
+    return true;
 }
 
 void price_report(const struct cli *cli, const struct price *p) {
     char note[DECLARED_NOTE_BYTES], text[PRICE_TEXT_BYTES];
-    json_t *price = price_removes_messages(p) ? price_json(p) : NULL,
+    json_t *price = price_concerns_messages(p) ? price_json(p) : NULL,
            *all = json_object_get(price, "mailboxes");
     for (size_t i = 0; i < json_array_size(all); i++) {
         const json_t *one = json_array_get(all, i);
-        if (loses_messages(one))
-            cli_warn(cli, "mailbox %s%s: this %s", text_of(one, "mailbox"), note_of(one, note),
-                     price_text(one, true, text));
+        if (price_text(one, true, text)[0])
+            cli_warn(cli, "mailbox %s%s: this %s", text_of(one, "mailbox"), note_of(one, note), text);
     }
     json_decref(price);
 }

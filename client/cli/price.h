@@ -24,7 +24,7 @@ bool cli_may_ask(const struct cli *cli, bool yes);
 bool cli_ask(const char *question); /* true: yes */
 
 void price_print(const struct price *p); /* as for a dry run */
-bool price_agreed(const struct cli *cli, const struct price *p, bool yes);
+bool price_agreed(const struct cli *cli, struct price *p, bool yes);
 void price_report(const struct cli *cli, const struct price *p); /* the losses, to stderr */
 
 /* The steps of a command that makes one change. False from the first: the command ends with *code. */

@@ -134,6 +134,7 @@ static void run_pass(struct apply *a) {
     a->exchanges = (struct exchanges){0};
     if (!a->existing.by_name)
         exchanges_fetch(a->client, &a->exchanges, &a->error);
+    price_plan_exchanges(a->result->price, &a->exchanges);
     vhosts_apply(a);
     policies_apply(a);
     mailboxes_apply(a);
@@ -142,6 +143,7 @@ static void run_pass(struct apply *a) {
     postponed_apply(a);
     vhosts_finish(a);
     users_apply(a, users);
+    price_plan_exchanges(a->result->price, NULL);
     exchanges_free(&a->exchanges);
 }
 

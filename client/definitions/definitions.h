@@ -26,8 +26,8 @@ struct definitions_options {
     bool dry_run;
     enum price_limit keeps; /* changes with a higher price are left out */
     bool keeps_declared;    /* a RabbitMQ file leaves existing queues and exchanges alone */
-    bool (*agrees)(void *arg, const struct price *price); /* before the first change; NULL: always */
-    void (*on_change)(void *arg, const char *text);       /* after each change of the cluster; may be NULL */
+    bool (*agrees)(void *arg, struct price *price); /* before the first change; NULL: always */
+    void (*on_change)(void *arg, const char *text); /* after each change of the cluster; may be NULL */
     void *arg;
 };
 

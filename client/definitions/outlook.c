@@ -175,6 +175,7 @@ void outlook_free(struct outlook *o) {
         mr_info_free(o->infos[i]);
     free(o->infos);
     policies_free(&o->policies);
+    exchanges_free(&o->exchanges);
 }
 
 /* ---- settings in force ---- */

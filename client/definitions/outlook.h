@@ -8,6 +8,7 @@
 
 #include "client/include/mailroom.h"
 #include "model/policy_table.h"
+#include "model/route.h"
 
 /* The state of a mailbox that changes alter. */
 struct prospect {
@@ -15,8 +16,10 @@ struct prospect {
     uint32_t chosen;
     char policies[POLICY_LAYERS][POLICY_NAME_BYTES_MAX + 1];
     mr_price price;
+    char crowded[NAME_BYTES_MAX + 1]; /* a target of the dead letters that has drop-oldest; "": none */
     bool deleted;
-    bool kept_unrouted; /* before all changes; mr_settings lacks this setting */
+    bool loses_route, route_unsure; /* dead letters had a route, and get none or an uncertain one */
+    bool kept_unrouted;             /* before all changes; mr_settings lacks this setting */
 };
 
 struct outlook_mailbox {
@@ -41,6 +44,9 @@ struct outlook {
     struct outlook_mailbox *mailboxes;
     struct outlook_host *hosts;
     struct policies policies;
+    struct exchanges exchanges;
+    const struct exchanges *planned_exchanges; /* see price_plan_exchanges */
+    bool has_exchanges, exchanges_hidden;
     bool has_all_policies, policies_hidden; /* the user may not list them */
     bool typed;                             /* the cluster keeps the definitions of policies */
     size_t shown;                           /* mailboxes that were fetched singly */

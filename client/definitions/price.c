@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/xalloc.h"
-#include "client/definitions/outlook.h"
+#include "client/definitions/fate.h"
 #include "client/json/declared.h"
 #include "client/json/json.h"
 #include "client/lib/settings_public.h"
@@ -50,7 +50,7 @@ void price_free(struct price *p) {
 
 static bool exceeds(const mr_price *price, enum price_limit limit) {
     bool soon = price->sooner && (limit == PRICE_KEEPS_LIVES || price->sooner_in_ms < REMOVAL_SOON_MS);
-    return limit != PRICE_ANY && (price->removed || price->incomplete || soon);
+    return limit != PRICE_ANY && (price->removed || price->at_risk || price->incomplete || soon);
 }
 
 static void settings_now(const struct outlook_mailbox *m, const struct prospect *p,
@@ -94,6 +94,8 @@ static json_t *mailbox_json(const struct outlook_mailbox *m, const struct prospe
                             "dead_letters", (json_int_t)price->dead_letters, "sooner",
                             (json_int_t)price->sooner, "sooner_in_ms", (json_int_t)price->sooner_in_ms,
                             "at_most", price->at_most, "incomplete", price->incomplete);
+    json_object_set_new(out, "at_risk", json_integer((json_int_t)price->at_risk));
+    json_object_set_new(out, "crowded", json_name(p->crowded));
     json_set_queue(out, m->name, route_queue_declared(m->name, p->own.declared_name));
     return out;
 }
@@ -114,9 +116,9 @@ json_t *price_json(const struct price *p) {
     return json_pack("{s:I, s:o}", "removed", (json_int_t)removed, "mailboxes", all);
 }
 
-bool price_removes_messages(const struct price *p) {
+bool price_concerns_messages(const struct price *p) {
     for (const struct outlook_mailbox *m = p->outlook.mailboxes; m; m = m->hh.next)
-        if (m->prospect && exceeds(&m->prospect->price, PRICE_KEEPS_MESSAGES))
+        if (m->prospect && exceeds(&m->prospect->price, PRICE_KEEPS_LIVES))
             return true;
     return false;
 }
@@ -136,6 +138,8 @@ const char *price_text(const json_t *mailbox, bool made, char out[PRICE_TEXT_BYT
     json_int_t dead_letters = json_integer_value(json_object_get(mailbox, "dead_letters"));
     json_int_t sooner = json_integer_value(json_object_get(mailbox, "sooner"));
     json_int_t seconds = (json_integer_value(json_object_get(mailbox, "sooner_in_ms")) + 999) / 1000;
+    json_int_t at_risk = json_integer_value(json_object_get(mailbox, "at_risk"));
+    const char *crowded = json_string_value(json_object_get(mailbox, "crowded"));
     char duration[32];
     out[0] = 0;
     const char *verb = made ? "removes" : "would remove";
@@ -145,6 +149,11 @@ const char *price_text(const json_t *mailbox, bool made, char out[PRICE_TEXT_BYT
         add_clause(out, "%s %lld stored message%s", verb, removed, removed == 1 ? "" : "s");
     if (dead_letters)
         add_clause(out, "%lld of them as dead letters", dead_letters);
+    if (dead_letters && crowded[0])
+        add_clause(out, "for which %s may drop its oldest", crowded);
+    if (at_risk)
+        add_clause(out, "may remove %lld %s message%s later", at_risk, removed ? "other" : "stored",
+                   at_risk == 1 ? "" : "s");
     if (sooner)
         add_clause(out, "%s %lld %s message%s expire sooner (the first in %s)", made ? "lets" : "would let",
                    sooner, removed ? "other" : "stored", sooner == 1 ? "" : "s",
@@ -177,18 +186,51 @@ static bool known_from_stats(struct price *p, const char *name, bool retains, mr
     return out->incomplete || (p->stats->complete && !out->removed && !retains);
 }
 
+/* A leader assumes that dead letters have a route. So a new route that may drop them counts as no target. */
+static void judge_route(struct price *p, const struct outlook_mailbox *m, struct prospect *next) {
+    struct mailbox_settings now;
+    const struct mailbox_settings *after = &next->in_force;
+    settings_now(m, next, &now);
+    bool same_route = strcmp(now.dead_letter_exchange, after->dead_letter_exchange) == 0 &&
+                      strcmp(now.dead_letter_key, after->dead_letter_key) == 0;
+    next->loses_route = next->route_unsure = false;
+    if (same_route || fate_of_dead_letters(&p->outlook, &now, NULL) == FATE_DROPPED)
+        return;
+    enum fate fate = fate_of_dead_letters(&p->outlook, after, NULL);
+    next->loses_route = fate != FATE_KEPT;
+    next->route_unsure = fate == FATE_UNSURE;
+}
+
+static void follow_dead_letters(struct price *p, struct prospect *next) {
+    struct routes targets = {0};
+    struct mailbox_settings s;
+    mr_error unknown_target;
+    if (fate_of_dead_letters(&p->outlook, &next->in_force, &targets) == FATE_DROPPED)
+        next->price.dead_letters = 0;
+    for (size_t i = 0; i < targets.count && !next->crowded[0]; i++) {
+        const mr_resolved *target = NULL;
+        mr_mailbox_resolve(p->outlook.client, targets.items[i].mailbox, MR_TIMEOUT_DEFAULT, &target, NULL);
+        if (target && price_settings(p, target->mailbox, &s, &unknown_target) && settings_drop_oldest(&s))
+            name_copy(next->crowded, target->mailbox);
+        mr_info_free(target);
+    }
+    routes_free(&targets);
+}
+
 static mr_price count(struct price *p, const struct outlook_mailbox *m, const struct prospect *next,
                       mr_error *error) {
-    struct mailbox_settings now;
+    struct mailbox_settings now, asked = next->in_force;
     mr_settings after;
     mr_price price = {0};
     const mr_price *reply;
     settings_now(m, next, &now);
+    if (next->loses_route)
+        asked.dead_letter_exchange[0] = asked.dead_letter_key[0] = 0;
     bool retains = now.retain_time || now.retain_bytes;
-    if ((!next->deleted && !settings_may_remove(&now, &next->in_force)) ||
+    if ((!next->deleted && !settings_may_remove(&now, &asked)) ||
         known_from_stats(p, m->name, retains, &price))
         return price;
-    settings_to_public(&next->in_force, &after);
+    settings_to_public(&asked, &after);
     unsigned flags = now.keeps_unrouted && !next->in_force.keeps_unrouted ? MR_PRICE_DROPS_UNROUTED : 0;
     int code = mr_mailbox_price(p->outlook.client, m->name, next->deleted ? NULL : &after, flags,
                                 MR_TIMEOUT_DEFAULT, &reply, error);
@@ -199,6 +241,7 @@ static mr_price count(struct price *p, const struct outlook_mailbox *m, const st
         p->asked = ASKED_SINGLY;
     /* an earlier release does not tell how many messages it retains */
     price.incomplete |= price.at_most && settings_retain_less(&now, &next->in_force);
+    price.at_most |= next->route_unsure;
     mr_info_free(reply);
     return price;
 }
@@ -209,9 +252,12 @@ static void alter(struct attempt *a, struct outlook_mailbox *m, const struct pro
     char text[PRICE_TEXT_BYTES];
     xgrow(&a->items, &a->capacity, a->count + 1, sizeof *a->items);
     a->items[a->count++] = (struct altered){m, copy};
-    mr_price price = count(a->price, m, next, a->error);
+    judge_route(a->price, m, copy);
+    mr_price price = count(a->price, m, copy, a->error);
     if (price.removed >= next->price.removed)
         copy->price = price;
+    if (copy->price.dead_letters)
+        follow_dead_letters(a->price, copy);
     a->refused = exceeds(&price, a->limit);
     if (!a->refused)
         return;
@@ -221,7 +267,34 @@ static void alter(struct attempt *a, struct outlook_mailbox *m, const struct pro
     json_decref(json);
 }
 
+static uint64_t losses(const mr_price *price) {
+    return exceeds(price, PRICE_KEEPS_MESSAGES) ? price->removed + price->at_risk + price->sooner : 0;
+}
+
+bool price_has_risen(struct price *p) {
+    uint64_t before = 0, after = 0;
+    mr_info_free(p->stats);
+    p->stats = NULL;
+    p->asked = 0;
+    for (const struct outlook_mailbox *m = p->outlook.mailboxes; m; m = m->hh.next) {
+        if (!m->info || !m->prospect)
+            continue;
+        mr_price *shown = &m->prospect->price, now = count(p, m, m->prospect, &(mr_error){0});
+        before += losses(shown);
+        if (now.removed >= shown->removed)
+            *shown = now;
+        if (shown->dead_letters)
+            follow_dead_letters(p, m->prospect);
+        after += losses(shown);
+    }
+    return after > before + before / 10;
+}
+
 /* ---- changes ---- */
+
+void price_plan_exchanges(struct price *p, const struct exchanges *table) {
+    p->outlook.planned_exchanges = table;
+}
 
 static bool goes_on(const struct attempt *a) {
     return !a->refused && !a->error->code;

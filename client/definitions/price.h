@@ -12,11 +12,12 @@
 #include "client/include/mailroom.h"
 #include "model/settings.h"
 
+struct exchanges;
 struct price;
 
 enum price_limit {
     PRICE_ANY,
-    PRICE_KEEPS_MESSAGES, /* none goes now or within REMOVAL_SOON_MS */
+    PRICE_KEEPS_MESSAGES, /* none goes now or within REMOVAL_SOON_MS, or is put at risk */
     PRICE_KEEPS_LIVES     /* none goes sooner than before */
 };
 
@@ -40,14 +41,18 @@ const char *price_refusal(const struct price *p);
 /* Notes a mailbox that will be created, for price_settings. arguments may be NULL. */
 void price_create(struct price *p, const char *mailbox, const mr_settings *own, const char *arguments,
                   unsigned chosen);
+/* The exchanges and bindings that will exist beside the cluster's; NULL: none. The caller keeps the table. */
+void price_plan_exchanges(struct price *p, const struct exchanges *table);
+/* Counts again. True: the losses have grown by more than a tenth. */
+bool price_has_risen(struct price *p);
 /* The settings in force after all changes. */
 bool price_settings(struct price *p, const char *mailbox, struct mailbox_settings *out, mr_error *error);
 
-bool price_removes_messages(const struct price *p); /* also if that cannot be known */
+bool price_concerns_messages(const struct price *p); /* some go, may go, or go sooner */
 /* A new value; docs/policies.md has the fields. */
 json_t *price_json(const struct price *p);
 
-enum { PRICE_TEXT_BYTES = 384 };
+enum { PRICE_TEXT_BYTES = 768 };
 /* For a mailbox of price_json: "would remove 95 stored messages"; "": it loses none. */
 const char *price_text(const json_t *mailbox, bool made, char out[PRICE_TEXT_BYTES]);
 

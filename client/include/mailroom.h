@@ -922,6 +922,7 @@ typedef struct mr_price {
     uint64_t dead_letters; /* those of them that go to the dead-letter target */
     uint64_t sooner;       /* other messages, which would expire sooner than now, */
     int64_t sooner_in_ms;  /* the first of them after this time */
+    uint64_t at_risk;      /* others that may go later: beyond a limit once ready, or expired without a target */
     int at_most;           /* 1: `removed` is only an upper bound */
     int incomplete;        /* 1: a leader did not reply, and its messages are not counted */
 } mr_price;

@@ -17,6 +17,7 @@ static void add_partition(mr_price *sum, const Mr__PartitionShow *show) {
     sum->removed += p->removed;
     sum->dead_letters += p->dead_letters;
     sum->sooner += p->sooner;
+    sum->at_risk += p->at_risk;
     sum->at_most |= p->at_most;
 }
 

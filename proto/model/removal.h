@@ -21,15 +21,28 @@ static inline bool dead_letters_wanted(const struct mailbox_settings *s) {
     return s->dead_letter[0] || s->dead_letter_exchange[0];
 }
 
-/* With a dead-letter target, a mailbox drops its excess at once instead of with the next publish. */
-static inline bool settings_hold_less(const struct mailbox_settings *before,
+/* cause: DEAD_LETTER_ON_*. True: such messages became dead letters, and are dropped from now on. */
+static inline bool settings_end_dead_letters(const struct mailbox_settings *before,
+                                             const struct mailbox_settings *after, unsigned cause) {
+    return dead_letters_wanted(before) && before->dead_letter_on & cause &&
+           !(dead_letters_wanted(after) && after->dead_letter_on & cause);
+}
+
+static inline bool settings_drop_more(const struct mailbox_settings *before,
                                       const struct mailbox_settings *after) {
     bool falls_to_zero = after->limit_zero && !after->max_messages && !after->max_bytes &&
                          (before->max_messages || before->max_bytes);
     return settings_drop_oldest(after) && (!settings_drop_oldest(before) || falls_to_zero ||
                                            limit_is_lower(before->max_messages, after->max_messages) ||
                                            limit_is_lower(before->max_bytes, after->max_bytes) ||
-                                           dead_letters_wanted(before) != dead_letters_wanted(after));
+                                           settings_end_dead_letters(before, after, DEAD_LETTER_ON_OVERFLOW));
+}
+
+/* With a dead-letter target, a mailbox drops its excess at once instead of with the next publish. */
+static inline bool settings_hold_less(const struct mailbox_settings *before,
+                                      const struct mailbox_settings *after) {
+    return settings_drop_more(before, after) ||
+           (settings_drop_oldest(after) && dead_letters_wanted(before) != dead_letters_wanted(after));
 }
 
 static inline bool settings_retain_less(const struct mailbox_settings *before,
@@ -43,7 +56,8 @@ static inline bool settings_retain_less(const struct mailbox_settings *before,
 static inline bool settings_may_remove(const struct mailbox_settings *before,
                                        const struct mailbox_settings *after) {
     bool strands_dead_letters = (dead_letters_wanted(before) && !dead_letters_wanted(after)) ||
-                                (before->keeps_unrouted && !after->keeps_unrouted);
+                                (before->keeps_unrouted && !after->keeps_unrouted) ||
+                                settings_end_dead_letters(before, after, DEAD_LETTER_ON_EXPIRED);
     return strands_dead_letters || settings_hold_less(before, after) || settings_retain_less(before, after) ||
            limit_is_lower((uint64_t)before->ttl, (uint64_t)after->ttl) ||
            limit_is_lower((uint64_t)before->expires, (uint64_t)after->expires);

@@ -100,6 +100,76 @@ class Commands(Case):
             price, = self.price(f'mailbox update aged {option}')['mailboxes']
             self.assertEqual((price['removed'], price['sooner'], price['loses_messages']), (0, 7, loses))
 
+    def test_a_distant_expiry_is_reported_and_a_consumer_hides_none(self):
+        self.queue('watched', 7)
+        self.enterContext(self.cluster.nodes[0].pika()).channel().basic_consume('watched', print)
+        self.assertTrue(self.price('mailbox update watched --expires 3s')['mailboxes'][0]['loses_messages'])
+        result = self.cluster.cli('definitions apply - --at-start', input='mailboxes: {watched: {ttl: 1h}}')
+        self.assertIn('this lets 7 stored messages expire sooner', result.stderr)
+
+    def at_risk(self, line, **options):
+        price, = self.price(line, **options)['mailboxes']
+        self.assertEqual(price['loses_messages'], bool(price['at_risk'] or price['removed']), line)
+        return price['at_risk']
+
+    def test_a_retry_queue_that_would_lose_its_way(self):
+        cli = self.cluster.cli
+        self.queue('work')
+        self.queue('retry', 5)
+        binding = 'exchanges: {back: {type: direct, bindings: [{mailbox: work, key: %s}]}}'
+        for key in 'good', 'better':
+            cli('definitions apply -', input=binding % key)
+        setting = 'policy set retry ^retry --dead-letter-exchange back --dead-letter-key'
+        cli(setting, 'good')
+        self.assertEqual(self.at_risk('policy delete retry'), 0)
+        cli('publish retry x --count 3 --ttl 1h')
+        self.assertEqual(self.at_risk('policy delete retry'), 3)
+        cli('mailbox update retry --ttl 2h')
+        for line in f'{setting} typo', 'policy set hiding ^retry --priority 1 --max-messages 99':
+            self.assertEqual(self.at_risk(line), 8, line)
+        self.assertEqual(self.at_risk(f'{setting} better'), 0)
+        file = 'mailboxes: {retry: {dead-letter-key: new}}'
+        self.assertIn('may remove 8 stored messages later', cli('definitions apply - --at-start', input=file).stderr)
+        file += '\n' + binding % 'new'
+        self.assertEqual(self.cluster.json('definitions apply - --at-start', input=file)['left_out'], [])
+
+    def test_waiting_dead_letters_that_would_lose_their_route(self):
+        self.queue('astray', 10, message_ttl=1, dead_letter_exchange='absent')
+        line = 'mailbox update astray --dead-letter-exchange amq.topic --dead-letter-key typo'
+        harness.until(lambda: self.price(line)['removed'] == 10)
+        self.cluster.cli(line)
+        self.await_stored('astray', 0)
+
+    def test_dead_letters_are_followed_to_their_target(self):
+        self.queue('small', 3, max_length=3)
+        self.queue('spilling', 10, dead_letter_exchange='', dead_letter_routing_key='small')
+        self.queue('leaking', 10, dead_letter_exchange='amq.fanout')
+        for name, expected in ('spilling', (10, 10, 'small')), ('leaking', (10, 0, '')):
+            price, = self.price(f'mailbox update {name} --ttl 1ms')['mailboxes']
+            self.assertEqual((price['removed'], price['dead_letters'], price['crowded']), expected)
+
+    def test_messages_that_would_exceed_a_limit_once_ready(self):
+        self.queue('coming', 4)
+        self.cluster.cli('publish coming x --count 10 --delay 1h')
+        self.enterContext(self.cluster.nodes[0].pika()).channel().basic_get('coming')
+        for limit, at_risk in (1, 11), (5, 9), (14, 0):
+            self.assertEqual(self.at_risk(f'policy set coming ^coming --max-messages {limit}'), at_risk)
+
+    def test_a_price_that_has_risen_is_shown_again(self):
+        self.queue('rising', 10)
+        master, terminal = pty.openpty()
+        self.addCleanup(os.close, master)
+        command = self.cluster.background('policy set rising ^rising --max-messages 5', stdin=terminal, stdout=terminal)
+        os.close(terminal)
+        for removed, answer in (b'5', b'y\n'), (b'105', b'n\n'):
+            shown = b''
+            while b'[y/N]' not in shown:
+                shown += os.read(master, 4096)
+            self.assertIn(b'would remove %s stored' % removed, shown)
+            self.cluster.cli('publish rising x --count 100')
+            os.write(master, answer)
+        self.assertEqual((command.wait(harness.PATIENCE), self.stored('rising')), (1, 210))
+
     def test_retained_and_scheduled_messages_count(self):
         cli = self.cluster.cli
         cli('mailbox create vh.old.q --retain 1d --partitions 3')

@@ -18,7 +18,7 @@ bool price_show(const struct hosted_partition *h, const Mr__PriceAsk *ask, Mr__P
     struct mailbox_price p =
         mailbox_price(h->partition->mailbox, ask->settings.len ? &after : NULL, shard_now(h->shard));
     *out = *NEW(price, .removed = p.removed, .dead_letters = p.dead_letters, .sooner = p.sooner,
-                .sooner_in_us = p.sooner_in, .at_most = p.at_most);
+                .sooner_in_us = p.sooner_in, .at_risk = p.at_risk, .at_most = p.at_most);
     return true;
 }
 
@@ -28,7 +28,7 @@ void price_report(const struct hosted_partition *h, const struct mailbox_setting
         return;
     struct mailbox_price p = mailbox_price(h->partition->mailbox, after, shard_now(h->shard));
     bool soon = p.sooner && p.sooner_in < REMOVAL_SOON_MS * USEC_MS;
-    if (!p.removed && !soon)
+    if (!p.removed && !p.at_risk && !soon)
         return;
     snprintf(subject, sizeof subject, "%s/%u", h->name, h->number);
     if (!after)
@@ -37,6 +37,7 @@ void price_report(const struct hosted_partition *h, const struct mailbox_setting
     else
         shard_event(h->shard, LOG_WARN, EVENT_MESSAGES_REMOVED, subject,
                     "%s: a change of its settings removes %s%" PRIu64 " stored messages, %" PRIu64
-                    " of them as dead letters; %" PRIu64 " others expire sooner",
-                    subject, p.at_most ? "up to " : "", p.removed, p.dead_letters, p.sooner);
+                    " of them as dead letters; %" PRIu64 " others expire sooner, and %" PRIu64
+                    " may go later",
+                    subject, p.at_most ? "up to " : "", p.removed, p.dead_letters, p.sooner, p.at_risk);
 }
