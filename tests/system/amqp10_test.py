@@ -2,12 +2,13 @@
 """AMQP 1.0 with Qpid Proton: job queues, exchanges, owners, /management, and what is refused."""
 
 import contextlib
+import signal
 import sys
 import time
 import uuid
 
 import pika
-from proton import Delivery, Message, symbol, timestamp
+from proton import Delivery, Message, Timeout, symbol, timestamp
 from proton.reactor import AtMostOnce, Copy, LinkOption, Selector
 from proton.utils import BlockingConnection, LinkDetached
 
@@ -265,6 +266,23 @@ class Amqp10(harness.Case):
             self.assertEqual(receiver.fetcher.has_message, total)
         self.cluster.cli(f'publish {self.name} later')
         self.assertEqual(self.cluster.consume(self.name, 1)[0]['body'], 'later')
+
+    def test_a_drain_waits_for_the_fetch_of_the_one_before(self):
+        self.create()
+        self.cluster.cli(f'publish {self.name} --count 5 x')
+        receiver, leader = self.client.receiver(self.name), self.cluster.leader(self.name)
+        leader.signal(signal.SIGSTOP, 'shard')
+        try:
+            receiver.drain(10)
+            for mode in True, False, True:
+                receiver.link.drain_mode = mode
+                receiver.flow(1)
+                with self.assertRaises(Timeout):
+                    self.client.wait(lambda: not receiver.credit, timeout=0.2)
+        finally:
+            leader.signal(signal.SIGCONT, 'shard')
+        self.client.wait(lambda: not receiver.credit)
+        self.assertEqual(receiver.fetcher.has_message, 5)
 
     def test_what_is_not_supported_is_refused(self):
         self.create()

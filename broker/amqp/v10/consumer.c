@@ -239,15 +239,14 @@ static void post_fetched(void *reply, uint64_t ready, const mr_error *error) {
 }
 
 /* Drain: the client wants all available messages, and then its remaining credit is cancelled. There are no
- * more when a fetch has brought none. */
+ * more when a fetch has brought none. A fetch may outlast its drain, and the library allows only one: the next
+ * drain waits for its end, and then fetches again. */
 static void drain(struct consumer *k) {
     struct connection *c = k->engine->connection;
     int credit = pn_link_credit(k->link);
     mr_error error;
     if (!pn_link_get_drain(k->link) || credit <= 0) {
-        if (k->fetch)
-            k->fetch->owner = NULL;
-        k->fetch = NULL;
+        k->tag_at_fetch = UINT64_MAX;
         k->drained_at = 0;
     } else if (k->fetch || !has_room(k)) {
         return;
@@ -306,7 +305,8 @@ void consumer_turn(struct consumer *k) {
     }
     drain(k);
     uint32_t credit = credit_of(k->link);
-    if (k->fetch && credit > k->credit) /* the fetch uses the new credit */
+    bool fetch_uses_credit = k->fetch && pn_link_get_drain(k->link);
+    if (fetch_uses_credit && credit > k->credit)
         credit = k->credit;
     if (credit != k->credit) {
         k->credit = credit;
