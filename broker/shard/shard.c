@@ -202,6 +202,21 @@ static bool step_finished(struct shard_process *p, struct shard_stop step) {
     return !step.left || now >= p->stop_by;
 }
 
+/* awaited: partitions that the stop gave up waiting for, also those that other shards lead. */
+static void warn_of_unsaved(const struct shard *s, size_t awaited) {
+    enum { NAMED_MAX = 10 };
+    size_t count = 0;
+    for (const struct hosted_partition *h = s->partitions; h; h = h->hh.next) {
+        const char *why = shard_why_unsaved(h);
+        if (why && count++ < NAMED_MAX)
+            log_warn("%s/%u has durability none, and this stop may lose its %llu messages: %s", h->name,
+                     h->number, (unsigned long long)h->to_save, why);
+    }
+    if (count > NAMED_MAX || awaited > count)
+        log_warn("stopping before the messages of %zu partitions with durability none are saved",
+                 awaited > count ? awaited : count);
+}
+
 static void on_stop(struct loop_timer *timer) {
     struct shard_process *p = PROCESS_OF(timer, stop_timer);
     usec_t now = loop_now(p->loop);
@@ -220,8 +235,7 @@ static void on_stop(struct loop_timer *timer) {
         struct shard_stop unsaved = shard_save(&p->shard);
         if (!step_finished(p, unsaved))
             return;
-        if (unsaved.left)
-            log_warn("stopping before the messages of %zu partitions with durability none are saved", unsaved.left);
+        warn_of_unsaved(&p->shard, unsaved.left);
         shard_turn(&p->shard); /* without a majority, one turn saves a small partition on this disk */
         p->stop_step = STOP_FLUSH;
         p->stop_by = now + PROCESS_FLUSH_US;

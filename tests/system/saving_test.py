@@ -2,11 +2,14 @@
 """With durability none, a planned change loses no message; a failure does, and says so."""
 
 import json
+import os
+import shutil
 import signal
 
 import pika
 
 import harness
+import network
 from harness import until
 
 NUMBERS = [str(i) for i in range(200)]
@@ -84,6 +87,32 @@ class Saving(harness.Case):
             cluster.start()
             self.assert_large_kept(cluster, names)
 
+    def test_a_stop_without_a_majority_warns(self):
+        cluster = self.start(3, PATIENT)
+        self.fill(cluster, 'q')
+        cluster.cli('mailbox create empty --durability none --partitions 3')
+        leader = cluster.leader('q')
+        for node in cluster.nodes:
+            if node is not leader:
+                node.kill()
+        leader.stop()
+        self.assertRegex(leader.log(), 'q/0 .* may lose its 150 messages: no majority')
+        self.assertNotRegex(leader.log(), 'empty/.* may lose')
+
+    def test_a_stop_without_room_warns(self):
+        cluster = self.start(start=False)
+        node = cluster['n1']
+        network.sh(f'mkdir {node.data}; mount -t tmpfs -o size=400m,mode=700 none {node.data}')
+        cluster.cleanup.callback(network.sh, f'umount -l {node.data}')
+        cluster.start()
+        self.fill(node, 'q')
+        node.cli('mailbox create probe')
+        with open(node.data / 'filler', 'wb') as filler:
+            os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(node.data).free - (8 << 20))
+        until(lambda: 'disk' in node.cli('publish probe x', check=False).stderr, 'a full disk')
+        node.stop()
+        self.assertRegex(node.log(), 'q/0 .* may lose its 150 messages: .* no room')
+
     def test_a_crash_brings_nothing_back(self):
         cluster = self.start()
         self.fill(cluster, 'q')
@@ -143,4 +172,4 @@ class Saving(harness.Case):
 
 
 if __name__ == '__main__':
-    harness.main()
+    network.main()

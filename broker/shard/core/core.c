@@ -524,6 +524,7 @@ void shard_free(struct shard *s) {
     for (size_t i = 0; i < s->forgotten_count; i++)
         free_hosted(s->forgotten[i]);
     free(s->forgotten);
+    free(s->awaited.ids);
     free(s->progress.watched);
     stored_free(&s->stored);
     shard_work_free(&s->work);

@@ -195,6 +195,7 @@ struct hosted_partition {
     uint32_t crashes_known; /* the same count in the metadata, which includes other shards */
     uint64_t seal_link;     /* link id of the controller that sent the latest seal */
     struct replica_seal waiting_seal; /* until the messages are saved; epoch 0: none */
+    uint64_t to_save;                 /* messages, when the serving leader was last asked to save them */
     void *user;             /* for the host; freed with free() */
 
     struct hosted_partition *next_dirty;
@@ -281,6 +282,11 @@ struct shard {
     size_t forgotten_count, forgotten_capacity;
     bool records_complete; /* this node's controller has sent the records of all partitions here */
     bool leaves; /* it is stopping */
+    struct {     /* the partitions that stopping peers wait for (leaving.c) */
+        uint64_t *ids;
+        size_t count, capacity;
+        usec_t search_at;
+    } awaited;
 };
 
 /* ---- core.c: start and stop, turns ---- */
@@ -370,6 +376,8 @@ struct shard_stop {
 struct shard_stop shard_leave(struct shard *s, bool ask);
 /* Then repeat this: it saves the messages of the remaining partitions with durability none. */
 struct shard_stop shard_save(struct shard *s);
+/* At last: why the stop may lose the messages that this partition's leader has here. NULL: it loses none. */
+const char *shard_why_unsaved(const struct hosted_partition *h);
 /* for the files of this folder */
 void leaving_prepare(struct hosted_partition *h); /* before each pump */
 shard_handler_call on_leaving, on_leaving_reply;
@@ -377,6 +385,7 @@ shard_handler_call on_leaving, on_leaving_reply;
 /* ---- seals.c; for the files of this folder ---- */
 /* Asks for the messages to be saved. False: there is nothing to wait for. */
 bool seals_request_saving(struct hosted_partition *h, usec_t until);
+bool seals_has_room(const struct hosted_partition *h); /* to save the messages */
 void seals_receive(struct shard_link *l, struct hosted_partition *none, const void *message, struct body *body);
 void seals_turn(struct hosted_partition *h); /* after each pump */
 void controllers_seal_reply(struct hosted_partition *h, const struct replica_seal_reply *a);

@@ -9,9 +9,10 @@
  * majority then has the messages, whichever nodes start first.
  */
 #include "base/level.h"
+#include "base/xalloc.h"
 #include "shard/core/core.h"
 
-enum { ASK_US = 50000, PROGRESS_US = 1000000, REPORT_US = 500000 };
+enum { ASK_US = 50000, PROGRESS_US = 1000000, REPORT_US = 500000, SEARCH_US = 1000000 };
 
 static uint32_t replicas_up(struct shard *s, const struct replica_set *set, bool with_leaving) {
     uint32_t up = 0;
@@ -53,17 +54,33 @@ void leaving_prepare(struct hosted_partition *h) {
     controllers_report(h, CONTROL_CANNOT, replica_epoch(h->partition->replica), 0);
 }
 
+/* Adds the partition to s->awaited, if the stopping peers must wait for its messages. h may be NULL. */
+static void save_for_peers(struct shard *s, struct hosted_partition *h, struct shard_stop *unsaved) {
+    if (!h || !is_volatile(h) || !replica_leading(h->partition->replica) || has_majority(h, false) ||
+        !has_majority(h, true))
+        return;
+    h->partition->saving.lacks_majority = h->partition->saving.for_peer = true;
+    if (saving_done(h->partition) || !seals_request_saving(h, shard_now(s) + PARTITION_HOLD_US_MAX))
+        return;
+    note_progress(unsaved, h->partition);
+    xgrow(&s->awaited.ids, &s->awaited.capacity, s->awaited.count + 1, sizeof *s->awaited.ids);
+    s->awaited.ids[s->awaited.count++] = h->id;
+}
+
+/* A repeated question visits only the awaited partitions. Leaders may change meanwhile, so all partitions are
+ * searched now and then, and before the peer may go. */
 void on_leaving(struct shard_link *l, struct hosted_partition *none, const void *message, struct body *body) {
     struct shard *s = l->shard;
     struct shard_stop unsaved = {0};
+    size_t known = l->leaves && shard_now(s) < s->awaited.search_at ? s->awaited.count : 0;
     l->leaves = true;
-    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next) {
-        if (!is_volatile(h) || !replica_leading(h->partition->replica) || has_majority(h, false) ||
-            !has_majority(h, true))
-            continue;
-        h->partition->saving.lacks_majority = h->partition->saving.for_peer = true;
-        if (!saving_done(h->partition) && seals_request_saving(h, shard_now(s) + PARTITION_HOLD_US_MAX))
-            note_progress(&unsaved, h->partition);
+    s->awaited.count = 0;
+    for (size_t i = 0; i < known; i++)
+        save_for_peers(s, shard_find(s, s->awaited.ids[i]), &unsaved);
+    if (!unsaved.left) {
+        s->awaited.search_at = shard_now(s) + SEARCH_US;
+        for (struct hosted_partition *h = s->partitions; h; h = h->hh.next)
+            save_for_peers(s, h, &unsaved);
     }
     SEND(shard_out(l), leaving_reply, .unsaved = unsaved.left,
          .advances = unsaved.progress_at && unsaved.progress_at + PROGRESS_US > shard_now(s));
@@ -136,4 +153,16 @@ struct shard_stop shard_save(struct shard *s) {
             out.progress_at = awaited->leaving.progress_at;
     }
     return out;
+}
+
+const char *shard_why_unsaved(const struct hosted_partition *h) {
+    const struct partition *p = h->partition;
+    if (!is_volatile(h) || !h->to_save)
+        return NULL;
+    bool uncommitted = p->saving.stage == SAVING_FINISHED && !p->saving.complete;
+    if (!mailbox_leading(p->mailbox) && !uncommitted)
+        return NULL;
+    if (!has_majority(h, true))
+        return "no majority of its replicas is up";
+    return seals_has_room(h) ? "saving made no progress" : "a replica's disk has no room";
 }

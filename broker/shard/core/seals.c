@@ -43,22 +43,26 @@ static void send_count(struct shard_link *l, const struct hosted_partition *h, u
                       .last_epoch = epoch, .messages = messages, .granted = sealed));
 }
 
+static uint64_t messages_of(const struct hosted_partition *h) {
+    struct mailbox_stats stats;
+    mailbox_stats(h->partition->mailbox, &stats);
+    bool retains = h->settings.retain_time || h->settings.retain_bytes;
+    return stats.scheduled + (retains ? stats.next_offset - stats.first_offset : stats.messages);
+}
+
 /* An unsaved leader loses its messages by a seal: report their number. False: refuse the seal. */
 static bool count_volatile(struct shard_link *l, struct hosted_partition *h, const Mr__Seal *m) {
-    struct mailbox_stats stats;
     uint64_t epoch = replica_epoch(h->partition->replica);
     if (h->settings.durability != DURABILITY_NONE || !mailbox_leading(h->partition->mailbox) ||
         m->epoch <= epoch)
         return true;
-    mailbox_stats(h->partition->mailbox, &stats);
-    bool retains = h->settings.retain_time || h->settings.retain_bytes;
-    uint64_t messages = stats.scheduled + (retains ? stats.next_offset - stats.first_offset : stats.messages);
+    uint64_t messages = messages_of(h);
     bool seals = !m->if_empty || !messages;
     send_count(l, h, epoch, messages, seals);
     return seals;
 }
 
-static bool has_room(const struct hosted_partition *h) {
+bool seals_has_room(const struct hosted_partition *h) {
     const struct journal *j = h->shard->journal;
     const struct partition *p = h->partition;
     uint64_t needed = p->saving.stage == SAVING_COPIES ? 0 : mailbox_memory(p->mailbox);
@@ -67,8 +71,13 @@ static bool has_room(const struct hosted_partition *h) {
 
 bool seals_request_saving(struct hosted_partition *h, usec_t until) {
     struct partition *p = h->partition;
-    if (h->settings.durability != DURABILITY_NONE || (mailbox_leading(p->mailbox) && !has_room(h)))
+    if (h->settings.durability != DURABILITY_NONE)
         return false;
+    if (mailbox_leading(p->mailbox)) {
+        h->to_save = messages_of(h);
+        if (!seals_has_room(h))
+            return false;
+    }
     if (until > p->saving.wanted_until)
         p->saving.wanted_until = until;
     shard_touch(h);
