@@ -371,8 +371,10 @@ static void refused(struct supervisor *s, const siginfo_t *info) {
     bool read = handover_read(s->upgrade.state, &h, &d) == ERR_OK;
     char how[64];
     snprintf(how, sizeof how, info->si_code == CLD_EXITED ? "exit code %d" : "signal %d", info->si_status);
-    if (read && h.head.refusal[0])
-        set_text(s, "refused, nothing has changed: %.100s: %.130s", what, h.head.refusal);
+    if (read && strlen(h.head.refusal) > 130) /* the reason matters more than the path */
+        set_text(s, "refused, nothing has changed: %.225s", h.head.refusal);
+    else if (read && h.head.refusal[0])
+        set_text(s, "refused, nothing has changed: %.93s: %.130s", what, h.head.refusal);
     else
         set_text(s, "refused, nothing has changed: %.100s cannot take over from this release: %s", what, how);
     end(s, false);

@@ -169,6 +169,8 @@ static int finish_upgrade(struct cli *cli, char **argv) {
         return code;
     if (mr_cluster_finish_upgrade(cli->client, MR_TIMEOUT_DEFAULT, &error) != MR_OK)
         return cli_fail(cli, &error);
+    if (!cli->json)
+        puts("the upgrade is finished: new features work, and no node can go back");
     return cli_done(cli, "upgrade", "finished");
 }
 

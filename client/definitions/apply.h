@@ -39,6 +39,7 @@ struct apply {
     struct postponed_changes postponed;
     bool keeps_declared; /* the option, if the file is from RabbitMQ */
     bool lacks_vhost_records;
+    bool lacks_vhost_requests; /* the connected node runs release 0.3 or an earlier one */
     enum { UPGRADE_UNKNOWN, UPGRADE_UNFINISHED, UPGRADE_FINISHED } upgrade;
     bool warned_of_salts;
     bool vhosts_optional; /* a user who may not change them still imports the rest */

@@ -108,7 +108,8 @@ static mr_vhost entry_read(struct document *d, const char *name, json_t *entry,
 static void fetch(struct apply *a, const char *name) {
     const mr_vhost_list *list;
     int code = mr_vhosts(a->client, name, MR_TIMEOUT_DEFAULT, &list, &a->error);
-    if (code == MR_ENOTFOUND || code == MR_EINVALID)
+    a->lacks_vhost_requests = code == MR_EVERSION;
+    if (code == MR_ENOTFOUND || code == MR_EINVALID || code == MR_EVERSION)
         a->error.code = MR_OK;
     for (size_t i = 0; list && i < list->count; i++)
         json_object_set_new_nocheck(a->vhosts, name ? name : list->vhosts[i]->name,
@@ -286,6 +287,14 @@ static void entry_apply(struct apply *a, const mr_vhost *v, json_t *entry) {
     describe_changes(v, old, changes);
     if (old && !changes[0])
         return;
+    if (a->lacks_vhost_requests) {
+        if (changes[0])
+            document_error(a->document, entry, "the connected node is too old for%s; " TEXT_UNFINISHED,
+                           changes + strlen(":"));
+        else if (strcmp(v->name, "/") != 0)
+            apply_warn(a, "%s: the connected node is too old to keep it while it is empty", a->document->place);
+        return;
+    }
     if (changes[0] && a->lacks_vhost_records)
         document_error(a->document, entry, TEXT_UNFINISHED "%s", changes);
     const mr_vhost first = with_room(a, *v);

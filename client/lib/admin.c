@@ -70,9 +70,10 @@ static void limit_copy(mr_client *c, struct call *call, Mr__Request *head, usec_
 static void call_send(mr_client *c, struct call *call, usec_t now) {
     Mr__Request head = MR__REQUEST__INIT;
     if (call->level > link_level(c->session->link)) {
-        char text[MR_ERROR_TEXT_BYTES];
-        snprintf(text, sizeof text, TEXT_UPGRADE, "this request or one of its settings");
-        call_complete(c, call, MR_EVERSION, text);
+        call_complete(c, call, MR_EVERSION,
+                      call->what_case == MR__REQUEST__WHAT_FINISH_UPGRADE
+                          ? "the connected node runs an earlier release: upgrade all nodes first"
+                          : "the connected node is too old for this request or one of its settings; " TEXT_UNFINISHED);
         return;
     }
     call->waiter->answer_size = 0;

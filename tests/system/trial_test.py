@@ -154,6 +154,10 @@ class Trial(harness.Case):
         restart(n1, 'next')
         restart(n2, 'next')
         self.refused(n1, FINISH, 'n3 runs an earlier release')
+        self.refused(n3, FINISH, 'upgrade all nodes first')
+        n3.cli('definitions apply -', input='{vhosts: [plain], mailboxes: [{name: vh.plain.q}]}')
+        self.assertIn('vhost v: the connected node is too old for max-queues',
+                      n3.cli('definitions apply -', input='vhosts: {v: {max-queues: 1}}', check=False).stderr)
         connection = n3.pika()
         switch(n3, 'next')
         self.refused(n1, FINISH, '--close-connections')
@@ -167,11 +171,11 @@ class Trial(harness.Case):
         shutil.rmtree(n3.data)
         cluster.start()
         until(lambda: FINISH in n3.cli('cluster status').stdout, 'the trial of the rebuilt node')
-        n3.cli(FINISH)
+        self.assertIn('is finished', n3.cli(FINISH).stdout)
         for line in NEW_FEATURES:
             n3.cli(line)
         self.assertIsNone(trial(n3))
-        self.refused(n3, 'node upgrade n3 --binary previous', 'too old')
+        self.refused(n3, 'node upgrade n3 --binary previous', 'start that or a newer one')
         n3.kill()
         n1.cli(FINISH)
 
