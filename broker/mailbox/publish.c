@@ -8,6 +8,7 @@
 
 #include <utlist.h>
 
+#include "base/backup_id.h"
 #include "mailbox/dispatcher.h"
 
 enum {
@@ -310,6 +311,17 @@ static enum err store(struct dispatcher *d, struct publisher *p, struct mailbox_
     return ERR_OK;
 }
 
+/* Checkpoints do not say why a producer is pinned. But the id of one of dead letters begins with the id of a
+ * partition, which comes from a counter, and that of a backup is random. */
+static uint64_t count_restored(const struct ledger *l) {
+    enum { PARTITION_ID_BITS = 36 };
+    uint64_t sum = 0;
+    for (const struct producer *p = l->pinned_producers; p; p = p->next)
+        if (get_u64(p->id.bytes) >> PARTITION_ID_BITS)
+            sum += p->last;
+    return sum;
+}
+
 void mailbox_publish(struct mailbox *m, struct mailbox_origin origin, struct body *body, usec_t now,
                      const struct mailbox_refusal *refusal, struct mailbox_effects *fx) {
     struct dispatcher *d = dispatcher_at(m, now, fx);
@@ -344,6 +356,10 @@ void mailbox_publish(struct mailbox *m, struct mailbox_origin origin, struct bod
     }
     if (code != ERR_OK) {
         uint64_t last = code == ERR_OUT_OF_ORDER ? p->last : 0;
+        bool asks_for_all = h.flags & BATCH_FLAG_RESTORED &&
+                            memcmp(h.producer.bytes, BACKUP_ID_OF_ALL, sizeof h.producer.bytes) == 0;
+        if (d && code == ERR_FORGOTTEN && asks_for_all)
+            last = count_restored(d->ledger);
         struct mailbox_effect *e = refuse(fx, &h.producer, origin, h.sequence, code, last, why.text);
         e->refused.reason = why.reason;
         e->refused.dead_end = why.dead_end;

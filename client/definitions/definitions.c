@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <stdlib.h>
+#include <string.h>
 
 #include "client/definitions/apply.h"
 #include "client/definitions/vhosts.h"
@@ -9,6 +10,7 @@
 static struct apply begin(mr_client *client, const struct definitions_options *options,
                           struct definitions_result *result) {
     *result = (struct definitions_result){.changes = json_array(),
+                                          .altered = json_array(),
                                           .warnings = json_array(),
                                           .skipped = json_array(),
                                           .errors = json_array(),
@@ -19,6 +21,7 @@ static struct apply begin(mr_client *client, const struct definitions_options *o
 
 void definitions_result_free(struct definitions_result *result) {
     json_decref(result->changes);
+    json_decref(result->altered);
     json_decref(result->warnings);
     json_decref(result->skipped);
     json_decref(result->errors);
@@ -36,6 +39,8 @@ void apply_note(struct apply *a, const char *verb, const char *format, ...) {
     va_end(args);
     snprintf(text, sizeof text, "%s %s%s", verb, a->document->place, details);
     json_array_append_new(a->result->changes, json_name(text));
+    if (strcmp(verb, "create") != 0 && strcmp(verb, "bind") != 0)
+        json_array_append_new(a->result->altered, json_name(text));
     if (a->writes && a->options->on_change)
         a->options->on_change(a->options->arg, text);
 }
@@ -126,6 +131,7 @@ static void run_pass(struct apply *a) {
     struct document *d = a->document;
     d->place[0] = 0;
     json_array_clear(a->result->changes);
+    json_array_clear(a->result->altered);
     document_keys(d, d->root,
                   (const char *const[]){"mailboxes", "policies", "exchanges", "users", "vhosts", NULL});
     json_t *exchanges = document_named(d, d->root, "exchanges"), *users = document_named(d, d->root, "users");

@@ -34,6 +34,7 @@ struct definitions_options {
 struct definitions_result {
     /* Lists of texts */
     json_t *changes; /* that were made, or that a dry run would make */
+    json_t *altered; /* of these, the changes to what exists */
     json_t *warnings;
     json_t *skipped;  /* what a file from RabbitMQ has and mailroom has not */
     json_t *errors;   /* with their places in the document */

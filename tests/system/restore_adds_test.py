@@ -98,8 +98,11 @@ class OneNode(harness.Case):
         self.back_up_and_delete()
         consume(self.cluster, 'q', 1)
         publish(self.cluster, 'q', 2)
-        self.cluster.cli('mailbox update q --max-bytes 1000')
+        self.cluster.cli('mailbox update q --max-bytes 988')
         self.refused('left out.*max-bytes', '--mailbox q')
+        self.cluster.cli('mailbox update q --max-bytes 989')
+        self.restore('--mailbox q')
+        self.assertEqual(len(waiting(self.cluster, 'q')), 3)
 
     def test_a_repeat_brings_back_what_was_dropped_or_fails(self):
         self.define('{q: {limit-ready: true, overflow: drop-oldest}}')
@@ -164,7 +167,7 @@ class OneNode(harness.Case):
         whole = self.file('q').read_text()
         lines = whole.splitlines(keepends=True)
         lines[2] = re.sub(r'(?<="partition":)\d', lambda digit: str(1 - int(digit[0])), lines[2])
-        lines[4], lines[6], lines[8] = '{"\0\n', '', lines[8] * 2
+        lines[4], lines[6], lines[8] = '{"\0\n', '', lines[8] * 2 + lines[0] + lines[1]
         self.file('q').write_text(''.join(lines))
         self.refused('line 3: damaged.*\n.*--skip-damaged')
         results = [self.restore('--skip-damaged') for _ in range(2)]
@@ -172,6 +175,108 @@ class OneNode(harness.Case):
         self.file('q').write_text(whole)
         self.restore()
         self.assertCountEqual(waiting(self.cluster, 'q'), saved)
+
+    def warnings(self, options=''):
+        return self.cluster.cli(f'restore {self.name} {options}').stderr
+
+    def test_dead_letters_of_several_mailboxes_and_of_a_chain_add_up(self):
+        dies = 'ttl: 29s, dead-letter-on: expired, dead-letter'
+        self.define(f'{{a: {{{dies}: z}}, b: {{{dies}: mid}}, mid: {{{dies}: z}}, '
+                    'z: {overflow: drop-oldest, max-messages: 4}}')
+        saved = [publish(self.cluster, name, 2) for name in 'abz']
+        self.back_up_and_delete('a', 'b')
+        for _ in range(2):
+            self.refused('b: left out.*would expire into z')
+        self.assertEqual(waiting(self.cluster, 'a'), saved[0])
+
+    def test_scheduled_messages_push_out_no_live_ones(self):
+        queue = '{q: {limit-ready: true, overflow: drop-oldest, max-messages: 3}}'
+        self.define(queue)
+        publish(self.cluster, 'q', 3, '--delay', '1h')
+        self.back_up_and_delete()
+        self.define(queue)
+        publish(self.cluster, 'q', 1)
+        self.refused('would drop 1 message')
+        consume(self.cluster, 'q', 1)
+        self.assertEqual(self.restore()['restored'], 3)
+
+    def test_a_second_backup_adds_only_what_is_missing(self):
+        self.define('{q: }')
+        saved = publish(self.cluster, 'q', 4)
+        self.cluster.cli('backup monday')
+        saved += publish(self.cluster, 'q', 2)
+        self.back_up_and_delete('q')
+        self.cluster.cli('restore monday')
+        self.assertEqual([self.restore()['restored'] for _ in range(2)], [2, 0])
+        self.assertEqual(waiting(self.cluster, 'q'), saved)
+        consume(self.cluster, 'q', 1)
+        self.refused('lacks 1 message.*--again')
+
+    def test_equal_live_messages_do_not_stand_for_saved_ones(self):
+        self.define('{q: }')
+        publish(self.cluster, 'q', 2)
+        self.back_up_and_delete()
+        self.define('{q: , a: {ttl: 1ms, dead-letter-on: expired, dead-letter: q}}')
+        for name in 'qa':
+            publish(self.cluster, name, 2)
+        harness.until(lambda: len(waiting(self.cluster, 'q')) == 4)
+        self.assertEqual(self.restore()['restored'], 2)
+
+    def test_doubling_is_announced_and_not_advised(self):
+        self.define('{q: {expires: 1h}}')
+        saved = publish(self.cluster, 'q', 4)
+        self.back_up_and_delete()
+        consume(self.cluster, 'q', 1)
+        self.assertIn('--mailbox NAME --again', self.cluster.cli('restore', self.name).stdout)
+        self.assertIn('doubles 3 messages', self.warnings('--mailbox q --dry-run'))
+        self.assertIn('a repeat after that stores', self.warnings('--mailbox q --again'))
+        self.assertCountEqual(waiting(self.cluster, 'q'), saved)
+
+    def test_a_chosen_mailbox_needs_the_policy_with_its_target(self):
+        self.define('{q: {ttl: 29s}, z: }')
+        self.cluster.cli('policy set retry ^q --dead-letter z --dead-letter-on expired')
+        publish(self.cluster, 'q', 2)
+        self.back_up_and_delete('q')
+        self.cluster.cli('policy delete retry')
+        self.refused('q: left out.*policy retry', '--mailbox q')
+        self.assertIn("mailbox q: policy '' to 'retry'", self.warnings())
+        self.cluster.cli('policy delete retry')
+        self.assertEqual(len(waiting(self.cluster, 'q')), 2)
+
+    def test_changes_to_what_exists_are_named(self):
+        self.define('{q: {max-messages: 5, subscriptions: {default: {paused: true}}}}')
+        self.back_up_and_delete()
+        self.define('{q: }')
+        self.assertRegex(self.warnings(), 'update mailbox q: max-messages.*\n.*pause subscription q/default')
+
+    def test_a_virtual_host_and_its_limits(self):
+        self.define('{q: }')
+        self.addCleanup(self.cluster.cli, 'vhost delete v')
+        for line in ('vhost create v --max-queues 2 --max-connections 9', '--vhost v mailbox create a',
+                     '--vhost v mailbox create b@c', '--vhost v publish b@c job', 'publish q job',
+                     '--vhost v exchange bind amq.fanout a', f'backup {self.name}'):
+            self.cluster.cli(line)
+        self.define('{vh.v.new: }')
+        self.assertEqual(self.restore('--vhost v --mailbox b@c --dry-run')['restored'], 1)
+        self.refused('vh.v.a: left out.*max-queues', '--vhost v')
+        self.cluster.cli('vhost update v --max-queues 9')
+        result = self.restore('--vhost v')
+        self.assertEqual((result['restored_before'], result['left_out']),
+                         (1, ['update vhost v: max-queues 2; the host needs 3']))
+        self.assertEqual([m['vhost'] for m in self.cluster.json('mailbox list')['mailboxes']], ['v'] * 3)
+        self.refused('nothing of virtual host', '--vhost typo')
+
+    def test_edited_files_and_a_message_with_its_own_ttl_name_their_options(self):
+        self.define('{q: }')
+        saved = publish(self.cluster, 'q', 2)
+        self.back_up_and_delete('q')
+        first = self.file('q').read_text().splitlines()[0]
+        self.file('q').write_text(first + '\n{"body":"brief","ttl_ms":1,"partition":0,"n":2,"last":true}\n')
+        self.file('q').with_name('definitions.yaml').write_text('{"mailboxes": {"q": {}}}')
+        self.refused('definitions.yaml is damaged.*--skip-damaged')
+        self.refused("1 message.*the publisher's.*--accept-loss", '--skip-damaged')
+        self.restore('--skip-damaged --mailbox q --accept-loss')
+        harness.until(lambda: waiting(self.cluster, 'q') == saved[:1])
 
     def test_an_import_can_leave_out_known_ids(self):
         self.define('{q: {dedup-window: 1h}}')

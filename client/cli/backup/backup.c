@@ -133,7 +133,10 @@ static int report(const struct backup *b, json_t *summary) {
         cli_warn(b->cli, "left out the messages of the unreachable mailbox %s",
                  json_string_value(json_array_get(left_out, i)));
     if (b->folder.aside[0])
-        cli_warn(b->cli, "the earlier backup may have what this one lacks, and stays in %s", b->folder.aside);
+        cli_warn(b->cli,
+                 "the earlier backup may have what this one lacks, and stays in %s; "
+                 "'mailroom restore %s --mailbox NAME' restores one of its mailboxes",
+                 b->folder.aside, b->folder.aside);
     if (b->cli->json)
         return json_print(json_incref(summary));
     char texts[3][COUNTED_BYTES];

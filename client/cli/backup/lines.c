@@ -113,11 +113,8 @@ static bool parse_line(struct reader *r) {
     const char *advice = r->offers_edited ? "; if you changed the file, use --edited" : "";
     if (!r->edited && r->record.changed)
         return fail(r, MR_EINVALID, "damaged: the checksum does not match%s", advice);
-    json_int_t crc = json_integer_value(json_object_get(r->object, "crc"));
-    bool repeated = number == previous && crc == r->previous_crc;
-    r->previous_crc = crc;
     r->after_gap = !resumes && number && number != previous + 1;
-    if (!r->edited && r->after_gap && (!r->allows_gaps || repeated))
+    if (!r->edited && r->after_gap && !r->allows_gaps)
         return fail(r, MR_EINVALID, "lines before it are missing or repeated%s", advice);
     return true;
 }

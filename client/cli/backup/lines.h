@@ -48,7 +48,7 @@ void writer_end(struct writer *w, bool complete);
 struct reader {         /* set the first four, or leave all 0 */
     bool offers_edited; /* the command has the option --edited */
     bool edited;        /* lines may have been changed or removed */
-    bool allows_gaps;   /* lines may be missing */
+    bool allows_gaps;   /* lines may be missing or repeated */
     uint64_t skip;      /* lines to leave out */
     struct input input;
     struct record record; /* the latest */
@@ -57,8 +57,7 @@ struct reader {         /* set the first four, or leave all 0 */
     bool any;            /* a line was read */
     bool after_gap;      /* lines are missing before the latest */
     bool ended;          /* false after an error: the next line can be read */
-    json_int_t previous_crc;
-    mr_error error; /* about input.line */
+    mr_error error;      /* about input.line */
 };
 
 /* False: see input_error. Call reader_close in both cases. */

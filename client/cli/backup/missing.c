@@ -7,6 +7,7 @@
 
 #include <uthash.h>
 
+#include "base/backup_id.h"
 #include "base/lineage.h"
 #include "base/states.h"
 #include "base/xalloc.h"
@@ -21,13 +22,13 @@ struct held { /* messages with equal content */
 struct missing_partition {
     enum method method;
     uint64_t in_order, compared; /* lines that it has got under each id */
-    bool lost_some, consumed_some;
+    bool lost_some, consumed_some, has_other_backup;
     size_t subscriptions;
     struct held *held;
     bool holds_last;     /* the backup's last message, at its old offset */
     bool reused_offsets; /* a later message has an offset of the backup */
     uint64_t skipped;    /* so many first lines are not missing */
-    uint64_t read, absent;
+    uint64_t read, absent, doubled;
 };
 
 static uint64_t mix(uint64_t hash, const void *data, size_t size) {
@@ -60,12 +61,20 @@ struct filter {
     bool stopped;
 };
 
+/* Each message of the partition stands for one line. */
+static bool match_held(struct missing_partition *p, const struct record *line, bool only_retained) {
+    struct held *h = p->held ? held_find(p, fingerprint(&line->message, only_retained)) : NULL;
+    return h && h->matched++ < h->count;
+}
+
 static bool is_missing(struct missing_partition *p, const struct record *line) {
-    bool skipped = p->read++ < p->skipped;
-    if (p->method != TAKE_COMPARED)
-        return p->method == TAKE_IN_ORDER && !skipped;
-    struct held *h = held_find(p, fingerprint(&line->message, line->settled_count >= p->subscriptions));
-    return (!h || h->matched++ >= h->count) && !skipped;
+    bool skipped = p->read++ < p->skipped, retained = line->settled_count >= p->subscriptions;
+    bool may_be_unsettled = retained && p->has_other_backup;
+    bool held = match_held(p, line, retained) || (may_be_unsettled && match_held(p, line, false));
+    if (skipped || p->method == TAKE_NONE)
+        return false;
+    p->doubled += held && p->method == TAKE_IN_ORDER;
+    return !held || p->method == TAKE_IN_ORDER;
 }
 
 static bool filter_line(void *ctx, const struct record *line) {
@@ -91,11 +100,21 @@ bool missing_is_original(const struct saved *s, const mr_mailbox_info *live) {
     return live && live->id == s->id && live->cluster_id == s->cluster;
 }
 
+/* As missing_is_original, but the cluster may have been recovered since. */
+static bool is_source(const struct missing *m) {
+    return m->live && m->live->id == m->saved->id &&
+           lineage_is_shared(m->live->cluster_id, m->saved->cluster);
+}
+
 static void ask_partition(struct missing *m, uint32_t number, mr_error *error) {
     struct missing_partition *p = &m->partitions[number];
     const mr_partition_info *live = m->live->partitions[number];
     if (mr_restore_continue(m->in_order, number, &p->in_order, error) == MR_OK)
         mr_restore_continue(m->compared, number, &p->compared, error);
+    uint64_t of_all = 0;
+    if (!error->code)
+        mr_restore_continue(m->of_all, number, &of_all, error);
+    p->has_other_backup = of_all > p->in_order + p->compared;
     p->subscriptions = live->subscriptions_count;
     for (size_t i = 0; i < live->subscriptions_count; i++) {
         const mr_subscription_state *s = live->subscriptions[i];
@@ -137,7 +156,7 @@ static void choose_by_counts(const struct missing *m, struct missing_partition *
     bool has_all = stored >= saved->lines && (p->in_order <= saved->early_lines || !p->consumed_some);
     if (!saved->lines || (has_all && !rechecks))
         p->method = TAKE_NONE;
-    else if (rechecks || p->compared || has_skipped_lines(saved))
+    else if (rechecks || p->compared || p->has_other_backup || has_skipped_lines(saved))
         p->method = TAKE_COMPARED;
     if (!rechecks)
         p->skipped = p->in_order < saved->early_lines ? p->in_order : saved->early_lines;
@@ -147,6 +166,10 @@ static void choose_by_counts(const struct missing *m, struct missing_partition *
 static bool may_have_survived(const struct missing *m, const struct missing_partition *p) {
     return !m->chosen && m->live && m->live->id == m->saved->id && m->live->cluster_id != m->saved->cluster &&
            p->method != TAKE_NONE && !p->in_order && !p->compared;
+}
+
+static bool may_double(const struct missing *m, const struct missing_partition *p) {
+    return m->chosen && is_source(m) && p->method == TAKE_IN_ORDER;
 }
 
 static void read_live(struct missing *m, mr_error *error) {
@@ -179,7 +202,13 @@ static bool count_absent(void *ctx, const struct record *line) {
 static void conclude(struct missing *m, struct missing_partition *p, const struct saved_partition *saved) {
     uint64_t stored = p->in_order + p->compared, doubtful = 0;
     uint64_t never_stored = saved->lines > stored ? saved->lines - stored : 0;
-    if (p->method == TAKE_COMPARED && p->absent > never_stored && p->consumed_some && !m->again) {
+    bool may_be_consumed = p->method == TAKE_COMPARED && p->consumed_some && !m->again;
+    /* what consumers have settled in the backup's own mailbox is asked for, but only once */
+    bool counts_mislead = is_source(m) ? p->has_other_backup && stored : p->has_other_backup;
+    if (may_be_consumed && counts_mislead) {
+        doubtful = p->absent;
+        p->method = TAKE_NONE;
+    } else if (may_be_consumed && p->absent > never_stored) {
         doubtful = p->absent - never_stored;
         p->method = p->compared || has_skipped_lines(saved) ? TAKE_NONE : TAKE_IN_ORDER;
         p->skipped = p->in_order;
@@ -188,6 +217,9 @@ static void conclude(struct missing *m, struct missing_partition *p, const struc
         p->absent = p->method == TAKE_IN_ORDER ? never_stored : 0;
     m->count += p->absent;
     m->doubtful += doubtful;
+    m->doubled += may_double(m, p) ? p->doubled : 0;
+    if (p->has_other_backup && !is_source(m))
+        stored = saved->lines - doubtful;
     m->known += stored < saved->lines - p->absent ? stored : saved->lines - p->absent;
 }
 
@@ -200,17 +232,20 @@ void missing_find(struct missing *m, const uint8_t backup[MR_BACKUP_ID_BYTES], m
     m->partitions = xcalloc(s->partitions_count, sizeof *m->partitions);
     if (m->live && !mr_restore_open(s->cli->client, s->name, backup, MR_TIMEOUT_DEFAULT, &m->in_order, error))
         mr_restore_open(s->cli->client, s->name, second, MR_TIMEOUT_DEFAULT, &m->compared, error);
+    if (m->compared)
+        mr_restore_open(s->cli->client, s->name, (const uint8_t *)BACKUP_ID_OF_ALL, MR_TIMEOUT_DEFAULT,
+                        &m->of_all, error);
     for (uint32_t i = 0; i < s->partitions_count && !error->code; i++) {
         struct missing_partition *p = &m->partitions[i];
         if (m->live && s->partitions[i].lines)
             ask_partition(m, i, error);
         choose_by_counts(m, p, &s->partitions[i]);
-        needs_live |= p->method == TAKE_COMPARED || may_have_survived(m, p);
+        needs_live |= p->method == TAKE_COMPARED || may_have_survived(m, p) || may_double(m, p);
     }
     if (needs_live && m->live && !error->code)
         read_live(m, error);
     for (uint32_t i = 0; i < s->partitions_count; i++)
-        compares |= m->partitions[i].method == TAKE_COMPARED;
+        compares |= m->partitions[i].method == TAKE_COMPARED || may_double(m, &m->partitions[i]);
     if (compares && !error->code)
         missing_read(m, count_absent, m, error);
     for (uint32_t i = 0; i < s->partitions_count && !error->code; i++)
@@ -225,6 +260,8 @@ bool missing_store(struct missing *m, const struct record *line) {
 }
 
 void missing_close(struct missing *m, mr_error *error) {
+    if (m->of_all)
+        mr_restore_close(m->of_all, NULL, NULL);
     if (m->in_order)
         mr_restore_close(m->in_order, NULL, error->code ? NULL : error);
     if (m->compared)

@@ -12,6 +12,7 @@
 #include "client/cli/backup/folder.h"
 #include "client/cli/backup/keeper.h"
 #include "client/cli/backup/room.h"
+#include "client/cli/backup/scope.h"
 #include "client/cli/definitions.h"
 #include "model/removal.h"
 
@@ -26,7 +27,7 @@ enum {
 struct target { /* a mailbox with messages in the backup */
     struct saved saved;
     int64_t ttl_ms; /* the shortest; 0: none */
-    bool drops_oldest, expires, done;
+    bool drops_oldest, expires, deletes_itself, done;
     uint64_t stored, known; /* messages: by this attempt; by an earlier one */
     int64_t began_ms;       /* to store them */
     uint64_t lost_before;
@@ -36,12 +37,13 @@ struct restore {
     struct cli *cli;
     struct folder folder; /* has the error that ends the restore */
     json_t *index;
-    json_t *only; /* the mailboxes that were asked for, as keys; empty: all */
+    json_t *typed, *only; /* the mailboxes that were asked for, as keys; their stored names. Empty: all */
     bool dry_run, yes, accepts_loss, again, skips_damage;
     struct progress progress;
     struct definitions_result definitions;
     json_t *conflicts; /* see struct restoring */
     json_t *expiring;  /* for the keeper */
+    json_t *crowded, *untargeted; /* see scope.h */
     struct room room;
     struct target *targets;
     size_t targets_count;
@@ -53,8 +55,14 @@ struct restore {
     int code;                /* of the latest that has failed */
 };
 
-static bool add_name(void *only, const char *name) {
-    return name_valid(name) && json_object_set_new(only, name, json_true()) == 0;
+static bool add_name(void *typed, const char *name) {
+    return name[0] && strlen(name) < ROUTE_NAME_BYTES &&
+           json_object_set_new_nocheck(typed, name, json_true()) == 0;
+}
+
+static bool is_asked_for(const struct restore *r, const char *name) {
+    return json_object_size(r->only) ? json_object_get(r->only, name) != NULL
+                                     : declared_in_vhost(r->cli->vhost, name);
 }
 
 /* entry: of the index. The result lacks the path. */
@@ -70,28 +78,61 @@ static struct saved saved_of(const struct restore *r, const char *name, const js
 
 /* ---- definitions ---- */
 
-/* Keeps the chosen mailboxes, their bindings, and the exchanges of those. */
-static void keep_only(struct restore *r, struct document *d, json_t *only) {
-    json_t *all = document_named(d, d->root, "mailboxes"), *mailboxes = json_object(),
-           *exchanges = json_object();
-    json_t *value, *binding, *all_exchanges = document_named(d, d->root, "exchanges");
-    const char *name;
-    size_t i;
-    json_object_foreach(only, name, value) {
-        if (json_object_set(mailboxes, name, json_object_get(all, name)) != 0)
-            folder_fail(&r->folder, MR_ENOTFOUND, "the backup has no mailbox '%s'", name);
+static void find_chosen(struct restore *r, struct document *d) {
+    const char *typed;
+    json_t *value;
+    json_object_foreach(r->typed, typed, value) {
+        const char *name = scope_find(d, r->cli->vhost, typed);
+        if (name)
+            json_object_set_new(r->only, name, json_true());
+        else
+            folder_fail(&r->folder, MR_ENOTFOUND, "the backup has no mailbox '%s'", typed);
     }
-    json_object_foreach(all_exchanges, name, value) {
-        json_t *bindings = json_array();
-        json_array_foreach(json_object_get(value, "bindings"), i, binding) {
-            if (json_object_get(only, document_text(d, binding, "mailbox", "")))
-                json_array_append(bindings, binding);
+    if (!r->folder.error.code)
+        scope_check_policies(r->cli, d, r->only, r->untargeted, &r->folder.error);
+}
+
+/* left_out: gets the limits of virtual hosts that stay as they are. */
+static void narrow(struct restore *r, struct document *d, json_t *only, json_t *left_out) {
+    const struct host_fit fit = {json_object_get(r->index, "mailboxes"), !r->accepts_loss, left_out,
+                                 r->crowded};
+    if (json_object_size(r->typed) && !r->round)
+        find_chosen(r, d);
+    if (json_object_size(only))
+        scope_keep_mailboxes(d, only);
+    else if (r->cli->vhost)
+        scope_keep_host(d, r->cli->vhost);
+    if (!cli_credentials(r->cli) && json_object_size(json_object_get(d->root, "users"))) {
+        cli_warn(r->cli, "users are left out, because the cluster has no logins");
+        json_object_del(d->root, "users");
+    }
+    if (!r->folder.error.code)
+        scope_fit_hosts(r->cli->client, d, &fit, &r->folder.error);
+}
+
+static void warn_of_each(const struct restore *r, const char *before, const json_t *texts) {
+    for (size_t i = 0; i < json_array_size(texts); i++)
+        cli_warn(r->cli, "%s%s", before, json_string_value(json_array_get(texts, i)));
+}
+
+/* A new policy changes existing mailboxes too, which only the price tells. */
+static void name_altered(const struct restore *r, const struct definitions_result *result) {
+    json_t *price = price_json(result->price), *mailbox, *row;
+    const char *setting, *from, *to;
+    size_t i, k;
+    warn_of_each(r, "as in the backup: ", result->altered);
+    json_array_foreach(json_object_get(price, "mailboxes"), i, mailbox) {
+        bool has_new_policy = false; /* its row comes first */
+        json_array_foreach(json_object_get(mailbox, "settings"), k, row) {
+            if (json_unpack(row, "{s:s, s:s, s:s}", "setting", &setting, "from", &from, "to", &to) != 0)
+                continue;
+            has_new_policy |= strcmp(setting, "policy") == 0 || strcmp(setting, "operator-policy") == 0;
+            if (has_new_policy)
+                cli_warn(r->cli, "as in the backup: mailbox %s: %s '%s' to '%s'",
+                         json_string_value(json_object_get(mailbox, "mailbox")), setting, from, to);
         }
-        if (json_array_size(bindings) && json_object_set(value, "bindings", bindings) == 0)
-            json_object_set(exchanges, name, value);
-        json_decref(bindings);
     }
-    d->root = document_keep(d, json_pack("{s:o, s:o}", "mailboxes", mailboxes, "exchanges", exchanges), 0);
+    json_decref(price);
 }
 
 static void note_expiring(struct restore *r, struct document *d, struct price *price) {
@@ -142,17 +183,18 @@ static int restore_definitions(struct restore *r, json_t *only, struct definitio
     char path[PATH_MAX];
     struct document d = {.file = folder_path(&r->folder, FOLDER_DEFINITIONS, path)};
     uint32_t crc;
-    if (folder_checksum(&r->folder, FOLDER_DEFINITIONS, &crc) &&
-        crc != json_integer_value(json_object_get(r->index, "definitions_crc")))
-        folder_fail(&r->folder, MR_EINVALID, "%.200s is damaged: its checksum does not match", path);
+    json_t *limits = json_array();
+    bool damaged = folder_checksum(&r->folder, FOLDER_DEFINITIONS, &crc) &&
+                   crc != json_integer_value(json_object_get(r->index, "definitions_crc"));
+    if (damaged && r->skips_damage)
+        cli_warn(r->cli, "%s is damaged or edited, and is used as it is", path);
+    else if (damaged)
+        folder_fail(&r->folder, MR_EINVALID,
+                    "%.160s is damaged: its checksum does not match; --skip-damaged uses it as it is", path);
     int code = r->folder.error.code ? EXIT_DONE : definitions_read(r->cli, path, &d);
     d.before_pins = !json_is_true(json_object_get(r->index, "pins"));
-    if (d.root && json_object_size(only))
-        keep_only(r, &d, only);
-    if (d.root && !cli_credentials(r->cli) && json_object_size(json_object_get(d.root, "users"))) {
-        cli_warn(r->cli, "users are left out, because the cluster has no logins");
-        json_object_del(d.root, "users");
-    }
+    if (d.root)
+        narrow(r, &d, only, limits);
     if (r->folder.error.code)
         code = cli_fail(r->cli, &r->folder.error);
     const struct apply_mode mode = {.dry_run = r->dry_run,
@@ -162,8 +204,15 @@ static int restore_definitions(struct restore *r, json_t *only, struct definitio
                                     .result = result};
     if (code == EXIT_DONE)
         code = definitions_apply_and_print(r->cli, &d, &mode);
+    if (code == EXIT_DONE) {
+        warn_of_each(r, "left out: ", limits);
+        json_array_extend(result->left_out, limits);
+    }
+    json_decref(limits);
+    if (code == EXIT_DONE && result->began)
+        name_altered(r, result);
     if (json_array_size(result->left_out))
-        cli_warn(r->cli, "--accept-loss also restores the definitions that remove messages");
+        cli_warn(r->cli, "--accept-loss also restores the definitions that remove messages or block a host");
     if (code == EXIT_DONE && !r->dry_run)
         note_expiring(r, &d, result->price);
     document_free(&d);
@@ -244,6 +293,10 @@ static uint64_t count_lost(const mr_mailbox_info *live) {
 static bool check_room(struct restore *r, const char *name, int64_t rest_ms, mr_error *error) {
     if (room_suffices(&r->room, &r->missing, rest_ms, error) || error->code)
         return !error->code;
+    if (!r->accepts_loss && r->room.remedy) {
+        mailbox_failed(r, name, MR_EUNSAFE, "left out: %s; %s", r->room.obstacle, r->room.remedy);
+        return false;
+    }
     if (!r->accepts_loss) {
         mailbox_failed(r, name, MR_EUNSAFE,
                        "left out: %s; change that and restore it with --mailbox %s, or add --accept-loss",
@@ -273,7 +326,13 @@ static void restore_mailbox(struct restore *r, struct target *t, int64_t rest_ms
     struct missing *m = &r->missing;
     *m = (struct missing){&t->saved, show(r, &t->saved, &error), json_object_size(r->only), r->again};
     missing_find(m, r->folder.id, &error);
-    bool stores = m->count && check_room(r, name, rest_ms, &error);
+    if (m->known && m->live && !error.code)
+        room_reserve(&r->room, m, rest_ms, &error);
+    bool stores = m->count && !error.code && check_room(r, name, rest_ms, &error);
+    room_settle(&r->room, stores);
+    if (stores && m->doubled)
+        cli_warn(r->cli, "mailbox %s: this doubles %s that it still holds; --again adds only what it lacks",
+                 name, counted((int64_t)m->doubled, "message", text));
     t->began_ms = now_ms();
     t->lost_before = count_lost(m->live);
     if (stores && !r->dry_run)
@@ -286,7 +345,7 @@ static void restore_mailbox(struct restore *r, struct target *t, int64_t rest_ms
         json_array_append_new(r->intact, json_string(name));
     if (m->doubtful)
         mailbox_failed(r, name, MR_EUNSAFE,
-                       "it lacks %s of an earlier attempt, which may have been consumed or lost; "
+                       "it lacks %s, which may have been consumed or lost since an earlier restore; "
                        "--mailbox %s --again stores all that it lacks",
                        counted((int64_t)m->doubtful, "message", text), name);
     note_error(r, t, &error);
@@ -353,6 +412,7 @@ static void survey(struct restore *r, struct target *t) {
     t->ttl_ms = room_ttl_ms(&settings, s->ttl_ms);
     t->drops_oldest = settings_drop_oldest(&settings);
     t->expires = settings.expires;
+    t->deletes_itself = settings.expires || settings.auto_delete;
 }
 
 /* The sooner its messages expire, the later a mailbox is restored. */
@@ -372,7 +432,7 @@ static void survey_all(struct restore *r) {
     r->progress.mailboxes = json_object_size(chosen ? r->only : all);
     json_object_foreach(all, name, entry) {
         if (r->folder.error.code || json_object_get(r->conflicts, name) ||
-            (chosen && !json_object_get(r->only, name)))
+            json_object_get(r->crowded, name) || !is_asked_for(r, name))
             continue;
         struct target *t = &r->targets[r->targets_count++];
         t->saved = saved_of(r, name, entry);
@@ -426,6 +486,9 @@ static int restore_messages(struct restore *r) {
     int code = EXIT_DONE;
     do {
         r->repeats = false;
+        room_free(&r->room);
+        r->room = (struct room){r->cli->client, r->definitions.price,
+                                json_object_size(r->only) ? r->untargeted : NULL};
         struct keeper *keeper = keeper_start(r->cli->client, json_incref(r->expiring));
         if (++r->round == 1)
             survey_all(r);
@@ -471,16 +534,28 @@ static void name_conflicts(struct restore *r) {
             "the backup's file with 'mailroom mailbox import'",
             json_string_value(setting));
     }
+    json_object_foreach(r->crowded, name, setting) {
+        mailbox_failed(r, name, MR_EUNSAFE,
+                       "left out: its virtual host is full; raise the limit with 'mailroom vhost update "
+                       "--max-queues', and run it again");
+    }
 }
 
 static void name_unsaved(struct restore *r) {
     json_t *all = json_object_get(json_object_get(r->index, "summary"), "left_out");
+    char text[4 * MR_ERROR_TEXT_BYTES];
     for (size_t i = 0; i < json_array_size(all); i++) {
         const char *name = json_string_value(json_array_get(all, i));
-        if (name && json_object_get(r->only, name))
-            mailbox_failed(r, name, MR_ENOTFOUND, "the backup has left out its messages");
-        else if (name && !json_object_size(r->only))
-            cli_warn(r->cli, "mailbox %s: the backup has left out its messages", name);
+        if (!name || !is_asked_for(r, name))
+            continue;
+        snprintf(text, sizeof text,
+                 "the backup has left out its messages; if it has kept an earlier one, run "
+                 "'mailroom restore %.400s/earlier-ID --mailbox %s'",
+                 r->folder.path, name);
+        if (json_object_size(r->only))
+            mailbox_failed(r, name, MR_ENOTFOUND, "%s", text);
+        else
+            cli_warn(r->cli, "mailbox %s: %s", name, text);
     }
 }
 
@@ -488,10 +563,17 @@ static int report(const struct restore *r) {
     const mr_error *error = &r->folder.error;
     char text[COUNTED_BYTES], other[COUNTED_BYTES];
     json_int_t stored = 0, known = 0, changes = (json_int_t)json_array_size(r->definitions.changes);
+    int64_t fleeting = 0;
     for (size_t i = 0; i < r->targets_count; i++) {
+        fleeting += r->targets[i].stored && r->targets[i].deletes_itself;
         stored += (json_int_t)r->targets[i].stored;
         known += (json_int_t)r->targets[i].known;
     }
+    if (fleeting)
+        cli_warn(r->cli,
+                 "auto-delete or expires may delete %s; a repeat after that stores the messages again, "
+                 "also the consumed ones",
+                 counted(fleeting, "restored mailbox", text));
     if (error->code) {
         print_line(stderr, "mailroom restore: %s", error->text);
         print_line(stderr, "mailroom restore: stopped; run it again to continue, which stores nothing twice");
@@ -511,7 +593,8 @@ static int report(const struct restore *r) {
         if (known)
             printf("an earlier attempt had restored %s\n", counted(known, "message", text));
         if (json_array_size(r->intact))
-            printf("left the messages of %s that still existed; --mailbox NAME adds those of the backup\n",
+            printf("left the messages of %s that still existed; "
+                   "--mailbox NAME --again adds those that one lacks\n",
                    counted((int64_t)json_array_size(r->intact), "mailbox", text));
     }
     return exit_code_of(error->code ? error->code : r->code);
@@ -526,7 +609,6 @@ static int restore_all(struct restore *r) {
         code = cli_fail(r->cli, &r->folder.error);
     if (code == EXIT_DONE)
         code = restore_definitions(r, r->only, &r->definitions);
-    r->room = (struct room){r->cli->client, r->definitions.price};
     if (code == EXIT_DONE)
         code = restore_messages(r);
     if (code != EXIT_DONE)
@@ -538,14 +620,17 @@ static int restore_all(struct restore *r) {
 
 static int run_restore(struct cli *cli, char **argv) {
     struct restore r = {.cli = cli,
+                        .typed = json_object(),
                         .only = json_object(),
+                        .crowded = json_object(),
+                        .untargeted = json_object(),
                         .expiring = json_object(),
                         .conflicts = json_object(),
                         .intact = json_array(),
                         .failed = json_array(),
                         .progress = {"read", isatty(STDERR_FILENO) ? PROGRESS_TERMINAL : PROGRESS_LINES}};
     const struct arg args[] = {
-        {"--mailbox", ARG_CUSTOM, r.only, .expected = "the name of a mailbox", .parse_custom = add_name},
+        {"--mailbox", ARG_CUSTOM, r.typed, .expected = "the name of a mailbox", .parse_custom = add_name},
         {"--accept-loss", ARG_FLAG, &r.accepts_loss},
         {"--again", ARG_FLAG, &r.again},
         {"--skip-damaged", ARG_FLAG, &r.skips_damage},
@@ -568,7 +653,10 @@ static int run_restore(struct cli *cli, char **argv) {
     json_decref(r.expiring);
     folder_close(&r.folder);
     json_decref(r.index);
+    json_decref(r.typed);
     json_decref(r.only);
+    json_decref(r.crowded);
+    json_decref(r.untargeted);
     json_decref(r.intact);
     json_decref(r.failed);
     return code;
@@ -580,10 +668,11 @@ const struct command command_restore = {
     "Subscriptions do not get what they had settled. Can be repeated after an interruption, and stores\n"
     "nothing twice. A mailbox that has existed since the backup keeps its own messages. Definitions and\n"
     "mailboxes whose restore would remove messages are left out. Needs an administrator.\n"
+    "With --vhost, only that virtual host is restored, without users.\n"
     "  --mailbox NAME  only this mailbox and its bindings, also if it still exists; may be repeated\n"
     "  --accept-loss   restore also what makes a limit or time to live remove messages\n"
     "  --again         store all that a mailbox does not hold now, even if consumers have had it\n"
-    "  --skip-damaged  go on after damaged or missing lines\n"
+    "  --skip-damaged  go on after damaged or missing lines, and use edited definitions\n"
     "  --dry-run       change nothing, but check all files, and print what would change\n"
     "  --yes           with --accept-loss: do not ask; only a terminal is asked\n",
     run_restore};

@@ -6,16 +6,23 @@
 #include "client/cli/backup/missing.h"
 #include "client/definitions/definitions.h"
 
-struct room { /* set the first two */
+struct room { /* set the first three */
     mr_client *client;
     struct price *price; /* of the restored definitions */
+    json_t *untargeted;  /* see scope_check_policies; NULL: all policies and routes are restored */
+    struct tally *tallies, *touched; /* by name; those that the latest check has added to */
     struct exchanges exchanges;
     bool has_exchanges;
     char obstacle[2 * MR_ERROR_TEXT_BYTES];
+    const char *remedy; /* NULL: a change of the mailbox's settings */
 };
 
+/* Keeps room for the dead letters of a mailbox that an earlier attempt has filled. */
+void room_reserve(struct room *r, const struct missing *m, int64_t rest_ms, mr_error *error);
 /* rest_ms: how long the restore may still take. False: see r->obstacle, or the error. */
 bool room_suffices(struct room *r, struct missing *m, int64_t rest_ms, mr_error *error);
+/* Call it after each room_suffices. taken: the messages are stored, so later mailboxes find less room. */
+void room_settle(struct room *r, bool taken);
 void room_free(struct room *r);
 
 /* Of a message with this time to live of its own; 0: none. */

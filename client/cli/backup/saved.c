@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include "base/xalloc.h"
 
@@ -13,6 +14,8 @@ struct pass {
     struct reader reader;
     bool surveys;
     uint64_t damages;
+    uint32_t *seen; /* with skips_damage: each sound line's checksum, made odd, at its number */
+    size_t seen_count;
 };
 
 static void note_damage(struct pass *p, int code, const char *text) {
@@ -29,6 +32,11 @@ static void note_damage(struct pass *p, int code, const char *text) {
 
 static struct pass *pass_open(struct saved *s, bool surveys) {
     struct pass *p = xcalloc(1, sizeof *p);
+    struct stat file;
+    if (s->skips_damage && stat(s->path, &file) == 0) { /* the size is a bound if the index is wrong */
+        p->seen_count = 1 + (s->messages < (uint64_t)file.st_size ? s->messages : (size_t)file.st_size);
+        p->seen = xcalloc(p->seen_count, sizeof *p->seen);
+    }
     p->saved = s;
     p->surveys = surveys;
     p->reader.allows_gaps = s->skips_damage;
@@ -40,16 +48,28 @@ static struct pass *pass_open(struct saved *s, bool surveys) {
 
 static void pass_close(struct pass *p) {
     reader_close(&p->reader);
+    free(p->seen);
     free(p);
 }
 
-static const char *flaw_of(const struct pass *p) {
+/* False: the same line has come before. */
+static bool note_seen(struct pass *p) {
+    uint64_t number = (uint64_t)json_integer_value(json_object_get(p->reader.object, "n"));
+    uint32_t crc = (uint32_t)json_integer_value(json_object_get(p->reader.object, "crc")) | 1;
+    if (!number || number >= p->seen_count)
+        return true;
+    bool is_new = p->seen[number] != crc;
+    p->seen[number] = crc;
+    return is_new;
+}
+
+static const char *check_line(struct pass *p) {
     const struct record *line = &p->reader.record;
     if (line->unknown)
         return "damaged: it has an unknown field";
     if (line->misplaced || line->partition >= p->saved->partitions_count)
         return "damaged: its partition or offset is wrong";
-    return NULL;
+    return note_seen(p) ? NULL : "it repeats an earlier line";
 }
 
 /* The next sound line; NULL: the end. */
@@ -58,7 +78,8 @@ static const struct record *pass_next(struct pass *p, size_t message_limit) {
     while (!in->ended) {
         in->error.code = MR_OK;
         bool parsed = reader_next(in, message_limit);
-        if (parsed && !flaw_of(p)) {
+        const char *flaw = parsed ? check_line(p) : NULL;
+        if (parsed && !flaw) {
             if (in->after_gap && !p->damages)
                 note_damage(p, MR_EINVALID, "lines before it are missing");
             if (in->record.has_offset) /* whatever this machine's clock says */
@@ -66,7 +87,7 @@ static const struct record *pass_next(struct pass *p, size_t message_limit) {
             return &in->record;
         }
         if (parsed)
-            note_damage(p, MR_EINVALID, flaw_of(p));
+            note_damage(p, MR_EINVALID, flaw);
         else if (in->error.code)
             note_damage(p, in->error.code, in->error.text);
         in->ended |= !p->saved->skips_damage;
