@@ -23,7 +23,7 @@ struct list_kind {
                      size_t count);
     void (*end)(void *ctx); /* may be NULL */
     bool without_mailboxes; /* the reply is one call of `send` */
-    /* Sets Response.incomplete if the list lacks both a mailbox of its beginning and a lasting one of its end. */
+    /* Sets Response.incomplete if the list lacks a deleted mailbox, and a new one that is not temporary. */
     bool reports_gaps;
     /* Others are treated as if the map lacked them; may be NULL. */
     bool (*wants)(void *ctx, const struct map_mailbox *box);

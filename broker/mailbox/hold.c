@@ -23,9 +23,10 @@ struct hold {
     size_t subscriptions_count;
     uint64_t retained_from; /* UINT64_MAX: no retention */
     uint64_t deleted;       /* messages, before the hold began */
-    uint64_t next_offset, next_subscription; /* when the hold began */
-    uint64_t end;           /* the first offset to leave out */
-    struct ranges dead;     /* batches; a: the log index; b: with durability none, the place in `bodies` */
+    uint64_t next_offset;   /* these two are as of the beginning */
+    uint64_t next_subscription;
+    uint64_t end;       /* the first offset to leave out */
+    struct ranges dead; /* batches; a: the log index; b: with durability none, the place in `bodies` */
     struct body **bodies;
     size_t bodies_count, bodies_capacity, bodies_bytes;
     struct schedule schedule; /* these two are as of the seal */

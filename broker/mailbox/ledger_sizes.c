@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * The size of each body, in a mailbox whose limits count only bodies. A byte cap may come at any time, so all
- * such mailboxes know the sizes. They are apart from the other traits, so that most batches need only 4 bytes.
+ * such mailboxes know the sizes. They are apart from the other traits, so that most batches need only 4
+ * bytes.
  */
 #include <stdlib.h>
 
@@ -34,7 +35,8 @@ static size_t take_place(struct sizes *s) {
 }
 
 /* Call it for the messages of a batch in their order. Those that are left out get the size of the first. */
-static void note(struct batches *all, const struct stored_batch *b, uint32_t message, uint32_t size, bool saved) {
+static void note(struct batches *all, const struct stored_batch *b, uint32_t message, uint32_t size,
+                 bool saved) {
     struct sizes *s = &all->sizes;
     if (!s->items)
         s->items = xcalloc(all->capacity, sizeof *s->items);

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Below LEVEL_TENANTS, checkpoints have the sizes of bodies only for batches that were stored under a byte cap.
- * A leader with a cap reads the other batches. Until then they weigh too much, so the cap removes nothing.
+ * Below LEVEL_TENANTS, checkpoints have the sizes of bodies only for batches that were stored under a byte
+ * cap. A leader with a cap reads the other batches. Until then they weigh too much, so the cap removes
+ * nothing.
  */
 #include "mailbox/dispatcher.h"
 
@@ -31,7 +32,8 @@ static void weigh(struct dispatcher *d, const struct stored_batch *b, const stru
 }
 
 static void ask(struct dispatcher *d, const struct stored_batch *b) {
-    ranges_set(&d->weighing.reading, b->index, b->index + 1, (struct range_value){.a = b->base, .b = b->bytes});
+    ranges_set(&d->weighing.reading, b->index, b->index + 1,
+               (struct range_value){.a = b->base, .b = b->bytes});
     d->weighing.bytes += b->bytes;
     effect_add(d->fx, MAILBOX_READ)->index = b->index;
 }

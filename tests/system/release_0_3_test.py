@@ -113,7 +113,7 @@ class Release(release_0_2_test.Release):
             channel.queue_declare('filled', durable=True)
             for _ in range(300):
                 channel.basic_publish('', 'filled', 'x' * 100)
-        cluster['n1'].stop()  # writes a checkpoint
+        cluster['n1'].stop()
         cluster['n1'].program = harness.MAILROOMD
         cluster.start()
         cluster.cli('policy set cap filled --max-bytes 10000')

@@ -297,8 +297,7 @@ static void seal_and_read(struct copy *c) {
         read_held(c, s);
     if (b->may_lack_moved && goes_on(c)) {
         progress_end(&b->progress);
-        cli_warn(b->cli, "%s: jobs that were only in such short-lived mailboxes may be missing",
-                 c->doubt);
+        cli_warn(b->cli, "%s: jobs that were only in such short-lived mailboxes may be missing", c->doubt);
     }
 }
 
