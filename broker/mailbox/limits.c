@@ -244,7 +244,8 @@ struct stored_amount mailbox_stored(const struct mailbox *m) {
 
 bool limits_full(const struct dispatcher *d) {
     uint64_t least = d->latest_settings.limit_ready ? 1 : BATCH_HEADER_BYTES + 1;
-    return limits_fit(d, 1, least, 0) != ERR_OK;
+    enum err fit = limits_fit(d, 1, least, 0);
+    return fit != ERR_OK && !(fit == ERR_BUSY && weighing_is_due(d));
 }
 
 bool limits_publishers_wait(const struct dispatcher *d) {
