@@ -252,17 +252,17 @@ class OneNode(harness.Case):
     def test_a_virtual_host_and_its_limits(self):
         self.define('{q: }')
         self.addCleanup(self.cluster.cli, 'vhost delete v')
-        for line in ('vhost create v --max-queues 2 --max-connections 9', '--vhost v mailbox create a',
+        for line in ('vhost create v --max-queues 2 --max-messages 9', '--vhost v mailbox create a',
                      '--vhost v mailbox create b@c', '--vhost v publish b@c job', 'publish q job',
                      '--vhost v exchange bind amq.fanout a', f'backup {self.name}'):
             self.cluster.cli(line)
         self.define('{vh.v.new: }')
         self.assertEqual(self.restore('--vhost v --mailbox b@c --dry-run')['restored'], 1)
         self.refused('vh.v.a: left out.*max-queues', '--vhost v')
-        self.cluster.cli('vhost update v --max-queues 9')
+        self.cluster.cli('vhost update v --max-queues 9 --max-messages none')
         result = self.restore('--vhost v')
         self.assertEqual((result['restored_before'], result['left_out']),
-                         (1, ['update vhost v: max-queues 2; the host needs 3']))
+                         (1, [f'update vhost v: max-{n}; the host is in use' for n in ('queues 2', 'messages 9')]))
         self.assertEqual([m['vhost'] for m in self.cluster.json('mailbox list')['mailboxes']], ['v'] * 3)
         self.refused('nothing of virtual host', '--vhost typo')
 

@@ -41,8 +41,8 @@ struct restore {
     bool dry_run, yes, accepts_loss, again, skips_damage;
     struct progress progress;
     struct definitions_result definitions;
-    json_t *conflicts; /* see struct restoring */
-    json_t *expiring;  /* for the keeper */
+    json_t *conflicts;            /* see struct restoring */
+    json_t *expiring;             /* for the keeper */
     json_t *crowded, *untargeted; /* see scope.h */
     struct room room;
     struct target *targets;
@@ -212,7 +212,7 @@ static int restore_definitions(struct restore *r, json_t *only, struct definitio
     if (code == EXIT_DONE && result->began)
         name_altered(r, result);
     if (json_array_size(result->left_out))
-        cli_warn(r->cli, "--accept-loss also restores the definitions that remove messages or block a host");
+        cli_warn(r->cli, "--accept-loss also restores the definitions that remove messages or limit a host");
     if (code == EXIT_DONE && !r->dry_run)
         note_expiring(r, &d, result->price);
     document_free(&d);

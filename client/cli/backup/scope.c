@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/cli/backup/scope.h"
 
-#include <inttypes.h>
 #include <string.h>
 
 #include "base/expression.h"
@@ -152,17 +151,17 @@ static void fit_host(struct document *d, const struct host_fit *fit, const mr_vh
     uint64_t queues_max = live_limit(live, VHOST_QUEUES);
     for (int i = 0; i < VHOST_LIMITS; i++) {
         const char *key = vhost_limits[i].name, *text = document_text(d, entry, key, NULL);
-        uint64_t used = live->usage[i] + (i == VHOST_QUEUES ? json_array_size(absent) : 0);
         int64_t saved;
         if (!text || !vhost_limit_parse(i, text, &saved))
             continue;
         if (i == VHOST_QUEUES && (uint64_t)saved > queues_max)
             queues_max = (uint64_t)saved;
-        bool would_block = live->usage[i] && (uint64_t)saved <= used && (uint64_t)saved < live_limit(live, i);
-        if (!would_block || !fit->keeps_limits)
+        /* The host's count of messages lags, so it cannot tell whether a limit would block publishers. */
+        bool may_block = live->usage[VHOST_QUEUES] && (uint64_t)saved < live_limit(live, i);
+        if (!may_block || !fit->keeps_limits)
             continue;
-        json_array_append_new(fit->left_out, json_sprintf("update vhost %s: %s %s; the host needs %" PRIu64,
-                                                          live->name, key, text, used));
+        json_array_append_new(
+            fit->left_out, json_sprintf("update vhost %s: %s %s; the host is in use", live->name, key, text));
         json_object_del(entry, key);
     }
     for (size_t i = 0; i < json_array_size(absent); i++) {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Cuts the definitions of a backup down to what was asked for, and to what the virtual hosts have room for. */
+/* Cuts the definitions of a backup down to what was asked for, and to what virtual hosts have room for. */
 #ifndef MAILROOM_CLI_BACKUP_SCOPE_H
 #define MAILROOM_CLI_BACKUP_SCOPE_H
 
@@ -21,7 +21,7 @@ void scope_check_policies(const struct cli *cli, struct document *d, json_t *onl
 
 struct host_fit {
     json_t *filled;    /* mailboxes with messages, which get the room first */
-    bool keeps_limits; /* no limit is lowered to what a host uses, or below */
+    bool keeps_limits; /* a host that has mailboxes gets no lower limit */
     json_t *left_out;  /* gets a text for each such limit */
     json_t *crowded;   /* gets the mailboxes that max-queues has no room for */
 };
