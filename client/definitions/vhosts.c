@@ -292,7 +292,8 @@ static void entry_apply(struct apply *a, const mr_vhost *v, json_t *entry) {
             document_error(a->document, entry, "the connected node is too old for%s; " TEXT_UNFINISHED,
                            changes + strlen(":"));
         else if (strcmp(v->name, "/") != 0)
-            apply_warn(a, "%s: the connected node is too old to keep it while it is empty", a->document->place);
+            apply_warn(a, "%s: the connected node is too old to keep it while it is empty",
+                       a->document->place);
         return;
     }
     if (changes[0] && a->lacks_vhost_records)

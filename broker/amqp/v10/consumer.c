@@ -239,8 +239,8 @@ static void post_fetched(void *reply, uint64_t ready, const mr_error *error) {
 }
 
 /* Drain: the client wants all available messages, and then its remaining credit is cancelled. There are no
- * more when a fetch has brought none. A fetch may outlast its drain, and the library allows only one: the next
- * drain waits for its end, and then fetches again. */
+ * more when a fetch has brought none. A fetch may outlast its drain, and the library allows only one: the
+ * next drain waits for its end, and then fetches again. */
 static void drain(struct consumer *k) {
     struct connection *c = k->engine->connection;
     int credit = pn_link_credit(k->link);
