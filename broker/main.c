@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "admin/admin.h"
@@ -29,8 +30,10 @@
 #include "supervisor/keys.h"
 #include "supervisor/node.h"
 #include "supervisor/ports.h"
+#include "supervisor/roles.h"
 #include "supervisor/sandbox.h"
 #include "supervisor/supervisor.h"
+#include "wire/local.h"
 
 const char mailroom_release[] = MAILROOM_VERSION;
 
@@ -376,7 +379,9 @@ static void enter_sandbox(const struct config *c, const char *role) {
     struct sandbox_rights rights = {0};
     if (strcmp(role, "admin") == 0 || strcmp(role, "amqp") == 0)
         rights = (struct sandbox_rights){.reads = {"/proc", "/dev/urandom"}};
-    else if (strcmp(role, "gateway") != 0)
+    else if (strcmp(role, "gateway") == 0)
+        rights.listens_in = c->run;
+    else
         rights = (struct sandbox_rights){
             .reads = {"/proc"}, .writes = {c->data, c->run}, .looks_up = strcmp(role, "controller") == 0};
     sandbox_enter(&rights);
@@ -394,6 +399,7 @@ static enum err wait_for_ports(const struct child *child, struct err_detail *det
 
 static int run_role(const char *name, unsigned index) {
     enum { KEPT_PART = 4, OTHER_ROLES = 2 };
+    static const struct local_node node = {roles_of, roles_may_listen, roles_gateway_url, roles_asked_socket};
     const struct role *r = roles;
     while (r->name && strcmp(r->name, name) != 0)
         r++;
@@ -406,6 +412,9 @@ static int run_role(const char *name, unsigned index) {
     /* Together, the processes of the node retain at most a quarter of its memory limit. */
     memory_keep(c->memory_bytes_max / KEPT_PART / (c->shards + OTHER_ROLES + c->gateways + node_amqp_processes(c)));
     matcher_start();
+    local_node = &node;
+    if (strcmp(name, "gateway") == 0) /* for its local socket: the sandbox forbids chmod */
+        umask(S_IXUSR | S_IRWXG | S_IRWXO);
     if (c->gateways > 1 && strcmp(name, "gateway") == 0)
         ports_share();
     if (wait_for_ports(child, &d) == ERR_OK) {

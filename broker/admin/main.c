@@ -31,6 +31,7 @@
 #include "front/keyfile.h"
 #include "supervisor/child.h"
 #include "supervisor/process_block.h"
+#include "wire/local.h"
 #include "wire/loop.h"
 #include "wire/turn_meter.h"
 
@@ -351,6 +352,7 @@ int admin_main(struct child *child) {
     loop_block_signals();
     list_budget_start(child_config(child)->memory_bytes_max);
     proxy_set_token(child_token());
+    proxy_set_node(local_node);
     a.processes.child = a.child = child;
     if (!open_all(&a, &detail)) {
         log_error("admin cannot start: %s", detail.text);

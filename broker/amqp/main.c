@@ -23,6 +23,7 @@
 #include "client/lib/proxy.h"
 #include "front/keyfile.h"
 #include "peering/security.h"
+#include "wire/local.h"
 #include "wire/turn_meter.h"
 
 enum { ACCEPTS = 64 /* in one turn */, SWEPT = 256 /* likewise */, BACKLOG = 1024 };
@@ -303,6 +304,7 @@ int amqp_main(struct child *child) {
     struct err_detail detail = {0};
     loop_block_signals();
     proxy_set_token(child_token());
+    proxy_set_node(local_node);
     a.child = a.server.child = child;
     a.config = *child_config(child);
     a.server.config = &a.config;

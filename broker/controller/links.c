@@ -26,6 +26,7 @@ enum { IPC_MODE = 0600 };
 struct process_link {
     struct controller_link link; /* first */
     bool local;                  /* accepted on the node's own socket */
+    bool front;                  /* and welcomed there as a gateway or amqp process */
     struct peer *dialled;        /* the controller that this side has dialled; NULL: an accepted link */
     struct loop_timer hello_timer;
 };
@@ -145,6 +146,7 @@ static void on_hello(struct process_link *l, const struct frame *frame) {
         hello_answer(link, &offer, m, NEW(welcome, .identity = &identity), &agreed) != ERR_OK)
         return;
     loop_timer_stop(process_of(c)->loop, &l->hello_timer);
+    l->front = !controller;
     if (controller) {
         controllers_up(&l->link, m->identity);
     } else if (strcmp(m->identity->role, "amqp") == 0) {
@@ -229,9 +231,9 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
             forming_met_oldest(l->link.controller, l->dialled->name);
         if (m && l->dialled)
             link_close(link, ERR_CLOSED, m->text); /* on_outage reports it */
-    } else if (frame->type == FRAME_RESPONSE && l->local) {
+    } else if (frame->type == FRAME_RESPONSE && l->front) {
         node_requests_answered(process_of(l->link.controller), frame_read_response(link, frame));
-    } else if (counts && (l->local || l->link.kind == LINK_CONTROLLER)) {
+    } else if (counts && (l->front || l->link.kind == LINK_CONTROLLER)) {
         census_receive(process_of(l->link.controller), &l->link, frame);
     } else if (l->link.kind != LINK_NEW) {
         controller_receive(&l->link, frame);

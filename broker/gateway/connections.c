@@ -17,7 +17,7 @@ static void list_sessions(void *ctx, struct roster_page *page) {
                              .since = loop_wall(g->loop) - (loop_now(g->loop) - s->opened),
                              .consumers = HASH_CNT(hh_handle, s->consumers), .internal = s->internal,
                              .of_node = s->user[0] && !s->rights.of_cluster,
-                             .tls = g->config->tls_folder[0] && !s->without_tls));
+                             .tls = link_identity(s->link) != NULL));
     }
 }
 

@@ -228,8 +228,7 @@ void gateway_stop(struct gateway *g) {
     if (g->stopping)
         return;
     g->stopping = true;
-    listener_close(g->listener);
-    g->listener = NULL;
+    sessions_stop_listening(g);
     sessions_goaway(g, TEXT_NODE_STOPS);
     usec_t wait = g->sessions ? GATEWAY_STOP_US : 0;
     loop_timer_start(g->loop, &g->stop_timer, loop_now(g->loop) + wait);

@@ -39,6 +39,7 @@ struct gateway_options {
     uint64_t token;              /* child_token; 0: none */
     struct security *security;   /* peering/security.h; must outlive the links. NULL: no TLS */
     const char *client_url;      /* where to listen; NULL: from the configuration */
+    const char *local_path;      /* the socket for the amqp and admin processes; NULL: none */
     void (*stopped)(void *ctx);  /* called when gateway_stop is done */
     void *ctx;
 };

@@ -22,6 +22,7 @@
 #include "wire/hello.h"
 #include "wire/link.h"
 #include "wire/listener.h"
+#include "wire/local.h"
 #include "wire/loop.h"
 #include "wire/requests.h"
 #include "peering/places.h"
@@ -141,6 +142,8 @@ struct session {
     usec_t stranger_since;   /* when its TLS handshake was done */
     unsigned stranger_index; /* in gateway.strangers */
     uint64_t network;
+    uint8_t binding[32];       /* what its login must sign, unless it has neither TLS nor a local socket */
+    bool has_binding;
     Mr__Hello *hello;          /* waits for the first map, or for its refusal; NULL: none */
     struct loop_timer refusal; /* delays the refusal of a wrong login */
     struct parked *again;      /* the parked frame that is being handled again; NULL: none */
@@ -259,7 +262,7 @@ struct gateway {
     struct security no_security; /* used if the options have none */
     struct loop *loop;
     const struct config *config;
-    struct listener *listener;
+    struct listener *listener, *local_listener;
     char url[LINK_PEER_BYTES];
 
     size_t message_bytes_max;
@@ -364,6 +367,7 @@ void permit_ponged(struct permit *p, usec_t sent_at);
 
 /* ---- sessions.c ---- */
 bool sessions_open(struct gateway *g, const char *url, struct err_detail *detail);
+void sessions_stop_listening(struct gateway *g);
 void sessions_close(struct gateway *g);
 void sessions_goaway(struct gateway *g, const char *why);
 struct session *sessions_find(const struct gateway *g, uint64_t number);

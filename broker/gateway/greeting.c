@@ -72,7 +72,23 @@ static void stranger_add(struct session *s) {
     g->strangers[g->strangers_count++] = s;
 }
 
+static void greet_locally(struct session *s, const char *role) {
+    uint8_t challenge[LOGIN_BINDING_BYTES];
+    if (strcmp(role, "amqp") != 0 && strcmp(role, "admin") != 0) {
+        link_refuse(s->link, ERR_DENIED, "this socket accepts only the node's amqp and admin processes");
+        return;
+    }
+    login_challenge(challenge);
+    login_local_binding(challenge, s->binding);
+    s->has_binding = true;
+    SEND(s->link, login_terms, .challenge = {sizeof challenge, challenge});
+}
+
 void greeting_begin(struct session *s) {
+    if (link_role(s->link))
+        greet_locally(s, link_role(s->link));
+    else
+        s->has_binding = link_binding(s->link, s->binding);
     s->network = address_network(link_peer(s->link));
     stranger_add(s);
 }
@@ -85,7 +101,6 @@ static void send_welcome(struct session *s, const Mr__Hello *hello) {
     Mr__Identity identity;
     char *addresses[CONFIG_NODES_MAX];
     struct hello_agreed agreed;
-    uint8_t binding[LOGIN_BINDING_BYTES];
     struct hello ours = hello_ours();
     ours.frame_bytes_max = g->batch_bytes_max + GATEWAY_FRAME_SLACK_BYTES;
     gateway_identity(g, &identity);
@@ -104,7 +119,7 @@ static void send_welcome(struct session *s, const Mr__Hello *hello) {
         return;
     utf8_copy(s->name, sizeof s->name, hello->name);
     s->greeted = true;
-    s->without_tls = g->config->tls_folder[0] && !link_binding(s->link, binding);
+    s->without_tls = g->config->tls_folder[0] && !s->has_binding;
     counters_add(COUNTER_sessions_plain, s->without_tls);
     stranger_remove(s);
     rights_tell(s);

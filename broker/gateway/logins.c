@@ -44,7 +44,8 @@ static bool key_valid(const struct session *s, const struct user *u) {
 
 /* The amqp and admin processes have separate sessions for their clients on other machines. */
 static bool address_fits(const struct session *s, const struct user *u) {
-    bool local = !s->for_remote && ((s->internal && s->has_key) || address_is_local(link_peer(s->link)));
+    bool same_machine = link_role(s->link) || address_is_local(link_peer(s->link));
+    bool local = !s->for_remote && ((s->internal && s->has_key) || same_machine);
     return local || user_allows(u, MAY_LOG_IN_REMOTELY, (struct user_object){0}) == ANSWER_YES;
 }
 
@@ -69,16 +70,16 @@ bool rights_update(struct session *s) {
 }
 
 static bool signature_valid(const struct session *s, const Mr__Login *l) {
-    uint8_t binding[LOGIN_BINDING_BYTES];
-    return user_name_valid(l->user) && l->key.len == USER_KEY_BYTES && link_binding(s->link, binding) &&
-           login_verify(l->key.data, binding, l->user, l->signature.data, l->signature.len);
+    return user_name_valid(l->user) && l->key.len == USER_KEY_BYTES && s->has_binding &&
+           login_verify(l->key.data, s->binding, l->user, l->signature.data, l->signature.len);
 }
 
 enum err rights_login(struct session *s, const Mr__Login *login) {
     s->rights = (struct rights){0};
     s->has_key = login != NULL;
-    s->internal = s->hello->token && s->hello->token == s->gateway->options.token;
-    s->of_admin = s->internal && strcmp(s->hello->name, "dashboard") == 0;
+    const char *role = link_role(s->link);
+    s->internal = role || (s->hello->token && s->hello->token == s->gateway->options.token);
+    s->of_admin = role ? strcmp(role, "admin") == 0 : s->internal && strcmp(s->hello->name, "dashboard") == 0;
     s->for_remote = s->hello->for_remote;
     s->user[0] = 0;
     if (!login && login_optional(s->gateway)) {

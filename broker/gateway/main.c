@@ -82,6 +82,7 @@ struct gateway_process *gateway_process_open(struct child *child, int *exit_code
                                                            .index = child_index(child),
                                                            .instance = child_instance(child),
                                                            .token = child_token(),
+                                                           .local_path = child_own_path(child),
                                                            .stopped = on_stopped,
                                                            .ctx = p},
                                  &detail);

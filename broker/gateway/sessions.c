@@ -325,6 +325,16 @@ static void on_refused(void *ctx, struct link *link, const struct link_end *end)
 static const struct listener_handlers listener_handlers = {
     .accepted = on_accepted, .refused = on_refused, .failed = refusal_report_accept};
 
+/* A full disk must not keep the gateway from starting. */
+static void listen_locally(struct gateway *g, const struct listener_options *options) {
+    char url[LINK_PEER_BYTES];
+    struct err_detail why;
+    snprintf(url, sizeof url, "ipc://%s", g->options.local_path);
+    g->local_listener = listener_open(g->loop, url, options, &why);
+    if (!g->local_listener)
+        log_warn("%s; amqp and admin use the client port instead", why.text);
+}
+
 bool sessions_open(struct gateway *g, const char *url, struct err_detail *detail) {
     struct listener_options options = {.handlers = &listener_handlers,
                                        .ctx = g,
@@ -333,16 +343,25 @@ bool sessions_open(struct gateway *g, const char *url, struct err_detail *detail
                                                 .header_bytes = SESSION_HEADER_BYTES_MAX}};
     options.link.shows_progress = true;
     g->listener = listener_open(g->loop, url, &options, detail);
+    if (!g->listener)
+        return false;
+    snprintf(g->url, sizeof g->url, "%s", listener_url(g->listener));
+    if (g->options.local_path)
+        listen_locally(g, &options);
+    return true;
+}
+
+void sessions_stop_listening(struct gateway *g) {
     if (g->listener)
-        snprintf(g->url, sizeof g->url, "%s", listener_url(g->listener));
-    return g->listener != NULL;
+        listener_close(g->listener);
+    if (g->local_listener)
+        listener_close(g->local_listener);
+    g->listener = g->local_listener = NULL;
 }
 
 void sessions_close(struct gateway *g) {
     struct session *s, *tmp;
-    if (g->listener)
-        listener_close(g->listener);
-    g->listener = NULL;
+    sessions_stop_listening(g);
     HASH_ITER(hh, g->sessions, s, tmp) {
         struct link *link = s->link;
         session_free(s);

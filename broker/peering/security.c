@@ -7,6 +7,7 @@
 
 #include "base/counters.h"
 #include "base/log.h"
+#include "wire/local.h"
 
 enum { DAY_S = 86400 };
 
@@ -169,12 +170,17 @@ static bool allows(const struct identity *certificate, const Mr__Identity *who) 
 
 bool security_vouches(struct link *link, const Mr__Identity *who) {
     const struct identity *certificate = link_identity(link);
+    const char *given = link_role(link), *claimed = who ? who->role : "";
+    if (given && (!given[0] || strcmp(given, claimed) != 0)) {
+        link_refuse(link, ERR_DENIED, "the process claims the role '%.20s', but the supervisor gave it %s",
+                    claimed, given[0] ? given : "none");
+        return false;
+    }
     if (!certificate || allows(certificate, who))
         return true;
     link_refuse(
         link, ERR_UNTRUSTED,
         "the certificate of node %.40s (%s) of cluster %.40s is not valid for the %.20s of node %.40s",
-        certificate->node, certificate->role, certificate->cluster, who ? who->role : "",
-        who ? who->node : "");
+        certificate->node, certificate->role, certificate->cluster, claimed, who ? who->node : "");
     return false;
 }

@@ -54,8 +54,8 @@ const struct link_security *security_of_clients(const struct security *s);
 /* Call this regularly: it updates the counter of the remaining time, and warns before certificates expire. */
 void security_remind(struct security *s);
 
-/* Check the peer's HELLO or WELCOME against its certificate. False: they contradict, and the link was
- * refused. Without TLS there is no certificate: true. */
+/* Check the peer's HELLO or WELCOME against its certificate, or on a local socket against its role. False:
+ * they contradict, and the link was refused. TCP without TLS has neither: true. */
 bool security_vouches(struct link *link, const Mr__Identity *who);
 
 #endif

@@ -14,6 +14,7 @@
 #include "base/xalloc.h"
 #include "shard/process.h"
 #include "wire/hello.h"
+#include "wire/local.h"
 #include "wire/refusal.h"
 
 enum { IPC_MODE = 0600 };
@@ -79,7 +80,10 @@ void links_remove(struct process_link *l) {
 static bool role_fits(struct process_link *l, const Mr__Identity *who) {
     bool own_node = strcmp(who->node, l->process->config->node) == 0;
     bool gateway = strcmp(who->role, "gateway") == 0, controller = strcmp(who->role, "controller") == 0;
-    if ((gateway || controller) && own_node && !l->local)
+    bool belongs_here = (gateway || controller) && own_node;
+    if (!belongs_here && link_role(l->shard.link))
+        link_refuse(l->shard.link, ERR_DENIED, "this socket accepts only the node's gateways and controller");
+    else if (belongs_here && !l->local)
         link_refuse(l->shard.link, ERR_DENIED,
                     "the %s of node %s is accepted over the node's own socket only", who->role, who->node);
     else if (!gateway && !controller && (strcmp(who->role, "shard") != 0 || !who->member))

@@ -22,6 +22,8 @@
 #include "supervisor/control.h"
 #include "supervisor/keys.h"
 #include "supervisor/ports.h"
+#include "supervisor/roles.h"
+#include "supervisor/sandbox.h"
 
 enum {
     CHILD_HELLO_WAIT_MS = 10000,
@@ -121,6 +123,7 @@ static void open_segments(struct child *c) {
     c->board = map(CONTROL_FD_BOARD, sizeof *c->board, PROT_READ);
     if (!c->segment || !c->board)
         refuse("cannot map the shared memory");
+    close(CONTROL_FD_BOARD); /* /proc/self/fd could open it again, for writing */
     c->block = process_block_of(c->segment);
     snprintf(c->block->version, sizeof c->block->version, "%s", mailroom_release);
     c->block->level = mailroom_level;
@@ -170,6 +173,7 @@ struct child *child_open(const char *role, unsigned index) {
     receive_hello(c, role, index);
     open_segments(c);
     open_config(c);
+    roles_open(c->board, c->config.run);
     if (fcntl(CONTROL_FD_KEYS, F_GETFD) >= 0) { /* with TLS */
         if (!load_keys(c, CONTROL_FD_KEYS))
             refuse("the supervisor passed damaged keys");
@@ -306,6 +310,7 @@ void child_ready(struct child *child) {
     struct control_message m = {0};
     CHECK(!child->ready);
     child->ready = true;
+    sandbox_forbid_listening();
     child_beat(child);
     send_to_supervisor(&m, CONTROL_READY, 0);
 }

@@ -15,7 +15,7 @@ bool control_pair(int ends[2]) {
 
 union descriptor_space {
     struct cmsghdr align;
-    char bytes[CMSG_SPACE(sizeof(int))];
+    char bytes[CMSG_SPACE(sizeof(struct ucred)) + CMSG_SPACE(sizeof(int))];
 };
 
 static enum control_result result_of_errno(void) {
@@ -32,7 +32,7 @@ enum control_result control_send(int fd, struct control_message *m, enum control
     struct msghdr h = {.msg_iov = &iov, .msg_iovlen = 1};
     if (attached >= 0) {
         h.msg_control = space.bytes;
-        h.msg_controllen = sizeof space.bytes;
+        h.msg_controllen = CMSG_SPACE(sizeof attached);
         struct cmsghdr *c = CMSG_FIRSTHDR(&h);
         c->cmsg_level = SOL_SOCKET;
         c->cmsg_type = SCM_RIGHTS;
@@ -42,7 +42,27 @@ enum control_result control_send(int fd, struct control_message *m, enum control
     return sendmsg(fd, &h, MSG_NOSIGNAL | MSG_DONTWAIT) < 0 ? result_of_errno() : CONTROL_DONE;
 }
 
+/* Of several descriptors, only the last one stays open. */
+static void read_attachments(struct msghdr *h, int *attached, pid_t *sender) {
+    struct ucred from = {0};
+    *attached = -1;
+    for (struct cmsghdr *c = CMSG_FIRSTHDR(h); c; c = CMSG_NXTHDR(h, c)) {
+        if (c->cmsg_type == SCM_CREDENTIALS)
+            memcpy(&from, CMSG_DATA(c), sizeof from);
+        for (size_t at = 0; c->cmsg_type == SCM_RIGHTS && CMSG_LEN(at) < c->cmsg_len; at += sizeof(int)) {
+            if (*attached >= 0)
+                close(*attached);
+            memcpy(attached, CMSG_DATA(c) + at, sizeof(int));
+        }
+    }
+    *sender = from.pid;
+}
+
 enum control_result control_receive(int fd, struct control_message *m, int *attached) {
+    return control_receive_from(fd, m, attached, &(pid_t){0});
+}
+
+enum control_result control_receive_from(int fd, struct control_message *m, int *attached, pid_t *sender) {
     for (;;) {
         memset(m, 0, sizeof *m);
         struct iovec iov = {m, sizeof *m};
@@ -56,11 +76,7 @@ enum control_result control_receive(int fd, struct control_message *m, int *atta
             continue;
         if (n <= 0)
             return n < 0 ? result_of_errno() : CONTROL_GONE;
-        struct cmsghdr *c = CMSG_FIRSTHDR(&h);
-        *attached = -1;
-        if (c && c->cmsg_level == SOL_SOCKET && c->cmsg_type == SCM_RIGHTS &&
-            c->cmsg_len == CMSG_LEN(sizeof *attached))
-            memcpy(attached, CMSG_DATA(c), sizeof *attached);
+        read_attachments(&h, attached, sender);
         if (n >= HEAD_BYTES)
             return CONTROL_DONE;
         if (*attached >= 0)

@@ -126,5 +126,7 @@ enum control_result control_send(int fd, struct control_message *m, enum control
 /* Receive a packet. *attached: a descriptor that the caller has to close, or -1. Invalid packets are
  * skipped. */
 enum control_result control_receive(int fd, struct control_message *m, int *attached);
+/* The same for a socket with SO_PASSCRED. *sender: 0 for a process outside of this pid namespace. */
+enum control_result control_receive_from(int fd, struct control_message *m, int *attached, pid_t *sender);
 
 #endif

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Orders from the same machine: `mailroomd --reload` and `--upgrade`. The mode of the socket admits only the
- * node's account and root. It takes no other request, so it gives no right on the cluster.
+ * node's account and root, and the node's own processes are refused. It takes no other request, so it gives no
+ * right on the cluster.
  *
  * An order is one datagram, with a socket for the reply, so the supervisor waits for nobody. The reply brings
  * the board, on which the sender follows the progress across the supervisor's exec.
@@ -38,7 +39,8 @@ void local_open(struct supervisor *s) {
     unlink(a.sun_path);
     s->local = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     mode_t before = umask(LOCAL_UMASK);
-    if (s->local < 0 || bind(s->local, (struct sockaddr *)&a, sizeof a) != 0)
+    if (s->local < 0 || setsockopt(s->local, SOL_SOCKET, SO_PASSCRED, &(int){1}, sizeof(int)) != 0 ||
+        bind(s->local, (struct sockaddr *)&a, sizeof a) != 0)
         log_warn("%s: %s; 'mailroomd --reload' will not work", a.sun_path, strerror(errno));
     umask(before);
 }
@@ -46,9 +48,13 @@ void local_open(struct supervisor *s) {
 void local_serve(struct supervisor *s) {
     struct control_message m;
     int reply = -1;
-    if (control_receive(s->local, &m, &reply) != CONTROL_DONE || reply < 0)
+    pid_t sender;
+    if (control_receive_from(s->local, &m, &reply, &sender) != CONTROL_DONE || reply < 0)
         return;
-    if (m.kind == CONTROL_ORDER) {
+    if (sender && supervisor_has_child(s, sender)) {
+        log_event(LOG_WARN, EVENT_CONNECTION_REFUSED, "supervisor",
+                  "refused an order from pid %d: it is a process of this node", sender);
+    } else if (m.kind == CONTROL_ORDER) {
         struct control_message answer = {.ordered = upgrade_order(s, &m.order)};
         int board = spawn_read_only(s->board_fd);
         control_send(reply, &answer, CONTROL_ORDERED, sizeof answer.ordered, board);

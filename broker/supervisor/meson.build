@@ -17,6 +17,7 @@ supervisor = declare_dependency(
     'renew.c',
     'report.c',
     'ring.c',
+    'roles.c',
     'sandbox.c',
     'shared_port.c',
     'spawn.c',

@@ -45,6 +45,14 @@ void report_processes(struct supervisor *s) {
     board_written(s->board);
 }
 
+void report_ended(struct supervisor *s, pid_t pid) {
+    struct board_view *b = board_write(s->board);
+    for (unsigned i = 0; i < b->processes_count; i++)
+        if (b->processes[i].pid == pid)
+            b->processes[i].pid = 0;
+    board_written(s->board);
+}
+
 /* ---- events ---- */
 
 void report_event(struct supervisor *s, const struct event_bytes *event, size_t size) {

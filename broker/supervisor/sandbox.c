@@ -60,7 +60,7 @@ static const unsigned calls[] = {
     __NR_sigaltstack, __NR_restart_syscall, __NR_exit, __NR_exit_group,
     /* the rest */
     __NR_clock_gettime, __NR_clock_getres, __NR_clock_nanosleep, __NR_nanosleep, __NR_gettimeofday,
-    __NR_getrandom, __NR_getrusage, __NR_sysinfo, __NR_uname, __NR_prctl};
+    __NR_getrandom, __NR_getrusage, __NR_sysinfo, __NR_uname, __NR_prctl, __NR_seccomp};
 
 /* Only for a process that opens files. */
 static const unsigned file_calls[] = {__NR_openat,       __NR_readlinkat, __NR_getdents64,
@@ -115,6 +115,8 @@ static void add_calls(struct filter *f, const unsigned *list, size_t count) {
         ADD(f, IF_EQUAL(list[i], 0, 1), ALLOW);
 }
 
+static bool filtered;
+
 static bool restrict_calls(const struct sandbox_rights *r) {
     struct filter f = {.size = 0};
     const uint32_t self = (uint32_t)getpid(), datagrams = r->looks_up ? SOCK_DGRAM : SOCK_STREAM;
@@ -125,6 +127,9 @@ static bool restrict_calls(const struct sandbox_rights *r) {
         {__NR_tgkill, 0, ALL_BITS, {self, self, self}},
         {__NR_fcntl, 1, ~(uint32_t)FCNTL_HARMLESS, {0, 0, 0}},
         {__NR_clone, 0, CLONE_THREAD, {CLONE_THREAD, CLONE_THREAD, CLONE_THREAD}},
+        /* Landlock does not cover shared memory, which /proc/self/fd opens again */
+        {__NR_openat, 2, r->writes[0] ? 0 : O_ACCMODE, {O_RDONLY, O_RDONLY, O_RDONLY}},
+        {__NR_seccomp, 1, ~(uint32_t)SECCOMP_FILTER_FLAG_TSYNC, {0, 0, 0}},
         {__NR_prctl, 0, ALL_BITS, {PR_SET_NAME, PR_SET_NAME, PR_SET_NAME}}};
     ADD(&f, LOAD(arch), IF_EQUAL(SANDBOX_ARCHITECTURE, 1, 0), REFUSE(ENOSYS));
     /* The value is in the lower half of the argument, because the kernel ignores the rest of an int. */
@@ -142,12 +147,26 @@ static bool restrict_calls(const struct sandbox_rights *r) {
         ADD(&f, IF_EQUAL(__NR_sendmmsg, 0, 1), ALLOW);
     ADD(&f, REFUSE(ENOSYS)); /* the C library then tries an older call, such as clone for clone3 */
     const struct sock_fprog program = {f.size, f.steps};
-    if (prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) == 0)
-        return true;
-    log_warn("the sandbox cannot restrict system calls: %s", strerror(errno));
-    return false;
+    filtered = prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) == 0;
+    if (!filtered)
+        log_warn("the sandbox cannot restrict system calls: %s", strerror(errno));
+    return filtered;
+}
+
+void sandbox_forbid_listening(void) {
+    struct filter f = {.size = 0};
+    ADD(&f, LOAD(nr), IF_EQUAL(__NR_bind, 2, 0), IF_EQUAL(__NR_listen, 1, 0), IF_EQUAL(__NR_seccomp, 0, 1),
+        REFUSE(EPERM), ALLOW);
+    const struct sock_fprog program = {f.size, f.steps};
+    if (!filtered || syscall(__NR_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_TSYNC, &program) == 0)
+        return;
+    log_warn("the sandbox cannot forbid further ports: %s", strerror(errno));
+    counters_set(COUNTER_sandboxed, 0);
 }
 #else
+void sandbox_forbid_listening(void) {
+}
+
 static bool restrict_calls(const struct sandbox_rights *rights) {
     log_warn("the sandbox cannot restrict system calls on this architecture");
     return false;
@@ -201,6 +220,8 @@ static bool restrict_files(const struct sandbox_rights *r) {
         except(rules, r->reads[i], reads);
     for (size_t i = 0; rules >= 0 && i < SANDBOX_PATHS_MAX && r->writes[i]; i++)
         except(rules, r->writes[i], all.handled_access_fs & ~LANDLOCK_ACCESS_FS_EXECUTE);
+    if (rules >= 0 && r->listens_in)
+        except(rules, r->listens_in, LANDLOCK_ACCESS_FS_MAKE_SOCK);
     if (rules >= 0 && r->looks_up)
         except_names(rules, reads);
     bool done = rules >= 0 && syscall(__NR_landlock_restrict_self, rules, 0) == 0;

@@ -23,6 +23,7 @@ enum { SANDBOX_PATHS_MAX = 4 };
 struct sandbox_rights {
     const char *reads[SANDBOX_PATHS_MAX];
     const char *writes[SANDBOX_PATHS_MAX]; /* folders only */
+    const char *listens_in;                /* a folder in which it may only create sockets */
     bool looks_up;                         /* resolves host names, which reads /etc and asks DNS servers */
 };
 
@@ -30,5 +31,8 @@ struct sandbox_rights {
  * the kernel does not support are skipped with a warning. The metric `sandboxed` is 1 if nothing was
  * skipped. */
 void sandbox_enter(const struct sandbox_rights *rights);
+/* From now on, no thread of a sandboxed process can listen on a further port or path, where it could take the
+ * place of another process. */
+void sandbox_forbid_listening(void);
 
 #endif

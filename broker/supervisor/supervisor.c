@@ -27,6 +27,7 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 #include "supervisor/notify.h"
+#include "supervisor/roles.h"
 #include "supervisor/spawn.h"
 
 enum { SUPERVISOR_TICKS_PER_WATCHDOG = 4, SUPERVISOR_EXIT_FAILED = 1 };
@@ -48,12 +49,6 @@ usec_t supervisor_wall(void) {
 
 static const struct child_spec *spec_of(const struct supervisor *s, unsigned i) {
     return &s->o->children[i];
-}
-
-static void child_path(const struct supervisor *s, const struct child_spec *spec, uint32_t instance, char *out,
-                       size_t size) {
-    snprintf(out, size, "%.*s/%s-%u.%u.sock", CONFIG_IPC_PATH_BYTES_MAX - CONFIG_IPC_NAME_BYTES_MAX,
-             s->o->config->run, spec->role, spec->index, instance);
 }
 
 /* ---- messages to children ---- */
@@ -81,7 +76,7 @@ static bool send_peer(struct supervisor *s, struct process *to, unsigned peer, e
     m.peer.index = spec_of(s, peer)->index;
     m.peer.instance = instance;
     m.peer.pid = kind == CONTROL_PEER_UP ? p->pid : 0;
-    child_path(s, spec_of(s, peer), instance, m.peer.path, sizeof m.peer.path);
+    roles_path(s->o->config->run, m.peer.role, m.peer.index, instance, m.peer.path);
     int attached = kind == CONTROL_PEER_UP ? spawn_read_only(p->segment_fd) : -1;
     bool sent = send_to(to, &m, kind, sizeof m.peer, attached);
     if (attached >= 0)
@@ -178,7 +173,7 @@ static void send_hello(struct supervisor *s, unsigned i, uint32_t instance) {
     h->index = spec_of(s, i)->index;
     snprintf(h->role, sizeof h->role, "%s", spec_of(s, i)->role);
     snprintf(h->file, sizeof h->file, "%s", s->o->file);
-    child_path(s, spec_of(s, i), instance, h->path, sizeof h->path);
+    roles_path(s->o->config->run, h->role, h->index, instance, h->path);
     for (unsigned n = 0; n < TREE_CRASHES_MAX; n++) {
         const struct crash_note *note = &s->tree.children[i].crashes[n];
         h->crashes[n] = (struct control_crash){.partition = note->partition, .count = note->count};
@@ -260,7 +255,7 @@ static void bury(struct supervisor *s, const struct child_spec *spec, struct pro
         memcpy(s->upgrade.last_words, d.last_words, sizeof d.last_words);
     }
     report_death(s, &d, expected);
-    child_path(s, spec, o->instance, path, sizeof path);
+    roles_path(s->o->config->run, spec->role, spec->index, o->instance, path);
     unlink(path);
     if (p->control >= 0)
         close(p->control);
@@ -271,14 +266,16 @@ static void bury(struct supervisor *s, const struct child_spec *spec, struct pro
     *p = (struct process){.control = -1, .segment_fd = -1};
 }
 
-static bool has_ended(const struct process *p, struct child_exit *out) {
+static bool has_ended(struct supervisor *s, const struct process *p, struct child_exit *out) {
     siginfo_t info = {0};
     if (!p->pid)
         return false;
-    if (waitid(P_PID, (id_t)p->pid, &info, WEXITED | WNOHANG) != 0)
+    if (waitid(P_PID, (id_t)p->pid, &info, WEXITED | WNOHANG | WNOWAIT) != 0)
         CHECK(errno == EINTR);
     if (info.si_pid == 0)
         return false;
+    report_ended(s, p->pid); /* while no other process can have the pid */
+    waitpid(p->pid, NULL, WNOHANG);
     *out = (struct child_exit){.signalled = info.si_code != CLD_EXITED, .code = info.si_status};
     out->partition = __atomic_load_n(&process_block_of(p->segment)->working_on, __ATOMIC_RELAXED);
     return true;
@@ -286,7 +283,7 @@ static bool has_ended(const struct process *p, struct child_exit *out) {
 
 static void reap(struct supervisor *s, unsigned i) {
     struct child_exit exit;
-    if (!has_ended(&s->processes[i], &exit))
+    if (!has_ended(s, &s->processes[i], &exit))
         return;
     read_messages(s, i, true); /* that it sent before it died */
     tree_exited(&s->tree, i, &exit, supervisor_now());
@@ -322,14 +319,14 @@ static void reap_outgoing(struct supervisor *s) {
         struct obituary o = {.cause = DEATH_REQUESTED, .instance = f->instance};
         if (f->process.pid && supervisor_now() > f->deadline)
             kill(f->process.pid, SIGKILL);
-        if (!has_ended(&f->process, &o.exit))
+        if (!has_ended(s, &f->process, &o.exit))
             continue;
         o.uptime = supervisor_now() - f->started;
         bury(s, f->spec, &f->process, &o);
     }
 }
 
-static bool is_own_child(const struct supervisor *s, pid_t pid) {
+bool supervisor_has_child(const struct supervisor *s, pid_t pid) {
     bool own = pid == s->renewal.checker || pid == s->upgrade.checker;
     for (unsigned i = 0; i < s->o->children_count; i++)
         own |= pid == s->processes[i].pid;
@@ -342,7 +339,7 @@ static bool is_own_child(const struct supervisor *s, pid_t pid) {
 static void reap_orphans(const struct supervisor *s) {
     for (siginfo_t info = {0}; getpid() == 1; info.si_pid = 0) {
         if (waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) != 0 || !info.si_pid ||
-            is_own_child(s, info.si_pid))
+            supervisor_has_child(s, info.si_pid))
             return;
         waitpid(info.si_pid, NULL, WNOHANG);
     }
@@ -398,7 +395,7 @@ static void do_effects(struct supervisor *s) {
         do_effect(s, &e);
         any = true;
     }
-    if (any)
+    if (any) /* before sync_peers: a child that knows its peers must have its role (roles.h) */
         report_processes(s);
     if (s->tree.phase != TREE_RUNNING)
         old_close_listeners(s);

@@ -102,6 +102,7 @@ usec_t supervisor_now(void);
 usec_t supervisor_wall(void); /* since 1970 */
 /* Child i does everything that its predecessor did (child_settled). */
 bool supervisor_settled(const struct supervisor *s, unsigned i);
+bool supervisor_has_child(const struct supervisor *s, pid_t pid); /* pid: not 0 */
 /* The text in a sealed memfd; -1: see errno. */
 int supervisor_config(const void *text, size_t size);
 
@@ -147,6 +148,7 @@ void report_close(struct supervisor *s);
 void report_turn(struct supervisor *s); /* once per turn */
 /* Write the states of all children to the board. */
 void report_processes(struct supervisor *s);
+void report_ended(struct supervisor *s, pid_t pid); /* erases the pid from the board */
 /* Add an event that event_pack has created. */
 void report_event(struct supervisor *s, const struct event_bytes *event, size_t size);
 /* expected: it stopped because it was asked to. */

@@ -9,8 +9,10 @@
  * and the first rounds give up on a silent address soon.
  *
  * While its session is with a named address, the client tries the configured ones in turn, with growing
- * pauses. Otherwise, all clients of a cluster would gather on the node that has been running longest. In
- * the same way, a proxy tries again until the kernel connects it to the gateway that it prefers.
+ * pauses. Otherwise, all clients of a cluster would gather on the node that has been running longest.
+ *
+ * A proxy tries a gateway's local socket in place of its configured address. It uses that address only if the
+ * socket is missing, as with a gateway of release 0.3.0, and keeps trying the socket of its preferred gateway.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -180,7 +182,8 @@ static void return_later(mr_client *c, usec_t now) {
 
 bool connector_returns(mr_client *c, usec_t now) {
     struct connector *k = &c->connector;
-    bool home = k->worked < k->configured && connector_prefers(k, k->gateway, k->gateways);
+    bool home = local_node ? k->worked_locally && connector_prefers(k, k->gateway, k->gateways)
+                           : k->worked < k->configured;
     if (k->returning || home || c->stopping)
         return k->returning;
     if (!k->return_at) {
@@ -197,9 +200,15 @@ bool connector_returns(mr_client *c, usec_t now) {
     return true;
 }
 
+/* The session is with the proxy's own node already, so only a local socket would be better. */
+static bool seeks_socket(const struct connector *k) {
+    return k->returning && k->worked < k->configured;
+}
+
 void connector_failed(mr_client *c, usec_t now) {
     struct connector *k = &c->connector;
-    if (k->begun && resolver_has_next(k->servers[k->at].resolver))
+    bool port_is_no_better = k->local >= LOCAL_CONNECTED || seeks_socket(k);
+    if (k->begun && !port_is_no_better && resolver_has_next(k->servers[k->at].resolver))
         return; /* another address of the same name */
     if (k->returning) {
         return_later(c, now);
@@ -222,6 +231,7 @@ void connector_opened(struct connector *k) {
     k->tried = 0;
     k->begun = false;
     k->worked = k->at;
+    k->worked_locally = k->local == LOCAL_CHALLENGED;
     k->returning = false;
     k->return_at = k->return_backoff = 0;
     k->handshake = clock_now() - k->dialled_at;
@@ -271,6 +281,14 @@ static void connector_begin(mr_client *c, usec_t now) {
         k->patience = LINK_DIAL_USEC_DEFAULT;
 }
 
+static bool choose_socket(mr_client *c) {
+    struct connector *k = &c->connector;
+    if (!local_node || k->at >= k->configured)
+        return false;
+    unsigned choice = k->seat ? k->seat - 1 : (unsigned)loop_random(c->loop, UINT32_MAX);
+    return local_node->gateway_url(choice, k->local_url, sizeof k->local_url);
+}
+
 const char *connector_next(mr_client *c, usec_t now) {
     struct connector *k = &c->connector;
     if (k->at == SIZE_MAX)
@@ -279,12 +297,18 @@ const char *connector_next(mr_client *c, usec_t now) {
         client_wake(c, k->dial_at);
         return NULL;
     }
-    if (!k->begun)
+    k->local = LOCAL_NOT_TRIED;
+    if (!k->begun) {
         connector_begin(c, now);
+        if (choose_socket(c)) {
+            k->local = LOCAL_DIALLED;
+            return k->local_url;
+        }
+    }
     const struct connector_server *server = &k->servers[k->at];
     if (resolver_waits(server->resolver))
         return NULL;
-    const char *url = resolver_next(server->resolver);
+    const char *url = seeks_socket(k) ? NULL : resolver_next(server->resolver);
     if (url) {
         k->dialled_at = now;
         return url;

@@ -3,6 +3,7 @@
 #ifndef MAILROOM_CLIENT_CONNECT_H
 #define MAILROOM_CLIENT_CONNECT_H
 
+#include "wire/local.h"
 #include "wire/resolver.h"
 
 enum { ADDRESS_BYTES_MAX = 300 };
@@ -11,6 +12,9 @@ struct connector_server {
     char *address;
     struct resolver *resolver; /* NULL: not tried yet */
 };
+
+/* The progress of a try at a gateway's local socket. */
+enum local_try { LOCAL_NOT_TRIED, LOCAL_DIALLED, LOCAL_CONNECTED, LOCAL_CHALLENGED };
 
 struct connector {
     bool stays_home;                  /* see proxy_stay_home */
@@ -30,6 +34,9 @@ struct connector {
     unsigned seat;              /* proxy_prefer_gateway + 1; 0: any gateway of a node is as good as another */
     unsigned gateway, gateways; /* of the session: its index, and their number on its node */
     usec_t patience;            /* for the dial of the current address */
+    enum local_try local;
+    bool worked_locally; /* the session uses a local socket */
+    char local_url[ADDRESS_BYTES_MAX];
 };
 
 static inline bool connector_prefers(const struct connector *k, unsigned gateway, unsigned gateways) {

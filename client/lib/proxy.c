@@ -36,6 +36,10 @@ void proxy_set_token(uint64_t token) {
     session_token = token;
 }
 
+void proxy_set_node(const struct local_node *node) {
+    local_node = node;
+}
+
 int proxy_peek(mr_client *client, const char *mailbox, const char *subscription, struct proxy_place from,
                uint32_t count, uint32_t payload_bytes, int64_t timeout_ms, const mr_peeked_list **list,
                mr_error *error) {

@@ -31,6 +31,10 @@ MR_API int proxy_publish(mr_client *client, struct proxy_account *account, const
 /* Before the first client is opened: with this token, the node's gateways know the sessions of this process
  * as their node's own (mr_connection.internal). */
 MR_API void proxy_set_token(uint64_t token);
+/* Likewise, for the library's own copy of wire/local.h. Clients then prefer the local sockets of the node's
+ * gateways to their configured address. */
+struct local_node;
+MR_API void proxy_set_node(const struct local_node *node);
 
 /* A place among the messages of a mailbox. Scheduled ones are ordered by due time, offset and partition; the
  * others by partition and offset. */

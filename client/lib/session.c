@@ -88,10 +88,8 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
     }
     struct connector *k = &c->connector;
     unsigned gateway = m->identity ? m->identity->index : 0;
-    bool no_better = k->worked < k->configured && !connector_prefers(k, gateway, m->gateways);
+    bool no_better = k->worked_locally && !connector_prefers(k, gateway, m->gateways);
     if (k->returning && (!m->sound || no_better || calls_unrepeatable(c))) {
-        if (m->sound && no_better) /* a matter of luck */
-            k->return_backoff = 0;
         link_close(link, ERR_CLOSED, "the client stays with its node for now");
         return;
     }
@@ -137,7 +135,8 @@ void session_fail_all(mr_client *c, int code, const char *text) {
  * the file again. */
 static void session_denied(struct session *s, int code, const char *text) {
     mr_client *c = s->client;
-    if (s == c->next && c->connector.returning)
+    bool before_challenge = c->connector.local == LOCAL_CONNECTED; /* the gateway has not seen the login */
+    if (s == c->next && (c->connector.returning || before_challenge))
         return;
     bool proxy_away = session_token && s == c->next && c->connector.at >= c->connector.configured;
     if (proxy_away && code == MR_ELOGIN) { /* its own node may still accept the login */
@@ -253,9 +252,22 @@ static void login_continue(struct session *s) {
         link_close(s->link, (enum err)code, error.text);
 }
 
+static void login_begin(struct session *s, struct link *link) {
+    if (s->client->credentials.password)
+        SEND(link, login_ask, .user = s->client->credentials.user);
+    else
+        send_hello(s, link);
+}
+
 static void on_login_terms(void *ctx, struct link *link, const void *header, struct body *body) {
     struct session *s = ctx;
     const Mr__LoginTerms *m = header;
+    if (s->client->connector.local == LOCAL_CONNECTED && m->challenge.len == LOGIN_BINDING_BYTES) {
+        s->client->connector.local = LOCAL_CHALLENGED;
+        login_local_binding(m->challenge.data, s->client->credentials.local_binding);
+        login_begin(s, link);
+        return;
+    }
     if (!s->client->credentials.password || s->state == SESSION_HELLO || s->stretch_since ||
         m->salt.len != PASSWORD_SALT_BYTES) {
         session_refuse(s, "unexpected LOGIN_TERMS");
@@ -306,9 +318,10 @@ static void send_hello(struct session *s, struct link *link) {
     m.token = session_token;
     m.for_remote = k->for_remote;
     m.admitted_before = session_token && s->client->ever_open && !k->expelled;
-    if (k->user[0] && link_binding(link, binding)) {
+    bool local = s->client->connector.local == LOCAL_CHALLENGED;
+    if (k->user[0] && (local || link_binding(link, binding))) {
         login_public(&k->secret, key);
-        login_sign(&k->secret, binding, k->user, signature);
+        login_sign(&k->secret, local ? k->local_binding : binding, k->user, signature);
         login.user = k->user;
         login.key = (ProtobufCBinaryData){sizeof key, key};
         login.signature = (ProtobufCBinaryData){sizeof signature, signature};
@@ -324,10 +337,10 @@ static void on_opened(void *ctx, struct link *link) {
     struct session *s = ctx;
     fork_closes_file(link_descriptor(link));
     client_lock(s->client);
-    if (s->client->credentials.password)
-        SEND(link, login_ask, .user = s->client->credentials.user);
+    if (s->client->connector.local == LOCAL_DIALLED) /* the gateway speaks first */
+        s->client->connector.local = LOCAL_CONNECTED;
     else
-        send_hello(s, link);
+        login_begin(s, link);
     client_unlock(s->client);
 }
 

@@ -5,6 +5,7 @@
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 
 #include "base/check.h"
 #include "base/xalloc.h"
@@ -111,6 +112,15 @@ static bool verify(const uint8_t *key, struct signed_text t, const uint8_t *sign
 
 static struct signed_text login_text(const uint8_t *binding, const char *user) {
     return signed_text("mailroom login 1", binding, LOGIN_BINDING_BYTES, user, strlen(user));
+}
+
+void login_challenge(uint8_t out[LOGIN_BINDING_BYTES]) {
+    CHECK(getrandom(out, LOGIN_BINDING_BYTES, 0) == LOGIN_BINDING_BYTES);
+}
+
+void login_local_binding(const uint8_t challenge[LOGIN_BINDING_BYTES], uint8_t out[LOGIN_BINDING_BYTES]) {
+    static const unsigned char use[] = "mailroom local login";
+    CHECK(crypto_generichash(out, LOGIN_BINDING_BYTES, challenge, LOGIN_BINDING_BYTES, use, sizeof use) == 0);
 }
 
 void login_sign(const struct login_secret *secret, const uint8_t binding[LOGIN_BINDING_BYTES],

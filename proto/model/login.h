@@ -32,7 +32,12 @@ void login_public(const struct login_secret *secret, uint8_t key[USER_KEY_BYTES]
 bool login_key_parse(const char *text, uint8_t key[USER_KEY_BYTES]);
 void login_key_text(const uint8_t key[USER_KEY_BYTES], char out[LOGIN_TEXT_BYTES]);
 
-/* A login is valid on one connection only: `binding` is tls_binding(). */
+/* On a local socket, the gateway's random challenge stands for the connection. No challenge gives the binding of
+ * a TLS connection, so a gateway cannot pass the login on to another node. */
+void login_challenge(uint8_t out[LOGIN_BINDING_BYTES]);
+void login_local_binding(const uint8_t challenge[LOGIN_BINDING_BYTES], uint8_t out[LOGIN_BINDING_BYTES]);
+
+/* A login is valid on one connection only: `binding` is tls_binding() or login_local_binding(). */
 void login_sign(const struct login_secret *secret, const uint8_t binding[LOGIN_BINDING_BYTES],
                 const char *user, uint8_t signature[LOGIN_SIGNATURE_BYTES]);
 bool login_verify(const uint8_t key[USER_KEY_BYTES], const uint8_t binding[LOGIN_BINDING_BYTES],

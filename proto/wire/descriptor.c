@@ -9,6 +9,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "wire/local.h"
 #include "wire/loop_private.h"
 
 /* A new descriptor gets the lowest free number, so all below it are open, except those closed since. */
@@ -96,6 +97,8 @@ int descriptor_find(const struct loop *loop, nng_stream *stream, int guess) {
     bool local = ends.there.s_family == NNG_AF_IPC;
     if (local && nng_stream_get_uint64(stream, NNG_OPT_IPC_PEER_PID, &ends.pid) != 0)
         return -1;
+    if (local && local_node) /* nng has just asked this socket for its peer */
+        return local_node->asked_socket();
     int fd = guess && !local ? search(loop, &ends, guess, NEAR_PROBES) : -1;
     return fd >= 0 ? fd : search(loop, &ends, 0, PROBES_MAX);
 }

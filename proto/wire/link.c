@@ -24,9 +24,11 @@
 #include "base/xalloc.h"
 #include "wire/descriptor.h"
 #include "wire/link_private.h"
+#include "wire/local.h"
 #include "wire/turn_meter.h"
 
 static const struct link_handlers no_handlers;
+const struct local_node *local_node;
 
 /* --- creating ------------------------------------------------------------------- */
 
@@ -134,9 +136,24 @@ static void connected(struct link *link, nng_stream *stream) {
         setsockopt(link->rx.watch.fd, SOL_SOCKET, SO_SNDBUF, &(int){LOOP_TURN_BYTES_MAX / 4}, sizeof(int));
 }
 
+/* False: this is no local socket of a node. *pid is 0 for a process that the kernel cannot name. */
+static bool local_peer(const struct link *link, nng_sockaddr *address, pid_t *pid) {
+    uint64_t number = 0;
+    if (!local_node || nng_stream_get_addr(link->stream, NNG_OPT_LOCADDR, address) != 0 ||
+        address->s_family != NNG_AF_IPC)
+        return false;
+    nng_stream_get_uint64(link->stream, NNG_OPT_IPC_PEER_PID, &number);
+    *pid = (pid_t)number;
+    return true;
+}
+
 struct link *link_adopt(struct loop *loop, nng_stream *stream, const struct link_options *options) {
     struct link *link = link_make(loop, options);
+    nng_sockaddr address;
+    pid_t pid;
     connected(link, stream);
+    if (local_peer(link, &address, &pid))
+        link->role = local_node->role_of(pid);
     if (link->options.security) {
         link->state = LINK_SECURING;
         link->rx.cipher = xmalloc(RX_IDLE_BYTES);
@@ -199,8 +216,14 @@ static bool connected_to_itself(const struct link *link) {
 }
 
 void link_connected(struct link *link) {
+    nng_sockaddr address; /* nng gives the dialled path for both ends */
+    pid_t pid;
     dialer_drop(link);
     connected(link, link->stream);
+    if (local_peer(link, &address, &pid) && !local_node->may_listen(pid, address.s_ipc.sa_path)) {
+        link_die(link, LINK_END_FAILED, ERR_CLOSED, "another process listens on this socket");
+        return;
+    }
     if (connected_to_itself(link)) {
         /* A normal close would block the port for a minute (TIME_WAIT) for the process that should listen
          * there. Disconnecting resets the connection instead. */
@@ -458,6 +481,10 @@ bool link_is_open(const struct link *link) {
 
 const struct identity *link_identity(const struct link *link) {
     return link->tls ? tls_peer(link->tls) : NULL;
+}
+
+const char *link_role(const struct link *link) {
+    return link->role;
 }
 
 bool link_binding(const struct link *link, uint8_t out[32]) {

@@ -113,6 +113,7 @@ struct link {
     enum link_cause end_cause; /* 0 = none yet */
     struct err_detail end;
     char peer[LINK_PEER_BYTES];
+    const char *role; /* link_role */
 };
 
 /* link.c */

@@ -20,6 +20,7 @@
 #include "watch.h"
 #include "wire/frames.h"
 #include "wire/listener.h"
+#include "wire/local.h"
 #include "wire/loop_private.h"
 #include "wire/timers.h"
 
@@ -153,6 +154,10 @@ bool link_is_open(const struct link *link) {
     return link->state == LINK_OPEN;
 }
 const struct identity *link_identity(const struct link *link) {
+    (void)link;
+    return NULL;
+}
+const char *link_role(const struct link *link) {
     (void)link;
     return NULL;
 }
