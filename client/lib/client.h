@@ -257,6 +257,7 @@ struct mailbox {
     uint32_t batches;    /* in client.batches */
     struct batch *fresh; /* see batch.fresh; oldest first */
     uint32_t fresh_count;
+    bool may_follow; /* small batches have waited long enough for the receipts of the fresh ones */
     uint32_t resend;        /* batches to be resent */
     uint32_t stalled;       /* partitions */
     size_t unreceipted;     /* its part of client.unreceipted */

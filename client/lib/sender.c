@@ -4,8 +4,8 @@
  *
  * The first batch of a lane gets its partition, sequence and `after`, is sent, and gets a receipt.
  * Meanwhile, the next one is filled. With n batches in flight, it is sent when it has n *
- * SENDER_STEP_BYTES (at most SENDER_GOOD_BYTES); with none, at once. So batching adds no delay when
- * idle, and gives large batches under load.
+ * SENDER_STEP_BYTES (at most SENDER_GOOD_BYTES), or n * SENDER_STEP_USEC after the previous one; with none,
+ * at once. So batching adds no delay when idle, costs no round trip, and gives large batches under load.
  *
  * If a leader did not accept a batch, the client resends it unchanged and in order, after a pause that
  * doubles each time. It may change `after` only if the leader has just reported that it did not store
@@ -22,6 +22,7 @@
 
 #define SENDER_STEP_BYTES (16 * KIB)
 #define SENDER_GOOD_BYTES (64 * KIB)
+#define SENDER_STEP_USEC  250
 #define SENDER_FRESH_USEC                                                                                    \
     (200 * USEC_MS) /* after that time without a reply, other partitions are preferred */
 #define SENDER_PAUSE_MIN_USEC (2 * USEC_MS)
@@ -51,6 +52,11 @@ void lane_remove(struct batch *b) {
         DL_DELETE(b->mailbox->lanes, lane);
 }
 
+/* When a small batch may follow those in flight. A receipt lets the batch go sooner. */
+static usec_t follows_at(const struct mailbox *m) {
+    return m->fresh ? m->fresh->fresh_prev->sent_at + m->fresh_count * SENDER_STEP_USEC : USEC_NEVER;
+}
+
 bool lane_ready(const struct mailbox *m, const struct lane *lane) {
     if (lane->batches && lane->batches->line)
         return false;
@@ -66,7 +72,7 @@ bool lane_ready(const struct mailbox *m, const struct lane *lane) {
         return false;
     size_t least = in_flight * SENDER_STEP_BYTES;
     const struct batch *b = lane->batches;
-    return b->next || b->built.size >= (least < SENDER_GOOD_BYTES ? least : SENDER_GOOD_BYTES);
+    return m->may_follow || b->next || b->built.size >= (least < SENDER_GOOD_BYTES ? least : SENDER_GOOD_BYTES);
 }
 
 void mailbox_dirty(struct mailbox *m) {
@@ -353,16 +359,16 @@ static bool partition_resend(struct partition *p, usec_t now) {
 
 void mailbox_watch_fresh(struct mailbox *m) {
     if (m->fresh && m->lanes)
-        mailbox_wake(m, m->fresh->sent_at + SENDER_FRESH_USEC);
+        mailbox_wake(m, m->may_follow ? m->fresh->sent_at + SENDER_FRESH_USEC : follows_at(m));
 }
 
-static void mailbox_mark_slow(struct mailbox *m, usec_t now) {
+static void mailbox_note_time(struct mailbox *m, usec_t now) {
     while (m->fresh && m->fresh->sent_at + SENDER_FRESH_USEC <= now) {
         m->fresh->partition->slow++;
         batch_unmark_fresh(m->fresh);
         mailbox_dirty(m);
     }
-    mailbox_watch_fresh(m);
+    m->may_follow = follows_at(m) <= now;
 }
 
 static void mailbox_pump(struct mailbox *m, usec_t now) {
@@ -370,7 +376,7 @@ static void mailbox_pump(struct mailbox *m, usec_t now) {
         mailbox_look_up(m);
         return;
     }
-    mailbox_mark_slow(m, now); /* first: route_choose has to know which partitions do not reply */
+    mailbox_note_time(m, now); /* first: route_choose has to know which partitions do not reply */
     bool open = true;
     for (uint32_t i = 0; i < m->partitions_count && m->resend && open; i++) {
         struct partition *p = &m->partitions[i];
@@ -380,6 +386,7 @@ static void mailbox_pump(struct mailbox *m, usec_t now) {
     struct lane *lane, *next;
     DL_FOREACH_SAFE(m->lanes, lane, next)
     open = open && lane_pump(m, lane, now);
+    m->may_follow &= follows_at(m) <= now;
     if (m->state == MAILBOX_STALE)
         mailbox_look_up(m);
     if (!open) /* the session's window is full */
@@ -415,9 +422,10 @@ static bool due(struct mailbox *m, usec_t *at, usec_t now) {
 void mailbox_tick(struct mailbox *m, usec_t now) {
     if (mailbox_expire(m, now))
         return;
-    mailbox_mark_slow(m, now);
+    mailbox_note_time(m, now);
+    mailbox_watch_fresh(m);
     finds_tick(m, now);
-    if (due(m, &m->retry_at, now))
+    if (due(m, &m->retry_at, now) || (m->may_follow && m->lanes))
         mailbox_dirty(m);
     for (uint32_t i = 0; i < m->partitions_count; i++)
         if (due(m, &m->partitions[i].retry_at, now))

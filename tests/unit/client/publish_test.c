@@ -158,18 +158,20 @@ STORY(publish, a_synchronous_publish_returns_a_receipt) {
     cr_assert(f->published[2].head.after == 2 && f->published[2].head.sequence == 3);
 }
 
-STORY(publish, messages_are_combined_while_a_batch_is_in_flight, f->ignore_publishes = true) {
+STORY(publish, small_batches_do_not_wait_for_receipts_until_many_are_in_flight, f->ignore_publishes = true) {
+    enum { IN_FLIGHT_MAX = 16 };
     struct outcomes o = {0};
-    publish_numbered(client, &o, 0, 1, 5000);
-    FAKE_WAIT(f, f->published_count == 1);
-    publish_numbered(client, &o, 1, 500, 5000);
+    for (int i = 0; i < IN_FLIGHT_MAX; i++) {
+        publish_numbered(client, &o, i, 1, 30000);
+        FAKE_WAIT(f, f->published_count == (size_t)i + 1);
+    }
+    publish_numbered(client, &o, IN_FLIGHT_MAX, 500, 30000);
     SCRIPT(f, f->ignore_publishes = false);
-    fake_disconnect(f); /* sends the unconfirmed batch again, then all other messages in one batch */
-    cr_assert(mr_client_flush(client, 5000, NULL) == MR_OK);
-    cr_assert(o.ok == 501 && o.failed == 0);
-    cr_assert(f->published_count == 3, "%zu batches", f->published_count);
-    cr_assert(f->published[2].head.count == 500);
-    expect_in_order(f, 501);
+    fake_disconnect(f); /* sends the unconfirmed batches again, then all other messages in one batch */
+    cr_assert(mr_client_flush(client, 30000, NULL) == MR_OK);
+    cr_assert(o.ok == IN_FLIGHT_MAX + 500 && o.failed == 0);
+    cr_assert(f->published_count == 2 * IN_FLIGHT_MAX + 1, "%zu batches", f->published_count);
+    expect_in_order(f, IN_FLIGHT_MAX + 500);
 }
 
 STORY(publish, under_load_several_batches_are_in_flight, f->ignore_publishes = true) {
@@ -192,7 +194,7 @@ STORY(publish, under_load_several_batches_are_in_flight, f->ignore_publishes = t
 STORY(publish, an_unconfirmed_batch_is_repeated_with_identical_bytes_after_a_disconnect,
       f->ignore_publishes = true) {
     struct outcomes o = {0};
-    publish_numbered(client, &o, 0, 5, 10000);
+    publish_numbered(client, &o, 0, 1, 10000);
     FAKE_WAIT(f, f->published_count == 1);
     fake_disconnect(f);
     FAKE_WAIT(f, f->published_count == 2);
