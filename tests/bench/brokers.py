@@ -69,10 +69,13 @@ class Broker:
     """`ports` has the nodes' ports for each driver of load/. One node of Redis keeps nothing on disk."""
     durability = ''
 
-    def __init__(self, count: int, cleanup: contextlib.ExitStack, shards: int | None = None, tls: bool = False) -> None:
-        """shards and tls are for mailroom."""
+    def __init__(self, count: int, cleanup: contextlib.ExitStack, shards: int | None = None, tls: bool = False,
+                 build: Path | None = None) -> None:
+        """shards and another build are for mailroom, tls also for RabbitMQ's clients."""
         self.place = cleanup.enter_context(harness.Cluster(0, start=False))
-        self.shards, self.tls = shards, tls
+        self.shards, self.tls, self.build = shards, tls, build
+        self.login, self.authority = 'guest:guest', self.place.secure / 'ca.crt'
+        self.peer_ports: list[int] = []  # on which the nodes reach each other
         self.count, self.free, self.version = count, self.place.free_ports(), ''
         self.pids: list[int] = []
         self.ports: dict[str, Sequence[int]] = {}
@@ -116,11 +119,16 @@ class Mailroom(Broker):
 
     def start(self) -> None:
         defaults = {'shards': self.shards, 'limits': None, 'failure': None}
-        self.cluster = self.place.cleanup.enter_context(harness.Cluster(self.count, config=defaults, tls=self.tls))
+        program = str(self.build / 'broker/mailroomd') if self.build else harness.MAILROOMD
+        self.cluster = self.place.cleanup.enter_context(
+            harness.Cluster(self.count, config=defaults, tls=self.tls, program=program))
         nodes = self.cluster.nodes
+        self.peer_ports = [node.cluster_port + i for node in nodes for i in range(1 + len(node.pids('shard')))]
+        if self.tls:
+            self.login, self.authority = f'admin:{self.cluster.admin.secret}', self.cluster.secure / 'ca.crt'
         self.pids = [node.process.pid for node in nodes]
         self.ports = {'native': [node.client_port for node in nodes], 'amqp': [node.amqp_port for node in nodes]}
-        self.version = harness.run([harness.MAILROOMD, '--version']).stdout.split()[1]
+        self.version = harness.run([program, '--version']).stdout.split()[1]
 
 
 class RabbitMQ(Broker):
@@ -129,14 +137,21 @@ class RabbitMQ(Broker):
     def start(self) -> None:
         folder, self.ports['amqp'] = self.place.folder, self.free[:self.count]
         (folder / 'plugins').write_text('[].\n')
-        (folder / 'rabbit.conf').write_text(
+        self.peer_ports = [port + 10 for port in self.ports['amqp']]
+        common = (
             f'log.file.level = warning\ndistribution.listener.interface = {HOST}\n' +
             ''.join(f'cluster_formation.classic_config.nodes.{i} = n{i}@localhost\n' for i in range(self.count)))
         self.spawn(PEERS / 'bin/epmd', '-address', HOST, '-port', self.free[-1])
-        for i, port in enumerate(self.ports['amqp']):
+        if self.tls:
+            self.place.cli(f'certificate create --cluster bench --node n={HOST}', self.place.secure)
+            self.ports['amqp'] = self.free[5:5 + self.count]
+        for i, port in enumerate(self.free[:self.count]):
+            secure = (f'listeners.ssl.1 = {HOST}:{port + 5}\nssl_options.certfile = {self.place.secure}/n/admin.crt\n'
+                      f'ssl_options.keyfile = {self.place.secure}/n/admin.key\n')
+            (folder / f'{i}.conf').write_text(common + (secure if self.tls else ''))
             settings = dict(
                 NODENAME=f'n{i}@localhost', NODE_IP_ADDRESS=HOST, NODE_PORT=port, DIST_PORT=port + 10,
-                MNESIA_BASE=folder, LOG_BASE=folder, CONFIG_FILE=folder / 'rabbit.conf', CONF_ENV_FILE=os.devnull,
+                MNESIA_BASE=folder, LOG_BASE=folder, CONFIG_FILE=folder / f'{i}.conf', CONF_ENV_FILE=os.devnull,
                 ENABLED_PLUGINS_FILE=folder / 'plugins',
                 SERVER_ADDITIONAL_ERL_ARGS='+sbwt none +sbwtdcpu none +sbwtdio none')  # no spinning on shared cores
             self.spawn(PEERS / 'lib/rabbitmq/sbin/rabbitmq-server', PATH=f'{PEERS}/bin:{os.environ["PATH"]}',

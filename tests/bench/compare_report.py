@@ -8,7 +8,7 @@ from html import escape
 
 # part -> workload -> contender -> the figures of each round
 Runs = dict[str, dict[str, dict[str, list[dict[str, float]]]]]
-OVER_AMQP = 'mailroom over AMQP'
+OVER_AMQP, OTHER_BUILD = ' over AMQP', 'other build'
 COLUMNS = {
     'Idle': {'percent': '% of a core, per node', 'wakeups': 'wake-ups a second', 'rss': 'sum of RSS, MB',
              'pss': 'PSS, MB', 'anonymous': 'anonymous, MB'},
@@ -18,6 +18,8 @@ COLUMNS = {
     'Clients that lose their node': {'first': 'server CPU at first, s', 'again': 'again, s', 'growth': 'growth'},
     'Front processes': {'busiest': 'CPU of the busiest, us a message', 'all': 'of all, us'},
     'Neighbours': {'p50': 'median wait, ms', 'longest': 'longest, ms'},
+    'Stalls': {'ms': 'longest wait, ms', 'worst': 'in the worst run', 'disk': 'longest bare sync, ms'},
+    'Storage': {'figure': 'one run'},
 }
 
 
@@ -29,13 +31,18 @@ def number(value: float) -> str:
     return '' if not value else f'{value:,.0f}' if value >= 100 else f'{value:.3g}'
 
 
+def cell(runs: list[dict[str, float]], figure: str) -> str:
+    return number(max(run['ms'] for run in runs) if figure == 'worst' else median(runs, figure))
+
+
 def table(heads: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     return ''.join(f'| {" | ".join(row)} |\n' for row in [heads, ['---'] * len(heads), *rows])
 
 
 def advantage(contenders: dict[str, list[dict[str, float]]], peer: str) -> float:
     """How many times better mailroom is; against RabbitMQ, with the same client if that was run. 0: unknown."""
-    ours = contenders.get(OVER_AMQP if peer == 'RabbitMQ' and OVER_AMQP in contenders else 'mailroom')
+    same_client = peer == 'RabbitMQ' or peer.endswith(OVER_AMQP)
+    ours = (same_client and contenders.get('mailroom' + OVER_AMQP)) or contenders.get('mailroom')
     if not ours or peer not in contenders or peer.startswith('mailroom'):
         return 0
     return median(ours, 'score') / median(contenders[peer], 'score')
@@ -43,16 +50,14 @@ def advantage(contenders: dict[str, list[dict[str, float]]], peer: str) -> float
 
 def part_table(part: str, workloads: dict[str, dict[str, list[dict[str, float]]]]) -> str:
     if part.startswith('Everyday'):
-        return table(['per second', 'mailroom', 'RabbitMQ', 'ratio'],
-                     ([title, *(number(median(row.get(name, []), 'score')) for name in ('mailroom', 'RabbitMQ')),
-                       number(advantage(row, 'RabbitMQ'))] for title, row in workloads.items()))
-    if part == 'Stalls':
-        return table(['longest wait for a receipt, ms', 'median', 'worst'],
-                     ([title, number(median(row['mailroom'], 'ms')), number(max(run['ms'] for run in row['mailroom']))]
-                      for title, row in workloads.items()))
+        names = list(next(iter(workloads.values())))
+        peers = [name for name in names if name != 'mailroom']
+        return table(['per second', *names, *(f'ratio to {peer}' for peer in peers)],
+                     ([title, *(number(median(row.get(name, []), 'score')) for name in names),
+                       *(number(advantage(row, peer)) for peer in peers)] for title, row in workloads.items()))
     columns = COLUMNS[part]
     return table(['workload', 'broker', *columns.values(), 'ratio'],
-                 ([title if i == 0 else '', name, *(number(median(row[name], figure)) for figure in columns),
+                 ([title if i == 0 else '', name, *(cell(row[name], figure) for figure in columns),
                    number(advantage(row, name))] for title, row in workloads.items() for i, name in enumerate(row)))
 
 

@@ -110,6 +110,17 @@ class Network:
         """Between all hosts."""
         self._detour(self.hosts, round_trip_ms / 2000, 1 << 16)
 
+    def delay_ports(self, ports, round_trip_ms):
+        """For programs on the router itself: their TCP connections to these ports of 127.0.0.1."""
+        table = self._detour([], round_trip_ms / 2000, 1 << 16)
+        sh(f'cd /proc/sys/net/ipv4/conf/wan{table}; echo 1 > route_localnet; echo 1 > accept_local\n'
+           f'ip link set wan{table} mtu 65000; ip route add 127.0.0.1 dev wan{table} src 127.0.0.1 table {table}')
+        self._rule('priority 2 table local')
+        sh('ip rule del priority 0')  # no rule can go before that one
+        self.faults.callback(sh, 'ip rule add priority 0 table local')
+        for port, end in itertools.product(ports, ('sport', 'dport')):
+            self._rule(f'priority 1 iif lo ipproto tcp {end} {port} table {table}')
+
     def lose_larger(self, one, size, arriving=False):
         """Drop the packets of more than `size` bytes that it sends, or that hosts send to it, as a wrong MTU does."""
         if arriving:
@@ -118,7 +129,7 @@ class Network:
             self._detour([one.host], 0, size)
 
     def _detour(self, hosts, seconds, size_max, selector=''):
-        """Pass the hosts' packets through a thread, because not every kernel has netem."""
+        """Pass the hosts' packets through a thread, because not every kernel has netem. Returns the routing table."""
         try:
             tun = os.open('/dev/net/tun', os.O_RDWR)
         except OSError as error:
@@ -133,6 +144,7 @@ class Network:
         self.faults.callback(done.set)
         for host in hosts:
             self._rule(f'priority 40000 iif {host.link} {selector} table {table}')
+        return table
 
 
 def _forward(tun, seconds, size_max, done):

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Workloads of ordinary applications over AMQP 0-9-1. Prints operations per second as one JSON object.
-// usage: node everyday.cjs PORT SECONDS [PATTERN]    (needs amqplib)
+// usage: node everyday.cjs URL SECONDS [PATTERN]    (needs amqplib)
 const amqp = require('amqplib');
-const connect = () => amqp.connect(`amqp://127.0.0.1:${process.argv[2]}`, { noDelay: true });
+const connect = () => amqp.connect(process.argv[2], { noDelay: true });
 const body = Buffer.alloc(256, 'x');
 const SECONDS = Number(process.argv[3]);
 const many = (n, f) => Promise.all(Array.from({ length: n }, (_, i) => f(i)));
@@ -54,6 +54,7 @@ async function workers(ch, n, prefetch, backlog) {
 
 const workloads = {
     'one publisher, waits for each confirm': ch => publishers(ch, 1, 1),
+    '4 such publishers, one queue': ch => publishers(ch, 4, 1),
     '50 such publishers, one queue': ch => publishers(ch, 50, 1),
     '50 such publishers, 50 queues': ch => publishers(ch, 50, 50),
     'one worker, prefetch 1': ch => workers(ch, 1, 1, 8000),
@@ -92,6 +93,17 @@ const workloads = {
         const x = (await ch.assertExchange(name(), 'fanout')).exchange;
         for (let i = 0; i < 20; i++) await ch.bindQueue(await queue(ch), x, '');
         return rate(50, () => send(ch, '', x));
+    },
+    '16 KiB to 100 temporary queues, with consumers': async (_, c) => {
+        const ch = await c.createChannel(), large = Buffer.alloc(16384, 'x');
+        const x = (await ch.assertExchange(name(), 'fanout', { autoDelete: true })).exchange;
+        let copies = 0, delivered;
+        for (let i = 0; i < 100; i++) {
+            const q = (await ch.assertQueue('', { exclusive: true, durable: false })).queue;
+            await ch.bindQueue(q, x, '');
+            await ch.consume(q, () => ++copies % 100 || delivered(), { noAck: true });
+        }
+        return rate(1, () => new Promise(ok => { delivered = ok; ch.publish(x, '', large); }));
     },
 };
 
