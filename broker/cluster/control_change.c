@@ -481,7 +481,11 @@ enum err control_prepare(struct control *c, struct command *request, struct err_
     s = &in_force;
     struct placement_view v;
     control_view(c, &v, c->plan_at);
-    v.near = placement_stays_near(s) ? request->mailbox_create.near : 0;
+    enum leader_locator locator = metadata_locator(c->m, request->mailbox_create.name, &declared);
+    if (placement_stays_near(s))
+        locator = LOCATOR_CLIENT_LOCAL;
+    v.near = locator == LOCATOR_BALANCED ? 0 : request->mailbox_create.near;
+    v.near_if_even = locator == LOCATOR_DEFAULT;
     free(request->mailbox_create.placing);
     request->mailbox_create.placing = xcalloc(s->partitions, sizeof *request->mailbox_create.placing);
     request->mailbox_create.count = s->partitions;

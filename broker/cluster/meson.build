@@ -25,7 +25,7 @@ cluster_sources = files(
   'metadata_vhosts.c',
   'operation.c',
   'placement.c',
-  'placement_load.c',
+  'placement_chain.c', 'placement_load.c',
   'usage.c')
 cluster = declare_dependency(
   link_with: static_library('cluster', cluster_sources,

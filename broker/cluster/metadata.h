@@ -157,6 +157,9 @@ const struct policies *metadata_policies(const struct metadata *m);
 const struct policy_scope *metadata_policy_scope(const struct metadata *m, const char *stored_name);
 /* Whether the command creates an exchange that a policy may give an alternate. */
 bool metadata_exchange_needs_policy(const struct metadata *m, const struct command *c);
+/* As in RabbitMQ, a policy goes before the argument. */
+enum leader_locator metadata_locator(const struct metadata *m, const char *mailbox,
+                                     const struct declaration *d);
 /* The settings that the mailbox of this MAILBOX_CREATE would get. */
 void metadata_settle_new(const struct metadata *m, const struct command *create, struct declaration *d,
                          struct mailbox_settings *in_force);

@@ -112,6 +112,17 @@ static void policies_named(const struct metadata *m, const char *mailbox, const 
         out[i] = policies_find(&m->policies, mailbox, i, d->policies[i].name);
 }
 
+enum leader_locator metadata_locator(const struct metadata *m, const char *mailbox,
+                                     const struct declaration *d) {
+    const struct policy *policies[POLICY_LAYERS];
+    enum leader_locator locator = d->said.locator;
+    policies_named(m, mailbox, d, policies);
+    for (int i = 0; i < POLICY_LAYERS; i++)
+        if (policies[i] && policies[i]->said.locator)
+            locator = policies[i]->said.locator;
+    return d->own.limit_ready ? locator : LOCATOR_BALANCED;
+}
+
 static void mailbox_settle(struct apply *a, struct metadata_mailbox *b, struct declaration *d,
                            const struct policy *const policies[POLICY_LAYERS]) {
     struct mailbox_settings next;

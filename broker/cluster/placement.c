@@ -143,10 +143,29 @@ static struct placement_node *node_pick(const struct placement_view *v, const st
     return best;
 }
 
+/* Whether balancing would leave one more leader on this node alone. */
+static bool has_room_to_lead(const struct placement_view *v, const struct placement_node *n, bool all_needed) {
+    uint32_t least_leaders = n->leaders, least_replicas = n->replicas;
+    uint64_t leaders = 1, replicas = 1;
+    size_t nodes = 0;
+    for (const struct placement_node *other = v->nodes; other < v->nodes + v->count; other++) {
+        if (!other->usable || other->shunned)
+            continue;
+        nodes++;
+        leaders += other->leaders;
+        replicas += other->replicas;
+        least_leaders = other->leaders < least_leaders ? other->leaders : least_leaders;
+        least_replicas = other->replicas < least_replicas ? other->replicas : least_replicas;
+    }
+    return n->leaders - least_leaders < placement_slack(leaders, nodes) &&
+           (all_needed || n->replicas - least_replicas <= placement_slack(replicas, nodes));
+}
+
 /* The lowest leads a new partition. */
 static uint64_t leader_rank(const struct placement_view *v, const struct placement_node *n, bool all_needed) {
+    bool near = n->id == v->near && (!v->near_if_even || has_room_to_lead(v, n, all_needed));
     bool avoided = n->shunned || (!all_needed && disk_filling(&n->disk));
-    return (uint64_t)avoided << 33 | (uint64_t)(n->id != v->near) << 32 | n->leaders;
+    return (uint64_t)avoided << 33 | (uint64_t)!near << 32 | n->leaders;
 }
 
 static struct placement_node *leader_pick(const struct placement_view *v, uint32_t replicas) {
@@ -243,8 +262,17 @@ bool plan_may_balance(const struct plan *plan, const struct metadata_partition *
     return p->record.current.count > 1 && !placement_stays_near(s) && may_change(plan, p);
 }
 
-static bool is_busy(const struct plan *plan, const struct metadata_partition *p) {
-    return usage_of(plan->v->usage, p->id)->load >= USAGE_BUSY;
+/* A new set begins with its leader. Once a failure has moved that leader, nothing speaks against balancing. */
+bool plan_leader_is_pinned(const struct plan *plan, const struct metadata_partition *p) {
+    const struct metadata_mailbox *b = metadata_mailbox(plan->m, p->mailbox);
+    struct declaration d;
+    return b->settings.limit_ready && p->record.leader == p->record.current.members[0] &&
+           declaration_decode(b->declaration, b->declaration_size, &b->settings, &d) &&
+           metadata_locator(plan->m, b->name, &d) == LOCATOR_CLIENT_LOCAL;
+}
+
+bool plan_ignores_numbers(const struct plan *plan, const struct metadata_partition *p) {
+    return usage_of(plan->v->usage, p->id)->load >= USAGE_BUSY || plan_leader_is_pinned(plan, p);
 }
 
 static uint32_t replicas_configured(const struct plan *plan, const struct metadata_partition *p) {
@@ -346,7 +374,7 @@ static void plan_repair(struct plan *plan, const struct metadata_partition *p) {
         placement_count_replica(plan->v, plan->m, set.members[i], -1);
 }
 
-static struct spread plan_spread(struct plan *p, bool leaders) {
+struct spread plan_spread(struct plan *p, bool leaders) {
     if (p->spread_known && p->spread_at == p->count && p->spread_leaders == leaders)
         return p->spread;
     struct spread s = {.least = UINT32_MAX};
@@ -398,92 +426,6 @@ static void plan_lead(struct plan *plan, const struct metadata_partition *p) {
     }
     if (best)
         plan_leader(plan, p, best);
-}
-
-/* ---- a chain of leader moves, when no single one helps ---- */
-
-enum { CHAIN_NODES_MAX = 256 };
-
-struct chain {
-    struct plan *plan;
-    struct {
-        uint64_t partition; /* led by the row's node, with a replica on the column's node; 0: none */
-        member_t to;
-    } edge[CHAIN_NODES_MAX][CHAIN_NODES_MAX];
-    size_t from[CHAIN_NODES_MAX]; /* the previous node of the path */
-};
-
-static void chain_edges(struct chain *c) {
-    const struct placement_view *v = c->plan->v;
-    for (const struct metadata_partition *p = metadata_partition_next(c->plan->m, 0); p;
-         p = metadata_partition_next(c->plan->m, p->id)) {
-        int shard;
-        const struct placement_node *from = host_of(v, c->plan->m, p->record.leader, &shard);
-        if (!from || is_busy(c->plan, p) || !plan_may_balance(c->plan, p))
-            continue;
-        for (uint32_t i = 0; i < p->record.current.count; i++) {
-            const struct placement_node *to = host_of(v, c->plan->m, p->record.current.members[i], &shard);
-            if (to && to != from && to->usable && !to->shunned && to->shard_up[shard]) {
-                c->edge[from - v->nodes][to - v->nodes].partition = p->id;
-                c->edge[from - v->nodes][to - v->nodes].to = p->record.current.members[i];
-            }
-        }
-    }
-}
-
-/* Breadth-first search from a node with the most leaders to one with at least two fewer. Returns its
- * position, or count. */
-static size_t chain_search(struct chain *c, size_t start) {
-    const struct placement_view *v = c->plan->v;
-    size_t queue[CHAIN_NODES_MAX], head = 0, tail = 0;
-    bool seen[CHAIN_NODES_MAX] = {false};
-    seen[start] = true;
-    queue[tail++] = start;
-    while (head < tail) {
-        size_t at = queue[head++];
-        if (v->nodes[at].leaders + 2 <= v->nodes[start].leaders)
-            return at;
-        for (size_t next = 0; next < v->count; next++) {
-            if (seen[next] || !c->edge[at][next].partition)
-                continue;
-            seen[next] = true;
-            c->from[next] = at;
-            queue[tail++] = next;
-        }
-    }
-    return v->count;
-}
-
-static bool chain_apply(struct chain *c, size_t start) {
-    struct plan *plan = c->plan;
-    size_t end = chain_search(c, start), length = 0;
-    if (end == plan->v->count)
-        return false;
-    for (size_t at = end; at != start; at = c->from[at])
-        length++;
-    if (plan->count + length > plan->max)
-        return false;
-    for (size_t at = end; at != start; at = c->from[at]) {
-        size_t before = c->from[at];
-        const struct metadata_partition *p = metadata_partition(plan->m, c->edge[before][at].partition);
-        plan_leader(plan, p, c->edge[before][at].to);
-    }
-    return true;
-}
-
-static void plan_chain(struct plan *plan) {
-    struct spread s = plan_spread(plan, true);
-    if (s.even || plan->v->count > CHAIN_NODES_MAX)
-        return;
-    struct chain *c = xcalloc(1, sizeof *c);
-    c->plan = plan;
-    chain_edges(c);
-    for (size_t i = 0; i < plan->v->count; i++) {
-        const struct placement_node *n = &plan->v->nodes[i];
-        if (n->usable && (n->leaders == s.most || s.least + 2 <= n->leaders) && chain_apply(c, i))
-            break;
-    }
-    free(c);
 }
 
 /* ---- moving a replica ---- */
@@ -644,8 +586,8 @@ static void plan_pass(struct plan *plan, enum pass pass) {
         else if (pass == PASS_ZONES)
             plan_move(plan, p, PLACEMENT_ZONES, false);
         else if (pass != PASS_LEAD)
-            plan_move(plan, p, PLACEMENT_COUNT, pass == PASS_MOVE_ANY && !is_busy(plan, p));
-        else if (!is_busy(plan, p))
+            plan_move(plan, p, PLACEMENT_COUNT, pass == PASS_MOVE_ANY && !plan_ignores_numbers(plan, p));
+        else if (!plan_ignores_numbers(plan, p))
             plan_lead(plan, p);
     }
 }

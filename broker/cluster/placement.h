@@ -50,6 +50,7 @@ struct placement_view {
     uint64_t seed; /* decides the remaining ties; the same seed gives the same result */
     const struct usage *usage; /* may be NULL */
     uint32_t near;             /* id of the node that should lead new partitions; 0: any */
+    bool near_if_even;         /* but only if the numbers of leaders and replicas stay within the goal */
     bool paused;               /* plan only repairs */
     /* The partition's leader after the operations in progress, with the context of `may`. Set with `usage`.
      */

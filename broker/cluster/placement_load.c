@@ -207,7 +207,7 @@ static void fill(struct round *r, const struct placement_node *only) {
         b->largest = larger(b->largest, u->load);
         /* The median outlasts the load. Do not move a partition that has become quiet. */
         if (u->load >= USAGE_BUSY && larger(u->rates[0], u->rates[1]) >= u->load / 4 &&
-            plan_may_balance(r->plan, p))
+            plan_may_balance(r->plan, p) && !plan_leader_is_pinned(r->plan, p))
             r->items[r->items_count++] = (struct item){.p = p, .load = u->load, .bin = b};
     }
     qsort(r->items, r->items_count, sizeof *r->items, by_load);

@@ -109,7 +109,7 @@ static void note_differences(struct rabbitmq_policies *all, const struct policy 
         apply_skip(a, "a length limit of 0 has no effect; declare the queues with it");
     if (said.at_least_once && !all->typed)
         apply_skip(a, POLICY_KEY_STRATEGY ": " TEXT_UNFINISHED);
-    if (!p->fields && !p->alternate[0] && !said.has_strategy)
+    if (!p->fields && !p->alternate[0] && !said.has_strategy && !said.locator)
         apply_skip(a, "it has no setting, so its pattern '%s' only keeps other policies away", p->pattern);
 }
 

@@ -9,7 +9,7 @@
 #include <string.h>
 
 enum { PART_OWN = 1, PART_IGNORED = 2, PART_TYPED = 4 };
-enum { SAID_DROP = 1, SAID_STRATEGY = 2, SAID_AT_LEAST_ONCE = 4 };
+enum { SAID_DROP = 1, SAID_STRATEGY = 2, SAID_AT_LEAST_ONCE = 4, SAID_LOCATOR_SHIFT = 3 };
 
 static bool write_text(struct arguments arguments, char out[DECLARATION_TEXT_BYTES_MAX + 1]) {
     char *text = arguments_json_text(arguments);
@@ -68,7 +68,8 @@ static void typed_encode(const struct declaration *d, struct encoder *e) {
     encode_bytes(e, d->arguments.data, d->arguments.size);
     encode_varint(e, d->said.fields);
     encode_u8(e, (d->said.overflow == OVERFLOW_DROP_OLDEST) * SAID_DROP |
-                     d->said.has_strategy * SAID_STRATEGY | d->said.at_least_once * SAID_AT_LEAST_ONCE);
+                     d->said.has_strategy * SAID_STRATEGY | d->said.at_least_once * SAID_AT_LEAST_ONCE |
+                     d->said.locator << SAID_LOCATOR_SHIFT);
 }
 
 static void typed_decode(struct decoder *d, struct declaration *out) {
@@ -79,6 +80,7 @@ static void typed_decode(struct decoder *d, struct declaration *out) {
     out->said.overflow = said & SAID_DROP ? OVERFLOW_DROP_OLDEST : OVERFLOW_REJECT;
     out->said.has_strategy = said & SAID_STRATEGY;
     out->said.at_least_once = said & SAID_AT_LEAST_ONCE;
+    out->said.locator = (enum leader_locator)(said >> SAID_LOCATOR_SHIFT);
 }
 
 static void part_encode(struct mailbox_settings s, struct encoder *e) {

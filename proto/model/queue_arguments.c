@@ -254,6 +254,15 @@ static bool same_single(const struct mailbox_settings *a, const struct mailbox_s
     return (a->dispatch == DISPATCH_EXCLUSIVE) == (b->dispatch == DISPATCH_EXCLUSIVE);
 }
 
+/* An unknown value is no error, because programs of release 0.3 may give any. */
+static const char *read_locator(struct reader *r) {
+    if (says(r, "client-local"))
+        r->choices.locator = LOCATOR_CLIENT_LOCAL;
+    else if (says(r, "balanced") || says(r, "least-leaders") || says(r, "min-masters") || says(r, "random"))
+        r->choices.locator = LOCATOR_BALANCED;
+    return NULL;
+}
+
 /* ---- the table ---- */
 
 static const struct conversion as_number = {read_number, write_number};
@@ -267,6 +276,7 @@ static const struct conversion as_retry_max = {read_retry_max};
 static const struct conversion as_exchange = {read_exchange, write_exchange, same_dead_letters};
 static const struct conversion as_key = {read_key, write_key, same_dead_letters};
 static const struct conversion as_strategy = {read_strategy};
+static const struct conversion as_locator = {read_locator};
 static const struct conversion as_type = {read_type, write_type, same_type};
 static const struct conversion as_priority = {read_priority, write_priority, same_priority};
 static const struct conversion as_single = {read_single, write_single, same_single};
@@ -293,13 +303,14 @@ static const struct row rows[] = {
     {"x-delayed-retry-max", "delayed-retry-max", AT(retry_max), &as_retry_max},
     {"x-cache-ttl", NULL, AT(dedup_window), &as_number},
     {"x-consumer-timeout", "consumer-timeout", AT(ack_timeout), &as_timeout},
+    {"x-queue-master-locator", "queue-master-locator", {0}, &as_locator, .only = QUEUE_CLASSIC},
+    {"x-queue-leader-locator", "queue-leader-locator", {0}, &as_locator},
 
     {NULL, "max-in-memory-length", .only = QUEUE_QUORUM},
     {NULL, "max-in-memory-bytes", .only = QUEUE_QUORUM},
     {NULL, "target-group-size", .only = QUEUE_QUORUM},
     {NULL, "max-priority", .only = QUEUE_CLASSIC},
     {NULL, "queue-mode", .only = QUEUE_CLASSIC},
-    {NULL, "queue-master-locator", .only = QUEUE_CLASSIC},
     {NULL, "ha-mode", .only = QUEUE_CLASSIC},
     {NULL, "ha-params", .only = QUEUE_CLASSIC},
     {NULL, "ha-sync-mode", .only = QUEUE_CLASSIC},

@@ -31,6 +31,7 @@ struct queue_choices {
     uint32_t fields; /* enum settings_field: those that were named */
     enum overflow overflow;
     bool has_strategy, at_least_once; /* for dead letters */
+    enum leader_locator { LOCATOR_DEFAULT, LOCATOR_CLIENT_LOCAL, LOCATOR_BALANCED } locator;
 };
 
 /* Unknown arguments are ignored, as in RabbitMQ. */
