@@ -142,8 +142,8 @@ struct session {
     usec_t stranger_since;   /* when its TLS handshake was done */
     unsigned stranger_index; /* in gateway.strangers */
     uint64_t network;
-    uint8_t binding[32];       /* what its login must sign, unless it has neither TLS nor a local socket */
-    bool has_binding;
+    bool has_binding;                     /* it has TLS or a local socket, */
+    uint8_t binding[LOGIN_BINDING_BYTES]; /* and its login must sign this */
     Mr__Hello *hello;          /* waits for the first map, or for its refusal; NULL: none */
     struct loop_timer refusal; /* delays the refusal of a wrong login */
     struct parked *again;      /* the parked frame that is being handled again; NULL: none */

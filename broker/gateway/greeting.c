@@ -78,6 +78,7 @@ static void greet_locally(struct session *s, const char *role) {
         link_refuse(s->link, ERR_DENIED, "this socket accepts only the node's amqp and admin processes");
         return;
     }
+    link_name_peer(s->link, "127.0.0.1:0"); /* readers of lists and events expect "host:port" */
     login_challenge(challenge);
     login_local_binding(challenge, s->binding);
     s->has_binding = true;

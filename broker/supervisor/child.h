@@ -125,7 +125,7 @@ int child_fd(const struct child *child);
 /* False: there is nothing now. If the supervisor has ended, the process exits. */
 bool child_next(struct child *child, struct child_event *out);
 
-/* This instance accepts requests. Call it once. */
+/* This instance accepts requests, and opens no further port. Call it once. */
 void child_ready(struct child *child);
 /* This process has caught up and does everything that its predecessor did, so the next process of the
  * node may be replaced. May be called again. */

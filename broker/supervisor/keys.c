@@ -29,8 +29,8 @@ enum keys_text {
 };
 _Static_assert(KEYS_TEXTS == sizeof(struct key_texts) / sizeof(const char *), "all members");
 
-const char *const keys_sets[KEYS_SETS] = {"cluster", "gateway", "admin"};
-static const struct keys no_keys = {{-1, -1, -1}};
+const char *const keys_sets[KEYS_SETS] = {"cluster", "gateway", "admin", "admin"};
+static const struct keys no_keys = {{-1, -1, -1, -1}};
 
 /* --- the supervisor's side -------------------------------------------------- */
 
@@ -86,17 +86,18 @@ static enum err add_file(int to, const char *path, enum keys_text which, struct 
     return e;
 }
 
-static enum err read_set(const struct config *c, const char *name, int *out, struct err_detail *detail) {
+static enum err read_set(const struct config *c, enum keys_set set, int *out, struct err_detail *detail) {
+    const char *name = keys_sets[set];
     char paths[KEYS_TEXTS][KEYS_PATH_BYTES] = {0};
     snprintf(paths[KEYS_AUTHORITIES], KEYS_PATH_BYTES, "%s/ca.crt", c->tls_folder);
     snprintf(paths[KEYS_CERTIFICATE], KEYS_PATH_BYTES, "%s/%s.crt", c->tls_folder, name);
     snprintf(paths[KEYS_KEY], KEYS_PATH_BYTES, "%s/%s.key", c->tls_folder, name);
     snprintf(paths[KEYS_CLIENTS_CERTIFICATE], KEYS_PATH_BYTES, "%s", c->tls_certificate);
-    if (strcmp(name, "cluster") != 0)
+    if (set != KEYS_CLUSTER)
         snprintf(paths[KEYS_CLIENTS_KEY], KEYS_PATH_BYTES, "%s", c->tls_key);
-    if (strcmp(name, "admin") == 0)
+    if (set == KEYS_ADMIN)
         snprintf(paths[KEYS_NODE_SECRET], KEYS_PATH_BYTES, "%s/gateway.key", c->tls_folder);
-    else
+    else if (set != KEYS_AMQP)
         snprintf(paths[KEYS_ADMINISTRATORS], KEYS_PATH_BYTES, "%s/administrators", c->tls_folder);
     *out = memfd_create("mailroom-keys", MFD_CLOEXEC | MFD_ALLOW_SEALING);
     if (*out < 0)
@@ -138,7 +139,7 @@ enum err keys_read(const struct config *config, struct keys *out, struct err_det
     enum err e = ERR_OK;
     out->stamp = keys_stamp(config);
     for (int i = 0; i < KEYS_SETS && !e; i++)
-        e = read_set(config, keys_sets[i], &out->sets[i], detail);
+        e = read_set(config, i, &out->sets[i], detail);
     if (e)
         keys_close(out);
     return e;
@@ -155,7 +156,7 @@ int keys_of(const struct keys *keys, const char *role) {
     if (!keys)
         return -1;
     if (child_is_amqp(role))
-        return keys->sets[KEYS_ADMIN];
+        return keys->sets[KEYS_AMQP];
     for (int i = 0; i < KEYS_SETS; i++)
         if (strcmp(role, keys_sets[i]) == 0)
             return keys->sets[i];

@@ -6,13 +6,13 @@
  *   ca.crt                    the authorities that must have signed certificates
  *   cluster.crt, cluster.key  certificate and private key of controller and shards
  *   gateway.crt, gateway.key  the same for the gateway
- *   admin.crt, admin.key      the same for the admin process
+ *   admin.crt, admin.key      the same for the admin and amqp processes
  *   administrators            users that may do everything on this node (model/login.h)
  *
  * With tls.clients, gateway, amqp and admin show another certificate to clients.
  *
  * The admin process logs in to its gateway with a secret. It is derived from the gateway's key, which
- * the admin process does not get.
+ * the admin process does not get. An amqp process gets neither.
  */
 #ifndef MAILROOM_SUPERVISOR_KEYS_H
 #define MAILROOM_SUPERVISOR_KEYS_H
@@ -25,7 +25,7 @@
 
 enum { KEYS_FILE_BYTES_MAX = 256 * 1024 };
 
-enum keys_set { KEYS_CLUSTER, KEYS_GATEWAY, KEYS_ADMIN, KEYS_SETS };
+enum keys_set { KEYS_CLUSTER, KEYS_GATEWAY, KEYS_ADMIN, KEYS_AMQP, KEYS_SETS };
 extern const char *const keys_sets[KEYS_SETS]; /* names of the files */
 
 /* Each memfd contains the texts of struct key_texts in their order, each with its NUL. */

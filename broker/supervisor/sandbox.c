@@ -158,10 +158,9 @@ void sandbox_forbid_listening(void) {
     ADD(&f, LOAD(nr), IF_EQUAL(__NR_bind, 2, 0), IF_EQUAL(__NR_listen, 1, 0), IF_EQUAL(__NR_seccomp, 0, 1),
         REFUSE(EPERM), ALLOW);
     const struct sock_fprog program = {f.size, f.steps};
-    if (!filtered || syscall(__NR_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_TSYNC, &program) == 0)
-        return;
-    log_warn("the sandbox cannot forbid further ports: %s", strerror(errno));
-    counters_set(COUNTER_sandboxed, 0);
+    if (filtered && syscall(__NR_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_TSYNC, &program) != 0)
+        log_warn("the sandbox cannot forbid further ports: %s; allow the system call seccomp, and restart",
+                 strerror(errno));
 }
 #else
 void sandbox_forbid_listening(void) {

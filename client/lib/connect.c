@@ -232,6 +232,7 @@ void connector_opened(struct connector *k) {
     k->begun = false;
     k->worked = k->at;
     k->worked_locally = k->local == LOCAL_CHALLENGED;
+    k->local_tries = 0;
     k->returning = false;
     k->return_at = k->return_backoff = 0;
     k->handshake = clock_now() - k->dialled_at;
@@ -286,6 +287,8 @@ static bool choose_socket(mr_client *c) {
     if (!local_node || k->at >= k->configured)
         return false;
     unsigned choice = k->seat ? k->seat - 1 : (unsigned)loop_random(c->loop, UINT32_MAX);
+    if (!k->returning)
+        choice += k->local_tries++;
     return local_node->gateway_url(choice, k->local_url, sizeof k->local_url);
 }
 

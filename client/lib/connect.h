@@ -35,7 +35,8 @@ struct connector {
     unsigned gateway, gateways; /* of the session: its index, and their number on its node */
     usec_t patience;            /* for the dial of the current address */
     enum local_try local;
-    bool worked_locally; /* the session uses a local socket */
+    unsigned local_tries; /* since the last session; each takes the next gateway */
+    bool worked_locally;  /* the session uses a local socket */
     char local_url[ADDRESS_BYTES_MAX];
 };
 

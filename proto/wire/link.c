@@ -487,6 +487,10 @@ const char *link_role(const struct link *link) {
     return link->role;
 }
 
+void link_name_peer(struct link *link, const char *text) {
+    snprintf(link->peer, sizeof link->peer, "%s", text);
+}
+
 bool link_binding(const struct link *link, uint8_t out[32]) {
     static_assert(TLS_BINDING_BYTES == 32, "as link.h says");
     if (link->tls)

@@ -26,5 +26,7 @@ extern const struct local_node *local_node;
 /* The role that the peer's process had when the link was accepted; "": none. NULL: the link is dialled or not
  * local, or there is no local_node. */
 const char *link_role(const struct link *link);
+/* Replaces the text of link_peer. */
+void link_name_peer(struct link *link, const char *text);
 
 #endif

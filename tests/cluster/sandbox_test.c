@@ -21,7 +21,7 @@ static void expect(const char *role, const char *files, const char *udp) {
     char results[512], metric[64];
     SHELL(c, 0, "sed -n 's|.* %s info intruder, ||p' n1.log", role);
     snprintf(results, sizeof results,
-             "%s, board EACCES, memory ENOSYS, ptrace ENOSYS, kill ENOSYS, tgkill EPERM, signals EPERM, "
+             "%s, board EBADF, memory ENOSYS, ptrace ENOSYS, kill ENOSYS, tgkill EPERM, signals EPERM, "
              "exec ENOSYS, fork EPERM, raw EPERM, udp %s, netlink EPERM, uring ENOSYS\n",
              files, udp);
     EXPECT_OUTPUT(results);
@@ -32,8 +32,8 @@ static void expect(const char *role, const char *files, const char *udp) {
 
 STORY(sandbox, each_process_has_only_the_privileges_it_needs, INTRUDER) {
     expect_to_work();
-    expect("gateway", "passwd ENOSYS, key ENOSYS, file ENOSYS", "EPERM");
-    expect("admin", "passwd EACCES, key EACCES, file EACCES", "EPERM");
+    expect("gateway", "passwd ENOSYS, key ENOSYS, file EPERM", "EPERM");
+    expect("admin", "passwd EACCES, key EACCES, file EPERM", "EPERM");
     expect("shard/0", "passwd EACCES, key EACCES, file done", "EPERM");
     expect("controller", "passwd done, key EACCES, file done", "done"); /* it resolves host names */
 }

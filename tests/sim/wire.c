@@ -161,6 +161,9 @@ const char *link_role(const struct link *link) {
     (void)link;
     return NULL;
 }
+void link_name_peer(struct link *link, const char *text) {
+    (void)link, (void)text;
+}
 bool link_binding(const struct link *link, uint8_t out[32]) {
     (void)link, (void)out;
     return false;
