@@ -5,9 +5,11 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "base/check.h"
+#include "base/units.h"
 #include "base/xalloc.h"
 
 struct queue {
@@ -17,9 +19,9 @@ struct queue {
 
 struct commit_thread {
     struct store *store;
-    struct timespec fill_at; /* used by the thread only: no filling before this time */
+    usec_t free_at; /* used by the thread only: the time of the next step of freeing */
     struct job_unsynced unsynced; /* used by the thread only; late turns wait here until sync_at */
-    struct timespec sync_at;
+    usec_t sync_at;
     pthread_t thread;
     pthread_mutex_t mutex;
     pthread_cond_t work;
@@ -42,38 +44,25 @@ static struct journal_job *dequeue(struct queue *q) {
     return job;
 }
 
-static struct timespec time_in(long usec) {
+static usec_t now(void) {
     struct timespec t;
     clock_gettime(CLOCK_MONOTONIC, &t);
-    t.tv_nsec += usec * 1000;
-    t.tv_sec += t.tv_nsec / 1000000000;
-    t.tv_nsec %= 1000000000;
-    return t;
+    return (usec_t)t.tv_sec * 1000000 + t.tv_nsec / 1000;
 }
 
-/* Nothing is queued. Called with the mutex, which is released while this waits or fills. */
-static void idle(struct commit_thread *t) {
-    if (t->unsynced.last) {
-        pthread_cond_timedwait(&t->work, &t->mutex, &t->sync_at);
-        return;
-    }
-    if (!store_unfilled(t->store)) {
-        pthread_cond_wait(&t->work, &t->mutex);
-        return;
-    }
-    if (pthread_cond_timedwait(&t->work, &t->mutex, &t->fill_at) != ETIMEDOUT)
-        return;
-    pthread_mutex_unlock(&t->mutex);
-    store_fill(t->store);
-    t->fill_at = time_in(COMMIT_FILL_PAUSE_US);
-    pthread_mutex_lock(&t->mutex);
+/* Called with the mutex, which is released while this waits. False: the time has come. */
+static bool wait_for_work(struct commit_thread *t, usec_t until) {
+    if (until == USEC_NEVER)
+        return pthread_cond_wait(&t->work, &t->mutex) == 0;
+    struct timespec at = {until / 1000000, until % 1000000 * 1000};
+    return pthread_cond_timedwait(&t->work, &t->mutex, &at) != ETIMEDOUT;
 }
 
 /* There is no space for the next segment, because other programs have filled the disk. Waiting loses
  * nothing, and queued removals may free space. */
 static bool wait_for_space(void *thread) {
     struct commit_thread *t = thread;
-    struct timespec until = time_in(COMMIT_SPACE_PAUSE_US);
+    usec_t until = now() + COMMIT_SPACE_PAUSE_US;
     /* A segment must not be sealed before the next one exists: after a restart, that would look like a lost
      * end of the journal. A seal only makes the start faster. */
     while (t->ready.first && t->ready.first->kind == JOB_SEAL)
@@ -81,7 +70,7 @@ static bool wait_for_space(void *thread) {
     if (t->ready.first)
         job_run_chore(dequeue(&t->ready));
     pthread_mutex_lock(&t->mutex);
-    while (!t->stop && pthread_cond_timedwait(&t->work, &t->mutex, &until) != ETIMEDOUT) {
+    while (!t->stop && wait_for_work(t, until)) {
     }
     bool stop = t->stop;
     pthread_mutex_unlock(&t->mutex);
@@ -89,12 +78,19 @@ static bool wait_for_space(void *thread) {
     return !stop;
 }
 
-static bool sync_is_due(const struct commit_thread *t) {
-    if (!t->unsynced.last || t->unsynced.urgent)
-        return t->unsynced.urgent;
-    struct timespec now = time_in(0);
-    return now.tv_sec > t->sync_at.tv_sec ||
-           (now.tv_sec == t->sync_at.tv_sec && now.tv_nsec >= t->sync_at.tv_nsec);
+static usec_t next_sync(const struct commit_thread *t) {
+    return t->unsynced.urgent ? 0 : t->unsynced.last ? t->sync_at : USEC_NEVER;
+}
+
+static usec_t next_free_step(const struct commit_thread *t) {
+    return trash_empty(&t->store->trash) || store_failed(t->store) ? USEC_NEVER : t->free_at;
+}
+
+static void free_step(struct commit_thread *t) {
+    usec_t began = now();
+    bool hurry = store_free_step(t->store);
+    usec_t ended = now(), pause = hurry ? 0 : COMMIT_FREE_PAUSE_FACTOR * (ended - began);
+    t->free_at = ended + MIN(pause, COMMIT_FREE_PAUSE_US_MAX);
 }
 
 static void *commit_main(void *arg) {
@@ -109,20 +105,23 @@ static void *commit_main(void *arg) {
             queue_clear(&t->chores);
         }
         t->unsynced.urgent |= t->stop && t->unsynced.last;
-        if (!turns && !t->ready.first && !sync_is_due(t)) {
-            if (t->stop)
-                break;
-            idle(t);
+        bool idle = !turns && !t->ready.first && now() < next_sync(t);
+        if (idle && t->stop)
+            break;
+        if (idle && now() < next_free_step(t)) {
+            wait_for_work(t, MIN(next_sync(t), next_free_step(t)));
             continue;
         }
         pthread_mutex_unlock(&t->mutex);
         if (!t->unsynced.last)
-            t->sync_at = time_in(JOURNAL_LATE_SYNC_US);
+            t->sync_at = now() + JOURNAL_LATE_SYNC_US;
         job_write_turns(turns, &t->unsynced);
-        if (t->ready.first || sync_is_due(t)) /* a chore relies on the turns before it */
+        if (t->ready.first || now() >= next_sync(t)) /* a chore relies on the turns before it */
             job_sync_turns(&t->unsynced);
         if (t->ready.first) /* only one, so that turns do not wait for all of them */
             job_run_chore(dequeue(&t->ready));
+        if (now() >= next_free_step(t))
+            free_step(t);
         pthread_mutex_lock(&t->mutex);
     }
     pthread_mutex_unlock(&t->mutex);
@@ -159,8 +158,8 @@ void commit_thread_execute(void *thread, struct journal_job *job) {
     job->next = NULL;
     *q->end = job;
     q->end = &job->next;
-    pthread_cond_signal(&t->work);
     pthread_mutex_unlock(&t->mutex);
+    pthread_cond_signal(&t->work); /* after unlocking, or the thread would wake only to wait for the mutex */
 }
 
 void commit_thread_stop(struct commit_thread *t) {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * The group commit thread. It takes all queued turns, writes them and syncs them together, and does
- * one chore between them. The sync of late turns waits for a while. When nothing is queued, it fills the
- * next segment with zeros, step by step. The journal limits the queue.
+ * one chore between them. The sync of late turns waits for a while. It also frees the trash, in steps
+ * with pauses. The journal limits the queue.
  */
 #ifndef MAILROOM_JOURNAL_COMMIT_THREAD_H
 #define MAILROOM_JOURNAL_COMMIT_THREAD_H
@@ -12,7 +12,8 @@
 struct commit_thread;
 
 enum {
-    COMMIT_FILL_PAUSE_US = 20000,  /* between two steps of filling: 64 MiB take 5 s */
+    COMMIT_FREE_PAUSE_FACTOR = 8, /* the pause after a step of freeing, as a multiple of the step's time */
+    COMMIT_FREE_PAUSE_US_MAX = 20000,
     COMMIT_SPACE_PAUSE_US = 100000 /* between two checks for space on a full disk */
 };
 

@@ -48,9 +48,8 @@ struct disk {
     int (*remove)(struct disk *d, const char *path);
     /* Free bytes for this process on the folder's file system, and its size. */
     int (*space)(struct disk *d, const char *folder, uint64_t *free_bytes, uint64_t *total);
-    /* Zeros are written in pieces of this size; 0: of any. Linux caches a large write as one folio, and then
-     * charges each small append with all of it: tools would show 256 KiB written for each sync. */
-    size_t fill_bytes;
+    /* Cut the file to `bytes`. EMLINK: it has a second name. May be NULL: files are only removed whole. */
+    int (*shrink)(struct disk *d, struct disk_file *f, uint64_t bytes);
 };
 
 /* The real disk; static, do not free it. */

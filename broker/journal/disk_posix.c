@@ -16,7 +16,7 @@
 #include "base/xalloc.h"
 #include "journal/disk.h"
 
-enum { PIECES_MAX = 512, PAGE_BYTES = 4096 };
+enum { PIECES_MAX = 512 };
 
 struct disk_file {
     int fd;
@@ -198,6 +198,13 @@ static int posix_remove(struct disk *d, const char *path) {
     return unlink(path) == 0 ? 0 : errno;
 }
 
+static int posix_shrink(struct disk *d, struct disk_file *f, uint64_t bytes) {
+    struct stat st;
+    if (fstat(f->fd, &st) == 0 && st.st_nlink > 1)
+        return EMLINK;
+    return ftruncate(f->fd, (off_t)bytes) == 0 ? 0 : errno;
+}
+
 static int posix_space(struct disk *d, const char *folder, uint64_t *free_bytes, uint64_t *total) {
     struct statvfs s;
     if (statvfs(folder, &s) != 0)
@@ -224,6 +231,6 @@ struct disk *disk_posix(void) {
                                .rename = posix_rename,
                                .remove = posix_remove,
                                .space = posix_space,
-                               .fill_bytes = PAGE_BYTES};
+                               .shrink = posix_shrink};
     return &disk;
 }

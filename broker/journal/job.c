@@ -64,7 +64,7 @@ void job_run_chore(struct journal_job *job) {
     else if (job->kind == JOB_RESERVE)
         store_reserve(job->store);
     else if (job->kind == JOB_REMOVE)
-        store_remove(job->store, job->segment);
+        store_retire(job->store, job->segment);
     store_measure(job->store);
     journal_job_forget(job);
 }

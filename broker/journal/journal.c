@@ -36,6 +36,7 @@ static void set_up(struct journal *j, const struct journal_options *o) {
     j->state.ticket = 1;
     j->writer = (struct writer){.store = &j->store, .state = &j->state, .hooks = &j->hooks, .flush = 0};
     j->store.segment_bytes = bytes;
+    j->store.frees_in_steps = !o->execute;
     j->in_flight_end = &j->in_flight;
     j->reserve_wanted = o->execute; /* the journal's own thread starts with it */
 }
@@ -393,6 +394,7 @@ bool journal_full(const struct journal *j) {
 
 void journal_statistics(const struct journal *j, struct journal_statistics *out) {
     *out = j->statistics;
+    out->total_bytes = j->store.trash.bytes;
     out->segments = j->state.segments_count;
     for (size_t i = 0; i < j->state.segments_count; i++) {
         out->total_bytes += j->state.segments[i]->bytes;

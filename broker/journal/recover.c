@@ -253,7 +253,10 @@ static void tidy(struct recover *r) {
         case FILE_REWRITE:
         case FILE_CUT:
         case FILE_REMOVE:
-            store_remove(r->store, f->number);
+            if (f->place == PLACE_UNLISTED)
+                store_retire(r->store, f->number);
+            else
+                store_remove(r->store, f->number);
             break;
         case FILE_ASIDE:
         case FILE_ASIDE_LOST:

@@ -44,6 +44,7 @@ void store_close(struct store *s) {
         file_close(s, s->files[i]);
     }
     spare_close(s);
+    trash_close(s);
     if (s->lock)
         s->disk->unlock(s->disk, s->lock);
     free(s->files);
@@ -191,65 +192,62 @@ static uint32_t fitting_bytes(const struct store *s) {
     return bytes;
 }
 
-static void spare_is(struct store *s, struct disk_file *file, uint32_t bytes, uint64_t filled) {
+static void spare_is(struct store *s, struct disk_file *file, uint32_t bytes, bool reused) {
     s->spare = file;
     s->over_quota = s->over_quota && !file;
     s->spare_bytes = bytes;
-    s->spare_filled = filled;
+    s->spare_reused = reused;
     atomic_store(&s->next_bytes, bytes);
 }
 
 void store_add_spare(struct store *s, struct disk_file *file, uint64_t size) {
     uint32_t bytes = fitting_bytes(s);
     if (size >= bytes && size < 2 * (uint64_t)bytes) /* an old segment has its seal at the end */
-        spare_is(s, file, bytes, bytes);
+        spare_is(s, file, bytes, true);
     else
         s->disk->close(s->disk, file); /* store_reserve removes it */
+}
+
+static bool has_reused_spare(const struct store *s) {
+    return s->spare && s->spare_reused;
+}
+
+static bool spare_from_trash(struct store *s, uint32_t bytes) {
+    char path[STORE_PATH_BYTES_MAX];
+    store_path(s, spare_name, path);
+    struct disk_file *file = trash_reuse(s, bytes, path);
+    if (!file)
+        return false;
+    spare_close(s);
+    spare_is(s, file, bytes, true);
+    return true;
+}
+
+static int create_file(struct store *s, const char *path, uint64_t bytes, struct disk_file **out) {
+    int error;
+    trash_make_room(s, bytes);
+    do
+        error = s->disk->create(s->disk, path, bytes, out);
+    while (lacks_space(error) && trash_free_file(s));
+    return error;
 }
 
 void store_reserve(struct store *s) {
     char path[STORE_PATH_BYTES_MAX];
     struct disk_file *file;
     uint32_t bytes = fitting_bytes(s);
-    if (store_failed(s) || (s->spare && s->spare_bytes <= bytes))
+    if (store_failed(s) || (s->spare && s->spare_bytes <= bytes) || spare_from_trash(s, bytes))
         return;
     spare_close(s);
     store_path(s, spare_name, path);
     s->disk->remove(s->disk, path); /* too large, or left by a crash */
-    int error = s->disk->create(s->disk, path, bytes, &file);
+    int error = create_file(s, path, bytes, &file);
     while (error == EDQUOT && bytes / 2 >= STORE_SEGMENT_BYTES_MIN) {
         bytes = bytes / 2 / 8 * 8;
         error = s->disk->create(s->disk, path, bytes, &file);
     }
     s->over_quota = error == EDQUOT;
-    spare_is(s, error ? NULL : file, bytes, 0);
-}
-
-bool store_unfilled(const struct store *s) {
-    return s->spare && s->spare_filled < s->spare_bytes && !store_failed(s);
-}
-
-static int write_zeros(struct store *s, size_t bytes) {
-    static uint8_t zeros[STORE_FILL_STEP_BYTES]; /* always zeros */
-    size_t each = s->disk->fill_bytes ? s->disk->fill_bytes : bytes;
-    int error = 0;
-    for (size_t at = 0; at < bytes && !error; at += each) {
-        struct iovec piece = {zeros, bytes - at < each ? bytes - at : each};
-        error = s->disk->write(s->disk, s->spare, s->spare_filled + at, &piece, 1);
-    }
-    return error;
-}
-
-void store_fill(struct store *s) {
-    uint64_t left = s->spare_bytes - s->spare_filled;
-    size_t bytes = left < STORE_FILL_STEP_BYTES ? (size_t)left : STORE_FILL_STEP_BYTES;
-    bool busy = s->written >= STORE_FILL_STEP_BYTES;
-    s->written = 0;
-    if (busy || !store_unfilled(s))
-        return;
-    if (write_zeros(s, bytes) != 0 || s->disk->sync(s->disk, s->spare) != 0)
-        spare_close(s); /* creating the next one removes the name */
-    s->spare_filled += bytes;
+    spare_is(s, error ? NULL : file, bytes, false);
 }
 
 static int give_name(struct store *s, const char *from, const char *to, struct disk_file **file) {
@@ -274,9 +272,9 @@ static int create_whole(struct store *s, const char *to, uint64_t bytes, struct 
         spare_close(s);
         s->disk->remove(s->disk, path);
     }
-    store_path(s, "begin", path);
-    s->disk->remove(s->disk, path); /* left by a crash */
-    int error = s->disk->create(s->disk, path, bytes, out);
+    trash_free_scratch(s);
+    store_path(s, STORE_SCRATCH_NAME, path);
+    int error = create_file(s, path, bytes, out);
     return error ? error : give_name(s, path, to, out);
 }
 
@@ -289,6 +287,8 @@ static bool may_retry(struct store *s, int error) {
         freed = close_idle(s);
         pthread_mutex_unlock(&s->mutex);
     } else if (lacks_space(error)) {
+        if (trash_free_file(s))
+            return true;
         atomic_store(&s->full, true);
         s->refused = true;
         spare_close(s);
@@ -336,8 +336,6 @@ int store_write(struct store *s, uint32_t number, uint64_t offset, const struct 
     do /* a file system that copies on write needs space even within a reserved file */
         error = s->disk->write(s->disk, f->file, offset, pieces, count);
     while (may_retry(s, error));
-    for (size_t i = 0; i < count; i++)
-        s->written += pieces[i].iov_len;
     file_release(s, f);
     return store_fail(s, error, "write", name);
 }
@@ -389,7 +387,7 @@ static struct store_file *remove_from_table(struct store *s, uint32_t number, bo
     return f;
 }
 
-int store_remove(struct store *s, uint32_t number) {
+static int remove_file(struct store *s, uint32_t number, bool in_steps) {
     char name[32], path[STORE_PATH_BYTES_MAX], spare[STORE_PATH_BYTES_MAX];
     bool idle = false;
     if (store_failed(s))
@@ -400,11 +398,18 @@ int store_remove(struct store *s, uint32_t number) {
     struct store_file *f = remove_from_table(s, number, &idle);
     if (!f)
         return 0;
-    /* its blocks are written, which is better than only reserved */
-    bool wanted = idle && f->file && f->bytes == fitting_bytes(s) && (!s->spare || store_unfilled(s));
+    if (in_steps && idle) {
+        uint64_t bytes = f->bytes;
+        file_close(s, f);
+        trash_add(s, number, bytes);
+        if (!has_reused_spare(s))
+            spare_from_trash(s, fitting_bytes(s));
+        return 0;
+    }
+    bool wanted = idle && f->file && f->bytes == fitting_bytes(s) && !has_reused_spare(s);
     if (wanted && s->disk->rename(s->disk, path, spare) == 0) {
         spare_close(s);
-        spare_is(s, f->file, (uint32_t)f->bytes, f->bytes);
+        spare_is(s, f->file, (uint32_t)f->bytes, true);
         free(f);
         return 0;
     }
@@ -413,6 +418,27 @@ int store_remove(struct store *s, uint32_t number) {
     if (idle)
         file_close(s, f);
     return 0;
+}
+
+int store_remove(struct store *s, uint32_t number) {
+    return remove_file(s, number, false);
+}
+
+void store_retire(struct store *s, uint32_t number) {
+    remove_file(s, number, s->frees_in_steps && s->disk->shrink);
+}
+
+static bool space_is_tight(const struct store *s) {
+    return s->full || s->free_bytes / STORE_TIGHT_RESERVES < s->reserve;
+}
+
+bool store_free_step(struct store *s) {
+    if (space_is_tight(s))
+        trash_free_file(s);
+    else
+        trash_step(s);
+    store_measure(s);
+    return space_is_tight(s);
 }
 
 void store_forget(struct store *s, uint32_t number) {

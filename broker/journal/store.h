@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The segment files of a journal: names, handles, the spare file. Only this file calls the disk.
+ * The segment files of a journal: names, handles, the spare file.
  *
  * Threads: while the journal is open, any thread may call store_read and read free_bytes; only the
  * journal's thread may call the rest (while opening and closing, the owner's). If a file is removed
@@ -19,14 +19,16 @@
 
 #include "base/err.h"
 #include "journal/disk.h"
+#include "journal/trash.h"
 
+#define STORE_SCRATCH_NAME      "begin" /* a file that is being created or freed */
 #define STORE_RESERVE_BYTES_MAX ((uint64_t)256 << 20)
 
 enum {
     STORE_PATH_BYTES_MAX = 4096,
     STORE_OPEN_FILES_MAX = 32,
     STORE_SEGMENT_BYTES_LEAST = 64 << 10, /* on a completely full disk */
-    STORE_FILL_STEP_BYTES = 256 << 10, /* small, because a turn may have to wait for a step */
+    STORE_TIGHT_RESERVES = 4,          /* with less free space, the trash is freed without pauses */
     STORE_SEGMENT_BYTES_MIN = 1 << 20, /* unless segment_bytes is smaller */
     STORE_SEGMENT_PART = 64,           /* a new segment takes at most this part of the free space */
     STORE_RESERVE_PART = 16            /* of the disk */
@@ -63,8 +65,9 @@ struct store {
     uint64_t uses;
     struct disk_file *spare; /* the file for the next segment, with reserved space */
     uint32_t spare_bytes;
-    uint64_t spare_filled; /* its bytes that were written with zeros */
-    uint64_t written;      /* by turns since the last store_fill */
+    bool spare_reused; /* it was a segment: syncs over written blocks are faster than over reserved ones */
+    struct trash trash;
+    bool frees_in_steps;   /* somebody calls store_free_step */
     bool refused;          /* a write is waiting for space */
     bool over_quota;       /* there is no spare because of a quota, which the free space does not show */
     _Atomic uint64_t free_bytes, disk_bytes;
@@ -104,16 +107,14 @@ int store_sync(struct store *s, uint32_t number);
 int store_seal(struct store *s, uint32_t number, const struct iovec *pieces, size_t count);
 /* Remove the name. The file becomes the spare if it fits and there is no better one. */
 int store_remove(struct store *s, uint32_t number);
+/* The same, but through the trash if possible. */
+void store_retire(struct store *s, uint32_t number);
+/* Free a part of the trash. True: space is short, so the next step should follow at once. */
+bool store_free_step(struct store *s);
 /* Close the file; its name stays. */
 void store_forget(struct store *s, uint32_t number);
 /* Create a spare, so that the next segment can start at once. On a full disk there is none. */
 void store_reserve(struct store *s);
-/* The spare has reserved blocks that were never written. Syncs are faster over written blocks, because
- * they commit no metadata. */
-bool store_unfilled(const struct store *s);
-/* Write zeros to the next STORE_FILL_STEP_BYTES of the spare. Does nothing if turns have written that
- * much since the last call, because the disk is busy. */
-void store_fill(struct store *s);
 /* Measure the free space. If the spare is too large for it, replace it by a smaller one. */
 void store_measure(struct store *s);
 

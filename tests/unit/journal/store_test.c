@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The spare segment: reserved early, filled with zeros while the disk is idle, and reused. */
+/* The spare segment: reserved early, and reused. */
 #include <criterion/criterion.h>
 #include <string.h>
 
 #include "journal/store.h"
 #include "mem_disk.h"
 
-enum { SEGMENT_BYTES = 4 * STORE_FILL_STEP_BYTES };
+enum { SEGMENT_BYTES = 1 << 20 };
 
 /* A store on a disk in memory that counts the bytes written to it. */
 struct shelf {
@@ -59,45 +59,10 @@ Test(spare, a_new_segment_needs_no_write) {
     struct shelf s;
     open_shelf(&s);
     store_reserve(&s.store);
-    store_fill(&s.store);
-    uint64_t before = written;
-    cr_assert_eq(store_begin(&s.store, 1, SEGMENT_BYTES), 0, "the spare segment is not filled yet");
+    cr_assert_eq(store_begin(&s.store, 1, SEGMENT_BYTES), 0, "from the spare segment");
     cr_assert_eq(store_begin(&s.store, 2, SEGMENT_BYTES), 0, "there is no spare segment");
-    cr_assert_eq(written, before);
+    cr_assert_eq(written, 0);
     cr_assert_eq(mem_disk_used(s.disk), 2 * SEGMENT_BYTES, "space must be reserved for both segments");
-    close_shelf(&s);
-}
-
-Test(spare, a_spare_segment_is_filled_in_steps_until_it_is_used) {
-    struct shelf s;
-    open_shelf(&s);
-    cr_assert_not(store_unfilled(&s.store), "there is no spare segment");
-    store_reserve(&s.store);
-    for (int i = 0; i < 4; i++) {
-        cr_assert(store_unfilled(&s.store));
-        store_fill(&s.store);
-    }
-    cr_assert_not(store_unfilled(&s.store));
-    cr_assert_eq(written, SEGMENT_BYTES);
-    store_begin(&s.store, 1, SEGMENT_BYTES);
-    write_bytes(&s, 1, 'x', 100);
-    store_reserve(&s.store);
-    store_fill(&s.store);
-    cr_assert_eq(first_byte(&s, 1), 'x');
-    close_shelf(&s);
-}
-
-/* On a busy disk, the zeros would double the amount of written data. */
-Test(spare, a_spare_segment_is_not_filled_while_the_disk_is_busy) {
-    struct shelf s;
-    open_shelf(&s);
-    store_begin(&s.store, 1, SEGMENT_BYTES);
-    store_reserve(&s.store);
-    write_bytes(&s, 1, 'x', STORE_FILL_STEP_BYTES);
-    store_fill(&s.store);
-    cr_assert_eq(written, STORE_FILL_STEP_BYTES, "only the commit was written");
-    store_fill(&s.store);
-    cr_assert_eq(written, 2 * STORE_FILL_STEP_BYTES, "without new commits, the spare segment is filled");
     close_shelf(&s);
 }
 
@@ -181,7 +146,7 @@ Test(small_disk, a_segment_waits_for_space) {
 }
 
 /* The blocks of an old segment are already written, which makes syncs cheaper. */
-Test(spare, an_old_segment_replaces_a_spare_that_is_not_filled) {
+Test(spare, an_old_segment_replaces_a_spare_that_is_only_reserved) {
     struct shelf s;
     open_shelf(&s);
     for (uint32_t i = 1; i <= 2; i++) {
@@ -189,9 +154,7 @@ Test(spare, an_old_segment_replaces_a_spare_that_is_not_filled) {
         write_bytes(&s, i, (char)('a' + i), 100);
     }
     store_reserve(&s.store);
-    cr_assert(store_unfilled(&s.store));
     store_remove(&s.store, 1);
-    cr_assert_not(store_unfilled(&s.store));
     store_remove(&s.store, 2);
     cr_assert_eq(mem_disk_used(s.disk), SEGMENT_BYTES, "only one old segment is reused");
     store_begin(&s.store, 3, SEGMENT_BYTES);
