@@ -285,10 +285,11 @@ static void count(struct control *c, struct op *op, usec_t now, struct control_e
     bool lost = lossy(op, r);
     if (!op->majority_at)
         op->majority_at = now;
-    bool successor_missing =
-        op->hand_over ? !others_suffice(op, r) : op->kind == OP_MOVE && !granted_by(op, op->target);
-    usec_t linger = successor_missing ? control_wait(c, op->hand_over ? CONTROL_STALL_US : CONTROL_HOLD_US)
-                                      : CONTROL_SEAL_LINGER_US;
+    /* Without the old leader's promise, deliveries would pause for a whole lease. */
+    bool move_incomplete = op->kind == OP_MOVE && !(granted_by(op, op->target) && granted_by(op, r->leader));
+    bool waits_longer = op->hand_over ? !others_suffice(op, r) : move_incomplete;
+    usec_t linger = waits_longer ? control_wait(c, op->hand_over ? CONTROL_STALL_US : CONTROL_HOLD_US)
+                                 : CONTROL_SEAL_LINGER_US;
     usec_t until = op->majority_at + (lost ? CONTROL_POWER_LINGER_US : linger);
     bool delivers = may_deliver(c, op, r);
     bool dials = delivers && detector_member(c->d, r->leader) == DETECTOR_GONE &&

@@ -265,3 +265,13 @@ STORY(balance, no_hand_over_unless_the_others_are_a_majority, story_new(3, 14)) 
     report_leader(s, CONTROL_NO_COMMIT);
     cr_expect_eq(epochs(s), 1);
 }
+
+STORY(balance, a_move_from_a_slow_leader_does_not_wait_for_its_lease, story_new(3, 8)) {
+    create_many(s, 1);
+    world_run(s->world, USEC_S);
+    s->slow = record(s, 1)->leader;
+    report(s, (struct control_report){.kind = CONTROL_LEAVING, .from = s->slow});
+    world_run(s->world, MS(200));
+    cr_assert_neq(record(s, 1)->leader, s->slow);
+    cr_assert_not(record(s, 1)->wait_lease);
+}

@@ -121,6 +121,10 @@ static void deliver_drop(struct story *s, struct host *h, const struct control_e
     report(s, (struct control_report){.partition = e->partition, .kind = CONTROL_DROPPED, .from = h->member});
 }
 
+static usec_t trip_to(const struct story *s, member_t member) {
+    return WORLD_TRIP_US + (member == s->slow ? 2 * CONTROL_SEAL_LINGER_US : 0);
+}
+
 static void order_arrives(void *ctx, void *argument) {
     struct story *s = ctx;
     struct order *o = argument;
@@ -213,7 +217,7 @@ static void handle_effects(struct story *s, struct control_effects *fx) {
             if (p)
                 o.record = p->record;
             if (p || e->type == CONTROL_SEND_DROP)
-                world_later(s->world, WORLD_TRIP_US, e->member, order_arrives, &o, sizeof o);
+                world_later(s->world, trip_to(s, e->member), e->member, order_arrives, &o, sizeof o);
         }
     }
     control_effects_free(fx);

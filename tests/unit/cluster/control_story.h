@@ -40,6 +40,7 @@ struct story {
     char events[4096];                  /* their texts, as far as they fit */
     member_t lacks_partitions; /* this shard reports every partition as unknown */
     member_t out_of_reach;     /* this shard does not even refuse connections */
+    member_t slow;             /* this shard gets orders late */
     bool dialling;
     unsigned record_proposals, seals;
     struct control_effect restored_promise; /* the last SEND_RESTORE_PROMISE */
