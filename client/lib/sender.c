@@ -54,7 +54,7 @@ void lane_remove(struct batch *b) {
 
 /* When a small batch may follow those in flight. A receipt lets the batch go sooner. */
 static usec_t follows_at(const struct mailbox *m) {
-    return m->fresh ? m->fresh->fresh_prev->sent_at + m->fresh_count * SENDER_STEP_USEC : USEC_NEVER;
+    return m->fresh ? m->fresh->fresh_prev->sent_at + m->fresh_count * SENDER_STEP_USEC : 0;
 }
 
 bool lane_ready(const struct mailbox *m, const struct lane *lane) {
