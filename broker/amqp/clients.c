@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "amqp/clients.h"
 
-#include <poll.h>
 #include <stdlib.h>
 
 #include <uthash.h>
 
 #include "base/xalloc.h"
 #include "client/lib/proxy.h"
+#include "wire/loop_guest.h"
 #include "wire/turn_meter.h"
 
 /* The first clients use the gateway with this process's index, so that a few busy ones do not meet on the
@@ -15,9 +15,7 @@
 enum { CLIENTS_SEATED = 8 };
 
 struct used_client {
-    struct loop_watch watch; /* first; not active: the client's thread has kept the loop */
-    struct loop_timer timer;
-    struct loop *loop;
+    struct loop_guest guest; /* first; not started: the client's thread has kept the loop */
     mr_client *client;
     struct server *server;
     size_t uses;
@@ -34,22 +32,11 @@ static void check_login(struct used_client *u) {
             connection_shut(c, CONNECTION_EXPELLED);
 }
 
-static void turn(struct used_client *u) {
-    turn_doing(u->loop, "routing and traffic with the gateway", NULL);
-    int ms = mr_client_turn(u->client);
+static void turn(struct loop_guest *guest) {
+    struct used_client *u = (struct used_client *)guest;
+    turn_doing(guest->host, "routing and traffic with the gateway", NULL);
+    mr_client_turn(u->client);
     check_login(u);
-    if (ms < 0)
-        loop_timer_stop(u->loop, &u->timer);
-    else
-        loop_timer_start(u->loop, &u->timer, clock_now() + ms * USEC_MS);
-}
-
-static void on_readable(struct loop_watch *watch, short ready) {
-    turn((struct used_client *)watch);
-}
-
-static void on_timer(struct loop_timer *timer) {
-    turn((struct used_client *)((char *)timer - offsetof(struct used_client, timer)));
 }
 
 void clients_use(struct server *s, mr_client *client) {
@@ -60,24 +47,17 @@ void clients_use(struct server *s, mr_client *client) {
         return;
     }
     u = xmalloc(sizeof *u);
-    *u = (struct used_client){.watch = {.events = POLLIN, .fire = on_readable},
-                              .timer.fire = on_timer,
-                              .loop = s->loop,
-                              .client = client,
-                              .server = s,
-                              .uses = 1};
+    *u = (struct used_client){.guest.turn = turn, .client = client, .server = s, .uses = 1};
     HASH_ADD_PTR(s->clients, client, u);
     if (HASH_COUNT(s->clients) <= CLIENTS_SEATED)
         proxy_prefer_gateway(client, child_index(s->child));
-    if (mr_client_borrow_loop(client, &u->watch.fd, NULL) != MR_OK)
-        return;
-    loop_watch_start(s->loop, &u->watch);
-    loop_timer_start(s->loop, &u->timer, loop_now(s->loop));
+    struct loop *loop = proxy_borrow_loop(client);
+    if (loop)
+        loop_guest_start(&u->guest, s->loop, loop);
 }
 
 static void give_back(struct used_client *u) {
-    loop_watch_stop(u->loop, &u->watch);
-    loop_timer_stop(u->loop, &u->timer);
+    loop_guest_stop(&u->guest);
     mr_client_return_loop(u->client);
 }
 

@@ -131,6 +131,11 @@ void proxy_prefer_gateway(mr_client *client, unsigned number) {
     client_unlock(client);
 }
 
+struct loop *proxy_borrow_loop(mr_client *client) {
+    int fd;
+    return mr_client_borrow_loop(client, &fd, NULL) == MR_OK ? client->loop : NULL;
+}
+
 void proxy_watch(mr_consumer *consumer, void (*readable)(void *ctx), void *ctx) {
     client_lock(consumer->client);
     consumer->readable = readable;

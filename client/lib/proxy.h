@@ -76,6 +76,8 @@ MR_API void proxy_stay_home(mr_client *client);
 
 /* Of several gateways behind its address, the client settles on this one, modulo their count. */
 MR_API void proxy_prefer_gateway(mr_client *client, unsigned number);
+/* mr_client_borrow_loop, for a host of wire/loop_guest.h. NULL: the client's thread keeps the loop. */
+MR_API struct loop *proxy_borrow_loop(mr_client *client);
 
 /* True if such a message would probably wait for long. It is routed without its headers. */
 MR_API bool proxy_would_wait(mr_client *client, const char *exchange, const char *name);

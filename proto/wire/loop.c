@@ -16,6 +16,7 @@
 #include "base/check.h"
 #include "base/counters.h"
 #include "base/xalloc.h"
+#include "wire/loop_guest.h"
 #include "wire/loop_private.h"
 #include "wire/timers.h"
 #include "wire/turn_meter.h"
@@ -111,12 +112,15 @@ static void inbox_wake(struct loop *loop) {
 }
 
 void loop_post(struct loop *loop, struct loop_event *event) {
+    bool is_awake = pthread_equal(atomic_load_explicit(&loop->runner, memory_order_relaxed), pthread_self());
     struct loop_event *head = atomic_load_explicit(&loop->inbox, memory_order_relaxed);
     do
         event->next = head;
     while (!atomic_compare_exchange_weak_explicit(&loop->inbox, &head, event, memory_order_acq_rel,
                                                   memory_order_relaxed));
-    if (!head) /* only the first post wakes the loop */
+    if (is_awake && loop->guest)
+        loop_defer(loop->guest->host, &loop->guest->posted);
+    else if (!is_awake && !head) /* only the first post wakes the loop */
         inbox_wake(loop);
 }
 
@@ -265,7 +269,8 @@ int loop_inbox_descriptor(const struct loop *loop) {
 }
 
 usec_t loop_due(const struct loop *loop) {
-    return loop->first || loop->deferred_first ? loop->now : timers_next(loop); /* something is left over */
+    bool left_over = loop->first || loop->deferred_first || atomic_load(&loop->inbox);
+    return left_over ? loop->now : timers_next(loop);
 }
 
 /* Wait for an event, a watched descriptor or the next timer. Returns how many descriptors are ready.
@@ -328,8 +333,12 @@ void loop_turn(struct loop *loop, usec_t wait) {
 }
 
 void loop_run(struct loop *loop) {
+    atomic_store(&loop->runner, pthread_self());
     while (!atomic_load(&loop->stopped))
         loop_turn(loop, USEC_NEVER);
+    atomic_store(&loop->runner, 0);
+    if (atomic_load(&loop->inbox)) /* the next owner may wait for loop_descriptor */
+        inbox_wake(loop);
     atomic_store(&loop->stopped, false);
 }
 

@@ -4,6 +4,7 @@
 #define MAILROOM_WIRE_LOOP_PRIVATE_H
 
 #include <poll.h>
+#include <pthread.h>
 #include <stdatomic.h>
 
 #include "base/rng.h"
@@ -23,6 +24,8 @@ struct loop {
     atomic_bool stopped;
     struct loop_event *first; /* taken from the inbox, not handled yet; oldest first */
     struct loop_event *last;
+    _Atomic pthread_t runner; /* the thread in loop_run, or the host's; 0: unknown */
+    struct loop_guest *guest; /* NULL: the loop has no host. Only for the runner */
 
     struct loop_timer **heap; /* heap[1] is the earliest; heap[0] unused */
     size_t timers;

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/xalloc.h"
+#include "wire/loop_guest.h"
 #include "wire/loop_private.h"
 #include "wire/timers.h"
 
@@ -316,4 +317,44 @@ Test(arena, allocations_are_distinct_aligned_and_limited) {
     cr_assert_leq(arena.total, ARENA_KEPT_BYTES_MAX);
     cr_assert_not_null(arena_alloc(&arena, 10));
     arena_free(&arena);
+}
+
+/* --- guests --------------------------------------------------------------- */
+
+enum { RALLY_POSTS = 30 };
+
+static struct {
+    struct loop_guest guest;
+    unsigned posts;
+} rally;
+
+static void turn_guest(struct loop_guest *guest) {
+    loop_turn(guest->loop, 0);
+}
+
+/* The event goes twice to each loop, so each posts to itself and to the other. */
+static void on_rally(struct loop_event *event) {
+    if (++rally.posts == RALLY_POSTS)
+        loop_stop(rally.guest.host);
+    else
+        loop_post(rally.posts & 2 ? rally.guest.loop : rally.guest.host, event);
+}
+
+static uint64_t wakes_of(const struct loop *loop) {
+    uint64_t count;
+    return read(loop_inbox_descriptor(loop), &count, sizeof count) > 0 ? count : 0;
+}
+
+Test(loop, host_and_guest_post_without_system_calls) {
+    struct loop *host = loop_new(NULL), *guest = loop_new(NULL);
+    struct loop_event event = {.fire = on_rally};
+    rally.guest.turn = turn_guest;
+    loop_guest_start(&rally.guest, host, guest);
+    loop_post_here(host, &event);
+    loop_run(host);
+    cr_assert_eq(wakes_of(host), 1, "only loop_stop");
+    cr_assert_eq(wakes_of(guest), 0);
+    loop_guest_stop(&rally.guest);
+    loop_free(guest);
+    loop_free(host);
 }
