@@ -50,8 +50,20 @@ static nng_aio *aio_new(void (*done)(void *), struct link *link) {
     return aio;
 }
 
+static int call_kernel(int fd, bool sends, unsigned iovs, const nng_iov *iov, size_t *count) {
+    struct iovec pieces[TX_LOCAL_VECTOR_MAX];
+    struct msghdr m = {.msg_iov = pieces, .msg_iovlen = iovs};
+    for (unsigned i = 0; i < iovs; i++)
+        pieces[i] = (struct iovec){iov[i].iov_buf, iov[i].iov_len};
+    ssize_t n = sends ? sendmsg(fd, &m, MSG_DONTWAIT | MSG_NOSIGNAL) : recvmsg(fd, &m, MSG_DONTWAIT);
+    *count = n > 0 ? (size_t)n : 0;
+    return n > 0 ? 0 : NNG_EAGAIN;
+}
+
 int link_directly(struct link *link, void (*operation)(nng_stream *, nng_aio *), unsigned iovs,
                   const nng_iov *iov, size_t *count) {
+    if (link_calls_kernel(link))
+        return call_kernel(link->rx.watch.fd, operation == nng_stream_send, iovs, iov, count);
     nng_aio *aio = link->loop->direct;
     CHECK(nng_aio_set_iov(aio, iovs, iov) == 0);
     operation(link->stream, aio);
@@ -130,9 +142,9 @@ static void connected(struct link *link, nng_stream *stream) {
     link->stream = stream;
     name_peer(link);
     link->rx.watch.fd = descriptor_find(link->loop, stream, link->descriptor_guess);
-    bool local = nng_stream_set_bool(stream, NNG_OPT_TCP_NODELAY, true) == NNG_ENOTSUP;
+    link->local = nng_stream_set_bool(stream, NNG_OPT_TCP_NODELAY, true) == NNG_ENOTSUP;
     /* Unlike TCP's, the buffer of a local socket does not grow by itself. */
-    if (local && link->rx.watch.fd >= 0)
+    if (link_calls_kernel(link))
         setsockopt(link->rx.watch.fd, SOL_SOCKET, SO_SNDBUF, &(int){LOOP_TURN_BYTES_MAX / 4}, sizeof(int));
 }
 
@@ -372,6 +384,7 @@ void link_free_if_ended(struct link *link) {
         nng_stream_free(link->stream);
     link_rx_free(link);
     link_tx_free(link);
+    repeats_free(link->repeats);
     tls_free(link->tls);
     loop->attached--;
     loop->stats->links--;

@@ -14,6 +14,7 @@
 
 #include "wire/link.h"
 #include "wire/loop_private.h"
+#include "wire/repeats.h"
 #include "wire/tls.h"
 #include "wire/worker.h"
 
@@ -24,6 +25,7 @@ enum {
     RX_BUSY_BUFFERS_MAX = 64,      /* large receive buffers of one loop; beyond it, links use small ones */
     RX_SLICE_MS = 5,               /* for the frames of one receive; the rest waits for the next turn */
     TX_VECTOR_MAX = 8,             /* nng's limit of buffers per operation */
+    TX_LOCAL_VECTOR_MAX = 256,     /* the same for link_directly on a local socket */
     TX_RECORDS_MAX = 16,           /* encrypted for one send */
     LINK_FIRST_BYTES = 3,          /* enough to distinguish TLS from plain frames */
     LINK_DIAL_AGAIN_USEC = 2000,   /* interval to check a dial without a result */
@@ -108,6 +110,8 @@ struct link {
     usec_t dial_until;
     int descriptor_guess;
     struct loop_timer deadline; /* of the dial, the close, the linger time, or reading the rest */
+    bool local;              /* the stream is a local socket */
+    struct repeats *repeats; /* see link_repeats */
     struct link_rx rx;
     struct link_tx tx;
     enum link_cause end_cause; /* 0 = none yet */
@@ -141,6 +145,12 @@ void link_linger(struct link *link, enum link_cause cause, enum err code, const 
 int link_directly(struct link *link, void (*operation)(nng_stream *, nng_aio *), unsigned iovs,
                   const nng_iov *iov, size_t *count);
 
+/* link_directly makes the system calls itself. nng would take few buffers for each call, and would involve its
+ * poller whenever the socket is not ready. */
+static inline bool link_calls_kernel(const struct link *link) {
+    return link->local && link->rx.watch.fd >= 0;
+}
+
 /* link_rx.c */
 void link_rx_post(struct link *link);
 void link_rx_free(struct link *link);
@@ -165,6 +175,8 @@ void on_link_stepped(struct loop_event *event);
 void link_tls_run(struct worker_job *job);
 
 /* link_tx.c */
+/* NULL: all frames of this link are complete. */
+struct repeats *link_repeats(struct link *link);
 void link_tx_flush(struct link *link);
 /* Discard the queue. */
 void link_tx_drop(struct link *link);

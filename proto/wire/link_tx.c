@@ -11,6 +11,7 @@
  * A failed send does not end the link at once, because the peer's last frames (such as the reason) are
  * still to be read: see link_rx.c.
  */
+#include <assert.h>
 #include <protobuf-c/protobuf-c.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,8 +19,11 @@
 #include "base/body.h"
 #include "base/check.h"
 #include "base/codec.h"
+#include "base/level.h"
 #include "base/xalloc.h"
 #include "wire/link_private.h"
+
+static_assert(REPEAT_BYTES_MIN / 2 > LINK_COALESCE_BYTES_MAX, "the queue holds the bodies that may be repeated");
 
 /* --- the queue ------------------------------------------------------------ */
 
@@ -44,8 +48,20 @@ static void chunk_push(struct link *link, struct tx_chunk chunk) {
     tx->queued += chunk.size;
 }
 
-static void body_push(struct link *link, struct body *body) {
-    chunk_push(link, (struct tx_chunk){.data = body->data, .size = body->size, .body = body_keep(body)});
+/* The first `size` bytes of the body. */
+static void body_push(struct link *link, struct body *body, size_t size) {
+    chunk_push(link, (struct tx_chunk){.data = body->data, .size = size, .body = body_keep(body)});
+}
+
+struct repeats *link_repeats(struct link *link) {
+    if (!link->repeats && link->local && link->level >= LEVEL_TENANTS)
+        link->repeats = xcalloc(1, sizeof *link->repeats);
+    return link->repeats;
+}
+
+static void forget_sources(struct link *link) {
+    if (link->repeats)
+        link->repeats->count = 0;
 }
 
 /* Reserve `size` bytes at the end of the queue; the caller fills them. */
@@ -54,7 +70,7 @@ static uint8_t *room_push(struct link *link, size_t size) {
     size_t capacity = link->loop->send_pool.size - sizeof(struct tx_buffer);
     if (size > capacity) {
         struct body *body = body_new(size);
-        body_push(link, body);
+        body_push(link, body, size);
         body_drop(body);
         return body->data;
     }
@@ -79,6 +95,7 @@ static uint8_t *room_push(struct link *link, size_t size) {
 
 void link_tx_free(struct link *link) {
     struct link_tx *tx = &link->tx;
+    forget_sources(link);
     for (size_t i = 0; i < tx->count; i++)
         chunk_drop(link, &tx->chunks[tx->first + i]);
     buffer_drop(link, tx->open);
@@ -93,6 +110,7 @@ void link_tx_free(struct link *link) {
 
 void link_tx_drop(struct link *link) {
     struct link_tx *tx = &link->tx;
+    forget_sources(link);
     while (tx->count > 0) {
         chunk_drop(link, &tx->chunks[tx->first++]);
         tx->count--;
@@ -110,6 +128,8 @@ size_t link_queued_bytes(const struct link *link) {
 static enum err push_frame(struct link *link, uint16_t type, size_t header_size, struct body *const *bodies,
                            size_t count, uint8_t **header) {
     size_t content = header_size;
+    while (count && !bodies[count - 1])
+        count--;
     for (size_t i = 0; i < count; i++)
         content += bodies[i] ? bodies[i]->size : 0;
     if (link->state > LINK_OPEN || link->tx.failed)
@@ -122,19 +142,19 @@ static enum err push_frame(struct link *link, uint16_t type, size_t header_size,
         return ERR_FULL;
     }
     uint8_t *p = room_push(link, FRAME_PREFIX_BYTES + header_size);
-    put_u32(p, (uint32_t)(FRAME_REST_BYTES + content));
     put_u16(p + 4, type);
     put_u16(p + 6, 0);
     put_u32(p + 8, (uint32_t)header_size);
+    struct repeats *repeats = count ? link_repeats(link) : NULL;
+    size_t left_out = repeats ? repeats_shorten(repeats, type, content - header_size, bodies[count - 1], p + 6) : 0;
+    put_u32(p, (uint32_t)(FRAME_REST_BYTES + content - left_out));
     *header = p + FRAME_PREFIX_BYTES;
     for (size_t i = 0; i < count; i++) {
-        struct body *body = bodies[i];
-        if (!body || !body->size)
-            continue;
-        if (body->size <= LINK_COALESCE_BYTES_MAX)
-            memcpy(room_push(link, body->size), body->data, body->size);
-        else
-            body_push(link, body);
+        size_t size = bodies[i] ? bodies[i]->size - (i + 1 == count ? left_out : 0) : 0;
+        if (size > LINK_COALESCE_BYTES_MAX)
+            body_push(link, bodies[i], size);
+        else if (size)
+            memcpy(room_push(link, size), bodies[i]->data, size);
     }
     link->loop->stats->frames_out++;
     link->rx.unanswered = 0;
@@ -172,11 +192,12 @@ static bool can_send(const struct link *link) {
            (tx->count > 0 && link->state >= LINK_OPEN);
 }
 
-static unsigned gather(struct link *link, nng_iov iov[TX_VECTOR_MAX]) {
+static unsigned gather(struct link *link, nng_iov *iov, unsigned most) {
     struct link_tx *tx = &link->tx;
     unsigned n = 0;
+    forget_sources(link);
     if (!link->tls) {
-        for (; n < TX_VECTOR_MAX && n < tx->count; n++) {
+        for (; n < most && n < tx->count; n++) {
             const struct tx_chunk *chunk = &tx->chunks[tx->first + n];
             iov[n] = (nng_iov){.iov_buf = (void *)(uintptr_t)chunk->data, .iov_len = chunk->size};
         }
@@ -248,8 +269,8 @@ static void sent(struct link *link, size_t count) {
 static bool send_directly(struct link *link) {
     size_t gone = 0, count;
     while (can_send(link) && gone < LOOP_TURN_BYTES_MAX) {
-        nng_iov iov[TX_VECTOR_MAX];
-        unsigned n = gather(link, iov);
+        nng_iov iov[TX_LOCAL_VECTOR_MAX];
+        unsigned n = gather(link, iov, link_calls_kernel(link) ? TX_LOCAL_VECTOR_MAX : TX_VECTOR_MAX);
         if (link->state == LINK_DEAD)
             return true;
         int rv = link_directly(link, nng_stream_send, n, iov, &count);
@@ -286,7 +307,7 @@ void link_tx_flush(struct link *link) {
         return;
     }
     nng_iov iov[TX_VECTOR_MAX];
-    unsigned n = gather(link, iov);
+    unsigned n = gather(link, iov, TX_VECTOR_MAX);
     if (link->state == LINK_DEAD)
         return;
     CHECK(nng_aio_set_iov(link->send_aio, n, iov) == 0);

@@ -30,6 +30,7 @@ if get_option('fuzz')
     'arguments': [client_json],
     'batch': [batch],
     'origins': [base],
+    'repeats': [wire],
     'routing': [base],
     'config': [config],
     'management': [amqp],
