@@ -13,6 +13,7 @@
 
 enum { WINDOW_FIRST = 64 };   /* see subscriber.window */
 enum { FEW_CONSUMERS = 256 }; /* a walk over them is short */
+#define PIECE_BYTES (128 * KIB) /* of deliveries are written at once: the client reads them while more are made */
 
 /* ---- the consumers that a turn visits ---- */
 
@@ -46,7 +47,7 @@ void subscriber_wake(struct subscriber *k) {
 
 static bool may_send(struct subscriber *k) {
     const struct channel *ch = k->channel;
-    if (output_is_full(ch->all) || ch->all->large.payload) {
+    if (ch->all->out.size >= PIECE_BYTES || ch->all->large.payload) {
         ch->all->congested = true;
         return false;
     }

@@ -25,6 +25,7 @@
 
 #define UNCOMMITTED_BYTES_MAX (16 * MIB) /* per connection; the last message may exceed it */
 enum { ARRIVING_MESSAGES_MAX = 32 /* bounds the bytes of incomplete messages, in units of limits.message */ };
+enum { RESERVING_PART = 8 /* when this part of a body has arrived, the body gets all its memory */ };
 enum { OVERHEAD_BYTES = 128 /* of a message, so that empty ones count against the limits too */ };
 
 /* A complete message. It points into the channel's arrival, or into the memory that follows it. */
@@ -376,6 +377,8 @@ void basic_body(struct channel *ch, const struct framed *f) {
         channels_fail(ch->all, AMQP_UNEXPECTED_FRAME, 0, "unexpected content, or more than announced");
         return;
     }
+    if (ch->arrival.body.size + f->size >= ch->body_size / RESERVING_PART)
+        encoder_reserve(&ch->arrival.body, ch->body_size - ch->arrival.body.size);
     encode_raw(&ch->arrival.body, f->payload, f->size);
     ch->all->arriving_bytes += f->size;
     if (ch->arrival.body.size == ch->body_size) {

@@ -31,7 +31,7 @@ static bool write_bytes(struct channels *a, const uint8_t *data, size_t size, si
         if (s->failed || n == 0)
             return false;
         a->sent_at = loop_now(a->connection->server->loop);
-        if (output_is_full(a))
+        if (output_is_full(a) || a->congested)
             a->alive_at = a->sent_at;
     }
     return true;

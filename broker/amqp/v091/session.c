@@ -125,10 +125,20 @@ static void handle_frames(struct channels *a) {
     }
 }
 
+/* A large frame is read up to the start of the next one, so that little has to be moved after it. */
+static size_t bytes_to_read(struct channels *a) {
+    struct framed f = {0};
+    bool is_incomplete = framing_read(a->in.data, a->in.size, FRAMING_FRAME_BYTES_MAX + FRAMING_BYTES, &f) == 0;
+    if (is_incomplete && f.size > CONNECTION_FRAME_BYTES && !waits_for_cluster(a))
+        return f.size + 2 * FRAMING_BYTES - a->in.size;
+    return CONNECTION_FRAME_BYTES;
+}
+
 /* False: nothing has arrived. */
 static bool read_some(struct channels *a) {
-    encoder_reserve(&a->in, CONNECTION_FRAME_BYTES);
-    size_t n = stream_read(&a->connection->stream, a->in.data + a->in.size, CONNECTION_FRAME_BYTES);
+    size_t wanted = bytes_to_read(a);
+    encoder_reserve(&a->in, wanted);
+    size_t n = stream_read(&a->connection->stream, a->in.data + a->in.size, wanted);
     a->in.size += n;
     if (n)
         a->alive_at = loop_now(a->connection->server->loop);
