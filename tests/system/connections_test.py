@@ -26,8 +26,9 @@ class Listing(harness.Case):
         return [c for c in self.cluster['n1'].json('connection list')['connections'] if wanted.items() <= c.items()]
 
     def one(self, **wanted):
-        found, = harness.until(lambda: self.listed(**wanted), f'a connection with {wanted}')
-        return found
+        """A client that moves to another node has two for a moment."""
+        return harness.until(lambda: len(found := self.listed(**wanted)) == 1 and found[0],
+                             f'one connection with {wanted}')
 
     def close(self, entry):
         self.cluster['n1'].cli('connection close', entry['id'])
