@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Orders from the same machine: `mailroomd --reload` and `--upgrade`. The mode of the socket admits only the
- * node's account and root, and the node's own processes are refused. It takes no other request, so it gives no
- * right on the cluster.
+ * node's account and root, and the node's own processes are refused. It takes no other request, so it gives
+ * no right on the cluster.
  *
  * An order is one datagram, with a socket for the reply, so the supervisor waits for nobody. The reply brings
  * the board, on which the sender follows the progress across the supervisor's exec.

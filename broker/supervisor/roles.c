@@ -96,8 +96,8 @@ bool roles_gateway_url(unsigned choice, char *out, size_t size) {
     return true;
 }
 
-/* nng has no call that returns a stream's descriptor, and two local connections between the same processes look
- * alike. So mailroomd has a getsockopt of its own, which sees the descriptor when nng asks for the peer. */
+/* nng has no call that returns a stream's descriptor, and two local connections between the same processes
+ * look alike. So mailroomd has its own getsockopt, which sees the descriptor when nng asks for the peer. */
 static _Thread_local int asked_socket = -1;
 
 int getsockopt_noted(int fd, int level, int name, void *value, socklen_t *size) __asm__("getsockopt");

@@ -17,7 +17,8 @@ struct credentials {
     char cluster[NAME_BYTES_MAX + 1];
     char user[NAME_BYTES_MAX + 1]; /* "": no login */
     struct login_secret secret;
-    uint8_t local_binding[LOGIN_BINDING_BYTES]; /* of the local socket that is being tried */
+    /* of the local socket that is being tried */
+    uint8_t local_binding[LOGIN_BINDING_BYTES];
     struct password *password;    /* NULL: none; `secret` is computed from it */
     char *environment_password;   /* $MAILROOM_PASSWORD when the client was opened, or NULL */
     struct tls_keys *system_keys; /* the system's authorities as they were read last; NULL: not needed yet */

@@ -32,8 +32,8 @@ void login_public(const struct login_secret *secret, uint8_t key[USER_KEY_BYTES]
 bool login_key_parse(const char *text, uint8_t key[USER_KEY_BYTES]);
 void login_key_text(const uint8_t key[USER_KEY_BYTES], char out[LOGIN_TEXT_BYTES]);
 
-/* On a local socket, the gateway's random challenge stands for the connection. No challenge gives the binding of
- * a TLS connection, so a gateway cannot pass the login on to another node. */
+/* On a local socket, the gateway's random challenge stands for the connection. No challenge gives the
+ * binding of a TLS connection, so a gateway cannot pass the login on to another node. */
 void login_challenge(uint8_t out[LOGIN_BINDING_BYTES]);
 void login_local_binding(const uint8_t challenge[LOGIN_BINDING_BYTES], uint8_t out[LOGIN_BINDING_BYTES]);
 

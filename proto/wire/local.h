@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Local sockets have no certificates. The kernel names the process at the other end, and a node knows the role
- * of each of its processes (supervisor/roles.h describes these calls). A dialled link opens only if the right
- * process listens. For an accepted link, its owner checks link_role.
+ * Local sockets have no certificates. The kernel names the process at the other end, and a node knows the
+ * role of each of its processes (supervisor/roles.h describes these calls). A dialled link opens only if the
+ * right process listens. For an accepted link, its owner checks link_role.
  */
 #ifndef MAILROOM_WIRE_LOCAL_H
 #define MAILROOM_WIRE_LOCAL_H
