@@ -106,7 +106,15 @@ uint64_t summary_bit(uint64_t partition) {
 
 /* ---- the checkpoint's prefix ---- */
 
-void checkpoint_encode(struct encoder *e, uint64_t base_index, const struct checkpoint_prefix *p) {
+void checkpoint_encode_run(struct encoder *e, uint64_t *last, const struct checkpoint_run *run) {
+    CHECK(run->count > 0 && run->first > *last);
+    encode_varint(e, run->first - *last);
+    encode_varint(e, run->count - 1);
+    encode_varint(e, run->epoch);
+    *last = run->first + run->count - 1;
+}
+
+size_t checkpoint_encode(struct encoder *e, uint64_t base_index, const struct checkpoint_prefix *p) {
     size_t start = e->size;
     encode_u32(e, 0); /* the size */
     encode_u64(e, p->promise);
@@ -115,14 +123,9 @@ void checkpoint_encode(struct encoder *e, uint64_t base_index, const struct chec
 
     uint64_t last = 0;
     encode_varint(e, p->live_count);
-    for (size_t i = 0; i < p->live_count; i++) {
-        const struct checkpoint_run *run = &p->live[i];
-        CHECK(run->count > 0 && run->first > last);
-        encode_varint(e, run->first - last);
-        encode_varint(e, run->count - 1);
-        encode_varint(e, run->epoch);
-        last = run->first + run->count - 1;
-    }
+    size_t runs_at = e->size;
+    for (size_t i = 0; p->live && i < p->live_count; i++)
+        checkpoint_encode_run(e, &last, &p->live[i]);
 
     uint64_t first = base_index;
     encode_varint(e, p->last_index - base_index);
@@ -132,7 +135,8 @@ void checkpoint_encode(struct encoder *e, uint64_t base_index, const struct chec
         encode_varint(e, p->tail[i].epoch);
         first = p->tail[i].first;
     }
-    put_u32(e->data + start, (uint32_t)(e->size - start));
+    put_u32(e->data + start, (uint32_t)(e->size - start + p->live_bytes));
+    return runs_at;
 }
 
 /* A run takes at least three bytes (live) or two (tail). Refuse larger counts before allocating memory. */

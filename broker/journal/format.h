@@ -208,12 +208,15 @@ struct checkpoint_prefix {
     uint64_t damaged_from;
     struct checkpoint_run *live; /* owned by the caller */
     size_t live_count;
+    size_t live_bytes; /* of runs that are encoded elsewhere */
     uint64_t last_index;
     struct checkpoint_run *tail;
     size_t tail_count;
 };
 
-void checkpoint_encode(struct encoder *e, uint64_t base_index, const struct checkpoint_prefix *p);
+/* Without p->live, the encoded runs are left out: they belong at the returned position. */
+size_t checkpoint_encode(struct encoder *e, uint64_t base_index, const struct checkpoint_prefix *p);
+void checkpoint_encode_run(struct encoder *e, uint64_t *last, const struct checkpoint_run *run);
 /* Allocates the runs. Free them with checkpoint_prefix_free, also after a failure. */
 bool checkpoint_decode(const void *data, size_t size, uint64_t base_index, struct checkpoint_prefix *out);
 void checkpoint_prefix_free(struct checkpoint_prefix *p);

@@ -34,11 +34,13 @@ struct journal {
     bool reserve_wanted;
 
     uint32_t victim;    /* the segment that is being reclaimed; 0: none */
-    struct scan copies; /* its records */
+    struct scan copies; /* its next records */
+    struct seal_reader seal; /* the others */
     bool copies_loaded;
     size_t copied;  /* number of records that are done */
     size_t covered; /* number of its partitions that are covered by synced checkpoints */
     size_t carried; /* number of its partitions that were checked for having no owner */
+    struct carry *carry; /* a large checkpoint that is being repeated */
     struct leaving *leaving;
     size_t leaving_count, leaving_capacity;
     struct journal_statistics statistics;
@@ -52,8 +54,14 @@ enum err journal_read_at(struct store *s, uint64_t identity, struct position at,
                          struct record *header, struct body **out);
 /* Write the records of a tombstone (and its damage); the state is unchanged. */
 void journal_put_drop(struct journal *j, struct partition *p);
-/* Write a checkpoint record for p, with the base of c and these live runs. */
+/* Write a checkpoint record for p with these live runs. repeated: the base and the live batches are
+ * unchanged. */
 enum err journal_put_checkpoint(struct journal *j, struct partition *p, const struct journal_checkpoint *c,
-                                const struct checkpoint_prefix *runs);
+                                struct live_runs *runs, bool repeated);
+
+/* carry.c */
+void carry_at_once(struct journal *j, struct partition *p);
+void carry_step(struct journal *j);
+void carry_end(struct journal *j);
 
 #endif

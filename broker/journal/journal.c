@@ -34,6 +34,7 @@ static void set_up(struct journal *j, const struct journal_options *o) {
     j->state.batch_type = o->batch_type;
     j->state.saved_type = o->saved_type ? o->saved_type : o->batch_type;
     j->state.ticket = 1;
+    j->state.step = SIZE_MAX;
     j->writer = (struct writer){.store = &j->store, .state = &j->state, .hooks = &j->hooks, .flush = 0};
     j->store.segment_bytes = bytes;
     j->store.frees_in_steps = !o->execute;
@@ -53,6 +54,8 @@ static void journal_free(struct journal *j) {
         segment_free(j->leaving[i].segment);
     free(j->leaving);
     scan_free(&j->copies);
+    seal_close(&j->seal);
+    carry_end(j);
     encoder_free(&j->writer.index);
     state_free(&j->state);
     store_close(&j->store);
@@ -385,7 +388,10 @@ uint64_t journal_reserve(const struct journal *j) {
 
 size_t journal_memory(const struct journal *j, uint64_t partition) {
     const struct partition *p = partition_find(&j->state, partition);
-    return p ? p->count * sizeof *p->entries + live_memory(&p->live) + live_memory(&p->staged) : 0;
+    if (!p)
+        return 0;
+    return p->count * sizeof *p->entries + live_memory(&p->live) + live_memory(&p->staged) +
+           pruning_memory(p->pruning);
 }
 
 bool journal_full(const struct journal *j) {

@@ -33,6 +33,12 @@
 
 struct journal;
 struct journal_job;
+struct live_runs; /* runs.h */
+
+struct journal_sum { /* crc32c(0, ...) of so many bytes */
+    size_t bytes;
+    uint32_t crc;
+};
 
 #define JOURNAL_SEGMENT_BYTES_DEFAULT ((uint32_t)64 << 20)
 #define JOURNAL_SEGMENT_BYTES_MIN     ((uint32_t)4 << 10)
@@ -212,7 +218,13 @@ struct journal_checkpoint {
      * replaces everything. Then the log ends at the base, which can be any index. Live batches are
      * staged ones, or existing ones with the same index and epoch; other staged batches are dropped. */
     bool install;
+    /* Work that was done beforehand, if any: the live batches (from journal_list_live; with `install`, staged
+     * ones), and the checksum of the body's last bytes. */
+    struct live_runs *runs;
+    struct journal_sum sum;
 };
+/* Adds the live batches of c to c->runs, and writes nothing. False: the journal lacks one. */
+bool journal_list_live(struct journal *j, uint64_t partition, const struct journal_checkpoint *c);
 /* Writes one record, so after a crash there is either the old or the new state. Damage remains (see
  * journal_write_mended). ERR_NOT_FOUND: the journal does not have a live batch; nothing changed.
  * ERR_TOO_LARGE: see segment_bytes. */
@@ -250,6 +262,18 @@ uint64_t journal_unwritten(const struct journal *j);
  * recovery can tell damage from an interrupted write. Call it when idle. */
 void journal_prove(struct journal *j);
 
+/* ---- steps ---- */
+
+enum { JOURNAL_STEP_ITEM_BYTES = 32 /* so many bytes to copy or sum count as one batch */ };
+/* From now on, checkpoints, drops and journal_carry visit only so many batches at once, and leave the rest to
+ * journal_continue. */
+void journal_set_step(struct journal *j, size_t batches);
+void journal_continue(struct journal *j);
+bool journal_unfinished(const struct journal *j);
+/* The last checkpoint has left work, which another one would have to finish at once. Meanwhile, the
+ * partition's live batches are not all listed or counted, and covered entries may still be found. */
+bool journal_pruning(const struct journal *j, uint64_t partition);
+
 /* ---- space ---- */
 
 /* All messages of the batch are settled: it can be deleted after the next checkpoint. No effect for
@@ -270,7 +294,8 @@ enum journal_progress journal_reclaim(struct journal *j);
  * thousands per call at most. Write a checkpoint for each, or call journal_carry. `each` may write.
  * Returns their number. */
 size_t journal_needs_checkpoint(struct journal *j, void (*each)(void *ctx, uint64_t partition), void *ctx);
-/* Repeat the latest checkpoint (or write an empty one), for a partition whose owner cannot create one now. */
+/* Repeat the latest checkpoint (or write an empty one), for a partition whose owner cannot create one now.
+ * With steps, that may happen later, or only when journal_needs_checkpoint asks again. */
 void journal_carry(struct journal *j, uint64_t partition);
 
 /* journal_space: free bytes on the disk, as measured when a segment was created or removed, or in one

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/large.h"
 #include "base/xalloc.h"
 
 static void settle(const struct live_list *l, struct live_cursor *c) {
@@ -61,7 +62,7 @@ void live_append(struct live_list *l, uint64_t index, uint64_t epoch, struct slo
     }
     slot.above = (uint16_t)(index - span->index);
     if (l->count == l->capacity)
-        xgrow(&l->items, &l->capacity, l->count + 1, sizeof *l->items);
+        large_grow(&l->items, &l->capacity, l->count + 1, sizeof *l->items);
     l->items[l->count++] = slot;
 }
 
@@ -86,13 +87,10 @@ struct slot live_put(struct live_list *l, uint64_t index, uint64_t epoch, struct
     return old;
 }
 
-void live_shrink(struct live_list *l) {
-    if (!l->count) {
+bool live_shrink(struct live_list *l) {
+    if (!l->count)
         live_free(l);
-        return;
-    }
-    l->capacity = l->count;
-    l->items = xrealloc(l->items, l->count * sizeof *l->items);
+    return large_shrink(&l->items, &l->capacity, l->count, sizeof *l->items);
 }
 
 size_t live_memory(const struct live_list *l) {
@@ -100,7 +98,7 @@ size_t live_memory(const struct live_list *l) {
 }
 
 void live_free(struct live_list *l) {
-    free(l->items);
+    large_free(l->items);
     free(l->spans);
     *l = (struct live_list){0};
 }

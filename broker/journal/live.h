@@ -49,7 +49,7 @@ struct slot *live_find(const struct live_list *l, uint64_t index, uint64_t *epoc
 void live_append(struct live_list *l, uint64_t index, uint64_t epoch, struct slot slot);
 /* At any index; fast only at the end. Returns the slot that it replaces, or zeros. */
 struct slot live_put(struct live_list *l, uint64_t index, uint64_t epoch, struct slot slot);
-void live_shrink(struct live_list *l); /* frees unused capacity */
+bool live_shrink(struct live_list *l); /* frees some unused capacity. True: none is left */
 size_t live_memory(const struct live_list *l);
 void live_free(struct live_list *l);
 

@@ -42,28 +42,6 @@ void journal_set_aside(struct journal *j, uint64_t partition, bool aside) {
     j->carried = 0; /* partitions of this victim may have been checked already */
 }
 
-void journal_carry(struct journal *j, uint64_t partition) {
-    struct partition *p = partition_find(&j->state, partition);
-    struct body *body = NULL;
-    if (!p)
-        return;
-    if (p->dropped) {
-        journal_put_drop(j, p);
-        return;
-    }
-    enum err e = journal_read_checkpoint(j, partition, &body);
-    if (e != ERR_OK && e != ERR_NOT_FOUND) {
-        journal_write_damage(j, partition, 0);
-        store_fail(&j->store, e == ERR_IO ? EIO : 0, "read", "checkpoint");
-    }
-    struct journal_checkpoint c = {.base_index = p->base_index, .base_epoch = p->base_epoch, .body = body};
-    struct checkpoint_prefix runs = {0};
-    partition_runs(p, &runs);
-    CHECK(journal_put_checkpoint(j, p, &c, &runs) == ERR_OK);
-    body_drop(body);
-    checkpoint_prefix_free(&runs);
-}
-
 /* ---- partitions that still need a segment ---- */
 
 enum cover { COVER_NONE, COVER_WRITTEN, COVER_SYNCED };
@@ -77,7 +55,7 @@ static enum cover covered(const struct journal *j, uint64_t id, const struct seg
         return COVER_SYNCED; /* there is no older record left that contradicts its deletion */
     if (p->reset.segment <= g->number && !MUTATED(reclaimed_unsaid))
         return COVER_NONE;
-    if (position_before(p->reset, g->wants_after))
+    if (position_before(p->listed, g->wants_after))
         return COVER_NONE;
     return p->ticket <= j->synced || MUTATED(reclaimed_unsynced) ? COVER_SYNCED : COVER_WRITTEN;
 }
@@ -114,6 +92,7 @@ static bool too_much_used(const struct journal *j) {
 
 static void victim_clear(struct journal *j) {
     scan_free(&j->copies);
+    seal_close(&j->seal);
     j->copies_loaded = false;
     j->victim = 0;
     j->copied = j->covered = j->carried = 0;
@@ -219,14 +198,24 @@ static void report_missing(struct journal *j, uint32_t segment) {
     }
 }
 
+/* The next records of the seal; without a valid seal, all records of the segment. */
+static bool load_copies(struct journal *j, const struct segment *g) {
+    uint64_t identity = j->writer.identity;
+    size_t most = j->state.step < RECLAIM_STEP_CHECKS ? j->state.step : RECLAIM_STEP_CHECKS;
+    bool sealed = j->seal.left || seal_open(&j->store, identity, g->number, g->bytes, g->end, &j->seal);
+    j->copied = 0;
+    if (sealed && seal_read(&j->seal, most, &j->copies))
+        return true;
+    seal_close(&j->seal);
+    scan_free(&j->copies);
+    return scan_segment(&j->store, identity, g->number, g->end, &j->copies) == ERR_OK;
+}
+
 /* False: the segment cannot be read. */
 static bool copy_step(struct journal *j, const struct segment *g) {
     size_t bytes = 0, looks = 0, copies = 0;
-    if (!j->copies_loaded) {
-        uint64_t identity = j->writer.identity;
-        j->copies_loaded = scan_seal(&j->store, identity, g->number, g->bytes, g->end, &j->copies) ||
-                           scan_segment(&j->store, identity, g->number, g->end, &j->copies) == ERR_OK;
-    }
+    if (!j->copies_loaded || (j->copied == j->copies.count && j->seal.left))
+        j->copies_loaded = load_copies(j, g);
     if (!j->copies_loaded) {
         store_fail(&j->store, EIO, "read", "segment");
         return false;
@@ -240,7 +229,7 @@ static bool copy_step(struct journal *j, const struct segment *g) {
         copies += copied > 0;
     }
     j->statistics.moved_bytes += bytes;
-    if (g->refs > 0 && j->copied == j->copies.count)
+    if (g->refs > 0 && j->copied == j->copies.count && !j->seal.left)
         report_missing(j, g->number);
     return true;
 }
@@ -286,6 +275,10 @@ static bool carry_ownerless(struct journal *j, const struct segment *g) {
         if (!p || !(p->dropped || p->aside) || covered(j, p->id, g) != COVER_NONE)
             continue;
         journal_carry(j, p->id);
+        if (covered(j, p->id, g) == COVER_NONE) { /* a large checkpoint: ask again */
+            j->carried--;
+            return carried > 0;
+        }
         carried++;
     }
     return carried > 0 || j->carried < g->partitions_count;
@@ -322,7 +315,8 @@ enum journal_progress journal_reclaim(struct journal *j) {
         return worked ? JOURNAL_WORKED : j->leaving_count ? JOURNAL_WAITS : JOURNAL_IDLE;
     if (carry_ownerless(j, g))
         return JOURNAL_WORKED;
-    if (!all_covered(j, g, &j->covered))
+    bool may_lose_references = g->refs > 0 && j->state.prunings;
+    if (!all_covered(j, g, &j->covered) || may_lose_references)
         return worked ? JOURNAL_WORKED : JOURNAL_WAITS;
     if (g->refs > 0)
         return skip_victim(j, g) || copy_step(j, g) ? JOURNAL_WORKED : JOURNAL_WAITS;

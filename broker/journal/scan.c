@@ -84,26 +84,23 @@ enum err scan_segment(struct store *s, uint64_t identity, uint32_t number, uint3
     return w.error;
 }
 
-static bool decode_index(const uint8_t *index, const struct seal *seal, struct scan *out) {
-    struct decoder d = decoder_of(index, seal->bytes);
-    uint64_t at = SEGMENT_HEADER_BYTES;
-    *out = (struct scan){.end = SEGMENT_HEADER_BYTES};
-    for (uint32_t i = 0; i < seal->count; i++) {
-        struct record r;
-        if (!seal_next(&d, &r) || at + record_space(r.bytes) > seal->end)
+bool seal_read(struct seal_reader *r, size_t most, struct scan *out) {
+    out->count = 0;
+    for (out->end = r->at; r->left && out->count < most; r->left--, r->at = out->end) {
+        struct record record;
+        if (!seal_next(&r->rest, &record) || r->at + record_space(record.bytes) > r->end)
             return false;
-        add(out, &r, (uint32_t)at, (uint32_t)(at + record_space(r.bytes)), SCAN_RECORD);
-        at = out->end;
+        add(out, &record, r->at, (uint32_t)(r->at + record_space(record.bytes)), SCAN_RECORD);
     }
-    return decoder_left(&d) == 0 && out->end == seal->end;
+    return r->left || (decoder_left(&r->rest) == 0 && r->at == r->end);
 }
 
-bool scan_seal(struct store *s, uint64_t identity, uint32_t number, uint32_t data_bytes, uint32_t end,
-               struct scan *out) {
+bool seal_open(struct store *s, uint64_t identity, uint32_t number, uint32_t data_bytes, uint32_t end,
+               struct seal_reader *out) {
     uint8_t header[SEAL_HEADER_BYTES];
     struct seal seal;
     size_t got = 0;
-    *out = (struct scan){0};
+    *out = (struct seal_reader){0};
     if (store_read(s, number, data_bytes, header, sizeof header, &got) != ERR_OK || got < sizeof header)
         return false;
     /* an index is smaller than the records it lists */
@@ -111,10 +108,23 @@ bool scan_seal(struct store *s, uint64_t identity, uint32_t number, uint32_t dat
         seal.end < end)
         return false;
     uint8_t *index = xmalloc(seal.bytes + 1);
-    bool good = store_read(s, number, data_bytes + sizeof header, index, seal.bytes, &got) == ERR_OK &&
-                got == seal.bytes && seal_check(header, segment_seed(identity, number), &seal, index) &&
-                decode_index(index, &seal, out);
-    free(index);
+    *out = (struct seal_reader){index, decoder_of(index, seal.bytes), seal.count, SEGMENT_HEADER_BYTES,
+                                seal.end};
+    return store_read(s, number, data_bytes + sizeof header, index, seal.bytes, &got) == ERR_OK &&
+           got == seal.bytes && seal_check(header, segment_seed(identity, number), &seal, index);
+}
+
+void seal_close(struct seal_reader *r) {
+    free(r->index);
+    *r = (struct seal_reader){0};
+}
+
+bool scan_seal(struct store *s, uint64_t identity, uint32_t number, uint32_t data_bytes, uint32_t end,
+               struct scan *out) {
+    struct seal_reader r;
+    *out = (struct scan){0};
+    bool good = seal_open(s, identity, number, data_bytes, end, &r) && seal_read(&r, SIZE_MAX, out);
+    seal_close(&r);
     if (!good)
         scan_free(out);
     return good;

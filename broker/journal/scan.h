@@ -41,4 +41,16 @@ bool scan_seal(struct store *s, uint64_t identity, uint32_t number, uint32_t dat
                struct scan *out);
 void scan_free(struct scan *s);
 
+/* The same as scan_seal, in parts. Always close the reader. */
+struct seal_reader {
+    uint8_t *index;
+    struct decoder rest;
+    uint32_t left; /* records */
+    uint32_t at, end;
+};
+bool seal_open(struct store *s, uint64_t identity, uint32_t number, uint32_t data_bytes, uint32_t end,
+               struct seal_reader *out);
+bool seal_read(struct seal_reader *r, size_t most, struct scan *out); /* replaces the items */
+void seal_close(struct seal_reader *r);
+
 #endif

@@ -5,8 +5,9 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "testing/mutation.h"
+#include "base/large.h"
 #include "base/xalloc.h"
+#include "testing/mutation.h"
 
 /* ---- segments ---- */
 
@@ -96,7 +97,7 @@ void slot_hold(struct state *s, const struct slot *slot) {
         g->live += slot->bytes;
 }
 
-static void slot_release(struct state *s, const struct slot *slot) {
+void slot_release(struct state *s, const struct slot *slot) {
     if (!slot->segment)
         return;
     struct segment *g = segment_find(s, slot->segment);
@@ -125,12 +126,6 @@ void checkpoint_count(struct state *s, const struct partition *p, int by) {
     struct segment *g = p->checkpoint.segment ? segment_find(s, p->checkpoint.segment) : NULL;
     if (g)
         g->checkpoints += (uint64_t)((int64_t)p->checkpoint.bytes * by);
-}
-
-static void live_clear(struct state *s, struct live_list *l) {
-    for (size_t i = 0; i < l->count; i++)
-        slot_release(s, &l->items[i]);
-    live_free(l);
 }
 
 /* ---- partitions ---- */
@@ -167,6 +162,8 @@ void partition_delete(struct state *s, struct partition *p) {
 
 void state_free(struct state *s) {
     struct partition *p, *next;
+    while (s->prunings)
+        prune_step(s);
     HASH_ITER(hh, s->partitions, p, next)
     partition_delete(s, p);
     for (size_t i = 0; i < s->segments_count; i++)
@@ -183,8 +180,10 @@ uint64_t partition_last_epoch(const struct partition *p) {
 }
 
 struct slot *partition_slot(const struct partition *p, uint64_t index, uint64_t *epoch) {
-    if (index <= p->base_index)
-        return live_find(&p->live, index, epoch);
+    if (index <= p->base_index) {
+        struct slot *waiting = p->pruning ? pruning_slot(p->pruning, index, epoch) : NULL;
+        return waiting ? waiting : live_find(&p->live, index, epoch);
+    }
     if (index > partition_last(p))
         return NULL;
     struct entry_slot *e = &p->entries[index - p->base_index - 1];
@@ -194,7 +193,7 @@ struct slot *partition_slot(const struct partition *p, uint64_t index, uint64_t 
 }
 
 void partition_append(struct state *s, struct partition *p, uint64_t epoch, struct slot slot) {
-    xgrow(&p->entries, &p->capacity, p->count + 1, sizeof *p->entries);
+    large_grow(&p->entries, &p->capacity, p->count + 1, sizeof *p->entries);
     p->entries[p->count++] = (struct entry_slot){slot, epoch};
     slot_hold(s, &slot);
     partition_promise(p, epoch, 0);
@@ -220,20 +219,12 @@ void partition_stage(struct state *s, struct partition *p, uint64_t index, uint6
 }
 
 void partition_forget_staged(struct state *s, struct partition *p) {
-    live_clear(s, &p->staged);
-}
-
-static void forget_entries(struct state *s, struct partition *p) {
-    partition_truncate(s, p, p->base_index);
-    free(p->entries);
-    p->entries = NULL;
-    p->capacity = 0;
+    prune_list(s, &p->staged);
 }
 
 void partition_drop(struct state *s, struct partition *p, uint64_t promise) {
-    forget_entries(s, p);
-    live_clear(s, &p->live);
-    live_clear(s, &p->staged);
+    prune_all(s, p);
+    prune_list(s, &p->staged);
     p->base_index = p->base_epoch = 0;
     checkpoint_count(s, p, -1);
     p->checkpoint = (struct slot){0};
@@ -267,8 +258,8 @@ struct finder {
     struct live_cursor live, staged;
 };
 
-static struct finder finder_of(const struct partition *p, bool install) {
-    return (struct finder){p, live_from(&p->live, 0),
+static struct finder finder_of(const struct partition *p, bool install, uint64_t from) {
+    return (struct finder){p, live_from(&p->live, from),
                            install ? live_from(&p->staged, 0) : (struct live_cursor){0}};
 }
 
@@ -292,98 +283,49 @@ static const struct slot *find_next(struct finder *f, struct journal_live *want)
     return !epoch || epoch == want->epoch ? slot : NULL;
 }
 
-static void extend_runs(struct checkpoint_prefix *out, size_t *capacity, uint64_t index, uint64_t epoch) {
-    struct checkpoint_run *run = out->live_count ? &out->live[out->live_count - 1] : NULL;
-    if (run && run->epoch == epoch && run->first + run->count == index) {
-        run->count++;
-        return;
-    }
-    xgrow(&out->live, capacity, out->live_count + 1, sizeof *out->live);
-    out->live[out->live_count++] = (struct checkpoint_run){index, 1, epoch};
-}
-
-bool partition_resolve(const struct partition *p, const struct journal_checkpoint *c,
-                       struct checkpoint_prefix *out) {
-    struct finder f = finder_of(p, c->install);
-    size_t capacity = 0;
-    uint64_t previous = 0;
+bool partition_resolve(const struct partition *p, const struct journal_checkpoint *c, struct live_runs *out) {
+    struct finder f = {0};
     for (size_t i = 0; i < c->live_count; i++) {
         struct journal_live want = c->live ? c->live[i] : c->live_at(c->live_list, i);
-        CHECK(want.index > previous && want.index <= c->base_index);
-        previous = want.index;
+        CHECK(want.index <= c->base_index);
+        if (i == 0)
+            f = finder_of(p, c->install, want.index);
         if (!find_next(&f, &want))
             return false;
-        extend_runs(out, &capacity, want.index, want.epoch);
+        runs_add(out, want.index, want.epoch);
     }
     return true;
 }
 
-void partition_runs(const struct partition *p, struct checkpoint_prefix *out) {
-    size_t capacity = 0;
-    for (struct live_cursor c = live_from(&p->live, 0); c.slot; live_next(&p->live, &c))
-        extend_runs(out, &capacity, c.index, c.epoch);
-}
-
-static void install(struct state *s, struct partition *p, const struct checkpoint_prefix *runs) {
-    struct finder f = finder_of(p, true);
+static void install(struct state *s, struct partition *p, const struct journal_checkpoint *c,
+                    const struct body *runs) {
+    struct finder f = finder_of(p, true, 0);
     struct live_list live = {0};
-    for (size_t i = 0; i < runs->live_count; i++) {
-        for (uint64_t n = 0; n < runs->live[i].count; n++) {
-            struct journal_live want = {runs->live[i].first + n, runs->live[i].epoch};
+    bool takes_all_staged = c->runs && c->runs->batches == p->staged.count;
+    if (takes_all_staged) {
+        live = p->staged;
+        p->staged = (struct live_list){0};
+    }
+    for (struct runs_reader r = {.bytes = decoder_of(runs->data, runs->size)};
+         !takes_all_staged && runs_next(&r);) {
+        for (struct journal_live want = {r.first, r.epoch}; want.index <= r.last; want.index++) {
             const struct slot *slot = find_next(&f, &want);
             CHECK(slot);
             slot_hold(s, slot);
             live_append(&live, want.index, want.epoch, *slot);
         }
     }
-    live_clear(s, &p->live);
-    live_clear(s, &p->staged);
-    forget_entries(s, p);
+    prune_all(s, p);
+    prune_list(s, &p->staged);
     p->live = live;
 }
 
-/* For ascending indexes; *at starts as 0. */
-static bool is_listed(const struct checkpoint_prefix *runs, size_t *at, uint64_t index) {
-    while (*at < runs->live_count && runs->live[*at].first + runs->live[*at].count <= index)
-        ++*at;
-    return *at < runs->live_count && runs->live[*at].first <= index;
-}
-
-/* In place, because the list can be the largest thing in memory. */
-static void advance(struct state *s, struct partition *p, uint64_t base,
-                    const struct checkpoint_prefix *runs) {
-    struct live_list old = p->live;
-    size_t run = 0, covered = (size_t)(base - p->base_index);
-    p->live = (struct live_list){.items = old.items, .capacity = old.capacity};
-    for (struct live_cursor c = live_from(&old, 0); c.slot; live_next(&old, &c)) {
-        if (is_listed(runs, &run, c.index))
-            live_append(&p->live, c.index, c.epoch, *c.slot);
-        else
-            slot_release(s, c.slot);
-    }
-    free(old.spans);
-    for (size_t i = 0; i < covered; i++) {
-        if (is_listed(runs, &run, p->base_index + 1 + i))
-            live_append(&p->live, p->base_index + 1 + i, p->entries[i].epoch, p->entries[i].slot);
-        else
-            slot_release(s, &p->entries[i].slot);
-    }
-    if (p->live.count < old.count)
-        live_shrink(&p->live);
-    if (!covered)
-        return;
-    p->count -= covered;
-    p->capacity = p->count + 1;
-    memmove(p->entries, p->entries + covered, p->count * sizeof *p->entries);
-    p->entries = xrealloc(p->entries, p->capacity * sizeof *p->entries);
-}
-
 void partition_rebase(struct state *s, struct partition *p, const struct journal_checkpoint *c,
-                      const struct checkpoint_prefix *runs) {
+                      struct body *runs) {
     if (c->install)
-        install(s, p, runs);
+        install(s, p, c, runs);
     else
-        advance(s, p, c->base_index, runs);
+        prune_to(s, p, c->base_index, runs);
     p->base_index = c->base_index;
     p->base_epoch = c->base_epoch;
     p->dropped = false;

@@ -16,6 +16,7 @@
 #include "journal/format.h"
 #include "journal/journal.h"
 #include "journal/live.h"
+#include "journal/runs.h"
 
 struct entry_slot {
     struct slot slot;
@@ -33,8 +34,10 @@ struct partition {
     size_t count, capacity;
     struct live_list live;
     struct live_list staged;
+    struct pruning *pruning; /* not NULL: `live` is not complete yet */
     struct slot checkpoint; /* its record; segment 0: none */
     struct position reset;  /* position of the latest checkpoint or drop; 0: none */
+    struct position listed; /* the journal's end when that record's live batches were chosen */
     uint64_t ticket;        /* of the turn with that record; 0: before the start */
     struct position reject; /* replay: a checkpoint at this position or later is bad */
     bool reached;           /* replay: `reset` was passed */
@@ -66,6 +69,8 @@ struct state {
     size_t segments_count, segments_capacity;
     struct segment *recent; /* last result of segment_find */
     uint64_t ticket;        /* of the current turn */
+    size_t step;            /* see journal_set_step */
+    struct pruning *prunings;
     uint8_t batch_type, saved_type;
 };
 
@@ -100,6 +105,7 @@ struct slot *partition_slot(const struct partition *p, uint64_t index, uint64_t 
 
 /* Count a reference, change its position, mark it as dead. */
 void slot_hold(struct state *s, const struct slot *slot);
+void slot_release(struct state *s, const struct slot *slot);
 void slot_move(struct state *s, struct slot *slot, uint32_t segment, uint32_t offset);
 void slot_kill(struct state *s, struct slot *slot);
 
@@ -117,13 +123,22 @@ void partition_drop(struct state *s, struct partition *p, uint64_t promise);
 void partition_damage(struct partition *p, uint64_t from_index, bool promise_lost);
 void partition_mend(struct partition *p);
 
-/* Set the live runs of `out` to the live batches of a checkpoint. False: one is missing. */
-bool partition_resolve(const struct partition *p, const struct journal_checkpoint *c,
-                       struct checkpoint_prefix *out);
-/* The same with the batches that are live now. */
-void partition_runs(const struct partition *p, struct checkpoint_prefix *out);
-/* Apply a checkpoint with these runs. */
+/* Adds the live batches of a checkpoint to `out`. False: one is missing. */
+bool partition_resolve(const struct partition *p, const struct journal_checkpoint *c, struct live_runs *out);
+/* Apply a checkpoint with these encoded runs. */
 void partition_rebase(struct state *s, struct partition *p, const struct journal_checkpoint *c,
-                      const struct checkpoint_prefix *runs);
+                      struct body *runs);
+
+/* ---- pruning.c: releases the slots that a checkpoint or a drop has ended, in steps ---- */
+
+/* Moves the base. Of the slots up to there, those in the runs form the new live list. */
+void prune_to(struct state *s, struct partition *p, uint64_t base, struct body *runs);
+void prune_all(struct state *s, struct partition *p); /* its entries and live batches */
+void prune_list(struct state *s, struct live_list *l);
+void prune_step(struct state *s);
+void prune_finish(struct state *s, struct partition *p);
+/* A slot that still waits for its step; NULL: none. */
+struct slot *pruning_slot(const struct pruning *g, uint64_t index, uint64_t *epoch);
+size_t pruning_memory(const struct pruning *g);
 
 #endif

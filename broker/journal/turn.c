@@ -118,24 +118,25 @@ void writer_begin(struct writer *w, uint32_t number, uint32_t bytes, uint8_t ori
     begin_chunk(w, bytes, &h);
 }
 
-static struct position put(struct writer *w, struct record *r, const void *prefix, size_t prefix_size,
-                           struct body *body) {
+static struct position put(struct writer *w, struct record *r, const struct record_part *parts,
+                           size_t count) {
     struct turn *t = w->turn;
     struct segment *head = segment_head(w->state);
     struct position at = {head->number, head->end};
-    size_t size = body ? body->size : 0;
     uint8_t *header = room(t, RECORD_HEADER_BYTES);
-    r->bytes = (uint32_t)(prefix_size + size);
-    r->body_crc = crc32c(w->seed, prefix, prefix_size);
-    if (prefix_size)
-        memcpy(room(t, prefix_size), prefix, prefix_size);
-    if (size) {
-        r->body_crc = crc32c(r->body_crc, body->data, size);
-        if (size <= TURN_COPY_BYTES_MAX) {
-            memcpy(room(t, size), body->data, size);
+    r->bytes = 0;
+    r->body_crc = w->seed;
+    for (const struct record_part *p = parts; p < parts + count; p++) {
+        if (!p->size)
+            continue;
+        r->bytes += (uint32_t)p->size;
+        r->body_crc =
+            p->crc ? crc32c_join(r->body_crc, *p->crc, p->size) : crc32c(r->body_crc, p->data, p->size);
+        if (!p->body || p->size <= TURN_COPY_BYTES_MAX) {
+            memcpy(room(t, p->size), p->data, p->size);
         } else {
-            piece(t, body->data, size);
-            t->bytes += size;
+            piece(t, (void *)(uintptr_t)p->data, p->size);
+            t->bytes += p->size;
         }
     }
     size_t padding = (size_t)record_space(r->bytes) - RECORD_HEADER_BYTES - r->bytes;
@@ -157,7 +158,7 @@ void writer_list(struct writer *w) {
     struct record r = {.kind = RECORD_SEGMENTS};
     if (!has_open_chunk(w))
         begin_chunk(w, 0, NULL);
-    put(w, &r, e.data, e.size, NULL);
+    put(w, &r, &(struct record_part){.data = e.data, .size = e.size}, 1);
     encoder_free(&e);
 }
 
@@ -193,16 +194,30 @@ static void make_room(struct writer *w, uint64_t space) {
 
 struct position writer_add(struct writer *w, struct record *r, const void *prefix, size_t prefix_size,
                            struct body *body) {
+    struct record_part parts[] = {
+        {.data = prefix, .size = prefix_size},
+        {.data = body ? body->data : NULL, .size = body ? body->size : 0, .body = body}};
+    return writer_add_parts(w, r, parts, 2);
+}
+
+struct position writer_add_parts(struct writer *w, struct record *r, const struct record_part *parts,
+                                 size_t count) {
     struct turn *t = w->turn;
-    size_t size = prefix_size + (body ? body->size : 0);
+    size_t size = 0;
+    for (size_t i = 0; i < count; i++)
+        size += parts[i].size;
     CHECK(size <= RECORD_BODY_BYTES_MAX);
     make_room(w, record_space(size));
     t->bare = false;
     t->urgent = true;
-    struct position at = put(w, r, prefix, prefix_size, body);
-    if (body) {
+    struct position at = put(w, r, parts, count);
+    for (uint32_t i = 0; i < count;
+         i++) { /* earlier parts get places within the header, where no record starts */
+        struct body *body = parts[count - 1 - i].body;
+        if (!body)
+            continue;
         xgrow(&t->kept, &t->kept_capacity, t->kept_count + 1, sizeof *t->kept);
-        t->kept[t->kept_count++] = (struct turn_kept){at, body_keep(body)};
+        t->kept[t->kept_count++] = (struct turn_kept){{at.segment, at.offset + i}, body_keep(body)};
     }
     t->chunks[t->chunks_count - 1].summary |= summary_bit(r->partition);
     return at;

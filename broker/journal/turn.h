@@ -87,6 +87,15 @@ void writer_list(struct writer *w);
  * referenced. Starts a new segment if necessary. */
 struct position writer_add(struct writer *w, struct record *r, const void *prefix, size_t prefix_size,
                            struct body *body);
+struct record_part {
+    const void *data;
+    size_t size;
+    struct body *body;   /* that contains the data; NULL: they are copied */
+    const uint32_t *crc; /* crc32c(0, data, size), if that is known */
+};
+/* The same for any parts. turn_find returns the body of the last one. */
+struct position writer_add_parts(struct writer *w, struct record *r, const struct record_part *parts,
+                                 size_t count);
 /* If the turn is empty, add a chunk with only a FLUSH record. */
 void writer_touch(struct writer *w);
 /* Number the flushes and prepare the job. The caller owns the turn; w->turn is NULL afterwards. */

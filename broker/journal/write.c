@@ -93,7 +93,7 @@ static void write_damage(struct journal *j, struct partition *p) {
 
 void journal_put_drop(struct journal *j, struct partition *p) {
     struct record r = {.kind = RECORD_DROP, .epoch = p->promise};
-    p->reset = journal_put(j, p, &r, NULL, 0, NULL);
+    p->listed = p->reset = journal_put(j, p, &r, NULL, 0, NULL);
     p->ticket = j->state.ticket;
     if (p->damaged)
         write_damage(j, p);
@@ -122,19 +122,19 @@ void journal_write_lost(struct journal *j, uint64_t partition) {
 void journal_write_mended(struct journal *j, uint64_t partition) {
     struct partition *p = partition_get(&j->state, partition);
     partition_mend(p);
-    journal_carry(j, partition);
+    carry_at_once(j, p);
 }
 
 /* ---- checkpoints ---- */
 
-static void encode_prefix(struct encoder *e, const struct partition *p, const struct journal_checkpoint *c,
-                          const struct checkpoint_prefix *runs) {
+static size_t encode_prefix(struct encoder *e, const struct partition *p, const struct journal_checkpoint *c,
+                            size_t runs, size_t runs_bytes) {
     struct checkpoint_prefix prefix = {.promise = p->promise,
                                        .damaged = p->damaged,
                                        .promise_lost = p->promise_lost,
                                        .damaged_from = p->damaged_from,
-                                       .live = runs->live,
-                                       .live_count = runs->live_count,
+                                       .live_bytes = runs_bytes,
+                                       .live_count = runs,
                                        .last_index = c->install ? c->base_index : partition_last(p)};
     if (c->base_epoch > prefix.promise)
         prefix.promise = c->base_epoch;
@@ -146,27 +146,41 @@ static void encode_prefix(struct encoder *e, const struct partition *p, const st
         xgrow(&prefix.tail, &capacity, prefix.tail_count + 1, sizeof *prefix.tail);
         prefix.tail[prefix.tail_count++] = (struct checkpoint_run){index, 0, epoch};
     }
-    checkpoint_encode(e, c->base_index, &prefix);
+    size_t runs_at = checkpoint_encode(e, c->base_index, &prefix);
     free(prefix.tail);
+    return runs_at;
 }
 
 enum err journal_put_checkpoint(struct journal *j, struct partition *p, const struct journal_checkpoint *c,
-                                const struct checkpoint_prefix *runs) {
+                                struct live_runs *runs, bool repeated) {
     struct encoder e = {0};
-    encode_prefix(&e, p, c, runs);
-    if (e.size + (c->body ? c->body->size : 0) > RECORD_BODY_BYTES_MAX) {
+    struct body *list = runs_finish(runs), *body = c->body;
+    size_t runs_at = encode_prefix(&e, p, c, runs->count, list->size), size = body ? body->size : 0;
+    if (e.size + list->size + size > RECORD_BODY_BYTES_MAX) {
         encoder_free(&e);
+        body_drop(list);
         return ERR_TOO_LARGE;
     }
-    struct record r = {.kind = RECORD_CHECKPOINT, .epoch = c->base_epoch, .index = c->base_index};
-    struct position at = journal_put(j, p, &r, e.data, e.size, c->body);
+    size_t unsummed = size - c->sum.bytes;
+    struct record_part parts[] = {{e.data, runs_at, NULL, NULL},
+                                  {list->data, list->size, list, &runs->crc},
+                                  {e.data + runs_at, e.size - runs_at, NULL, NULL},
+                                  {body ? body->data : NULL, unsummed, body, NULL},
+                                  {body ? body->data + unsummed : NULL, c->sum.bytes, body, &c->sum.crc}};
+    struct record r = {
+        .kind = RECORD_CHECKPOINT, .partition = p->id, .epoch = c->base_epoch, .index = c->base_index};
+    struct position at = writer_add_parts(&j->writer, &r, parts, sizeof parts / sizeof *parts);
+    segment_note(segment_head(&j->state), p);
     encoder_free(&e);
-    partition_rebase(&j->state, p, c, runs);
+    if (!repeated)
+        partition_rebase(&j->state, p, c, list);
+    body_drop(list);
     partition_promise(p, c->base_epoch, 0);
     checkpoint_count(&j->state, p, -1);
     p->checkpoint = slot_at(at, &r);
     checkpoint_count(&j->state, p, 1);
     p->reset = at;
+    p->listed = runs->since.segment ? runs->since : at;
     p->ticket = j->state.ticket;
     /* records before the checkpoint may be deleted */
     if (p->boot)
@@ -179,8 +193,38 @@ enum err journal_put_checkpoint(struct journal *j, struct partition *p, const st
 enum err journal_write_checkpoint(struct journal *j, uint64_t partition, const struct journal_checkpoint *c) {
     struct partition *p = partition_get(&j->state, partition);
     CHECK(c->install || (c->base_index >= p->base_index && c->base_index <= partition_last(p)));
-    struct checkpoint_prefix runs = {0};
-    enum err e = partition_resolve(p, c, &runs) ? journal_put_checkpoint(j, p, c, &runs) : ERR_NOT_FOUND;
-    checkpoint_prefix_free(&runs);
+    struct live_runs own = {0}, *runs = c->runs ? c->runs : &own;
+    prune_finish(&j->state, p);
+    enum err e = partition_resolve(p, c, runs) ? journal_put_checkpoint(j, p, c, runs, false) : ERR_NOT_FOUND;
+    runs_free(runs);
     return e;
+}
+
+bool journal_list_live(struct journal *j, uint64_t partition, const struct journal_checkpoint *c) {
+    struct partition *p = partition_get(&j->state, partition);
+    prune_finish(&j->state, p);
+    if (!c->runs->since.segment)
+        c->runs->since = (struct position){segment_head(&j->state)->number, segment_head(&j->state)->end};
+    return partition_resolve(p, c, c->runs);
+}
+
+/* ---- steps ---- */
+
+void journal_set_step(struct journal *j, size_t batches) {
+    j->state.step = batches;
+}
+
+bool journal_unfinished(const struct journal *j) {
+    return j->state.prunings || j->carry;
+}
+
+void journal_continue(struct journal *j) {
+    prune_step(&j->state);
+    if (j->carry)
+        carry_step(j);
+}
+
+bool journal_pruning(const struct journal *j, uint64_t partition) {
+    const struct partition *p = j->state.prunings ? partition_find(&j->state, partition) : NULL;
+    return p && p->pruning;
 }

@@ -10,7 +10,7 @@
 
 #include <utlist.h>
 
-enum { TURN_RANGES_MAX = 16384, TURN_STEPS_MAX = 4096 };
+enum { TURN_RANGES_MAX = 16384, TURN_STEPS_MAX = 4096, MIXED_BATCH_COST = 4 };
 
 struct dispatcher *dispatcher_at(const struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
     struct dispatcher *d = m->dispatcher;
@@ -28,6 +28,14 @@ bool has_level(const struct dispatcher *d, uint32_t level) {
 
 bool turn_is_full(const struct dispatcher *d) {
     return d->steps >= TURN_STEPS_MAX;
+}
+
+uint64_t dispatcher_piece_end(const struct dispatcher *d, uint64_t first, uint64_t end) {
+    size_t most = d->mailbox->options.step;
+    if (d->queues_count &&
+        (d->ledger->settings.priorities || ledger_by_key(d->ledger))) /* a range for each batch */
+        most = 1 + most / (MIXED_BATCH_COST * d->queues_count);
+    return batches_piece_end(&d->ledger->batches, first, end, most);
 }
 
 /* ---- queues ---- */
@@ -92,6 +100,20 @@ static void queue_free(struct queue *q) {
 
 /* ---- the ledger has changed ---- */
 
+/* A long backlog with priorities becomes ready in pieces, in the same way as for a new leader. */
+static void on_subscribed(struct dispatcher *d, const struct subscription *s) {
+    const struct ledger *l = d->ledger;
+    bool is_long =
+        batches_piece_end(&l->batches, s->start, l->next_offset, d->mailbox->options.step) < l->next_offset;
+    bool in_pieces = is_long && l->settings.priorities && has_level(d, LEVEL_SAFETY);
+    struct queue *q = queue_new(d, s, in_pieces ? MESSAGE_MAYBE_DELIVERED : MESSAGE_READY);
+    weighing_recount(d);
+    recovery_fill(q, 0, UINT64_MAX);
+    expiry_restart(d);
+    if (in_pieces)
+        heap_put(&d->timers, &d->recovery_step_timer, d->now + 1);
+}
+
 void dispatcher_change(struct dispatcher *d, const struct ledger_change *c) {
     static const enum message_state states[] = {
         [LEDGER_SETTLED] = MESSAGE_SETTLED, [LEDGER_DYING] = MESSAGE_DYING, [LEDGER_ROUTED] = MESSAGE_ROUTED};
@@ -126,9 +148,7 @@ void dispatcher_change(struct dispatcher *d, const struct ledger_change *c) {
         expiry_returned(d, c->first, c->end);
         break;
     case LEDGER_SUBSCRIBED:
-        q = queue_new(d, ledger_subscription_by_id(d->ledger, c->subscription), MESSAGE_READY);
-        recovery_fill(q, 0, UINT64_MAX);
-        expiry_restart(d);
+        on_subscribed(d, ledger_subscription_by_id(d->ledger, c->subscription));
         break;
     case LEDGER_UNSUBSCRIBED:
         DL_FOREACH(q->attached, consumer)
@@ -164,6 +184,13 @@ void dispatcher_committed(struct dispatcher *d, const struct entry *e) {
         limits_changed(d);
     else if (e->type == ENTRY_HOLDER)
         holder_committed(d, e);
+    if (e->type == ENTRY_DROP || e->type == ENTRY_DYING)
+        d->piece_in_flight = false;
+    d->work |= !d->piece_in_flight && (d->overflowing || mailbox_purging(d->mailbox));
+    if (e->type == ENTRY_RETURN && d->ranking_waits) {
+        d->ranking_waits = false;
+        heap_put(&d->timers, &d->recovery_step_timer, d->now + 1);
+    }
     d->letters.due |= e->type == ENTRY_DEAD_LETTER_ROUTED;
     scheduler_committed(d, p.source, e->index);
     waiters_answer(d, p.waiters, true, p.publisher);
@@ -215,6 +242,7 @@ void mailbox_lead(struct mailbox *m, uint64_t epoch, const uint64_t *gateways, s
             holders_forget(m->ledger.subscriptions[i]);
     }
     m->loaded = false;
+    weighing_recount(d);
     recovery_check(d);
     producers_arm(d);
     limits_arm(d);
@@ -376,6 +404,8 @@ void mailbox_pump(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
     turn_propose_drops(d);
     turn_propose(d, &d->settles, ENTRY_SETTLE);
     turn_propose(d, &d->returns, ENTRY_RETURN);
+    purge_turn(d);
+    limits_turn(d);
     clocks_turn(d);
     scheduler_turn(d);
     dead_letters_turn(d);
@@ -475,17 +505,26 @@ bool mailbox_subscribe(struct mailbox *m, const char *subscription, enum subscri
         value = (uint64_t)time_shifted((int64_t)value, -d->skew);
     struct entry_subscribe in = {.begins = true, .from = from, .value = value, .made = made};
     name_copy(in.name, subscription);
+    d->fx = fx;
+    purge_unsubscribe_now(d); /* the new subscription must not inherit a deleted one's messages */
     propose_subscribe(d, &in, fx);
     return true;
 }
 
-void mailbox_unsubscribe(struct mailbox *m, const char *subscription, struct mailbox_effects *fx) {
-    struct dispatcher *d = m->dispatcher;
-    if (!d || (!d->subscribing && !ledger_subscription(&m->ledger, subscription)))
-        return;
+void propose_unsubscribe(struct dispatcher *d, const char *subscription) {
     struct entry_subscribe in = {.begins = false};
     name_copy(in.name, subscription);
-    propose_subscribe(d, &in, fx);
+    propose_subscribe(d, &in, d->fx);
+}
+
+void mailbox_unsubscribe(struct mailbox *m, const char *subscription, struct mailbox_effects *fx) {
+    struct dispatcher *d = m->dispatcher;
+    const struct subscription *s = ledger_subscription(&m->ledger, subscription);
+    if (!d || (!d->subscribing && !s))
+        return;
+    d->fx = fx;
+    if (!s || !purge_then_unsubscribe(d, s))
+        propose_unsubscribe(d, subscription);
 }
 
 void mailbox_settings(struct mailbox *m, const struct mailbox_settings *settings,

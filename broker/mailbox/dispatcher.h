@@ -16,12 +16,13 @@
 #include "base/check.h"
 #include "base/heap.h"
 #include "base/level.h"
-#include "model/route.h"
-#include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
+#include "mailbox/purge.h"
 #include "mailbox/ranges.h"
 #include "model/removal.h"
+#include "model/route.h"
+#include "testing/mutation.h"
 
 enum { LOCAL_INDEX_BITS = 40 }; /* durability none: counter of a leader's entries */
 
@@ -225,6 +226,7 @@ struct queue {
     bool unreported;                 /* a consumer that has not reported may have seen the inherited messages */
     struct ranges late, overdue;     /* unsettled messages whose lease has run out; more than once */
     uint64_t offered;                /* below this offset, a ttl of zero has ended */
+    bool trim_paused;                /* until the piece in flight is committed */
     uint64_t limited_bytes;          /* of the messages that count against max-bytes, if that is set */
     uint64_t dying_bytes;            /* of its dead letters that wait, if max-bytes is set */
     uint64_t deliver_after;          /* in this dispatch: see mailbox_delivery_waits */
@@ -306,6 +308,7 @@ struct lifetime {
 };
 
 struct weighing {
+    uint64_t counted;      /* the queues' sums of bytes cover the offsets below this; UINT64_MAX: all */
     uint64_t next;         /* the offset at which to go on */
     struct ranges reading; /* log indexes; a: the first offset; b: bytes */
     size_t bytes;          /* of those */
@@ -381,11 +384,17 @@ struct dispatcher {
     struct heap_node recovery_timer, recovery_step_timer, ttl_timer, retention_timer, producers_timer;
     struct heap_node schedule_timer, ids_timer;
     struct weighing weighing;
+    struct purging purge;
+    bool piece_in_flight; /* a long drop waits for the next DROP or DYING entry to be committed */
+    bool ranking_waits; /* with priorities, a new leader returns one piece for each committed RETURN entry */
+    bool overflowing;   /* drop-oldest has more pieces to drop */
     struct letters letters;
     struct lifetime lifetime;
 };
 
 struct mailbox {
+    struct ledger_writer *writer; /* of a checkpoint in steps, or NULL */
+    struct ledger_reader *reader;
     struct mailbox_options options;
     struct ledger ledger;
     struct dispatcher *dispatcher; /* NULL: does not lead */
@@ -431,6 +440,9 @@ struct queue *queue_find(const struct dispatcher *d, const char *subscription);
 bool has_level(const struct dispatcher *d, uint32_t level); /* all nodes can read its formats */
 /* Work that grows with the backlog adds to dispatcher.steps, about one for each run of messages. True: the rest of
  * such work waits for the next turn. */
+uint64_t dispatcher_piece_end(const struct dispatcher *d, uint64_t first,
+                              uint64_t end); /* as much as a turn visits */
+void propose_unsubscribe(struct dispatcher *d, const char *subscription);
 bool turn_is_full(const struct dispatcher *d);
 void turn_propose_drops(struct dispatcher *d);
 void turn_propose(struct dispatcher *d, struct turn_list *t, uint8_t type);
@@ -612,6 +624,7 @@ bool limits_too_large(const struct dispatcher *d, const struct batch_message *m)
 /* Whether a batch with these flags fits, if need be after the oldest messages are dropped. */
 enum err limits_fit(const struct dispatcher *d, uint64_t messages, uint64_t bytes, uint8_t flags);
 void limits_make_room(struct dispatcher *d, uint64_t messages, uint64_t bytes); /* before it is proposed */
+void limits_turn(struct dispatcher *d);
 void limits_trim(struct queue *q);                                              /* after a dispatch */
 void limits_moved(struct queue *q, const struct range *r, enum message_state to);
 void limits_arm(struct dispatcher *d);
@@ -620,6 +633,7 @@ void limits_drop_committed(struct dispatcher *d, const struct proposal *p);
 void on_retention(struct dispatcher *d);
 
 /* weighing.c */
+void weighing_recount(struct dispatcher *d);
 bool weighing_is_due(const struct dispatcher *d);
 void weighing_arm(struct dispatcher *d);
 void weighing_turn(struct dispatcher *d);

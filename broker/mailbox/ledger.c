@@ -186,8 +186,9 @@ static void apply_drop(struct ledger *l, const struct entry *e, struct ledger_ch
     if (in.range.kind == DROP_PURGED && !in.range.subscription)
         schedule_purge(&l->schedule, changes);
     if (in.release_below > l->release_below) {
+        uint64_t before = l->release_below;
         l->release_below = in.release_below;
-        batches_release(l, changes);
+        batches_release(l, before, l->release_below, changes);
     }
 }
 
@@ -237,6 +238,47 @@ static void subscription_free(struct subscription *s) {
     free(s);
 }
 
+/* Removes the offsets that some subscription has not settled. Their batches are stored and counted. */
+static void clear_unsettled(const struct ledger *l, struct ranges *offsets) {
+    for (size_t i = 0; i < l->subscriptions_count && offsets->total; i++) {
+        uint64_t at = ranges_from(offsets, 0)->first, stop;
+        for (; ranges_gap(&l->subscriptions[i]->settled, &at, l->next_offset, &stop); at = stop)
+            ranges_clear(offsets, at, stop);
+    }
+}
+
+/* A new subscription gets every stored message from its start on. */
+static void subscription_fill(struct ledger *l, struct subscription *s) {
+    struct ranges done = {0}; /* settled by all others */
+    ranges_add(&s->settled, 0, l->next_offset);
+    ranges_add(&done, s->start, l->next_offset);
+    clear_unsettled(l, &done);
+    ranges_clear(&s->settled, s->start, l->next_offset);
+    for (const struct range *r = ranges_from(&done, 0); r; r = ranges_from(&done, r->end)) {
+        uint64_t at = r->first;
+        const struct stored_batch *b = batches_from(&l->batches, at);
+        for (; b && b->base < r->end; at = batch_end(b), b = batches_next(&l->batches, b))
+            ranges_add(&s->settled, at, b->base);
+        ranges_add(&s->settled, at, r->end);
+        batches_count(l, r->first, r->end);
+    }
+    s->absent = s->settled.total - s->start;
+    ranges_free(&done);
+}
+
+/* The first batch that is not older. */
+static const struct stored_batch *batch_since(const struct batches *all, int64_t stamp) {
+    size_t low = 0, high = all->count;
+    while (low < high) {
+        size_t middle = (low + high) / 2;
+        if (batches_item(all, middle)->stamp < stamp)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low < all->count ? batches_from(all, batches_item(all, low)->base) : NULL;
+}
+
 static void subscription_end(struct ledger *l, struct subscription *s, struct ledger_changes *changes) {
     struct dead_letter *d, *next;
     DL_FOREACH_SAFE(l->dead_letters, d, next)
@@ -250,9 +292,16 @@ static void subscription_end(struct ledger *l, struct subscription *s, struct le
             (l->subscriptions_count - i) * sizeof(struct subscription *));
     ledger_change(
         changes, (struct ledger_change){.type = LEDGER_UNSUBSCRIBED, .subscription = s->id, .name = s->name});
+    struct ranges alone = {0}; /* what only this subscription may have left unsettled */
+    for (uint64_t at = 0, stop; ranges_gap(&s->settled, &at, l->next_offset, &stop); at = stop)
+        ranges_add(&alone, at, stop);
+    clear_unsettled(l, &alone);
+    for (const struct range *r = ranges_from(&alone, 0); r; r = ranges_from(&alone, r->end)) {
+        batches_count(l, r->first, r->end);
+        batches_release(l, r->first, r->end, changes);
+    }
+    ranges_free(&alone);
     subscription_free(s);
-    batches_count(l, 0);
-    batches_release(l, changes);
 }
 
 static void apply_subscribe(struct ledger *l, const struct entry *e, struct ledger_changes *changes) {
@@ -267,21 +316,13 @@ static void apply_subscribe(struct ledger *l, const struct entry *e, struct ledg
     s = subscription_new(l, in.name, l->next_subscription++);
     s->made = in.made;
     s->first_epoch = e->epoch;
-    const struct stored_batch *b = batches_from(&l->batches, 0);
-    while (in.from == FROM_TIME && b && b->stamp < (int64_t)in.value)
-        b = batches_next(&l->batches, b);
+    const struct stored_batch *b =
+        batch_since(&l->batches, in.from == FROM_TIME ? (int64_t)in.value : INT64_MIN);
     if (in.from == FROM_OFFSET)
         s->start = in.value < l->next_offset ? in.value : l->next_offset;
     else
         s->start = in.from == FROM_NEW || !b ? l->next_offset : b->base;
-    ranges_add(&s->settled, 0, l->next_offset);
-    s->absent = l->next_offset - s->start;
-    for (b = batches_from(&l->batches, s->start); b; b = batches_next(&l->batches, b)) {
-        uint64_t first = b->base > s->start ? b->base : s->start;
-        ranges_clear(&s->settled, first, batch_end(b));
-        s->absent -= batch_end(b) - first;
-    }
-    batches_count(l, s->start);
+    subscription_fill(l, s);
     ledger_change(changes, (struct ledger_change){.type = LEDGER_SUBSCRIBED, .subscription = s->id});
 }
 
@@ -340,7 +381,8 @@ static void apply_settings(struct ledger *l, const struct entry *e, struct ledge
     l->settings = s;
     if (!s.dedup_window)
         ids_free(&l->ids);
-    batches_release(l, changes);
+    if (!s.retain_time && !s.retain_bytes)
+        batches_release(l, 0, UINT64_MAX, changes);
 }
 
 static void apply_clock(struct ledger *l, const struct entry *e) {

@@ -67,7 +67,13 @@ struct sizes {
 struct batches { /* ascending by index, base and stamp */
     struct stored_batch *items;
     struct batch_extra *extras;   /* one for each item; NULL until a batch needs one */
-    size_t head, count, capacity; /* items[head .. head+count) */
+    size_t head, count, capacity; /* `count` items from `head` on, around the gap */
+    size_t gap, gap_size;         /* unused items in between, which a sweep moves to the end */
+    bool sweeping, shrinking;
+    struct {                 /* for a checkpoint in steps */
+        uint64_t first, end; /* offsets that are not written yet. No sweep removes their batches */
+        struct ranges died;  /* those of them whose batch was alive at the checkpoint's base */
+    } owed;
     size_t dead;
     size_t with_ttl;     /* batches with messages that have their own */
     size_t traits_bytes; /* in batch_extra.many and sizes.lists */
@@ -222,6 +228,24 @@ void ledger_write(const struct ledger *l, struct encoder *e);
 /* False: malformed, and *l is empty. */
 bool ledger_read(struct ledger *l, struct decoder *d);
 
+/* ledger_write in steps, as in struct machine (rlog/rlog.h). The bytes are those of the ledger at the
+ * beginning. */
+struct ledger_writer *ledger_write_begin(struct ledger *l, struct encoder *e);
+bool ledger_write_step(struct ledger_writer *w, struct encoder *e, size_t most, uint64_t *live,
+                       size_t *live_count);
+void ledger_write_end(struct ledger_writer *w);
+
+/* ledger_read in steps. Each call gets the same bytes from their start. */
+struct ledger_reader { /* all zero at first */
+    struct ledger ledger;
+    enum { READ_HEAD, READ_BATCHES, READ_COUNTS, READ_DONE, READ_MALFORMED } stage;
+    uint8_t version;
+    size_t bytes;  /* read so far */
+    uint64_t left; /* batches in this stage */
+};
+void ledger_read_step(struct ledger_reader *r, struct decoder d, size_t most);
+bool ledger_read_finish(struct ledger_reader *r, struct ledger *l, struct decoder *d);
+
 struct subscription *ledger_subscription(const struct ledger *l, const char *name);
 struct subscription *ledger_subscription_by_id(const struct ledger *l, uint64_t id);
 struct producer *ledger_producer(const struct ledger *l, const struct producer_id *id);
@@ -245,6 +269,17 @@ uint64_t batch_end(const struct stored_batch *b);
 struct stored_batch *batches_at(const struct batches *b, uint64_t offset); /* contains the offset; or NULL */
 struct stored_batch *batches_from(const struct batches *b, uint64_t offset); /* the first that ends above */
 struct stored_batch *batches_next(const struct batches *b, const struct stored_batch *r);
+/* By position, from 0 to count - 1; dead ones too. batches_position: of the first that ends above the offset.
+ */
+static inline struct stored_batch *batches_item(const struct batches *b, size_t position) {
+    size_t at = b->head + position;
+    return &b->items[at < b->gap ? at : at + b->gap_size];
+}
+size_t batches_position(const struct batches *b, uint64_t offset);
+const struct stored_batch *batches_after(const struct batches *b,
+                                         const struct stored_batch *r); /* dead or not */
+/* Where a piece of [first, end) with at most so many batches ends. */
+uint64_t batches_piece_end(const struct batches *b, uint64_t first, uint64_t end, size_t most);
 /* The batch with this offset, even if it died with the last entry. */
 const struct stored_batch *batches_of(const struct batches *b, uint64_t offset);
 uint32_t batches_key(const struct batches *b, uint64_t offset); /* TRAIT_KEY, by batches_of */
@@ -328,14 +363,16 @@ void schedule_free(struct schedule *s);
 
 struct stored_batch *batches_push(struct batches *b);
 void batches_free(struct batches *b);
-void batches_sweep(struct batches *b); /* removes the records of dead batches */
+/* Removes the records of dead batches, visiting at most so many. */
+void batches_sweep(struct batches *b, size_t most);
+bool batches_tidy(struct batches *b, size_t most); /* once per turn; also frees memory. True: more is left */
 void batches_store(struct ledger *l, const struct entry *entry, struct ledger_changes *changes);
 /* A subscription has settled [first, end). */
 void batches_settled(struct ledger *l, uint64_t first, uint64_t end, struct ledger_changes *changes);
-/* Counts the unsettled messages of all batches from this offset on, after subscriptions have changed or the
+/* Counts the unsettled messages of the batches in [first, end), after subscriptions have changed or the
  * ledger was read. */
-void batches_count(struct ledger *l, uint64_t first);
-/* Ends the batches that are settled and not retained. */
-void batches_release(struct ledger *l, struct ledger_changes *changes);
+void batches_count(struct ledger *l, uint64_t first, uint64_t end);
+/* Ends the batches in [first, end) that are settled and not retained. */
+void batches_release(struct ledger *l, uint64_t first, uint64_t end, struct ledger_changes *changes);
 
 #endif

@@ -8,11 +8,17 @@
 
 #include "base/body.h"
 #include "base/check.h"
+#include "base/large.h"
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
 
-enum { BATCHES_SWEEP_MIN = 64, BATCHES_SHRINK_MIN = 4096 };
+enum {
+    BATCHES_SWEEP_MIN = 64,
+    BATCHES_SHRINK_MIN = 4096,
+    BATCHES_SHRINK_STEP = 262144,
+    BATCHES_FREE_STEP = 32768
+};
 
 uint64_t batch_end(const struct stored_batch *b) {
     return b->base + b->count;
@@ -20,14 +26,13 @@ uint64_t batch_end(const struct stored_batch *b) {
 
 /* ---- lookups ---- */
 
-/* Position of the first batch, dead or not, that ends above offset. */
-static size_t position_from(const struct batches *b, uint64_t offset) {
+size_t batches_position(const struct batches *b, uint64_t offset) {
     size_t low = 0, high = b->count;
-    if (high && batch_end(&b->items[b->head]) > offset)
+    if (high && batch_end(batches_item(b, 0)) > offset)
         return 0;
     while (low < high) {
         size_t middle = (low + high) / 2;
-        if (batch_end(&b->items[b->head + middle]) > offset)
+        if (batch_end(batches_item(b, middle)) > offset)
             high = middle;
         else
             low = middle + 1;
@@ -37,13 +42,13 @@ static size_t position_from(const struct batches *b, uint64_t offset) {
 
 static struct stored_batch *alive_from(const struct batches *b, size_t position) {
     for (; position < b->count; position++)
-        if (!b->items[b->head + position].dead)
-            return &b->items[b->head + position];
+        if (!batches_item(b, position)->dead)
+            return batches_item(b, position);
     return NULL;
 }
 
 struct stored_batch *batches_from(const struct batches *b, uint64_t offset) {
-    return alive_from(b, position_from(b, offset));
+    return alive_from(b, batches_position(b, offset));
 }
 
 struct stored_batch *batches_at(const struct batches *b, uint64_t offset) {
@@ -52,11 +57,21 @@ struct stored_batch *batches_at(const struct batches *b, uint64_t offset) {
 }
 
 struct stored_batch *batches_next(const struct batches *b, const struct stored_batch *r) {
-    return alive_from(b, (size_t)(r - (b->items + b->head)) + 1);
+    size_t at = (size_t)(r - b->items);
+    return alive_from(b, (at < b->gap ? at : at - b->gap_size) - b->head + 1);
+}
+
+const struct stored_batch *batches_after(const struct batches *b, const struct stored_batch *r) {
+    return r + 1 == b->items + b->gap ? r + 1 + b->gap_size : r + 1;
+}
+
+uint64_t batches_piece_end(const struct batches *b, uint64_t first, uint64_t end, size_t most) {
+    size_t at = end - first > most ? batches_position(b, first) + most : b->count;
+    return at < b->count && batches_item(b, at)->base < end ? batches_item(b, at)->base : end;
 }
 
 const struct stored_batch *batches_of(const struct batches *b, uint64_t offset) {
-    return &b->items[b->head + position_from(b, offset)];
+    return batches_item(b, batches_position(b, offset));
 }
 
 uint32_t batches_key(const struct batches *b, uint64_t offset) {
@@ -67,15 +82,15 @@ uint32_t batches_key(const struct batches *b, uint64_t offset) {
 
 static void resize(struct batches *b, size_t capacity) {
     b->capacity = capacity;
-    b->items = xrealloc(b->items, capacity * sizeof *b->items);
+    b->items = large_resize(b->items, capacity * sizeof *b->items);
     if (b->extras)
-        b->extras = xrealloc(b->extras, capacity * sizeof *b->extras);
+        b->extras = large_resize(b->extras, capacity * sizeof *b->extras);
     if (b->sizes.items)
-        b->sizes.items = xrealloc(b->sizes.items, capacity * sizeof *b->sizes.items);
+        b->sizes.items = large_resize(b->sizes.items, capacity * sizeof *b->sizes.items);
 }
 
 struct stored_batch *batches_push(struct batches *b) {
-    size_t at = b->head + b->count++;
+    size_t at = b->head + b->gap_size + b->count++;
     if (at == b->capacity)
         resize(b, at ? 2 * at : 4);
     b->items[at] = (struct stored_batch){0};
@@ -86,39 +101,88 @@ struct stored_batch *batches_push(struct batches *b) {
     return &b->items[at];
 }
 
-/* Dead batches at the head are removed at once. Their room and the other dead ones follow when they are a
- * fifth of the list, so that the memory of a long backlog falls soon after consumers start. */
-void batches_sweep(struct batches *b) {
-    for (; b->count && b->items[b->head].dead; b->head++, b->count--, b->dead--)
-        batch_extra_free(b, &b->items[b->head]);
-    size_t unused = b->head + b->dead, kept = 0;
-    if (b->count && (unused < BATCHES_SWEEP_MIN || unused * 5 < b->head + b->count))
-        return;
-    for (size_t i = b->head; i < b->head + b->count; i++) {
-        if (b->items[i].dead) {
-            batch_extra_free(b, &b->items[i]);
+static bool is_owed(const struct batches *b, const struct stored_batch *r) {
+    return r->base >= b->owed.first && r->base < b->owed.end;
+}
+
+static bool is_removable(const struct batches *b, const struct stored_batch *r) {
+    return r->dead && !is_owed(b, r);
+}
+
+static void forget(struct batches *b, const struct stored_batch *r) {
+    batch_extra_free(b, r);
+    b->count--;
+    b->dead--;
+}
+
+static void move_gap(struct batches *b, size_t most) {
+    for (; most && b->gap < b->head + b->count; most--) {
+        size_t from = b->gap + b->gap_size;
+        if (is_removable(b, &b->items[from])) {
+            forget(b, &b->items[from]);
+            b->gap_size++;
             continue;
         }
         if (b->extras)
-            b->extras[kept] = b->extras[i];
+            b->extras[b->gap] = b->extras[from];
         if (b->sizes.items)
-            b->sizes.items[kept] = b->sizes.items[i];
-        b->items[kept++] = b->items[i];
+            b->sizes.items[b->gap] = b->sizes.items[from];
+        b->items[b->gap++] = b->items[from];
     }
-    b->head = 0;
-    b->count = kept;
-    b->dead = 0;
-    if (b->capacity > kept + BATCHES_SHRINK_MIN)
-        resize(b, kept + BATCHES_SHRINK_MIN);
+    if (b->gap < b->head + b->count)
+        return;
+    b->gap = b->gap_size = 0;
+    b->sweeping = false;
+    b->shrinking = true;
+}
+
+/* Dead batches at the head are removed first. Their room and the other dead ones follow when they are a
+ * fifth of the list, so that the memory of a long backlog falls soon after consumers start. */
+void batches_sweep(struct batches *b, size_t most) {
+    for (; most && b->count && is_removable(b, batches_item(b, 0)); most--) {
+        forget(b, batches_item(b, 0));
+        if (b->sweeping && b->head == b->gap)
+            b->gap_size++;
+        else
+            b->head++;
+    }
+    size_t unused = b->head + b->dead;
+    bool worthwhile = !b->count || (unused >= BATCHES_SWEEP_MIN && unused * 5 >= b->head + b->count);
+    if (unused && worthwhile && !b->sweeping && !b->owed.end) {
+        b->sweeping = true;
+        b->gap_size = b->head;
+        b->head = 0;
+    }
+    if (b->sweeping)
+        move_gap(b, most);
+}
+
+bool batches_tidy(struct batches *b, size_t most) {
+    batches_sweep(b, most);
+    size_t need = b->head + b->gap_size + b->count + BATCHES_SHRINK_MIN;
+    if (b->shrinking && b->capacity > need)
+        resize(b, b->capacity - need > BATCHES_SHRINK_STEP ? b->capacity - BATCHES_SHRINK_STEP : need);
+    b->shrinking &= b->capacity > need;
+    return b->sweeping || b->shrinking || (b->count && is_removable(b, batches_item(b, 0)));
+}
+
+static bool free_some(void *batches) {
+    struct batches *b = batches;
+    for (size_t i = 0; b->count && (b->extras || b->traits_bytes); i++) {
+        if (i == BATCHES_FREE_STEP)
+            return false;
+        batch_extra_free(b, batches_item(b, --b->count));
+    }
+    large_free(b->items);
+    large_free(b->extras);
+    large_free(b->sizes.items);
+    large_free(b->sizes.lists);
+    free(b);
+    return true;
 }
 
 void batches_free(struct batches *b) {
-    for (size_t i = 0; (b->extras || b->traits_bytes) && i < b->count; i++)
-        batch_extra_free(b, &b->items[b->head + i]);
-    free(b->items);
-    free(b->extras);
-    free(b->sizes.items);
-    free(b->sizes.lists);
+    large_dispose(free_some, memcpy(xmalloc(sizeof *b), b, sizeof *b));
     *b = (struct batches){0};
 }
 
@@ -167,14 +231,16 @@ static void end_unless_retained(struct ledger *l, struct stored_batch *r, struct
     }
     l->stored_messages -= r->count;
     l->stored_bytes -= r->bytes;
+    if (is_owed(&l->batches, r))
+        ranges_add(&l->batches.owed.died, r->base, batch_end(r));
     r->dead = true;
     l->batches.dead++;
 }
 
 static void count_settled(struct ledger *l, uint64_t first, uint64_t end, struct ledger_changes *changes) {
     struct batches *all = &l->batches;
-    for (size_t i = position_from(all, first); i < all->count && all->items[all->head + i].base < end; i++) {
-        struct stored_batch *r = &all->items[all->head + i];
+    for (size_t i = batches_position(all, first); i < all->count && batches_item(all, i)->base < end; i++) {
+        struct stored_batch *r = batches_item(all, i);
         uint64_t low = r->base > first ? r->base : first, high = batch_end(r) < end ? batch_end(r) : end;
         if (r->dead || low >= high)
             continue;
@@ -202,16 +268,15 @@ void batches_settled(struct ledger *l, uint64_t first, uint64_t end, struct ledg
     count_common(l, l->subscriptions_count > 1 ? l->subscriptions_count : 0, first, end, changes);
 }
 
-void batches_count(struct ledger *l, uint64_t first) {
+void batches_count(struct ledger *l, uint64_t first, uint64_t end) {
     struct stored_batch *r = batches_from(&l->batches, first);
-    for (; r; r = batches_next(&l->batches, r))
+    for (; r && r->base < end; r = batches_next(&l->batches, r))
         set_unsettled(l, r, (uint32_t)ledger_unsettled(l, r->base, batch_end(r)));
 }
 
-void batches_release(struct ledger *l, struct ledger_changes *changes) {
-    struct stored_batch *r = batches_from(&l->batches, 0);
-    uint64_t end = l->settings.retain_time || l->settings.retain_bytes ? l->release_below : UINT64_MAX;
-    for (; r && r->base < end; r = batches_next(&l->batches, r))
+void batches_release(struct ledger *l, uint64_t first, uint64_t end, struct ledger_changes *changes) {
+    struct stored_batch *r = batches_from(&l->batches, first);
+    for (; r && r->base < end && l->stored_bytes > l->bytes; r = batches_next(&l->batches, r))
         if (r->unsettled == 0)
             end_unless_retained(l, r, changes);
 }

@@ -34,9 +34,10 @@ static uint8_t format_of(const struct ledger *l) {
 
 /* ---- writing ---- */
 
-static void write_traits(const struct ledger *l, const struct stored_batch *b, struct encoder *e) {
+static void write_traits(const struct ledger *l, uint8_t version, const struct stored_batch *b,
+                         struct encoder *e) {
     const struct batch_extra *x = batch_extra(&l->batches, b);
-    if (format_of(l) > 3) {
+    if (version > 3) {
         encode_varint(e, x->present | (unsigned)x->each << TRAITS | sizes_form(&l->batches, b));
     } else {
         encode_u8(e, !ledger_by_key(l) ? KEYS_NONE : x->each ? KEYS_EACH : KEYS_ONE);
@@ -45,26 +46,19 @@ static void write_traits(const struct ledger *l, const struct stored_batch *b, s
     }
     for (uint32_t i = 0; i < x->words; i++)
         encode_u32(e, batch_extra_words(x)[i]);
-    if (format_of(l) > 3)
+    if (version > 3)
         sizes_write(&l->batches, b, e);
 }
 
-static void write_batches(const struct ledger *l, struct encoder *e) {
-    uint64_t index = 0, end = 0;
-    int64_t stamp = 0;
-    encode_varint(e, l->batches.count - l->batches.dead);
-    const struct stored_batch *b = batches_from(&l->batches, 0);
-    for (; b; b = batches_next(&l->batches, b)) {
-        encode_varint(e, b->index - index);
-        encode_varint(e, b->base - end);
-        encode_varint(e, (uint64_t)b->stamp - (uint64_t)stamp);
-        encode_varint(e, b->count);
-        encode_varint(e, b->bytes);
-        write_traits(l, b, e);
-        index = b->index;
-        end = batch_end(b);
-        stamp = b->stamp;
-    }
+static void write_batch(const struct ledger *l, uint8_t version, const struct stored_batch *b,
+                        struct stored_batch *previous, struct encoder *e) {
+    encode_varint(e, b->index - previous->index);
+    encode_varint(e, b->base - batch_end(previous));
+    encode_varint(e, (uint64_t)b->stamp - (uint64_t)previous->stamp);
+    encode_varint(e, b->count);
+    encode_varint(e, b->bytes);
+    write_traits(l, version, b, e);
+    *previous = *b;
 }
 
 static void write_producers(const struct producer *list, struct encoder *e) {
@@ -82,20 +76,44 @@ static void write_producers(const struct producer *list, struct encoder *e) {
     }
 }
 
-static void write_ranges(const struct ranges *s, bool with_value, struct encoder *e) {
-    uint64_t end = 0;
-    encode_varint(e, ranges_count(s));
-    for (size_t i = 0; i < s->count; i++)
-        for (const struct range *r = s->chunks[i].items; r < s->chunks[i].items + s->chunks[i].count; r++) {
-            encode_varint(e, r->first - end);
+struct ranges_writer {
+    struct ranges ranges;
+    bool with_value;
+    size_t position; /* in the tail */
+    size_t chunk;
+    uint64_t end;
+    struct ranges_writer *prev, *next;
+};
+
+/* Stops when the encoder has `full` bytes. True: all are written. */
+static bool write_chunks(struct ranges_writer *w, struct encoder *e, size_t full) {
+    for (; w->chunk < w->ranges.count && e->size < full; w->chunk++) {
+        const struct range_chunk *c = &w->ranges.chunks[w->chunk];
+        for (const struct range *r = c->items; r < c->items + c->count; r++) {
+            encode_varint(e, r->first - w->end);
             encode_varint(e, r->end - r->first);
-            if (with_value) {
+            if (w->with_value) {
                 encode_varint(e, r->value.a);
                 encode_varint(e, r->value.b);
                 encode_varint(e, r->value.c);
             }
-            end = r->end;
+            w->end = r->end;
         }
+    }
+    return w->chunk == w->ranges.count;
+}
+
+/* later: if not NULL, the ranges are left out, and a copy joins this list. */
+static void write_ranges(const struct ranges *s, bool with_value, struct encoder *e,
+                         struct ranges_writer **later) {
+    encode_varint(e, ranges_count(s));
+    if (!later) {
+        write_chunks(&(struct ranges_writer){.ranges = *s, .with_value = with_value}, e, SIZE_MAX);
+        return;
+    }
+    struct ranges_writer *w = xmalloc(sizeof *w);
+    *w = (struct ranges_writer){.ranges = ranges_copy(s), .with_value = with_value, .position = e->size};
+    DL_APPEND(*later, w);
 }
 
 static void counters_of(struct subscription *s, uint64_t *out[5]) {
@@ -114,7 +132,8 @@ static uint64_t acked_and_stored(const struct ledger *l, const struct subscripti
     return b ? batch_end(b) - 1 : UINT64_MAX;
 }
 
-static void write_subscription(const struct ledger *l, struct subscription *s, struct encoder *e) {
+static void write_subscription(const struct ledger *l, struct subscription *s, struct encoder *e,
+                               struct ranges_writer **later) {
     uint64_t *counters[5];
     counters_of(s, counters);
     uint64_t lost = MUTATED(settled_not_in_checkpoint) ? acked_and_stored(l, s) : UINT64_MAX;
@@ -130,8 +149,8 @@ static void write_subscription(const struct ledger *l, struct subscription *s, s
     encode_varint(e, s->absent);
     for (size_t i = 0; i < 5; i++)
         encode_varint(e, *counters[i]);
-    write_ranges(&s->settled, false, e);
-    write_ranges(MUTATED(marks_not_in_checkpoint) ? &(struct ranges){0} : &s->returned, true, e);
+    write_ranges(&s->settled, false, e, later);
+    write_ranges(MUTATED(marks_not_in_checkpoint) ? &(struct ranges){0} : &s->returned, true, e, later);
     if (lost != UINT64_MAX) {
         ranges_add(&s->settled, lost, lost + 1);
         s->acked++;
@@ -186,9 +205,8 @@ static void write_ids(const struct ids *ids, struct encoder *e) {
     }
 }
 
-void ledger_write(const struct ledger *l, struct encoder *e) {
+static void write_head(const struct ledger *l, struct encoder *e) {
     uint8_t version = format_of(l);
-    const struct dead_letter *d;
     encode_u8(e, version);
     if (version > 2)
         encode_varint(e, l->level);
@@ -198,12 +216,18 @@ void ledger_write(const struct ledger *l, struct encoder *e) {
     encode_varint(e, (uint64_t)l->last_stamp);
     encode_varint(e, l->release_below);
     encode_varint(e, l->next_subscription);
-    write_batches(l, e);
+    encode_varint(e, l->batches.count - l->batches.dead);
+}
+
+/* All that follows the batches. */
+static void write_tail(const struct ledger *l, struct encoder *e, struct ranges_writer **later) {
+    uint8_t version = format_of(l);
+    const struct dead_letter *d;
     write_producers(l->idle_producers, e);
     write_producers(l->pinned_producers, e);
     encode_varint(e, l->subscriptions_count);
     for (size_t i = 0; i < l->subscriptions_count; i++)
-        write_subscription(l, l->subscriptions[i], e);
+        write_subscription(l, l->subscriptions[i], e, later);
     encode_varint(e, HASH_COUNT(l->dead_letters_by_intent));
     DL_FOREACH(l->dead_letters, d)
     write_dead_letter(d, version, e);
@@ -223,6 +247,96 @@ void ledger_write(const struct ledger *l, struct encoder *e) {
     }
     if (version > 4)
         clocks_write(l->clocks, e);
+}
+
+void ledger_write(const struct ledger *l, struct encoder *e) {
+    struct stored_batch previous = {0};
+    write_head(l, e);
+    for (const struct stored_batch *b = batches_from(&l->batches, 0); b; b = batches_next(&l->batches, b))
+        write_batch(l, format_of(l), b, &previous, e);
+    write_tail(l, e, NULL);
+}
+
+/* ---- writing in steps: the bytes of a batch never change, so only the tail is fixed at the beginning ----
+ */
+
+enum { STEP_BATCH_BYTES = 8 }; /* a step also ends after so many bytes for each batch that it may visit */
+
+struct ledger_writer {
+    struct ledger *ledger;
+    uint8_t version;
+    struct stored_batch previous;
+    struct encoder tail;
+    size_t tail_written;
+    struct ranges_writer *ranges; /* that the tail lacks */
+    size_t scheduled_count;
+    uint64_t scheduled[]; /* the indexes of scheduled batches that are not listed yet, descending */
+};
+
+struct ledger_writer *ledger_write_begin(struct ledger *l, struct encoder *e) {
+    struct ledger_writer *w = xcalloc(1, sizeof *w + l->schedule.count * sizeof *w->scheduled);
+    w->ledger = l;
+    w->version = format_of(l);
+    for (size_t i = l->schedule.count; i-- > 0;)
+        if (l->schedule.items[i].taken < l->schedule.items[i].count)
+            w->scheduled[w->scheduled_count++] = l->schedule.items[i].index;
+    l->batches.owed.end = l->next_offset;
+    write_head(l, e);
+    write_tail(l, &w->tail, &w->ranges);
+    return w;
+}
+
+static void forget_first_ranges(struct ledger_writer *w) {
+    struct ranges_writer *first = w->ranges;
+    DL_DELETE(w->ranges, first);
+    ranges_free(&first->ranges);
+    free(first);
+}
+
+/* True: the tail is complete. */
+static bool append_tail(struct ledger_writer *w, struct encoder *e, size_t full) {
+    while (e->size < full && w->tail_written < w->tail.size) {
+        size_t left = (w->ranges ? w->ranges->position : w->tail.size) - w->tail_written;
+        size_t bytes = left < full - e->size ? left : full - e->size;
+        encode_raw(e, w->tail.data + w->tail_written, bytes);
+        w->tail_written += bytes;
+        if (w->ranges && bytes == left && write_chunks(w->ranges, e, full))
+            forget_first_ranges(w);
+    }
+    return w->tail_written == w->tail.size;
+}
+
+bool ledger_write_step(struct ledger_writer *w, struct encoder *e, size_t most, uint64_t *live,
+                       size_t *live_count) {
+    struct batches *all = &w->ledger->batches;
+    size_t at = batches_position(all, all->owed.first), full = e->size + most * STEP_BATCH_BYTES;
+    for (*live_count = 0; most && e->size < full; most--) {
+        const struct stored_batch *b = at < all->count ? batches_item(all, at) : NULL;
+        b = b && b->base < all->owed.end ? b : NULL;
+        if (w->scheduled_count && (!b || w->scheduled[w->scheduled_count - 1] < b->index)) {
+            live[(*live_count)++] = w->scheduled[--w->scheduled_count];
+            continue;
+        }
+        if (!b)
+            return append_tail(w, e, full);
+        if (!b->dead || (ranges_has(&all->owed.died, b->base) && !MUTATED(died_not_in_checkpoint))) {
+            write_batch(w->ledger, w->version, b, &w->previous, e);
+            live[(*live_count)++] = b->index;
+        }
+        all->owed.first = batch_end(b);
+        at++;
+    }
+    return false;
+}
+
+void ledger_write_end(struct ledger_writer *w) {
+    struct batches *all = &w->ledger->batches;
+    all->owed.first = all->owed.end = 0;
+    ranges_free(&all->owed.died);
+    while (w->ranges)
+        forget_first_ranges(w);
+    encoder_free(&w->tail);
+    free(w);
 }
 
 /* ---- reading: false if a value is invalid ---- */
@@ -254,10 +368,12 @@ static bool read_traits(struct ledger *l, const struct stored_batch *b, struct d
     return !d->failed;
 }
 
-static bool read_batches(struct ledger *l, struct decoder *d) {
-    uint64_t index = 0, end = 0;
-    int64_t stamp = 0;
-    for (uint64_t n = decode_varint(d); n > 0; n--) {
+static bool read_batches(struct ledger *l, struct decoder *d, uint64_t n) {
+    struct stored_batch last =
+        l->batches.count ? l->batches.items[l->batches.count - 1] : (struct stored_batch){0};
+    uint64_t index = last.index, end = batch_end(&last);
+    int64_t stamp = last.stamp;
+    for (; n > 0; n--) {
         uint64_t step = decode_varint(d), gap = decode_varint(d), later = decode_varint(d);
         uint64_t count = decode_varint(d), bytes = decode_varint(d);
         if (d->failed || step == 0 || step > UINT64_MAX - index || gap > l->next_offset - end || count == 0 ||
@@ -306,17 +422,6 @@ static bool read_range(struct decoder *d, uint64_t limit, uint64_t *end, uint64_
     return true;
 }
 
-static bool unsettled_is_stored(const struct ledger *l, const struct subscription *s) {
-    uint64_t at = 0, stop;
-    for (; ranges_gap(&s->settled, &at, l->next_offset, &stop); at = stop)
-        for (const struct stored_batch *b = NULL; at < stop; at = batch_end(b)) {
-            b = b ? batches_next(&l->batches, b) : batches_from(&l->batches, at);
-            if (!b || b->base > at)
-                return false;
-        }
-    return true;
-}
-
 /* *dying: increases by its messages that have an intent. */
 static bool read_subscription(struct ledger *l, uint8_t version, struct decoder *d, uint64_t *dying) {
     char name[NAME_BYTES_MAX + 1];
@@ -355,7 +460,7 @@ static bool read_subscription(struct ledger *l, uint8_t version, struct decoder 
         *dying += value.c && value.c != UNROUTED ? end - first : 0;
     }
     return !d->failed && ranges_covered(&s->settled, 0, start) == start &&
-           absent <= s->settled.total - start && subscription_settled(s) == sum && unsettled_is_stored(l, s);
+           absent <= s->settled.total - start && subscription_settled(s) == sum;
 }
 
 static bool read_direct_intent(struct decoder *d, struct entry_intent *out) {
@@ -445,9 +550,7 @@ static bool read_holders(struct subscription *s, uint8_t version, struct decoder
     return !d->failed;
 }
 
-static bool read_all(struct ledger *l, struct decoder *d) {
-    uint8_t version = decode_u8(d);
-    uint64_t dying = 0;
+static bool read_head(struct ledger *l, uint8_t version, struct decoder *d) {
     if (version < 1 || version > CHECKPOINT_VERSION)
         return false;
     l->level = version > 2 ? (uint32_t)decode_varint(d) : LEVEL_FIRST;
@@ -458,7 +561,12 @@ static bool read_all(struct ledger *l, struct decoder *d) {
     l->last_stamp = (int64_t)decode_varint(d);
     l->release_below = decode_varint(d);
     l->next_subscription = decode_varint(d);
-    if (d->failed || !read_batches(l, d) || !read_producers(l, d, false) || !read_producers(l, d, true))
+    return !d->failed;
+}
+
+static bool read_tail(struct ledger *l, uint8_t version, struct decoder *d) {
+    uint64_t dying = 0;
+    if (!read_producers(l, d, false) || !read_producers(l, d, true))
         return false;
     uint64_t count = decode_varint(d);
     if (count > MAILBOX_SUBSCRIPTIONS_MAX)
@@ -477,14 +585,54 @@ static bool read_all(struct ledger *l, struct decoder *d) {
            (version < 5 || clocks_read(&l->clocks, d));
 }
 
-bool ledger_read(struct ledger *l, struct decoder *d) {
-    *l = (struct ledger){0};
-    if (!read_all(l, d)) {
-        ledger_free(l);
-        return false;
+static bool read_stage(struct ledger_reader *r, struct decoder *d, size_t most) {
+    struct ledger *l = &r->ledger;
+    uint64_t n = r->left < most ? r->left : most;
+    r->left -= n;
+    if (r->stage == READ_HEAD) {
+        r->version = decode_u8(d);
+        r->stage = READ_BATCHES;
+        bool good = read_head(l, r->version, d);
+        r->left = decode_varint(d);
+        return good;
     }
-    batches_count(l, 0);
-    return true;
+    if (r->stage == READ_BATCHES && n)
+        return read_batches(l, d, n);
+    if (r->stage == READ_BATCHES) {
+        r->stage = READ_COUNTS;
+        r->left = l->batches.count;
+        return l->last_stamp >= 0 && read_tail(l, r->version, d);
+    }
+    if (n) {
+        const struct stored_batch *first = &l->batches.items[r->left];
+        batches_count(l, first->base, batch_end(first + n - 1));
+        return true;
+    }
+    r->stage = READ_DONE;
+    return l->messages == ledger_unsettled(l, 0, l->next_offset); /* every unsettled message is in a batch */
+}
+
+void ledger_read_step(struct ledger_reader *r, struct decoder d, size_t most) {
+    size_t start = d.position;
+    decode_raw(&d, r->bytes);
+    if (r->stage < READ_DONE && !read_stage(r, &d, most)) {
+        ledger_free(&r->ledger);
+        r->stage = READ_MALFORMED;
+    }
+    r->bytes = d.position - start;
+}
+
+bool ledger_read_finish(struct ledger_reader *r, struct ledger *l, struct decoder *d) {
+    while (r->stage < READ_DONE)
+        ledger_read_step(r, *d, SIZE_MAX);
+    decode_raw(d, r->bytes);
+    *l = r->ledger;
+    r->ledger = (struct ledger){0};
+    return r->stage == READ_DONE;
+}
+
+bool ledger_read(struct ledger *l, struct decoder *d) {
+    return ledger_read_finish(&(struct ledger_reader){0}, l, d);
 }
 
 uint32_t mailbox_checkpoint_level(const struct decoder *d) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Limits, retention and purge. The leader decides and proposes DROP entries.
+ * Limits and retention. The leader decides and proposes DROP entries.
  *
  * Limits count what any subscription has not settled, and drop-oldest makes room before a batch is stored. If
  * only some states count (limit_ready; dying messages under drop-oldest), each queue is limited by itself,
@@ -8,7 +8,7 @@
  */
 #include "mailbox/dispatcher.h"
 
-enum { TRIM_RUNS_PER_TURN = 16384, DEAD_END_STEPS_MAX = 16 };
+enum { TRIM_RUNS_PER_TURN = 8192, DEAD_END_STEPS_MAX = 16 };
 
 /* This partition's part of a limit of the whole mailbox; 0: no limit. */
 static uint64_t share(const struct dispatcher *d, uint64_t limit) {
@@ -36,13 +36,14 @@ static uint64_t offset_after(const struct ledger *l, uint64_t at, uint64_t end, 
     return low;
 }
 
-/* Drops the oldest messages: at least this number, and this many bytes. */
-static void drop_oldest(struct dispatcher *d, uint64_t messages, uint64_t bytes) {
+/* Drops the oldest messages: at least this number, and this many bytes. After `most` batches, the rest waits.
+ */
+static void drop_oldest(struct dispatcher *d, uint64_t messages, uint64_t bytes, uint64_t most) {
     const struct ledger *l = d->ledger;
     struct proposal p = {.type = ENTRY_DROP};
     uint64_t first = d->overflow_below, end = first;
     const struct stored_batch *b = batches_from(&l->batches, first);
-    for (; b && (messages || bytes); b = batches_next(&l->batches, b)) {
+    for (; b && (messages || bytes) && most; most--, b = batches_next(&l->batches, b)) {
         uint64_t from = b->base > end ? b->base : end, here = ledger_unsettled(l, from, batch_end(b));
         if (bytes == 0 && here > messages) {
             end = offset_after(l, from, batch_end(b), messages);
@@ -58,7 +59,9 @@ static void drop_oldest(struct dispatcher *d, uint64_t messages, uint64_t bytes)
             bytes -= b->bytes < bytes ? b->bytes : bytes;
         }
     }
-    if (messages || bytes) /* also drop the batches in flight */
+    if (b && (messages || bytes))
+        d->overflowing = d->piece_in_flight = true;
+    else if (messages || bytes) /* also drop the batches in flight */
         end = d->proposed_offset;
     if (end <= first)
         return;
@@ -101,12 +104,13 @@ static int enters(uint64_t kinds, enum message_state from, enum message_state to
 
 void limits_moved(struct queue *q, const struct range *r, enum message_state to) {
     const struct batches *all = &q->dispatcher->ledger->batches;
-    uint64_t bytes = 0, at = r->first;
+    uint64_t bytes = 0, at = r->first, counted = q->dispatcher->weighing.counted;
     int limited = enters(limits_counted_kinds(q->dispatcher), state_of(r), to);
     int dying = enters(dying_kinds(q->dispatcher), state_of(r), to);
     if (!limited && !dying)
         return;
-    for (const struct stored_batch *b = batches_of(all, at); at < r->end; at = batch_end(b++))
+    for (const struct stored_batch *b = batches_of(all, at); at < r->end && at < counted;
+         at = batch_end(b), b = batches_after(all, b))
         bytes += batch_weight(all, b, at, batch_end(b) < r->end ? batch_end(b) : r->end);
     q->limited_bytes += (uint64_t)limited * bytes;
     q->dying_bytes += (uint64_t)dying * bytes;
@@ -188,6 +192,8 @@ enum err limits_fit(const struct dispatcher *d, uint64_t messages, uint64_t byte
         return ERR_OK;
     if (messages == 1 && !s->limit_ready && excess(0, bytes, share(d, s->max_bytes)))
         return ERR_TOO_LARGE;
+    if (s->max_bytes && !drops && (by_queue(d) || dead_letters) && d->weighing.counted != UINT64_MAX)
+        return ERR_BUSY;
     /* Dying messages take no room from arriving dead letters: a full cycle would never move again. */
     struct amount sum = drops ? scheduled(d) : used(d, by_queue(d) || (dead_letters && most_dying(d)));
     struct amount rest = over(d, s, sum, messages, bytes);
@@ -252,14 +258,27 @@ bool limits_publishers_wait(const struct dispatcher *d) {
     return limits_much_waiting(d, d->waiting_refused, BATCH_FLAG_SCHEDULED);
 }
 
-void limits_make_room(struct dispatcher *d, uint64_t messages, uint64_t bytes) {
-    if (!limited(d) || messages == 0 || d->latest_settings.overflow != OVERFLOW_DROP_OLDEST)
+static void make_room(struct dispatcher *d, uint64_t messages, uint64_t bytes) {
+    if (!limited(d) || d->overflowing || d->latest_settings.overflow != OVERFLOW_DROP_OLDEST)
         return;
     struct amount rest = over(d, &d->latest_settings, used(d, false), messages, bytes);
     for (size_t i = 0; by_queue(d) && i < d->queues_count; i++)
         d->queues[i]->dirty = true;
     if (!by_queue(d) && (rest.messages || rest.bytes))
-        drop_oldest(d, rest.messages, rest.bytes);
+        drop_oldest(d, rest.messages, rest.bytes,
+                    d->mailbox->options.step + messages + bytes / BATCH_HEADER_BYTES);
+}
+
+void limits_make_room(struct dispatcher *d, uint64_t messages, uint64_t bytes) {
+    if (messages)
+        make_room(d, messages, bytes);
+}
+
+void limits_turn(struct dispatcher *d) {
+    if (!d->overflowing || d->piece_in_flight)
+        return;
+    d->overflowing = false;
+    make_room(d, 0, 0);
 }
 
 void limits_trim(struct queue *q) {
@@ -268,7 +287,8 @@ void limits_trim(struct queue *q) {
     uint64_t at = 0;
     if (!limited(d) || d->latest_settings.overflow != OVERFLOW_DROP_OLDEST || !by_queue(d) || recovering(d))
         return;
-    for (size_t runs = 0; runs < TRIM_RUNS_PER_TURN; runs++) {
+    q->trim_paused &= d->piece_in_flight;
+    for (size_t runs = 0; !q->trim_paused; runs++) {
         struct amount rest = limits_excess(d, &d->latest_settings, limits_queue_amount(q));
         if (weighing_is_due(d))
             rest.bytes = 0;
@@ -280,7 +300,10 @@ void limits_trim(struct queue *q) {
              credit_expected(q, INT64_MIN)))
             return;
         uint64_t count = rest.messages ? rest.messages : 1;
-        at = r.end = r.end - r.first < count ? r.end : r.first + count;
+        uint64_t end = r.end - r.first < count ? r.end : r.first + count;
+        at = r.end = dispatcher_piece_end(d, r.first, end);
+        if (at < end || runs == TRIM_RUNS_PER_TURN)
+            q->trim_paused = d->piece_in_flight = true;
         messages_drop(q, &r, DEAD_LETTER_OVERFLOW);
     }
 }
@@ -310,13 +333,15 @@ void on_retention(struct dispatcher *d) {
     struct encoder e = {0};
     uint64_t end = 0; /* below this offset, the retention of settled batches has ended */
     const struct stored_batch *b = batches_from(&l->batches, d->retained_below);
-    for (; s->retain_time && b && b->stamp <= time_before(log_time(d), s->retain_time);
-         b = batches_next(&l->batches, b))
+    for (; s->retain_time && b && b->stamp <= time_before(log_time(d), s->retain_time) && !turn_is_full(d);
+         b = batches_next(&l->batches, b), d->steps++)
         end = batch_end(b);
     uint64_t retained = l->stored_bytes - l->bytes;
     b = batches_from(&l->batches, 0);
-    for (; s->retain_bytes && b && retained > s->retain_bytes; b = batches_next(&l->batches, b))
+    size_t most = d->mailbox->options.step;
+    for (; s->retain_bytes && b && retained > s->retain_bytes && most; b = batches_next(&l->batches, b))
         if (!b->unsettled) {
+            most--;
             retained -= b->bytes;
             end = batch_end(b) > end ? batch_end(b) : end;
         }
@@ -345,64 +370,20 @@ void limits_changed(struct dispatcher *d) {
     heap_remove(&d->timers, &d->retention_timer);
     expiry_restart(d);
     ids_arm(d);
-    for (size_t i = 0; i < d->queues_count; i++) {
-        struct queue *q = d->queues[i];
-        uint64_t at = 0;
-        q->dirty = true; /* with a longer ttl, expired messages may be valid again */
-        q->limited_bytes = q->dying_bytes = 0;
-        for (struct range r; d->ledger->settings.max_bytes && messages_next(q, &at, UINT64_MAX, &r);)
-            limits_moved(q, &(struct range){.first = r.first, .end = r.end}, state_of(&r));
-    }
-}
-
-enum err mailbox_purge_ready(struct mailbox *m, const char *subscription, uint64_t *purged, usec_t now,
-                             struct mailbox_effects *fx) {
-    struct dispatcher *d = dispatcher_at(m, now, fx);
-    struct queue *q = d ? queue_find(d, subscription) : NULL;
-    struct turn_list list = {0};
-    uint64_t at = 0;
-    *purged = 0;
-    if (!q)
-        return d ? ERR_NOT_FOUND : ERR_NOT_LEADER;
-    if (d->filling || q->counts[MESSAGE_MAYBE_DELIVERED])
-        return ERR_BUSY;
-    for (struct range r; messages_next(q, &at, UINT64_MAX, &r);) {
-        enum message_state state = state_of(&r);
-        if (state == MESSAGE_DELIVERED || state == MESSAGE_ACKING || state >= MESSAGE_DYING)
-            continue;
-        messages_move(q, &r, MESSAGE_DROPPING, NULL);
-        turn_add(&list, q, &r, DROP_PURGED, 0);
-        *purged += r.end - r.first;
-    }
-    turn_propose(d, &list, ENTRY_DROP);
-    dispatch_all(d);
-    return ERR_OK;
-}
-
-void mailbox_purge(struct mailbox *m, struct mailbox_effects *fx) {
-    struct dispatcher *d = m->dispatcher;
-    struct encoder e = {0};
-    if (!d || (d->proposed_offset == 0 && d->proposed_number == 0))
-        return;
-    scheduler_free(d); /* with its reads and merges */
-    d->fx = fx;
-    entry_encode_drop(&e, DROP_PURGED, d->proposed_offset, 1);
-    entry_encode_drop_range(&e, 0, 0, d->proposed_offset);
-    propose(d, (struct proposal){.type = ENTRY_DROP}, encoder_body(&e));
-    dispatch_all(d);
+    for (size_t i = 0; i < d->queues_count; i++)
+        d->queues[i]->dirty = true; /* with a longer ttl, expired messages may be valid again */
+    weighing_recount(d);
 }
 
 void mailbox_lose(struct mailbox *m, uint64_t index, struct mailbox_effects *fx) {
     struct dispatcher *d = m->dispatcher;
     struct encoder e = {0};
-    const struct stored_batch *b = batches_from(&m->ledger.batches, 0);
-    while (b && b->index < index)
-        b = batches_next(&m->ledger.batches, b);
+    const struct stored_batch *b = batches_by_index(&m->ledger.batches, index);
     if (!d)
         return;
     d->fx = fx;
     scheduler_lose(d, index);
-    if (!b || b->index > index)
+    if (!b)
         return;
     effect_lost(fx, b->base, batch_end(b));
     entry_encode_drop(&e, DROP_OVERFLOW, 0, 1);

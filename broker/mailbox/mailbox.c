@@ -14,12 +14,14 @@
 #include "mailbox/hold.h"
 
 enum { CHANGES_KEPT_MAX = 64 /* a larger array is freed after use */ };
+enum { STEP_BATCHES = 32768, ENTRIES_PER_SWEEP_STEP = 512 };
 
 /* ---- life ---- */
 
 struct mailbox *mailbox_new(const struct mailbox_options *options) {
     struct mailbox *m = xcalloc(1, sizeof *m);
     m->options = *options;
+    m->options.step = options->step ? options->step : STEP_BATCHES;
     ledger_open(&m->ledger, &options->settings);
     return m;
 }
@@ -31,6 +33,9 @@ void mailbox_free(struct mailbox *m) {
     mailbox_unlead(m, &fx);
     mailbox_effects_free(&fx);
     ledger_free(&m->ledger);
+    if (m->reader)
+        ledger_free(&m->reader->ledger);
+    free(m->reader);
     for (size_t i = 0; i < MAILBOX_OLD_NAMES; i++)
         free(m->old_names[i]);
     free(m->changes.items);
@@ -44,6 +49,7 @@ void entry_apply(struct mailbox *m, const struct entry *e, struct mailbox_effect
     changes.before_death = m->holds ? holds_keep : NULL;
     changes.ctx = m;
     ledger_apply(&m->ledger, e, &changes);
+    size_t died = changes.dead_count;
     if (changes.dead) {
         struct mailbox_effect *dead = effect_add(fx, MAILBOX_DEAD_BATCHES);
         dead->dead_batches.indexes = changes.dead;
@@ -65,7 +71,7 @@ void entry_apply(struct mailbox *m, const struct entry *e, struct mailbox_effect
     }
     if (m->dispatcher)
         dispatcher_committed(m->dispatcher, e);
-    batches_sweep(&m->ledger.batches);
+    batches_sweep(&m->ledger.batches, died + 1 + m->options.step / ENTRIES_PER_SWEEP_STEP);
     free(m->changes.items);
     m->changes = changes;
     if (changes.capacity > CHANGES_KEPT_MAX) {
@@ -101,10 +107,37 @@ void mailbox_checkpoint(const struct mailbox *m, struct encoder *e) {
     ledger_free(&empty);
 }
 
+bool mailbox_checkpoint_begin(struct mailbox *m, struct encoder *e, size_t most) {
+    if (m->ledger.settings.durability != DURABILITY_NONE &&
+        m->ledger.stored_messages + m->ledger.batches.dead > most)
+        m->writer = ledger_write_begin(&m->ledger, e);
+    return m->writer;
+}
+
+bool mailbox_checkpoint_step(struct mailbox *m, struct encoder *e, size_t most, uint64_t *live,
+                             size_t *live_count) {
+    return ledger_write_step(m->writer, e, most, live, live_count);
+}
+
+void mailbox_checkpoint_end(struct mailbox *m) {
+    ledger_write_end(m->writer);
+    m->writer = NULL;
+}
+
+bool mailbox_tidy(struct mailbox *m) {
+    return batches_tidy(&m->ledger.batches, m->options.step);
+}
+
+void mailbox_restore_step(struct mailbox *m, const struct decoder *d, size_t most) {
+    if (!m->reader)
+        m->reader = xcalloc(1, sizeof *m->reader);
+    ledger_read_step(m->reader, *d, most);
+}
+
 bool mailbox_restore(struct mailbox *m, struct decoder *d) {
     struct ledger l;
     CHECK(!m->dispatcher && m->ledger.applied == 0);
-    if (!ledger_read(&l, d))
+    if (!(m->reader ? ledger_read_finish(m->reader, &l, d) : ledger_read(&l, d)))
         return false;
     ledger_free(&m->ledger);
     m->ledger = l;
@@ -194,10 +227,10 @@ uint64_t *mailbox_live(const struct mailbox *m, size_t *count) {
 
 /* Position of the first batch, dead or not, with this log index or a higher one. */
 static size_t position_from(const struct batches *b, uint64_t index) {
-    size_t low = b->head, high = b->head + b->count;
+    size_t low = 0, high = b->count;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        if (b->items[middle].index < index)
+        if (batches_item(b, middle)->index < index)
             low = middle + 1;
         else
             high = middle;
@@ -207,7 +240,8 @@ static size_t position_from(const struct batches *b, uint64_t index) {
 
 const struct stored_batch *batches_by_index(const struct batches *b, uint64_t index) {
     size_t at = position_from(b, index);
-    return at < b->head + b->count && b->items[at].index == index && !b->items[at].dead ? &b->items[at] : NULL;
+    const struct stored_batch *found = at < b->count ? batches_item(b, at) : NULL;
+    return found && found->index == index && !found->dead ? found : NULL;
 }
 
 bool mailbox_batch_live(const struct mailbox *m, uint64_t index) {
@@ -216,11 +250,10 @@ bool mailbox_batch_live(const struct mailbox *m, uint64_t index) {
 
 uint64_t mailbox_live_from(const struct mailbox *m, uint64_t index) {
     const struct batches *b = &m->ledger.batches;
-    size_t at = position_from(b, index), end = b->head + b->count;
-    while (at < end && b->items[at].dead)
-        at++;
+    size_t at = position_from(b, index);
+    const struct stored_batch *found = at < b->count ? batches_from(b, batches_item(b, at)->base) : NULL;
     const struct scheduled_batch *s = schedule_from(&m->ledger.schedule, index);
-    return at < end && (!s || b->items[at].index < s->index) ? b->items[at].index : s ? s->index : 0;
+    return found && (!s || found->index < s->index) ? found->index : s ? s->index : 0;
 }
 
 uint64_t mailbox_batch_index(const struct mailbox *m, uint64_t offset) {
@@ -244,9 +277,10 @@ static size_t dispatcher_memory(const struct dispatcher *d) {
 size_t mailbox_memory(const struct mailbox *m) {
     const struct ledger *l = &m->ledger;
     const struct batches *b = &l->batches;
-    size_t sum = (b->head + b->count) * (sizeof *b->items + (b->extras ? sizeof *b->extras : 0)) +
-                 (b->sizes.items ? (b->head + b->count) * sizeof *b->sizes.items : 0) +
-                 b->traits_bytes + l->schedule.count * sizeof *l->schedule.items +
+    size_t used = b->head + b->gap_size + b->count;
+    size_t sum = used * (sizeof *b->items + (b->extras ? sizeof *b->extras : 0)) +
+                 (b->sizes.items ? used * sizeof *b->sizes.items : 0) + b->traits_bytes +
+                 l->schedule.count * sizeof *l->schedule.items +
                  l->ids.capacity * (sizeof *l->ids.items + sizeof *l->ids.buckets) +
                  HASH_COUNT(l->producers) * (sizeof *l->producers + ALLOCATION_BYTES) +
                  HASH_COUNT(l->dead_letters_by_intent) * sizeof *l->dead_letters;

@@ -271,6 +271,7 @@ void mailbox_effects_free(struct mailbox_effects *fx);
 /* ---- life ---- */
 
 struct mailbox_options {
+    size_t step; /* batches that a sweep, a purge and the like visit at once; 0: the default */
     uint64_t id;                      /* of the partition */
     char name[NAME_BYTES_MAX + 1];    /* of the mailbox */
     uint32_t partition;               /* 0 .. settings.partitions-1 */
@@ -295,6 +296,14 @@ void mailbox_apply(struct mailbox *m, const struct entry *entry, usec_t now, str
  * changed. */
 void mailbox_checkpoint(const struct mailbox *m, struct encoder *e);
 bool mailbox_restore(struct mailbox *m, struct decoder *d);
+/* Both in steps of `most` batches, as in struct machine (rlog/rlog.h). mailbox_restore does the rest. */
+bool mailbox_checkpoint_begin(struct mailbox *m, struct encoder *e, size_t most);
+bool mailbox_checkpoint_step(struct mailbox *m, struct encoder *e, size_t most, uint64_t *live,
+                             size_t *live_count);
+void mailbox_checkpoint_end(struct mailbox *m);
+void mailbox_restore_step(struct mailbox *m, const struct decoder *d, size_t most);
+/* Once per turn, on every replica: frees the records of dead batches. True: it needs another turn. */
+bool mailbox_tidy(struct mailbox *m);
 /* The release level (base/level.h) that is needed to read an entry, or the checkpoint at *d. Check it before
  * mailbox_apply and mailbox_restore: an entry above the level of this process must not be skipped.
  * MAILBOX_LEVEL_UNKNOWN: later than this release. */
@@ -479,6 +488,9 @@ void mailbox_purge(struct mailbox *m, struct mailbox_effects *fx);
 /* Purge what waits in one subscription. ERR_NOT_FOUND; ERR_BUSY: it is not known yet what consumers hold. */
 enum err mailbox_purge_ready(struct mailbox *m, const char *subscription, uint64_t *purged, usec_t now,
                              struct mailbox_effects *fx);
+/* A long backlog is purged in pieces. True: some are not proposed yet, and no other purge may begin. */
+bool mailbox_purging(const struct mailbox *m);
+uint64_t mailbox_purged(const struct mailbox *m); /* by all pieces of the last mailbox_purge_ready so far */
 /* Exactly these subscriptions make no deliveries. They need not exist yet. */
 void mailbox_pause(struct mailbox *m, const char *const *subscriptions, size_t count, usec_t now,
                    struct mailbox_effects *fx);

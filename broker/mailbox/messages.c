@@ -57,7 +57,7 @@ static void set_ready(struct queue *q, uint64_t at, uint64_t end) {
     const struct stored_batch *b = mixed ? batches_of(&l->batches, at) : NULL;
     for (uint64_t stop = end; at < end; at = stop, stop = end) {
         if (b && at == batch_end(b))
-            b++;
+            b = batches_after(&l->batches, b);
         uint32_t priority = b ? batch_trait(&l->batches, b, TRAIT_PRIORITY, at, &stop) : 0;
         struct ready_level *level = &q->levels[priority];
         ranges_set(&q->messages, at, stop, (struct range_value){ready_kind(priority), 0, 0});

@@ -90,7 +90,7 @@ static struct amount oldest_of_queue(struct count *c, const struct queue *q, uin
     for (struct range r = {0}; sum.bytes < bytes && next_range(c, q, limits_counted_kinds(c->d), &r);) {
         uint64_t at = r.first;
         for (const struct stored_batch *b = batches_of(all, at);
-             at < r.end && sum.bytes < bytes && c->steps > 0; b++) {
+             at < r.end && sum.bytes < bytes && c->steps > 0; b = batches_after(all, b)) {
             uint64_t end = least_of(batch_end(b), r.end), whole = batch_weight(all, b, at, end);
             c->steps -= batch_weight_steps(all, b);
             c->price->at_most |= batch_lacks_sizes(c->d->ledger, b);

@@ -4,14 +4,47 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/large.h"
 #include "base/xalloc.h"
 
-enum { RANGES_CHUNK_MAX = 128, RANGES_CHUNK_MIN = 4 };
+enum { RANGES_CHUNK_MAX = 128, RANGES_CHUNK_MIN = 4, FREED_CHUNKS_MAX = 1024 };
 
 struct place { /* a position: chunk and item; chunk == count: the end */
     size_t chunk;
     uint32_t item;
 };
+
+/* Copies of a map share the items of a chunk until one of them changes these. */
+struct shared {
+    size_t users;
+    struct range items[];
+};
+
+static struct shared *shared_of(const struct range_chunk *c) {
+    return (struct shared *)(void *)c->items - 1;
+}
+
+static void items_drop(const struct range_chunk *c) {
+    if (c->items && --shared_of(c)->users == 0)
+        free(shared_of(c));
+}
+
+/* Gives the chunk new items, as a copy of `from`. */
+static void items_renew(struct range_chunk *c, const struct range *from) {
+    struct shared *fresh = xmalloc(sizeof *fresh + c->capacity * sizeof *c->items);
+    fresh->users = 1;
+    if (c->count)
+        memcpy(fresh->items, from, c->count * sizeof *from);
+    items_drop(c);
+    c->items = fresh->items;
+}
+
+static struct range_chunk *chunk_to_change(struct ranges *s, size_t at) {
+    struct range_chunk *c = &s->chunks[at];
+    if (c->items && shared_of(c)->users > 1)
+        items_renew(c, c->items);
+    return c;
+}
 
 struct ranges ranges_copy(const struct ranges *s) {
     struct ranges copy = {.count = s->count, .capacity = s->count, .total = s->total};
@@ -19,15 +52,25 @@ struct ranges ranges_copy(const struct ranges *s) {
     for (size_t i = 0; i < s->count; i++) {
         const struct range_chunk *c = &s->chunks[i];
         copy.chunks[i] = *c;
-        copy.chunks[i].items = memcpy(xmalloc(c->capacity * sizeof *c->items), c->items, c->count * sizeof *c->items);
+        shared_of(c)->users++;
     }
     return copy;
 }
 
+static bool free_some(void *ranges) {
+    struct ranges *s = ranges;
+    for (size_t i = 0; s->count && i < FREED_CHUNKS_MAX; i++)
+        items_drop(&s->chunks[--s->count]);
+    if (s->count)
+        return false;
+    free(s->chunks - s->front);
+    free(s);
+    return true;
+}
+
 void ranges_free(struct ranges *s) {
-    for (size_t i = 0; i < s->count; i++)
-        free(s->chunks[i].items);
-    free(s->chunks);
+    if (s->chunks)
+        large_dispose(free_some, memcpy(xmalloc(sizeof *s), s, sizeof *s));
     *s = (struct ranges){0};
 }
 
@@ -64,7 +107,23 @@ static struct range *range_of(const struct ranges *s, struct place p) {
     return p.chunk < s->count ? &s->chunks[p.chunk].items[p.item] : NULL;
 }
 
+static void chunk_remove(struct ranges *s, size_t at) {
+    items_drop(&s->chunks[at]);
+    if (at >= --s->count / 2) {
+        memmove(&s->chunks[at], &s->chunks[at + 1], (s->count - at) * sizeof *s->chunks);
+        return;
+    }
+    s->chunks = memmove(s->chunks + 1, s->chunks, at * sizeof *s->chunks);
+    s->front++;
+    s->capacity--;
+}
+
 static void chunk_insert(struct ranges *s, size_t at) {
+    if (s->count == s->capacity && s->front) {
+        s->chunks = memmove(s->chunks - s->front, s->chunks, s->count * sizeof *s->chunks);
+        s->capacity += s->front;
+        s->front = 0;
+    }
     xgrow(&s->chunks, &s->capacity, s->count + 1, sizeof *s->chunks);
     memmove(&s->chunks[at + 1], &s->chunks[at], (s->count - at) * sizeof *s->chunks);
     s->chunks[at] = (struct range_chunk){0};
@@ -86,7 +145,7 @@ static struct range *range_before(const struct ranges *s, struct place *p) {
 }
 
 static void write_at(struct ranges *s, struct place p, struct range r) {
-    s->chunks[p.chunk].items[p.item] = r;
+    chunk_to_change(s, p.chunk)->items[p.item] = r;
     s->chunks[p.chunk].kinds |= (uint64_t)1 << (r.value.a & 63);
 }
 
@@ -101,18 +160,16 @@ static struct place insert_at(struct ranges *s, struct place p, struct range r) 
         struct range_chunk *low = &s->chunks[p.chunk], *high = low + 1;
         /* a map that grows in order keeps its chunks nearly full */
         low->count = p.item > RANGES_CHUNK_MAX * 7 / 8 ? RANGES_CHUNK_MAX * 7 / 8 : RANGES_CHUNK_MAX / 2;
-        *high = (struct range_chunk){.items = xmalloc(RANGES_CHUNK_MAX * sizeof *high->items),
-                                     .count = RANGES_CHUNK_MAX - low->count,
-                                     .capacity = RANGES_CHUNK_MAX,
-                                     .kinds = low->kinds};
-        memcpy(high->items, &low->items[low->count], high->count * sizeof *high->items);
+        *high = (struct range_chunk){
+            .count = RANGES_CHUNK_MAX - low->count, .capacity = RANGES_CHUNK_MAX, .kinds = low->kinds};
+        items_renew(high, &low->items[low->count]);
         if (p.item > low->count)
             p = (struct place){p.chunk + 1, p.item - low->count};
     }
-    struct range_chunk *c = &s->chunks[p.chunk];
+    struct range_chunk *c = chunk_to_change(s, p.chunk);
     if (c->count == c->capacity) {
         c->capacity = c->capacity ? c->capacity * 2 : RANGES_CHUNK_MIN;
-        c->items = xrealloc(c->items, c->capacity * sizeof *c->items);
+        items_renew(c, c->items);
     }
     memmove(&c->items[p.item + 1], &c->items[p.item], (c->count - p.item) * sizeof *c->items);
     c->count++;
@@ -122,15 +179,13 @@ static struct place insert_at(struct ranges *s, struct place p, struct range r) 
 
 static void remove_at(struct ranges *s, struct place p, size_t count) {
     while (count > 0) {
-        struct range_chunk *c = &s->chunks[p.chunk];
+        struct range_chunk *c = chunk_to_change(s, p.chunk);
         uint32_t here = c->count - p.item < count ? c->count - p.item : (uint32_t)count;
         c->count -= here;
         count -= here;
         memmove(&c->items[p.item], &c->items[p.item + here], (c->count - p.item) * sizeof *c->items);
         if (c->count == 0) {
-            free(c->items);
-            s->count--;
-            memmove(c, c + 1, (s->count - p.chunk) * sizeof *c);
+            chunk_remove(s, p.chunk);
         } else if (p.item == c->count) {
             p = (struct place){p.chunk + 1, 0};
         }

@@ -32,6 +32,7 @@ struct range_chunk {
 struct ranges { /* all zero: empty */
     struct range_chunk *chunks;
     size_t count, capacity;
+    size_t front;   /* unused chunks before `chunks`, so that removing one near the start moves few others */
     uint64_t total; /* offsets covered */
 };
 

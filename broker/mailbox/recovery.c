@@ -51,8 +51,18 @@ bool recovering(const struct dispatcher *d) {
 static void return_some(struct queue *q, size_t *runs) {
     bool mixed = q->dispatcher->ledger->settings.priorities && q->dispatcher->ledger->batches.extras;
     struct returned history;
+    uint64_t end = UINT64_MAX;
+    if (mixed && q->counts[MESSAGE_MAYBE_DELIVERED]) {
+        uint64_t first = ranges_find(&q->messages, 0, MESSAGE_MAYBE_DELIVERED)->first;
+        end = batches_piece_end(&q->dispatcher->ledger->batches, first, end,
+                                q->dispatcher->mailbox->options.step);
+    }
     for (uint64_t at = 0; *runs && q->counts[MESSAGE_MAYBE_DELIVERED]; --*runs) {
         struct range r = *ranges_find(&q->messages, at, MESSAGE_MAYBE_DELIVERED);
+        if (r.first >= end) {
+            q->dispatcher->ranking_waits = true;
+            break;
+        }
         if (mixed && r.end - r.first > MIXED_RUN_MESSAGES)
             r.end = r.first + MIXED_RUN_MESSAGES;
         at = r.end = returned_run(q->subscription, r.first, r.end, &history);
@@ -65,7 +75,7 @@ static void return_some(struct queue *q, size_t *runs) {
 
 void recovery_check(struct dispatcher *d) {
     size_t runs = RUNS_PER_TURN;
-    if (!d->recovery_step_timer.place) {
+    if (!d->recovery_step_timer.place && !d->ranking_waits) {
         for (size_t i = 0; d->filling && i < d->queues_count; i++)
             fill_some(d->queues[i], 0, UINT64_MAX, &runs);
         d->filling &= runs == 0;

@@ -2,7 +2,8 @@
 /*
  * Below LEVEL_TENANTS, checkpoints have the sizes of bodies only for batches that were stored under a byte
  * cap. A leader with a cap reads the other batches. Until then they weigh too much, so the cap removes
- * nothing.
+ * nothing. The same holds while the queues of a long backlog sum up their bytes, after a change of leader or
+ * settings.
  */
 #include "mailbox/dispatcher.h"
 
@@ -10,13 +11,15 @@ enum { READS_MAX = 256, READ_BYTES_MAX = 1 << 20, BATCHES_PER_TURN = 4096, RETRY
 
 bool weighing_is_due(const struct dispatcher *d) {
     const struct batches *all = &d->ledger->batches;
+    if (d->weighing.counted != UINT64_MAX)
+        return true;
     return all->sizes.known < all->count && !d->weighing.done && ledger_counts_bodies(&d->ledger->settings);
 }
 
-static void count_in_queues(struct dispatcher *d, const struct stored_batch *b, bool adds) {
+static void count_in_queues(struct dispatcher *d, uint64_t first, uint64_t end, bool adds) {
     for (size_t i = 0; i < d->queues_count; i++) {
-        uint64_t at = b->base;
-        for (struct range r; messages_next(d->queues[i], &at, batch_end(b), &r);)
+        uint64_t at = first;
+        for (struct range r; messages_next(d->queues[i], &at, end, &r);)
             if (adds)
                 limits_moved(d->queues[i], &(struct range){.first = r.first, .end = r.end}, state_of(&r));
             else
@@ -26,9 +29,24 @@ static void count_in_queues(struct dispatcher *d, const struct stored_batch *b, 
 }
 
 static void weigh(struct dispatcher *d, const struct stored_batch *b, const struct body *body) {
-    count_in_queues(d, b, false);
+    count_in_queues(d, b->base, batch_end(b), false);
     sizes_note(&d->mailbox->ledger.batches, b, body, false);
-    count_in_queues(d, b, true);
+    count_in_queues(d, b->base, batch_end(b), true);
+}
+
+static void count_piece(struct dispatcher *d) {
+    uint64_t first = d->weighing.counted;
+    d->weighing.counted = dispatcher_piece_end(d, first, UINT64_MAX);
+    count_in_queues(d, first, d->weighing.counted, true);
+    weighing_arm(d);
+}
+
+void weighing_recount(struct dispatcher *d) {
+    for (size_t i = 0; i < d->queues_count; i++)
+        d->queues[i]->limited_bytes = d->queues[i]->dying_bytes = 0;
+    d->weighing.counted = d->ledger->settings.max_bytes ? 0 : UINT64_MAX;
+    if (d->ledger->settings.max_bytes)
+        count_piece(d);
 }
 
 static void ask(struct dispatcher *d, const struct stored_batch *b) {
@@ -43,6 +61,10 @@ void weighing_turn(struct dispatcher *d) {
     const struct batches *all = &d->ledger->batches;
     if (!weighing_is_due(d) || w->reading.total)
         return;
+    if (w->counted != UINT64_MAX) {
+        count_piece(d);
+        return;
+    }
     const struct stored_batch *b = batches_from(all, w->next);
     w->done = !b;
     for (size_t i = 0; w->done && i < d->queues_count; i++)
@@ -75,7 +97,7 @@ void weighing_read(struct dispatcher *d, uint64_t index, const struct body *body
     const struct stored_batch *b = batches_at(&d->ledger->batches, asked.a);
     ranges_clear(&w->reading, index, index + 1);
     w->bytes -= asked.b;
-    if (b && body && weighing_is_due(d)) {
+    if (b && body && ledger_counts_bodies(&d->ledger->settings)) {
         weigh(d, b, body);
     } else if (b) {
         w->next = b->base < w->next ? b->base : w->next;

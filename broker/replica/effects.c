@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/large.h"
 #include "replica/core.h"
 
 const char *replica_effect_name(enum replica_effect_type type) {
@@ -49,7 +50,7 @@ static void drop(struct replica_effect *e) {
     case REPLICA_INSTALL:
     case REPLICA_INSTALLED:
         body_drop(e->install.state);
-        free(e->install.live);
+        large_free(e->install.live);
         break;
     default:
         break;

@@ -380,13 +380,12 @@ void replica_fetched(struct replica *r, member_t reader, uint64_t from, const st
 /* The owner found an unreadable entry when it read for a delivery: the replica is damaged. If the
  * entry is at or below the base, everything has to be copied again. */
 void replica_unreadable(struct replica *r, uint64_t index, usec_t now, struct replica_effects *fx);
-/* The reply to SNAPSHOT: the state of the state machine, the index that it has applied, and the
- * indexes of the live batches up to there, ascending. Takes references; copies the list. The peer
- * receives replica_encode(base_index) followed by this state. Its INSTALL and INSTALLED have these
- * bytes as `state`: they can be stored as a checkpoint, and read with replica_decode and then the
- * state machine's restore (shard/core/partition.c). */
+/* The reply to SNAPSHOT, at once or later: replica_snapshot_head followed by the state machine's state at
+ * base_index, and the indexes of the live batches up to there, ascending. Takes a reference to the state, and
+ * frees the list. The peer's INSTALL and INSTALLED have these bytes as `state`: they can be stored as a
+ * checkpoint, and read with replica_decode and then the state machine's restore (shard/core/partition.c). */
 void replica_snapshot(struct replica *r, member_t peer, uint64_t base_index, struct body *state,
-                      const uint64_t *live, size_t live_count, usec_t now, struct replica_effects *fx);
+                      uint64_t *live, size_t live_count, usec_t now, struct replica_effects *fx);
 /* A peer's link is up, or down: frames in flight are lost. After LEADING, links are assumed to be up,
  * so report those that are down. */
 void replica_peer_up(struct replica *r, member_t peer, usec_t now, struct replica_effects *fx);
@@ -471,6 +470,9 @@ bool replica_peer_status(const struct replica *r, member_t peer, struct replica_
 struct encoder;
 struct decoder;
 void replica_encode(struct replica *r, uint64_t base_index, struct encoder *e);
+void replica_snapshot_head(const struct replica *r, uint64_t base_index, struct encoder *e);
+/* While the batches of a snapshot arrive: the state machine's part of its state. Otherwise no bytes. */
+struct decoder replica_arriving_state(const struct replica *r);
 /* Fills everything except entries and damage; free epochs. The caller raises `promise` to the
  * journal's one. False: malformed. */
 bool replica_decode(struct decoder *d, struct replica_state *out);

@@ -10,11 +10,16 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/large.h"
 #include "replica/core.h"
+
+enum {
+    HEADROOM_BYTES = 16
+}; /* before the state, because our own promise may need more bytes than the leader's */
 
 void snapshot_receive_free(struct snapshot_receive *t) {
     encoder_free(&t->state);
-    free(t->live);
+    large_free(t->live);
     body_drop(t->checkpoint);
     free((void *)t->decoded.epochs);
     *t = (struct snapshot_receive){0};
@@ -59,7 +64,7 @@ static bool add_batch(struct replica *r, const struct replica_chunk *m, struct r
     uint64_t newest = t->live_count ? t->live[t->live_count - 1].index : 0;
     if (!m->batch.body || m->batch.index <= newest || m->batch.index > t->base_index)
         return false;
-    xgrow(&t->live, &t->live_capacity, t->live_count + 1, sizeof *t->live);
+    large_grow(&t->live, &t->live_capacity, t->live_count + 1, sizeof *t->live);
     t->live[t->live_count++] = (struct replica_live){m->batch.index, m->batch.epoch};
     struct replica_effect *e = fx_journal(r, fx, REPLICA_STAGE);
     e->entry = m->batch;
@@ -68,10 +73,24 @@ static bool add_batch(struct replica *r, const struct replica_chunk *m, struct r
     return true;
 }
 
+static struct decoder received_state(const struct snapshot_receive *t) {
+    return decoder_of(t->state.data + HEADROOM_BYTES, t->state.size - HEADROOM_BYTES);
+}
+
+struct decoder replica_arriving_state(const struct replica *r) {
+    struct replica_state head;
+    struct decoder d =
+        r->snapshot_receive.live_count ? received_state(&r->snapshot_receive) : (struct decoder){0};
+    if (!replica_decode(&d, &head))
+        return (struct decoder){0};
+    free((void *)head.epochs);
+    return decoder_of(d.data + d.position, decoder_left(&d));
+}
+
 /* Encode the replica's part again with our own promise, followed by the state machine's state. */
 static bool assemble(struct replica *r) {
     struct snapshot_receive *t = &r->snapshot_receive;
-    struct decoder d = decoder_of(t->state.data, t->state.size);
+    struct decoder d = received_state(t);
     if (!replica_decode(&d, &t->decoded) || t->decoded.base_index != t->base_index ||
         t->decoded.base_epoch != t->base_epoch)
         return false;
@@ -79,9 +98,12 @@ static bool assemble(struct replica *r) {
     t->decoded.promise = r->promise;
     t->decoded.candidate = r->candidate;
     state_encode(&t->decoded, &e);
-    encode_raw(&e, d.data + d.position, decoder_left(&d));
-    t->checkpoint = encoder_body(&e);
-    encoder_free(&t->state);
+    size_t start = HEADROOM_BYTES + d.position - e.size;
+    struct body *all = encoder_body(&t->state);
+    t->checkpoint = body_slice(all, start, all->size - start);
+    memcpy(t->checkpoint->data, e.data, e.size);
+    body_drop(all);
+    encoder_free(&e);
     return true;
 }
 
@@ -102,8 +124,10 @@ static void add(struct replica *r, const struct replica_chunk *m, struct replica
         good = add_batch(r, m, fx);
     } else {
         good = m->state && !t->live_count && t->state.size + m->state->size <= REPLICA_STATE_BYTES_MAX;
-        if (good)
+        if (good) {
+            large_grow(&t->state.data, &t->state.capacity, t->state.size + m->state->size, 1);
             encode_raw(&t->state, m->state->data, m->state->size);
+        }
     }
     t->next++;
     if (!good || (m->last && !assemble(r))) {
@@ -145,6 +169,7 @@ void replica_on_chunk(struct replica *r, const struct replica_chunk *m, usec_t n
                                        .epoch = m->epoch,
                                        .base_index = m->base_index,
                                        .base_epoch = m->base_epoch};
+        encode_raw(&t->state, (uint8_t[HEADROOM_BYTES]){0}, HEADROOM_BYTES);
     }
     if (!is_same_snapshot(t, m))
         new_chunk_reply(r, m, fx)->refused = true;

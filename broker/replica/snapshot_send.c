@@ -8,13 +8,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/large.h"
 #include "replica/core.h"
 
 enum { FETCH_GAP_MAX = 16 };
 
 void snapshot_send_free(struct snapshot_send *g) {
     body_drop(g->state);
-    free(g->live);
+    large_free(g->live);
     *g = (struct snapshot_send){0};
 }
 
@@ -28,24 +29,25 @@ void snapshot_send_start(struct peer *p, struct replica_effects *fx) {
     fx_push(fx, REPLICA_SNAPSHOT)->peer = p->id;
 }
 
+void replica_snapshot_head(const struct replica *r, uint64_t base_index, struct encoder *e) {
+    core_encode(r, base_index, e);
+}
+
 void replica_snapshot(struct replica *r, member_t peer, uint64_t base_index, struct body *state,
-                      const uint64_t *live, size_t live_count, usec_t now, struct replica_effects *fx) {
+                      uint64_t *live, size_t live_count, usec_t now, struct replica_effects *fx) {
     struct peer *p = r->leading ? lead_peer(r, peer) : NULL;
-    if (!p || p->mode != PEER_SNAPSHOT || !p->snapshot_send.requested)
+    if (!p || p->mode != PEER_SNAPSHOT || !p->snapshot_send.requested) {
+        large_free(live);
         return;
+    }
     CHECK(base_index <= r->applied && base_index >= r->log.base_index);
     struct snapshot_send *g = &p->snapshot_send;
-    struct encoder e = {0};
-    core_encode(r, base_index, &e);
-    encode_raw(&e, state->data, state->size);
     g->requested = false;
     g->base_index = base_index;
     g->base_epoch = replica_epoch_at(r, base_index);
-    g->state = encoder_body(&e);
+    g->state = body_keep(state);
     g->states = (g->state->size + REPLICA_CHUNK_BYTES_MAX - 1) / REPLICA_CHUNK_BYTES_MAX;
-    g->live = xmalloc((live_count ? live_count : 1) * sizeof *g->live);
-    if (live_count)
-        memcpy(g->live, live, live_count * sizeof *g->live);
+    g->live = live;
     g->live_count = live_count;
     r->dirty = true;
 }

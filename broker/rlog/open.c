@@ -155,6 +155,8 @@ void rlog_close(struct rlog *l) {
     if (!l)
         return;
     keep_end(l);
+    draft_cancel(l);
+    install_forget(l);
     HASH_DEL(l->logs->open, l);
     replica_free(l->replica);
     l->replica = NULL;

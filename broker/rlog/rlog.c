@@ -17,8 +17,6 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "base/check.h"
-#include "testing/mutation.h"
 #include "base/xalloc.h"
 #include "journal/format.h"
 
@@ -49,9 +47,12 @@ void rlog_announce(struct rlog *l, size_t bytes) {
         s->long_step(s->host);
 }
 
-/* ---- checkpoints ---- */
+void rlogs_set_step(struct rlogs *s, size_t batches) {
+    s->step = batches;
+    journal_set_step(s->journal, batches);
+}
 
-static void mark_unflushed(struct rlog *l) {
+void rlog_mark_unflushed(struct rlog *l) {
     struct rlogs *s = l->logs;
     if (l->unflushed)
         return;
@@ -59,89 +60,6 @@ static void mark_unflushed(struct rlog *l) {
     l->references++;
     xgrow(&s->unflushed, &s->unflushed_capacity, s->unflushed_count + 1, sizeof(struct rlog *));
     s->unflushed[s->unflushed_count++] = l;
-}
-
-static struct journal_live index_at(const void *list, size_t i) {
-    return (struct journal_live){.index = ((const uint64_t *)list)[i]};
-}
-
-static struct journal_live staged_at(const void *list, size_t i) {
-    const struct replica_live *live = list;
-    return (struct journal_live){live[i].index, live[i].epoch};
-}
-
-bool rlog_checkpoint(struct rlog *l) {
-    uint64_t base = MUTATED(checkpoint_ahead) ? replica_last_index(l->replica) : l->applied;
-    keep_end(l);
-    if (base <= l->checkpoint_base || !replica_counts(l->replica))
-        return false;
-    struct encoder e = {0};
-    size_t live_count = 0;
-    rlog_announce(l, l->checkpoint_bytes);
-    replica_encode(l->replica, base, &e);
-    uint64_t *indexes = l->machine->checkpoint(l->owner, &e, &live_count);
-    struct body *body = encoder_body(&e);
-    l->checkpoint_bytes = body->size;
-    l->dead = 0;
-    enum err err = journal_write_checkpoint(
-        l->logs->journal, l->id,
-        &(struct journal_checkpoint){.base_index = base,
-                                     .base_epoch = replica_epoch_at(l->replica, base),
-                                     .live_at = index_at,
-                                     .live_list = indexes,
-                                     .live_count = live_count,
-                                     .body = body});
-    body_drop(body);
-    free(indexes);
-    /* any other error: the journal does not have a batch that its log contains */
-    CHECK(err == ERR_OK || err == ERR_TOO_LARGE);
-    l->checkpoint_base = base;
-    if (err == ERR_OK) {
-        l->checkpoint_unflushed = base;
-        mark_unflushed(l);
-    } else {
-        l->machine->problem(l->owner, RLOG_TOO_LARGE, base);
-    }
-    return true;
-}
-
-/* A follower is too far behind for the log: it gets the state as applied here, now. */
-static void send_snapshot(struct rlog *l, member_t peer, usec_t now) {
-    struct encoder e = {0};
-    size_t live_count = 0;
-    rlog_announce(l, l->checkpoint_bytes);
-    uint64_t *live = l->machine->checkpoint(l->owner, &e, &live_count);
-    struct body *state = encoder_body(&e);
-    replica_snapshot(l->replica, peer, l->applied, state, live, live_count, now, l->effects);
-    replica_pump(l->replica, now, l->effects); /* there may be no other event for a long time */
-    body_drop(state);
-    free(live);
-}
-
-/* The leader's snapshot is complete: in the journal, it replaces everything at once. */
-static void install(struct rlog *l, const struct replica_effect *e) {
-    enum err err = journal_write_checkpoint(l->logs->journal, l->id,
-                                            &(struct journal_checkpoint){.base_index = e->install.base_index,
-                                                                         .base_epoch = e->install.base_epoch,
-                                                                         .live_at = staged_at,
-                                                                         .live_list = e->install.live,
-                                                                         .live_count = e->install.live_count,
-                                                                         .body = e->install.state,
-                                                                         .install = true});
-    CHECK(err == ERR_OK);
-}
-
-/* It is synced. Each chunk was checked on its way, so an unreadable state is a bug. */
-static void installed(struct rlog *l, const struct replica_effect *e) {
-    struct decoder d = decoder_of(e->install.state->data, e->install.state->size);
-    struct replica_state head;
-    if (replica_newer(&d))
-        l->machine->problem(l->owner, RLOG_NEWER, e->install.base_index);
-    CHECK(replica_decode(&d, &head));
-    free((void *)(uintptr_t)head.epochs);
-    rlog_announce(l, l->checkpoint_bytes = d.size);
-    CHECK(l->machine->restore(l->owner, &d));
-    l->checkpoint_base = l->applied = e->install.base_index;
 }
 
 /* ---- the replica's effects ---- */
@@ -173,23 +91,24 @@ static void carry_out(struct rlog *l, const struct replica_effect *e, usec_t now
         journal_write_promise(j, l->id, e->promise.epoch, e->promise.candidate);
         break;
     case REPLICA_MARK_DAMAGED:
+        draft_cancel(l);
         journal_write_damage(j, l->id, e->damage.everything ? 1 : e->damage.from);
         break;
     case REPLICA_MARK_WHOLE:
         write_whole(l);
         break;
     case REPLICA_STAGE:
-        journal_write_staged(j, l->id, e->entry.epoch, e->entry.index, e->entry.type, e->entry.body);
+        install_stage(l, &e->entry);
         break;
     case REPLICA_UNSTAGE:
+        install_forget(l);
         journal_forget_staged(j, l->id);
         return;
     case REPLICA_INSTALL:
-        rlog_announce(l, e->install.state->size);
-        install(l, e);
+        install_write(l, e);
         break;
     case REPLICA_INSTALLED:
-        installed(l, e);
+        install_restore(l, e);
         return;
     case REPLICA_APPLY:
         l->machine->apply(l->owner, &e->entry, now);
@@ -199,12 +118,12 @@ static void carry_out(struct rlog *l, const struct replica_effect *e, usec_t now
         rlog_fetch(l, e->fetch.from, e->fetch.to, e->fetch.reader, now);
         return;
     case REPLICA_SNAPSHOT:
-        send_snapshot(l, e->peer, now);
+        draft_snapshot(l, e->peer, now);
         return;
     default:
         return; /* messages, reports and leadership: for the owner */
     }
-    mark_unflushed(l);
+    rlog_mark_unflushed(l);
 }
 
 /* Executing an effect may add new ones, so start a new list first. */
@@ -226,10 +145,14 @@ void rlog_pump(struct rlog *l, usec_t now) {
     if (replica_dirty(l->replica))
         replica_pump(l->replica, now, l->effects);
     l->machine->run(l->owner, now);
+    if (rlog_busy(l)) {
+        draft_pump(l, now);
+        l->machine->run(l->owner, now);
+    }
     uint64_t entries = l->checkpoint_entries + l->checkpoint_bytes / RLOG_CHECKPOINT_BYTES_PER_ENTRY;
     bool due = l->kept.prev || l->applied >= l->checkpoint_base + entries ||
                (l->checkpoint_due && l->applied >= l->checkpoint_due);
-    if (due && !keep_log(l)) {
+    if (due && !rlog_busy(l) && !keep_log(l)) {
         if (l->applied >= l->checkpoint_due)
             l->checkpoint_due = 0;
         rlog_checkpoint(l);
@@ -349,7 +272,7 @@ static bool may_reclaim(struct rlogs *s) {
 static void review_kept(struct rlogs *s) {
     for (struct rlog *l = s->keeping, *next; l; l = next) {
         next = l->kept.next;
-        if (keep_log(l) || !may_reclaim(s))
+        if (rlog_busy(l) || keep_log(l) || !may_reclaim(s))
             continue;
         rlog_working_on(s, l->owner);
         rlog_checkpoint(l);
@@ -362,6 +285,8 @@ static void needs_checkpoint(void *ctx, uint64_t id) {
     if (!may_reclaim(s))
         return;
     HASH_FIND(hh, s->open, &id, sizeof id, l);
+    if (l && rlog_busy(l))
+        return;
     rlog_working_on(s, l ? l->owner : NULL); /* this encodes its whole state */
     if (l && !l->kept.prev && keep_log(l))
         return; /* most peers lag only for a moment, and then rlog_pump writes the checkpoint */
@@ -371,7 +296,8 @@ static void needs_checkpoint(void *ctx, uint64_t id) {
 
 bool rlogs_reclaim(struct rlogs *s) {
     enum journal_progress progress = JOURNAL_WORKED;
-    s->reclaim_until = spent(s) + RLOG_SLICE_US;
+    usec_t began = spent(s);
+    s->reclaim_until = began + RLOG_SLICE_US;
     review_kept(s);
     rlog_working_on(s, NULL);
     for (int i = 0; i < RLOG_RECLAIM_STEPS && progress == JOURNAL_WORKED && may_reclaim(s); i++) {
@@ -379,6 +305,8 @@ bool rlogs_reclaim(struct rlogs *s) {
         if (progress == JOURNAL_WAITS)
             journal_needs_checkpoint(s->journal, needs_checkpoint, s);
         rlog_working_on(s, NULL);
+        if (progress == JOURNAL_WORKED) /* copying is in no hurry */
+            s->reclaim_until = began + RLOG_RECLAIM_SLICE_US;
     }
     bool quiet = s->flushed == s->flushed_before; /* otherwise, the next flush proves the last one for free */
     s->flushed_before = s->flushed;
@@ -388,6 +316,7 @@ bool rlogs_reclaim(struct rlogs *s) {
 }
 
 bool rlogs_continue(struct rlogs *s, usec_t now) {
+    journal_continue(s->journal);
     if (!report_completed(s, now))
         return true;
     if (s->reclaim_unfinished)

@@ -32,7 +32,9 @@ enum {
     RLOG_CHECKPOINT_BYTES_PER_ENTRY = 256,
     RLOG_LONG_STEP_BYTES = 1048576, /* of a checkpoint */
     RLOG_SLICE_US = 10000,          /* of processor time */
-    RLOG_RECLAIM_STEPS = 8          /* in one call, each of at most 1 MiB */
+    RLOG_RECLAIM_SLICE_US = 2000,
+    RLOG_STEP_BATCHES = 32768, /* see rlogs_set_step */
+    RLOG_RECLAIM_STEPS = 8     /* in one call, each of at most 1 MiB */
 };
 
 struct rlog_read;
@@ -51,6 +53,15 @@ struct machine {
     /* Append the state to `e`. Returns the indexes of the batches that it still needs, ascending
      * (malloc'ed; NULL: none). */
     uint64_t *(*checkpoint)(void *owner, struct encoder *e, size_t *live_count);
+    /* The same in steps, between which entries are applied; may be NULL. `begin` fixes the state, or returns
+     * false to ask for `checkpoint`. `step` appends a part, gives at most `most` indexes, and returns true
+     * after the last part. `end` always follows. */
+    bool (*begin)(void *owner, struct encoder *e, size_t most);
+    bool (*step)(void *owner, struct encoder *e, size_t most, uint64_t *live, size_t *live_count);
+    void (*end)(void *owner);
+    /* Read `most` more batches of the state that the next `restore` gets. No state: forget it. May be NULL.
+     */
+    void (*prepare)(void *owner, const struct decoder *state, size_t most);
     /* Replace the state; no bytes: by the empty one. False: malformed; nothing changed. */
     bool (*restore)(void *owner, struct decoder *state);
     /* Each effect of the replica, before it is carried out here. The owner sends messages and reports,
@@ -86,6 +97,10 @@ struct rlog {
     uint64_t checkpoint_unflushed; /* base of a checkpoint written in this turn; 0: none */
     bool unflushed;                /* it wrote something in this turn */
     struct kept_log kept;
+    struct draft *draft;     /* a checkpoint or snapshot that is being encoded */
+    struct arrival *arrival; /* a snapshot that is being received */
+    member_t *askers;        /* peers that wait for the draft of their snapshot to begin */
+    size_t askers_count, askers_capacity;
     bool check_boot;
     unsigned references;
     UT_hash_handle hh;
@@ -109,6 +124,7 @@ struct rlogs {
     usec_t (*spent)(void *host);
     uint64_t kept_memory_max; /* for dead batches that are kept for peers; 0: memory is not scarce */
 
+    size_t step; /* 0: no steps */
     struct rlog *keeping;
     size_t keeping_count;
     uint64_t kept_bytes;
@@ -161,7 +177,12 @@ void rlogs_synced(struct rlogs *s, uint64_t ticket, usec_t now);
 /* With rlogs.spent, once per turn: continues what rlogs_written, rlogs_synced and rlogs_reclaim had no time for. True:
  * it needs another turn. */
 bool rlogs_continue(struct rlogs *s, usec_t now);
-/* Write a checkpoint now. False: there is nothing new, or the replica is incomplete. */
+/* Work that grows with the backlog visits only so many batches in a turn. The owner must then call
+ * rlogs_continue in every turn while journal_unfinished, and rlog_pump while rlog_busy. */
+void rlogs_set_step(struct rlogs *s, size_t batches);
+bool rlog_busy(const struct rlog *l);
+/* Begin a checkpoint; a small one is written at once. False: there is nothing new, or the replica is
+ * incomplete. */
 bool rlog_checkpoint(struct rlog *l);
 /* The state machine no longer needs this batch. */
 void rlog_batch_dead(struct rlog *l, uint64_t index);
@@ -199,6 +220,14 @@ enum err rlog_read_entry(struct rlog *l, uint64_t index, struct entry *out);
 bool keep_log(struct rlog *l); /* a checkpoint is wanted. True: postpone it */
 void keep_count(struct rlog *l, const struct entry *entry);
 void keep_end(struct rlog *l);
+void draft_snapshot(struct rlog *l, member_t peer, usec_t now);
+void draft_pump(struct rlog *l, usec_t now);
+void draft_cancel(struct rlog *l); /* with the snapshots that wait */
+void install_stage(struct rlog *l, const struct entry *batch);
+void install_write(struct rlog *l, const struct replica_effect *e);
+void install_restore(struct rlog *l, const struct replica_effect *e);
+void install_forget(struct rlog *l);
+void rlog_mark_unflushed(struct rlog *l);
 void rlog_fetch(struct rlog *l, uint64_t from, uint64_t to, member_t reader, usec_t now);
 void rlog_announce(struct rlog *l, size_t bytes); /* of a state: see rlogs.long_step */
 void rlog_drop(struct rlog *l);                     /* a reference */

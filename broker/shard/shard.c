@@ -10,10 +10,11 @@
 #include <stdlib.h>
 
 #include "base/counters.h"
+#include "base/large.h"
 #include "base/level.h"
 #include "base/log.h"
-#include "config/memory.h"
 #include "base/xalloc.h"
+#include "config/memory.h"
 #include "shard/process.h"
 #include "supervisor/node.h"
 #include "wire/turn_meter.h"
@@ -114,6 +115,8 @@ static void on_turn(void *ctx, struct loop *loop) {
     struct shard_process *p = ctx;
     child_beat(p->child);
     shard_turn(&p->shard);
+    if (large_continue())
+        set_timer(p, NULL, loop_now(loop));
     if (p->resting && !shard_idle(&p->shard)) {
         p->resting = false;
         if (p->tick_timer.at > loop_now(loop) + SHARD_CONFIRM_US)
@@ -173,6 +176,7 @@ static void on_tick(struct loop_timer *timer) {
 
 static void start_timers(struct shard_process *p) {
     usec_t now = loop_now(p->loop);
+    large_defer(true);
     p->beat_timer.fire = on_beat;
     p->tick_timer.fire = on_tick;
     loop_timer_start(p->loop, &p->beat_timer, now);
@@ -180,6 +184,7 @@ static void start_timers(struct shard_process *p) {
 }
 
 static void stop_timers(struct shard_process *p) {
+    large_defer(false);
     loop_timer_stop(p->loop, &p->beat_timer);
     loop_timer_stop(p->loop, &p->tick_timer);
     p->resting = false;

@@ -113,6 +113,7 @@
     X(completed_before_sync, "a turn is complete after its sync: a power failure loses everything that relies on it") \
     X(checkpoint_not_atomic, "the old log stays until the whole snapshot is stored: a crash in between leaves neither") \
     X(checkpoint_before_sync, "a received snapshot counts after its sync: a power failure loses it") \
+    X(died_not_in_checkpoint, "a checkpoint in steps contains the batches that die between the steps") \
     X(checkpoint_ahead, "a checkpoint covers applied entries only: the others are lost") \
     X(log_not_kept, "a leader keeps the log for a peer that catches up: it sends one snapshot after another") \
     X(reclaimed_unsaid, "a segment is deleted after newer records repeat what it says: promises and truncations are lost") \

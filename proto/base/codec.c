@@ -5,12 +5,13 @@
 #include <string.h>
 
 #include "base/body.h"
+#include "base/large.h"
 #include "base/xalloc.h"
 
 enum { VARINT_BYTES_MAX = 10 };
 
 void encoder_free(struct encoder *e) {
-    free(e->data);
+    large_free(e->data);
     *e = (struct encoder){0};
 }
 
@@ -21,7 +22,7 @@ void encoder_reserve(struct encoder *e, size_t more) {
 enum { COPIED_BYTES_MAX = 1 << 20 }; /* a copy would double the memory for a large checkpoint */
 
 static void release_taken(struct body *b) {
-    free(b->owner);
+    large_free(b->owner);
     free(b);
 }
 
@@ -38,8 +39,9 @@ struct body *encoder_body(struct encoder *e) {
     return b;
 }
 
-static uint8_t *claim(struct encoder *e, size_t size) {
-    encoder_reserve(e, size);
+static inline uint8_t *claim(struct encoder *e, size_t size) {
+    if (size > e->capacity - e->size)
+        encoder_reserve(e, size);
     uint8_t *at = e->data + e->size;
     e->size += size;
     return at;
@@ -63,8 +65,8 @@ void encode_u64(struct encoder *e, uint64_t v) {
 
 void encode_varint(struct encoder *e, uint64_t v) {
     for (; v >= 0x80; v >>= 7)
-        encode_u8(e, (uint8_t)(v | 0x80));
-    encode_u8(e, (uint8_t)v);
+        *claim(e, 1) = (uint8_t)(v | 0x80);
+    *claim(e, 1) = (uint8_t)v;
 }
 
 void encode_raw(struct encoder *e, const void *data, size_t size) {

@@ -10,7 +10,7 @@ base = declare_dependency(
     'err.c',
     'heap.c',
     'identity.c',
-    'level.c',
+    'large.c', 'level.c',
     'log.c',
     'name.c',
     'units.c',

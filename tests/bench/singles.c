@@ -3,7 +3,7 @@
  * Publishes to partition 0 with one batch for each message, as many slow publishers would, but with hundreds
  * in flight. The library would pack them together, so this program writes the frames itself.
  *
- *   singles PORT MAILBOX COUNT BYTES MIN_DELAY_MS MAX_DELAY_MS
+ *   singles PORT MAILBOX COUNT BYTES MIN_DELAY_MS MAX_DELAY_MS PRIORITIES TTL_MS
  */
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -83,9 +83,10 @@ static uint64_t open_mailbox(uint16_t port, char *mailbox) {
 }
 
 int main(int argc, char **argv) {
-    require(argc == 7, "usage: singles PORT MAILBOX COUNT BYTES MIN_DELAY_MS MAX_DELAY_MS");
+    require(argc == 9, "usage: singles PORT MAILBOX COUNT BYTES MIN_DELAY_MS MAX_DELAY_MS PRIORITIES TTL_MS");
     uint64_t count = strtoull(argv[3], NULL, 10), bytes = strtoull(argv[4], NULL, 10);
     long low = strtol(argv[5], NULL, 10), high = strtol(argv[6], NULL, 10);
+    long priorities = strtol(argv[7], NULL, 10), ttl = strtol(argv[8], NULL, 10);
     char *payload = xcalloc(1, bytes + 1);
     struct producer_id producer;
     Mr__Publish m = MR__PUBLISH__INIT;
@@ -94,7 +95,9 @@ int main(int argc, char **argv) {
     m.mailbox_id = open_mailbox((uint16_t)strtol(argv[1], NULL, 10), argv[2]);
     for (uint64_t stored = 0; stored < count;) {
         while (m.request < count && m.request < stored + IN_FLIGHT) {
-            struct batch_attributes a = {.delay = 1000 * (low + random() % (high - low + 1))};
+            struct batch_attributes a = {.delay = 1000 * (low + random() % (high - low + 1)),
+                                         .priority = (uint8_t)(random() % priorities),
+                                         .ttl = 1000 * ttl};
             struct batch_builder b = {0};
             batch_add_with(&b, &a, NULL, 0, NULL, 0, payload, bytes);
             m.request++;

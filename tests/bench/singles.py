@@ -7,7 +7,8 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[2]
 
 
-def publish(node: Any, mailbox: str, count: int, size: int, delay_ms: tuple[int, int] = (0, 0)) -> None:
+def publish(node: Any, mailbox: str, count: int, size: int, delay_ms: tuple[int, int] = (0, 0),
+            priorities: int = 1, ttl_ms: int = 0) -> None:
     """Publish through a node of the harness, one message in each batch, with a random delay in this range."""
     program, built = node.cluster.folder / 'singles', Path(node.program).resolve().parents[1] / 'proto'
     if not program.exists():
@@ -15,4 +16,5 @@ def publish(node: Any, mailbox: str, count: int, size: int, delay_ms: tuple[int,
         subprocess.run(['cc', '-O2', '-pthread', f'-I{ROOT}', f'-I{ROOT}/proto', f'-I{built}',
                         ROOT / 'tests/bench/singles.c', *libraries, '-lprotobuf-c', '-lxxhash', '-lisal',
                         '-o', program], check=True)
-    subprocess.run([program, *map(str, (node.client_port, mailbox, count, size, *delay_ms))], check=True)
+    words = (node.client_port, mailbox, count, size, *delay_ms, priorities, ttl_ms)
+    subprocess.run([program, *map(str, words)], check=True)

@@ -13,6 +13,7 @@
 #include "base/xalloc.h"
 #include "check.h"
 #include "kept.h"
+#include "mailbox/entries.h"
 
 struct log *check_log(struct sim *s, uint64_t partition) {
     CHECK(partition <= s->partitions_max);
@@ -241,7 +242,10 @@ void check_commit(struct sim *s, uint64_t partition, const struct entry *e) {
     if (e->type != ENTRY_DROP || e->body->data[0] != DROP_REASON_PURGED)
         return;
     sim_count(s, RARE_purged);
-    jobs_purged(&l->jobs);
+    struct entry_ranges dropped = entry_ranges(e);
+    if (entry_ranges_next(&dropped) &&
+        !dropped.range.subscription) /* later pieces leave the schedule alone */
+        jobs_purged(&l->jobs);
     l->purged_below = l->next_offset;
     for (size_t i = 0; i < l->starts_count; i++)
         l->starts[i].purged = true;

@@ -11,6 +11,13 @@ enum { JOBS_CHECKPOINT_ENTRIES = 50 }; /* so that restarts read schedules and id
 
 enum { SLICED_SEEDS = 4, LOOK_US = 3000 };
 
+/* In some seeds, work that grows with the backlog takes many small steps, with time for events in between. */
+enum { STEPPED_SEEDS = 3, STEP_BATCHES_MAX = 8, STEP_US = 1000, STEPPED_CHECKPOINT_ENTRIES = 30 };
+
+static bool is_stepped(void) {
+    return sim_world()->seed % STEPPED_SEEDS == 2;
+}
+
 static struct process *process_at(const struct shard *s) {
     return child_process(((struct shard_process *)s->host)->child);
 }
@@ -90,6 +97,12 @@ static void on_apply(void *host, struct partition *at, const struct entry *entry
 static void on_timer(void *host, struct hosted_partition *h, usec_t at) {
     if (h && h->partition && sim_world()->swarm.theme == THEME_jobs)
         h->partition->log->checkpoint_entries = JOBS_CHECKPOINT_ENTRIES;
+    else if (h && h->partition && is_stepped())
+        h->partition->log->checkpoint_entries = STEPPED_CHECKPOINT_ENTRIES;
+    if (h && h->partition && rlog_busy(h->partition->log))
+        at += STEP_US;
+    if (!h && journal_unfinished(((struct shard_process *)host)->shard.journal))
+        at += STEP_US;
     if (h)
         checker_turn(process_at(h->shard), h->partition);
     sim_world()->pumps += h != NULL;
@@ -130,6 +143,8 @@ bool disk_open(struct shard_process *shard, struct err_detail *detail) {
     struct process *p = child_process(shard->child);
     (void)detail;
     shard_open(&shard->shard, p->journal, p->self, p->starts, process_boot(p));
+    if (is_stepped())
+        rlogs_set_step(&shard->shard.logs, 1 + p->sim->seed % STEP_BATCHES_MAX);
     clocks_shard_opened(p, shard->shard.clock.steady.offset);
     p->reclaimed = 0;
     return true;

@@ -329,6 +329,7 @@ void shard_open(struct shard *s, struct journal *journal, member_t self, uint64_
                              .long_step = on_long_step,
                              .spent = on_spent,
                              .read = on_read};
+    rlogs_set_step(&s->logs, RLOG_STEP_BATCHES);
     usec_t lease = s->failure_timeout / 3 < SHARD_LEASE_US_MAX ? s->failure_timeout / 3 : SHARD_LEASE_US_MAX;
     s->opened_at = shard_now(s);
     s->lease_extension = lease > REPLICA_LEASE_US ? lease - REPLICA_LEASE_US : 0;
@@ -466,7 +467,7 @@ void shard_turn(struct shard *s) {
     unfinished |= leases_wake(s);
     unfinished |= sweep_turn(s);
     pump_partitions(s, now);
-    if (unfinished || s->dirty_first)
+    if (unfinished || s->dirty_first || journal_unfinished(s->journal))
         s->calls->timer(s->host, NULL, now);
     set_back_turn(s);
     rlogs_flush(&s->logs);

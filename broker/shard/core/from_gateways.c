@@ -316,11 +316,18 @@ static void reply_purge(struct shard_link *l, uint64_t request, uint64_t partiti
     frame_send_purge_partition_reply(shard_out(l), &m, NULL, 0);
 }
 
+/* UINT64_MAX: that entry is not proposed yet. */
+static uint64_t last_entry_of_purge(const struct partition *p) {
+    return mailbox_purging(p->mailbox) ? UINT64_MAX : replica_last_index(p->replica);
+}
+
 static void on_purge(struct shard_link *l, struct hosted_partition *h, const void *message,
                      struct body *body) {
     const Mr__PurgePartition *m = message;
     enum err code = !h ? ERR_NOT_LEADER : l->purges_count == PURGES_MAX ? ERR_BUSY : ERR_OK;
     uint64_t purged = 0;
+    if (h && mailbox_purging(h->partition->mailbox))
+        code = ERR_BUSY;
     if (m->expires && m->expires <= shard_now(l->shard))
         code = ERR_UNAVAILABLE;
     if (code == ERR_OK && *m->ready_of)
@@ -336,15 +343,19 @@ static void on_purge(struct shard_link *l, struct hosted_partition *h, const voi
     xgrow(&l->purges, &l->purges_capacity, l->purges_count + 1, sizeof *l->purges);
     l->purges[l->purges_count++] =
         (struct purge){m->request, m->partition, replica_epoch(h->partition->replica),
-                       replica_last_index(h->partition->replica), purged};
+                       last_entry_of_purge(h->partition), purged};
 }
 
 void gateways_reply_purges(struct shard_link *l) {
     size_t left = 0;
     for (size_t i = 0; i < l->purges_count; i++) {
-        const struct purge *p = &l->purges[i];
+        struct purge *p = &l->purges[i];
         const struct hosted_partition *h = shard_leader(l->shard, p->partition);
         bool leads = h && replica_epoch(h->partition->replica) == p->epoch;
+        if (leads && p->index == UINT64_MAX) {
+            p->index = last_entry_of_purge(h->partition);
+            p->purged = mailbox_purged(h->partition->mailbox);
+        }
         if (leads && h->partition->log->applied < p->index)
             l->purges[left++] = *p;
         else

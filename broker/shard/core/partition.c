@@ -19,7 +19,7 @@ static void on_applies(void *partition, const struct entry *entry) {
 }
 
 static struct mailbox *mailbox_of(const struct partition *p) {
-    struct mailbox_options o = {.id = p->id, .partition = p->number};
+    struct mailbox_options o = {.id = p->id, .partition = p->number, .step = p->step};
     name_copy(o.name, p->name);
     /* all others change with SETTINGS entries, at the same point of the log on every replica */
     settings_unchanging(&p->settings, &o.settings);
@@ -194,11 +194,12 @@ void partition_pump(struct partition *p, usec_t now) {
     } while (++pumps < PUMPS_PER_TURN && mailbox_dirty(p->mailbox));
     saving_pump(p, now);
     rlog_pump(p->log, now);
+    p->untidy = mailbox_tidy(p->mailbox);
 }
 
 usec_t partition_deadline(const struct partition *p) {
     usec_t a = replica_deadline(p->replica), b = mailbox_deadline(p->mailbox);
-    if (p->dead || mailbox_dirty(p->mailbox))
+    if (p->dead || p->untidy || rlog_busy(p->log) || mailbox_dirty(p->mailbox))
         b = p->pumped_at + 1;
     a = saving_deadline(p) < a ? saving_deadline(p) : a;
     return a < b ? a : b;
@@ -230,12 +231,38 @@ static uint64_t *checkpoint(void *owner, struct encoder *e, size_t *live_count) 
     return mailbox_live(p->mailbox, live_count);
 }
 
+static bool checkpoint_begin(void *owner, struct encoder *e, size_t most) {
+    return mailbox_checkpoint_begin(((struct partition *)owner)->mailbox, e, most);
+}
+
+static bool checkpoint_step(void *owner, struct encoder *e, size_t most, uint64_t *live, size_t *live_count) {
+    struct partition *p = owner;
+    FAULT("checkpoint", p->name);
+    return mailbox_checkpoint_step(p->mailbox, e, most, live, live_count);
+}
+
+static void checkpoint_end(void *owner) {
+    mailbox_checkpoint_end(((struct partition *)owner)->mailbox);
+}
+
+static void prepare(void *owner, const struct decoder *state, size_t most) {
+    struct partition *p = owner;
+    if (!state) {
+        mailbox_free(p->arriving);
+        p->arriving = NULL;
+    } else if (mailbox_checkpoint_level(state) <= p->level) {
+        p->arriving = p->arriving ? p->arriving : mailbox_of(p);
+        mailbox_restore_step(p->arriving, state, most);
+    }
+}
+
 static bool restore(void *owner, struct decoder *state) {
     struct partition *p = owner;
     uint32_t level = decoder_left(state) ? mailbox_checkpoint_level(state) : LEVEL_FIRST;
     if (level > p->level)
         p->host->too_old(p->host_context, p, 0, level);
-    struct mailbox *fresh = mailbox_of(p);
+    struct mailbox *fresh = p->arriving ? p->arriving : mailbox_of(p);
+    p->arriving = NULL;
     if ((decoder_left(state) && !mailbox_restore(fresh, state)) ||
         (p->settings.durability == DURABILITY_NONE && !saving_restore(&p->saving, state))) {
         mailbox_free(fresh);
@@ -291,6 +318,10 @@ static bool needs_log(void *owner) {
 
 static const struct machine machine = {.apply = apply,
                                        .checkpoint = checkpoint,
+                                       .begin = checkpoint_begin,
+                                       .step = checkpoint_step,
+                                       .end = checkpoint_end,
+                                       .prepare = prepare,
                                        .restore = restore,
                                        .effect = on_replica_effect,
                                        .run = run,
@@ -310,6 +341,7 @@ struct partition *partition_new(const struct partition_options *options) {
     p->user = options->user;
     p->level = options->level;
     p->failure_timeout = options->failure_timeout;
+    p->step = options->logs->step;
     p->mailbox = mailbox_of(p);
     p->log =
         rlog_open(options->logs,

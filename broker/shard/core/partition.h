@@ -77,6 +77,9 @@ struct partition {
     struct mailbox_settings settings;
     struct rlog *log;
     struct replica *replica; /* of the log */
+    struct mailbox *arriving; /* of a snapshot that is being received; or NULL */
+    size_t step;              /* see rlogs_set_step */
+    bool untidy;
     struct mailbox *mailbox;
     struct replica_effects replica_effects;
     struct mailbox_effects mailbox_effects;

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "journal/runs.h"
 #include "journal/scan.h"
 #include "rig.h"
 #include "tests/world/story.h"
@@ -629,4 +630,53 @@ Test(disk, after_a_failed_write_or_sync_no_flush_is_completed) {
         cr_assert_leq(journal_synced(r.journal), (uint64_t)after / 2);
         rig_free(&r);
     }
+}
+
+STORY(steps, live_batches_stay_readable_between_the_steps, rig_start()) {
+    journal_set_step(r->journal, 1);
+    fill(r, 1, 1, 40);
+    checkpoint(r, 1, 20, (uint64_t[]){2, 3, 7, 9, 11}, 5);
+    checkpoint(r, 1, 39, (uint64_t[]){7, 11, 23}, 3);
+    cr_assert(journal_unfinished(r->journal));
+    for (; journal_unfinished(r->journal); journal_continue(r->journal))
+        cr_assert(rig_has(r, 1, 1, 7, 900) && rig_has(r, 1, 1, 11, 900) && rig_has(r, 1, 1, 23, 900));
+    cr_assert_not(rig_has(r, 1, 1, 9, 900));
+}
+
+STORY(steps, a_drop_between_the_steps_frees_all, rig_start()) {
+    journal_set_step(r->journal, 3);
+    fill(r, 1, 1, 40);
+    checkpoint(r, 1, 20, (uint64_t[]){2, 3, 7, 9, 11}, 5);
+    checkpoint(r, 1, 39, (uint64_t[]){3, 11, 23}, 3);
+    journal_write_drop(r->journal, 1, 1);
+    while (journal_unfinished(r->journal))
+        journal_continue(r->journal);
+    rig_sync(r);
+    rig_reclaim(r, NULL, NULL);
+    cr_assert_leq(segments(r), 2);
+}
+
+static void checkpoint_without_batches(void *rig, uint64_t partition) {
+    checkpoint(rig, partition, 40, NULL, 0);
+}
+
+STORY(steps, a_checkpoint_that_began_before_the_settlements_is_not_the_last, rig_start()) {
+    struct journal_live live[40];
+    uint64_t indexes[40];
+    struct live_runs runs = {0};
+    struct journal_checkpoint c = {
+        .base_index = 40, .base_epoch = 1, .live = live, .live_count = 40, .runs = &runs};
+    fill(r, 1, 1, 40);
+    for (uint64_t i = 0; i < 40; i++)
+        live[i] = (struct journal_live){indexes[i] = i + 1, 0};
+    checkpoint(r, 1, 40, indexes, 40);
+    cr_assert(journal_list_live(r->journal, 1, &c));
+    fill(r, 1, 41, 41);
+    for (uint64_t i = 1; i <= 4; i++)
+        journal_mark_dead(r->journal, 1, i);
+    cr_assert_eq(journal_reclaim(r->journal), JOURNAL_WORKED, "it asks for a newer checkpoint");
+    c.live_count = 0;
+    cr_assert_eq(journal_write_checkpoint(r->journal, 1, &c), ERR_OK);
+    rig_sync(r);
+    cr_assert_eq(journal_needs_checkpoint(r->journal, checkpoint_without_batches, r), 1);
 }

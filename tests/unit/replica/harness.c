@@ -466,8 +466,9 @@ void read_node(struct harness *h, member_t id) {
         member_t peer = n->snapshots[0];
         memmove(n->snapshots, n->snapshots + 1, --n->snapshots_count * sizeof peer);
         struct replica_effects fx = {0};
-        uint64_t live[LIVE_ENTRIES];
+        uint64_t *live = calloc(LIVE_ENTRIES, sizeof *live);
         struct encoder e = {0};
+        replica_snapshot_head(n->r, n->machine.applied, &e);
         machine_encode(&n->machine, &e);
         struct body *state = encoder_body(&e);
         replica_snapshot(n->r, peer, n->machine.applied, state, live, live_of(&n->machine, live), h->now,

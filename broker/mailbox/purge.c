@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Purges. Every replica visits each batch that an entry drops. So the leader drops a long backlog in pieces,
+ * and proposes each piece when the previous one is committed. A new leader does not continue: the request is
+ * repeated.
+ */
+#include "mailbox/dispatcher.h"
+
+static void drop_waiting(struct queue *q, uint64_t at, uint64_t end) {
+    struct turn_list list = {0};
+    for (struct range r; messages_next(q, &at, end, &r);) {
+        enum message_state state = state_of(&r);
+        if (state == MESSAGE_DELIVERED || state == MESSAGE_ACKING || state >= MESSAGE_DYING)
+            continue;
+        messages_move(q, &r, MESSAGE_DROPPING, NULL);
+        turn_add(&list, q, &r, DROP_PURGED, 0);
+        q->dispatcher->purge.count += r.end - r.first;
+    }
+    q->dispatcher->piece_in_flight = list.count > 0;
+    turn_propose(q->dispatcher, &list, ENTRY_DROP);
+}
+
+/* only: NULL for all subscriptions. Each is named, because a range for all would also purge the schedule
+ * again. */
+static void drop_unsettled(struct dispatcher *d, const struct queue *only, uint64_t first, uint64_t end) {
+    struct encoder e = {0};
+    size_t count = only ? 1 : d->queues_count;
+    entry_encode_drop(&e, count ? DROP_PURGED : DROP_RETENTION, only ? 0 : end, count);
+    for (size_t i = 0; i < count; i++)
+        entry_encode_drop_range(&e, (only ? only : d->queues[i])->id, first, end);
+    d->piece_in_flight = true;
+    propose(d, (struct proposal){.type = ENTRY_DROP}, encoder_body(&e));
+}
+
+static struct queue *purged_queue(const struct dispatcher *d) {
+    const struct subscription *s = ledger_subscription_by_id(d->ledger, d->purge.subscription);
+    return s ? queue_find(d, s->name) : NULL;
+}
+
+static void drop_piece(struct dispatcher *d) {
+    struct purging *p = &d->purge;
+    struct queue *q = purged_queue(d);
+    uint64_t first = p->next;
+    p->next = dispatcher_piece_end(d, first, p->end);
+    if (p->subscription && !q)
+        p->next = p->end;
+    else if (q && !p->unsubscribes)
+        drop_waiting(q, first, p->next);
+    else if (q && p->next == p->end)
+        propose_unsubscribe(d, q->name);
+    else
+        drop_unsettled(d, q, first, p->next);
+    d->work |= p->next < p->end && !d->piece_in_flight;
+}
+
+bool mailbox_purging(const struct mailbox *m) {
+    return m->dispatcher && m->dispatcher->purge.next < m->dispatcher->purge.end;
+}
+
+uint64_t mailbox_purged(const struct mailbox *m) {
+    return m->dispatcher ? m->dispatcher->purge.count : 0;
+}
+
+void purge_turn(struct dispatcher *d) {
+    if (mailbox_purging(d->mailbox) && !d->piece_in_flight && !d->subscribing)
+        drop_piece(d);
+}
+
+enum err mailbox_purge_ready(struct mailbox *m, const char *subscription, uint64_t *purged, usec_t now,
+                             struct mailbox_effects *fx) {
+    struct dispatcher *d = dispatcher_at(m, now, fx);
+    struct queue *q = d ? queue_find(d, subscription) : NULL;
+    *purged = 0;
+    if (!q)
+        return d ? ERR_NOT_FOUND : ERR_NOT_LEADER;
+    if (d->filling || q->counts[MESSAGE_MAYBE_DELIVERED])
+        return ERR_BUSY;
+    d->purge = (struct purging){.subscription = q->id, .end = d->ledger->next_offset};
+    drop_piece(d);
+    *purged = d->purge.count;
+    dispatch_all(d);
+    return ERR_OK;
+}
+
+void mailbox_purge(struct mailbox *m, struct mailbox_effects *fx) {
+    struct dispatcher *d = m->dispatcher;
+    struct encoder e = {0};
+    if (!d || (d->proposed_offset == 0 && d->proposed_number == 0))
+        return;
+    scheduler_free(d); /* with its reads and merges */
+    d->fx = fx;
+    d->purge =
+        (struct purging){.next = dispatcher_piece_end(d, 0, d->proposed_offset), .end = d->proposed_offset};
+    d->piece_in_flight = true;
+    entry_encode_drop(&e, DROP_PURGED, d->purge.next, 1);
+    entry_encode_drop_range(&e, 0, 0, d->purge.next);
+    propose(d, (struct proposal){.type = ENTRY_DROP}, encoder_body(&e));
+    dispatch_all(d);
+}
+
+bool purge_then_unsubscribe(struct dispatcher *d, const struct subscription *s) {
+    uint64_t first = 0, end = d->ledger->next_offset, stop;
+    if (mailbox_purging(d->mailbox))
+        return d->purge.unsubscribes && d->purge.subscription == s->id;
+    if (d->subscribing || !ranges_gap(&s->settled, &first, end, &stop) ||
+        dispatcher_piece_end(d, first, end) == end)
+        return false;
+    d->purge = (struct purging){
+        .subscription = s->id, .unsubscribes = true, .next = first, .end = end, .count = d->purge.count};
+    d->work = true;
+    return true;
+}
+
+void purge_unsubscribe_now(struct dispatcher *d) {
+    if (!mailbox_purging(d->mailbox) || !d->purge.unsubscribes)
+        return;
+    d->purge.next = d->purge.end;
+    drop_piece(d);
+}

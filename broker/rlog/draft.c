@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Encodes the state for a checkpoint, or as a snapshot for a follower that is too far behind for the log. A
+ * large state takes one step in each turn, while the log goes on. Nothing is written before the last step, so
+ * a crash only loses the work. A log has one draft at a time, so no checkpoint passes the base of an
+ * unfinished snapshot.
+ */
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/crc.h"
+#include "base/large.h"
+#include "base/xalloc.h"
+#include "journal/runs.h"
+#include "rlog/rlog.h"
+#include "testing/mutation.h"
+
+struct draft {
+    member_t peer; /* 0: a checkpoint */
+    uint64_t base;
+    bool stepped;
+    struct encoder state;
+    uint64_t *live; /* of a checkpoint: only those that are not in `runs` yet */
+    size_t live_count, live_capacity;
+    struct live_runs runs;
+    struct journal_sum sum;
+};
+
+static void begin(struct rlog *l, member_t peer, uint64_t base) {
+    struct draft *d = l->draft = xmalloc(sizeof *d);
+    *d = (struct draft){.peer = peer, .base = base};
+    rlog_announce(l, l->checkpoint_bytes);
+    if (peer)
+        replica_snapshot_head(l->replica, base, &d->state);
+    else
+        replica_encode(l->replica, base, &d->state);
+    d->stepped = l->logs->step && l->machine->begin && l->machine->begin(l->owner, &d->state, l->logs->step);
+    if (!d->stepped)
+        d->live = l->machine->checkpoint(l->owner, &d->state, &d->live_count);
+}
+
+static void end(struct rlog *l) {
+    struct draft *d = l->draft;
+    if (d->stepped)
+        l->machine->end(l->owner);
+    encoder_free(&d->state);
+    runs_free(&d->runs);
+    large_free(d->live);
+    free(d);
+    l->draft = NULL;
+}
+
+/* True: the state is complete. */
+static bool encode_part(struct rlog *l, struct draft *d) {
+    size_t most = l->logs->step, count = 0;
+    if (!d->stepped)
+        return true;
+    large_grow(&d->live, &d->live_capacity, d->live_count + most, sizeof *d->live);
+    large_grow(&d->state.data, &d->state.capacity, d->state.size + most * JOURNAL_STEP_ITEM_BYTES, 1);
+    bool complete = l->machine->step(l->owner, &d->state, most, d->live + d->live_count, &count);
+    d->live_count += count;
+    return complete;
+}
+
+static struct journal_live index_at(const void *list, size_t i) {
+    return (struct journal_live){.index = ((const uint64_t *)list)[i]};
+}
+
+static void checkpoint_step(struct rlog *l, struct draft *d) {
+    struct journal *j = l->logs->journal;
+    if (journal_pruning(j, l->id))
+        return;
+    bool complete = encode_part(l, d);
+    struct journal_checkpoint c = {.base_index = d->base,
+                                   .live_at = index_at,
+                                   .live_list = d->live,
+                                   .live_count = d->live_count,
+                                   .runs = &d->runs};
+    CHECK(journal_list_live(j, l->id, &c));
+    c.live_count = d->live_count = 0;
+    d->sum.crc = crc32c(d->sum.crc, d->state.data + d->sum.bytes, d->state.size - d->sum.bytes);
+    d->sum.bytes = d->state.size;
+    if (!complete)
+        return;
+    c.base_epoch = replica_epoch_at(l->replica, d->base);
+    c.sum = d->sum;
+    c.body = encoder_body(&d->state);
+    l->checkpoint_bytes = c.body->size;
+    l->checkpoint_base = d->base;
+    enum err err = journal_write_checkpoint(j, l->id, &c);
+    CHECK(err == ERR_OK || err == ERR_TOO_LARGE);
+    body_drop(c.body);
+    end(l);
+    if (err == ERR_OK) {
+        l->checkpoint_unflushed = c.base_index;
+        rlog_mark_unflushed(l);
+    } else {
+        l->machine->problem(l->owner, RLOG_TOO_LARGE, c.base_index);
+    }
+}
+
+bool rlog_checkpoint(struct rlog *l) {
+    uint64_t base = MUTATED(checkpoint_ahead) ? replica_last_index(l->replica) : l->applied;
+    if (l->draft)
+        return false;
+    keep_end(l);
+    if (base <= l->checkpoint_base || !replica_counts(l->replica))
+        return false;
+    l->dead = 0;
+    begin(l, 0, base);
+    checkpoint_step(l, l->draft);
+    return true;
+}
+
+static void snapshot_step(struct rlog *l, struct draft *d, usec_t now) {
+    if (!encode_part(l, d))
+        return;
+    struct body *state = encoder_body(&d->state);
+    replica_snapshot(l->replica, d->peer, d->base, state, d->live, d->live_count, now, l->effects);
+    d->live = NULL;
+    body_drop(state);
+    end(l);
+    replica_pump(l->replica, now, l->effects); /* there may be no other event for a long time */
+}
+
+void draft_snapshot(struct rlog *l, member_t peer, usec_t now) {
+    for (size_t i = 0; i < l->askers_count; i++)
+        if (l->askers[i] == peer)
+            return;
+    if (l->draft && l->draft->peer == peer)
+        end(l);
+    xgrow(&l->askers, &l->askers_capacity, l->askers_count + 1, sizeof *l->askers);
+    l->askers[l->askers_count++] = peer;
+    if (!l->draft)
+        draft_pump(l, now);
+}
+
+void draft_pump(struct rlog *l, usec_t now) {
+    if (!replica_leading(l->replica))
+        l->askers_count = 0;
+    if (!l->draft && l->askers_count)
+        begin(l, l->askers[--l->askers_count], l->applied);
+    struct draft *d = l->draft;
+    if (!d)
+        return;
+    bool is_wanted = d->peer ? replica_leading(l->replica) : replica_counts(l->replica);
+    if (!is_wanted)
+        end(l);
+    else if (d->peer)
+        snapshot_step(l, d, now);
+    else
+        checkpoint_step(l, d);
+}
+
+void draft_cancel(struct rlog *l) {
+    if (l->draft)
+        end(l);
+    free(l->askers);
+    l->askers = NULL;
+    l->askers_count = l->askers_capacity = 0;
+}
+
+bool rlog_busy(const struct rlog *l) {
+    return l->draft || l->askers_count || journal_pruning(l->logs->journal, l->id);
+}
