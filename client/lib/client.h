@@ -412,6 +412,7 @@ struct mr_client {
     struct equal_bodies *equal_bodies; /* may be NULL */
     struct settle_frame *settles;
     usec_t acks_at; /* acks that are not urgent gather until then */
+    usec_t lazy_acks_at; /* the same for consumers with `lazy_acks` */
     uint32_t handles;
     uint32_t workers; /* threads that run `consume`, of all consumers */
     bool finishing;   /* closing: it waits for these threads */

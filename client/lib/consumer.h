@@ -164,6 +164,7 @@ struct mr_consumer {
     usec_t settle_backoff;
     bool settle_urgent;          /* something pending is no plain ack, or the program waits for it */
     bool settle_gathering;       /* acks wait for client.acks_at; the consumer stays dirty meanwhile */
+    bool lazy_acks;              /* see proxy_ack_lazily */
     struct backlog backlog;      /* of settlements */
     struct settle_frame *frames; /* in flight, oldest first */
     uint32_t frames_count;

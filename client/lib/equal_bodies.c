@@ -46,7 +46,7 @@ struct body *equal_body(mr_client *c, struct body *body, uint32_t crc) {
         if (!other)
             slot = i;
         else if (all->crcs[i] == crc && other->size == body->size &&
-                 !memcmp(other->data, body->data, body->size))
+                 (other == body || !memcmp(other->data, body->data, body->size)))
             return other;
     }
     body_drop(all->bodies[slot]);

@@ -171,6 +171,12 @@ void proxy_withhold(mr_consumer *consumer, bool withheld) {
     client_unlock(consumer->client);
 }
 
+void proxy_ack_lazily(mr_consumer *consumer) {
+    client_lock(consumer->client);
+    consumer->lazy_acks = true;
+    client_unlock(consumer->client);
+}
+
 bool proxy_has_returned(mr_consumer *consumer) {
     client_lock(consumer->client);
     bool paused = consumer->pause == PAUSE_PAUSED;

@@ -104,6 +104,9 @@ MR_API size_t proxy_waiting_bytes(void);
 /* While `withheld`, the consumer has no credit at its gateway. Messages that wait or are on their way stay.
  */
 MR_API void proxy_withhold(mr_consumer *consumer, bool withheld);
+/* Acks for which nothing waits gather for longer. For a mailbox that ends with this process, so that a crash
+ * cannot cause more redeliveries. */
+MR_API void proxy_ack_lazily(mr_consumer *consumer);
 
 /* Like mr_settle_async with a callback. But if a later delivery has settled the message, the result of an ack
  * or reject is MR_SETTLE_TOO_LATE, not MR_SETTLE_ALREADY. */

@@ -13,6 +13,7 @@
 #include "client/lib/client.h"
 
 #define SETTLE_GATHER_USEC    (5 * USEC_MS)
+#define SETTLE_LAZY_USEC      (40 * USEC_MS)
 #define SETTLE_PAUSE_MIN_USEC (5 * USEC_MS)
 #define SETTLE_PAUSE_MAX_USEC (200 * USEC_MS)
 
@@ -275,9 +276,13 @@ void settle_pump(mr_consumer *k, usec_t now) {
     k->settle_at = 0;
     mr_client *c = k->client;
     if (settle_ready(k) && settle_may_gather(k)) {
-        if (now >= c->acks_at)
-            c->acks_at = now + SETTLE_GATHER_USEC;
-        k->settle_gathering = now > c->acks_at - SETTLE_GATHER_USEC; /* all consumers send in one turn */
+        bool lazy = k->lazy_acks && k->lease >= USEC_S;
+        usec_t *at = lazy ? &c->lazy_acks_at : &c->acks_at, pause = lazy ? SETTLE_LAZY_USEC : SETTLE_GATHER_USEC;
+        if (now >= *at)
+            *at = now + pause;
+        k->settle_gathering = now > *at - pause; /* all consumers send in one turn */
+        if (lazy && k->settle_gathering)
+            client_wake(c, *at);
     }
     if (k->settle_gathering) {
         consumer_dirty(k);

@@ -238,7 +238,9 @@ static void run_open(struct call *call) {
     o->options.owner = call->owned ? call->owned->temporary : NULL;
     int code = mr_consumer_open(call->by.client, q->mailbox, &o->options, MR_TIMEOUT_DEFAULT,
                                 &o->subscriber.consumer, &call->by.error);
-    if (code == MR_ENOTFOUND && !q->settings.no_default)
+    if (code == MR_OK && o->options.owner)
+        proxy_ack_lazily(o->subscriber.consumer);
+    else if (code == MR_ENOTFOUND && !q->settings.no_default)
         declare_not_found(&call->by, "queue", q->name);
     else if (code == MR_EINUSE)
         declare_fail(&call->by, AMQP_ACCESS_REFUSED, "queue '%s' in vhost '%s' in exclusive use", q->name,
