@@ -4,7 +4,7 @@
  *
  *   u32 length of what follows (little-endian, as all)
  *   u16 type
- *   u16 reserved, 0
+ *   u16 reserved, 0 (within a node, see wire/repeats.h)
  *   u32 header length
  *   header: protobuf, message of the type's row (package mr)
  *   body: the rest, raw; what it holds is said at the message

@@ -4,7 +4,7 @@
  * also after a reconnection.
  *
  * Each frame of acks costs the cluster a replicated sync. So acks for which nothing waits are sent at most
- * every SETTLE_GATHER_USEC; after a longer pause, the first one leaves at once.
+ * every SETTLE_GATHER_USEC; after a longer pause, the first one leaves at once. See also proxy_ack_lazily.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -5,13 +5,13 @@
  *   at  size  field
  *    0    4   length    bytes after this field: 8 + header + body
  *    4    2   type      not 0; proto/frames.h has the list
- *    6    2   reserved  0
+ *    6    2   reserved  0, except on local sockets: see repeats.h
  *    8    4   header    size of the header, at most length - 8
  *   12        header    a protobuf message; the type determines which
  *             body      the rest: raw bytes
  *
  * Valid: length >= 8 and within the link's limit, header within its limit and length - 8, type not 0,
- * reserved 0. Anything else ends the link before more is read.
+ * reserved as above. Anything else ends the link before more is read.
  */
 #ifndef MAILROOM_WIRE_FRAME_H
 #define MAILROOM_WIRE_FRAME_H

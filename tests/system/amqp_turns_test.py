@@ -45,6 +45,15 @@ class Turns(harness.Case):
             channel.basic_ack(next(deliveries)[0].delivery_tag)
         self.assertIn(self.count('visits') - before, range(MESSAGES, VISITS_MAX))
 
+    def test_gathered_acks_of_an_exclusive_queue_leave_without_further_traffic(self):
+        channel = self.enterContext(self.node.pika()).channel()
+        channel.queue_declare('replies', exclusive=True)
+        deliveries = channel.consume('replies', auto_ack=True)
+        for _ in range(MESSAGES):
+            channel.basic_publish('', 'replies', 'x')
+            next(deliveries)
+        harness.until(lambda: not self.node.json('mailbox show replies')['partitions'][0]['messages'], 'the acks')
+
     def test_idle_links_are_not_visited(self):
         for mailbox in (self.name, 'calm'):
             self.cluster.cli('mailbox create', mailbox)
