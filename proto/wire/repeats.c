@@ -26,7 +26,8 @@ static bool ends_match(const struct repeat_source *a, const struct repeat_source
            memcmp(a->messages + tail, b->messages + tail, SAMPLE_BYTES) == 0;
 }
 
-size_t repeats_shorten(struct repeats *r, uint16_t type, size_t size, const struct body *last, uint8_t *mark) {
+size_t repeats_shorten(struct repeats *r, uint16_t type, size_t size, const struct body *last,
+                       uint8_t *mark) {
     size_t own = own_bytes(type), slot = 0;
     if (own == SIZE_MAX || !is_repeatable(size) || last->size < size - own)
         return 0;

@@ -13,7 +13,9 @@
 
 enum { WINDOW_FIRST = 64 };   /* see subscriber.window */
 enum { FEW_CONSUMERS = 256 }; /* a walk over them is short */
-#define PIECE_BYTES (128 * KIB) /* of deliveries are written at once: the client reads them while more are made */
+
+/* Deliveries are written in pieces, so that the client reads the first ones while more are made. */
+#define PIECE_BYTES (128 * KIB)
 
 /* ---- the consumers that a turn visits ---- */
 

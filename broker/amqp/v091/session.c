@@ -128,7 +128,8 @@ static void handle_frames(struct channels *a) {
 /* A large frame is read up to the start of the next one, so that little has to be moved after it. */
 static size_t bytes_to_read(struct channels *a) {
     struct framed f = {0};
-    bool is_incomplete = framing_read(a->in.data, a->in.size, FRAMING_FRAME_BYTES_MAX + FRAMING_BYTES, &f) == 0;
+    bool is_incomplete =
+        framing_read(a->in.data, a->in.size, FRAMING_FRAME_BYTES_MAX + FRAMING_BYTES, &f) == 0;
     if (is_incomplete && f.size > CONNECTION_FRAME_BYTES && !waits_for_cluster(a))
         return f.size + 2 * FRAMING_BYTES - a->in.size;
     return CONNECTION_FRAME_BYTES;

@@ -34,7 +34,8 @@ static uint64_t carry(struct traffic t) {
         if (t.rough && i % 3 == 0)
             sent[i]->data[rng_below(&rng, BYTES)]++;
         struct body *copy = body_copy(sent[i]->data, BYTES);
-        cr_assert_eq(link_send_raw(p->client.link, t.type, NULL, 0, (struct body *[]){copy, NULL}, 2), ERR_OK);
+        cr_assert_eq(link_send_raw(p->client.link, t.type, NULL, 0, (struct body *[]){copy, NULL}, 2),
+                     ERR_OK);
         body_drop(copy);
         if (t.rough && rng_below(&rng, 200) == 0)
             loop_turn(p->loop, 0);
