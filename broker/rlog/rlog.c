@@ -23,6 +23,8 @@
 static_assert(REPLICA_STATE_BYTES_MAX + (16 << 20) <= RECORD_BODY_BYTES_MAX,
               "a checkpoint fits into a record");
 
+enum { DEAD_BATCH_WORTH_BYTES = 32 }; /* of a checkpoint that frees the batch */
+
 /* The writes of all logs in one turn, with the mark of each replica. */
 struct rlog_flush {
     uint64_t ticket;
@@ -150,7 +152,9 @@ void rlog_pump(struct rlog *l, usec_t now) {
         l->machine->run(l->owner, now);
     }
     uint64_t entries = l->checkpoint_entries + l->checkpoint_bytes / RLOG_CHECKPOINT_BYTES_PER_ENTRY;
-    bool due = l->kept.prev || l->applied >= l->checkpoint_base + entries ||
+    /* A purge needs few entries, and segments that only hold copies of batches ask for no checkpoint. */
+    bool many_died = l->dead > entries && l->dead * DEAD_BATCH_WORTH_BYTES > l->checkpoint_bytes;
+    bool due = l->kept.prev || many_died || l->applied >= l->checkpoint_base + entries ||
                (l->checkpoint_due && l->applied >= l->checkpoint_due);
     if (due && !rlog_busy(l) && !keep_log(l)) {
         if (l->applied >= l->checkpoint_due)
