@@ -440,10 +440,10 @@ struct queue *queue_find(const struct dispatcher *d, const char *subscription);
 bool has_level(const struct dispatcher *d, uint32_t level); /* all nodes can read its formats */
 /* Work that grows with the backlog adds to dispatcher.steps, about one for each run of messages. True: the rest of
  * such work waits for the next turn. */
-uint64_t dispatcher_piece_end(const struct dispatcher *d, uint64_t first,
-                              uint64_t end); /* as much as a turn visits */
-void propose_unsubscribe(struct dispatcher *d, const char *subscription);
 bool turn_is_full(const struct dispatcher *d);
+/* The end of as many of these offsets as one turn visits. */
+uint64_t dispatcher_piece_end(const struct dispatcher *d, uint64_t first, uint64_t end);
+void propose_unsubscribe(struct dispatcher *d, const char *subscription);
 void turn_propose_drops(struct dispatcher *d);
 void turn_propose(struct dispatcher *d, struct turn_list *t, uint8_t type);
 /* Adds messages to an entry of this turn. */
