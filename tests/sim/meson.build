@@ -6,9 +6,9 @@ sim_sources = files(
 sim = executable('sim', sim_sources,
   include_directories: root,
   dependencies: [mem_disk, shard, controller, gateway])
-# With sanitizers it is several times slower. The fixed seeds 1 .. 2000 reach every branch.
+# With sanitizers it is several times slower. The fixed seeds 1 .. 2400 reach every branch.
 if get_option('b_sanitize') == 'none'
-  sim_args = ['--seeds', '2000', '--must-reach']
+  sim_args = ['--seeds', '2400', '--must-reach']
 else
   sim_args = ['--seeds', '200']
 endif

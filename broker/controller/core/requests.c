@@ -330,7 +330,9 @@ static void process_request(struct controller *c, struct request *r) {
     usec_t expires;
     if (!leader || !leader->link || !expiry_at(leader, &r->terms, &expires))
         return;
-    if (refuse_if_newer(c, r, leader))
+    /* A node that went back while the level rose may lead until it applies that entry. */
+    bool leader_will_end = link_level(leader->link->link) < metadata_level(c->metadata);
+    if (leader_will_end || refuse_if_newer(c, r, leader))
         return;
     ProtobufCBinaryData command = {0};
     if (r->command)
