@@ -90,7 +90,8 @@ static const char *reason_of(const struct placement_step *s) {
                                           [PLACEMENT_REPAIR] = "adding replicas",
                                           [PLACEMENT_DISK] = "the disk is filling",
                                           [PLACEMENT_ZONES] = "spreading over zones",
-                                          [PLACEMENT_LOAD] = "balancing load"};
+                                          [PLACEMENT_LOAD] = "balancing load",
+ [PLACEMENT_HOME] = "the leader locator"};
     return s->reason == PLACEMENT_COUNT && s->type == PLACEMENT_LEAD ? "balancing leaders"
                                                                      : reasons[s->reason];
 }

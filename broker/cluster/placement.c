@@ -262,11 +262,10 @@ bool plan_may_balance(const struct plan *plan, const struct metadata_partition *
     return p->record.current.count > 1 && !placement_stays_near(s) && may_change(plan, p);
 }
 
-/* A new set begins with its leader. Once a failure has moved that leader, nothing speaks against balancing. */
 bool plan_leader_is_pinned(const struct plan *plan, const struct metadata_partition *p) {
     const struct metadata_mailbox *b = metadata_mailbox(plan->m, p->mailbox);
     struct declaration d;
-    return b->settings.limit_ready && p->record.leader == p->record.current.members[0] &&
+    return b->settings.limit_ready &&
            declaration_decode(b->declaration, b->declaration_size, &b->settings, &d) &&
            metadata_locator(plan->m, b->name, &d) == LOCATOR_CLIENT_LOCAL;
 }
@@ -428,6 +427,19 @@ static void plan_lead(struct plan *plan, const struct metadata_partition *p) {
         plan_leader(plan, p, best);
 }
 
+/* A new set begins with its leader, so the first member is a pinned leader's home. */
+static bool is_away(const struct plan *plan, const struct metadata_partition *p) {
+    return p->record.leader != p->record.current.members[0] && plan_leader_is_pinned(plan, p);
+}
+
+static void plan_home(struct plan *plan, const struct metadata_partition *p) {
+    int shard;
+    member_t home = p->record.current.members[0];
+    const struct placement_node *n = plan_host(plan, home, &shard);
+    if (n && n->usable && !n->shunned && n->shard_up[shard] && plan_host(plan, p->record.leader, NULL))
+        plan_leader(plan, p, home)->reason = PLACEMENT_HOME;
+}
+
 /* ---- moving a replica ---- */
 
 static struct chosen nodes_of(const struct plan *plan, const struct replica_set *set, uint32_t except) {
@@ -572,19 +584,23 @@ const char *placement_vital_zone(const struct metadata *m, const struct replica_
 
 /* ---- the plan ---- */
 
-enum pass { PASS_REPAIR, PASS_ZONES, PASS_LEAD, PASS_MOVE_FOLLOWERS, PASS_MOVE_ANY };
+enum pass { PASS_REPAIR, PASS_ZONES, PASS_HOME, PASS_LEAD, PASS_MOVE_FOLLOWERS, PASS_MOVE_ANY };
 
 static void plan_pass(struct plan *plan, enum pass pass) {
     const struct metadata_partition *p = NULL;
     while (plan->count < plan->max && (p = metadata_partition_next(plan->m, p ? p->id : 0))) {
         if (pass >= PASS_LEAD && plan_spread(plan, pass == PASS_LEAD).even)
             break;
+        if (pass == PASS_HOME && !is_away(plan, p))
+            continue;
         if (pass == PASS_REPAIR ? !repair_due(plan, p) || !may_change(plan, p) : !plan_may_balance(plan, p))
             continue;
         if (pass == PASS_REPAIR)
             plan_repair(plan, p);
         else if (pass == PASS_ZONES)
             plan_move(plan, p, PLACEMENT_ZONES, false);
+        else if (pass == PASS_HOME)
+            plan_home(plan, p);
         else if (pass != PASS_LEAD)
             plan_move(plan, p, PLACEMENT_COUNT, pass == PASS_MOVE_ANY && !plan_ignores_numbers(plan, p));
         else if (!plan_ignores_numbers(plan, p))
@@ -613,6 +629,7 @@ size_t placement_plan(struct placement_view *v, const struct metadata *m, placem
     plan_disks(&plan);
     if (zones)
         plan_pass(&plan, PASS_ZONES);
+    plan_pass(&plan, PASS_HOME);
     if (v->usage)
         plan_load(&plan);
     size_t before = plan.count;

@@ -76,7 +76,7 @@ enum placement_step_type {
     PLACEMENT_LEAD, /* move the leadership to `to`, a member of the set */
     PLACEMENT_SET   /* change the replicas to `set`; for the load, `to` then leads */
 };
-enum placement_reason { PLACEMENT_COUNT, PLACEMENT_REPAIR, PLACEMENT_DISK, PLACEMENT_ZONES, PLACEMENT_LOAD };
+enum placement_reason { PLACEMENT_COUNT, PLACEMENT_REPAIR, PLACEMENT_DISK, PLACEMENT_ZONES, PLACEMENT_LOAD, PLACEMENT_HOME };
 struct placement_step {
     enum placement_step_type type;
     uint64_t partition;

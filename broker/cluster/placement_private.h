@@ -33,7 +33,7 @@ struct spread plan_spread(struct plan *p, bool leaders);
 void plan_chain(struct plan *plan);
 /* True: the leader is busy or pinned, and does not move to even the numbers. */
 bool plan_ignores_numbers(const struct plan *plan, const struct metadata_partition *p);
-/* True: the leader is where the locator client-local has put it. */
+/* True: the locator client-local decides where the leader is. */
 bool plan_leader_is_pinned(const struct plan *plan, const struct metadata_partition *p);
 /* The replicas of the set, except the one at position `except`, that are in the zone of n. */
 uint32_t plan_zone_mates(const struct plan *plan, const struct replica_set *set, uint32_t except,

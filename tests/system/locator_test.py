@@ -41,6 +41,8 @@ class Locator(harness.Case):
         self.cluster.cli('policy delete near')
         harness.until(lambda: not self.leaders('de')[node], 'balancing')
         self.assertEqual(self.leaders('abc')[node], 3)
+        node.restart()
+        harness.until(lambda: self.leaders('abc')[node] == 3, 'the return of the leaders')
 
 
 if __name__ == '__main__':
