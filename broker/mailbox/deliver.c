@@ -209,6 +209,13 @@ static void dispatch(struct queue *q) {
         holder_record(q->sole); /* even without credit, so that the next leader keeps its place */
     for (struct consumer *c = q->draining; c; c = c->drain_next)
         consumer_reorder(c);
+    if (q->trimming)
+        limits_trim(q);
+    if (q->trimming || purge_holds_back(d, q->id)) {
+        q->reason = WAIT_NOTHING; /* so that READY is sent afterwards */
+        q->dirty = true;
+        return;
+    }
     q->refused_bytes = 0;
     q->deliver_after = 0;
     if (q->counts[MESSAGE_DROPPING] && q->eligible.count &&
@@ -234,7 +241,7 @@ static void dispatch(struct queue *q) {
         expiry_offered(q);
     limits_trim(q);
     drains_answer(q);
-    q->dirty = false;
+    q->dirty = q->trimming;
     q->dispatched_at = d->now;
     usec_t at =
         d->now + (waits || q->counts[MESSAGE_BLOCKED] ? MAILBOX_READY_AGAIN_US : MAILBOX_CREDIT_LINGER_US);

@@ -184,9 +184,7 @@ void dispatcher_committed(struct dispatcher *d, const struct entry *e) {
         limits_changed(d);
     else if (e->type == ENTRY_HOLDER)
         holder_committed(d, e);
-    if (e->type == ENTRY_DROP || e->type == ENTRY_DYING)
-        d->piece_in_flight = false;
-    d->work |= !d->piece_in_flight && (d->overflowing || mailbox_purging(d->mailbox));
+    d->work |= purge_is_due(d);
     if (e->type == ENTRY_RETURN && d->ranking_waits) {
         d->ranking_waits = false;
         heap_put(&d->timers, &d->recovery_step_timer, d->now + 1);
@@ -405,7 +403,6 @@ void mailbox_pump(struct mailbox *m, usec_t now, struct mailbox_effects *fx) {
     turn_propose(d, &d->settles, ENTRY_SETTLE);
     turn_propose(d, &d->returns, ENTRY_RETURN);
     purge_turn(d);
-    limits_turn(d);
     clocks_turn(d);
     scheduler_turn(d);
     dead_letters_turn(d);
@@ -505,26 +502,17 @@ bool mailbox_subscribe(struct mailbox *m, const char *subscription, enum subscri
         value = (uint64_t)time_shifted((int64_t)value, -d->skew);
     struct entry_subscribe in = {.begins = true, .from = from, .value = value, .made = made};
     name_copy(in.name, subscription);
-    d->fx = fx;
-    purge_unsubscribe_now(d); /* the new subscription must not inherit a deleted one's messages */
     propose_subscribe(d, &in, fx);
     return true;
 }
 
-void propose_unsubscribe(struct dispatcher *d, const char *subscription) {
-    struct entry_subscribe in = {.begins = false};
-    name_copy(in.name, subscription);
-    propose_subscribe(d, &in, d->fx);
-}
-
 void mailbox_unsubscribe(struct mailbox *m, const char *subscription, struct mailbox_effects *fx) {
     struct dispatcher *d = m->dispatcher;
-    const struct subscription *s = ledger_subscription(&m->ledger, subscription);
-    if (!d || (!d->subscribing && !s))
+    if (!d || (!d->subscribing && !ledger_subscription(&m->ledger, subscription)))
         return;
-    d->fx = fx;
-    if (!s || !purge_then_unsubscribe(d, s))
-        propose_unsubscribe(d, subscription);
+    struct entry_subscribe in = {.begins = false};
+    name_copy(in.name, subscription);
+    propose_subscribe(d, &in, fx);
 }
 
 void mailbox_settings(struct mailbox *m, const struct mailbox_settings *settings,

@@ -226,7 +226,7 @@ struct queue {
     bool unreported;                 /* a consumer that has not reported may have seen the inherited messages */
     struct ranges late, overdue;     /* unsettled messages whose lease has run out; more than once */
     uint64_t offered;                /* below this offset, a ttl of zero has ended */
-    bool trim_paused;                /* until the piece in flight is committed */
+    bool trimming;                   /* drop-oldest has more to drop; deliveries wait */
     uint64_t limited_bytes;          /* of the messages that count against max-bytes, if that is set */
     uint64_t dying_bytes;            /* of its dead letters that wait, if max-bytes is set */
     uint64_t deliver_after;          /* in this dispatch: see mailbox_delivery_waits */
@@ -385,9 +385,7 @@ struct dispatcher {
     struct heap_node schedule_timer, ids_timer;
     struct weighing weighing;
     struct purging purge;
-    bool piece_in_flight; /* a long drop waits for the next DROP or DYING entry to be committed */
     bool ranking_waits; /* with priorities, a new leader returns one piece for each committed RETURN entry */
-    bool overflowing;   /* drop-oldest has more pieces to drop */
     struct letters letters;
     struct lifetime lifetime;
 };
@@ -443,7 +441,6 @@ bool has_level(const struct dispatcher *d, uint32_t level); /* all nodes can rea
 bool turn_is_full(const struct dispatcher *d);
 /* The end of as many of these offsets as one turn visits. */
 uint64_t dispatcher_piece_end(const struct dispatcher *d, uint64_t first, uint64_t end);
-void propose_unsubscribe(struct dispatcher *d, const char *subscription);
 void turn_propose_drops(struct dispatcher *d);
 void turn_propose(struct dispatcher *d, struct turn_list *t, uint8_t type);
 /* Adds messages to an entry of this turn. */
@@ -624,7 +621,6 @@ bool limits_too_large(const struct dispatcher *d, const struct batch_message *m)
 /* Whether a batch with these flags fits, if need be after the oldest messages are dropped. */
 enum err limits_fit(const struct dispatcher *d, uint64_t messages, uint64_t bytes, uint8_t flags);
 void limits_make_room(struct dispatcher *d, uint64_t messages, uint64_t bytes); /* before it is proposed */
-void limits_turn(struct dispatcher *d);
 void limits_trim(struct queue *q);                                              /* after a dispatch */
 void limits_moved(struct queue *q, const struct range *r, enum message_state to);
 void limits_arm(struct dispatcher *d);

@@ -36,14 +36,13 @@ static uint64_t offset_after(const struct ledger *l, uint64_t at, uint64_t end, 
     return low;
 }
 
-/* Drops the oldest messages: at least this number, and this many bytes. After `most` batches, the rest waits.
- */
-static void drop_oldest(struct dispatcher *d, uint64_t messages, uint64_t bytes, uint64_t most) {
+/* Drops the oldest messages: at least this number, and this many bytes. */
+static void drop_oldest(struct dispatcher *d, uint64_t messages, uint64_t bytes) {
     const struct ledger *l = d->ledger;
     struct proposal p = {.type = ENTRY_DROP};
     uint64_t first = d->overflow_below, end = first;
     const struct stored_batch *b = batches_from(&l->batches, first);
-    for (; b && (messages || bytes) && most; most--, b = batches_next(&l->batches, b)) {
+    for (; b && (messages || bytes); b = batches_next(&l->batches, b)) {
         uint64_t from = b->base > end ? b->base : end, here = ledger_unsettled(l, from, batch_end(b));
         if (bytes == 0 && here > messages) {
             end = offset_after(l, from, batch_end(b), messages);
@@ -59,9 +58,7 @@ static void drop_oldest(struct dispatcher *d, uint64_t messages, uint64_t bytes,
             bytes -= b->bytes < bytes ? b->bytes : bytes;
         }
     }
-    if (b && (messages || bytes))
-        d->overflowing = d->piece_in_flight = true;
-    else if (messages || bytes) /* also drop the batches in flight */
+    if (messages || bytes) /* also drop the batches in flight */
         end = d->proposed_offset;
     if (end <= first)
         return;
@@ -258,37 +255,26 @@ bool limits_publishers_wait(const struct dispatcher *d) {
     return limits_much_waiting(d, d->waiting_refused, BATCH_FLAG_SCHEDULED);
 }
 
-static void make_room(struct dispatcher *d, uint64_t messages, uint64_t bytes) {
-    if (!limited(d) || d->overflowing || d->latest_settings.overflow != OVERFLOW_DROP_OLDEST)
+void limits_make_room(struct dispatcher *d, uint64_t messages, uint64_t bytes) {
+    if (!limited(d) || messages == 0 || d->latest_settings.overflow != OVERFLOW_DROP_OLDEST)
         return;
     struct amount rest = over(d, &d->latest_settings, used(d, false), messages, bytes);
     for (size_t i = 0; by_queue(d) && i < d->queues_count; i++)
         d->queues[i]->dirty = true;
     if (!by_queue(d) && (rest.messages || rest.bytes))
-        drop_oldest(d, rest.messages, rest.bytes,
-                    d->mailbox->options.step + messages + bytes / BATCH_HEADER_BYTES);
-}
-
-void limits_make_room(struct dispatcher *d, uint64_t messages, uint64_t bytes) {
-    if (messages)
-        make_room(d, messages, bytes);
-}
-
-void limits_turn(struct dispatcher *d) {
-    if (!d->overflowing || d->piece_in_flight)
-        return;
-    d->overflowing = false;
-    make_room(d, 0, 0);
+        drop_oldest(d, rest.messages, rest.bytes);
 }
 
 void limits_trim(struct queue *q) {
     struct dispatcher *d = q->dispatcher;
     const struct range *found;
     uint64_t at = 0;
+    bool begins = !q->trimming;
+    q->trimming = false;
     if (!limited(d) || d->latest_settings.overflow != OVERFLOW_DROP_OLDEST || !by_queue(d) || recovering(d))
         return;
-    q->trim_paused &= d->piece_in_flight;
-    for (size_t runs = 0; !q->trim_paused; runs++) {
+    q->trimming = d->weighing.counted != UINT64_MAX; /* the excess of bytes is not known yet */
+    for (size_t runs = 0; runs < TRIM_RUNS_PER_TURN; runs++) {
         struct amount rest = limits_excess(d, &d->latest_settings, limits_queue_amount(q));
         if (weighing_is_due(d))
             rest.bytes = 0;
@@ -296,16 +282,14 @@ void limits_trim(struct queue *q) {
             return;
         struct range r = *found;
         if (state_of(&r) == MESSAGE_MAYBE_DELIVERED ||
-            (!runs && d->latest_settings.limit_ready && q->reason == WAIT_CREDIT &&
+            (begins && !runs && d->latest_settings.limit_ready && q->reason == WAIT_CREDIT &&
              credit_expected(q, INT64_MIN)))
             return;
         uint64_t count = rest.messages ? rest.messages : 1;
-        uint64_t end = r.end - r.first < count ? r.end : r.first + count;
-        at = r.end = dispatcher_piece_end(d, r.first, end);
-        if (at < end || runs == TRIM_RUNS_PER_TURN)
-            q->trim_paused = d->piece_in_flight = true;
+        at = r.end = r.end - r.first < count ? r.end : r.first + count;
         messages_drop(q, &r, DEAD_LETTER_OVERFLOW);
     }
+    q->trimming = true;
 }
 
 void limits_drop_committed(struct dispatcher *d, const struct proposal *p) {

@@ -2,7 +2,7 @@
 /*
  * Purges. Every replica visits each batch that an entry drops. So the leader drops a long backlog in pieces,
  * and proposes each piece when the previous one is committed. A new leader does not continue: the request is
- * repeated.
+ * repeated. Deliveries wait meanwhile, because the next piece would take their messages away.
  */
 #include "mailbox/dispatcher.h"
 
@@ -16,25 +16,28 @@ static void drop_waiting(struct queue *q, uint64_t at, uint64_t end) {
         turn_add(&list, q, &r, DROP_PURGED, 0);
         q->dispatcher->purge.count += r.end - r.first;
     }
-    q->dispatcher->piece_in_flight = list.count > 0;
     turn_propose(q->dispatcher, &list, ENTRY_DROP);
 }
 
-/* only: NULL for all subscriptions. Each is named, because a range for all would also purge the schedule
- * again. */
-static void drop_unsettled(struct dispatcher *d, const struct queue *only, uint64_t first, uint64_t end) {
+/* Names each subscription, because a range for all would also purge the schedule again. */
+static void drop_unsettled(struct dispatcher *d, uint64_t first, uint64_t end) {
     struct encoder e = {0};
-    size_t count = only ? 1 : d->queues_count;
-    entry_encode_drop(&e, count ? DROP_PURGED : DROP_RETENTION, only ? 0 : end, count);
+    size_t count = d->queues_count;
+    entry_encode_drop(&e, count ? DROP_PURGED : DROP_RETENTION, end, count);
     for (size_t i = 0; i < count; i++)
-        entry_encode_drop_range(&e, (only ? only : d->queues[i])->id, first, end);
-    d->piece_in_flight = true;
+        entry_encode_drop_range(&e, d->queues[i]->id, first, end);
     propose(d, (struct proposal){.type = ENTRY_DROP}, encoder_body(&e));
 }
 
 static struct queue *purged_queue(const struct dispatcher *d) {
     const struct subscription *s = ledger_subscription_by_id(d->ledger, d->purge.subscription);
     return s ? queue_find(d, s->name) : NULL;
+}
+
+static void await_piece(struct dispatcher *d) {
+    d->purge.after = d->proposals.committed + d->proposals.count;
+    d->purge.in_pieces |= mailbox_purging(d->mailbox);
+    d->work |= purge_is_due(d);
 }
 
 static void drop_piece(struct dispatcher *d) {
@@ -44,13 +47,11 @@ static void drop_piece(struct dispatcher *d) {
     p->next = dispatcher_piece_end(d, first, p->end);
     if (p->subscription && !q)
         p->next = p->end;
-    else if (q && !p->unsubscribes)
+    else if (q)
         drop_waiting(q, first, p->next);
-    else if (q && p->next == p->end)
-        propose_unsubscribe(d, q->name);
     else
-        drop_unsettled(d, q, first, p->next);
-    d->work |= p->next < p->end && !d->piece_in_flight;
+        drop_unsettled(d, first, p->next);
+    await_piece(d);
 }
 
 bool mailbox_purging(const struct mailbox *m) {
@@ -61,8 +62,18 @@ uint64_t mailbox_purged(const struct mailbox *m) {
     return m->dispatcher ? m->dispatcher->purge.count : 0;
 }
 
+bool purge_is_due(const struct dispatcher *d) {
+    return mailbox_purging(d->mailbox) && d->proposals.committed >= d->purge.after && !d->subscribing;
+}
+
+bool purge_holds_back(const struct dispatcher *d, uint64_t subscription) {
+    const struct purging *p = &d->purge;
+    bool under_way = p->in_pieces && (p->next < p->end || d->proposals.committed < p->after);
+    return under_way && (!p->subscription || p->subscription == subscription);
+}
+
 void purge_turn(struct dispatcher *d) {
-    if (mailbox_purging(d->mailbox) && !d->piece_in_flight && !d->subscribing)
+    if (purge_is_due(d))
         drop_piece(d);
 }
 
@@ -91,29 +102,9 @@ void mailbox_purge(struct mailbox *m, struct mailbox_effects *fx) {
     d->fx = fx;
     d->purge =
         (struct purging){.next = dispatcher_piece_end(d, 0, d->proposed_offset), .end = d->proposed_offset};
-    d->piece_in_flight = true;
     entry_encode_drop(&e, DROP_PURGED, d->purge.next, 1);
     entry_encode_drop_range(&e, 0, 0, d->purge.next);
     propose(d, (struct proposal){.type = ENTRY_DROP}, encoder_body(&e));
+    await_piece(d);
     dispatch_all(d);
-}
-
-bool purge_then_unsubscribe(struct dispatcher *d, const struct subscription *s) {
-    uint64_t first = 0, end = d->ledger->next_offset, stop;
-    if (mailbox_purging(d->mailbox))
-        return d->purge.unsubscribes && d->purge.subscription == s->id;
-    if (d->subscribing || !ranges_gap(&s->settled, &first, end, &stop) ||
-        dispatcher_piece_end(d, first, end) == end)
-        return false;
-    d->purge = (struct purging){
-        .subscription = s->id, .unsubscribes = true, .next = first, .end = end, .count = d->purge.count};
-    d->work = true;
-    return true;
-}
-
-void purge_unsubscribe_now(struct dispatcher *d) {
-    if (!mailbox_purging(d->mailbox) || !d->purge.unsubscribes)
-        return;
-    d->purge.next = d->purge.end;
-    drop_piece(d);
 }

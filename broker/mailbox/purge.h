@@ -9,14 +9,14 @@ struct dispatcher;
 
 struct purging {
     uint64_t subscription; /* 0: all */
-    bool unsubscribes;     /* otherwise one subscription loses only what waits */
+    uint64_t after;        /* dispatcher.proposals.committed, once the latest piece is committed */
+    bool in_pieces;
     uint64_t next, end;    /* the offsets that are left */
     uint64_t count;        /* see mailbox_purged */
 };
 
 void purge_turn(struct dispatcher *d);
-bool purge_then_unsubscribe(struct dispatcher *d,
-                            const struct subscription *s); /* false: the caller unsubscribes */
-void purge_unsubscribe_now(struct dispatcher *d);
+bool purge_is_due(const struct dispatcher *d);
+bool purge_holds_back(const struct dispatcher *d, uint64_t subscription); /* its deliveries wait */
 
 #endif

@@ -73,23 +73,86 @@ STORY(steps, a_purge_of_ready_messages_counts_all_pieces,
     cr_expect(eq(u64, mailbox_purged(w->leader), BACKLOG - 10));
 }
 
-STORY(steps, a_subscription_ends_after_its_backlog, backlog((struct mailbox_settings){0})) {
+STORY(steps, a_subscription_ends_at_once_and_can_begin_again, backlog((struct mailbox_settings){0})) {
     mailbox_unsubscribe(w->leader, "default", &w->fx);
-    cr_expect(zero(u64, drop_in_pieces(w)));
+    world_run(w);
     cr_expect(zero(sz, w->follower->ledger.subscriptions_count));
+    mailbox_subscribe(w->leader, "default", FROM_FIRST, 0, 0, &w->fx);
+    PUBLISH(w, {0});
+    cr_expect(eq(u64, drop_in_pieces(w), 1));
 }
 
-Test(steps, a_lower_limit_drops_in_pieces) {
+Test(steps, a_lower_limit_holds_after_a_publish_and_a_failover) {
     for (int ready = 0; ready < 2; ready++) {
         struct world *w =
             backlog((struct mailbox_settings){.overflow = OVERFLOW_DROP_OLDEST, .limit_ready = ready});
-        w->manual_commit = true;
         w->settings.max_messages = 7;
         mailbox_settings(w->leader, &w->settings, &w->fx);
         PUBLISH(w, {0});
-        cr_expect(eq(u64, drop_in_pieces(w), 7));
+        world_fail_over(w, NULL, 0);
+        cr_expect(eq(u64, world_totals(w).messages, 7));
         world_close(w);
     }
+}
+
+/* A get that begins now must return the message at this offset. */
+static void expect_get(struct world *w, uint64_t offset) {
+    struct mailbox_peeked first;
+    struct consumer_id id = world_consumer('G');
+    w->manual_commit = true;
+    world_attach_as(w, 'G', (struct consumer_role){.passive = true});
+    mailbox_lend_terms(w->leader, &id, "default", LEND_DRAIN, w->now, &w->fx);
+    mailbox_lend(w->leader, &id, "default", 1, MAILBOX_MESSAGE_BYTES_ANY, w->now, &w->fx);
+    for (unsigned i = 0; i < BACKLOG; i++) {
+        world_wait(w, 1);
+        world_turn(w);
+        world_commit(w, BACKLOG);
+    }
+    mailbox_peek(w->leader, "default", 0, &first);
+    cr_assert(eq(u64, first.first, offset));
+    cr_expect(strcmp(first.state, "leased") == 0);
+}
+
+Test(steps, a_get_during_a_purge_finds_the_later_message) {
+    for (int ready = 0; ready < 2; ready++) {
+        struct world *w = backlog((struct mailbox_settings){0});
+        uint64_t purged;
+        if (ready)
+            mailbox_purge_ready(w->leader, "default", &purged, w->now, &w->fx);
+        else
+            mailbox_purge(w->leader, &w->fx);
+        PUBLISH(w, {0});
+        expect_get(w, BACKLOG);
+        world_close(w);
+    }
+}
+
+Test(steps, a_get_skips_what_a_lower_byte_cap_drops) {
+    struct world *w =
+        backlog((struct mailbox_settings){.overflow = OVERFLOW_DROP_OLDEST, .limit_ready = true});
+    w->settings.max_bytes = BACKLOG * w->payload * 2;
+    mailbox_use_level(w->leader, w->level = LEVEL_TENANTS);
+    mailbox_settings(w->leader, &w->settings, &w->fx);
+    for (unsigned i = 0; i < BACKLOG; i++)
+        world_wait(w, 1);
+    w->settings.max_bytes = w->payload;
+    mailbox_settings(w->leader, &w->settings, &w->fx);
+    PUBLISH(w, {0});
+    expect_get(w, BACKLOG);
+    world_close(w);
+}
+
+Test(steps, a_get_skips_what_a_large_message_has_pushed_out) {
+    enum { MESSAGES = 100000, BATCH = 100 };
+    struct world *w =
+        JOBS(.payload = 1,
+             .settings = {.overflow = OVERFLOW_DROP_OLDEST, .limit_ready = true, .max_bytes = MESSAGES});
+    for (unsigned i = 0; i < MESSAGES / BATCH; i++)
+        world_publish_next(w, BATCH);
+    w->payload = MESSAGES;
+    world_publish_next(w, 1);
+    expect_get(w, MESSAGES);
+    world_close(w);
 }
 
 STORY(steps, a_byte_cap_holds_while_the_backlog_is_summed,
