@@ -11,8 +11,8 @@ struct purging {
     uint64_t subscription; /* 0: all */
     uint64_t after;        /* dispatcher.proposals.committed, once the latest piece is committed */
     bool in_pieces;
-    uint64_t next, end;    /* the offsets that are left */
-    uint64_t count;        /* see mailbox_purged */
+    uint64_t next, end; /* the offsets that are left */
+    uint64_t count;     /* see mailbox_purged */
 };
 
 void purge_turn(struct dispatcher *d);

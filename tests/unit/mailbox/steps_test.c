@@ -86,21 +86,25 @@ Test(steps, a_lower_limit_holds_after_a_publish_and_a_failover) {
     for (int ready = 0; ready < 2; ready++) {
         struct world *w =
             backlog((struct mailbox_settings){.overflow = OVERFLOW_DROP_OLDEST, .limit_ready = ready});
+        w->manual_commit = true;
         w->settings.max_messages = 7;
         mailbox_settings(w->leader, &w->settings, &w->fx);
         PUBLISH(w, {0});
+        for (int i = 0; i < 2; i++) { /* the publish, then a queue's own drop */
+            world_commit(w, BACKLOG);
+            world_turn(w);
+        }
         world_fail_over(w, NULL, 0);
         cr_expect(eq(u64, world_totals(w).messages, 7));
         world_close(w);
     }
 }
 
-/* A get that begins now must return the message at this offset. */
+/* A get of G that begins now must return the message at this offset. */
 static void expect_get(struct world *w, uint64_t offset) {
     struct mailbox_peeked first;
     struct consumer_id id = world_consumer('G');
     w->manual_commit = true;
-    world_attach_as(w, 'G', (struct consumer_role){.passive = true});
     mailbox_lend_terms(w->leader, &id, "default", LEND_DRAIN, w->now, &w->fx);
     mailbox_lend(w->leader, &id, "default", 1, MAILBOX_MESSAGE_BYTES_ANY, w->now, &w->fx);
     for (unsigned i = 0; i < BACKLOG; i++) {
@@ -117,6 +121,8 @@ Test(steps, a_get_during_a_purge_finds_the_later_message) {
     for (int ready = 0; ready < 2; ready++) {
         struct world *w = backlog((struct mailbox_settings){0});
         uint64_t purged;
+        world_attach_as(w, 'G', (struct consumer_role){.passive = true});
+        w->manual_commit = true;
         if (ready)
             mailbox_purge_ready(w->leader, "default", &purged, w->now, &w->fx);
         else
@@ -135,9 +141,10 @@ Test(steps, a_get_skips_what_a_lower_byte_cap_drops) {
     mailbox_settings(w->leader, &w->settings, &w->fx);
     for (unsigned i = 0; i < BACKLOG; i++)
         world_wait(w, 1);
+    world_attach_as(w, 'G', (struct consumer_role){.passive = true});
     w->settings.max_bytes = w->payload;
     mailbox_settings(w->leader, &w->settings, &w->fx);
-    PUBLISH(w, {0});
+    world_publish_next(w, 1);
     expect_get(w, BACKLOG);
     world_close(w);
 }
@@ -149,6 +156,7 @@ Test(steps, a_get_skips_what_a_large_message_has_pushed_out) {
              .settings = {.overflow = OVERFLOW_DROP_OLDEST, .limit_ready = true, .max_bytes = MESSAGES});
     for (unsigned i = 0; i < MESSAGES / BATCH; i++)
         world_publish_next(w, BATCH);
+    world_attach_as(w, 'G', (struct consumer_role){.passive = true});
     w->payload = MESSAGES;
     world_publish_next(w, 1);
     expect_get(w, MESSAGES);
