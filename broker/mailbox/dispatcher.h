@@ -547,6 +547,7 @@ enum wait_reason keys_dispatch(struct queue *q);
 /* proposals.c */
 /* Takes the body's reference; returns the proposal's number. Durability none: committed within the call. */
 uint64_t propose(struct dispatcher *d, struct proposal p, struct body *body);
+struct proposal *proposal_at(const struct dispatcher *d, uint64_t number);
 struct proposal *proposal_last(const struct dispatcher *d); /* NULL: none is in flight */
 struct proposal proposal_pop(struct dispatcher *d, uint8_t type);
 void proposals_abandon(struct dispatcher *d);

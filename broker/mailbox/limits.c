@@ -36,6 +36,27 @@ static uint64_t offset_after(const struct ledger *l, uint64_t at, uint64_t end, 
     return low;
 }
 
+/* Adds the oldest messages of the batches in flight to a drop that ends at `end`. Returns its new end. */
+static uint64_t extend_over_flight(const struct dispatcher *d, struct proposal *drop, uint64_t end,
+                                   struct amount rest) {
+    for (size_t i = 0; i < d->proposals.count && (rest.messages || rest.bytes); i++) {
+        const struct proposal *p = proposal_at(d, d->proposals.committed + i);
+        if (p->type != ENTRY_BATCH || !p->publisher || p->source || p->base + p->messages <= end)
+            continue;
+        uint64_t from = p->base > end ? p->base : end, here = p->base + p->messages - from;
+        if (!rest.bytes && here > rest.messages) {
+            drop->messages += (uint32_t)rest.messages;
+            return from + rest.messages;
+        }
+        end = from + here;
+        drop->messages += (uint32_t)here;
+        drop->bytes += p->bytes;
+        rest.messages -= here < rest.messages ? here : rest.messages;
+        rest.bytes -= p->bytes < rest.bytes ? p->bytes : rest.bytes;
+    }
+    return rest.messages || rest.bytes ? d->proposed_offset : end;
+}
+
 /* Drops the oldest messages: at least this number, and this many bytes. */
 static void drop_oldest(struct dispatcher *d, uint64_t messages, uint64_t bytes) {
     const struct ledger *l = d->ledger;
@@ -58,8 +79,8 @@ static void drop_oldest(struct dispatcher *d, uint64_t messages, uint64_t bytes)
             bytes -= b->bytes < bytes ? b->bytes : bytes;
         }
     }
-    if (messages || bytes) /* also drop the batches in flight */
-        end = d->proposed_offset;
+    if (messages || bytes)
+        end = extend_over_flight(d, &p, end, (struct amount){messages, bytes});
     if (end <= first)
         return;
     struct encoder e = {0};

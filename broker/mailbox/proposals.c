@@ -9,7 +9,7 @@
 
 enum { PROPOSALS_MIN = 16 };
 
-static struct proposal *proposal_at(const struct dispatcher *d, uint64_t number) {
+struct proposal *proposal_at(const struct dispatcher *d, uint64_t number) {
     const struct proposals *q = &d->proposals;
     return &q->items[(q->head + (number - q->committed)) % q->capacity];
 }

@@ -63,8 +63,7 @@ STORY(limits, drop_oldest_works_with_uncommitted_batches,
         world_publish(w, 'p', i, i - 1, 4);
     w->manual_commit = false;
     world_run(w);
-    cr_expect(le(u64, world_stats(w).ready, 10));
-    cr_expect(ge(u64, world_stats(w).ready, 4));
+    cr_expect(eq(u64, world_stats(w).ready, 10));
 }
 
 STORY(limits, a_limit_is_split_over_partitions, WORLD(.settings = {.partitions = 4, .max_messages = 10})) {
