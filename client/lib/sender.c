@@ -4,7 +4,7 @@
  *
  * The first batch of a lane gets its partition, sequence and `after`, is sent, and gets a receipt.
  * Meanwhile, the next one is filled. With n batches in flight, it is sent when it has n *
- * SENDER_STEP_BYTES (at most SENDER_GOOD_BYTES), or n * SENDER_STEP_USEC after the previous one; with none,
+ * SENDER_STEP_BYTES (at most SENDER_GOOD_BYTES), or soon after the previous one (follows_at); with none,
  * at once. So batching adds no delay when idle, costs no round trip, and gives large batches under load.
  *
  * If a leader did not accept a batch, the client resends it unchanged and in order, after a pause that
@@ -22,7 +22,7 @@
 
 #define SENDER_STEP_BYTES (16 * KIB)
 #define SENDER_GOOD_BYTES (64 * KIB)
-#define SENDER_STEP_USEC  250
+#define SENDER_STEP_USEC  300
 #define SENDER_FRESH_USEC                                                                                    \
     (200 * USEC_MS) /* after that time without a reply, other partitions are preferred */
 #define SENDER_PAUSE_MIN_USEC (2 * USEC_MS)
@@ -52,9 +52,15 @@ void lane_remove(struct batch *b) {
         DL_DELETE(b->mailbox->lanes, lane);
 }
 
-/* When a small batch may follow those in flight. A receipt lets the batch go sooner. */
+/* When a small batch may follow those in flight. A receipt lets the batch go sooner. After a batch of many
+ * messages, more are likely to come, and a longer wait saves the cluster work. */
 static usec_t follows_at(const struct mailbox *m) {
-    return m->fresh ? m->fresh->fresh_prev->sent_at + m->fresh_count * SENDER_STEP_USEC : 0;
+    enum { MESSAGE_USEC = 50, MESSAGES_MAX = 16 };
+    if (!m->fresh)
+        return 0;
+    const struct batch *last = m->fresh->fresh_prev;
+    usec_t others = last->built.count <= MESSAGES_MAX ? (usec_t)last->built.count - 1 : MESSAGES_MAX;
+    return last->sent_at + m->fresh_count * SENDER_STEP_USEC + others * MESSAGE_USEC;
 }
 
 bool lane_ready(const struct mailbox *m, const struct lane *lane) {
