@@ -46,14 +46,21 @@ static uint8_t *put_frame_start(uint8_t *at, int type, size_t size) {
     return put(put(put(at, type, 1), 1, 2), size, 4);
 }
 
-/* The frames of a persistent message. Its body ends one byte before them. */
-static uint8_t *put_message(uint8_t *at) {
+/* The frames of a persistent message. */
+static uint8_t *put_message(uint8_t *at, long *body_offset) {
+    enum { PIECE = AMQP_DEFAULT_FRAME_SIZE - 8 };
+    const uint8_t *start = at;
     at = put(put_frame_start(at, AMQP_FRAME_METHOD, 9 + strlen(QUEUE)), AMQP_BASIC_PUBLISH_METHOD, 4);
     at = put(put(at, 0, 3), strlen(QUEUE), 1); /* no ticket, no exchange */
     at = put(put(mempcpy(at, QUEUE, strlen(QUEUE)), 0, 1), AMQP_FRAME_END, 1);
     at = put(put(put(put_frame_start(at, AMQP_FRAME_HEADER, 15), AMQP_BASIC_CLASS, 2), 0, 2), load.size, 8);
     at = put(put(put(at, AMQP_BASIC_DELIVERY_MODE_FLAG, 2), AMQP_DELIVERY_PERSISTENT, 1), AMQP_FRAME_END, 1);
-    return put(put_frame_start(at, AMQP_FRAME_BODY, load.size) + load.size, AMQP_FRAME_END, 1);
+    *body_offset = put_frame_start(at, AMQP_FRAME_BODY, 0) - start;
+    for (int left = load.size; left > 0; left -= PIECE) {
+        int size = left < PIECE ? left : PIECE;
+        at = put(put_frame_start(at, AMQP_FRAME_BODY, size) + size, AMQP_FRAME_END, 1);
+    }
+    return at;
 }
 
 static void write_all(int fd, const uint8_t *at, const uint8_t *end) {
@@ -85,14 +92,15 @@ static void read_confirms(amqp_connection_state_t c, uint64_t *highest) {
 
 void driver_publish(void) {
     amqp_connection_state_t c = dial();
-    uint8_t *frames = calloc(load.batch, load.size + 64), *end = frames, *at;
+    uint8_t *frames = calloc(load.batch, load.size + load.size / 1000 + 64), *end = frames, *at;
     uint64_t highest = 0;
+    long body_offset = 0;
     for (int i = 0; i < load.batch; i++)
-        end = put_message(end);
+        end = put_message(end, &body_offset);
     long each = (end - frames) / load.batch;
     require(amqp_confirm_select(c, 1), "confirm.select");
     for (load_start(); !load_over(); read_confirms(c, &highest)) {
-        for (at = frames; at < end && load_next(at + each - 1 - load.size);)
+        for (at = frames; at < end && load_next(at + body_offset);)
             at += each;
         write_all(amqp_get_sockfd(c), frames, at);
         if (at == frames)

@@ -62,7 +62,8 @@ bool load_next(void *body) {
         all_sent = true;
     if (all_sent || due > now || sent - (load.durable ? confirmed : delivered) >= load.window)
         return false;
-    memcpy(body, &due, sizeof due);
+    const int64_t stamp[] = {due, sent}; /* equal bodies would cross mailroom's local sockets only once */
+    memcpy(body, stamp, sizeof stamp);
     sent++;
     return true;
 }
@@ -142,7 +143,7 @@ int main(int count, char **arguments) {
                     FIELD(consume) || FIELD(size) || FIELD(window) || FIELD(batch) || FIELD(prefetch) ||
                     FIELD(rate) || FIELD(milliseconds) || FIELD(create),
                 arguments[i]);
-    require(load.ports[0] && load.size >= 8, "expected ports[0]=PORT and a size of at least 8");
+    require(load.ports[0] && load.size >= 16, "expected ports[0]=PORT and a size of at least 16");
     setlinebuf(stdout);
     alarm(PATIENCE_S + load.milliseconds / 1000);
     driver_create(QUEUE);

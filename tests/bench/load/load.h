@@ -34,7 +34,7 @@ void driver_consume(void);
 /* ---- load.c ---- */
 void load_start(void);
 bool load_over(void);
-/* True: a message is due and the window has room. Its first 8 bytes are written to `body`. */
+/* True: a message is due and the window has room. Its first 16 bytes are written to `body`. */
 bool load_next(void *body);
 /* Sleep until load_next may succeed. */
 void load_pause(void);
