@@ -74,6 +74,11 @@ static bool differs;
 
 unsigned __wrap_link_level(const struct link *link);
 const char *__wrap_link_peer(const struct link *link);
+const char *__wrap_link_role(const struct link *link);
+
+const char *__wrap_link_role(const struct link *link) {
+    return NULL;
+}
 
 unsigned __wrap_link_level(const struct link *link) {
     return LEVEL_JOBS; /* such a client is not sent its rights */
