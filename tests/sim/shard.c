@@ -99,9 +99,9 @@ static void on_timer(void *host, struct hosted_partition *h, usec_t at) {
         h->partition->log->checkpoint_entries = JOBS_CHECKPOINT_ENTRIES;
     else if (h && h->partition && is_stepped())
         h->partition->log->checkpoint_entries = STEPPED_CHECKPOINT_ENTRIES;
-    if (h && h->partition && rlog_busy(h->partition->log))
+    if (at != USEC_NEVER && h && h->partition && rlog_busy(h->partition->log))
         at += STEP_US;
-    if (!h && journal_unfinished(((struct shard_process *)host)->shard.journal))
+    if (at != USEC_NEVER && !h && journal_unfinished(((struct shard_process *)host)->shard.journal))
         at += STEP_US;
     if (h)
         checker_turn(process_at(h->shard), h->partition);
