@@ -44,7 +44,8 @@ static void begin(void) {
 /* According to the mailbox and to the node. */
 static bool is_full(bool full) {
     const char *page = node_page(c, 0, "/readyz");
-    cr_assert_not_null(page);
+    if (!page) /* the admin process starts after the gateway */
+        return false;
     bool ready = strncmp(page, "HTTP/1.1 200", 12) == 0;
     SHELL(c, 0, "mailroom --json mailbox show a");
     return ready != full && (strcmp(output_text("partitions.0.reason"), "disk-full") == 0) == full;
