@@ -11,6 +11,7 @@
 STORY_WITH_CLIENT(tls, only_certificates_of_the_cluster_are_accepted, .tls = "require") {
     SHELL(c, 0, "mailroom mailbox create a && mailroom publish a one && mailroom consume a --count 1");
     EXPECT_OUTPUT("one\n");
+    UNTIL(c, node_page(c, 0, "/healthz")); /* the admin process starts after the gateway */
     const char *page = node_page(c, 0, "/api/v1/mailboxes");
     cr_assert(page && strstr(page, "\"name\":\"a\""), "the dashboard has no access: %s", page);
     SHELL(c, 1, "env -u MAILROOM_CREDENTIALS mailroom publish a x");
