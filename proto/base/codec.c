@@ -96,7 +96,7 @@ const uint8_t *decode_raw(struct decoder *d, size_t size) {
         d->failed = true;
         return NULL;
     }
-    const uint8_t *at = d->data + d->position;
+    const uint8_t *at = d->position ? d->data + d->position : d->data; /* empty data may be NULL */
     d->position += size;
     return at;
 }
