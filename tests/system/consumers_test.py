@@ -3,7 +3,6 @@
 
 import contextlib
 import json
-import signal
 import socket
 import subprocess
 import threading
@@ -153,7 +152,7 @@ class OneNode(harness.Case):
         self.node.cli('mailbox create', self.name)
         self.node.cli('publish', self.name, '0')
         worker = hold_natively(self.node, self.name)
-        worker.send_signal(signal.SIGSTOP)
+        harness.freeze(worker)
         host = state(self.node, self.name)['consumers'][0]['host']
         connections = self.node.json('connection list')['connections']
         self.node.cli('connection close', *[str(c['id']) for c in connections if c['address'] == host])
@@ -199,7 +198,7 @@ class ThreeNodes(harness.Case):
         channel_with(self.cluster.nodes[0], self.name, 1)
         gateway = self.other(self.cluster.leader(self.name))
         worker = hold_natively(gateway, self.name)
-        worker.send_signal(signal.SIGSTOP)  # or it would move to another node in time
+        harness.freeze(worker)  # or it would move to another node in time
         gateway.stop()
         self.assertEqual(told(self.cluster, self.name, 1), [(True, 1)])
         harness.end(worker)

@@ -122,6 +122,19 @@ def _alive(pid):
         return False
 
 
+def _await_stop(pids):
+    """A thread stops only when it next runs, and its system call may still pick up what has arrived until then."""
+    def states():
+        return {stat.read_text().rsplit(')', 1)[1].split()[0]
+                for pid in pids for stat in Path('/proc').glob(f'{pid}/task/*/stat')}
+    until(lambda: not states() & {'R', 'S'}, 'the processes to stop')
+
+
+def freeze(process):
+    process.send_signal(signal.SIGSTOP)
+    _await_stop([process.pid])
+
+
 class User:
     def __init__(self, name, credentials):
         self.name, self.credentials = name, credentials
@@ -239,6 +252,8 @@ class Node(Client):
         for pid in pids:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, number)
+        if number == signal.SIGSTOP:
+            _await_stop(pids)
         return pids
 
     def kill(self, role=None):

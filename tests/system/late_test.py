@@ -103,7 +103,7 @@ class Requests(harness.Case):
         relay = Relay(self.cluster['n1'], 'twice', 'replies')
         deletion = self.cluster.background(f'--server {relay.server} mailbox delete twice')
         self.assertTrue(relay.seen.wait(harness.PATIENCE))
-        deletion.send_signal(signal.SIGSTOP)
+        harness.freeze(deletion)
         if not self.gone('twice'):
             self.skipTest('the first copy expired on this busy machine')
         self.cluster.cli('mailbox create twice')

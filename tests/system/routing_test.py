@@ -86,7 +86,7 @@ class Routing(Case):
         publisher = self.cluster['n2'].background('publish k --exchange amq.fanout --lines', stdin=subprocess.PIPE)
         print('first', file=publisher.stdin, flush=True)
         self.cluster.consume('early', 1)
-        publisher.send_signal(signal.SIGSTOP)
+        harness.freeze(publisher)
         self.do('exchange bind amq.fanout late')
         self.cluster['n2'].kill('gateway')
         publisher.send_signal(signal.SIGCONT)

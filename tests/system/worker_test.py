@@ -67,7 +67,7 @@ class Worker(harness.Case):
         self.cluster.cli('publish', self.name, '600000')
         pool = self.pool()
         self.assertEqual(pool.stdout.readline(), 'began 600000\n')
-        pool.send_signal(signal.SIGSTOP)
+        harness.freeze(pool)
         self.assertEqual(self.cluster.consume(self.name, 1)[0]['attempt'], 2)
         pool.send_signal(signal.SIGCONT)
         self.assertEqual(pool.stdout.readline(), 'lost the lease of 600000\n')
