@@ -2,6 +2,7 @@
 """For `compare`: how long a publisher waits around an event, beside a bare loop that syncs the same disk."""
 
 import concurrent.futures
+import itertools
 import os
 import re
 import signal
@@ -15,7 +16,8 @@ import brokers
 from pika import spec
 from scale import Amqp
 
-FAULTS = ['no fault', 'kill -KILL', 'kill -STOP', 'kill -TERM', 'node drain', 'node upgrade']
+WITH_CONTROLLER = 'kill -KILL of a leader that is also the controller'
+FAULTS = ['no fault', 'kill -KILL', WITH_CONTROLLER, 'kill -STOP', 'kill -TERM', 'node drain', 'node upgrade']
 BEFORE_S, AFTER_S = 0.2, 0.8
 
 
@@ -61,15 +63,20 @@ def fault(broker: brokers.Mailroom, title: str, warm_up_s: float) -> dict[str, f
         if title.startswith('node'):
             other.cli(title, leader.name)
         elif title.startswith('kill'):
-            leader.signal(signal.Signals['SIG' + title.split('-')[1]])
+            leader.signal(signal.Signals['SIG' + title.split()[1][1:]])
 
     cluster = broker.cluster
-    publisher(broker, 'q').drop()
-    leader = cluster.leader('q')
+    for attempt in itertools.count():
+        queue = f'q{attempt}'
+        publisher(broker, queue, attempt % 3).drop()
+        leader = cluster.leader(queue)
+        if (leader is cluster.controller()) == (title == WITH_CONTROLLER):
+            break
+        cluster.cli('mailbox delete', queue)
     other = next(node for node in cluster.nodes if node is not leader)
     if title == 'node drain':
         cluster.add()  # takes the replicas
-    return longest_waits(publisher(broker, 'q', cluster.nodes.index(other)).echo('', 'q'), event, warm_up_s)
+    return longest_waits(publisher(broker, queue, cluster.nodes.index(other)).echo('', queue), event, warm_up_s)
 
 
 def deletion(broker: brokers.Broker, seconds: float) -> dict[str, float]:

@@ -21,6 +21,7 @@ from typing import Any
 import brokers
 import harness
 import lean
+from compare_report import OTHER_BUILD
 from lean import together
 from pika import spec
 
@@ -171,6 +172,12 @@ class Scale:
                  versions: dict[str, list[str]]) -> None:
         self.options, self.note, self.failures, self.versions = options, note, failures, versions
         self.names = [name for name in options.brokers if name in ('mailroom', 'RabbitMQ')]
+        self.names += [OTHER_BUILD] if options.against else []
+
+    def one_node(self, name: str, cleanup: contextlib.ExitStack, tls: bool = False) -> brokers.Broker:
+        if name == OTHER_BUILD:
+            return brokers.Mailroom(1, cleanup, tls=tls, build=self.options.against.resolve())
+        return brokers.ALL[name](1, cleanup, tls=tls)
 
     def size(self, count: int) -> int:
         return max(4, round(count * float(self.options.population))) if count else 0
@@ -190,7 +197,7 @@ class Scale:
     def beside(self, cleanup: contextlib.ExitStack, what: str, grow: Callable[..., Iterator[Steps]], few: int,
                many: int, both: bool) -> None:
         sizes = [self.size(few), self.size(many)]
-        names = [name for name in self.names if both or name == 'mailroom']
+        names = [name for name in self.names if both or name != 'RabbitMQ']
         if grow is not connections or len(names) * sizes[1] < 0.9 * resource.getrlimit(resource.RLIMIT_NOFILE)[0]:
             self.alternate(cleanup, what, grow, sizes, names)
             return
@@ -200,7 +207,7 @@ class Scale:
 
     def alternate(self, cleanup: contextlib.ExitStack, what: str, grow: Callable[..., Iterator[Steps]],
                   sizes: list[int], names: list[str]) -> None:
-        running = {name: brokers.ALL[name](1, cleanup, tls=grow is users) for name in names}
+        running = {name: self.one_node(name, cleanup, tls=grow is users) for name in names}
         self.versions.update({name: [name, broker.version, broker.durability] for name, broker in running.items()})
         growing = {name: grow(broker, sizes) for name, broker in running.items()}
         costs: dict[tuple[str, str], list[float]] = {}
@@ -229,7 +236,7 @@ class Scale:
                   memory=max([*memory, broker.megabytes('status', 'RssAnon')]), score=1 / seconds)
 
     def fan_out(self, cleanup: contextlib.ExitStack, what: str, size: int, count: int) -> None:
-        running = {name: brokers.ALL[name](1, cleanup) for name in self.names}
+        running = {name: self.one_node(name, cleanup) for name in self.names}
         several = {name: [Amqp(broker) for _ in range(AT_ONCE)] for name, broker in running.items()}
         queues = [f'q{i}' for i in range(self.size(count))]
         for name in running:
@@ -275,7 +282,7 @@ class Scale:
                       score=1 / max(waits))
 
     def flood(self, cleanup: contextlib.ExitStack, name: str) -> None:
-        broker = brokers.ALL[name](1, cleanup)
+        broker = self.one_node(name, cleanup)
         one, noisy = Amqp(broker), Amqp(broker)
         noisy.call(spec.Queue.Declare(queue='flooded', durable=True, arguments={'x-max-length': 10000}))
         one.call(durable('healthy'))
