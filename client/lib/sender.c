@@ -22,7 +22,7 @@
 
 #define SENDER_STEP_BYTES (16 * KIB)
 #define SENDER_GOOD_BYTES (64 * KIB)
-#define SENDER_STEP_USEC  300
+#define SENDER_STEP_USEC  450
 #define SENDER_FRESH_USEC                                                                                    \
     (200 * USEC_MS) /* after that time without a reply, other partitions are preferred */
 #define SENDER_PAUSE_MIN_USEC (2 * USEC_MS)
