@@ -68,7 +68,9 @@ spec:
             # not the name: caches keep its old address for up to 30 s
             - { name: MAILROOMD_ADVERTISE_CLUSTER, value: "$(POD_IP):7410" }
             - name: MAILROOMD_ADVERTISE_ADMIN
-              value: $(MAILROOMD_NODE).$(NODES):7480, mailroom, mailroom.$(NAMESPACE).svc
+              value: >-
+                $(MAILROOMD_NODE).$(NODES):7480, mailroom, mailroom.$(NAMESPACE), mailroom.$(NAMESPACE).svc,
+                mailroom.$(NAMESPACE).svc.cluster.local
             - { name: MAILROOMD_LISTEN_AMQP, value: "0.0.0.0:5671" }
             - { name: MAILROOMD_TLS_FOLDER, value: "/run/secrets/$(MAILROOMD_NODE)" }
             - { name: MAILROOMD_SHARDS, value: "2" } # fixed at the first start

@@ -11,6 +11,7 @@
 #include "admin/errors.h"
 #include "admin/lists.h"
 #include "admin/messages.h"
+#include "admin/own_rights.h"
 #include "base/xalloc.h"
 #include "client/json/events.h"
 #include "client/json/json.h"
@@ -159,6 +160,10 @@ static json_t *get_user(struct api *a, struct call *c, mr_error *error) {
                      access_allows(c->client, MAY_SEE_ALL, ""));
 }
 
+static json_t *get_rights(struct api *a, struct call *c, mr_error *error) {
+    return own_rights(c, error);
+}
+
 static const struct path {
     const char *pattern; /* see router_matches */
     struct api_terms terms;
@@ -170,6 +175,7 @@ static const struct path {
     {"v1/nodes/K/deaths", {MAY_OBSERVE}, get_deaths},
     {"v1/events", {MAY_SEE_ALL}, get_events},
     {"v1/user", {MAY_ASK, WORK_AT_ONCE}, get_user}, /* the dashboard learns from it that the node is there */
+    {"v1/rights", {MAY_ASK}, get_rights},
     {"v1/vhosts", {MAY_ASK, WORK_LIST}, get_vhosts},
     {"v1/mailboxes", {MAY_ASK, WORK_LIST}, get_mailboxes},
     {"v1/mailboxes/K", {MAY_ASK, WORK_ONE_MAILBOX}, get_mailbox},
@@ -237,6 +243,11 @@ char *api_answer(struct api *a, struct http_request *request, const struct calle
         *status = 405;
         return error_json(&error);
     }
+    if (r && r->post && !http_header(request, "Content-Type")) {
+        call_invalid(&error, "Content-Type", "application/json");
+        *status = 415;
+        return error_json(&error);
+    }
     if (r) {
         error = (mr_error){0};
         c->client = r->terms.action == MAY_ASK ? caller->client : a->client;
@@ -283,6 +294,6 @@ struct api *api_open(const struct config *config, const char *server, const char
         proxy_stay_home(a->client);
     a->management = (struct management){config, a->client, logins, {.lock = PTHREAD_MUTEX_INITIALIZER}};
     a->collector = (struct collector){a->client, &a->management.rates, PTHREAD_MUTEX_INITIALIZER};
-    router_start(logins, a->client);
+    router_start(logins, a->client, config->open_start_page);
     return a;
 }

@@ -10,12 +10,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "admin/http_door.h"
+#include "admin/http_head.h"
 #include "admin/http_tls.h"
 #include "config/address.h"
 #include "base/check.h"
@@ -23,7 +23,7 @@
 #include "wire/loop.h"
 
 /* Closing a connection with unread bytes resets it, so a client that is still sending would miss its 413. */
-#define DRAINED_BYTES_MAX (4 * MIB)
+#define DRAINED_BYTES_MAX (32 * MIB)
 
 enum { IDLE_TURNS_MAX = 16, PIECE_BYTES = 32768 };
 
@@ -53,13 +53,15 @@ struct http_request {
     struct http *http;
     struct MHD_Connection *connection;
     char *target, *path; /* path NULL: its head is not complete */
-    char method[8];
-    char *user, *password; /* allocated by libmicrohttpd; NULL: none */
+    char method[16];
+    char *user, *password; /* see head_login; NULL: none */
+    const char *challenge;
     struct reply *reply;   /* NULL: none yet */
     struct http_request *joined; /* the next one that shares the reply */
     usec_t arrived;
     struct text upload;
-    bool admitted, post, too_large, no_room;
+    size_t upload_max;
+    bool head_is_read, listed, admitted, post, too_large, no_room;
 };
 
 static const char plain[] = "text/plain; charset=utf-8";
@@ -110,14 +112,14 @@ static struct MHD_Response *response_of(const struct text *body) {
 }
 
 /* The body must stay until the request is completed. */
-static enum MHD_Result answer_with(struct MHD_Connection *connection, const struct http_answer *a) {
-    const char *known =
-        MHD_lookup_connection_value(connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_IF_NONE_MATCH);
+static enum MHD_Result answer_with(const struct http_request *r, const struct http_answer *a) {
+    const char *known = http_header(r, MHD_HTTP_HEADER_IF_NONE_MATCH);
     bool browser_has_it = a->etag && known && strstr(known, a->etag);
     struct MHD_Response *response = response_of(browser_has_it ? &(struct text){0} : &a->body);
     if (!response)
         return MHD_NO;
-    MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, a->type);
+    if (a->body.size) /* clients choose their parser by the type */
+        MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, a->type);
     /* no-cache: the browser may cache it, but has to revalidate it each time */
     MHD_add_response_header(response, MHD_HTTP_HEADER_CACHE_CONTROL, a->etag ? "no-cache" : "no-store");
     if (a->etag)
@@ -126,11 +128,10 @@ static enum MHD_Result answer_with(struct MHD_Connection *connection, const stru
         MHD_add_response_header(response, MHD_HTTP_HEADER_LOCATION, a->location.data);
     for (size_t i = 0; i < sizeof headers / sizeof *headers; i++)
         MHD_add_response_header(response, headers[i][0], headers[i][1]);
-    if (a->status == MHD_HTTP_UNAUTHORIZED)
-        MHD_add_response_header(response, MHD_HTTP_HEADER_WWW_AUTHENTICATE,
-                                "Basic realm=\"mailroom\", charset=\"UTF-8\"");
+    if (a->status == MHD_HTTP_UNAUTHORIZED && r->challenge)
+        MHD_add_response_header(response, MHD_HTTP_HEADER_WWW_AUTHENTICATE, r->challenge);
     enum MHD_Result result =
-        MHD_queue_response(connection, browser_has_it ? MHD_HTTP_NOT_MODIFIED : a->status, response);
+        MHD_queue_response(r->connection, browser_has_it ? MHD_HTTP_NOT_MODIFIED : a->status, response);
     MHD_destroy_response(response);
     return result;
 }
@@ -170,6 +171,14 @@ bool http_join(struct http_request *r, struct http_request *other) {
         r->joined = other;
     }
     return same;
+}
+
+void http_set_challenge(struct http_request *r, const char *challenge) {
+    r->challenge = challenge;
+}
+
+void http_allow_upload(struct http_request *r, size_t bytes) {
+    r->upload_max = bytes;
 }
 
 void http_admit(struct http_request *r) {
@@ -242,38 +251,26 @@ void http_peer(const struct http_request *r, char *out, size_t size) {
                  ntohs(six->sin6_port));
 }
 
-/* ---- requests started by other web sites ---- */
-
-/* Another site can let its own name point to our address (DNS rebinding). The browser then allows its
- * pages to read our replies for that name. This is not possible with an address. */
-static bool host_is_ours(const struct http *h, const char *host) {
-    char name[CONFIG_HOST_BYTES_MAX + 1];
-    bool v6 = host[0] == '[';
-    size_t size = strcspn(host + v6, v6 ? "]" : ":"); /* without the port */
-    snprintf(name, sizeof name, "%.*s", (int)size, host + v6);
-    return size < sizeof name &&
-           (address_is_numeric(name) || strcasecmp(name, "localhost") == 0 || h->o.is_ours(h->o.ctx, name));
+bool http_host_is_listed(const struct http_request *r) {
+    return r->listed;
 }
 
-/* False: the request was refused. */
-static bool is_same_site(const struct http *h, struct MHD_Connection *connection, struct http_answer *a) {
-    const char *host = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_HOST);
-    const char *origin = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_ORIGIN);
-    const char *site = origin ? strstr(origin, "://") : NULL;
-    if (host && !host_is_ours(h, host)) {
-        a->status = MHD_HTTP_MISDIRECTED_REQUEST;
-        text_add(&a->body, "unknown name in the Host header: use the node's address, or add the name to the "
-                           "configuration as 'advertise: { admin: NAME:PORT }'\n");
-    } else if (origin && !(site && host && strcasecmp(site + 3, host) == 0)) {
-        a->status = MHD_HTTP_FORBIDDEN;
-        text_add(&a->body, "requests from other web sites are refused\n");
-    }
-    return a->status == MHD_HTTP_OK;
+const char *http_header(const struct http_request *r, const char *name) {
+    return head_value(r->connection, name);
 }
 
-static void refuse_too_large(struct http_answer *a) {
-    a->status = MHD_HTTP_CONTENT_TOO_LARGE;
-    text_add(&a->body, "the request is larger than %d bytes\n", HTTP_UPLOAD_BYTES_MAX);
+/* ---- refusals ---- */
+
+static struct reply *refusal(unsigned status, const char *text) {
+    struct http_answer a = {.status = status, .type = plain};
+    text_add(&a.body, "%s\n", text);
+    return reply_new(&a);
+}
+
+static struct reply *refusal_of_size(const struct http_request *r) {
+    char text[64];
+    snprintf(text, sizeof text, "the request is larger than %zu bytes", r->upload_max);
+    return refusal(MHD_HTTP_CONTENT_TOO_LARGE, text);
 }
 
 void http_busy(struct http_answer *a) {
@@ -283,27 +280,27 @@ void http_busy(struct http_answer *a) {
                        "time\",\"retryable\":true}}\n");
 }
 
-/* A browser sends its saved login also with the requests of other pages. But a form cannot send JSON, and a
- * script may do so only after a preflight request, which is refused. PUT and DELETE always need one.
- * False: the request was refused. */
-static bool post_is_valid(const struct http_request *r, struct http_answer *a) {
-    static const char json[] = "application/json";
-    const char *type = MHD_lookup_connection_value(r->connection, MHD_HEADER_KIND, "Content-Type");
-    const char *site = MHD_lookup_connection_value(r->connection, MHD_HEADER_KIND, "Sec-Fetch-Site");
-    if (site && strcmp(site, "same-origin") != 0) {
-        a->status = MHD_HTTP_FORBIDDEN;
-        text_add(&a->body, "requests from other web sites are refused\n");
-    } else if ((r->upload.size || strcmp(r->method, MHD_HTTP_METHOD_POST) == 0) &&
-               (!type || strncasecmp(type, json, strlen(json)) != 0 || !strchr("; ", type[strlen(json)]) ||
-                strchr(type, ','))) {
-        a->status = MHD_HTTP_UNSUPPORTED_MEDIA_TYPE;
-        text_add(&a->body, "expected the header 'Content-Type: application/json'\n");
-    } else if (r->too_large) {
-        refuse_too_large(a);
-    } else if (r->no_room) {
-        http_busy(a);
+static bool is_read(const struct http_request *r) {
+    return strcmp(r->method, MHD_HTTP_METHOD_GET) == 0 || strcmp(r->method, MHD_HTTP_METHOD_HEAD) == 0;
+}
+
+/* NULL: whoever has sent the request, its form is right. */
+static struct reply *refusal_of_form(const struct http_request *r) {
+    bool is_post = strcmp(r->method, MHD_HTTP_METHOD_POST) == 0;
+    if (!r->post && !is_read(r)) {
+        char text[64];
+        snprintf(text, sizeof text, "method %s is not allowed, expected GET", r->method);
+        return refusal(MHD_HTTP_METHOD_NOT_ALLOWED, text);
     }
-    return a->status == MHD_HTTP_OK;
+    if (strstr(r->target, "%00")) /* the decoded path or argument would end there */
+        return refusal(MHD_HTTP_BAD_REQUEST, "the address has %00, expected no zero byte");
+    if (!r->listed && !r->http->o.guard)
+        return refusal(MHD_HTTP_MISDIRECTED_REQUEST, "unknown name in the Host header: " HTTP_HOST_ADVICE);
+    if (!head_is_same_site(r->connection, r->post))
+        return refusal(MHD_HTTP_FORBIDDEN, "requests from other web sites are refused");
+    if ((r->upload.size || is_post) && !head_type_is_safe(r->connection, is_post))
+        return refusal(MHD_HTTP_UNSUPPORTED_MEDIA_TYPE, "expected the header 'Content-Type: application/json'");
+    return NULL;
 }
 
 /* ---- room for connections ---- */
@@ -367,36 +364,40 @@ static struct reply *page_of(struct http *h, struct http_request *r) {
     return page;
 }
 
+static bool needs_guard(const struct http_request *r) {
+    return r->http->o.guard && !r->admitted && !r->reply;
+}
+
+/* NULL: the request is suspended, and belongs to the guard. Under an unlisted name, strangers learn nothing else. */
+static struct reply *ask_guard(struct http *h, struct http_request *r) {
+    struct reply *refused = r->listed ? refusal_of_form(r) : NULL;
+    if (refused)
+        return refused;
+    r->user = head_login(r->connection, &r->password);
+    suspend(h, r, GUEST_LOGIN);
+    h->o.guard(h->o.ctx, r);
+    return NULL;
+}
+
 /* NULL: the request is suspended, and belongs to the guard or the async handler. */
-static struct reply *answer(struct http *h, struct http_request *r, const char *method) {
+static struct reply *answer(struct http *h, struct http_request *r) {
     struct http_answer a = {.status = MHD_HTTP_OK, .type = plain};
-    if (!r->post && strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0) {
-        a.status = MHD_HTTP_METHOD_NOT_ALLOWED;
-        text_add(&a.body, "method %s is not allowed, expected GET\n", method);
+    if (is_read(r) && !strstr(r->target, "%00") && h->o.open(h->o.ctx, r->path, &a))
         return reply_new(&a);
-    }
-    if (strstr(r->target, "%00")) { /* the decoded path or argument would end there */
-        a.status = MHD_HTTP_BAD_REQUEST;
-        text_add(&a.body, "the address has %%00, expected no zero byte\n");
-        return reply_new(&a);
-    }
-    if (!r->admitted && (h->o.open(h->o.ctx, r->path, &a) || !is_same_site(h, r->connection, &a)))
-        return reply_new(&a);
-    if (r->post && !post_is_valid(r, &a))
-        return reply_new(&a);
-    if (!r->admitted && h->o.guard) {
-        r->user = MHD_basic_auth_get_username_password(r->connection, &r->password);
-        suspend(h, r, GUEST_LOGIN);
-        h->o.guard(h->o.ctx, r);
-        return NULL;
-    }
+    if (needs_guard(r))
+        return ask_guard(h, r);
+    struct reply *refused = refusal_of_form(r);
+    if (refused)
+        return refused;
+    if (r->post && r->too_large)
+        return refusal_of_size(r);
     struct reply *page = r->post ? NULL : page_of(h, r);
     if (page)
         return page;
     if (!is_deferred(h, r->path)) {
         a.status = MHD_HTTP_NOT_FOUND;
         text_add(&a.body, "page not found\n");
-    } else if (!suspend(h, r, GUEST_SERVED)) {
+    } else if (r->no_room || !suspend(h, r, GUEST_SERVED)) {
         http_busy(&a);
     } else {
         h->async_handler(h->async_ctx, r);
@@ -405,19 +406,39 @@ static struct reply *answer(struct http *h, struct http_request *r, const char *
     return reply_new(&a);
 }
 
-/* True: the head announces a body that is refused without reading it. */
-static bool announces_too_much(struct MHD_Connection *connection) {
-    const char *length = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_CONTENT_LENGTH);
-    bool asks_first = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_EXPECT);
+static bool announces_more(const struct http_request *r, uint64_t most) {
+    const char *length = http_header(r, MHD_HTTP_HEADER_CONTENT_LENGTH);
     uint64_t bytes;
-    return length && number_parse(length, &bytes) && bytes > HTTP_UPLOAD_BYTES_MAX &&
-           (asks_first || bytes > DRAINED_BYTES_MAX);
+    return length && number_parse(length, &bytes) && bytes > most;
+}
+
+/* Before the body is read. A large one needs a login first, which may raise the limit. False: the request is suspended,
+ * and comes here again. */
+static bool on_head(struct http *h, struct http_request *r) {
+    bool may_be_large = announces_more(r, r->upload_max) || http_header(r, MHD_HTTP_HEADER_TRANSFER_ENCODING);
+    if (may_be_large && needs_guard(r)) {
+        struct reply *refused = ask_guard(h, r);
+        if (!refused)
+            return false;
+        r->reply = refused;
+    }
+    if (!r->reply && announces_more(r, r->upload_max))
+        r->reply = refusal_of_size(r);
+    r->head_is_read = true;
+    return true;
+}
+
+/* A client may send a whole URL, as to a proxy. */
+static const char *without_host(const char *target) {
+    const char *scheme_end = target[0] == '/' ? NULL : strstr(target, "://");
+    const char *path = scheme_end ? strchr(scheme_end + 3, '/') : target;
+    return path ? path : "/";
 }
 
 static void take_upload(struct http *h, struct http_request *r, const char *piece, size_t size) {
-    r->too_large |= r->upload.size + size > HTTP_UPLOAD_BYTES_MAX;
+    r->too_large |= r->upload.size + size > r->upload_max;
     r->no_room |= r->upload.size + size > HTTP_SMALL_BYTES && h->uploads_bytes > HTTP_UPLOADS_BYTES_MAX;
-    if (r->post && !r->too_large && !r->no_room) {
+    if (r->post && !r->reply && !r->too_large && !r->no_room) {
         text_add_bytes(&r->upload, piece, size);
         h->uploads_bytes += size;
     }
@@ -429,7 +450,9 @@ static void *on_target(void *ctx, const char *target, struct MHD_Connection *con
     r->connection = connection;
     r->http = ctx;
     r->arrived = clock_now();
-    r->target = xstrdup(target ? target : "");
+    r->target = xstrdup(without_host(target ? target : ""));
+    r->upload_max = HTTP_UPLOAD_BYTES_MAX;
+    r->challenge = HTTP_CHALLENGE("mailroom");
     return r;
 }
 
@@ -443,29 +466,31 @@ static enum MHD_Result on_access(void *ctx, struct MHD_Connection *connection, c
     h->idle_turns = 0;
     room_move(&h->room, guest_of(connection), GUEST_SILENT);
     if (!r->path) {
-        r->path = xstrdup(path);
+        r->path = xstrdup(without_host(path));
         snprintf(r->method, sizeof r->method, "%s", method);
-        r->post = is_deferred(h, path) &&
+        r->post = is_deferred(h, r->path) &&
                   (strcmp(method, MHD_HTTP_METHOD_POST) == 0 || strcmp(method, MHD_HTTP_METHOD_PUT) == 0 ||
                    strcmp(method, MHD_HTTP_METHOD_DELETE) == 0);
-        if (!announces_too_much(connection))
+        r->listed = head_host_is_listed(connection, &h->o);
+    }
+    if (!r->head_is_read) {
+        bool skips_body = http_header(r, MHD_HTTP_HEADER_EXPECT) || announces_more(r, DRAINED_BYTES_MAX);
+        if (!on_head(h, r) || !r->reply || !skips_body)
             return MHD_YES;
-        r->reply = reply_new(&(struct http_answer){.type = plain});
-        refuse_too_large(&r->reply->answer);
     }
     if (*upload_size > 0) {
         take_upload(h, r, upload, *upload_size);
         *upload_size = 0;
         return MHD_YES;
     }
-    struct reply *reply = r->reply ? r->reply : answer(h, r, method);
+    struct reply *reply = r->reply ? r->reply : answer(h, r);
     if (!reply)
         return MHD_YES;
     r->reply = reply;
     bool trusted = r->admitted || !h->o.guard;
     if (trusted)
         room_move(&h->room, guest_of(connection), GUEST_SERVED);
-    return answer_with(connection, &reply->answer);
+    return answer_with(r, &reply->answer);
 }
 
 static void on_completed(void *ctx, struct MHD_Connection *connection, void **state,
@@ -479,8 +504,7 @@ static void on_completed(void *ctx, struct MHD_Connection *connection, void **st
     reply_drop(r->reply);
     if (r->password)
         explicit_bzero(r->password, strlen(r->password));
-    MHD_free(r->user);
-    MHD_free(r->password);
+    free(r->user);
     free(r->target);
     free(r->path);
     free(r);

@@ -4,7 +4,7 @@
  * below the prefix of http_defer also POST and PUT with JSON, and DELETE.
  *
  * Pages of other web sites are refused: requests that they start (Origin), and requests for their own
- * host name with our address (Host). Only open pages are for everybody.
+ * host name with our address (Host); a guard decides about the latter. Only open pages are for everybody.
  *
  * A request that has arrived gets a reply, and a health probe always gets through (admin/http_room.h).
  */
@@ -19,11 +19,16 @@
 #include "base/units.h"
 #include "front/text.h"
 
+#define HTTP_CHALLENGE(realm) "Basic realm=\"" realm "\", charset=\"UTF-8\""
+#define HTTP_HOST_ADVICE                                                                                      \
+    "use the node's address, or add the name to the configuration as 'advertise: { admin: NAME:PORT }', or to " \
+    "MAILROOMD_ADVERTISE_ADMIN"
+
 struct http;
 
 enum {
     HTTP_CONNECTION_BYTES_MAX = 32768, /* for request line and headers */
-    HTTP_UPLOAD_BYTES_MAX = 262144,    /* the body of a request */
+    HTTP_UPLOAD_BYTES_MAX = 262144,    /* the body of a request, unless the guard allows more */
     HTTP_SMALL_BYTES = 16384,          /* a body up to this size always has room */
     HTTP_UPLOADS_BYTES_MAX = 64 << 20, /* the bodies of all requests */
     HTTP_IDLE_S = 5                    /* an idle connection is closed after this time */
@@ -78,6 +83,10 @@ void http_reply(struct http_request *request, const struct http_answer *answer);
 /* Any thread. If both requests read the same with the same login, `other` will share the reply to `request`,
  * and the result is true. */
 bool http_join(struct http_request *request, struct http_request *other);
+/* For a guard. challenge: a lasting HTTP_CHALLENGE for a 401; NULL: none, so that no browser asks for a login. */
+void http_set_challenge(struct http_request *request, const char *challenge);
+void http_allow_upload(struct http_request *request, size_t bytes);
+bool http_host_is_listed(const struct http_request *request);
 /* Any thread. Serve the request. */
 void http_admit(struct http_request *request);
 const char *http_path(const struct http_request *request);
@@ -99,6 +108,7 @@ bool http_abandoned(const struct http_request *request);
 /* "host:port" of the client. */
 void http_peer(const struct http_request *request, char *out, size_t size);
 /* NULL: missing. */
+const char *http_header(const struct http_request *request, const char *name);
 const char *http_argument(const struct http_request *request, const char *name);
 /* Readable when http_turn has something to do. */
 int http_fd(const struct http *h);

@@ -179,17 +179,12 @@ static bool on_open_page(void *ctx, const char *path, struct http_answer *out) {
 static bool on_page(void *ctx, struct http_request *request, struct http_answer *out) {
     const char *path = http_path(request);
     struct admin *a = ctx;
-    const struct page_file *file = page_find(path); /* of the dashboard */
     if (strcmp(path, "/metrics") == 0) {
         metrics_page(a, request, out);
     } else if (strcmp(path, API_PREFIX "node") == 0) {
         node_page(a, out);
-    } else if (file) {
-        out->type = file->type;
-        out->etag = file->etag;
-        text_add_bytes(&out->body, file->data, file->size);
     } else {
-        return false;
+        return page_answer(path, out);
     }
     return true;
 }

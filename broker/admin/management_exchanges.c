@@ -269,11 +269,9 @@ bool binding_post(struct inquiry *q) {
         !binding_find_hash(&q->by, &x))
         return false;
     char *properties = properties_key(x.key, x.hash);
-    text_add(location, "/api");
-    for (size_t i = 0; i <= q->path.count; i++) {
-        text_add(location, "/");
-        text_add_escaped(location, i < q->path.count ? q->path.parts[i] : properties);
-    }
+    text_add_escaped(location, q->path.parts[q->path.count - 1]);
+    text_add(location, "/");
+    text_add_escaped(location, properties);
     free(properties);
     q->answer.status = 201;
     return true;

@@ -1,4 +1,4 @@
-page = ['index.html', 'style.css', 'icon.svg',
+page = ['index.html', 'logout.html', 'style.css', 'icon.svg',
   'action.js', 'connections.js', 'exchanges.js', 'table.js',
   'main.js', 'chart.js', 'feed.js', 'format.js', 'health.js', 'html.js', 'mailbox.js', 'messages.js', 'overview.js',
   'place.js', 'section.js', 'timeline.js',
@@ -11,14 +11,15 @@ endforeach
 page_files = custom_target('page_files', output: 'page_files.c', capture: true, input: page_inputs,
   command: [find_program('compile-page'), meson.current_source_dir() / 'page', '@INPUT@'])
 
-admin_dependencies = [wire, config, front, supervisor, client_json, dep_microhttpd, dep_gnutls, dep_threads, dep_xxhash]
+admin_dependencies = [wire, config, front, supervisor, client_json, dep_microhttpd, dep_gnutls, dep_threads, dep_xxhash,
+  dep_sodium]
 admin = declare_dependency(
   link_with: [
     static_library('admin', 'actions.c', 'api.c', 'call.c', 'errors.c', 'history.c', 'http.c', 'http_tls.c', 'lists.c',
       'mailbox_history.c', 'mailbox_metrics.c', 'main.c', 'messages.c', 'metrics.c', 'page.c', 'processes.c', page_files,
       'management.c', 'management_cluster.c', 'management_exchanges.c', 'management_list.c', 'management_queues.c',
-      'management_vhosts.c', 'rates.c', 'vhost_metrics.c', 'http_door.c', 'http_room.c', 'lane.c', 'list_budget.c',
-      'collector.c', 'router.c', 'workers.c',
+      'management_vhosts.c', 'rates.c', 'vhost_metrics.c', 'http_door.c', 'http_head.c', 'http_room.c', 'lane.c', 'list_budget.c',
+      'collector.c', 'own_rights.c', 'router.c', 'workers.c',
       include_directories: root, dependencies: admin_dependencies),
     libmailroom_proxy],
   include_directories: root, dependencies: [admin_dependencies, dep_nng, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_gnutls])

@@ -9,3 +9,13 @@ const struct page_file *page_find(const char *path) {
             return f;
     return NULL;
 }
+
+bool page_answer(const char *path, struct http_answer *out) {
+    const struct page_file *file = page_find(path);
+    if (!file)
+        return false;
+    out->type = file->type;
+    out->etag = file->etag;
+    text_add_bytes(&out->body, file->data, file->size);
+    return true;
+}

@@ -5,6 +5,8 @@
 
 #include <stddef.h>
 
+#include "admin/http.h"
+
 struct page_file {
     const char *path; /* "/" is page/index.html, "/main.js" is page/main.js */
     const char *type; /* "text/html; charset=utf-8" */
@@ -18,5 +20,7 @@ extern const struct page_file page_files[];
 
 /* NULL: there is no such file. */
 const struct page_file *page_find(const char *path);
+/* False: there is no such file. */
+bool page_answer(const char *path, struct http_answer *out);
 
 #endif

@@ -9,14 +9,23 @@
 
 #include "admin/api.h"
 #include "admin/errors.h"
+#include "admin/page.h"
 #include "base/log.h"
+#include "config/address.h"
+#include "model/users.h"
 
-enum { PEER_BYTES = CONFIG_HOST_BYTES_MAX + 9 };
+/* A browser forgets a login only for another one that is not challenged. This one, with an empty password, opens one page. */
+#define LOGOUT_USER "logged-out"
+#define LOGOUT_PATH "/logout.html"
+
+enum { PEER_BYTES = CONFIG_HOST_BYTES_MAX + 9, DEFINITIONS_BYTES_MAX = 16 * MIB, PUBLISH_BYTES_MAX = 2 * MIB };
 
 static struct logins *logins;
 static mr_client *own_client;
+static bool start_page_is_open;
 
-void router_start(struct logins *all, mr_client *own) {
+void router_start(struct logins *all, mr_client *own, bool open_start_page) {
+    start_page_is_open = open_start_page;
     logins = all;
     own_client = own;
 }
@@ -91,15 +100,20 @@ static bool may_request(mr_client *client, struct http_request *request, mr_erro
     return false;
 }
 
+/* Under an unlisted name, the sender may be any web site's page in a browser on this machine. */
+static bool is_remote(const struct http_request *request) {
+    char peer[PEER_BYTES];
+    http_peer(request, peer, sizeof peer);
+    return !http_host_is_listed(request) || !address_is_local(peer);
+}
+
 /* The rights are checked each time, because they may change while a request waits for a worker. */
 bool caller_begin(struct caller *c, struct http_request *request, struct http_answer *refusal) {
-    char peer[PEER_BYTES];
     mr_error error = {0};
     *c = (struct caller){own_client};
     if (!logins)
         return true;
-    http_peer(request, peer, sizeof peer);
-    c->client = logins_acquire(logins, http_user(request), http_password(request), peer, &error);
+    c->client = logins_acquire(logins, http_user(request), http_password(request), is_remote(request), &error);
     if (!c->client || !may_request(c->client, request, &error)) {
         caller_end(c);
         *refusal = refusal_of(request, &error);
@@ -116,21 +130,72 @@ void caller_end(struct caller *c) {
         logins_release(logins, c->client);
 }
 
+/* ---- admission ---- */
+
+static const mr_error unlisted = {
+    .code = MR_ELOGIN,
+    .advice = MR_FATAL,
+    .text = "login required. As guest or a local user, " HTTP_HOST_ADVICE};
+
+static bool is_of_dashboard(const struct http_request *request) {
+    return http_header(request, "X-Mailroom-Dashboard");
+}
+
+static void allow_upload(struct http_request *request, mr_client *client) {
+    struct management_path path;
+    if (!http_posted(request) || !management_path_parse(http_target(request), &path))
+        return;
+    if (strcmp(path.parts[0], "definitions") == 0 && access_allows(client, MAY_ADMINISTER, ""))
+        http_allow_upload(request, DEFINITIONS_BYTES_MAX);
+    else if (router_matches("exchanges/V/N/publish", &path))
+        http_allow_upload(request, PUBLISH_BYTES_MAX);
+}
+
 static void on_login(void *request, const mr_error *error) {
     struct caller caller;
-    struct http_answer refusal;
-    if (error) {
-        refusal = refusal_of(request, error);
-    } else if (caller_begin(&caller, request, &refusal)) {
+    struct http_answer refusal = {0};
+    if (!error && is_of_dashboard(request)) /* from here on, 401 means a missing right */
+        http_set_challenge(request, NULL);
+    if (!error && caller_begin(&caller, request, &refusal)) {
+        allow_upload(request, caller.client);
         caller_end(&caller);
         http_admit(request);
         return;
     }
+    if (error && http_host_is_listed(request))
+        refusal = refusal_of(request, error);
+    else if (error && (error->code == MR_ELOGIN || error->code == MR_EDENIED))
+        refusal = refusal_of(request, &unlisted);
+    else if (error) /* the login may be valid */
+        http_busy(&refusal);
     http_reply(request, &refusal);
 }
 
+static bool user_is(const struct http_request *request, const char *name) {
+    return http_user(request) && strcmp(http_user(request), name) == 0;
+}
+
 void router_admit(void *ctx, struct http_request *request) {
+    const char *path = http_path(request);
+    bool listed = http_host_is_listed(request), logs_out = strcmp(path, LOGOUT_PATH) == 0;
+    bool logged_out = user_is(request, LOGOUT_USER) && !http_password(request)[0];
+    bool is_open = logs_out ? logged_out : start_page_is_open && listed && !http_user(request) && strcmp(path, "/") == 0;
+    if (is_open) {
+        struct http_answer page = {.status = listed ? 200 : 401};
+        http_set_challenge(request, NULL);
+        page_answer(path, &page);
+        page.etag = NULL;
+        http_reply(request, &page);
+        return;
+    }
+    /* Some tools send their login only to RabbitMQ's realm. A browser would keep a login for each realm. */
+    bool of_browser = is_of_dashboard(request) || http_header(request, "Upgrade-Insecure-Requests");
+    if (router_is_management(request) && !of_browser)
+        http_set_challenge(request, HTTP_CHALLENGE("RabbitMQ Management"));
+    bool well_known = user_is(request, "guest") || user_is(request, USER_ANONYMOUS);
+    bool counts = !logs_out && !logged_out && (listed || !well_known);
     char peer[PEER_BYTES];
     http_peer(request, peer, sizeof peer);
-    logins_check(logins, http_user(request), http_password(request), peer, on_login, request);
+    logins_check(logins, counts ? http_user(request) : NULL, http_password(request), peer, is_remote(request),
+                 on_login, request);
 }

@@ -24,7 +24,7 @@ bool router_matches(const char *pattern, const struct management_path *path);
 bool router_is_management(const struct http_request *request);
 
 /* Once, before any request. logins NULL: nobody has to log in, and all use the node's own client. */
-void router_start(struct logins *logins, mr_client *own);
+void router_start(struct logins *logins, mr_client *own, bool open_start_page);
 /* An http_guard. */
 void router_admit(void *ctx, struct http_request *request);
 

@@ -279,7 +279,7 @@ static void on_checked(struct loop_event *event) {
     struct login *l = (struct login *)event;
     struct connection *c = l->connection;
     if (!c->closing && l->error.code == MR_OK) {
-        c->client = logins_acquire(c->server->logins, l->user, l->secret, c->stream.peer, &l->error);
+        c->client = logins_acquire(c->server->logins, l->user, l->secret, !address_is_local(c->stream.peer), &l->error);
         c->own_client = c->client;
         if (c->client)
             clients_use(c->server, c->client);
@@ -327,7 +327,7 @@ void connection_login(struct connection *c, const char *user, const char *secret
     c->checked = true;
     if (c->timer.fire == on_login_late) /* the check has its own deadline */
         loop_timer_stop(s->loop, &c->timer);
-    logins_check(s->logins, user, secret, c->stream.peer, post_checked, l);
+    logins_check(s->logins, user, secret, c->stream.peer, !address_is_local(c->stream.peer), post_checked, l);
 }
 
 bool connection_login_sasl(struct connection *c, const char *mechanism, const char *response, size_t size,

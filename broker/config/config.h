@@ -27,6 +27,7 @@
  *   processes.amqp  auto, 1 .. 8            auto (0 here; see node_amqp_processes)
  *   amqp.strict_declarations  true, false   false; true: refuse a declaration that would have no effect
  *   amqp.publish_timeout      duration      0s: a held publish waits without a limit
+ *   open_start_page           true, false   false; true: "/" of the admin port needs no login
  *   amqp.exact_answers        true, false   false; true: RabbitMQ's answer where release 0.3 gave another
  *   amqp.rabbitmq_version  like 4.2.0       none ("" here): the version that is reported to clients
  *   cluster.name    name                    mailroom
@@ -115,7 +116,7 @@ struct config {
     unsigned shards;         /* 0: auto; never 0 in a child process */
     unsigned gateways;       /* 0: auto. A child gets the actual number */
     unsigned amqp_processes; /* 0: auto */
-    bool strict_declarations, exact_answers;
+    bool strict_declarations, exact_answers, open_start_page;
     usec_t publish_timeout; /* 0: none */
     char rabbitmq_version[32]; /* "" = report our own */
     uint64_t descriptors_max;  /* no key: the limit of a child process; 0 elsewhere */

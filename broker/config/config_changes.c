@@ -36,6 +36,7 @@ static const struct use uses[] = {
     USE(advertise_client, CONFIG_CONTROLLER | CONFIG_ADMIN),
     USE(advertise_cluster, CONFIG_CONTROLLER | CONFIG_ADMIN),
     USE(advertise_admin, CONFIG_CONTROLLER | CONFIG_ADMIN),
+    USE(open_start_page, CONFIG_ADMIN),
     USE(admin_names, CONFIG_ADMIN),
     USE(admin_names_count, CONFIG_ADMIN),
     USE(initial_count, CONFIG_CONTROLLER),

@@ -16,7 +16,7 @@ struct access access_of(mr_client *client) {
     return a;
 }
 
-static enum user_answer ask(mr_client *client, enum user_action action, struct user_object object) {
+enum user_answer access_on(mr_client *client, enum user_action action, struct user_object object) {
     bool logs_in;
     const struct user *u = proxy_user_lock(client, &logs_in);
     enum user_answer answer = user_allows(u || logs_in ? u : user_unrestricted, action, object);
@@ -25,14 +25,22 @@ static enum user_answer ask(mr_client *client, enum user_action action, struct u
 }
 
 bool access_allows(mr_client *client, enum user_action action, const char *prefix) {
-    return ask(client, action, (struct user_object){OBJECT_HOST, prefix}) == ANSWER_YES;
+    return access_on(client, action, (struct user_object){OBJECT_HOST, prefix}) == ANSWER_YES;
 }
 
 bool access_sees(mr_client *client, const char *mailbox) {
-    return ask(client, MAY_SEE, (struct user_object){OBJECT_MAILBOX, mailbox}) == ANSWER_YES;
+    return access_on(client, MAY_SEE, (struct user_object){OBJECT_MAILBOX, mailbox}) == ANSWER_YES;
 }
 
 enum user_answer access_on_name(mr_client *client, enum user_action action, const char *prefix,
                                 const char *declared_name) {
-    return ask(client, action, (struct user_object){OBJECT_DECLARED, prefix, declared_name});
+    return access_on(client, action, (struct user_object){OBJECT_DECLARED, prefix, declared_name});
+}
+
+bool access_may_create(mr_client *client, const char *prefix) {
+    bool logs_in;
+    const struct user *u = proxy_user_lock(client, &logs_in);
+    bool may = u ? user_may_create(u, prefix) : !logs_in;
+    proxy_user_unlock(client);
+    return may;
 }

@@ -321,10 +321,10 @@ static void *run_checks(void *first) {
 }
 
 /* With the lock. Joins a check of this user, or starts or queues one; NULL: there are too many. */
-static struct check *find_check(struct logins *l, const char *user, const char *secret, const char *peer) {
+static struct check *find_check(struct logins *l, const char *user, const char *secret, const char *peer,
+                                bool remote) {
     unsigned running = 0, queued = 0;
     uint64_t network = address_network(peer);
-    bool remote = !address_is_local(peer);
     struct check *c;
     pthread_t thread;
     uint64_t user_hash = hash_of(l, user), login_hash = user_hash + hash_of(l, secret);
@@ -395,7 +395,7 @@ static void release_left(struct logins *l) {
     }
 }
 
-void logins_check(struct logins *l, const char *user, const char *secret, const char *peer,
+void logins_check(struct logins *l, const char *user, const char *secret, const char *peer, bool remote,
                   logins_checked checked, void *ctx) {
     static const mr_error none = {.code = MR_ELOGIN,
                                   .text = "login required: the name and the password or secret of a user"};
@@ -409,13 +409,13 @@ void logins_check(struct logins *l, const char *user, const char *secret, const 
     }
     release_left(l);
     pthread_mutex_lock(&l->lock);
-    struct login *known = find(l, user, secret, !address_is_local(peer));
+    struct login *known = find(l, user, secret, remote);
     bool usable = known && known->until_ms && !proxy_is_expelled(known->client);
     int state = usable ? mr_client_wait(known->client, 0, NULL) : MR_ELOGIN;
     if (state == MR_OK) /* the gateway closes the connection of a login that has become invalid */
         known->until_ms = now_ms() + LOGINS_KEPT_MS;
     bool good = state != MR_ELOGIN && known->until_ms > now_ms();
-    struct check *c = good ? NULL : find_check(l, user, secret, peer);
+    struct check *c = good ? NULL : find_check(l, user, secret, peer, remote);
     if (c) {
         struct waiting *w = xcalloc(1, sizeof *w);
         *w = (struct waiting){.checked = checked, .ctx = ctx};
@@ -430,10 +430,9 @@ void logins_check(struct logins *l, const char *user, const char *secret, const 
 
 /* ---- connections ---- */
 
-mr_client *logins_acquire(struct logins *l, const char *user, const char *secret, const char *peer,
-                          mr_error *error) {
+mr_client *logins_acquire(struct logins *l, const char *user, const char *secret, bool remote, mr_error *error) {
     pthread_mutex_lock(&l->lock);
-    struct login *login = find(l, user, secret, !address_is_local(peer));
+    struct login *login = find(l, user, secret, remote);
     if (login)
         login->uses++;
     else

@@ -51,13 +51,13 @@ void logins_trust(struct logins *l, const char *authorities);
 /* Called exactly once, on any thread, also before logins_check returns. error NULL: admitted. MR_ELOGIN and
  * MR_EDENIED refuse the user; after any other error, the same login may succeed later. */
 typedef void (*logins_checked)(void *ctx, const mr_error *error);
-/* user, secret (or password): NULL if the client sent none. peer: its "host:port". */
-void logins_check(struct logins *l, const char *user, const char *secret, const char *peer,
+/* user, secret (or password): NULL if the client sent none. peer: its "host:port". remote: users who are
+ * limited to loopback addresses are refused. */
+void logins_check(struct logins *l, const char *user, const char *secret, const char *peer, bool remote,
                   logins_checked checked, void *ctx);
 
 /* Any thread: the connection of an admitted user. NULL: it is closed, see *error. */
-mr_client *logins_acquire(struct logins *l, const char *user, const char *secret, const char *peer,
-                          mr_error *error);
+mr_client *logins_acquire(struct logins *l, const char *user, const char *secret, bool remote, mr_error *error);
 void logins_release(struct logins *l, mr_client *client);
 /* Call this regularly: closes old connections, and those of deleted users. */
 void logins_sweep(struct logins *l);

@@ -53,9 +53,9 @@ static bool pattern_reaches(const char *pattern, const char *prefix) {
     return (head > size || pattern[head]) && strncmp(pattern, prefix, head < size ? head : size) == 0;
 }
 
-bool permission_rules_reach(const struct user *u, const char *prefix) {
+bool permission_rules_reach(const struct user *u, unsigned rights, const char *prefix) {
     for (uint32_t i = 0; i < u->rules_count; i++)
-        if (pattern_reaches(u->rules[i].pattern, prefix))
+        if (u->rules[i].rights & rights && pattern_reaches(u->rules[i].pattern, prefix))
             return true;
     return false;
 }

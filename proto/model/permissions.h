@@ -20,7 +20,7 @@ const struct user_permission *permission_find(const struct user *u, const char *
 enum expression_result permission_match(const struct user_permission *p, unsigned permits,
                                         const char *declared);
 bool permission_is_for_all(const char *expression);
-/* True: one of its rules can match a name in the virtual host with this prefix. */
-bool permission_rules_reach(const struct user *u, const char *prefix);
+/* True: a rule with one of these rights can match a name in the virtual host with this prefix. */
+bool permission_rules_reach(const struct user *u, unsigned rights, const char *prefix);
 
 #endif

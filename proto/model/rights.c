@@ -81,7 +81,7 @@ static bool by_rule(const struct user *u, enum user_action action, struct user_o
     if (o.kind == OBJECT_DECLARED && has_only_rules)
         return true;
     if (o.kind == OBJECT_DECLARED || o.kind == OBJECT_HOST)
-        return permission_rules_reach(u, o.stored);
+        return permission_rules_reach(u, RIGHTS_ALL, o.stored);
     /* Release 0.1 asked for no right on the exchange. The bindings of its users go on working. */
     if (action == MAY_BIND_FROM && u->before_jobs && exchange_is_built_in(o.stored) &&
         !route_prefix_size(o.stored))
@@ -147,6 +147,13 @@ enum user_answer user_allows(const struct user *u, enum user_action action, stru
         return action == MAY_RESOLVE ? user_allows(u, MAY_SEE, object) : answer;
     bool only_own = object.kind == OBJECT_MAILBOX && !a->on_foreign;
     return only_own && route_name_is_foreign(object.stored, u->name) ? ANSWER_FOREIGN : ANSWER_YES;
+}
+
+bool user_may_create(const struct user *u, const char *prefix) {
+    const struct user_permission *p = permission_find(u, prefix);
+    const char *configure = p ? p->expressions[__builtin_ctz(PERMIT_CONFIGURE)] : "";
+    return roles_of(u) & actions[MAY_MANAGE].roles || permission_rules_reach(u, RIGHT_MANAGE, prefix) ||
+           (configure[0] && strcmp(configure, "^$") != 0);
 }
 
 const char *user_action_text(const struct user *u, enum user_action action, enum object_kind kind) {

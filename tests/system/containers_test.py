@@ -212,7 +212,7 @@ class InPlaceOfRabbitMQ(Engine):
         login = 'admin:' + self.PASSWORD
         self.assertEqual([self.status('/', 'rabbitmq', login), self.status('/metrics', 'mq.shop.svc', login),
                           self.status('/metrics', 'rabbitmq'), self.status('/', 'other.example', login)],
-                         [200, 200, 401, 421])
+                         [200, 200, 401, 200])
         self.execute('mq', 'mailroom mailbox create old')
         self.assertEqual(self.status('/api/v1/mailboxes/old/purge', 'mq', login, '--json', '{}'), 200)
         self.assertEqual([port for port in (5671, 7400, 7410, 7411, 7480) if self.is_open(port)], [])

@@ -185,7 +185,7 @@ class Management(harness.Case):
 
     def test_guards_and_bad_input(self):
         for status, body, headers in ((401, {}, dict(Authorization='')), (403, {}, dict(Origin='https://other.test')),
-                                      (403, None, dict(Sec_Fetch_Site='same-site')), (421, {}, dict(Host='other.test')),
+                                      (403, None, dict(Sec_Fetch_Site='same-site')),
                                       (415, {}, dict(Content_Type='text/plain')), (413, {'a': 'x' * 300000}, {}),
                                       (400, b'{', {}), (400, [], {}), (400, {'durable': 1}, {}),
                                       (400, {'arguments': 1}, {}), (400, {'arguments': {'x-expires': 'soon'}}, {})):

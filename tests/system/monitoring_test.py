@@ -17,8 +17,7 @@ def documented(heading):
 
 
 class Monitoring(harness.Case):
-    shared = dict(count=3, tls=True,
-                  config=lambda node: {'advertise': {'admin': [f'first.test:{node.admin_port}', 'second.test']}})
+    shared = dict(count=3, tls=True)
 
     def post(self, action, body, user=None, **headers):
         headers = {'Content-Type': 'application/json', **{k.replace('_', '-'): v for k, v in headers.items()}}
@@ -53,10 +52,6 @@ class Monitoring(harness.Case):
     def test_certificate_expiry_is_in_seconds(self):
         left = self.cluster['n1'].metric('mailroom_certificate_expires_seconds', role='gateway')
         self.assertAlmostEqual(left, 365 * 86400, delta=86400)
-
-    def test_admin_port_has_several_names(self):
-        self.assertEqual([self.cluster['n1'].http('/metrics', headers={'Host': f'{name}.test'})[0]
-                          for name in ('first', 'second', 'third')], [200, 200, 421])
 
     def test_changes_need_the_right_and_our_page(self):
         self.cluster.cli('mailbox create', self.name)

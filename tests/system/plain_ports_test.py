@@ -17,7 +17,7 @@ PROCESSES = 2
 
 def with_plain_ports(node):
     node.amqp_plain_port, node.admin_plain_port = node.cluster.free_ports()[:2]
-    return {'processes': {'amqp': PROCESSES}, 'advertise': {'admin': [f'127.0.0.1:{node.admin_port}', '*.mq.example']},
+    return {'processes': {'amqp': PROCESSES},
             'listen': {'amqp_plain': f'127.0.0.1:{node.amqp_plain_port}',
                        'admin_plain': f'127.0.0.1:{node.admin_plain_port}'}}
 
@@ -79,9 +79,8 @@ class PlainPorts(harness.Case):
 
         for path in '/', '/metrics', '/api/v1/node':
             self.assertEqual([status(node, path), status(node, path, admin),
-                              status(node, path, admin, Host='a.MQ.example'),
                               status(node, path, admin, Host='a.b.mq.example'),
-                              status(node, path, admin, Origin='http://other.example')], [401, 200, 200, 421, 403])
+                              status(node, path, admin, Origin='http://other.example')], [401, 200, 200, 403])
         self.assertEqual(status(node, '/healthz'), 200)
 
     def test_upgrade_crash_and_reloads(self):

@@ -57,8 +57,8 @@ Test(permissions, rules_reach_virtual_hosts) {
         struct user_rule rule = {RIGHT_PUBLISH};
         const struct user u = {.rules = &rule, .rules_count = 1};
         name_copy(rule.pattern, cases[i].pattern);
-        cr_expect_eq(permission_rules_reach(&u, ""), cases[i].usual, "%s", rule.pattern);
-        cr_expect_eq(permission_rules_reach(&u, "vh.shop."), cases[i].shop, "%s", rule.pattern);
+        cr_expect_eq(permission_rules_reach(&u, RIGHTS_ALL, ""), cases[i].usual, "%s", rule.pattern);
+        cr_expect_eq(permission_rules_reach(&u, RIGHTS_ALL, "vh.shop."), cases[i].shop, "%s", rule.pattern);
     }
 }
 
