@@ -441,12 +441,12 @@ static const struct key root_keys[] = {{"node", read_name, FIELD(node), SECTION_
                                        {"limits", .keys = limits_keys, .section = SECTION_LIMITS},
                                        {"tls", .keys = tls_keys, .section = SECTION_TLS},
                                        {"sandbox", read_bool, FIELD(sandbox)},
-                                       {"open_start_page", read_bool, FIELD(open_start_page)},
                                        {"insecure", read_bool, FIELD(insecure), SECTION_INSECURE},
                                        {"log", .keys = log_keys, .shape = SHAPE_SHORT},
                                        {"zone", read_zone, FIELD(zone)},
                                        {"processes", .keys = processes_keys},
                                        {"amqp", .keys = amqp_keys},
+                                       {"open_start_page", read_bool, FIELD(open_start_page)},
                                        {0}};
 
 static void config_defaults(struct config *out) {
