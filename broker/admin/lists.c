@@ -6,6 +6,7 @@
 
 #include "admin/api.h"
 #include "admin/list_budget.h"
+#include "admin/own_rights.h"
 #include "base/xalloc.h"
 #include "client/json/declared.h"
 #include "client/json/json.h"
@@ -79,6 +80,8 @@ struct selection {
     const char *mailbox, *search; /* NULL: any */
     size_t limit, total;          /* rows */
     struct declared_names names;
+    const char *exchange; /* NULL: any */
+    bool without_bindings;
 };
 
 static bool exchange_contains(const char *stored, const char *search) {
@@ -96,20 +99,23 @@ static bool binding_contains(struct selection *s, const mr_binding *b) {
 
 /* A copy with the selected bindings, in one allocation; NULL: it has no row within the limit. */
 static mr_exchange *select_rows(struct selection *s, const mr_exchange *x) {
+    if (s->exchange && strcmp(x->name, s->exchange) != 0)
+        return NULL;
+    size_t count = s->without_bindings ? 0 : x->bindings_count;
     bool found = !s->search || exchange_contains(x->name, s->search) ||
                  strcasestr(exchange_type_word(x->type), s->search);
-    mr_exchange *copy = xmalloc(sizeof *copy + x->bindings_count * sizeof(mr_binding *));
+    mr_exchange *copy = xmalloc(sizeof *copy + count * sizeof(mr_binding *));
     const mr_binding **bindings = (void *)(copy + 1);
     *copy = *x;
     copy->bindings = bindings;
     copy->bindings_count = 0;
-    for (size_t i = 0; i < x->bindings_count; i++) {
+    for (size_t i = 0; i < count; i++) {
         const mr_binding *b = x->bindings[i];
         if ((!s->mailbox || (!b->to_exchange && strcmp(b->mailbox, s->mailbox) == 0)) &&
             (found || binding_contains(s, b)) && s->total++ < s->limit)
             bindings[copy->bindings_count++] = b;
     }
-    if (copy->bindings_count || (found && !x->bindings_count && !s->mailbox && s->total++ < s->limit))
+    if (copy->bindings_count || (found && !count && !s->mailbox && s->total++ < s->limit))
         return copy;
     free(copy);
     return NULL;
@@ -120,8 +126,12 @@ json_t *lists_exchanges(const struct call *c, mr_error *error) {
                           call_count(c, "limit", UINT32_MAX, UINT32_MAX), .names = {c->client, API_CALL_MS}};
     struct host_filter host = {http_argument(c->request, "vhost")};
     const mr_exchange_list *list;
-    if (!s.limit)
-        return call_invalid(error, "limit", "a number above 0");
+    char exchange[NAME_BYTES_MAX + 1];
+    bool with_rights = http_argument(c->request, "rights") && c->identity[0];
+    s.exchange = call_exchange(c, exchange) ? exchange : NULL;
+    s.without_bindings = http_argument(c->request, "bare");
+    if (!s.limit || (with_rights && s.limit > API_MAILBOXES_MAX))
+        return call_invalid(error, "limit", with_rights ? "1 to 10000" : "a number above 0");
     if (mr_exchanges(c->client, 0, list_budget_ms(), &list, error) != MR_OK)
         return NULL;
     size_t count = list ? list->count : 0;
@@ -135,6 +145,12 @@ json_t *lists_exchanges(const struct call *c, mr_error *error) {
     json_t *json = http_argument(c->request, "limit") ? json_sprintf("{\"total\":%zu,%s", s.total, line + 1)
                                                       : json_string_nocheck(line);
     free(line);
+    if (with_rights) {
+        json_t *text = json;
+        json = json_loads(json_string_value(text), JSON_ALLOW_NUL, NULL);
+        own_rights_on_bindings(c->client, &kept, json_object_get(json, "exchanges"));
+        json_decref(text);
+    }
     while (kept.count)
         free(items[--kept.count]);
     free(items);

@@ -91,6 +91,8 @@ bool is_listed_queue(const char *mailbox, const char *declared_name);
 management_route queues_list, queue_get, queue_put, queue_remove, queue_empty;
 
 /* management_exchanges.c */
+/* "KEY", "KEY~HASH", or "~" for no key and no arguments. Free it. */
+char *properties_key(const char *key, const char *hash);
 bool exchanges_count(struct inquiry *q, const json_t *vhosts, size_t *count);
 management_route exchanges_list, exchange_get, exchange_put, exchange_remove;
 management_route bindings_list, bindings_of_queue, bindings_of_exchange, bindings_between;

@@ -140,8 +140,7 @@ bool exchange_remove(struct inquiry *q) {
 
 /* ---- descriptions of bindings ---- */
 
-/* "KEY", "KEY~HASH", or "~" for no key and no arguments. Free it. */
-static char *properties_key(const char *key, const char *hash) {
+char *properties_key(const char *key, const char *hash) {
     struct text text = {0};
     text_add_bytes(&text, "", 0);
     for (const char *at = key; *at; at++) /* RabbitMQ writes a space as "+" */

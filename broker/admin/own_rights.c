@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "admin/own_rights.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "admin/api.h"
@@ -29,8 +30,9 @@ json_t *own_rights(const struct call *c, mr_error *error) {
         [MAY_DRAIN] = "drain",     [MAY_FEED] = "bind_to",    [MAY_BIND_FROM] = "bind_from"};
     struct user_object object = {OBJECT_MAILBOX, http_argument(c->request, "mailbox"),
                                  http_argument(c->request, "queue")};
-    if (!object.stored)
-        object = (struct user_object){OBJECT_EXCHANGE, http_argument(c->request, "exchange")};
+    char exchange[NAME_BYTES_MAX + 1];
+    if (call_exchange(c, exchange))
+        object = (struct user_object){OBJECT_EXCHANGE, exchange};
     if (!object.stored)
         return hosts_to_create_in(c, error);
     if (!name_valid(object.stored) || (object.declared && strlen(object.declared) >= ROUTE_NAME_BYTES))
@@ -40,4 +42,29 @@ json_t *own_rights(const struct call *c, mr_error *error) {
         if (words[action])
             json_object_set_new(json, words[action], json_boolean(access_on(c->client, action, object) == ANSWER_YES));
     return json;
+}
+
+static bool may_unbind(mr_client *client, const mr_exchange *x, const mr_binding *b, const json_t *shown) {
+    struct user_object source = {OBJECT_EXCHANGE, x->name, x->declared.name};
+    struct user_object target = {b->to_exchange ? OBJECT_EXCHANGE : OBJECT_MAILBOX, b->mailbox,
+                                 json_string_value(json_object_get(shown, "target_declared_name"))};
+    return access_on(client, b->to_exchange ? MAY_DRAIN : MAY_BIND_FROM, source) == ANSWER_YES &&
+           access_on(client, MAY_FEED, target) == ANSWER_YES;
+}
+
+void own_rights_on_bindings(mr_client *client, const mr_exchange_list *list, json_t *exchanges) {
+    for (size_t i = 0; i < list->count; i++) {
+        const mr_exchange *x = list->exchanges[i];
+        const json_t *exchange = json_array_get(exchanges, i);
+        for (size_t k = 0; k < x->bindings_count; k++) {
+            const mr_binding *b = x->bindings[k];
+            json_t *shown = json_array_get(json_object_get(exchange, "bindings"), k);
+            char hash[BINDING_HASH_BYTES], *key = properties_key(b->key, binding_hash(b, hash));
+            /* the management API has no path for a binding between two virtual hosts */
+            bool has_path = json_equal(json_object_get(exchange, "vhost"), json_object_get(shown, "target_vhost"));
+            json_object_set_new(shown, "may_unbind", json_boolean(has_path && may_unbind(client, x, b, shown)));
+            json_object_set_new(shown, "properties_key", json_string(key));
+            free(key);
+        }
+    }
 }

@@ -6,5 +6,7 @@
 #include "admin/call.h"
 
 json_t *own_rights(const struct call *c, mr_error *error);
+/* Adds `may_unbind` and `properties_key` to each binding in `exchanges`, which is the JSON of the list. */
+void own_rights_on_bindings(mr_client *client, const mr_exchange_list *list, json_t *exchanges);
 
 #endif

@@ -3,34 +3,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { launch } from './browser.mjs';
 import { background, createUser, endCluster, eventually, mailroom, startCluster, startNode, step, killNode } from './nodes.mjs';
-
-const WAIT_MS = 30000;
-
-const complaints = [];
-let browser;
-
-async function open(url) {
-    const page = await browser.newPage({ reducedMotion: 'reduce', ignoreHTTPSErrors: true });
-    page.setDefaultTimeout(WAIT_MS);
-    page.on('pageerror', error => complaints.push(error.stack));
-    page.on('console', message => {
-        if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
-            complaints.push(message.text());
-    });
-    await page.goto(url);
-    return page;
-}
-
-const sentence = (page, text) => page.getByRole('status').filter({ hasText: text }).waitFor();
-const row = (page, mailbox) => page.locator('.mailboxes tbody tr').filter({ has: page.getByRole('link', { name: mailbox, exact: true }) });
-
-// The waiting messages of a mailbox, as the command line counts them.
-async function ready(mailbox) {
-    const { partitions } = JSON.parse(await mailroom('--json', 'mailbox', 'show', mailbox));
-    return partitions.flatMap(p => p.subscriptions).reduce((sum, s) => sum + s.ready, 0);
-}
+import { closeBrowser, complaints, open, photograph, press, ready, row, sentence, visit } from './pages.mjs';
 
 async function valuesMatchTheCommandLine(page) {
     await sentence(page, 'All 3 nodes are up. 1 mailbox needs attention.');
@@ -67,37 +41,6 @@ async function aMailboxIsExplained(page) {
     await page.locator('.counters').filter({ hasText: new RegExp(`Waiting\\s*${await ready('orders')}`) }).waitFor();
     await page.getByText('No consumer is connected.').waitFor();
     await page.getByRole('table', { name: 'Messages' }).getByRole('row').nth(3).waitFor();
-}
-
-const press = (page, name) => page.getByRole('button', { name, exact: true }).click();
-
-// In the page: the words of tables that run over two lines, except for those of users.
-function brokenWords() {
-    const broken = [], walker = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT), range = document.createRange();
-    for (let node; (node = walker.nextNode());)
-        for (const word of node.parentElement.closest('td, th')?.matches(':not(.name)') ? node.data.matchAll(/[\w.:]+/g) : []) {
-            range.setStart(node, word.index);
-            range.setEnd(node, word.index + word[0].length);
-            if (range.getClientRects().length > 1)
-                broken.push(word[0]);
-        }
-    return broken;
-}
-
-async function photograph(page, title) {
-    for (const [name, width, height, colorScheme] of [['phone', 390, 844, 'dark'], ['middle', 980, 800, 'dark'], ['wide', 1600, 1000, 'light']]) {
-        await page.setViewportSize({ width, height });
-        await page.emulateMedia({ colorScheme });
-        await page.screenshot({ path: `${title}-${name}.png`, fullPage: true });
-        const overflow = await page.evaluate(() => Math.max(...[document.documentElement, ...document.querySelectorAll('.values:has(table)')]
-            .map(box => box.scrollWidth - box.clientWidth)));
-        assert.ok(overflow <= 0, `${title} on a ${name} screen is ${overflow} px too wide`);
-        assert.deepEqual(await page.evaluate(brokenWords), [], `${title} on a ${name} screen: only names break`);
-    }
-    const misaligned = await page.locator('table.details').evaluateAll(tables => tables.flatMap(({ rows }) =>
-        [...rows[0].cells].filter((heading, i) => getComputedStyle(heading).textAlign !== getComputedStyle(rows[1].cells[i]).textAlign)
-            .map(heading => heading.textContent)));
-    assert.deepEqual(misaligned, [], 'headings are above their values');
 }
 
 async function aMailboxCanBeChanged(page) {
@@ -223,7 +166,6 @@ async function declaredNamesAreShownAndFound(page) {
 }
 
 const LONG = `${'a.very.long.name'.repeat(6)}.end`, LONG_STORED = `vh.shop.${LONG}`;
-const visit = (page, place) => page.evaluate(hash => { location.hash = hash; }, String(new URLSearchParams(place)));
 
 async function oneVirtualHostWithLongNames(page) {
     const shop = ['--vhost', 'shop'];
@@ -353,7 +295,6 @@ async function test() {
     await mailroom('mailbox', 'create', 'orders', '--partitions', '2', '--ttl', '1h30m');
     await mailroom('mailbox', 'create', 'emails');
     await mailroom('publish', 'orders', 'two coffees', 'one tea', 'one cake');
-    browser = await launch();
     const page = await open(url);
     for (const check of [valuesMatchTheCommandLine, textIsNeverMarkup, keyboardIsEnough, aMailboxIsExplained,
         aMailboxCanBeChanged, unverifiedOriginsAreListedFirst,
@@ -372,6 +313,6 @@ try {
     await test();
     passed = true;
 } finally {
-    await browser?.close();
+    await closeBrowser();
     await endCluster(passed);
 }

@@ -1,46 +1,36 @@
 // SPDX-License-Identifier: Apache-2.0
 // A form that changes something in the cluster, and shows the result beside its button.
-import { address } from './feed.js';
 import { Text } from './format.js';
 import { Component, html } from './html.js';
 
-const REPLY_MS_MAX = 120000;
-
-export async function post(path, input) {
-    const reply = await fetch(address(path), {
-        method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(input),
-        signal: AbortSignal.timeout(REPLY_MS_MAX),
-    }).catch(() => {
-        throw new Error('No reply: the change may or may not have been made.');
-    });
-    if (reply.headers.get('Content-Type') !== 'application/json')
-        throw new Error(await reply.text());
-    const value = await reply.json();
-    if (value.error)
-        throw new Error(`${value.error.text}${value.moved ? ` (after ${value.moved} were moved)` : ''}`);
-    return value;
-}
-
-// props: label, path; optional: question (asked first), input(fields of the form; may be async), done(reply) -> text
+// props: label, run(fields of the form) -> what to show; optional: question (asked first), title, onInput
 export class Action extends Component {
     submit = async event => {
         event.preventDefault();
-        const { path, question, input, done } = this.props;
+        const { question, run } = this.props;
         if (this.state.busy || (question && !window.confirm(question)))
             return;
-        this.setState({ busy: true, text: '' });
+        this.setState({ busy: true, result: '' });
         try {
-            const reply = await post(path, await input?.(Object.fromEntries(new FormData(event.target))) ?? {});
-            this.setState({ busy: false, failed: false, text: done?.(reply) });
+            this.setState({ busy: false, failed: false, result: await run(Object.fromEntries(new FormData(event.target))) });
         } catch (error) {
-            this.setState({ busy: false, failed: true, text: error.message });
+            this.setState({ busy: false, failed: true, result: error.message });
         }
         window.dispatchEvent(new Event('changed'));
     };
 
-    render({ label, children }, { busy, failed, text }) {
-        return html`<form class="action" onSubmit=${this.submit}>${children}
-            <p><button disabled=${busy}>${label}</button>
-                <span aria-live="polite" class=${failed ? 'failed' : 'done'}><${Text} text=${text ?? ''} /></span></p></form>`;
+    // A button that is really disabled would lose the keyboard's focus.
+    render({ label, title, onInput, children }, { busy, failed, result }) {
+        return html`<form class="action" aria-label=${title} onSubmit=${this.submit} onInput=${onInput}>${title && html`<h3>${title}</h3>`}${children}
+            <p><button aria-disabled=${Boolean(busy)}>${label}</button>
+                <span aria-live="polite" class=${failed ? 'failed' : 'done'}>${typeof result === 'string' && html`<${Text} text=${result} />`}</span></p></form>`;
+    }
+}
+
+// A form that is folded away until it is needed. Its fields exist only while it is open.
+export class Folded extends Component {
+    render({ label, children }, { open }) {
+        return html`<details class="folded" onToggle=${e => this.setState({ open: e.target.open })}>
+            <summary>${label}</summary>${open && html`<div class="actions">${children}</div>`}</details>`;
     }
 }

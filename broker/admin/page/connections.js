@@ -5,6 +5,7 @@ import { since } from './feed.js';
 import { count, Host, Name, printable } from './format.js';
 import { html } from './html.js';
 import { go } from './place.js';
+import { post } from './request.js';
 import { Search, Section } from './section.js';
 import { Found } from './table.js';
 
@@ -19,8 +20,8 @@ const columns = [
     ['Age', c => since(c.since), 'number'],
 ];
 
-const close = ['Action', c => !c.internal && html`<${Action} label="Close" path="api/v1/connections/close"
-    question=${`Close the connection of ${printable(c.name || c.address)}?`} input=${() => ({ id: c.id })} />`];
+const close = ['Action', c => !c.internal && html`<${Action} label="Close"
+    question=${`Close the connection of ${printable(c.name || c.address)}?`} run=${() => post('api/v1/connections/close', { id: c.id })} />`];
 
 const isShown = ({ own, vhost, search = '' }) => c => (own || !c.internal) && (!vhost || (c.vhost || '/') === vhost) &&
     [c.name, c.user, c.address, c.protocol, c.node, c.vhost, c.blocked, c.id].join(' ').toLowerCase().includes(search.toLowerCase());
@@ -30,8 +31,10 @@ const Choices = ({ place }) => html`
         onChange=${e => go({ ...place, own: e.target.checked ? 1 : undefined })} /> Show the nodes' own</label>
     <${Search} place=${place} what="connections" />`;
 
-export const Connections = ({ feeds: { connections: feed, user }, place }) => html`
+const Connections = ({ feeds: { connections: feed, user }, place }) => html`
     <${Section} title="Connections" feed=${feed} aside=${html`<${Choices} place=${place} />`} body=${() => html`
         ${!feed.value.complete && html`<p class="empty">A node does not reply: its connections are missing.</p>`}
         <${Found} caption="Connections" rows=${feed.value.connections.filter(isShown(place))} id=${c => c.id} search=${place.search}
             columns=${user.value?.admin ? [...columns, close] : columns} empty="No client is connected." />`} />`;
+
+export const connectionsPage = { feeds: () => ({ connections: ['api/v1/connections', 4000] }), Shown: Connections };

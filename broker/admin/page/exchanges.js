@@ -1,41 +1,99 @@
 // SPDX-License-Identifier: Apache-2.0
-// The exchanges, with one row for each binding, and the bindings of one mailbox.
-import { Host, Name } from './format.js';
+// The list of exchanges with their rates and bindings, and the page of one.
+import { Action, Folded } from './action.js';
+import { BindingTable, exchangeLink, exchangeName, exchangesPath, kind, NewBinding } from './bindings.js';
+import { since } from './feed.js';
+import { Check, Choice, Field, HostChoice, Lines, tableOf } from './fields.js';
+import { brief, list, Name, plural, queueText, rate } from './format.js';
 import { html } from './html.js';
-import { link, query } from './place.js';
-import { Search, Section } from './section.js';
-import { Found, Pairs, ROWS_MAX } from './table.js';
+import { leave, link, query } from './place.js';
+import { api, expectMissing, post, send } from './request.js';
+import { Search, Section, Subject } from './section.js';
+import { Found, Table } from './table.js';
 
-const kind = x => [x.type, x.auto_delete && 'auto-delete', x.internal && 'internal', x.delayed && 'delayed'].filter(Boolean).join(', ');
+const QUEUES_NAMED_MAX = 20;
 
-function matches(b) {
-    if (b.type !== 'headers')
-        return b.type === 'fanout' ? 'Every message' : html`<code><${Name} text=${b.key || '(empty key)'} /></code>`;
-    const pairs = Object.entries(b.headers).map(([name, value]) => [name, value ?? '(any value)']);
-    return html`${b.match === 'any' ? 'Any of' : 'All of'}<${Pairs} pairs=${pairs} />`;
+// Every virtual host has these, but the node lists only those that are in use.
+const builtIn = new Map([['amq.default', 'direct'], ['amq.direct', 'direct'], ['amq.fanout', 'fanout'], ['amq.headers', 'headers'],
+    ['amq.match', 'headers'], ['amq.topic', 'topic']]);
+
+const unroutable = x => x.unroutable > 0 && html`<span class=${`state ${x.unroutable_per_s ? 'warn' : ''}`}>${brief(x.unroutable)}</span>
+    ${' '}<code><${Name} text=${x.unroutable_key || '(empty key)'} /></code> <span class="quiet">${since(x.unroutable_at)} ago</span>`;
+
+const columns = [['Exchange', exchangeLink, 'name'], ['Type', kind], ['In /s', x => rate(x.published_per_s), 'number'],
+    ['Out /s', x => rate(x.routed_per_s), 'number'], ['Unroutable /s', x => rate(x.unroutable_per_s), 'number'],
+    ['Unroutable, with a recent key', unroutable, 'name']];
+
+async function create({ vhost, name, type, internal, args }) {
+    await expectMissing(api`exchanges/${vhost}/${name}`);
+    await send('PUT', api`exchanges/${vhost}/${name}`, { type, durable: true, internal: Boolean(internal), arguments: tableOf(args) });
+    return 'Created.';
 }
 
-function target(b) {
-    const name = html`<${Name} text=${b.target_declared_name || b.target} />`;
-    return html`${b.to_exchange ? html`Exchange ${name}` : html`<a href=${link({ mailbox: b.target })}>${name}</a>`}${
-        b.target_vhost !== b.vhost && html` <span class="quiet">in <${Name} text=${b.target_vhost} /></span>`}`;
+const NewExchange = ({ hosts, place }) => hosts?.length > 0 && html`<${Folded} label="New exchange"><${Action} label="Create" run=${create}>
+    <${Field} label="Name" name="name" required />
+    <${HostChoice} hosts=${hosts} place=${place} />
+    <${Choice} label="Type" name="type" options=${['direct', 'topic', 'fanout', 'headers']} />
+    <${Lines} label="Arguments" name="args" example="alternate-exchange=NAME" />
+    <${Check} label="Internal: only other exchanges publish to it" name="internal" />
+<//><//>`;
+
+const BuiltIn = ({ vhost }) => vhost && html`<p class="more quiet"><span>Built into <${Name} text=${vhost} />:</span>${[...builtIn.keys()].map(name => html`
+    <a href=${link({ exchange: name, in: vhost })}>${name}</a>`)}</p>`;
+
+export const exchangesPage = {
+    feeds: ({ vhost, search }) => ({ exchanges: [exchangesPath({ vhost, search, bare: 1 }), 4000, true],
+        allBindings: [exchangesPath({ vhost, search }), 15000, true] }),
+    Shown: ({ feeds: { exchanges: feed, allBindings, creates, vhosts }, place }) => html`
+        <${Section} title="Exchanges" feed=${feed} aside=${html`<${Search} place=${place} what="exchanges" />`} body=${() => html`
+            <${NewExchange} hosts=${creates.value?.creates_in} place=${place} />
+            <${Found} caption="Exchanges" columns=${columns} rows=${feed.value.exchanges} id=${x => x.name} search=${place.search}
+                total=${feed.value.total} empty="There is no exchange yet." />
+            <${BuiltIn} vhost=${place.vhost ?? vhosts.value?.vhosts[0]} />`} />
+        <${Section} title="Bindings" feed=${allBindings} body=${() => html`<${BindingTable} feed=${allBindings} empty="There is no binding." />`} />`,
+};
+
+// ---- one exchange ----
+
+async function publish(path, { key, body, headers, properties }) {
+    const { routed, queues, hidden } = await post(`${path}/publish?trace=true`, { routing_key: key, payload: body, payload_encoding: 'string',
+        properties: { delivery_mode: 2, ...tableOf(properties), headers: tableOf(headers) } });
+    if (!routed)
+        throw new Error('No binding matches: the message went nowhere.');
+    const named = queues.slice(0, QUEUES_NAMED_MAX), others = queues.length - named.length + hidden;
+    return `The message went to ${list([...named, ...others ? [plural(others, named.length ? 'other queue' : 'queue')] : []])}.`;
 }
 
-const exchange = x => html`<${Name} text=${x.declared_name || x.name} /><${Host} vhost=${x.vhost} />${
-    x.alternate && html`<span class="quiet">, alternate <${Name} text=${x.alternate_declared_name || x.alternate} /></span>`}`;
+function Actions({ x, may, feed }) {
+    const name = exchangeName(x), path = api`exchanges/${x.vhost}/${name}`;
+    const publishes = may.publish && !x.internal, deletes = may.manage && !builtIn.has(name);
+    return (publishes || deletes) && html`<${Section} title="Actions" feed=${feed} body=${() => html`<div class="actions">
+        ${publishes && html`<${Action} label="Publish" run=${fields => publish(path, fields)}>
+            <${Field} label="Routing key" name="key" />
+            <label>Body<textarea name="body" rows="2" /></label>
+            <${Lines} label="Headers" name="headers" />
+            <${Lines} label="Properties" name="properties" example="content_type=text/plain" />
+        <//>`}
+        ${deletes && html`<${Action} label="Delete" run=${() => send('DELETE', path).then(() => leave({ page: 'exchanges' }))}
+            question=${`Delete the exchange ${queueText(name, { vhost: x.vhost })} with ${plural(x.bindings.length && feed.value.total, 'binding')}?`}>
+            <p>Delete the exchange and its bindings. Queues keep their messages.</p><//>`}
+    </div>`} />`;
+}
 
-const columns = [['Exchange', exchange, 'name'], ['Type', kind], ['Matches', b => b.target && matches(b), 'name'],
-    ['Goes to', b => (b.target ? target(b) : 'No binding'), 'name']];
-
-const rowsOf = ({ bindings, ...x }) => (bindings.length ? bindings.map(b => ({ ...x, ...b })) : [x]);
-
-export const exchangesPath = selection => `api/v1/exchanges?${query({ ...selection, limit: ROWS_MAX })}`;
-
-export const Bindings = ({ feed }) => html`<${Section} title="Bindings" feed=${feed} body=${() => html`
-    <${Found} caption="Bindings" columns=${columns.slice(0, -1)} rows=${feed.value.exchanges.flatMap(rowsOf)} total=${feed.value.total}
-        empty="No exchange is bound to this mailbox." hint="Search the exchanges to see the others." />`} />`;
-
-export const Exchanges = ({ feeds: { exchanges: feed }, place }) => html`
-    <${Section} title="Exchanges" feed=${feed} aside=${html`<${Search} place=${place} what="exchanges" />`} body=${() => html`
-        <${Found} caption="Exchanges" columns=${columns} rows=${feed.value.exchanges.flatMap(rowsOf)} total=${feed.value.total}
-            search=${place.search} empty="There is no exchange yet. Create one with: mailroom exchange create NAME --type topic" />`} />`;
+export const exchangePage = {
+    feeds: ({ exchange, in: vhost }) => ({ exchange: [exchangesPath({ exchange, vhost }), 2000],
+        rights: [`api/v1/rights?${query({ exchange, vhost })}`, 4000] }),
+    Shown({ feeds: { exchange: feed, rights }, place }) {
+        const unused = builtIn.has(place.exchange) && { declared_name: place.exchange, vhost: place.in ?? '/', type: builtIn.get(place.exchange) };
+        const x = feed.value?.exchanges[0] ?? unused, may = rights.value ?? {}, name = x ? exchangeName(x) : place.exchange;
+        return html`<${Subject} kind="exchange" name=${name} vhost=${x.vhost} feed=${feed} missing=${feed.value && !x}>
+            <${Section} title="Exchange" feed=${feed} body=${() => html`<${Table} caption="Exchange" columns=${columns.slice(1)} rows=${[x]} />`} />
+            ${name !== 'amq.default' && html`<${Section} title="Bindings" feed=${feed} body=${() => html`
+                ${may.bind_from && html`<${NewBinding} vhost=${x.vhost} source=${name}>
+                    <${Choice} label="To" name="type" options=${[['q', 'a queue'], ['e', 'an exchange']]} />
+                    <${Field} label="Its name" name="destination" required /><//>`}
+                <${BindingTable} feed=${feed} without=${['Exchange', 'Type']} empty="Nothing is bound to this exchange." />`} />`}
+            ${x && html`<${Actions} x=${x} may=${may} feed=${feed} />`}
+        <//>`;
+    },
+};

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Values of the HTTP API, each with the time when it was fetched: an old value is never taken for a current one.
 import { duration } from './format.js';
+import { request } from './request.js';
 
 const REPLY_MS_MAX = 8000;
 const DENIED_EVERY_MS = 600000;
@@ -14,8 +15,6 @@ export const nodeNow = () => Date.now() - clockAhead;
 export const repliedAt = () => lastReply;
 export const connected = () => Date.now() - lastReply < CURRENT_MS_MAX;
 export const since = time => (time ? duration((nodeNow() - Date.parse(time)) / 1000) : '');
-// The page's own address may contain user and secret, with which fetch refuses to work.
-export const address = path => new URL(path, location.origin + location.pathname);
 
 export class Feed {
     value = null;
@@ -42,17 +41,11 @@ export class Feed {
     async fetch(abort) {
         this.asked = Date.now();
         try {
-            const reply = await fetch(address(this.path), { signal: AbortSignal.any([abort, AbortSignal.timeout(REPLY_MS_MAX)]) });
-            const value = await reply.json().catch(() => ({ error: { code: 'invalid', text: 'the reply is not JSON' } }));
+            const { value, error, date } = await request(this.path, { signal: AbortSignal.any([abort, AbortSignal.timeout(REPLY_MS_MAX)]) });
             lastReply = Date.now();
-            const date = Date.parse(reply.headers.get('Date'));
             if (Math.abs(Date.now() - date - clockAhead) > 2000)
                 clockAhead = Date.now() - date; // the header counts whole seconds
-            if (value.error || !reply.ok) {
-                this.error = value.error ?? { code: String(reply.status), text: reply.statusText };
-                return true;
-            }
-            Object.assign(this, { value, at: Date.now(), error: null });
+            Object.assign(this, { error }, !error && { value, at: Date.now() });
             return true;
         } catch (error) {
             if (abort.aborted)

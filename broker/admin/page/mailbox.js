@@ -1,13 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // The page of one mailbox: why messages are not delivered, its charts, consumers, messages, bindings, settings and copies.
-import { Action, post } from './action.js';
+import { Action } from './action.js';
+import { BindingTable, exchangesPath, NewBinding } from './bindings.js';
 import { Charts, ratesChart } from './chart.js';
-import { Bindings } from './exchanges.js';
 import { since } from './feed.js';
-import { brief, count, Host, Name, plural, printable, queueText, reason, size, Text, tone } from './format.js';
+import { Field } from './fields.js';
+import { brief, count, plural, printable, reason, size, Text, tone } from './format.js';
 import { html } from './html.js';
-import { Messages } from './messages.js';
-import { Section } from './section.js';
+import { Actions, SetAside } from './mailbox_actions.js';
+import { Messages, pagePath } from './messages.js';
+import { link, query } from './place.js';
+import { api, post } from './request.js';
+import { Section, Subject } from './section.js';
 import { Pairs, Table } from './table.js';
 
 const earliest = times => times.filter(Boolean).sort()[0];
@@ -15,9 +19,12 @@ const earliest = times => times.filter(Boolean).sort()[0];
 // ---- why messages are not delivered ----
 
 // The node decides the state and the advice. The findings add details.
-const Explanation = ({ explanation: { verdict, findings } }) => html`<div class=${`finding card ${tone(verdict)}`}>
+const Explanation = ({ explanation: { verdict, findings }, mailbox, may }) => html`<div class=${`finding card ${tone(verdict)}`}>
     <p><b>${reason(verdict.state)}:</b> <${Text} text=${verdict.summary} /></p>
     ${verdict.advice && html`<p class="advice"><${Text} text=${verdict.advice} /></p>`}
+    ${verdict.place && html`<div class="remedy">
+        ${may.consume && html`<a href=${link({ mailbox, subscription: verdict.subscription, message: verdict.place })}>Show the message</a>`}
+        ${may.drain && html`<${SetAside} key=${verdict.place} mailbox=${mailbox} subscription=${verdict.subscription} place=${verdict.place} />`}</div>`}
     <ul>${findings.filter(f => f.text !== verdict.summary).map(f => html`<li><${Text} text=${f.text} />${
         f.advice && f.advice !== verdict.advice && html`<p class="advice"><${Text} text=${f.advice} /></p>`}</li>`)}</ul>
 </div>`;
@@ -60,13 +67,13 @@ const consumerColumns = [
     ['Delivered', c => count(c.delivered), 'number'],
 ];
 
-// path: of the mailbox, if the user can change things
+// path: of the mailbox, if the user may manage it
 const Subscription = ({ subscription: s, path }) => html`
     <article class="card">
         <header>
             <h3>${s.name} ${s.paused && html`<span class="state">Paused</span>`}</h3>
-            ${path && html`<${Action} label=${s.paused ? 'Resume' : 'Pause'} path=${`${path}/${s.paused ? 'resume' : 'pause'}`}
-                input=${() => ({ subscription: s.name })} />`}
+            ${path && html`<${Action} label=${s.paused ? 'Resume' : 'Pause'}
+                run=${() => post(`${path}/${s.paused ? 'resume' : 'pause'}`, { subscription: s.name })} />`}
         </header>
         <dl class="counters">
             ${counters.filter(([field]) => always.has(field) || s[field]).map(([field, label]) => html`
@@ -99,7 +106,7 @@ const partitionColumns = [
 ];
 
 // The subscription whose messages are shown; undefined: the scheduled ones. mailbox: null until it has arrived.
-export function shownSubscription(place, mailbox) {
+function shownSubscription(place, mailbox) {
     if (place.scheduled)
         return undefined;
     const names = mailbox ? subscriptionsOf(mailbox).map(s => s.name) : [];
@@ -124,71 +131,46 @@ const settingsOf = mailbox => Object.entries(mailbox)
     .map(([field, value]) => [field.replace(/_ms$/, '').replaceAll('_', '-'),
         settingText(field, value) + originText(mailbox.origins?.[field])]);
 
-// ---- changes ----
-
-const headersOf = text => text.split(/\r?\n/).filter(line => line.trim()).map(line => {
-    const at = line.indexOf('=');
-    if (at < 1)
-        throw new Error(`Header "${line}": expected NAME=VALUE`);
-    return { name: line.slice(0, at).trim(), value: line.slice(at + 1).trim() };
-});
-
-// The origins that the user agrees to trust, after reading them.
-async function trustedOrigins(path) {
-    const { origins } = await post(`${path}/origins`, {});
-    const lines = origins.map(o => `${queueText(o.mailbox, o)}: ${plural(o.messages, 'message')}`);
-    if (origins.length && !window.confirm(`Publishers may have forged these targets. Move anyway?\n${lines.join('\n')}`))
-        throw new Error('Nothing was moved.');
-    return origins.map(o => o.mailbox);
-}
-
-const Actions = ({ path, mailbox }) => html`<div class="actions">
-    <${Action} label="Publish" path=${`${path}/publish`} done=${() => 'Published.'}
-        input=${({ body, key, headers }) => ({ body, key, headers: headersOf(headers) })}>
-        <label>Body<textarea name="body" rows="2" /></label>
-        <label>Key<input name="key" /></label>
-        <label>Headers<textarea name="headers" rows="2" placeholder="NAME=VALUE, one in each line" /></label>
-    <//>
-    <${Action} label="Redrive" path=${`${path}/redrive`} done=${({ moved }) => `Moved ${plural(moved, 'message')}.`}
-        input=${async ({ to, most, unverified }) => ({ to: to.trim() || undefined, count: Number(most) || undefined,
-            vhost: mailbox.vhost === '/' || to.trim().startsWith('vh.') ? undefined : mailbox.vhost,
-            trust: unverified && !to.trim() ? await trustedOrigins(path) : undefined })}>
-        <p>Move the waiting messages to another mailbox.</p>
-        <label>Target<input name="to" placeholder="where each one died" /></label>
-        <label>At most<input name="most" type="number" min="1" max="100000" placeholder="100000" /></label>
-        <label>Unverified origins<select name="unverified">
-            <option value="">stay here</option><option value="ask">list them, then move</option></select></label>
-    <//>
-    <${Action} label="Purge" path=${`${path}/purge`} done=${() => 'Purged.'}
-        question=${`Delete all unsettled messages of ${queueText(mailbox.name, mailbox)}? This cannot be undone.`}>
-        <p>Delete all unsettled messages, also scheduled ones and those being processed.</p>
-    <//>
-</div>`;
-
 // ---- the page ----
 
-export const Mailbox = ({ feeds, place }) => {
-    const gone = { NOT_FOUND: 'There is no mailbox with this name (any more).', DENIED: 'You may not see this mailbox.' }[feeds.mailbox.error?.code];
-    const subscriptions = feeds.mailbox.value ? subscriptionsOf(feeds.mailbox.value) : [];
-    const path = feeds.user.value?.name && feeds.mailbox.path;
-    const { queue = place.mailbox, vhost } = feeds.mailbox.value ?? {};
-    return html`
-        <h1 class="name"><${Name} text=${queue} /><${Host} vhost=${vhost} />${
-            queue !== place.mailbox && html` <span class="quiet">(mailbox ${printable(place.mailbox)})</span>`}</h1>
-        ${gone ? html`<p class="finding card warn">${gone}</p>` : html`
-            <${Section} title="Delivery" feed=${feeds.explain} body=${() => html`<${Explanation} explanation=${feeds.explain.value} />`} />
-            <${Section} title="Last 15 minutes" feed=${feeds.chart}
-                body=${() => html`<${Charts} charts=${charts} history=${feeds.chart.value} />`} />
-            <${Section} title="Subscriptions" feed=${feeds.mailbox} body=${() => subscriptions.length === 0
-                ? html`<p class="empty">There is no subscription, or no leader that could list them.</p>`
-                : subscriptions.map(s => html`<${Subscription} key=${s.name} subscription=${s} path=${path} />`)} />
-            <${Messages} feed=${feeds.messages} place=${place} subscriptions=${subscriptions}
-                subscription=${shownSubscription(place, feeds.mailbox.value)} />
-            <${Bindings} feed=${feeds.bindings} />
-            <${Section} title="Settings" feed=${feeds.mailbox}
-                body=${() => html`<div class="card settings"><${Pairs} pairs=${settingsOf(feeds.mailbox.value)} /></div>`} />
-            <${Section} title="Actions" feed=${feeds.mailbox} body=${() => path ? html`<${Actions} path=${path} mailbox=${feeds.mailbox.value} />`
-                : html`<p class="empty">Publishing, purging, redriving and pausing here need a login, and so a cluster with TLS.</p>`} />
-            <${Section} title="Partitions" feed=${feeds.mailbox}
-                body=${() => html`<${Table} caption="Partitions" columns=${partitionColumns} rows=${feeds.mailbox.value.partitions} />`} />`}`;
-};
+// Without logins, everybody may read messages, and nobody may change anything.
+const rightsOf = ({ user, rights }) => (user.value?.name === null ? { consume: true } : rights?.value ?? {});
+
+function feedsOf(place, feeds) {
+    const { mailbox } = place, own = api`v1/mailboxes/${mailbox}`, known = feeds.mailbox?.path === own ? feeds.mailbox.value : null;
+    return {
+        mailbox: [own],
+        rights: known && [`api/v1/rights?${query({ mailbox, queue: known.queue })}`, 4000],
+        chart: [`${own}/history`, 5000],
+        messages: known && rightsOf(feeds).consume && [pagePath(place, shownSubscription(place, known)), 4000, place.from],
+        bindings: [exchangesPath({ mailbox }), 15000],
+        explain: [`${own}/explain`, 4000],
+    };
+}
+
+function Mailbox({ feeds, place }) {
+    const { mailbox: feed } = feeds, may = rightsOf(feeds), { queue = place.mailbox, vhost } = feed.value ?? {};
+    const subscriptions = feed.value ? subscriptionsOf(feed.value) : [];
+    return html`<${Subject} kind="mailbox" name=${queue} vhost=${vhost} feed=${feed} remark=${queue !== place.mailbox && `(mailbox ${printable(place.mailbox)})`}>
+        <${Section} title="Delivery" feed=${feeds.explain}
+            body=${() => html`<${Explanation} explanation=${feeds.explain.value} mailbox=${place.mailbox} may=${may} />`} />
+        <${Section} title="Last 15 minutes" feed=${feeds.chart}
+            body=${() => html`<${Charts} charts=${charts} history=${feeds.chart.value} />`} />
+        <${Section} title="Subscriptions" feed=${feed} body=${() => subscriptions.length === 0
+            ? html`<p class="empty">There is no subscription, or no leader that could list them.</p>`
+            : subscriptions.map(s => html`<${Subscription} key=${s.name} subscription=${s} path=${may.manage && feed.path} />`)} />
+        ${feeds.messages && html`<${Messages} feed=${feeds.messages} place=${place} subscriptions=${subscriptions} may=${may}
+            subscription=${shownSubscription(place, feed.value)} />`}
+        <${Section} title="Bindings" feed=${feeds.bindings} body=${() => html`
+            ${may.bind_to && html`<${NewBinding} vhost=${vhost} type="q" destination=${queue}><${Field} label="From exchange" name="source" required /><//>`}
+            <${BindingTable} feed=${feeds.bindings} without=${['Goes to']} empty="No exchange is bound to this mailbox." />`} />
+        <${Section} title="Settings" feed=${feed} body=${() => html`<div class="card settings"><${Pairs} pairs=${settingsOf(feed.value)} /></div>`} />
+        ${(may.publish || may.consume || may.manage) && html`<${Section} title="Actions" feed=${feed} body=${() => feeds.user.value.name
+            ? html`<${Actions} path=${feed.path} mailbox=${feed.value} may=${may} />`
+            : html`<p class="empty">Changes on this page need a login, and so a cluster with TLS.</p>`} />`}
+        <${Section} title="Partitions" feed=${feed}
+            body=${() => html`<${Table} caption="Partitions" columns=${partitionColumns} rows=${feed.value.partitions} />`} />
+    <//>`;
+}
+
+export const mailboxPage = { feeds: feedsOf, Shown: Mailbox };

@@ -1,44 +1,35 @@
 // SPDX-License-Identifier: Apache-2.0
 // Asks the node in rounds, one request after the other, and draws the page after each reply and once a second.
-import { Connections } from './connections.js';
-import { Exchanges, exchangesPath } from './exchanges.js';
+import { Action } from './action.js';
 import { connected, Feed, repliedAt } from './feed.js';
 import { clock, duration, Name, printable, Text } from './format.js';
 import { health } from './health.js';
 import { html, render } from './html.js';
-import { Mailbox, shownSubscription } from './mailbox.js';
-import { pagePath } from './messages.js';
-import { mailboxesPath, Overview } from './overview.js';
+import { mailboxesPath } from './overview.js';
+import { lists, pageAt } from './pages.js';
 import { go, link, place } from './place.js';
+import { logOut } from './request.js';
 
 const ROUND_MS = 2000;
-
-// By the `page` in the address: the title, the component, and its own feeds.
-const pages = new Map([
-    [undefined, ['Overview', Overview, ['history', 'events']]],
-    ['exchanges', ['Exchanges', Exchanges, ['exchanges']]],
-    ['connections', ['Connections', Connections, ['connections']]],
-]);
-const pageAt = ({ mailbox, page }) => (mailbox ? [mailbox, Mailbox, ['mailbox', 'chart', 'messages', 'bindings', 'explain']]
-    : pages.get(page) ?? pages.get(undefined));
 
 const feeds = {
     user: new Feed('api/v1/user', 1000),
     node: new Feed('api/v1/node', 1000),
     cluster: new Feed('api/v1/cluster', 1000),
     vhosts: new Feed('api/v1/vhosts', 15000),
-    events: new Feed('api/v1/events?limit=100', 5000),
-    history: new Feed('api/v1/history', 5000),
-    connections: new Feed('api/v1/connections', 4000),
+    creates: new Feed('api/v1/rights', 15000),
 };
+const frame = ['mailboxes', 'node', 'cluster', 'vhosts', 'creates']; // the feeds of all pages
 
-// What the user may not see is not asked for: each refusal would be an event.
-const needs = { node: 'observe', cluster: 'observe', history: 'observe', connections: 'observe', events: 'sees_all' };
-const permitted = name => !needs[name] || feeds.user.value?.[needs[name]];
+// What the user may not see is not asked for: each refusal would be an event. Only a user with a name has logged in.
+const needs = { node: 'observe', cluster: 'observe', history: 'observe', events: 'sees_all', creates: 'name', rights: 'name' };
+const has = right => !right || feeds.user.value?.[right];
+const permitted = name => has(needs[name]);
 
 let at = place(); // what is shown; the address changes a moment before
 let abort = new AbortController();
 let wake = () => {};
+let leaving = false; // a request after the logout would make the browser ask for a login
 
 // ---- what is asked ----
 
@@ -49,18 +40,16 @@ function point(name, path, every, stays) {
         feeds[name] = Object.assign(new Feed(path, every), stays && old && { value: old.value, at: old.at });
 }
 
+// Returns the names of the page's own feeds.
 function follow() {
-    const { mailbox, page, vhost, search } = at;
-    point('mailboxes', mailboxesPath(mailbox || page ? { vhost, limit: 1 } : at), 0, true);
-    point('exchanges', exchangesPath({ vhost, search }), 4000, true);
-    if (!mailbox)
-        return;
-    const own = `api/v1/mailboxes/${encodeURIComponent(mailbox)}`, same = feeds.mailbox?.path === own;
-    point('mailbox', own);
-    point('explain', `${own}/explain`, 4000);
-    point('chart', `${own}/history`, 5000);
-    point('bindings', exchangesPath({ mailbox }), 15000);
-    point('messages', pagePath(at, shownSubscription(at, feeds.mailbox.value)), 4000, same && at.from);
+    const page = pageAt(at), own = Object.entries(page.feeds(at, feeds));
+    point('mailboxes', mailboxesPath(page === lists[0] ? at : { vhost: at.vhost, limit: 1 }), 0, true);
+    for (const [name, wanted] of own)
+        if (wanted)
+            point(name, ...wanted);
+        else
+            delete feeds[name];
+    return own.map(([name]) => name);
 }
 
 async function round() {
@@ -73,16 +62,16 @@ async function round() {
             feed.error = user.error;
         return;
     }
-    if (user.value && !permitted(at.page))
+    if (user.value && !has(pageAt(at).needs))
         go({});
     if (release && user.value.version !== release)
         location.reload(); // the node was upgraded, and this page with it
-    const own = pageAt(at)[2], frame = ['mailboxes', 'node', 'cluster', 'vhosts'];
-    const fresh = own.filter(name => (at.mailbox || at.page) && name !== 'explain' && !feeds[name].asked);
+    const own = follow();
+    const fresh = own.filter(name => pageAt(at) !== lists[0] && name !== 'explain' && !feeds[name]?.asked);
     for (const name of new Set([...fresh, ...frame, ...own])) {
         if (signal.aborted)
             return;
-        if (!permitted(name) || !feeds[name].due)
+        if (!permitted(name) || !feeds[name]?.due)
             continue;
         await feeds[name].fetch(signal);
         follow();
@@ -92,7 +81,8 @@ async function round() {
 
 async function run() {
     for (;;) {
-        await round();
+        if (!leaving)
+            await round();
         draw();
         if (!abort.signal.aborted)
             await new Promise(resolve => { wake = resolve; setTimeout(resolve, ROUND_MS); });
@@ -100,15 +90,37 @@ async function run() {
     }
 }
 
+const identity = to => JSON.stringify([to.page, pageAt(to).subject, to[pageAt(to).subject], to.in, to.operator]);
+
+function askAgain(names) {
+    for (const name of names)
+        if (feeds[name])
+            feeds[name].asked = 0;
+}
+
 function moved() {
+    const main = document.querySelector('main'), elsewhere = identity(place()) !== identity(at);
+    if (elsewhere && main?.contains(document.activeElement))
+        main.focus(); // the focused element goes with its page
     at = place();
-    follow();
+    const own = follow();
+    if (elsewhere)
+        askAgain([...own, 'vhosts', 'creates']);
     abort.abort();
     wake();
     draw();
 }
 
 // ---- the frame of all pages ----
+
+async function leaveSession() {
+    leaving = true;
+    abort.abort();
+    await logOut().catch(error => {
+        leaving = false;
+        throw error;
+    });
+}
 
 function lastWords() {
     const last = repliedAt();
@@ -138,11 +150,11 @@ function summary() {
 
 // Also offers those of the shown list: they may be new, or have no mailbox.
 function VirtualHosts() {
-    const list = at.page && pages.has(at.page) ? at.page : 'mailboxes';
+    const list = pageAt(at).page ?? 'mailboxes';
     const others = feeds[list].value?.[list];
     const names = [...new Set([...feeds.vhosts.value?.vhosts ?? [], ...(others ?? []).map(x => x.vhost), at.vhost].filter(Boolean))];
     return (at.vhost || names.length > 1) && html`
-        <select aria-label="Virtual host" value=${at.vhost ?? ''} onChange=${e => go({ ...!at.mailbox && at, vhost: e.target.value || undefined, limit: undefined })}>
+        <select aria-label="Virtual host" value=${at.vhost ?? ''} onChange=${e => go({ ...!pageAt(at).subject && at, vhost: e.target.value || undefined, limit: undefined })}>
             <option value="">All virtual hosts</option>
             ${names.map(name => html`<option key=${name} value=${name}>${printable(name)}</option>`)}
         </select>`;
@@ -150,22 +162,23 @@ function VirtualHosts() {
 
 const Page = () => {
     const { level, text, more, notes = [] } = summary();
-    const [title, Shown] = pageAt(at);
+    const page = pageAt(at);
     const cluster = feeds.cluster.value?.cluster, user = feeds.user.value?.name;
     document.title = `${level === 'ok' ? '' : '! '}${text} ${cluster ?? 'mailroom'}`;
     return html`
         <a class="skip" href="#main" onClick=${e => { e.preventDefault(); document.querySelector('main').focus(); }}>Skip to content</a>
         <header class=${`health ${level}`}>
-            <p class="cluster">${cluster ? `Cluster ${cluster}` : 'mailroom'}${user && html`<span>User <${Name} text=${user} /></span>`}</p>
+            <div class="cluster">${cluster ? `Cluster ${cluster}` : 'mailroom'}${user && html`
+                <span>User <${Name} text=${user} /></span><${Action} label="Log out" run=${leaveSession} />`}</div>
             <p class="sentence" role="status"><i class="light" aria-hidden="true"></i><span>${
                 text.split(/(?<=\.) /).map(part => html`<span>${part}</span> `)}</span></p>
             ${more && html`<p class="details"><${Text} text=${more} /></p>`}
             ${notes.map(note => html`<p class="details warning"><${Text} text=${note} /></p>`)}
         </header>
-        <nav>${[...pages].filter(([page]) => permitted(page)).map(([page, [label, component]]) => html`
-            <a href=${link({ page })} aria-current=${component === Shown ? 'page' : undefined}>${label}</a>`)}
+        <nav>${lists.filter(p => has(p.needs)).map(p => html`
+            <a href=${link({ page: p.page })} aria-current=${p === page ? 'page' : undefined}>${p.label}</a>`)}
             <${VirtualHosts} /></nav>
-        <main tabindex="-1"><${Shown} key=${title} feeds=${feeds} place=${at} /></main>`;
+        <main tabindex="-1">${has(page.needs) && html`<${page.Shown} key=${identity(at)} feeds=${feeds} place=${at} />`}</main>`;
 };
 
 // What could not be drawn would look current for ever.
@@ -182,8 +195,7 @@ addEventListener('error', fail);
 addEventListener('unhandledrejection', fail);
 addEventListener('hashchange', moved);
 addEventListener('changed', () => {
-    for (const name of pageAt(at)[2])
-        feeds[name].asked = 0;
+    askAgain([...follow(), ...frame]);
     moved();
 });
 addEventListener('keydown', event => {

@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // The messages of a mailbox, page by page, and one of them whole. Looking at them changes nothing.
-import { address, since } from './feed.js';
+import { since } from './feed.js';
 import { clock, count, printable, size, Text } from './format.js';
 import { Component, html } from './html.js';
+import { SetAside } from './mailbox_actions.js';
 import { go, link } from './place.js';
+import { saveFile, send } from './request.js';
 import { Section } from './section.js';
 import { Pairs, Table } from './table.js';
 
-const PAGE = 10, TEXT_MAX = 200, REPLY_MS_MAX = 30000;
+const PAGE = 10, TEXT_MAX = 200;
 const TEXT_BYTES = 65536, HEX_BYTES = 1024; // shown at first
 
 // subscription: undefined for the scheduled ones
@@ -21,9 +23,11 @@ export const pagePath = ({ mailbox, from }, subscription) => messagesPath(mailbo
 const number = m => `${m.partition}/${m.offset ?? '–'}`;
 const state = m => `${m.state}${m.attempt > 1 ? `, attempt ${m.attempt}` : ''}`;
 
+const death = d => `in ${d.mailbox}: ${d.reason}${d.count > 1 ? `, ${d.count} times` : ''}`;
+
 const attributes = m => [
     ...['key', 'key_base64', 'id', 'priority', 'due', 'ttl_ms'].filter(name => m[name]).map(name => [name, String(m[name])]),
-    ...m.deaths.map(d => ['died', `in ${d.mailbox}: ${d.reason}${d.count > 1 ? `, ${d.count} times` : ''}`]),
+    ...m.deaths.map(d => ['died', death(d)]),
 ];
 
 // ---- one message ----
@@ -69,10 +73,7 @@ class Whole extends Component {
     async load(bytes) {
         let { message } = this.state;
         while (!message || this.loaded < Math.min(bytes, message.body_size)) {
-            const reply = await fetch(address(this.props.path({ body_from: this.loaded })), { signal: AbortSignal.timeout(REPLY_MS_MAX) });
-            const { error, messages } = await reply.json();
-            if (error)
-                throw new Error(error.text);
+            const { messages } = await send('GET', this.props.path({ body_from: this.loaded }));
             if (message && messages[0].time !== message.time)
                 throw new Error('the message is not there any more');
             message ??= messages[0];
@@ -100,16 +101,14 @@ class Whole extends Component {
 
     download = () => this.attempt(async () => {
         await this.load(Infinity);
-        const href = URL.createObjectURL(new Blob(this.pieces, { type: 'application/octet-stream' }));
-        Object.assign(document.createElement('a'), { href, download: this.props.name }).click();
-        setTimeout(() => URL.revokeObjectURL(href), REPLY_MS_MAX);
+        saveFile(this.props.name, this.pieces);
     });
 
     componentDidMount() {
         this.show(1);
     }
 
-    render({ back }, { message: m, at, body, binary, shown, factor, busy, error }) {
+    render({ back, children }, { message: m, at, body, binary, shown, factor, busy, error }) {
         return html`<article class="card message">
             <header><h3>Message ${m && html`${number(m)} <span class="quiet">as it was at ${clock(at)}</span>`}</h3>
                 <a href=${back}>Back to the list</a></header>
@@ -122,8 +121,8 @@ class Whole extends Component {
                 <h4>Body <span class="quiet">${shown < m.body_size && `the first ${count(shown)} of `}${count(m.body_size)} bytes${
                     binary && ', not text'}</span></h4>
                 <pre tabindex="0" class=${binary ? 'hex' : ''}>${body}</pre>
-                <p class="more">${shown < m.body_size && html`<button disabled=${busy} onClick=${() => this.show(factor * 4)}>Show more</button>`}
-                    <button disabled=${busy} onClick=${this.download}>Download</button></p>`}
+                <div class="more">${shown < m.body_size && html`<button disabled=${busy} onClick=${() => this.show(factor * 4)}>Show more</button>`}
+                    <button disabled=${busy} onClick=${this.download}>Download</button>${children}</div>`}
         </article>`;
     }
 }
@@ -132,13 +131,19 @@ class Whole extends Component {
 
 const cut = text => ([...text].length > TEXT_MAX ? `${[...text].slice(0, TEXT_MAX).join('')}…` : text);
 
+// A dead letter has many headers, and takes one line until it is opened.
+function details(m) {
+    const pairs = html`<${Pairs} pairs=${[...attributes(m), ...Object.entries(m.headers)].map(pair => pair.map(cut))} />`;
+    return m.deaths.length ? html`<details><summary class="line"><${Text} text=${`Died ${death(m.deaths[0])}`} /></summary>${pairs}</details>` : pairs;
+}
+
 const columns = place => [
     ['Message', m => html`<a href=${link({ ...place, message: m.place })} title="Show the whole message">${number(m)}</a>`],
     ['State', state],
     ['Age', m => since(m.time), 'number'],
     ['Size', m => size(m.body_size), 'number'],
-    ['Key and headers', m => html`<${Pairs} pairs=${[...attributes(m), ...Object.entries(m.headers)].map(pair => pair.map(cut))} />`, 'name'],
-    ['Beginning', m => cut(m.body ?? 'Not text'), 'name'],
+    ['Key and headers', details, 'name'],
+    ['Beginning', m => html`<div class=${m.deaths.length ? 'line' : ''}><${Text} text=${cut(m.body ?? 'Not text')} /></div>`, 'name'],
 ];
 
 const List = ({ place, page: { messages, next } }) => html`
@@ -155,10 +160,11 @@ const Which = ({ place: { mailbox }, subscription, subscriptions }) => html`
         <option value="">Scheduled</option>
     </select>`;
 
-export const Messages = ({ feed, ...which }) => {
+export const Messages = ({ feed, may, ...which }) => {
     const { place, subscription } = which;
     const path = more => messagesPath(place.mailbox, subscription, { at: place.message, ...more });
     return html`<${Section} title="Messages" feed=${feed} aside=${html`<${Which} ...${which} />`} body=${() => (place.message
-        ? html`<${Whole} key=${path()} path=${path} name=${`${place.mailbox}-${place.message}.bin`} back=${link({ ...place, message: undefined })} />`
+        ? html`<${Whole} key=${path()} path=${path} name=${`${place.mailbox}-${place.message}.bin`} back=${link({ ...place, message: undefined })}>
+            ${may.drain && subscription && html`<${SetAside} mailbox=${place.mailbox} subscription=${subscription} place=${place.message} />`}<//>`
         : html`<${List} place=${place} page=${feed.value} />`)} />`;
 };

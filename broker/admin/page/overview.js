@@ -4,6 +4,7 @@ import { Charts, ratesChart } from './chart.js';
 import { brief, count, duration, Host, latency, Name, plural, printable, rate, reason, size, Text, tone } from './format.js';
 import { nodeNow } from './feed.js';
 import { html } from './html.js';
+import { NewQueue } from './mailbox_actions.js';
 import { go, link, query } from './place.js';
 import { Search, Section } from './section.js';
 import { failureTimes, Timeline } from './timeline.js';
@@ -120,7 +121,7 @@ export const mailboxesPath = ({ sort = 'attention', limit = LIMIT, order, search
 // Events about nodes belong to every virtual host.
 const eventsIn = (vhost, events) => events.filter(e => !vhost || !e.vhost || e.vhost === vhost);
 
-export function Overview({ feeds, place }) {
+function Overview({ feeds, place }) {
     const { observe, sees_all } = feeds.user.value ?? {};
     return html`<div class=${observe ? 'overview' : ''}>
         <div class="wide">
@@ -128,7 +129,8 @@ export function Overview({ feeds, place }) {
                 body=${() => html`<${Charts} charts=${charts} history=${feeds.history.value}
                     marks=${failureTimes(feeds.events.value?.events ?? [])} />`} />`}
             <${Section} title="Mailboxes" feed=${feeds.mailboxes} aside=${html`<${Search} place=${place} what="mailboxes by name" />`}
-                body=${() => html`<${Mailboxes} feed=${feeds.mailboxes} place=${place} seesAll=${sees_all} />`} />
+                body=${() => html`<${NewQueue} hosts=${feeds.creates.value?.creates_in} place=${place} />
+                    <${Mailboxes} feed=${feeds.mailboxes} place=${place} seesAll=${sees_all} />`} />
         </div>
         <div class="narrow">
             ${observe && html`<${Section} title="Nodes" feed=${feeds.cluster}
@@ -138,3 +140,5 @@ export function Overview({ feeds, place }) {
         </div>
     </div>`;
 }
+
+export const overviewPage = { feeds: () => ({ history: ['api/v1/history', 5000], events: ['api/v1/events?limit=100', 5000] }), Shown: Overview };

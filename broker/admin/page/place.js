@@ -17,3 +17,8 @@ export function go(to) {
     history.replaceState(null, '', link(to));
     dispatchEvent(new HashChangeEvent('hashchange'));
 }
+
+// To another page, as a link would go.
+export function leave(to) {
+    location.hash = link(to);
+}

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // A part of the page that shows one feed. Old values are greyed out and carry their time.
-import { clock, Text } from './format.js';
+import { clock, Host, Name, Text } from './format.js';
 import { html } from './html.js';
 import { go } from './place.js';
 
@@ -19,3 +19,10 @@ export const Section = ({ title, feed, aside, body }) => html`
 export const Search = ({ place, what }) => html`
     <input type="search" id="search" placeholder="Search" aria-label=${`Search ${what}`} aria-keyshortcuts="/"
         value=${place.search ?? ''} onInput=${e => go({ ...place, search: e.target.value || undefined, limit: undefined })} />`;
+
+// The heading of the page of one object, and the page if the object is there.
+export function Subject({ kind, name, vhost, remark, feed, missing, children }) {
+    const gone = { NOT_FOUND: `There is no ${kind} with this name (any more).`, DENIED: `You may not see this ${kind}.` }[missing ? 'NOT_FOUND' : feed.error?.code];
+    return html`<h1 class="name"><${Name} text=${name} /><${Host} vhost=${vhost} />${remark && html` <span class="quiet">${remark}</span>`}</h1>
+        ${gone ? html`<p class="finding card warn">${gone}</p>` : children}`;
+}

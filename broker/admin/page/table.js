@@ -2,6 +2,7 @@
 // A table whose headings are aligned like their values. In a narrow window, each row becomes a card.
 import { count, Text } from './format.js';
 import { html } from './html.js';
+import { query } from './place.js';
 
 const safe = value => (typeof value === 'string' ? html`<${Text} text=${value} />` : value);
 
@@ -24,3 +25,9 @@ export const ROWS_MAX = 200;
 export const Found = ({ rows, total = rows.length, search, empty, hint = 'Search to see the others.', ...table }) => html`
     <${Table} ...${table} rows=${rows.slice(0, ROWS_MAX)} empty=${search ? safe(`Nothing contains "${search}".`) : empty} />
     ${total > ROWS_MAX && html`<p class="empty">${ROWS_MAX} of ${count(total)}. ${hint}</p>`}`;
+
+// The path of a list in RabbitMQ's API, and its table.
+export const firstPage = (path, { search }) => `${path}?${query({ page: 1, page_size: ROWS_MAX, name: search })}`;
+
+export const Listed = ({ feed, place, ...table }) => html`<${Found} ...${table} rows=${feed.value.items} total=${feed.value.filtered_count}
+    id=${item => JSON.stringify([item.vhost, item.name])} search=${place.search} empty="There is none." />`;

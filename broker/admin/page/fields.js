@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: Apache-2.0
+// The fields of forms. Each starts with its `value` and then belongs to the user, although the page is drawn again.
+import { printable } from './format.js';
+import { html } from './html.js';
+
+export const Field = ({ label, value, ...input }) => html`<label>${label}<input autocomplete="off" defaultValue=${value ?? ''} ...${input} /></label>`;
+
+export const Check = ({ label, name, value }) => html`<label class="check"><input type="checkbox" name=${name} defaultChecked=${value} />${label}</label>`;
+
+// options: values, or pairs of value and text
+export const Choice = ({ label, name, options, value }) => html`<label>${label}<select name=${name}>${
+    options.map(option => (Array.isArray(option) ? option : [option, option])).map(([choice, text]) => html`
+        <option key=${choice} value=${choice} defaultSelected=${choice === value}>${printable(text)}</option>`)}</select></label>`;
+
+export const HostChoice = ({ hosts, place }) => html`<${Choice} label="In virtual host" name="vhost" options=${hosts} value=${place.vhost} />`;
+
+// ---- NAME=VALUE, one in each line ----
+
+export const pairsOf = text => text.split(/\r?\n/).filter(line => line.trim()).map(line => {
+    const at = line.indexOf('=');
+    if (at < 1)
+        throw new Error(`"${line}": expected NAME=VALUE`);
+    return [line.slice(0, at).trim(), line.slice(at + 1).trim()];
+});
+
+// 5 is a number, and "5" and five are texts. So is 1.10, because its number would be written otherwise.
+function typed(text) {
+    try {
+        const value = JSON.parse(text);
+        return typeof value === 'number' && String(value) !== text ? text : value;
+    } catch {
+        return text;
+    }
+}
+
+export const tableOf = text => Object.fromEntries(pairsOf(text).map(([name, value]) => [name, typed(value)]));
+
+export const valueText = value => (typeof value === 'string' && typed(printable(value).trim()) === value ? value : JSON.stringify(value));
+
+export const Lines = ({ label, name, value = {}, example = 'NAME=VALUE', rows = 2 }) => html`<label>${label}<textarea name=${name} rows=${rows}
+    placeholder=${`${example}, one in each line`}
+    defaultValue=${Object.entries(value).map(([key, item]) => `${key}=${valueText(item)}`).join('\n')} /></label>`;

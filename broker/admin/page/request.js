@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: Apache-2.0
+// Requests to the node's two APIs: its own below api/v1/, and RabbitMQ's below api/.
+
+const CHANGE_MS_MAX = 120000;
+
+// The page's own address may contain user and secret, with which fetch refuses to work.
+const address = path => new URL(path, location.origin + location.pathname);
+
+// api`queues/${vhost}/${name}`
+export const api = (parts, ...names) => `api/${String.raw(parts, ...names.map(encodeURIComponent))}`;
+
+function errorOf({ status, ok }, value) {
+    if (typeof value?.error === 'object')
+        return value.error;
+    return ok ? null : { code: { 401: 'DENIED', 404: 'NOT_FOUND' }[status] ?? String(status), text: value?.reason ?? value ?? `status ${status}` };
+}
+
+// Gives {value, error, date}, and throws only if there is no reply.
+export async function request(path, options) {
+    if (path.split('/').some(part => /^\.\.?(\?|$)/.test(part))) // the browser would go to another path
+        return { error: { code: 'INVALID', text: 'A browser cannot ask for the names "." and "..". Use the command line.' } };
+    const reply = await fetch(address(path), { ...options, headers: { 'Content-Type': 'application/json', 'X-Mailroom-Dashboard': '1' } });
+    const text = await reply.text();
+    const value = reply.headers.get('Content-Type') === 'application/json' ? JSON.parse(text) : text.trim() || null;
+    return { value, text, error: errorOf(reply, value), date: Date.parse(reply.headers.get('Date')) };
+}
+
+async function answered(method, path, input) {
+    const reply = await request(path, { method, body: JSON.stringify(input), signal: AbortSignal.timeout(CHANGE_MS_MAX) }).catch(() => {
+        throw new Error(method === 'GET' ? 'The node does not reply.' : 'No reply: the change may or may not have been made.');
+    });
+    const { error, value } = reply;
+    if (error)
+        throw new Error(`${error.text}${value?.moved ? ` (after ${value.moved} were moved)` : ''}`, { cause: error.code });
+    return reply;
+}
+
+export const send = async (method, path, input) => (await answered(method, path, input)).value;
+export const post = (path, input = {}) => send('POST', path, input);
+// As it was sent: JavaScript would round large numbers.
+export const textAt = async path => (await answered('GET', path)).text;
+
+// A PUT replaces what exists, which a form for something new must not do.
+export async function expectMissing(path) {
+    const exists = await send('GET', path).catch(error => error.cause !== 'NOT_FOUND' && Promise.reject(error));
+    if (exists)
+        throw new Error('This name is taken.');
+}
+
+export function saveFile(name, pieces) {
+    const href = URL.createObjectURL(new Blob(pieces, { type: 'application/octet-stream' }));
+    Object.assign(document.createElement('a'), { href, download: name }).click();
+    setTimeout(() => URL.revokeObjectURL(href), CHANGE_MS_MAX);
+}
+
+// Replaces the login that the browser keeps by one that opens nothing else. Only XMLHttpRequest can do that.
+export const logOut = () => new Promise((resolve, reject) => {
+    const target = address('logout.html'), asking = new XMLHttpRequest();
+    asking.open('GET', target, true, 'logged-out', '');
+    asking.timeout = CHANGE_MS_MAX;
+    asking.onloadend = () => (asking.getResponseHeader('Content-Type')?.startsWith('text/html') ? resolve(location.replace(target))
+        : reject(new Error('The node does not reply. Close the browser to log out.')));
+    asking.send();
+});

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+// Opens, reads and photographs pages of the dashboard.
+import assert from 'node:assert/strict';
+import { launch } from './browser.mjs';
+import { mailroom } from './nodes.mjs';
+
+const WAIT_MS = 30000;
+
+export const complaints = [];
+let browser;
+
+export const closeBrowser = () => browser?.close();
+
+export async function open(url) {
+    browser ??= await launch();
+    const page = await browser.newPage({ reducedMotion: 'reduce', ignoreHTTPSErrors: true });
+    page.setDefaultTimeout(WAIT_MS);
+    page.on('pageerror', error => complaints.push(error.stack));
+    page.on('console', message => {
+        if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
+            complaints.push(message.text());
+    });
+    await page.goto(url);
+    return page;
+}
+
+export const sentence = (page, text) => page.getByRole('status').filter({ hasText: text }).waitFor();
+export const row = (page, mailbox) => page.locator('.mailboxes tbody tr').filter({ has: page.getByRole('link', { name: mailbox, exact: true }) });
+
+// The waiting messages of a mailbox, as the command line counts them.
+export async function ready(mailbox) {
+    const { partitions } = JSON.parse(await mailroom('--json', 'mailbox', 'show', mailbox));
+    return partitions.flatMap(p => p.subscriptions).reduce((sum, s) => sum + s.ready, 0);
+}
+
+export const press = (page, name) => page.getByRole('button', { name, exact: true }).click();
+
+// In the page: the words of tables that run over two lines, except for those of users.
+function brokenWords() {
+    const broken = [], walker = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT), range = document.createRange();
+    for (let node; (node = walker.nextNode());)
+        for (const word of node.parentElement.closest('td, th')?.matches(':not(.name)') ? node.data.matchAll(/[\w.:]+/g) : []) {
+            range.setStart(node, word.index);
+            range.setEnd(node, word.index + word[0].length);
+            if (range.getClientRects().length > 1)
+                broken.push(word[0]);
+        }
+    return broken;
+}
+
+export async function photograph(page, title) {
+    for (const [name, width, height, colorScheme] of [['phone', 390, 844, 'dark'], ['middle', 980, 800, 'dark'], ['wide', 1600, 1000, 'light']]) {
+        await page.setViewportSize({ width, height });
+        await page.emulateMedia({ colorScheme });
+        await page.screenshot({ path: `${title}-${name}.png`, fullPage: true });
+        const overflow = await page.evaluate(() => Math.max(...[document.documentElement, ...document.querySelectorAll('.values:has(table)')]
+            .map(box => box.scrollWidth - box.clientWidth)));
+        assert.ok(overflow <= 0, `${title} on a ${name} screen is ${overflow} px too wide`);
+        assert.deepEqual(await page.evaluate(brokenWords), [], `${title} on a ${name} screen: only names break`);
+    }
+    const misaligned = await page.locator('table.details').evaluateAll(tables => tables.flatMap(({ rows }) =>
+        [...rows[0].cells].filter((heading, i) => getComputedStyle(heading).textAlign !== getComputedStyle(rows[1].cells[i]).textAlign)
+            .map(heading => heading.textContent)));
+    assert.deepEqual(misaligned, [], 'headings are above their values');
+}
+
+export const visit = (page, place) => page.evaluate(hash => { location.hash = hash; }, String(new URLSearchParams(place)));
