@@ -112,8 +112,9 @@ static bool sees_whole_user(const struct session *s, const Mr__UserChange *m, ch
     if (!u || change.removed)
         return true;
     struct user replaced = *u;
-    replaced.has_limits = false; /* a change keeps these two */
+    replaced.has_limits = false; /* a change keeps these three */
     replaced.hash_check = 0;
+    replaced.tag_names = NULL;
     if (user_level(&replaced) < LEVEL_SAFETY)
         return true;
     return rights_deny(

@@ -38,6 +38,7 @@ struct apply {
     json_t *vhosts;             /* vhosts.c: of the cluster, before any change; the document owns it */
     struct postponed_changes postponed;
     bool keeps_declared; /* the option, if the file is from RabbitMQ */
+    bool of_api;         /* see DEFINITIONS_OF_API */
     bool lacks_vhost_records;
     bool lacks_vhost_requests; /* the connected node runs release 0.3 or an earlier one */
     enum { UPGRADE_UNKNOWN, UPGRADE_UNFINISHED, UPGRADE_FINISHED } upgrade;
@@ -54,6 +55,9 @@ void apply_note(struct apply *a, const char *verb, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Notes something at the document's place that is not carried over. */
 void apply_skip(struct apply *a, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* The same for a loss that the option `exact` does not allow. */
+#define apply_lose(a, ...)                                                                                   \
+    ((a)->options->exact ? document_error((a)->document, NULL, __VA_ARGS__) : apply_skip(a, __VA_ARGS__))
 /* postponed.c: makes and notes a change that has a price, now or in postponed_apply. */
 void apply_change(struct apply *a, const struct change *c, const char *verb, const char *details);
 void postponed_apply(struct apply *a);
@@ -84,7 +88,7 @@ const char *table_text(struct document *d, struct arguments table);
 void mailbox_leave(struct apply *a, const mr_declared *existing, const struct mailbox_settings *declared);
 void mailboxes_apply(struct apply *a);
 
-json_t *policy_export(const mr_full_policy *p);
+json_t *policy_export_pinned(const mr_full_policy *p);
 json_t *policies_export(const mr_full_policy_list *list);
 /* Adds an error if it is not. pattern: that of `source`; may be NULL. */
 bool pattern_valid(struct document *d, json_t *source, const char *pattern);

@@ -23,6 +23,8 @@ struct definitions_options {
     const struct restoring *restoring; /* may be NULL */
     const char *vhost;                 /* for the entries of a RabbitMQ file that name none; may be NULL */
     bool logged_in;                    /* false: the cluster has no users */
+    const char *user; /* who is logged in; may be NULL. A RabbitMQ file changes this user last */
+    bool exact;       /* a user or policy of RabbitMQ that cannot be carried over is an error */
     bool dry_run;
     enum price_limit keeps; /* changes with a higher price are left out */
     bool keeps_declared;    /* a RabbitMQ file leaves existing queues and exchanges alone */
@@ -51,6 +53,17 @@ json_t *definitions_export(mr_client *client, const struct definitions_options *
 int definitions_apply(mr_client *client, struct document *d, const struct definitions_options *options,
                       struct definitions_result *result);
 void definitions_result_free(struct definitions_result *result);
+
+/* ---- in RabbitMQ's terms ---- */
+
+/* A RabbitMQ file with this key comes from the management API. It leaves alone what that API does not show:
+ * passwords, and the settings of users, policies and queues that RabbitMQ lacks. */
+#define DEFINITIONS_OF_API "mailroom_version"
+
+extern const char *const user_limit_keys[]; /* by enum user_limit_kind */
+/* The tags for these rights, as a list. names: as mr_user_tag_names. */
+json_t *rabbitmq_tags(bool admin, bool observe, uint64_t flags, const char *names);
+json_t *rabbitmq_policy_export(const mr_full_policy *p);
 
 /* Fills an empty table with the cluster's. True: some exchange routes by headers. */
 bool exchanges_fetch(mr_client *client, struct exchanges *table, mr_error *error);

@@ -78,11 +78,16 @@ static void parse_yaml(struct document *d, const char *text, size_t size, const 
 }
 #endif
 
-bool document_parse(struct document *d, const char *text, size_t size) {
-    json_error_t error;
+void document_adopt(struct document *d, json_t *root) {
     d->lines = json_object();
     d->kept = json_array();
     d->errors = json_array();
+    d->root = document_keep(d, root, 0);
+}
+
+bool document_parse(struct document *d, const char *text, size_t size) {
+    json_error_t error;
+    document_adopt(d, NULL);
     if (!check_values(d, json_count(text, size)))
         return false;
     d->root = json_loadb(text, size, JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &error);

@@ -23,6 +23,8 @@ struct document { /* set `file`; the rest starts as 0 */
 
 /* False: see d->errors. Call document_free in both cases. */
 bool document_parse(struct document *d, const char *text, size_t size);
+/* In place of document_parse; takes ownership of the root. */
+void document_adopt(struct document *d, json_t *root);
 void document_free(struct document *d);
 /* A value of the document is what was written. A number or flag may have become text. */
 bool document_equals(struct document *d, json_t *read, json_t *written);

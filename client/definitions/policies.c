@@ -16,7 +16,7 @@ static bool needs_pin(const mr_full_policy *p) {
     return p->plain_target && p->fields & FIELDS_TARGET && !(p->fields & SETTINGS_DEAD_LETTER_ON);
 }
 
-json_t *policy_export(const mr_full_policy *p) {
+static json_t *policy_export(const mr_full_policy *p) {
     struct mailbox_settings s;
     settings_from_public(p->settings, &s, NULL);
     json_t *out = json_object();
@@ -38,14 +38,17 @@ json_t *policy_export(const mr_full_policy *p) {
     return out;
 }
 
+json_t *policy_export_pinned(const mr_full_policy *p) {
+    json_t *entry = policy_export(p);
+    if (needs_pin(p))
+        settings_pin(entry, FIELDS_TARGET);
+    return entry;
+}
+
 json_t *policies_export(const mr_full_policy_list *list) {
     json_t *all = json_array();
-    for (size_t i = 0; i < list->count; i++) {
-        json_t *entry = policy_export(list->policies[i]);
-        if (needs_pin(list->policies[i]))
-            settings_pin(entry, FIELDS_TARGET);
-        json_array_append_new(all, entry);
-    }
+    for (size_t i = 0; i < list->count; i++)
+        json_array_append_new(all, policy_export_pinned(list->policies[i]));
     return all;
 }
 

@@ -29,7 +29,8 @@ struct translation {
 
 /* Only mailroom's own files have mailboxes, and mappings from names. */
 bool rabbitmq_recognises(json_t *root) {
-    static const char *const signs[] = {"queues", "rabbit_version", "rabbitmq_version", "vhosts", "bindings"};
+    static const char *const signs[] = {"queues", "rabbit_version", "rabbitmq_version",
+                                        "vhosts", "bindings",       DEFINITIONS_OF_API};
     json_t *exchanges = json_object_get(root, "exchanges");
     json_t *user = json_array_get(json_object_get(root, "users"), 0);
     bool found = json_object_get(json_array_get(exchanges, 0), "durable") ||
@@ -327,7 +328,8 @@ void rabbitmq_translate(struct apply *a) {
                             .queues = document_keep(d, json_object(), 0),
                             .default_types = document_keep(d, json_object(), 0),
                             .left_out = document_keep(d, json_object(), 0)};
-    a->keeps_declared = a->options->keeps_declared;
+    a->of_api = json_object_get(d->root, DEFINITIONS_OF_API);
+    a->keeps_declared = a->options->keeps_declared || a->of_api;
     json_t *vhosts = rabbitmq_vhosts(a, t.vhost, t.default_types);
     for (size_t i = 0; i < sizeof sections / sizeof *sections; i++) {
         json_t *items = document_list(d, d->root, sections[i].key);

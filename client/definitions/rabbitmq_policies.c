@@ -12,6 +12,7 @@
 #include "base/expression.h"
 #include "base/level.h"
 #include "base/xalloc.h"
+#include "client/json/arguments.h"
 #include "client/lib/settings_public.h"
 #include "model/policies.h"
 
@@ -26,6 +27,8 @@ struct rabbitmq_policy {
     enum policy_target target;
     int64_t priority;
     bool of_operator;
+    const mr_full_policy *old;               /* in the cluster, if it keeps settings */
+    uint32_t kept;                           /* these settings */
     const char *unsupported[POLICY_TARGETS]; /* a key that this type of queue does not have */
 };
 
@@ -99,16 +102,16 @@ static void note_differences(struct rabbitmq_policies *all, const struct policy 
         if (!queue_argument_known(&key, true) && !argument_named(&key, POLICY_KEY_ALTERNATE))
             apply_skip(a, "%.*s has no effect", (int)key.name_size, key.name);
         if (argument_named(&key, POLICY_KEY_STRATEGY) && !said.has_strategy)
-            apply_skip(a, POLICY_KEY_STRATEGY " has no effect: expected " POLICY_STRATEGIES_EXPECTED);
+            apply_lose(a, POLICY_KEY_STRATEGY " has no effect: expected " POLICY_STRATEGIES_EXPECTED);
         if (argument_named(&key, "overflow") && argument_is(&key, "reject-publish-dlx"))
             apply_skip(a, "overflow reject-publish-dlx acts as reject-publish");
     }
     if (s.ttl_zero)
         apply_skip(a, "message-ttl 0 acts as 1 ms");
     if (s.limit_zero)
-        apply_skip(a, "a length limit of 0 has no effect; declare the queues with it");
+        apply_lose(a, "a length limit of 0 has no effect; declare the queues with it");
     if (said.at_least_once && !all->typed)
-        apply_skip(a, POLICY_KEY_STRATEGY ": " TEXT_UNFINISHED);
+        apply_lose(a, POLICY_KEY_STRATEGY ": " TEXT_UNFINISHED);
     if (!p->fields && !p->alternate[0] && !said.has_strategy && !said.locator)
         apply_skip(a, "it has no setting, so its pattern '%s' only keeps other policies away", p->pattern);
 }
@@ -131,7 +134,10 @@ static void translate(struct rabbitmq_policies *all, struct rabbitmq_policy *p, 
     mr_settings settings;
     snprintf(defined.vhost, sizeof defined.vhost, "%s", p->vhost);
     snprintf(defined.pattern, sizeof defined.pattern, "%s", p->pattern);
+    struct mailbox_settings old;
+    settings_from_public(p->old ? p->old->settings : NULL, &old, NULL);
     settings_default(&defined.settings);
+    settings_merge(&defined.settings, &old, defined.fields = p->kept);
     p->unsupported[POLICY_TO_CLASSIC] = queue_policy_unfit_key(definition, QUEUE_CLASSIC);
     p->unsupported[POLICY_TO_QUORUM] = queue_policy_unfit_key(definition, QUEUE_QUORUM);
     struct wrong_argument wrong = policy_define(&defined, p->target, definition);
@@ -140,6 +146,9 @@ static void translate(struct rabbitmq_policies *all, struct rabbitmq_policy *p, 
         return;
     }
     bool of_exchanges = p->target == POLICY_TO_EXCHANGES || defined.alternate[0];
+    bool needs_upgrade = !all->typed && (of_exchanges || !policy_is_for_queues(&defined));
+    if (needs_upgrade && all->apply->options->exact)
+        document_error(d, NULL, "for its definition or apply-to, " TEXT_UNFINISHED);
     if (of_exchanges && !all->typed)
         apply_skip(all->apply, "its pattern '%s' applies to the exchanges of this file, not to later ones",
                    p->pattern);
@@ -155,10 +164,76 @@ static void translate(struct rabbitmq_policies *all, struct rabbitmq_policy *p, 
                                 .fields = defined.fields,
                                 .flags = defined.flags,
                                 .priority = p->priority,
+                                .plain_target =
+                                    p->old && p->old->plain_target &&
+                                    p->kept & (SETTINGS_DEAD_LETTER | SETTINGS_DEAD_LETTER_EXCHANGE),
                                 .definition = all->typed ? table_text(d, definition) : "",
                                 .apply_to = all->typed ? p->target : policy_target_of(defined.flags)};
     if (all->typed || policy_is_for_queues(&defined))
-        json_array_append_new(all->translated, policy_export(&out));
+        json_array_append_new(all->translated, policy_export_pinned(&out));
+}
+
+/* ---- for the management API ---- */
+
+static uint32_t fields_of_key(const char *key) {
+    uint32_t fields;
+    queue_policy_key_fields(key, &fields);
+    return fields;
+}
+
+/* The settings for the keys of a definition that `other` lacks, or has with another value. other may be NULL.
+ */
+static uint32_t fields_beyond(json_t *definition, json_t *other) {
+    uint32_t fields = 0;
+    const char *key;
+    json_t *value;
+    json_object_foreach(definition, key, value) {
+        if (!json_equal(value, json_object_get(other, key)))
+            fields |= fields_of_key(key);
+    }
+    return fields;
+}
+
+json_t *rabbitmq_policy_export(const mr_full_policy *p) {
+    json_t *definition = json_policy_definition(p);
+    uint32_t unnamed = policy_own_fields(p) & ~fields_beyond(definition, NULL);
+    return json_pack("{s:o, s:o, s:o, s:s, s:o, s:I, s:o*}", "vhost", json_name(p->vhost), "name",
+                     json_name(p->name), "pattern", json_name(p->pattern), "apply-to", targets[p->apply_to],
+                     "definition", definition, "priority", (json_int_t)p->priority, "mailroom_settings",
+                     unnamed ? json_settings(p->settings, unnamed) : NULL);
+}
+
+/* A setting that mailroom's own commands have made stays as it is, unless its key changes. The key could mean
+ * something else: with a delivery-limit, the policy would no longer apply to classic queues. */
+static void keep_own_settings(struct document *d, struct rabbitmq_policy *p) {
+    json_t *shown = document_keep(d, json_policy_definition(p->old), 0), *value;
+    json_t *stored = document_keep(d, json_loads(p->old->definition, JSON_ALLOW_NUL, NULL), 0);
+    uint32_t changed = fields_beyond(shown, p->definition) | fields_beyond(p->definition, shown);
+    const char *key;
+    if (changed & ~fields_beyond(p->definition, NULL) & SETTINGS_DEAD_LETTER)
+        changed |= SETTINGS_DEAD_LETTER_ON;
+    p->kept = policy_own_fields(p->old) & ~changed;
+    p->definition = document_keep(d, json_copy(p->definition), 0);
+    json_object_foreach(shown, key, value) {
+        if (!(fields_of_key(key) & p->kept))
+            continue;
+        json_object_del(p->definition, key);
+        json_object_set(p->definition, key, json_object_get(stored, key));
+    }
+}
+
+static void check_keys(struct document *d, const struct rabbitmq_policy *p) {
+    const char *key;
+    json_t *value;
+    uint32_t unused;
+    json_object_foreach(p->definition, key, value) {
+        if (!queue_policy_key_fields(key, &unused) && strcmp(key, POLICY_KEY_ALTERNATE) != 0)
+            document_error(d, NULL, "'%.100s' is no key of a policy%s", key,
+                           strstr(key, "federation") ? ": mailroom has no federation" : "");
+    }
+    bool was_empty = p->old && strlen(p->old->definition) <= strlen("{}");
+    if (!json_object_size(p->definition) && !p->kept && !was_empty)
+        document_error(d, NULL, "the definition is empty");
 }
 
 /* ---- reading ---- */
@@ -169,6 +244,26 @@ static bool cluster_keeps_definitions(struct apply *a) {
     bool keeps = list && list->keeps_definitions;
     mr_info_free(list);
     return keeps;
+}
+
+static void read_definition(struct rabbitmq_policies *all, struct rabbitmq_policy *p) {
+    struct apply *a = all->apply;
+    struct encoder e = {0};
+    const mr_full_policy_list *list = NULL;
+    if (a->of_api && !a->error.code)
+        mr_policies_in(a->client, p->vhost, MR_TIMEOUT_DEFAULT, &list, &a->error);
+    p->old = policy_find(list, p->name, p->of_operator);
+    if (p->old)
+        keep_own_settings(a->document, p);
+    if (a->options->exact)
+        check_keys(a->document, p);
+    if (arguments_from_json(p->definition, &e))
+        translate(all, p, arguments_in(&e));
+    else
+        document_invalid(a->document, p->source, "definition", ARGUMENTS_EXPECTED);
+    p->old = NULL;
+    encoder_free(&e);
+    mr_info_free(list);
 }
 
 void policies_add(struct rabbitmq_policies *all, json_t *source, const char *name, const char *vhost,
@@ -196,10 +291,8 @@ void policies_add(struct rabbitmq_policies *all, json_t *source, const char *nam
                                                       .target = (enum policy_target)target,
                                                       .priority = document_integer(d, source, "priority", 0),
                                                       .of_operator = of_operator};
-    struct encoder e = {0};
-    if (json_is_object(definition) && table_read(d, source, "definition", &e))
-        translate(all, &all->items[all->count++], arguments_in(&e));
-    encoder_free(&e);
+    if (json_is_object(definition))
+        read_definition(all, &all->items[all->count++]);
 }
 
 /* ---- exchanges ---- */

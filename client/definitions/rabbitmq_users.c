@@ -5,6 +5,7 @@
 
 #include "base/expression.h"
 #include "client/definitions/apply.h"
+#include "client/json/vhost.h"
 #include "model/password_hash.h"
 #include "model/permissions.h"
 
@@ -12,7 +13,7 @@ struct import {
     struct apply *apply;
     struct document *d;
     const char *vhost; /* of an export of one virtual host */
-    json_t *existing;  /* by name: whether the cluster has this user */
+    json_t *existing;  /* by name: the user's MR_USER_* in the cluster; null: it is missing */
     json_t *users;     /* of the new document */
 };
 
@@ -31,39 +32,79 @@ static bool exists(struct import *t, const char *name) {
         int code = mr_user_show(t->apply->client, name, MR_TIMEOUT_DEFAULT, &user, &error);
         if (code != MR_OK && code != MR_ENOTFOUND)
             t->apply->error = error;
-        json_object_set_new(t->existing, name, json_boolean(code == MR_OK));
+        json_object_set_new(t->existing, name,
+                            user ? json_integer((json_int_t)mr_user_access(user)->tags) : json_null());
         mr_info_free(user);
     }
-    return json_is_true(json_object_get(t->existing, name));
+    return json_is_integer(json_object_get(t->existing, name));
+}
+
+/* ---- tags ---- */
+
+enum tag { TAG_ADMINISTRATOR, TAG_MONITORING, TAG_MANAGEMENT, TAG_IMPERSONATOR, TAG_OTHER };
+
+static const struct {
+    const char *name, *key; /* in RabbitMQ, and in a document */
+} tags[TAG_OTHER] = {{"administrator", "admin"},
+                     {"monitoring", "observe"},
+                     {"management", "management"},
+                     {"impersonator", "impersonate"}};
+
+static enum tag tag_named(const char *name) {
+    for (enum tag tag = 0; tag < TAG_OTHER; tag++)
+        if (strcmp(name, tags[tag].name) == 0)
+            return tag;
+    return strcmp(name, "policymaker") == 0 ? TAG_MANAGEMENT : TAG_OTHER;
+}
+
+/* The rights may have changed since the names were given. */
+json_t *rabbitmq_tags(bool admin, bool observe, uint64_t flags, const char *names) {
+    const bool has[] = {admin, observe, flags & MR_USER_MANAGEMENT, flags & MR_USER_IMPERSONATE, true};
+    bool named[TAG_OTHER + 1] = {0};
+    json_t *all = json_vhost_tags(names);
+    for (size_t i = json_array_size(all); i--;) {
+        enum tag tag = tag_named(json_string_value(json_array_get(all, i)));
+        named[tag] = true;
+        if (!has[tag])
+            json_array_remove(all, i);
+    }
+    for (enum tag tag = 0; tag < TAG_OTHER; tag++)
+        if (has[tag] && !named[tag])
+            json_array_append_new(all, json_string(tags[tag].name));
+    return all;
+}
+
+/* A list, or one text with commas. The names are stored only if the rights do not imply them in their order.
+ */
+static void read_tags(struct import *t, json_t *user, json_t *out) {
+    json_t *given = document_list(t->d, user, "tags"), *names = document_keep(t->d, json_array(), 0);
+    char joined[VHOST_TEXT_BYTES_MAX + 1] = "";
+    bool implied = true;
+    int previous = -1;
+    for (size_t i = 0; i < json_array_size(given); i++)
+        for (const char *at = document_scalar(t->d, json_array_get(given, i), "tags", "");
+             *(at += strspn(at, ", ")); at += strcspn(at, ", "))
+            json_array_append_new(names, json_text(at, strcspn(at, ", ")));
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        const char *name = json_string_value(json_array_get(names, i));
+        enum tag tag = tag_named(name);
+        bool is_usual = tag != TAG_OTHER && strcmp(name, tags[tag].name) == 0;
+        if (tag != TAG_OTHER)
+            json_object_set_new(out, tags[tag].key, json_true());
+        if (tag == TAG_OTHER)
+            skip(t, "the tag %s, which has no meaning here", name);
+        else if (!is_usual)
+            skip(t, "the tag %s counts as management: only administrators change policies", name);
+        implied = implied && is_usual && (int)tag > previous;
+        previous = (int)tag;
+    }
+    if (!vhost_tags_read(names, joined) || strlen(joined) > USER_TAG_NAMES_BYTES_MAX)
+        apply_lose(t->apply, "its tags have more than %d bytes", USER_TAG_NAMES_BYTES_MAX);
+    else if (implied || !upgrade_is_unfinished(t->apply))
+        json_object_set_new(out, "tag-names", json_string(implied ? "" : joined));
 }
 
 /* ---- users ---- */
-
-static void read_tag(struct import *t, const char *tag, int size, json_t *out) {
-    static const char *const tags[][2] = {{"administrator", "admin"},
-                                          {"monitoring", "observe"},
-                                          {"management", "management"},
-                                          {"policymaker", "management"},
-                                          {"impersonator", "impersonate"}};
-    size_t i = 0, count = sizeof tags / sizeof *tags;
-    while (i < count && (strncmp(tag, tags[i][0], (size_t)size) != 0 || tags[i][0][size]))
-        i++;
-    if (i == count)
-        skip(t, "the tag %.*s, which has no meaning here", size, tag);
-    else
-        json_object_set_new(out, tags[i][1], json_true());
-    if (i < count && strcmp(tags[i][0], "policymaker") == 0)
-        skip(t, "the tag policymaker counts as management: only administrators change policies");
-}
-
-/* A list, or one text with commas. */
-static void read_tags(struct import *t, json_t *user, json_t *out) {
-    json_t *tags = document_list(t->d, user, "tags");
-    for (size_t i = 0; i < json_array_size(tags); i++)
-        for (const char *at = document_scalar(t->d, json_array_get(tags, i), "tags", "");
-             *(at += strspn(at, ", ")); at += strcspn(at, ", "))
-            read_tag(t, at, (int)strcspn(at, ", "), out);
-}
 
 static void read_password(struct import *t, json_t *user, json_t *out) {
     const char *text = document_text(t->d, user, "password", ""),
@@ -71,7 +112,7 @@ static void read_password(struct import *t, json_t *user, json_t *out) {
     const char *method = document_text(t->d, user, "hashing_algorithm", NULL);
     struct password_hash hash;
     if (text[0] && passwords_fault(text))
-        skip(t, "its password: %s", passwords_fault(text));
+        apply_lose(t->apply, "its password: %s", passwords_fault(text));
     else if (text[0])
         json_object_set_new(out, "password", json_string(text));
     else if (!encoded[0])
@@ -79,8 +120,9 @@ static void read_password(struct import *t, json_t *user, json_t *out) {
     else if (password_hash_parse(encoded, &hash) && (!method || strcasestr(method, hash.method)))
         json_object_set_new(out, "password-hash", json_string(encoded));
     else
-        skip(t, "its password hash is no MD5, SHA-256 or SHA-512 of RabbitMQ; see 'mailroom user update "
-                "--password'");
+        apply_lose(t->apply,
+                   "its password hash is no MD5, SHA-256 or SHA-512 of RabbitMQ; see 'mailroom user update "
+                   "--password'");
 }
 
 static void read_limits(struct import *t, json_t *limits, json_t *out) {
@@ -94,21 +136,39 @@ static void read_limits(struct import *t, json_t *limits, json_t *out) {
     }
 }
 
+/* True: the user was made by mailroom's own commands, and stays such a user. */
+static bool is_own(struct import *t, const char *name) {
+    return t->apply->of_api && user_name_valid(name) && exists(t, name) &&
+           !(json_integer_value(json_object_get(t->existing, name)) & MR_USER_IMPORTED);
+}
+
+/* An empty password or hash removes the password, unless the entry is from the API's list of users. */
+static bool keeps_password(struct import *t, json_t *user) {
+    const char *hash = document_text(t->d, user, "password_hash", NULL);
+    bool is_withheld = !hash || (!hash[0] && document_flag(t->d, user, "has_password", false));
+    return t->apply->of_api && is_withheld && !document_get(user, "password");
+}
+
 static void read_user(struct import *t, json_t *user) {
     const char *name = document_text(t->d, user, "name", "");
     bool guest = strcmp(name, "guest") == 0;
     document_place(t->d, "user", name);
-    if (!name_fits(name)) {
-        skip(t, "%s",
-             user_name_valid(name) ? "this name is reserved" : "expected a name of " USER_NAME_EXPECTED);
+    if (!name_fits(name) && !is_own(t, name)) {
+        apply_lose(t->apply, "%s",
+                   user_name_valid(name) ? "this name is reserved"
+                                         : "expected a name of " USER_NAME_EXPECTED);
         return;
     }
     json_t *out = json_pack("{s:b, s:b, s:b, s:b, s:b, s:[]}", "imported", 1, "admin", 0, "observe", 0,
                             "management", 0, "impersonate", 0, "permissions");
     json_object_set_new(t->users, name, out);
     read_tags(t, user, out);
-    read_password(t, user, out);
-    if (!json_object_get(out, "password") && !json_object_get(out, "password-hash"))
+    if (is_own(t, name))
+        json_object_del(out, "imported");
+    if (!keeps_password(t, user) || !exists(t, name))
+        read_password(t, user, out);
+    bool has_password = json_object_get(out, "password") || json_object_get(out, "password-hash");
+    if (!has_password && !keeps_password(t, user))
         json_object_set_new(out, "password-hash", json_string("")); /* an earlier password stops working */
     read_limits(t, json_object_get(user, "limits"), out);
     if (strcmp(name, "admin") == 0 && !exists(t, name))
@@ -193,6 +253,15 @@ static void skip_user(struct import *t, json_t *user) {
     skip(t, "users and permissions need a cluster with tls, and the credentials of an administrator");
 }
 
+/* A new password or lost right would end the import for all users after this one. */
+static void put_last(json_t *users, const char *name) {
+    json_t *user = json_incref(json_object_get(users, name));
+    if (user) {
+        json_object_del(users, name);
+        json_object_set_new(users, name, user);
+    }
+}
+
 json_t *rabbitmq_users(struct apply *a, const char *vhost) {
     struct import t = {a, a->document, vhost, NULL, json_object()};
     mr_error error = {.code = MR_EDENIED};
@@ -209,6 +278,7 @@ json_t *rabbitmq_users(struct apply *a, const char *vhost) {
         read_all(&t, "permissions", read_permission);
         read_all(&t, "topic_permissions", read_topic_permission);
         json_decref(t.existing);
+        put_last(t.users, a->options->user);
     } else if (error.code == MR_EDENIED) {
         read_all(&t, "users", skip_user);
     } else {

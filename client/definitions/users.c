@@ -12,7 +12,7 @@
 static const char *const rights[] = {"publish", "consume", "manage", NULL};                 /* by bit */
 static const char *const tags[] = {"imported", "management", "impersonate", "local", NULL}; /* likewise */
 
-static const char *const limit_keys[USER_LIMITS] = {"max-connections", "max-channels"};
+const char *const user_limit_keys[USER_LIMITS] = {"max-connections", "max-channels"};
 
 /* ---- export ---- */
 
@@ -27,7 +27,8 @@ static json_t *rule_export(const mr_user_rule *r) {
                      r->bytes_max ? size_format(r->bytes_max, size) : NULL);
 }
 
-static json_t *user_export(const mr_user *u, const mr_access *a, const mr_user_limits *limits) {
+static json_t *user_export(const mr_user *u, const mr_access *a, const mr_user_limits *limits,
+                           const char *tag_names) {
     const int64_t most[USER_LIMITS] = {limits->connections, limits->channels};
     json_t *rules = json_array(), *keys = json_array();
     for (size_t i = 0; i < u->rules_count; i++)
@@ -45,7 +46,9 @@ static json_t *user_export(const mr_user *u, const mr_access *a, const mr_user_l
             json_object_set_new(out, tags[i], json_true());
     for (int i = 0; i < USER_LIMITS; i++)
         if (most[i] >= 0)
-            json_object_set_new(out, limit_keys[i], json_integer(most[i]));
+            json_object_set_new(out, user_limit_keys[i], json_integer(most[i]));
+    if (tag_names[0])
+        json_object_set_new(out, "tag-names", json_string(tag_names));
     if (a->permissions_count)
         json_object_set_new(out, "permissions", json_array());
     for (size_t i = 0; i < a->permissions_count; i++) {
@@ -62,9 +65,10 @@ json_t *users_export(mr_client *client, mr_error *error) {
     json_t *all = json_object();
     mr_users(client, MR_TIMEOUT_DEFAULT, &list, error);
     for (size_t i = 0; list && i < list->count; i++)
-        json_object_set_new(
-            all, list->users[i]->name,
-            user_export(list->users[i], mr_user_access(list->users[i]), mr_user_limits_of(list->users[i])));
+        json_object_set_new(all, list->users[i]->name,
+                            user_export(list->users[i], mr_user_access(list->users[i]),
+                                        mr_user_limits_of(list->users[i]),
+                                        mr_user_tag_names(list->users[i])));
     mr_info_free(list);
     return all;
 }
@@ -152,6 +156,7 @@ struct wanted_user { /* with room for those of the file and of the cluster */
     mr_user_key keys[2 * USER_KEYS_MAX + 2];
     mr_access access;
     mr_user_limits limits;
+    const char *tag_names;
     bool without_password;
     struct user permitted; /* has only the permissions */
 };
@@ -177,13 +182,15 @@ static void keep_others(struct wanted_user *w, const mr_user *has) {
 }
 
 /* Returns what the user counts against USERS_BYTES_MAX. */
-static size_t check_user(struct document *d, json_t *source, const mr_user *in, const mr_access *access) {
+static size_t check_user(struct document *d, json_t *source, const mr_user *in, const mr_access *access,
+                         const char *tag_names) {
     struct err_detail detail;
     if (in->rules_count > USER_RULES_MAX || in->keys_count > USER_KEYS_MAX) {
         document_error(d, source, "expected at most %d rules and %d keys", USER_RULES_MAX, USER_KEYS_MAX);
         return 0;
     }
     struct user u = {.tags = (unsigned)access->tags,
+                     .tag_names = xstrdup(tag_names),
                      .keys = xcalloc(in->keys_count + 1, sizeof *u.keys),
                      .rules = xcalloc(in->rules_count + 1, sizeof *u.rules)};
     permit_all(&u, access);
@@ -208,18 +215,19 @@ static int by_key(const void *a, const void *b) {
     return strcmp(((const mr_user_key *)a)->key, ((const mr_user_key *)b)->key);
 }
 
-static json_t *export_sorted(mr_user u, const mr_access *access, const mr_user_limits *limits) {
+static json_t *export_sorted(mr_user u, const mr_access *access, const mr_user_limits *limits,
+                             const char *tag_names) {
     mr_user_key keys[USER_KEYS_MAX];
     for (size_t i = 0; i < u.keys_count; i++)
         keys[i] = u.keys[i];
     qsort(keys, u.keys_count, sizeof *keys, by_key);
     u.keys = keys;
-    return user_export(&u, access, limits);
+    return user_export(&u, access, limits, tag_names);
 }
 
 static bool users_equal(const mr_user *a, const struct wanted_user *b) {
-    json_t *first = export_sorted(*a, mr_user_access(a), mr_user_limits_of(a));
-    json_t *second = export_sorted(b->user, &b->access, &b->limits);
+    json_t *first = export_sorted(*a, mr_user_access(a), mr_user_limits_of(a), mr_user_tag_names(a));
+    json_t *second = export_sorted(b->user, &b->access, &b->limits, b->tag_names);
     bool equal = json_equal(first, second);
     json_decref(first);
     json_decref(second);
@@ -227,7 +235,8 @@ static bool users_equal(const mr_user *a, const struct wanted_user *b) {
 }
 
 static void user_store(struct apply *a, const struct wanted_user *w) {
-    int code = mr_user_store(a->client, &w->user, &w->access, &w->limits, MR_TIMEOUT_DEFAULT, &a->error);
+    int code = mr_user_store_tagged(a->client, &w->user, &w->access, &w->limits, w->tag_names,
+                                    MR_TIMEOUT_DEFAULT, &a->error);
     if (code == MR_EVERSION && a->imports_users &&
         mr_user_store(a->client, &w->user, &w->access, NULL, MR_TIMEOUT_DEFAULT, &a->error) == MR_OK)
         apply_skip(a, "its limits on connections and channels: " TEXT_UNFINISHED);
@@ -260,7 +269,7 @@ static void user_apply(struct apply *a, const char *name, json_t *user, const mr
     document_keys(d, user,
                   (const char *const[]){"rules", "keys", "admin", "observe", "name", "permissions",
                                         "password", "password-hash", "imported", "management", "impersonate",
-                                        "local", "max-connections", "max-channels", NULL});
+                                        "local", "max-connections", "max-channels", "tag-names", NULL});
     json_t *rules = document_list(d, user, "rules"), *keys = document_list(d, user, "keys");
     struct wanted_user w = {.user = {.struct_size = sizeof w.user,
                                      .name = name,
@@ -283,14 +292,17 @@ static void user_apply(struct apply *a, const char *name, json_t *user, const mr
     w.access.permissions = permissions;
     w.access.permissions_count = w.permitted.permissions_count;
     w.limits = has ? *mr_user_limits_of(has) : (mr_user_limits){-1, -1};
-    w.limits.connections = limit_read(d, user, limit_keys[USER_CONNECTIONS], w.limits.connections);
-    w.limits.channels = limit_read(d, user, limit_keys[USER_CHANNELS], w.limits.channels);
+    w.limits.connections = limit_read(d, user, user_limit_keys[USER_CONNECTIONS], w.limits.connections);
+    w.limits.channels = limit_read(d, user, user_limit_keys[USER_CHANNELS], w.limits.channels);
+    const char *had_names = has ? mr_user_tag_names(has) : "";
+    w.tag_names = document_text(d, user, "tag-names", had_names);
     w.without_password = !document_text(d, user, "password-hash", "absent")[0];
     w.user.version = has ? has->version : 0;
     if (has)
         keep_others(&w, has);
     if (d->errors_count == errors)
-        size->bytes += check_user(d, user, &w.user, &w.access) - (has ? check_user(d, user, has, &had) : 0);
+        size->bytes += check_user(d, user, &w.user, &w.access, w.tag_names) -
+                       (has ? check_user(d, user, has, &had, had_names) : 0);
     size->count += !has;
     if (d->errors_count == errors && !(has && users_equal(has, &w)))
         user_write(a, user, &w, has != NULL);

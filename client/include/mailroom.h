@@ -1601,6 +1601,12 @@ MR_API int mr_user_has_hash(const mr_user *user, const char *password_hash);
  * MR_ESTALE: this user may have changed since; read it again. MR_EEXISTS, MR_ENOTFOUND, MR_EFULL. */
 MR_API int mr_user_store(mr_client *client, const mr_user *user, const mr_access *access,
                          const mr_user_limits *limits, int64_t timeout_ms, mr_error *error);
+/* The same with RabbitMQ's tags as a tool gave them, separated by commas; NULL: they stay. They grant no right. */
+MR_API int mr_user_store_tagged(mr_client *client, const mr_user *user, const mr_access *access,
+                                const mr_user_limits *limits, const char *tag_names, int64_t timeout_ms,
+                                mr_error *error);
+/* Those tags, of a user that mr_users or mr_user_show has returned; "": none. */
+MR_API const char *mr_user_tag_names(const mr_user *user);
 /* Set a user's permission in one virtual host, or remove it if all three expressions are NULL. MR_ENOTFOUND. */
 MR_API int mr_user_permit(mr_client *client, const char *name, const mr_user_permission *permission,
                           int64_t timeout_ms, mr_error *error);

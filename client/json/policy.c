@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/json/policy.h"
 
+#include "client/json/arguments.h"
+#include "client/lib/settings_public.h"
+#include "model/queue_arguments.h"
+
 const char *const policy_targets[] = {"all", "classic", "quorum", "queues", "exchanges", "streams", NULL};
 const char *const policy_strategies[] = {"at-most-once", "at-least-once", NULL};
 
@@ -27,6 +31,46 @@ json_t *json_policies(const mr_full_policy_list *list, const char *vhost) {
                            json_loads(p->definition, JSON_ALLOW_NUL, NULL)));
     }
     return json_pack("{s:o}", "policies", all);
+}
+
+const mr_full_policy *policy_find(const mr_full_policy_list *list, const char *name, bool of_operator) {
+    for (size_t i = 0; list && i < list->count; i++) {
+        const mr_full_policy *p = list->policies[i];
+        if (strcmp(p->name, name) == 0 && !(p->flags & MR_POLICY_OPERATOR) == !of_operator)
+            return p;
+    }
+    return NULL;
+}
+
+unsigned policy_own_fields(const mr_full_policy *p) {
+    char prefix[ROUTE_PREFIX_BYTES];
+    struct mailbox_settings has, defined;
+    struct queue_choices said;
+    struct encoder definition = {0};
+    route_prefix(p->vhost, prefix);
+    settings_from_public(p->settings, &has, NULL);
+    arguments_from_text(p->definition, &definition);
+    queue_policy_settings(prefix, arguments_in(&definition), &defined, &said);
+    encoder_free(&definition);
+    unsigned own = ~said.fields;
+    for (uint32_t field = 1; field <= said.fields; field <<= 1) {
+        struct mailbox_settings merged = has;
+        settings_merge(&merged, &defined, field);
+        own |= settings_equal(&merged, &has) ? 0 : field;
+    }
+    return own & p->fields;
+}
+
+json_t *json_policy_definition(const mr_full_policy *p) {
+    struct mailbox_settings s;
+    struct encoder keys = {0};
+    settings_from_public(p->settings, &s, NULL);
+    json_t *all = json_arguments(queue_policy_keys_of(&s, policy_own_fields(p), &keys));
+    json_t *given = json_loads(p->definition, JSON_ALLOW_NUL, NULL);
+    json_object_update_missing(all, given);
+    json_decref(given);
+    encoder_free(&keys);
+    return all;
 }
 
 static json_t *name_or_null(const char *name) {

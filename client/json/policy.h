@@ -18,7 +18,13 @@ extern const char *const policy_strategies[];
 static inline bool policy_in_vhost(const mr_full_policy *p, const char *vhost) {
     return !vhost || strcmp(p->vhost, vhost) == 0;
 }
+/* list: of one virtual host, or NULL. NULL: there is no such policy. */
+const mr_full_policy *policy_find(const mr_full_policy_list *list, const char *name, bool of_operator);
 json_t *json_policies(const mr_full_policy_list *list, const char *vhost);
+/* The settings (MR_UPDATE_*) that the policy does not have from its definition. */
+unsigned policy_own_fields(const mr_full_policy *p);
+/* The definition as given, with RabbitMQ's keys for the policy's own settings, where there are any. */
+json_t *json_policy_definition(const mr_full_policy *p);
 /* Sets "arguments", "policy", "operator_policy", and "origins" for the settings that these decide. */
 void json_set_origins(json_t *mailbox, const mr_declared *declared);
 /* mailbox.c: the settings that `fields` (MR_UPDATE_*) names. */

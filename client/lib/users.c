@@ -18,6 +18,7 @@ struct shown_user {
     mr_access access;
     mr_user_limits limits;
     uint64_t hash_check;
+    const char *tag_names;
 };
 
 static int user_name_check(const char *name, mr_error *error) {
@@ -83,6 +84,7 @@ static void user_show(struct info *info, const struct user *u, uint64_t version,
     out->access = (mr_access){u->tags, u->permissions_count, permissions};
     out->limits = (mr_user_limits){limit_show(u->limits[USER_CONNECTIONS]), limit_show(u->limits[USER_CHANNELS])};
     out->hash_check = u->hash_check;
+    out->tag_names = info_text(info, u->tag_names ? u->tag_names : "");
 }
 
 int mr_users(mr_client *c, int64_t timeout_ms, const mr_user_list **list, mr_error *error) {
@@ -142,6 +144,10 @@ const mr_access *mr_user_access(const mr_user *user) {
 
 const mr_user_limits *mr_user_limits_of(const mr_user *user) {
     return &((const struct shown_user *)user)->limits;
+}
+
+const char *mr_user_tag_names(const mr_user *user) {
+    return ((const struct shown_user *)user)->tag_names;
 }
 
 int mr_user_has_hash(const mr_user *user, const char *text) {
@@ -269,8 +275,9 @@ enum verb {
 
 struct order {
     enum verb verb;
-    const mr_access *access; /* NULL: it stays, as do the limits */
+    const mr_access *access; /* NULL: it stays, as do the next two */
     const mr_user_limits *limits;
+    const char *tag_names;
     const mr_user_permission *permission;
     uint64_t version; /* 0: any */
     struct user user;
@@ -293,6 +300,9 @@ static struct user wanted_by(const struct order *o, const struct user *old) {
         u.has_limits = old->has_limits;
         memcpy(u.limits, old->limits, sizeof u.limits);
     }
+    char *had_names = old && o->verb != DELETE ? old->tag_names : NULL;
+    if (!u.tag_names || (!u.tag_names[0] && !had_names)) /* removing none needs no LEVEL_TENANTS */
+        u.tag_names = had_names;
     if (o->limits) {
         u.limits[USER_CONNECTIONS] = limit_of(o->limits->connections);
         u.limits[USER_CHANNELS] = limit_of(o->limits->channels);
@@ -350,6 +360,7 @@ static int order_run(mr_client *c, const struct order *o, int64_t timeout_ms, mr
 
 static int user_change(mr_client *c, struct order o, const mr_user *user, int64_t timeout_ms, mr_error *error) {
     mr_user in = {0};
+    o.user.tag_names = o.tag_names ? xstrdup(o.tag_names) : NULL;
     error_clear(error);
     int code = client_check(c, error);
     if (code == MR_OK)
@@ -390,6 +401,11 @@ int mr_user_update_with(mr_client *c, const mr_user *user, const mr_access *acce
 int mr_user_store(mr_client *c, const mr_user *user, const mr_access *access, const mr_user_limits *limits,
                   int64_t timeout_ms, mr_error *error) {
     return user_change(c, (struct order){STORE, access, limits}, user, timeout_ms, error);
+}
+
+int mr_user_store_tagged(mr_client *c, const mr_user *user, const mr_access *access, const mr_user_limits *limits,
+                         const char *tag_names, int64_t timeout_ms, mr_error *error) {
+    return user_change(c, (struct order){STORE, access, limits, tag_names}, user, timeout_ms, error);
 }
 
 int mr_user_permit(mr_client *c, const char *name, const mr_user_permission *permission, int64_t timeout_ms,

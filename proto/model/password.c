@@ -35,16 +35,37 @@ const char *password_fault(const char *text) {
     return login_secret_parse(text, &secret) ? "the password has the form of a secret key" : NULL;
 }
 
+/* Threads take turns in their order of arrival. With a mutex alone, one that hashes many passwords would keep
+ * the logins waiting. */
+static struct {
+    pthread_mutex_t lock;
+    pthread_cond_t moved;
+    uint64_t arrived, served;
+} turns = {PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER};
+
+static void turn_begin(void) {
+    pthread_mutex_lock(&turns.lock);
+    for (uint64_t ticket = turns.arrived++; ticket != turns.served;)
+        pthread_cond_wait(&turns.moved, &turns.lock);
+    pthread_mutex_unlock(&turns.lock);
+}
+
+static void turn_end(void) {
+    pthread_mutex_lock(&turns.lock);
+    turns.served++;
+    pthread_cond_broadcast(&turns.moved);
+    pthread_mutex_unlock(&turns.lock);
+}
+
 bool password_stretch(struct password *p, const uint8_t salt[PASSWORD_SALT_BYTES]) {
-    static pthread_mutex_t turn = PTHREAD_MUTEX_INITIALIZER;
     if (p->stretched && memcmp(p->salt, salt, PASSWORD_SALT_BYTES) == 0)
         return true;
     CHECK(sodium_init() >= 0);
     memcpy(p->salt, salt, PASSWORD_SALT_BYTES);
-    pthread_mutex_lock(&turn);
+    turn_begin();
     p->stretched = crypto_pwhash(p->secret.seed, sizeof p->secret.seed, p->text, strlen(p->text), salt,
                                  PASSES, MEMORY_BYTES, crypto_pwhash_ALG_ARGON2ID13) == 0;
-    pthread_mutex_unlock(&turn);
+    turn_end();
     return p->stretched;
 }
 

@@ -109,7 +109,7 @@ static const char *read_overflow(struct reader *r) {
 }
 
 static bool write_overflow(const struct row *row, const struct mailbox_settings *s, struct value *out) {
-    give_text(out, "reject-publish");
+    give_text(out, s->overflow == OVERFLOW_REJECT ? "reject-publish" : "drop-head");
     return settings_limit_length(s) && s->overflow == OVERFLOW_REJECT;
 }
 
@@ -306,6 +306,9 @@ static const struct row rows[] = {
     {"x-queue-master-locator", "queue-master-locator", {0}, &as_locator, .only = QUEUE_CLASSIC},
     {"x-queue-leader-locator", "queue-leader-locator", {0}, &as_locator},
 
+    {NULL, "queue-version"},
+    {NULL, "ha-sync-batch-size"},
+    {NULL, "stream-filter-size-bytes"},
     {NULL, "max-in-memory-length", .only = QUEUE_QUORUM},
     {NULL, "max-in-memory-bytes", .only = QUEUE_QUORUM},
     {NULL, "target-group-size", .only = QUEUE_QUORUM},
@@ -340,6 +343,22 @@ bool queue_argument_known(const struct argument *a, bool of_policy) {
 bool queue_policy_key_is_setting(const struct argument *a) {
     const struct row *row = row_of(a, true);
     return row && row->setting.size;
+}
+
+static uint32_t fields_of(const struct row *row) {
+    const uint32_t target = SETTINGS_DEAD_LETTER | SETTINGS_DEAD_LETTER_EXCHANGE | SETTINGS_DEAD_LETTER_KEY;
+    return setting_of(row)->update & target ? target : setting_of(row)->update;
+}
+
+bool queue_policy_key_fields(const char *key, uint32_t *fields) {
+    *fields = 0;
+    ROWS_EACH(row) {
+        if (row->policy_key && strcmp(row->policy_key, key) == 0) {
+            *fields = fields_of(row);
+            return true;
+        }
+    }
+    return false;
 }
 
 const char *queue_policy_unfit_key(struct arguments definition, enum queue_type type) {
@@ -464,6 +483,24 @@ struct arguments queue_arguments_of(const struct mailbox_settings *s, struct enc
             arguments_add(out, &(struct argument){row->name, strlen(row->name), ARGUMENT_BOOLEAN, true});
         else
             arguments_add_integer(out, row->name, v.integer);
+    }
+    return arguments_sort(out);
+}
+
+struct arguments queue_policy_keys_of(const struct mailbox_settings *s, uint32_t fields,
+                                      struct encoder *out) {
+    ROWS_EACH(row) {
+        const struct conversion *c = row->conversion;
+        struct value v = {0};
+        if (!row->policy_key || !c || !(fields_of(row) & fields))
+            continue;
+        bool default_is_choice = fields_of(row) & (SETTINGS_OVERFLOW | SETTINGS_ACK_TIMEOUT);
+        if (!(c->write ? c->write : write_number)(row, s, &v) && !default_is_choice)
+            continue;
+        if (v.is_text)
+            arguments_add_text(out, row->policy_key, v.text);
+        else
+            arguments_add_integer(out, row->policy_key, v.integer);
     }
     return arguments_sort(out);
 }

@@ -47,6 +47,11 @@ const char *queue_policy_unfit_key(struct arguments definition, enum queue_type 
 bool queue_argument_known(const struct argument *a, bool of_policy);
 /* Whether the key of a policy gives a row of the table of settings. */
 bool queue_policy_key_is_setting(const struct argument *a);
+/* The settings that a key of a policy stands for, with those that only act together with them. False:
+ * RabbitMQ has no such key for queues. */
+bool queue_policy_key_fields(const char *key, uint32_t *fields);
+/* Adds the keys of a policy that stand for the settings in `fields`, and returns the sorted table. */
+struct arguments queue_policy_keys_of(const struct mailbox_settings *s, uint32_t fields, struct encoder *out);
 
 /* Adds to *out the arguments that ask to reject at a limit, or to keep dead letters. */
 void queue_arguments_against_loss(struct arguments all, struct encoder *out);

@@ -68,6 +68,7 @@ void user_free(struct user *u) {
     permissions_free(u);
     free(u->keys);
     free(u->rules);
+    free(u->tag_names);
     *u = (struct user){0};
 }
 
@@ -127,11 +128,14 @@ enum err user_check(const struct user *u, struct err_detail *detail) {
             return err_set(detail, ERR_INVALID, "limits on '%.128s' need the right to manage",
                            u->rules[i].pattern);
     }
+    if (u->tag_names && !text_fits(u->tag_names, USER_TAG_NAMES_BYTES_MAX))
+        return err_set(detail, ERR_INVALID, "the tags are not valid, expected at most %d bytes of UTF-8",
+                       USER_TAG_NAMES_BYTES_MAX);
     return permissions_check(u, detail);
 }
 
 unsigned user_level(const struct user *u) {
-    if (u->has_limits || u->hash_check)
+    if (u->has_limits || u->hash_check || u->tag_names)
         return LEVEL_TENANTS;
     if (u->tags || u->permissions_count || !name_valid(u->name))
         return LEVEL_SAFETY;
@@ -194,8 +198,8 @@ bool user_has_key(const struct user *u, const uint8_t key[USER_KEY_BYTES], int64
 
 /* ---- bytes ---- */
 
-enum { FLAG_ADMIN = 1, FLAG_OBSERVE = 2, FLAG_SINCE_JOBS = 4, FLAG_TAGS = 8, FLAG_LIMITS = 16, FLAG_HASH_CHECK = 32, FLAGS_ALL = 63 };
-enum { FLAGS_OF_TENANTS = FLAG_LIMITS | FLAG_HASH_CHECK };
+enum { FLAG_ADMIN = 1, FLAG_OBSERVE = 2, FLAG_SINCE_JOBS = 4, FLAG_TAGS = 8, FLAG_LIMITS = 16, FLAG_HASH_CHECK = 32 };
+enum { FLAG_TAG_NAMES = 64, FLAGS_ALL = 127, FLAGS_OF_TENANTS = FLAG_LIMITS | FLAG_HASH_CHECK | FLAG_TAG_NAMES };
 
 static void permissions_encode(const struct user *u, struct encoder *e) {
     encode_varint(e, u->tags);
@@ -225,7 +229,7 @@ static void permissions_decode(struct decoder *d, struct user *out) {
 static void user_encode(const struct user *u, unsigned known, struct encoder *e) {
     bool tagged = u->tags || u->permissions_count;
     unsigned flags = (u->before_jobs ? 0 : FLAG_SINCE_JOBS) | (u->has_limits ? FLAG_LIMITS : 0) |
-                     (u->hash_check ? FLAG_HASH_CHECK : 0);
+                     (u->hash_check ? FLAG_HASH_CHECK : 0) | (u->tag_names ? FLAG_TAG_NAMES : 0);
     flags &= known;
     flags |= (u->admin ? FLAG_ADMIN : 0) | (u->observe ? FLAG_OBSERVE : 0) | (tagged ? FLAG_TAGS : 0);
     encode_string(e, u->name);
@@ -249,11 +253,13 @@ static void user_encode(const struct user *u, unsigned known, struct encoder *e)
         encode_varint(e, u->limits[i].set ? u->limits[i].most + (uint64_t)1 : 0);
     if (flags & FLAG_HASH_CHECK)
         encode_u64(e, u->hash_check);
+    if (flags & FLAG_TAG_NAMES)
+        encode_string(e, u->tag_names);
 }
 
 size_t user_bytes(const struct user *u) {
     struct encoder e = {0};
-    user_encode(u, 0, &e);
+    user_encode(u, u->tag_names && u->tag_names[0] ? FLAG_TAG_NAMES : 0, &e);
     size_t size = e.size;
     encoder_free(&e);
     return size;
@@ -307,6 +313,11 @@ static bool user_decode(struct decoder *d, struct user *out) {
         limits_decode(d, out);
     if (flags & FLAG_HASH_CHECK)
         out->hash_check = decode_u64(d);
+    if (flags & FLAG_TAG_NAMES) {
+        char names[USER_TAG_NAMES_BYTES_MAX + 1] = "";
+        decode_string(d, names, sizeof names);
+        out->tag_names = xstrdup(names);
+    }
     if (!d->failed && out->rules && user_check(out, NULL) == ERR_OK) {
         out->digest = XXH64(d->data + rights_at, rights_end - rights_at, flags & ~FLAGS_OF_TENANTS);
         return true;
@@ -405,6 +416,7 @@ void users_encode_last(const struct users *u, struct encoder *e) {
     struct user last = found ? *found : (struct user){0};
     name_copy(last.name, u->last_name);
     last.has_limits = true; /* also if they were removed */
+    last.tag_names = last.tag_names ? last.tag_names : (char[]){""};
     encode_varint(e, u->version - 1);
     encode_u8(e, !found);
     user_encode(&last, FLAGS_ALL, e);
@@ -421,7 +433,10 @@ bool user_change_decode(const void *data, size_t size, struct user_change *out) 
 
 /* Release 0.3 counts a replaced user twice, and an entry of the log must have one effect on all nodes. */
 static bool fits(const struct users *u, const struct user *old, const struct user_change *c) {
-    size_t bytes = u->bytes + user_bytes(&c->user);
+    struct user next = c->user;
+    if (old && !next.tag_names)
+        next.tag_names = old->tag_names;
+    size_t bytes = u->bytes + user_bytes(&next);
     struct encoder head = {0};
     if (!old && u->count == USERS_MAX)
         return false;
@@ -440,6 +455,7 @@ struct user user_copy(const struct user *u) {
     copy.rules = xcalloc(u->rules_count + 1, sizeof *u->rules);
     memcpy(copy.keys, u->keys, u->keys_count * sizeof *u->keys);
     memcpy(copy.rules, u->rules, u->rules_count * sizeof *u->rules);
+    copy.tag_names = u->tag_names ? xstrdup(u->tag_names) : NULL;
     copy.permissions = NULL;
     copy.permissions_count = 0;
     for (uint32_t i = 0; i < u->permissions_count; i++)
@@ -448,13 +464,17 @@ struct user user_copy(const struct user *u) {
 }
 
 static struct user successor_of(const struct user *old, const struct user *given) {
-    struct user u = user_copy(given);
+    struct user u = *given;
+    if (!u.tag_names)
+        u.tag_names = old->tag_names;
+    else if (!u.tag_names[0])
+        u.tag_names = NULL;
     if (!u.has_limits)
         memcpy(u.limits, old->limits, sizeof u.limits);
     u.has_limits = u.limits[USER_CONNECTIONS].set || u.limits[USER_CHANNELS].set;
     if (!u.hash_check)
         u.hash_check = old->hash_check;
-    return u;
+    return user_copy(&u);
 }
 
 void users_put(struct users *u, const struct user_change *c) {
@@ -477,7 +497,7 @@ void users_put(struct users *u, const struct user_change *c) {
     if (!c->removed) {
         u->items[at] = successor_of(&old, &c->user);
         u->items[at].changed_at = u->version;
-        u->bytes += user_bytes(&c->user);
+        u->bytes += user_bytes(&u->items[at]);
     }
     user_free(&old);
 }

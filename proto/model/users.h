@@ -30,6 +30,7 @@ enum {
     USER_KEY_BYTES = 32, /* Ed25519, public */
     USER_RULES_MAX = 64,
     USER_PERMISSIONS_MAX = 2048,
+    USER_TAG_NAMES_BYTES_MAX = 1024,
     USER_EXPRESSION_BYTES_MAX = 4096
 };
 
@@ -105,6 +106,7 @@ struct user {
     bool has_limits;
     struct user_limit limits[USER_LIMITS];
     uint64_t hash_check; /* see model/password_hash.h; 0: none */
+    char *tag_names;     /* RabbitMQ's tags as given, with commas; they grant nothing. Malloc'ed, or NULL */
     uint64_t changed_at; /* not encoded: it has not changed after this version of the table */
 };
 
