@@ -8,6 +8,7 @@
 
 #include "admin/api.h"
 #include "admin/errors.h"
+#include "admin/provisioning.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
 
@@ -15,10 +16,17 @@ static bool list_nothing(struct inquiry *q) {
     return true;
 }
 
+static bool find_nothing(struct inquiry *q) {
+    return inquiry_not_found(q);
+}
+
 static const struct resource {
     const char *path;
     management_route *get, *put, *remove, *post;
     bool reads_all; /* its GET */
+    enum { ADMIN_NEVER, ADMIN_CHANGES, ADMIN_ALWAYS } needs;
+    bool is_slow;      /* its changes hash passwords, or visit many queues */
+    const char *lacks; /* the feature, for the methods that it does not have */
 } routes[] = {
     {"overview", overview_get, .reads_all = true},
     {"nodes", nodes_list},
@@ -29,7 +37,8 @@ static const struct resource {
     {"federation-links", list_nothing},
     {"federation-links/V", list_nothing},
     {"vhosts", vhosts_list, .reads_all = true},
-    {"vhosts/V", vhost_get, vhost_put, vhost_remove, .reads_all = true},
+    {"vhosts/V", vhost_get, vhost_put, vhost_remove, .reads_all = true, .needs = ADMIN_CHANGES,
+     .is_slow = true},
     {"queues", queues_list, .reads_all = true},
     {"queues/V", queues_list, .reads_all = true},
     {"queues/V/N", queue_get, queue_put, queue_remove},
@@ -44,6 +53,45 @@ static const struct resource {
     {"bindings/V", bindings_list, .reads_all = true},
     {"bindings/V/e/N/T/N", bindings_between, .post = binding_post, .reads_all = true},
     {"bindings/V/e/N/T/N/K", binding_get, .remove = binding_remove},
+    {"whoami", whoami_get},
+    {"users", users_list, .reads_all = true, .needs = ADMIN_ALWAYS},
+    {"users/without-permissions", users_without_permissions, .reads_all = true, .needs = ADMIN_ALWAYS},
+    {"users/bulk-delete", .post = users_remove, .needs = ADMIN_ALWAYS, .is_slow = true},
+    {"users/N", user_get, user_put, user_remove, .needs = ADMIN_ALWAYS, .is_slow = true},
+    {"users/N/permissions", permissions_of_user, .needs = ADMIN_ALWAYS},
+    {"users/N/topic-permissions", topic_permissions_of_user, .needs = ADMIN_ALWAYS},
+    {"permissions", permissions_list, .reads_all = true, .needs = ADMIN_ALWAYS},
+    {"permissions/V/N", permission_get, permission_put, permission_remove, .needs = ADMIN_ALWAYS},
+    {"vhosts/V/permissions", permissions_list, .reads_all = true, .needs = ADMIN_ALWAYS},
+    {"policies", policies_list},
+    {"policies/V", policies_list},
+    {"policies/V/N", policy_get, policy_put, policy_remove, .needs = ADMIN_CHANGES, .is_slow = true},
+    {"operator-policies", operator_policies_list},
+    {"operator-policies/V", operator_policies_list},
+    {"operator-policies/V/N", policy_get, policy_put, policy_remove, .needs = ADMIN_CHANGES, .is_slow = true},
+    {"vhost-limits", vhost_limits_list, .reads_all = true},
+    {"vhost-limits/V", vhost_limits_list},
+    {"vhost-limits/V/N", NULL, vhost_limit_change, vhost_limit_change, .needs = ADMIN_ALWAYS},
+    {"user-limits", user_limits_list, .reads_all = true, .needs = ADMIN_ALWAYS},
+    {"user-limits/N", user_limits_list, .needs = ADMIN_ALWAYS},
+    {"user-limits/N/N", NULL, user_limit_change, user_limit_change, .needs = ADMIN_ALWAYS},
+    {"definitions", NULL, .post = definitions_post, .reads_all = true, .needs = ADMIN_ALWAYS,
+     .is_slow = true},
+    {"definitions/V", NULL, .post = definitions_post, .reads_all = true, .needs = ADMIN_ALWAYS,
+     .is_slow = true},
+    {"topic-permissions", list_nothing, .needs = ADMIN_ALWAYS},
+    {"topic-permissions/V/N", find_nothing, .remove = find_nothing, .needs = ADMIN_ALWAYS,
+     .lacks = "topic permissions"},
+    {"vhosts/V/topic-permissions", list_nothing, .needs = ADMIN_ALWAYS},
+    {"parameters", list_nothing},
+    {"parameters/N", list_nothing},
+    {"parameters/N/N", list_nothing},
+    {"parameters/N/N/N", find_nothing, .lacks = "shovels, federation or other parameters"},
+    {"global-parameters", list_nothing},
+    {"global-parameters/N", find_nothing, .lacks = "global parameters"},
+    {"shovels", list_nothing},
+    {"shovels/V", list_nothing},
+    {"auth", .lacks = "OAuth"},
 };
 
 /* ---- paths ---- */
@@ -158,12 +206,29 @@ static bool read_input(struct inquiry *q) {
 
 /* ---- requests ---- */
 
-static bool unsupported(struct inquiry *q) {
+static bool unsupported(struct inquiry *q, const struct resource *r) {
     q->answer.status = 405;
+    if (r && r->lacks)
+        return declare_fail(&q->by, AMQP_NOT_IMPLEMENTED, "not supported: mailroom has no %s", r->lacks);
     return declare_fail(
         &q->by, AMQP_NOT_IMPLEMENTED,
         "%s %.100s is not supported: mailroom serves only a part of RabbitMQ's management API",
         http_method(q->request), http_path(q->request));
+}
+
+/* A dry run that is not understood must not become a real one. */
+static bool check_dry_run(struct inquiry *q, management_route *route) {
+    const char *value = http_argument(q->request, "dry-run");
+    bool has_price =
+        route == policy_put || route == policy_remove || route == vhost_remove || route == definitions_post;
+    if (!value) /* without "=", the argument has no value */
+        value = strstr(http_target(q->request), "?dry-run") || strstr(http_target(q->request), "&dry-run")
+                    ? ""
+                    : "false";
+    if (strcmp(value, "false") == 0 || (has_price && strcmp(value, "true") == 0))
+        return true;
+    return inquiry_invalid(q, has_price ? "wrong dry-run, expected true or false"
+                                        : "this request has no dry-run");
 }
 
 static bool may_change(struct inquiry *q) {
@@ -190,7 +255,10 @@ static bool run(struct inquiry *q) {
         if (strlen(q->path.parts[i]) >= ROUTE_NAME_BYTES)
             return declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "a name is longer than 255 bytes");
     if (!route)
-        return unsupported(q);
+        return unsupported(q, r);
+    bool needs_admin = r->needs == ADMIN_ALWAYS || (r->needs == ADMIN_CHANGES && route != r->get);
+    if (needs_admin && !access_allows(q->by.client, MAY_ADMINISTER, ""))
+        return declare_fail(&q->by, AMQP_ACCESS_REFUSED, "only an administrator may do this");
     if (strstr(r->path, "/V")) {
         q->by.vhost = q->vhost = q->path.parts[1][0] ? q->path.parts[1] : "/";
         route_prefix(q->vhost, q->prefix);
@@ -207,7 +275,7 @@ static bool run(struct inquiry *q) {
     bool lists = r->reads_all && route == r->get;
     if (lists)
         list_budget_take();
-    bool done = (route == r->get ? listing_check(q) : may_change(q)) && route(q);
+    bool done = (route == r->get ? listing_check(q) : may_change(q) && check_dry_run(q, route)) && route(q);
     if (lists)
         list_budget_return();
     q->by.client = own;
@@ -245,10 +313,12 @@ struct http_answer management_refusal(struct http_request *request, const mr_err
     return q.answer;
 }
 
-bool management_reads_all(const struct http_request *request) {
+enum management_work management_work_of(const struct http_request *request) {
     struct management_path path;
     const struct resource *r = management_path_parse(http_target(request), &path) ? route_of(&path) : NULL;
-    return r && r->reads_all && !http_posted(request);
+    if (http_posted(request))
+        return r && r->is_slow ? MANAGEMENT_SLOW_CHANGE : MANAGEMENT_QUICK;
+    return r && r->reads_all ? MANAGEMENT_READS_ALL : MANAGEMENT_QUICK;
 }
 
 struct http_answer management_answer(struct management *m, struct http_request *request, mr_client *client) {

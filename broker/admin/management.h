@@ -26,8 +26,15 @@ struct management {
     struct rates rates;
 };
 
-/* True: the work grows with the number of queues, bindings or connections. */
-bool management_reads_all(const struct http_request *request);
+/* Each kind has its own threads. */
+enum management_work {
+    MANAGEMENT_QUICK,
+    MANAGEMENT_READS_ALL, /* the work grows with the number of queues, bindings or connections */
+    MANAGEMENT_SLOW_CHANGE,
+    MANAGEMENT_WORKS
+};
+
+enum management_work management_work_of(const struct http_request *request);
 struct http_answer management_answer(struct management *m, struct http_request *request, mr_client *client);
 /* The reply to a request that was not admitted. */
 struct http_answer management_refusal(struct http_request *request, const mr_error *error);
@@ -41,6 +48,9 @@ struct listing {
     size_t total;     /* with those that the filter has removed */
     char *unmatched;  /* the wanted name, if its match is put off */
     usec_t looked_at; /* whether the client still waits */
+    /* If set, it is shown each item, and the route writes the body itself. */
+    void (*divert)(void *arg, json_t *item);
+    void *divert_arg;
 };
 
 struct inquiry {

@@ -2,7 +2,7 @@
 /* The routes of the management API for virtual hosts. */
 #include <string.h>
 
-#include "admin/management.h"
+#include "admin/provisioning.h"
 #include "base/level.h"
 #include "base/log.h"
 #include "client/json/vhost.h"
@@ -85,11 +85,6 @@ bool vhost_get(struct inquiry *q) {
 
 /* ---- changing ---- */
 
-static bool may_change(struct inquiry *q) {
-    return access_allows(q->by.client, MAY_ADMINISTER, "") ||
-           declare_fail(&q->by, AMQP_ACCESS_REFUSED, "only an administrator may change virtual hosts");
-}
-
 static bool read_text(struct inquiry *q, const char *key, const char **out) {
     const json_t *value = json_object_get(q->input, key);
     if (json_is_string(value))
@@ -124,7 +119,7 @@ bool vhost_put(struct inquiry *q) {
     mr_vhost v = {.struct_size = sizeof v, .name = q->vhost, .tags = tags};
     mr_client *client = q->by.client;
     mr_error error;
-    if (!may_change(q) || !read_record(q, &v, tags))
+    if (!read_record(q, &v, tags))
         return false;
     int code = mr_vhost_update(client, &v, MR_TIMEOUT_DEFAULT, &error);
     if (code == MR_EVERSION && v.fields & NOTES) { /* release 0.3.0 ignored them */
@@ -148,6 +143,8 @@ bool vhost_put(struct inquiry *q) {
 
 bool vhost_remove(struct inquiry *q) {
     enum { DELETE_MS = 60000 }; /* a host may have 50,000 queues */
+    if (inquiry_flag(q, "dry-run"))
+        return inquiry_change(q, &(struct change){CHANGE_VHOST_DELETE, .name = q->vhost});
     q->answer.status = 204;
-    return may_change(q) && mr_vhost_delete(q->by.client, q->vhost, DELETE_MS, &q->by.error) == MR_OK;
+    return mr_vhost_delete(q->by.client, q->vhost, DELETE_MS, &q->by.error) == MR_OK;
 }

@@ -12,7 +12,7 @@ endforeach
 page_files = custom_target('page_files', output: 'page_files.c', capture: true, input: page_inputs,
   command: [find_program('compile-page'), meson.current_source_dir() / 'page', '@INPUT@'])
 
-admin_dependencies = [wire, config, front, supervisor, client_json, dep_microhttpd, dep_gnutls, dep_threads, dep_xxhash,
+admin_dependencies = [wire, config, front, supervisor, client_json, definitions, dep_microhttpd, dep_gnutls, dep_threads, dep_xxhash,
   dep_sodium]
 admin = declare_dependency(
   link_with: [
@@ -21,6 +21,7 @@ admin = declare_dependency(
       'management.c', 'management_cluster.c', 'management_exchanges.c', 'management_list.c', 'management_queues.c',
       'management_vhosts.c', 'rates.c', 'vhost_metrics.c', 'http_door.c', 'http_head.c', 'http_room.c', 'lane.c', 'list_budget.c',
       'collector.c', 'own_rights.c', 'router.c', 'workers.c',
+      'management_export.c', 'management_import.c', 'management_limits.c', 'management_policies.c', 'management_users.c',
       include_directories: root, dependencies: admin_dependencies),
     libmailroom_proxy],
   include_directories: root, dependencies: [admin_dependencies, dep_nng, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_gnutls])

@@ -25,8 +25,8 @@ struct workers {
     struct api *api;
     struct worker explainers[API_EXPLAINERS];
     struct worker changer;
-    struct worker managers, listers; /* several threads share each, without its cache */
-    struct worker main;              /* for all other requests; it also runs the collector */
+    struct worker managers[MANAGEMENT_WORKS]; /* several threads share each, without its cache */
+    struct worker main;                       /* for all other requests; it also runs the collector */
 };
 
 /* ---- replies ---- */
@@ -113,7 +113,7 @@ static void *serve(void *worker) {
 /* NULL: it is answered at once. */
 static struct worker *worker_for(struct workers *all, struct http_request *request) {
     if (router_is_management(request))
-        return management_reads_all(request) ? &all->listers : &all->managers;
+        return &all->managers[management_work_of(request)];
     if (http_posted(request))
         return &all->changer;
     enum api_work work = api_terms_of(request).work;
@@ -142,7 +142,7 @@ static int start(struct workers *all, struct worker *w, void *(*work)(void *work
     w->lane = lane_new(
         &(struct lane_options){.threads = threads,
                                .unsent_bytes = a->management.config->memory_bytes_max / API_UNSENT_SHARE,
-                               .costly = w == &all->listers,
+                               .costly = w == &all->managers[MANAGEMENT_READS_ALL],
                                .answer = reply,
                                .ctx = w});
     int e = 0;
@@ -160,9 +160,11 @@ struct workers *workers_start(struct api *api, struct err_detail *detail) {
     if (!e)
         e = start(all, &all->changer, serve, 1);
     if (!e)
-        e = start(all, &all->managers, serve, API_MANAGERS);
+        e = start(all, &all->managers[MANAGEMENT_QUICK], serve, API_MANAGERS);
     if (!e)
-        e = start(all, &all->listers, serve, API_LISTERS);
+        e = start(all, &all->managers[MANAGEMENT_READS_ALL], serve, API_LISTERS);
+    if (!e)
+        e = start(all, &all->managers[MANAGEMENT_SLOW_CHANGE], serve, API_MANAGERS);
     if (!e)
         return all;
     err_set(detail, ERR_IO, "cannot start a thread: %s", strerror(e));
