@@ -4,8 +4,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "model/queue_names.h"
-
 #define USER_HEADER     "user-id"
 #define EXCHANGE_HEADER "mailroom-exchange"
 #define HEAD_TOO_LARGE  "the properties and annotations are too large, expected at most 65535 bytes"
@@ -28,7 +26,7 @@ enum section {
 enum { DURABLE, PRIORITY, TTL, FIRST_ACQUIRER, DELIVERY_COUNT, HEADER_FIELDS };
 
 /* The fields of the properties section, in their order. */
-enum { MESSAGE_ID = 0, USER_ID = 1, TO = 2, GROUP_ID = 10 };
+enum { MESSAGE_ID = 0, USER_ID = 1, TO = 2, REPLY_TO = 4, GROUP_ID = 10 };
 static const struct {
     const char *name; /* of the header; NULL: none */
     uint8_t kind;
@@ -90,7 +88,16 @@ static void *text_add(struct incoming *in, const void *data, size_t size) {
 
 bool message_is_head(const void *name, size_t size) {
     return amqp_text_equals(name, size, MESSAGE_AMQP_HEADER) ||
-           amqp_text_equals(name, size, MESSAGE_091_HEADER);
+           amqp_text_equals(name, size, MESSAGE_091_HEADER) || amqp_text_equals(name, size, ANNOTATIONS_HEADER);
+}
+
+bool message_reply_queue(char name[ROUTE_NAME_BYTES]) {
+    const size_t theirs = strlen(MESSAGE_REPLY_TO), ours = strlen(QUEUE_REPLY_TO);
+    if (strncmp(name, MESSAGE_REPLY_TO, theirs) != 0)
+        return false;
+    memcpy(name, QUEUE_REPLY_TO, ours);
+    memmove(name + ours, name + theirs, strlen(name + theirs) + 1);
+    return true;
 }
 
 void incoming_start(struct incoming *in) {
@@ -180,6 +187,15 @@ static const char *read_id(struct incoming *in, const struct amqp_value *v) {
     return NULL;
 }
 
+/* Responders of other protocols get the queue's own name. */
+static void read_reply_to(struct incoming *in, struct amqp_value v) {
+    char path[ROUTE_NAME_BYTES], queue[ROUTE_NAME_BYTES];
+    snprintf(path, sizeof path, "%.*s", (int)v.size, (const char *)v.data);
+    if (route_queue_of_path(path, queue) && message_reply_queue(queue))
+        v = (struct amqp_value){.code = AMQP_STRING8, .data = (const uint8_t *)queue, .size = strlen(queue)};
+    header_add(in, properties[REPLY_TO].name, strlen(properties[REPLY_TO].name), &v);
+}
+
 static void read_properties(struct incoming *in, const struct amqp_value *list) {
     struct amqp_cursor c = amqp_elements(list);
     struct amqp_value v;
@@ -199,6 +215,8 @@ static void read_properties(struct incoming *in, const struct amqp_value *list) 
         if (i == GROUP_ID && v.size <= MR_KEY_BYTES_MAX) {
             in->publication.key = v.data;
             in->publication.key_size = v.size;
+        } else if (i == REPLY_TO) {
+            read_reply_to(in, v);
         } else if (properties[i].name) {
             header_add(in, properties[i].name, strlen(properties[i].name), &v);
         }
@@ -395,32 +413,54 @@ static void header_text(const mr_message *m, const char *name, char out[ROUTE_NA
     snprintf(out, ROUTE_NAME_BYTES, "%.*s", value ? (int)size : 0, value ? value : "");
 }
 
-static bool is_replaced(const struct amqp_value *key, bool dead) {
+static bool is_replaced(const void *name, size_t size, bool dead) {
     static const char *const keys[] = {"x-exchange", "x-routing-key", "x-opt-deaths", MESSAGE_DELIVERY_TIME,
                                        MESSAGE_DELIVERY_DELAY};
     for (int i = 0; i < (dead ? 5 : 3); i++)
-        if (amqp_text_equals(key->data, key->size, keys[i]))
+        if (amqp_text_equals(name, size, keys[i]))
             return true;
     return false;
 }
 
-/* The publisher's annotations, and how the message came here. False: there is nothing to add. */
+void message_annotations(const mr_message *m, struct annotations *out) {
+    size_t size, kept = 0;
+    const void *header = mr_message_header_get(m, ANNOTATIONS_HEADER, &size);
+    out->count = out->bytes = 0;
+    if (header)
+        annotations_read(out, header, size);
+    for (const struct annotation *a = out->items; a < out->items + out->count; a++) {
+        struct amqp_cursor c = {a->value, a->value + a->value_size};
+        struct amqp_value v;
+        bool valid = amqp_read(&c, &v) && c.at == c.end && amqp_is_utf8(a->name, a->name_size);
+        if (valid && !is_replaced(a->name, a->name_size, true))
+            out->items[kept++] = *a;
+    }
+    out->count = kept;
+}
+
+/* Those of the publisher and of consumers, and how the message came here. False: there is nothing to add. */
 static bool write_annotations(const mr_message *m, const struct amqp_value *old, struct encoder *e) {
     char text[ROUTE_NAME_BYTES], exchange[ROUTE_NAME_BYTES];
     struct amqp_value key, v;
     size_t size;
     uint32_t pairs = 0, deaths = 0;
     bool dead = mr_message_death(m, 0), routed = mr_message_header_get(m, EXCHANGE_HEADER, &size);
-    if (!dead && !routed)
+    struct annotations noted;
+    message_annotations(m, &noted);
+    if (!dead && !routed && !noted.count)
         return false;
     amqp_write_descriptor(e, MESSAGE_ANNOTATIONS);
     size_t map = amqp_begin(e, AMQP_MAP32);
     struct amqp_cursor c = old->code ? amqp_elements(old) : (struct amqp_cursor){0};
     for (const uint8_t *from = c.at; from && amqp_read(&c, &key) && amqp_read(&c, &v); from = c.at)
-        if (!is_replaced(&key, dead)) {
+        if (!is_replaced(key.data, key.size, dead) && !annotations_have(&noted, key.data, key.size)) {
             encode_raw(e, from, (size_t)(c.at - from));
             pairs++;
         }
+    for (const struct annotation *a = noted.items; a < noted.items + noted.count; a++, pairs++) {
+        amqp_write_bytes(e, AMQP_SYMBOL8, a->name, a->name_size);
+        encode_raw(e, a->value, a->value_size);
+    }
     if (routed) {
         header_text(m, EXCHANGE_HEADER, text);
         route_exchange_declared(text, exchange);
@@ -521,6 +561,7 @@ static void write_application_properties(const mr_message *m, struct encoder *e)
     for (size_t i = 0; mr_message_header(m, i, &name, &name_size, &value, &size) == 0; i++) {
         if (property_of(name, name_size, value, size) >= 0 || !amqp_is_utf8(name, name_size) ||
             amqp_text_equals(name, name_size, MESSAGE_091_HEADER) ||
+            amqp_text_equals(name, name_size, ANNOTATIONS_HEADER) ||
             amqp_text_equals(name, name_size, EXCHANGE_HEADER))
             continue;
         if (count == 0) {

@@ -14,7 +14,7 @@
  *
  * To another AMQP client, the header "amqp" and the payload are sent as they are, so it receives the
  * message bit for bit. Only the header section changes, for first-acquirer and delivery-count, and the
- * annotations, for exchanges and deaths.
+ * annotations, for exchanges, deaths and what consumers have noted.
  * For messages of native clients, the sections are built from key and headers.
  *
  * Pure.
@@ -25,9 +25,14 @@
 #include "amqp/value.h"
 #include "base/codec.h"
 #include "client/include/mailroom.h"
+#include "model/annotations.h"
+#include "model/queue_names.h"
 
 #define MESSAGE_AMQP_HEADER "amqp"
 #define MESSAGE_091_HEADER  "amqp-0-9-1" /* see content.h */
+
+/* How RabbitMQ's clients of AMQP 1.0 know QUEUE_REPLY_TO. */
+#define MESSAGE_REPLY_TO "amq.rabbitmq.reply-to."
 
 #define MESSAGE_DELIVERY_TIME  "x-opt-delivery-time"
 #define MESSAGE_DELIVERY_DELAY "x-opt-delivery-delay"
@@ -48,6 +53,11 @@ struct incoming {
 
 /* The name of a header that only clients of one protocol can read. */
 bool message_is_head(const void *name, size_t size);
+
+/* Replaces MESSAGE_REPLY_TO in the name of a queue. False: it does not start so. */
+bool message_reply_queue(char name[ROUTE_NAME_BYTES]);
+/* What consumers have noted on the message. Each value is well formed. */
+void message_annotations(const mr_message *m, struct annotations *out);
 
 /* For a message of any protocol: start, add headers, end. Headers that do not fit are left out: they are
  * in `head`, which incoming_end adds as header `head_name` (NULL: not needed). */

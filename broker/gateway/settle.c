@@ -11,6 +11,7 @@
 #include "base/counters.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
+#include "model/annotations.h"
 
 static bool send_part(void *ctx, const struct ack_part *part) {
     struct gateway *g = ctx;
@@ -36,6 +37,7 @@ static bool send_part(void *ctx, const struct ack_part *part) {
         items[i].unseen = from->unseen;
         items[i].stalled = from->stalled;
         items[i].strict = from->strict;
+        items[i].annotations = (ProtobufCBinaryData){from->annotations_size, from->annotations};
         m.items[m.n_items++] = &items[i];
     }
     m.request = part->number;
@@ -48,13 +50,21 @@ static bool send_part(void *ctx, const struct ack_part *part) {
     return e == ERR_OK;
 }
 
+/* For the limit of a session, annotations count like items of the same size. */
+static size_t weight_of(const struct pending_ack *s) {
+    size_t bytes = 0;
+    for (size_t i = 0; i < s->count; i++)
+        bytes += s->items[i].annotations_size;
+    return s->count + bytes / sizeof *s->items;
+}
+
 static void reply_settle(struct gateway *g, struct pending_ack *done) {
     struct session *s = sessions_find(g, done->owner);
     if (s) {
         Mr__Settled m = MR__SETTLED__INIT;
         m.request = done->request;
         m.results = (ProtobufCBinaryData){done->count, done->results};
-        s->settle_items -= done->count;
+        s->settle_items -= weight_of(done);
         frame_send_settled(s->link, &m, NULL, 0);
     }
     pending_acks_remove(&g->pending_acks, done);
@@ -74,7 +84,7 @@ static void begin_settle(struct session *s, const Mr__Settle *m, struct consumer
     struct pending_ack *pending = pending_acks_begin(&g->pending_acks, s->number, m->request, &sender,
                                                      c->group->mailbox, items, m->n_items);
     struct ack_part *part;
-    s->settle_items += m->n_items;
+    s->settle_items += weight_of(pending);
     for (size_t i = 0; i < m->n_items; i++)
         consumer_acking(&g->consumers, c, frees_early(c, &items[i]));
     DL_FOREACH(pending->parts, part) {
@@ -111,7 +121,10 @@ void on_settle(void *ctx, struct link *link, const void *header, struct body *bo
                                        .delay = in->delay_us,
                                        .unseen = in->unseen,
                                        .stalled = in->stalled,
-                                       .strict = in->strict};
+                                       .strict = in->strict,
+                                       .annotations = in->annotations.data,
+                                       .annotations_size = in->annotations.len};
+        valid &= in->annotations.len <= (in->count == 1 ? ANNOTATIONS_BYTES_MAX : 0u);
         valid &= in->kind <= SETTLEMENT_RELEASE && in->partition < box->partition_count && in->count > 0 &&
                  in->delay_us >= 0 && in->first_offset <= UINT64_MAX - in->count;
     }

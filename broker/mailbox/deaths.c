@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "mailbox/dispatcher.h"
+#include "mailbox/annotate.h"
 #include "model/dead_letter_key.h"
 
 /* The properties of an AMQP 0-9-1 message. If they start with a zero byte, `subject` is not its routing key.
@@ -177,9 +177,11 @@ static size_t own_headers(const struct batch_message *m, bool routed, size_t roo
         if (!dead && !(routed && (equals(name, ROUTE_KEY_HEADER) || equals(name, ROUTE_EXCHANGE_HEADER))))
             out[kept++] = out[i];
     }
-    for (size_t i = kept; kept > room && i-- > 0;)
-        if (!equals((struct batch_string){out[i].name, out[i].name_size}, PROPERTIES_HEADER))
+    for (size_t i = kept; kept > room && i-- > 0;) {
+        struct batch_string name = {out[i].name, out[i].name_size};
+        if (!equals(name, PROPERTIES_HEADER) && !equals(name, "amqp"))
             memmove(&out[i], &out[i + 1], (--kept - i) * sizeof *out);
+    }
     return kept < room ? kept : room;
 }
 
@@ -190,7 +192,10 @@ void death_pack(const struct mailbox *box, const struct dead_letter *letter, con
     char partition[NUMBER_BYTES], offset[NUMBER_BYTES], attempts[NUMBER_BYTES];
     struct batch_attributes before, after = {0};
     struct encoder history = {0};
+    struct batch_builder room = {0};
+    struct batch_message annotated = m->message;
     size_t n = 0;
+    annotate_message(letter->subscription, m->offset, &annotated, &room);
     snprintf(partition, sizeof partition, "%u", box->options.partition);
     snprintf(offset, sizeof offset, "%" PRIu64, m->offset);
     snprintf(attempts, sizeof attempts, "%u", m->attempts + !unattended(m->reason));
@@ -212,9 +217,10 @@ void death_pack(const struct mailbox *box, const struct dead_letter *letter, con
         after.deaths = (struct batch_string){(const char *)history.data, history.size};
     }
     size_t own =
-        own_headers(&m->message, plan->exchange[0], BATCH_HEADERS_MAX - n - !plan->direct_reason, headers);
+        own_headers(&annotated, plan->exchange[0], BATCH_HEADERS_MAX - n - !plan->direct_reason, headers);
     memcpy(headers + own, added, n * sizeof *added);
     CHECK(batch_add_with(out, &after, m->message.key.data, m->message.key.size, headers, own + n,
                          m->message.payload.data, m->message.payload.size) == ERR_OK);
     encoder_free(&history);
+    batch_builder_free(&room);
 }

@@ -3,6 +3,7 @@
  * The dispatcher: creation from the ledger, updates after changes of the ledger, turns, timers.
  */
 #include "mailbox/dispatcher.h"
+#include "mailbox/annotate.h"
 #include "mailbox/hold.h"
 
 #include <stdlib.h>
@@ -184,6 +185,8 @@ void dispatcher_committed(struct dispatcher *d, const struct entry *e) {
         limits_changed(d);
     else if (e->type == ENTRY_HOLDER)
         holder_committed(d, e);
+    else if (e->type == ENTRY_ANNOTATE)
+        annotate_committed(d, e);
     d->work |= purge_is_due(d);
     if (e->type == ENTRY_RETURN && d->ranking_waits) {
         d->ranking_waits = false;

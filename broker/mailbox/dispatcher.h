@@ -356,6 +356,7 @@ struct dispatcher {
     uint64_t local_index; /* durability none: index of the last entry */
     bool loaded;          /* durability none: the ledger comes from an earlier leader */
     uint32_t proposed_level;
+    size_t annotating_bytes; /* of ANNOTATE entries in flight */
     int64_t proposed_stamp;
     size_t subscribing;                      /* SUBSCRIBE entries */
     struct mailbox_settings latest_settings; /* committed or not */

@@ -20,6 +20,7 @@
  *   DEAD_LETTER_DONE     varint indexes of the STARTED or ROUTED entries; DEAD_LETTER_CANCELLED alike
  *   SETTINGS             model/settings.h
  *   CLOCK                ledger_clocks.c
+ *   ANNOTATE             from LEVEL_TENANTS on: varint subscription, offset and size, model/annotations.h
  *   LEVEL                varint release level
  *   HOLDER               u8 1 (may hold messages from now on) | enum holder_roles, or 0; varint subscription,
  *                        consumer id, varint connection

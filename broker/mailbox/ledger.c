@@ -83,6 +83,9 @@ static void apply_producer_drop(struct ledger *l, const struct entry *e) {
 
 uint64_t returned_run(const struct subscription *s, uint64_t offset, uint64_t end, struct returned *out) {
     const struct range *r = ranges_from(&s->returned, offset);
+    const struct range *alone = s->annotated.total ? ranges_from(&s->annotated, offset) : NULL;
+    if (alone && alone->first < end)
+        end = alone->first > offset ? alone->first : alone->end;
     if (r && r->first <= offset) {
         *out = (struct returned){.number = (uint32_t)r->value.a,
                                  .attempts = (uint32_t)((r->value.a & ~UNSEEN_BIT) >> 32),
@@ -151,6 +154,7 @@ uint64_t ledger_settle(struct ledger *l, struct subscription *s, uint64_t first,
                 dead_letter_settled(l, history.dead_letter, at, stop, changes);
         }
         ranges_clear(&s->returned, at, stop);
+        annotated_clear(l, s, at, stop);
         ranges_add(&s->settled, at, stop);
         batches_settled(l, at, stop, changes);
         sum += stop - at;
@@ -226,7 +230,7 @@ struct subscription *subscription_new(struct ledger *l, const char *name, uint64
     return s;
 }
 
-static void subscription_free(struct subscription *s) {
+static void subscription_free(struct ledger *l, struct subscription *s) {
     struct holder *h, *next;
     HASH_ITER(hh, s->holders, h, next) {
         HASH_DEL(s->holders, h);
@@ -234,6 +238,8 @@ static void subscription_free(struct subscription *s) {
     }
     ranges_free(&s->settled);
     ranges_free(&s->returned);
+    annotated_clear(l, s, 0, UINT64_MAX);
+    ranges_free(&s->annotated);
     free(s->last_deliveries);
     free(s);
 }
@@ -301,7 +307,7 @@ static void subscription_end(struct ledger *l, struct subscription *s, struct le
         batches_release(l, r->first, r->end, changes);
     }
     ranges_free(&alone);
-    subscription_free(s);
+    subscription_free(l, s);
 }
 
 static void apply_subscribe(struct ledger *l, const struct entry *e, struct ledger_changes *changes) {
@@ -391,6 +397,13 @@ static void apply_clock(struct ledger *l, const struct entry *e) {
     CHECK(clocks_read(&l->clocks, &d));
 }
 
+static void apply_annotate(struct ledger *l, const struct entry *e) {
+    CHECK(e->body);
+    struct decoder d = decoder_of(e->body->data, e->body->size);
+    annotated_apply(l, &d);
+    CHECK(!d.failed);
+}
+
 /* The entry may have created a subscription. So later ones get other numbers than before the loss:
  * otherwise settlements of one subscription could count for another. */
 static void apply_lost(struct ledger *l) {
@@ -444,6 +457,9 @@ void ledger_apply(struct ledger *l, const struct entry *e, struct ledger_changes
     case ENTRY_CLOCK:
         apply_clock(l, e);
         break;
+    case ENTRY_ANNOTATE:
+        apply_annotate(l, e);
+        break;
     case ENTRY_LOST:
         apply_lost(l);
         break;
@@ -470,7 +486,7 @@ void ledger_free(struct ledger *l) {
     while (l->subscriptions_count) {
         struct subscription *s = l->subscriptions[--l->subscriptions_count];
         free(s->name);
-        subscription_free(s);
+        subscription_free(l, s);
     }
     free(l->subscriptions);
     free(l->clocks.items);

@@ -153,6 +153,7 @@ struct subscription {
     uint64_t absent;       /* messages above `start` that had been deleted before its creation */
     struct ranges settled; /* includes [0, start) and absent messages */
     struct ranges returned; /* value: struct returned, see returned_run */
+    struct ranges annotated; /* single messages: see annotated_at */
     struct last_deliveries *last_deliveries; /* NULL: none; not in checkpoints */
     uint64_t acked, dead, expired, dropped, purged;
     struct holder *holders;             /* hash, in the order of their entries */
@@ -185,6 +186,7 @@ struct ledger {
     uint64_t next_subscription;
     bool lost; /* an entry before the next batch could not be read: it may have been a batch */
     struct dead_letter *dead_letters, *dead_letters_by_intent;
+    size_t annotated_bytes; /* of all subscriptions, with their overhead */
     /* sums over the batches */
     uint64_t messages, bytes; /* unsettled in some subscription; bytes of batches with such messages */
     uint64_t stored_bytes;    /* of all batches */
@@ -255,8 +257,18 @@ uint64_t ledger_unsettled(const struct ledger *l, uint64_t first, uint64_t end);
 
 uint64_t subscription_published(const struct ledger *l, const struct subscription *s); /* since its start */
 uint64_t subscription_settled(const struct subscription *s);                           /* since its start */
-/* *out: the history of the message at `offset`. Returns the end of the messages up to `end` that share it. */
+/* *out: the history of the message at `offset`. Returns the end of the messages up to `end` that share it. A
+ * message with annotations shares it with none. */
 uint64_t returned_run(const struct subscription *s, uint64_t offset, uint64_t end, struct returned *out);
+
+/* ledger_annotations.c */
+enum { ANNOTATED_OVERHEAD_BYTES = 128 };
+const struct body *annotated_at(const struct subscription *s, uint64_t offset); /* NULL: it has no annotations */
+void annotated_encode(uint64_t subscription, uint64_t offset, const struct body *annotations, struct encoder *e);
+bool annotated_apply(struct ledger *l, struct decoder *d); /* false: no such unsettled message */
+void annotated_clear(struct ledger *l, struct subscription *s, uint64_t first, uint64_t end);
+void annotated_write(const struct ledger *l, struct encoder *e);
+bool annotated_read(struct ledger *l, struct decoder *d);
 
 /* ledger_last_deliveries.c */
 void last_delivery_note(struct subscription *s, uint64_t first, uint64_t end, uint32_t number);

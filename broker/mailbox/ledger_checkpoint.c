@@ -5,13 +5,13 @@
  *
  * u8 version, varint release level, settings, position (applied, next offset, last stamp, release
  * below, next subscription), batches, producers (idle, then pinned), subscriptions (with settled and
- * returned ranges), dead letters, holders of each subscription, scheduled batches, ids, clocks.
+ * returned ranges), dead letters, holders of each subscription, scheduled batches, ids, clocks, annotations.
  *
  * To change the format, add a version number, which format_of() uses from a new release level on
  * (base/level.h). Keep the reader and the writer of the old version. Version 1 had no `made` of
  * subscriptions, version 2 no release level and no holders. Version 3 had only the trait KEY, only dead
  * letters of DEAD_LETTER_STARTED entries, no schedule and no ids. Version 4 had no roles of holders and no
- * clocks.
+ * clocks, version 5 no annotations.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -23,12 +23,12 @@
 #include "base/xalloc.h"
 #include "mailbox/ledger.h"
 
-enum { CHECKPOINT_VERSION = 5, KEYS_NONE = 0, KEYS_ONE = 1, KEYS_EACH = 2 };
+enum { CHECKPOINT_VERSION = 6, KEYS_NONE = 0, KEYS_ONE = 1, KEYS_EACH = 2 };
 enum { WALL_TIME_BIT = 0x80 }; /* in the generation of a scheduled batch */
 
 static uint8_t format_of(const struct ledger *l) {
     if (l->level >= LEVEL_SAFETY)
-        return CHECKPOINT_VERSION;
+        return l->level >= LEVEL_TENANTS ? CHECKPOINT_VERSION : 5;
     return l->level >= LEVEL_JOBS ? 4 : l->level >= LEVEL_PARTITIONS ? 3 : 2;
 }
 
@@ -247,6 +247,8 @@ static void write_tail(const struct ledger *l, struct encoder *e, struct ranges_
     }
     if (version > 4)
         clocks_write(l->clocks, e);
+    if (version > 5)
+        annotated_write(l, e);
 }
 
 void ledger_write(const struct ledger *l, struct encoder *e) {
@@ -582,7 +584,7 @@ static bool read_tail(struct ledger *l, uint8_t version, struct decoder *d) {
         if (!read_holders(l->subscriptions[i], version, d))
             return false;
     return !d->failed && dying == 0 && (version < 4 || (read_schedule(l, d) && read_ids(l, d))) &&
-           (version < 5 || clocks_read(&l->clocks, d));
+           (version < 5 || clocks_read(&l->clocks, d)) && (version < 6 || annotated_read(l, d));
 }
 
 static bool read_stage(struct ledger_reader *r, struct decoder *d, size_t most) {

@@ -279,7 +279,7 @@ size_t mailbox_memory(const struct mailbox *m) {
     const struct batches *b = &l->batches;
     size_t used = b->head + b->gap_size + b->count;
     size_t sum = used * (sizeof *b->items + (b->extras ? sizeof *b->extras : 0)) +
-                 (b->sizes.items ? used * sizeof *b->sizes.items : 0) + b->traits_bytes +
+                 (b->sizes.items ? used * sizeof *b->sizes.items : 0) + b->traits_bytes + l->annotated_bytes +
                  l->schedule.count * sizeof *l->schedule.items +
                  l->ids.capacity * (sizeof *l->ids.items + sizeof *l->ids.buckets) +
                  HASH_COUNT(l->producers) * (sizeof *l->producers + ALLOCATION_BYTES) +

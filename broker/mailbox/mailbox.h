@@ -90,6 +90,7 @@ struct mailbox_settlement {
     bool unseen;  /* RELEASE: the delivery has not reached the program */
     bool stalled; /* RELEASE: the program takes no messages, so a standby is to take over */
     bool strict;  /* TOO_LATE instead of ALREADY if a later delivery has settled the message */
+    struct batch_string annotations; /* NACK, REJECT, RELEASE of one message: model/annotations.h */
 };
 
 struct mailbox_place {   /* a consumer's connection */
@@ -155,6 +156,7 @@ enum mailbox_notice {
     NOTICE_UNROUTABLE,     /* dead letters without a target are dropped */
     NOTICE_SCHEDULED_LOST, /* they could not be read */
     NOTICE_REPLACED,       /* exclusive: the active consumer let a lease run out */
+    NOTICE_NOT_ANNOTATED,  /* annotations of a settlement are left out */
     NOTICE_TIMED_OUT       /* their lease has run out */
 };
 
@@ -455,6 +457,8 @@ void mailbox_settle(struct mailbox *m, struct mailbox_origin origin, const struc
 /* Is a message of this DELIVER effect still leased? Check it if the batch had to be read first: if the lease
  * has expired meanwhile, do not send the delivery. */
 bool mailbox_delivery_stands(const struct mailbox *m, const struct mailbox_effect *deliver);
+/* Takes the messages of a DELIVER effect, and returns them with the annotations of earlier settlements. */
+struct body *mailbox_annotated(const struct mailbox *m, const struct mailbox_effect *deliver, struct body *run);
 /* Ordered dispatch has passed messages whose removal is not committed yet, so a new leader could still
  * deliver them. Send neither this DELIVER effect nor later ones until that has changed. */
 bool mailbox_delivery_waits(const struct mailbox *m, const struct mailbox_effect *deliver);

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "mailbox/dispatcher.h"
+#include "mailbox/annotate.h"
 
 struct settling { /* one item */
     struct queue *q;
@@ -48,6 +48,8 @@ static void settle_run(const struct settling *g, struct range r) {
     usec_t delay = item->delay;
     if (g->c && item->kind != SETTLE_EXTEND && l)
         consumer_update_speed(g->c, r.end - r.first);
+    if (item->annotations.size && item->kind != SETTLE_ACK && item->kind != SETTLE_EXTEND)
+        annotate_propose(q, r.first, item->annotations);
     switch (item->kind) {
     case SETTLE_ACK:
         messages_move(q, &r, MESSAGE_ACKING, NULL);

@@ -67,6 +67,7 @@ struct settlement { /* consecutive messages of one run, settled in the same way 
     bool stalled; /* see Settlement */
     bool strict;  /* see proxy_settle */
     bool overdue; /* strict, and the lease had ended before the program settled */
+    struct body *annotations; /* if set, count is 1 */
     usec_t sent_at;
     uint32_t round; /* in consumer.backlog */
 };

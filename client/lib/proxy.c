@@ -146,10 +146,13 @@ void proxy_watch(mr_consumer *consumer, void (*readable)(void *ctx), void *ctx) 
     client_unlock(consumer->client);
 }
 
-int proxy_settle(mr_message *m, int kind, int64_t delay_ms, mr_settled settled, void *ctx, mr_error *error) {
+int proxy_settle(mr_message *m, int kind, int64_t delay_ms, struct body *annotations, mr_settled settled,
+                 void *ctx, mr_error *error) {
     mr_consumer *k = m->run->consumer;
     client_lock(k->client);
     int code = settle_add(m, kind, delay_ms * USEC_MS, settled, ctx, error);
+    if (code == MR_OK)
+        k->pending[k->pending_count - 1].annotations = body_keep(annotations);
     if (code == MR_OK && (kind == MR_ACK || kind == MR_REJECT)) {
         struct settlement *item = &k->pending[k->pending_count - 1];
         item->strict = true;

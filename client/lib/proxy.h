@@ -108,10 +108,12 @@ MR_API void proxy_withhold(mr_consumer *consumer, bool withheld);
  * cannot cause more redeliveries. */
 MR_API void proxy_ack_lazily(mr_consumer *consumer);
 
+struct body;
 /* Like mr_settle_async with a callback. But if a later delivery has settled the message, the result of an ack
- * or reject is MR_SETTLE_TOO_LATE, not MR_SETTLE_ALREADY. */
-MR_API int proxy_settle(mr_message *message, int kind, int64_t delay_ms, mr_settled settled, void *ctx,
-                        mr_error *error);
+ * or reject is MR_SETTLE_TOO_LATE, not MR_SETTLE_ALREADY. annotations: NULL, or as in model/annotations.h;
+ * the library adds a reference. */
+MR_API int proxy_settle(mr_message *message, int kind, int64_t delay_ms, struct body *annotations,
+                        mr_settled settled, void *ctx, mr_error *error);
 
 /* The payload of a message that is not trimmed, as a body (base/body.h) that may outlive the message. */
 MR_API struct body *proxy_payload(const mr_message *message);

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/body.h"
 #include "base/xalloc.h"
 #include "client/lib/client.h"
 
@@ -22,6 +23,7 @@ enum {
     SETTLE_CREDIT_SHARE = 4,       /* this part of the credit does not wait for earlier frames */
     SETTLE_STEP_ITEMS = 64,        /* with n frames in flight, the next has n times as many */
     SETTLE_FRAME_ITEMS_MAX = 2048, /* about 40 bytes each */
+    SETTLE_ANNOTATIONS_BYTES = 1 << 18, /* of a frame; its last item may exceed it */
     SETTLE_PENDING_SLACK = 1024,   /* items beyond the credit: extensions */
     SETTLE_RESULT_RETRY = 3        /* no leader: retry */
 };
@@ -206,6 +208,11 @@ int mr_release(mr_message *m) {
  * share it only with items of their partition: one without a leader must not cost the others their leases. */
 static size_t settle_choose(mr_consumer *k) {
     size_t most = k->pending_count < SETTLE_FRAME_ITEMS_MAX ? k->pending_count : SETTLE_FRAME_ITEMS_MAX;
+    for (size_t i = 0, bytes = 0; i < most; i++) {
+        bytes += k->pending[i].annotations ? k->pending[i].annotations->size : 0;
+        if (bytes > SETTLE_ANNOTATIONS_BYTES)
+            most = i + 1;
+    }
     if (!k->renewals)
         return most;
     struct settlement *others = xcalloc(most, sizeof *others);
@@ -257,6 +264,8 @@ static void settle_send(mr_consumer *k, usec_t now) {
         out->unseen = item->first >= item->run->end;
         out->stalled = item->stalled;
         out->strict = item->strict;
+        if (item->annotations)
+            out->annotations = (ProtobufCBinaryData){item->annotations->size, item->annotations->data};
     }
     Mr__Settle m = MR__SETTLE__INIT;
     m.request = f->request;
@@ -336,6 +345,7 @@ static void item_done(mr_client *c, const struct settlement *item, int result, c
             b->error = *error;
         callback_push(c, b);
     }
+    body_drop(item->annotations);
     r->consumer->unconfirmed -= !item->renewal;
     if (result == MR_SETTLE_TOO_LATE && !item->renewal && item->first < r->next_index &&
         item->first < r->end) /* otherwise the library has settled it for itself */

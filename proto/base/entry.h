@@ -35,7 +35,8 @@ struct body;
     X(DYING, 22)               /* messages become dead letters; their targets are not chosen yet */          \
     X(DEAD_LETTER_ROUTED, 23)  /* dying messages have to be sent to these targets */                         \
     X(DEAD_LETTER_CANCELLED, 24) /* their targets are chosen again */                                        \
-    X(CLOCK, 25)                 /* how log time relates to the clocks of the replicas */
+    X(CLOCK, 25)                 /* how log time relates to the clocks of the replicas */                     \
+    X(ANNOTATE, 26)              /* the annotations of a message from now on */
 
 enum entry_type {
 #define X(name, number) ENTRY_##name = (number),

@@ -11,6 +11,7 @@ model_sources = files(
   'policies.c',
   'policy_table.c',
   'queue_arguments.c',
+  'annotations.c',
   'queue_names.c',
   'route.c',
   'settings.c',

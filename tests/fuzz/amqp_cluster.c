@@ -95,7 +95,8 @@ WRAP(int, mr_mailbox_find_async, mr_client *c, const char *name, int64_t ms,
     return add_call((struct waiting_call){.found = found, .ctx = ctx});
 }
 
-WRAP(int, proxy_settle, mr_message *m, int kind, int64_t ms, mr_settled settled, void *ctx, mr_error *error) {
+WRAP(int, proxy_settle, mr_message *m, int kind, int64_t ms, struct body *annotations, mr_settled settled,
+     void *ctx, mr_error *error) {
     return add_call((struct waiting_call){.settled = settled, .ctx = ctx});
 }
 

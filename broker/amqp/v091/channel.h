@@ -146,6 +146,7 @@ struct channels {
     bool calls;                      /* a worker thread has a call, and may use `owned` */
     bool congested;                  /* messages or replies wait until the client reads */
     bool cancel_notify;              /* inform the client when its consumer ends */
+    bool refusal_notify;             /* the client wants connection.close after a wrong password */
     bool blocked_notify, blocked;    /* the client wants connection.blocked; it has got it */
     bool py_amqp, pidbox;            /* signs of Celery: see prefetch.c */
     uint32_t frame_max;

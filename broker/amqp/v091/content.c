@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "amqp/arguments.h"
 #include "amqp/v091/table_check.h"
 #include "amqp/v091/x_death.h"
 #include "amqp/value.h"
@@ -336,10 +337,26 @@ static void add_reason(const mr_message *m, amqp_table_t *headers, amqp_pool_t *
     }
 }
 
+/* As in RabbitMQ, annotations with simple values become headers if their names start with "x-". */
+static void add_annotations(const mr_message *m, amqp_table_t *headers, amqp_pool_t *pool) {
+    struct annotations all;
+    message_annotations(m, &all);
+    table_reserve(headers, pool, all.count);
+    for (const struct annotation *a = all.items; a < all.items + all.count; a++) {
+        amqp_bytes_t name = {a->name_size, (void *)(uintptr_t)a->name};
+        struct amqp_value v;
+        amqp_read(&(struct amqp_cursor){a->value, a->value + a->value_size}, &v);
+        amqp_field_value_t field = amqp_scalar_field(&v, pool);
+        if (bytes_start_with(name, "x-") && name.len <= SHORT_BYTES_MAX && field.kind != AMQP_FIELD_KIND_ARRAY)
+            table_set(headers, name, field);
+    }
+}
+
 void content_of(const mr_message *m, const struct content_reader *reader, amqp_pool_t *pool,
                 struct encoder *scratch, struct content *out) {
     size_t room = reader->frame_max - FRAMING_BYTES - FRAMING_CONTENT_BYTES;
     bool counted = reader->counts_deliveries && mr_message_attempt(m) > 1;
+    bool annotated = header_named(m, ANNOTATIONS_HEADER).bytes;
     amqp_basic_properties_t *p = read_head(join_head(m, pool, scratch), pool, out);
     const amqp_bytes_t key = p ? out->key : amqp_empty_bytes, *published_key = p ? &key : NULL;
     if (!p) {
@@ -348,10 +365,12 @@ void content_of(const mr_message *m, const struct content_reader *reader, amqp_p
     } else if (mr_message_death(m, 0) || header_named(m, DEAD_PREFIX "reason").bytes) {
         read_route(m, pool, out);
         add_reason(m, &p->headers, pool);
-    } else if (!counted) {
+    } else if (!counted && !annotated) {
         return;
     }
     p->_flags |= AMQP_BASIC_HEADERS_FLAG;
+    if (annotated)
+        add_annotations(m, &p->headers, pool);
     if (counted) {
         table_reserve(&p->headers, pool, 1);
         table_set(&p->headers, bytes_text("x-delivery-count"), field_of_integer(mr_message_attempt(m) - 1));

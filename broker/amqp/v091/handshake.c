@@ -107,7 +107,11 @@ static void on_checked(struct connection *c, const mr_error *error) {
     amqp_connection_tune_t m = {
         .channel_max = CHANNELS_MAX, .frame_max = a->frame_max, .heartbeat = HEARTBEAT_S};
     a->waits = false;
-    if (error && error->code == MR_ELOGIN) {
+    bool refused = error && error->code == MR_ELOGIN;
+    if (refused && c->server->config->exact_answers && !a->refusal_notify) {
+        set_closed(a);
+        a->finished = true;
+    } else if (refused) {
         channels_fail(a, AMQP_ACCESS_REFUSED, AMQP_CONNECTION_START_OK_METHOD, "%s", error->text);
     } else if (a->phase == PHASE_LOGIN) {
         framing_method(&a->out, 0, AMQP_CONNECTION_TUNE_METHOD, &m);
@@ -147,6 +151,7 @@ static void on_start_ok(struct channels *a, const amqp_connection_start_ok_t *m)
     const amqp_field_value_t *name = table_get(&m->client_properties, "connection_name");
     if (can && can->kind == AMQP_FIELD_KIND_TABLE) {
         a->cancel_notify = field_is_true(table_get(&can->value.table, "consumer_cancel_notify"));
+        a->refusal_notify = field_is_true(table_get(&can->value.table, "authentication_failure_close"));
         a->blocked_notify = field_is_true(table_get(&can->value.table, "connection.blocked"));
     }
     const amqp_field_value_t *product = table_get(&m->client_properties, "product");

@@ -140,7 +140,7 @@ static void post_settled(void *step, int result, const mr_error *error) {
 void step_settle(struct channels *a, mr_message *message, int kind) {
     struct step *s = step_new(a);
     mr_error error;
-    if (proxy_settle(message, kind, 0, post_settled, s, &error) != MR_OK)
+    if (proxy_settle(message, kind, 0, NULL, post_settled, s, &error) != MR_OK)
         post_fetched(s, 0, &error);
 }
 

@@ -23,12 +23,15 @@
 
 #include "amqp/v10/engine.h"
 #include "amqp/value.h"
+#include "base/body.h"
 #include "base/counters.h"
+#include "base/log.h"
 #include "base/xalloc.h"
 
 #define OUTGOING_BYTES_MAX ((size_t)MIB)  /* limit of a session's bytes that the client has not read */
 #define DRAIN_USEC         (50 * USEC_MS) /* after a fetch has failed, messages may still arrive */
 
+enum { LEAVING_MS = 2000, LEAVING_CHECK_MS = 2 }; /* see struct leaver */
 enum { FETCH_MESSAGES = 1024, PIECE_BYTES = 60 << 10 /* one frame for most clients */ };
 
 /* A message that the client has not settled: the context of its delivery. */
@@ -41,6 +44,7 @@ struct outgoing {
     bool decided;            /* the client has sent an outcome: */
     int kind;
     int64_t delay;
+    struct body *annotations;
     struct reply *reply; /* the settlement was sent */
     int result;
 };
@@ -54,6 +58,7 @@ void consumer_wake(struct consumer *k) {
 
 static void outgoing_free(struct outgoing *o) {
     mr_message_free(o->message);
+    body_drop(o->annotations);
     o->server->unacked_bytes -= o->bytes;
     free(o);
 }
@@ -110,6 +115,19 @@ static void post_confirmed(void *reply, int result, const mr_error *error) {
     reply_post(r, error);
 }
 
+static void take_annotations(struct consumer *k, struct outgoing *o) {
+    struct engine *e = k->engine;
+    size_t bytes = e->gate.annotations ? e->gate.annotations->size : 0;
+    o->annotations = body_keep(e->gate.annotations);
+    o->bytes += bytes;
+    o->server->unacked_bytes += bytes;
+    if (e->gate.annotations_cut && !e->warned_of_annotations)
+        log_event(LOG_WARN, EVENT_ANNOTATIONS_DROPPED, k->address.name,
+                  "some annotations of an outcome from %s are left out: expected at most %d, with %d bytes",
+                  e->connection->stream.peer, ANNOTATIONS_MAX, ANNOTATIONS_BYTES_MAX);
+    e->warned_of_annotations |= e->gate.annotations_cut;
+}
+
 void consumer_settle(struct consumer *k, pn_delivery_t *d) {
     struct outgoing *o = pn_delivery_get_context(d);
     uint64_t state = pn_delivery_remote_state(d);
@@ -120,6 +138,8 @@ void consumer_settle(struct consumer *k, pn_delivery_t *d) {
     k->kept_bytes -= o->bytes;
     o->decided = true;
     o->kind = kind_of(&k->engine->gate, d, loop_wall(k->engine->connection->server->loop), &o->delay);
+    if (state == PN_MODIFIED)
+        take_annotations(k, o);
     if (k->decided)
         k->decided_last->next = o;
     else
@@ -139,13 +159,13 @@ static void settle_decided(struct consumer *k) {
     k->decided = k->decided_last = NULL;
     for (; o; o = next) {
         next = o->next;
-        if (!o->delivery) {
+        if (!o->delivery && !o->annotations) {
             mr_settle_async(o->message, o->kind, o->delay, NULL, NULL, NULL);
             outgoing_free(o);
             continue;
         }
         o->reply = reply_new(k->engine->connection, o, on_confirmed);
-        if (proxy_settle(o->message, o->kind, o->delay, post_confirmed, o->reply, &error) != MR_OK)
+        if (proxy_settle(o->message, o->kind, o->delay, o->annotations, post_confirmed, o->reply, &error) != MR_OK)
             reply_post(o->reply, &error);
     }
 }
@@ -443,8 +463,54 @@ void consumer_open(struct engine *e, pn_link_t *link) {
     }
 }
 
+/* A consumer whose link has ended, until its messages are back in the mailbox. */
+struct leaver {
+    struct loop_timer timer;
+    struct reply *reply;
+    usec_t until;
+};
+
+static void check_leaver(struct loop_timer *timer) {
+    struct leaver *l = (struct leaver *)timer;
+    struct reply *r = l->reply;
+    struct engine *e = r->connection->state;
+    struct loop *loop = r->connection->server->loop;
+    if (e && loop_now(loop) < l->until && mr_consumer_flush(r->consumer, 0, NULL) == MR_ETIMEOUT) {
+        loop_timer_start(loop, timer, loop_now(loop) + LEAVING_CHECK_MS * USEC_MS);
+        return;
+    }
+    if (e)
+        e->leaving.consumers--;
+    mr_consumer_close_async(r->consumer);
+    reply_free(r);
+    free(l);
+}
+
+static void on_last_delivery(struct loop_event *event) {
+    struct reply *r = (struct reply *)event;
+    mr_consumer_cancel(r->consumer); /* releases what has arrived meanwhile */
+    check_leaver(r->owner);
+}
+
+/* A fetch of nothing is answered after the deliveries that are on their way. */
+static void leave_after_settlements(struct consumer *k) {
+    struct connection *c = k->engine->connection;
+    struct leaver *l = xmalloc(sizeof *l);
+    mr_error error;
+    *l = (struct leaver){.timer.fire = check_leaver,
+                         .reply = reply_new(c, l, on_last_delivery),
+                         .until = loop_now(c->server->loop) + LEAVING_MS * USEC_MS};
+    l->reply->consumer = k->consumer;
+    k->engine->leaving.consumers++;
+    if (mr_consumer_fetch_async(k->consumer, 0, LEAVING_MS, post_fetched, l->reply, &error) != MR_OK)
+        reply_post(l->reply, &error);
+}
+
 void consumer_close(struct consumer *k, bool clean) {
     bool failed = !clean && !k->engine->connection->planned;
+    bool awaited = clean && (k->tag || k->credit);
+    if (awaited)
+        mr_consumer_cancel(k->consumer);
     if (!clean)
         mr_consumer_abandon(k->consumer);
     for (pn_delivery_t *d = pn_unsettled_head(k->link); d; d = pn_unsettled_next(d)) {
@@ -465,7 +531,11 @@ void consumer_close(struct consumer *k, bool clean) {
         k->fetch->owner = NULL;
     k->engine->connection->consumers -= k->consumer != NULL;
     bell_stop(&k->bell);
-    mr_consumer_close_async(k->consumer);
+    if (awaited)
+        leave_after_settlements(k);
+    else
+        mr_consumer_close_async(k->consumer);
+    pn_link_set_context(k->link, NULL);
     DL_DELETE(k->engine->consumers, k);
     DUE_REMOVE(k->engine->due_consumers, k, due);
     if (k->sending)

@@ -27,7 +27,6 @@
 enum {
     OWED_BYTES_MAX = 16 << 20, /* see gate.owed: a client that reads no replies is not read either */
     LINKS_MEMORY_PART = 4,     /* of limits.memory */
-    EMPTY_FRAME_BYTES = 8,
     IDLE_MS = 120000 /* the client receives half of this value */
 };
 
@@ -89,7 +88,7 @@ void engine_grant(struct engine *e, pn_link_t *link, const struct terminus *node
         pn_link_set_max_message_size(link, e->connection->server->config->message_bytes_max);
     }
     if (pn_terminus_is_dynamic(ours))
-        pn_terminus_set_address(ours, node->name + strlen(e->prefix));
+        node_set_address(ours, node->name + strlen(e->prefix));
     if (node->kind == TERMINUS_MANAGEMENT && pn_link_remote_properties(link)) /* "paired" */
         pn_data_copy(pn_link_properties(link), pn_link_remote_properties(link));
     pn_link_set_snd_settle_mode(link, pn_link_remote_snd_settle_mode(link));
@@ -185,6 +184,17 @@ static void on_session_admitted(struct connection *own, const char *refusal) {
         pn_session_open(e->beginning);
 }
 
+/* RabbitMQ only ends the socket. Its client for Python answers a close frame by dialling again, for ever. */
+static void refuse_vhost(struct engine *e, const char *denial) {
+    const struct config *config = e->connection->server->config;
+    if (config->exact_answers || config->rabbitmq_version[0]) {
+        pn_connection_driver_close(&e->driver);
+        return;
+    }
+    pn_connection_open(e->driver.connection);
+    fail(e, "amqp:unauthorized-access", denial);
+}
+
 static void on_open(struct engine *e) {
     pn_connection_t *c = e->driver.connection;
     struct connection *own = e->connection;
@@ -206,8 +216,7 @@ static void on_open(struct engine *e) {
     }
     char denial[ERR_DETAIL_BYTES];
     if (!connection_may_enter(own, e->prefix, denial)) {
-        pn_connection_open(c);
-        fail(e, "amqp:unauthorized-access", denial);
+        refuse_vhost(e, denial);
         return;
     }
     admit_connection(own, e->prefix, on_admitted);
@@ -225,9 +234,7 @@ static void on_attach(struct engine *e, pn_link_t *link) {
 static void on_detach(struct engine *e, pn_link_t *link, bool closed) {
     void *context = pn_link_get_context(link);
     pn_link_set_context(link, NULL);
-    if (context && pn_link_is_sender(link))
-        consumer_close(context, true);
-    else if (context)
+    if (context) /* on_leaving has closed a consumer */
         publisher_close(context);
     if (closed)
         pn_link_close(link);
@@ -247,6 +254,34 @@ static void on_session_end(struct engine *e, pn_session_t *session) {
     claim_less(&e->connection->channels);
     pn_session_close(session);
     pn_session_free(session);
+}
+
+static void confirm_leaving(struct engine *e) {
+    pn_event_type_t type = e->leaving.type;
+    if (type == PN_EVENT_NONE || e->leaving.consumers)
+        return;
+    e->leaving.type = PN_EVENT_NONE;
+    if (e->leaving.link)
+        on_detach(e, e->leaving.link, type == PN_LINK_REMOTE_CLOSE);
+    else if (e->leaving.session)
+        on_session_end(e, e->leaving.session);
+    else
+        close_connection(e);
+}
+
+/* The client ends a link, a session or the connection. No frame is read until that is confirmed. */
+static void on_leaving(struct engine *e, pn_event_t *event) {
+    pn_link_t *link = e->leaving.link = pn_event_link(event);
+    pn_session_t *session = e->leaving.session = pn_event_session(event);
+    e->leaving.type = pn_event_type(event);
+    if (link && pn_link_is_sender(link) && pn_link_get_context(link))
+        consumer_close(pn_link_get_context(link), true);
+    for (struct consumer *k = link ? NULL : e->consumers, *next; k; k = next) {
+        next = k->next;
+        if (!session || pn_link_session(k->link) == session)
+            consumer_close(k, true);
+    }
+    confirm_leaving(e);
 }
 
 /* Messages on a link that was refused. */
@@ -288,7 +323,7 @@ static void handle_events(struct engine *e) {
         else if (type == PN_TRANSPORT_ERROR)
             e->broken = true;
         else if (type == PN_CONNECTION_REMOTE_CLOSE)
-            close_connection(e);
+            on_leaving(e, event);
         if (!e->opened)
             continue;
         switch (type) {
@@ -296,15 +331,13 @@ static void handle_events(struct engine *e) {
             e->beginning = pn_event_session(event);
             admit_channel(e->connection, on_session_admitted);
             break;
-        case PN_SESSION_REMOTE_CLOSE:
-            on_session_end(e, pn_event_session(event));
-            break;
         case PN_LINK_REMOTE_OPEN:
             on_attach(e, pn_event_link(event));
             break;
+        case PN_SESSION_REMOTE_CLOSE:
         case PN_LINK_REMOTE_CLOSE:
         case PN_LINK_REMOTE_DETACH:
-            on_detach(e, pn_event_link(event), type == PN_LINK_REMOTE_CLOSE);
+            on_leaving(e, event);
             break;
         case PN_LINK_FLOW:
             on_flow(pn_event_link(event));
@@ -323,7 +356,8 @@ static void handle_events(struct engine *e) {
 /* Limits the memory for messages without a receipt, and for replies that the client does not read. */
 static bool is_paused(const struct engine *e) {
     bool ahead_of_login = e->checking && e->passed < e->in.size;
-    if (e->parked || ahead_of_login || admission_waits(e->connection) || e->gate.owed > OWED_BYTES_MAX)
+    bool waits = e->parked || e->leaving.type != PN_EVENT_NONE || admission_waits(e->connection);
+    if (waits || ahead_of_login || e->gate.owed > OWED_BYTES_MAX)
         return true;
     for (const struct publisher *p = e->due_publishers; p; p = p->next_due)
         if (p->stuck)
@@ -374,6 +408,8 @@ static bool read_more(struct engine *e) {
 /* True: it has stopped because the connection is paused. */
 static bool read_all(struct engine *e) {
     handle_events(e);
+    if (!e->parked) /* otherwise events may refer to the link */
+        confirm_leaving(e);
     while (!is_paused(e)) {
         if (connection_yields(e->connection))
             return false;
@@ -388,36 +424,51 @@ static bool read_all(struct engine *e) {
     return true;
 }
 
-/* True: the stream accepts no more now. */
-static bool write_all(struct engine *e) {
-    static const char empty_frame[EMPTY_FRAME_BYTES] = {0, 0, 0, EMPTY_FRAME_BYTES, 2};
+static bool may_send_own(struct engine *e) {
+    return !e->broken && !(pn_connection_state(e->driver.connection) & PN_LOCAL_CLOSED);
+}
+
+/* These two return true if the stream accepts no more now. */
+static bool write_own(struct engine *e) {
     struct stream *s = &e->connection->stream;
-    if (e->probe_left)
-        e->probe_left -= stream_write(s, empty_frame + sizeof empty_frame - e->probe_left, e->probe_left);
-    if (e->probe_left && !s->failed)
+    if (!e->own.size)
+        return false;
+    size_t n = stream_write(s, e->own.data, e->own.size);
+    e->own.size -= n;
+    memmove(e->own.data, e->own.data + n, e->own.size);
+    return e->own.size && !s->failed;
+}
+
+static bool write_all(struct engine *e) {
+    struct stream *s = &e->connection->stream;
+    if (write_own(e))
         return true;
     for (;;) {
         handle_events(e);
         pn_bytes_t from = pn_connection_driver_write_buffer(&e->driver);
         if (from.size == 0)
-            return false;
+            break;
         size_t n = stream_write(s, from.start, from.size);
         if (s->failed) {
             pn_connection_driver_write_close(&e->driver);
             handle_events(e);
             return false;
         }
+        echo_sent(&e->gate.echo, (const uint8_t *)from.start, n);
         pn_connection_driver_write_done(&e->driver, n);
         if (n < from.size)
             return true;
     }
+    if (may_send_own(e))
+        echo_answer(&e->gate.echo, &e->own);
+    return write_own(e);
 }
 
 static void serve_unread(struct engine *e) {
     struct unread duties = connection_unread(e->connection, is_paused(e) && !e->connection->yielded);
-    /* the engine cannot be asked for an empty frame; after complete output, one fits in between */
-    if (duties.probe && !e->congested && !(pn_connection_state(e->driver.connection) & PN_LOCAL_CLOSED))
-        e->probe_left = EMPTY_FRAME_BYTES;
+    static const char empty_frame[GATE_HEADER_BYTES] = {0, 0, 0, GATE_HEADER_BYTES, 2};
+    if (duties.probe && !e->congested && may_send_own(e))
+        encode_raw(&e->own, empty_frame, sizeof empty_frame);
     for (const struct consumer *k = e->consumers; k && duties.extend; k = k->next)
         if (k->consumer)
             proxy_extend(k->consumer);
@@ -514,6 +565,7 @@ static void engine_close(struct connection *c) {
     gate_free(&e->gate);
     encoder_free(&e->in);
     encoder_free(&e->head);
+    encoder_free(&e->own);
     incoming_free(&e->incoming);
     free(e);
 }

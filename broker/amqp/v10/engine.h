@@ -87,7 +87,14 @@ struct engine {
     bool congested;    /* the stream accepts no more; libqpid-proton would buffer without a limit */
     bool managing;     /* a request to /management is in progress */
     bool parked;       /* a message has to wait, and with it all later events */
-    size_t probe_left; /* bytes of an empty frame that were not written yet */
+    bool warned_of_annotations;
+    struct encoder own; /* frames that libqpid-proton cannot be asked for; they follow its complete output */
+    struct {            /* the client's detach, end or close, which is confirmed when its messages are back */
+        pn_event_type_t type; /* PN_EVENT_NONE: none */
+        pn_session_t *session;
+        pn_link_t *link;
+        unsigned consumers; /* whose messages are not back yet */
+    } leaving;
     uint64_t responses;
     struct publisher *publishers;
     struct consumer *consumers;
@@ -113,6 +120,7 @@ struct amqp_value engine_map(pn_data_t *data);
 /* nodes.c. The reply fires when the exchange is found, or the node is created. */
 void node_find_exchange(struct reply *r, const char *exchange);
 void node_create(struct reply *r, pn_link_t *link, struct terminus *out);
+void node_set_address(pn_terminus_t *dynamic, const char *queue);
 struct owned *owned_find(const struct engine *e, const struct terminus *node); /* NULL: not its own */
 void owned_release(struct engine *e, const pn_link_t *link); /* delete those of a link; NULL: all */
 void owned_end(struct owned *o);                             /* delete one that is in no list */

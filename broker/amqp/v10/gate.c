@@ -8,6 +8,7 @@
 
 #include "amqp/message.h"
 #include "amqp/v10/performative.h"
+#include "base/body.h"
 #include "base/xalloc.h"
 
 #define FRAMING_ERROR  "amqp:connection:framing-error"
@@ -84,6 +85,8 @@ static void remove_session(struct gate *g, unsigned channel) {
 }
 
 void gate_free(struct gate *g) {
+    echo_free(&g->echo);
+    body_drop(g->annotations);
     for (unsigned channel = 0; channel < GATE_SESSIONS_MAX; channel++)
         if (g->sessions[channel])
             remove_session(g, channel);
@@ -178,12 +181,31 @@ static int64_t annotation(const struct amqp_value *map, const char *name) {
     return amqp_find(map, name, &v) && amqp_integer(&v, &n) ? n : 0;
 }
 
+static void keep_annotations(struct gate *g, const struct amqp_value *map) {
+    struct annotations all = {0};
+    struct encoder e = {0};
+    struct amqp_value name, v;
+    for (struct amqp_cursor c = amqp_elements(map); amqp_read(&c, &name);) {
+        const uint8_t *value = c.at;
+        bool is_delay = amqp_text_equals(name.data, name.size, MESSAGE_DELIVERY_TIME) ||
+                        amqp_text_equals(name.data, name.size, MESSAGE_DELIVERY_DELAY);
+        if (amqp_read(&c, &v) && amqp_is_text(&name) && !is_delay)
+            annotations_add(&all, (struct annotation){name.data, value, name.size, (size_t)(c.at - value)});
+    }
+    annotations_write(&all, &e);
+    g->annotations = all.count ? encoder_body(&e) : NULL;
+    g->annotations_cut = all.incomplete;
+}
+
 /* libqpid-proton would copy a state's error or annotations into every delivery of a range, and keep that
  * memory. So all but the leading flags are overwritten with nulls. */
 static bool on_state(struct gate *g, const struct amqp_value *described) {
     enum { ANNOTATIONS = 2 };
     struct performative state;
     g->delivery_time = g->delivery_delay = 0;
+    body_drop(g->annotations);
+    g->annotations = NULL;
+    g->annotations_cut = false;
     if (described->code != AMQP_DESCRIBED)
         return true;
     if (performative_read(described->data - 1, described->size + 1, &state) ||
@@ -191,6 +213,8 @@ static bool on_state(struct gate *g, const struct amqp_value *described) {
         return refuse(g, INVALID_FIELD, "the state of a delivery is no list of at most 4 fields");
     g->delivery_time = annotation(&state.fields[ANNOTATIONS], MESSAGE_DELIVERY_TIME);
     g->delivery_delay = annotation(&state.fields[ANNOTATIONS], MESSAGE_DELIVERY_DELAY);
+    if (amqp_kind(&state.fields[ANNOTATIONS]) == AMQP_MAP8)
+        keep_annotations(g, &state.fields[ANNOTATIONS]);
     struct amqp_cursor rest = amqp_elements(&state.list);
     struct amqp_value flag;
     while (rest.at < rest.end && *rest.at != AMQP_DESCRIBED && *rest.at <= AMQP_BOOLEAN)
@@ -285,10 +309,12 @@ static bool on_frame(struct gate *g, const uint8_t *frame, size_t size) {
         return on_sasl(g, &p);
     if (g->phase == GATE_OPEN)
         return on_open(g, &p);
-    if (p.code != PERFORMATIVE_CLOSE)
-        return on_channel(g, (unsigned)frame[6] << 8 | frame[7], &p);
-    g->phase = GATE_CLOSED;
-    return true;
+    unsigned channel = (unsigned)frame[6] << 8 | frame[7];
+    if (p.code == PERFORMATIVE_CLOSE)
+        g->phase = GATE_CLOSED;
+    else if (on_channel(g, channel, &p))
+        echo_received(&g->echo, channel, &p);
+    return !g->refusal;
 }
 
 static bool on_header(struct gate *g, const uint8_t *header) {

@@ -11,10 +11,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "amqp/v10/echo.h"
+
 enum {
     GATE_HEADER_BYTES = 8,            /* of a frame, and of the protocol */
     GATE_FRAME_BYTES_AT_FIRST = 4096, /* until the connection is open */
-    GATE_SESSIONS_MAX = 64,
+    GATE_SESSIONS_MAX = ECHO_CHANNELS,
     GATE_DELIVERY_BYTES = 2048 /* what is kept about a delivery, mostly by libqpid-proton */
 };
 
@@ -31,10 +33,13 @@ struct gate {
     size_t kept; /* this connection's part of the memory */
     size_t owed; /* memory that is kept until the replies are written; the caller then resets it */
     struct gate_session *sessions[GATE_SESSIONS_MAX];
+    struct echo echo;
     const char *condition, *refusal; /* NULL: all frames have passed */
     /* Of the last frame, since libqpid-proton does not have them: */
     uint32_t message_format;
     int64_t delivery_time, delivery_delay; /* of the outcome "modified", in milliseconds; 0: none */
+    struct body *annotations;              /* its other ones (model/annotations.h); NULL: none */
+    bool annotations_cut;                  /* some did not fit */
 };
 
 /* Returns the size of the next frame, which has passed and may have been changed. 0: the frame is incomplete,

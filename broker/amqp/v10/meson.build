@@ -1,6 +1,6 @@
 v10_sources = files(
-  'arguments.c',
   'consumer.c',
+  'echo.c',
   'engine.c',
   'gate.c',
   'management.c',

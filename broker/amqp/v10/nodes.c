@@ -64,13 +64,34 @@ static void run_create(struct job *job) {
     mr_temporary_open(client, t->owned->mailbox, &s, MR_TIMEOUT_DEFAULT, &t->owned->handle, error);
 }
 
+static bool wants_direct_reply_to(pn_link_t *link) {
+    pn_data_t *all = pn_terminus_capabilities(pn_link_remote_source(link));
+    for (pn_data_rewind(all); pn_data_next(all);) {
+        pn_bytes_t one = pn_data_get_bytes(all);
+        if (amqp_text_equals(one.start, one.size, "rabbitmq:volatile-queue"))
+            return true;
+        if (pn_data_type(all) == PN_ARRAY)
+            pn_data_enter(all);
+    }
+    return false;
+}
+
+void node_set_address(pn_terminus_t *dynamic, const char *queue) {
+    char path[ROUTE_ADDRESS_BYTES];
+    if (route_is_for_replies(queue)) {
+        snprintf(path, sizeof path, "/queues/" MESSAGE_REPLY_TO "%s", queue + strlen(QUEUE_REPLY_TO));
+        queue = path;
+    }
+    pn_terminus_set_address(dynamic, queue);
+}
+
 void node_create(struct reply *r, pn_link_t *link, struct terminus *out) {
     const struct engine *e = r->connection->state;
     struct owned *o = xcalloc(1, sizeof *o);
     uint64_t random[2];
     CHECK(getrandom(random, sizeof random, 0) == sizeof random);
-    snprintf(o->mailbox, sizeof o->mailbox, "%sreply.%016" PRIx64 "%016" PRIx64, e->prefix, random[0],
-             random[1]);
+    snprintf(o->mailbox, sizeof o->mailbox, "%s%s%016" PRIx64 "%016" PRIx64, e->prefix,
+             wants_direct_reply_to(link) ? QUEUE_REPLY_TO : "reply.", random[0], random[1]);
     route_name_tag(o->mailbox, sizeof o->mailbox, r->connection->user);
     o->link = link;
     *out = (struct terminus){.kind = TERMINUS_MAILBOX};

@@ -43,6 +43,8 @@ void publisher_wake(struct publisher *p) {
 static void send_outcome(struct publisher *p, const struct publication *m) {
     pn_delivery_t *d = m->delivery;
     const mr_error *e = m->transit.error;
+    bool exchange_gone = e && e->code == MR_ENOTFOUND && p->address.kind == TERMINUS_EXCHANGE;
+    bool ends_link = exchange_gone && p->engine->connection->server->config->exact_answers;
     if (!d) {
         if (e && e->code != MR_ENOROUTE && !transit_dropped(&m->transit)) /* the only way to report the reason */
             engine_refuse(p->link, engine_condition(e->code), e->text);
@@ -52,7 +54,7 @@ static void send_outcome(struct publisher *p, const struct publication *m) {
     bool full = e && (e->code == MR_EFULL || e->code == MR_EDISKFULL || e->code == MR_ENOMEMORY);
     if (!e) {
         pn_delivery_update(d, PN_ACCEPTED);
-    } else if (e->code == MR_ENOROUTE || (e->advice == MR_RETRYABLE && !full)) {
+    } else if (ends_link || e->code == MR_ENOROUTE || (e->advice == MR_RETRYABLE && !full)) {
         pn_delivery_update(d, PN_RELEASED);
     } else if (e->advice == MR_MAYBE) {
         pn_disposition_set_failed(pn_delivery_local(d), true);
@@ -63,6 +65,8 @@ static void send_outcome(struct publisher *p, const struct publication *m) {
     }
     pn_delivery_set_context(d, NULL);
     pn_delivery_settle(d);
+    if (ends_link)
+        engine_refuse(p->link, engine_condition(e->code), e->text);
 }
 
 static void publication_free(struct publication *m) {
@@ -125,6 +129,13 @@ static int check_exchange(struct connection *c, const char *exchange, mr_error *
     return MR_EDENIED;
 }
 
+/* RabbitMQ's client for Python puts the null body of a request before its properties. */
+static size_t misplaced_body_bytes(const struct publisher *p) {
+    static const uint8_t null_body[] = {AMQP_DESCRIBED, AMQP_SMALL_ULONG, 0x77, AMQP_NULL};
+    bool is_request = p->address.kind == TERMINUS_MANAGEMENT && p->size > sizeof null_body;
+    return is_request && memcmp(p->message, null_body, sizeof null_body) == 0 ? sizeof null_body : 0;
+}
+
 /* Give the message to the client library. MR_EBUSY: not now. */
 static int hand_over(struct publisher *p, struct transit *t, mr_error *error) {
     struct connection *c = p->engine->connection;
@@ -133,7 +144,8 @@ static int hand_over(struct publisher *p, struct transit *t, mr_error *error) {
     const struct terminus *to = p->address.kind ? &p->address : &own;
     if (p->engine->gate.message_format) /* no frame follows a message that waits */
         return refusal(error, MR_EVERSION, "unknown message-format, expected 0: send the messages of a batch singly");
-    const char *wrong = incoming_parse(in, p->message, p->size);
+    size_t skipped = misplaced_body_bytes(p);
+    const char *wrong = incoming_parse(in, p->message + skipped, p->size - skipped);
     if (wrong)
         return refusal(error, MR_EINVALID, wrong);
     if (to == &own && !(in->to && terminus_parse(p->engine->prefix, in->to, in->to_size, &own) && is_target(&own)))

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "amqp/value.h"
+#include "amqp/message.h"
 
 bool terminus_decode(const char *text, size_t size, char out[ROUTE_NAME_BYTES]) {
     size_t n = 0, i = 0;
@@ -41,8 +41,11 @@ bool terminus_parse(const char *prefix, const char *text, size_t size, struct te
     out->kind = TERMINUS_MANAGEMENT;
     if (amqp_text_equals(text, size, "/management"))
         return true;
-    if (skip(&text, &size, "/queues/"))
-        return terminus_decode(text, size, name) && terminus_of_queue(prefix, name, out);
+    if (skip(&text, &size, "/queues/")) {
+        bool valid = terminus_decode(text, size, name);
+        message_reply_queue(name);
+        return valid && terminus_of_queue(prefix, name, out);
+    }
     bool exchange = skip(&text, &size, "/exchanges/");
     const char *slash = memchr(text, '/', size);
     size_t first = slash ? (size_t)(slash - text) : size;

@@ -4,7 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "amqp/v10/arguments.h"
+#include "amqp/arguments.h"
+#include "amqp/message.h"
 #include "client/lib/exchanges_public.h"
 
 enum { BODY_BYTES_MAX = 65536 };
@@ -52,8 +53,29 @@ static bool describe_queue(struct topology_request *r) {
     return true;
 }
 
+/* A responder asks whether its caller still waits. It has no right to see more. */
+static bool describe_reply_queue(struct topology_request *r) {
+    char name[sizeof MESSAGE_REPLY_TO + ROUTE_NAME_BYTES];
+    snprintf(name, sizeof name, MESSAGE_REPLY_TO "%s", r->q.queue.name + strlen(QUEUE_REPLY_TO));
+    size_t map = amqp_begin(&r->result, AMQP_MAP32);
+    amqp_write_string(field(r, "name"), name);
+    amqp_write_string(field(r, "vhost"), r->vhost);
+    amqp_write_string(field(r, "type"), "classic");
+    amqp_write_bool(field(r, "durable"), false);
+    amqp_write_bool(field(r, "auto_delete"), true);
+    amqp_write_bool(field(r, "exclusive"), true);
+    amqp_write_wide(field(r, "message_count"), AMQP_ULONG, 0);
+    amqp_write_uint(field(r, "consumer_count"), 1);
+    amqp_end(&r->result, amqp_begin(field(r, "arguments"), AMQP_MAP32), 0);
+    amqp_end(&r->result, map, 2 * 9);
+    r->status = 200;
+    return true;
+}
+
 static bool get_queue(struct topology_request *r) {
     r->q.passive = true;
+    if (message_reply_queue(r->q.queue.name))
+        return declare_queue(&r->by, &r->q) && describe_reply_queue(r);
     return declare_queue(&r->by, &r->q) && describe_queue(r);
 }
 
@@ -224,7 +246,9 @@ void topology_read(struct topology_request *r, const char *vhost, amqp_bytes_t m
                            : read_binding(r, rest))
             r->run = routes[i].run;
     }
-    if (!r->run)
+    if (bytes_equal(path, "/auth/tokens"))
+        declare_fail(&r->by, AMQP_NOT_IMPLEMENTED, "OAuth tokens are not supported: log in with a password");
+    else if (!r->run)
         declare_fail(&r->by, AMQP_NOT_IMPLEMENTED, "%.10s %.100s: %s", pool_text(&r->pool, method),
                      pool_text(&r->pool, path),
                      valid ? "not supported, or a name is empty or longer than 255 bytes"

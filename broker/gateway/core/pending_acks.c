@@ -48,7 +48,9 @@ struct pending_ack *pending_acks_begin(struct pending_acks *t, uint64_t owner, u
     s->results = xmalloc(count ? count : 1);
     memset(s->results, SETTLEMENT_UNKNOWN, count);
     for (size_t i = 0; i < count; i++) {
+        size_t size = items[i].annotations_size;
         s->items[i] = items[i];
+        s->items[i].annotations = size ? memcpy(xmalloc(size), items[i].annotations, size) : NULL;
         part_add(t, s, (uint32_t)i);
     }
     DL_APPEND(t->all, s);
@@ -95,6 +97,8 @@ void pending_acks_remove(struct pending_acks *t, struct pending_ack *s) {
     DL_DELETE2(t->by_mailbox[s->mailbox % PENDING_ACKS_BUCKETS], s, prev_of_mailbox, next_of_mailbox);
     DL_DELETE2(t->by_owner[s->owner % PENDING_ACKS_BUCKETS], s, prev_of_owner, next_of_owner);
     t->items -= s->count;
+    for (size_t i = 0; i < s->count; i++)
+        free(s->items[i].annotations);
     free(s->items);
     free(s->results);
     free(s);

@@ -41,6 +41,8 @@ struct settlement {
     struct unacked_range range; /* offsets and token */
     usec_t delay;
     bool unseen, stalled, strict; /* see Settlement */
+    uint8_t *annotations;
+    size_t annotations_size;
 };
 
 struct pending_ack;

@@ -57,7 +57,7 @@ static void send_run(struct hosted_partition *h, const struct mailbox_effect *e,
         return; /* mailbox_gateway_lost() handles this delivery */
     CHECK(batch_slice(batch->data, batch->size, (uint32_t)(e->deliver.first_offset - e->deliver.base_offset),
                       e->deliver.count, &offset, &bytes));
-    struct body *run = body_slice(batch, offset, bytes);
+    struct body *run = mailbox_annotated(h->partition->mailbox, e, body_slice(batch, offset, bytes));
     m.partition = h->id;
     m.consumer_id = CONSUMER_BYTES(&e->deliver.consumer);
     m.subscription = (char *)(uintptr_t)e->deliver.subscription;

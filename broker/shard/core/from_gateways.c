@@ -257,7 +257,8 @@ static bool read_settlement(const struct hosted_partition *h, const Mr__Settleme
                                        .delay = in->delay_us,
                                        .unseen = in->unseen,
                                        .stalled = in->stalled,
-                                       .strict = in->strict};
+                                       .strict = in->strict,
+                                       .annotations = {(const char *)in->annotations.data, in->annotations.len}};
     if (in->kind > SETTLE_RELEASE || in->count == 0 || in->delay_us < 0 ||
         in->first_offset > UINT64_MAX - in->count)
         return false;
@@ -469,6 +470,12 @@ static void on_notice(struct hosted_partition *h, enum mailbox_notice kind, uint
             h->shard, LOG_WARN, EVENT_DEAD_LETTER_DROPPED, h->name,
             "mailbox %s drops dead letters: they match no binding, or would circle without a consumer",
             h->name);
+        break;
+    case NOTICE_NOT_ANNOTATED:
+        shard_event(h->shard, LOG_WARN, EVENT_ANNOTATIONS_DROPPED, h->name,
+                    "mailbox %s leaves out a consumer's annotations: the message, the partition or the memory has "
+                    "no room for more, or an upgrade is not finished",
+                    h->name);
         break;
     case NOTICE_SCHEDULED_LOST:
         shard_event(h->shard, LOG_ERROR, EVENT_DATA_LOSS, h->name,

@@ -131,3 +131,29 @@ STORY(checkpoint, damaged_checkpoints_are_refused_or_harmless, filled()) {
     free(copy);
     encoder_free(&e);
 }
+
+static void release_annotated(struct world *w, uint64_t offset) {
+    static const char annotations[] = "\3x-a\1\x41";
+    world_settle_with(w, 'A',
+                      (struct mailbox_settlement){SETTLE_RELEASE, offset, 1, w->epoch,
+                                                  .annotations = {annotations, sizeof annotations - 1}});
+    world_turn(w);
+}
+
+Test(checkpoint, has_the_annotations_of_unsettled_messages_from_their_level_on) {
+    for (uint32_t level = LEVEL_SAFETY; level <= LEVEL_TENANTS; level++) {
+        struct world *w = world_leased(&(struct world){.level = level}, 3);
+        release_annotated(w, 1);
+        world_restart(w);
+        struct encoder before = world_checkpoint(w->leader);
+        cr_expect_eq(memmem(before.data, before.size, "x-a", 3) != NULL, level == LEVEL_TENANTS);
+        mailbox_purge(w->leader, &w->fx);
+        world_turn(w);
+        struct encoder after = world_checkpoint(w->leader);
+        cr_expect_null(memmem(after.data, after.size, "x-a", 3));
+        encoder_free(&before);
+        encoder_free(&after);
+        world_clear_trace(w);
+        world_close(w);
+    }
+}

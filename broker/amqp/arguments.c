@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-#include "amqp/v10/arguments.h"
+#include "amqp/arguments.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -8,7 +8,7 @@ enum { AMQP_FLOAT = 0x72, AMQP_DOUBLE = 0x82 };
 
 /* ---- reading ---- */
 
-static amqp_field_value_t scalar_of(const struct amqp_value *v, amqp_pool_t *pool) {
+amqp_field_value_t amqp_scalar_field(const struct amqp_value *v, amqp_pool_t *pool) {
     char text[AMQP_TEXT_BYTES] = "";
     int64_t n;
     amqp_text(v, text);
@@ -67,7 +67,7 @@ static bool has_its_elements(const struct amqp_value *v) {
 static bool read_field(const struct amqp_value *v, amqp_pool_t *pool, int depth, amqp_field_value_t *out) {
     bool is_map = amqp_kind(v) == AMQP_MAP8;
     if (depth > ARGUMENTS_DEPTH_MAX || (!is_map && amqp_kind(v) != AMQP_LIST8)) {
-        *out = scalar_of(v, pool);
+        *out = amqp_scalar_field(v, pool);
         return true;
     }
     if (!has_its_elements(v))

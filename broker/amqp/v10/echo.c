@@ -1,0 +1,273 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "amqp/v10/echo.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include <uthash.h>
+#include <xxhash.h>
+
+#include "base/xalloc.h"
+
+enum { HEADER_BYTES = 8, CODE_AT = HEADER_BYTES + 2, TRANSFER_BYTES_MAX = 96 /* without its payload */ };
+
+struct window { /* the receiver allows `size` transfers or deliveries, from number `from` on */
+    uint32_t from, size;
+};
+
+struct echo_link {
+    UT_hash_handle hh, hh_broker;
+    uint32_t handle[ECHO_SIDES];
+    uint64_t name; /* a hash */
+    enum echo_side sender;
+    bool attached; /* by the broker too */
+    bool asked, drain, midway;
+    uint32_t deliveries;
+    struct window credit;
+};
+
+struct echo_session {
+    struct echo_link *links[ECHO_SIDES];
+    unsigned channel[ECHO_SIDES];
+    bool asked;
+    uint32_t next_transfer[ECHO_SIDES], outgoing_window;
+    struct window incoming;
+};
+
+static uint32_t number(const struct performative *p, int field) {
+    uint32_t n;
+    performative_uint(p, field, &n);
+    return n;
+}
+
+static struct echo_link *link_of(const struct echo_session *s, enum echo_side side, const struct performative *p,
+                                 int field) {
+    struct echo_link *l;
+    uint32_t handle;
+    if (!performative_uint(p, field, &handle))
+        return NULL;
+    if (side == ECHO_CLIENT)
+        HASH_FIND(hh, s->links[side], &handle, sizeof handle, l);
+    else
+        HASH_FIND(hh_broker, s->links[side], &handle, sizeof handle, l);
+    return l;
+}
+
+static bool has_begun(const struct echo *e, const struct echo_session *s) {
+    return s && e->sessions[ECHO_BROKER][s->channel[ECHO_BROKER]] == s;
+}
+
+/* ---- frames of both sides. Those of the client create and free. ---- */
+
+static void on_detach(struct echo_session *s, enum echo_side side, struct echo_link *l) {
+    if (l->attached)
+        HASH_DELETE(hh_broker, s->links[ECHO_BROKER], l);
+    l->attached = false;
+    if (side == ECHO_BROKER)
+        return;
+    HASH_DEL(s->links[ECHO_CLIENT], l);
+    free(l);
+}
+
+static void on_end(struct echo *e, enum echo_side side, struct echo_session *s) {
+    struct echo_link *l, *next;
+    HASH_ITER(hh, s->links[ECHO_CLIENT], l, next) {
+        on_detach(s, side, l);
+    }
+    if (has_begun(e, s))
+        e->sessions[ECHO_BROKER][s->channel[ECHO_BROKER]] = NULL;
+    if (side == ECHO_BROKER)
+        return;
+    e->sessions[side][s->channel[side]] = NULL;
+    free(s);
+}
+
+static void on_begin(struct echo *e, enum echo_side side, unsigned channel, const struct performative *p) {
+    enum { REMOTE_CHANNEL, NEXT_OUTGOING_ID, INCOMING_WINDOW, OUTGOING_WINDOW };
+    struct echo_session *s = NULL;
+    int64_t remote;
+    if (side == ECHO_CLIENT) {
+        s = xcalloc(1, sizeof *s);
+        s->incoming.from = number(p, NEXT_OUTGOING_ID);
+    } else {
+        if (amqp_integer(&p->fields[REMOTE_CHANNEL], &remote) && remote < ECHO_CHANNELS)
+            s = e->sessions[ECHO_CLIENT][remote];
+        if (!s)
+            return;
+        on_end(e, side, s); /* an earlier begin has answered a session that the client has replaced */
+        s->incoming.size = number(p, INCOMING_WINDOW);
+        s->outgoing_window = number(p, OUTGOING_WINDOW);
+        e->due |= (uint64_t)s->asked << remote;
+    }
+    e->sessions[side][channel] = s;
+    s->channel[side] = channel;
+    s->next_transfer[side] = number(p, NEXT_OUTGOING_ID);
+}
+
+/* True: an answer is due. */
+static bool on_attach(struct echo_session *s, enum echo_side side, const struct performative *p) {
+    enum { NAME, HANDLE, IS_RECEIVER, INITIAL_DELIVERY_COUNT = 9 };
+    uint64_t name = XXH64(p->fields[NAME].data, p->fields[NAME].size, 0);
+    bool sends = !amqp_is_true(&p->fields[IS_RECEIVER]);
+    enum echo_side sender = sends == (side == ECHO_CLIENT) ? ECHO_CLIENT : ECHO_BROKER;
+    struct echo_link *l = s->links[ECHO_CLIENT];
+    if (side == ECHO_CLIENT) {
+        l = xmalloc(sizeof *l);
+        *l = (struct echo_link){.handle = {number(p, HANDLE)}, .name = name, .sender = sender};
+        HASH_ADD(hh, s->links[side], handle[side], sizeof *l->handle, l);
+    } else {
+        while (l && (l->name != name || l->sender != sender))
+            l = l->hh.next;
+        if (!l)
+            return false;
+        on_detach(s, side, l);
+        l->attached = true;
+        l->handle[side] = number(p, HANDLE);
+        HASH_ADD(hh_broker, s->links[side], handle[side], sizeof *l->handle, l);
+    }
+    if (sends)
+        l->deliveries = number(p, INITIAL_DELIVERY_COUNT);
+    return l->asked;
+}
+
+/* True: an answer is due. */
+static bool on_flow(struct echo_session *s, enum echo_side side, const struct performative *p) {
+    enum { NEXT_INCOMING_ID, INCOMING_WINDOW, HANDLE = 4, DELIVERY_COUNT, LINK_CREDIT, DRAIN = 8, WANTS_ECHO };
+    struct echo_link *l = link_of(s, side, p, HANDLE);
+    bool asks = amqp_is_true(&p->fields[WANTS_ECHO]);
+    if (side == ECHO_BROKER)
+        s->incoming = (struct window){number(p, NEXT_INCOMING_ID), number(p, INCOMING_WINDOW)};
+    if (l && l->sender == side) {
+        l->deliveries = number(p, DELIVERY_COUNT);
+    } else if (l) {
+        l->credit = (struct window){number(p, DELIVERY_COUNT), number(p, LINK_CREDIT)};
+        l->drain = amqp_is_true(&p->fields[DRAIN]);
+    }
+    *(l ? &l->asked : &s->asked) |= asks;
+    return asks;
+}
+
+static void on_transfer(struct echo_session *s, enum echo_side side, const struct performative *p) {
+    enum { HANDLE, MORE = 5, ABORTED = 9 };
+    struct echo_link *l = link_of(s, side, p, HANDLE);
+    s->next_transfer[side]++;
+    if (!l)
+        return;
+    l->deliveries += !l->midway;
+    l->midway = amqp_is_true(&p->fields[MORE]) && !amqp_is_true(&p->fields[ABORTED]);
+}
+
+static void on_frame(struct echo *e, enum echo_side side, unsigned channel, const struct performative *p) {
+    struct echo_session *s = e->sessions[side][channel];
+    struct echo_link *l;
+    if (p->code == PERFORMATIVE_BEGIN)
+        on_begin(e, side, channel, p);
+    else if (!s)
+        return;
+    else if (p->code == PERFORMATIVE_TRANSFER)
+        on_transfer(s, side, p);
+    else if (p->code == PERFORMATIVE_FLOW)
+        e->due |= (uint64_t)on_flow(s, side, p) << s->channel[ECHO_CLIENT];
+    else if (p->code == PERFORMATIVE_ATTACH)
+        e->due |= (uint64_t)on_attach(s, side, p) << s->channel[ECHO_CLIENT];
+    else if (p->code == PERFORMATIVE_DETACH && (l = link_of(s, side, p, 0)))
+        on_detach(s, side, l);
+    else if (p->code == PERFORMATIVE_END)
+        on_end(e, side, s);
+}
+
+void echo_received(struct echo *e, unsigned channel, const struct performative *p) {
+    on_frame(e, ECHO_CLIENT, channel, p);
+}
+
+/* ---- the broker's output ---- */
+
+static size_t frame_size(const uint8_t *header) {
+    return memcmp(header, "AMQP", 4) == 0 ? HEADER_BYTES : __builtin_bswap32(get_u32(header));
+}
+
+/* How much of the frame is needed, as far as its start tells. */
+static size_t needed(const struct encoder *start) {
+    size_t size = start->size < HEADER_BYTES ? HEADER_BYTES : frame_size(start->data);
+    bool may_have_payload = start->size <= CODE_AT || start->data[CODE_AT] == PERFORMATIVE_TRANSFER;
+    return may_have_payload && size > TRANSFER_BYTES_MAX ? TRANSFER_BYTES_MAX : size;
+}
+
+static void on_frame_sent(struct echo *e) {
+    struct encoder *f = &e->frame;
+    struct performative p;
+    unsigned channel = (unsigned)f->data[6] << 8 | f->data[7];
+    if (channel < ECHO_CHANNELS && !performative_read(f->data + HEADER_BYTES, f->size - HEADER_BYTES, &p))
+        on_frame(e, ECHO_BROKER, channel, &p);
+    e->skipped = frame_size(f->data) - f->size;
+    if (f->size > TRANSFER_BYTES_MAX)
+        encoder_free(f);
+    f->size = 0;
+}
+
+void echo_sent(struct echo *e, const uint8_t *data, size_t size) {
+    for (size_t n; size; data += n, size -= n) {
+        n = e->skipped ? e->skipped : needed(&e->frame) - e->frame.size;
+        n = n < size ? n : size;
+        if (e->skipped) {
+            e->skipped -= n;
+            continue;
+        }
+        encode_raw(&e->frame, data, n);
+        if (e->frame.size == needed(&e->frame))
+            on_frame_sent(e);
+    }
+}
+
+/* ---- answers ---- */
+
+static uint32_t left_of(struct window w, uint32_t next) {
+    uint32_t used = next - w.from;
+    return used < w.size ? w.size - used : 0;
+}
+
+/* l NULL: only the state of the session. */
+static void write_flow(const struct echo_session *s, const struct echo_link *l, struct encoder *out) {
+    enum { SESSION_FIELDS = 4, LINK_FIELDS = 9 };
+    const uint8_t header[HEADER_BYTES] = {[4] = HEADER_BYTES / 4, [7] = (uint8_t)s->channel[ECHO_BROKER]};
+    size_t start = out->size;
+    encode_raw(out, header, sizeof header);
+    amqp_write_descriptor(out, PERFORMATIVE_FLOW);
+    size_t list = amqp_begin(out, AMQP_LIST32);
+    amqp_write_uint(out, s->next_transfer[ECHO_CLIENT]);
+    amqp_write_uint(out, left_of(s->incoming, s->next_transfer[ECHO_CLIENT]));
+    amqp_write_uint(out, s->next_transfer[ECHO_BROKER]);
+    amqp_write_uint(out, s->outgoing_window);
+    if (l) {
+        amqp_write_uint(out, l->handle[ECHO_BROKER]);
+        amqp_write_uint(out, l->deliveries);
+        amqp_write_uint(out, left_of(l->credit, l->deliveries));
+        amqp_write_null(out); /* available */
+        amqp_write_bool(out, l->drain);
+    }
+    amqp_end(out, list, l ? LINK_FIELDS : SESSION_FIELDS);
+    out->data[start + 3] = (uint8_t)(out->size - start);
+}
+
+void echo_answer(struct echo *e, struct encoder *out) {
+    for (; e->due; e->due &= e->due - 1) {
+        struct echo_session *s = e->sessions[ECHO_CLIENT][__builtin_ctzll(e->due)];
+        if (!has_begun(e, s))
+            continue;
+        if (s->asked)
+            write_flow(s, NULL, out);
+        s->asked = false;
+        for (struct echo_link *l = s->links[ECHO_BROKER]; l; l = l->hh_broker.next) {
+            if (l->asked)
+                write_flow(s, l, out);
+            l->asked = false;
+        }
+    }
+}
+
+void echo_free(struct echo *e) {
+    for (unsigned channel = 0; channel < ECHO_CHANNELS; channel++)
+        if (e->sessions[ECHO_CLIENT][channel])
+            on_end(e, ECHO_CLIENT, e->sessions[ECHO_CLIENT][channel]);
+    encoder_free(&e->frame);
+}

@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: Apache-2.0
+/*
+ * Annotations: what a consumer notes on a message that it returns or rejects. Later deliveries and the dead
+ * letter have them in one header: names and values in turn, each with a varint size, the latest first. A value
+ * is encoded as in AMQP 1.0. A publisher may have written any bytes into that header.
+ */
+#ifndef MAILROOM_MODEL_ANNOTATIONS_H
+#define MAILROOM_MODEL_ANNOTATIONS_H
+
+#include "base/codec.h"
+
+#define ANNOTATIONS_HEADER "mailroom-annotations"
+
+enum { ANNOTATIONS_MAX = 32, ANNOTATIONS_BYTES_MAX = 16384 }; /* of one message */
+
+struct annotation {
+    const uint8_t *name, *value;
+    size_t name_size, value_size;
+};
+
+struct annotations { /* all zero: empty. The items point into the bytes that were added */
+    size_t count, bytes;
+    bool incomplete; /* some did not fit */
+    struct annotation items[ANNOTATIONS_MAX];
+};
+
+bool annotations_have(const struct annotations *all, const void *name, size_t size);
+/* The first value of a name stays. */
+void annotations_add(struct annotations *all, struct annotation one);
+void annotations_read(struct annotations *all, const void *data, size_t size); /* adds them */
+void annotations_write(const struct annotations *all, struct encoder *e);
+
+#endif
