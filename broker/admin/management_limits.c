@@ -88,8 +88,10 @@ static void store_limit(struct inquiry *q, const mr_user *u) {
 
 /* Each further attempt means that another request has changed the user. */
 bool user_limit_change(struct inquiry *q) {
-    while (!inquiry_each_user(q, q->path.parts[1], store_limit))
-        if (q->by.error.code != MR_ESTALE || http_given_up(q->request))
-            return false;
-    return true;
+    do
+        inquiry_each_user(q, q->path.parts[1], store_limit);
+    while (q->by.error.code == MR_ESTALE && !http_given_up(q->request));
+    if (q->by.error.code == MR_ENOTFOUND) /* as in RabbitMQ */
+        q->answer.status = 400;
+    return !q->by.error.code;
 }

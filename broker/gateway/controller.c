@@ -169,6 +169,40 @@ void controller_tick(struct gateway *g) {
     }
 }
 
+/* Without the parts that a change may leave as they are. */
+static void encode_rights_and_keys(struct user u, struct encoder *e) {
+    u.has_limits = false;
+    u.hash_check = 0;
+    u.tag_names = NULL;
+    user_change_encode(&(struct user_change){.user = u}, e);
+}
+
+static bool has_taken_effect(const struct gateway *g, const struct user_change *c) {
+    const struct user *now = users_find(&g->users, c->user.name);
+    struct encoder wanted = {0}, has = {0};
+    if (!now || c->removed)
+        return !now && c->removed;
+    encode_rights_and_keys(c->user, &wanted);
+    encode_rights_and_keys(*now, &has);
+    bool same = wanted.size == has.size && memcmp(wanted.data, has.data, has.size) == 0;
+    encoder_free(&wanted);
+    encoder_free(&has);
+    return same;
+}
+
+void controller_confirm_own_change(const struct session *s) {
+    struct gateway *g = s->gateway;
+    for (struct request *r = s->requests ? g->requests : NULL; r; r = r->hh.next) {
+        struct user_change c;
+        if (r->session != s->number || r->message->what_case != MR__REQUEST__WHAT_USER_CHANGE ||
+            !user_change_decode(r->message->user_change->change.data, r->message->user_change->change.len, &c))
+            continue;
+        if (strcmp(c.user.name, s->user) == 0 && has_taken_effect(g, &c))
+            request_reply(g, r->session, r->client_request, ERR_OK, "");
+        user_free(&c.user);
+    }
+}
+
 void controller_forget_session(struct gateway *g, const struct session *s) {
     struct request *r, *tmp;
     HASH_ITER(hh, g->requests, r, tmp) {

@@ -574,6 +574,8 @@ void controller_close(struct gateway *g);
 void controller_forward(struct session *s, const Mr__Request *message, usec_t deadline);
 void controller_ponged(const struct session *s, usec_t sent_at);
 void controller_tick(struct gateway *g);
+/* Replies to a change by which the session has ended its own login. The map comes before the response. */
+void controller_confirm_own_change(const struct session *s);
 void controller_forget_session(struct gateway *g, const struct session *s);
 
 /* ---- partition_queries.c: show, purge and peek ---- */

@@ -136,6 +136,7 @@ static void end_invalid_login(struct session *s) {
     s->rights = (struct rights){0};
     if (!link_is_open(s->link))
         return;
+    controller_confirm_own_change(s);
     if (may_prove_again(s)) {
         session_end(s, ERR_CLOSED, "the password has to be checked again");
         return;

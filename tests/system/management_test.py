@@ -193,7 +193,7 @@ class Management(harness.Case):
         self.assertEqual([self.status('PUT', 'queues/@/' + name) for name in ('a%00b', 'x' * 256, '/')], [400] * 3)
         self.assertEqual(self.ask('GET', 'queues/@'), MISSING)
         self.assertEqual(self.status('DELETE', 'v1/mailboxes/x/purge'), 405)
-        for request in ('GET', 'users'), ('PUT', 'policies/@/p'), ('POST', 'queues/@/q/get'), ('DELETE', 'overview'):
+        for request in ('GET', 'auth'), ('PUT', 'topic-permissions/@/u'), ('DELETE', 'overview'):
             status, reply = self.ask(*request, {})
             self.assertEqual((status, reply['error']), (405, 'not_supported'))
 
