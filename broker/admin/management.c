@@ -33,6 +33,28 @@ static const struct resource {
     {"nodes/N", node_get},
     {"nodes/N/memory", node_memory},
     {"connections", connections_list, .reads_all = true},
+    {"connections/username/N", connections_of_user, .remove = connections_remove, .reads_all = true},
+    {"connections/K", connection_get, .remove = connection_remove},
+    {"connections/K/channels", channels_of_connection},
+    {"vhosts/V/connections", connections_list, .reads_all = true},
+    {"vhosts/V/channels", channels_list, .reads_all = true},
+    {"channels", channels_list, .reads_all = true},
+    {"channels/K", channel_get},
+    {"consumers", consumers_list, .reads_all = true},
+    {"consumers/V", consumers_list, .reads_all = true},
+    {"cluster-name", cluster_name_get},
+    {"feature-flags", feature_flags_list},
+    {"feature-flags/N/enable", .put = feature_flag_enable},
+    {"healthchecks/node", health_node},
+    {"health/checks/alarms", health_alarms},
+    {"health/checks/local-alarms", health_local_alarms},
+    {"health/checks/virtual-hosts", health_service},
+    {"health/checks/is-in-service", health_service},
+    {"health/checks/ready-to-serve-clients", health_service},
+    {"health/checks/node-is-quorum-critical", health_quorum},
+    {"health/checks/port-listener/N", health_port},
+    {"health/checks/protocol-listener/N", health_protocol},
+    {"health/checks/certificate-expiration/N/N", health_certificates},
     {"aliveness-test/V", aliveness_get},
     {"federation-links", list_nothing},
     {"federation-links/V", list_nothing},
@@ -40,6 +62,7 @@ static const struct resource {
     {"vhosts/V", vhost_get, vhost_put, vhost_remove, .reads_all = true, .needs = ADMIN_CHANGES,
      .is_slow = true},
     {"queues", queues_list, .reads_all = true},
+    {"queues/detailed", queues_list, .reads_all = true},
     {"queues/V", queues_list, .reads_all = true},
     {"queues/V/N", queue_get, queue_put, queue_remove},
     {"queues/V/N/contents", .remove = queue_empty},
@@ -342,6 +365,7 @@ struct http_answer management_answer(struct management *m, struct http_request *
         refuse(q);
     struct http_answer answer = q->answer;
     json_decref(q->input);
+    json_decref(q->policies);
     empty_amqp_pool(&q->pool);
     free(q);
     return answer;

@@ -46,6 +46,7 @@ struct listing {
     struct listed *items;
     size_t count, capacity;
     size_t total;     /* with those that the filter has removed */
+    size_t bytes;     /* of the items */
     char *unmatched;  /* the wanted name, if its match is put off */
     usec_t looked_at; /* whether the client still waits */
     /* If set, it is shown each item, and the route writes the body itself. */
@@ -66,6 +67,7 @@ struct inquiry {
     struct http_answer answer;
     json_t *object; /* the reply, unless it is a list or has no body */
     struct listing list;
+    json_t *policies; /* their definitions, for queues; NULL: not read */
 };
 
 /* Returns false if there is an error. Sets `object`, or a status other than 200, or adds to the list. */
@@ -73,6 +75,7 @@ typedef bool management_route(struct inquiry *q);
 
 /* management_list.c: with the arguments name, use_regex, sort, sort_reverse, columns, page and page_size */
 bool listing_check(struct inquiry *q);
+bool listing_goes_on(struct inquiry *q); /* false: the request has failed, or its client has left */
 /* Counts an item; name NULL: it has none. False: the filter removes it, or the request has failed. */
 bool listing_wants(struct inquiry *q, const char *name);
 void listing_keep(struct inquiry *q, json_t *item); /* a wanted one; takes ownership */
@@ -91,9 +94,10 @@ void text_add_escaped(struct text *t, const char *name); /* for a URL */
 struct totals {
     struct queue_counts counts;
     struct rate rate;
-    uint64_t queues;
+    uint64_t queues, redelivered;
 };
 void totals_add(struct totals *t, struct management *m, const mr_mailbox_stats *stats);
+void set_count_and_rate(json_t *object, const char *name, uint64_t count, double per_s);
 void totals_set_messages(json_t *object, const struct totals *t);
 json_t *totals_message_stats(const struct totals *t);
 bool stats_get(struct inquiry *q, const mr_stats **stats); /* fails if they are not complete */
@@ -115,6 +119,18 @@ bool vhost_exists(struct inquiry *q); /* that of the path; false: error */
 management_route vhosts_list, vhost_get, vhost_put, vhost_remove;
 
 /* management_cluster.c */
-management_route overview_get, nodes_list, node_get, node_memory, connections_list, aliveness_get;
+management_route overview_get, nodes_list, node_get, node_memory, aliveness_get;
+management_route cluster_name_get, feature_flags_list, feature_flag_enable;
+
+/* management_connections.c */
+bool connections_count(struct inquiry *q, size_t *connections, size_t *channels);
+management_route connections_list, connections_of_user, connections_remove, connection_get, connection_remove;
+management_route channels_list, channels_of_connection, channel_get, consumers_list;
+
+/* management_health.c */
+/* The ports of this node; with its status, only those that a ready process serves. */
+json_t *listeners_of(const struct management *m, const mr_node_info *node);
+management_route health_alarms, health_local_alarms, health_service, health_node, health_quorum;
+management_route health_port, health_protocol, health_certificates;
 
 #endif

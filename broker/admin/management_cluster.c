@@ -1,69 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The routes of the management API for the cluster, its nodes and its connections. */
-#include <stdio.h>
-#include <stdlib.h>
+/* The routes of the management API for the cluster and its nodes. */
 #include <string.h>
 
 #include "admin/errors.h"
 #include "admin/management.h"
 #include "base/states.h"
 #include "client/json/json.h"
+#include "model/exchange_arguments.h"
 #include "supervisor/child.h"
 
-/* ---- connections ---- */
+#define NODE_PREFIX "rabbit@" /* tools put it before a host's name */
 
-static bool is_shown(const struct inquiry *q, bool observes, const mr_connection *c) {
-    return c->vhost[0] && (observes || (!c->of_node && strcmp(c->user, q->by.user) == 0));
-}
-
-/* Only observers may list them, so the node does it, and is_shown leaves a user its own. */
-static bool connections_get(struct inquiry *q, const mr_connection_list **list) {
-    return mr_connections(q->all->client, NULL, MANAGEMENT_CALL_MS, list, &q->by.error) == MR_OK;
-}
-
-static json_t *describe_connection(const mr_connection *c) {
-    const char *colon = strrchr(c->address, ':'), *host = c->address + (c->address[0] == '[');
-    size_t size = host > c->address ? strcspn(host, "]") : strcspn(host, ":");
-    char name[2 * ROUTE_NAME_BYTES];
-    snprintf(name, sizeof name, "%s -> %s/%llu", c->address, c->node, (unsigned long long)c->id);
-    return json_pack("{s:o, s:o, s:o, s:s, s:s, s:s, s:o, s:i, s:b, s:I, s:{s:o*}}", "name", json_name(name),
-                     "vhost", json_name(c->vhost), "user", json_name(c->user), "node", c->node, "protocol",
-                     strcmp(c->protocol, "amqp-1.0") == 0 ? "AMQP 1-0" : "AMQP 0-9-1", "state",
-                     c->blocked[0] ? "blocked" : "running", "peer_host", json_text(host, size), "peer_port",
-                     colon ? (int)strtol(colon + 1, NULL, 10) : 0, "ssl", c->tls, "connected_at",
-                     (json_int_t)(c->since_us / USEC_MS), "client_properties", "connection_name",
-                     c->name[0] ? json_name(c->name) : NULL);
-}
-
-bool connections_list(struct inquiry *q) {
-    const mr_connection_list *list;
-    bool observes = access_allows(q->by.client, MAY_OBSERVE, "");
-    if (!connections_get(q, &list))
-        return false;
-    for (size_t i = 0; i < list->count; i++)
-        if (is_shown(q, observes, list->connections[i]))
-            listing_add(q, describe_connection(list->connections[i]));
-    mr_info_free(list);
-    return true;
-}
+enum { PROCESSES_MAX = 1048576 }; /* Erlang's limit, by which tools divide */
 
 /* ---- the whole ---- */
 
-static void add_listener(json_t *list, const struct config *c, const char *protocol,
-                         const struct config_address *at) {
-    if (at->text[0])
-        json_array_append_new(list, json_pack("{s:s, s:s, s:o, s:i}", "node", c->node, "protocol", protocol,
-                                              "ip_address", json_name(at->host), "port", (int)at->port));
-}
-
-static json_t *listeners_of(const struct management *m) {
-    const struct config *c = m->config;
+static json_t *describe_exchange_types(void) {
     json_t *list = json_array();
-    add_listener(list, c, m->logins ? "amqp/ssl" : "amqp", &c->listen_amqp);
-    add_listener(list, c, m->logins ? "https" : "http", &c->listen_admin);
-    add_listener(list, c, "amqp", &c->listen_amqp_plain);
-    add_listener(list, c, "http", &c->listen_admin_plain);
-    add_listener(list, c, "clustering", &c->listen_cluster);
+    for (const char *const *type = exchange_types; *type; type++)
+        json_array_append_new(list, json_pack("{s:s, s:s+, s:b}", "name", *type, "description", *type, " exchange",
+                                              "enabled", true));
     return list;
 }
 
@@ -79,42 +35,38 @@ static json_t *churn_rates(void) {
 }
 
 static json_t *describe_overview(const struct management *m, const struct totals *t, size_t exchanges,
-                                 size_t connections) {
+                                 size_t connections, size_t channels) {
     const struct config *c = m->config;
     const char *version = c->rabbitmq_version[0] ? c->rabbitmq_version : mailroom_release;
     json_t *messages = json_object();
     totals_set_messages(messages, t);
     return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:s, s:b, s:i, s:o, s:o, s:o, s:o, s:{s:I, "
-                     "s:I, s:I, s:I, s:i}}",
+                     "s:I, s:I, s:I, s:I}, s:o}",
                      "cluster_name", c->cluster, "node", c->node, "product_name", "mailroom",
                      "product_version", mailroom_release, "rabbitmq_version", version, "management_version",
                      version, "erlang_version", "", "erlang_full_version", "", "rates_mode", "basic",
                      "disable_stats", false, "statistics_db_event_queue", 0, "churn_rates", churn_rates(),
-                     "listeners", listeners_of(m), "message_stats", totals_message_stats(t), "queue_totals",
+                     "listeners", listeners_of(m, NULL), "message_stats", totals_message_stats(t), "queue_totals",
                      messages, "object_totals", "queues", (json_int_t)t->queues, "consumers",
                      (json_int_t)t->counts.consumers, "exchanges", (json_int_t)exchanges, "connections",
-                     (json_int_t)connections, "channels", 0);
+                     (json_int_t)connections, "channels", (json_int_t)channels, "exchange_types",
+                     describe_exchange_types());
 }
 
 bool overview_get(struct inquiry *q) {
     const mr_stats *stats = NULL;
-    const mr_connection_list *list = NULL;
     json_t *vhosts = vhosts_known(q);
-    size_t exchanges = 0, connections = 0;
+    size_t exchanges = 0, connections = 0, channels = 0;
     struct totals t = {0};
     if (vhosts && exchanges_count(q, vhosts, &exchanges) && stats_get(q, &stats) &&
-        connections_get(q, &list)) {
-        bool observes = access_allows(q->by.client, MAY_OBSERVE, "");
+        connections_count(q, &connections, &channels)) {
         for (size_t i = 0; i < stats->count; i++)
             if (is_listed_queue(stats->mailboxes[i]->name, stats->mailboxes[i]->declared_name))
                 totals_add(&t, q->all, stats->mailboxes[i]);
-        for (size_t i = 0; i < list->count; i++)
-            connections += is_shown(q, observes, list->connections[i]);
-        q->object = describe_overview(q->all, &t, exchanges, connections);
+        q->object = describe_overview(q->all, &t, exchanges, connections, channels);
     }
     json_decref(vhosts);
     mr_info_free(stats);
-    mr_info_free(list);
     return q->object;
 }
 
@@ -128,6 +80,35 @@ bool aliveness_get(struct inquiry *q) {
         q->object = json_pack("{s:s}", "status", "ok");
     mr_info_free(cluster);
     return q->object;
+}
+
+bool cluster_name_get(struct inquiry *q) {
+    q->object = json_pack("{s:s}", "name", q->all->config->cluster);
+    return true;
+}
+
+/* Tools do not start without these. */
+static const char *const feature_flags[][2] = {
+    {"detailed_queues_endpoint", "The route queues/detailed"},
+    {"quorum_queue", "Queues of the type quorum"},
+    {"stream_queue", "Listed for tools that require it; mailroom has no streams"}};
+
+bool feature_flags_list(struct inquiry *q) {
+    for (size_t i = 0; i < sizeof feature_flags / sizeof *feature_flags; i++)
+        listing_add(q, json_pack("{s:s, s:s, s:s, s:s, s:s, s:s}", "name", feature_flags[i][0], "desc",
+                                 feature_flags[i][1], "doc_url", "", "state", "enabled", "stability", "required",
+                                 "provided_by", "mailroom"));
+    return true;
+}
+
+bool feature_flag_enable(struct inquiry *q) {
+    if (!access_allows(q->by.client, MAY_ADMINISTER, ""))
+        return declare_fail(&q->by, AMQP_ACCESS_REFUSED, "Not administrator user");
+    q->answer.status = 204;
+    for (size_t i = 0; i < sizeof feature_flags / sizeof *feature_flags; i++)
+        if (strcmp(feature_flags[i][0], q->path.parts[1]) == 0)
+            return true;
+    return declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "unsupported");
 }
 
 /* ---- nodes ---- */
@@ -145,12 +126,22 @@ static json_t *describe_node(const mr_node_info *n) {
                             "disk_free_limit", (json_int_t)n->disk_reserve_bytes, "disk_free_alarm",
                             n->disk_full, "fd_used", (json_int_t)n->descriptors, "fd_total",
                             (json_int_t)n->descriptors_limit, "uptime", (json_int_t)n->uptime_ms));
+    if (running)
+        json_object_update_new(
+            json, json_pack("{s:o, s:I, s:I, s:i, s:i, s:s, s:[s], s:[], s:I, s:I}", "os_pid",
+                            json_sprintf("%d", (int)n->pid),
+                            "processors", (json_int_t)n->processors, "proc_used", (json_int_t)n->processes_count,
+                            "proc_total", PROCESSES_MAX, "run_queue", 0, "rates_mode", "basic", "enabled_plugins",
+                            "rabbitmq_management", "applications", "sockets_used", (json_int_t)n->descriptors,
+                            "sockets_total", (json_int_t)n->descriptors_limit));
     return json;
 }
 
 /* name NULL: all of them, as a list. */
 static bool describe_nodes(struct inquiry *q, const char *name, json_t *(*describe)(const mr_node_info *n)) {
     const mr_cluster_info *cluster;
+    if (name && bytes_start_with(bytes_text(name), NODE_PREFIX))
+        name += strlen(NODE_PREFIX);
     if (mr_cluster_status(q->by.client, MANAGEMENT_CALL_MS, &cluster, &q->by.error) != MR_OK)
         return false;
     for (size_t i = 0; i < cluster->nodes_count; i++) {

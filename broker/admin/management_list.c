@@ -101,7 +101,7 @@ static enum expression_result match(struct inquiry *q, const char *name, bool qu
     return result;
 }
 
-static bool goes_on(struct inquiry *q) {
+bool listing_goes_on(struct inquiry *q) {
     if (clock_now() - q->list.looked_at > LOOK_US) {
         q->list.looked_at = clock_now();
         if (http_abandoned(q->request))
@@ -111,7 +111,7 @@ static bool goes_on(struct inquiry *q) {
 }
 
 bool listing_wants(struct inquiry *q, const char *name) {
-    enum expression_result result = goes_on(q) ? match(q, name, true) : EXPRESSION_NO;
+    enum expression_result result = listing_goes_on(q) ? match(q, name, true) : EXPRESSION_NO;
     q->list.total++;
     q->list.unmatched = result == EXPRESSION_PENDING ? xstrdup(name) : NULL;
     return result != EXPRESSION_NO;
@@ -122,7 +122,7 @@ static void finish_matches(struct inquiry *q) {
     size_t kept = 0;
     for (size_t i = 0; i < l->count; i++) {
         struct listed item = l->items[i];
-        if (!item.unmatched || (goes_on(q) && match(q, item.unmatched, false) == EXPRESSION_YES)) {
+        if (!item.unmatched || (listing_goes_on(q) && match(q, item.unmatched, false) == EXPRESSION_YES)) {
             l->items[kept++] = item;
         } else {
             free(item.text);
@@ -154,6 +154,7 @@ void listing_keep(struct inquiry *q, json_t *item) {
     new->name = order.data;
     new->number = json_is_true(key) ? 1 : json_number_value(key);
     new->text = text_of(q, item);
+    l->bytes += sizeof *new + order.size + strlen(new->text);
 }
 
 static int compare(const void *left, const void *right) {

@@ -8,6 +8,7 @@
 #include "admin/management.h"
 #include "client/json/arguments.h"
 #include "client/json/json.h"
+#include "client/json/policy.h"
 
 /* ---- numbers ---- */
 
@@ -29,39 +30,145 @@ void totals_add(struct totals *t, struct management *m, const mr_mailbox_stats *
     t->rate.published += rate.published;
     t->rate.delivered += rate.delivered;
     t->rate.acked += rate.acked;
-    t->rate.idle_since_us = rate.idle_since_us;
+    t->rate.redelivered += rate.redelivered;
+    t->rate.ready += rate.ready;
+    t->rate.unacked += rate.unacked;
     n->incomplete |= stats->without_leader > 0;
-    for (size_t i = 0; i < stats->subscriptions_count; i++) {
-        const mr_subscription_stats *s = stats->subscriptions[i];
-        if (strcmp(s->name, "default") != 0)
-            continue;
-        n->messages += s->ready + s->delayed;
-        n->unacked += s->leased;
-        n->published += s->published;
-        n->delivered += s->delivered;
-        n->acked += s->acked;
-        n->consumers += s->consumers;
+    const mr_subscription_stats *s = queue_stats_of(stats);
+    if (!s)
+        return;
+    n->messages += s->ready + s->delayed;
+    n->unacked += s->leased;
+    n->published += s->published;
+    n->delivered += s->delivered;
+    n->acked += s->acked;
+    n->consumers += s->consumers;
+    t->redelivered += s->redelivered;
+}
+
+/* What is known of a single queue. */
+struct figures {
+    struct totals totals;
+    const char *node; /* "": none */
+    uint64_t bytes, memory_bytes;
+    int64_t oldest_us; /* 0: it is empty */
+    bool starved;      /* messages wait for the credit of its consumers */
+};
+
+static struct figures figures_in_list(struct management *m, const mr_mailbox_stats *stats) {
+    const mr_subscription_stats *s = queue_stats_of(stats);
+    struct figures f = {.node = stats->leader,
+                        .bytes = stats->bytes,
+                        .memory_bytes = stats->memory_bytes,
+                        .oldest_us = s ? s->oldest_us : 0,
+                        .starved = s && waits_for_credit(s->reason)};
+    totals_add(&f.totals, m, stats);
+    f.totals.rate = rates_get(&m->rates, stats->name);
+    return f;
+}
+
+static struct figures figures_of(struct management *m, const mr_mailbox_info *info, const struct queue_mailbox *queue) {
+    struct figures f = {{queue_counts_of(info, queue), rates_get(&m->rates, info->name)}, ""};
+    for (size_t i = 0; i < info->partitions_count; i++) {
+        const mr_partition_info *p = info->partitions[i];
+        f.node = i ? f.node : p->leader;
+        f.bytes += p->bytes;
+        f.memory_bytes += p->memory_bytes;
+        for (size_t k = 0; k < p->subscriptions_count; k++) {
+            const mr_subscription_state *s = p->subscriptions[k];
+            if (strcmp(s->name, queue->subscription[0] ? queue->subscription : "default") != 0)
+                continue;
+            f.totals.redelivered += s->redelivered;
+            f.starved |= waits_for_credit(s->reason);
+            if (s->oldest_us && (!f.oldest_us || s->oldest_us < f.oldest_us))
+                f.oldest_us = s->oldest_us;
+        }
     }
+    return f;
+}
+
+/* The share of the recent samples, with the present one, at which its consumers could take messages. */
+static double utilisation_of(const struct figures *f) {
+    const struct rate *r = &f->totals.rate;
+    return f->totals.counts.consumers ? 1 - (r->starved * r->samples + f->starved) / (r->samples + 1) : 0;
 }
 
 static void set_count(json_t *object, const char *name, uint64_t count) {
     json_object_set_new(object, name, json_integer((json_int_t)count));
 }
 
+void set_count_and_rate(json_t *object, const char *name, uint64_t count, double per_s) {
+    char details[ROUTE_NAME_BYTES];
+    snprintf(details, sizeof details, "%s_details", name);
+    set_count(object, name, count);
+    json_object_set_new(object, details, json_pack("{s:f}", "rate", per_s));
+}
+
 void totals_set_messages(json_t *object, const struct totals *t) {
-    set_count(object, "messages", t->counts.messages + t->counts.unacked);
-    set_count(object, "messages_ready", t->counts.messages);
-    set_count(object, "messages_unacknowledged", t->counts.unacked);
+    set_count_and_rate(object, "messages", t->counts.messages + t->counts.unacked, t->rate.ready + t->rate.unacked);
+    set_count_and_rate(object, "messages_ready", t->counts.messages, t->rate.ready);
+    set_count_and_rate(object, "messages_unacknowledged", t->counts.unacked, t->rate.unacked);
 }
 
 json_t *totals_message_stats(const struct totals *t) {
-    json_t *json =
-        json_pack("{s:{s:f}, s:{s:f}, s:{s:f}}", "publish_details", "rate", t->rate.published,
-                  "deliver_get_details", "rate", t->rate.delivered, "ack_details", "rate", t->rate.acked);
-    set_count(json, "publish", t->counts.published);
-    set_count(json, "deliver_get", t->counts.delivered);
-    set_count(json, "ack", t->counts.acked);
+    json_t *json = json_object();
+    set_count_and_rate(json, "publish", t->counts.published, t->rate.published);
+    set_count_and_rate(json, "deliver", t->counts.delivered, t->rate.delivered);
+    set_count_and_rate(json, "deliver_get", t->counts.delivered, t->rate.delivered);
+    set_count_and_rate(json, "redeliver", t->redelivered, t->rate.redelivered);
+    set_count_and_rate(json, "ack", t->counts.acked, t->rate.acked);
     return json;
+}
+
+/* ---- policies ---- */
+
+enum { POLICY_KEY_BYTES = 2 * ROUTE_ADDRESS_BYTES };
+
+static const char *policy_key(const char *stored, bool of_operator, const char *name, char out[POLICY_KEY_BYTES]) {
+    snprintf(out, POLICY_KEY_BYTES, "%.*s %d %s", (int)route_prefix_size(stored), stored, of_operator, name);
+    return out;
+}
+
+/* The node reads them, because whoever sees a queue may learn the policies that apply to it. */
+static void read_policies(struct inquiry *q) {
+    const mr_full_policy_list *list;
+    char prefix[ROUTE_PREFIX_BYTES], key[POLICY_KEY_BYTES];
+    q->policies = json_object();
+    if (mr_policies_in(q->all->client, q->vhost, MANAGEMENT_CALL_MS, &list, NULL) != MR_OK)
+        return;
+    for (size_t i = 0; i < list->count; i++) {
+        const mr_full_policy *p = list->policies[i];
+        route_prefix(p->vhost, prefix);
+        json_object_set_new_nocheck(q->policies, policy_key(prefix, p->flags & MR_POLICY_OPERATOR, p->name, key),
+                                    json_policy_definition(p));
+    }
+    mr_info_free(list);
+}
+
+/* Of two numbers, the lower one counts; otherwise the operator's value. NULL: a policy cannot be read now. */
+static json_t *effective_definition(struct inquiry *q, const mr_mailbox_info *m) {
+    const char *names[] = {m->declared->policy, m->declared->operator_policy}, *field;
+    char key[POLICY_KEY_BYTES];
+    json_t *merged = json_object(), *value;
+    for (size_t i = 0; i < 2; i++) {
+        if (!names[i][0])
+            continue;
+        if (!q->policies)
+            read_policies(q);
+        json_t *definition = json_object_get(q->policies, policy_key(m->name, i == 1, names[i], key));
+        if (!definition) {
+            json_decref(merged);
+            return NULL;
+        }
+        json_object_foreach(definition, field, value) {
+            const json_t *own = json_object_get(merged, field);
+            double limit = json_number_value(own), other = json_number_value(value); /* negative: no limit */
+            bool is_stricter = json_is_number(own) && limit >= 0 && (limit < other || other < 0);
+            if (!is_stricter)
+                json_object_set(merged, field, value);
+        }
+    }
+    return merged;
 }
 
 /* ---- descriptions ---- */
@@ -80,8 +187,8 @@ static json_t *name_or_null(const char *name) {
 }
 
 /* Numbers that no leader has given are left out, as RabbitMQ does for a queue that is down. */
-static json_t *describe(const struct inquiry *q, const mr_mailbox_info *m, const char *name,
-                        const struct totals *t) {
+static json_t *describe(struct inquiry *q, const mr_mailbox_info *m, const char *name, const struct figures *f) {
+    const struct totals *t = &f->totals;
     const mr_settings *s = m->settings;
     json_t *json = json_pack(
         "{s:o, s:o, s:s, s:b, s:b, s:b, s:o, s:o, s:o, s:s}", "name", json_name(name), "vhost",
@@ -89,8 +196,20 @@ static json_t *describe(const struct inquiry *q, const mr_mailbox_info *m, const
         s->durability == MR_SYNCED, "auto_delete", s->auto_delete, "exclusive", s->owner[0] != 0, "arguments",
         arguments_of(m->declared), "policy", name_or_null(m->declared->policy), "operator_policy",
         name_or_null(m->declared->operator_policy), "state", t->counts.incomplete ? "down" : "running");
+    json_object_set_new(json, "effective_policy_definition", effective_definition(q, m));
+    if (s->max_deliveries)
+        set_count(json, "delivery_limit", s->max_deliveries - 1);
+    else if (s->quorum)
+        json_object_set_new(json, "delivery_limit", json_string("unlimited"));
+    if (f->node[0])
+        json_object_set_new(json, "node", json_name(f->node));
     if (t->counts.incomplete)
         return json;
+    set_count(json, "message_bytes", f->bytes);
+    set_count(json, "memory", f->memory_bytes);
+    json_object_set_new(json, "consumer_utilisation", json_real(utilisation_of(f)));
+    json_object_set_new(json, "consumer_capacity", json_real(utilisation_of(f)));
+    json_object_set_new(json, "head_message_timestamp", f->oldest_us ? json_integer(f->oldest_us / USEC_S) : json_null());
     set_count(json, "consumers", t->counts.consumers);
     totals_set_messages(json, t);
     json_object_set_new(json, "message_stats", totals_message_stats(t));
@@ -113,14 +232,13 @@ bool queues_list(struct inquiry *q) {
         const mr_mailbox_info *m = list->mailboxes[i];
         const mr_mailbox_stats *const *found =
             bsearch(m->name, stats->mailboxes, stats->count, sizeof *stats->mailboxes, by_name);
-        struct totals t = {0};
         if (!found || !inquiry_covers(q, m->name) || !is_listed_queue(m->name, m->settings->declared_name))
             continue;
         const char *name = route_queue_declared(m->name, m->settings->declared_name);
         json_t *shown = json_name(name);
         if (listing_wants(q, json_string_value(shown))) {
-            totals_add(&t, q->all, *found);
-            listing_keep(q, describe(q, m, name, &t));
+            struct figures f = figures_in_list(q->all, *found);
+            listing_keep(q, describe(q, m, name, &f));
         }
         json_decref(shown);
     }
@@ -146,15 +264,13 @@ bool queue_get(struct inquiry *q) {
         return inquiry_not_found(q);
     if (mr_mailbox_show(q->by.client, queue.mailbox, MANAGEMENT_CALL_MS, &m, &q->by.error) != MR_OK)
         return false;
-    struct totals t = {queue_counts_of(m, &queue), rates_get(&q->all->rates, m->name)};
-    if (t.counts.incomplete)
+    struct figures f = figures_of(q->all, m, &queue);
+    if (f.totals.counts.incomplete)
         error_of(&q->by.error, MR_EUNAVAILABLE, "the queue has no leader that could count its messages");
-    else if (queue.subscription[0] && !t.counts.subscribed)
+    else if (queue.subscription[0] && !f.totals.counts.subscribed)
         inquiry_not_found(q);
     else
-        q->object = describe(q, m, queue.name, &t);
-    if (q->object)
-        json_object_set_new(q->object, "node", json_name(m->partitions[0]->leader));
+        q->object = describe(q, m, queue.name, &f);
     mr_info_free(m);
     return q->object;
 }

@@ -7,9 +7,18 @@
 
 #include "client/json/tally.h"
 
+struct queue_sample {
+    bool known;
+    uint64_t redelivered, ready, unacked;
+};
+
 struct rate {
     char mailbox[MR_NAME_BYTES_MAX + 1];
     double published, delivered, acked; /* per second */
+    double redelivered, ready, unacked; /* likewise, of the subscription "default"; the last two can be negative */
+    struct queue_sample last;
+    unsigned samples; /* recent collections in a row at which it had consumers */
+    double starved;   /* the share of those at which messages waited for credit */
     int64_t idle_since_us;              /* the last collection that saw messages move, or the first one */
 };
 
@@ -17,10 +26,15 @@ struct rates {
     pthread_mutex_t lock;
     struct rate *items; /* sorted by mailbox */
     size_t count;
+    int64_t set_at; /* by clock_now */
 };
 
 /* t NULL: they are not known. */
 void rates_set(struct rates *r, const struct tally *t);
+/* The subscription "default"; NULL: none. */
+const mr_subscription_stats *queue_stats_of(const mr_mailbox_stats *stats);
+/* reason: why a subscription's messages are not delivered. */
+bool waits_for_credit(const char *reason);
 /* An unknown mailbox has just become idle. */
 struct rate rates_get(struct rates *r, const char *mailbox);
 

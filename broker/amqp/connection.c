@@ -37,6 +37,7 @@ void connection_drop(struct connection *c) {
         logins_release(c->server->logins, c->client);
     }
     unbound_forget(&c->unbound, NULL);
+    free(c->properties.data);
     free(c);
 }
 
@@ -129,6 +130,7 @@ void connection_accept(struct server *s, int fd, bool plain) {
     c->stranger = true;
     s->strangers++;
     c->id = child_seat(s->child) * ROSTER_SEAT_IDS + 2 * s->accepted++ + 1;
+    c->older.at = c->newer.at = loop_now(s->loop);
     c->since = loop_wall(s->loop);
     c->stream.watch.fire = on_stream;
     stream_open(&c->stream, s->loop, fd, plain ? NULL : s->keys);

@@ -5,30 +5,95 @@
 #include <string.h>
 
 #include "amqp/server.h"
+#include "base/utf8.h"
+#include "base/xalloc.h"
 #include "front/access.h"
 #include "peering/roster.h"
 #include "wire/dialer.h"
 #include "wire/hello.h"
 
-static void list_connections(void *ctx, struct roster_page *page) {
-    const struct server *s = ctx;
-    for (struct connection *c = s->connections; c; c = c->next)
-        if (c->client)
-            roster_add(page,
-                       NEW(connection, .id = c->id,
-                           .protocol = (char *)(c->protocol == &protocol_091 ? "amqp-0-9-1" : "amqp-1.0"),
-                           .address = c->stream.peer, .name = c->name, .user = c->user, .since = c->since,
-                           .consumers = c->consumers, .tls = c->stream.tls != NULL,
-                           .of_node = access_of(c->client).of_node,
-                           .vhost = c->vhost[0] ? c->vhost : (char *)"/", .blocked = (char *)c->blocked));
+#define RATE_USEC (5 * USEC_S)
+
+enum { REASON_BYTES = 236 };     /* with its prefix, a reason fits into connection.close */
+enum { TABLE_BYTES_MAX = 4096 }; /* that are kept of a client's properties, or of a consumer's arguments */
+
+ProtobufCBinaryData listing_table(const amqp_table_t *table) {
+    struct encoder all = {0};
+    for (int i = 0; i < table->num_entries; i++) {
+        struct encoder one = {0};
+        if (arguments_from_table(&(amqp_table_t){1, &table->entries[i]}, &one) &&
+            all.size + one.size <= TABLE_BYTES_MAX)
+            encode_raw(&all, one.data, one.size);
+        encoder_free(&one);
+    }
+    arguments_sort(&all);
+    ProtobufCBinaryData kept = {all.size, all.size ? memcpy(xmalloc(all.size), all.data, all.size) : NULL};
+    encoder_free(&all);
+    return kept;
 }
 
-static bool close_connection(void *ctx, uint64_t id) {
+void listing_keep_properties(struct connection *c, const amqp_table_t *table) {
+    free(c->properties.data);
+    c->properties = listing_table(table);
+}
+
+static bool is_asked_for(const struct connection *c, const Mr__ConnectionsGet *m) {
+    bool is_open = c->place.held > 0;
+    return c->client && (is_open || !m->detail) && (!m->user[0] || strcmp(m->user, c->user) == 0) &&
+           (!m->vhost[0] || strcmp(m->vhost, c->vhost[0] ? c->vhost : "/") == 0);
+}
+
+/* Lists take the samples, so an unwatched connection costs nothing. A rate covers at least RATE_USEC. */
+static void add_traffic(struct connection *c, Mr__Connection *m) {
+    struct traffic now = {loop_now(c->server->loop), c->stream.received_bytes, c->stream.sent_bytes};
+    if (now.at - c->newer.at >= RATE_USEC) {
+        c->older = c->newer;
+        c->newer = now;
+    }
+    usec_t span = now.at - c->older.at;
+    double seconds = (double)(span > RATE_USEC ? span : RATE_USEC) / USEC_S;
+    m->received_bytes = now.received;
+    m->sent_bytes = now.sent;
+    m->received_per_s = (double)(now.received - c->older.received) / seconds;
+    m->sent_per_s = (double)(now.sent - c->older.sent) / seconds;
+}
+
+static void list_connections(void *ctx, struct roster_page *page) {
     const struct server *s = ctx;
+    const Mr__ConnectionsGet *asked = roster_asked(page);
+    for (struct connection *c = s->connections; c; c = c->next) {
+        if (!roster_wants(page, c->id) || !is_asked_for(c, asked))
+            continue;
+        Mr__Connection *m = NEW(connection, .id = c->id,
+                                .protocol = (char *)(c->protocol == &protocol_091 ? "amqp-0-9-1" : "amqp-1.0"),
+                                .address = c->stream.peer, .name = c->name, .user = c->user, .since = c->since,
+                                .consumers = c->consumers, .tls = c->stream.tls != NULL,
+                                .of_node = access_of(c->client).of_node,
+                                .vhost = c->vhost[0] ? c->vhost : (char *)"/", .blocked = (char *)c->blocked);
+        if (asked->detail == MR__CONNECTION_DETAIL__PROPERTIES)
+            m->properties = c->properties;
+        m = roster_add(page, m);
+        if (!m || !asked->detail)
+            continue;
+        m->local_address = c->stream.local;
+        if (asked->detail == MR__CONNECTION_DETAIL__PROPERTIES)
+            add_traffic(c, m);
+        c->protocol->describe(c, m, page);
+    }
+}
+
+static bool belongs_to(const struct connection *c, const char *user) {
+    return c->client && !access_of(c->client).of_node && strcmp(c->user, user) == 0;
+}
+
+static bool close_connection(void *ctx, const Mr__ConnectionClose *m) {
+    const struct server *s = ctx;
+    char reason[REASON_BYTES];
+    utf8_copy(reason, sizeof reason, m->reason[0] ? m->reason : ROSTER_CLOSED);
     for (struct connection *c = s->connections; c; c = c->next)
-        if (c->id == id) {
+        if (c->id == m->id && (!m->owner[0] || belongs_to(c, m->owner))) {
             c->planned = true;
-            connection_shut(c, ROSTER_CLOSED);
+            connection_shut(c, reason);
             return true;
         }
     return false;

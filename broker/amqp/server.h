@@ -12,8 +12,10 @@
 #include "amqp/stream.h"
 #include "client/lib/proxy.h"
 #include "front/logins.h"
+#include "front/table.h"
 #include "model/login.h"
 #include "peering/places.h"
+#include "peering/roster.h"
 #include "supervisor/child.h"
 
 enum {
@@ -93,6 +95,8 @@ struct protocol {
     void (*shut)(struct connection *c, const char *reason);
     /* True: the client holds a delivery, or something that it has begun is not complete. */
     bool (*busy)(const struct connection *c);
+    /* Complete its entry in a list of connections, and add the parts that are asked for. */
+    void (*describe)(const struct connection *c, Mr__Connection *out, struct roster_page *page);
 };
 extern const struct protocol protocol_1, protocol_1_sasl, protocol_091;
 
@@ -139,6 +143,12 @@ struct server {
     size_t unacked_bytes; /* of the records of deliveries */
 };
 
+/* The bytes of a connection at an earlier list. */
+struct traffic {
+    usec_t at;
+    uint64_t received, sent;
+};
+
 struct connection {
     struct connection *prev, *next; /* in server.connections */
     struct connection *prev_dirty, *next_dirty; /* in a list of server.turns */
@@ -168,11 +178,14 @@ struct connection {
     connection_admitted admitted;
     uint64_t id;                     /* for `connection close` */
     usec_t since;                    /* wall clock */
+    struct traffic older, newer;
     usec_t leaves_at;                /* see retire.c; 0: it stays */
     const char *blocked;             /* why its messages are held; NULL: none is */
     char user[256];                  /* of the login; without logins, the name given in SASL; "": none */
     /* set by the protocol: */
     char name[256], vhost[256]; /* as the client gave them */
+    ProtobufCBinaryData properties; /* from listing_table */
+    uint32_t serial;                /* of its newest channel or consumer */
     unsigned consumers;
     bool withheld; /* memory is short: its consumers get nothing until the client has caught up */
 };
@@ -199,6 +212,9 @@ bool admission_waits(const struct connection *c);
 void admission_end(struct connection *c);
 
 /* listing.c */
+/* The entries that fit into a bound, as a typed table. Free its data. */
+ProtobufCBinaryData listing_table(const amqp_table_t *table);
+void listing_keep_properties(struct connection *c, const amqp_table_t *table);
 void listing_dial(struct server *s);
 void listing_peer_up(struct server *s, const struct child_peer *peer);
 

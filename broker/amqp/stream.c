@@ -35,13 +35,18 @@ bool stream_vanished(const struct stream *s) {
            info.tcpi_last_ack_recv > SILENT_MS && (info.tcpi_retransmits >= TRIES || info.tcpi_probes >= TRIES);
 }
 
+static void write_address(const struct sockaddr_storage *a, char *out, size_t capacity) {
+    char host[INET6_ADDRSTRLEN] = "?";
+    const struct sockaddr_in *four = (const void *)a;
+    const struct sockaddr_in6 *six = (const void *)a;
+    bool v4 = a->ss_family == AF_INET;
+    inet_ntop(a->ss_family, v4 ? (const void *)&four->sin_addr : (const void *)&six->sin6_addr, host, sizeof host);
+    snprintf(out, capacity, v4 ? "%s:%u" : "[%s]:%u", host, ntohs(v4 ? four->sin_port : six->sin6_port));
+}
+
 void stream_open(struct stream *s, struct loop *loop, int fd, struct tls_keys *keys) {
     int on = 1;
     struct sockaddr_storage a;
-    socklen_t size = sizeof a;
-    char host[INET6_ADDRSTRLEN] = "?";
-    const struct sockaddr_in *four = (const void *)&a;
-    const struct sockaddr_in6 *six = (const void *)&a;
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     keep_alive(fd);
     s->loop = loop;
@@ -49,13 +54,10 @@ void stream_open(struct stream *s, struct loop *loop, int fd, struct tls_keys *k
     s->watch.events = EPOLLIN;
     s->tls = keys ? tls_new(keys, TLS_SERVER_OPEN, NULL) : NULL;
     s->secured = !keys;
-    if (getpeername(fd, (struct sockaddr *)&a, &size) == 0) {
-        bool v4 = a.ss_family == AF_INET;
-        inet_ntop(a.ss_family, v4 ? (const void *)&four->sin_addr : (const void *)&six->sin6_addr, host,
-                  sizeof host);
-        snprintf(s->peer, sizeof s->peer, v4 ? "%s:%u" : "[%s]:%u", host,
-                 ntohs(v4 ? four->sin_port : six->sin6_port));
-    }
+    if (getpeername(fd, (struct sockaddr *)&a, &(socklen_t){sizeof a}) == 0)
+        write_address(&a, s->peer, sizeof s->peer);
+    if (getsockname(fd, (struct sockaddr *)&a, &(socklen_t){sizeof a}) == 0)
+        write_address(&a, s->local, sizeof s->local);
     loop_watch_start(loop, &s->watch);
 }
 
@@ -77,6 +79,7 @@ static size_t receive(struct stream *s, void *to, size_t size) {
     if (s->ended || s->emptied)
         return 0;
     ssize_t n = recv(s->watch.fd, to, size, MSG_DONTWAIT);
+    s->received_bytes += n > 0 ? (size_t)n : 0;
     s->emptied = n < (ssize_t)size;
     if (n > 0)
         return (size_t)n;
@@ -88,6 +91,7 @@ static size_t receive(struct stream *s, void *to, size_t size) {
 
 static size_t transmit(struct stream *s, const void *from, size_t size) {
     ssize_t n = s->failed ? -1 : send(s->watch.fd, from, size, MSG_DONTWAIT | MSG_NOSIGNAL);
+    s->sent_bytes += n > 0 ? (size_t)n : 0;
     if (n >= 0)
         return (size_t)n;
     if (s->failed || (errno != EAGAIN && errno != EINTR))

@@ -6,6 +6,8 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
+#include <netinet/in.h>
+
 #include "config/config.h"
 #include "wire/loop.h"
 #include "wire/tls.h"
@@ -20,6 +22,8 @@ struct stream {
     size_t sent;          /* bytes of tls_out */
     struct tls_bytes in;  /* ciphertext */
     char peer[CONFIG_HOST_BYTES_MAX + 9]; /* "host:port" */
+    char local[INET6_ADDRSTRLEN + 9];     /* likewise, of this end */
+    uint64_t received_bytes, sent_bytes;
     bool emptied; /* the socket had no more bytes */
     bool left;    /* the peer sends no more, but some of its bytes may be unread */
 };

@@ -7,6 +7,7 @@
 #include "controller/controller.h"
 
 #include <poll.h>
+#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -102,6 +103,12 @@ static void measure(struct controller_process *p, const struct board_view *board
         p->disk_reserve_bytes = store_reserve_of((uint64_t)disk.f_blocks * disk.f_frsize);
 }
 
+/* 0: not known. */
+static uint32_t processors(void) {
+    cpu_set_t set;
+    return sched_getaffinity(0, sizeof set, &set) == 0 ? (uint32_t)CPU_COUNT(&set) : 0;
+}
+
 static void add_usage(struct controller_process *p, const struct board_view *board, Mr__Heartbeat *m) {
     usec_t now = loop_wall(p->loop), oldest = now;
     if (loop_now(p->loop) >= p->memory_due)
@@ -115,6 +122,8 @@ static void add_usage(struct controller_process *p, const struct board_view *boa
     m->uptime_ms = (uint64_t)((now - oldest) / USEC_MS);
     m->memory_bytes = p->memory_bytes;
     m->memory_limit_bytes = p->config->memory_bytes_max;
+    m->pid = child_supervisor(p->child);
+    m->processors = processors();
     m->descriptors = p->descriptors;
     m->descriptors_limit = p->config->descriptors_max;
     m->disk_reserve_bytes = p->disk_reserve_bytes;

@@ -306,6 +306,7 @@ void node_requests_serve(void *host, struct controller_link *l, uint64_t number,
         relay(l, number, m, m->connection_list->from);
         break;
     case MR__REQUEST__WHAT_CONNECTION_CLOSE:
+    case MR__REQUEST__WHAT_CONNECTION_CLOSE_OWN:
         relay(l, number, m, m->connection_close->id);
         break;
     default:

@@ -21,9 +21,9 @@ static void list_sessions(void *ctx, struct roster_page *page) {
     }
 }
 
-static bool close_session(void *ctx, uint64_t id) {
-    struct session *s = sessions_find(ctx, (id - first_id(ctx)) / 2);
-    if (!s || !link_is_open(s->link))
+static bool close_session(void *ctx, const Mr__ConnectionClose *m) {
+    struct session *s = sessions_find(ctx, (m->id - first_id(ctx)) / 2);
+    if (!s || !link_is_open(s->link) || m->owner[0])
         return false;
     for (struct consumer *c = s->consumers; c; c = c->hh_handle.next)
         c->planned = true;

@@ -142,6 +142,9 @@ static bool may_request(const struct session *s, const Mr__Request *m, char *tex
     switch (row->object) {
     case ON_CLUSTER:
         return rights_on(s, row->action, (struct user_object){0}, text);
+    case ON_OWN_CONNECTION: /* the amqp process compares the owner with the connection's user */
+        return rights_on(s, strcmp(m->connection_close_own->owner, s->user) == 0 ? row->action : MAY_ADMINISTER,
+                         (struct user_object){0}, text);
     case ON_USER:
         return rights_on(s, row->action, (struct user_object){0}, text) &&
                sees_whole_user(s, m->user_change, text);

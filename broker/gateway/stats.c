@@ -219,6 +219,9 @@ static void fill_mailbox(const struct gateway *g, const struct stats_request *r,
             continue;
         const char *known = map_state(&g->map, p);
         bool leads = state_is(known, STATE_OK) || state_is(known, STATE_ACTIVATING);
+        const struct map_shard *leader = i == 0 ? map_find_shard(&g->map, p->leader) : NULL;
+        if (leader)
+            out->leader = (char *)(uintptr_t)leader->node;
         out->partitions++;
         out->without_leader += !replied && !leads;
         out->unanswered += !replied && leads;

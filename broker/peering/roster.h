@@ -19,11 +19,20 @@ struct roster {
     /* Calls roster_add for each connection, by rising id. */
     void (*list)(void *ctx, struct roster_page *page);
     /* False: not found. */
-    bool (*close)(void *ctx, uint64_t id);
+    bool (*close)(void *ctx, const Mr__ConnectionClose *m);
 };
 
-/* Its texts must stay valid until roster_answer returns. */
-void roster_add(struct roster_page *page, const Mr__Connection *connection);
+const Mr__ConnectionsGet *roster_asked(const struct roster_page *page);
+bool roster_wants(const struct roster_page *page, uint64_t id);
+/* Returns the page's copy; NULL: it is not on this page. All texts must stay valid until roster_answer returns. */
+Mr__Connection *roster_add(struct roster_page *page, const Mr__Connection *connection);
+
+/* The parts of the last added connection are either its channels or its consumers. Add the wanted ones by
+ * rising place. A part keeps its place, so a list has it once, however others come and go between pages. */
+bool roster_wants_part(const struct roster_page *page, uint64_t place);
+void roster_add_channel(struct roster_page *page, uint64_t place, const Mr__ConnectionChannel *channel);
+void roster_add_consumer(struct roster_page *page, uint64_t place, const Mr__ConnectionConsumer *consumer);
+
 void roster_answer(const struct roster *roster, void *ctx, struct link *link, const Mr__Request *m);
 
 #endif

@@ -407,6 +407,10 @@ int child_listener(const struct child *child, unsigned port) {
     return child->listeners[port];
 }
 
+int child_supervisor(const struct child *child) {
+    return child->hello.supervisor;
+}
+
 unsigned child_seat(const struct child *child) {
     return child->block->seat;
 }

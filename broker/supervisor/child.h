@@ -178,6 +178,7 @@ unsigned child_seat(const struct child *child);
 
 const char *child_role(const struct child *child);
 unsigned child_index(const struct child *child);
+int child_supervisor(const struct child *child); /* its pid */
 uint32_t child_instance(const struct child *child);
 /* A random number that only the processes of this node know. It outlasts upgrades, and grants no rights. 0: none. */
 uint64_t child_token(void);

@@ -872,6 +872,7 @@ typedef struct mr_partition_info {
     uint64_t scheduled;  /* messages whose delay is not over; not in `messages` */
     int64_t next_due_us; /* of the first of them; 0: there is none */
     uint64_t ids;        /* remembered for the dedup window */
+    uint64_t memory_bytes; /* that its messages take on the leader; 0 also if that is not known */
 } mr_partition_info;
 
 /* Where the settings of a mailbox come from. */
@@ -1253,6 +1254,8 @@ typedef struct mr_mailbox_stats {
     uint64_t scheduled;
     const char *declared_name; /* as in mr_settings; "": none */
     const mr_verdict *verdict;
+    const char *leader;    /* the node of partition 0; "": none, or not known */
+    uint64_t memory_bytes; /* as in mr_partition_info */
 } mr_mailbox_stats;
 
 typedef struct mr_stats {
@@ -1330,6 +1333,8 @@ typedef struct mr_node_info {
     uint64_t descriptors, descriptors_limit; /* open files of the process that has the most */
     uint64_t disk_reserve_bytes;             /* with less free space, its disk counts as full */
     int disk_full, memory_full;              /* 1: it refuses publishes for this reason */
+    int32_t pid;                             /* of its supervisor */
+    uint32_t processors;                     /* that it may use */
 } mr_node_info;
 
 typedef struct mr_waiting_info {

@@ -5,20 +5,23 @@
 #include "base/states.h"
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
+#include "client/lib/connections.h"
 
 enum { NODE_MS = 3000 }; /* for a page, when all nodes are asked */
 
 struct collected {
     struct info *info;
+    const char *node; /* that is being read */
     const mr_connection **items;
     size_t count, capacity;
 };
 
-static void collect(struct collected *all, const char *node, const Mr__Connection *m) {
+static bool collect(void *ctx, const Mr__Connection *m) {
+    struct collected *all = ctx;
     struct info *info = all->info;
     mr_connection *k = info_piece(info, sizeof *k);
     *k = (mr_connection){.id = m->id,
-                         .node = node,
+                         .node = all->node,
                          .protocol = info_text(info, m->protocol),
                          .address = info_text(info, m->address),
                          .name = info_text(info, m->name),
@@ -32,16 +35,15 @@ static void collect(struct collected *all, const char *node, const Mr__Connectio
                          .of_node = m->of_node};
     xgrow(&all->items, &all->capacity, all->count + 1, sizeof(mr_connection *));
     all->items[all->count++] = k;
+    return true;
 }
 
-static int read_node(mr_client *c, const char *name, usec_t deadline, int64_t page_ms, struct collected *all,
-                     mr_error *error) {
-    const char *node = info_text(all->info, name);
-    for (uint64_t kind = 0, from = 0; kind < 2;) {
+int connections_visit(mr_client *c, Mr__ConnectionsGet *what, connection_visit visit, void *ctx, usec_t deadline,
+                      int64_t page_ms, mr_error *error) {
+    for (bool more = true; more;) {
         Mr__Response *response;
         int64_t left = (deadline - clock_now()) / USEC_MS;
-        int code = call_run(c, MR__REQUEST__WHAT_CONNECTION_LIST,
-                            NEW(connections_get, .node = (char *)node, .from = from),
+        int code = call_run(c, MR__REQUEST__WHAT_CONNECTION_LIST, what,
                             left < 0         ? 0
                             : left < page_ms ? left
                                              : page_ms,
@@ -50,12 +52,26 @@ static int read_node(mr_client *c, const char *name, usec_t deadline, int64_t pa
             return code;
         const Mr__Connections *page =
             response->what_case == MR__RESPONSE__WHAT_CONNECTIONS ? response->connections : NULL;
-        for (size_t i = 0; page && i < page->n_items; i++)
-            collect(all, node, page->items[i]);
-        from = page && page->next > from ? page->next : ++kind;
+        more = page != NULL;
+        for (size_t i = 0; more && i < page->n_items; i++)
+            more = visit(ctx, page->items[i]);
+        more = more && (page->next == what->from ? page->next_part > what->from_part
+                                                 : page->next > what->from && !what->only);
+        what->from = more ? page->next : 0;
+        what->from_part = more ? page->next_part : 0;
         mr__response__free_unpacked(response, NULL);
     }
     return MR_OK;
+}
+
+static int read_node(mr_client *c, const char *name, usec_t deadline, int64_t page_ms, struct collected *all,
+                     mr_error *error) {
+    int code = MR_OK;
+    all->node = info_text(all->info, name);
+    for (uint64_t kind = 0; kind < 2 && code == MR_OK; kind++)
+        code = connections_visit(c, NEW(connections_get, .node = (char *)name, .from = kind), collect, all, deadline,
+                                 page_ms, error);
+    return code;
 }
 
 static int read_cluster(mr_client *c, int64_t timeout_ms, usec_t deadline, struct collected *all,

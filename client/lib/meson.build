@@ -37,7 +37,7 @@ endforeach
 
 # The static library with the calls of proxy.h, for the broker's own processes.
 if with_broker
-  proxy_calls = static_library('proxy', 'proxy.c',
+  proxy_calls = static_library('proxy', 'proxy.c', 'proxy_connections.c',
     include_directories: [root, include_directories('../include')], dependencies: [base, batch, login, wire])
   libmailroom_proxy = custom_target('libmailroom-proxy.a', command: one_object,
     input: [libmailroom.extract_all_objects(recursive: false), proxy_calls.extract_all_objects(recursive: false)],

@@ -129,6 +129,7 @@ static void partition_read(struct info *info, const Mr__PartitionShow *in, mr_pa
                              .no_reply = in->no_reply,
                              .scheduled = in->scheduled,
                              .next_due_us = in->next_due,
+                             .memory_bytes = in->memory_bytes,
                              .ids = in->ids};
     mr_replica_info **copies = info_list(info, in->n_copies, sizeof **copies);
     for (size_t i = 0; i < in->n_copies; i++) {
@@ -171,6 +172,8 @@ static void mailbox_stats_read(struct info *info, const Mr__MailboxStats *in, mr
                             .partitions = in->partitions,
                             .declared_name = in->declared_name,
                             .scheduled = in->scheduled,
+                            .leader = in->leader,
+                            .memory_bytes = in->memory_bytes,
                             .verdict = verdict_of_mailbox(info, in, now),
                             .without_leader = in->without_leader,
                             .state = in->state,
@@ -284,6 +287,8 @@ static void node_read(struct info *info, const Mr__NodeStatus *in, mr_node_info 
                         .clock_offset_us = in->clock_offset_us,
                         .uptime_ms = (int64_t)in->uptime_ms,
                         .descriptors = in->descriptors,
+                        .pid = in->pid,
+                        .processors = in->processors,
                         .descriptors_limit = in->descriptors_limit,
                         .disk_reserve_bytes = in->disk_reserve_bytes,
                         .disk_full = in->disk_full,

@@ -60,6 +60,8 @@ static const struct request_row rows[] = {
     ROW(CONNECTION_LIST, READS, NAMED_NODE, MAY_OBSERVE),
     ROW(CONNECTION_COUNT, READS, CONTROLLER, MAY_ASK, .level = LEVEL_TENANTS),
     ROW(CONNECTION_CLOSE, CHANGES, NAMED_NODE, .done_before = ERR_NOT_FOUND),
+    ROW(CONNECTION_CLOSE_OWN, CHANGES, NAMED_NODE, MAY_USE_HTTP, ON_OWN_CONNECTION, .level = LEVEL_TENANTS,
+        .done_before = ERR_NOT_FOUND),
 };
 
 const struct request_row *request_row(Mr__Request__WhatCase what) {

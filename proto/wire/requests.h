@@ -40,6 +40,7 @@ enum request_object {
     ON_NEW_MAILBOX, /* the message is a MailboxCreate, */
     ON_SETTINGS,    /* a MailboxUpdate, */
     ON_EXCHANGE,    /* an ExchangeChange, */
+    ON_OWN_CONNECTION, /* a ConnectionClose, */
     ON_USER         /* or a UserChange */
 };
 

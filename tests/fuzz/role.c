@@ -82,6 +82,10 @@ bool child_next(struct child *c, struct child_event *out) {
     return atomic_exchange(&c->stops, false);
 }
 
+int child_supervisor(const struct child *child) {
+    return 1;
+}
+
 void child_ready(struct child *c) {
 }
 

@@ -188,6 +188,10 @@ bool child_next(struct child *child, struct child_event *out) {
     child->count--;
     return true;
 }
+int child_supervisor(const struct child *child) {
+    return 1;
+}
+
 void child_ready(struct child *child) {
     (void)child;
 }

@@ -105,6 +105,7 @@ void subscriber_retire(struct subscriber *k) {
     }
     DL_DELETE(ch->subscribers, k);
     ch->subscribers_count--;
+    free(k->arguments.data);
     free(k);
 }
 
@@ -252,6 +253,7 @@ static void run_open(struct call *call) {
 static void release_opening(struct call *call) {
     struct opening *o = (struct opening *)call;
     mr_consumer_close_async(o->subscriber.consumer);
+    free(o->subscriber.arguments.data);
     if (o->for_replies)
         owned_queue_release(call->owned);
 }
@@ -274,6 +276,7 @@ static void on_opened(struct channel *ch, struct call *call) {
     }
     DL_APPEND(ch->subscribers, k);
     HASH_ADD_STR(ch->by_tag, tag, k);
+    k->serial = ++ch->all->connection->serial;
     ch->all->connection->consumers++;
     prefetch_consuming(k);
     if (ch->all->connection->withheld)
@@ -343,6 +346,8 @@ void basic_consume(struct channel *ch, const amqp_basic_consume_t *m) {
         queue_generate_name(ch, QUEUE_REPLY_TO, queue);
     struct opening *o = opening_new(ch, method, queue, m->no_ack);
     memcpy(o->subscriber.tag, tag, sizeof tag);
+    o->subscriber.exclusive = m->exclusive;
+    o->subscriber.arguments = listing_table(&m->arguments);
     o->nowait = m->nowait;
     o->for_replies = for_replies;
     o->options.flags = m->exclusive ? MR_CONSUMER_EXCLUSIVE : 0;

@@ -172,6 +172,7 @@ void basic_publish_turn(struct channel *ch) {
             continue;
         bool oldest = m == ch->publications, accepted = !m->transit.error || is_unroutable(m);
         DL_DELETE(ch->publications, m);
+        ch->publications_count--;
         ch->decided--;
         if (is_unroutable(m) && m->kept && m->kept->mandatory)
             send_return(ch, m->kept);
@@ -240,6 +241,7 @@ static void publish(struct publication *m, const struct arrived *arrival) {
     if (arrival->mandatory)
         keep(m, arrival);
     DL_APPEND(ch->publications, m);
+    ch->publications_count++;
     if (transit_publish(c, &m->transit, to, message, bytes_of(arrival) * (m->kept ? 2 : 1), &error) == MR_OK)
         return;
     m->transit.error = xmalloc(sizeof error);
@@ -295,12 +297,14 @@ static void on_complete(struct channel *ch) {
     keep(m, &arrived);
     a->uncommitted_bytes += bytes_of(m->kept);
     DL_APPEND(ch->uncommitted, m);
+    ch->uncommitted_count++;
 }
 
 bool basic_publish_commit(struct channel *ch) {
     while (ch->uncommitted && !connection_yields(ch->all->connection)) {
         struct publication *m = ch->uncommitted;
         DL_DELETE(ch->uncommitted, m);
+        ch->uncommitted_count--;
         ch->all->uncommitted_bytes -= bytes_of(m->kept);
         if (parse(ch, m->kept))
             publish(m, m->kept);
@@ -317,6 +321,7 @@ void basic_publish_rollback(struct channel *ch) {
         publication_free(m);
     }
     ch->uncommitted = NULL;
+    ch->uncommitted_count = 0;
 }
 
 /* ---- arriving ---- */
@@ -401,6 +406,7 @@ void basic_publish_close(struct channel *ch) {
             publication_free(m);
     }
     ch->publications = NULL;
+    ch->publications_count = 0;
     ch->decided = 0;
     end_results(ch);
     end_arrival(ch);

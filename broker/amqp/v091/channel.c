@@ -121,6 +121,7 @@ static void on_admitted(struct connection *c, const char *refusal) {
     struct channel *ch = xcalloc(1, sizeof *ch);
     ch->all = a;
     ch->number = a->opening;
+    ch->serial = ++a->connection->serial;
     HASH_ADD(hh, a->channels, number, sizeof ch->number, ch);
     channel_send(ch, AMQP_CHANNEL_OPEN_OK_METHOD, &ok);
 }

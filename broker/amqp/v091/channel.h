@@ -66,6 +66,9 @@ struct subscriber {
     bool gets;                /* for basic.get */
     bool reused;              /* an earlier basic.get opened it */
     bool quorum, auto_delete; /* of its queue */
+    bool exclusive;
+    uint32_t serial;               /* its place in lists */
+    ProtobufCBinaryData arguments; /* from listing_table */
 };
 
 /* The message that the client is sending on a channel. */
@@ -84,6 +87,7 @@ typedef void (*channel_rest)(struct channels *a, struct channel *ch);
 struct channel {
     struct channels *all;
     uint16_t number;
+    uint32_t serial;                             /* its place in lists */
     UT_hash_handle hh;                           /* in channels.channels */
     struct channel *prev_decided, *next_decided; /* in channels.decided; prev_decided NULL: it is not */
     struct channel *prev_rested, *next_rested;   /* likewise in channels.rested */
@@ -101,6 +105,7 @@ struct channel {
     unsigned decided;                 /* of these, messages that now have a result */
     struct publication *uncommitted;  /* of the open transaction */
     struct delivery *settlements;     /* likewise */
+    uint32_t publications_count, uncommitted_count, settlements_count;
     struct bulk bulk;
     bool removed; /* from its connection; only `bulk` keeps it */
     channel_rest rest;                /* runs when `publications` is empty; NULL: nothing waits */
@@ -149,7 +154,7 @@ struct channels {
     bool refusal_notify;             /* the client wants connection.close after a wrong password */
     bool blocked_notify, blocked;    /* the client wants connection.blocked; it has got it */
     bool py_amqp, pidbox;            /* signs of Celery: see prefetch.c */
-    uint32_t frame_max;
+    uint32_t frame_max, channel_max;
     usec_t heartbeat; /* interval; 0: none */
     usec_t alive_at, sent_at, closed_at;
     struct encoder in, out;
@@ -186,6 +191,9 @@ struct channels {
 
 /* session.c */
 void channels_release(struct channels *a); /* frees them, unless a call or a channel that settles needs them */
+
+/* describe.c */
+void channels_describe(const struct connection *c, Mr__Connection *out, struct roster_page *page);
 
 /* handshake.c */
 void handshake_start(struct channels *a);

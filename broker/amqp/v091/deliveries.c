@@ -161,6 +161,7 @@ static void settle_or_keep(struct channel *ch, struct delivery *d, int kind) {
         d->uncommitted = true;
         d->kind = kind;
         LL_PREPEND(ch->settlements, d);
+        ch->settlements_count++;
     }
 }
 
@@ -199,10 +200,12 @@ void deliveries_commit(struct channel *ch) {
         LL_PREPEND(ch->bulk.committed, d);
     }
     ch->settlements = NULL;
+    ch->settlements_count = 0;
     settle_slice(ch);
 }
 
 void deliveries_rollback(struct channel *ch) {
     for (; ch->settlements; ch->settlements = ch->settlements->next)
         ch->settlements->uncommitted = false;
+    ch->settlements_count = 0;
 }

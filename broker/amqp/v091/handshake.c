@@ -160,6 +160,7 @@ static void on_start_ok(struct channels *a, const amqp_connection_start_ok_t *m)
         name = product;
     if (field_is_text(name))
         utf8_copy(a->connection->name, sizeof a->connection->name, pool_text(&a->pool, name->value.bytes));
+    listing_keep_properties(a->connection, &m->client_properties);
     a->waits = true;
     if (bytes_copy(m->mechanism, mechanism, sizeof mechanism) &&
         (strcmp(mechanism, "AMQPLAIN") == 0
@@ -180,6 +181,7 @@ static void on_tune_ok(struct channels *a, const amqp_connection_tune_ok_t *m) {
     }
     if (m->frame_max)
         a->frame_max = m->frame_max;
+    a->channel_max = m->channel_max && m->channel_max < CHANNELS_MAX ? m->channel_max : CHANNELS_MAX;
     a->heartbeat = m->heartbeat * USEC_S;
     a->phase = PHASE_OPEN;
 }

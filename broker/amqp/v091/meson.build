@@ -5,6 +5,7 @@ v091_sources = files(
   'channel.c',
   'content.c',
   'deliveries.c', 'output.c',
+  'describe.c',
   'exchange.c',
   'framing.c',
   'handshake.c',

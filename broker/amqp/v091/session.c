@@ -295,6 +295,7 @@ const struct protocol protocol_091 = {.greeting = {'A', 'M', 'Q', 'P', 0, 0, 9, 
                                       .compared = 8,
                                       .open = channels_open,
                                       .turn = channels_turn,
+                                      .describe = channels_describe,
                                       .close = channels_close,
                                       .shut = channels_shut,
                                       .busy = channels_busy};

@@ -454,6 +454,7 @@ void consumer_open(struct engine *e, pn_link_t *link) {
     k->confirms = pn_link_remote_rcv_settle_mode(link) == PN_RCV_SECOND;
     pn_link_set_context(link, k);
     DL_APPEND(e->consumers, k);
+    k->serial = ++e->connection->serial;
     k->address = address;
     if (dynamic) {
         k->opening = reply_new(e->connection, k, on_created);

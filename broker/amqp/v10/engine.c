@@ -144,6 +144,7 @@ static bool identify(struct engine *e) {
     else
         snprintf(given, sizeof given, "%s", container ? container : "");
     utf8_copy(own->name, sizeof own->name, given);
+    engine_keep_properties(own, &properties);
     snprintf(own->vhost, sizeof own->vhost, "%s", vhost);
     route_prefix(own->vhost, e->prefix);
     return strlen(vhost) < sizeof own->vhost;
@@ -582,6 +583,7 @@ const struct protocol protocol_1 = {.greeting = {'A', 'M', 'Q', 'P', 0, 1, 0, 0}
                                     .compared = 6,
                                     .open = engine_open,
                                     .turn = engine_turn,
+                                    .describe = engine_describe,
                                     .shut = engine_shut,
                                     .busy = engine_busy,
                                     .close = engine_close};
@@ -589,6 +591,7 @@ const struct protocol protocol_1_sasl = {.greeting = {'A', 'M', 'Q', 'P', 3, 1, 
                                          .compared = 6,
                                          .open = engine_open,
                                          .turn = engine_turn,
+                                         .describe = engine_describe,
                                          .shut = engine_shut,
                                          .busy = engine_busy,
                                          .close = engine_close};

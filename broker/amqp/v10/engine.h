@@ -54,6 +54,7 @@ struct consumer {
     bool settled;      /* messages count as acknowledged when they are sent */
     bool confirms;     /* the client waits until its outcomes are stored */
     struct terminus address;
+    uint32_t serial; /* its place in lists */
     uint64_t tag, tag_at_fetch;
     struct outgoing *decided, *decided_last; /* to be settled at the end of the turn */
     struct reply *fetch;                     /* for a drain; NULL: none is in progress */
@@ -116,6 +117,10 @@ void engine_explain(pn_condition_t *c, const char *condition, const char *text);
 void engine_grant(struct engine *e, pn_link_t *link, const struct terminus *node);
 /* A map of the engine as a value, valid until the next call; null if there is none. */
 struct amqp_value engine_map(pn_data_t *data);
+
+/* describe.c */
+void engine_keep_properties(struct connection *c, const struct amqp_value *map);
+void engine_describe(const struct connection *c, Mr__Connection *out, struct roster_page *page);
 
 /* nodes.c. The reply fires when the exchange is found, or the node is created. */
 void node_find_exchange(struct reply *r, const char *exchange);

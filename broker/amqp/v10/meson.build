@@ -1,5 +1,6 @@
 v10_sources = files(
   'consumer.c',
+  'describe.c',
   'echo.c',
   'engine.c',
   'gate.c',

@@ -138,6 +138,7 @@ void audit_request(struct controller *c, const Mr__Request *m) {
         snprintf(text, sizeof text, "cluster balance %s", m->balancing_pause->paused ? "pause" : "resume");
         break;
     case MR__REQUEST__WHAT_CONNECTION_CLOSE:
+    case MR__REQUEST__WHAT_CONNECTION_CLOSE_OWN:
         APPEND(text, " %llu", (unsigned long long)m->connection_close->id);
         break;
     default:

@@ -247,6 +247,8 @@ static Mr__NodeStatus *node_status(struct controller *c, const struct metadata_n
     m->memory_bytes = heartbeat->memory_bytes;
     m->memory_limit_bytes = heartbeat->memory_limit_bytes;
     m->uptime_ms = heartbeat->uptime_ms;
+    m->pid = heartbeat->pid;
+    m->processors = heartbeat->processors;
     m->descriptors = heartbeat->descriptors;
     m->descriptors_limit = heartbeat->descriptors_limit;
     m->disk_reserve_bytes = heartbeat->disk_reserve_bytes;
