@@ -51,7 +51,7 @@ bool vhost_limit_change(struct inquiry *q) {
     for (int i = 0; i < VHOST_LIMITS; i++) {
         mr_vhost v = {.struct_size = sizeof v, .name = q->vhost, .fields = VHOST_SET_LIMIT << i};
         if (strcmp(q->path.parts[2], vhost_limits[i].name) == 0)
-            return read_value(q, INT64_MAX, &v.limits[i]) &&
+            return vhost_exists(q) && read_value(q, INT64_MAX, &v.limits[i]) &&
                    mr_vhost_update(q->by.client, &v, MR_TIMEOUT_DEFAULT, &q->by.error) == MR_OK;
     }
     return inquiry_invalid(
@@ -91,7 +91,7 @@ bool user_limit_change(struct inquiry *q) {
     do
         inquiry_each_user(q, q->path.parts[1], store_limit);
     while (q->by.error.code == MR_ESTALE && !http_given_up(q->request));
-    if (q->by.error.code == MR_ENOTFOUND) /* as in RabbitMQ */
+    if (q->by.error.code == MR_ENOTFOUND && strcmp(http_method(q->request), "PUT") == 0) /* as in RabbitMQ */
         q->answer.status = 400;
     return !q->by.error.code;
 }

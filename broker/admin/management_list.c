@@ -35,7 +35,7 @@ static uint64_t count_argument(const struct inquiry *q, const char *name, uint64
 
 /* As in RabbitMQ, only pages are filtered. "": no filter. */
 static const char *filter_of(const struct inquiry *q) {
-    return *argument(q, "page") ? argument(q, "name") : "";
+    return *argument(q, "page") && !q->list.divert ? argument(q, "name") : "";
 }
 
 bool listing_check(struct inquiry *q) {
@@ -142,6 +142,11 @@ void listing_add(struct inquiry *q, json_t *item) {
 
 void listing_keep(struct inquiry *q, json_t *item) {
     struct listing *l = &q->list;
+    if (l->divert) {
+        l->divert(l->divert_arg, item);
+        json_decref(item);
+        return;
+    }
     xgrow(&l->items, &l->capacity, l->count + 1, sizeof *l->items);
     struct listed *new = &l->items[l->count];
     *new = (struct listed){.unmatched = l->unmatched, .position = l->count++};
@@ -194,7 +199,7 @@ bool listing_write(struct inquiry *q) {
         char *text = text_of(q, q->object);
         text_add(&q->answer.body, "%s", text);
         free(text);
-    } else if (!q->by.error.code && q->answer.status == 200) {
+    } else if (!q->by.error.code && q->answer.status == 200 && !q->list.divert) {
         write_list(q);
     }
     for (size_t i = 0; i < q->list.count; i++) {

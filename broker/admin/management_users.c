@@ -54,7 +54,8 @@ static json_t *describe(const mr_user *u) {
 bool whoami_get(struct inquiry *q) {
     bool logs_in;
     const struct user *u = proxy_user_lock(q->by.client, &logs_in);
-    json_t *tags = u ? rabbitmq_tags(u->admin, u->observe, u->tags, "") : rabbitmq_tags(false, true, 0, "");
+    json_t *tags = u ? rabbitmq_tags(u->admin, u->observe, u->tags, u->tag_names ? u->tag_names : "")
+                     : rabbitmq_tags(false, true, 0, "");
     proxy_user_unlock(q->by.client);
     q->object = json_pack("{s:o, s:o, s:b}", "name", json_name(q->all->logins ? q->by.user : USER_ANONYMOUS),
                           "tags", tags, "is_internal_user", true);

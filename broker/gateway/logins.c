@@ -116,7 +116,8 @@ void rights_tell(struct session *s) {
     told.user.keys_count = 0;
     told.user.has_limits = false;
     told.user.hash_check = 0;
-    told.user.tag_names = NULL;
+    if (link_level(s->link) < LEVEL_TENANTS)
+        told.user.tag_names = NULL;
     user_change_encode(&told, &e);
     SEND(s->link, rights, .user = {e.size, e.data}, .stored = r->stored != NULL, .of_node = !r->of_cluster);
     encoder_free(&e);

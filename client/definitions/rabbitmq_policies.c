@@ -212,6 +212,9 @@ static void keep_own_settings(struct document *d, struct rabbitmq_policy *p) {
     const char *key;
     if (changed & ~fields_beyond(p->definition, NULL) & SETTINGS_DEAD_LETTER)
         changed |= SETTINGS_DEAD_LETTER_ON;
+    bool may_reach_classic = p->old->apply_to == POLICY_TO_QUORUM && p->target != POLICY_TO_QUORUM;
+    if (may_reach_classic) /* a policy without a definition has this target for its delivery-limit */
+        changed |= SETTINGS_MAX_DELIVERIES;
     p->kept = policy_own_fields(p->old) & ~changed;
     p->definition = document_keep(d, json_copy(p->definition), 0);
     json_object_foreach(shown, key, value) {
@@ -230,6 +233,8 @@ static void check_keys(struct document *d, const struct rabbitmq_policy *p) {
         if (!queue_policy_key_fields(key, &unused) && strcmp(key, POLICY_KEY_ALTERNATE) != 0)
             document_error(d, NULL, "'%.100s' is no key of a policy%s", key,
                            strstr(key, "federation") ? ": mailroom has no federation" : "");
+        else if (json_is_null(value))
+            document_error(d, NULL, "%s has no value", key);
     }
     bool was_empty = p->old && strlen(p->old->definition) <= strlen("{}");
     if (!json_object_size(p->definition) && !p->kept && !was_empty)

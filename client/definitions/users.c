@@ -237,7 +237,7 @@ static bool users_equal(const mr_user *a, const struct wanted_user *b) {
 static void user_store(struct apply *a, const struct wanted_user *w) {
     int code = mr_user_store_tagged(a->client, &w->user, &w->access, &w->limits, w->tag_names,
                                     MR_TIMEOUT_DEFAULT, &a->error);
-    if (code == MR_EVERSION && a->imports_users &&
+    if (code == MR_EVERSION && a->imports_users && !a->options->exact &&
         mr_user_store(a->client, &w->user, &w->access, NULL, MR_TIMEOUT_DEFAULT, &a->error) == MR_OK)
         apply_skip(a, "its limits on connections and channels: " TEXT_UNFINISHED);
 }

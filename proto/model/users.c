@@ -320,6 +320,8 @@ static bool user_decode(struct decoder *d, struct user *out) {
     }
     if (!d->failed && out->rules && user_check(out, NULL) == ERR_OK) {
         out->digest = XXH64(d->data + rights_at, rights_end - rights_at, flags & ~FLAGS_OF_TENANTS);
+        if (out->tag_names && out->tag_names[0])
+            out->digest = XXH64(out->tag_names, strlen(out->tag_names), out->digest);
         return true;
     }
     user_free(out);
