@@ -3,11 +3,13 @@
 counts, messages with their properties, confirms, returns, and the codes and texts of errors.
 
 The sequences leave out the differences that docs/amqp.md lists, and results that depend on timing.
+Then it does the same with requests to the management API.
 """
 
 import argparse
 import collections
 import contextlib
+import json
 import random
 import re
 import sys
@@ -18,6 +20,7 @@ import pika
 from pika.exceptions import ChannelClosedByBroker, NackError, UnroutableError
 
 import harness
+import http_requests
 import rabbitmq
 
 QUEUES = ['q', 'a:b', 'a_3ab', 'a%3ab', 'q/eu', 'q/us', 'grüße', 'two words', 'l' * 140 + '1', 'l' * 140 + '2']
@@ -272,6 +275,43 @@ def compare(ports, seed, options, tally):
                 connection.close()
 
 
+@contextlib.contextmanager
+def amqp_ports(nodes):
+    with harness.Cluster(nodes) as cluster:
+        yield rabbitmq.start(cluster), cluster.nodes[-1].amqp_port
+
+
+@contextlib.contextmanager
+def http_ports(nodes):
+    with harness.Cluster(nodes, {'amqp': {'strict_declarations': True}}, tls=True, start=False) as cluster:
+        ports, file = cluster.free_ports()[:2], cluster.folder / 'callers.json'
+        file.write_text(json.dumps(http_requests.callers()))
+        cluster.nodes[-1].admin_plain_port = ports[1]
+        cluster.nodes[-1].configure({'listen': {'admin_plain': f'127.0.0.1:{ports[1]}'}})
+        cluster.start()
+        cluster.cli('definitions apply', file)
+        rabbitmq.start(cluster, plugins='rabbitmq_management', config=(
+            f'management.tcp.ip = 127.0.0.1\nmanagement.tcp.port = {ports[0]}\nload_definitions = {file}\n'))
+        yield ports
+
+
+PROTOCOLS = {'amqp': (amqp_ports, compare), 'http': (http_ports, http_requests.compare)}
+
+
+def run(protocol, options):
+    """Returns the number of sequences that differ."""
+    brokers, compare_seed = PROTOCOLS[protocol]
+    tally, differences = collections.Counter(), 0
+    with brokers(options.nodes) as ports:
+        for seed in range(options.first, options.first + options.seeds):
+            difference = compare_seed(ports, seed, options, tally)
+            if difference:
+                differences += 1
+                print(difference, flush=True)
+    print(f'{protocol}: {differences} of {options.seeds} sequences differ; {tally.total()} operations: {dict(tally)}')
+    return differences
+
+
 def main():
     parser = argparse.ArgumentParser(prog='tests/differential/run', description=__doc__)
     parser.add_argument('--first', type=int, default=1, help='the first seed (default 1)')
@@ -279,17 +319,9 @@ def main():
     parser.add_argument('--steps', type=int, default=150, help='random operations in each (default 150)')
     parser.add_argument('--nodes', type=int, default=1, help='of mailroom (default 1)')
     parser.add_argument('--verbose', action='store_true', help='print each operation and its result')
+    parser.add_argument('--only', choices=PROTOCOLS, help='one protocol (default both)')
     options = parser.parse_args()
-    tally, differences = collections.Counter(), 0
-    with harness.Cluster(options.nodes) as cluster:
-        ports = rabbitmq.start(cluster), cluster.nodes[-1].amqp_port
-        for seed in range(options.first, options.first + options.seeds):
-            difference = compare(ports, seed, options, tally)
-            if difference:
-                differences += 1
-                print(difference, flush=True)
-    print(f'{differences} of {options.seeds} sequences differ; {tally.total()} operations: {dict(tally)}')
-    return 1 if differences else 0
+    return 1 if sum(run(protocol, options) for protocol in PROTOCOLS if options.only in (None, protocol)) else 0
 
 
 if __name__ == '__main__':
