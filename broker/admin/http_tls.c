@@ -15,10 +15,11 @@ static struct shown {
     struct certificate_pair texts;
     gnutls_x509_crt_t parsed; /* NULL: there is none */
 } nodes, operators;
-static bool allows_1_2;
+static bool allows_1_2, always_operators;
 
-void http_tls_allow_1_2(bool allowed) {
-    allows_1_2 = allowed;
+void http_tls_configure(bool allow_1_2, bool always) {
+    allows_1_2 = allow_1_2;
+    always_operators = always;
 }
 
 const char *http_tls_priorities(void) {
@@ -50,7 +51,8 @@ void http_tls_renew(const struct key_texts *texts) {
 int http_tls_find(gnutls_session_t session, const struct gnutls_cert_retr_st *info, gnutls_pcert_st **chain,
                   unsigned *chain_size, gnutls_ocsp_data_st **ocsp, unsigned *ocsp_size,
                   gnutls_privkey_t *private_key, unsigned *flags) {
-    const struct shown *s = certificate_is_asked(session, operators.parsed, nodes.parsed) ? &operators : &nodes;
+    bool asked = always_operators || certificate_is_asked(session, operators.parsed, nodes.parsed);
+    const struct shown *s = asked && operators.parsed ? &operators : &nodes;
     char *certificate = s->texts.certificate, *key = s->texts.key;
     gnutls_datum_t certificate_text = {(unsigned char *)certificate, (unsigned)strlen(certificate)};
     gnutls_datum_t key_text = {(unsigned char *)key, (unsigned)strlen(key)};

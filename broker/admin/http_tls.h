@@ -10,7 +10,7 @@
 #include "config/key_texts.h"
 
 /* Accept TLS 1.2 beside 1.3. Call it before http_open. */
-void http_tls_allow_1_2(bool allowed);
+void http_tls_configure(bool allow_1_2, bool always); /* always: tls.clients.always */
 const char *http_tls_priorities(void);
 /* Copy the certificates and keys. Call it before http_open, and later on the thread of http_turn. */
 void http_tls_renew(const struct key_texts *texts);

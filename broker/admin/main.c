@@ -329,7 +329,7 @@ static bool open_all(struct admin *a, struct err_detail *detail) {
         err_set(detail, ERR_IO, "cannot store credentials in memory: %s", strerror(errno));
         return false;
     }
-    http_tls_allow_1_2(config->tls_allow_1_2);
+    http_tls_configure(config->tls_allow_1_2, config->tls_always);
     if (!(a->port.http = http_open(&options, detail)))
         return false;
     options.address = config->listen_admin_plain;

@@ -379,6 +379,7 @@ static const struct key listen_keys[] = {{"client", read_address, FIELD(listen_c
                                          {"amqp", read_address, FIELD(listen_amqp)},
                                          {"amqp_plain", read_address, FIELD(listen_amqp_plain)},
                                          {"admin_plain", read_address, FIELD(listen_admin_plain)},
+                                         {"admin_insecure", read_address, FIELD(listen_admin_insecure)},
                                          {0}};
 static const struct key advertise_keys[] = {
     {"client", read_address, FIELD(advertise_client)},
@@ -407,11 +408,14 @@ static const struct key amqp_keys[] = {{"strict_declarations", read_bool, FIELD(
                                        {"exact_answers", read_bool, FIELD(exact_answers)},
                                        {"rabbitmq_version", read_version, FIELD(rabbitmq_version)},
                                        {"publish_timeout", read_duration, FIELD(publish_timeout)},
+                                       {"consumer_timeout", read_duration, FIELD(consumer_timeout)},
+                                       {"heartbeat", read_duration, FIELD(amqp_heartbeat)},
                                        {0}};
 
 static const struct key tls_clients_keys[] = {
     {"certificate", read_path, FIELD(tls_certificate), .shape = SHAPE_PATH},
     {"key", read_path, FIELD(tls_key), .shape = SHAPE_PATH},
+    {"always", read_bool, FIELD(tls_always)},
     {0}};
 
 static const struct key log_keys[] = {
@@ -457,6 +461,7 @@ static void config_defaults(struct config *out) {
                            .watchdog = 2 * USEC_S,
                            .upgrade_grace = 3600 * USEC_S,
                            .upgrade_trial = -1,
+                           .amqp_heartbeat = 60 * USEC_S,
                            .message_bytes_max = 8 * MIB,
                            .memory_bytes_max = GIB,
                            .segment_bytes = 64 * MIB,

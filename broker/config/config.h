@@ -27,6 +27,8 @@
  *   processes.amqp  auto, 1 .. 8            auto (0 here; see node_amqp_processes)
  *   amqp.strict_declarations  true, false   false; true: refuse a declaration that would have no effect
  *   amqp.publish_timeout      duration      0s: a held publish waits without a limit
+ *   amqp.consumer_timeout     duration      0s: QUEUE_ACK_TIMEOUT_US stays
+ *   amqp.heartbeat            duration      60s
  *   open_start_page           true, false   false; true: "/" of the admin port needs no login
  *   amqp.exact_answers        true, false   false; true: RabbitMQ's answer where release 0.3 gave another
  *   amqp.rabbitmq_version  like 4.2.0       none ("" here): the version that is reported to clients
@@ -107,6 +109,7 @@ struct config {
     struct config_address listen_admin;
     struct config_address listen_amqp;                           /* text "": there is no such port */
     struct config_address listen_amqp_plain, listen_admin_plain; /* likewise */
+    struct config_address listen_admin_insecure; /* it is copied to listen_admin_plain */
     bool amqp_optional;                     /* by default: the node also runs without that port */
     struct config_address advertise_client; /* never a wildcard address */
     struct config_address advertise_cluster;
@@ -118,6 +121,7 @@ struct config {
     unsigned amqp_processes; /* 0: auto */
     bool strict_declarations, exact_answers, open_start_page;
     usec_t publish_timeout; /* 0: none */
+    usec_t consumer_timeout, amqp_heartbeat;
     char rabbitmq_version[32]; /* "" = report our own */
     uint64_t descriptors_max;  /* no key: the limit of a child process; 0 elsewhere */
     char cluster[CONFIG_NAME_BYTES_MAX + 1];
@@ -137,6 +141,7 @@ struct config {
     enum tls_mode tls_mode;
     char tls_certificate[CONFIG_PATH_BYTES_MAX + 1]; /* of tls.clients; "" = as in the folder */
     char tls_key[CONFIG_PATH_BYTES_MAX + 1];
+    bool tls_always;    /* tls.clients.always */
     bool tls_allow_1_2; /* tls.min_version is 1.2 */
     bool sandbox;
     bool insecure;

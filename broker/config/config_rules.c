@@ -121,6 +121,17 @@ static enum err check_hosts(struct reader *r) {
     return e;
 }
 
+static enum err check_insecure_port(struct reader *r) {
+    struct config *c = r->out;
+    if (!c->listen_admin_insecure.text[0])
+        return ERR_OK;
+    if (!c->insecure || c->tls_folder[0])
+        return config_refuse(r, line_at(r, "listen", "admin_insecure"),
+                             "'admin_insecure' has no logins, so it needs 'insecure: true' and no 'tls'");
+    c->listen_admin_plain = c->listen_admin_insecure;
+    return ERR_OK;
+}
+
 static enum err check_plain_ports(struct reader *r) {
     const struct config *c = r->out;
     const char *key = c->listen_amqp_plain.text[0] ? "amqp_plain" : "admin_plain";
@@ -253,6 +264,7 @@ enum err config_check_rules(struct reader *r) {
     } rules[] = {{check_members, SECTION_NODE | SECTION_LISTEN | SECTION_CLUSTER},
                  {check_hosts, SECTION_LISTEN | SECTION_CLUSTER | SECTION_INSECURE},
                  {check_plain_ports, SECTION_LISTEN | SECTION_TLS},
+                 {check_insecure_port, SECTION_LISTEN | SECTION_TLS | SECTION_INSECURE},
                  {check_advertise, SECTION_LISTEN | SECTION_ADVERTISE},
                  {check_durations, SECTION_FAILURE},
                  {check_sizes, SECTION_LIMITS},

@@ -133,7 +133,7 @@ static void processes(void *host, Mr__Heartbeat *m) {
     struct controller_process *p = host;
     static struct board_view board;
     m->insecure = config_insecure(p->config);
-    m->plain_ports = config_has_plain_ports(p->config);
+    m->plain_ports = config_has_plain_ports(p->config) && p->config->tls_folder[0];
     if (!child_board(p->child, &board))
         return;
     add_usage(p, &board, m);

@@ -153,6 +153,7 @@ struct gateway *gateway_new(const struct gateway_options *options, struct err_de
     /* half of the gateway's memory is for publishes, the rest for deliveries and incomplete frames */
     size_t memory = c->memory_bytes_max / GATEWAY_MEMORY_SHARE / g->count;
     g->message_bytes_max = c->message_bytes_max;
+    g->map.consumer_timeout = c->consumer_timeout;
     g->batch_bytes_max = at_least(c->message_bytes_max + BATCH_HEADER_BYTES + GATEWAY_FRAME_SLACK_BYTES,
                                   GATEWAY_FRAME_BYTES_MIN);
     g->publish_bytes = at_least(memory / 2, 2 * g->batch_bytes_max);

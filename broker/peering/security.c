@@ -58,6 +58,10 @@ static struct tls_keys *load_clients(struct tls_keys *own, const struct key_text
 struct tls_keys *security_amqp_keys(const struct config *config, const struct key_texts *texts,
                                     struct err_detail *detail) {
     struct tls_texts pem = {texts->authorities, texts->certificate, texts->key, config->tls_allow_1_2};
+    if (config->tls_always && texts->clients_key[0]) {
+        pem.certificate = texts->clients_certificate;
+        pem.key = texts->clients_key;
+    }
     struct tls_keys *own = tls_keys_new(&pem, detail);
     struct tls_keys *keys = own ? load_clients(own, texts, config->tls_allow_1_2, detail) : NULL;
     tls_keys_drop(own);

@@ -11,8 +11,6 @@
 #include "base/xalloc.h"
 #include "model/password.h"
 
-enum { HEARTBEAT_S = 60 };
-
 /* ---- closing ---- */
 
 static void set_closed(struct channels *a) {
@@ -104,8 +102,10 @@ void handshake_start(struct channels *a) {
  * passing fault is the reply to connection.open. */
 static void on_checked(struct connection *c, const mr_error *error) {
     struct channels *a = c->state;
-    amqp_connection_tune_t m = {
-        .channel_max = CHANNELS_MAX, .frame_max = a->frame_max, .heartbeat = HEARTBEAT_S};
+    usec_t heartbeat_s = c->server->config->amqp_heartbeat / USEC_S;
+    amqp_connection_tune_t m = {.channel_max = CHANNELS_MAX,
+                                .frame_max = a->frame_max,
+                                .heartbeat = heartbeat_s < UINT16_MAX ? (uint16_t)heartbeat_s : UINT16_MAX};
     a->waits = false;
     bool refused = error && error->code == MR_ELOGIN;
     if (refused && c->server->config->exact_answers && !a->refusal_notify) {

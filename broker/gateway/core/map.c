@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "base/states.h"
 #include "base/xalloc.h"
+#include "model/consumer_timeout.h"
 
 /* ---- lookups ---- */
 
@@ -274,6 +275,7 @@ struct map_mailbox *map_mailbox_put(struct map *m, uint64_t id, const char *name
         HASH_ADD_KEYPTR(hh_name, m->by_name, box->name, strlen(box->name), box);
     }
     box->settings = *settings;
+    consumer_timeout_apply(m->consumer_timeout, &box->settings);
     box->subscription_count = 0;
     box->stale = false;
     return box;

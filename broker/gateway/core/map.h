@@ -103,6 +103,7 @@ struct map {
     bool superseded; /* this node has founded a second cluster, so nobody may publish */
     uint64_t version;
     unsigned level; /* release level of the cluster */
+    usec_t consumer_timeout; /* from the configuration */
     struct map_mailbox *by_id;
     struct map_mailbox *by_name;
     struct map_partition *partitions;

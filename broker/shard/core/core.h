@@ -239,7 +239,7 @@ struct shard {
     struct journal *journal;
     member_t self;
     uint32_t level; /* release level of this process (base/level.h) */
-    usec_t failure_timeout;
+    usec_t failure_timeout, consumer_timeout;
     unsigned crashes_max;  /* a partition that has crashed the shard this often in a row is quarantined */
     size_t append_entries; /* replica_options; 0: as many as fit */
 

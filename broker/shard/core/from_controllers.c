@@ -11,6 +11,7 @@
 #include "base/xalloc.h"
 #include "shard/core/core.h"
 #include "peering/replication.h"
+#include "model/consumer_timeout.h"
 
 /* ---- reports ---- */
 
@@ -286,6 +287,7 @@ static void on_record(struct shard *s, const Mr__PartitionRecord *m, bool from_l
         shard_say(s, LOG_ERROR, "partition %" PRIu64 ": ignoring a record that cannot be read", m->partition);
         return;
     }
+    consumer_timeout_apply(s->consumer_timeout, &settings);
     /* A leader may be outside the new set until it has handed over. If it restarts before that, it has to
      * open the partition and report that it cannot lead. */
     bool member = record.leader == s->self || replica_set_has(&record.current, s->self) ||
