@@ -10,6 +10,7 @@ import shlex
 import shutil
 import signal
 import socket
+import ssl
 import sys
 from pathlib import Path
 
@@ -45,8 +46,9 @@ class Engine(harness.Case):
         network.sh(f'mount --bind {self.folder}/hosts /etc/hosts')
         self.addCleanup(network.sh, 'umount /etc/hosts')
 
-    def run_container(self, name, environment, aliases='', mounts=(), host=None, etc=None, log=sys.stderr):
-        """Each start gets a new address. etc: a folder with more files for /etc."""
+    def run_container(self, name, environment, aliases='', mounts=(), host=None, etc=None, log=sys.stderr,
+                      root=False, command=COMMAND):
+        """Each start gets a new address. etc: a folder with more files for /etc. root: the target rabbitmq."""
         host, data = host or self.net.host(), self.folder / name
         self.hosts[name] = f'{host.address} {name} {aliases}\n'
         Path('/etc/hosts').write_text(''.join(self.hosts.values()))
@@ -60,8 +62,8 @@ class Engine(harness.Case):
         variables = [f'{k}={v}' for k, v in {**IMAGE_ENV, **environment}.items()] + self.paths
         self.running[name] = self.place.spawn(
             [*host.prefix, 'unshare', '--uts', '--pid', '--kill-child', '--mount-proc', 'sh', '-ec', '\n'.join(script),
-             'sh', 'setpriv', f'--reuid={self.uid}', f'--regid={self.gid}', '--clear-groups', '--pdeathsig=KILL',
-             'env', '-i', *variables, *COMMAND], stdout=log, stderr=log)
+             'sh', 'setpriv', *([] if root else [f'--reuid={self.uid}', f'--regid={self.gid}']), '--clear-groups',
+             '--pdeathsig=KILL', 'env', '-i', *variables, *command], stdout=log, stderr=log)
         return host
 
     def first_process(self, name):
@@ -92,6 +94,7 @@ class Containers(Engine):
     def test_single_container_with_a_new_host_name(self):
         environment = {'MAILROOMD_INSECURE': 'true', 'MAILROOMD_SHARDS': 1}
         self.run_container('first', environment, 'mq')
+        harness.until(lambda: harness.run(['curl', '-sSf', '--noproxy', '*', 'mq:15672/api/overview']), 'port 15672')
         self.expect_message_survives(
             ['first'], lambda name: self.run_container(name, {**environment, 'HOSTNAME': 'second'}, 'second mq'), 'mq')
 
@@ -158,7 +161,7 @@ class InPlaceOfRabbitMQ(Engine):
     PASSWORD = 'q"\\ $(x)\'ü#'
     LOGIN = {'RABBITMQ_DEFAULT_USER': 'admin', 'RABBITMQ_DEFAULT_PASS': PASSWORD}
 
-    def launch(self, environment, files=None, mounts=()):
+    def launch(self, environment, files=None, mounts=(), **options):
         etc = self.folder / f'etc{len(self.net.hosts)}'
         for path, text in (files or {}).items():
             (etc / path).parent.mkdir(parents=True, exist_ok=True)
@@ -166,19 +169,19 @@ class InPlaceOfRabbitMQ(Engine):
         self.log = self.folder / 'log'
         with self.log.open('w') as log:
             self.host = self.run_container('mq', {'MAILROOMD_SHARDS': 1, **environment}, mounts=mounts,
-                                           etc=files and etc, log=log)
+                                           etc=files and etc, log=log, **options)
 
     def is_open(self, port):
         self.assertIsNone(self.running['mq'].poll(), self.log.read_text())
         with socket.socket() as probe:
             return probe.connect_ex((self.host.address, port)) == 0
 
-    def connect(self, user, password, vhost='/'):
+    def connect(self, user, password, vhost='/', port=5672, **options):
         """As soon as the port is open, and only once."""
-        harness.until(lambda: self.is_open(5672), 'the AMQP port')
+        harness.until(lambda: self.is_open(port), 'the AMQP port')
         return pika.BlockingConnection(pika.ConnectionParameters(
-            self.host.address, 5672, vhost, pika.PlainCredentials(user, password), stack_timeout=harness.PATIENCE,
-            socket_timeout=harness.PATIENCE))
+            self.host.address, port, vhost, pika.PlainCredentials(user, password), stack_timeout=harness.PATIENCE,
+            socket_timeout=harness.PATIENCE, **options))
 
     def expect_refused(self, user, password):
         with self.assertRaisesRegex(pika.exceptions.ProbableAuthenticationError, '403'):
@@ -220,7 +223,7 @@ class InPlaceOfRabbitMQ(Engine):
         harness.until(lambda: 'Server startup complete' in self.log.read_text(), 'the last line')
         for line, code in (('rabbitmq-diagnostics -q ping', 0), ('rabbitmqctl -t 9 await_startup', 0),
                            ('rabbitmq-diagnostics check_port_listener 5672', 0), ('mailroom user show admin', 0),
-                           ('rabbitmq-diagnostics check_port_listener 1883', 69), ('rabbitmqctl add_user a b', 64)):
+                           ('rabbitmq-diagnostics check_port_listener 1883', 69), ('rabbitmqctl join_cluster a', 64)):
             self.assertEqual(self.execute('mq', line, check=False).returncode, code, line)
         log = self.log.read_text()
         for warning in 'RABBITMQ_ERLANG_COOKIE', 'MAILROOMD_INSECURE', r'RabbitMQ \(mnesia\)', 'short':
@@ -252,14 +255,100 @@ class InPlaceOfRabbitMQ(Engine):
             'queues': [{'name': 'orders', 'vhost': 'shop', 'durable': True, 'auto_delete': False, 'arguments': {}}]}
         self.launch({}, {
             'rabbitmq/export.json': json.dumps(definitions),
-            'rabbitmq/rabbitmq.conf': 'load_definitions = /etc/rabbitmq/export.json # ours\r\nheartbeat = 30',
+            'rabbitmq/rabbitmq.conf': 'load_definitions = /etc/rabbitmq/export.json # ours\r\nnet_ticktime = 30',
             'rabbitmq/conf.d/login.conf': "default_user = reader\ndefault_pass = 'new#1'\n"})
         with self.connect('reader', 'new#1', 'shop') as connection:
             self.assertIsNone(connection.channel().basic_get('orders')[0])
             with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, '403'):
                 connection.channel().queue_declare('more')
         self.connect('guest', 'old', 'shop').close()
-        self.assertIn('heartbeat is ignored', self.log.read_text())
+        self.assertIn('net_ticktime is ignored', self.log.read_text())
+
+    def test_ports_tls_access_and_timeouts(self):
+        host = self.net.host()
+        self.place.cli(f'certificate create secure --cluster theirs --node mq={host.address}')
+        files = {'rabbitmq/' + name: (self.place.secure / 'mq' / name).read_text() for name in ('gateway.crt', 'gateway.key')}
+        self.launch({'RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS': '+S 1:1 -rabbit consumer_timeout 300', 'LAST': '72',
+                     'MAILROOM_IGNORE_SETTINGS': 'rabbitmq_mqtt', 'RABBITMQ_DEFAULT_PASS': 'pw'}, files | {
+            'rabbitmq/rabbitmq-env.conf': 'CONFIG_FILE=/etc/rabbitmq/other\r\nexport DEFAULT_USER="app"\n',
+            'rabbitmq/enabled_plugins': '[rabbitmq_management,\n rabbitmq_mqtt].',
+            'rabbitmq/definitions.json': '{"rabbit_version": "4.2.5", "users": [{"name": "near", "password": "pw"}]}',
+            'rabbitmq/other.conf': '\ufefflisteners.tcp.1 = 66$(LAST)\nheartbeat = 9\ninclude more.conf',
+            'rabbitmq/more.conf': 'default_permissions.configure = ^q\ndefault_user_tags.management = true\n'
+                                  'default_vhost = shop\ndefault_queue_type = quorum\nmax_message_size = 100000',
+            'rabbitmq/advanced.config': """% the ports with TLS
+                [{rabbit, [{ssl_listeners, [{"0.0.0.0", 6671}]}, {heartbeat, 77}, {loopback_users, [<<"near">>]},
+                           {ssl_options, [{certfile, "/etc/rabbitmq/gateway.crt"}, {keyfile, "/etc/rabbitmq/gateway.key"}]}]},
+                 {rabbitmq_management, [{ssl_config, [{port, 16671}, {certfile, "/etc/rabbitmq/gateway.crt"},
+                                                      {keyfile, "/etc/rabbitmq/gateway.key"}]}]}]."""}, host=host)
+        context = ssl.create_default_context(cafile=self.place.secure / 'ca.crt')
+        context.maximum_version, proposed = ssl.TLSVersion.TLSv1_2, []
+        with self.connect('app', 'pw', 'shop', 6671, ssl_options=pika.SSLOptions(context, host.address),
+                          heartbeat=lambda _, seconds: proposed.append(seconds) or 0) as connection:
+            channel = connection.channel()
+            channel.queue_declare('q', durable=True)
+            channel.basic_publish('', 'q', 'slow')
+            deliveries = channel.consume('q', inactivity_timeout=harness.PATIENCE)
+            self.assertEqual([next(deliveries)[0].redelivered for _ in range(2)], [False, True])
+            with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, '403'):
+                connection.channel().queue_declare('other')
+        self.assertEqual(proposed, [77])
+        queue = harness.until(lambda: harness.run([
+            'curl', '-sSf', '--noproxy', '*', '--cacert', self.place.secure / 'ca.crt', '-u', 'app:pw',
+            f'https://{host.address}:16671/api/queues/shop/q']), 'the port for HTTPS')
+        self.assertEqual(json.loads(queue.stdout)['type'], 'quorum')
+        self.assertEqual([port for port in (5672, 6672, 15672) if self.is_open(port)], [6672])
+        with self.assertRaisesRegex(pika.exceptions.ProbableAuthenticationError, '403'):
+            self.connect('near', 'pw', port=6672)
+
+    def test_settings_that_cannot_be_followed(self):
+        self.expect_end('MAILROOM_IGNORE_SETTINGS=', {**self.LOGIN, 'RABBITMQ_SSL_CERTFILE': '/c'}, files={
+            'rabbitmq/enabled_plugins': '[rabbitmq_management,rabbitmq_stomp,rabbitmq_prometheus].',
+            'rabbitmq/advanced.config': '[{rabbit, [{tcp_listeners, []}',
+            'rabbitmq/conf.d/a.conf': """listeners.tcp.1 = 5672
+                listeners.tcp.2 = 5673
+                listeners.ssl.1 = 5671
+                ssl_options.verify = verify_peer
+                auth_mechanisms.1 = EXTERNAL
+                auth_backends.1.authn = internal
+                auth_backends.1.authz = http
+                prometheus.tcp.port = 15692
+                mqtt.listeners.tcp = none
+                proxy_protocol = false
+                cluster_formation.peer_discovery_backend = dns"""})
+        self.assertCountEqual(re.findall(r'cannot follow (\S+):', self.log.read_text()), [
+            'RABBITMQ_SSL_CERTFILE', 'rabbitmq_stomp', '/etc/rabbitmq/advanced.config', 'listeners.tcp.2',
+            'ssl_options.certfile', 'ssl_options.fail_if_no_peer_cert', 'auth_mechanisms', 'auth_backends',
+            'prometheus.tcp.port', 'cluster_formation.peer_discovery_backend'])
+
+    def test_the_target_that_starts_as_root(self):
+        volume = self.folder / 'volume'
+        network.sh(f'mkdir -m 700 {volume}; cd {volume}; mkdir mnesia; touch mnesia/theirs; chown -R 999:999 .\n'
+                   'ln -s mnesia mailroom')
+        options = dict(root=True, mounts=[(volume, '/var/lib/queues')])
+        environment = {'RABBITMQ_DEFAULT_PASS': 'guest', 'RABBITMQ_MNESIA_BASE': '/var/lib/queues'}
+        self.expect_end('stays closed', {}, **options)
+        self.expect_end('symbolic link', environment, **options)
+        (volume / 'mailroom').unlink()
+        self.launch(environment, **options, command=['docker-entrypoint.sh', 'sh', '-ec', """
+            rabbitmq-plugins enable --offline rabbitmq_management; rabbitmq-server -detached
+            rabbitmqctl add_user app 'p"w'; rabbitmqctl set_user_tags app monitoring; rabbitmqctl add_vhost a/b
+            rabbitmqctl set_permissions -p a/b app '.*' '.*' '.*'
+            rabbitmqctl set_policy --vhost=a/b short '^q' '{"max-length": 1}' --apply-to queues
+            rabbitmqctl stop"""])
+        self.assertEqual(self.running['mq'].wait(harness.PATIENCE), 0, self.log.read_text())
+        network.sh(f'cd {volume}/mailroom; chown -R 0:0 .; ln -s ../mnesia soft; ln ../mnesia/theirs hard')
+        self.launch(environment, **options)
+        self.connect('app', 'p"w', 'a/b').close()
+        self.execute('mq', 'rabbitmqctl await_startup')
+        self.assertEqual([self.status('/', 'localhost'), self.status('/api/policies/a%2Fb/short', 'mq', 'app:p"w'),
+                          *(self.status('/api/overview', name, 'guest:guest')
+                            for name in ('rabbit.localhost', 'host.docker.internal', 'other.example'))],
+                         [200, 200, 200, 200, 401])
+        self.assertEqual(set(self.execute('mq', 'ps axo uid=').stdout.split()), {str(self.uid)})
+        self.assertEqual({path.stat().st_uid for path in (volume, volume / 'mnesia', volume / 'mnesia/theirs')}, {999})
+        self.assertEqual(volume.stat().st_mode & 0o777, 0o700)
+        self.stop_container('mq')
 
     def test_stays_closed(self):
         names = '(?s)RABBITMQ_DEFAULT_USER.*MAILROOMD_TLS_FOLDER.*MAILROOMD_INSECURE'
