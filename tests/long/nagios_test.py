@@ -15,6 +15,7 @@ class Nagios(harness.Case):
     def setUp(self):
         cluster = self.start(1, {'limits': {'memory': '256MiB'}}, tls=True, start=False)
         self.node, self.port = cluster['n1'], cluster.free_ports()[0]
+        self.node.admin_plain_port = self.port
         self.node.configure({'listen': {'admin_plain': f'127.0.0.1:{self.port}'}})
         cluster.start()
         self.user = cluster.user('nagios', '--observe')
