@@ -102,7 +102,7 @@ void totals_set_messages(json_t *object, const struct totals *t);
 json_t *totals_message_stats(const struct totals *t);
 bool stats_get(struct inquiry *q, const mr_stats **stats); /* fails if they are not complete */
 bool is_listed_queue(const char *mailbox, const char *declared_name);
-management_route queues_list, queue_get, queue_put, queue_remove, queue_empty;
+management_route queues_list, queues_detailed, queue_get, queue_put, queue_remove, queue_empty;
 
 /* management_exchanges.c */
 /* "KEY", "KEY~HASH", or "~" for no key and no arguments. Free it. */

@@ -102,8 +102,6 @@ bool feature_flags_list(struct inquiry *q) {
 }
 
 bool feature_flag_enable(struct inquiry *q) {
-    if (!access_allows(q->by.client, MAY_ADMINISTER, ""))
-        return declare_fail(&q->by, AMQP_ACCESS_REFUSED, "Not administrator user");
     q->answer.status = 204;
     for (size_t i = 0; i < sizeof feature_flags / sizeof *feature_flags; i++)
         if (strcmp(feature_flags[i][0], q->path.parts[1]) == 0)

@@ -6,6 +6,7 @@
  * A connection is called "PEER -> NODE/ID", and a channel "CONNECTION (NUMBER)". So a name tells whom to ask.
  */
 #include <inttypes.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,6 +20,7 @@
 
 enum {
     NAME_BYTES = 2 * ROUTE_NAME_BYTES,
+    CONSUMER_ID_BYTES = 16,
     LIST_MEMORY_SHARE = 8 /* of limits.memory, for the text of one list */
 };
 
@@ -30,6 +32,7 @@ struct walk {
     const char *user;   /* NULL: of all users */
     const char *wanted; /* the name of the only connection; NULL: all */
     bool lenient;       /* a node that does not answer is left out */
+    json_t *active;     /* by the address of a queue: the id of its single active consumer */
     size_t connections, channels;
     const char *node;      /* of the current connection, */
     char name[NAME_BYTES]; /* and its name */
@@ -186,13 +189,28 @@ static json_t *describe_channel(const struct walk *w, const Mr__Connection *c, c
     return json;
 }
 
+/* NULL: the consumers of this queue share its messages. */
+static const char *single_active(const struct walk *w, const char *vhost, const char *queue) {
+    char prefix[ROUTE_PREFIX_BYTES], address[ROUTE_ADDRESS_BYTES];
+    route_prefix(vhost, prefix);
+    route_address(prefix, queue, address);
+    return json_string_value(json_object_get(w->active, address));
+}
+
 static json_t *describe_consumer(const struct walk *w, const Mr__Connection *c, const Mr__ConnectionConsumer *k) {
+    char id[2 * CONSUMER_ID_BYTES + 1] = "";
+    if (k->id.len == CONSUMER_ID_BYTES)
+        sodium_bin2hex(id, sizeof id, k->id.data, k->id.len);
+    const char *active = id[0] ? single_active(w, c->vhost, k->queue) : NULL;
+    const char *status = active ? "single_active" : "up";
+    bool waits = active && strcmp(active, id) != 0;
     json_t *channel = with_peer(identify_channel(w, c, k->channel), c);
     json_object_set_new(channel, "connection_name", json_name(w->name));
     return json_pack("{s:o, s:{s:o, s:o}, s:b, s:b, s:I, s:o, s:b, s:s, s:o}", "consumer_tag", json_name(k->tag),
                      "queue", "name", json_name(k->queue), "vhost", json_name(c->vhost), "ack_required", k->acks,
                      "exclusive", k->exclusive, "prefetch_count", (json_int_t)k->prefetch, "arguments",
-                     table_of(k->arguments), "active", true, "activity_status", "up", "channel_details", channel);
+                     table_of(k->arguments), "active", !waits, "activity_status", waits ? "waiting" : status,
+                     "channel_details", channel);
 }
 
 /* ---- connections ---- */
@@ -296,6 +314,26 @@ static void add_consumers(struct walk *w, const Mr__Connection *c) {
             listing_add(w->q, describe_consumer(w, c, c->consumer_list[i]));
 }
 
+static json_t *active_consumers(const mr_stats *stats) {
+    char prefix[ROUTE_PREFIX_BYTES], address[ROUTE_ADDRESS_BYTES];
+    json_t *active = json_object();
+    for (size_t i = 0; i < stats->count; i++) {
+        const mr_mailbox_stats *m = stats->mailboxes[i];
+        const mr_subscription_stats *s = queue_stats_of(m);
+        if (!s || !s->active[0])
+            continue;
+        snprintf(prefix, sizeof prefix, "%.*s", (int)route_prefix_size(m->name), m->name);
+        route_address(prefix, route_queue_declared(m->name, m->declared_name), address);
+        json_object_set_new_nocheck(active, address, json_string(s->active));
+    }
+    return active;
+}
+
 bool consumers_list(struct inquiry *q) {
-    return walk(&(struct walk){q, add_consumers, MR__CONNECTION_DETAIL__CONSUMERS});
+    const mr_stats *stats = NULL;
+    json_t *active = stats_get(q, &stats) ? active_consumers(stats) : NULL;
+    mr_info_free(stats);
+    bool done = active && walk(&(struct walk){q, add_consumers, MR__CONNECTION_DETAIL__CONSUMERS, .active = active});
+    json_decref(active);
+    return done;
 }

@@ -247,6 +247,17 @@ bool queues_list(struct inquiry *q) {
     return done;
 }
 
+/* All queues, unless the user has a virtual host that is called like this route. */
+bool queues_detailed(struct inquiry *q) {
+    const mr_vhost_list *list = NULL;
+    if (mr_vhosts(q->by.client, q->path.parts[1], list_budget_ms(), &list, NULL) == MR_OK && list->count) {
+        q->vhost = q->path.parts[1];
+        route_prefix(q->vhost, q->prefix);
+    }
+    mr_info_free(list);
+    return queues_list(q);
+}
+
 static struct queue_request request_of(const struct inquiry *q) {
     struct queue_request r = {.if_empty = inquiry_flag(q, "if-empty"),
                               .if_unused = inquiry_flag(q, "if-unused")};

@@ -5,6 +5,7 @@
 #include "admin/provisioning.h"
 #include "base/level.h"
 #include "base/log.h"
+#include "base/states.h"
 #include "client/json/vhost.h"
 #include "client/lib/proxy.h"
 
@@ -44,7 +45,22 @@ static size_t first_from(const mr_stats *stats, const char *prefix) {
     return low;
 }
 
-static json_t *describe(struct inquiry *q, const mr_stats *stats, const mr_vhost *v) {
+/* Every node serves every host. NULL: not known. */
+static json_t *states_of_nodes(struct inquiry *q) {
+    const mr_cluster_info *cluster;
+    if (mr_cluster_status(q->all->client, MANAGEMENT_CALL_MS, &cluster, NULL) != MR_OK)
+        return NULL;
+    json_t *states = json_object();
+    for (size_t i = 0; i < cluster->nodes_count; i++) {
+        const mr_node_info *n = cluster->nodes[i];
+        if (!state_is(n->state, STATE_LEFT))
+            json_object_set_new(states, n->name, json_string(state_is(n->state, STATE_DEAD) ? "nodedown" : "running"));
+    }
+    mr_info_free(cluster);
+    return states;
+}
+
+static json_t *describe(struct inquiry *q, const mr_stats *stats, json_t *states, const mr_vhost *v) {
     struct totals t = {0};
     size_t size = strlen(v->prefix);
     for (size_t i = first_from(stats, v->prefix);
@@ -58,6 +74,7 @@ static json_t *describe(struct inquiry *q, const mr_stats *stats, const mr_vhost
         json_pack("{s:o, s:o, s:b, s:o}", "name", json_name(q->vhost ? q->vhost : v->name), "metadata",
                   metadata, "tracing", false, "message_stats", totals_message_stats(&t));
     json_object_update(json, metadata);
+    json_object_set(json, "cluster_state", states);
     totals_set_messages(json, &t);
     return json;
 }
@@ -68,12 +85,14 @@ bool vhosts_list(struct inquiry *q) {
     if (mr_vhosts(q->by.client, q->vhost, list_budget_ms(), &list, &q->by.error) != MR_OK)
         return false;
     bool counted = stats_get(q, &stats);
+    json_t *states = counted ? states_of_nodes(q) : NULL;
     for (size_t i = 0; counted && i < list->count; i++) {
         if (q->vhost)
-            q->object = describe(q, stats, list->vhosts[i]);
+            q->object = describe(q, stats, states, list->vhosts[i]);
         else
-            listing_add(q, describe(q, stats, list->vhosts[i]));
+            listing_add(q, describe(q, stats, states, list->vhosts[i]));
     }
+    json_decref(states);
     mr_info_free(stats);
     mr_info_free(list);
     return !q->by.error.code;

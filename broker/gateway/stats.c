@@ -149,6 +149,8 @@ static void add_subscription(Mr__SubscriptionShow *to, const Mr__SubscriptionSho
     to->delayed_until = earlier(to->delayed_until, s->delayed_until);
     to->idle_us = s->idle_us < to->idle_us ? s->idle_us : to->idle_us;
     to->fetched |= s->fetched;
+    if (s->active.len && !to->active.len)
+        to->active = (ProtobufCBinaryData){s->active.len, memcpy(xmalloc(s->active.len), s->active.data, s->active.len)};
     if (!to->dying_reason[0])
         set_worse(&to->dying_reason, s->dying_reason);
     if (s->consumer_count > to->consumer_count)

@@ -360,6 +360,8 @@ static void queue_stats(const struct queue *q, struct subscription_stats *out) {
     out->overdue = q->overdue.total;
     out->progress_at = q->progress_at;
     out->fetched = q->fetched;
+    bool has_active = d->ledger->settings.dispatch == DISPATCH_EXCLUSIVE && q->attached && q->attached->choice;
+    out->active = has_active ? &q->attached->id : NULL;
     out->delayed_until = delay ? delay->key : 0;
     out->consumers = HASH_COUNT(q->consumers) - q->passive;
     enum err obstacle = d->letters.error != ERR_OK ? d->letters.error : d->letters.refusal;

@@ -543,6 +543,7 @@ struct subscription_stats {
     uint64_t ready, leased, delayed, dying;
     uint64_t acked, dead, expired, dropped, purged;
     uint64_t delivered, redelivered; /* since this replica leads */
+    const struct consumer_id *active; /* exclusive: it gets the messages; NULL: none */
     uint64_t timed_out;              /* likewise: messages whose lease has run out, each time */
     uint64_t overdue;                /* unsettled messages to which that has happened more than once */
     int64_t oldest;                  /* log time of the oldest unsettled message; 0: there is none */

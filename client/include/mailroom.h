@@ -1241,6 +1241,7 @@ typedef struct mr_subscription_stats {
     int paused;
     uint64_t timed_out, overdue; /* as in mr_subscription_state */
     const mr_verdict *verdict;
+    const char *active; /* exclusive dispatch: the id of the consumer that gets the messages; "": none */
 } mr_subscription_stats;
 
 typedef struct mr_mailbox_stats {

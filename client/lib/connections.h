@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Connections with their details, for the admin process. Like proxy.h, this is not part of the installed library. */
+/* Connections with their details, for admin and amqp. Like proxy.h, this is not part of the installed library. */
 #ifndef MAILROOM_CLIENT_CONNECTIONS_H
 #define MAILROOM_CLIENT_CONNECTIONS_H
 
@@ -18,5 +18,8 @@ MR_API int proxy_connections(mr_client *client, Mr__ConnectionsGet *what, connec
                              int64_t page_ms, mr_error *error);
 /* what->owner NULL: as an administrator. */
 MR_API int proxy_connection_close(mr_client *client, Mr__ConnectionClose *what, int64_t timeout_ms, mr_error *error);
+
+/* The id of an open consumer in statistics; empty: not known. Points into the consumer. */
+MR_API ProtobufCBinaryData proxy_consumer_id(mr_consumer *consumer);
 
 #endif

@@ -321,6 +321,10 @@ void on_subscribed(struct session *s, const Mr__Subscribed *m) {
     if (!k || k->state != CONSUMER_SUBSCRIBING || k->request != m->request)
         return;
     set_state(k, CONSUMER_READY);
+    if (!k->opened && m->shown_id.len == sizeof k->shown_id) {
+        memcpy(k->shown_id, m->shown_id.data, sizeof k->shown_id);
+        k->shown_id_size = sizeof k->shown_id;
+    }
     k->opened = true;
     k->mailbox_id = m->mailbox_id;
     if (m->mailbox[0] && !k->resolved)

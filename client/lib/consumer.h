@@ -108,6 +108,7 @@ struct mr_consumer {
     bool orphan;              /* its handle is closed */
     uint32_t handle;
     uint8_t id[16];
+    uint8_t shown_id[16], shown_id_size; /* in statistics; fixed once it is opened. Size 0: not known */
     uint64_t connection; /* how many times it has subscribed */
     char *mailbox, *subscription, *name, *host;
     char *resolved;      /* the mailbox's name, if `mailbox` is an address */

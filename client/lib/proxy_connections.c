@@ -1,6 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/lib/admin.h"
 #include "client/lib/connections.h"
+#include "client/lib/consumer.h"
+
+ProtobufCBinaryData proxy_consumer_id(mr_consumer *consumer) {
+    return (ProtobufCBinaryData){consumer->shown_id_size, consumer->shown_id};
+}
 
 int proxy_connections(mr_client *client, Mr__ConnectionsGet *what, connection_visit visit, void *ctx,
                       int64_t page_ms, mr_error *error) {

@@ -167,6 +167,7 @@ static void mailbox_stats_read(struct info *info, const Mr__MailboxStats *in, mr
     for (size_t i = 0; i < in->n_subscriptions; i++)
         *list[i] = (mr_subscription_stats){SUBSCRIPTION_FIELDS(in->subscriptions[i]),
                                            .consumers = in->subscriptions[i]->consumer_count,
+                                           .active = in->subscriptions[i]->active.len ? hex(info, &in->subscriptions[i]->active) : "",
                                            .verdict = verdict_of_subscription(info, in, in->subscriptions[i], now)};
     *m = (mr_mailbox_stats){.name = in->name,
                             .partitions = in->partitions,

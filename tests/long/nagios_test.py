@@ -42,10 +42,10 @@ class Nagios(harness.Case):
         self.expect(OK, 'objects', 'channel=2')  # it prints the last index
         self.expect(OK, 'connections', 'connections=1')
         self.expect(WARNING, 'connections -w 9,9,1,1', 'receive_rate WARNING')
-        for line in 'overview', 'queue --queue jobs':
+        for line, rest in ('overview', ',9,9'), ('queue --queue jobs', ',9,9,9'):
             self.expect(OK, line, 'messages=5')
-            self.expect(WARNING, line + ' -w 4 -c 9')
-            self.expect(CRITICAL, line + ' -w 3 -c 4')
+            self.expect(WARNING, f'{line} -w 4{rest} -c 9{rest}')
+            self.expect(CRITICAL, f'{line} -w 3{rest} -c 4{rest}')
 
     def test_alarm(self):
         self.node.cli('mailbox create hoard --durability none')

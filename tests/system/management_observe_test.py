@@ -100,6 +100,18 @@ class Observed(harness.Case):
         self.assertEqual(len({channel['name'] for channel in self.get('channels')}), 11)
         until(lambda: self.get('overview')['object_totals']['channels'] == 11, 'the total')
 
+    def test_single_active_consumer(self):
+        def activity():
+            return {k['consumer_tag']: (k['active'], k['activity_status']) for k in self.get('consumers')}
+        channel = self.connect(virtual_host=self.name).channel()
+        channel.queue_declare('one by one', arguments={'x-single-active-consumer': True})
+        channel.queue_declare('shared')
+        for tag, queue in ('a', 'one by one'), ('b', 'one by one'), ('c', 'shared'):
+            channel.basic_consume(queue, ignore, consumer_tag=tag)
+        until(lambda: activity() == dict(a=(True, 'single_active'), b=(False, 'waiting'), c=(True, 'up')))
+        channel.basic_cancel('a')
+        until(lambda: activity()['b'] == (True, 'single_active'))
+
     def test_amqp_1_0(self):
         self.cluster.cli('mailbox create', self.name)
         connection = self.cluster['n3'].proton(properties={proton.symbol('team'): 'red'})
@@ -152,10 +164,13 @@ class Observed(harness.Case):
             self.assertEqual(queue['message_stats']['deliver'], 2)
             self.assertGreater(queue['head_message_timestamp'], 0)
             until(lambda: read()['memory'], 'the memory')
+        self.ask('vhosts/detailed', method='PUT')
+        self.assertEqual(self.get('queues/detailed'), [])
 
     def test_nodes(self):
         node = self.expect('nodes/rabbit@n2', name='n2', os_pid=str(self.cluster['n2'].process.pid))
         self.assertGreater(node['processors'], 0)
+        self.expect('vhosts/%2F', cluster_state=dict.fromkeys(('n1', 'n2', 'n3'), 'running'))
         self.assertEqual(self.get('cluster-name'), {'name': 'test'})
         self.assertIn(('stream_queue', 'enabled'), [(f['name'], f['state']) for f in self.get('feature-flags')])
 
@@ -194,6 +209,7 @@ class Health(harness.Case):
         full.kill()
         self.expect(node, 'node-is-quorum-critical', 'majority')
         self.expect(node, 'virtual-hosts')
+        until(lambda: ask(node, 'channels') == (200, []), 'a list without the lost node')
         third.kill()
         self.expect(node, 'virtual-hosts', 'working cluster')
 

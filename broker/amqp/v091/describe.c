@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /* A connection's channels and consumers, for a list of connections. */
 #include "amqp/v091/channel.h"
+#include "client/lib/connections.h"
 
 static uint64_t place_of(const struct channel *ch, uint32_t consumer_serial) {
     return (uint64_t)ch->serial << 32 | consumer_serial;
@@ -10,7 +11,7 @@ static void add_channel(const struct channel *ch, struct roster_page *page) {
     roster_add_channel(page, place_of(ch, 0),
                        NEW(connection_channel, .number = ch->number, .confirms = ch->mode == MODE_CONFIRM,
                            .transactional = ch->mode == MODE_TX, .consumers = HASH_COUNT(ch->by_tag),
-                           .prefetch = ch->prefetch, .shared_prefetch = ch->prefetch_channel,
+                           .prefetch = ch->prefetch, .shared_prefetch = prefetch_shared(ch),
                            .unacked = HASH_COUNT(ch->deliveries) - ch->settlements_count,
                            .unconfirmed = ch->mode == MODE_CONFIRM ? ch->publications_count : 0,
                            .uncommitted = ch->uncommitted_count, .uncommitted_acks = ch->settlements_count));
@@ -21,8 +22,8 @@ static void add_consumers(const struct channel *ch, struct roster_page *page) {
         if (roster_wants_part(page, place_of(ch, k->serial)))
             roster_add_consumer(page, place_of(ch, k->serial),
                                 NEW(connection_consumer, .channel = ch->number, .tag = k->tag, .queue = k->queue,
-                                    .acks = !k->no_ack, .exclusive = k->exclusive, .prefetch = ch->prefetch,
-                                    .arguments = k->arguments));
+                                    .acks = !k->no_ack, .exclusive = k->exclusive, .prefetch = k->no_ack ? 0 : ch->prefetch,
+                                    .arguments = k->arguments, .id = proxy_consumer_id(k->consumer)));
 }
 
 void channels_describe(const struct connection *c, Mr__Connection *out, struct roster_page *page) {

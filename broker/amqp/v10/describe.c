@@ -4,6 +4,7 @@
 
 #include "amqp/arguments.h"
 #include "amqp/v10/engine.h"
+#include "client/lib/connections.h"
 
 void engine_keep_properties(struct connection *c, const struct amqp_value *map) {
     amqp_pool_t pool;
@@ -30,6 +31,6 @@ void engine_describe(const struct connection *c, Mr__Connection *out, struct ros
                                 : k->address.name + route_prefix_size(k->address.name);
         roster_add_consumer(page, k->serial,
                             NEW(connection_consumer, .tag = (char *)pn_link_name(k->link), .queue = (char *)queue,
-                                .acks = !k->settled));
+                                .acks = !k->settled, .id = proxy_consumer_id(k->consumer)));
     }
 }

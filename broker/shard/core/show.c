@@ -57,6 +57,8 @@ static Mr__SubscriptionShow *show_subscription(const struct hosted_partition *h,
     out->fetched = stats.fetched;
     out->dying_reason = (char *)(uintptr_t)stats.dying_reason;
     out->consumer_count = (uint32_t)stats.consumers;
+    if (stats.active)
+        out->active = (ProtobufCBinaryData){sizeof *stats.active, (uint8_t *)(uintptr_t)stats.active};
     if (!consumers)
         return out;
     out->consumers = xcalloc(stats.consumers, sizeof *out->consumers);
