@@ -272,7 +272,7 @@ class InPlaceOfRabbitMQ(Engine):
                      'MAILROOM_IGNORE_SETTINGS': 'rabbitmq_mqtt', 'RABBITMQ_DEFAULT_PASS': 'pw'}, files | {
             'rabbitmq/rabbitmq-env.conf': 'CONFIG_FILE=/etc/rabbitmq/other\r\nexport DEFAULT_USER="app"\n',
             'rabbitmq/enabled_plugins': '[rabbitmq_management,\n rabbitmq_mqtt].',
-            'rabbitmq/definitions.json': '{"rabbit_version": "4.2.5", "users": [{"name": "near", "password": "pw"}]}',
+            'rabbitmq/conf.d/users.conf': '# more\rdefault_users.near.password = pw\rdefault_users.far.password = pw',
             'rabbitmq/other.conf': '\ufefflisteners.tcp.1 = 66$(LAST)\nheartbeat = 9\ninclude more.conf',
             'rabbitmq/more.conf': 'default_permissions.configure = ^q\ndefault_user_tags.management = true\n'
                                   'default_vhost = shop\ndefault_queue_type = quorum\nmax_message_size = 100000',
@@ -293,6 +293,7 @@ class InPlaceOfRabbitMQ(Engine):
             with self.assertRaisesRegex(pika.exceptions.ChannelClosedByBroker, '403'):
                 connection.channel().queue_declare('other')
         self.assertEqual(proposed, [77])
+        self.connect('far', 'pw', 'shop', 6672).close()
         queue = harness.until(lambda: harness.run([
             'curl', '-sSf', '--noproxy', '*', '--cacert', self.place.secure / 'ca.crt', '-u', 'app:pw',
             f'https://{host.address}:16671/api/queues/shop/q']), 'the port for HTTPS')

@@ -5,7 +5,8 @@
 state=/dev/shm/mailroom # writable also with a read-only root
 owner=10001
 unprivileged=() # goes before a command that must not run as root
-[ $EUID != 0 ] || unprivileged=(setpriv "--reuid=$owner" "--regid=$owner" --clear-groups --no-new-privs --pdeathsig=keep)
+[ $EUID != 0 ] || unprivileged=(setpriv "--reuid=$owner" "--regid=$owner" --clear-groups --no-new-privs --pdeathsig=keep
+    env HOME=/var/lib/mailroom)
 built_in=(rabbitmq_{management,management_agent,web_dispatch,amqp1_0,delayed_message_exchange})
 refused=""
 
@@ -45,6 +46,10 @@ judge_plugin() { # NAME
 json_text() {
     local text=${1//\\/\\\\}
     printf '"%s"' "${text//\"/\\\"}"
+}
+
+json_user() { # PASSWORD TAGS
+    printf '"password": %s, "tags": %s' "$(json_text "$1")" "$(json_text "$2")"
 }
 
 json_permission() { # CONFIGURE WRITE READ

@@ -5,6 +5,7 @@
 user="" password="" definitions="" vhost=/ queue_type=""
 export -n user password definitions
 rights=()              # of the login: its tags, and its permission as JSON. Empty: all rights
+more_users=()          # four items for each: name, JSON of the user and of its permission, pattern of virtual hosts
 declare -A port=()     # the address of amqp, amqps, http and https. Empty: closed; unset: not named
 declare -A confined=() # for users: true if they log in only from a loopback address
 
@@ -74,6 +75,19 @@ follow_rights() {
         fi
     done
     forget loopback_users
+}
+
+follow_default_users() {
+    local key name secret tags hosts configure write read
+    [[ $security = own || -n ${MAILROOM_CREDENTIALS:-} ]] || return 0
+    for key in $(keys_below default_users); do
+        [[ $key = *.password ]] || continue
+        key=${key%.*} tags=management hosts='.*' configure='.*' write='.*' read='.*'
+        take secret "$key.password"
+        take hosts "$key.vhost_pattern"
+        for name in tags configure write read; do take $name "$key.$name"; done
+        more_users+=("${key#*.}" "$(json_user "$secret" "$tags")" "$(json_permission "$configure" "$write" "$read")" "$hosts")
+    done
 }
 
 # Doing without a further way to log in lets nobody in. But mailroom's way must be among them.
@@ -201,7 +215,8 @@ follow_number() { # KEY VARIABLE UNIT LARGEST
 judge() { # KEY
     local shape=$1=${conf[$1]}
     case $shape in
-    definitions.import_backend=*local_filesystem) ;;
+    definitions.import_backend=*local_filesystem | cluster_formation.*=*classic_config | cluster_nodes=none*) ;;
+    cluster_formation.classic_config.nodes.*="rabbit@"@("$HOSTNAME"|localhost)) ;;
     *=none | *=false | distribution.* | stream.replication.* | *.advertised_* | auth_*) warn "$1 is ignored" ;;
     @(mqtt|stomp|stream|web_*|prometheus).*@(listener*|port=*) | tcp_listen_options.port=*)
         refuse "$1" "mailroom has no such port"
@@ -222,6 +237,7 @@ judge() { # KEY
 follow_settings() {
     local key
     follow_rights
+    follow_default_users
     follow_choice auth_backends '^(rabbit_auth_backend_)?internal$' "mailroom knows only its own users and rights"
     follow_choice auth_mechanisms '^(AMQ)?PLAIN$' "mailroom accepts passwords"
     follow_ports

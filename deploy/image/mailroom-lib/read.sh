@@ -10,6 +10,8 @@ is_readable() { # FILE; false if it is missing
     [ -r "$1" ] || { refuse "$1" "user $EUID cannot read it" && return 1; }
 }
 
+text_of() { sed '1s/^\xef\xbb\xbf//; s/\r$//; s/\r/\n/g' "$1"; }
+
 forget() { # KEY, with those below it
     local key
     for key in "${!conf[@]}"; do
@@ -31,6 +33,7 @@ read_value() { # KEY TEXT
         text=${BASH_REMATCH[1]} value=$(printenv "${BASH_REMATCH[2]}" || true)${BASH_REMATCH[3]}$value
     done
     [[ $text != *"\$("* ]] || refuse "$1" "expected a variable's name in \$()"
+    [[ $1 = *_user || $1 = *pass* || ! ${text,,} =~ ^(true|false|none|verify_peer)$ ]] || text=${text,,}
     conf[$1]=$text$value
 }
 
@@ -38,7 +41,7 @@ read_conf() { # FILE [DEPTH]
     local line file number=0 setting='^\s*([[:alnum:]_.@\\-]+)\s*=\s*(.*)$' include='^\s*include\s+(\S+)' empty='^\s*(#|$)'
     is_readable "$1" || return 0
     while IFS= read -r line; do
-        line=${line#$'\xef\xbb\xbf'} number=$((number + 1))
+        number=$((number + 1))
         if [[ $line =~ $setting ]]; then
             read_value "${BASH_REMATCH[1]//\\/}" "${BASH_REMATCH[2]}"
         elif [[ $line =~ $include && ${2:-0} -lt 4 ]]; then
@@ -48,7 +51,7 @@ read_conf() { # FILE [DEPTH]
         elif [[ ! $line =~ $empty ]]; then
             refuse "$1" "line $number: expected KEY = VALUE"
         fi
-    done <<<"$(<"$1")"
+    done <<<"$(text_of "$1")"
 }
 
 # ---- advanced.config, rabbitmq.config and the arguments of Erlang ----
@@ -81,7 +84,7 @@ read_file() { # FILE
     if [[ $1 != *.config ]]; then
         read_conf "$1"
     elif is_readable "$1"; then
-        read_terms "$1" <<<"$(<"$1")"
+        read_terms "$1" <<<"$(text_of "$1")"
     fi
 }
 
@@ -92,7 +95,7 @@ read_env_file() { # FILE
     local line name lines
     is_readable "$1" || return 0
     # shellcheck disable=SC2016
-    lines=$(sed '1s/^\xef\xbb\xbf//; s/\r$//' "$1" | "${unprivileged[@]}" sh -ac 'eval "$(cat)" >&2; env') ||
+    lines=$(text_of "$1" | "${unprivileged[@]}" sh -ac 'eval "$(cat)" >&2; env') ||
         refuse "$1" "it fails as a shell script"
     while IFS= read -r line; do
         name=${line%%=*}
@@ -127,8 +130,7 @@ read_variables() {
         read_variable default_pass ${name}_DEFAULT_PASS
     done
     read_variable default_vhost RABBITMQ_DEFAULT_VHOST
-    if [ -n "${RABBITMQ_NODE_PORT:-}${RABBITMQ_NODE_IP_ADDRESS:-}" ]; then
-        forget listeners.tcp
+    if [[ -n ${RABBITMQ_NODE_PORT:-}${RABBITMQ_NODE_IP_ADDRESS:-} && " ${!conf[*]}" != *" listeners.tcp"* ]]; then
         conf[listeners.tcp.default]=${RABBITMQ_NODE_IP_ADDRESS:-}:${RABBITMQ_NODE_PORT:-5672}
     fi
     unset RABBITMQ_{NODE_{PORT,IP_ADDRESS},{CONF_ENV,CONFIG,ADVANCED_CONFIG}_FILE,CONFIG_FILES,ENABLED_PLUGINS{,_FILE}}
@@ -141,7 +143,7 @@ read_plugins() {
     local file=${RABBITMQ_ENABLED_PLUGINS_FILE:-/etc/rabbitmq/enabled_plugins} names=${RABBITMQ_ENABLED_PLUGINS:-}
     if [ -z "$names" ]; then
         is_readable "$file" || return 0
-        names=$(terms <"$file") || { refuse "$file" "expected a list such as [rabbitmq_management]." && return; }
+        names=$(text_of "$file" | terms) || { refuse "$file" "expected a list such as [rabbitmq_management]." && return; }
         names=${names#. none}
     fi
     read -ra plugins <<<"${names//[,$'\n']/ }"
@@ -152,6 +154,9 @@ read_settings() {
     read_env_file "${RABBITMQ_CONF_ENV_FILE:-/etc/rabbitmq/rabbitmq-env.conf}"
     main=${RABBITMQ_CONFIG_FILE:-/etc/rabbitmq/rabbitmq} more=${RABBITMQ_CONFIG_FILES:-/etc/rabbitmq/conf.d}
     advanced=${RABBITMQ_ADVANCED_CONFIG_FILE:-/etc/rabbitmq/advanced}
+    for file in "${main%/*}" "$more"; do
+        [[ ! -d $file || (-r $file && -x $file) ]] || refuse "$file" "user $EUID cannot read it"
+    done
     [ ! -d "$more" ] || more+='/[!.]*.conf'
     for file in "$main"{,.conf,.config} $more "${advanced%.config}.config"; do
         read_file "$file"

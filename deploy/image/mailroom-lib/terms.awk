@@ -23,6 +23,8 @@ function take(    token) {
 function scalar(token,    plain) {
     if (token ~ /^[]},"']$/)
         exit 1
+    if (token ~ /^[0-9_]+$/)
+        gsub(/_/, "", token)
     if (token ~ /^["']/)
         token = substr(token, 2, length(token) - 2)
     for (plain = ""; match(token, /\\./); token = substr(token, RSTART + 2))
@@ -73,7 +75,6 @@ function term(path,    token, closing, value) {
 
 END {
     SHOWN = "\001"
-    sub(/^\357\273\277/, "", text)
     if (!arguments && peek() != "") {
         show(".", term(""))
         exit take() != "." || peek() != ""
