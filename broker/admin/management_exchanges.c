@@ -183,6 +183,10 @@ static const char *queue_name(const mr_mailbox_list *list, const char *mailbox) 
     return route_queue_declared(mailbox, found ? (*found)->settings->declared_name : "");
 }
 
+static bool in_same_host(const char *a, const char *b) {
+    return route_prefix_size(a) == route_prefix_size(b) && memcmp(a, b, route_prefix_size(a)) == 0;
+}
+
 /* Stored names; NULL: any. */
 struct ends {
     const char *source, *target;
@@ -209,6 +213,8 @@ static bool list_bindings(struct inquiry *q, struct ends ends) {
         for (size_t k = 0; k < x->bindings_count; k++) {
             const mr_binding *b = x->bindings[k];
             if (ends.target && (b->to_exchange != !ends.queue || strcmp(b->mailbox, ends.target) != 0))
+                continue;
+            if (q->list.divert && !in_same_host(x->name, b->mailbox)) /* an import would bind another queue */
                 continue;
             const char *queue = ends.queue ? ends.queue : queue_name(queues, b->mailbox);
             json_t *destination = b->to_exchange ? json_declared(list, b->mailbox) : json_name(queue);

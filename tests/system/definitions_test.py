@@ -166,6 +166,8 @@ class Properties(harness.Case):
                     self.assert_as_declared(site, states[-1])
                     self.assert_same(states[0], states[-1])
                     self.assertEqual(by_file(node, host, site), [])
+                    exported = json.dumps(api(node, 'GET', 'definitions', host))
+                    self.assertEqual(node.json('definitions apply -', input=exported)['changes'], [])
 
     def fill(self, node, seed):
         site = Site(seed, binary=True)

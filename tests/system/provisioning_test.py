@@ -125,6 +125,7 @@ class Provisioning(Requests):
         self.expect(201, 'PUT', 'users/@2', dict(password_hash=hashed('p'), tags='b,a'))
         for line in ('mailbox create failed', 'mailbox create jobs --partitions 2 --retain 1h --max-messages 9',
                      'exchange create x --type topic', 'exchange bind x jobs --key a', 'policy set exempt ^failed',
+                     'mailbox create vh.other.q', 'exchange bind x vh.other.q',
                      'policy set own ^jobs --max-deliveries 5 --dead-letter failed --retain 2h --ttl 1h'):
             self.cluster.cli(line)
         before, file = self.stored(), self.cluster.folder / 'export.json'
