@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * The routes of the management API for AMQP connections, their channels and their consumers. Only observers may
- * list connections, so the node's own client reads them, and is_visible leaves other users their own.
+ * The routes of the management API for AMQP connections, their channels and their consumers. Only observers
+ * may list connections, so the node's own client reads them, and is_visible leaves other users their own.
  *
  * A connection is called "PEER -> NODE/ID", and a channel "CONNECTION (NUMBER)". So a name tells whom to ask.
  */
@@ -53,8 +53,8 @@ static bool is_visible(const struct inquiry *q, const Mr__Connection *c) {
 }
 
 static bool refuse_foreign(struct inquiry *q) {
-    return declare_fail(&q->by, AMQP_ACCESS_REFUSED, "access to the connections of others refused for user '%s'",
-                        q->by.user);
+    return declare_fail(&q->by, AMQP_ACCESS_REFUSED,
+                        "access to the connections of others refused for user '%s'", q->by.user);
 }
 
 static bool on_connection(void *ctx, const Mr__Connection *c) {
@@ -62,7 +62,8 @@ static bool on_connection(void *ctx, const Mr__Connection *c) {
     struct inquiry *q = w->q;
     snprintf(w->name, sizeof w->name, "%s -> %s/%" PRIu64, c->address, w->node, c->id);
     bool concerned = c->vhost[0] && (!w->wanted || strcmp(w->name, w->wanted) == 0) &&
-                     (!w->user || strcmp(c->user, w->user) == 0) && (!q->vhost || strcmp(c->vhost, q->vhost) == 0);
+                     (!w->user || strcmp(c->user, w->user) == 0) &&
+                     (!q->vhost || strcmp(c->vhost, q->vhost) == 0);
     if (!concerned)
         return true;
     if (!is_visible(q, c))
@@ -72,8 +73,9 @@ static bool on_connection(void *ctx, const Mr__Connection *c) {
     if (w->visit)
         w->visit(w, c);
     if (q->list.bytes > q->all->config->memory_bytes_max / LIST_MEMORY_SHARE)
-        declare_fail(&q->by, AMQP_PRECONDITION_FAILED,
-                     "the list is too large for limits.memory: ask for fewer columns, or for one virtual host");
+        declare_fail(
+            &q->by, AMQP_PRECONDITION_FAILED,
+            "the list is too large for limits.memory: ask for fewer columns, or for one virtual host");
     return listing_goes_on(q);
 }
 
@@ -88,7 +90,8 @@ static void walk_node(struct walk *w, const char *node, uint64_t id) {
                                      .detail = w->detail, .user = (char *)user, .vhost = (char *)q->vhost),
                                  on_connection, w, MANAGEMENT_CALL_MS, &error);
     if (code != MR_OK && !w->lenient)
-        error_of(&q->by.error, MR_EUNAVAILABLE, "node %s has not reported its connections: %.200s", node, error.text);
+        error_of(&q->by.error, MR_EUNAVAILABLE, "node %s has not reported its connections: %.200s", node,
+                 error.text);
 }
 
 /* The id in the name of a connection; 0: it is not one of this node. */
@@ -121,7 +124,8 @@ static bool walk(struct walk *w) {
 /* ---- descriptions ---- */
 
 /* address: "host:port" or "[host]:port". Returns the object. */
-static json_t *with_address(json_t *object, const char *host_field, const char *port_field, const char *address) {
+static json_t *with_address(json_t *object, const char *host_field, const char *port_field,
+                            const char *address) {
     const char *colon = strrchr(address, ':'), *host = address + (address[0] == '[');
     json_object_set_new(object, host_field, json_text(host, strcspn(host, host > address ? "]" : ":")));
     json_object_set_new(object, port_field, json_integer(colon ? strtol(colon + 1, NULL, 10) : 0));
@@ -145,7 +149,8 @@ static bool has_details(const Mr__Connection *c) {
 static void need_details(struct walk *w, const Mr__Connection *c) {
     if (!has_details(c))
         error_of(&w->q->by.error, MR_EUNAVAILABLE,
-                 "node %s has connections in a process of an earlier release, which lists no channels or consumers",
+                 "node %s has connections in a process of an earlier release, which lists no channels or "
+                 "consumers",
                  w->node);
 }
 
@@ -153,12 +158,13 @@ static json_t *describe_connection(const struct walk *w, const Mr__Connection *c
     json_t *properties = table_of(c->properties), *given = json_object_get(properties, "connection_name");
     if (!given && c->name[0])
         json_object_set_new(properties, "connection_name", json_name(c->name));
-    json_t *json = json_pack(
-        "{s:o, s:o, s:o, s:s, s:s, s:s, s:s, s:b, s:I, s:o, s:O*}", "name", json_name(w->name), "vhost",
-        json_name(c->vhost), "user", json_name(c->user), "node", w->node, "type", "network", "protocol",
-        strcmp(c->protocol, "amqp-1.0") == 0 ? "AMQP 1-0" : "AMQP 0-9-1", "state",
-        c->blocked[0] ? "blocked" : "running", "ssl", c->tls, "connected_at", (json_int_t)(c->since / USEC_MS),
-        "client_properties", properties, "user_provided_name", json_is_string(given) ? given : NULL);
+    json_t *json =
+        json_pack("{s:o, s:o, s:o, s:s, s:s, s:s, s:s, s:b, s:I, s:o, s:O*}", "name", json_name(w->name),
+                  "vhost", json_name(c->vhost), "user", json_name(c->user), "node", w->node, "type",
+                  "network", "protocol", strcmp(c->protocol, "amqp-1.0") == 0 ? "AMQP 1-0" : "AMQP 0-9-1",
+                  "state", c->blocked[0] ? "blocked" : "running", "ssl", c->tls, "connected_at",
+                  (json_int_t)(c->since / USEC_MS), "client_properties", properties, "user_provided_name",
+                  json_is_string(given) ? given : NULL);
     if (has_details(c)) {
         json_object_update_new(with_address(json, "host", "port", c->local_address),
                                json_pack("{s:I, s:I, s:I, s:I}", "channels", (json_int_t)c->channel_count,
@@ -175,17 +181,19 @@ static json_t *identify_channel(const struct walk *w, const Mr__Connection *c, u
                      (json_int_t)number, "node", w->node, "user", json_name(c->user));
 }
 
-static json_t *describe_channel(const struct walk *w, const Mr__Connection *c, const Mr__ConnectionChannel *ch) {
+static json_t *describe_channel(const struct walk *w, const Mr__Connection *c,
+                                const Mr__ConnectionChannel *ch) {
     json_t *json = identify_channel(w, c, ch->number);
     json_object_update_new(
-        json, json_pack("{s:o, s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o}", "vhost", json_name(c->vhost),
-                        "state", c->blocked[0] ? "flow" : "running", "confirm", ch->confirms, "transactional",
-                        ch->transactional, "consumer_count", (json_int_t)ch->consumers, "prefetch_count",
-                        (json_int_t)ch->prefetch, "global_prefetch_count", (json_int_t)ch->shared_prefetch,
-                        "messages_unacknowledged", (json_int_t)ch->unacked, "messages_unconfirmed",
-                        (json_int_t)ch->unconfirmed, "messages_uncommitted", (json_int_t)ch->uncommitted,
-                        "acks_uncommitted", (json_int_t)ch->uncommitted_acks, "connection_details",
-                        with_peer(json_pack("{s:o}", "name", json_name(w->name)), c)));
+        json,
+        json_pack("{s:o, s:s, s:b, s:b, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o}", "vhost",
+                  json_name(c->vhost), "state", c->blocked[0] ? "flow" : "running", "confirm", ch->confirms,
+                  "transactional", ch->transactional, "consumer_count", (json_int_t)ch->consumers,
+                  "prefetch_count", (json_int_t)ch->prefetch, "global_prefetch_count",
+                  (json_int_t)ch->shared_prefetch, "messages_unacknowledged", (json_int_t)ch->unacked,
+                  "messages_unconfirmed", (json_int_t)ch->unconfirmed, "messages_uncommitted",
+                  (json_int_t)ch->uncommitted, "acks_uncommitted", (json_int_t)ch->uncommitted_acks,
+                  "connection_details", with_peer(json_pack("{s:o}", "name", json_name(w->name)), c)));
     return json;
 }
 
@@ -197,7 +205,8 @@ static const char *single_active(const struct walk *w, const char *vhost, const 
     return json_string_value(json_object_get(w->active, address));
 }
 
-static json_t *describe_consumer(const struct walk *w, const Mr__Connection *c, const Mr__ConnectionConsumer *k) {
+static json_t *describe_consumer(const struct walk *w, const Mr__Connection *c,
+                                 const Mr__ConnectionConsumer *k) {
     char id[2 * CONSUMER_ID_BYTES + 1] = "";
     if (k->id.len == CONSUMER_ID_BYTES)
         sodium_bin2hex(id, sizeof id, k->id.data, k->id.len);
@@ -206,11 +215,11 @@ static json_t *describe_consumer(const struct walk *w, const Mr__Connection *c, 
     bool waits = active && strcmp(active, id) != 0;
     json_t *channel = with_peer(identify_channel(w, c, k->channel), c);
     json_object_set_new(channel, "connection_name", json_name(w->name));
-    return json_pack("{s:o, s:{s:o, s:o}, s:b, s:b, s:I, s:o, s:b, s:s, s:o}", "consumer_tag", json_name(k->tag),
-                     "queue", "name", json_name(k->queue), "vhost", json_name(c->vhost), "ack_required", k->acks,
-                     "exclusive", k->exclusive, "prefetch_count", (json_int_t)k->prefetch, "arguments",
-                     table_of(k->arguments), "active", !waits, "activity_status", waits ? "waiting" : status,
-                     "channel_details", channel);
+    return json_pack("{s:o, s:{s:o, s:o}, s:b, s:b, s:I, s:o, s:b, s:s, s:o}", "consumer_tag",
+                     json_name(k->tag), "queue", "name", json_name(k->queue), "vhost", json_name(c->vhost),
+                     "ack_required", k->acks, "exclusive", k->exclusive, "prefetch_count",
+                     (json_int_t)k->prefetch, "arguments", table_of(k->arguments), "active", !waits,
+                     "activity_status", waits ? "waiting" : status, "channel_details", channel);
 }
 
 /* ---- connections ---- */
@@ -235,30 +244,35 @@ bool connections_list(struct inquiry *q) {
 }
 
 bool connections_of_user(struct inquiry *q) {
-    return walk(&(struct walk){q, add_connection, MR__CONNECTION_DETAIL__PROPERTIES, .user = q->path.parts[2]});
+    return walk(
+        &(struct walk){q, add_connection, MR__CONNECTION_DETAIL__PROPERTIES, .user = q->path.parts[2]});
 }
 
 bool connection_get(struct inquiry *q) {
-    return walk(&(struct walk){q, add_connection, MR__CONNECTION_DETAIL__PROPERTIES, .wanted = q->path.parts[1]});
+    return walk(
+        &(struct walk){q, add_connection, MR__CONNECTION_DETAIL__PROPERTIES, .wanted = q->path.parts[1]});
 }
 
 static void close_connection(struct walk *w, const Mr__Connection *c) {
     struct inquiry *q = w->q;
     const char *given = http_header(q->request, "X-Reason");
-    bool as_owner = is_own(q, c) && !access_allows(q->by.client, MAY_ADMINISTER, "");
-    char *reason = (char *)(given && *given ? given : "Closed via management plugin");
+    bool as_owner = is_own(q, c) && has_details(c) && !access_allows(q->by.client, MAY_ADMINISTER, "");
+    json_t *utf8 = json_name(given && *given ? given : "Closed via management plugin");
+    char *reason = (char *)json_string_value(utf8);
     mr_error error;
     int code = proxy_connection_close(q->by.client,
-                                      NEW(connection_close, .node = (char *)w->node, .id = c->id, .reason = reason,
-                                          .owner = as_owner ? c->user : NULL),
+                                      NEW(connection_close, .node = (char *)w->node, .id = c->id,
+                                          .reason = reason, .owner = as_owner ? c->user : NULL),
                                       MANAGEMENT_CALL_MS, &error);
+    json_decref(utf8);
     if (code != MR_OK && code != MR_ENOTFOUND) /* the client may have left meanwhile */
         q->by.error = error;
 }
 
 bool connection_remove(struct inquiry *q) {
     q->answer.status = 204;
-    return walk(&(struct walk){q, close_connection, MR__CONNECTION_DETAIL__COUNTS, .wanted = q->path.parts[1]});
+    return walk(
+        &(struct walk){q, close_connection, MR__CONNECTION_DETAIL__COUNTS, .wanted = q->path.parts[1]});
 }
 
 bool connections_remove(struct inquiry *q) {
@@ -333,7 +347,8 @@ bool consumers_list(struct inquiry *q) {
     const mr_stats *stats = NULL;
     json_t *active = stats_get(q, &stats) ? active_consumers(stats) : NULL;
     mr_info_free(stats);
-    bool done = active && walk(&(struct walk){q, add_consumers, MR__CONNECTION_DETAIL__CONSUMERS, .active = active});
+    bool done =
+        active && walk(&(struct walk){q, add_consumers, MR__CONNECTION_DETAIL__CONSUMERS, .active = active});
     json_decref(active);
     return done;
 }

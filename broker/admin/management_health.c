@@ -33,7 +33,8 @@ static bool examine(struct inquiry *q, health_check *check, uint64_t number) {
     const char *reason = !known ? error.text : p.node && p.node->processes_count ? check(&p) : not_in_cluster;
     if (reason) {
         q->answer.status = 503;
-        json_object_update_new(q->object, json_pack("{s:s, s:o}", "status", "failed", "reason", json_name(reason)));
+        json_object_update_new(q->object,
+                               json_pack("{s:s, s:o}", "status", "failed", "reason", json_name(reason)));
     }
     mr_info_free(p.cluster);
     return true;
@@ -58,7 +59,8 @@ static const char *alarms_of(const struct patient *p, const mr_node_info *const 
         if (nodes[i]->disk_full)
             json_array_append_new(list, json_pack("{s:s, s:s}", "node", nodes[i]->name, "resource", "disk"));
         if (nodes[i]->memory_full)
-            json_array_append_new(list, json_pack("{s:s, s:s}", "node", nodes[i]->name, "resource", "memory"));
+            json_array_append_new(list,
+                                  json_pack("{s:s, s:s}", "node", nodes[i]->name, "resource", "memory"));
     }
     bool alarmed = json_array_size(list) > 0;
     if (alarmed)
@@ -111,7 +113,8 @@ static const char *check_quorum(const struct patient *p) {
     if (members == 1 || p->node->may_go)
         return NULL;
     bool may_learn_names = access_allows(p->q->by.client, MAY_SEE_ALL, "");
-    return may_learn_names ? p->node->why_not : "without this node, a queue or the cluster would have no majority";
+    return may_learn_names ? p->node->why_not
+                           : "without this node, a queue or the cluster would have no majority";
 }
 
 bool health_service(struct inquiry *q) {
@@ -149,7 +152,8 @@ json_t *listeners_of(const struct management *m, const mr_node_info *node) {
 }
 
 /* Takes ownership of `wanted`, a value of the field. */
-static const char *find_listener(const struct patient *p, const char *field, const char *plural, json_t *wanted) {
+static const char *find_listener(const struct patient *p, const char *field, const char *plural,
+                                 json_t *wanted) {
     json_t *listeners = listeners_of(p->q->all, p->node), *values = json_array();
     bool found = false;
     for (size_t i = 0; i < json_array_size(listeners); i++) {
@@ -181,7 +185,8 @@ static const char *check_protocol(const struct patient *p) {
 bool health_port(struct inquiry *q) {
     uint64_t port;
     if (!number_parse(q->path.parts[3], &port) || port > PORT_MAX)
-        return declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "wrong port, expected a number up to %d", PORT_MAX);
+        return declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "wrong port, expected a number up to %d",
+                            PORT_MAX);
     return examine(q, check_port, port);
 }
 

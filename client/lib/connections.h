@@ -1,23 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Connections with their details, for admin and amqp. Like proxy.h, this is not part of the installed library. */
+/* Connections with their details, for admin and amqp. Like proxy.h, this is not part of the installed
+ * library. */
 #ifndef MAILROOM_CLIENT_CONNECTIONS_H
 #define MAILROOM_CLIENT_CONNECTIONS_H
 
 #include "client/include/mailroom.h"
 #include "wire/frames.h"
 
-/* Returns false to stop. A connection whose channels or consumers fill a page comes again with the next ones. */
+/* Returns false to stop. A connection whose channels or consumers fill a page comes again with the next ones.
+ */
 typedef bool (*connection_visit)(void *ctx, const Mr__Connection *connection);
 
 /* Visits the connections of one kind and node, on the caller's thread; `what` is moved from page to page.
  * Earlier releases ignore its filters. */
-int connections_visit(mr_client *c, Mr__ConnectionsGet *what, connection_visit visit, void *ctx, usec_t deadline,
-                      int64_t page_ms, mr_error *error);
+int connections_visit(mr_client *c, Mr__ConnectionsGet *what, connection_visit visit, void *ctx,
+                      usec_t deadline, int64_t page_ms, mr_error *error);
 /* The same with a deadline only for each page. */
 MR_API int proxy_connections(mr_client *client, Mr__ConnectionsGet *what, connection_visit visit, void *ctx,
                              int64_t page_ms, mr_error *error);
 /* what->owner NULL: as an administrator. */
-MR_API int proxy_connection_close(mr_client *client, Mr__ConnectionClose *what, int64_t timeout_ms, mr_error *error);
+MR_API int proxy_connection_close(mr_client *client, Mr__ConnectionClose *what, int64_t timeout_ms,
+                                  mr_error *error);
 
 /* The id of an open consumer in statistics; empty: not known. Points into the consumer. */
 MR_API ProtobufCBinaryData proxy_consumer_id(mr_consumer *consumer);

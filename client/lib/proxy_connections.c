@@ -12,7 +12,9 @@ int proxy_connections(mr_client *client, Mr__ConnectionsGet *what, connection_vi
     return connections_visit(client, what, visit, ctx, USEC_NEVER, page_ms, error);
 }
 
-int proxy_connection_close(mr_client *client, Mr__ConnectionClose *what, int64_t timeout_ms, mr_error *error) {
-    return call_run(client, what->owner ? MR__REQUEST__WHAT_CONNECTION_CLOSE_OWN : MR__REQUEST__WHAT_CONNECTION_CLOSE,
+int proxy_connection_close(mr_client *client, Mr__ConnectionClose *what, int64_t timeout_ms,
+                           mr_error *error) {
+    return call_run(client,
+                    what->owner ? MR__REQUEST__WHAT_CONNECTION_CLOSE_OWN : MR__REQUEST__WHAT_CONNECTION_CLOSE,
                     what, timeout_ms, NULL, error);
 }

@@ -85,8 +85,8 @@ class Observed(harness.Case):
             self.assertEqual(self.get(empty), [])
         for missing in 'connections/x', 'channels/x', of_channel + '0', path.replace('127', '128'), path + '9' * 5:
             self.assertEqual(self.ask(missing)[0], 404, missing)
-        self.assertEqual(self.ask(path, method='DELETE', **{'X-Reason': 'moving %s'})[0], 204)
-        with self.assertRaisesRegex(pika.exceptions.ConnectionClosedByBroker, '320.*CONNECTION_FORCED - moving %s'):
+        self.assertEqual(self.ask(path, method='DELETE', **{'X-Reason': 'moving %s \xff'})[0], 204)
+        with self.assertRaisesRegex(pika.exceptions.ConnectionClosedByBroker, '320...CONNECTION_FORCED - moving %s'):
             connection.sleep(harness.PATIENCE)
         self.assertEqual(self.ask(path)[0], 404)
 
@@ -150,12 +150,14 @@ class Observed(harness.Case):
         self.cluster.cli('policy set own ^figures$ --max-deliveries 8 --max-messages 50 --ttl 1h')
         self.cluster.cli('policy set cap ^figures$ --operator --max-messages 20 --ttl 2h')
         channel.basic_qos(prefetch_count=1)
-        channel.basic_consume('figures', ignore)
+        held = []
+        channel.basic_consume('figures', lambda *delivery: held.append(delivery))
         self.expect(path, delivery_limit=7, consumer_utilisation=1,
                     effective_policy_definition={'delivery-limit': 7, 'max-length': 20, 'message-ttl': 3600000})
         for _ in range(5):
             channel.basic_publish('', 'figures', bytes(1000))
         self.expect(path, messages=5, messages_unacknowledged=1)
+        until(lambda: channel.connection.process_data_events() or held, 'the delivery')
         channel.basic_nack(1)
         for read in lambda: self.get(path), lambda: self.get('queues/detailed?page=1&name=figures')['items'][0]:
             queue = until(lambda: (q := read())['message_stats']['redeliver'] and q['consumer_utilisation'] < 1 and q)

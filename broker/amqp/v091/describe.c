@@ -21,9 +21,10 @@ static void add_consumers(const struct channel *ch, struct roster_page *page) {
     for (struct subscriber *k = ch->by_tag; k; k = k->hh.next)
         if (roster_wants_part(page, place_of(ch, k->serial)))
             roster_add_consumer(page, place_of(ch, k->serial),
-                                NEW(connection_consumer, .channel = ch->number, .tag = k->tag, .queue = k->queue,
-                                    .acks = !k->no_ack, .exclusive = k->exclusive, .prefetch = k->no_ack ? 0 : ch->prefetch,
-                                    .arguments = k->arguments, .id = proxy_consumer_id(k->consumer)));
+                                NEW(connection_consumer, .channel = ch->number, .tag = k->tag,
+                                    .queue = k->queue, .acks = !k->no_ack, .exclusive = k->exclusive,
+                                    .prefetch = k->no_ack ? 0 : ch->prefetch, .arguments = k->arguments,
+                                    .id = proxy_consumer_id(k->consumer)));
 }
 
 void channels_describe(const struct connection *c, Mr__Connection *out, struct roster_page *page) {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* A connection's consumers, for a list of connections. As in RabbitMQ, sessions are not listed as channels. */
+/* A connection's consumers, for a list of connections. As in RabbitMQ, sessions are not listed as channels.
+ */
 #include <proton/transport.h>
 
 #include "amqp/arguments.h"
@@ -19,7 +20,8 @@ void engine_describe(const struct connection *c, Mr__Connection *out, struct ros
     const struct engine *e = c->state;
     out->channel_max = pn_transport_get_channel_max(e->driver.transport);
     out->frame_max = pn_transport_get_max_frame(e->driver.transport);
-    out->heartbeat_s = (uint32_t)(pn_transport_get_remote_idle_timeout(e->driver.transport) * USEC_MS / USEC_S);
+    out->heartbeat_s =
+        (uint32_t)(pn_transport_get_remote_idle_timeout(e->driver.transport) * USEC_MS / USEC_S);
     if (roster_asked(page)->detail != MR__CONNECTION_DETAIL__CONSUMERS)
         return;
     for (const struct consumer *k = e->consumers; k; k = k->next) {
@@ -30,7 +32,8 @@ void engine_describe(const struct connection *c, Mr__Connection *out, struct ros
                                 ? names.declared
                                 : k->address.name + route_prefix_size(k->address.name);
         roster_add_consumer(page, k->serial,
-                            NEW(connection_consumer, .tag = (char *)pn_link_name(k->link), .queue = (char *)queue,
-                                .acks = !k->settled, .id = proxy_consumer_id(k->consumer)));
+                            NEW(connection_consumer, .tag = (char *)pn_link_name(k->link),
+                                .queue = (char *)queue, .acks = !k->settled,
+                                .id = proxy_consumer_id(k->consumer)));
     }
 }
