@@ -68,11 +68,11 @@ bool annotate_message(const struct subscription *s, uint64_t offset, struct batc
         return false;
     annotations_write(&all, &value);
     memmove(headers + 1, headers, at * sizeof *headers); /* a dead letter may lose its last headers */
-    headers[0] =
-        (struct batch_field){ANNOTATIONS_HEADER, strlen(ANNOTATIONS_HEADER), (const char *)value.data, value.size};
+    headers[0] = (struct batch_field){ANNOTATIONS_HEADER, strlen(ANNOTATIONS_HEADER),
+                                      (const char *)value.data, value.size};
     attributes_read(m->attributes, &attributes);
-    enum err code = batch_add_with(room, &attributes, m->key.data, m->key.size, headers, count, m->payload.data,
-                                   m->payload.size);
+    enum err code = batch_add_with(room, &attributes, m->key.data, m->key.size, headers, count,
+                                   m->payload.data, m->payload.size);
     encoder_free(&value);
     if (code != ERR_OK)
         return false;

@@ -58,8 +58,10 @@ struct consumer *next_consumer(const struct queue *q) {
 
 /* ---- the next messages ---- */
 
-void dispatch_batch(struct queue *q, const struct stored_batch *b) {
+void dispatch_batch(struct queue *q, const struct stored_batch *b, uint64_t offset) {
+    const struct body *annotations = annotated_at(q->subscription, offset);
     q->message_bytes = (b->bytes - BATCH_HEADER_BYTES) / b->count + 1;
+    q->message_bytes += annotations ? (uint32_t)annotations->size + ANNOTATED_OVERHEAD_BYTES : 0;
 }
 
 uint32_t run_messages_max(const struct queue *q) {
@@ -86,7 +88,7 @@ bool next_ready(struct queue *q, uint64_t at, struct range *r, const struct stor
         r->first = at;
     *b = batches_at(&q->dispatcher->ledger->batches, r->first);
     CHECK(*b);
-    dispatch_batch(q, *b);
+    dispatch_batch(q, *b, r->first);
     r->end =
         returned_run(q->subscription, r->first, r->end < batch_end(*b) ? r->end : batch_end(*b), history);
     return true;

@@ -521,7 +521,7 @@ bool credit_allows(struct consumer *c, uint64_t count);
 bool next_ready(struct queue *q, uint64_t at, struct range *r, const struct stored_batch **b,
                 struct returned *history);
 /* The batch to dispatch: its message size determines the credit that is needed. */
-void dispatch_batch(struct queue *q, const struct stored_batch *b);
+void dispatch_batch(struct queue *q, const struct stored_batch *b, uint64_t offset);
 bool retries_full(const struct queue *q, const struct returned *history); /* a first delivery has to wait */
 uint32_t run_messages_max(const struct queue *q);
 

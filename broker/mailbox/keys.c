@@ -251,7 +251,7 @@ static void dispatch_key(struct run *run, struct key *k, uint64_t limit) {
         uint64_t offset = k->blocked.items[k->blocked.head];
         run->batch = batches_at(&d->ledger->batches, offset);
         CHECK(run->batch);
-        dispatch_batch(q, run->batch);
+        dispatch_batch(q, run->batch, offset);
         if (expiry_reached(q, run->batch, &(struct range){.first = offset, .end = offset + 1})) {
             expiry_hurry(q);
             return;

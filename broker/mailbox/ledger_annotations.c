@@ -8,7 +8,7 @@ static struct body *body_of(const struct range *r) {
 }
 
 const struct body *annotated_at(const struct subscription *s, uint64_t offset) {
-    const struct range *r = ranges_at(&s->annotated, offset);
+    const struct range *r = s->annotated.total ? ranges_at(&s->annotated, offset) : NULL;
     return r ? body_of(r) : NULL;
 }
 
@@ -38,7 +38,8 @@ bool annotated_apply(struct ledger *l, struct decoder *d) {
     if (d->failed || !s || offset >= l->next_offset || ranges_has(&s->settled, offset))
         return false;
     annotated_clear(l, s, offset, offset + 1);
-    ranges_set(&s->annotated, offset, offset + 1, (struct range_value){.b = (uintptr_t)body_copy(data, size)});
+    ranges_set(&s->annotated, offset, offset + 1,
+               (struct range_value){.b = (uintptr_t)body_copy(data, size)});
     l->annotated_bytes += size + ANNOTATED_OVERHEAD_BYTES;
     return true;
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
  * Annotations: what a consumer notes on a message that it returns or rejects. Later deliveries and the dead
- * letter have them in one header: names and values in turn, each with a varint size, the latest first. A value
- * is encoded as in AMQP 1.0. A publisher may have written any bytes into that header.
+ * letter have them in one header: names and values in turn, each with a varint size, the latest first. A
+ * value is encoded as in AMQP 1.0. A publisher may have written any bytes into that header.
  */
 #ifndef MAILROOM_MODEL_ANNOTATIONS_H
 #define MAILROOM_MODEL_ANNOTATIONS_H

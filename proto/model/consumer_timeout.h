@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-/* A node's amqp.consumer_timeout. Its gateways and shards apply it to the settings that the controller sends. */
+/* A node's amqp.consumer_timeout. Its gateways and shards apply it to the settings that the controller sends.
+ */
 #ifndef MAILROOM_MODEL_CONSUMER_TIMEOUT_H
 #define MAILROOM_MODEL_CONSUMER_TIMEOUT_H
 

@@ -28,7 +28,8 @@ def noted(message):
 
 
 class Clients(harness.Case):
-    shared = dict(count=3, config={'failure': {'timeout': '3s'}, 'amqp': {'exact_answers': True}})
+    shared = dict(count=3, config={'failure': {'timeout': '3s'}, 'amqp': {'exact_answers': True},
+                                   'limits': {'message': '1MiB'}})
 
     def connect(self, node='n1'):
         return self.enterContext(contextlib.closing(Client(self.cluster[node])))
@@ -62,6 +63,16 @@ class Clients(harness.Case):
         with self.cluster['n1'].pika() as connection:
             headers = next(connection.channel().consume('morgue'))[1].headers
         self.assertEqual((headers['x-a'], headers['x-c']), ('two', True))
+
+    def test_the_largest_message_has_room_for_annotations(self):
+        self.cluster.cli('mailbox create crypt')
+        self.create('--dead-letter crypt')
+        with self.cluster['n1'].pika() as connection:
+            connection.channel().basic_publish('', self.name, 'x' * (2 ** 20 - 200))
+        self.annotate(self.name, 'n1', a='x' * 16300)
+        self.assertEqual(len(self.annotate(self.name, 'n2', dead=True)['a']), 16300)
+        self.assertEqual(len(self.annotate('crypt', 'n3', b=1)['a']), 16300)
+        self.assertEqual(len(self.cluster.consume('crypt', 1)[0]['body']), 2 ** 20 - 200)
 
     def test_neighbours_keep_their_own_annotations(self):
         client = self.connect()

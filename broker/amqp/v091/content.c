@@ -347,7 +347,8 @@ static void add_annotations(const mr_message *m, amqp_table_t *headers, amqp_poo
         struct amqp_value v;
         amqp_read(&(struct amqp_cursor){a->value, a->value + a->value_size}, &v);
         amqp_field_value_t field = amqp_scalar_field(&v, pool);
-        if (bytes_start_with(name, "x-") && name.len <= SHORT_BYTES_MAX && field.kind != AMQP_FIELD_KIND_ARRAY)
+        if (bytes_start_with(name, "x-") && name.len <= SHORT_BYTES_MAX &&
+            field.kind != AMQP_FIELD_KIND_ARRAY)
             table_set(headers, name, field);
     }
 }

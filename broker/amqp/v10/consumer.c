@@ -165,7 +165,8 @@ static void settle_decided(struct consumer *k) {
             continue;
         }
         o->reply = reply_new(k->engine->connection, o, on_confirmed);
-        if (proxy_settle(o->message, o->kind, o->delay, o->annotations, post_confirmed, o->reply, &error) != MR_OK)
+        if (proxy_settle(o->message, o->kind, o->delay, o->annotations, post_confirmed, o->reply, &error) !=
+            MR_OK)
             reply_post(o->reply, &error);
     }
 }

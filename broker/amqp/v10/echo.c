@@ -40,8 +40,8 @@ static uint32_t number(const struct performative *p, int field) {
     return n;
 }
 
-static struct echo_link *link_of(const struct echo_session *s, enum echo_side side, const struct performative *p,
-                                 int field) {
+static struct echo_link *link_of(const struct echo_session *s, enum echo_side side,
+                                 const struct performative *p, int field) {
     struct echo_link *l;
     uint32_t handle;
     if (!performative_uint(p, field, &handle))
@@ -132,7 +132,15 @@ static bool on_attach(struct echo_session *s, enum echo_side side, const struct 
 
 /* True: an answer is due. */
 static bool on_flow(struct echo_session *s, enum echo_side side, const struct performative *p) {
-    enum { NEXT_INCOMING_ID, INCOMING_WINDOW, HANDLE = 4, DELIVERY_COUNT, LINK_CREDIT, DRAIN = 8, WANTS_ECHO };
+    enum {
+        NEXT_INCOMING_ID,
+        INCOMING_WINDOW,
+        HANDLE = 4,
+        DELIVERY_COUNT,
+        LINK_CREDIT,
+        DRAIN = 8,
+        WANTS_ECHO
+    };
     struct echo_link *l = link_of(s, side, p, HANDLE);
     bool asks = amqp_is_true(&p->fields[WANTS_ECHO]);
     if (side == ECHO_BROKER)

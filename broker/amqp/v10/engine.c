@@ -27,7 +27,7 @@
 enum {
     OWED_BYTES_MAX = 16 << 20, /* see gate.owed: a client that reads no replies is not read either */
     LINKS_MEMORY_PART = 4,     /* of limits.memory */
-    IDLE_MS = 120000 /* the client receives half of this value */
+    IDLE_MS = 120000           /* the client receives half of this value */
 };
 
 const char *engine_condition(int code) {

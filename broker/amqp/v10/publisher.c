@@ -46,7 +46,8 @@ static void send_outcome(struct publisher *p, const struct publication *m) {
     bool exchange_gone = e && e->code == MR_ENOTFOUND && p->address.kind == TERMINUS_EXCHANGE;
     bool ends_link = exchange_gone && p->engine->connection->server->config->exact_answers;
     if (!d) {
-        if (e && e->code != MR_ENOROUTE && !transit_dropped(&m->transit)) /* the only way to report the reason */
+        if (e && e->code != MR_ENOROUTE &&
+            !transit_dropped(&m->transit)) /* the only way to report the reason */
             engine_refuse(p->link, engine_condition(e->code), e->text);
         return;
     }
@@ -143,16 +144,19 @@ static int hand_over(struct publisher *p, struct transit *t, mr_error *error) {
     struct terminus own;
     const struct terminus *to = p->address.kind ? &p->address : &own;
     if (p->engine->gate.message_format) /* no frame follows a message that waits */
-        return refusal(error, MR_EVERSION, "unknown message-format, expected 0: send the messages of a batch singly");
+        return refusal(error, MR_EVERSION,
+                       "unknown message-format, expected 0: send the messages of a batch singly");
     size_t skipped = misplaced_body_bytes(p);
     const char *wrong = incoming_parse(in, p->message + skipped, p->size - skipped);
     if (wrong)
         return refusal(error, MR_EINVALID, wrong);
-    if (to == &own && !(in->to && terminus_parse(p->engine->prefix, in->to, in->to_size, &own) && is_target(&own)))
+    if (to == &own &&
+        !(in->to && terminus_parse(p->engine->prefix, in->to, in->to_size, &own) && is_target(&own)))
         return refusal(error, MR_ENOTFOUND, "the property 'to' is no address, " TARGET_EXPECTED);
     if (in->user.size && !connection_is_user(c, in->user.data, in->user.size, error))
         return error->code;
-    if (to->kind == TERMINUS_MANAGEMENT && c->stream.left) /* a call that is given up must have no later effect */
+    if (to->kind == TERMINUS_MANAGEMENT &&
+        c->stream.left) /* a call that is given up must have no later effect */
         return refusal(error, MR_EINVALID, "the client has closed its connection");
     if (to->kind == TERMINUS_MANAGEMENT)
         return management_request(p->engine, p->link, error);
@@ -280,7 +284,8 @@ void publisher_turn(struct publisher *p) {
     }
     int credit = pn_link_credit(p->link), wanted = ENGINE_WINDOW - (int)p->waiting;
     if (credit < 0)
-        engine_refuse(p->link, "amqp:link:transfer-limit-exceeded", "the delivery-count is beyond the credit");
+        engine_refuse(p->link, "amqp:link:transfer-limit-exceeded",
+                      "the delivery-count is beyond the credit");
     if (pn_link_state(p->link) & PN_LOCAL_ACTIVE && credit < wanted / 2)
         pn_link_flow(p->link, wanted - credit);
     if (!p->stuck)
