@@ -26,6 +26,22 @@ static void check_message(const uint8_t *data, size_t size) {
     batch_builder_free(&d.batch);
 }
 
+/* A native publisher may have written any bytes into the header. */
+static void check_annotations(const uint8_t *data, size_t size) {
+    mr_header header = {.name = ANNOTATIONS_HEADER, .value = data, .value_size = size};
+    struct content_reader reader = {.queue = "orders", .frame_max = FRAME_MAX};
+    struct delivered d = {0};
+    struct encoder out = {0};
+    struct content c;
+    deliver(&d, &(mr_publication){.headers = &header, .headers_count = 1}, 1);
+    outgoing_head(&d.message, 0, &out);
+    EXPECT(!incoming_parse(&in, out.data, out.size));
+    recycle_amqp_pool(&pool);
+    content_of(&d.message, &reader, &pool, &out, &c);
+    encoder_free(&out);
+    batch_builder_free(&d.batch);
+}
+
 static void check_content(const uint8_t *properties, size_t size) {
     struct delivered d = {0};
     struct encoder scratch = {0};
@@ -92,6 +108,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         init_amqp_pool(&pool, 4096);
     if (data[0] & 1)
         check_frames(data + 1, size - 1);
+    else if (data[0] & 2)
+        check_annotations(data + 1, size - 1);
     else
         check_message(data + 1, size - 1);
     return 0;

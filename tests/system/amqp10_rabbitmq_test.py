@@ -105,7 +105,8 @@ class Clients(harness.Case):
 
     def test_echo(self):
         def echo(sent, *link):
-            return frame(FLOW, ZERO, MANY, uint(sent), MANY, *([uint(n) for n in link] or [None] * 3), None, False, True)
+            link = [uint(n) for n in link] or [None] * 3
+            return frame(FLOW, ZERO, MANY, uint(sent), MANY, *link, None, False, True)
         self.create()
         peer = self.enterContext(contextlib.closing(Peer(self.cluster['n1'])))
         granted = peer.ask(FLOW, HEADER, frame(OPEN, 'test', None, uint(65536)), begin(), attach(self.name))[6]

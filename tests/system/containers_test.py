@@ -267,7 +267,8 @@ class InPlaceOfRabbitMQ(Engine):
     def test_ports_tls_access_and_timeouts(self):
         host = self.net.host()
         self.place.cli(f'certificate create secure --cluster theirs --node mq={host.address}')
-        files = {'rabbitmq/' + name: (self.place.secure / 'mq' / name).read_text() for name in ('gateway.crt', 'gateway.key')}
+        files = {'rabbitmq/' + name: (self.place.secure / 'mq' / name).read_text()
+                 for name in ('gateway.crt', 'gateway.key')}
         self.launch({'RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS': '+S 1:1 -rabbit consumer_timeout 300', 'LAST': '72',
                      'MAILROOM_IGNORE_SETTINGS': 'rabbitmq_mqtt', 'RABBITMQ_DEFAULT_PASS': 'pw'}, files | {
             'rabbitmq/rabbitmq-env.conf': 'CONFIG_FILE=/etc/rabbitmq/other\r\nexport DEFAULT_USER="app"\n',
@@ -278,7 +279,8 @@ class InPlaceOfRabbitMQ(Engine):
                                   'default_vhost = shop\ndefault_queue_type = quorum\nmax_message_size = 100000',
             'rabbitmq/advanced.config': """% the ports with TLS
                 [{rabbit, [{ssl_listeners, [{"0.0.0.0", 6671}]}, {heartbeat, 77}, {loopback_users, [<<"near">>]},
-                           {ssl_options, [{certfile, "/etc/rabbitmq/gateway.crt"}, {keyfile, "/etc/rabbitmq/gateway.key"}]}]},
+                           {ssl_options, [{certfile, "/etc/rabbitmq/gateway.crt"},
+                                          {keyfile, "/etc/rabbitmq/gateway.key"}]}]},
                  {rabbitmq_management, [{ssl_config, [{port, 16671}, {certfile, "/etc/rabbitmq/gateway.crt"},
                                                       {keyfile, "/etc/rabbitmq/gateway.key"}]}]}]."""}, host=host)
         context = ssl.create_default_context(cafile=self.place.secure / 'ca.crt')
