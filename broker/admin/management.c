@@ -120,7 +120,24 @@ static const struct resource {
 
 /* ---- paths ---- */
 
-static const struct resource *route_of(const struct management_path *path) {
+/* The name of a connection or channel has a slash. RabbitMQ's have none, so clients may not escape it. */
+static void join_connection_name(struct management_path *path) {
+    char *name = path->parts[1];
+    const char *id = path->parts[2];
+    size_t size = strlen(name);
+    bool is_named = strcmp(path->parts[0], "connections") == 0 || strcmp(path->parts[0], "channels") == 0;
+    if (!is_named || !strstr(name, " -> ") || !isdigit((uint8_t)*id) ||
+        size + 1 + strlen(id) >= MANAGEMENT_PART_BYTES)
+        return;
+    name[size] = '/';
+    memmove(name + size + 1, id, strlen(id) + 1);
+    path->count--;
+    memmove(path->parts + 2, path->parts + 3, (path->count - 2) * sizeof *path->parts);
+    path->parts[path->count][0] = 0;
+}
+
+static const struct resource *route_of(struct management_path *path) {
+    join_connection_name(path);
     for (const struct resource *r = routes; r < routes + sizeof routes / sizeof *routes; r++)
         if (router_matches(r->path, path))
             return r;

@@ -83,6 +83,8 @@ class Observed(harness.Case):
         self.expect(of_channel, messages_uncommitted=0, acks_uncommitted=0)
         for empty in 'consumers/%2F', 'vhosts/%2F/connections', 'vhosts/%2F/channels':
             self.assertEqual(self.get(empty), [])
+        for escaped in path, path + '/channels', of_channel:
+            self.assertEqual(self.ask(escaped.replace('%2F', '/'))[0], 200, escaped)
         for missing in 'connections/x', 'channels/x', of_channel + '0', path.replace('127', '128'), path + '9' * 5:
             self.assertEqual(self.ask(missing)[0], 404, missing)
         self.assertEqual(self.ask(path, method='DELETE', **{'X-Reason': 'moving %s \xff'})[0], 204)
