@@ -20,7 +20,8 @@ struct call {
 json_t *call_invalid(mr_error *error, const char *what, const char *expected);
 /* An argument as a number; 0 if it is invalid or out of range. */
 uint32_t call_count(const struct call *c, const char *name, uint32_t standard, uint32_t most);
-/* The stored name for the arguments `exchange` and `vhost`; "": they are invalid. False: there is no `exchange`. */
+/* The stored name for the arguments `exchange` and `vhost`; "": they are invalid. False: there is no
+ * `exchange`. */
 bool call_exchange(const struct call *c, char out[MR_NAME_BYTES_MAX + 1]);
 
 #endif

@@ -43,8 +43,8 @@ bool head_host_is_listed(struct MHD_Connection *connection, const struct http_op
     bool v6 = host[0] == '[';
     size_t size = strcspn(host + v6, v6 ? "]" : ":"); /* without the port */
     snprintf(name, sizeof name, "%.*s", (int)size, host + v6);
-    return size < sizeof name &&
-           (address_is_numeric(name) || strcasecmp(name, "localhost") == 0 || options->is_ours(options->ctx, name));
+    return size < sizeof name && (address_is_numeric(name) || strcasecmp(name, "localhost") == 0 ||
+                                  options->is_ours(options->ctx, name));
 }
 
 bool head_is_same_site(struct MHD_Connection *connection, bool changes) {
@@ -58,11 +58,13 @@ bool head_is_same_site(struct MHD_Connection *connection, bool changes) {
 }
 
 static bool type_is(const char *type, const char *wanted) {
-    return strncasecmp(type, wanted, strlen(wanted)) == 0 && strchr("; ", type[strlen(wanted)]) && !strchr(type, ',');
+    return strncasecmp(type, wanted, strlen(wanted)) == 0 && strchr("; ", type[strlen(wanted)]) &&
+           !strchr(type, ',');
 }
 
-/* A browser sends its saved login also with the requests of other pages. But a form can only POST, always names a
- * type, and never JSON. A script's request always has an Origin. curl labels any body as a form's by default. */
+/* A browser sends its saved login also with the requests of other pages. But a form can only POST, always
+ * names a type, and never JSON. A script's request always has an Origin. curl labels any body as a form's by
+ * default. */
 bool head_type_is_safe(struct MHD_Connection *connection, bool is_post) {
     const char *type = head_value(connection, MHD_HTTP_HEADER_CONTENT_TYPE);
     return !type || type_is(type, "application/json") ||

@@ -40,7 +40,8 @@ json_t *own_rights(const struct call *c, mr_error *error) {
     json_t *json = json_object();
     for (enum user_action action = 0; action < USER_ACTIONS; action++)
         if (words[action])
-            json_object_set_new(json, words[action], json_boolean(access_on(c->client, action, object) == ANSWER_YES));
+            json_object_set_new(json, words[action],
+                                json_boolean(access_on(c->client, action, object) == ANSWER_YES));
     return json;
 }
 
@@ -61,8 +62,10 @@ void own_rights_on_bindings(mr_client *client, const mr_exchange_list *list, jso
             json_t *shown = json_array_get(json_object_get(exchange, "bindings"), k);
             char hash[BINDING_HASH_BYTES], *key = properties_key(b->key, binding_hash(b, hash));
             /* the management API has no path for a binding between two virtual hosts */
-            bool has_path = json_equal(json_object_get(exchange, "vhost"), json_object_get(shown, "target_vhost"));
-            json_object_set_new(shown, "may_unbind", json_boolean(has_path && may_unbind(client, x, b, shown)));
+            bool has_path =
+                json_equal(json_object_get(exchange, "vhost"), json_object_get(shown, "target_vhost"));
+            json_object_set_new(shown, "may_unbind",
+                                json_boolean(has_path && may_unbind(client, x, b, shown)));
             json_object_set_new(shown, "properties_key", json_string(key));
             free(key);
         }

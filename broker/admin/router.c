@@ -14,11 +14,16 @@
 #include "config/address.h"
 #include "model/users.h"
 
-/* A browser forgets a login only for another one that is not challenged. This one, with an empty password, opens one page. */
+/* A browser forgets a login only for another one that is not challenged. This one, with an empty password,
+ * opens one page. */
 #define LOGOUT_USER "logged-out"
 #define LOGOUT_PATH "/logout.html"
 
-enum { PEER_BYTES = CONFIG_HOST_BYTES_MAX + 9, DEFINITIONS_BYTES_MAX = 16 * MIB, PUBLISH_BYTES_MAX = 2 * MIB };
+enum {
+    PEER_BYTES = CONFIG_HOST_BYTES_MAX + 9,
+    DEFINITIONS_BYTES_MAX = 16 * MIB,
+    PUBLISH_BYTES_MAX = 2 * MIB
+};
 
 static struct logins *logins;
 static mr_client *own_client;
@@ -113,7 +118,8 @@ bool caller_begin(struct caller *c, struct http_request *request, struct http_an
     *c = (struct caller){own_client};
     if (!logins)
         return true;
-    c->client = logins_acquire(logins, http_user(request), http_password(request), is_remote(request), &error);
+    c->client =
+        logins_acquire(logins, http_user(request), http_password(request), is_remote(request), &error);
     if (!c->client || !may_request(c->client, request, &error)) {
         caller_end(c);
         *refusal = refusal_of(request, &error);
@@ -132,10 +138,9 @@ void caller_end(struct caller *c) {
 
 /* ---- admission ---- */
 
-static const mr_error unlisted = {
-    .code = MR_ELOGIN,
-    .advice = MR_FATAL,
-    .text = "login required. As guest or a local user, " HTTP_HOST_ADVICE};
+static const mr_error unlisted = {.code = MR_ELOGIN,
+                                  .advice = MR_FATAL,
+                                  .text = "login required. As guest or a local user, " HTTP_HOST_ADVICE};
 
 static bool is_of_dashboard(const struct http_request *request) {
     return http_header(request, "X-Mailroom-Dashboard");
@@ -179,7 +184,8 @@ void router_admit(void *ctx, struct http_request *request) {
     const char *path = http_path(request);
     bool listed = http_host_is_listed(request), logs_out = strcmp(path, LOGOUT_PATH) == 0;
     bool logged_out = user_is(request, LOGOUT_USER) && !http_password(request)[0];
-    bool is_open = logs_out ? logged_out : start_page_is_open && listed && !http_user(request) && strcmp(path, "/") == 0;
+    bool is_open =
+        logs_out ? logged_out : start_page_is_open && listed && !http_user(request) && strcmp(path, "/") == 0;
     if (is_open) {
         struct http_answer page = {.status = listed ? 200 : 401};
         http_set_challenge(request, NULL);

@@ -16,7 +16,8 @@ SELECTIONS = {'--all': ALL, '--quick': ['unit', 'short-sim', 'cluster:story']}
 # "nodes" has the tests of these suites, except those that need an earlier release, and those that take long.
 NODE_SUITES = ('cluster', 'system', 'manual')
 TAKE_LONG = ('system:installed', 'cluster:packages',  # these two compile or install
-             'cluster:admin_port', 'cluster:changes', 'cluster:dashboard', 'cluster:dispatch', 'cluster:durability',
+             'cluster:admin_port', 'cluster:changes', 'cluster:dashboard', 'cluster:dashboard_daily_work',
+             'cluster:dispatch', 'cluster:durability',
              'cluster:garbage', 'cluster:identity', 'cluster:monitoring', 'cluster:processes', 'cluster:quarantine',
              'cluster:sizes', 'cluster:small_disk', 'cluster:tls', 'cluster:upgrade', 'cluster:year',
              'system:balance', 'system:broadcast', 'system:containers', 'system:generations', 'system:holding',

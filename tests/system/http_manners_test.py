@@ -57,9 +57,10 @@ class Manners(harness.Case):
             self.assertIn(f'realm="{realm}"', self.ask('GET', path, Authorization=None).headers['WWW-Authenticate'])
 
     def test_other_spellings(self):
-        login = basic(self.cluster.admin.name, self.cluster.admin.secret, 'basic')
+        admin = self.cluster.admin
+        login = basic(admin.name, admin.secret, 'basic')
         self.assertEqual(self.ask('GET', 'https://localhost/api/overview', Authorization=login).status, 200)
-        for broken in 'Basic', 'Basic !', 'Basic YQ==', basic(self.cluster.admin.name, self.cluster.admin.secret + '\0'):
+        for broken in 'Basic', 'Basic !', 'Basic YQ==', basic(admin.name, admin.secret + '\0'):
             self.assertEqual(self.ask('GET', '/api/overview', Authorization=broken).status, 401)
 
     def test_types(self):
