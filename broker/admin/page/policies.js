@@ -16,7 +16,7 @@ const listPath = (operator, place) => firstPage(place.vhost ? api`${routeOf(oper
 
 const PolicyFields = ({ policy = {} }) => html`
     <${Field} label="Pattern" name="pattern" value=${policy.pattern} placeholder="a regular expression; empty: all names" />
-    <${Choice} label="Applies to" name="applyTo" value=${policy['apply-to']} options=${['all', 'queues', 'classic_queues', 'quorum_queues', 'exchanges']} />
+    <${Choice} label="Applies to" name="applyTo" value=${policy['apply-to']} options=${['all', 'queues', 'classic_queues', 'quorum_queues', 'streams', 'exchanges']} />
     <${Field} label="Priority" name="priority" type="number" value=${policy.priority ?? 0} />
     <${Lines} label="Definition" name="definition" value=${policy.definition} example="max-length=1000" rows="4" />
     <p class="quiet">Usual keys: max-length, max-length-bytes, overflow, message-ttl and expires (in ms), delivery-limit,
@@ -36,7 +36,7 @@ const columns = (operator, admin) => [
     ['Pattern', p => html`<code><${Name} text=${p.pattern} /></code>`, 'name'],
     ['Applies to', p => p['apply-to']],
     ['Priority', p => p.priority, 'number'],
-    ['Definition', p => html`<${Pairs} pairs=${Object.entries(p.definition).map(([key, value]) => [key, valueText(value)])} />`, 'name'],
+    ['Definition', p => html`<${Pairs} pairs=${Object.entries({ ...p.definition, ...p.mailroom_settings }).map(([key, value]) => [key, valueText(value)])} />`, 'name'],
 ];
 
 export const policiesPage = {

@@ -27,7 +27,8 @@ const Price = ({ price }) => html`<div class=${`finding card ${losing(price).len
     ${price.mailboxes.length > SHOWN_MAX && html`<p class="quiet">and ${count(price.mailboxes.length - SHOWN_MAX)} more</p>`}
 </div>`;
 
-// props: title, label, change(fields of the form) -> [method, path, input], done(fields) -> what to show
+// props: title, label, change(fields of the form) -> [method, path, input], done(fields) -> what to show;
+// destroys: more than messages is lost
 export class Priced extends Component {
     run = async fields => {
         const change = await this.props.change(fields), [method, path, input] = change;
@@ -45,11 +46,11 @@ export class Priced extends Component {
     };
 
     // The check box keeps a double click, or a key that is held, from skipping the price.
-    render({ title, label, children }, { price }) {
+    render({ title, label, destroys, children }, { price }) {
         return html`<${Action} title=${title} label=${price ? label : 'Show the price'} run=${this.run}
             onInput=${e => e.target.name && this.setState({ price: null })}>
             ${children}${price && html`<${Price} price=${price} />`}
-            ${price && losing(price).length > 0 && html`<label class="check" key=${affected(price)}><input type="checkbox" required />I accept this loss</label>`}
+            ${price && (destroys || losing(price).length > 0) && html`<label class="check" key=${affected(price)}><input type="checkbox" required />I accept this loss</label>`}
         <//>`;
     }
 }

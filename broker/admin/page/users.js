@@ -51,6 +51,13 @@ const permissionColumns = [
         run=${() => send('DELETE', api`permissions/${p.vhost}/${p.user}`)} />`],
 ];
 
+const ruleColumns = [['Names', r => r.pattern, 'name'], ['Rights', r => ['publish', 'consume', 'manage'].filter(right => r[right]).join(', ')]];
+
+const Rules = ({ feed }) => feed.value && (!feed.value.imported || feed.value.rules.length > 0) && html`<${Section} title="Rules" feed=${feed} body=${() => html`
+    <${Table} caption="Rules" columns=${ruleColumns} rows=${feed.value.rules} empty="The user has no rule." />
+    <p class="empty">Change them with <code>mailroom user update</code>.${
+        !feed.value.imported && ' This user needs no tag for the dashboard, and as an administrator no permission.'}</p>`} />`;
+
 const Permissions = ({ feeds: { permissions: feed, vhosts }, place }) => html`<${Section} title="Permissions" feed=${feed} body=${() => html`
     ${vhosts.value && html`<${Folded} label="Set permissions"><${Action} label="Set"
         run=${({ vhost, ...given }) => send('PUT', api`permissions/${vhost}/${place.user}`, given).then(() => 'Set.')}>
@@ -67,6 +74,7 @@ export const userPage = {
         const { account: feed, userLimits, user } = feeds, own = user.value?.name === place.user;
         return html`<${Subject} kind="user" name=${place.user} feed=${feed}>
             <${Permissions} feeds=${feeds} place=${place} />
+            <${Rules} feed=${feed} />
             <${Section} title="User" feed=${feed} body=${() => html`<div class="actions">
                 <${Action} title="Password and tags" label="Save" question=${own && 'Change your own login? You may lose access.'}
                     run=${fields => send('PUT', feed.path, bodyOf(fields, feed.value.tags)).then(() => 'Saved.')}>
