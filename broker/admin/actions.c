@@ -2,6 +2,7 @@
 #include "admin/actions.h"
 
 #include "admin/errors.h"
+#include "admin/messages.h"
 #include "client/json/declared.h"
 #include "client/json/record.h"
 
@@ -37,6 +38,20 @@ json_t *action_purge(mr_client *client, const char *name, json_t *input, mr_erro
     if (!unpack(input, error, "{}") || mr_mailbox_purge(client, name, ACTION_MS, error) != MR_OK)
         return NULL;
     return json_pack("{s:s}", "purged", name);
+}
+
+json_t *action_set_aside(mr_client *client, const char *name, json_t *input, mr_error *error) {
+    const char *text, *subscription = NULL;
+    char target[MR_NAME_BYTES_MAX + 1];
+    struct proxy_place place;
+    if (!unpack(input, error, "{s:s, s?s}", "place", &text, "subscription", &subscription))
+        return NULL;
+    if (!messages_place_parse(text, &place) || place.due_us)
+        return call_invalid(error, "place", "that of a message which is not scheduled");
+    if (mr_mailbox_set_aside(client, name, subscription, place.partition, place.offset, ACTION_MS, target,
+                             error) != MR_OK)
+        return NULL;
+    return json_pack("{s:s}", "target", target);
 }
 
 /* False: it is not a list of names. */

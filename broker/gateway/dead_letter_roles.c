@@ -124,6 +124,7 @@ void roles_tell(const struct roles *all, const struct map_mailbox *box, Mr__Mail
     HASH_FIND(hh, all->by_id, &box->id, sizeof box->id, r);
     stats->delays = r && r->delays;
     stats->collects = r && (r->fed[false] || (r->fed[true] && !r->forwards && !is_consumed(stats)));
+    stats->collects |= route_is_aside(box->name, box->settings.declared_name);
 }
 
 void roles_clear(struct roles *all) {

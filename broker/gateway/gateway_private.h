@@ -233,6 +233,7 @@ struct partition_query {
     Mr__MailboxPeek peek; /* only for one partition */
     uint8_t owner[CONSUMER_ID_BYTES];
     Mr__PriceAsk *price; /* of a show; may be NULL */
+    Mr__MailboxSetAside *aside; /* takes the way of a purge; may be NULL */
     uint64_t purged;
     bool ended; /* resolve: the mailbox is about to be deleted */
     UT_hash_handle hh;

@@ -4,6 +4,7 @@
  * leaders of partitions. A query waits until its partition has a leader, and is sent again if the leader
  * changes before it has replied. The replies to a show are completed from the map.
  */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -54,6 +55,7 @@ static void query_free(struct gateway *g, struct partition_query *q) {
         if (q->parts[i].show)
             mr__partition_show__free_unpacked(q->parts[i].show, NULL);
     mr__price_ask__free_unpacked(q->price, NULL);
+    mr__mailbox_set_aside__free_unpacked(q->aside, NULL);
     HASH_DEL(g->queries, q);
     free(q->parts);
     free(q);
@@ -81,8 +83,8 @@ static enum err send_purge(struct partition_query *q, const struct map_partition
     part->expires = now + REQUEST_COPY_US < q->permit.until ? now + REQUEST_COPY_US : q->permit.until;
     usec_t expires = remote_clock_at(&l->clock, part->expires);
     /* without the shard's clock, a copy that has expired long ago asks for it */
-    return SEND(l->link, purge_partition, .request = q->number, .partition = p->id, .ready_of = q->subscription,
-                .expires = expires ? expires : 1);
+    return SEND(l->link, purge_partition, .request = q->number, .partition = p->id, .aside = q->aside,
+                .ready_of = q->aside ? (char *)"(none)" : q->subscription, .expires = expires ? expires : 1);
 }
 
 static void send_query(struct gateway *g, struct partition_query *q, const struct map_partition *p) {
@@ -139,9 +141,16 @@ static void begin_query(struct session *s, const Mr__Request *m, enum query_kind
         q->peek.subscription = q->subscription;
         q->peek.owner = rights_owner(box, q->owner);
     }
-    for (size_t i = 0; (kind == QUERY_PEEK || kind == QUERY_RESOLVE) && i < q->count; i++)
-        q->parts[i].state = i == q->peek.partition ? QUERY_WAITING : QUERY_DONE;
-    if (kind == QUERY_PURGE && s->user[0]) /* the controller logs all other changes */
+    if (m->what_case == MR__REQUEST__WHAT_MAILBOX_SET_ASIDE) {
+        q->aside = message_copy(m->mailbox_set_aside);
+        q->left = 1;
+    }
+    for (size_t i = 0; (kind == QUERY_PEEK || kind == QUERY_RESOLVE || q->aside) && i < q->count; i++)
+        q->parts[i].state = i == (q->aside ? q->aside->partition : q->peek.partition) ? QUERY_WAITING : QUERY_DONE;
+    if (q->aside && !q->aside->only_checks && s->user[0])
+        log_event(LOG_INFO, EVENT_MAILBOX_ADMINISTRATION, box->name, "user %s: mailbox set-aside %s %u/%" PRIu64, s->user,
+                  box->name, q->aside->partition, q->aside->offset);
+    if (kind == QUERY_PURGE && !q->aside && s->user[0]) /* the controller logs all other changes */
         log_event(LOG_INFO, EVENT_MAILBOX_ADMINISTRATION, box->name, "user %s: mailbox purge %s", s->user, box->name);
     s->requests++;
     HASH_ADD(hh, g->queries, number, sizeof q->number, q);
@@ -197,6 +206,28 @@ static void on_query(struct session *s, const Mr__Request *m, enum query_kind ki
                       "the mailbox has no such partition");
     else
         begin_query(s, m, kind, box, subscription, deadline);
+}
+
+static void on_set_aside(struct session *s, const Mr__Request *m, usec_t deadline) {
+    const Mr__MailboxSetAside *what = m->mailbox_set_aside;
+    struct map *map = &s->gateway->map;
+    char text[ERR_DETAIL_BYTES], queue[ROUTE_NAME_BYTES], address[ROUTE_ADDRESS_BYTES];
+    struct map_resolved name;
+    enum err code = map_missing(map, what->name, what->subscription, text);
+    const struct map_mailbox *box = map_resolve(map, what->name, &name);
+    if (!code) {
+        route_aside(box->name, box->settings.declared_name, queue, address);
+        map_resolve(map, address, &name);
+        code = rights_on_address(s, MAY_FEED, address, &name, text) ? ERR_OK : rights_refusal(s);
+    }
+    if (code)
+        request_reply(s->gateway, s->number, m->request, code, text);
+    else if (map->level < LEVEL_TENANTS)
+        request_reply(s->gateway, s->number, m->request, ERR_VERSION, TEXT_UNFINISHED);
+    else if (what->partition >= box->partition_count)
+        request_reply(s->gateway, s->number, m->request, ERR_INVALID, "the mailbox has no such partition");
+    else
+        begin_query(s, m, QUERY_PURGE, box, what->subscription, deadline);
 }
 
 /* A list cannot say that it may be outdated, so it waits until this node has caught up. For an export or a
@@ -256,6 +287,8 @@ void on_request(void *ctx, struct link *link, const void *header, struct body *b
         on_query(s, m, QUERY_PURGE, m->mailbox_purge_ready->name, deadline);
     else if (m->what_case == MR__REQUEST__WHAT_MAILBOX_RESOLVE)
         on_query(s, m, QUERY_RESOLVE, m->mailbox_resolve->name, deadline);
+    else if (m->what_case == MR__REQUEST__WHAT_MAILBOX_SET_ASIDE)
+        on_set_aside(s, m, deadline);
     else if (m->what_case == MR__REQUEST__WHAT_STATS)
         stats_begin(s, m, deadline);
     else
@@ -395,7 +428,8 @@ static void reply_purge(struct gateway *g, const struct partition_query *q) {
              "only %zu of %zu partitions were purged in time; the others have no leader or did not reply",
              q->count - q->left, q->count);
     if (q->left)
-        request_reply(g, q->session, q->client_request, ERR_TIMEOUT, text);
+        request_reply(g, q->session, q->client_request, ERR_TIMEOUT,
+                      q->aside ? "the partition has no leader, or did not reply in time" : text);
     else
         SEND(sessions_find(g, q->session)->link, response, .request = q->client_request, .purged = q->purged);
 }
@@ -513,7 +547,8 @@ void on_purge_partition_reply(void *ctx, struct link *link, const void *header, 
         part->state = QUERY_WAITING;
         part->expires = 0;
     } else {
-        request_reply(g, q->session, q->client_request, (enum err)m->code, m->text);
+        request_reply(g, q->session, q->client_request, (enum err)m->code,
+                      q->aside ? "no such message: it may have been settled or set aside meanwhile" : m->text);
         query_free(g, q);
     }
 }

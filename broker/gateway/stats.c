@@ -144,6 +144,12 @@ static void add_subscription(Mr__SubscriptionShow *to, const Mr__SubscriptionSho
     to->redelivered += s->redelivered;
     to->timed_out += s->timed_out;
     to->overdue += s->overdue;
+    to->failing += s->failing;
+    if (s->failing_returns > to->failing_returns) {
+        to->failing_partition = s->failing_partition;
+        to->failing_offset = s->failing_offset;
+        to->failing_returns = s->failing_returns;
+    }
     to->oldest = earlier(to->oldest, s->oldest);
     to->expires = earlier(to->expires, s->expires);
     to->delayed_until = earlier(to->delayed_until, s->delayed_until);

@@ -136,7 +136,11 @@ bool dying_gather(struct dispatcher *d, const struct subscription *s, const stru
             at = b->base;
         }
         returned_run(s, offset, offset + 1, &history);
-        out[i] = (struct dying_message){.offset = offset,
+        bool aside = history.reason == DEAD_LETTER_SET_ASIDE;
+        if (aside)
+            history.reason = DEAD_LETTER_REJECTED;
+        out[i] = (struct dying_message){.set_aside = aside,
+                                        .offset = offset,
                                         .attempts = history.attempts,
                                         .reason = plan->direct_reason ? plan->direct_reason : history.reason};
         for (; all && at <= offset; at++)
@@ -147,7 +151,7 @@ bool dying_gather(struct dispatcher *d, const struct subscription *s, const stru
 
 /* ---- routing ---- */
 
-/* The oldest messages without an intent. */
+/* The oldest messages without an intent. All of them are set aside, or none. */
 static size_t choose(const struct queue *q, uint64_t offsets[MAILBOX_INTENT_MESSAGES_MAX]) {
     const struct stored_batch *b = NULL;
     const struct range *r;
@@ -155,6 +159,8 @@ static size_t choose(const struct queue *q, uint64_t offsets[MAILBOX_INTENT_MESS
     for (uint64_t at = q->unrouted.below;
          count < MAILBOX_INTENT_MESSAGES_MAX && (r = ranges_find(&q->messages, at, MESSAGE_DYING));) {
         at = r->first > at ? r->first : at;
+        if (count && is_set_aside(q->subscription, at) != is_set_aside(q->subscription, offsets[0]))
+            break;
         if (!b || at >= batch_end(b)) {
             b = batches_of(&q->dispatcher->ledger->batches, at);
             bytes += b->bytes;
@@ -274,6 +280,16 @@ static bool awaits_bindings(struct dispatcher *d) {
     return all->bindings.until;
 }
 
+/* The first message goes as if through the default exchange, which waits for a missing mailbox. */
+static void route_aside_one(struct queue *q, struct entry_intent plan) {
+    const struct mailbox_options *own = &q->dispatcher->mailbox->options;
+    char queue[ROUTE_NAME_BYTES], address[ROUTE_ADDRESS_BYTES], prefix[ROUTE_PREFIX_BYTES] = "";
+    route_aside(own->name, own->settings.declared_name, queue, address);
+    route_exchange_name(memcpy(prefix, own->name, route_prefix_size(own->name)), "", plan.exchange);
+    plan.count = 1;
+    route_to(q, plan, &(struct routes){.items = &(struct route_target){.mailbox = address}, .count = 1});
+}
+
 /* Consecutive messages with equal targets share an intent. False: the queue has to wait. */
 static bool route(struct queue *q) {
     struct dispatcher *d = q->dispatcher;
@@ -289,6 +305,10 @@ static bool route(struct queue *q) {
                                 .count = count};
     if (!dying_gather(d, q->subscription, &plan, messages))
         return false;
+    if (messages[0].set_aside) {
+        route_aside_one(q, plan);
+        return true;
+    }
     memcpy(plan.exchange, d->latest_settings.dead_letter_exchange, sizeof plan.exchange);
     memcpy(plan.key, d->latest_settings.dead_letter_key, sizeof plan.key);
     for (; at < count && has_room(d) && dying_may_route(d); at += plan.count) {

@@ -195,11 +195,12 @@ void death_pack(const struct mailbox *box, const struct dead_letter *letter, con
     struct batch_builder room = {0};
     struct batch_message annotated = m->message;
     size_t n = 0;
+    bool routed = plan->exchange[0] && !m->set_aside;
     annotate_message(letter->subscription, m->offset, &annotated, &room);
     snprintf(partition, sizeof partition, "%u", box->options.partition);
     snprintf(offset, sizeof offset, "%" PRIu64, m->offset);
     snprintf(attempts, sizeof attempts, "%u", m->attempts + !unattended(m->reason));
-    if (plan->exchange[0]) {
+    if (routed) {
         added[n++] = field(ROUTE_KEY_HEADER, routing_key(box, plan, &m->message));
         added[n++] = field(ROUTE_EXCHANGE_HEADER, text(plan->exchange));
     }
@@ -216,8 +217,7 @@ void death_pack(const struct mailbox *box, const struct dead_letter *letter, con
         after.unattended = unattended(m->reason) ? before.unattended + 1 : 0;
         after.deaths = (struct batch_string){(const char *)history.data, history.size};
     }
-    size_t own =
-        own_headers(&annotated, plan->exchange[0], BATCH_HEADERS_MAX - n - !plan->direct_reason, headers);
+    size_t own = own_headers(&annotated, routed, BATCH_HEADERS_MAX - n - !plan->direct_reason, headers);
     memcpy(headers + own, added, n * sizeof *added);
     CHECK(batch_add_with(out, &after, m->message.key.data, m->message.key.size, headers, own + n,
                          m->message.payload.data, m->message.payload.size) == ERR_OK);

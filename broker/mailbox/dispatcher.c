@@ -95,6 +95,7 @@ static void queue_free(struct queue *q) {
     ranges_free(&q->unfilled);
     ranges_free(&q->late);
     ranges_free(&q->overdue);
+    ranges_free(&q->failing);
     free(q->levels);
     free(q);
 }

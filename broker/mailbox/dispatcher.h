@@ -225,6 +225,7 @@ struct queue {
     enum message_state inherited;    /* their state, unless they are delayed or dying */
     bool unreported;                 /* a consumer that has not reported may have seen the inherited messages */
     struct ranges late, overdue;     /* unsettled messages whose lease has run out; more than once */
+    struct ranges failing;           /* see failing_note */
     uint64_t offered;                /* below this offset, a ttl of zero has ended */
     bool trimming;                   /* drop-oldest has more to drop; deliveries wait */
     uint64_t limited_bytes;          /* of the messages that count against max-bytes, if that is set */
@@ -481,6 +482,11 @@ void lease_end(struct lease *l, enum return_kind kind);
 void lease_time_out(struct lease *l); /* ends it as a failed attempt, and reports that */
 void on_delay_timer(struct queue *q);
 
+/* failing.c */
+/* The messages are about to return. A new leader learns of a failing one at its next failure. */
+void failing_note(struct queue *q, const struct range *r, enum return_kind kind, const struct returned *history);
+bool is_set_aside(const struct subscription *s, uint64_t offset);
+
 /* consumers.c */
 struct consumer *consumer_find(const struct queue *q, const struct consumer_id *id);
 void consumer_free(struct consumer *c);
@@ -671,6 +677,7 @@ struct dying_message {
     uint64_t offset;
     uint32_t attempts; /* that ended in a return */
     enum dead_letter_reason reason;
+    bool set_aside; /* see failing.c */
 };
 /* False: the exchange does not exist, or the table is not known yet. */
 bool death_targets(const struct dispatcher *d, const struct entry_intent *plan, const struct dying_message *m,

@@ -96,7 +96,7 @@ bool entry_ranges_next(struct entry_ranges *r) {
     uint64_t skip = decode_varint(&r->d), length = decode_varint(&r->d);
     CHECK(!r->d.failed && skip <= UINT64_MAX - out->end && length <= UINT64_MAX - out->end - skip);
     CHECK(r->type == ENTRY_DYING
-              ? out->kind >= DEAD_LETTER_REJECTED && out->kind <= DEAD_LETTER_REASON_MAX
+              ? out->kind >= DEAD_LETTER_REJECTED && out->kind <= DEAD_LETTER_SET_ASIDE
               : r->type == ENTRY_DROP ||
                     out->kind <= (r->type == ENTRY_RETURN ? RETURN_UNSEEN : SETTLED_DROPPED));
     out->first = out->end + skip;

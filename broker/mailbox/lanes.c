@@ -196,8 +196,11 @@ static void end_if_complete(struct dispatcher *d, const struct dead_letter *l, c
     }
 }
 
-static bool outdated(const struct dispatcher *d, const struct entry_intent *plan) {
+static bool outdated(const struct dispatcher *d, const struct dead_letter *l) {
     const struct mailbox_settings *s = &d->latest_settings;
+    const struct entry_intent *plan = &l->plan;
+    if (is_set_aside(l->subscription, plan->offsets[0]))
+        return false;
     if (!plan->exchange[0])
         return strcmp(plan->targets[0], s->dead_letter) != 0;
     return strcmp(plan->exchange, s->dead_letter_exchange) != 0 || strcmp(plan->key, s->dead_letter_key) != 0;
@@ -205,7 +208,7 @@ static bool outdated(const struct dispatcher *d, const struct entry_intent *plan
 
 /* The target refuses, and the setting was corrected since. */
 static void cancel_outdated(struct dispatcher *d, const struct lane *lane) {
-    for (struct copy *c = lane->copies; c && outdated(d, &intent_of(d, c)->plan); c = c->next)
+    for (struct copy *c = lane->copies; c && outdated(d, intent_of(d, c)); c = c->next)
         if (!c->letter->ended && !c->letter->in_state[COPY_SENT])
             letter_end(d, c->letter, &d->letters.cancelled);
 }
@@ -276,7 +279,8 @@ static bool check_routes(struct dispatcher *d, struct copy *c) {
     struct dying_message messages[MAILBOX_INTENT_MESSAGES_MAX];
     struct routes now = {0};
     size_t elsewhere = 0;
-    if (!l->plan.exchange[0] || !d->exchanges || d->exchanges->version <= c->routes_checked)
+    if (!l->plan.exchange[0] || !d->exchanges || d->exchanges->version <= c->routes_checked ||
+        is_set_aside(l->subscription, l->plan.offsets[0]))
         return true;
     const struct exchange *e = exchanges_find(d->exchanges, l->plan.exchange);
     if (e && e->type == EXCHANGE_FANOUT &&

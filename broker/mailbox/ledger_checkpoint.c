@@ -457,7 +457,7 @@ static bool read_subscription(struct ledger *l, uint8_t version, struct decoder 
         value.b = decode_varint(d);
         value.c = decode_varint(d);
         ranges_set(&s->returned, first, end, value);
-        if (value.c && (value.b > DEAD_LETTER_REASON_MAX || (value.c == UNROUTED && !value.b)))
+        if (value.c && (value.b > DEAD_LETTER_SET_ASIDE || (value.c == UNROUTED && !value.b)))
             return false;
         *dying += value.c && value.c != UNROUTED ? end - first : 0;
     }

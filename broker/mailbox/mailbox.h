@@ -494,6 +494,9 @@ enum err mailbox_purge_ready(struct mailbox *m, const char *subscription, uint64
                              struct mailbox_effects *fx);
 /* A long backlog is purged in pieces. True: some are not proposed yet, and no other purge may begin. */
 bool mailbox_purging(const struct mailbox *m);
+/* Proposes to move one unsettled message to the mailbox of route_aside. ERR_NOT_FOUND; ERR_BUSY: ask again. */
+enum err mailbox_set_aside(struct mailbox *m, const char *subscription, uint64_t offset, bool only_checks, usec_t now,
+                           struct mailbox_effects *fx);
 uint64_t mailbox_purged(const struct mailbox *m); /* by all pieces of the last mailbox_purge_ready so far */
 /* Exactly these subscriptions make no deliveries. They need not exist yet. */
 void mailbox_pause(struct mailbox *m, const char *const *subscriptions, size_t count, usec_t now,
@@ -546,6 +549,9 @@ struct subscription_stats {
     const struct consumer_id *active; /* exclusive: it gets the messages; NULL: none */
     uint64_t timed_out;              /* likewise: messages whose lease has run out, each time */
     uint64_t overdue;                /* unsettled messages to which that has happened more than once */
+    uint64_t failing;                /* unsettled messages that come back again and again */
+    uint64_t failing_offset;         /* the first of them, */
+    uint32_t failing_returns;        /* and how often it has */
     int64_t oldest;                  /* log time of the oldest unsettled message; 0: there is none */
     int64_t delayed_until;           /* log time when the next delayed message is due; 0: there is none */
     int64_t expires;                 /* log time when the oldest unsettled message expires; 0: never */

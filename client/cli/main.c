@@ -19,6 +19,7 @@ const struct command *const commands[] = {
     &command_mailbox_update,
     &command_mailbox_peek,
     &command_mailbox_redrive,
+    &command_mailbox_set_aside,
     &command_mailbox_export,
     &command_mailbox_import,
     &command_mailbox_purge,

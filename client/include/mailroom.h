@@ -758,6 +758,12 @@ MR_API int mr_mailbox_delete(mr_client *client, const char *mailbox, int64_t tim
 /* Discard the unsettled messages that no consumer holds. purged may be NULL. */
 MR_API int mr_mailbox_purge_ready(mr_client *client, const char *mailbox, int64_t timeout_ms,
                                   uint64_t *purged, mr_error *error);
+/* Move one unsettled message of a subscription (NULL: "default") to the queue NAME.aside, which is created if it is
+ * missing; `target` gets its mailbox, and may be NULL. The message is delivered no more, and is dying until it has
+ * arrived. Each of up to five requests has the timeout. MR_ENOTFOUND, MR_EVERSION. */
+MR_API int mr_mailbox_set_aside(mr_client *client, const char *mailbox, const char *subscription, uint32_t partition,
+                                uint64_t offset, int64_t timeout_ms, char target[MR_NAME_BYTES_MAX + 1],
+                                mr_error *error);
 /* Move dead letters to the mailbox `to` (NULL: each to where it died), without their history:
  * at most `most` (0: no limit) of those that are ready now. It stops at the first one that it
  * cannot move. If the program dies meanwhile, a message may be in both mailboxes.
@@ -1204,6 +1210,9 @@ typedef struct mr_verdict {
     const char *summary;      /* for people */
     const char *advice;       /* what to do; "": nothing */
     const char *subscription; /* the one that decides the state; "": none */
+    uint64_t failing;         /* its messages that fail again and again; one of them is at: */
+    uint32_t failing_partition;
+    uint64_t failing_offset;
 } mr_verdict;
 
 /* One reason why messages wait, or publishes are refused. */

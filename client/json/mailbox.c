@@ -115,9 +115,10 @@ json_t *json_mailbox(const mr_mailbox_info *m) {
 }
 
 static json_t *verdict_json(const mr_verdict *v) {
-    return json_pack("{s:s, s:s, s:s, s:o, s:o}", "state", v->state, "level", mr_level_name(v->level),
+    json_t *place = v->failing ? json_sprintf("%u-%llu-0", v->failing_partition, (unsigned long long)v->failing_offset) : NULL;
+    return json_pack("{s:s, s:s, s:s, s:o, s:o, s:o*}", "state", v->state, "level", mr_level_name(v->level),
                      "subscription", v->subscription, "summary", json_name(v->summary), "advice",
-                     json_name(v->advice));
+                     json_name(v->advice), "place", place);
 }
 
 json_t *json_mailbox_stats(const mr_mailbox_stats *m) {

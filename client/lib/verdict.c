@@ -119,10 +119,11 @@ static mr_verdict of_dead_letters(const struct hearing *h) {
     uint64_t n = h->subscription->ready;
     mr_verdict v = fine("dead-letters", line(h, "holds %" PRIu64 " dead letter%s", n, n == 1 ? "" : "s"));
     v.level = MR_LEVEL_NOTE;
-    v.advice = line(h,
-                    "See why they died with 'mailroom mailbox peek %s%s%s'. When the cause is fixed, send "
-                    "them back with 'mailroom mailbox redrive %s'",
-                    name, usual ? "" : " --subscription ", usual ? "" : subscription, name);
+    v.advice = line(
+        h,
+        "See why they died with 'mailroom mailbox peek %s%s%s --format json'. When the cause is fixed, send "
+        "them back with 'mailroom mailbox redrive %s'",
+        name, usual ? "" : " --subscription ", usual ? "" : subscription, name);
     return v;
 }
 
@@ -174,6 +175,23 @@ static mr_verdict of_held(const struct hearing *h) {
                                 "--ack-timeout");
 }
 
+static mr_verdict of_failing(const struct hearing *h) {
+    const Mr__SubscriptionShow *s = h->subscription;
+    bool usual = strcmp(s->name, "default") == 0;
+    const char *others =
+        s->failing > 1 ? line(h, ", and %" PRIu64 " more keep coming back", s->failing - 1) : "";
+    return stuck(
+        "failing",
+        line(h, "message %u/%" PRIu64 " fails again and again: it has come back %u times%s",
+             s->failing_partition, s->failing_offset, s->failing_returns, others),
+        line(h,
+             "Take it out of the way with 'mailroom mailbox set-aside %s --partition %u --offset %" PRIu64
+             "%s%s'. For the next one, set a delivery limit (--max-deliveries, with --dead-letter) or a "
+             "back-off (--retry-backoff)",
+             h->mailbox->name, s->failing_partition, s->failing_offset, usual ? "" : " --subscription ",
+             usual ? "" : s->name));
+}
+
 static mr_verdict of_messages(const struct hearing *h) {
     const Mr__SubscriptionShow *s = h->subscription;
     uint64_t unsettled = s->ready + s->leased + s->delayed + s->dying;
@@ -195,6 +213,9 @@ static mr_verdict of_messages(const struct hearing *h) {
         return of_paused(h);
     if (!unsettled)
         return fine("empty", "no messages wait");
+    bool given_up = unattended && s->idle_us > (uint64_t)HELD_US; /* a worker that crashes is back sooner */
+    if (s->failing && !given_up && !state_is(s->reason, STATE_RETRY_LIMIT))
+        return of_failing(h);
     if (state_is(s->reason, STATE_NO_CONSUMER) && !polled)
         return of_unattended(h);
     if (state_is(s->reason, STATE_RETRY_LIMIT))
@@ -226,6 +247,9 @@ const mr_verdict *verdict_of_subscription(struct info *info, const Mr__MailboxSt
                                           const Mr__SubscriptionShow *s, int64_t now) {
     mr_verdict v = of_messages(&(struct hearing){info, m, s, now});
     v.subscription = info_text(info, s->name);
+    v.failing = s->failing;
+    v.failing_partition = s->failing_partition;
+    v.failing_offset = s->failing_offset;
     return kept(info, v);
 }
 

@@ -132,9 +132,9 @@ groups:
       # mailroom_mailbox_state is the verdict of 'mailroom explain'.
       - record: mailbox:mailroom_mailbox_state:max
         expr: max without (instance) (mailroom_mailbox_state)
-      # Two states have alerts of their own below. The state may change while the mailbox stays stuck.
+      # Three states have alerts of their own below. The state may change while the mailbox stays stuck.
       - alert: MailroomMailboxNeedsAttention
-        expr: max without (state, level) (mailbox:mailroom_mailbox_state:max{level="attention", state!~"no-consumer|ack-timeout"})
+        expr: max without (state, level) (mailbox:mailroom_mailbox_state:max{level="attention", state!~"no-consumer|ack-timeout|failing"})
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -166,6 +166,13 @@ groups:
         annotations:
           summary: "Messages wait in {{ $labels.mailbox }}, and nobody consumes {{ $labels.subscription }}"
           action: "Start the program that processes them."
+      - alert: MailroomMessageKeepsFailing
+        expr: max without (state, level) (mailbox:mailroom_mailbox_state:max{state="failing"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A message of {{ $labels.mailbox }} fails again and again, and may block others"
+          action: "'mailroom explain {{ $labels.mailbox }}' names it, and the command that sets it aside."
       - alert: MailroomJobsOutlastLease
         expr: max without (instance) (mailroom_mailbox_overdue_messages) > 0
         for: 1m

@@ -200,12 +200,14 @@ tests:
       - {series: 'mailroom_mailbox_state{instance="n1",mailbox="long",state="in-progress",level="ok"}', values: '1x30'}
       - {series: 'mailroom_mailbox_oldest_message_age_seconds{instance="n1",mailbox="long"}', values: '900x30'}
       - {series: 'mailroom_mailbox_state{instance="n1",mailbox="hung",state="in-progress",level="attention"}', values: '1x30'}
+      - {series: 'mailroom_mailbox_state{instance="n1",mailbox="bad",state="failing",level="attention"}', values: '1x30'}
     promql_expr_test:
       - expr: count by (alertname, mailbox, severity) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples:
           - {labels: '{alertname="MailroomDeadLetters",mailbox="work",severity="info"}', value: 1}
           - {labels: '{alertname="MailroomMailboxNeedsAttention",mailbox="hung",severity="warning"}', value: 1}
+          - {labels: '{alertname="MailroomMessageKeepsFailing",mailbox="bad",severity="warning"}', value: 1}
 
   - name: a process that keeps dying, on a disk that fills up
     interval: 30s

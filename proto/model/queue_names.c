@@ -197,6 +197,18 @@ bool route_default_target(const char *exchange, const char *key, char out[ROUTE_
     return size > 0;
 }
 
+void route_aside(const char *mailbox, const char *declared_name, char queue[ROUTE_NAME_BYTES],
+                 char address[ROUTE_ADDRESS_BYTES]) {
+    snprintf(queue, ROUTE_NAME_BYTES, "%.*s" QUEUE_ASIDE, (int)(ROUTE_NAME_BYTES - sizeof QUEUE_ASIDE),
+             route_queue_declared(mailbox, declared_name));
+    route_default_target(mailbox, queue, address);
+}
+
+bool route_is_aside(const char *mailbox, const char *declared_name) {
+    const char *ending = strrchr(route_queue_declared(mailbox, declared_name), '.');
+    return ending && strcmp(ending, QUEUE_ASIDE) == 0;
+}
+
 static void tag_of(const char *random, const char *user, char out[TAG_BYTES + 1]) {
     user = user[0] ? user : USER_ANONYMOUS;
     snprintf(out, TAG_BYTES + 1, TAG_MARK "%08x",

@@ -45,6 +45,12 @@ const char *route_queue_note(const char *mailbox, const char *declared_name, cha
 /* Where a default exchange routes a key to: a mailbox's name, or an address. False: the key is empty. */
 bool route_default_target(const char *exchange, const char *key, char out[ROUTE_ADDRESS_BYTES]);
 
+/* Where the messages of a mailbox are set aside: that queue's name, and its address or mailbox. */
+#define QUEUE_ASIDE ".aside"
+void route_aside(const char *mailbox, const char *declared_name, char queue[ROUTE_NAME_BYTES],
+                 char address[ROUTE_ADDRESS_BYTES]);
+bool route_is_aside(const char *mailbox, const char *declared_name);
+
 /* The mailboxes of direct reply-to. Users do not see them as queues, and they end with their channels. */
 #define QUEUE_REPLY_TO "amq.gen.reply-to."
 bool route_is_for_replies(const char *mailbox);

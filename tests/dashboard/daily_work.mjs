@@ -2,7 +2,7 @@
 // An administrator sets a tenant up in the dashboard, its user works there, and the administrator removes it again.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { background, endCluster, eventually, mailroom, startCluster, step } from './nodes.mjs';
+import { background, endCluster, mailroom, startCluster, step } from './nodes.mjs';
 import { closeBrowser, complaints, open, photograph, press, row, visit } from './pages.mjs';
 
 const HOST = 'shop/eu', QUEUE = 'own <b>50%?', PASSWORD = 'a-long-password';
@@ -166,17 +166,15 @@ async function aPolicyShowsItsPriceFirst(page) {
 }
 
 async function aFailingMessageIsSetAside(page) {
-    await mailroom('mailbox', 'create', 'failed');
-    await mailroom('mailbox', 'create', 'jobs', '--dead-letter', 'failed');
+    await mailroom('mailbox', 'create', 'jobs');
     await mailroom('publish', 'jobs', 'bad '.repeat(100));
     const worker = background('consume', 'jobs', '--exec', 'exit 1');
     await visit(page, { mailbox: 'jobs' });
     await page.getByRole('link', { name: 'Show the message' }).waitFor();
     await photograph(page, 'failing');
     await enter(page, page.getByRole('button', { name: 'Set aside' }));
-    await eventually('the dead letter', () => mailroom('mailbox', 'peek', 'failed'));
+    await page.getByRole('heading', { name: 'jobs.aside' }).waitFor();
     worker.kill();
-    await visit(page, { mailbox: 'failed' });
     const letter = page.getByRole('row').filter({ hasText: 'Died in jobs' });
     assert.ok((await letter.boundingBox()).height < 50, 'a dead letter takes one line');
     await photograph(page, 'dead-letter');

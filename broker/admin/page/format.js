@@ -52,6 +52,7 @@ const reasons = {
     expiring: 'Waits to expire',
     'dead-letters': 'Dead letters',
     'no-subscription': 'No subscription',
+    failing: 'A message keeps failing',
     'ack-timeout': 'Acks time out',
     'expiry-overdue': 'Expiry is overdue',
     'no-leader': 'No leader',

@@ -21,7 +21,7 @@ export const NewQueue = ({ hosts, place }) => hosts?.length > 0 && html`<${Folde
 <//><//>`;
 
 export const SetAside = ({ mailbox, subscription, place }) => html`<${Action} label="Set aside"
-    run=${() => post(api`v1/mailboxes/${mailbox}/set-aside`, { subscription, place }).then(() => 'Set aside.')} />`;
+    run=${() => post(api`v1/mailboxes/${mailbox}/set-aside`, { subscription, place }).then(({ target }) => leave({ mailbox: target }))} />`;
 
 async function publish(path, { body, key, headers }) {
     await post(`${path}/publish`, { body, key, headers: pairsOf(headers).map(([name, value]) => ({ name, value })) });

@@ -331,7 +331,10 @@ static void on_purge(struct shard_link *l, struct hosted_partition *h, const voi
         code = ERR_BUSY;
     if (m->expires && m->expires <= shard_now(l->shard))
         code = ERR_UNAVAILABLE;
-    if (code == ERR_OK && *m->ready_of)
+    if (code == ERR_OK && m->aside)
+        code = mailbox_set_aside(h->partition->mailbox, m->aside->subscription, m->aside->offset, m->aside->only_checks,
+                                 shard_now(l->shard), &h->partition->mailbox_effects);
+    else if (code == ERR_OK && *m->ready_of)
         code = mailbox_purge_ready(h->partition->mailbox, m->ready_of, &purged, shard_now(l->shard),
                                    &h->partition->mailbox_effects);
     else if (code == ERR_OK)

@@ -50,6 +50,10 @@ static Mr__SubscriptionShow *show_subscription(const struct hosted_partition *h,
     out->redelivered = stats.redelivered;
     out->timed_out = stats.timed_out;
     out->overdue = stats.overdue;
+    out->failing = stats.failing;
+    out->failing_partition = stats.failing ? h->number : 0;
+    out->failing_offset = stats.failing_offset;
+    out->failing_returns = stats.failing_returns;
     out->oldest = mailbox_wall_time(m, stats.oldest);
     out->delayed_until = mailbox_wall_time(m, stats.delayed_until);
     out->expires = mailbox_wall_time(m, stats.expires);

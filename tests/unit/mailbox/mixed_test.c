@@ -96,6 +96,9 @@ static void step(struct world *w) {
         mailbox_settings(w->leader, &s, &w->fx);
     } else if (r == 82) {
         mailbox_subscribe(w->leader, "audit", FROM_FIRST, 0, (uint64_t)w->now, &w->fx);
+    } else if (r < 86) {
+        mailbox_set_aside(w->leader, "default", world_totals(w).first_offset + below(8), false, w->now,
+                          &w->fx);
     } else {
         world_wait(w, below(100000));
     }
@@ -128,7 +131,8 @@ Test(mixed, nothing_stays_behind) {
         s.dispatch = below(4);
         s.priorities = s.dispatch == DISPATCH_KEY ? 0 : 4 * below(2);
         s.limit_ready = below(2);
-        struct world *w = JOBS(.settings = s, .manual_commit = true, .keys = true);
+        struct world *w = WORLD(.level = seed % 2 ? LEVEL_JOBS : LEVEL_TENANTS, .settings = s,
+                                .manual_commit = true, .keys = true);
         for (int i = 0; i < 400; i++)
             step(w);
         empty(w);

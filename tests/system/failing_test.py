@@ -1,0 +1,77 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A message that fails again and again is named, and setting it aside never destroys it."""
+
+import re
+
+import pika
+
+import harness
+from harness import until
+
+
+class Failing(harness.Case):
+    shared = dict(count=3, tls=True)
+
+    def verdict(self, *name):
+        return self.cluster.json('explain', *name)['verdict']
+
+    def bodies(self, *name):
+        return self.cluster.cli('mailbox peek', *name).stdout.split()
+
+    def test_the_advice_frees_the_queue(self):
+        queue, host = 'für a/b', ('--vhost', 'shop')
+        channel = self.enterContext(self.cluster['n1'].pika(virtual_host='shop')).channel()
+        channel.confirm_delivery()
+        channel.queue_declare(queue, durable=True,
+                              arguments={'x-queue-type': 'quorum', 'x-dead-letter-exchange': 'amq.direct'})
+        channel.queue_bind(queue, 'amq.topic', '#')
+        for body in 'bad', 'good':
+            channel.basic_publish('amq.topic', 'the.key', body, pika.BasicProperties(headers={'n': 1}))
+        channel.basic_qos(prefetch_count=1)
+        deliveries = channel.consume(queue)
+        held = next(deliveries)
+        for failures in range(10):
+            if failures == 9:
+                self.assertNotEqual(self.verdict(queue, *host)['state'], 'failing')
+            channel.basic_nack(held[0].delivery_tag)
+            held = next(deliveries)
+        verdict = self.verdict(queue, *host)
+        self.assertEqual((verdict['state'], verdict['level'], held[2]), ('failing', 'attention', b'bad'))
+        command = re.search("'mailroom (.*?)'", verdict['advice'])[1]
+        target = self.cluster.json(command)['target']
+        channel.basic_nack(held[0].delivery_tag)
+        held = next(deliveries)
+        self.assertEqual(held[2], b'good')
+        until(lambda: self.cluster.cli(command, check=False).returncode, 'the end of the move')
+        channel.basic_ack(held[0].delivery_tag)
+        self.assertEqual(self.verdict(queue + '.aside', *host)['state'], 'dead-letters')
+        self.assertEqual(self.cluster.json('mailbox redrive', target)['moved'], 1)
+        method, properties, body = next(deliveries)
+        self.assertEqual((method.routing_key, properties.headers['n'], body), ('the.key', 1, b'bad'))
+
+    def test_it_waits_for_room_through_a_failover_and_new_settings(self):
+        for line in ('mailbox create jobs', 'mailbox create jobs.aside --max-messages 1', 'publish jobs.aside old',
+                     'subscription create jobs audit', 'publish jobs a b c', 'mailbox set-aside jobs --offset 1',
+                     'mailbox update jobs --dead-letter-exchange amq.fanout'):
+            self.cluster.cli(line)
+        self.cluster.leader('jobs').kill('shard')
+        self.assertEqual([m['body'] for m in self.cluster.consume('jobs', 2)], ['a', 'c'])
+        self.assertEqual([m['body'] for m in self.cluster.consume('jobs.aside', 2)], ['old', 'b'])
+        self.assertEqual(self.bodies('jobs', '--subscription', 'audit'), ['a', 'b', 'c'])
+
+    def test_mistakes_change_nothing(self):
+        self.cluster.cli('mailbox create kept')
+        self.cluster.cli('publish kept one')
+        reader = self.cluster.user('reader', '--observe --consume kept*')
+        narrow = self.cluster.user('narrow', '--observe --manage kept')
+        for options, user, error in (('--offset 1', None, 'no such message'), ('', None, '--offset'),
+                                     ('--offset 0 --partition 1', None, 'no such partition'),
+                                     ('--offset 0 --subscription x', None, 'subscription'),
+                                     ('--offset 0', reader, 'may not'), ('--offset 0', narrow, 'kept.aside')):
+            self.assertIn(error, self.cluster.cli(f'mailbox set-aside kept {options}', user=user, check=False).stderr)
+        self.assertEqual(self.bodies('kept'), ['one'])
+        self.assertNotIn('kept.aside', self.cluster.cli('mailbox list').stdout)
+
+
+if __name__ == '__main__':
+    harness.main()
