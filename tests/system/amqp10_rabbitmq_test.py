@@ -9,8 +9,8 @@ from proton.utils import LinkDetached
 
 import harness
 from amqp10_test import Client, Option
-from bad_frames_test import (ATTACH, DISPOSITION, FLOW, MANY, OPEN, HEADER, TRANSFER, ZERO, Peer, attach, begin, credit,
-                             frame, transfer)
+from bad_frames_test import (ATTACH, CLOSE, DISPOSITION, FLOW, MANY, OPEN, HEADER, TRANSFER, ZERO, Peer, attach, begin,
+                             credit, frame, transfer)
 from imported_users_test import definitions, hashed, login
 
 VOLATILE = Option(lambda link: link.source.capabilities.put_object(symbol('rabbitmq:volatile-queue')))
@@ -154,6 +154,18 @@ class Clients(harness.Case):
         with self.assertRaisesRegex(LinkDetached, 'amqp:not-found'):
             sender.send(Message('x'), error_states=[])
             client.wait(lambda: False)
+
+    def test_nothing_unsettled_is_stored_after_a_forced_close(self):
+        self.create()
+        peer = self.enterContext(contextlib.closing(Peer(self.cluster['n1'])))
+        peer.ask(FLOW, HEADER, frame(OPEN, 'forced'), begin(), attach(self.name))
+        listed = self.cluster.json('connection list')
+        self.cluster.cli('connection close', *(c['id'] for c in listed['connections'] if c['name'] == 'forced'))
+        peer.ask(CLOSE)
+        peer.ask(None, transfer(0), frame(CLOSE))
+        client = self.connect()
+        client.send(self.name, 'later')
+        self.assertEqual(client.take(self.name)[0].body, 'later')
 
     def test_tokens_are_refused(self):
         self.assertRegex(str(self.connect().manage('PUT', '/auth/tokens', b'token')), '400.*OAuth')

@@ -146,6 +146,9 @@ static int hand_over(struct publisher *p, struct transit *t, mr_error *error) {
     if (p->engine->gate.message_format) /* no frame follows a message that waits */
         return refusal(error, MR_EVERSION,
                        "unknown message-format, expected 0: send the messages of a batch singly");
+    bool closed = pn_connection_state(p->engine->driver.connection) & PN_LOCAL_CLOSED;
+    if (closed && !t->unconfirmed && c->server->config->exact_answers) /* its outcome could not be sent */
+        return refusal(error, MR_EINVALID, "the connection is closed");
     size_t skipped = misplaced_body_bytes(p);
     const char *wrong = incoming_parse(in, p->message + skipped, p->size - skipped);
     if (wrong)
