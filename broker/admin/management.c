@@ -8,6 +8,7 @@
 
 #include "admin/api.h"
 #include "admin/errors.h"
+#include "admin/properties.h"
 #include "admin/provisioning.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
@@ -67,10 +68,12 @@ static const struct resource {
     {"queues/V", queues_list, .reads_all = true},
     {"queues/V/N", queue_get, queue_put, queue_remove},
     {"queues/V/N/contents", .remove = queue_empty},
+    {"queues/V/N/get", .post = queue_fetch},
     {"queues/V/N/bindings", bindings_of_queue, .reads_all = true},
     {"exchanges", exchanges_list, .reads_all = true},
     {"exchanges/V", exchanges_list, .reads_all = true},
     {"exchanges/V/N", exchange_get, exchange_put, exchange_remove},
+    {"exchanges/V/N/publish", .post = exchange_publish},
     {"exchanges/V/N/bindings/source", bindings_of_exchange, .reads_all = true},
     {"exchanges/V/N/bindings/destination", bindings_of_exchange, .reads_all = true},
     {"bindings", bindings_list, .reads_all = true},
@@ -173,45 +176,18 @@ void text_add_escaped(struct text *t, const char *name) {
 
 /* ---- the body of a change ---- */
 
-/* The result points into the JSON value. Deeply nested values are left out: no argument uses them. */
-static amqp_field_value_t field_of(json_t *json, amqp_pool_t *pool, int depth) {
-    amqp_field_value_t v = {.kind = AMQP_FIELD_KIND_VOID};
-    const char *key;
-    json_t *item;
-    size_t i;
-    if (json_is_string(json))
-        return field_of_text((amqp_bytes_t){json_string_length(json), (void *)json_string_value(json)});
-    if (json_is_integer(json))
-        return field_of_integer(json_integer_value(json));
-    if (json_is_real(json))
-        return (amqp_field_value_t){.kind = AMQP_FIELD_KIND_F64, .value.f64 = json_real_value(json)};
-    if (json_is_boolean(json))
-        return (amqp_field_value_t){.kind = AMQP_FIELD_KIND_BOOLEAN, .value.boolean = json_is_true(json)};
-    if (json_is_object(json) && depth < ARGUMENTS_DEPTH_MAX) {
-        v = (amqp_field_value_t){.kind = AMQP_FIELD_KIND_TABLE, .value.table = amqp_empty_table};
-        table_reserve(&v.value.table, pool, json_object_size(json));
-        json_object_foreach(json, key, item) v.value.table.entries[v.value.table.num_entries++] =
-            (amqp_table_entry_t){bytes_text(key), field_of(item, pool, depth + 1)};
-    } else if (json_is_array(json) && depth < ARGUMENTS_DEPTH_MAX) {
-        v.kind = AMQP_FIELD_KIND_ARRAY;
-        v.value.array =
-            (amqp_array_t){(int)json_array_size(json), pool_alloc(pool, json_array_size(json) * sizeof v)};
-        json_array_foreach(json, i, item) v.value.array.entries[i] = field_of(item, pool, depth + 1);
-    }
-    return v;
-}
-
-/* Only arguments may have a zero byte: other texts would end there. */
+/* Most texts would end at a zero byte. */
 // NOLINTNEXTLINE(misc-no-recursion): jansson limits the depth
-static bool has_nul(json_t *json) {
+static bool has_nul(json_t *json, bool is_message) {
     const char *key;
     json_t *item;
     json_object_foreach(json, key, item) {
-        if (strcmp(key, "arguments") != 0 && has_nul(item))
+        bool is_content = is_message && (strcmp(key, "payload") == 0 || strcmp(key, "properties") == 0);
+        if (!is_content && strcmp(key, "arguments") != 0 && has_nul(item, false))
             return true;
     }
     for (size_t i = 0; i < json_array_size(json); i++)
-        if (has_nul(json_array_get(json, i)))
+        if (has_nul(json_array_get(json, i), false))
             return true;
     return json_is_string(json) && strlen(json_string_value(json)) != json_string_length(json);
 }
@@ -224,7 +200,7 @@ static bool read_input(struct inquiry *q) {
                           : json_object();
     if (!json_is_object(q->input))
         return declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "wrong body, expected a JSON object");
-    if (has_nul(q->input))
+    if (has_nul(q->input, route_of(&q->path)->post == exchange_publish))
         return declare_fail(&q->by, AMQP_PRECONDITION_FAILED,
                             "wrong body, expected texts without a zero byte");
     for (size_t i = 0; i < sizeof flags / sizeof *flags; i++) {
@@ -238,7 +214,7 @@ static bool read_input(struct inquiry *q) {
     }
     json_t *arguments = json_object_get(q->input, "arguments");
     if (json_is_object(arguments))
-        q->arguments = field_of(arguments, &q->pool, 0).value.table;
+        q->arguments = field_of_json(arguments, &q->pool, 0).value.table;
     else if (arguments && !json_is_null(arguments) &&
              !(json_is_array(arguments) && !json_array_size(arguments)))
         return declare_fail(&q->by, AMQP_PRECONDITION_FAILED, "wrong arguments, expected a JSON object");
@@ -357,6 +333,8 @@ struct http_answer management_refusal(struct http_request *request, const mr_err
 enum management_work management_work_of(const struct http_request *request) {
     struct management_path path;
     const struct resource *r = management_path_parse(http_target(request), &path) ? route_of(&path) : NULL;
+    if (r && (r->post == exchange_publish || r->post == queue_fetch))
+        return r->post == queue_fetch ? MANAGEMENT_GET : MANAGEMENT_PUBLISH;
     if (http_posted(request))
         return r && r->is_slow ? MANAGEMENT_SLOW_CHANGE : MANAGEMENT_QUICK;
     return r && r->reads_all ? MANAGEMENT_READS_ALL : MANAGEMENT_QUICK;

@@ -31,6 +31,8 @@ enum management_work {
     MANAGEMENT_QUICK,
     MANAGEMENT_READS_ALL, /* the work grows with the number of queues, bindings or connections */
     MANAGEMENT_SLOW_CHANGE,
+    MANAGEMENT_PUBLISH, /* may wait for room, */
+    MANAGEMENT_GET,     /* which this one makes */
     MANAGEMENT_WORKS
 };
 
@@ -70,7 +72,7 @@ struct inquiry {
     json_t *policies; /* their definitions, for queues; NULL: not read */
 };
 
-/* Returns false if there is an error. Sets `object`, or a status other than 200, or adds to the list. */
+/* Returns false if there is an error. Sets `object`, or a status other than 200, or adds to the list or body. */
 typedef bool management_route(struct inquiry *q);
 
 /* management_list.c: with the arguments name, use_regex, sort, sort_reverse, columns, page and page_size */
@@ -111,6 +113,9 @@ bool exchanges_count(struct inquiry *q, const json_t *vhosts, size_t *count);
 management_route exchanges_list, exchange_get, exchange_put, exchange_remove;
 management_route bindings_list, bindings_of_queue, bindings_of_exchange, bindings_between;
 management_route binding_get, binding_post, binding_remove;
+
+/* management_messages.c */
+management_route exchange_publish, queue_fetch;
 
 /* management_vhosts.c */
 /* Those that the user may use, as the keys of an object; NULL: error. */

@@ -199,7 +199,7 @@ bool listing_write(struct inquiry *q) {
         char *text = text_of(q, q->object);
         text_add(&q->answer.body, "%s", text);
         free(text);
-    } else if (!q->by.error.code && q->answer.status == 200 && !q->list.divert) {
+    } else if (!q->by.error.code && q->answer.status == 200 && !q->list.divert && !q->answer.body.size) {
         write_list(q);
     }
     for (size_t i = 0; i < q->list.count; i++) {

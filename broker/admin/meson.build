@@ -21,8 +21,8 @@ admin = declare_dependency(
       'management.c', 'management_cluster.c', 'management_exchanges.c', 'management_list.c', 'management_queues.c',
       'management_connections.c', 'management_health.c',
       'management_vhosts.c', 'rates.c', 'vhost_metrics.c', 'http_door.c', 'http_head.c', 'http_room.c', 'lane.c', 'list_budget.c',
-      'collector.c', 'own_rights.c', 'router.c', 'workers.c',
+      'collector.c', 'own_rights.c', 'router.c', 'workers.c', 'management_messages.c', 'properties.c',
       'management_export.c', 'management_import.c', 'management_limits.c', 'management_policies.c', 'management_users.c',
       include_directories: root, dependencies: admin_dependencies),
     libmailroom_proxy],
-  include_directories: root, dependencies: [admin_dependencies, dep_nng, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_gnutls])
+  include_directories: root, dependencies: [admin_dependencies, amqp, dep_nng, dep_protobuf, dep_isal, dep_sodium, dep_xxhash, dep_gnutls])

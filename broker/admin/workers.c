@@ -159,12 +159,8 @@ struct workers *workers_start(struct api *api, struct err_detail *detail) {
         e = start(all, &all->explainers[i], serve, 1);
     if (!e)
         e = start(all, &all->changer, serve, 1);
-    if (!e)
-        e = start(all, &all->managers[MANAGEMENT_QUICK], serve, API_MANAGERS);
-    if (!e)
-        e = start(all, &all->managers[MANAGEMENT_READS_ALL], serve, API_LISTERS);
-    if (!e)
-        e = start(all, &all->managers[MANAGEMENT_SLOW_CHANGE], serve, API_MANAGERS);
+    for (int i = 0; i < MANAGEMENT_WORKS && !e; i++)
+        e = start(all, &all->managers[i], serve, i == MANAGEMENT_READS_ALL ? API_LISTERS : API_MANAGERS);
     if (!e)
         return all;
     err_set(detail, ERR_IO, "cannot start a thread: %s", strerror(e));
