@@ -357,7 +357,6 @@ struct dispatcher {
     uint64_t local_index; /* durability none: index of the last entry */
     bool loaded;          /* durability none: the ledger comes from an earlier leader */
     uint32_t proposed_level;
-    size_t annotating_bytes; /* of ANNOTATE entries in flight */
     int64_t proposed_stamp;
     size_t subscribing;                      /* SUBSCRIBE entries */
     struct mailbox_settings latest_settings; /* committed or not */
@@ -374,7 +373,7 @@ struct dispatcher {
     struct scheduler *scheduler; /* NULL: not needed so far */
     uint64_t proposed_number, sources_proposed;
     uint64_t scheduling_messages, scheduling_bytes; /* their part of proposed_messages and proposed_bytes */
-    uint64_t moving_bytes;
+    uint64_t moving_bytes, annotating_bytes; /* of entries in flight */
     /* limits */
     uint64_t overflow_below; /* drop-oldest: messages below this offset are being dropped */
     uint64_t overflow_messages, overflow_bytes;
