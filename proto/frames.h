@@ -38,6 +38,7 @@ enum { SUBSCRIBE_SOLE = 1, SUBSCRIBE_PASSIVE = 2 }; /* Subscribe.flags: MR_CONSU
     X(CREDIT, 18, Credit, credit)                                                                            \
     X(SETTLE, 20, Settle, settle)                                                                            \
     X(ROUTES_SEEN, 27, RoutesSeen, routes_seen)                                                              \
+    X(TRAFFIC, 30, Traffic, traffic)                                                                         \
     X(REQUEST, 23, Request, request)
 
 #define FRAMES_FROM_SHARD(X)                                                                                 \

@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "admin/api.h"
+#include "admin/exchange_metrics.h"
 #include "admin/metrics.h"
 #include "admin/vhost_metrics.h"
 #include "client/json/tally.h"
@@ -44,12 +45,16 @@ static void write_metrics(struct collector *c, const mr_stats *stats) {
     mailbox_metrics_add(&c->mailboxes, stats, (int64_t)time(NULL) * 1000000, &t);
     const mr_connection_count_list *counts;
     const mr_vhost_list *vhosts;
+    const mr_traffic_list *traffic;
     if (mr_connection_counts(c->client, NULL, NULL, COUNT_MS, &counts, NULL) == MR_OK)
         add_users(counts, &t);
     if (proxy_vhosts_known(c->client, NULL, API_CALL_MS, &vhosts, NULL) == MR_OK) {
         mr_vhosts_add_counts(vhosts, counts);
         vhost_metrics_add(vhosts, &t);
     }
+    if (mr_exchange_traffic(c->client, NULL, COUNT_MS, &traffic, NULL) == MR_OK)
+        exchange_metrics_add(traffic, &t);
+    mr_info_free(traffic);
     mr_info_free(counts);
     mr_info_free(vhosts);
     pthread_mutex_lock(&c->lock);
@@ -66,7 +71,7 @@ static bool is_visible(const char *line, mr_client *reader) {
     char name[MR_NAME_BYTES_MAX + 1];
     const char *at = line + strcspn(line, "{ ");
     if (strncmp(at, label, strlen(label)) != 0)
-        return !vhost_metrics_hidden(at, reader);
+        return !vhost_metrics_hidden(at, reader) && !exchange_metrics_hidden(at, reader);
     at += strlen(label);
     snprintf(name, sizeof name, "%.*s", (int)strcspn(at, "\""), at);
     return name_valid(name) && access_sees(reader, name);

@@ -10,6 +10,7 @@
 #include "base/xalloc.h"
 #include "client/json/declared.h"
 #include "client/json/json.h"
+#include "client/json/traffic.h"
 #include "client/json/tally.h"
 #include "client/lib/proxy.h"
 
@@ -125,23 +126,26 @@ json_t *lists_exchanges(const struct call *c, mr_error *error) {
     struct selection s = {http_argument(c->request, "mailbox"), http_argument(c->request, "search"),
                           call_count(c, "limit", UINT32_MAX, UINT32_MAX), .names = {c->client, API_CALL_MS}};
     struct host_filter host = {http_argument(c->request, "vhost")};
-    const mr_exchange_list *list;
+    const mr_exchange_list *stored;
+    const mr_traffic_list *traffic;
     char exchange[NAME_BYTES_MAX + 1];
     bool with_rights = http_argument(c->request, "rights") && c->identity[0];
     s.exchange = call_exchange(c, exchange) ? exchange : NULL;
     s.without_bindings = http_argument(c->request, "bare");
     if (!s.limit || (with_rights && s.limit > API_MAILBOXES_MAX))
         return call_invalid(error, "limit", with_rights ? "1 to 10000" : "a number above 0");
-    if (mr_exchanges(c->client, 0, list_budget_ms(), &list, error) != MR_OK)
+    if (mr_exchanges(c->client, 0, list_budget_ms(), &stored, error) != MR_OK)
         return NULL;
-    size_t count = list ? list->count : 0;
+    mr_exchange_traffic(c->client, s.exchange, API_CALL_MS, &traffic, NULL);
+    mr_exchange_list *list = exchanges_with_built_in(stored, traffic, !s.without_bindings && !s.exchange);
+    size_t count = list->count;
     mr_exchange **items = xcalloc(count + 1, sizeof(mr_exchange *));
     mr_exchange_list kept = {.exchanges = (const mr_exchange *const *)items};
     for (size_t i = 0; i < count; i++)
         if (host_passes(&host, list->exchanges[i]->name) &&
             (items[kept.count] = select_rows(&s, list->exchanges[i])))
             kept.count++;
-    char *line = json_exchanges_line(&kept, NULL, &s.names);
+    char *line = json_exchanges_line(&kept, traffic, NULL, &s.names);
     json_t *json = http_argument(c->request, "limit") ? json_sprintf("{\"total\":%zu,%s", s.total, line + 1)
                                                       : json_string_nocheck(line);
     free(line);
@@ -155,6 +159,8 @@ json_t *lists_exchanges(const struct call *c, mr_error *error) {
         free(items[--kept.count]);
     free(items);
     declared_names_free(&s.names);
-    mr_info_free(list);
+    free(list);
+    mr_info_free(traffic);
+    mr_info_free(stored);
     return json;
 }

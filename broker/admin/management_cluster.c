@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "admin/errors.h"
+#include "admin/exchange_figures.h"
 #include "admin/management.h"
 #include "base/states.h"
 #include "client/json/json.h"
@@ -64,6 +65,7 @@ bool overview_get(struct inquiry *q) {
             if (is_listed_queue(stats->mailboxes[i]->name, stats->mailboxes[i]->declared_name))
                 totals_add(&t, q->all, stats->mailboxes[i]);
         q->object = describe_overview(q->all, &t, exchanges, connections, channels);
+        exchange_figures_set_unroutable(q, json_object_get(q->object, "message_stats"));
     }
     json_decref(vhosts);
     mr_info_free(stats);

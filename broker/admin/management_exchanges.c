@@ -3,9 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "admin/exchange_figures.h"
 #include "admin/management.h"
 #include "client/json/arguments.h"
 #include "client/json/json.h"
+#include "client/json/traffic.h"
 #include "client/lib/exchanges_public.h"
 
 /* Every virtual host has these; they are stored only once they have a binding. */
@@ -31,13 +33,12 @@ static json_t *describe_exchange(const mr_exchange *x, json_t *vhost) {
                      "arguments", json_exchange_arguments(x));
 }
 
-static json_t *describe_built_in(const char *stored, json_t *vhost) {
-    enum exchange_type type = EXCHANGE_DIRECT;
-    char name[ROUTE_NAME_BYTES];
-    route_exchange_declared(stored, name);
-    exchange_is_predeclared(stored, &type);
-    return describe_exchange(
-        &(mr_exchange){.name = stored, .type = (int)type, .alternate = "", .declared.name = name}, vhost);
+/* Takes ownership of vhost. */
+static void list_exchange(struct inquiry *q, const struct exchange_figures *f, mr_exchange x, json_t *vhost) {
+    json_t *json = describe_exchange(&x, vhost);
+    if (listing_goes_on(q))
+        exchange_figures_set(f, x.name, x.declared.name, json);
+    listing_add(q, json);
 }
 
 static bool is_declared(const mr_exchange *x) {
@@ -67,13 +68,19 @@ bool exchanges_list(struct inquiry *q) {
         return json_decref(vhosts), false;
     if (q->vhost)
         json_object_set_new_nocheck(vhosts, q->vhost, json_null());
+    struct exchange_figures figures = exchange_figures_read(q, NULL);
     json_object_foreach(vhosts, vhost, unused) {
-        for (size_t i = 0; i < BUILT_IN; i++)
-            listing_add(q, describe_built_in(i ? built_in[i] : "amq.default", json_name(vhost)));
+        char prefix[ROUTE_PREFIX_BYTES], stored[NAME_BYTES_MAX + 1];
+        route_prefix(vhost, prefix);
+        for (size_t i = 0; i < BUILT_IN; i++) {
+            route_exchange_name(prefix, built_in[i], stored);
+            list_exchange(q, &figures, exchange_built_in(stored), json_name(vhost));
+        }
     }
     for (size_t i = 0; i < list->count; i++)
         if (is_declared(list->exchanges[i]) && inquiry_covers(q, list->exchanges[i]->name))
-            listing_add(q, describe_exchange(list->exchanges[i], inquiry_vhost(q, list->exchanges[i]->name)));
+            list_exchange(q, &figures, *list->exchanges[i], inquiry_vhost(q, list->exchanges[i]->name));
+    exchange_figures_free(&figures);
     json_decref(vhosts);
     mr_info_free(list);
     return true;
@@ -90,7 +97,8 @@ static struct exchange_name name_of(const struct inquiry *q, size_t part) {
 static bool find_exchange(struct inquiry *q, const char *stored, json_t **out) {
     const mr_binding_options none = {.struct_size = sizeof none, .exchange = stored};
     const mr_exchange_list *list = NULL;
-    *out = exchange_is_built_in(stored) ? describe_built_in(stored, json_name(q->vhost)) : NULL;
+    const mr_exchange as_built_in = exchange_built_in(stored);
+    *out = exchange_is_built_in(stored) ? describe_exchange(&as_built_in, json_name(q->vhost)) : NULL;
     if (!*out &&
         mr_binding_find(q->by.client, &none, MANAGEMENT_CALL_MS, &list, &q->by.error) == MR_ENOTFOUND)
         q->by.error.code = MR_OK;
@@ -110,7 +118,14 @@ static bool has_exchange(struct inquiry *q, const char *stored, bool *exists) {
 
 bool exchange_get(struct inquiry *q) {
     struct exchange_name name = name_of(q, 2);
-    return find_exchange(q, name.stored, &q->object) && (q->object || inquiry_not_found(q));
+    if (!find_exchange(q, name.stored, &q->object))
+        return false;
+    if (!q->object)
+        return inquiry_not_found(q);
+    struct exchange_figures figures = exchange_figures_read(q, name.stored);
+    exchange_figures_set(&figures, name.stored, name.declared, q->object);
+    exchange_figures_free(&figures);
+    return true;
 }
 
 bool exchange_put(struct inquiry *q) {

@@ -150,6 +150,11 @@ static void processes(void *host, Mr__Heartbeat *m) {
     }
 }
 
+static void on_metadata_changed(void *host, const struct metadata_changes *changes) {
+    census_changed(host, changes);
+    traffic_forget_deleted(host, changes);
+}
+
 static const struct controller_calls calls = {.now = now,
                                               .wall = wall,
                                               .say = say,
@@ -159,7 +164,7 @@ static const struct controller_calls calls = {.now = now,
                                               .dial = links_dial,
                                               .dial_shard = links_dial_shard,
                                               .processes = processes,
-                                              .changed = census_changed,
+                                              .changed = on_metadata_changed,
     .serve = node_requests_serve};
 
 /* ---- this node's trial of an upgrade ---- */
@@ -320,6 +325,7 @@ void controller_process_close(struct controller_process *p) {
     note_trial(p);
     controller_hang_up(&p->controller);
     node_requests_close(p);
+    traffic_close(p);
     census_close(p);
     links_hang_up(p);
     loop_drain(p->loop, PROCESS_STOP_US);

@@ -233,6 +233,8 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
             link_close(link, ERR_CLOSED, m->text); /* on_outage reports it */
     } else if (frame->type == FRAME_RESPONSE && l->front) {
         node_requests_answered(process_of(l->link.controller), frame_read_response(link, frame));
+    } else if (frame->type == FRAME_TRAFFIC && (l->front || l->link.kind == LINK_CONTROLLER)) {
+        traffic_receive(process_of(l->link.controller), &l->link, frame_read_traffic(link, frame));
     } else if (counts && (l->front || l->link.kind == LINK_CONTROLLER)) {
         census_receive(process_of(l->link.controller), &l->link, frame);
     } else if (l->link.kind != LINK_NEW) {

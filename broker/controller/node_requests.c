@@ -299,6 +299,9 @@ void node_requests_serve(void *host, struct controller_link *l, uint64_t number,
     case MR__REQUEST__WHAT_NODE_OPERATION:
         on_operation(l, number, m->node_operation);
         break;
+    case MR__REQUEST__WHAT_EXCHANGE_TRAFFIC:
+        traffic_serve(host, l, number, m->exchange_traffic->exchange);
+        break;
     case MR__REQUEST__WHAT_CONNECTION_COUNT:
         census_serve(host, l, number, m);
         break;

@@ -41,6 +41,8 @@ struct controller_process {
     struct security security;
     struct spare spare;
     struct census_state census;
+    struct exchange_sums *traffic; /* traffic.c, as the next */
+    size_t exchanges_count;        /* after the last change of the metadata */
     struct loop_ticket synced; /* from the journal's thread */
     struct listener *tcp, *ipc;
     struct node_request *node_requests; /* node_requests.c */
@@ -73,6 +75,14 @@ void node_requests_tick(struct controller_process *p); /* call with each heartbe
 void node_requests_close(struct controller_process *p);
 /* The gateway or amqp has answered a request about its connections. m may be NULL. */
 void node_requests_answered(struct controller_process *p, Mr__Response *m);
+
+/* ---- traffic.c ---- */
+/* m may be NULL. */
+void traffic_receive(struct controller_process *p, const struct controller_link *from, const Mr__Traffic *m);
+void traffic_forget_deleted(struct controller_process *p, const struct metadata_changes *changes);
+/* only: an exchange; "": all. */
+void traffic_serve(struct controller_process *p, struct controller_link *l, uint64_t number, const char *only);
+void traffic_close(struct controller_process *p);
 
 /* ---- census.c ---- */
 void census_changed(void *host, const struct metadata_changes *changes);

@@ -158,6 +158,8 @@ static void on_response(void *ctx, struct link *link, const void *header, struct
 void controller_tick(struct gateway *g) {
     struct request *r, *tmp;
     usec_t now = loop_now(g->loop);
+    if (g->controller_link && now >= g->traffic.due)
+        traffic_send(&g->traffic, g->controller_link);
     HASH_ITER(hh, g->requests, r, tmp) {
         if (r->deadline > now)
             continue;
@@ -430,6 +432,7 @@ void controller_scan(struct gateway *g) {
 }
 
 void controller_close(struct gateway *g) {
+    traffic_send(&g->traffic, g->controller_link);
     if (!g->controller)
         return;
     mark_down(g);

@@ -28,6 +28,7 @@
 #include "peering/places.h"
 #include "peering/security.h"
 #include "wire/settings_message.h"
+#include "wire/traffic.h"
 
 enum {
     GATEWAY_SESSIONS_MAX = 20000,
@@ -284,6 +285,7 @@ struct gateway {
 
     struct exchanges exchanges; /* from the map */
     struct routing routes;
+    struct traffic_report traffic;
     struct passwords passwords;
     struct places places;
     unsigned count;             /* of the node's gateways, which share its limits equally */
@@ -516,6 +518,9 @@ void routes_forget_session(struct session *s);
     "the cluster has more than 1 MiB of exchanges and bindings: upgrade this client's library to 0.3"
 bool exchange_list_fits(const struct session *s); /* its library can read the whole table */
 void exchange_list_for_routing(const struct session *s, struct encoder *out);
+
+/* ---- traffic.c ---- */
+void traffic_hide_others(const struct session *s, Mr__Response *response);
 
 /* ---- fetch.c ---- */
 void fetch_begin(struct session *s, struct consumer *c, uint32_t most);

@@ -82,6 +82,8 @@ static void hide_other_counts(const struct session *s, Mr__Census *m) {
 }
 
 void rewrite_response(const struct session *s, Mr__Response *m) {
+    if (m->traffic)
+        traffic_hide_others(s, m);
     if (m->census && !rights_allow(s, MAY_OBSERVE, ""))
         hide_other_counts(s, m->census);
     if (m->what_case == MR__RESPONSE__WHAT_USERS && link_level(s->link) < LEVEL_SAFETY)

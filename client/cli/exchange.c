@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 /* Exchanges and their bindings. */
+#include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/level.h"
 #include "client/cli/cli.h"
 #include "client/json/arguments.h"
+#include "client/json/traffic.h"
 #include "client/lib/exchanges_public.h"
 
 #define ARGUMENTS_OPTION_EXPECTED "a JSON object, like '{\"team\": \"billing\"}'"
@@ -180,19 +183,35 @@ static void print_binding(const mr_binding *b, struct declared_names *names) {
     putchar('\n');
 }
 
+static void print_traffic(const mr_traffic *t) {
+    char at[TIME_TEXT_BYTES];
+    if (t->published)
+        printf("  messages: %" PRIu64 " in (%.1f/s), %" PRIu64 " out (%.1f/s)\n", t->published,
+               t->published_per_s, t->routed, t->routed_per_s);
+    if (!t->unroutable_us)
+        return;
+    printf("  unroutable: %" PRIu64 " dropped, %" PRIu64 " returned (%.1f/s), last at %s with key '", t->dropped,
+           t->returned, t->dropped_per_s + t->returned_per_s, time_text(t->unroutable_us, 1, at));
+    print_escaped(stdout, t->unroutable_key, strlen(t->unroutable_key), "");
+    puts("'");
+}
+
 static int list(struct cli *cli, char **argv) {
     struct positionals p;
-    const mr_exchange_list *all;
+    const mr_exchange_list *stored;
+    const mr_traffic_list *traffic;
     mr_error error;
     int code = cli_begin(cli, NULL, argv, &p, "");
     if (code != EXIT_DONE)
         return code;
-    if (mr_exchanges(cli->client, 0, MR_TIMEOUT_DEFAULT, &all, &error) != MR_OK)
+    if (mr_exchanges(cli->client, 0, MR_TIMEOUT_DEFAULT, &stored, &error) != MR_OK)
         return cli_fail(cli, &error);
+    mr_exchange_traffic(cli->client, NULL, MR_TIMEOUT_DEFAULT, &traffic, NULL);
+    mr_exchange_list *all = exchanges_with_built_in(stored, traffic, cli->json);
     struct declared_names names = {cli->client, MR_TIMEOUT_DEFAULT};
-    if (cli->json && !json_write_line(stdout, json_exchanges_line(all, cli->vhost, &names)))
+    if (cli->json && !json_write_line(stdout, json_exchanges_line(all, traffic, cli->vhost, &names)))
         code = EXIT_FAILED;
-    for (size_t i = 0; !cli->json && all && i < all->count; i++) {
+    for (size_t i = 0; !cli->json && i < all->count; i++) {
         const mr_exchange *x = all->exchanges[i];
         char note[DECLARED_NOTE_BYTES];
         if (!declared_in_vhost(cli->vhost, x->name))
@@ -205,9 +224,12 @@ static int list(struct cli *cli, char **argv) {
             print_line(stdout, "  alternate %s, from a policy", x->policy_alternate);
         for (size_t k = 0; k < x->bindings_count; k++)
             print_binding(x->bindings[k], &names);
+        print_traffic(traffic_of(traffic, x->name));
     }
     declared_names_free(&names);
-    mr_info_free(all);
+    free(all);
+    mr_info_free(traffic);
+    mr_info_free(stored);
     return code;
 }
 

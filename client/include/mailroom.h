@@ -1690,6 +1690,27 @@ typedef struct mr_exchange_list {
  * is still the current one. 0: none. */
 MR_API int mr_exchanges(mr_client *client, uint64_t version, int64_t timeout_ms,
                         const mr_exchange_list **list, mr_error *error);
+
+typedef struct mr_traffic {
+    const char *exchange;
+    uint64_t published;         /* messages that publishers have sent to the exchange */
+    uint64_t routed;            /* their copies for mailboxes */
+    uint64_t returned, dropped; /* unroutable messages whose publisher was told, and was not */
+    double published_per_s, routed_per_s, returned_per_s, dropped_per_s; /* in the last 5 s */
+    const char *unroutable_key; /* the routing key of a recent unroutable message */
+    int64_t unroutable_us;      /* its time, since 1970; 0: there was none */
+} mr_traffic;
+
+typedef struct mr_traffic_list {
+    size_t count;
+    const mr_traffic *const *exchanges; /* sorted by name */
+} mr_traffic_list;
+
+/* Count the messages of an exchange (NULL: of all that you may see) in the whole cluster, since the
+ * start of the node that answers. Exchanges without messages are left out. */
+MR_API int mr_exchange_traffic(mr_client *client, const char *exchange, int64_t timeout_ms,
+                               const mr_traffic_list **list, mr_error *error);
+
 /* Create an exchange. Also MR_OK if it exists with this type; with another one, MR_EEXISTS. */
 MR_API int mr_exchange_create(mr_client *client, const char *exchange, int type, int auto_delete,
                               int64_t timeout_ms, mr_error *error);

@@ -6,6 +6,7 @@
 #include "client/json/arguments.h"
 #include "client/json/declared.h"
 #include "client/json/json.h"
+#include "client/json/traffic.h"
 #include "client/lib/exchanges_public.h"
 
 const char *const binding_matches[] = {"all", "any", NULL};
@@ -55,21 +56,25 @@ static void add_object(struct encoder *out, bool first, json_t *object) {
     free(line);
 }
 
-char *json_exchanges_line(const mr_exchange_list *list, const char *vhost, struct declared_names *names) {
+char *json_exchanges_line(const mr_exchange_list *list, const mr_traffic_list *traffic, const char *vhost,
+                          struct declared_names *names) {
     struct encoder out = {0};
     add_text(&out, "{\"exchanges\":[");
     for (size_t i = 0, listed = 0; list && i < list->count; i++) {
         const mr_exchange *x = list->exchanges[i];
         if (!declared_in_vhost(vhost, x->name))
             continue;
-        add_object(&out, !listed++,
-                   json_pack("{s:o, s:s, s:o, s:b, s:b, s:b, s:o, s:o, s:o, s:b, s:o, s:o}", "name",
-                             json_name(x->name), "type", exchange_type_word(x->type), "alternate",
-                             json_name(x->alternate), "auto_delete", x->auto_delete, "internal", x->internal,
-                             "delayed", x->delayed, "vhost", json_vhost(x->name), "declared_name",
-                             json_name(x->declared.name), "alternate_declared_name",
-                             json_exchange_name(x->alternate), "durable", !x->declared.transient, "arguments",
-                             json_exchange_arguments(x), "policy_alternate", json_name(x->policy_alternate)));
+        json_t *json =
+            json_pack("{s:o, s:s, s:o, s:b, s:b, s:b, s:o, s:o, s:o, s:b, s:o, s:o}", "name",
+                      json_name(x->name), "type", exchange_type_word(x->type), "alternate",
+                      json_name(x->alternate), "auto_delete", x->auto_delete, "internal", x->internal,
+                      "delayed", x->delayed, "vhost", json_vhost(x->name), "declared_name",
+                      json_name(x->declared.name), "alternate_declared_name",
+                      json_exchange_name(x->alternate), "durable", !x->declared.transient, "arguments",
+                      json_exchange_arguments(x), "policy_alternate", json_name(x->policy_alternate));
+        if (traffic)
+            json_set_traffic(json, traffic_of(traffic, x->name));
+        add_object(&out, !listed++, json);
         add_text(&out, ",\"bindings\":[");
         for (size_t k = 0; k < x->bindings_count; k++) {
             add_object(&out, !k, binding_json(x->bindings[k], names));

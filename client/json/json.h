@@ -25,7 +25,8 @@ json_t *json_mailboxes(const mr_mailbox_list *list, const char *vhost); /* NULL:
 json_t *json_mailbox(const mr_mailbox_info *mailbox);
 json_t *json_mailbox_stats(const mr_mailbox_stats *mailbox);
 /* As json_line. It converts one binding at a time, because each takes 1 KiB as a json_t. */
-char *json_exchanges_line(const mr_exchange_list *list, const char *vhost, struct declared_names *names);
+char *json_exchanges_line(const mr_exchange_list *list, const mr_traffic_list *traffic, const char *vhost,
+                          struct declared_names *names);
 json_t *json_connections(const mr_connection_list *list);
 json_t *json_users(const mr_user_list *list);
 json_t *json_user(const mr_user *user);

@@ -289,6 +289,7 @@ static void *client_thread(void *arg) {
     turns_run(c);
     client_lock(c);
     c->ended = true;
+    router_report(c, USEC_NEVER);
     mailboxes_leave(c);
     session_end(c);
     connector_forget(&c->connector);

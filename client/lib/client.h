@@ -125,6 +125,7 @@ struct entry { /* the outcome of one message of a batch */
     bool optional;   /* MR_IF_SUPPORTED */
     bool known;      /* it was left out, because its id is known */
     bool inner;      /* a copy or an attempt: its callback completes the program's message */
+    bool drops_unroutable; /* see proxy_account */
     uint32_t round;  /* in client.backlog */
 };
 
@@ -539,6 +540,7 @@ void on_receipts(struct session *s, const Mr__Receipts *receipts);
 void router_pump(mr_client *c, usec_t now);
 void router_tick(mr_client *c, usec_t now);
 void router_lost(mr_client *c);
+void router_report(mr_client *c, usec_t now); /* sends the counts of exchanges, if they are due */
 void router_free(mr_client *c);
 void on_routes(struct session *s, const Mr__Routes *m);
 

@@ -173,6 +173,8 @@ static int accept_routed(mr_client *c, const char *exchange, const char *key, st
     if (c->router->delay)
         o->attributes.delay = c->router->delay;
     int code = outgoing_fits(c, o, error);
+    if (code == MR_OK && !route_is_default(exchange))
+        router_count(c, exchange, key, &o->entry, c->router->routes.count);
     if (code == MR_OK && is_broadcast)
         broadcast_start(c, exchange, o);
     else if (code == MR_OK)
@@ -292,6 +294,8 @@ static bool held_accept(mr_client *c, struct held *h) {
         return false;
     if (code == MR_OK)
         code = accept_now(c, exchange, names[0], &o, &error);
+    if (code == MR_ENOROUTE && !route_is_default(exchange))
+        router_count(c, exchange, names[0], &o.entry, 0);
     held_end(c, h, code == MR_OK ? NULL : &error);
     return true;
 }
@@ -388,6 +392,7 @@ void router_pump(mr_client *c, usec_t now) {
         return;
     router_renew(c, now);
     broadcasts_pump(c);
+    router_report(c, now);
     if (r->held && now < r->next_pass)
         client_wake(c, r->next_pass);
     else if (r->held)
@@ -398,6 +403,7 @@ void router_free(mr_client *c) {
     if (!c->router)
         return;
     router_lost(c);
+    traffic_send(&c->router->traffic, NULL);
     broadcasts_free(c->router);
     exchanges_free(&c->router->table);
     routes_free(&c->router->routes);
@@ -479,11 +485,19 @@ int router_publish(mr_client *c, const char *exchange, const char *name, struct 
     int code = exchange ? keys_check(exchange, name, &o->given, error) : MR_OK;
     if (code == MR_OK)
         code = outgoing_fits(c, o, error);
-    if (code == MR_OK)
-        code = o->entry.account ? publish_patient(c, exchange, name, o, error)
-                                : publish_timed(c, exchange, name, o, request, error);
+    if (code != MR_OK)
+        return code;
+    bool by_default_exchange = exchange ? route_is_default(exchange) : o->entry.account != NULL;
+    if (by_default_exchange)
+        router_watch(c, exchange, name, &o->entry);
+    code = o->entry.account ? publish_patient(c, exchange, name, o, error)
+                            : publish_timed(c, exchange, name, o, request, error);
     if (code == MR_OK)
         backlog_add(&c->backlog, o->entry.round);
+    else if (by_default_exchange)
+        router_unwatch(&o->entry, code);
+    else if (code == MR_ENOROUTE)
+        router_count(c, exchange, name, &o->entry, 0);
     return code;
 }
 

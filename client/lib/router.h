@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-/* Shared by router.c, router_table.c and broadcast.c. The caller holds the client's lock. */
+/* Shared by router.c, router_table.c, broadcast.c and traffic.c. The caller holds the client's lock. */
 #ifndef MAILROOM_CLIENT_LIB_ROUTER_H
 #define MAILROOM_CLIENT_LIB_ROUTER_H
 
 #include "client/lib/publish.h"
 #include "model/exchange_news.h"
+#include "wire/traffic.h"
 
 struct router {
     struct exchanges table;
@@ -32,6 +33,7 @@ struct router {
     usec_t next_pass;
     struct publisher *publishers; /* of broadcasts, by account */
     size_t broadcast_bytes;       /* of their copies without a result */
+    struct traffic_report traffic;
 };
 
 /* The results of one message's copies. */
@@ -57,6 +59,13 @@ bool router_need(struct router *r, const char *exchange);
 bool router_has_room(const struct router *r);
 void router_ask(mr_client *c); /* for what is needed, and for a lease */
 void router_renew(mr_client *c, usec_t now);
+
+/* traffic.c. No copies: the message is unroutable. */
+void router_count(mr_client *c, const char *exchange, const char *key, const struct entry *e, size_t copies);
+/* Only its result tells whether a message of a default exchange has a queue. This changes the entry to count
+ * the message then. exchange NULL: `name` is the queue's mailbox or address. */
+void router_watch(mr_client *c, const char *exchange, const char *name, struct entry *e);
+void router_unwatch(struct entry *e, int code); /* the message was refused at once */
 
 /* broadcast.c. A message through an exchange has the router's current routes. */
 bool broadcast_needed(const mr_client *c, const struct outgoing *o);

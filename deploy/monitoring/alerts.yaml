@@ -213,6 +213,14 @@ groups:
         annotations:
           summary: "User {{ $labels.user }} is near its limit of connections or channels"
           action: "Run 'mailroom connection list'. Look for a leak, or raise the limit."
+      # A few are normal, such as replies to a client that has left.
+      - alert: MailroomUnroutableMessages
+        expr: max without (instance) (rate(mailroom_exchange_unroutable_total[5m])) > 0
+        for: 6m
+        labels: {severity: warning}
+        annotations:
+          summary: "Messages to exchange {{ $labels.exchange }} reach no mailbox, and are {{ $labels.outcome }}"
+          action: "Run 'mailroom exchange list' for a recent routing key. Correct the key, or add a binding."
       # A limit of 0 closes a virtual host on purpose.
       - alert: MailroomVhostNearLimit
         expr: max without (instance) (mailroom_vhost_usage / (mailroom_vhost_limit > 0)) >= 0.9

@@ -158,6 +158,17 @@ tests:
           - {labels: '{alertname="MailroomNoConsumer"}', value: 1}
           - {labels: '{alertname="MailroomDeadLetters"}', value: 1}
 
+  - name: unroutable messages that keep coming
+    interval: 30s
+    input_series:
+      - {series: 'mailroom_exchange_unroutable_total{instance="n1",exchange="often"}', values: '0+1x20'}
+      - {series: 'mailroom_exchange_unroutable_total{instance="n2",exchange="often"}', values: '9+1x20'}
+      - {series: 'mailroom_exchange_unroutable_total{instance="n1",exchange="once"}', values: '0x8 1x11'}
+    promql_expr_test:
+      - expr: count by (exchange) (ALERTS{alertname="MailroomUnroutableMessages",alertstate="firing"})
+        eval_time: 8m
+        exp_samples: [{labels: '{exchange="often"}', value: 1}]
+
   - name: dropped dead letters
     interval: 30s
     input_series:

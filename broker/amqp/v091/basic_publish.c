@@ -242,6 +242,7 @@ static void publish(struct publication *m, const struct arrived *arrival) {
         keep(m, arrival);
     DL_APPEND(ch->publications, m);
     ch->publications_count++;
+    c->holding.account.drops_unroutable = !arrival->mandatory;
     if (transit_publish(c, &m->transit, to, message, bytes_of(arrival) * (m->kept ? 2 : 1), &error) == MR_OK)
         return;
     m->transit.error = xmalloc(sizeof error);

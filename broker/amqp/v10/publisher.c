@@ -168,6 +168,7 @@ static int hand_over(struct publisher *p, struct transit *t, mr_error *error) {
     if (to == &own && park(p, to, p->size))
         return MR_EBUSY;
     incoming_fit(in, to->kind == TERMINUS_EXCHANGE);
+    c->holding.account.drops_unroutable = t->unconfirmed;
     return transit_publish(c, t, destination_of(to), &in->publication, p->size, error);
 }
 

@@ -342,6 +342,7 @@ static void on_host_request(struct controller_link *l, const Mr__Request *m) {
 
 static request_handler *const own_handlers[] = {
     [MR__REQUEST__WHAT_CONNECTION_COUNT] = on_host_request,
+    [MR__REQUEST__WHAT_EXCHANGE_TRAFFIC] = on_host_request,
     [MR__REQUEST__WHAT_POLICY_LIST] = on_policy_list,
     [MR__REQUEST__WHAT_VHOST_LIST] = on_vhost_list,
     [MR__REQUEST__WHAT_VHOST_KNOWN] = on_vhost_list,
