@@ -12,7 +12,6 @@
 #include "base/log.h"
 #include "client/json/json.h"
 #include "client/lib/proxy.h"
-#include "client/lib/trace.h"
 #include "wire/loop.h"
 
 enum {
@@ -100,7 +99,8 @@ static bool read_message(struct inquiry *q, struct content_source *source, struc
 }
 
 /* The message is stored, so a queue whose name cannot be found out only counts as hidden. */
-static void add_trace(struct inquiry *q, const char *exchange, const char *key, const mr_publication *message) {
+static void add_trace(struct inquiry *q, const char *exchange, const char *key,
+                      const mr_publication *message) {
     struct encoder targets = {0};
     json_t *queues = json_array();
     usec_t until = clock_now() + WAIT_MS * USEC_MS;
@@ -140,8 +140,11 @@ static bool store(struct inquiry *q, const struct content_source *source, const 
         return inquiry_invalid(q, "cannot publish to internal exchange '%s' in vhost '%s'", source->exchange,
                                q->vhost);
     if (error.code && error.code != MR_ENOROUTE) {
-        error_of(&q->by.error, error.code == MR_EFULL ? MR_EINVALID : error.code, "%s%s",
-                 error.advice == MR_MAYBE ? "some queues may have the message: " : "", error.text);
+        bool is_at_limit = error_status(&error) >= 500 && proxy_is_at_limit(q->by.client);
+        bool is_partial = error.advice == MR_MAYBE && error.code != MR_EUNKNOWN;
+        error_of(&q->by.error, error.code == MR_EFULL ? MR_EINVALID : error.code, "%s%s%s",
+                 is_partial ? "some queues may have the message: " : "", error.text,
+                 is_at_limit ? " (a queue or virtual host of this user is at its limit)" : "");
         return false;
     }
     q->object = json_pack("{s:b}", "routed", !error.code);
@@ -157,7 +160,8 @@ bool exchange_publish(struct inquiry *q) {
                                     .reply_to = ""};
     struct incoming in = {0};
     bool done = vhost_exists(q) && read_message(q, &source, &in) &&
-                declare_permitted(&q->by, MAY_PUBLISH, "exchange", name) && store(q, &source, &in.publication);
+                declare_permitted(&q->by, MAY_PUBLISH, "exchange", name) &&
+                store(q, &source, &in.publication);
     if (q->by.code == AMQP_ACCESS_REFUSED || q->by.error.code == MR_EDENIED)
         q->answer.status = 400; /* as in RabbitMQ */
     incoming_free(&in);

@@ -17,8 +17,10 @@ static const struct property {
     enum { SHORT_TEXT, OCTET, SECONDS, TABLE } type;
 } properties[] = {
 #define PROPERTY(field, flag, type, expected)                                                                \
-    {#field, "wrong " #field ", expected " expected, AMQP_BASIC_##flag##_FLAG,                               \
-     offsetof(amqp_basic_properties_t, field), type}
+    {                                                                                                        \
+#field, "wrong " #field ", expected " expected, AMQP_BASIC_##flag##_FLAG,                            \
+            offsetof(amqp_basic_properties_t, field), type                                                   \
+    }
 #define TEXT(field, flag) PROPERTY(field, flag, SHORT_TEXT, "a text of at most 255 bytes")
     TEXT(content_type, CONTENT_TYPE),
     TEXT(content_encoding, CONTENT_ENCODING),

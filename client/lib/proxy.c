@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "client/lib/proxy.h"
 
+#include <string.h>
+
 #include "base/level.h"
 #include "client/lib/admin.h"
 #include "client/lib/publish.h"
@@ -199,6 +201,26 @@ bool proxy_would_wait(mr_client *client, const char *exchange, const char *name)
     bool waits = !session_is_open(client) || router_would_wait(client, exchange, name);
     client_unlock(client);
     return waits;
+}
+
+size_t proxy_trace(mr_client *client, const char *exchange, const char *key, const mr_publication *message,
+                   struct encoder *targets) {
+    struct route_header headers[MR_HEADERS_MAX];
+    struct route_message m = {key, message->more_keys, message->more_keys_count, headers,
+                              message->headers_count};
+    struct routes routes = {0};
+    for (size_t i = 0; i < message->headers_count; i++) {
+        const mr_header *h = &message->headers[i];
+        headers[i] = (struct route_header){h->name, strlen(h->name), h->value, h->value_size};
+    }
+    client_lock(client);
+    size_t count = route_targets(&router_of(client)->table, exchange, &m, &routes) ? routes.count : 0;
+    for (size_t i = 0; i < count; i++)
+        if (routes.items[i].mailbox[0] != EXCHANGE_HIDDEN_MARK)
+            encode_raw(targets, routes.items[i].mailbox, strlen(routes.items[i].mailbox) + 1);
+    client_unlock(client);
+    routes_free(&routes);
+    return count;
 }
 
 bool proxy_is_internal(mr_client *client, const char *exchange) {

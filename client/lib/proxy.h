@@ -83,6 +83,12 @@ MR_API struct loop *proxy_borrow_loop(mr_client *client);
 /* True if such a message would probably wait for long. It is routed without its headers. */
 MR_API bool proxy_would_wait(mr_client *client, const char *exchange, const char *name);
 
+struct encoder;
+/* Routes a message that was just published once more, and returns the number of its targets (see
+ * route_targets). Adds the names that the gateway has not hidden to `targets`, each with its NUL. */
+MR_API size_t proxy_trace(mr_client *client, const char *exchange, const char *key,
+                          const mr_publication *message, struct encoder *targets);
+
 /* By the table with which the client has last routed. */
 MR_API bool proxy_is_internal(mr_client *client, const char *exchange);
 

@@ -16,7 +16,6 @@
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
 #include "client/lib/router.h"
-#include "client/lib/trace.h"
 
 #define ROUTER_POLL_USEC (40 * USEC_MS)
 #define ROUTER_IDLE_USEC (5 * USEC_S) /* without a routed message: stop renewing the lease */
@@ -256,24 +255,4 @@ int router_check_exchange(mr_client *c, const char *exchange, int64_t timeout_ms
         code = error_set(error, MR_ENOTFOUND, "exchange '%s' not found", exchange);
     client_unlock(c);
     return code;
-}
-
-size_t proxy_trace(mr_client *client, const char *exchange, const char *key, const mr_publication *message,
-                   struct encoder *targets) {
-    struct route_header headers[MR_HEADERS_MAX];
-    struct route_message m = {key, message->more_keys, message->more_keys_count, headers,
-                              message->headers_count};
-    struct routes routes = {0};
-    for (size_t i = 0; i < message->headers_count; i++) {
-        const mr_header *h = &message->headers[i];
-        headers[i] = (struct route_header){h->name, strlen(h->name), h->value, h->value_size};
-    }
-    client_lock(client);
-    size_t count = route_targets(&router_of(client)->table, exchange, &m, &routes) ? routes.count : 0;
-    for (size_t i = 0; i < count; i++)
-        if (routes.items[i].mailbox[0] != EXCHANGE_HIDDEN_MARK)
-            encode_raw(targets, routes.items[i].mailbox, strlen(routes.items[i].mailbox) + 1);
-    client_unlock(client);
-    routes_free(&routes);
-    return count;
 }
