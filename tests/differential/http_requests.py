@@ -26,6 +26,8 @@ FIELDS = {
     'users': 'name tags limits', 'whoami': 'name tags', 'permissions': 'user vhost configure write read',
     'topic-permissions': 'user', 'vhosts': 'name description tags', 'policies': POLICY, 'operator-policies': POLICY,
     'vhost-limits': 'vhost value', 'user-limits': 'user value', 'parameters': 'vhost component name value',
+    'publish': 'routed',
+    'get': 'payload payload_bytes payload_encoding properties exchange routing_key redelivered message_count',
     'queues': 'vhost name durable auto_delete arguments',
     'exchanges': 'vhost name type durable auto_delete internal arguments',
     'bindings': 'vhost source destination destination_type routing_key arguments'}
@@ -83,6 +85,21 @@ class Sequence:
             (['exchanges', vhost, name], dict(type=self.pick('topic', 'topic', 'headers'), durable=name == 'a',
                                               arguments={'own': [1, True]})))
 
+    def draw_message(self, vhost):
+        """The path and body of a publish or get."""
+        headers = self.some({'n': -2, 'x': 1.5, 'deep': {'a': [True, 'ü']}, 'CC': ['a']}, 0.6)
+        properties = self.some(dict(headers=headers, delivery_mode=2, priority=3, timestamp=17, message_id='m',
+                                    content_type='a/b', user_id=ADMIN, unknown=1), 0.3)
+        payload, encoding = self.pick(('', 'string'), ('aü\0', 'string'), ('YWL/', 'base64'))
+        publish = dict(routing_key=self.pick('a', 'a', 'k'), properties=properties, payload=payload,
+                       payload_encoding=encoding)
+        get = dict(count=self.pick(0, 1, '2', 9), encoding=self.pick('auto', 'base64'),
+                   ackmode=f'{self.pick("ack", "reject")}_requeue_{self.pick("true", "false")}',
+                   **self.some(dict(truncate=2), 0.3))
+        exchange = self.pick('amq.default', 'amq.default', 'amq.topic', 'a')
+        return self.pick((['exchanges', vhost, exchange, 'publish'], self.some(publish, 0.98)),
+                         (['queues', vhost, 'a', 'get'], self.some(get, 0.98)))
+
     def draw(self):
         vhost, user = self.pick(*self.vhosts), self.pick(*self.users)
         parts, body = self.draw_object(vhost, user)
@@ -96,13 +113,15 @@ class Sequence:
                    (4, 'GET', parts[:1 if parts[0] == 'permissions' else self.pick(1, 2)], None),
                    (4, 'GET', self.pick(*lists), None), (0.5, 'POST', ['definitions', vhost], file),
                    (2, 'POST', ends, dict(routing_key='k', arguments=self.pick({}, {'n': 2}))),
-                   (0.5, 'DELETE', [*ends, 'k'], None)]
+                   (0.5, 'DELETE', [*ends, 'k'], None), (12, 'POST', *self.draw_message(vhost))]
         request = self.random.choices(choices, [weight for weight, *_ in choices])[0][1:]
         return self.pick(ADMIN, self.pick(*CALLERS)), *request
 
     def requests(self, steps):
         for vhost in self.vhosts:
             yield ADMIN, 'PUT', ['vhosts', vhost], {}
+            yield ADMIN, 'PUT', ['queues', vhost, 'a'], dict(durable=True, arguments={
+                'x-queue-type': 'classic', 'x-max-length': 5})
             for caller in self.random.sample(CALLERS[1:], 3):
                 yield ADMIN, 'PUT', ['permissions', vhost, caller], self.permission()
         yield from (self.draw() for _ in range(steps))
@@ -132,7 +151,9 @@ def permission_of(reference, caller, vhost):
 
 def documented(sequence, reference, request):
     """The result where mailroom has other rights on purpose; None elsewhere."""
-    caller, method, parts, _ = request
+    caller, method, parts, body = request
+    if parts[-1] == 'get' and body.get('count') == 0 and is_wrong(reference, request):
+        return REFUSED if sequence.result(reference, request)[0] == 200 else None
     if caller in (ADMIN, 'impersonator'):
         return None
     if parts[0] == 'user-limits' or (parts[0].endswith('policies') and method != 'GET'):
@@ -146,11 +167,22 @@ def documented(sequence, reference, request):
     return None
 
 
+def is_wrong(reference, request):
+    """True: the publish or get would also fail if its exchange or queue existed."""
+    caller, _, (_, vhost, name, action), body = request
+    right, fields = (('read', {'count', 'ackmode', 'encoding'}) if action == 'get' else
+                     ('write', {'routing_key', 'properties', 'payload', 'payload_encoding'}))
+    permitted = re.search((permission_of(reference, caller, vhost) or {}).get(right) or '^$', name)
+    return not permitted or not fields <= set(body) or body.get('properties', {}).get('user_id', caller) != caller
+
+
 def other_refusal(reference, request, statuses):
     """True: the brokers refuse the request with different statuses, as documented."""
     caller, method, parts, _ = request
     if statuses == (400, 404) and parts[0] == 'definitions':
         return ask(reference, ADMIN, 'GET', ['vhosts', parts[1]])[0] == 404
+    if statuses in ((404, 400), (404, 401)) and parts[-1] in ('publish', 'get') and is_wrong(reference, request):
+        return True
     if statuses != (404, 401) or (caller, method) == (ADMIN, 'GET'):
         return False
     permission = permission_of(reference, caller, parts[1])
