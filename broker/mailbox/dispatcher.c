@@ -95,7 +95,7 @@ static void queue_free(struct queue *q) {
     ranges_free(&q->unfilled);
     ranges_free(&q->late);
     ranges_free(&q->overdue);
-    ranges_free(&q->failing);
+    ranges_free(&q->suspects);
     free(q->levels);
     free(q);
 }

@@ -225,7 +225,8 @@ struct queue {
     enum message_state inherited;    /* their state, unless they are delayed or dying */
     bool unreported;                 /* a consumer that has not reported may have seen the inherited messages */
     struct ranges late, overdue;     /* unsettled messages whose lease has run out; more than once */
-    struct ranges failing;           /* see failing_note */
+    struct ranges suspects;          /* see failing_note */
+    uint64_t first_suspect, first_returns;
     uint64_t offered;                /* below this offset, a ttl of zero has ended */
     bool trimming;                   /* drop-oldest has more to drop; deliveries wait */
     uint64_t limited_bytes;          /* of the messages that count against max-bytes, if that is set */
@@ -482,8 +483,9 @@ void lease_time_out(struct lease *l); /* ends it as a failed attempt, and report
 void on_delay_timer(struct queue *q);
 
 /* failing.c */
-/* The messages are about to return. A new leader learns of a failing one at its next failure. */
+/* The messages are about to return. A new leader learns of a failing one from its next failures. */
 void failing_note(struct queue *q, const struct range *r, enum return_kind kind, const struct returned *history);
+void failing_stats(const struct queue *q, struct subscription_stats *out);
 bool is_set_aside(const struct subscription *s, uint64_t offset);
 
 /* consumers.c */

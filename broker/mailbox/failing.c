@@ -7,20 +7,36 @@
 #include "mailbox/dispatcher.h"
 
 enum {
-    FAILED_ATTEMPTS_MIN = 10,
-    RETURNS_MIN = 50,        /* of any kind: a worker may close its channel after each exception */
+    SUSPECT_RETURNS = 8,
+    FIRST_RETURNS = 3,
     DELIVERY_LIMIT_MAX = 100 /* a limit up to this ends the failures soon enough */
 };
 
+/* A message that has come back often is a suspect. But a worker that leaves after one job also returns those
+ * that it has prefetched. So the first suspect must come back a few more times while it is the first. */
 void failing_note(struct queue *q, const struct range *r, enum return_kind kind,
                   const struct returned *history) {
     uint32_t limit = q->dispatcher->ledger->settings.max_deliveries;
-    bool ends_soon = limit && limit <= DELIVERY_LIMIT_MAX;
-    bool fails = kind == RETURN_FAILED && !ends_soon && history->attempts + 1 >= FAILED_ATTEMPTS_MIN;
-    bool circles =
-        kind == RETURN_RELEASED && state_of(r) == MESSAGE_DELIVERED && history->number + 1 >= RETURNS_MIN;
-    if (fails || circles)
-        ranges_add(&q->failing, r->first, r->end);
+    bool fails = kind == RETURN_FAILED && (!limit || limit > DELIVERY_LIMIT_MAX);
+    /* after a fetch, a release may end a mere look */
+    bool is_given_back = kind == RETURN_RELEASED && state_of(r) == MESSAGE_DELIVERED && !lease_of(r)->fetched;
+    if (!(fails || is_given_back) || history->number + 1 < SUSPECT_RETURNS)
+        return;
+    ranges_add(&q->suspects, r->first, r->end);
+    if (ranges_from(&q->suspects, 0)->first != r->first)
+        return;
+    q->first_returns = q->first_suspect == r->first ? q->first_returns + 1 : 1;
+    q->first_suspect = r->first;
+}
+
+void failing_stats(const struct queue *q, struct subscription_stats *out) {
+    struct returned history;
+    if (q->first_returns < FIRST_RETURNS || !ranges_has(&q->suspects, q->first_suspect))
+        return;
+    returned_run(q->subscription, q->first_suspect, q->first_suspect + 1, &history);
+    out->failing = q->suspects.total;
+    out->failing_offset = q->first_suspect;
+    out->failing_returns = history.number;
 }
 
 bool is_set_aside(const struct subscription *s, uint64_t offset) {

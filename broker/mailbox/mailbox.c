@@ -268,7 +268,7 @@ static size_t dispatcher_memory(const struct dispatcher *d) {
     for (size_t i = 0; i < d->queues_count; i++) {
         const struct queue *q = d->queues[i];
         leases += q->delayed.count;
-        sum += ranges_memory(&q->late) + ranges_memory(&q->overdue) + ranges_memory(&q->failing);
+        sum += ranges_memory(&q->late) + ranges_memory(&q->overdue) + ranges_memory(&q->suspects);
         sum += ranges_memory(&q->messages) + HASH_COUNT(q->keys) * (sizeof(struct key) + ALLOCATION_BYTES);
     }
     return sum + leases * (sizeof(struct lease) + sizeof(struct heap_node *) + ALLOCATION_BYTES);
@@ -358,13 +358,7 @@ static void queue_stats(const struct queue *q, struct subscription_stats *out) {
     out->redelivered = q->redelivered;
     out->timed_out = q->timed_out;
     out->overdue = q->overdue.total;
-    out->failing = q->failing.total;
-    if (out->failing) {
-        struct returned history;
-        out->failing_offset = ranges_from(&q->failing, 0)->first;
-        returned_run(q->subscription, out->failing_offset, out->failing_offset + 1, &history);
-        out->failing_returns = history.number;
-    }
+    failing_stats(q, out);
     out->progress_at = q->progress_at;
     out->fetched = q->fetched;
     bool has_active = d->ledger->settings.dispatch == DISPATCH_EXCLUSIVE && q->attached && q->attached->choice;

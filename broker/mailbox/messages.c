@@ -81,10 +81,10 @@ void messages_move(struct queue *q, const struct range *r, enum message_state to
         set_ready(q, r->first, r->end);
     else
         ranges_set(&q->messages, r->first, r->end, (struct range_value){to, (uintptr_t)lease, 0});
-    if (q->late.total + q->failing.total && (to == MESSAGE_SETTLED || to == MESSAGE_DYING || to == MESSAGE_ROUTED)) {
+    if (q->late.total + q->suspects.total && (to == MESSAGE_SETTLED || to == MESSAGE_DYING || to == MESSAGE_ROUTED)) {
         ranges_clear(&q->late, r->first, r->end);
         ranges_clear(&q->overdue, r->first, r->end);
-        ranges_clear(&q->failing, r->first, r->end);
+        ranges_clear(&q->suspects, r->first, r->end);
     }
     if (to == MESSAGE_DYING && r->first < q->unrouted.below)
         q->unrouted.below = r->first;

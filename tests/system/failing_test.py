@@ -49,6 +49,22 @@ class Failing(harness.Case):
         method, properties, body = next(deliveries)
         self.assertEqual((method.routing_key, properties.headers['n'], body), ('the.key', 1, b'bad'))
 
+    def test_workers_that_leave(self):
+        def work_once(acks):
+            with connection.channel() as channel:
+                taken = []
+                channel.basic_consume('short', lambda _, method, *__: taken.append(method.delivery_tag))
+                until(lambda: connection.process_data_events(0.01) or taken, 'a delivery')
+                if acks:
+                    channel.basic_ack(taken[0])
+        connection = self.enterContext(self.cluster['n1'].pika())
+        self.cluster.cli('mailbox create short')
+        self.cluster.cli('publish short job --count 40')
+        for acks in True, False:
+            for _ in range(14):
+                work_once(acks)
+            self.assertEqual(self.verdict('short')['state'] == 'failing', not acks)
+
     def test_it_waits_for_room_through_a_failover_and_new_settings(self):
         for line in ('mailbox create jobs', 'mailbox create jobs.aside --max-messages 1', 'publish jobs.aside old',
                      'subscription create jobs audit', 'publish jobs a b c', 'mailbox set-aside jobs --offset 1',
