@@ -61,7 +61,7 @@ struct http_request {
     usec_t arrived;
     struct text upload;
     size_t upload_max;
-    bool head_is_read, listed, admitted, post, too_large, no_room;
+    bool head_is_read, listed, keeps_login, admitted, post, too_large, no_room;
 };
 
 static const char plain[] = "text/plain; charset=utf-8";
@@ -130,8 +130,9 @@ static enum MHD_Result answer_with(const struct http_request *r, const struct ht
         MHD_add_response_header(response, headers[i][0], headers[i][1]);
     if (a->status == MHD_HTTP_UNAUTHORIZED && r->challenge)
         MHD_add_response_header(response, MHD_HTTP_HEADER_WWW_AUTHENTICATE, r->challenge);
+    unsigned status = a->status == MHD_HTTP_UNAUTHORIZED && r->keeps_login ? MHD_HTTP_FORBIDDEN : a->status;
     enum MHD_Result result =
-        MHD_queue_response(r->connection, browser_has_it ? MHD_HTTP_NOT_MODIFIED : a->status, response);
+        MHD_queue_response(r->connection, browser_has_it ? MHD_HTTP_NOT_MODIFIED : status, response);
     MHD_destroy_response(response);
     return result;
 }
@@ -175,6 +176,10 @@ bool http_join(struct http_request *r, struct http_request *other) {
 
 void http_set_challenge(struct http_request *r, const char *challenge) {
     r->challenge = challenge;
+}
+
+void http_keep_login(struct http_request *r) {
+    r->keeps_login = true;
 }
 
 void http_allow_upload(struct http_request *r, size_t bytes) {

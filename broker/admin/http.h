@@ -85,6 +85,8 @@ void http_reply(struct http_request *request, const struct http_answer *answer);
 bool http_join(struct http_request *request, struct http_request *other);
 /* For a guard. challenge: a lasting HTTP_CHALLENGE for a 401; NULL: none, so that no browser asks for a login. */
 void http_set_challenge(struct http_request *request, const char *challenge);
+/* A 401 becomes 403, because a browser would forget its login. */
+void http_keep_login(struct http_request *request);
 void http_allow_upload(struct http_request *request, size_t bytes);
 bool http_host_is_listed(const struct http_request *request);
 /* Any thread. Serve the request. */

@@ -10,8 +10,8 @@
 #include "base/xalloc.h"
 #include "client/json/declared.h"
 #include "client/json/json.h"
-#include "client/json/traffic.h"
 #include "client/json/tally.h"
+#include "client/json/traffic.h"
 #include "client/lib/proxy.h"
 
 /* ---- virtual hosts ---- */

@@ -238,13 +238,12 @@ static bool check_dry_run(struct inquiry *q, management_route *route) {
     const char *value = http_argument(q->request, "dry-run");
     bool has_price =
         route == policy_put || route == policy_remove || route == vhost_remove || route == definitions_post;
-    if (!value) /* without "=", the argument has no value */
-        value = strstr(http_target(q->request), "?dry-run") || strstr(http_target(q->request), "&dry-run")
-                    ? ""
-                    : "false";
+    const char *query = strchrnul(http_target(q->request), '?');
+    if (!value) /* the argument may lack "=", or be misspelt */
+        value = strcasestr(query, "?dry") || strcasestr(query, "&dry") ? "" : "false";
     if (strcmp(value, "false") == 0 || (has_price && strcmp(value, "true") == 0))
         return true;
-    return inquiry_invalid(q, has_price ? "wrong dry-run, expected true or false"
+    return inquiry_invalid(q, has_price ? "expected dry-run=true or dry-run=false"
                                         : "this request has no dry-run");
 }
 

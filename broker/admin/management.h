@@ -72,7 +72,8 @@ struct inquiry {
     json_t *policies; /* their definitions, for queues; NULL: not read */
 };
 
-/* Returns false if there is an error. Sets `object`, or a status other than 200, or adds to the list or body. */
+/* Returns false if there is an error. Sets `object`, or a status other than 200, or adds to the list or body.
+ */
 typedef bool management_route(struct inquiry *q);
 
 /* management_list.c: with the arguments name, use_regex, sort, sort_reverse, columns, page and page_size */

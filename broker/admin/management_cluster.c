@@ -19,8 +19,8 @@ enum { PROCESSES_MAX = 1048576 }; /* Erlang's limit, by which tools divide */
 static json_t *describe_exchange_types(void) {
     json_t *list = json_array();
     for (const char *const *type = exchange_types; *type; type++)
-        json_array_append_new(list, json_pack("{s:s, s:s+, s:b}", "name", *type, "description", *type, " exchange",
-                                              "enabled", true));
+        json_array_append_new(list, json_pack("{s:s, s:s+, s:b}", "name", *type, "description", *type,
+                                              " exchange", "enabled", true));
     return list;
 }
 
@@ -47,8 +47,8 @@ static json_t *describe_overview(const struct management *m, const struct totals
                      "product_version", mailroom_release, "rabbitmq_version", version, "management_version",
                      version, "erlang_version", "", "erlang_full_version", "", "rates_mode", "basic",
                      "disable_stats", false, "statistics_db_event_queue", 0, "churn_rates", churn_rates(),
-                     "listeners", listeners_of(m, NULL), "message_stats", totals_message_stats(t), "queue_totals",
-                     messages, "object_totals", "queues", (json_int_t)t->queues, "consumers",
+                     "listeners", listeners_of(m, NULL), "message_stats", totals_message_stats(t),
+                     "queue_totals", messages, "object_totals", "queues", (json_int_t)t->queues, "consumers",
                      (json_int_t)t->counts.consumers, "exchanges", (json_int_t)exchanges, "connections",
                      (json_int_t)connections, "channels", (json_int_t)channels, "exchange_types",
                      describe_exchange_types());
@@ -98,8 +98,8 @@ static const char *const feature_flags[][2] = {
 bool feature_flags_list(struct inquiry *q) {
     for (size_t i = 0; i < sizeof feature_flags / sizeof *feature_flags; i++)
         listing_add(q, json_pack("{s:s, s:s, s:s, s:s, s:s, s:s}", "name", feature_flags[i][0], "desc",
-                                 feature_flags[i][1], "doc_url", "", "state", "enabled", "stability", "required",
-                                 "provided_by", "mailroom"));
+                                 feature_flags[i][1], "doc_url", "", "state", "enabled", "stability",
+                                 "required", "provided_by", "mailroom"));
     return true;
 }
 
@@ -129,11 +129,11 @@ static json_t *describe_node(const mr_node_info *n) {
     if (running)
         json_object_update_new(
             json, json_pack("{s:o, s:I, s:I, s:i, s:i, s:s, s:[s], s:[], s:I, s:I}", "os_pid",
-                            json_sprintf("%d", (int)n->pid),
-                            "processors", (json_int_t)n->processors, "proc_used", (json_int_t)n->processes_count,
-                            "proc_total", PROCESSES_MAX, "run_queue", 0, "rates_mode", "basic", "enabled_plugins",
-                            "rabbitmq_management", "applications", "sockets_used", (json_int_t)n->descriptors,
-                            "sockets_total", (json_int_t)n->descriptors_limit));
+                            json_sprintf("%d", (int)n->pid), "processors", (json_int_t)n->processors,
+                            "proc_used", (json_int_t)n->processes_count, "proc_total", PROCESSES_MAX,
+                            "run_queue", 0, "rates_mode", "basic", "enabled_plugins", "rabbitmq_management",
+                            "applications", "sockets_used", (json_int_t)n->descriptors, "sockets_total",
+                            (json_int_t)n->descriptors_limit));
     return json;
 }
 

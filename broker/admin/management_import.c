@@ -103,8 +103,9 @@ static void log_notes(const struct inquiry *q, const char *kind, const json_t *n
                  json_string_value(json_array_get(notes, i)));
 }
 
-/* Without a shovel or a federation link, messages would silently stay where they are. */
-static bool has_links(const json_t *root) {
+/* Without a shovel or a federation link, messages would silently stay where they are. A topic permission
+ * takes its whole exchange from the user. */
+static bool needs_report(const json_t *root) {
     json_t *parameter;
     size_t i;
     json_array_foreach(json_object_get(root, "parameters"), i, parameter) {
@@ -112,7 +113,7 @@ static bool has_links(const json_t *root) {
         if (strcmp(component, "shovel") == 0 || strcmp(component, "federation-upstream") == 0)
             return true;
     }
-    return false;
+    return json_array_size(json_object_get(root, "topic_permissions")) > 0;
 }
 
 /* Takes ownership of the root. */
@@ -134,7 +135,7 @@ static bool apply(struct inquiry *q, json_t *root, bool is_single) {
     if (code != MR_OK && !q->by.error.code)
         error_of(&q->by.error, code, "%s%s", r.began && !is_single ? "the import has stopped at " : "",
                  json_string_value(json_array_get(r.errors, 0)));
-    if (code == MR_OK && (options.dry_run || has_links(root))) {
+    if (code == MR_OK && (options.dry_run || needs_report(root))) {
         reply_with_price(q, r.price);
         json_object_set(q->object, "changes", r.changes);
         json_object_set(q->object, "not_carried_over", r.skipped);

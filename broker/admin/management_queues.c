@@ -67,7 +67,8 @@ static struct figures figures_in_list(struct management *m, const mr_mailbox_sta
     return f;
 }
 
-static struct figures figures_of(struct management *m, const mr_mailbox_info *info, const struct queue_mailbox *queue) {
+static struct figures figures_of(struct management *m, const mr_mailbox_info *info,
+                                 const struct queue_mailbox *queue) {
     struct figures f = {{queue_counts_of(info, queue), rates_get(&m->rates, info->name)}, ""};
     for (size_t i = 0; i < info->partitions_count; i++) {
         const mr_partition_info *p = info->partitions[i];
@@ -105,7 +106,8 @@ void set_count_and_rate(json_t *object, const char *name, uint64_t count, double
 }
 
 void totals_set_messages(json_t *object, const struct totals *t) {
-    set_count_and_rate(object, "messages", t->counts.messages + t->counts.unacked, t->rate.ready + t->rate.unacked);
+    set_count_and_rate(object, "messages", t->counts.messages + t->counts.unacked,
+                       t->rate.ready + t->rate.unacked);
     set_count_and_rate(object, "messages_ready", t->counts.messages, t->rate.ready);
     set_count_and_rate(object, "messages_unacknowledged", t->counts.unacked, t->rate.unacked);
 }
@@ -124,7 +126,8 @@ json_t *totals_message_stats(const struct totals *t) {
 
 enum { POLICY_KEY_BYTES = 2 * ROUTE_ADDRESS_BYTES };
 
-static const char *policy_key(const char *stored, bool of_operator, const char *name, char out[POLICY_KEY_BYTES]) {
+static const char *policy_key(const char *stored, bool of_operator, const char *name,
+                              char out[POLICY_KEY_BYTES]) {
     snprintf(out, POLICY_KEY_BYTES, "%.*s %d %s", (int)route_prefix_size(stored), stored, of_operator, name);
     return out;
 }
@@ -139,7 +142,8 @@ static void read_policies(struct inquiry *q) {
     for (size_t i = 0; i < list->count; i++) {
         const mr_full_policy *p = list->policies[i];
         route_prefix(p->vhost, prefix);
-        json_object_set_new_nocheck(q->policies, policy_key(prefix, p->flags & MR_POLICY_OPERATOR, p->name, key),
+        json_object_set_new_nocheck(q->policies,
+                                    policy_key(prefix, p->flags & MR_POLICY_OPERATOR, p->name, key),
                                     json_policy_definition(p));
     }
     mr_info_free(list);
@@ -187,7 +191,8 @@ static json_t *name_or_null(const char *name) {
 }
 
 /* Numbers that no leader has given are left out, as RabbitMQ does for a queue that is down. */
-static json_t *describe(struct inquiry *q, const mr_mailbox_info *m, const char *name, const struct figures *f) {
+static json_t *describe(struct inquiry *q, const mr_mailbox_info *m, const char *name,
+                        const struct figures *f) {
     const struct totals *t = &f->totals;
     const mr_settings *s = m->settings;
     json_t *json = json_pack(
@@ -209,7 +214,8 @@ static json_t *describe(struct inquiry *q, const mr_mailbox_info *m, const char 
     set_count(json, "memory", f->memory_bytes);
     json_object_set_new(json, "consumer_utilisation", json_real(utilisation_of(f)));
     json_object_set_new(json, "consumer_capacity", json_real(utilisation_of(f)));
-    json_object_set_new(json, "head_message_timestamp", f->oldest_us ? json_integer(f->oldest_us / USEC_S) : json_null());
+    json_object_set_new(json, "head_message_timestamp",
+                        f->oldest_us ? json_integer(f->oldest_us / USEC_S) : json_null());
     set_count(json, "consumers", t->counts.consumers);
     totals_set_messages(json, t);
     json_object_set_new(json, "message_stats", totals_message_stats(t));

@@ -54,7 +54,8 @@ static json_t *states_of_nodes(struct inquiry *q) {
     for (size_t i = 0; i < cluster->nodes_count; i++) {
         const mr_node_info *n = cluster->nodes[i];
         if (!state_is(n->state, STATE_LEFT))
-            json_object_set_new(states, n->name, json_string(state_is(n->state, STATE_DEAD) ? "nodedown" : "running"));
+            json_object_set_new(states, n->name,
+                                json_string(state_is(n->state, STATE_DEAD) ? "nodedown" : "running"));
     }
     mr_info_free(cluster);
     return states;

@@ -1,4 +1,4 @@
-page = ['index.html', 'logout.html', 'style.css', 'icon.svg',
+page = ['index.html', 'style.css', 'icon.svg',
   'action.js', 'connections.js', 'exchanges.js', 'table.js', 'bindings.js', 'fields.js', 'limits.js',
   'mailbox_actions.js', 'pages.js', 'policies.js', 'price.js', 'request.js', 'users.js', 'vhosts.js',
   'main.js', 'chart.js', 'feed.js', 'format.js', 'health.js', 'html.js', 'mailbox.js', 'messages.js', 'overview.js',

@@ -40,7 +40,8 @@ bool waits_for_credit(const char *reason) {
     return strcmp(reason, "no-credit") == 0;
 }
 
-static void sample_queue(struct rate *now, const struct rate *before, const mr_mailbox_stats *stats, double seconds) {
+static void sample_queue(struct rate *now, const struct rate *before, const mr_mailbox_stats *stats,
+                         double seconds) {
     const mr_subscription_stats *s = queue_stats_of(stats);
     if (!s || stats->without_leader)
         return;

@@ -15,11 +15,12 @@ struct queue_sample {
 struct rate {
     char mailbox[MR_NAME_BYTES_MAX + 1];
     double published, delivered, acked; /* per second */
-    double redelivered, ready, unacked; /* likewise, of the subscription "default"; the last two can be negative */
+    double redelivered, ready,
+        unacked; /* likewise, of the subscription "default"; the last two can be negative */
     struct queue_sample last;
-    unsigned samples; /* recent collections in a row at which it had consumers */
-    double starved;   /* the share of those at which messages waited for credit */
-    int64_t idle_since_us;              /* the last collection that saw messages move, or the first one */
+    unsigned samples;      /* recent collections in a row at which it had consumers */
+    double starved;        /* the share of those at which messages waited for credit */
+    int64_t idle_since_us; /* the last collection that saw messages move, or the first one */
 };
 
 struct rates {

@@ -11,13 +11,14 @@
 #include "admin/errors.h"
 #include "admin/page.h"
 #include "base/log.h"
+#include "client/lib/proxy.h"
 #include "config/address.h"
 #include "model/users.h"
 
-/* A browser forgets a login only for another one that is not challenged. This one, with an empty password,
- * opens one page. */
+/* To log out, the dashboard asks for this path. The challenge makes the browser replace its login by this
+ * user with an empty password, and that user gets no further challenge. */
 #define LOGOUT_USER "logged-out"
-#define LOGOUT_PATH "/logout.html"
+#define LOGOUT_PATH "/logout"
 
 enum {
     PEER_BYTES = CONFIG_HOST_BYTES_MAX + 9,
@@ -131,6 +132,15 @@ bool caller_begin(struct caller *c, struct http_request *request, struct http_an
     return true;
 }
 
+void caller_review(const struct caller *c, struct http_request *request, struct http_answer *answer) {
+    static const mr_error ended = {
+        .code = MR_ELOGIN, .advice = MR_FATAL, .text = "this login is no longer valid"};
+    if (answer->status < 500 || http_posted(request) || !logins || !proxy_is_expelled(c->client))
+        return;
+    text_free(&answer->body);
+    *answer = refusal_of(request, &ended);
+}
+
 void caller_end(struct caller *c) {
     if (logins && c->client)
         logins_release(logins, c->client);
@@ -160,7 +170,7 @@ static void on_login(void *request, const mr_error *error) {
     struct caller caller;
     struct http_answer refusal = {0};
     if (!error && is_of_dashboard(request)) /* from here on, 401 means a missing right */
-        http_set_challenge(request, NULL);
+        http_keep_login(request);
     if (!error && caller_begin(&caller, request, &refusal)) {
         allow_upload(request, caller.client);
         caller_end(&caller);
@@ -184,16 +194,14 @@ void router_admit(void *ctx, struct http_request *request) {
     const char *path = http_path(request);
     bool listed = http_host_is_listed(request), logs_out = strcmp(path, LOGOUT_PATH) == 0;
     bool logged_out = user_is(request, LOGOUT_USER) && !http_password(request)[0];
-    bool is_open =
-        logs_out ? logged_out : start_page_is_open && listed && !http_user(request) && strcmp(path, "/") == 0;
-    if (is_open) {
-        struct http_answer page = {.status = listed ? 200 : 401};
-        http_set_challenge(request, NULL);
+    if (start_page_is_open && listed && !http_user(request) && strcmp(path, "/") == 0) {
+        struct http_answer page = {.status = 200};
         page_answer(path, &page);
-        page.etag = NULL;
         http_reply(request, &page);
         return;
     }
+    if (logs_out && logged_out)
+        http_set_challenge(request, NULL);
     /* Some tools send their login only to RabbitMQ's realm. A browser would keep a login for each realm. */
     bool of_browser = is_of_dashboard(request) || http_header(request, "Upgrade-Insecure-Requests");
     if (router_is_management(request) && !of_browser)

@@ -36,6 +36,8 @@ struct caller {
 
 /* False: *refusal is the reply. */
 bool caller_begin(struct caller *c, struct http_request *request, struct http_answer *refusal);
+/* A read that has failed because its login ended meanwhile gets the refusal of that login. */
+void caller_review(const struct caller *c, struct http_request *request, struct http_answer *answer);
 void caller_end(struct caller *c);
 
 #endif

@@ -74,6 +74,7 @@ static struct http_answer reply(void *worker, struct http_request *request) {
         return answer;
     answer = router_is_management(request) ? management_answer(&w->api->management, request, caller.client)
                                            : reply_of_api(w, request, &caller);
+    caller_review(&caller, request, &answer);
     caller_end(&caller);
     if (http_posted(request))
         w->api->changed_ms = api_now_ms();

@@ -143,7 +143,8 @@ static bool may_request(const struct session *s, const Mr__Request *m, char *tex
     case ON_CLUSTER:
         return rights_on(s, row->action, (struct user_object){0}, text);
     case ON_OWN_CONNECTION: /* the amqp process compares the owner with the connection's user */
-        return rights_on(s, strcmp(m->connection_close_own->owner, s->user) == 0 ? row->action : MAY_ADMINISTER,
+        return rights_on(s,
+                         strcmp(m->connection_close_own->owner, s->user) == 0 ? row->action : MAY_ADMINISTER,
                          (struct user_object){0}, text);
     case ON_USER:
         return rights_on(s, row->action, (struct user_object){0}, text) &&

@@ -81,8 +81,9 @@ void roster_answer(const struct roster *roster, void *ctx, struct link *link, co
                                 .next_part = page->next_part));
         free(page);
     } else {
-        bool closes = m->what_case == MR__REQUEST__WHAT_CONNECTION_CLOSE ||
-                      (m->what_case == MR__REQUEST__WHAT_CONNECTION_CLOSE_OWN && m->connection_close->owner[0]);
+        bool closes =
+            m->what_case == MR__REQUEST__WHAT_CONNECTION_CLOSE ||
+            (m->what_case == MR__REQUEST__WHAT_CONNECTION_CLOSE_OWN && m->connection_close->owner[0]);
         bool found = closes && roster->close(ctx, m->connection_close);
         SEND(link, response, .request = m->request, .code = found ? ERR_OK : ERR_NOT_FOUND,
              .text = found ? NULL : (char *)"connection not found");

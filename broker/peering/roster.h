@@ -24,7 +24,8 @@ struct roster {
 
 const Mr__ConnectionsGet *roster_asked(const struct roster_page *page);
 bool roster_wants(const struct roster_page *page, uint64_t id);
-/* Returns the page's copy; NULL: it is not on this page. All texts must stay valid until roster_answer returns. */
+/* Returns the page's copy; NULL: it is not on this page. All texts must stay valid until roster_answer
+ * returns. */
 Mr__Connection *roster_add(struct roster_page *page, const Mr__Connection *connection);
 
 /* The parts of the last added connection are either its channels or its consumers. Add the wanted ones by

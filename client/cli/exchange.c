@@ -190,8 +190,8 @@ static void print_traffic(const mr_traffic *t) {
                t->published_per_s, t->routed, t->routed_per_s);
     if (!t->unroutable_us)
         return;
-    printf("  unroutable: %" PRIu64 " dropped, %" PRIu64 " returned (%.1f/s), last at %s with key '", t->dropped,
-           t->returned, t->dropped_per_s + t->returned_per_s, time_text(t->unroutable_us, 1, at));
+    printf("  unroutable: %" PRIu64 " dropped, %" PRIu64 " returned (%.1f/s), last at %s with key '",
+           t->dropped, t->returned, t->dropped_per_s + t->returned_per_s, time_text(t->unroutable_us, 1, at));
     print_escaped(stdout, t->unroutable_key, strlen(t->unroutable_key), "");
     puts("'");
 }

@@ -760,7 +760,7 @@ MR_API int mr_mailbox_purge_ready(mr_client *client, const char *mailbox, int64_
                                   uint64_t *purged, mr_error *error);
 /* Move one unsettled message of a subscription (NULL: "default") to the queue NAME.aside, which is created if it is
  * missing; `target` gets its mailbox, and may be NULL. The message is delivered no more, and is dying until it has
- * arrived. Each of up to five requests has the timeout. MR_ENOTFOUND, MR_EVERSION. */
+ * arrived. Each of its requests has the timeout. MR_EINVALID: the target could lose it. MR_ENOTFOUND, MR_EVERSION. */
 MR_API int mr_mailbox_set_aside(mr_client *client, const char *mailbox, const char *subscription, uint32_t partition,
                                 uint64_t offset, int64_t timeout_ms, char target[MR_NAME_BYTES_MAX + 1],
                                 mr_error *error);

@@ -64,14 +64,13 @@ char *json_exchanges_line(const mr_exchange_list *list, const mr_traffic_list *t
         const mr_exchange *x = list->exchanges[i];
         if (!declared_in_vhost(vhost, x->name))
             continue;
-        json_t *json =
-            json_pack("{s:o, s:s, s:o, s:b, s:b, s:b, s:o, s:o, s:o, s:b, s:o, s:o}", "name",
-                      json_name(x->name), "type", exchange_type_word(x->type), "alternate",
-                      json_name(x->alternate), "auto_delete", x->auto_delete, "internal", x->internal,
-                      "delayed", x->delayed, "vhost", json_vhost(x->name), "declared_name",
-                      json_name(x->declared.name), "alternate_declared_name",
-                      json_exchange_name(x->alternate), "durable", !x->declared.transient, "arguments",
-                      json_exchange_arguments(x), "policy_alternate", json_name(x->policy_alternate));
+        json_t *json = json_pack(
+            "{s:o, s:s, s:o, s:b, s:b, s:b, s:o, s:o, s:o, s:b, s:o, s:o}", "name", json_name(x->name),
+            "type", exchange_type_word(x->type), "alternate", json_name(x->alternate), "auto_delete",
+            x->auto_delete, "internal", x->internal, "delayed", x->delayed, "vhost", json_vhost(x->name),
+            "declared_name", json_name(x->declared.name), "alternate_declared_name",
+            json_exchange_name(x->alternate), "durable", !x->declared.transient, "arguments",
+            json_exchange_arguments(x), "policy_alternate", json_name(x->policy_alternate));
         if (traffic)
             json_set_traffic(json, traffic_of(traffic, x->name));
         add_object(&out, !listed++, json);

@@ -24,14 +24,13 @@ const mr_traffic *traffic_of(const mr_traffic_list *traffic, const char *exchang
 void json_set_traffic(json_t *exchange, const mr_traffic *t) {
     uint64_t unroutable = t->returned + t->dropped;
     json_object_update_new(
-        exchange,
-        json_pack("{s:I, s:f, s:I, s:f, s:I, s:f, s:I, s:I, s:o, s:o}", "published", (json_int_t)t->published,
-                  "published_per_s", t->published_per_s, "routed", (json_int_t)t->routed, "routed_per_s",
-                  t->routed_per_s, "unroutable", (json_int_t)unroutable, "unroutable_per_s",
-                  t->returned_per_s + t->dropped_per_s, "returned", (json_int_t)t->returned, "dropped",
-                  (json_int_t)t->dropped, "unroutable_key",
-                  unroutable ? json_name(t->unroutable_key) : json_null(), "unroutable_at",
-                  json_time(t->unroutable_us)));
+        exchange, json_pack("{s:I, s:f, s:I, s:f, s:I, s:f, s:I, s:I, s:o, s:o}", "published",
+                            (json_int_t)t->published, "published_per_s", t->published_per_s, "routed",
+                            (json_int_t)t->routed, "routed_per_s", t->routed_per_s, "unroutable",
+                            (json_int_t)unroutable, "unroutable_per_s", t->returned_per_s + t->dropped_per_s,
+                            "returned", (json_int_t)t->returned, "dropped", (json_int_t)t->dropped,
+                            "unroutable_key", unroutable ? json_name(t->unroutable_key) : json_null(),
+                            "unroutable_at", json_time(t->unroutable_us)));
 }
 
 mr_exchange exchange_built_in(const char *stored) {

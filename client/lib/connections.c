@@ -38,8 +38,8 @@ static bool collect(void *ctx, const Mr__Connection *m) {
     return true;
 }
 
-int connections_visit(mr_client *c, Mr__ConnectionsGet *what, connection_visit visit, void *ctx, usec_t deadline,
-                      int64_t page_ms, mr_error *error) {
+int connections_visit(mr_client *c, Mr__ConnectionsGet *what, connection_visit visit, void *ctx,
+                      usec_t deadline, int64_t page_ms, mr_error *error) {
     for (bool more = true; more;) {
         Mr__Response *response;
         int64_t left = (deadline - clock_now()) / USEC_MS;
@@ -69,8 +69,8 @@ static int read_node(mr_client *c, const char *name, usec_t deadline, int64_t pa
     int code = MR_OK;
     all->node = info_text(all->info, name);
     for (uint64_t kind = 0; kind < 2 && code == MR_OK; kind++)
-        code = connections_visit(c, NEW(connections_get, .node = (char *)name, .from = kind), collect, all, deadline,
-                                 page_ms, error);
+        code = connections_visit(c, NEW(connections_get, .node = (char *)name, .from = kind), collect, all,
+                                 deadline, page_ms, error);
     return code;
 }
 

@@ -63,10 +63,10 @@ struct settlement { /* consecutive messages of one run, settled in the same way 
     bool resent;        /* the reply to an earlier attempt was lost */
     mr_settled settled; /* if set, count is 1 */
     void *ctx;
-    bool renewal; /* an extension that the library has made by itself */
-    bool stalled; /* see Settlement */
-    bool strict;  /* see proxy_settle */
-    bool overdue; /* strict, and the lease had ended before the program settled */
+    bool renewal;             /* an extension that the library has made by itself */
+    bool stalled;             /* see Settlement */
+    bool strict;              /* see proxy_settle */
+    bool overdue;             /* strict, and the lease had ended before the program settled */
     struct body *annotations; /* if set, count is 1 */
     usec_t sent_at;
     uint32_t round; /* in consumer.backlog */
@@ -109,7 +109,7 @@ struct mr_consumer {
     uint32_t handle;
     uint8_t id[16];
     uint8_t shown_id[16], shown_id_size; /* in statistics; fixed once it is opened. Size 0: not known */
-    uint64_t connection; /* how many times it has subscribed */
+    uint64_t connection;                 /* how many times it has subscribed */
     char *mailbox, *subscription, *name, *host;
     char *resolved;      /* the mailbox's name, if `mailbox` is an address */
     uint64_t mailbox_id; /* 0: not subscribed yet */

@@ -186,7 +186,10 @@ static void explain_dying(struct explain *x, const struct sum *s) {
     const char *exchange = x->mailbox->settings->dead_letter_exchange;
     const char *target = exchange[0] ? exchange : x->mailbox->settings->dead_letter;
     const char *why = s->dying_reason, *advice;
-    char number[40];
+    char number[40], queue[ROUTE_NAME_BYTES], aside[ROUTE_ADDRESS_BYTES];
+    route_aside(x->mailbox->name, x->mailbox->settings->declared_name, queue, aside);
+    if (!target[0]) /* then the message was set aside */
+        target = route_is_address(aside) ? queue : aside;
     for (int code = MR_OK; code < ERR_COUNT; code++)
         if (strcmp(mr_error_name(code), s->dying_reason) == 0)
             why = mr_error_text(code);
@@ -199,7 +202,7 @@ static void explain_dying(struct explain *x, const struct sum *s) {
                  "routes to exist and have room";
     else if (strcmp(s->dying_reason, "NOT_FOUND") == 0)
         advice = fmt(x, "Create it with 'mailroom mailbox create %s', or correct the setting --dead-letter",
-                     *target ? target : "NAME");
+                     name_valid(target) ? target : "NAME");
     else
         advice = fmt(x, "See why it accepts no messages: 'mailroom explain %s'", target);
     add_finding(x, "dead-letter",

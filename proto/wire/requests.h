@@ -37,11 +37,11 @@ enum request_object {
     ON_CLUSTER,
     ON_MAILBOX,
     ON_ADDRESS,
-    ON_NEW_MAILBOX, /* the message is a MailboxCreate, */
-    ON_SETTINGS,    /* a MailboxUpdate, */
-    ON_EXCHANGE,    /* an ExchangeChange, */
+    ON_NEW_MAILBOX,    /* the message is a MailboxCreate, */
+    ON_SETTINGS,       /* a MailboxUpdate, */
+    ON_EXCHANGE,       /* an ExchangeChange, */
     ON_OWN_CONNECTION, /* a ConnectionClose, */
-    ON_USER         /* or a UserChange */
+    ON_USER            /* or a UserChange */
 };
 
 struct request_row {

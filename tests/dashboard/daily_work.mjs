@@ -117,7 +117,7 @@ async function onlyWhatIsAllowedIsOffered(page) {
     }
     assert.match(await confirm(page, () => press(page, 'Delete')), /with 1 stored message/);
     await row(page, 'foreign').waitFor();
-    await assert.rejects(shown(QUEUE), /not found/);
+    await assert.rejects(shown(QUEUE), /does not exist/);
 }
 
 async function theBrowserForgetsTheLogin(page) {

@@ -75,6 +75,19 @@ class Failing(harness.Case):
         self.assertEqual([m['body'] for m in self.cluster.consume('jobs.aside', 2)], ['old', 'b'])
         self.assertEqual(self.bodies('jobs', '--subscription', 'audit'), ['a', 'b', 'c'])
 
+    def test_a_policy_does_not_drop_what_was_set_aside(self):
+        self.cluster.cli('policy set cap ^capped --max-messages 2 --overflow drop-oldest')
+        self.cluster.cli('mailbox create capped')
+        for offset in range(3):
+            self.cluster.cli(f'publish capped {offset}')
+            self.cluster.cli(f'mailbox set-aside capped --offset {offset}')
+        until(lambda: self.verdict('capped')['state'] == 'dead-letter', 'the third to wait for room')
+        self.assertIn("'capped.aside'", self.cluster.cli('explain capped').stdout)
+        self.assertEqual([m['body'] for m in self.cluster.consume('capped.aside', 3)], ['0', '1', '2'])
+        self.cluster.cli('policy set cap ^capped --expires 1h')
+        self.cluster.cli('publish capped 3')
+        self.assertIn('expires', self.cluster.cli('mailbox set-aside capped --offset 3', check=False).stderr)
+
     def test_mistakes_change_nothing(self):
         self.cluster.cli('mailbox create kept')
         self.cluster.cli('publish kept one')

@@ -42,7 +42,7 @@ class Manners(harness.Case):
 
     def test_strangers_get_only_401_under_an_unlisted_name(self):
         for request in (('GET', '/'), ('GET', '/missing'), ('OPTIONS', '/api/overview'), ('GET', '/api/a%00'),
-                        ('GET', '/logout.html'), ('POST', '/api/definitions', 'x' * 300_000)):
+                        ('GET', '/logout'), ('POST', '/api/definitions', 'x' * 300_000)):
             for login in None, basic('logged-out', ''):
                 reply = self.ask(*request, Authorization=login, Host=UNLISTED, Content_Type='text/plain',
                                  Origin='https://other.test')
@@ -75,7 +75,7 @@ class Manners(harness.Case):
         body = (json.dumps({'rabbit_version': '4.2.5', 'queues': []}) + ' ' * 5_000_000).encode()
         user = self.cluster.user('small', '--observe')
         for sent in body, [body]:  # a list goes in chunks
-            self.assertNotEqual(self.ask('POST', '/api/definitions', sent).status, 413)
+            self.assertEqual(self.ask('POST', '/api/definitions', sent).status, 204)
             self.assertEqual(self.ask('PUT', '/api/queues/%2F/q', sent).status, 413)
             self.assertEqual([self.ask('POST', '/api/definitions', sent, Authorization=login).status
                               for login in (basic(user.name, user.secret), None)], [413, 401])

@@ -88,6 +88,7 @@ class Provisioning(Requests):
             self.expect(400, 'PUT', path, body)
             self.expect(401, 'PUT', path, body, self.login())
         self.expect(400, 'POST', 'definitions', dict(vhosts=[dict(name='new')], policies=[dict(name='p')]))
+        self.expect(400, 'DELETE', 'vhosts/@?dry_run=true')
         self.assertIn('no shovels', self.expect(405, 'PUT', 'parameters/shovel/@/s', {})['reason'])
         self.assertEqual(self.stored(), before)
 

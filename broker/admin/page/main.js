@@ -8,7 +8,7 @@ import { html, render } from './html.js';
 import { mailboxesPath } from './overview.js';
 import { lists, pageAt } from './pages.js';
 import { go, link, place } from './place.js';
-import { logOut } from './request.js';
+import { address, logOut } from './request.js';
 
 const ROUND_MS = 2000;
 
@@ -29,7 +29,7 @@ const permitted = name => has(needs[name]);
 let at = place(); // what is shown; the address changes a moment before
 let abort = new AbortController();
 let wake = () => {};
-let leaving = false; // a request after the logout would make the browser ask for a login
+let leaving = false, left = false; // a request after the logout would make the browser ask for a login
 
 // ---- what is asked ----
 
@@ -120,7 +120,11 @@ async function leaveSession() {
         leaving = false;
         throw error;
     });
+    left = true;
+    document.title = 'Logged out';
 }
+
+const Farewell = () => html`<h1>You have logged out</h1><p><a href=${address('./')}>Log in again</a></p>`;
 
 function lastWords() {
     const last = repliedAt();
@@ -189,7 +193,7 @@ function fail({ error, reason }) {
     setTimeout(() => location.reload(), 10000);
 }
 
-const draw = () => render(html`<${Page} />`, document.getElementById('page'));
+const draw = () => render(html`<${left ? Farewell : Page} />`, document.getElementById('page'));
 
 addEventListener('error', fail);
 addEventListener('unhandledrejection', fail);

@@ -4,7 +4,7 @@
 const CHANGE_MS_MAX = 120000;
 
 // The page's own address may contain user and secret, with which fetch refuses to work.
-const address = path => new URL(path, location.origin + location.pathname);
+export const address = path => new URL(path, location.origin + location.pathname);
 
 // api`queues/${vhost}/${name}`
 export const api = (parts, ...names) => `api/${String.raw(parts, ...names.map(encodeURIComponent))}`;
@@ -12,7 +12,7 @@ export const api = (parts, ...names) => `api/${String.raw(parts, ...names.map(en
 function errorOf({ status, ok }, value) {
     if (typeof value?.error === 'object')
         return value.error;
-    return ok ? null : { code: { 401: 'DENIED', 404: 'NOT_FOUND' }[status] ?? String(status), text: value?.reason ?? value ?? `status ${status}` };
+    return ok ? null : { code: { 403: 'DENIED', 404: 'NOT_FOUND' }[status] ?? String(status), text: value?.reason ?? value ?? `status ${status}` };
 }
 
 // Gives {value, error, date}, and throws only if there is no reply.
@@ -53,12 +53,11 @@ export function saveFile(name, pieces) {
     setTimeout(() => URL.revokeObjectURL(href), CHANGE_MS_MAX);
 }
 
-// Replaces the login that the browser keeps by one that opens nothing else. Only XMLHttpRequest can do that.
+// Replaces the login that the browser keeps by one that opens nothing. Only XMLHttpRequest can do that.
 export const logOut = () => new Promise((resolve, reject) => {
-    const target = address('logout.html'), asking = new XMLHttpRequest();
-    asking.open('GET', target, true, 'logged-out', '');
+    const asking = new XMLHttpRequest();
+    asking.open('GET', address('logout'), true, 'logged-out', '');
     asking.timeout = CHANGE_MS_MAX;
-    asking.onloadend = () => (asking.getResponseHeader('Content-Type')?.startsWith('text/html') ? resolve(location.replace(target))
-        : reject(new Error('The node does not reply. Close the browser to log out.')));
+    asking.onloadend = () => (asking.status === 401 ? resolve() : reject(new Error('The node does not reply. Close the browser to log out.')));
     asking.send();
 });
