@@ -24,6 +24,23 @@ static json_t *hosts_to_create_in(const struct call *c, mr_error *error) {
     return json_pack("{s:o}", "creates_in", names);
 }
 
+/* These two also need a right on their target. */
+static void add_moves(mr_client *client, struct user_object mailbox, json_t *may) {
+    char queue[ROUTE_NAME_BYTES], address[ROUTE_ADDRESS_BYTES];
+    struct queue_names names;
+    route_aside(mailbox.stored, mailbox.declared ? mailbox.declared : "", queue, address);
+    struct user_object aside = {OBJECT_MAILBOX, address, queue};
+    if (route_candidates(address, &names))
+        aside.stored = names.escaped[0] ? names.escaped : names.hashed;
+    bool sets_aside =
+        json_is_true(json_object_get(may, "drain")) && access_on(client, MAY_FEED, aside) == ANSWER_YES;
+    /* a permission allows publishing to all queues of a host, or to none */
+    bool has_target = json_is_true(json_object_get(may, "publish")) || !access_of(client).imported;
+    json_object_set_new(may, "set_aside", json_boolean(sets_aside));
+    json_object_set_new(may, "redrive",
+                        json_boolean(has_target && json_is_true(json_object_get(may, "consume"))));
+}
+
 json_t *own_rights(const struct call *c, mr_error *error) {
     static const char *const words[USER_ACTIONS] = {
         [MAY_PUBLISH] = "publish", [MAY_CONSUME] = "consume", [MAY_MANAGE] = "manage",
@@ -42,6 +59,8 @@ json_t *own_rights(const struct call *c, mr_error *error) {
         if (words[action])
             json_object_set_new(json, words[action],
                                 json_boolean(access_on(c->client, action, object) == ANSWER_YES));
+    if (object.kind == OBJECT_MAILBOX)
+        add_moves(c->client, object, json);
     return json;
 }
 

@@ -16,6 +16,7 @@
 
 #include "mailbox/dead_letters.h"
 #include "model/exchanges.h"
+#include "mailbox/failing.h"
 
 enum {
     PAUSE_FIRST_US = 100000,

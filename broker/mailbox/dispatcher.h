@@ -482,12 +482,6 @@ void lease_end(struct lease *l, enum return_kind kind);
 void lease_time_out(struct lease *l); /* ends it as a failed attempt, and reports that */
 void on_delay_timer(struct queue *q);
 
-/* failing.c */
-/* The messages are about to return. A new leader learns of a failing one from its next failures. */
-void failing_note(struct queue *q, const struct range *r, enum return_kind kind, const struct returned *history);
-void failing_stats(const struct queue *q, struct subscription_stats *out);
-bool is_set_aside(const struct subscription *s, uint64_t offset);
-
 /* consumers.c */
 struct consumer *consumer_find(const struct queue *q, const struct consumer_id *id);
 void consumer_free(struct consumer *c);

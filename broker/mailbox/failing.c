@@ -4,7 +4,7 @@
  * own, whose target follows from the mailbox's name (route_aside) and not from a setting. So no change of the
  * settings can drop the message, and no retry queue brings it back.
  */
-#include "mailbox/dispatcher.h"
+#include "mailbox/failing.h"
 
 enum {
     SUSPECT_RETURNS = 8,

@@ -19,6 +19,7 @@
 #include <utlist.h>
 
 #include "mailbox/dead_letters.h"
+#include "mailbox/failing.h"
 #include "model/exchanges.h"
 
 enum {

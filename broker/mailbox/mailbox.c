@@ -12,6 +12,7 @@
 
 #include "mailbox/dispatcher.h"
 #include "mailbox/hold.h"
+#include "mailbox/failing.h"
 
 enum { CHANGES_KEPT_MAX = 64 /* a larger array is freed after use */ };
 enum { STEP_BATCHES = 32768, ENTRIES_PER_SWEEP_STEP = 512 };

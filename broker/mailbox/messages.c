@@ -16,6 +16,7 @@
 #include <utlist.h>
 
 #include "mailbox/dispatcher.h"
+#include "mailbox/failing.h"
 
 _Static_assert(MESSAGE_STATES + MAILBOX_PRIORITIES_MAX <= 64, "ranges_find knows 64 kinds");
 

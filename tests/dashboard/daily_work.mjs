@@ -109,7 +109,7 @@ async function aMessageFindsItsWay(page) {
 async function onlyWhatIsAllowedIsOffered(page) {
     await inHost('mailbox', 'create', 'foreign');
     await inHost('exchange', 'bind', 'amq.topic', 'foreign', '--key', 'k');
-    for (const [queue, expected] of [['foreign', []], [QUEUE, ['Pause', 'New binding', 'Redrive', 'Purge', 'Delete']]]) {
+    for (const [queue, expected] of [['foreign', []], [QUEUE, ['Pause', 'New binding', 'Purge', 'Delete']]]) {
         await follow(page, 'Overview');
         await follow(page, queue);
         await page.locator('.finding').waitFor(); // is asked for last
@@ -166,7 +166,7 @@ async function aPolicyShowsItsPriceFirst(page) {
 }
 
 async function aFailingMessageIsSetAside(page) {
-    await mailroom('mailbox', 'create', 'jobs');
+    await mailroom('mailbox', 'create', 'jobs', '--retry-backoff', '1ms..1s');
     await mailroom('publish', 'jobs', 'bad '.repeat(100));
     const worker = background('consume', 'jobs', '--exec', 'exit 1');
     await visit(page, { mailbox: 'jobs' });

@@ -36,6 +36,7 @@ if get_option('fuzz')
     'management': [amqp],
     'http_path': [admin],
     'messages': [admin],
+    'properties': [admin],
     'credentials': [login],
     'units': [base],
     'files': [definitions, mailroom, declare_dependency(sources: files('../../client/cli/input.c'))],

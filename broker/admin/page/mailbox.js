@@ -24,7 +24,7 @@ const Explanation = ({ explanation: { verdict, findings }, mailbox, may }) => ht
     ${verdict.advice && html`<p class="advice"><${Text} text=${verdict.advice} /></p>`}
     ${verdict.place && html`<div class="remedy">
         ${may.consume && html`<a href=${link({ mailbox, subscription: verdict.subscription, message: verdict.place })}>Show the message</a>`}
-        ${may.drain && html`<${SetAside} key=${verdict.place} mailbox=${mailbox} subscription=${verdict.subscription} place=${verdict.place} />`}</div>`}
+        ${may.set_aside && html`<${SetAside} key=${verdict.place} mailbox=${mailbox} subscription=${verdict.subscription} place=${verdict.place} />`}</div>`}
     <ul>${findings.filter(f => f.text !== verdict.summary).map(f => html`<li><${Text} text=${f.text} />${
         f.advice && f.advice !== verdict.advice && html`<p class="advice"><${Text} text=${f.advice} /></p>`}</li>`)}</ul>
 </div>`;

@@ -62,7 +62,7 @@ export const Actions = ({ path, mailbox, may }) => html`<div class="actions">
         <${Field} label="Key" name="key" />
         <${Lines} label="Headers" name="headers" />
     <//>`}
-    ${may.consume && html`<${Action} label="Redrive" run=${fields => redrive(path, mailbox.vhost, fields)}>
+    ${may.redrive && html`<${Action} label="Redrive" run=${fields => redrive(path, mailbox.vhost, fields)}>
         <p>Move the waiting messages to another mailbox.</p>
         <${Field} label="Target" name="to" placeholder="where each one died" />
         <${Field} label="At most" name="most" type="number" min="1" max="100000" placeholder="100000" />

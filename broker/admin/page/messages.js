@@ -165,6 +165,6 @@ export const Messages = ({ feed, may, ...which }) => {
     const path = more => messagesPath(place.mailbox, subscription, { at: place.message, ...more });
     return html`<${Section} title="Messages" feed=${feed} aside=${html`<${Which} ...${which} />`} body=${() => (place.message
         ? html`<${Whole} key=${path()} path=${path} name=${`${place.mailbox}-${place.message}.bin`} back=${link({ ...place, message: undefined })}>
-            ${may.drain && subscription && html`<${SetAside} mailbox=${place.mailbox} subscription=${subscription} place=${place.message} />`}<//>`
+            ${may.set_aside && subscription && html`<${SetAside} mailbox=${place.mailbox} subscription=${subscription} place=${place.message} />`}<//>`
         : html`<${List} place=${place} page=${feed.value} />`)} />`;
 };
