@@ -90,9 +90,14 @@ static bool grant_to_importer(struct inquiry *q) {
 
 /* ---- applying ---- */
 
-/* The document is valid, and nothing has changed yet. */
+/* The document is valid, and nothing has changed yet. Hashing its passwords can have taken minutes, and a
+ * client that has given up meanwhile does not expect changes any more. */
 static bool before_import(void *inquiry, struct price *price) {
     struct inquiry *q = inquiry;
+    if (http_abandoned(q->request)) {
+        log_warn("definitions from user '%s' are not imported: the client has left", q->by.user);
+        return inquiry_invalid(q, "nothing is imported: the client has closed its connection");
+    }
     return q->vhost || !access_of(q->by.client).imported || grant_to_importer(q);
 }
 

@@ -5,6 +5,7 @@ import base64
 import contextlib
 import http.client
 import json
+import signal
 import types
 
 import harness
@@ -21,10 +22,10 @@ class Manners(harness.Case):
     shared = dict(tls=True, config={'open_start_page': True,
                                     'advertise': {'admin': ['first.test:7480', '*.mq.test']}})
 
-    def ask(self, method, path, body=None, **headers):
+    def ask(self, method, path, body=None, timeout=harness.PATIENCE, **headers):
         node, admin = self.cluster['n1'], self.cluster.admin
         headers = {'Authorization': basic(admin.name, admin.secret), **headers}
-        with contextlib.closing(http.client.HTTPSConnection(node.address, node.admin_port, timeout=harness.PATIENCE,
+        with contextlib.closing(http.client.HTTPSConnection(node.address, node.admin_port, timeout=timeout,
                                                             context=self.cluster.ssl_context())) as connection:
             connection.request(method, path, body, {k.replace('_', '-'): v for k, v in headers.items() if v})
             reply = connection.getresponse()
@@ -79,6 +80,18 @@ class Manners(harness.Case):
             self.assertEqual(self.ask('PUT', '/api/queues/%2F/q', sent).status, 413)
             self.assertEqual([self.ask('POST', '/api/definitions', sent, Authorization=login).status
                               for login in (basic(user.name, user.secret), None)], [413, 401])
+
+    def test_an_import_is_dropped_if_its_client_leaves_during_the_check(self):
+        def import_host(name, **options):
+            body = json.dumps({'rabbit_version': '4.2.5', 'vhosts': [{'name': name}]})
+            return self.ask('POST', '/api/definitions', body, **options).status
+
+        self.assertEqual(import_host('first'), 204)
+        self.cluster['n1'].signal(signal.SIGSTOP, 'gateway')
+        self.assertRaises(TimeoutError, import_host, 'late', timeout=3)
+        self.cluster['n1'].signal(signal.SIGCONT, 'gateway')
+        harness.until(lambda: import_host('next') == 204)
+        self.assertEqual(self.ask('GET', '/api/vhosts/late').status, 404)
 
 
 if __name__ == '__main__':
