@@ -95,7 +95,8 @@ async function aMessageFindsItsWay(page) {
     await submit(await unfold(page, 'New exchange'), { name: 'own.events', type: ['topic'] }, 'Create', 'Created.');
     await follow(page, 'own.events');
     await submit(await unfold(page, 'New binding'), { destination: QUEUE, key: 'paid now.#' }, 'Bind', 'Bound.');
-    await submit(section(page, 'Actions'), { key: 'paid now.eu', body: 'one' }, 'Publish', `The message went to ${QUEUE}.`);
+    await submit(section(page, 'Actions'), { key: 'paid now.eu', body: 'one', properties: 'correlation_id=42\npriority=1' },
+        'Publish', `The message went to ${QUEUE}.`);
     await submit(section(page, 'Actions'), { key: '<i>piad' }, 'Publish', 'the message went nowhere');
     await section(page, 'Exchange').getByText('<i>piad').waitFor();
     await photograph(page, 'exchange');
@@ -113,6 +114,7 @@ async function onlyWhatIsAllowedIsOffered(page) {
         await follow(page, 'Overview');
         await follow(page, queue);
         await page.locator('.finding').waitFor(); // is asked for last
+        assert.doesNotMatch(await section(page, 'Settings').innerText(), /object Object/);
         assert.deepEqual(await offered(page), expected);
     }
     assert.match(await confirm(page, () => press(page, 'Delete')), /with 1 stored message/);

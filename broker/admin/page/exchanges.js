@@ -3,7 +3,7 @@
 import { Action, Folded } from './action.js';
 import { BindingTable, exchangeLink, exchangeName, exchangesPath, kind, NewBinding } from './bindings.js';
 import { since } from './feed.js';
-import { Check, Choice, Field, HostChoice, Lines, tableOf } from './fields.js';
+import { Check, Choice, Field, HostChoice, Lines, pairsOf, tableOf } from './fields.js';
 import { brief, list, Name, plural, queueText, rate } from './format.js';
 import { html } from './html.js';
 import { leave, link, query } from './place.js';
@@ -55,9 +55,12 @@ export const exchangesPage = {
 
 // ---- one exchange ----
 
+const numericProperties = new Set(['delivery_mode', 'priority', 'timestamp']);
+const propertiesOf = text => ({ ...tableOf(text), ...Object.fromEntries(pairsOf(text).filter(([name]) => !numericProperties.has(name))) });
+
 async function publish(path, { key, body, headers, properties }) {
     const { routed, queues, hidden } = await post(`${path}/publish?trace=true`, { routing_key: key, payload: body, payload_encoding: 'string',
-        properties: { delivery_mode: 2, ...tableOf(properties), headers: tableOf(headers) } });
+        properties: { delivery_mode: 2, ...propertiesOf(properties), headers: tableOf(headers) } });
     if (!routed)
         throw new Error('No binding matches: the message went nowhere.');
     const named = queues.slice(0, QUEUES_NAMED_MAX), others = queues.length - named.length + hidden;

@@ -4,7 +4,7 @@ import { Action } from './action.js';
 import { BindingTable, exchangesPath, NewBinding } from './bindings.js';
 import { Charts, ratesChart } from './chart.js';
 import { since } from './feed.js';
-import { Field } from './fields.js';
+import { Field, valueText } from './fields.js';
 import { brief, count, plural, printable, reason, size, Text, tone } from './format.js';
 import { html } from './html.js';
 import { Actions, SetAside } from './mailbox_actions.js';
@@ -116,6 +116,8 @@ function shownSubscription(place, mailbox) {
 // ---- settings ----
 
 function settingText(field, value) {
+    if (typeof value === 'object' && !Array.isArray(value))
+        return Object.entries(value).map(([name, item]) => `${name}=${valueText(item)}`).join(', ') || 'none';
     if (!field.endsWith('_ms'))
         return field.endsWith('_bytes') ? size(value) : String(value === true ? 'yes' : value);
     const [unit, ms] = [['d', 86400000], ['h', 3600000], ['min', 60000], ['s', 1000], ['ms', 1]].find(([, n]) => value % n === 0);
