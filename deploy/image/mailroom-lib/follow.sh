@@ -171,6 +171,8 @@ follow_certificate() { # KEY OF THE OPTIONS
         refuse "$1.fail_if_no_peer_cert" "mailroom asks clients for a password, but for no certificate"
     if [ "$security" = none ]; then
         refuse "$1" "TLS needs a login in place of MAILROOMD_INSECURE"
+    elif [[ -z $certfile || -z $keyfile ]]; then
+        refuse "$1.certfile" "a TLS port needs both $1.certfile and $1.keyfile, and one is missing"
     elif [[ ! -f $certfile || ! -r $certfile || ! -f $keyfile || ! -r $keyfile ]]; then
         refuse "$1.certfile" "user $EUID cannot read the certificate '$certfile' or the key '$keyfile'"
     elif grep -q ENCRYPTED "$keyfile"; then
