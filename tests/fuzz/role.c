@@ -82,7 +82,7 @@ bool child_next(struct child *c, struct child_event *out) {
     return atomic_exchange(&c->stops, false);
 }
 
-int child_supervisor(const struct child *child) {
+int child_supervisor(const struct child *c) {
     return 1;
 }
 

@@ -53,7 +53,8 @@ def facts(header):
 
 def fixed_structs(header):
     """Those whose size a program relies on without telling it."""
-    code, fixed = code_of(header), set()
+    # A field `verdict` points to one struct in the library's memory, and never to an array.
+    code, fixed = code_of(header).replace('const mr_verdict *verdict;', ''), set()
     for name, fields in structs_of(header).items():
         in_array = re.search(rf'\b{name} (\*\w+|\w+(\[.*\])?);', code)  # or behind a pointer in another struct
         if fields[0] == 'struct_size':

@@ -94,7 +94,8 @@ class Names(harness.Case):
         listed = {x['declared_name']: x for x in self.json('exchange list')['exchanges']}
         self.assertEqual({x['vhost'] for x in listed.values()}, {self.vhost})
         self.assertEqual(listed['rest:all']['bindings'][0]['target_declared_name'], 'in box')
-        self.assertEqual(self.get('exchanges', vhost=self.vhost)['exchanges'], list(listed.values()))
+        harness.until(lambda: self.get('exchanges', vhost=self.vhost)['exchanges'] ==
+                      self.json('exchange list')['exchanges'], 'equal lists, once the rates stand still')
         self.assertRegex(self.cli('exchange list').stdout, r"exchange 'rest:all' .*fanout\n  -> \S+ \(queue 'in box' ")
         self.cli('exchange delete', 'a:b')
         self.assertEqual([e['exchange'] for e in self.events('--exchange', 'a:b')], ['a:b'] * 3)

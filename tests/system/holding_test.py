@@ -174,8 +174,12 @@ class WithoutLeader(Publishers):
         self.threads = self.enterContext(concurrent.futures.ThreadPoolExecutor(64))
 
     def flood(self, wire, queue, count, then=b''):
+        def send():  # joining the messages first can take longer than a heartbeat's timeout
+            for piece in [frames(queue, bytes(MIB - 1000))] * count + [then]:
+                wire.socket.sendall(piece)
+
         self.addCleanup(self.hang_up, wire)
-        return self.threads.submit(wire.socket.sendall, frames(queue, bytes(MIB - 1000)) * count + then)
+        return self.threads.submit(send)
 
     @staticmethod
     def hang_up(wire):

@@ -77,7 +77,7 @@ class Plain(harness.Case):
 
     def test_a_large_body_is_refused_before_it_is_sent(self):
         for headers in 'Content-Length: 300000\r\nExpect: 100-continue\r\n', 'Content-Length: 300000000\r\n':
-            with send(self.node, '/api/queues/%2F/x', method='PUT', headers=headers) as link:
+            with send(self.node, '/api/queues/%2F/x', self.cluster.admin, method='PUT', headers=headers) as link:
                 self.assertEqual(link.recv(12), b'HTTP/1.1 413')
 
 

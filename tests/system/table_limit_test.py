@@ -28,9 +28,9 @@ class TableLimit(harness.Case):
         node.restart()
         node.cli('exchange bind amq.topic q --key', long_key(0))
         node.cli('publish --exchange amq.topic', long_key(7), 'hello')
-        listed = node.json('exchange list')
-        self.assertEqual(len(listed['exchanges'][0]['bindings']), count)
-        self.assertTrue(json.loads(node.http('/api/v1/exchanges')[1]) == listed)
+        listed = node.json('exchange list')['exchanges'][0]['bindings']
+        self.assertEqual(len(listed), count)
+        self.assertTrue(json.loads(node.http('/api/v1/exchanges')[1])['exchanges'][0]['bindings'] == listed)
 
         node.cli('mailbox delete q')
         harness.until(lambda: node.metric('mailroom_backlog_memory_limit_bytes') == for_messages)
