@@ -17,7 +17,7 @@ static json_t *hosts_to_create_in(const struct call *c, mr_error *error) {
     for (size_t i = 0; i < list->count; i++) {
         char prefix[ROUTE_PREFIX_BYTES];
         route_prefix(list->vhosts[i]->name, prefix);
-        if (access_may_create(c->client, prefix))
+        if (access_somewhere(c->client, MAY_MANAGE, prefix))
             json_array_append_new(names, json_name(list->vhosts[i]->name));
     }
     mr_info_free(list);
@@ -41,6 +41,16 @@ static void add_moves(mr_client *client, struct user_object mailbox, json_t *may
                         json_boolean(has_target && json_is_true(json_object_get(may, "consume"))));
 }
 
+/* A binding also needs a right on its other end. */
+static void limit_binding(mr_client *client, const char *stored, json_t *may) {
+    char prefix[ROUTE_PREFIX_BYTES] = "";
+    memcpy(prefix, stored, route_prefix_size(stored));
+    if (!access_somewhere(client, MAY_FEED, prefix))
+        json_object_set_new(may, "bind_from", json_false());
+    if (!access_somewhere(client, MAY_BIND_FROM, prefix))
+        json_object_set_new(may, "bind_to", json_false());
+}
+
 json_t *own_rights(const struct call *c, mr_error *error) {
     static const char *const words[USER_ACTIONS] = {
         [MAY_PUBLISH] = "publish", [MAY_CONSUME] = "consume", [MAY_MANAGE] = "manage",
@@ -59,6 +69,7 @@ json_t *own_rights(const struct call *c, mr_error *error) {
         if (words[action])
             json_object_set_new(json, words[action],
                                 json_boolean(access_on(c->client, action, object) == ANSWER_YES));
+    limit_binding(c->client, object.stored, json);
     if (object.kind == OBJECT_MAILBOX)
         add_moves(c->client, object, json);
     return json;

@@ -37,10 +37,10 @@ enum user_answer access_on_name(mr_client *client, enum user_action action, cons
     return access_on(client, action, (struct user_object){OBJECT_DECLARED, prefix, declared_name});
 }
 
-bool access_may_create(mr_client *client, const char *prefix) {
+bool access_somewhere(mr_client *client, enum user_action action, const char *prefix) {
     bool logs_in;
     const struct user *u = proxy_user_lock(client, &logs_in);
-    bool may = u ? user_may_create(u, prefix) : !logs_in;
+    bool may = u ? user_may_somewhere(u, action, prefix) : !logs_in;
     proxy_user_unlock(client);
     return may;
 }

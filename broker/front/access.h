@@ -24,7 +24,8 @@ struct access access_of(mr_client *client);
 bool access_allows(mr_client *client, enum user_action action, const char *prefix);
 bool access_sees(mr_client *client, const char *mailbox);
 enum user_answer access_on(mr_client *client, enum user_action action, struct user_object object);
-bool access_may_create(mr_client *client, const char *prefix); /* see user_may_create */
+/* See user_may_somewhere. */
+bool access_somewhere(mr_client *client, enum user_action action, const char *prefix);
 /* See OBJECT_DECLARED. The default exchange is "amq.default". */
 enum user_answer access_on_name(mr_client *client, enum user_action action, const char *prefix,
                                 const char *declared_name);

@@ -149,11 +149,12 @@ enum user_answer user_allows(const struct user *u, enum user_action action, stru
     return only_own && route_name_is_foreign(object.stored, u->name) ? ANSWER_FOREIGN : ANSWER_YES;
 }
 
-bool user_may_create(const struct user *u, const char *prefix) {
+bool user_may_somewhere(const struct user *u, enum user_action action, const char *prefix) {
     const struct user_permission *p = permission_find(u, prefix);
-    const char *configure = p ? p->expressions[__builtin_ctz(PERMIT_CONFIGURE)] : "";
-    return roles_of(u) & actions[MAY_MANAGE].roles || permission_rules_reach(u, RIGHT_MANAGE, prefix) ||
-           (configure[0] && strcmp(configure, "^$") != 0);
+    for (unsigned i = 0; p && i < PERMITS; i++)
+        if (actions[action].permits & 1U << i && p->expressions[i][0] && strcmp(p->expressions[i], "^$") != 0)
+            return true;
+    return roles_of(u) & actions[action].roles || permission_rules_reach(u, actions[action].rights, prefix);
 }
 
 const char *user_action_text(const struct user *u, enum user_action action, enum object_kind kind) {

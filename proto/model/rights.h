@@ -70,9 +70,9 @@ extern const struct user *const user_unrestricted, *const user_observer;
 
 /* u NULL: a login without rights. */
 enum user_answer user_allows(const struct user *u, enum user_action action, struct user_object object);
-/* False: the user may manage no name at all in the virtual host with this prefix. Only for what a page
- * offers. */
-bool user_may_create(const struct user *u, const char *prefix);
+/* False: the user may do this with no name at all in the virtual host with this prefix. Only for what a
+ * page offers. */
+bool user_may_somewhere(const struct user *u, enum user_action action, const char *prefix);
 /* For a refusal: "publish to", or the name of a right on the cluster. */
 const char *user_action_text(const struct user *u, enum user_action action, enum object_kind kind);
 /* "configure", "write" or "read". */

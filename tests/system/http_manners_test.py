@@ -81,6 +81,13 @@ class Manners(harness.Case):
             self.assertEqual([self.ask('POST', '/api/definitions', sent, Authorization=login).status
                               for login in (basic(user.name, user.secret), None)], [413, 401])
 
+    def test_a_binding_is_offered_only_with_rights_for_both_ends(self):
+        for name, write, read in ('both', '.*', '.*'), ('reader', '', '.*'), ('writer', '.*', '^$'):
+            self.ask('PUT', f'/api/users/{name}', json.dumps({'password': PASSWORD, 'tags': 'management'}))
+            self.ask('PUT', f'/api/permissions/%2F/{name}', json.dumps({'configure': '', 'write': write, 'read': read}))
+            may = json.loads(self.ask('GET', '/api/v1/rights?exchange=amq.topic', Authorization=basic(name)).body)
+            self.assertEqual([may['bind_from'], may['bind_to']], [name == 'both'] * 2, name)
+
     def test_an_import_is_dropped_if_its_client_leaves_during_the_check(self):
         def import_host(name, **options):
             body = json.dumps({'rabbit_version': '4.2.5', 'vhosts': [{'name': name}]})
