@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What the management API adds to the declaration of an exchange: its message_stats and its policy. */
+/* The message_stats and the policy of an exchange, for the management API. */
 #ifndef MAILROOM_ADMIN_EXCHANGE_FIGURES_H
 #define MAILROOM_ADMIN_EXCHANGE_FIGURES_H
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What the headers of a request say: its login, and whether a page of another web site may have sent it. */
+/* Reads a request's headers: the login, and whether a page of another web site may be the sender. */
 #ifndef MAILROOM_ADMIN_HTTP_HEAD_H
 #define MAILROOM_ADMIN_HTTP_HEAD_H
 

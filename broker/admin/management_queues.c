@@ -46,7 +46,7 @@ void totals_add(struct totals *t, struct management *m, const mr_mailbox_stats *
     t->redelivered += s->redelivered;
 }
 
-/* What is known of a single queue. */
+/* The details of a single queue. */
 struct figures {
     struct totals totals;
     const char *node; /* "": none */

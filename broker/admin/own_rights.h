@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* What the caller may do. The dashboard offers only that; the gateway still decides each change. */
+/* The caller's allowed actions. The dashboard offers only these; the gateway still decides each change. */
 #ifndef MAILROOM_ADMIN_OWN_RIGHTS_H
 #define MAILROOM_ADMIN_OWN_RIGHTS_H
 

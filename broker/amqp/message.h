@@ -56,7 +56,7 @@ bool message_is_head(const void *name, size_t size);
 
 /* Replaces MESSAGE_REPLY_TO in the name of a queue. False: it does not start so. */
 bool message_reply_queue(char name[ROUTE_NAME_BYTES]);
-/* What consumers have noted on the message. Each value is well formed. */
+/* The annotations that consumers have added. Each value is well formed. */
 void message_annotations(const mr_message *m, struct annotations *out);
 
 /* For a message of any protocol: start, add headers, end. Headers that do not fit are left out: they are

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# What the image's commands share.
+# Functions that the image's commands share.
 # shellcheck shell=bash disable=SC2034
 
 state=/dev/shm/mailroom # writable also with a read-only root
