@@ -85,7 +85,7 @@ class Manners(harness.Case):
         for name, write, read in ('both', '.*', '.*'), ('reader', '', '.*'), ('writer', '.*', '^$'):
             self.ask('PUT', f'/api/users/{name}', json.dumps({'password': PASSWORD, 'tags': 'management'}))
             self.ask('PUT', f'/api/permissions/%2F/{name}', json.dumps({'configure': '', 'write': write, 'read': read}))
-            may = json.loads(self.ask('GET', '/api/v1/rights?exchange=amq.topic', Authorization=basic(name)).body)
+            may = json.loads(self.ask('GET', '/api/v1/rights?exchange=events', Authorization=basic(name)).body)
             self.assertEqual([may['bind_from'], may['bind_to']], [name == 'both'] * 2, name)
 
     def test_an_import_is_dropped_if_its_client_leaves_during_the_check(self):
