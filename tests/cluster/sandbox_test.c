@@ -27,7 +27,7 @@ static void expect(const char *role, const char *files, const char *udp) {
     EXPECT_OUTPUT(results);
     snprintf(metric, sizeof metric, "mailroom_sandboxed{role=\"%.*s\",index=\"0\"} 1",
              (int)strcspn(role, "/"), role);
-    cr_assert(page_has(c, 0, "/metrics", metric), "%s", metric);
+    UNTIL(c, page_has(c, 0, "/metrics", metric));
 }
 
 STORY(sandbox, each_process_has_only_the_privileges_it_needs, INTRUDER) {
@@ -44,7 +44,7 @@ STORY(sandbox, the_sandbox_can_be_turned_off, INTRUDER, .extra = "sandbox: false
     SHELL(c, 0,
           "grep 'gateway info intruder, passwd done, key done, file done, .* kill done, .* exec ENOENT, "
           "fork done, .* udp done, netlink done' n1.log");
-    cr_assert(page_has(c, 0, "/metrics", "mailroom_sandboxed{role=\"gateway\",index=\"0\"} 0"));
+    UNTIL(c, page_has(c, 0, "/metrics", "mailroom_sandboxed{role=\"gateway\",index=\"0\"} 0"));
 }
 
 /* With this variable, GnuTLS would write the keys of all connections to a file. */
