@@ -41,7 +41,9 @@ class Watch:
             yield f'a node took {self.peak_mib} MiB of {MEMORY_MIB}: {self.at_peak}'
         for what, count in self._counts().items():
             if count > self.counts[what]:
-                yield f'{count - self.counts[what]:.0f} {what}'
+                reasons = [line for node in self.cluster.nodes
+                           for line in re.findall(r'.* controller warn .*', node.log())[:5]]
+                yield '\n    '.join([f'{count - self.counts[what]:.0f} {what}', *reasons])
         for node in self.cluster.nodes:
             series = re.findall(r'^mailroom_longest_turn_seconds{role="(\w+)".* (\S+)$', node.http('/metrics')[1], re.M)
             self.turn = max([self.turn, *((1000 * float(seconds), role) for role, seconds in series)])
