@@ -477,7 +477,11 @@ STORY(hostile, answers_without_a_request_are_ignored) {
 STORY(hostile, an_impossible_number_of_partitions_is_refused, f->partitions = 4000000000u) {
     mr_publication p = text("x");
     mr_error error;
-    cr_assert(mr_publish(client, "orders", &p, 3000, NULL, &error) == MR_ETIMEOUT, "%s", error.text);
+    /* the deadline can fall between a reconnect and the next wrong reply */
+    int tries = 0;
+    do
+        cr_assert(mr_publish(client, "orders", &p, 3000, NULL, &error) == MR_ETIMEOUT, "%s", error.text);
+    while (strstr(error.text, "no reply from the cluster") && ++tries < 5);
     cr_assert(strstr(error.text, "MAILBOX_INFO"), "%s", error.text);
 }
 
