@@ -108,6 +108,12 @@ enum { SUBSCRIBE_SOLE = 1, SUBSCRIBE_PASSIVE = 2 }; /* Subscribe.flags: MR_CONSU
     X(LEAVING_REPLY, 77, LeavingReply, leaving_reply)                                                        \
     X(STORED, 78, Stored, stored)                                                                            \
     X(STORED_SUMS, 79, StoredSums, stored_sums)                                                              \
+    X(COMMITS_ASK, 70, CommitsAsk, commits_ask)                                                              \
+    X(COMMITS, 71, Commits, commits)                                                                         \
+    X(ROUND, 72, Round, round)                                                                               \
+    X(COPIES_STATE, 73, CopiesState, copies_state)                                                           \
+    X(INVENTORY_ASK, 74, InventoryAsk, inventory_ask)                                                        \
+    X(INVENTORY, 75, Inventory, inventory)                                                                   \
     /* controller <-> controller */                                                                          \
     X(HEARTBEAT, 60, Heartbeat, heartbeat)                                                                   \
     X(HEARTBEAT_REPLY, 61, HeartbeatReply, heartbeat_reply)                                                  \

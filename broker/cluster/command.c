@@ -7,6 +7,14 @@
 #include "base/xalloc.h"
 
 enum { TYPE_WITH_ID = 0x80 }; /* in the first byte: the id follows it */
+enum { SHARDS_WITH_SITE = 0x80 }; /* in the number of shards: the name of the site follows it */
+enum {
+    RECORD_ACTIVATING = 1,
+    RECORD_WAIT_LEASE = 2,
+    RECORD_STANDBY = 4,
+    RECORD_PROMOTED = 8,
+    RECORD_FLAGS = 15
+};
 
 /* Earlier releases cannot read that part of the command. */
 static bool has_declaration(const struct command *c) {
@@ -65,7 +73,9 @@ void node_info_encode(const struct node_info *n, struct encoder *e) {
     encode_string(e, n->admin_address);
     encode_u64(e, n->controller);
     encode_varint(e, n->starts);
-    encode_varint(e, n->shards_count);
+    encode_varint(e, n->shards_count | (n->site[0] ? SHARDS_WITH_SITE : 0));
+    if (n->site[0])
+        encode_string(e, n->site);
     for (uint32_t i = 0; i < n->shards_count; i++)
         encode_u64(e, n->shards[i]);
 }
@@ -80,6 +90,9 @@ bool node_info_decode(struct decoder *d, struct node_info *out) {
     out->controller = decode_u64(d);
     out->starts = decode_varint(d);
     uint64_t count = decode_varint(d);
+    if (count & SHARDS_WITH_SITE)
+        decode_string(d, out->site, sizeof out->site);
+    count &= ~(uint64_t)SHARDS_WITH_SITE;
     if (count > NODE_SHARDS_MAX)
         return false;
     out->shards_count = (uint32_t)count;
@@ -92,12 +105,21 @@ void replica_record_encode(const struct replica_record *r, struct encoder *e) {
     encode_varint(e, r->version);
     encode_varint(e, r->epoch);
     encode_u64(e, r->leader);
-    encode_u8(e, (uint8_t)(r->activating | r->wait_lease << 1));
+    encode_u8(e, (r->activating ? RECORD_ACTIVATING : 0) | (r->wait_lease ? RECORD_WAIT_LEASE : 0) |
+                     (r->standby ? RECORD_STANDBY : 0) | (r->promoted_epoch ? RECORD_PROMOTED : 0));
     set_encode(&r->current, e);
     set_encode(&r->previous, e);
     set_encode(&r->learners, e);
     encode_varint(e, r->last_epoch);
     encode_varint(e, r->last_index);
+    if (r->standby) {
+        encode_u64(e, r->standby);
+        encode_varint(e, r->standby_since);
+    }
+    if (r->promoted_epoch) {
+        encode_varint(e, r->promoted_epoch);
+        encode_varint(e, r->generation);
+    }
 }
 
 bool replica_record_decode(struct decoder *d, struct replica_record *out) {
@@ -106,13 +128,21 @@ bool replica_record_decode(struct decoder *d, struct replica_record *out) {
     out->epoch = decode_varint(d);
     out->leader = decode_u64(d);
     uint8_t flags = decode_u8(d);
-    out->activating = flags & 1;
-    out->wait_lease = flags & 2;
-    if (flags > 3 || !set_decode(d, &out->current) || !set_decode(d, &out->previous) ||
+    out->activating = flags & RECORD_ACTIVATING;
+    out->wait_lease = flags & RECORD_WAIT_LEASE;
+    if (flags > RECORD_FLAGS || !set_decode(d, &out->current) || !set_decode(d, &out->previous) ||
         !set_decode(d, &out->learners))
         return false;
     out->last_epoch = decode_varint(d);
     out->last_index = decode_varint(d);
+    if (flags & RECORD_STANDBY) {
+        out->standby = decode_u64(d);
+        out->standby_since = decode_varint(d);
+    }
+    if (flags & RECORD_PROMOTED) {
+        out->promoted_epoch = decode_varint(d);
+        out->generation = (uint32_t)decode_varint(d);
+    }
     return !d->failed;
 }
 

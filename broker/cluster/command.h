@@ -75,6 +75,7 @@ enum node_state { NODE_ALIVE, NODE_DRAINING, NODE_LEFT, NODE_LEAVING };
 struct node_info {
     char name[NODE_NAME_BYTES_MAX + 1];
     char zone[NODE_NAME_BYTES_MAX + 1]; /* "": none */
+    char site[NODE_NAME_BYTES_MAX + 1]; /* "": none; from LEVEL_TENANTS on */
     char cluster_address[NODE_ADDRESS_BYTES_MAX + 1];
     char client_address[NODE_ADDRESS_BYTES_MAX + 1];
     char admin_address[NODE_ADDRESS_BYTES_MAX + 1];

@@ -21,6 +21,7 @@ cluster_sources = files(
   'metadata_requests.c',
   'metadata_rescue.c',
   'metadata_settings.c',
+  'metadata_sites.c',
   'metadata_vhost_contents.c',
   'metadata_vhosts.c',
   'operation.c',

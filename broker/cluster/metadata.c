@@ -184,6 +184,8 @@ void metadata_load_count(struct metadata *m, const struct replica_record *r, int
     for (uint32_t i = 0; i < r->learners.count; i++)
         if (!replica_set_has(&r->current, r->learners.members[i]))
             load_count(m, r->learners.members[i], 0, by);
+    if (r->standby && !replica_set_has(&r->current, r->standby) && !replica_set_has(&r->learners, r->standby))
+        load_count(m, r->standby, 0, by);
 }
 
 void metadata_member_load(const struct metadata *m, member_t member, uint32_t *leaders, uint32_t *replicas) {
@@ -432,7 +434,7 @@ bool metadata_quarantined(const struct metadata_partition *p) {
 
 bool metadata_holds(const struct replica_record *r, member_t member) {
     return replica_set_has(&r->current, member) || replica_set_has(&r->previous, member) ||
-           replica_set_has(&r->learners, member);
+           replica_set_has(&r->learners, member) || (member && member == r->standby);
 }
 
 size_t metadata_drops_count(const struct metadata *m) {

@@ -448,10 +448,16 @@ static void apply_records(struct apply *a, const struct command *c) {
     for (uint32_t i = 0; i < c->records.count; i++) {
         const struct record_change *change = &c->records.changes[i];
         struct metadata_partition *p = metadata_partition_mutable(a->m, change->partition);
-        if (change_current(a->m, p, change))
-            record_put(a, p, &change->record);
-        else
+        if (!change_current(a->m, p, change)) {
             a->result->stale++;
+            continue;
+        }
+        struct replica_record next = change->record;
+        next.standby = p->record.standby;
+        next.standby_since = p->record.standby_since;
+        next.promoted_epoch = p->record.promoted_epoch;
+        next.generation = p->record.generation;
+        record_put(a, p, &next);
     }
     if (a->result->stale == c->records.count)
         refuse(a, ERR_STALE, "%s", err_text(ERR_STALE));

@@ -9,7 +9,7 @@
  *
  * Format 1 had no `made` of subscriptions, format 2 no `operation` of nodes and mailboxes, format 3 no
  * release level, format 4 no users, format 5 no exchanges, format 6 no `paused` and `used`, format 7 no
- * results of requests, format 8 no policies and declarations, format 9 no virtual hosts.
+ * results of requests, format 8 no policies and declarations, format 9 no virtual hosts and sites.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -103,6 +103,8 @@ void metadata_encode(const struct metadata *m, struct encoder *e) {
         policies_encode_walks(&m->policies, e);
     if (format > 9)
         vhosts_encode(&m->vhosts, e);
+    if (format > 9)
+        sites_encode(&m->sites, e);
 }
 
 /* Format 3 has no release level: it was the first one, which has no operations. */
@@ -253,7 +255,8 @@ static bool restore_all(struct metadata *m, struct decoder *d) {
            restore_mailboxes(m, format, d) && restore_drops(m, d) &&
            (format < 5 || users_decode(d, &m->users)) && (format < 6 || exchanges_decode(d, &m->exchanges)) &&
            (format < 8 || metadata_requests_restore(m, d)) &&
-           (format < 9 || restore_policies(m, format, d)) && restore_vhosts(m, format, d);
+           (format < 9 || restore_policies(m, format, d)) && restore_vhosts(m, format, d) &&
+           (format < 10 || sites_decode(d, &m->sites));
 }
 
 bool metadata_restore(struct metadata *m, struct decoder *d, struct metadata_changes *changes) {

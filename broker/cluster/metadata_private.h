@@ -6,6 +6,7 @@
 #include <uthash.h>
 
 #include "cluster/metadata.h"
+#include "cluster/sites.h"
 
 enum { METADATA_FORMAT = 10, METADATA_NODES_MAX = 1024 /* including LEFT ones */ };
 
@@ -51,6 +52,7 @@ struct metadata {
     uint64_t cluster_id;
     uint32_t level;
     bool balancing_paused;
+    struct metadata_sites sites;
 
     struct metadata_node *nodes; /* by id */
     size_t nodes_count, nodes_capacity;
@@ -105,6 +107,10 @@ void metadata_drop_insert(struct metadata *m, const struct metadata_drop *d);
 /* The first drop of this partition, or of a later one. */
 size_t metadata_drop_first(const struct metadata *m, uint64_t partition);
 bool metadata_drop_remove(struct metadata *m, uint64_t partition, member_t member);
+
+/* metadata_sites.c */
+void sites_encode(const struct metadata_sites *s, struct encoder *e);
+bool sites_decode(struct decoder *d, struct metadata_sites *out);
 
 /* metadata_vhost_contents.c */
 bool metadata_is_queue(const char *mailbox, const struct mailbox_settings *s);

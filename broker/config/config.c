@@ -448,6 +448,7 @@ static const struct key root_keys[] = {{"node", read_name, FIELD(node), SECTION_
                                        {"insecure", read_bool, FIELD(insecure), SECTION_INSECURE},
                                        {"log", .keys = log_keys, .shape = SHAPE_SHORT},
                                        {"zone", read_zone, FIELD(zone)},
+                                       {"site", read_zone, FIELD(site)},
                                        {"processes", .keys = processes_keys},
                                        {"amqp", .keys = amqp_keys},
                                        {"open_start_page", read_bool, FIELD(open_start_page)},

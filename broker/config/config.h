@@ -6,6 +6,7 @@
  *   key             type                    default
  *   node            name                    n1 without `cluster`, else required
  *   zone            name                    none ("" here)
+ *   site            name                    none ("" here)
  *   data            path                    $XDG_STATE_HOME/mailroom if that is set, else
  *                                           /var/lib/mailroom for root and
  *                                           ~/.local/state/mailroom for other users
@@ -99,6 +100,7 @@ struct config_node {
 struct config {
     char node[CONFIG_NAME_BYTES_MAX + 1];
     char zone[CONFIG_NAME_BYTES_MAX + 1]; /* "" = none */
+    char site[CONFIG_NAME_BYTES_MAX + 1]; /* "" = none */
     char data[CONFIG_PATH_BYTES_MAX + 1];
     char run[CONFIG_PATH_BYTES_MAX + 1];
     char upgrade_from[CONFIG_PATH_BYTES_MAX + 1]; /* "" = the running binary's folder */

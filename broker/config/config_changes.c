@@ -15,6 +15,7 @@ struct use {
 /* An amqp process gets its limits and the watchdog's time from the supervisor (struct child_terms). */
 static const struct use uses[] = {
     USE(zone, CONFIG_CONTROLLER),
+    USE(site, CONFIG_CONTROLLER),
     USE(upgrade_from, 0),
     USE(upgrade_grace, 0),
     USE(upgrade_trial, CONFIG_CONTROLLER),

@@ -64,6 +64,7 @@ static void lead_peers(struct replica *r) {
         add_peers(r, previous->members, previous->count, false);
     add_peers(r, r->record.learners.members, r->record.learners.count, true);
     add_peers(r, r->learners, r->learners_count, false);
+    add_peers(r, &r->record.standby, r->record.standby != 0, false);
     size_t kept = 0;
     for (size_t i = 0; i < r->peers_count; i++) {
         if (r->peers[i].keep)

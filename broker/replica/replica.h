@@ -80,6 +80,10 @@ struct replica_record {
     uint64_t last_index;         /* it leads only if its log still ends there */
     bool wait_lease;             /* the old leader may still be alive and has not replied to the seal: */
                                  /* deliver only after REPLICA_LEASE_US */
+    member_t standby;            /* the copy at the standby site, which does not count; 0: none */
+    uint64_t standby_since;      /* the version that first named this copy; 0: the partition began with it */
+    uint64_t promoted_epoch;     /* lower epochs are from before the latest promotion of a site; 0: none */
+    uint32_t generation;         /* that this promotion began */
 };
 
 struct replica;

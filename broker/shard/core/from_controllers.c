@@ -219,7 +219,11 @@ static bool read_record(const Mr__PartitionRecord *m, struct replica_record *rec
                                       .activating = m->activating,
                                       .last_epoch = m->last_epoch,
                                       .last_index = m->last_index,
-                                      .wait_lease = m->wait_lease};
+                                      .wait_lease = m->wait_lease,
+                                      .standby = m->standby,
+                                      .standby_since = m->standby_since,
+                                      .promoted_epoch = m->promoted_epoch,
+                                      .generation = m->generation};
     return replication_read_set(m->current, &record->current) &&
            replication_read_set(m->previous, &record->previous) &&
            replication_read_set(m->learners, &record->learners) && settings_decode(&d, settings);
@@ -290,8 +294,9 @@ static void on_record(struct shard *s, const Mr__PartitionRecord *m, bool from_l
     consumer_timeout_apply(s->consumer_timeout, &settings);
     /* A leader may be outside the new set until it has handed over. If it restarts before that, it has to
      * open the partition and report that it cannot lead. */
-    bool member = record.leader == s->self || replica_set_has(&record.current, s->self) ||
-                  replica_set_has(&record.previous, s->self) || replica_set_has(&record.learners, s->self);
+    bool member = record.leader == s->self || record.standby == s->self ||
+                  replica_set_has(&record.current, s->self) || replica_set_has(&record.previous, s->self) ||
+                  replica_set_has(&record.learners, s->self);
     if (!h && (!member || (!from_leader && leads_unknown(s, m->partition, &record))))
         return;
     if (h && record.version > h->record.version) {
