@@ -262,7 +262,7 @@ static void apply_mailbox(struct gateway *g, const Mr__MapMailbox *in) {
 }
 
 static void apply_node(struct gateway *g, const Mr__MapNode *in) {
-    map_node_put(&g->map, in->name, in->state, in->client_address);
+    map_node_put(&g->map, in->name, in->state, in->client_address, in->stands_by);
     if (state_is(in->state, STATE_LEFT))
         return;
     for (size_t i = 0; i < in->n_shards; i++) {
@@ -292,6 +292,8 @@ static void on_map(void *ctx, struct link *link, const void *header, struct body
         routes_follow_news(g, link, m, older);
         return;
     }
+    if (!older || (m->site && m->site->role == MR__SITE_ROLE__SITE_SUPERSEDED))
+        site_follow_map(g, m->site);
     routes_supersede(g, m->superseded);
     for (size_t i = 0; i < m->n_nodes; i++)
         apply_node(g, m->nodes[i]);

@@ -26,6 +26,7 @@ void gateway_identity(const struct gateway *g, Mr__Identity *out) {
     out->cluster_id = g->cluster_id;
     out->node = (char *)(uintptr_t)g->config->node;
     out->role = (char *)"gateway";
+    out->generation = g->site.generation;
     out->index = g->options.index;
     out->instance = g->options.instance;
 }
@@ -65,8 +66,8 @@ void gateway_turn(struct gateway *g) {
     sessions_send_results(g);
     parked_turn(g);
     usec_t soon = loop_now(g->loop) + GATEWAY_TICK_US;
-    bool waits = g->inflight.bytes || g->map.slow || g->map.changed || g->queries || g->stats || g->requests ||
-                 g->parked.all || g->oldest_change.confirm;
+    bool waits = g->inflight.bytes || g->map.slow || g->map.changed || g->queries || g->stats ||
+                 g->requests || g->parked.all || g->oldest_change.confirm || g->site.changed;
     if (waits && g->tick_timer.at > soon)
         loop_timer_start(g->loop, &g->tick_timer, soon);
 }
@@ -107,6 +108,7 @@ static void on_tick(struct loop_timer *timer) {
     controller_tick(g);
     parked_retry(g);
     lookups_tick(g);
+    site_tick(g);
     if (now >= g->next_retry) {
         g->next_retry = now + GATEWAY_RETRY_US;
         consume_retry(g);

@@ -5,18 +5,21 @@
 
 #include <uthash.h>
 
-#include "model/exchange_news.h"
 #include "base/level.h"
 #include "base/remote_clock.h"
-#include "model/password.h"
-#include "model/route.h"
-#include "model/users.h"
 #include "gateway/core/consumers.h"
 #include "gateway/core/inflight_publishes.h"
 #include "gateway/core/map.h"
 #include "gateway/core/pending_acks.h"
 #include "gateway/gateway.h"
+#include "gateway/site.h"
+#include "model/exchange_news.h"
+#include "model/password.h"
+#include "model/route.h"
+#include "model/users.h"
 #include "model/vhosts.h"
+#include "peering/places.h"
+#include "peering/security.h"
 #include "wire/dialer.h"
 #include "wire/frames.h"
 #include "wire/hello.h"
@@ -25,8 +28,6 @@
 #include "wire/local.h"
 #include "wire/loop.h"
 #include "wire/requests.h"
-#include "peering/places.h"
-#include "peering/security.h"
 #include "wire/settings_message.h"
 #include "wire/traffic.h"
 
@@ -120,6 +121,7 @@ struct session {
     struct link *link;
     uint64_t number; /* never reused */
     bool greeted;
+    enum { VISIT_NONE, VISIT_CURRENT, VISIT_OUTDATED, VISIT_ENDING } visit; /* site.h */
     bool held;        /* its large frame waits for memory */
     bool internal;    /* of the node's own amqp or admin process */
     bool of_admin;    /* the admin process has opened it for one of its users */
@@ -279,6 +281,7 @@ struct gateway {
     size_t parked_bytes;
 
     struct map map;
+    struct site site;
     struct inflight_publishes inflight;
     struct consumers consumers;
     struct pending_acks pending_acks;

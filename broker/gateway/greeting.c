@@ -13,7 +13,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/states.h"
 #include "config/address.h"
 #include "base/counters.h"
 #include "base/log.h"
@@ -100,6 +99,7 @@ static void send_welcome(struct session *s, const Mr__Hello *hello) {
     struct gateway *g = s->gateway;
     Mr__Welcome m = MR__WELCOME__INIT;
     Mr__Identity identity;
+    Mr__WelcomeSite site;
     char *addresses[CONFIG_NODES_MAX];
     struct hello_agreed agreed;
     struct hello ours = hello_ours();
@@ -113,9 +113,7 @@ static void send_welcome(struct session *s, const Mr__Hello *hello) {
               m.clock >= g->next_redirect;
     m.gateways = g->count;
     m.addresses = addresses; /* of the nodes to which the client library may connect instead */
-    for (struct map_node *n = g->map.nodes; n && m.n_addresses < CONFIG_NODES_MAX; n = n->hh.next)
-        if (n->client_address[0] && !state_is(n->state, STATE_LEFT))
-            addresses[m.n_addresses++] = n->client_address;
+    site_welcome(s, &m, &site);
     if (hello_answer(s->link, &ours, hello, &m, &agreed) != ERR_OK)
         return;
     utf8_copy(s->name, sizeof s->name, hello->name);
@@ -177,7 +175,10 @@ static bool is_of_a_node(const struct session *s) {
 static void on_place(struct claim *place, const Mr__CensusItem *reached) {
     struct session *s = (struct session *)((char *)place - offsetof(struct session, place));
     char text[ERR_DETAIL_BYTES];
-    if (reached) {
+    s->visit = s->gateway->site.refusal[0] ? VISIT_CURRENT : VISIT_NONE;
+    if (s->visit && !s->hello->may_visit) {
+        session_end(s, ERR_UNAVAILABLE, s->gateway->site.refusal);
+    } else if (reached) {
         claim_refusal(reached, s->user, "", link_peer(s->link), text);
         counters_add(COUNTER_sessions_refused, 1);
         session_end(s, ERR_LIMIT, text);
@@ -191,7 +192,7 @@ static void on_place(struct claim *place, const Mr__CensusItem *reached) {
 
 /* After a valid login. */
 static void admit(struct session *s) {
-    if (s->rights.of_cluster && !is_of_a_node(s))
+    if (s->rights.of_cluster && !is_of_a_node(s) && !s->gateway->site.refusal[0])
         claim_under(&s->gateway->places, &s->place, CENSUS_USER, s->user);
     if (s->user[0]) /* only greeted sessions follow the table of users */
         s->rights = (struct rights){0};

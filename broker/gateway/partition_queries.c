@@ -256,6 +256,8 @@ void on_request(void *ctx, struct link *link, const void *header, struct body *b
              .not_begun = true, .clock = loop_now(s->gateway->loop));
         return;
     }
+    if (site_refuses(s, m))
+        return;
     if (needs_catch_up(s->gateway, m)) {
         snprintf(text, sizeof text, TEXT_CATCHING_UP);
         if (session_park(s, PARKED_ROUND, NULL, &code, text))

@@ -124,10 +124,13 @@ static const frame_handler from_client[FRAME_TYPES] = {
     [FRAME_PING] = on_ping, [FRAME_PONG] = on_pong, FRAMES_FROM_CLIENT(X)};
 #undef X
 
+static const frame_handler from_visitor[FRAME_TYPES] = {
+    [FRAME_PING] = on_ping, [FRAME_PONG] = on_pong, [FRAME_REQUEST] = on_request};
+
 void session_handle(struct session *s, const struct frame *frame) {
     s->frame = frame;
     rights_begin(s);
-    frame_dispatch(s->greeted ? from_client : before_welcome, s, s->link, frame);
+    frame_dispatch(!s->greeted ? before_welcome : s->visit ? from_visitor : from_client, s, s->link, frame);
     s->frame = NULL;
 }
 

@@ -187,7 +187,7 @@ static void redirect_clients(const struct shard_link *l) {
 }
 
 static bool may_redirect(const struct gateway *g) {
-    return !g->stopping && g->sessions && loop_now(g->loop) >= g->next_redirect;
+    return !g->stopping && !g->site.refusal[0] && g->sessions && loop_now(g->loop) >= g->next_redirect;
 }
 
 static void count_silence(struct shard_link *l, const struct link_end *end) {
@@ -294,7 +294,7 @@ void shards_follow_map(struct gateway *g) {
     struct shard_link *l, *tmp;
     char url[MAP_ADDRESS_BYTES + 8];
     for (const struct map_shard *s = g->map.shards; s; s = s->hh.next) {
-        if (strcmp(s->node, g->config->node) == 0 || s->address[0] == 0)
+        if (strcmp(s->node, g->config->node) == 0 || s->address[0] == 0 || !site_uses_node(g, s->node))
             continue;
         l = find_or_add_shard(g, s->node, s->index);
         snprintf(url, sizeof url, "tcp://%s", s->address);
@@ -304,7 +304,7 @@ void shards_follow_map(struct gateway *g) {
     }
     DL_FOREACH_SAFE(g->shards, l, tmp) {
         bool local = strcmp(l->node, g->config->node) == 0; /* the supervisor reports these */
-        if (!local && !is_in_map(g, l))
+        if (!local && !(is_in_map(g, l) && site_uses_node(g, l->node)))
             remove_link(g, l);
     }
 }

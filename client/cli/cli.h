@@ -33,6 +33,7 @@ struct cli {
     const char *server;      /* NULL: the library's default */
     const char *credentials; /* the same */
     const char *vhost;       /* NULL: not given */
+    const char *site;        /* as in mr_client_options */
     bool json;
     unsigned client_flags; /* MR_CLIENT_* */
     int64_t timeout_ms;  /* of each request */
@@ -73,6 +74,8 @@ extern const struct command command_policy_set, command_policy_list, command_pol
 
 extern const struct command command_vhost_create, command_vhost_list, command_vhost_show, command_vhost_update,
     command_vhost_delete;
+
+extern const struct command command_site_status, command_site_switch, command_site_promote;
 
 extern const struct command *const commands[]; /* ends with NULL */
 /* The command that argv starts with, and how many words its name has; NULL: none. */
@@ -158,6 +161,8 @@ int rename_durably(const char *temporary, const char *target);
 /* "load 120, disk 3.5 GiB free, memory 20 of 1024 MiB"; "": not known (cluster.c). */
 enum { NODE_USAGE_BYTES = 160 };
 const char *node_usage_text(const mr_node_info *n, char out[NODE_USAGE_BYTES]);
+
+void print_sites(const mr_site_info *sites); /* site.c */
 
 /* Open cli->client and find the names of names_take; returns an exit code. If it is not connected after a
  * second, a notice is printed to standard error. */

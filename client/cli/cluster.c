@@ -54,10 +54,13 @@ static int status_text(const mr_cluster_info *c) {
     printf("partitions: %" PRIu64 ", without leader %" PRIu64 ", under-replicated %" PRIu64
            ", quarantined %" PRIu64 "\n",
            c->partitions, c->without_leader, c->under_replicated, c->quarantined);
+    if (c->sites)
+        print_sites(c->sites);
     for (size_t i = 0; i < c->nodes_count; i++) {
         const mr_node_info *n = c->nodes[i];
-        printf("%-12s %-9s %-21s leads %u, holds %u%s%s\n", n->name, n->state, n->address, n->leaders,
-               n->replicas, n->zone[0] ? ", zone " : "", n->zone);
+        printf("%-12s %-9s %-21s leads %u, holds %u%s%s%s%s%s\n", n->name, n->state, n->address, n->leaders,
+               n->replicas, n->zone[0] ? ", zone " : "", n->zone, n->site[0] ? ", site " : "", n->site,
+               n->stands_by ? " (standby)" : "");
         print_line(stdout, n->may_go ? "  may go" : "  may not go: %s", n->why_not);
         char usage[NODE_USAGE_BYTES];
         if (*node_usage_text(n, usage))

@@ -149,6 +149,18 @@ static void offer_vhosts(struct completion *c) {
     mr_info_free(list);
 }
 
+static void offer_sites(struct completion *c) {
+    const mr_cluster_info *info;
+    c->cli->client_flags = MR_CLIENT_ANY_SITE;
+    if (cli_open(c->cli, 0, &c->cli->client) != EXIT_DONE ||
+        mr_cluster_status(c->cli->client, COMPLETION_WAIT_MS, &info, NULL) != MR_OK)
+        return;
+    for (size_t i = 0; i < info->nodes_count; i++)
+        if (name_valid(info->nodes[i]->site))
+            offer(c, info->nodes[i]->site, strlen(info->nodes[i]->site));
+    mr_info_free(info);
+}
+
 /* The placeholder at the start of `value` is one of these. */
 static bool is_one_of(const char *value, const char *const *placeholders) {
     char word[32];
@@ -164,6 +176,8 @@ static bool offer_values(struct completion *c, const char *value) {
         offer_exchanges(c);
     if (is_one_of(value, (const char *const[]){"VHOST", "V", NULL}))
         offer_vhosts(c);
+    if (is_one_of(value, (const char *const[]){"SITE", NULL}))
+        offer_sites(c);
     for (const char *at = value;; at++) {
         size_t size = strcspn(at, "|,] \n");
         if (size && strspn(at, WORD_LETTERS) == size)

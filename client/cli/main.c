@@ -60,6 +60,9 @@ const struct command *const commands[] = {
     &command_finish_upgrade,
     &command_balance_pause,
     &command_balance_resume,
+    &command_site_status,
+    &command_site_switch,
+    &command_site_promote,
     &command_node_drain,
     &command_node_resume,
     &command_node_remove,
@@ -231,6 +234,10 @@ static int help(struct cli *cli, char **argv) {
     return EXIT_DONE;
 }
 
+static bool works_at_any_site(const struct command *c) {
+    return in_group(c, "site") || in_group(c, "node") || in_group(c, "cluster") || c == &command_events;
+}
+
 static int dispatch(struct cli *cli, char **argv) {
     bool wanted = false, version = false;
     const struct arg front[] = {{"--help", ARG_FLAG, &wanted},
@@ -255,6 +262,7 @@ static int dispatch(struct cli *cli, char **argv) {
     cli->command = command_find(argv, &words);
     if (!cli->command)
         return unknown(cli, argv);
+    cli->client_flags = works_at_any_site(cli->command) ? MR_CLIENT_ANY_SITE : 0;
     code = cli->command->run(cli, argv + words);
     cli_close(cli);
     return code;

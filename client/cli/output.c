@@ -52,6 +52,7 @@ int cli_open(struct cli *cli, size_t buffer_bytes, mr_client **client) {
                            .credentials = cli->credentials,
                            .timeout_ms = cli->timeout_ms ? cli->timeout_ms : 1,
                            .buffer_bytes = buffer_bytes,
+                           .site = cli->site,
                            .flags = cli->client_flags};
     mr_error error;
     int code = mr_client_open(&o, client, &error);

@@ -155,7 +155,8 @@ enum {
     MR_ELOGIN = 30,       /* unknown user or wrong credentials */
     MR_ENOROUTE = 31,     /* no binding of the exchange matches */
     MR_EINUSE = 32,       /* the subscription is in exclusive use */
-    MR_ELIMIT = 33        /* a limit of the virtual host is reached */
+    MR_ELIMIT = 33,       /* a limit of the virtual host is reached */
+    MR_ESITE = 34         /* the node stands by, or is superseded: connect to the active site */
 };
 
 /* What you can do about an error. */
@@ -225,12 +226,18 @@ typedef struct mr_client_options {
     /* The content of a credentials file, instead of `credentials`. The library keeps only
      * the secret, and wipes it when the client is freed. NULL: none. */
     const char *credentials_text;
+    /* Of `servers`, use the nodes of this site, whether it is active or not. Another site is
+     * used only if none of them has ever answered. NULL: the active site. */
+    const char *site;
 } mr_client_options;
 
 enum {
     /* Store this client's messages even if their ids are known, as a restore must. The ids
      * are still remembered. It has no effect until all nodes run release 0.3. */
-    MR_CLIENT_ANY_ID = 1
+    MR_CLIENT_ANY_ID = 1,
+    /* If the active site does not answer soon, use a node of the other one: for status, site and
+     * node calls. Other calls fail there with MR_ESITE. */
+    MR_CLIENT_ANY_SITE = 2
 };
 
 /* Open a client. It connects in the background: this call does not wait for it.
@@ -1345,6 +1352,8 @@ typedef struct mr_node_info {
     int disk_full, memory_full;              /* 1: it refuses publishes for this reason */
     int32_t pid;                             /* of its supervisor */
     uint32_t processors;                     /* that it may use */
+    const char *site;                        /* "": none */
+    int stands_by;                           /* 1: it keeps copies, and serves no clients */
 } mr_node_info;
 
 typedef struct mr_waiting_info {
@@ -1357,6 +1366,19 @@ typedef struct mr_warning {
     const char *subject; /* a node, zone or partition; "": the cluster */
     const char *text;    /* for people */
 } mr_warning;
+
+typedef struct mr_site_info {
+    const char *own; /* the site of the node that answers */
+    const char *active;
+    const char *standby; /* "": none */
+    /* "none", "copying", "following", "behind", "incomplete", "switching", "superseded" */
+    const char *state;
+    uint32_t generation;   /* rises with each promotion */
+    int64_t safe_point_us; /* since 1970: a promotion keeps all that was confirmed before; 0: none */
+    int64_t safe_age_us;
+    uint64_t behind_bytes; /* that the standby lacks */
+    uint64_t incomplete;   /* partitions without a complete copy */
+} mr_site_info;
 
 typedef struct mr_cluster_info {
     const char *cluster;
@@ -1376,6 +1398,7 @@ typedef struct mr_cluster_info {
     const mr_warning *const *warnings;
     const char *trial;     /* of an upgrade, for people; "": none. See mr_cluster_finish_upgrade */
     int64_t trial_ends_us; /* since 1970: it does not end by itself before that; 0: no trial */
+    const mr_site_info *sites; /* NULL: the cluster has none */
 } mr_cluster_info;
 
 /* The nodes of the cluster, its running operations, and warnings. */
@@ -1388,6 +1411,31 @@ MR_API int mr_cluster_balancing_pause(mr_client *client, int paused, int64_t tim
 /* End the trial of an upgrade: new features work, and no node can go back. MR_OK also without a trial.
  * MR_EVERSION: a node is down, or still runs an earlier release. */
 MR_API int mr_cluster_finish_upgrade(mr_client *client, int64_t timeout_ms, mr_error *error);
+
+/* Make the standby site the active one, without loss. The switch continues as *operation (see
+ * mr_operation_show); 0: the site is active already. */
+MR_API int mr_site_switch(mr_client *client, const char *site, int64_t timeout_ms, uint64_t *operation,
+                          mr_error *error);
+
+typedef struct mr_promotion {
+    int promoted; /* 0: this is what a promotion would do */
+    uint32_t generation;
+    int64_t safe_point_us, safe_age_us; /* as in mr_site_info */
+    uint64_t mailboxes;
+    size_t affected_count; /* mailboxes for which the safe point does not hold */
+    const char *const *affected;
+    size_t empty_count; /* mailboxes of which a partition starts empty */
+    const char *const *empty;
+    size_t missing_count; /* nodes of the site that do not answer */
+    const char *const *missing;
+} mr_promotion;
+
+/* Make the standby site the active one after the loss of the other. What was confirmed after the
+ * safe point may be lost. If accept_loss is 0, nothing changes, and *promotion tells what would
+ * happen. Only a node of that site can answer: see mr_client_options.site. Free *promotion with
+ * mr_info_free. */
+MR_API int mr_site_promote(mr_client *client, const char *site, int accept_loss, int64_t timeout_ms,
+                           const mr_promotion **promotion, mr_error *error);
 
 /* How a process of a node died. Processes that were asked to stop are not listed. */
 typedef struct mr_death {

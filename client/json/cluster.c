@@ -28,7 +28,42 @@ static json_t *node_json(const mr_node_info *n) {
     json_object_set_new(node, "may_go", json_boolean(n->may_go));
     json_object_set_new(node, "why_not", json_name(n->why_not));
     json_object_set_new(node, "plain_ports", json_boolean(n->plain_ports));
+    json_object_set_new(node, "site", json_name(n->site));
+    json_object_set_new(node, "stands_by", json_boolean(n->stands_by));
     return node;
+}
+
+static json_t *with_safe_point(json_t *object, int64_t at_us, int64_t age_us) {
+    json_object_set_new(object, "safe_point", json_time(at_us));
+    json_object_set_new(object, "safe_point_us", json_integer(at_us));
+    json_object_set_new(object, "safe_age_s", at_us ? json_real((double)age_us / 1e6) : json_null());
+    return object;
+}
+
+json_t *json_sites(const mr_site_info *s) {
+    if (!s)
+        return json_null();
+    json_t *sites =
+        json_pack("{s:s, s:s, s:s, s:s, s:I, s:I, s:I}", "own", s->own, "active", s->active, "standby",
+                  s->standby, "state", s->state, "generation", (json_int_t)s->generation, "behind_bytes",
+                  (json_int_t)s->behind_bytes, "incomplete", (json_int_t)s->incomplete);
+    return with_safe_point(sites, s->safe_point_us, s->safe_age_us);
+}
+
+static json_t *names_json(const char *const *names, size_t count) {
+    json_t *list = json_array();
+    for (size_t i = 0; i < count; i++)
+        json_array_append_new(list, json_name(names[i]));
+    return list;
+}
+
+json_t *json_promotion(const char *site, const mr_promotion *p) {
+    json_t *promotion =
+        json_pack("{s:s, s:b, s:I, s:I, s:o, s:o, s:o}", "site", site, "promoted", p->promoted, "generation",
+                  (json_int_t)p->generation, "mailboxes", (json_int_t)p->mailboxes, "affected",
+                  names_json(p->affected, p->affected_count), "empty", names_json(p->empty, p->empty_count),
+                  "missing", names_json(p->missing, p->missing_count));
+    return with_safe_point(promotion, p->safe_point_us, p->safe_age_us);
 }
 
 json_t *json_cluster(const mr_cluster_info *c) {
@@ -54,13 +89,14 @@ json_t *json_cluster(const mr_cluster_info *c) {
     json_t *trial = c->trial[0] ? json_pack("{s:I, s:o}", "ends_us", (json_int_t)c->trial_ends_us, "text",
                                             json_name(c->trial))
                                 : json_null();
-    return json_pack("{s:s, s:s, s:o, s:{s:I, s:I, s:I, s:I, s:I}, s:o, s:o, s:s, s:b, s:b, s:o, s:o}", "cluster",
-                     c->cluster, "controller", c->controller, "nodes", nodes, "partitions", "total",
-                     (json_int_t)c->partitions, "without_leader", (json_int_t)c->without_leader,
+    return json_pack("{s:s, s:s, s:o, s:{s:I, s:I, s:I, s:I, s:I}, s:o, s:o, s:s, s:b, s:b, s:o, s:o, s:o}",
+                     "cluster", c->cluster, "controller", c->controller, "nodes", nodes, "partitions",
+                     "total", (json_int_t)c->partitions, "without_leader", (json_int_t)c->without_leader,
                      "under_replicated", (json_int_t)c->under_replicated, "quarantined",
                      (json_int_t)c->quarantined, "rebuilding", (json_int_t)c->rebuilding, "operations",
                      operations, "waiting_for", waiting, "node", c->node, "cut_off", c->cut_off,
-                     "balancing_paused", c->balancing_paused, "warnings", warnings, "trial", trial);
+                     "balancing_paused", c->balancing_paused, "warnings", warnings, "trial", trial, "sites",
+                     json_sites(c->sites));
 }
 
 /* The id is text, because JavaScript rounds large numbers. */

@@ -21,6 +21,8 @@ char *json_line(json_t *value);
 
 json_t *json_error(const mr_error *error); /* {"code","text","retryable"} */
 json_t *json_cluster(const mr_cluster_info *cluster);
+json_t *json_sites(const mr_site_info *sites); /* null for NULL */
+json_t *json_promotion(const char *site, const mr_promotion *promotion);
 json_t *json_mailboxes(const mr_mailbox_list *list, const char *vhost); /* NULL: of all virtual hosts */
 json_t *json_mailbox(const mr_mailbox_info *mailbox);
 json_t *json_mailbox_stats(const mr_mailbox_stats *mailbox);

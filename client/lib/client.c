@@ -251,7 +251,8 @@ static void client_turn(void *ctx, struct loop *loop) {
     usec_t now = loop_now(loop);
     if (now >= c->wake_at)
         client_tick(c, now);
-    if (session_is_open(c)) {
+    bool visits = sites_refuse(c);
+    if (session_is_open(c) && !visits) {
         router_pump(c, now);
         sender_pump(c, now);
     } else if (c->refused.code) {
@@ -289,8 +290,10 @@ static void *client_thread(void *arg) {
     turns_run(c);
     client_lock(c);
     c->ended = true;
-    router_report(c, USEC_NEVER);
-    mailboxes_leave(c);
+    if (!c->sites.refusal[0]) {
+        router_report(c, USEC_NEVER);
+        mailboxes_leave(c);
+    }
     session_end(c);
     connector_forget(&c->connector);
     client_unlock(c);
@@ -350,6 +353,10 @@ static int client_set(mr_client *c, const mr_client_options *o, mr_error *error)
     c->notice_ctx = o->ctx;
     c->buffer_max = o->buffer_bytes ? o->buffer_bytes : CLIENT_BUFFER_BYTES_DEFAULT;
     c->any_id = o->flags & MR_CLIENT_ANY_ID;
+    c->sites.any = o->flags & MR_CLIENT_ANY_SITE;
+    if (o->site && name_check("site", o->site, error) != MR_OK)
+        return MR_EINVALID;
+    name_copy(c->sites.wanted, o->site ? o->site : "");
     if (o->name)
         utf8_copy(c->name, sizeof c->name, o->name);
     else
@@ -390,7 +397,7 @@ int mr_client_open(const mr_client_options *options, mr_client **client, mr_erro
     mr_client_options o;
     int code = options_copy(&o, sizeof o, options, "options", error);
     if (code == MR_OK)
-        code = flags_check(o.flags, MR_CLIENT_ANY_ID, "options.flags", error);
+        code = flags_check(o.flags, MR_CLIENT_ANY_ID | MR_CLIENT_ANY_SITE, "options.flags", error);
     if (code == MR_OK)
         code = host_check_memory(error);
     if (code != MR_OK)

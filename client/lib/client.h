@@ -24,18 +24,19 @@
 #include "base/heap.h"
 #include "base/level.h"
 #include "base/remote_clock.h"
+#include "base/units.h"
+#include "client/include/mailroom.h"
+#include "client/lib/abi.h"
+#include "client/lib/connect.h"
+#include "client/lib/consumer.h"
+#include "client/lib/credentials.h"
+#include "client/lib/flush.h"
+#include "client/lib/host.h"
+#include "client/lib/sites.h"
 #include "model/login.h"
 #include "model/password.h"
 #include "model/route.h"
 #include "model/settings.h"
-#include "base/units.h"
-#include "client/include/mailroom.h"
-#include "client/lib/connect.h"
-#include "client/lib/consumer.h"
-#include "client/lib/credentials.h"
-#include "client/lib/host.h"
-#include "client/lib/abi.h"
-#include "client/lib/flush.h"
 #include "proto/attributes.h"
 #include "proto/batch.h"
 #include "wire/frames.h"
@@ -383,6 +384,7 @@ struct mr_client {
 
     struct credentials credentials;
     struct connector connector;
+    struct sites sites;
     struct session *session;     /* the open one */
     struct session *next;        /* being opened */
     char trouble[TROUBLE_BYTES]; /* why there is no session */
@@ -507,6 +509,8 @@ bool connector_returns(mr_client *c, usec_t now);
 void connector_failed(mr_client *c, usec_t now);
 void connector_refused(mr_client *c, usec_t now); /* the login was refused */
 void connector_goaway(struct connector *k);       /* the gateway sent GOAWAY */
+/* These addresses serve: if the client has one of them, a new round begins there. */
+void connector_hint(mr_client *c, char *const *addresses, size_t count);
 void connector_opened(struct connector *k);
 void connector_lost(mr_client *c, bool lasted, usec_t now);
 
@@ -524,6 +528,7 @@ void publish_fail_all(mr_client *c, int code, const char *text);
  * thread, without the lock. */
 void mailbox_deleted(mr_client *c, const char *name);
 void mailboxes_vhost_ended(mr_client *c, const char *prefix);
+void mailbox_set_producer(struct mailbox *m);
 void mailbox_free(struct mailbox *m);
 void mailboxes_leave(mr_client *c); /* closing: the leaders may forget this producer */
 void on_mailbox_info(struct session *s, const Mr__MailboxInfo *info);
@@ -533,6 +538,7 @@ bool lookup_failed(mr_client *c, uint64_t request, int code, const char *text);
 /* sender.c: from lanes over partitions to the link; receipts and refusals */
 void sender_pump(mr_client *c, usec_t now);
 void mailbox_tick(struct mailbox *m, usec_t now);
+void sender_start_anew(struct mailbox *m); /* with another producer id */
 void sender_lost(mr_client *c);
 void on_receipts(struct session *s, const Mr__Receipts *receipts);
 
@@ -644,6 +650,7 @@ void run_free(struct run *r);
 uint64_t consumer_bytes_until(const mr_consumer *k); /* Credit.bytes_until */
 bool consumer_bytes_due(const mr_consumer *k);       /* it has risen enough to be sent */
 bool runs_handed(const mr_consumer *k); /* the program has a message that it has not settled */
+void runs_outdate(mr_consumer *k);      /* a site was promoted */
 void runs_detach(mr_consumer *k); /* the consumer has ended, so nothing can be settled */
 /* The unsettled messages, for Subscribe; the oldest ones if there are too many ranges. Free the result with
  * one free(). */

@@ -29,6 +29,9 @@
 #define CONNECT_RETURN_MIN_USEC (100 * USEC_MS)
 #define CONNECT_RETURN_MAX_USEC (8 * USEC_S)
 #define CONNECT_HASTE_USEC     (300 * USEC_MS)
+#define CONNECT_FAR_USEC        (750 * USEC_MS) /* for an address of a site that may be lost */
+
+enum { CONNECT_PATIENT_ROUND = 4 }; /* one in so many rounds waits longer than that */
 
 /* --- addresses as text ------------------------------------------------------ */
 
@@ -183,7 +186,7 @@ static void return_later(mr_client *c, usec_t now) {
 bool connector_returns(mr_client *c, usec_t now) {
     struct connector *k = &c->connector;
     bool home = local_node ? k->worked_locally && connector_prefers(k, k->gateway, k->gateways)
-                           : k->worked < k->configured;
+                           : k->worked < k->configured && !c->sites.makeshift;
     if (k->returning || home || c->stopping)
         return k->returning;
     if (!k->return_at) {
@@ -202,11 +205,26 @@ bool connector_returns(mr_client *c, usec_t now) {
 
 /* The session is with the proxy's own node already, so only a local socket would be better. */
 static bool seeks_socket(const struct connector *k) {
-    return k->returning && k->worked < k->configured;
+    return local_node && k->returning && k->worked < k->configured;
+}
+
+void connector_hint(mr_client *c, char *const *addresses, size_t count) {
+    struct connector *k = &c->connector;
+    uint64_t matches = 0;
+    for (size_t i = 0; i < (matches || k->stays_home ? k->configured : k->count) && !k->indirect; i++)
+        if (address_among(k->servers[i].address, addresses, count) && loop_random(c->loop, ++matches) == 0)
+            k->hint = i + 1;
 }
 
 void connector_failed(mr_client *c, usec_t now) {
     struct connector *k = &c->connector;
+    if (k->hint) {
+        k->at = k->hint - 1;
+        k->hint = k->tried = 0;
+        k->begun = false;
+        return;
+    }
+    k->met_silence |= !k->returning && now - k->dialled_at >= k->patience;
     bool port_is_no_better = k->local >= LOCAL_CONNECTED || seeks_socket(k);
     if (k->begun && !port_is_no_better && resolver_has_next(k->servers[k->at].resolver))
         return; /* another address of the same name */
@@ -217,6 +235,7 @@ void connector_failed(mr_client *c, usec_t now) {
     bool out_of_reach = k->indirect && k->at >= k->configured && now - k->dialled_at >= k->patience;
     if (++k->tried >= (k->stays_home ? k->configured : k->count) || out_of_reach) {
         notice_disconnected(c, MR_ECLOSED);
+        k->rounds++;
         connector_wait(c, now);
     }
     connector_advance(k);
@@ -230,6 +249,8 @@ void connector_refused(mr_client *c, usec_t now) {
 void connector_opened(struct connector *k) {
     k->tried = 0;
     k->begun = false;
+    k->rounds = 0;
+    k->met_silence = false;
     k->worked = k->at;
     k->worked_locally = k->local == LOCAL_CHALLENGED;
     k->local_tries = 0;
@@ -280,6 +301,9 @@ static void connector_begin(mr_client *c, usec_t now) {
     k->patience = CONNECT_HASTE_USEC + 2 * (k->handshake + k->backoff);
     if (!k->indirect || k->patience > LINK_DIAL_USEC_DEFAULT)
         k->patience = LINK_DIAL_USEC_DEFAULT;
+    if (k->two_sites && (k->rounds + 1) % CONNECT_PATIENT_ROUND &&
+        k->patience > CONNECT_FAR_USEC + k->handshake)
+        k->patience = CONNECT_FAR_USEC + k->handshake;
 }
 
 static bool choose_socket(mr_client *c) {

@@ -23,6 +23,10 @@ struct connector {
     size_t at;     /* the one that is being tried, or is connected */
     bool begun;    /* its resolver is in a round */
     size_t tried;  /* servers since the last pause */
+    unsigned rounds;  /* pauses since the last session */
+    bool met_silence; /* since then, an address has not answered at all */
+    bool two_sites;   /* half of the addresses may be silent for long */
+    size_t hint;      /* 1 + the server to try next; 0: none */
     bool indirect; /* the last session had an address that the cluster does not name */
     size_t worked; /* the server of that session */
     size_t detour; /* counts the tries of named servers while `indirect` */
@@ -42,6 +46,11 @@ struct connector {
 
 static inline bool connector_prefers(const struct connector *k, unsigned gateway, unsigned gateways) {
     return !k->seat || !gateways || (k->seat - 1) % gateways == gateway;
+}
+
+/* The current server has no further address to try. */
+static inline bool connector_at_last(const struct connector *k) {
+    return !k->begun || k->local >= LOCAL_CONNECTED || !resolver_has_next(k->servers[k->at].resolver);
 }
 
 #endif

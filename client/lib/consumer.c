@@ -230,7 +230,7 @@ static void consumer_pump(mr_consumer *k, usec_t now) {
     bool through = k->leaving && settle_idle(k) && !consumer_works(k);
     if (k->state == CONSUMER_STALE && through) {
         consumer_end(k, MR_ECANCELLED, "the consumer was closed");
-    } else if (!session_is_open(k->client)) {
+    } else if (!session_is_open(k->client) || k->client->sites.refusal[0]) {
         return; /* when one opens, consumers_lost marks all as dirty */
     } else if (k->state == CONSUMER_STALE && !k->retry_at) {
         subscribe(k);

@@ -45,6 +45,7 @@ struct run {                             /* one DELIVERY; lives until each messa
     uint32_t bytes, trimmed;
     uint32_t partition, count, delivery_number, attempt;
     bool redelivered;
+    bool outdated; /* from before the promotion of a site: the cluster hears nothing about it */
     uint64_t first_offset, epoch;
     int64_t stamp;
     bool unverified; /* as in mr_peeked */

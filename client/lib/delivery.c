@@ -243,6 +243,16 @@ void runs_detach(mr_consumer *k) {
     k->queued_bytes = 0;
 }
 
+void runs_outdate(mr_consumer *k) {
+    for (struct run *r = k->runs; r; r = r->next) {
+        r->outdated = true;
+        for (uint32_t i = 0; i < r->count; i++)
+            r->messages[i].lease.until = 0;
+    }
+    runs_release(k, 0);
+    consumer_update_fd(k);
+}
+
 /* Does the message follow the range directly, with the same token? */
 static bool range_continues(const Mr__Held *range, const struct run *r, uint64_t offset) {
     return range && range->partition == r->partition && range->epoch == r->epoch &&
@@ -260,7 +270,7 @@ Mr__Held **runs_held(mr_consumer *k, size_t *count) {
     DL_FOREACH(k->runs, r) {
         Mr__Held **range = &latest[r->partition % MAILBOX_PARTITIONS_MAX];
         for (uint32_t i = 0; i < r->count; i++) {
-            if (r->messages[i].state == MESSAGE_SETTLED)
+            if (r->messages[i].state == MESSAGE_SETTLED || r->outdated)
                 continue;
             if (!range_continues(*range, r, r->first_offset + i)) {
                 if (*count == capacity)

@@ -89,6 +89,12 @@ bool mailbox_waits(const mr_client *c, const char *exchange, const char *target)
     return m && m->batches && (m->stalled || m->refusal.code);
 }
 
+void mailbox_set_producer(struct mailbox *m) {
+    uint64_t of_alias = m->alias ? batch_key_hash(m->name, strlen(m->name)) : 0;
+    m->producer = m->client->producer;
+    put_u64(m->producer.bytes, get_u64(m->producer.bytes) ^ of_alias ^ m->client->sites.producer_salt);
+}
+
 struct mailbox *mailbox_find(mr_client *c, const char *exchange, const char *target, mr_error *error) {
     return mailbox_for(c, exchange, target, &(struct entry){0}, error);
 }
@@ -116,10 +122,8 @@ struct mailbox *mailbox_for(mr_client *c, const char *exchange, const char *targ
     m->target = m->name + strlen(name) - strlen(target);
     m->exchange = xstrdup(exchange);
     m->alias = !name_valid(name);
-    m->producer = c->producer;
     m->used_at = clock_now();
-    if (m->alias)
-        put_u64(m->producer.bytes, get_u64(m->producer.bytes) ^ batch_key_hash(name, strlen(name)));
+    mailbox_set_producer(m);
     HASH_ADD_KEYPTR(hh, c->mailboxes, m->name, strlen(m->name), m);
     mailbox_wake(m, m->used_at + SENDER_REMEMBERED_USEC);
     return m;
@@ -245,7 +249,9 @@ void on_mailbox_info(struct session *s, const Mr__MailboxInfo *info) {
     if (!m)
         return;
     HASH_FIND(hh_id, c->mailboxes_by_id, &info->mailbox_id, sizeof info->mailbox_id, other);
-    if (other && other != m && !m->alias) {
+    if (other && other != m && other->state != MAILBOX_KNOWN && !m->alias) {
+        mailbox_replaced(other); /* a promotion has lost that mailbox, and its id was given out again */
+    } else if (other && other != m && !m->alias) {
         session_refuse(s, "MAILBOX_INFO: %.60s and %.60s have the same id", m->name, other->name);
         return;
     }

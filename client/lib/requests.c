@@ -428,6 +428,25 @@ int mr_node_remove(mr_client *c, const char *node, int64_t timeout_ms, uint64_t 
     return node_change(c, MR__REQUEST__WHAT_NODE_REMOVE, node, timeout_ms, operation, error);
 }
 
+int mr_site_switch(mr_client *c, const char *site, int64_t timeout_ms, uint64_t *operation, mr_error *error) {
+    Mr__SiteChange what = MR__SITE_CHANGE__INIT;
+    what.site = (char *)site;
+    int code = name_check("site", site, error);
+    return code == MR_OK ? change(c, MR__REQUEST__WHAT_SITE_SWITCH, &what, timeout_ms, operation, error)
+                         : code;
+}
+
+int mr_site_promote(mr_client *c, const char *site, int accept_loss, int64_t timeout_ms,
+                    const mr_promotion **promotion, mr_error *error) {
+    Mr__SiteChange what = MR__SITE_CHANGE__INIT;
+    what.site = (char *)site;
+    what.accept_loss = accept_loss != 0;
+    int code = result_check(promotion, "promotion", error);
+    if (code == MR_OK)
+        code = name_check("site", site, error);
+    return code == MR_OK ? ask(c, MR__REQUEST__WHAT_SITE_PROMOTE, &what, timeout_ms, promotion, error) : code;
+}
+
 int mr_cluster_balancing_pause(mr_client *c, int paused, int64_t timeout_ms, mr_error *error) {
     Mr__BalancingPause what = MR__BALANCING_PAUSE__INIT;
     what.paused = paused != 0;

@@ -242,14 +242,16 @@ int router_check_exchange(mr_client *c, const char *exchange, int64_t timeout_ms
     client_lock(c);
     router_of(c)->checking++;
     client_kick(c);
-    while (router_lacks(c, exchange, since)) {
+    while (router_lacks(c, exchange, since) && !c->sites.refusal[0]) {
         if (router_need(c->router, exchange))
             client_kick(c);
         if (!steady_wait(&c->changed, &c->lock, deadline))
             break;
     }
     c->router->checking--;
-    if (router_lacks(c, exchange, since))
+    if (c->sites.refusal[0])
+        code = error_set(error, MR_ESITE, "%s", c->sites.refusal);
+    else if (router_lacks(c, exchange, since))
         code = error_set(error, MR_ETIMEOUT, TEXT_TIMED_OUT, waiting_for(c, &c->refused));
     else if (!exchanges_find(&c->router->table, exchange))
         code = error_set(error, MR_ENOTFOUND, "exchange '%s' not found", exchange);

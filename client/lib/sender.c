@@ -111,6 +111,17 @@ static void batch_seal(struct batch *b) {
         (struct body){.data = b->built.data, .size = b->built.size, .release = body_release, .refs = 1};
 }
 
+/* Changes a copy, because the link may still use the old bytes. */
+static void batch_seal_again(struct batch *b, uint64_t after) {
+    if (!b->shared) {
+        b->built.data = memcpy(xmalloc(b->built.size), b->built.data, b->built.size);
+        b->built.capacity = b->built.size;
+    }
+    body_drop(b->body);
+    b->after = after;
+    batch_seal(b);
+}
+
 static void batch_unmark_fresh(struct batch *b) {
     DL_DELETE2(b->mailbox->fresh, b, fresh_prev, fresh_next);
     b->mailbox->fresh_count--;
@@ -462,6 +473,15 @@ void sender_lost(mr_client *c) {
     }
 }
 
+void sender_start_anew(struct mailbox *m) {
+    for (uint32_t i = 0; i < m->partitions_count; i++) {
+        struct partition *p = &m->partitions[i];
+        p->last_receipted = 0;
+        for (struct batch *b = p->queue; b; b = b->next)
+            batch_seal_again(b, b == p->queue ? 0 : b->prev->sequence);
+    }
+}
+
 /* --- replies to PUBLISH ---------------------------------------------------------- */
 
 static void on_receipt(mr_client *c, const Mr__Receipt *r) {
@@ -499,15 +519,8 @@ static void partition_relink(struct partition *p, uint64_t taken, uint64_t upto)
         if (b->sequence <= taken)
             continue;
         batch_mark_resend(b);
-        if (b->after > before) { /* change it in a copy, because the link may still use the old bytes */
-            if (!b->shared) {
-                b->built.data = memcpy(xmalloc(b->built.size), b->built.data, b->built.size);
-                b->built.capacity = b->built.size;
-            }
-            body_drop(b->body);
-            b->after = before;
-            batch_seal(b);
-        }
+        if (b->after > before)
+            batch_seal_again(b, before);
         before = b->sequence;
     }
 }

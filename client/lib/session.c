@@ -93,8 +93,11 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
         link_close(link, ERR_CLOSED, "the client stays with its node for now");
         return;
     }
-    if (cluster_id)
-        c->cluster_id = cluster_id;
+    const char *declined = sites_decline(c, m);
+    if (declined) {
+        link_close(link, ERR_CLOSED, declined);
+        return;
+    }
     size_t frame_bytes = agreed.send_bytes_max;
     s->message_bytes = limited(m->message_bytes_max, frame_bytes, frame_bytes - SESSION_FRAME_SLACK_BYTES);
     s->batch_bytes = limited(s->message_bytes, SESSION_BATCH_BYTES, SESSION_BATCH_BYTES);
@@ -104,7 +107,8 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
     s->state = SESSION_OPEN;
     remote_clock_set(&s->clock, m->clock, clock_now());
     s->since = loop_now(c->loop);
-    connector_learn(&c->connector, m->addresses, m->n_addresses);
+    if (sites_want(&c->sites, m->site))
+        connector_learn(&c->connector, m->addresses, m->n_addresses);
     struct session *old = c->session; /* after GOAWAY */
     c->session = s;
     c->next = NULL;
@@ -116,6 +120,7 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
     k->gateways = m->gateways;
     notice_connected(c);
     session_resend_all(c);
+    sites_enter(c, m);
     if (old) {
         link_kill(old->link);
         free(old);
@@ -316,6 +321,7 @@ static void send_hello(struct session *s, struct link *link) {
     Mr__Login login = MR__LOGIN__INIT;
     m.name = s->client->name;
     m.token = session_token;
+    m.may_visit = true;
     m.for_remote = k->for_remote;
     m.admitted_before = session_token && s->client->ever_open && !k->expelled;
     bool local = s->client->connector.local == LOCAL_CHALLENGED;
@@ -356,7 +362,10 @@ static void session_gone(struct session *s, const char *text) {
     mr_client *c = s->client;
     usec_t now = loop_now(c->loop);
     c->connector.returning &= s != c->session; /* that try goes on as an ordinary one */
-    if (!c->trouble[0] || text)
+    if (c->sites.declined && s->state == SESSION_DIALING) /* the reason names the site that does not answer */
+        snprintf(c->trouble, sizeof c->trouble, "%.30s: %.40s; %.85s", s->address, text,
+                 c->sites.declined_for);
+    else if (!c->trouble[0] || text)
         trouble(c, s->address, text);
     if (s == c->session) {
         c->session = NULL;

@@ -277,7 +277,30 @@ static void settle_send(mr_consumer *k, usec_t now) {
     free(items);
 }
 
+static void item_done(mr_client *c, const struct settlement *item, int result, const mr_error *error);
+
+/* Outdated runs are the oldest ones. */
+static void settle_outdated(mr_consumer *k) {
+    size_t kept = 0;
+    if (!k->runs || !k->runs->outdated)
+        return;
+    for (size_t i = 0; i < k->pending_count; i++) {
+        if (k->pending[i].run->outdated)
+            item_done(k->client, &k->pending[i], MR_SETTLE_TOO_LATE, NULL);
+        else
+            k->pending[kept++] = k->pending[i];
+    }
+    if (kept < k->pending_count && settle_idle(k)) {
+        k->returning = false;
+        consumer_dirty(k);
+        client_kick(k->client);
+        pthread_cond_broadcast(&k->changed);
+    }
+    k->pending_count = kept;
+}
+
 void settle_pump(mr_consumer *k, usec_t now) {
+    settle_outdated(k);
     if (k->settle_at > now) {
         consumer_wake(k, k->settle_at);
         return;

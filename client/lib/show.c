@@ -280,6 +280,8 @@ static void node_read(struct info *info, const Mr__NodeStatus *in, mr_node_info 
                         .insecure = in->insecure,
                         .plain_ports = in->plain_ports,
                         .zone = in->zone,
+                        .site = in->site,
+                        .stands_by = in->stands_by,
                         .load = in->load,
                         .disk_free_bytes = in->disk_free_bytes,
                         .disk_used_bytes = in->disk_used_bytes,
@@ -316,6 +318,40 @@ static bool operation_read(struct info *info, const Mr__Response *response, void
     return true;
 }
 
+static const mr_site_info *sites_read(struct info *info, const Mr__SiteStatus *in) {
+    if (!in)
+        return NULL;
+    mr_site_info *s = info_piece(info, sizeof *s);
+    *s = (mr_site_info){.own = in->own,
+                        .active = in->active,
+                        .standby = in->standby,
+                        .state = in->state,
+                        .generation = in->generation,
+                        .safe_point_us = in->safe_point_us,
+                        .safe_age_us = in->safe_age_us,
+                        .behind_bytes = in->behind_bytes,
+                        .incomplete = in->incomplete};
+    return s;
+}
+
+static bool promotion_read(struct info *info, const Mr__Response *response, void *out) {
+    if (response->what_case != MR__RESPONSE__WHAT_SITE_PROMOTION)
+        return false;
+    const Mr__SitePromotion *in = response->site_promotion;
+    *(mr_promotion *)out = (mr_promotion){.promoted = in->promoted,
+                                          .generation = in->generation,
+                                          .safe_point_us = in->safe_point_us,
+                                          .safe_age_us = in->safe_age_us,
+                                          .mailboxes = in->mailboxes,
+                                          .affected_count = in->n_affected,
+                                          .affected = (const char *const *)in->affected,
+                                          .empty_count = in->n_empty,
+                                          .empty = (const char *const *)in->empty,
+                                          .missing_count = in->n_missing,
+                                          .missing = (const char *const *)in->missing};
+    return true;
+}
+
 static bool cluster_read(struct info *info, const Mr__Response *response, void *out) {
     if (response->what_case != MR__RESPONSE__WHAT_CLUSTER_STATUS)
         return false;
@@ -349,6 +385,7 @@ static bool cluster_read(struct info *info, const Mr__Response *response, void *
                                                 .cut_off = in->cut_off,
                                                 .balancing_paused = in->balancing_paused,
                                                 .rebuilding = in->rebuilding,
+                                                .sites = sites_read(info, in->sites),
                                                 .trial = in->trial,
                                                 .trial_ends_us = in->trial_ends_us,
                                                 .warnings_count = in->n_warnings,
@@ -415,6 +452,7 @@ static const struct {
     [MR__REQUEST__WHAT_STATS] = {sizeof(mr_stats), stats_read},
     [MR__REQUEST__WHAT_SUBSCRIPTION_LIST] = {sizeof(mr_subscription_list), subscription_list_read},
     [MR__REQUEST__WHAT_CLUSTER_STATUS] = {sizeof(mr_cluster_info), cluster_read},
+    [MR__REQUEST__WHAT_SITE_PROMOTE] = {sizeof(mr_promotion), promotion_read},
     [MR__REQUEST__WHAT_OPERATION_SHOW] = {sizeof(mr_operation_info), operation_read},
     [MR__REQUEST__WHAT_NODE_OPERATION] = {sizeof(mr_operation_info), operation_read},
     [MR__REQUEST__WHAT_NODE_RELOAD] = {sizeof(mr_operation_info), operation_read},

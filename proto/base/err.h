@@ -44,8 +44,9 @@
     X(UNTRUSTED, 29, FATAL, "certificate not accepted")                                                      \
     X(LOGIN, 30, FATAL, "unknown user or wrong credentials")                                                 \
     X(NO_ROUTE, 31, FATAL, "no binding matches")                                                             \
-    X(IN_USE, 32, FATAL, "in exclusive use") \
-    X(LIMIT, 33, FATAL, "a limit of the user or virtual host is reached")
+    X(IN_USE, 32, FATAL, "in exclusive use")                                                                 \
+    X(LIMIT, 33, FATAL, "a limit of the user or virtual host is reached")                                    \
+    X(SITE, 34, RETRY, "this node's site is not the active one")
 
 enum err_advice { ERR_ADVICE_FATAL, ERR_ADVICE_RETRY, ERR_ADVICE_MAYBE };
 

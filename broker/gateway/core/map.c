@@ -83,7 +83,8 @@ static void copy_text(char *to, size_t capacity, const char *from) {
     snprintf(to, capacity, "%s", from ? from : "");
 }
 
-void map_node_put(struct map *m, const char *name, const char *state, const char *client_address) {
+void map_node_put(struct map *m, const char *name, const char *state, const char *client_address,
+                  bool stands_by) {
     struct map_node *n;
     HASH_FIND_STR(m->nodes, name, n);
     if (!n) {
@@ -95,6 +96,7 @@ void map_node_put(struct map *m, const char *name, const char *state, const char
     }
     copy_text(n->state, sizeof n->state, state);
     copy_text(n->client_address, sizeof n->client_address, client_address);
+    n->stands_by = stands_by;
     if (!state_is(state, STATE_LEFT))
         return;
     struct map_shard *s, *tmp;

@@ -93,6 +93,7 @@ struct map_node {
     char name[CONFIG_NAME_BYTES_MAX + 1];
     char state[MAP_STATE_BYTES];
     char client_address[MAP_ADDRESS_BYTES];
+    bool stands_by;
     UT_hash_handle hh;
 };
 
@@ -137,7 +138,8 @@ void map_begin(struct map *m);
 /* Calls `removed` before it removes a mailbox. */
 void map_end(struct map *m, void (*removed)(void *ctx, struct map_mailbox *box), void *ctx);
 /* State "left": the node was removed from the cluster, and its shards with it. */
-void map_node_put(struct map *m, const char *name, const char *state, const char *client_address);
+void map_node_put(struct map *m, const char *name, const char *state, const char *client_address,
+                  bool stands_by);
 /* Adds or updates a shard. Removes a member that had the same node and index before. */
 void map_shard_put(struct map *m, uint64_t member, const char *node, uint32_t index, const char *address,
                    bool alive);

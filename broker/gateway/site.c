@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: Apache-2.0
+#include "gateway/site.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/states.h"
+#include "gateway/gateway_private.h"
+
+#define SITE_LINGER_US (150 * USEC_S) /* longer than the amqp process takes to close its connections */
+
+static void describe(struct gateway *g, const Mr__MapSite *m) {
+    struct site *site = &g->site;
+    bool knows_successor = m->active[0] && strcmp(m->active, m->own) != 0;
+    snprintf(site->name, sizeof site->name, "%s", m->own);
+    if (m->role == MR__SITE_ROLE__SITE_SERVES)
+        site->refusal[0] = 0;
+    else
+        snprintf(site->refusal, sizeof site->refusal, "site %.64s %s: the active site is %.64s", m->own,
+                 m->role == MR__SITE_ROLE__SITE_STANDS_BY ? "stands by" : "is superseded",
+                 knows_successor ? m->active : "the one that was promoted");
+}
+
+void site_follow_map(struct gateway *g, const Mr__MapSite *m) {
+    struct site *site = &g->site;
+    if (!m)
+        return;
+    bool promoted = m->generation != site->generation;
+    describe(g, m);
+    if (m->role == site->role && !promoted)
+        return;
+    site->role = m->role;
+    site->generation = m->generation;
+    site->changed = true;
+    site->lingers_until = 0;
+    for (struct session *s = g->sessions; s; s = s->hh.next) {
+        if (!s->greeted || !link_is_open(s->link))
+            continue;
+        if (s->visit) {
+            s->visit = VISIT_OUTDATED;
+        } else if (promoted || m->role == MR__SITE_ROLE__SITE_SUPERSEDED) {
+            session_end(s, ERR_UNAVAILABLE, site->refusal[0] ? site->refusal : "this site was promoted");
+        } else if (site->refusal[0]) {
+            SEND(s->link, goaway, .text = site->refusal);
+            site->lingers_until = loop_now(g->loop) + SITE_LINGER_US;
+        }
+    }
+}
+
+static void send_visits_away(struct gateway *g) {
+    g->site.changed = false;
+    for (struct session *s = g->sessions; s; s = s->hh.next) {
+        if (s->visit == VISIT_OUTDATED && s->requests) {
+            g->site.changed = true;
+        } else if (s->visit == VISIT_OUTDATED) {
+            s->visit = VISIT_ENDING;
+            SEND(s->link, goaway, .text = (char *)"the role of this site has changed");
+        }
+    }
+}
+
+static void end_lingering(struct gateway *g) {
+    for (struct session *s = g->sessions; s; s = s->hh.next) {
+        if (!s->greeted || s->visit || !link_is_open(s->link))
+            continue;
+        if (loop_now(g->loop) < g->site.lingers_until)
+            return;
+        session_end(s, ERR_UNAVAILABLE, g->site.refusal);
+    }
+    g->site.lingers_until = 0;
+    shards_follow_map(g);
+}
+
+void site_tick(struct gateway *g) {
+    if (g->site.changed)
+        send_visits_away(g);
+    if (g->site.lingers_until)
+        end_lingering(g);
+}
+
+static void add_addresses(const struct map *map, bool of_standby, Mr__Welcome *m) {
+    for (struct map_node *n = map->nodes; n && m->n_addresses < CONFIG_NODES_MAX; n = n->hh.next)
+        if (n->stands_by == of_standby && n->client_address[0] && !state_is(n->state, STATE_LEFT))
+            m->addresses[m->n_addresses++] = n->client_address;
+}
+
+void site_welcome(const struct session *s, Mr__Welcome *m, Mr__WelcomeSite *room) {
+    struct gateway *g = s->gateway;
+    mr__welcome_site__init(room);
+    add_addresses(&g->map, false, m);
+    if (g->map.confirmed && g->site.role != MR__SITE_ROLE__SITE_SUPERSEDED)
+        room->serving = (uint32_t)m->n_addresses;
+    add_addresses(&g->map, true, m);
+    room->name = g->site.name;
+    room->refusal = g->site.refusal;
+    m->site = g->site.name[0] || s->visit ? room : NULL;
+    if (s->visit) /* it needs no lease */
+        m->sound = !g->stopping;
+}
+
+static bool visit_may_ask(Mr__SiteRole role, Mr__Request__WhatCase what) {
+    switch (what) {
+    case MR__REQUEST__WHAT_CLUSTER_STATUS:
+    case MR__REQUEST__WHAT_OPERATION_SHOW:
+    case MR__REQUEST__WHAT_SITE_PROMOTE:
+        return true;
+    case MR__REQUEST__WHAT_SITE_SWITCH:
+    case MR__REQUEST__WHAT_NODE_DRAIN:
+    case MR__REQUEST__WHAT_NODE_RESUME:
+    case MR__REQUEST__WHAT_NODE_REMOVE:
+    case MR__REQUEST__WHAT_FINISH_UPGRADE:
+    case MR__REQUEST__WHAT_BALANCING_PAUSE:
+        return role == MR__SITE_ROLE__SITE_STANDS_BY;
+    default:
+        return request_row(what)->server == SERVED_BY_NAMED_NODE ||
+               (role == MR__SITE_ROLE__SITE_SUPERSEDED && request_kind(what) == REQUEST_READS);
+    }
+}
+
+bool site_refuses(const struct session *s, const Mr__Request *m) {
+    struct gateway *g = s->gateway;
+    if (!s->visit || (s->visit == VISIT_CURRENT && visit_may_ask(g->site.role, m->what_case)))
+        return false;
+    bool current = s->visit == VISIT_CURRENT; /* otherwise the client asks again in its next session */
+    SEND(s->link, response, .request = m->request, .code = current ? ERR_SITE : ERR_UNAVAILABLE,
+         .text = g->site.refusal, .not_begun = true, .clock = loop_now(g->loop));
+    return true;
+}
+
+bool site_uses_node(const struct gateway *g, const char *node) {
+    const struct map_node *n;
+    HASH_FIND_STR(g->map.nodes, node, n);
+    return !(n && n->stands_by) && (g->site.role != MR__SITE_ROLE__SITE_STANDS_BY || g->site.lingers_until);
+}
