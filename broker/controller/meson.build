@@ -1,5 +1,6 @@
 # pure: the simulator links it without the process
 controller_core_sources = files(
+  'core/safe_point.c',
   'core/core.c', 'core/group.c', 'core/group_messages.c', 'core/controllers.c', 'core/shards.c', 'core/forming.c',
   'core/node_events.c', 'core/requests.c', 'core/from_gateways.c', 'core/status.c', 'core/audit.c',
   'core/exchanges.c', 'core/leases.c', 'core/set_back.c', 'core/vhosts.c', 'core/warnings.c',

@@ -150,7 +150,7 @@ struct subscription {
     uint64_t made;         /* see mailbox_subscribe */
     uint64_t first_epoch;  /* of its creation; older tokens belong to a deleted subscription with this name */
     uint64_t start;        /* its first offset */
-    uint64_t absent;       /* messages above `start` that had been deleted before its creation */
+    uint64_t absent;       /* offsets above `start`: deleted before its creation, or skipped by a promotion */
     struct ranges settled; /* includes [0, start) and absent messages */
     struct ranges returned; /* value: struct returned, see returned_run */
     struct ranges annotated; /* single messages: see annotated_at */
@@ -226,6 +226,8 @@ struct ledger_changes {
 void ledger_open(struct ledger *l, const struct mailbox_settings *settings);
 void ledger_free(struct ledger *l);
 void ledger_apply(struct ledger *l, const struct entry *entry, struct ledger_changes *changes);
+/* The only change outside the log: see mailbox_promote. */
+void ledger_promote(struct ledger *l, uint64_t epoch, uint32_t generation);
 void ledger_write(const struct ledger *l, struct encoder *e);
 /* False: malformed, and *l is empty. */
 bool ledger_read(struct ledger *l, struct decoder *d);
@@ -354,6 +356,9 @@ void dead_letter_add(struct ledger *l, uint64_t intent, struct subscription *s,
 void dead_letter_end(struct ledger *l, struct dead_letter *d, struct ledger_changes *changes);
 void dead_letter_settled(struct ledger *l, uint64_t intent, uint64_t first, uint64_t end,
                          struct ledger_changes *changes);
+/* Ends the intent. Its messages are dead; if it is cancelled, their targets are chosen again. */
+void dead_letter_finish(struct ledger *l, struct dead_letter *d, bool cancelled,
+                        struct ledger_changes *changes);
 void dead_letters_apply_dying(struct ledger *l, const struct entry *e, struct ledger_changes *changes);
 void dead_letters_apply_intent(struct ledger *l, const struct entry *e, struct ledger_changes *changes);
 void dead_letters_apply_end(struct ledger *l, const struct entry *e, struct ledger_changes *changes);

@@ -98,28 +98,32 @@ void dead_letters_apply_intent(struct ledger *l, const struct entry *e, struct l
         entry_intent_free(&plan);
 }
 
+void dead_letter_finish(struct ledger *l, struct dead_letter *d, bool cancelled,
+                        struct ledger_changes *changes) {
+    struct subscription *s = d->subscription;
+    struct entry_intent plan = d->plan;
+    d->plan = (struct entry_intent){0};
+    dead_letter_end(l, d, changes);
+    for (size_t i = 0; i < plan.count; i++) {
+        uint64_t first = plan.offsets[i];
+        if (cancelled) {
+            mark(s, first, first + 1, UNROUTED, plan.direct_reason, changes);
+            continue;
+        }
+        while (i + 1 < plan.count && plan.offsets[i + 1] == plan.offsets[i] + 1)
+            i++;
+        s->dead += ledger_settle(l, s, first, plan.offsets[i] + 1, changes);
+    }
+    entry_intent_free(&plan);
+}
+
 void dead_letters_apply_end(struct ledger *l, const struct entry *e, struct ledger_changes *changes) {
     CHECK(e->body);
     struct decoder in = decoder_of(e->body->data, e->body->size);
     while (decoder_left(&in) && !in.failed) {
         struct dead_letter *d = dead_letter_find(l, decode_varint(&in));
-        if (!d)
-            continue;
-        struct subscription *s = d->subscription;
-        struct entry_intent plan = d->plan;
-        d->plan = (struct entry_intent){0};
-        dead_letter_end(l, d, changes);
-        for (size_t i = 0; i < plan.count; i++) {
-            uint64_t first = plan.offsets[i];
-            if (e->type == ENTRY_DEAD_LETTER_CANCELLED) {
-                mark(s, first, first + 1, UNROUTED, plan.direct_reason, changes);
-                continue;
-            }
-            while (i + 1 < plan.count && plan.offsets[i + 1] == plan.offsets[i] + 1)
-                i++;
-            s->dead += ledger_settle(l, s, first, plan.offsets[i] + 1, changes);
-        }
-        entry_intent_free(&plan);
+        if (d)
+            dead_letter_finish(l, d, e->type == ENTRY_DEAD_LETTER_CANCELLED, changes);
     }
     CHECK(!in.failed);
 }

@@ -95,6 +95,16 @@ void mailbox_apply(struct mailbox *m, const struct entry *entry, usec_t now, str
     d->new_batch = NULL;
 }
 
+void mailbox_skip(struct mailbox *m, uint64_t index) {
+    m->ledger.applied = index;
+}
+
+void mailbox_promote(struct mailbox *m, uint64_t epoch, uint32_t generation) {
+    CHECK(!m->dispatcher);
+    if (m->ledger.settings.durability != DURABILITY_NONE)
+        ledger_promote(&m->ledger, epoch, generation);
+}
+
 /* With durability none, the log has no messages, so a restored replica starts empty. */
 void mailbox_checkpoint(const struct mailbox *m, struct encoder *e) {
     if (m->ledger.settings.durability != DURABILITY_NONE) {
@@ -322,11 +332,15 @@ size_t mailbox_consumers(const struct mailbox *m) {
     return count;
 }
 
+uint64_t mailbox_stored_bytes(const struct mailbox *m) {
+    return m->ledger.stored_bytes + m->ledger.schedule.stored_bytes;
+}
+
 void mailbox_stats(const struct mailbox *m, struct mailbox_stats *out) {
     const struct stored_batch *oldest = batches_from(&m->ledger.batches, 0);
     *out = (struct mailbox_stats){.messages = m->ledger.messages,
                                   .bytes = m->ledger.bytes,
-                                  .stored_bytes = m->ledger.stored_bytes + m->ledger.schedule.stored_bytes,
+                                  .stored_bytes = mailbox_stored_bytes(m),
                                   .scheduled = m->ledger.schedule.messages,
                                   .next_due = m->dispatcher ? scheduler_next(m->dispatcher) : 0,
                                   .ids = m->dispatcher ? ids_remembered(m->dispatcher) : 0,

@@ -294,6 +294,11 @@ void mailbox_free(struct mailbox *m);
 /* Applies one committed entry. Call it for all entries in order, also for those of replica/. Adds references
  * to the body if needed. */
 void mailbox_apply(struct mailbox *m, const struct entry *entry, usec_t now, struct mailbox_effects *fx);
+/* In place of mailbox_apply, when a promotion undoes the entry. */
+void mailbox_skip(struct mailbox *m, uint64_t index);
+/* Before the first entry of a promoted site: the next offset moves far ahead, nobody holds a message, and all
+ * unsettled ones count as redelivered. */
+void mailbox_promote(struct mailbox *m, uint64_t epoch, uint32_t generation);
 /* Write the state after the last applied entry; read it into a new mailbox. False: malformed, nothing has
  * changed. */
 void mailbox_checkpoint(const struct mailbox *m, struct encoder *e);
@@ -612,6 +617,7 @@ struct mailbox_peeked mailbox_peek_scheduled(const struct mailbox *m, uint64_t i
 /* The names of the subscriptions that have settled this message, or that began after it. Returns their number. */
 size_t mailbox_settled_by(const struct mailbox *m, uint64_t offset, const char *names[MAILBOX_SUBSCRIPTIONS_MAX]);
 void mailbox_stats(const struct mailbox *m, struct mailbox_stats *out);
+uint64_t mailbox_stored_bytes(const struct mailbox *m);
 /* Statistics of subscription i, and of its next consumer after *at (NULL: the first), which becomes *at.
  * False: there is none. Followers do not know leases: they count leased messages as ready. */
 bool mailbox_subscription_stats(const struct mailbox *m, size_t i, struct subscription_stats *out);

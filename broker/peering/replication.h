@@ -48,4 +48,11 @@ void marks_tell(struct link *link, const struct rlogs *s, bool set_back);
 /* True: see history_check. */
 bool marks_receive(struct rlogs *s, member_t peer, const Mr__History *m, usec_t now);
 
+/* Whether the safe point holds for a partition whose standby shard has a safe point and this log (NULL:
+ * none). */
+static inline bool safe_point_holds(const struct replica_record *r, const Mr__InventoryLog *log) {
+    return log ? !log->damaged && !log->beyond_mark && log->standby_since == r->standby_since
+               : !r->standby_since;
+}
+
 #endif

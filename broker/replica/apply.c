@@ -15,9 +15,13 @@ static void apply(struct replica *r, const struct entry *entry, struct replica_e
     }
 }
 
-static void apply_committed(struct replica *r, struct replica_effects *fx) {
+static uint64_t applicable(const struct replica *r) {
+    return r->commit < r->apply_until ? r->commit : r->apply_until;
+}
+
+void apply_committed(struct replica *r, struct replica_effects *fx) {
     /* A damaged replica may know of commits that it no longer has. */
-    while (!r->fetch_from && r->applied < r->commit && r->applied < r->log.last_index) {
+    while (!r->fetch_from && r->applied < applicable(r) && r->applied < r->log.last_index) {
         uint64_t from = r->applied + 1;
         const struct slot *slot = log_slot(&r->log, from);
         if (slot) {
@@ -25,7 +29,7 @@ static void apply_committed(struct replica *r, struct replica_effects *fx) {
             apply(r, &entry, fx);
             continue;
         }
-        uint64_t to = r->commit < r->log.cache_from - 1 ? r->commit : r->log.cache_from - 1;
+        uint64_t to = applicable(r) < r->log.cache_from - 1 ? applicable(r) : r->log.cache_from - 1;
         if (to - from >= REPLICA_APPEND_ENTRIES_MAX)
             to = from + REPLICA_APPEND_ENTRIES_MAX - 1;
         r->fetch_from = from;
@@ -65,10 +69,10 @@ void replica_fetched(struct replica *r, member_t reader, uint64_t from, const st
     if (reader == 0) {
         if (from != r->fetch_from)
             return;
-        bool outdated = r->fetch_void;
+        bool outdated = r->fetch_void || from > r->apply_until;
         r->fetch_from = 0;
         for (size_t i = 0; i < count; i++)
-            if (entries[i].index == r->applied + 1 && entries[i].index <= r->commit &&
+            if (entries[i].index == r->applied + 1 && entries[i].index <= applicable(r) &&
                 log_epoch_at(&r->log, entries[i].index) == entries[i].epoch)
                 apply(r, &entries[i], fx);
         /* If the journal no longer has an entry that was neither truncated nor covered by a checkpoint,

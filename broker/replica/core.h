@@ -40,6 +40,7 @@ struct log {
     uint64_t cache_from;
     size_t cache_bytes;
     size_t uncommitted_bytes; /* of cached entries above the commit index */
+    uint64_t appended, appended_bytes; /* since the start */
 };
 
 /* ---- a peer, from the leader's view ---- */
@@ -86,11 +87,13 @@ struct peer {
     uint64_t damage; /* number of its last known damage */
     uint64_t mend_to;
     uint64_t commit_sent, commit_confirmed;
+    uint64_t copied_sent;
     usec_t commit_sent_at;
     usec_t matched_at; /* when a reply last raised `match` */
     usec_t takes;      /* recent time from an append to such a reply */
     usec_t streamed_at; /* when it was last sent entries */
-    bool trails;        /* it has unsent entries, which wait until REPLICA_TRAIL_US after that */
+    bool trails;        /* it has unsent entries, which wait for a while after that */
+    bool standby;       /* see replica_is_standby */
     usec_t sent_at;    /* of the latest append */
     usec_t probe_at;   /* when the latest probe was sent */
     usec_t retry_at;   /* something is in flight: send a probe then */
@@ -151,6 +154,8 @@ struct replica {
     size_t seals_count;
 
     uint64_t commit, applied;
+    uint64_t apply_until;
+    uint64_t copied;     /* the standby copy has stored the log up to here; 0: unknown */
     bool current;        /* see replica_current */
     uint64_t fetch_from; /* to apply: start of the FETCH in progress; 0: none */
     bool fetch_void;     /* the log was truncated below it */
@@ -238,6 +243,7 @@ const struct replica_set *log_voters(const struct replica *r);
 /* ---- apply.c ---- */
 
 void commit_to(struct replica *r, uint64_t index, struct replica_effects *fx);
+void apply_committed(struct replica *r, struct replica_effects *fx);
 
 /* ---- lead.c ---- */
 

@@ -50,7 +50,10 @@ static void add_peers(struct replica *r, const member_t *members, size_t count, 
             p = &r->peers[r->peers_count++];
             peer_init(r, p, members[i]);
         }
+        if (learners && p->standby) /* it has to catch up anew, and to report that */
+            p->caught_up = false;
         p->learner = learners;
+        p->standby = replica_is_standby(&r->record, p->id);
         p->keep = true;
     }
 }
@@ -184,6 +187,8 @@ void replica_on_record(struct replica *r, const struct replica_record *record, u
                        struct replica_effects *fx) {
     if (record->version <= r->record.version)
         return;
+    if (record->standby != r->record.standby)
+        r->copied = 0;
     r->record = *record;
     damage_mark_due(r, fx); /* depends on the record */
     r->cannot = false;
@@ -250,6 +255,8 @@ static void on_stored(struct replica *r, struct peer *p, const struct replica_ap
         p->matched_at = now;
         p->takes = p->takes ? (3 * p->takes + now - m->sent_at) / 4 : now - m->sent_at;
     }
+    if (p->id == r->record.standby)
+        r->copied = p->match;
     if (p->mode == PEER_PROBE) {
         p->mode = PEER_STREAM;
         p->waiting = false;
@@ -264,7 +271,8 @@ static void on_stored(struct replica *r, struct peer *p, const struct replica_ap
     lead_commit(r, now, fx);
     bool voter = replica_set_has(replica_voters(r), p->id) ||
                  (r->record.activating && replica_set_has(&r->record.previous, p->id));
-    if (!p->caught_up && !voter && !p->damaged && r->commit >= r->epoch_index && has_caught_up(r, p, now)) {
+    if (!p->caught_up && !voter && !p->standby && !p->damaged && r->commit >= r->epoch_index &&
+        has_caught_up(r, p, now)) {
         p->caught_up = true;
         p->report_at = p->learner ? now + REPLICA_RETRY_US : USEC_NEVER;
         fx_push(fx, REPLICA_REPORT_CAUGHT_UP)->peer = p->id;

@@ -178,6 +178,8 @@ void log_append(struct replica *r, const struct entry *entry, struct replica_eff
     e->entry = *entry;
     body_keep(entry->body);
     ring_push(log, &(struct slot){entry->epoch, r->mark, body_keep(entry->body), entry->type});
+    log->appended++;
+    log->appended_bytes += body_cost(entry->body);
     if (entry->index > r->commit)
         log->uncommitted_bytes += body_cost(entry->body);
 }
@@ -241,7 +243,8 @@ static void trim_to(struct replica *r, size_t bytes) {
     uint64_t stored = log->stored < log->written ? log->stored : log->written;
     while (log->ring_count && log->cache_bytes > bytes && log->cache_from <= stored &&
            log->cache_from <= r->commit &&
-           (log->cache_from <= r->applied || log->cache_bytes > REPLICA_UNCOMMITTED_BYTES_MAX))
+           (log->cache_from <= r->applied || r->apply_until != UINT64_MAX ||
+            log->cache_bytes > REPLICA_UNCOMMITTED_BYTES_MAX))
         ring_drop_first(log);
 }
 

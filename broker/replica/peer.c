@@ -78,6 +78,7 @@ static void send(struct replica *r, struct peer *p, const struct entry *entries,
                                  .prev_index = prev,
                                  .prev_epoch = log_epoch_at(&r->log, prev),
                                  .commit = r->commit,
+                                 .copied = r->copied,
                                  .damage = p->damaged ? p->damage : 0,
                                  .mend_to = p->damaged ? p->mend_to : 0,
                                  .sent_at = now,
@@ -91,6 +92,7 @@ static void send(struct replica *r, struct peer *p, const struct entry *entries,
         p->commit_sent = r->commit;
         p->commit_sent_at = now;
     }
+    p->copied_sent = r->copied;
     p->sent_at = now;
     p->retry_at = now + retry_pause(r, p, now);
     p->notice_at = USEC_NEVER;
@@ -157,7 +159,10 @@ void peer_fetched(struct replica *r, struct peer *p, const struct entry *entries
 
 /* ---- the turn ---- */
 
-static bool can_feed(const struct log *log, uint64_t next) {
+static bool can_feed(const struct replica *r, uint64_t next) {
+    const struct log *log = &r->log;
+    if (r->record.promoted_epoch && log_epoch_at(log, next - 1) < r->record.promoted_epoch)
+        return false; /* see replica_promoting */
     bool prev_known = next == 1 || log_epoch_at(log, next - 1);
     return prev_known && (next > log->base_index || next >= log->cache_from);
 }
@@ -168,11 +173,15 @@ static bool stands_in(const struct peer *other, const struct peer *p) {
            other->mode == PEER_STREAM && other->match >= p->match && other->takes <= p->takes + p->takes / 4;
 }
 
+static usec_t trail_end(const struct peer *p) {
+    return p->streamed_at + (p->standby ? REPLICA_STANDBY_TRAIL_US : REPLICA_TRAIL_US);
+}
+
 /* True: the unsent entries are few, and the leader and other followers will commit them as quickly. One of
  * those that stalls falls behind `p` with its next append, and then `p` gets everything at once. */
 static bool may_trail(const struct replica *r, const struct peer *p, usec_t now) {
-    if (!r->trailing || r->record.activating || p->next > r->log.last_index ||
-        now >= p->streamed_at + REPLICA_TRAIL_US || r->log.stored < p->match)
+    if (!r->trailing || r->record.activating || p->next > r->log.last_index || now >= trail_end(p) ||
+        r->log.stored < p->match)
         return false;
     size_t bytes = 0;
     for (uint64_t index = p->next; index <= r->log.last_index; index++) {
@@ -184,14 +193,24 @@ static bool may_trail(const struct replica *r, const struct peer *p, usec_t now)
     uint32_t others = 0;
     for (uint32_t i = 0; i < voters->count; i++)
         others += stands_in(lead_peer(r, voters->members[i]), p);
-    return others >= voters->count / 2 && replica_set_has(voters, p->id);
+    return p->standby || (others >= voters->count / 2 && replica_set_has(voters, p->id));
+}
+
+/* A peer that has all entries gets the latest commit index, and the position of the standby copy, after a
+ * while. */
+static usec_t notice_time(const struct replica *r, const struct peer *p, usec_t now) {
+    if (p->next <= r->log.last_index || p->sent_count || p->retry_at != USEC_NEVER)
+        return USEC_NEVER;
+    if (p->commit_confirmed < r->commit)
+        return r->config_in_log ? now : now + REPLICA_IDLE_US; /* clients wait for metadata */
+    return p->copied_sent != r->copied && !p->standby ? now + REPLICA_RETRY_US : USEC_NEVER;
 }
 
 void peer_pump(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
     p->trails = false;
-    if (!p->up || p->paused || (p->mode == PEER_PROBE && p->waiting))
+    if (!p->up || p->paused || (p->mode == PEER_PROBE && p->waiting) || replica_promoting(r))
         return;
-    if (p->mode != PEER_SNAPSHOT && !can_feed(&r->log, p->next))
+    if (p->mode != PEER_SNAPSHOT && !can_feed(r, p->next))
         snapshot_send_start(p, fx);
     if (p->mode == PEER_SNAPSHOT) {
         snapshot_send_pump(r, p, now, fx);
@@ -217,13 +236,9 @@ void peer_pump(struct replica *r, struct peer *p, usec_t now, struct replica_eff
             to = p->next + REPLICA_APPEND_ENTRIES_MAX - 1;
         peer_fetch(p, p->next, to, fx);
     }
-    /* If the peer has everything except the latest commit index, send that after a while. */
-    bool notice = p->next > r->log.last_index && p->sent_count == 0 && p->retry_at == USEC_NEVER &&
-                  p->commit_confirmed < r->commit;
-    if (!notice)
-        p->notice_at = USEC_NEVER;
-    else if (p->notice_at == USEC_NEVER)
-        p->notice_at = r->config_in_log ? now : now + REPLICA_IDLE_US; /* clients wait for metadata */
+    usec_t notice_at = notice_time(r, p, now);
+    if (notice_at == USEC_NEVER || notice_at < p->notice_at)
+        p->notice_at = notice_at;
     if (p->notice_at <= now)
         send(r, p, NULL, 0, 0, now, fx);
 }
@@ -258,8 +273,8 @@ usec_t peer_deadline(const struct peer *p) {
     usec_t at = p->report_at;
     if (p->up && p->retry_at < at)
         at = p->retry_at;
-    if (p->trails && p->streamed_at + REPLICA_TRAIL_US < at)
-        at = p->streamed_at + REPLICA_TRAIL_US;
+    if (p->trails && trail_end(p) < at)
+        at = trail_end(p);
     if (p->up && !p->paused && !p->trails && p->notice_at < at)
         at = p->notice_at;
     return at;

@@ -39,6 +39,7 @@ struct replica *replica_new(const struct replica_options *options, const struct 
         r->candidate = 0;
     }
     r->commit = r->applied = state->base_index;
+    r->apply_until = UINT64_MAX;
     r->epoch = r->log.last_epoch;
     r->tail_suspect = (state->tail_suspect || state->set_back) && !state->damaged;
     r->damaged = state->damaged || r->tail_suspect;
@@ -237,7 +238,7 @@ uint64_t replica_config_index(const struct replica *r) {
 static bool needs_log(const struct replica *r, const struct peer *p, uint64_t base) {
     if (p->mode == PEER_SNAPSHOT)
         return p->snapshot_send.base_index >= base;
-    bool is_behind = p->match && p->next <= r->applied;
+    bool is_behind = p->match && p->next <= r->applied && !p->standby; /* see replica_standby_lacks */
     return is_behind && p->next > base && !replica_accepts_loss(r, p->next);
 }
 

@@ -48,6 +48,7 @@ enum {
     REPLICA_CHUNK_BYTES_MAX = 1048576, /* state in one chunk of a snapshot */
     REPLICA_IDLE_US = 10000,           /* a commit index that no append has carried is sent after this time */
     REPLICA_TRAIL_US = 5000,           /* see replica_options.trailing */
+    REPLICA_STANDBY_TRAIL_US = 50000,  /* the same for the standby copy, to save bytes on its link */
     REPLICA_TRAIL_BYTES_MAX = 16384,   /* so much is worth an append of its own */
     REPLICA_UNCOMMITTED_BYTES_MAX = 67108864, /* proposed but not committed; beyond it, ERR_BUSY */
     REPLICA_STATE_BYTES_MAX = 503316480,      /* state of a snapshot; fits into a record of the journal */
@@ -134,6 +135,7 @@ struct replica_append {
     uint64_t commit;
     uint64_t damage;       /* reply to the damage report with this number: */
     uint64_t mend_to;      /* the repair is complete when everything up to here is stored; 0: no repair */
+    uint64_t copied;       /* see replica_standby_lacks */
     usec_t sent_at;        /* the leader's time, returned in the reply: confirms the lease */
     struct entry *entries; /* from prev_index + 1 on, without gaps */
     size_t count;          /* 0: a probe, a commit index or mend_to alone */
@@ -329,6 +331,22 @@ void replica_accept_tail(struct replica *r, struct replica_effects *fx);
 bool replica_only_copy(const struct replica_record *record, member_t self);
 /* Whether an operator has accepted that this entry is lost if it cannot be read. */
 bool replica_accepts_loss(const struct replica *r, uint64_t index);
+
+/* ---- the copy at a standby site (standby.c) ---- */
+
+/* Whether the member has no other part in this record. */
+bool replica_is_standby(const struct replica_record *record, member_t member);
+/* Apply no entry after this index; UINT64_MAX: apply all committed ones. */
+void replica_apply_until(struct replica *r, uint64_t index, struct replica_effects *fx);
+/* Delete all data, and copy them again as a damaged replica does. */
+void replica_discard(struct replica *r, struct replica_effects *fx);
+/* The copy may still need entries after `base` and up to `index`. Followers know that from their leader. */
+bool replica_standby_lacks(const struct replica *r, uint64_t base, uint64_t index);
+/* Leader: an estimate of the bytes that the copy lacks. stored_bytes: of the live batches. */
+uint64_t replica_standby_lag(const struct replica *r, uint64_t stored_bytes);
+/* A promotion gives a partition a state that its entries do not explain. Until a checkpoint has this state,
+ * the leader sends nothing; afterwards, its peers start from a snapshot. */
+bool replica_promoting(const struct replica *r);
 
 /* ---- creation ---- */
 

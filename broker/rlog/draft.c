@@ -4,6 +4,9 @@
  * large state takes one step in each turn, while the log goes on. Nothing is written before the last step, so
  * a crash only loses the work. A log has one draft at a time, so no checkpoint passes the base of an
  * unfinished snapshot.
+ *
+ * A copy at a standby site always lags. If its link broke just after a checkpoint, it would need a snapshot.
+ * So a complete draft waits until that copy has its base, within the bounds of keep.c.
  */
 #include <stdlib.h>
 
@@ -19,6 +22,7 @@ struct draft {
     member_t peer; /* 0: a checkpoint */
     uint64_t base;
     bool stepped;
+    bool waits; /* for the standby copy */
     struct encoder state;
     uint64_t *live; /* of a checkpoint: only those that are not in `runs` yet */
     size_t live_count, live_capacity;
@@ -66,22 +70,9 @@ static struct journal_live index_at(const void *list, size_t i) {
     return (struct journal_live){.index = ((const uint64_t *)list)[i]};
 }
 
-static void checkpoint_step(struct rlog *l, struct draft *d) {
+static void write_checkpoint(struct rlog *l, struct draft *d) {
     struct journal *j = l->logs->journal;
-    if (journal_pruning(j, l->id))
-        return;
-    bool complete = encode_part(l, d);
-    struct journal_checkpoint c = {.base_index = d->base,
-                                   .live_at = index_at,
-                                   .live_list = d->live,
-                                   .live_count = d->live_count,
-                                   .runs = &d->runs};
-    CHECK(journal_list_live(j, l->id, &c));
-    c.live_count = d->live_count = 0;
-    d->sum.crc = crc32c(d->sum.crc, d->state.data + d->sum.bytes, d->state.size - d->sum.bytes);
-    d->sum.bytes = d->state.size;
-    if (!complete)
-        return;
+    struct journal_checkpoint c = {.base_index = d->base, .live_at = index_at, .runs = &d->runs};
     c.base_epoch = replica_epoch_at(l->replica, d->base);
     c.sum = d->sum;
     c.body = encoder_body(&d->state);
@@ -99,11 +90,47 @@ static void checkpoint_step(struct rlog *l, struct draft *d) {
     }
 }
 
+static void checkpoint_step(struct rlog *l, struct draft *d) {
+    struct journal *j = l->logs->journal;
+    if (journal_pruning(j, l->id))
+        return;
+    bool complete = encode_part(l, d);
+    struct journal_checkpoint c = {.base_index = d->base,
+                                   .live_at = index_at,
+                                   .live_list = d->live,
+                                   .live_count = d->live_count,
+                                   .runs = &d->runs};
+    CHECK(journal_list_live(j, l->id, &c));
+    d->live_count = 0;
+    d->sum.crc = crc32c(d->sum.crc, d->state.data + d->sum.bytes, d->state.size - d->sum.bytes);
+    d->sum.bytes = d->state.size;
+    if (!complete)
+        return;
+    if (d->stepped)
+        l->machine->end(l->owner);
+    d->stepped = false;
+    d->waits = true;
+    if (!draft_awaits_standby(l) || !keep_log(l))
+        write_checkpoint(l, d);
+}
+
+uint64_t draft_awaits_standby(const struct rlog *l) {
+    const struct draft *d = l->draft;
+    return d && d->waits && replica_standby_lacks(l->replica, l->checkpoint_base, d->base) ? d->state.size
+                                                                                           : 0;
+}
+
 bool rlog_checkpoint(struct rlog *l) {
     uint64_t base = MUTATED(checkpoint_ahead) ? replica_last_index(l->replica) : l->applied;
-    if (l->draft)
+    if (l->draft && !l->draft->waits)
         return false;
     keep_end(l);
+    if (l->draft && replica_counts(l->replica)) {
+        write_checkpoint(l, l->draft);
+        return true;
+    }
+    if (l->draft)
+        end(l);
     if (base <= l->checkpoint_base || !replica_counts(l->replica))
         return false;
     l->dead = 0;
@@ -138,10 +165,12 @@ void draft_snapshot(struct rlog *l, member_t peer, usec_t now) {
 void draft_pump(struct rlog *l, usec_t now) {
     if (!replica_leading(l->replica))
         l->askers_count = 0;
+    if (l->draft && l->draft->waits && l->askers_count)
+        end(l);
     if (!l->draft && l->askers_count)
         begin(l, l->askers[--l->askers_count], l->applied);
     struct draft *d = l->draft;
-    if (!d)
+    if (!d || d->waits)
         return;
     bool is_wanted = d->peer ? replica_leading(l->replica) : replica_counts(l->replica);
     if (!is_wanted)
@@ -161,5 +190,5 @@ void draft_cancel(struct rlog *l) {
 }
 
 bool rlog_busy(const struct rlog *l) {
-    return l->draft || l->askers_count || journal_pruning(l->logs->journal, l->id);
+    return (l->draft && !l->draft->waits) || l->askers_count || journal_pruning(l->logs->journal, l->id);
 }

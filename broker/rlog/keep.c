@@ -55,14 +55,15 @@ static bool must_give_way(const struct rlog *l, bool for_owner) {
              margin = s->kept_bytes < reserve ? s->kept_bytes : reserve;
     bool disk_fills = journal_full(s->journal) || journal_space(s->journal) < reserve + margin;
     bool too_long = s->kept_bytes > l->kept.allowed && l->kept.bytes > l->kept.allowed / s->keeping_count;
-    bool memory_fills =
-        s->kept_memory_max && l->dead * ENTRY_MEMORY_BYTES > s->kept_memory_max / s->keeping_count;
+    bool memory_fills = s->kept_memory_max && l->dead * ENTRY_MEMORY_BYTES + draft_awaits_standby(l) >
+                                                  s->kept_memory_max / s->keeping_count;
     return disk_fills || (too_long && !for_owner) || memory_fills;
 }
 
 bool keep_log(struct rlog *l) {
     bool for_owner = l->machine->needs_log && l->machine->needs_log(l->owner);
-    if (!(for_owner || replica_feeds_from_log(l->replica, l->checkpoint_base)) || MUTATED(log_not_kept))
+    bool for_peer = draft_awaits_standby(l) || replica_feeds_from_log(l->replica, l->checkpoint_base);
+    if (!(for_owner || for_peer) || MUTATED(log_not_kept))
         return false;
     if (!l->kept.prev)
         keep_begin(l);

@@ -78,6 +78,7 @@ struct machine {
 struct kept_log {
     uint64_t bytes;   /* written since then */
     uint64_t allowed; /* for rlogs.kept_bytes */
+    unsigned asked;   /* how often the journal has asked for the checkpoint */
     struct rlog *prev, *next;
 };
 
@@ -222,6 +223,8 @@ void keep_count(struct rlog *l, const struct entry *entry);
 void keep_end(struct rlog *l);
 void draft_snapshot(struct rlog *l, member_t peer, usec_t now);
 void draft_pump(struct rlog *l, usec_t now);
+uint64_t
+draft_awaits_standby(const struct rlog *l); /* the bytes of the checkpoint that waits; 0: none does */
 void draft_cancel(struct rlog *l); /* with the snapshots that wait */
 void install_stage(struct rlog *l, const struct entry *batch);
 void install_write(struct rlog *l, const struct replica_effect *e);

@@ -109,6 +109,10 @@
     X(tokens_outlive_loss, "saving voids the tokens from before an empty start: an old ack settles another message") \
     X(level_of_one, "the cluster has the lowest release level of its nodes: an earlier release stops at newer data") \
     X(level_of_controllers, "a node has the lowest release level of its processes: its shards stop during an upgrade") \
+    /* copies at a standby site */ \
+    X(settlements_applied_early, "a promotion skips the settlements after the safe mark: a job vanishes without its result") \
+    X(safe_without_others, "marks are safe after a later round of all standby nodes: a job vanishes without its result") \
+    X(offsets_reused, "a promotion moves the next offset far ahead: two messages have the same offset") \
     /* the journal and checkpoints */ \
     X(completed_before_sync, "a turn is complete after its sync: a power failure loses everything that relies on it") \
     X(checkpoint_not_atomic, "the old log stays until the whole snapshot is stored: a crash in between leaves neither") \

@@ -265,6 +265,7 @@ Mr__Heartbeat *heartbeat_new(struct controller *c) {
                             .term = election_leading(c->election) ? replica_epoch(c->replica) : 0,
                             .certificate_s = counters_get(COUNTER_certificate_expires_seconds));
     m->behind = !c->readiness.counts;
+    m->standby = safe_point_progress(c);
     m->initial = (uint32_t)c->config->initial_count;
     c->calls->processes(c->host, m);
     return m;

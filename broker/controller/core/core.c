@@ -63,6 +63,7 @@ static const struct {
     [FRAME_SHARD_LOAD] = {LINK_SHARD, on_shard_load},
     [FRAME_STORED] = {LINK_SHARD, on_stored},
     [FRAME_BEHIND] = {LINK_SHARD, on_behind},
+    [FRAME_COPIES_STATE] = {LINK_SHARD, on_copies_state},
     [FRAME_PONG] = {LINK_SHARD, on_pong},
 };
 
@@ -226,6 +227,7 @@ void controller_turn(struct controller *c) {
     requests_turn(c);
     group_turn(c);
     shards_turn(c);
+    safe_point_turn(c);
     stored_sums_turn(c);
     exchanges_turn(c);
     leases_turn(c);

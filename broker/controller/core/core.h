@@ -17,16 +17,17 @@
 
 #include <string.h>
 
-#include "config/config.h"
 #include "base/events.h"
-#include "config/key_texts.h"
 #include "base/remote_clock.h"
 #include "base/rng.h"
-#include "model/exchange_news.h"
 #include "cluster/control.h"
 #include "cluster/election.h"
+#include "config/config.h"
+#include "config/key_texts.h"
 #include "controller/core/readiness.h"
+#include "controller/core/safe_point.h"
 #include "controller/core/stored.h"
+#include "model/exchange_news.h"
 #include "rlog/rlog.h"
 #include "wire/frames.h"
 #include "wire/outbox.h"
@@ -116,6 +117,7 @@ struct peer {
     bool behind;          /* see Heartbeat */
     bool introduced;
     struct introduction introduction;
+    struct marks_seen marks_seen;
     uint64_t applied;         /* index of the metadata that it has applied */
     Mr__Heartbeat *heartbeat; /* the last one received */
     struct dialer *dialer;    /* owned by the host, as the next */
@@ -139,6 +141,7 @@ struct shard_peer {
     size_t records_count, records_capacity;
     uint64_t *behind; /* own shards: partitions whose replicas have not caught up */
     size_t behind_count;
+    Mr__CopiesState copies; /* own shards: the latest report */
     bool behind_known; /* the list has arrived on this link */
     uint64_t stored_seen; /* stored.c: the number of its latest report on this link */
     bool has_sums;        /* stored.c: it has got all limits on this link */
@@ -309,6 +312,7 @@ struct controller {
     usec_t led_since;
 
     struct readiness readiness;
+    struct safe_point safe_point;
     struct stored_sums stored;
 
     /* second_cluster.c */

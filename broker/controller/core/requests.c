@@ -69,8 +69,10 @@ static void answer(struct controller *c, struct request *r, enum err code, const
         SEND(l->link, propose_reply, .request = r->terms.number, .code = code, .text = (char *)text,
              .index = r->visible_index, .operation = r->result.operation);
     } else if (r->terms.from == FROM_SELF && r->catch_up) {
-        if (code == ERR_OK)
+        if (code == ERR_OK) {
             leases_renewed(c, r->started_at);
+            safe_point_caught_up(c, r->started_at);
+        }
     } else if (r->terms.from == FROM_SELF && code != ERR_OK) {
         controller_say(c, LOG_WARN, "the controller refused to update this node in the metadata: %s",
                        text[0] ? text : err_text(code));

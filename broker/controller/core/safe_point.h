@@ -18,9 +18,10 @@
 #define MAILROOM_CONTROLLER_SAFE_POINT_H
 
 #include "cluster/sites.h"
-#include "wire/frames.h"
+#include "peering/replication.h"
 
 struct controller;
+struct controller_link;
 
 enum standby_state { STANDBY_NONE, STANDBY_COPYING, STANDBY_FOLLOWING, STANDBY_BEHIND, STANDBY_INCOMPLETE };
 
@@ -34,11 +35,32 @@ struct standby_status {
 /* From the latest heartbeats, at either site. */
 struct standby_status safe_point_status(struct controller *c);
 
-/* Whether the safe point holds for a partition whose standby shard has a safe point and this log (NULL:
- * none). */
-static inline bool safe_point_holds(const struct replica_record *r, const Mr__InventoryLog *log) {
-    return log ? !log->damaged && !log->beyond_mark && log->standby_since == r->standby_since
-               : !r->standby_since;
-}
+/* ---- for the files of this folder ---- */
+
+enum safe_stage { SAFE_RESTS, SAFE_CATCHES_UP, SAFE_FLUSHES, SAFE_COPIES };
+
+struct safe_point {
+    enum safe_stage stage;
+    uint64_t round; /* its number; those of two processes differ */
+    usec_t began_at, began_wall;
+    usec_t repeat_at;          /* for the request to catch up, or the message to the shards */
+    uint64_t ticket;           /* the metadata of this round are stored with it */
+    bool marks;                /* this round takes marks */
+    uint64_t marked, finished; /* the round whose marks wait, 0: none; the latest finished one */
+    struct {                   /* of the metadata at this index */
+        uint64_t index, without_copy, since_sum;
+    } survey;
+};
+
+/* The marks of another node that were known when a round began. */
+struct marks_seen {
+    uint64_t running, finished;
+};
+
+void safe_point_turn(struct controller *c); /* after the own shards have got their records */
+void safe_point_caught_up(struct controller *c, usec_t asked_at);
+Mr__StandbyProgress *
+safe_point_progress(struct controller *c); /* as a message part; NULL: there are no sites */
+void on_copies_state(struct controller_link *l, const void *message, struct body *body);
 
 #endif

@@ -37,16 +37,9 @@ bool behind_check(struct hosted_partition *h, usec_t now) {
     return b->due && !counts;
 }
 
-static struct shard_link *own_controller(struct shard *s) {
-    LINKS_EACH(s, l)
-    if (l->kind == LINK_CONTROLLER && l->own_node)
-        return l;
-    return NULL;
-}
-
 void behind_send(struct shard *s, usec_t now) {
     struct shard_behind *all = &s->behind;
-    struct shard_link *l = s->records_complete && now >= all->next_at ? own_controller(s) : NULL;
+    struct shard_link *l = s->records_complete && now >= all->next_at ? controllers_own(s) : NULL;
     if (!l || (!all->changed && all->link == l->id))
         return;
     Mr__Behind *m = NEW(behind);

@@ -111,5 +111,10 @@ size_t shard_clocks_of(void *shard, struct partition *p, struct replica_clock ou
                                            : (struct replica_clock){0};
             out[count++].member = member;
         }
+    const struct peer *standby = record->standby ? peers_find(s, record->standby) : NULL;
+    if (standby && count < CLOCKS_MAX && replica_is_standby(record, record->standby)) {
+        out[count] = standby->clock.steady;
+        out[count++].member = record->standby;
+    }
     return count;
 }

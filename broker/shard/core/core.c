@@ -65,6 +65,8 @@ void shard_touch(struct hosted_partition *h) {
     struct shard *s = h->shard;
     shard_working_on(s, h->id);
     leases_read(h);
+    if (h->commits.asker)
+        commits_touch(h);
     sweep_catch_up(h);
     if (h->dirty)
         return;
@@ -150,6 +152,8 @@ void shard_link_remove(struct shard_link *l) {
     outbox_free(&l->notices);
     outbox_free(&l->appends);
     outbox_free(&l->replies);
+    free(l->commits.ids);
+    free(l->asks.unknown);
 }
 
 /* ---- the partition's host ---- */
@@ -335,6 +339,7 @@ void shard_open(struct shard *s, struct journal *journal, member_t self, uint64_
     s->lease_extension = lease > REPLICA_LEASE_US ? lease - REPLICA_LEASE_US : 0;
     history_open(&s->logs, s->lease_extension, s->opened_at);
     shard_clock_open(s);
+    copies_open(s);
 }
 
 void shard_open_partition(struct hosted_partition *h, bool only_copy) {
@@ -402,6 +407,7 @@ static void pump_partitions(struct shard *s, usec_t now) {
             shard_touch(h);
             partition_time(h->partition, now, wall);
             mailbox_use_level(h->partition->mailbox, s->cluster_level);
+            partition_finish_promotion(h->partition, now);
             gateways_prepare(h);
             reconcile_subscriptions(h);
             h->partition->saving.crowded = budget_crowded(s);
@@ -463,6 +469,7 @@ void shard_turn(struct shard *s) {
     budget_turn(s);
     backups_turn(s);
     peeks_turn(s);
+    copies_turn(s);
     bool unfinished = rlogs_continue(&s->logs, now);
     unfinished |= leases_wake(s);
     unfinished |= sweep_turn(s);
@@ -471,11 +478,13 @@ void shard_turn(struct shard *s) {
         s->calls->timer(s->host, NULL, now);
     set_back_turn(s);
     rlogs_flush(&s->logs);
+    copies_flushed(s);
     for (size_t i = 0; i < s->pumped_count; i++) {
         struct hosted_partition *h = s->pumped[i];
         shard_activate(h);
         budget_count(h);
         backups_count(h);
+        commits_count(h);
         stored_count(h);
         own_reads_count(h);
         leases_update(h);
@@ -532,6 +541,7 @@ void shard_free(struct shard *s) {
     exchanges_free(&s->exchanges);
     encoder_free(&s->news.bytes);
     peeks_free(s);
+    copies_free(s);
     free(s->sweep.changes);
     own_reads_free(&s->own_reads);
     free(s->pumped);

@@ -24,6 +24,8 @@
 #include "shard/core/behind.h"
 #include "shard/core/budget.h"
 #include "shard/core/clocks.h"
+#include "shard/core/commits.h"
+#include "shard/core/copies.h"
 #include "shard/core/leases.h"
 #include "shard/core/load.h"
 #include "shard/core/own_reads.h"
@@ -77,6 +79,8 @@ struct shard_link {
     struct purge *purges;           /* gateways: purges without a reply yet */
     size_t purges_count, purges_capacity;
     struct survey *survey; /* gateways: show.c */
+    struct link_commits commits;
+    struct link_asks asks;
     struct shard_link *next, *previous;
     bool leaves; /* the peer is stopping */
     struct {     /* this shard is stopping (leaving.c) */
@@ -222,6 +226,7 @@ struct hosted_partition {
     size_t held_bytes; /* its part of shard_backups.held_bytes */
     struct partition_stored stored;
     struct partition_behind behind;
+    struct partition_commits commits;
     bool used;                 /* auto-delete: the metadata says that the mailbox has had a consumer */
     bool active;               /* in shard.active */
     bool desired_due;          /* reconcile subscriptions and settings at the end of the turn */
@@ -272,6 +277,7 @@ struct shard {
     struct shard_work work;
     struct shard_stored stored;
     struct shard_behind behind;
+    struct shard_copies copies;
     struct exchanges exchanges; /* from this node's controller */
     struct exchange_news news;
     bool exchanges_known;
@@ -363,6 +369,7 @@ bool shard_caught_up(const struct shard *s);
 /* for the files of this folder */
 void controllers_report(struct hosted_partition *h, enum control_report_kind kind, uint64_t epoch,
                         member_t peer);
+struct shard_link *controllers_own(struct shard *s); /* of this node; NULL: down */
 void reconcile_subscriptions(struct hosted_partition *h);
 void controllers_report_all(struct shard *s, enum control_report_kind kind); /* about the whole shard */
 

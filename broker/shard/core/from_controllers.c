@@ -22,6 +22,13 @@ static bool leader_known(struct shard *s) {
     return false;
 }
 
+struct shard_link *controllers_own(struct shard *s) {
+    LINKS_EACH(s, l)
+    if (l->kind == LINK_CONTROLLER && l->own_node)
+        return l;
+    return NULL;
+}
+
 static void send_report(struct shard_link *l, const Mr__Report *report) {
     Mr__Report *list = (Mr__Report *)(uintptr_t)report;
     Mr__Reports m = MR__REPORTS__INIT;
@@ -145,10 +152,8 @@ static struct hosted_partition *add_hosted(struct shard *s, const Mr__PartitionR
     return h;
 }
 
-/* Closes the partition and deletes its data, but keeps the promise as a tombstone. */
-static void drop(struct hosted_partition *h, uint64_t epoch) {
+static void close_partition(struct hosted_partition *h) {
     struct shard *s = h->shard;
-    uint64_t promise = h->partition ? replica_promise(h->partition->replica) : 0;
     shard_touch(h);
     if (h->partition && mailbox_leading(h->partition->mailbox))
         shard_not_leading(h);
@@ -158,6 +163,14 @@ static void drop(struct hosted_partition *h, uint64_t epoch) {
     h->partition = NULL;
     h->reading = false;
     h->waiting_seal.epoch = 0;
+}
+
+/* Closes the partition and deletes its data, but keeps the promise as a tombstone. */
+static void drop(struct hosted_partition *h, uint64_t epoch) {
+    struct shard *s = h->shard;
+    uint64_t promise = h->partition ? replica_promise(h->partition->replica) : 0;
+    close_partition(h);
+    copy_forget(s, h->id);
     journal_write_drop(s->journal, h->id, promise > epoch ? promise : epoch);
     shard_say(s, LOG_DEBUG, "%s/%u: deleted its data (epoch %" PRIu64 ")", h->name, h->number, epoch);
     controllers_report(h, CONTROL_DROPPED, epoch, 0);
@@ -191,6 +204,7 @@ static void apply_record(struct hosted_partition *h, const Mr__PartitionRecord *
         name_copy(h->desired[i].name, in->name);
     }
     h->desired_due = true;
+    copies_record(h);
     if (!h->partition)
         return;
     if (fresh)
@@ -276,6 +290,21 @@ static void on_removed(struct shard *s, struct hosted_partition *h, const Mr__Pa
     shard_forget(h);
 }
 
+/* For a log from before the latest promotion. The chosen one, if damaged, continues with all that can be
+ * read. Any other differs from the chosen one, so a new replica must not build on it. */
+static void meet_promotion(struct hosted_partition *h, const struct replica_record *record) {
+    const struct replica *r = h->partition->replica;
+    bool chosen = record->leader == h->shard->self;
+    if (record->version <= h->record.version || replica_last_epoch(r) >= record->promoted_epoch)
+        return;
+    if (chosen && replica_damaged(r) && record->promoted_epoch > h->record.promoted_epoch)
+        close_partition(h);
+    else if (!chosen && replica_last_index(r))
+        drop(h, record->promoted_epoch);
+    if (!h->partition)
+        shard_open_partition(h, chosen);
+}
+
 /* from_leader: the sender leads the metadata group. The metadata of other controllers may be old. */
 static void on_record(struct shard *s, const Mr__PartitionRecord *m, bool from_leader) {
     struct hosted_partition *h = shard_find(s, m->partition);
@@ -313,6 +342,8 @@ static void on_record(struct shard *s, const Mr__PartitionRecord *m, bool from_l
         h = add_hosted(s, m, &settings);
     if (fresh && !h->quarantined)
         shard_open_partition(h, replica_only_copy(&record, s->self));
+    if (member && h->partition)
+        meet_promotion(h, &record);
     if (fresh && h->partition && replica_promise_lost(h->partition->replica))
         peers_fence(h);
     if (record.version >= h->record.version)
@@ -460,6 +491,8 @@ const struct shard_handler from_controllers[FRAME_TYPES] = {
     [FRAME_RECORDS] = {on_records},
     [FRAME_LEVEL] = {on_level},
     [FRAME_LEAD] = {on_lead},
+    [FRAME_ROUND] = {on_round},
+    [FRAME_INVENTORY_ASK] = {on_inventory_ask},
     [FRAME_STORED_SUMS] = {on_stored_sums},
     [FRAME_SEALS] = {seals_receive},
     [FRAME_DROP_REPLICA] = {on_drop_replica, offsetof(Mr__DropReplica, partition)},

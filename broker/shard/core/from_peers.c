@@ -322,6 +322,8 @@ const struct shard_handler from_peers[FRAME_TYPES] = {
     [FRAME_LEAVING] = {on_leaving},
     [FRAME_LEAVING_REPLY] = {on_leaving_reply},
     [FRAME_CLOCK] = {on_clock},
+    [FRAME_COMMITS_ASK] = {on_commits_ask},
+    [FRAME_COMMITS] = {on_commits},
     [FRAME_DISK_STATE] = {on_disk_state},
 };
 
@@ -330,11 +332,18 @@ const struct shard_handler from_peers[FRAME_TYPES] = {
 void peers_add(struct shard *s, struct peer *p) {
     HASH_ADD(hh, s->peers, member, sizeof p->member, p);
     for (const struct hosted_partition *h = s->partitions; h && !p->shares; h = h->hh.next)
-        p->shares = in_sets(h, p->member) || replica_set_has(&h->record.learners, p->member);
+        p->shares = in_sets(h, p->member) || replica_set_has(&h->record.learners, p->member) ||
+                    h->record.standby == p->member;
+}
+
+static struct replica_set standby_of(const struct hosted_partition *h) {
+    return (struct replica_set){.count = h->record.standby != 0, .members = {h->record.standby}};
 }
 
 void peers_note_shared(const struct hosted_partition *h) {
-    const struct replica_set *sets[] = {&h->record.current, &h->record.previous, &h->record.learners};
+    struct replica_set standby = standby_of(h);
+    const struct replica_set *sets[] = {&h->record.current, &h->record.previous, &h->record.learners,
+                                        &standby};
     for (size_t k = 0; k < sizeof sets / sizeof sets[0]; k++)
         for (uint32_t i = 0; i < sets[k]->count; i++) {
             struct peer *p = peers_find(h->shard, sets[k]->members[i]);
@@ -386,6 +395,8 @@ static void report_down(struct hosted_partition *h, const struct replica_set *se
 }
 
 void peers_leading(struct hosted_partition *h) {
+    struct replica_set standby = standby_of(h);
+    report_down(h, &standby);
     report_down(h, &h->record.current);
     report_down(h, &h->record.previous);
     report_down(h, &h->record.learners);

@@ -6,10 +6,11 @@
 
 #include "base/body.h"
 #include "base/check.h"
-#include "testing/fault.h"
 #include "base/level.h"
 #include "base/xalloc.h"
 #include "mailbox/hold.h"
+#include "testing/fault.h"
+#include "testing/mutation.h"
 
 enum { GATEWAYS_MAX = 1024, DEAD_PER_TURN = 65536, PUMPS_PER_TURN = 3 };
 
@@ -213,12 +214,29 @@ void partition_tick(struct partition *p, usec_t now) {
 
 /* ---- the mailbox as the log's state machine ---- */
 
+/* The result of such a job may not have reached this site. */
+static bool is_undone(const struct partition *p, const struct entry *e) {
+    return e->epoch < p->promotion.epoch && e->index > p->promotion.safe &&
+           (e->type == ENTRY_SETTLE || e->type == ENTRY_DEAD_LETTER_DONE) &&
+           !MUTATED(settlements_applied_early);
+}
+
+static bool begins_generation(const struct partition *p, const struct entry *e) {
+    return p->promotion.epoch && replica_promoting(p->replica) && e->epoch >= p->promotion.epoch &&
+           replica_epoch_at(p->replica, e->index - 1) < p->promotion.epoch;
+}
+
 static void apply(void *owner, const struct entry *entry, usec_t now) {
     struct partition *p = owner;
     uint32_t level = mailbox_entry_level(entry);
     if (level > p->level)
         p->host->too_old(p->host_context, p, entry->index, level);
-    mailbox_apply(p->mailbox, entry, now, &p->mailbox_effects);
+    if (begins_generation(p, entry))
+        mailbox_promote(p->mailbox, p->promotion.epoch, p->promotion.generation);
+    if (is_undone(p, entry))
+        mailbox_skip(p->mailbox, entry->index);
+    else
+        mailbox_apply(p->mailbox, entry, now, &p->mailbox_effects);
     saving_apply(p, entry, now);
 }
 
@@ -288,6 +306,11 @@ void partition_serve(struct partition *p, usec_t now) {
 
 static void on_replica_effect(void *owner, const struct replica_effect *e, usec_t now) {
     struct partition *p = owner;
+    if (e->type == REPLICA_ACTIVE && replica_promoting(p->replica)) {
+        p->promotion.waits = true;
+        p->log->checkpoint_due = p->log->applied;
+        return;
+    }
     p->host->replica_effect(p->host_context, p, e);
     if (e->type == REPLICA_ACTIVE) {
         p->epoch = e->epoch;
@@ -297,9 +320,18 @@ static void on_replica_effect(void *owner, const struct replica_effect *e, usec_
         mailbox_unlead(p->mailbox, &p->mailbox_effects);
         saving_stop(&p->saving);
         p->hold_target = 0;
+        p->promotion.waits = false;
         if (served)
             p->host->not_leading(p->host_context, p);
     }
+}
+
+void partition_finish_promotion(struct partition *p, usec_t now) {
+    if (!p->promotion.waits || replica_promoting(p->replica))
+        return;
+    p->promotion.waits = false;
+    on_replica_effect(p, &(struct replica_effect){.type = REPLICA_ACTIVE, .epoch = replica_epoch(p->replica)},
+                      now);
 }
 
 static void run(void *owner, usec_t now) {

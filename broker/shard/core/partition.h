@@ -91,6 +91,12 @@ struct partition {
     usec_t allowed_until;
     uint64_t epoch; /* in which the replica last became the active leader */
     struct saving saving;
+    struct { /* the latest promotion of a site */
+        uint64_t epoch,
+            safe; /* set by the host: settlements of lower epochs count only up to the index `safe` */
+        uint32_t generation; /* set by the host */
+        bool waits;          /* the active leader serves when a checkpoint has the promoted state */
+    } promotion;
     member_t hold_target; /* target of a planned move; 0: none */
     usec_t hold_until;
     bool hold_reported;
@@ -132,5 +138,7 @@ void partition_serve(struct partition *p, usec_t now); /* for saving.c: the mail
 struct hosted_partition;
 void gateways_prepare(struct hosted_partition *h);
 void deliver_waiting(struct hosted_partition *h); /* deliver.c: sends the runs that need not wait any longer */
+/* Before each pump: see partition.promotion. */
+void partition_finish_promotion(struct partition *p, usec_t now);
 
 #endif
