@@ -35,7 +35,7 @@ void branches_free(struct sim *s) {
 }
 
 void branches_record(struct sim *s, uint64_t partition, const struct replica_record *new) {
-    if (!s->branches)
+    if (!s->branches || partition > s->partitions_max)
         return;
     struct replica_record *old = &s->branches->records[partition];
     if (new->version <= old->version)
@@ -55,7 +55,7 @@ void branches_record(struct sim *s, uint64_t partition, const struct replica_rec
 
 void branches_chunk(struct sim *s, int to, uint64_t partition, uint64_t number, uint64_t base_index,
                     bool last) {
-    if (!s->branches)
+    if (!s->branches || partition > s->partitions_max)
         return;
     struct received *g = &s->branches->received[(uint64_t)to * (s->partitions_max + 1) + partition];
     if (number == 0 && g->incomplete && g->base_index != base_index)
@@ -65,7 +65,7 @@ void branches_chunk(struct sim *s, int to, uint64_t partition, uint64_t number, 
 }
 
 void branches_fenced(struct sim *s, int to, uint64_t partition, uint64_t promise) {
-    if (!s->branches)
+    if (!s->branches || partition > s->partitions_max)
         return;
     struct received *g = &s->branches->received[(uint64_t)to * (s->partitions_max + 1) + partition];
     if (promise == g->promise)

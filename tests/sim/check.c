@@ -15,11 +15,6 @@
 #include "kept.h"
 #include "mailbox/entries.h"
 
-struct log *check_log(struct sim *s, uint64_t partition) {
-    CHECK(partition <= s->partitions_max);
-    return &s->checker->logs[partition];
-}
-
 static void *slot_at(void *items_pointer, size_t *capacity, uint64_t index, size_t each) {
     size_t before = *capacity;
     void **items = items_pointer;
@@ -37,7 +32,7 @@ static struct sequences *sequences_of(struct log *l, unsigned publisher, unsigne
 }
 
 static struct slot *slot_of(struct log *l, uint64_t index) {
-    return slot_at(&l->slots, &l->slots_capacity, index, sizeof *l->slots);
+    return slot_at(&l->slots, &l->slots_capacity, index % METADATA_RESCUE_GAP, sizeof *l->slots);
 }
 
 static uint32_t crc_of(const struct entry *e) {
@@ -74,7 +69,7 @@ static void check_voters(struct process *p, const struct entry *e) {
 }
 
 void checker_write(struct process *p, uint64_t partition, const struct entry *e) {
-    struct slot *slot = slot_of(check_log(p->sim, partition), e->index);
+    struct slot *slot = slot_of(check_log_at(p, partition), e->index);
     uint32_t crc = crc_of(e);
     if (partition)
         releases_entry(p, e);
@@ -252,30 +247,29 @@ void check_commit(struct sim *s, uint64_t partition, const struct entry *e) {
 }
 
 /* Only one voter may change at a time: then majorities of the old and the new set share a member. */
-static void commit_voters(struct sim *s, const struct entry *e) {
-    struct checker *c = s->checker;
+static void commit_voters(struct sim *s, struct log *l, const struct entry *e) {
     struct replica_set next;
     uint32_t removed = 0, new = 0;
     CHECK(replica_config_decode(e->body, &next));
-    for (uint32_t i = 0; i < c->voters.count; i++)
-        removed += !replica_set_has(&next, c->voters.members[i]);
+    for (uint32_t i = 0; i < l->voters.count; i++)
+        removed += !replica_set_has(&next, l->voters.members[i]);
     for (uint32_t i = 0; i < next.count; i++)
-        new += !replica_set_has(&c->voters, next.members[i]);
-    if (c->voters.count && removed + new > 1)
+        new += !replica_set_has(&l->voters, next.members[i]);
+    if (l->voters.count && removed + new > 1)
         sim_violation(s, "agreement", "entry %llu changes %u voters of the metadata group at once",
                       (unsigned long long)e->index, removed + new);
-    c->voters = next;
+    l->voters = next;
     if (s->faults_started) /* not the changes while the cluster forms */
         sim_count(s, RARE_voter_changes);
 }
 
 uint32_t checker_voters(const struct sim *s) {
-    return s->checker->voters.count;
+    return s->checker->logs[0].voters.count;
 }
 
 void checker_apply(struct process *p, uint64_t partition, const struct entry *e) {
     branches_entry(p->sim, e);
-    struct log *l = check_log(p->sim, partition);
+    struct log *l = check_log_at(p, partition);
     uint32_t crc = crc_of(e);
     if (losses_entry(l, e->index, e->epoch))
         return;
@@ -291,24 +285,26 @@ void checker_apply(struct process *p, uint64_t partition, const struct entry *e)
                           p->name, (unsigned long long)e->epoch);
         return;
     }
-    if (e->index != l->applied + 1)
+    if (e->index != l->applied + 1 && (l->applied || !l->inherited))
         sim_violation(p->sim, "agreement", "p%d: %s applies index %llu, committed so far %llu",
                       (int)partition, p->name, (unsigned long long)e->index, (unsigned long long)l->applied);
     slot->committed = true;
     slot->epoch = e->epoch;
     slot->crc = crc;
     l->applied = e->index;
+    if (partition && p->sim->sites) /* sites_check.c follows the messages */
+        return;
     if (partition)
         check_commit(p->sim, partition, e);
     else if (e->type == ENTRY_CONFIG)
-        commit_voters(p->sim, e);
+        commit_voters(p->sim, l, e);
     else if (e->type == ENTRY_COMMAND)
         releases_command(p, e);
 }
 
 /* Replicas that have applied the same index must have the same state. */
 void checker_state(struct process *p, uint64_t partition, uint64_t index, struct encoder *e) {
-    struct slot *slot = slot_of(check_log(p->sim, partition), index);
+    struct slot *slot = slot_of(check_log_at(p, partition), index);
     uint32_t crc = crc32c(1, e->data, e->size) | 1;
     if (slot->state && slot->state != crc)
         sim_violation(p->sim, "agreement",
@@ -321,12 +317,13 @@ void checker_state(struct process *p, uint64_t partition, uint64_t index, struct
 
 void checker_partition_apply(struct process *p, struct partition *at, const struct entry *entry) {
     if (entry->index == 0) {
-        memory_applies(p, at->id, entry);
+        if (!p->sim->sites)
+            memory_applies(p, at->id, entry);
         return;
     }
     uint64_t index = at->log->applied;
     if (index > 0 && index % STATE_EVERY == 0 && at->settings.durability != DURABILITY_NONE &&
-        !losses_entry(check_log(p->sim, at->id), index, replica_epoch_at(at->replica, index))) {
+        !losses_entry(check_log_at(p, at->id), index, replica_epoch_at(at->replica, index))) {
         struct encoder e = {0};
         mailbox_checkpoint(at->mailbox, &e);
         checker_state(p, at->id, index, &e);
@@ -347,7 +344,7 @@ static struct epoch_leader *leader_of(struct log *l, uint64_t epoch) {
 /* Before the first entry of an epoch is synced, no other process knows of the epoch. After a crash in this
  * time, the same process may start it again. So may a disk that was set back, until it meets a peer. */
 void checker_leading(struct process *p, uint64_t partition, uint64_t epoch) {
-    struct log *l = check_log(p->sim, partition);
+    struct log *l = check_log_at(p, partition);
     struct epoch_leader *e = leader_of(l, epoch);
     if (e && ((e->has_sent && !p->set_back) || e->process != p->id))
         sim_violation(p->sim, "one leader", "p%d epoch %llu has two leaders: %s and %s%s", (int)partition,
@@ -366,7 +363,7 @@ void checker_leading(struct process *p, uint64_t partition, uint64_t epoch) {
 
 /* The leader sends entries of this epoch, or is active in it. */
 void checker_sends(struct process *p, uint64_t partition, uint64_t epoch) {
-    struct epoch_leader *e = leader_of(check_log(p->sim, partition), epoch);
+    struct epoch_leader *e = leader_of(check_log_at(p, partition), epoch);
     if (!e || e->process != p->id)
         sim_violation(p->sim, "one leader", "p%d: %s sends entries of epoch %llu, which it does not lead",
                       (int)partition, p->name, (unsigned long long)epoch);
@@ -374,7 +371,7 @@ void checker_sends(struct process *p, uint64_t partition, uint64_t epoch) {
 }
 
 void checker_active(struct process *p, uint64_t partition, uint64_t epoch, uint64_t applied) {
-    struct log *l = check_log(p->sim, partition);
+    struct log *l = check_log_at(p, partition);
     sim_trace(p->sim, "%s p%d active in epoch %llu at index %llu", p->name, (int)partition,
               (unsigned long long)epoch, (unsigned long long)applied);
     checker_sends(p, partition, epoch);
@@ -434,7 +431,7 @@ static void order_left(struct log *l, const struct box *b, int k, uint64_t offse
  * held back until earlier messages are dropped may never leave, so it counts when it arrives. */
 static void check_order(struct process *p, uint64_t partition, const struct box *b, int k, uint64_t offset,
                         bool held_back) {
-    struct log *l = check_log(p->sim, partition);
+    struct log *l = check_log_at(p, partition);
     struct history *h = check_history(l, k, offset);
     uint64_t *below = sent_below(l, b, k, offset);
     if (h->sent || offset < l->unseen_below)
@@ -462,16 +459,16 @@ static void order_arrived(struct sim *s, int k, const struct delivery *d, uint64
 static void record_sent(struct process *p, uint64_t partition, const struct mailbox_effect *e) {
     const struct box *b = clients_box_of(p->sim, partition);
     int k = b ? clients_subscription(b, e->deliver.subscription) : -1;
-    uint64_t *unseen_below = &check_log(p->sim, partition)->unseen_below;
+    uint64_t *unseen_below = &check_log_at(p, partition)->unseen_below;
     if (!b && e->deliver.first_offset + e->deliver.count > *unseen_below)
         *unseen_below = e->deliver.first_offset + e->deliver.count;
-    if (k >= 0 && check_log(p->sim, partition)->recreated[k])
+    if (k >= 0 && check_log_at(p, partition)->recreated[k])
         return;
     for (uint32_t i = 0; k >= 0 && i < e->deliver.count; i++) {
         jobs_delivery(p, partition, k, e->deliver.first_offset + i, e->deliver.epoch);
         kept_delivery(p, partition, k, e->deliver.first_offset + i, e->deliver.epoch,
                       e->deliver.delivery_number);
-        struct history *h = check_history(check_log(p->sim, partition), k, e->deliver.first_offset + i);
+        struct history *h = check_history(check_log_at(p, partition), k, e->deliver.first_offset + i);
         if (h->held_back && h->sent_epoch != e->deliver.epoch) /* it may never have left the earlier leader */
             h->sent = h->held_back = false;
         h->sends++;
@@ -483,18 +480,20 @@ static void record_sent(struct process *p, uint64_t partition, const struct mail
         return;
     bool held_back = mailbox_delivery_waits(shard_partition(p, partition)->mailbox, e);
     for (uint32_t i = 0; i < e->deliver.count; i++)
-        if (!losses_offset(check_log(p->sim, partition), e->deliver.first_offset + i, e->deliver.epoch))
+        if (!losses_offset(check_log_at(p, partition), e->deliver.first_offset + i, e->deliver.epoch))
             check_order(p, partition, b, k, e->deliver.first_offset + i, held_back);
 }
 
 void checker_deliver(struct process *p, uint64_t partition, const struct mailbox_effect *e) {
-    struct log *l = check_log(p->sim, partition);
+    struct log *l = check_log_at(p, partition);
     uint64_t epoch = e->deliver.epoch;
     /* only for deliveries: a replaced leader may still reply to a settlement that was committed */
     if (epoch < l->delivering_epoch)
         sim_violation(p->sim, "fenced", "p%d: %s delivers in epoch %llu after epoch %llu has", (int)partition,
                       p->name, (unsigned long long)epoch, (unsigned long long)l->delivering_epoch);
     l->delivering_epoch = epoch;
+    if (p->sim->sites)
+        return;
     check_exclusive(p, partition, e);
     if (e->deliver.first_offset + e->deliver.count > l->next_offset &&
         !losses_offset(l, e->deliver.first_offset + e->deliver.count, epoch))
@@ -504,7 +503,7 @@ void checker_deliver(struct process *p, uint64_t partition, const struct mailbox
 }
 
 void checker_active_consumer(struct process *p, uint64_t partition, const struct mailbox_effect *e) {
-    struct log *l = check_log(p->sim, partition);
+    struct log *l = check_log_at(p, partition);
     const struct box *b = clients_box_of(p->sim, partition);
     int k = b ? clients_subscription(b, e->active.subscription) : -1;
     if (k < 0)
@@ -538,7 +537,9 @@ static void check_conserved(struct process *p, struct partition *partition) {
                 (unsigned long long)t.ready, (unsigned long long)t.leased, (unsigned long long)t.delayed,
                 (unsigned long long)t.dying, (unsigned long long)t.acked, (unsigned long long)t.dead,
                 (unsigned long long)t.expired, (unsigned long long)t.dropped, (unsigned long long)t.purged);
-        if (strcmp(t.name, "default") == 0 && t.published != mailbox_next_offset(partition->mailbox))
+        if (strcmp(t.name, "default") == 0 && t.published != mailbox_next_offset(partition->mailbox) &&
+            !(p->sim->sites &&
+              mailbox_next_offset(partition->mailbox) > UINT32_MAX)) /* a promotion skips offsets */
             sim_violation(p->sim, "conserved", "p%d on %s: published %llu of %llu", (int)partition->id,
                           p->name, (unsigned long long)t.published,
                           (unsigned long long)mailbox_next_offset(partition->mailbox));
@@ -650,37 +651,4 @@ void checker_settle_result(struct sim *s, uint64_t partition, int subscription, 
     h->acked = true;
     h->acked_by = consumer;
     h->acked_number = item->delivery_number;
-}
-
-/* ---- allocation ---- */
-
-struct checker *checker_new(struct sim *s) {
-    struct checker *c = xcalloc(1, sizeof *c);
-    c->sim = s;
-    c->logs = xcalloc(s->partitions_max + 1, sizeof *c->logs);
-    return c;
-}
-
-void checker_free(struct checker *c) {
-    for (uint64_t i = 0; i <= c->sim->partitions_max; i++) {
-        struct log *l = &c->logs[i];
-        for (size_t k = 0; k < l->slots_capacity; k++)
-            free(l->slots[k].written);
-        for (int k = 0; l->sequences && k < SIM_PUBLISHERS_MAX * GENERATIONS_MAX; k++) {
-            free(l->sequences[k].base);
-            free(l->sequences[k].ever);
-        }
-        free(l->starts);
-        free(l->losses);
-        free(l->jobs.scheduled);
-        free(l->sequences);
-        for (int k = 0; k < SIM_SUBSCRIPTIONS_MAX; k++)
-            free(l->histories[k]);
-        free(l->slots);
-        free(l->offsets);
-        free(l->leaders);
-        free(l->dead_letters);
-    }
-    free(c->logs);
-    free(c);
 }

@@ -77,6 +77,8 @@ struct loss { /* a majority lost power, and `epoch` began without the entries af
 };
 
 struct log {
+    bool inherited;            /* from an earlier generation, so it starts at any index */
+    struct replica_set voters; /* of the metadata group, as last committed */
     bool memory_saved;     /* they are complete in the log, and not taken yet */
     uint64_t memory_epoch; /* durability none: the epoch of the current messages */
     struct loss *losses;
@@ -113,12 +115,14 @@ struct log {
 };
 
 struct checker {
-    struct replica_set voters; /* of the metadata group, as last committed */
+    struct lineage *lineages; /* in place of `logs` in the theme `sites` */
     struct sim *sim;
     struct log *logs; /* by partition id */
 };
 
 struct log *check_log(struct sim *s, uint64_t partition);
+/* The same, in the generation that this process has for the partition. */
+struct log *check_log_at(struct process *p, uint64_t partition);
 /* An entry of a partition was committed, or applied with durability none (memory.c). */
 void check_commit(struct sim *s, uint64_t partition, const struct entry *e);
 /* An entry whose epoch was lost completely. Receipts for it may still arrive. */

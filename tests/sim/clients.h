@@ -32,6 +32,8 @@ struct session { /* of one client */
     int gateway;       /* process id */
     struct link *link; /* NULL: none */
     bool open;
+    bool any_site;       /* also a standby or superseded site may answer */
+    uint32_t generation; /* the highest that it has met */
     uint64_t number; /* of the connection */
     usec_t connect_at, pinged;
 };

@@ -87,7 +87,7 @@ void clocks_shard_opened(struct process *p, usec_t steady_offset) {
 void clocks_applies(struct process *p, const struct partition *at, const struct entry *e) {
     const struct dispatcher *d = at->mailbox->dispatcher;
     struct sim *s = p->sim;
-    if (!d || e->type < ENTRY_BATCH || at->settings.durability != DURABILITY_SYNCED ||
+    if (!d || s->sites || e->type < ENTRY_BATCH || at->settings.durability != DURABILITY_SYNCED ||
         !d->ledger->clocks.count)
         return;
     struct sim_clocks *c = clocks_of(s);

@@ -118,6 +118,45 @@
     X(level_raised) /* after the last node was upgraded */                                                   \
     X(too_old)      /* a process of an older release found newer data */
 
+/* Only the theme `sites` reaches these. */
+#define SIM_SITES(X)                                                                                         \
+    X(joined_later)                                                                                          \
+    X(link_down)                                                                                             \
+    X(standby_node_down)                                                                                     \
+    X(standby_slow)                                                                                          \
+    X(standby_full)                                                                                          \
+    X(no_leader)                                                                                             \
+    X(failover_meanwhile) /* at the active site, while the standby has a failure */                          \
+    X(shown_behind)                                                                                          \
+    X(logs_outlasted) /* a copy takes a snapshot */                                                          \
+    X(standby_disk_lost)                                                                                     \
+    X(shown_incomplete)                                                                                      \
+    X(replica_damaged)                                                                                       \
+    X(copy_damaged)                                                                                          \
+    X(switched_calmly)                                                                                       \
+    X(switched_with_faults)                                                                                  \
+    X(switch_cancelled)                                                                                      \
+    X(lost)                                                                                                  \
+    X(cut_off) /* the old site goes on serving */                                                            \
+    X(lost_in_snapshot)                                                                                      \
+    X(lost_in_switch)                                                                                        \
+    X(promotion_refused)                                                                                     \
+    X(promotion_interrupted)                                                                                 \
+    X(promoted_twice) /* by two operators at once */                                                         \
+    X(promoted_without_node)                                                                                 \
+    X(promoted_whole) /* no mailbox was affected */                                                          \
+    X(promoted_affected)                                                                                     \
+    X(promoted_again)                                                                                        \
+    X(acks_undone)                                                                                           \
+    X(messages_lost) /* from after the safe point */                                                         \
+    X(definitions_lost)                                                                                      \
+    X(attempts_kept)                                                                                         \
+    X(delays_kept)                                                                                           \
+    X(ids_kept)                                                                                              \
+    X(superseded_site)                                                                                       \
+    X(exported)                                                                                              \
+    X(way_back)
+
 enum sim_count {
 #define X(name) FAULT_##name,
     SIM_FAULTS(X)
@@ -125,7 +164,11 @@ enum sim_count {
 #define X(name) RARE_##name,
         SIM_RARE(X)
 #undef X
-            SIM_COUNTS
+#define X(name) SITE_##name,
+            SIM_SITES(X)
+#undef X
+                SIM_COUNTS,
+    COMMON_COUNTS = SITE_joined_later
 };
 
 #endif

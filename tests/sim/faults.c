@@ -443,14 +443,18 @@ static bool counted_elsewhere(enum sim_count kind) {
            kind == FAULT_bit_flip || kind == FAULT_wipe || kind == FAULT_drain || kind >= FAULT_forming_death;
 }
 
+void faults_inject(struct sim *s, enum sim_count kind) {
+    if (!counted_elsewhere(kind))
+        sim_count(s, kind);
+    kinds[kind](s);
+}
+
 static void on_fault(struct sim *s, struct event *e) {
     enum sim_count kind = (enum sim_count)e->a;
     if (s->faults_over)
         return;
     sim_at(s, s->now + sim_between(&s->rng, 0, 2 * s->swarm.interval[kind]), on_fault)->a = kind;
-    if (!counted_elsewhere(kind))
-        sim_count(s, kind);
-    kinds[kind](s);
+    faults_inject(s, kind);
 }
 
 void faults_start(struct sim *s) {
@@ -484,7 +488,7 @@ void faults_stop(struct sim *s) {
 
 /* ---- has the cluster recovered? ---- */
 
-static bool partition_recovered(struct sim *s, const struct metadata *m, const struct metadata_partition *p,
+bool faults_partition_recovered(struct sim *s, const struct metadata *m, const struct metadata_partition *p,
                                 char *reason, size_t size) {
     const struct metadata_mailbox *b = metadata_mailbox(m, p->mailbox);
     if (p->record.activating || p->record.current.count < metadata_replicas(m, &b->settings) ||
@@ -519,7 +523,7 @@ bool faults_settled(struct sim *s, char *reason, size_t size) {
     }
     const struct metadata *m = controller_metadata(c);
     while ((p = metadata_partition_next(m, p ? p->id : 0)))
-        if (!partition_recovered(s, m, p, reason, size))
+        if (!faults_partition_recovered(s, m, p, reason, size))
             return false;
     if (!members_settled(s, reason, size) || !releases_settled(s, reason, size))
         return false;

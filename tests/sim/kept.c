@@ -48,12 +48,12 @@ static struct confirmed *confirmed(struct process *p, uint64_t partition) {
     return a;
 }
 
-static bool is_checked(const struct process *p) {
-    return p->kind == PROCESS_SHARD && p->sim->branches;
+static bool is_checked(const struct process *p, uint64_t partition) {
+    return p->kind == PROCESS_SHARD && p->sim->branches && partition <= p->sim->partitions_max;
 }
 
 void kept_stored(struct process *p, uint64_t partition, uint64_t last) {
-    if (!is_checked(p))
+    if (!is_checked(p, partition))
         return;
     struct confirmed *a = confirmed(p, partition);
     const struct box *b = clients_box_of(p->sim, partition);
@@ -62,12 +62,12 @@ void kept_stored(struct process *p, uint64_t partition, uint64_t last) {
 }
 
 void kept_promised(struct process *p, uint64_t partition, uint64_t epoch) {
-    if (is_checked(p) && confirmed(p, partition)->promise < epoch)
+    if (is_checked(p, partition) && confirmed(p, partition)->promise < epoch)
         confirmed(p, partition)->promise = epoch;
 }
 
 void kept_installed(struct process *p, uint64_t partition, uint64_t base_index) {
-    if (!is_checked(p))
+    if (!is_checked(p, partition))
         return;
     if (p->syncs_done < confirmed(p, partition)->installed)
         sim_violation(p->sim, "durable", "p%d: %s confirms the checkpoint at %llu, which is not synced",
@@ -95,13 +95,13 @@ static void check_partition(struct process *p, uint64_t partition) {
 }
 
 void kept_started(struct process *p) {
-    for (uint64_t i = 1; is_checked(p) && i <= p->sim->partitions_max; i++)
+    for (uint64_t i = 1; is_checked(p, i); i++)
         check_partition(p, i);
 }
 
 static const char *broken_rule(struct process *p, const struct partition *at, const struct replica_effect *e) {
     struct confirmed *a = confirmed(p, at->id);
-    const struct log *l = check_log(p->sim, at->id);
+    const struct log *l = check_log_at(p, at->id);
     struct journal_partition jp = {0};
     journal_get(p->journal, at->id, &jp);
     switch (e->type) {
@@ -129,25 +129,25 @@ static const char *broken_rule(struct process *p, const struct partition *at, co
 }
 
 void kept_effect(struct process *p, const struct partition *at, const struct replica_effect *e) {
-    const char *rule = is_checked(p) ? broken_rule(p, at, e) : NULL;
+    const char *rule = is_checked(p, at->id) ? broken_rule(p, at, e) : NULL;
     if (rule)
         sim_violation(p->sim, "durable", "p%d: %s %s", (int)at->id, p->name, rule);
 }
 
 void kept_set_back(struct process *p) {
-    for (uint64_t i = 1; is_checked(p) && i <= p->sim->partitions_max; i++)
+    for (uint64_t i = 1; is_checked(p, i); i++)
         *confirmed(p, i) = (struct confirmed){.self = p->self};
 }
 
 void kept_dropped(struct process *p, uint64_t partition) {
-    if (!is_checked(p))
+    if (!is_checked(p, partition))
         return;
     confirmed(p, partition)->last = 0;
     confirmed(p, partition)->installed = 0;
 }
 
 void kept_truncated(struct process *p, uint64_t partition, uint64_t index) {
-    if (!is_checked(p))
+    if (!is_checked(p, partition))
         return;
     struct confirmed *a = confirmed(p, partition);
     const struct partition *at = shard_partition(p, partition);
@@ -163,7 +163,7 @@ void kept_truncated(struct process *p, uint64_t partition, uint64_t index) {
 
 /* Repaired: entries beyond the leader's log were never committed. */
 void kept_repaired(struct process *p, uint64_t partition) {
-    if (!is_checked(p))
+    if (!is_checked(p, partition))
         return;
     struct confirmed *a = confirmed(p, partition);
     uint64_t last = replica_last_index(shard_partition(p, partition)->replica);
@@ -172,13 +172,13 @@ void kept_repaired(struct process *p, uint64_t partition) {
 }
 
 void kept_promise_restored(struct process *p, uint64_t partition) {
-    if (is_checked(p))
+    if (is_checked(p, partition))
         confirmed(p, partition)->promise = 0;
 }
 
 /* A checkpoint replaces the whole log. */
 void kept_install_started(struct process *p, uint64_t partition) {
-    if (!is_checked(p))
+    if (!is_checked(p, partition))
         return;
     confirmed(p, partition)->last = 0;
     confirmed(p, partition)->installed = p->syncs_begun + 1;
@@ -187,7 +187,7 @@ void kept_install_started(struct process *p, uint64_t partition) {
 /* ---- deliveries of earlier leaders ---- */
 
 void kept_leader_active(struct process *p, uint64_t partition, uint64_t epoch, unsigned level) {
-    if (!is_checked(p))
+    if (!is_checked(p, partition))
         return;
     struct inherited *i = &kept(p->sim)->inherited[partition];
     i->epoch = epoch;
@@ -229,7 +229,8 @@ static void record_report(struct process *p, const struct partition *at, const M
 }
 
 void kept_attached(struct process *p, const Mr__Attach *attach) {
-    const struct partition *at = is_checked(p) ? shard_partition(p, attach->partition) : NULL;
+    const struct partition *at =
+        is_checked(p, attach->partition) ? shard_partition(p, attach->partition) : NULL;
     const struct box *b = clients_box_of(p->sim, attach->partition);
     int subscription = b ? clients_subscription(b, attach->subscription) : -1;
     if (!at || !mailbox_leading(at->mailbox) || subscription < 0)
@@ -253,7 +254,7 @@ static const struct held *still_held_by(struct sim *s, const struct history *h, 
 
 void kept_delivery(struct process *p, uint64_t partition, int subscription, uint64_t offset, uint64_t epoch,
                    uint32_t number) {
-    if (!is_checked(p))
+    if (!is_checked(p, partition))
         return;
     const struct inherited *i = &kept(p->sim)->inherited[partition];
     const struct history *h = check_history(check_log(p->sim, partition), subscription, offset);

@@ -57,7 +57,7 @@ struct job {
 
 const char *const sim_count_names[] = {
 #define X(name) #name,
-    SIM_FAULTS(X) SIM_RARE(X)
+    SIM_FAULTS(X) SIM_RARE(X) SIM_SITES(X)
 #undef X
 };
 
@@ -159,7 +159,8 @@ static uint64_t finished(struct job *job, int status, struct sim_result *all) {
     if (++failures <= FAILURES_SHOWN) {
         unsigned long long seed = share->seed;
         printf("seed %llu: %s\n", seed, WIFSIGNALED(status) ? strsignal(WTERMSIG(status)) : share->now.text);
-        printf("    replay: ./tests/sim/run --seed %llu --trace\n", seed);
+        printf("    replay: ./tests/sim/run --seed %llu --trace%s%s\n", seed,
+               *swarm_forced() ? " --theme " : "", swarm_forced());
         fflush(stdout);
     }
     return done;
@@ -189,9 +190,15 @@ static void print_counts(const struct sim_result *all, int from, int to, const c
     printf("\n");
 }
 
+static bool has_sites(void) {
+    return strcmp(swarm_forced(), "sites") == 0;
+}
+
 static void summary(const struct sim_result *all, uint64_t seeds, double took) {
     print_counts(all, 0, RARE_leader_changes, "faults injected");
-    print_counts(all, RARE_leader_changes, SIM_COUNTS, "rare branches reached");
+    print_counts(all, RARE_leader_changes, COMMON_COUNTS, "rare branches reached");
+    if (has_sites())
+        print_counts(all, COMMON_COUNTS, SIM_COUNTS, "sites");
     printf(
         "%llu seeds, %llu failed; %.1f hours simulated in %.0f s; %llu messages published, %llu receipted, "
         "%llu delivered, %llu settled; %llu events\n",
@@ -204,7 +211,7 @@ static void summary(const struct sim_result *all, uint64_t seeds, double took) {
 /* Every kind of fault and every rare branch must occur at least once. */
 static bool all_reached(const struct sim_result *all) {
     bool good = true;
-    for (int i = 0; i < SIM_COUNTS; i++) {
+    for (int i = has_sites() ? COMMON_COUNTS : 0; i < (has_sites() ? SIM_COUNTS : COMMON_COUNTS); i++) {
         if (all->counts[i])
             continue;
         printf("never reached: %s\n", sim_count_names[i]);

@@ -76,7 +76,7 @@ bool stream_is_cut(const struct stream *st, int to) {
     bool shards = a->kind == PROCESS_SHARD && b->kind == PROCESS_SHARD;
     bool clients = (a->kind == PROCESS_GATEWAY) != (b->kind == PROCESS_GATEWAY);
     bool orders = a->kind != b->kind && !clients;
-    return st->blocked[to] || s->cut[CUT_ALL][a->node][b->node] ||
+    return st->blocked[to] || s->cut[CUT_ALL][a->node][b->node] || s->cut[CUT_SITES][a->node][b->node] ||
            (shards && s->cut[CUT_SHARDS][a->node][b->node]) ||
            (orders && s->cut[CUT_ORDERS][a->node][b->node]) ||
            (clients && s->cut[CUT_CLIENTS][a->node][b->node]);

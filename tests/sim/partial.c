@@ -57,7 +57,11 @@ static void on_memory_free(struct sim *s, struct event *e) {
 }
 
 void partial_memory_full(struct sim *s) {
-    struct process *p = sim_shard(s, some_node(s), 0);
+    partial_fill_memory(sim_shard(s, some_node(s), 0));
+}
+
+void partial_fill_memory(struct process *p) {
+    struct sim *s = p->sim;
     if (!p->up)
         return;
     sim_count(s, FAULT_memory_full);

@@ -69,7 +69,7 @@ static bool written(struct sim *s, uint64_t partition) {
 /* Called before the processes end, because they know the newest records. */
 void power_lost(struct sim *s, struct process *p) {
     for (uint64_t k = 1; p->kind == PROCESS_SHARD && k <= s->partitions_max; k++) {
-        if (!written(s, k))
+        if (s->sites || !written(s, k))
             continue;
         if (!s->power)
             allocate(s);
@@ -93,7 +93,7 @@ bool power_may_lose(struct sim *s, uint64_t partition) {
 /* An epoch has begun: earlier power failures do not affect its entries. Its record is stored here, because
  * after the next power failure no live process may know it. */
 void power_new_epoch(struct sim *s, uint64_t partition) {
-    if (!partition)
+    if (!partition || s->sites)
         return;
     if (!s->power)
         allocate(s);

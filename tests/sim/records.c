@@ -33,10 +33,10 @@ void records_changed(struct process *p, const struct metadata *m, const struct m
     for (size_t i = 0; i < changes->partitions_count; i++) {
         const struct metadata_partition *at = metadata_partition(m, changes->partitions[i]);
         if (!at) {
-            check_log(p->sim, changes->partitions[i])->deleted = true;
+            check_log_at(p, changes->partitions[i])->deleted = true;
             continue;
         }
-        struct replica_record *old = &check_log(p->sim, at->id)->record;
+        struct replica_record *old = &check_log_at(p, at->id)->record;
         const struct replica_record *new = &at->record;
         if (new->version == old->version + 1 && old->version && !follows(old, new))
             sim_violation(

@@ -61,6 +61,8 @@ static void configure(struct config *c, const struct process *p) {
                          .memory_bytes_max = MEMORY_BYTES_MAX,
                          .segment_bytes = s->segment_bytes};
     snprintf(c->node, sizeof c->node, "%s", s->nodes[p->node].name);
+    if (s->nodes[p->node].site)
+        snprintf(c->site, sizeof c->site, "%s", s->nodes[p->node].site);
     set_address(&c->listen_client, p->node, SIM_PORT_CLIENT);
     set_address(&c->listen_cluster, p->node, SIM_PORT_CLUSTER);
     set_address(&c->listen_admin, p->node, SIM_PORT_CLIENT + 80);
@@ -69,7 +71,7 @@ static void configure(struct config *c, const struct process *p) {
     c->advertise_admin = c->listen_admin;
     if (s->nodes[p->node].joins) { /* later, through one of the nodes that form the cluster */
         c->join = xcalloc(1, sizeof *c->join);
-        set_address(&c->join[c->join_count++], 0, SIM_PORT_CLUSTER);
+        set_address(&c->join[c->join_count++], s->nodes[p->node].joins_at, SIM_PORT_CLUSTER);
         return;
     }
     c->initial = xcalloc((size_t)s->nodes_count, sizeof *c->initial);

@@ -9,6 +9,7 @@
 #include "base/xalloc.h"
 #include "clients.h"
 #include "kept.h"
+#include "sites.h"
 #include "wire/loop.h"
 
 enum { FORM_US_MAX = 30000000, DRAIN_US_MAX = 120000000, POLL_US = 100000 };
@@ -109,6 +110,7 @@ void sim_end(struct sim *s) {
     s->heap_count = 0;
     for (int i = 0; i < s->processes_count; i++)
         process_free(&s->processes[i]);
+    sites_free(s);
     clients_free(s);
     branches_free(s);
     checker_free(s->checker);
@@ -141,14 +143,7 @@ struct sim *sim_new(uint64_t seed, bool trace, struct sim_result *out) {
     return s;
 }
 
-void sim_run(uint64_t seed, bool trace, struct sim_result *out) {
-    struct sim *s = sim_new(seed, trace, out);
-    swarm_draw(s);
-    releases_draw(s);
-    world_make(s, s->nodes_count, s->shards_per_node, SIM_PARTITIONS_MAX + SIM_TENANT_PARTITIONS);
-    sim_add_nodes(s);
-    releases_start(s);
-    branches_make(s);
+static void run_faults(struct sim *s) {
     clients_make(s);
     trace_setup(s);
     members_form(s);
@@ -165,6 +160,20 @@ void sim_run(uint64_t seed, bool trace, struct sim_result *out) {
     s->publishers_stopped = true;
     drain(s);
     checker_dead_letters(s);
+}
+
+void sim_run(uint64_t seed, bool trace, struct sim_result *out) {
+    struct sim *s = sim_new(seed, trace, out);
+    swarm_draw(s);
+    releases_draw(s);
+    world_make(s, s->nodes_count, s->shards_per_node, SIM_PARTITIONS_MAX + SIM_TENANT_PARTITIONS);
+    sim_add_nodes(s);
+    releases_start(s);
+    branches_make(s);
+    if (s->sites)
+        sites_run(s);
+    else
+        run_faults(s);
     branches_end(s);
     sim_trace(s, "recovered, trace %016llx", (unsigned long long)s->result.trace);
     sim_end(s);

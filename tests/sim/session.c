@@ -47,7 +47,7 @@ void session_close(struct session *c) {
 static void on_opened(void *ctx, struct link *link) {
     struct hello ours = hello_ours();
     Mr__Hello m = MR__HELLO__INIT;
-    (void)ctx;
+    m.may_visit = ((const struct session *)ctx)->any_site;
     m.name = (char *)"sim";
     hello_send(link, &ours, &m);
 }
@@ -58,6 +58,12 @@ static void on_welcome(struct session *c, const struct frame *frame) {
     Mr__Welcome *m = frame_read_welcome(c->link, frame);
     if (!m || hello_welcomed(c->link, &ours, m, &agreed) != ERR_OK)
         return;
+    if (m->identity->generation < c->generation) {
+        session_close(c);
+        session_choose(c);
+        return;
+    }
+    c->generation = m->identity->generation;
     c->open = true;
     sim_trace(c->sim, "client %llu: connected with %s", (unsigned long long)c->number,
               c->sim->processes[c->gateway].name);

@@ -128,7 +128,10 @@ struct process {
 
 struct node {
     char name[SIM_NAME_BYTES];
+    const char *site; /* NULL: none */
     bool on;
+    bool lost;               /* it stays off until node_return */
+    int joins_at;            /* the node that its `join` names */
     bool being_removed;      /* by an operator; false again when it returns as a new node */
     bool left_behind;        /* it was being removed, and unreachable, when a new level was proposed */
     bool joins, joined;      /* it is not in `initial`: it starts later and joins; it has joined */
@@ -147,8 +150,8 @@ struct node {
 };
 
 /* The connections that a network cut affects: all; between shards; between controllers and shards; between
- * gateways and others. */
-enum sim_cut { CUT_ALL, CUT_SHARDS, CUT_ORDERS, CUT_CLIENTS, CUTS };
+ * gateways and others; all, until sites.c repairs the link. */
+enum sim_cut { CUT_ALL, CUT_SHARDS, CUT_ORDERS, CUT_CLIENTS, CUT_SITES, CUTS };
 
 /* Faults of the seed's theme are frequent, others are rare. So each rare branch is reached by many seeds. */
 #define SIM_THEMES(X)                                                                                        \
@@ -178,7 +181,8 @@ enum sim_cut { CUT_ALL, CUT_SHARDS, CUT_ORDERS, CUT_CLIENTS, CUTS };
     X(late_fence)   /* a replaced leader reaches replicas that have promised a newer epoch */                \
     X(voter_goes)   /* a node is removed while another one is down */                                        \
     X(stale_record) /* a leader fails before the record with the new replicas is committed */                \
-    X(forgetful)    /* a replica promises a newer epoch, and its disk loses the promise */
+    X(forgetful)    /* a replica promises a newer epoch, and its disk loses the promise */                   \
+    X(sites)        /* a standby site (sites.h); only with --theme */
 
 enum theme {
 #define X(name) THEME_##name,
@@ -266,6 +270,7 @@ struct sim {
     struct kept *kept;         /* NULL: no replica has confirmed anything yet */
     struct script *script;     /* NULL: the theme has no script */
     struct lasting *lasting;
+    struct sites *sites; /* NULL: another theme */
     bool disks_copied; /* set_back.c */
     struct sim_result result, *out;
 };
@@ -299,6 +304,8 @@ void process_kill(struct process *p, const char *reason); /* it restarts automat
 void process_free(struct process *p);
 void process_freeze(struct process *p, usec_t duration);
 void node_power_off(struct sim *s, int node, usec_t duration);
+void node_lose(struct sim *s, int node);
+void node_return(struct sim *s, int node);
 void node_kill(struct sim *s, int node);
 uint64_t process_boot(const struct process *p); /* changes with every power failure or storage failure */
 
@@ -432,6 +439,7 @@ void branches_end(struct sim *s);
 void swarm_draw(struct sim *s);
 void swarm_big(struct swarm *w); /* parameters of the theme `big` */
 const char *swarm_theme(const struct sim *s);
+const char *swarm_forced(void); /* the theme of all seeds; "": each draws its own */
 bool swarm_force(const char *theme);                       /* sets the theme of all seeds; false: unknown */
 usec_t swarm_rate(struct sim *s, usec_t low, usec_t high); /* low and high rates are equally likely */
 
@@ -462,6 +470,9 @@ bool flips_one(struct process *p, bool last);
 
 /* ---- faults.c ---- */
 void faults_start(struct sim *s);
+void faults_inject(struct sim *s, enum sim_count kind);
+bool faults_partition_recovered(struct sim *s, const struct metadata *m, const struct metadata_partition *p,
+                                char *reason, size_t size);
 bool faults_may_damage(struct sim *s, int node); /* the others have a majority of everything */
 void faults_new_leader(struct process *p); /* a shard has become the leader of a partition */
 void faults_stop(struct sim *s);           /* no more faults; repairs the network and the disks */
@@ -471,6 +482,7 @@ bool faults_settled(struct sim *s, char *reason, size_t size); /* all nodes and 
 void partial_disk_stall(struct sim *s);
 void partial_slow_path(struct sim *s);
 void partial_memory_full(struct sim *s);
+void partial_fill_memory(struct process *p);
 void partial_written(struct process *p, struct partition *at, const struct entry *e); /* checks `bounded` */
 void lasting_draw(struct sim *s);
 void lasting_start(struct sim *s);

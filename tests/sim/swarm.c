@@ -6,7 +6,7 @@
  */
 #include <string.h>
 
-#include "sim.h"
+#include "sites.h"
 
 enum {
     BIG_OF_10000 = 200,       /* seeds of the theme `big` */
@@ -88,6 +88,10 @@ bool swarm_force(const char *theme) {
     return forced >= 0;
 }
 
+const char *swarm_forced(void) {
+    return forced < 0 ? "" : themes[forced];
+}
+
 const char *swarm_theme(const struct sim *s) {
     return themes[s->swarm.theme];
 }
@@ -116,7 +120,7 @@ static void draw_rates(struct sim *s) {
             w->interval[k->fault] = swarm_rate(s, k->low / factor, k->high / factor);
     }
     /* with a generator of its own, so that other seeds do not change */
-    struct rng dice = {s->seed * SIM_COUNTS + FAULT_resize};
+    struct rng dice = {s->seed * COMMON_COUNTS + FAULT_resize};
     if (w->theme <= THEME_big &&
         sim_chance(&dice, w->theme == THEME_sets || w->theme == THEME_members ? 4000 : 1000))
         w->interval[FAULT_resize] = sim_between(&dice, 500 * USEC_MS, 4 * USEC_S);
@@ -232,7 +236,7 @@ void swarm_draw(struct sim *s) {
     w->theme = sim_chance(&s->rng, BIG_OF_10000) ? THEME_big : (enum theme)rng_below(&s->rng, THEME_big);
     struct rng own = {s->seed ^ 0x9E6C63D0876A9A47u}; /* so that other seeds do not change */
     if (sim_chance(&own, SCRIPTED_OF_10000))
-        w->theme = (enum theme)(THEME_big + 1 + rng_below(&s->rng, THEMES - THEME_big - 1));
+        w->theme = (enum theme)(THEME_big + 1 + rng_below(&s->rng, THEME_sites - THEME_big - 1));
     else if (sim_chance(&own, SCRIPTED_OF_10000))
         w->theme = THEME_lasting;
     else if (sim_chance(&own, JOBS_OF_10000))
@@ -250,7 +254,9 @@ void swarm_draw(struct sim *s) {
     if (w->theme == THEME_leaders || sim_chance(&s->rng, 1000))
         w->append_entries = 1 + rng_below(&s->rng, 3);
     draw_speed(s);
-    if (w->theme > THEME_big)
+    if (w->theme == THEME_sites)
+        sites_draw(s);
+    else if (w->theme > THEME_big)
         draw_scripted(s);
     else
         draw_rates(s);

@@ -463,7 +463,7 @@ void process_freeze(struct process *p, usec_t duration) {
 
 static void on_power_on(struct sim *s, struct event *e) {
     int node = (int)e->a;
-    if (s->nodes[node].on)
+    if (s->nodes[node].on || s->nodes[node].lost)
         return;
     s->nodes[node].on = true;
     s->nodes[node].boot_offset = -s->now + (usec_t)rng_below(&s->rng, 30 * USEC_S); /* it has just booted */
@@ -494,6 +494,17 @@ void node_power_off(struct sim *s, int node, usec_t duration) {
     }
     struct event *e = sim_at(s, s->now + duration, on_power_on);
     e->a = (uint64_t)node;
+}
+
+void node_lose(struct sim *s, int node) {
+    s->nodes[node].lost = true;
+    node_power_off(s, node, 0);
+}
+
+void node_return(struct sim *s, int node) {
+    if (s->nodes[node].lost)
+        sim_at(s, s->now, on_power_on)->a = (uint64_t)node;
+    s->nodes[node].lost = false;
 }
 
 /* The supervisor crashes, and the node's processes with it. */

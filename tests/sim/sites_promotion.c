@@ -1,0 +1,200 @@
+// SPDX-License-Identifier: Apache-2.0
+/* A disaster in the theme `sites`: the active site is lost, the operator promotes the other one, the old site
+ * returns, and the operator takes the way back. */
+#include <string.h>
+
+#include "cluster/sites.h"
+#include "sites.h"
+
+enum { PROMOTE_US_MAX = 60000000, POLL_US = 200000, IN_FLIGHT_US = 100000 };
+
+void sites_empty_node(struct sim *s, int node) {
+    node_lose(s, node);
+    s->nodes[node].recorded_level = 0;
+    s->nodes[node].joins = true;
+    s->nodes[node].joins_at = site_some_node(s, !site_of(s, node));
+    for (int i = 0; i < s->processes_count; i++)
+        if (s->processes[i].node == node && s->processes[i].disk)
+            mem_disk_wipe(s->processes[i].disk);
+}
+
+static void expect_refusal(struct sim *s, int site) {
+    struct call *c = &s->sites->calls[0];
+    call_begin(c, site, MR__REQUEST__WHAT_SITE_PROMOTE,
+               NEW(site_change, .site = (char *)site_names[site], .accept_loss = true));
+    c->once = true;
+    if (!call_wait(c)->code)
+        sim_violation(s, "generation", "%s is promoted while it hears the active site", site_names[site]);
+    sim_count(s, SITE_promotion_refused);
+}
+
+void sites_needless_promotion(struct sim *s) {
+    if (s->now >= s->sites->steady_from)
+        expect_refusal(s, !s->sites->active);
+}
+
+/* The operator repeats the command until it succeeds. */
+static const Mr__SitePromotion *await_report(struct sim *s, struct call *c) {
+    usec_t until = s->now + PROMOTE_US_MAX;
+    while (call_wait(c)->code) {
+        if (s->now > until)
+            sim_violation(s, "live", "the promotion is refused: %s", c->response->text);
+        sim_until(s, s->now + POLL_US);
+        call_begin(c, c->site, MR__REQUEST__WHAT_SITE_PROMOTE, c->request.site_promote);
+    }
+    const Mr__SitePromotion *r = c->response->site_promotion;
+    sim_trace(s,
+              "SITES: promoted %d, generation %u, safe point %lld ms, %zu affected, %zu empty, %zu missing",
+              r->promoted, r->generation, (long long)(sites_time(r->safe_point_us) / USEC_MS), r->n_affected,
+              r->n_empty, r->n_missing);
+    return r;
+}
+
+static void note_report(struct sim *s, const Mr__SitePromotion *r) {
+    struct sites *t = s->sites;
+    struct promotion *p = &t->promotions[t->promotions_count++];
+    bool any = false;
+    if (!r->promoted || r->generation <= t->generation)
+        sim_violation(s, "generation", "the promotion reports generation %u after %u", r->generation,
+                      t->generation);
+    p->generation = t->generation = r->generation;
+    p->safe_point = sites_time(r->safe_point_us);
+    p->floor = t->copies_harmed || r->n_missing ? 0 : t->safe_point;
+    for (int box = 0; box < s->clients->boxes_count; box++) {
+        for (size_t i = 0; i < r->n_affected; i++)
+            p->affected[box] |= strcmp(r->affected[i], clients_box(s, box)->name) == 0;
+        any |= p->affected[box] && box != BOX_MEMORY;
+    }
+    sim_count(s, any || !p->safe_point ? SITE_promoted_affected : SITE_promoted_whole);
+    if (t->promotions_count > 1)
+        sim_count(s, SITE_promoted_again);
+    if (t->may_be_incomplete || r->n_missing)
+        return;
+    if (any)
+        sim_violation(s, "safe", "%s is affected, although the standby is complete", r->affected[0]);
+    if (p->safe_point < t->safe_point)
+        sim_violation(s, "safe", "the safe point is at %lld ms, but status has shown %lld ms",
+                      (long long)(p->safe_point / USEC_MS), (long long)(t->safe_point / USEC_MS));
+}
+
+static void interrupt(struct sim *s, int site) {
+    int node = site_some_node(s, site);
+    sites_pass(s, 0, swarm_rate(s, 10 * USEC_MS, 200 * USEC_MS));
+    sim_count(s, SITE_promotion_interrupted);
+    switch (rng_below(&s->rng, 4)) {
+    case 0:
+        process_kill(sim_controller(s, node), "killed");
+        break;
+    case 1:
+        process_kill(sim_shard(s, node, 0), "killed");
+        break;
+    case 2:
+        node_power_off(s, node, sim_between(&s->rng, 0, USEC_S));
+        break;
+    default:
+        SITE_FOREACH(s, site, each) {
+            node_power_off(s, each, sim_between(&s->rng, 0, 300 * USEC_MS));
+        }
+    }
+}
+
+static void promote(struct sim *s, int site) {
+    struct sites *t = s->sites;
+    Mr__SiteChange *change = NEW(site_change, .site = (char *)site_names[site]);
+    bool twice = sim_chance(&s->rng, 2000);
+    call_begin(&t->calls[0], site, MR__REQUEST__WHAT_SITE_PROMOTE, change);
+    if (await_report(s, &t->calls[0])->promoted)
+        sim_violation(s, "generation", "%s is promoted, but nobody has accepted the loss", site_names[site]);
+    change->accept_loss = true;
+    for (int i = 0; i <= twice; i++)
+        call_begin(&t->calls[i], site, MR__REQUEST__WHAT_SITE_PROMOTE, change);
+    if (sim_chance(&s->rng, 3000))
+        interrupt(s, site);
+    note_report(s, await_report(s, &t->calls[0]));
+    if (!twice)
+        return;
+    sim_count(s, SITE_promoted_twice);
+    if (await_report(s, &t->calls[1])->generation != t->generation)
+        sim_violation(s, "generation", "two promotions at once report different generations");
+}
+
+static void old_site_returns(struct sim *s, int site, uint32_t generation) {
+    struct sites *t = s->sites;
+    sim_trace(s, "SITES: %s returns", site_names[site]);
+    sites_repair(s, site);
+    if (sim_chance(&s->rng, 3000))
+        sites_pass(s, 0, 1500 * USEC_MS);
+    sites_cut(s, false);
+    SITE_FOREACH(s, site, node) {
+        do {
+            session_break(&t->calls[0].session, 0);
+            t->calls[0].session.gateway = sim_gateway(s, node)->id;
+            operator_await(s, site, "superseded");
+        } while (t->calls[0].session.gateway != sim_gateway(s, node)->id);
+    }
+    sim_count(s, SITE_superseded_site);
+    sim_until(s, s->now + IN_FLIGHT_US);
+    t->superseded_below = t->generation;
+    if (sim_chance(&s->rng, 2000)) { /* it must remember that without the other site */
+        sites_cut(s, true);
+        SITE_FOREACH(s, site, node) {
+            node_power_off(s, node, 0);
+        }
+        operator_await(s, site, "superseded");
+    }
+    if (!t->switching) /* else the majority of a partition may be at the other site */
+        site_check_export(s, site, generation);
+}
+
+static void way_back(struct sim *s, int site) {
+    SITE_FOREACH(s, site, node) {
+        sites_empty_node(s, node);
+    }
+    s->sites->flipped[site] = false;
+    sites_cut(s, false);
+    sites_repair(s, site);
+    sites_join(s);
+    sites_await_following(s);
+    if (sim_chance(&s->rng, 5000)) {
+        sites_switch(s);
+        sim_count(s, SITE_way_back);
+    } else if (s->sites->promotions_count < PROMOTIONS_MAX) {
+        sites_disaster(s);
+    }
+}
+
+static void lose_site(struct sim *s, int site) {
+    SITE_FOREACH(s, site, node) {
+        node_lose(s, node);
+    }
+}
+
+void sites_disaster(struct sim *s) {
+    struct sites *t = s->sites;
+    int old = t->active;
+    uint32_t generation = t->generation;
+    bool runs_on = sim_chance(&s->rng, 3500);
+    sim_trace(s, "SITES: %s is %s", site_names[old], runs_on ? "cut off" : "lost");
+    sim_count(s, runs_on ? SITE_cut_off : SITE_lost);
+    sites_unsteady(s);
+    sites_cut(s, true);
+    if (!runs_on)
+        lose_site(s, old);
+    sites_repair(s, !old);
+    if (t->sizes[!old] == 3 && !t->copies_harmed && !t->switching && sim_chance(&s->rng, 1000)) {
+        sim_count(s, SITE_promoted_without_node);
+        node_lose(s, site_some_node(s, !old));
+    }
+    promote(s, !old);
+    t->active = !old;
+    t->has_standby = false;
+    sites_maybe_noise(s);
+    sites_pass(s, 0, USEC_S);
+    sites_repair(s, !old);
+    if (sim_chance(&s->rng, 6000))
+        old_site_returns(s, old, generation);
+    t->switching = false;
+    lose_site(s, old);
+    if (sim_chance(&s->rng, 3000))
+        way_back(s, old);
+}
