@@ -8,6 +8,7 @@
 
 enum { TYPE_WITH_ID = 0x80 }; /* in the first byte: the id follows it */
 enum { SHARDS_WITH_SITE = 0x80 }; /* in the number of shards: the name of the site follows it */
+enum { PLACING_STANDBY = 0x7f };  /* instead of the size of a set: the copy follows, then the set */
 enum {
     RECORD_ACTIVATING = 1,
     RECORD_WAIT_LEASE = 2,
@@ -217,6 +218,10 @@ static void encode_mailbox_create(const struct command *c, struct encoder *e) {
     settings_encode(&c->mailbox_create.settings, e);
     encode_varint(e, c->mailbox_create.count);
     for (uint32_t i = 0; i < c->mailbox_create.count; i++) {
+        if (c->mailbox_create.placing[i].standby) {
+            encode_u8(e, PLACING_STANDBY);
+            encode_u64(e, c->mailbox_create.placing[i].standby);
+        }
         set_encode(&c->mailbox_create.placing[i].set, e);
         encode_u64(e, c->mailbox_create.placing[i].leader);
     }
@@ -236,6 +241,11 @@ static bool decode_mailbox_create(struct decoder *d, struct command *c) {
         return false;
     c->mailbox_create.placing = xcalloc(c->mailbox_create.count + 1, sizeof *c->mailbox_create.placing);
     for (uint32_t i = 0; i < c->mailbox_create.count; i++) {
+        struct decoder ahead = *d;
+        if (decode_u8(&ahead) == PLACING_STANDBY) {
+            *d = ahead;
+            c->mailbox_create.placing[i].standby = decode_u64(d);
+        }
         if (!set_decode(d, &c->mailbox_create.placing[i].set))
             return false;
         c->mailbox_create.placing[i].leader = decode_u64(d);
@@ -409,6 +419,42 @@ static bool decode_dropped(struct decoder *d, struct command *c) {
     return true;
 }
 
+static void encode_copies(const struct command *c, struct encoder *e) {
+    encode_u8(e, c->copies.even);
+    encode_varint(e, c->copies.count);
+    for (uint32_t i = 0; i < c->copies.count; i++) {
+        encode_varint(e, c->copies.items[i].partition);
+        encode_u64(e, c->copies.items[i].from);
+        encode_u64(e, c->copies.items[i].to);
+    }
+}
+
+static bool decode_copies(struct decoder *d, struct command *c) {
+    c->copies.even = decode_u8(d) != 0;
+    if (!count_decode(d, 17, COMMAND_RECORDS_MAX, &c->copies.count))
+        return false;
+    c->copies.items = xcalloc(c->copies.count + 1, sizeof *c->copies.items);
+    for (uint32_t i = 0; i < c->copies.count; i++) {
+        c->copies.items[i].partition = decode_varint(d);
+        c->copies.items[i].from = decode_u64(d);
+        c->copies.items[i].to = decode_u64(d);
+    }
+    return true;
+}
+
+static void encode_site(const struct command *c, struct encoder *e) {
+    encode_string(e, c->site.name);
+    encode_string(e, c->site.former);
+    encode_varint(e, c->site.operation);
+}
+
+static bool decode_site(struct decoder *d, struct command *c) {
+    decode_string(d, c->site.name, sizeof c->site.name);
+    decode_string(d, c->site.former, sizeof c->site.former);
+    c->site.operation = decode_varint(d);
+    return true;
+}
+
 static void encode_level(const struct command *c, struct encoder *e) {
     encode_varint(e, c->level);
 }
@@ -514,6 +560,10 @@ static const struct {
     [COMMAND_VHOST_UPDATE] = {encode_vhost, decode_vhost},
     [COMMAND_VHOST_DELETE] = {encode_vhost, decode_vhost},
     [COMMAND_VHOST_SWEEP] = {encode_vhost, decode_vhost},
+    [COMMAND_COPIES] = {encode_copies, decode_copies},
+    [COMMAND_SITE_NAME] = {encode_site, decode_site},
+    [COMMAND_SITE_SWITCH] = {encode_site, decode_site},
+    [COMMAND_SITE_SWITCHED] = {encode_site, decode_site},
 };
 
 void command_encode(const struct command *c, struct encoder *e) {
@@ -552,6 +602,9 @@ void command_free(struct command *c) {
         break;
     case COMMAND_RECORDS:
         free(c->records.changes);
+        break;
+    case COMMAND_COPIES:
+        free(c->copies.items);
         break;
     case COMMAND_DROPPED:
         free(c->dropped.done);

@@ -43,16 +43,20 @@
     X(USER, 16)      /* a user created, replaced or deleted */                                               \
     X(EXCHANGE, 17)  /* an exchange or binding created or deleted */                                         \
     X(SUBSCRIPTION_PAUSE, 18)                                                                                \
-    X(MAILBOX_USED, 19) /* it has had a consumer */                                                          \
-    X(MAILBOX_END, 20)  /* delete by id */                                                                   \
-    X(BALANCING, 21)    /* pause or resume */ \
-    X(POLICY, 22) /* set or deleted */ \
-    X(POLICIES_MATCHED, 23) /* the policies of some mailboxes */ \
-    X(MAILBOX_IGNORED, 24) /* a declaration had no effect */ \
-    X(VHOST_CREATE, 25) \
-    X(VHOST_UPDATE, 26) \
-    X(VHOST_DELETE, 27) /* begins the deletion */ \
-    X(VHOST_SWEEP, 28) /* removes a slice of a host that is being deleted, and at last its record */
+    X(MAILBOX_USED, 19)     /* it has had a consumer */                                                      \
+    X(MAILBOX_END, 20)      /* delete by id */                                                               \
+    X(BALANCING, 21)        /* pause or resume */                                                            \
+    X(POLICY, 22)           /* set or deleted */                                                             \
+    X(POLICIES_MATCHED, 23) /* the policies of some mailboxes */                                             \
+    X(MAILBOX_IGNORED, 24)  /* a declaration had no effect */                                                \
+    X(VHOST_CREATE, 25)                                                                                      \
+    X(VHOST_UPDATE, 26)                                                                                      \
+    X(VHOST_DELETE, 27) /* begins the deletion */                                                            \
+    X(VHOST_SWEEP, 28)  /* removes a slice of a host that is being deleted, and at last its record */        \
+    X(COPIES, 29)       /* partitions get another standby copy */                                            \
+    X(SITE_NAME, 30)                                                                                         \
+    X(SITE_SWITCH, 31)   /* begins or cancels a switch */                                                    \
+    X(SITE_SWITCHED, 32) /* replicas and votes have arrived */
 
 enum command_type {
 #define X(name, number) COMMAND_##name = (number),
@@ -89,6 +93,13 @@ struct node_info {
 struct placing {
     struct replica_set set;
     member_t leader;
+    member_t standby; /* 0: none */
+};
+
+/* Only applied if `from` still has the standby copy. 0: nobody. */
+struct copy_change {
+    uint64_t partition;
+    member_t from, to;
 };
 
 /* record.epoch must be higher than the current one. record.version is ignored: the applied record gets
@@ -198,6 +209,16 @@ struct command {
             uint32_t count;
             struct drop_done *done;
         } dropped;
+        struct {
+            uint32_t count;
+            struct copy_change *items;
+            bool even; /* each standby node has its share */
+        } copies;
+        struct {
+            char name[NODE_NAME_BYTES_MAX + 1];
+            char former[NODE_NAME_BYTES_MAX + 1]; /* SITE_NAME */
+            uint64_t operation;                   /* SITE_SWITCHED */
+        } site;
         uint32_t level; /* LEVEL */
         struct {
             struct vhost *item; /* from vhost_copy */

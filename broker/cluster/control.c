@@ -64,7 +64,7 @@ void control_stop(struct control *c) {
     c->blocked = c->blocked_reported = 0;
     c->leaving_count = 0;
     control_forget_walks(c);
-    c->running = false;
+    c->running = c->all_at_home = false;
 }
 
 void control_free(struct control *c) {
@@ -229,8 +229,10 @@ void control_start(struct control *c, uint64_t term, usec_t now, struct control_
     c->running = true;
     c->term = term;
     c->now = now;
-    c->sweep_at = c->drops_at = now;
-    c->plan_at = now + c->options.settle;
+    c->moves_max = CONTROL_MOVES_MAX;
+    c->changes_max = CONTROL_CHANGES_MAX;
+    c->sweep_at = c->drops_at = c->standby_missed_at = now;
+    c->plan_at = now + (metadata_sites(c->m)->target[0] ? 0 : c->options.settle);
     c->plan_wanted = true;
     for (const struct metadata_partition *p = metadata_partition_next(c->m, 0); p;
          p = metadata_partition_next(c->m, p->id))
@@ -313,6 +315,8 @@ void control_applied(struct control *c, const struct metadata_changes *changes, 
             control_review(c, w, now, fx);
         }
     }
+    if (changes->sites)
+        control_sites_changed(c, now, fx);
     if (changes->drops_count)
         c->drops_at = now;
     c->plan_wanted |= changes->nodes_count || changes->partitions_count || changes->balancing;
@@ -462,6 +466,8 @@ static void on_crashed(struct control *c, struct watch *w, const struct metadata
     char name[NAME_BYTES_MAX + 16];
     if (!r->epoch && (r->crashes <= p->crashes || !metadata_holds(&p->record, r->from)))
         return; /* an earlier crash, which is counted already or concerns a former replica */
+    if (metadata_stands_by(c->m, metadata_node_of(c->m, r->from, NULL)))
+        return; /* that shard quarantines its copy, and the replicas go on */
     if (w->crash_number < p->crash_number)
         w->crash_number = p->crash_number;
     struct command command = {
@@ -677,6 +683,8 @@ void control_tick(struct control *c, usec_t now, struct control_effects *fx) {
         control_send_drops(c, now, fx);
     if (now >= c->plan_at) {
         control_remove_nodes(c, fx);
+        control_pace_switch(c, now);
+        control_plan_copies(c, now, fx);
         control_plan(c, now, fx);
     }
 }

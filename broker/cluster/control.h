@@ -47,6 +47,7 @@ enum {
     CONTROL_SWEEP_US = 200000,    /* interval for checking partitions without an operation */
     CONTROL_MOVES_MAX = 32,       /* concurrent planned moves of leaders */
     CONTROL_CHANGES_MAX = 8,      /* concurrent changes of replicas; limits the load of copying */
+    CONTROL_SWITCH_CHANGES_MAX = 128, /* the same in a switch of sites, while they are quick */
     CONTROL_RECOVER_US = 5000000, /* if sealing has failed for so long, an operator may accept data loss */
     CONTROL_LEAVING_US = 400000,  /* a shard that no longer repeats LEAVING has stopped, or is back */
     CONTROL_STALL_US = 1000000,   /* a stall that is no longer reported is over */
@@ -240,6 +241,9 @@ enum partition_state {
 const char *partition_state_name(enum partition_state s);
 /* Works on any controller, because followers also have the records and a failure detector. */
 enum partition_state partition_state(const struct metadata_partition *p, const struct detector *d);
+
+/* A switch of sites is in progress, and all partitions have reached its target. */
+bool control_all_at_home(const struct control *c);
 
 /* Operations in progress, for status and tests. */
 struct control_counts {

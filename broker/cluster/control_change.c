@@ -71,7 +71,7 @@ void control_measure(struct control *c, usec_t now) {
 bool move_start(struct control *c, struct watch *w, member_t to, const char *why, usec_t now,
                 struct control_effects *fx) {
     const struct metadata_partition *p = control_partition(c, w);
-    if (w->op || to == 0 || c->moves >= CONTROL_MOVES_MAX || !control_usable(c, to) ||
+    if (w->op || to == 0 || c->moves >= c->moves_max || !control_usable(c, to) ||
         !detector_majority(c->d, &p->record.current))
         return false;
     struct op *op = op_begin(c, w, OP_MOVE, why, now);
@@ -86,12 +86,11 @@ bool move_start(struct control *c, struct watch *w, member_t to, const char *why
 }
 
 static const char *reason_of(const struct placement_step *s) {
-    static const char *const reasons[] = {[PLACEMENT_COUNT] = "balancing replicas",
-                                          [PLACEMENT_REPAIR] = "adding replicas",
-                                          [PLACEMENT_DISK] = "the disk is filling",
-                                          [PLACEMENT_ZONES] = "spreading over zones",
-                                          [PLACEMENT_LOAD] = "balancing load",
- [PLACEMENT_HOME] = "the leader locator"};
+    static const char *const reasons[] = {
+        [PLACEMENT_COUNT] = "balancing replicas", [PLACEMENT_REPAIR] = "adding replicas",
+        [PLACEMENT_DISK] = "the disk is filling", [PLACEMENT_ZONES] = "spreading over zones",
+        [PLACEMENT_LOAD] = "balancing load",      [PLACEMENT_HOME] = "the leader locator",
+        [PLACEMENT_SITE] = "switching sites"};
     return s->reason == PLACEMENT_COUNT && s->type == PLACEMENT_LEAD ? "balancing leaders"
                                                                      : reasons[s->reason];
 }
@@ -170,10 +169,10 @@ static bool change_impossible(const struct control *c, const struct watch *w, co
 static bool change_start(struct control *c, struct watch *w, const struct placement_step *step, usec_t now,
                          struct control_effects *fx) {
     const struct replica_set *set = &step->set;
-    bool leads = step->reason == PLACEMENT_LOAD; /* the new replica */
+    bool leads = step->reason == PLACEMENT_LOAD || step->reason == PLACEMENT_SITE; /* the new replica */
     const struct replica_record *r = &control_partition(c, w)->record;
     struct replica_set learners = set_difference(set, &r->current);
-    if (w->op || r->activating || r->learners.count || c->changes >= CONTROL_CHANGES_MAX ||
+    if (w->op || r->activating || r->learners.count || c->changes >= c->changes_max ||
         change_impossible(c, w, &learners) || !detector_majority(c->d, &r->current))
         return false;
     /* If the leader does not stay, a member that does takes over first, so that the leadership does not
@@ -270,6 +269,7 @@ static bool op_member_replaced(const struct control *c, const struct op *op) {
 }
 
 void change_nodes_changed(struct control *c, usec_t now, struct control_effects *fx) {
+    c->copies_at = now + c->options.settle / 3; /* the nodes of a site often join together */
     memset(c->leaders, 0, sizeof c->leaders);
     memset(c->loads, 0, sizeof c->loads);
     for (const struct watch *w = c->watches; w; w = w->hh.next)
@@ -355,15 +355,30 @@ static void count_bytes(const struct control *c, struct placement_view *v, const
     v->nodes[from->id - 1].leaving_bytes += bytes;
 }
 
-void control_view(struct control *c, struct placement_view *v, usec_t now) {
+static void view_site(struct control *c, struct placement_view *v, bool away, usec_t now) {
     *v = (struct placement_view){.seed = c->options.seed ^ metadata_index(c->m),
                                  .usage = &c->usage,
                                  .paused = metadata_balancing_paused(c->m)};
     v->count = metadata_nodes_count(c->m);
     v->nodes = xcalloc(v->count + 1, sizeof *v->nodes);
-    for (size_t i = 0; i < v->count; i++)
-        fill_view_node(c, metadata_node_at(c->m, i), now, &v->nodes[i]);
+    for (size_t i = 0; i < v->count; i++) {
+        const struct metadata_node *n = metadata_node_at(c->m, i);
+        if (metadata_is_away(c->m, n) == away) {
+            fill_view_node(c, n, now, &v->nodes[i]);
+        } else {
+            v->nodes[i] = (struct placement_node){.id = n->id, .lost = true};
+            v->elsewhere++;
+        }
+    }
     placement_view_fill(v, c->m);
+}
+
+void control_view_away(struct control *c, struct placement_view *v, usec_t now) {
+    view_site(c, v, true, now);
+}
+
+void control_view(struct control *c, struct placement_view *v, usec_t now) {
+    view_site(c, v, false, now);
     struct op *op;
     DL_FOREACH(c->ops, op) {
         const struct replica_record *r = &control_partition(c, op->watch)->record;
@@ -393,7 +408,7 @@ struct may {
 /* Whether the leader is repairing a damaged replica of this partition. */
 static bool repair_in_progress(const struct watch *w, const struct replica_record *r) {
     for (uint32_t i = 0; i < w->damaged.count; i++)
-        if (metadata_holds(r, w->damaged.members[i]))
+        if (metadata_holds(r, w->damaged.members[i]) && w->damaged.members[i] != r->standby)
             return true;
     return false;
 }
@@ -435,12 +450,12 @@ static bool plan_pending(const struct control *c, usec_t now) {
 }
 
 void control_plan(struct control *c, usec_t now, struct control_effects *fx) {
-    size_t busy = c->moves + c->changes, room = CONTROL_MOVES_MAX > busy ? CONTROL_MOVES_MAX - busy : 0;
+    size_t busy = c->moves + c->changes, room = c->moves_max > busy ? c->moves_max - busy : 0;
     c->plan_at = now + CONTROL_PLAN_US;
     if (!c->plan_wanted || room == 0)
         return;
     struct placement_view v;
-    struct placement_step steps[CONTROL_MOVES_MAX];
+    struct placement_step steps[PLACEMENT_STEPS_MAX];
     struct may may = {.c = c, .now = now};
     control_view(c, &v, now);
     v.heading = heading;
@@ -462,6 +477,8 @@ void control_plan(struct control *c, usec_t now, struct control_effects *fx) {
 enum err control_prepare(struct control *c, struct command *request, struct err_detail *detail) {
     if (request->type == COMMAND_NODE_STATE)
         return control_may_leave(c, request, detail);
+    if (request->type == COMMAND_SITE_SWITCH)
+        return control_may_switch(c, request->site.name, detail);
     if (request->type != COMMAND_MAILBOX_CREATE)
         return ERR_OK;
     const struct mailbox_settings *s = &request->mailbox_create.settings;
@@ -472,7 +489,8 @@ enum err control_prepare(struct control *c, struct command *request, struct err_
         return ERR_OK; /* applying it reports whether the settings are the same */
     for (size_t i = 0; i < metadata_nodes_count(c->m); i++) {
         const struct metadata_node *n = metadata_node_at(c->m, i);
-        if (n->state == NODE_ALIVE && detector_node(c->d, n->id) == DETECTOR_UNKNOWN)
+        if (n->state == NODE_ALIVE && detector_node(c->d, n->id) == DETECTOR_UNKNOWN &&
+            !metadata_is_away(c->m, n))
             return err_set(detail, ERR_UNAVAILABLE,
                            "the controller has just started and not yet heard from all nodes");
     }
@@ -493,6 +511,8 @@ enum err control_prepare(struct control *c, struct command *request, struct err_
     enum err err =
         placement_new(&v, s->partitions, metadata_replicas(c->m, s), request->mailbox_create.placing);
     free(v.nodes);
+    if (s->durability != DURABILITY_NONE)
+        control_place_copies(c, request);
     return err == ERR_OK ? ERR_OK : err_set(detail, err, "no running node can hold a replica");
 }
 

@@ -30,7 +30,8 @@ static void count_obstacles(const struct control *c, const struct metadata_node 
     uint32_t fresh = 0, room = set->count - stay; /* other nodes that could hold its replica */
     for (size_t i = 0; i < metadata_nodes_count(c->m) && fresh < room; i++) {
         const struct metadata_node *n = metadata_node_at(c->m, i);
-        bool has = n == leaving || n->state != NODE_ALIVE || detector_node(c->d, n->id) != DETECTOR_UP;
+        bool has = n == leaving || metadata_is_away(c->m, n) || n->state != NODE_ALIVE ||
+                   detector_node(c->d, n->id) != DETECTOR_UP;
         for (uint32_t k = 0; k < set->count && !has; k++)
             has = metadata_node_of(c->m, set->members[k], NULL) == n;
         fresh += !has;
@@ -50,7 +51,7 @@ enum err control_may_leave(const struct control *c, const struct command *reques
     char name[NAME_BYTES_MAX + 16];
     if (!n || n->state == to || (to != NODE_DRAINING && to != NODE_LEAVING))
         return ERR_OK; /* applying it reports the error */
-    if (n->state == NODE_ALIVE && metadata_nodes_usable(c->m) == 1)
+    if (n->state == NODE_ALIVE && !metadata_is_away(c->m, n) && metadata_nodes_usable(c->m) == 1)
         return ERR_OK; /* the same: the last node is refused */
     const struct metadata_partition *p = NULL;
     while ((p = metadata_partition_next(c->m, p ? p->id : 0)))

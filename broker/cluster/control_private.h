@@ -7,6 +7,7 @@
 #include <utlist.h>
 
 #include "cluster/control.h"
+#include "cluster/sites.h"
 
 enum op_kind {
     OP_SEAL,   /* the partition needs a new epoch: see seal_reason() */
@@ -161,6 +162,14 @@ struct control {
     struct walker *walkers;      /* by prefix, in the order of their turns */
     usec_t match_again_at;       /* a search has paused until then; 0: none has */
 
+    /* control_sites.c */
+    size_t moves_max, changes_max;
+    bool all_at_home;
+    bool copies_wanted;
+    usec_t copies_at;         /* no copies are assigned before */
+    usec_t standby_missed_at; /* when most of the standby was last out of reach */
+    size_t standby_lost;      /* nodes, at the last plan */
+
     /* control_report.c */
     struct tally tallies[OP_CHANGE + 1]; /* by kind of operation */
     size_t failovers;                    /* operations */
@@ -239,6 +248,13 @@ void control_walk_policies(struct control *c, usec_t now, struct control_effects
 /* ---- control_vhosts.c ---- */
 void control_sweep_vhosts(struct control *c, usec_t now, struct control_effects *fx);
 
+/* ---- control_sites.c ---- */
+void control_plan_copies(struct control *c, usec_t now, struct control_effects *fx);
+void control_place_copies(struct control *c, struct command *create);
+enum err control_may_switch(const struct control *c, const char *site, struct err_detail *detail);
+void control_sites_changed(struct control *c, usec_t now, struct control_effects *fx);
+void control_pace_switch(struct control *c, usec_t now); /* before each plan */
+
 /* ---- control_stall.c ---- */
 void stall_of_disk(struct control *c, member_t member, usec_t now, struct control_effects *fx);
 void stall_of_leader(struct control *c, struct watch *w, usec_t now, struct control_effects *fx);
@@ -272,6 +288,7 @@ member_t change_best(struct control *c, const struct replica_record *r, member_t
 void control_plan(struct control *c, usec_t now, struct control_effects *fx);
 void control_send_drops(struct control *c, usec_t now, struct control_effects *fx);
 void control_view(struct control *c, struct placement_view *v, usec_t now); /* free v->nodes */
+void control_view_away(struct control *c, struct placement_view *v, usec_t now);
 
 /* ---- control_nodes.c ---- */
 /* ERR_UNSAFE: the node cannot be drained or removed now; detail has the reason. */

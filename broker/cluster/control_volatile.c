@@ -21,7 +21,8 @@ static member_t heir_of(const struct control *c, const struct metadata_partition
     for (size_t i = 0; i < count; i++) {
         const struct metadata_node *n = metadata_node_at(c->m, (p->id + i) % count);
         member_t shard = n->state == NODE_ALIVE ? n->info.shards[p->id % n->info.shards_count] : 0;
-        if (shard && control_usable(c, shard) && !metadata_drop_find(c->m, p->id, shard))
+        if (shard && !metadata_is_away(c->m, n) && control_usable(c, shard) &&
+            !metadata_drop_find(c->m, p->id, shard))
             return shard;
     }
     return 0;

@@ -16,6 +16,7 @@ struct process {
     } key;
     member_t member;
     enum detector_health health;
+    bool distant;
     usec_t heard_at;
     usec_t refused_at; /* the latest refusal */
     usec_t dialled_at; /* its attempt did not begin before */
@@ -148,6 +149,12 @@ bool detector_watch(struct detector *d, uint32_t node, int index, member_t membe
     return true;
 }
 
+void detector_set_distant(struct detector *d, uint32_t node, bool distant) {
+    struct process *p;
+    for (int index = DETECTOR_CONTROLLER; (p = process_find(d, node, index)); index++)
+        p->distant = distant;
+}
+
 void detector_forget_node(struct detector *d, uint32_t id) {
     struct process *p, *next;
     HASH_ITER(hh, d->processes, p, next) {
@@ -246,11 +253,12 @@ void detector_tick(struct detector *d, usec_t now, struct detector_changes *out)
         if (late >= d->heartbeat) /* this process was suspended and has read nothing meanwhile */
             p->heard_at += late;
         usec_t silent = now - p->heard_at;
+        usec_t timeout = d->timeout * (p->distant ? DETECTOR_DISTANT_FACTOR : 1);
         if (p->health == DETECTOR_GONE || p->health == DETECTOR_DEAD)
             continue;
-        if (silent >= d->timeout + d->timeout / 2)
+        if (silent >= timeout + timeout / 2)
             process_set_health(d, p, DETECTOR_DEAD, now, out);
-        else if (silent >= d->timeout && p->health == DETECTOR_UP)
+        else if (silent >= timeout && p->health == DETECTOR_UP)
             process_set_health(d, p, DETECTOR_SUSPECT, now, out);
     }
     for (struct node *n = d->nodes; n; n = n->hh.next) {

@@ -34,6 +34,7 @@
 enum {
     DETECTOR_CONTROLLER = -1,               /* process index of a node's controller */
     DETECTOR_CONTROLLER_GRACE_US = 1000000, /* how long a controller may be away */
+    DETECTOR_DISTANT_FACTOR = 4,            /* of the timeout, for nodes at another site */
     DETECTOR_PROCESSES_MAX = 128 * 65
 };
 
@@ -68,6 +69,8 @@ void detector_free(struct detector *d);
  * nothing is received for one and a half timeouts. True: this member is new there and nothing has
  * been received from it yet, so its health is still that of its predecessor. */
 bool detector_watch(struct detector *d, uint32_t node, int index, member_t member, usec_t now);
+/* Whether the watched node is at another site. */
+void detector_set_distant(struct detector *d, uint32_t node, bool distant);
 void detector_forget_node(struct detector *d, uint32_t node);
 
 /* A frame was received from the process. */

@@ -617,7 +617,8 @@ bool election_next_voters(const struct replica_set *now, const struct election_c
     /* its disk was replaced: otherwise its successor's failure would be the second of one node */
     for (uint32_t i = now->count; gone && good && i-- > 0;) {
         const struct election_candidate *c = candidate_of(now->members[i], all, count);
-        bool may = !c || (c->left && good >= wanted); /* such a node votes until it is replaced */
+        /* a node that has left votes until it is replaced, or its successor needs the room */
+        bool may = !c || (c->left && (good >= wanted || now->count == REPLICA_SET_MAX));
         if (may && remove_voter(now, i, all, count, out))
             return true;
     }

@@ -8,6 +8,7 @@ cluster_sources = files(
   'control_restore_promise.c',
   'control_report.c',
   'control_seal.c',
+  'control_sites.c',
   'control_stall.c',
   'control_vhosts.c',
   'control_volatile.c',
@@ -26,7 +27,8 @@ cluster_sources = files(
   'metadata_vhosts.c',
   'operation.c',
   'placement.c',
-  'placement_chain.c', 'placement_load.c',
+  'placement_chain.c', 'placement_copies.c',
+  'placement_load.c',
   'usage.c')
 cluster = declare_dependency(
   link_with: static_library('cluster', cluster_sources,

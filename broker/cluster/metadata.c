@@ -78,7 +78,7 @@ void metadata_free(struct metadata *m) {
 /* ---- changes ---- */
 
 void metadata_changes_clear(struct metadata_changes *c) {
-    c->everything = c->users = c->exchanges = c->balancing = c->settings = false;
+    c->everything = c->users = c->exchanges = c->balancing = c->settings = c->sites = false;
     c->nodes_count = c->mailboxes_count = c->partitions_count = c->drops_count = c->vhosts_count = 0;
 }
 
@@ -373,11 +373,12 @@ size_t metadata_nodes_in(const struct metadata *m) {
     return n;
 }
 
+size_t metadata_nodes_home(const struct metadata *m) {
+    return metadata_site_size(m, metadata_home_site(m)).nodes;
+}
+
 size_t metadata_nodes_usable(const struct metadata *m) {
-    size_t n = 0;
-    for (size_t i = 0; i < m->nodes_count; i++)
-        n += m->nodes[i].state == NODE_ALIVE;
-    return n;
+    return metadata_site_size(m, metadata_home_site(m)).usable;
 }
 
 uint64_t metadata_node_holds(const struct metadata *m, const struct metadata_node *n) {
@@ -464,7 +465,7 @@ uint32_t metadata_survivors(const struct metadata *m, const struct replica_set *
 
 uint32_t metadata_replicas(const struct metadata *m, const struct mailbox_settings *s) {
     size_t usable = metadata_nodes_usable(m);
-    if (metadata_nodes_in(m) < 3 || usable == 0)
+    if (metadata_nodes_home(m) < 3 || usable == 0)
         return 1;
     return s->replicas < usable ? s->replicas : (uint32_t)usable;
 }

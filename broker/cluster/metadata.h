@@ -75,6 +75,7 @@ struct metadata_drop {
 struct metadata_changes {
     bool everything; /* restored from a checkpoint */
     bool users, exchanges, balancing;
+    bool sites;    /* a name, the active one, or the target of a switch */
     bool settings; /* or subscriptions, of a mailbox that existed before */
     uint32_t *nodes;
     size_t nodes_count, nodes_capacity;
@@ -188,8 +189,9 @@ const struct metadata_node *metadata_node_named(const struct metadata *m, const 
 /* The node of a shard or controller. *shard is the shard's index, or -1 for a controller. NULL:
  * unknown member, such as a replaced disk. */
 const struct metadata_node *metadata_node_of(const struct metadata *m, member_t member, int *shard);
-/* Nodes that are not LEFT; and those that are also not DRAINING or LEAVING. */
+/* Nodes that are not LEFT; those of them at the home site (sites.h); and of these, the ALIVE ones. */
 size_t metadata_nodes_in(const struct metadata *m);
+size_t metadata_nodes_home(const struct metadata *m);
 size_t metadata_nodes_usable(const struct metadata *m);
 /* Partitions of which the node has a replica. */
 uint64_t metadata_node_holds(const struct metadata *m, const struct metadata_node *n);

@@ -85,13 +85,17 @@ static struct metadata_node *node_entry(struct metadata *m) {
 static void node_put(struct apply *a, const struct node_info *info) {
     struct metadata *m = a->m;
     struct metadata_node *n = (struct metadata_node *)metadata_node_named(m, info->name);
+    struct node_info placed = *info;
+    sites_place_node(a, &placed);
     if (!n)
         n = node_entry(m);
-    n->info = *info;
+    bool is_empty = n->info.controller != info->controller;
+    n->info = placed;
     if (n->state == NODE_LEFT) { /* it joins */
         n->state = NODE_ALIVE;
         n->operation = operation_begins(a);
     }
+    m->sites.uneven |= is_empty && metadata_is_away(m, n);
     metadata_index_members(m);
     metadata_changed_node(a->changes, n->id);
 }
@@ -121,7 +125,10 @@ static void apply_node_set(struct apply *a, const struct command *c) {
     /* earlier releases do not reuse the entries of removed nodes */
     bool full = a->m->nodes_count >= METADATA_NODES_MAX && a->m->level < LEVEL_PARTITIONS;
     bool joins = !n || n->state == NODE_LEFT;
-    if ((!n && full) || (joins && metadata_nodes_in(a->m) >= CLUSTER_NODES_MAX))
+    struct err_detail detail;
+    if (metadata_site_admits(a->m, &c->node, &detail) != ERR_OK)
+        refuse(a, detail.code, "%s", detail.text);
+    else if ((!n && full) || (joins && metadata_nodes_in(a->m) >= CLUSTER_NODES_MAX))
         refuse(a, ERR_FULL, "too many nodes: a cluster has at most %d", CLUSTER_NODES_MAX);
     else
         node_put(a, &c->node);
@@ -148,13 +155,16 @@ static void apply_node_state(struct apply *a, const struct command *c) {
                (unsigned long long)held);
         return;
     }
-    if (to != NODE_ALIVE && n->state == NODE_ALIVE && metadata_nodes_usable(a->m) == 1) {
+    bool away = metadata_is_away(a->m, n);
+    bool is_last = n->state == NODE_ALIVE && metadata_site_size(a->m, n->info.site).usable == 1;
+    if (is_last && (!away || to == NODE_DRAINING)) { /* the standby can be removed altogether */
         refuse(a, ERR_UNSAFE, "no other node could take over from node %s", n->info.name);
         return;
     }
     if (to != NODE_LEFT || n->state != NODE_LEAVING) /* LEFT ends the removal that started with LEAVING */
         n->operation = operation_begins(a);
     n->state = to;
+    a->m->sites.uneven |= away && to == NODE_ALIVE;
     a->result->operation = n->operation;
     metadata_index_members(a->m);
     metadata_changed_node(a->changes, n->id);
@@ -225,6 +235,7 @@ static uint64_t partition_create(struct apply *a, uint64_t mailbox, uint32_t num
     p->record.epoch = METADATA_RECORD_EPOCH_FIRST;
     p->record.leader = at->leader;
     p->record.current = at->set;
+    p->record.standby = sites_may_copy(a->m, &at->set, at->standby) ? at->standby : 0;
     metadata_insert_partition(a->m, p);
     metadata_changed_partition(a->changes, p->id);
     return p->id;
@@ -285,6 +296,8 @@ static void partition_delete(struct apply *a, uint64_t id) {
         for (uint32_t i = 0; i < sets[k]->count; i++)
             drop_add(a, id, sets[k]->members[i], epoch, true);
     }
+    if (p->record.standby)
+        drop_add(a, id, p->record.standby, epoch, true);
     /* Former members may have promised a higher epoch since they left, and then refuse their earlier drop. */
     const struct metadata *m = a->m;
     for (size_t i = metadata_drop_first(m, id); i < m->drops_count && m->drops[i].partition == id; i++)
@@ -432,15 +445,18 @@ static bool change_current(const struct metadata *m, const struct metadata_parti
             replica_set_has(&c->record.previous, c->record.leader));
 }
 
-static void record_put(struct apply *a, struct metadata_partition *p, const struct replica_record *next) {
-    struct replica_record was = p->record;
+void apply_new_record(struct apply *a, struct metadata_partition *p, const struct replica_record *next) {
+    struct replica_record was = p->record, record = *next;
+    sites_keep_copy(a->m, p, &record);
     metadata_load_count(a->m, &was, -1);
-    metadata_load_count(a->m, next, 1);
-    p->record = *next;
+    metadata_load_count(a->m, &record, 1);
+    p->record = record;
     p->record.version = was.version + 1;
     drop_leavers(a, p, &was.current);
     drop_leavers(a, p, &was.previous);
     drop_leavers(a, p, &was.learners);
+    if (was.standby && !metadata_holds(&p->record, was.standby))
+        drop_add(a, p->id, was.standby, p->record.epoch, false);
     metadata_changed_partition(a->changes, p->id);
 }
 
@@ -457,7 +473,7 @@ static void apply_records(struct apply *a, const struct command *c) {
         next.standby_since = p->record.standby_since;
         next.promoted_epoch = p->record.promoted_epoch;
         next.generation = p->record.generation;
-        record_put(a, p, &next);
+        apply_new_record(a, p, &next);
     }
     if (a->result->stale == c->records.count)
         refuse(a, ERR_STALE, "%s", err_text(ERR_STALE));
@@ -486,7 +502,7 @@ static void apply_activated(struct apply *a, const struct command *c) {
     next.learners.count = 0;
     memset(&next.previous, 0, sizeof next.previous);
     memset(&next.learners, 0, sizeof next.learners);
-    record_put(a, p, &next);
+    apply_new_record(a, p, &next);
 }
 
 static void apply_learners(struct apply *a, const struct command *c) {
@@ -502,7 +518,7 @@ static void apply_learners(struct apply *a, const struct command *c) {
     }
     struct replica_record next = p->record;
     next.learners = c->partition.learners;
-    record_put(a, p, &next);
+    apply_new_record(a, p, &next);
 }
 
 static void apply_crashes(struct apply *a, const struct command *c) {
@@ -586,6 +602,10 @@ static void (*const appliers[])(struct apply *a, const struct command *c) = {
     [COMMAND_VHOST_UPDATE] = apply_vhost_set,
     [COMMAND_VHOST_DELETE] = apply_vhost_delete,
     [COMMAND_VHOST_SWEEP] = apply_vhost_sweep,
+    [COMMAND_COPIES] = apply_copies,
+    [COMMAND_SITE_NAME] = apply_site_name,
+    [COMMAND_SITE_SWITCH] = apply_site_switch,
+    [COMMAND_SITE_SWITCHED] = apply_site_switched,
 };
 
 void apply_command(struct apply *a, const struct command *c) {

@@ -28,6 +28,8 @@ __attribute__((format(printf, 3, 4))) static inline void refuse(struct apply *a,
 /* ---- metadata_apply.c ---- */
 void apply_command(struct apply *a, const struct command *c);
 uint64_t operation_begins(const struct apply *a);
+/* Gives the record its next version. Members that leave it have to delete their data. */
+void apply_new_record(struct apply *a, struct metadata_partition *p, const struct replica_record *next);
 void touch_mailbox(struct apply *a, const struct metadata_mailbox *b);
 /* NULL: it does not exist, and the command is refused. */
 struct mailbox_slot *mailbox_wanted(struct apply *a, const char *name);
@@ -53,6 +55,19 @@ void exchange_take_policy(struct apply *a, const char *name, const struct policy
 void policies_migrate(struct apply *a); /* the level has risen to LEVEL_TENANTS */
 void apply_policy(struct apply *a, const struct command *c);
 void apply_policies_matched(struct apply *a, const struct command *c);
+
+/* ---- metadata_sites.c ---- */
+/* Sets the site under which the node is recorded. A member keeps its site. */
+void sites_place_node(struct apply *a, struct node_info *info);
+/* The member is a shard at another site than the replicas. */
+bool sites_may_copy(const struct metadata *m, const struct replica_set *replicas, member_t member);
+/* If the replicas have moved to the site of the copy, one of the old replicas becomes the copy. */
+void sites_keep_copy(const struct metadata *m, const struct metadata_partition *p,
+                     struct replica_record *next);
+void apply_site_name(struct apply *a, const struct command *c);
+void apply_site_switch(struct apply *a, const struct command *c);
+void apply_site_switched(struct apply *a, const struct command *c);
+void apply_copies(struct apply *a, const struct command *c);
 
 /* ---- metadata_vhosts.c ---- */
 /* Before each command. False: it is refused, or there is nothing more to do. */

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "cluster/control.h"
+#include "cluster/sites.h"
 
 const char *operation_state_name(enum operation_state s) {
     static const char *const names[] = {
@@ -101,6 +102,29 @@ static void mailbox_operation(const struct operation_view *v, const struct metad
         set(out, OPERATION_DONE, "mailbox %s has %u replicas", b->name, wanted);
 }
 
+/* ---- sites ---- */
+
+static void switch_operation(const struct operation_view *v, struct operation *out) {
+    const struct metadata_sites *s = metadata_sites(v->m);
+    if (!s->target[0]) {
+        set(out, OPERATION_DONE, "site %s is active", s->active);
+        return;
+    }
+    size_t all = metadata_partitions_count(v->m), away = metadata_partitions_away(v->m);
+    char down[NODE_NAME_BYTES_MAX + 48] = "";
+    for (size_t i = 0; i < metadata_nodes_count(v->m); i++) {
+        const struct metadata_node *n = metadata_node_at(v->m, i);
+        if (n->state == NODE_ALIVE && !metadata_is_away(v->m, n) &&
+            detector_node(v->d, n->id) == DETECTOR_DEAD)
+            snprintf(down, sizeof down, "; node %s is down: start or remove it", n->info.name);
+    }
+    if (away)
+        set(out, OPERATION_RUNNING, "switching to site %s: %zu of %zu partitions are there%s", s->target,
+            all - away, all, down);
+    else
+        set(out, OPERATION_RUNNING, "switching to site %s: the controller is moving%s", s->target, down);
+}
+
 /* ---- all ---- */
 
 bool operation_find(const struct operation_view *v, uint64_t id, struct operation *out) {
@@ -108,6 +132,10 @@ bool operation_find(const struct operation_view *v, uint64_t id, struct operatio
     *out = (struct operation){.id = id};
     if (id > metadata_index(v->m))
         return false;
+    if (id && id == metadata_sites(v->m)->operation) {
+        switch_operation(v, out);
+        return true;
+    }
     for (size_t i = 0; i < metadata_nodes_count(v->m); i++) {
         if (metadata_node_at(v->m, i)->operation == id) {
             node_operation(v, metadata_node_at(v->m, i), out);
@@ -127,6 +155,10 @@ bool operation_find(const struct operation_view *v, uint64_t id, struct operatio
 size_t operation_running(const struct operation_view *v, struct operation *out, size_t max) {
     const struct metadata_mailbox *b = NULL;
     size_t count = 0;
+    if (max && metadata_sites(v->m)->target[0]) {
+        out[count].id = metadata_sites(v->m)->operation;
+        switch_operation(v, &out[count++]);
+    }
     for (size_t i = 0; i < metadata_nodes_count(v->m) && count < max; i++) {
         const struct metadata_node *n = metadata_node_at(v->m, i);
         if (n->operation == 0 || n->state == NODE_ALIVE)

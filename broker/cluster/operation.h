@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 /*
- * Requests of operators that take time: draining, resuming or removing a node, and changing the number of a
- * mailbox's replicas. An operation's id is the index of the command that started it. Its progress is computed
- * from the metadata. So it continues when another controller leads, and any controller can report it.
+ * Requests of operators that take time: draining, resuming or removing a node, switching sites, and changing
+ * the number of a mailbox's replicas. An operation's id is the index of the command that started it. Its
+ * progress is computed from the metadata. So it continues when another controller leads, and any controller
+ * can report it.
  *
  * Pure.
  */

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/xalloc.h"
 #include "cluster/placement_private.h"
+#include "cluster/sites.h"
 
 uint32_t placement_slack(uint64_t total, size_t nodes) {
     uint64_t share = nodes ? total * PLACEMENT_SPREAD_PERCENT / 100 / nodes : 0;
@@ -174,7 +175,7 @@ static struct placement_node *leader_pick(const struct placement_view *v, uint32
     uint64_t least = UINT64_MAX;
     for (size_t i = 0; i < v->count; i++) {
         struct placement_node *n = &v->nodes[i];
-        uint64_t rank = leader_rank(v, n, replicas >= v->count);
+        uint64_t rank = leader_rank(v, n, replicas >= v->count - v->elsewhere);
         if (node_up(n) && (!best || rank < least || (rank == least && node_better(v, &none, n, best)))) {
             best = n;
             least = rank;
@@ -333,10 +334,36 @@ static void keep_lost(const struct plan *plan, const struct replica_set *old, st
     }
 }
 
+/* All replicas change the site in one step, so that no set spans the link. The standby copy is one of the new
+ * ones, and will lead. */
+static void plan_site(struct plan *plan, const struct metadata_partition *p, uint32_t wanted) {
+    struct replica_set set = {0};
+    struct chosen c = {.count = 0};
+    size_t up = 0;
+    for (size_t i = 0; i < plan->v->count; i++)
+        up += node_up(&plan->v->nodes[i]);
+    if (up < wanted)
+        return;
+    const struct placement_node *n = plan_host(plan, p->record.standby, NULL);
+    if (n && !n->lost) {
+        c.nodes[c.count++] = n;
+        set.members[set.count++] = p->record.standby;
+    }
+    set_fill(plan->v, &c, &set, wanted, false);
+    struct placement_step *s = step_add(plan, PLACEMENT_SET, p->id);
+    s->set = set;
+    s->to = set.members[0];
+    s->reason = PLACEMENT_SITE;
+}
+
 /* Rebuild lost replicas elsewhere, and add replicas to sets that are too small. A set never shrinks
  * because a node died. */
 static void plan_repair(struct plan *plan, const struct metadata_partition *p) {
     uint32_t wanted = replicas_wanted(plan, p);
+    if (!metadata_set_at_home(plan->m, &p->record.current)) {
+        plan_site(plan, p, wanted);
+        return;
+    }
     if (p->record.current.count > replicas_configured(plan, p)) {
         plan_shrink(plan, p, replicas_configured(plan, p));
         return;
@@ -624,7 +651,7 @@ size_t placement_plan(struct placement_view *v, const struct metadata *m, placem
         plan.all_tight &= !v->nodes[i].usable || !disk_fits(&v->nodes[i].disk, 0);
     }
     plan_pass(&plan, PASS_REPAIR);
-    if (v->paused)
+    if (v->paused || metadata_sites(m)->target[0])
         return plan.count;
     plan_disks(&plan);
     if (zones)

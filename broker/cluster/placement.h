@@ -24,7 +24,7 @@ enum {
     PLACEMENT_STEPS_MAX = 256
 };
 
-/* A node as placement sees it. */
+/* A node as placement sees it. A view is of one site: the nodes of the other are lost, and do not stay. */
 struct placement_node {
     uint32_t id;
     bool usable; /* can get new replicas and leaders: alive, not draining or left */
@@ -47,6 +47,7 @@ struct placement_node {
 struct placement_view {
     struct placement_node *nodes;
     size_t count;
+    size_t elsewhere; /* how many of them are at the other site */
     uint64_t seed; /* decides the remaining ties; the same seed gives the same result */
     const struct usage *usage; /* may be NULL */
     uint32_t near;             /* id of the node that should lead new partitions; 0: any */
@@ -74,9 +75,17 @@ bool placement_stays_near(const struct mailbox_settings *s);
 
 enum placement_step_type {
     PLACEMENT_LEAD, /* move the leadership to `to`, a member of the set */
-    PLACEMENT_SET   /* change the replicas to `set`; for the load, `to` then leads */
+    PLACEMENT_SET   /* change the replicas to `set`; for the load or a site, `to` then leads */
 };
-enum placement_reason { PLACEMENT_COUNT, PLACEMENT_REPAIR, PLACEMENT_DISK, PLACEMENT_ZONES, PLACEMENT_LOAD, PLACEMENT_HOME };
+enum placement_reason {
+    PLACEMENT_COUNT,
+    PLACEMENT_REPAIR,
+    PLACEMENT_DISK,
+    PLACEMENT_ZONES,
+    PLACEMENT_LOAD,
+    PLACEMENT_HOME,
+    PLACEMENT_SITE
+};
 struct placement_step {
     enum placement_step_type type;
     uint64_t partition;
@@ -97,6 +106,12 @@ typedef bool placement_may(void *ctx, const struct metadata_partition *p);
  * never to balance. */
 size_t placement_plan(struct placement_view *v, const struct metadata *m, placement_may *may, void *ctx,
                       struct placement_step *out, size_t max);
+
+/* These two take a view of the away site (sites.h), and count their results in it. */
+member_t placement_new_copy(struct placement_view *v, const struct metadata *m); /* 0: no node stays */
+/* Returns the number of changes. *even: new nodes have got their share. */
+uint32_t placement_plan_copies(struct placement_view *v, const struct metadata *m,
+                               struct copy_change out[COMMAND_RECORDS_MAX], bool *even);
 
 /* The zone whose loss would leave the set without a majority; NULL: there is none. */
 const char *placement_vital_zone(const struct metadata *m, const struct replica_set *set);

@@ -244,6 +244,9 @@ static enum err check_run(struct reader *r) {
 
 static enum err check_tls(struct reader *r) {
     const struct config *c = r->out;
+    if (c->site[0] && !secured(c))
+        return config_refuse(r, line_at(r, "site", NULL),
+                             "'site' needs 'tls' in mode require (see 'mailroom certificate create')");
     if (!config_find(r, yaml_document_get_root_node(&r->document), "tls"))
         return ERR_OK;
     if (!c->tls_folder[0])

@@ -188,7 +188,7 @@ static bool is_gone(const struct controller *c, const struct peer *peer) {
 static void ask_peers(struct census_round *r, const Mr__CensusAsk *m) {
     struct controller *c = &r->process->controller;
     PEERS_EACH(c, peer) {
-        if (is_gone(c, peer))
+        if (is_gone(c, peer) || sites_apart(c, metadata_node_named(c->metadata, peer->name)))
             continue;
         r->incomplete |= !peer->link;
         if (peer->link && link_level(peer->link->link) >= LEVEL_TENANTS)

@@ -21,12 +21,19 @@ static void describe(struct gateway *g, const Mr__MapSite *m) {
                  knows_successor ? m->active : "the one that was promoted");
 }
 
+/* The remaining clients need the lease on the exchanges. */
+static void ask_for_lease(struct gateway *g, usec_t until) {
+    if (until && g->controller_link)
+        SEND(g->controller_link, applied, .serves_until = until);
+}
+
 void site_follow_map(struct gateway *g, const Mr__MapSite *m) {
     struct site *site = &g->site;
     if (!m)
         return;
     bool promoted = m->generation != site->generation;
     describe(g, m);
+    ask_for_lease(g, site->lingers_until);
     if (m->role == site->role && !promoted)
         return;
     site->role = m->role;
@@ -45,6 +52,7 @@ void site_follow_map(struct gateway *g, const Mr__MapSite *m) {
             site->lingers_until = loop_now(g->loop) + SITE_LINGER_US;
         }
     }
+    ask_for_lease(g, site->lingers_until);
 }
 
 static void send_visits_away(struct gateway *g) {
@@ -68,6 +76,7 @@ static void end_lingering(struct gateway *g) {
         session_end(s, ERR_UNAVAILABLE, g->site.refusal);
     }
     g->site.lingers_until = 0;
+    ask_for_lease(g, loop_now(g->loop));
     shards_follow_map(g);
 }
 

@@ -110,6 +110,11 @@ class Network:
         """Between all hosts."""
         self._detour(self.hosts, round_trip_ms / 2000, 1 << 16)
 
+    def delay_between(self, some, others, round_trip_ms):
+        table = self._detour([], round_trip_ms / 2000, 1 << 16)
+        for one, other in (*itertools.product(some, others), *itertools.product(others, some)):
+            self._rule(f'priority 40000 iif {one.host.link} to {other.address} table {table}')
+
     def delay_ports(self, ports, round_trip_ms):
         """For programs on the router itself: their TCP connections to these ports of 127.0.0.1."""
         table = self._detour([], round_trip_ms / 2000, 1 << 16)

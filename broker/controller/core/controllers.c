@@ -86,6 +86,7 @@ static void watch_node(struct controller *c, const struct metadata_node *n) {
         detector_watch(c->detector, n->id, DETECTOR_CONTROLLER, n->info.controller, controller_now(c));
     for (uint32_t i = 0; i < n->info.shards_count; i++)
         detector_watch(c->detector, n->id, (int)i, n->info.shards[i], controller_now(c));
+    detector_set_distant(c->detector, n->id, sites_distant(c, n));
     /* the link was up before the metadata named the controller: count it as alive. The detector notices if it
      * has become silent */
     if (fresh && (p = controllers_named(c, n->info.name)) && p->link)
@@ -266,6 +267,7 @@ Mr__Heartbeat *heartbeat_new(struct controller *c) {
                             .certificate_s = counters_get(COUNTER_certificate_expires_seconds));
     m->behind = !c->readiness.counts;
     m->standby = safe_point_progress(c);
+    m->no_lease_after = c->no_lease_after;
     m->initial = (uint32_t)c->config->initial_count;
     c->calls->processes(c->host, m);
     return m;
@@ -278,8 +280,11 @@ void heartbeat_send(struct controller *c) {
     /* short enough that a node counts as failed only after several lost heartbeats */
     usec_t quarter = c->config->timeout / 4;
     c->beat_due = m->sent_at + (c->config->heartbeat < quarter ? c->config->heartbeat : quarter);
+    bool to_both_sites = m->sent_at >= c->sites.beat_due;
+    if (to_both_sites)
+        c->sites.beat_due = m->sent_at + (quarter < SITES_BEAT_US / 2 ? 2 * quarter : SITES_BEAT_US);
     PEERS_EACH(c, p)
-    if (p->link)
+    if (p->link && (to_both_sites || !sites_apart(c, metadata_node_of(c->metadata, p->member, NULL))))
         frame_send_heartbeat(p->link->link, m, NULL, 0);
     controller_sent(c);
 }
@@ -287,7 +292,8 @@ void heartbeat_send(struct controller *c) {
 void heartbeat_applied(struct controller *c) {
     const struct peer *leader = controllers_member(c, election_leader(c->election));
     c->applied_sent = exchanges_visible_index(c);
-    if (leader && leader->link)
+    if (leader && leader->link &&
+        (!sites_stands_by(c, c->config->node) || controller_now(c) < c->lease_until))
         frame_send_heartbeat(leader->link->link, heartbeat_new(c), NULL, 0);
     controller_sent(c);
 }
@@ -310,6 +316,8 @@ void on_heartbeat(struct controller_link *l, const void *message, struct body *b
     }
     p->applied = m->applied;
     p->behind = m->behind;
+    if (m->no_lease_after > p->no_lease_after)
+        p->no_lease_after = m->no_lease_after;
     remote_clock_set(&p->clock, m->sent_at, controller_now(c));
     if (m->term)
         election_heard(c->election, p->member, m->term, controller_now(c));
@@ -323,7 +331,7 @@ static void note_round_trip(struct controller *c, struct peer *from, usec_t took
     from->round_trip = took < from->round_trip ? took : (from->round_trip + took) / 2;
     c->round_trip = 0;
     PEERS_EACH(c, p)
-    if (p->link && p->round_trip > c->round_trip)
+    if (p->link && p->round_trip > c->round_trip && !sites_stands_by(c, p->name))
         c->round_trip = p->round_trip;
     election_round_trip(c->election, c->round_trip);
     control_round_trip(c->control, c->round_trip);

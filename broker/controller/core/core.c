@@ -164,8 +164,11 @@ struct controller_link *controller_link_by_id(struct controller *c, uint64_t id)
 
 bool controller_confirmed(const struct controller *c) {
     const struct peer *leader = controllers_member(c, election_leader(c->election));
-    return c->leads || (c->caught_up && leader && leader->link &&
-                        controller_now(c) - leader->heard_at <= 2 * c->config->timeout);
+    if (c->leads || !c->caught_up || !leader || !leader->link)
+        return c->leads;
+    bool distant = sites_distant(c, metadata_node_of(c->metadata, leader->member, NULL));
+    return controller_now(c) - leader->heard_at <=
+           (distant ? DETECTOR_DISTANT_FACTOR : 2) * c->config->timeout;
 }
 
 bool controller_settled(const struct controller *c) {
@@ -193,6 +196,7 @@ void controller_on_timer(struct controller *c) {
         control_tick(c->control, now, &c->control_effects);
     group_run(c);
     trial_tick(c);
+    sites_tick(c);
     forming_check(c);
     controllers_try_addresses(c);
     requests_tick(c);

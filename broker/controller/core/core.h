@@ -26,6 +26,7 @@
 #include "config/key_texts.h"
 #include "controller/core/readiness.h"
 #include "controller/core/safe_point.h"
+#include "controller/core/sites.h"
 #include "controller/core/stored.h"
 #include "model/exchange_news.h"
 #include "rlog/rlog.h"
@@ -73,6 +74,7 @@ struct controller_link {
     /* The gateway and own shards: metadata indexes of the exchanges that were sent, and that are in use. */
     uint64_t exchanges_sent, exchanges_used;
     usec_t confirm_by;
+    usec_t serves_until;    /* LINK_GATEWAY: see Applied */
     usec_t unreached_until; /* end of a lease that an own shard had when its link ended; 0: it has confirmed */
     uint64_t table_version; /* of the exchanges, as sent to them */
     uint64_t users_version; /* as sent to a gateway */
@@ -93,6 +95,7 @@ struct introduction {
     uint64_t number; /* rises with each introduction since its controller started */
     usec_t trial_ends; /* by the receiver's clock */
     bool old_amqp;     /* see forming_has_old_amqp */
+    char refusal[ERR_DETAIL_BYTES]; /* why the receiver cannot join; "": no reason is known */
 };
 
 /* Another controller, known by name (from the configuration or the metadata). */
@@ -110,11 +113,13 @@ struct peer {
     usec_t clock_offset;          /* its wall clock is ahead by at least this; negative: behind */
     struct remote_clock clock;    /* from its heartbeats */
     usec_t caught_up_at;          /* when it last asked to catch up, which renews its lease (leases.c) */
+    uint64_t no_lease_after;      /* the highest of its heartbeats */
     bool clock_reported, stall_reported;
     usec_t foreign_until; /* it has just introduced itself with the id of another cluster */
     usec_t refused_at;    /* when its port last refused a connection; 0: never */
     bool reaches_us;      /* it is connected to this node's shards */
     bool behind;          /* see Heartbeat */
+    bool refusal_sent;    /* in this node's latest introduction */
     bool introduced;
     struct introduction introduction;
     struct marks_seen marks_seen;
@@ -309,8 +314,10 @@ struct controller {
     usec_t orphaned_until;              /* the same for the clients of a gateway that has gone */
     uint64_t leases_index;              /* see leases_index() */
     uint64_t routes_index;              /* of the latest change of exchanges, or deletion of a mailbox */
+    uint64_t no_lease_after;            /* see Heartbeat */
     usec_t led_since;
 
+    struct sites_state sites;
     struct readiness readiness;
     struct safe_point safe_point;
     struct stored_sums stored;

@@ -91,6 +91,8 @@ void exchanges_turn(struct controller *c) {
 void on_applied(struct controller_link *from, const void *message, struct body *body) {
     const Mr__Applied *m = message;
     from->unreached_until = 0;
+    if (m->serves_until)
+        from->serves_until = m->serves_until;
     if (m->confirm > from->exchanges_used)
         from->exchanges_used = m->confirm;
 }

@@ -37,6 +37,7 @@ void forming_check_folder(struct controller *c) {
 static struct node_info own_node(const struct controller *c) {
     struct node_info n = {.controller = c->self, .starts = c->logs.starts, .shards_count = c->config->shards};
     snprintf(n.name, sizeof n.name, "%s", c->config->node);
+    snprintf(n.site, sizeof n.site, "%s", c->config->site);
     snprintf(n.zone, sizeof n.zone, "%s", c->config->zone);
     snprintf(n.cluster_address, sizeof n.cluster_address, "%s", c->config->advertise_cluster.text);
     snprintf(n.client_address, sizeof n.client_address, "%s", c->config->advertise_client.text);
@@ -74,9 +75,22 @@ void forming_old_level(struct controller *c, uint32_t level) {
 
 /* ---- introductions ---- */
 
+/* An earlier release would ignore the site, and give this node replicas and a vote. */
+static bool would_miss_site(const struct controller *c, const struct peer *p) {
+    return c->config->site[0] && c->empty && c->config->join_count &&
+           link_level(p->link->link) < LEVEL_TENANTS;
+}
+
+static bool is_refused(const struct controller *c, const struct peer *p, struct err_detail *why) {
+    return p->introduced && p->introduction.empty && metadata_cluster_id(c->metadata) &&
+           metadata_site_admits(c->metadata, &p->introduction.node, why) != ERR_OK;
+}
+
 void forming_introduce(struct controller *c, struct peer *p) {
-    if (!p->link || !shards_own_known(c))
+    if (!p->link || !shards_own_known(c) || would_miss_site(c, p))
         return;
+    struct err_detail refusal = {0};
+    p->refusal_sent = is_refused(c, p, &refusal);
     struct node_info node = own_node(c);
     usec_t left = metadata_level(c->metadata) < c->level ? c->trial_ends - controller_now(c) : 0;
     SEND(p->link->link, introduce, .node = node.name, .controller = node.controller, .shards = node.shards,
@@ -84,7 +98,8 @@ void forming_introduce(struct controller *c, struct peer *p) {
          .client_address = node.client_address, .admin_address = node.admin_address,
          .cluster_id = metadata_cluster_id(c->metadata), .join = c->config->join_count > 0,
          .starts = node.starts, .zone = node.zone, .level = own_level(c), .number = ++c->introductions,
-         .trial_left_us = left > 0 ? left : 0, .old_amqp = forming_has_old_amqp(c));
+         .trial_left_us = left > 0 ? left : 0, .old_amqp = forming_has_old_amqp(c), .site = node.site,
+         .refusal = refusal.text);
 }
 
 static bool same_node(const struct node_info *a, const struct node_info *b) {
@@ -120,13 +135,17 @@ static void propose_node(struct controller *c, const struct introduction *in) {
         return;
     if (known && same_node(&known->info, info))
         return;
-    if (controllers_replaceable(c, info, NULL) != ERR_OK)
+    if (controllers_replaceable(c, info, NULL) != ERR_OK ||
+        metadata_site_admits(c->metadata, info, NULL) != ERR_OK)
         return; /* checked again at each tick */
     if (!known && !in->join)
         return; /* neither a known node nor one that asks to join */
     if (known ? !member && known->info.controller == info->controller : !in->empty)
         return; /* a removed node, known or forgotten, can join again only with an empty folder */
-    if (requests_own_change(c, &(struct command){.type = COMMAND_NODE_SET, .node = *info}))
+    struct command command = {.type = COMMAND_NODE_SET, .node = *info};
+    if (member) /* it keeps its site; below LEVEL_TENANTS, it has none */
+        strcpy(command.node.site, known->info.site);
+    if (requests_own_change(c, &command))
         controller_say(c, LOG_DEBUG, "node %s: %s", info->name,
                        known ? "returned with a new disk or address" : "joining the cluster");
 }
@@ -143,6 +162,8 @@ static bool outdated(const struct peer *p, const struct introduction *in) {
 void forming_introduced(struct controller *c, struct peer *p, const struct introduction *in) {
     if (outdated(p, in))
         return;
+    if (in->refusal[0] && strcmp(in->refusal, p->introduction.refusal) != 0)
+        controller_event(c, LOG_ERROR, EVENT_SITE, c->config->node, "this node cannot join: %s", in->refusal);
     p->introduction = *in;
     const struct metadata_node *n = metadata_node_named(c->metadata, p->name);
     p->introduced = true;
@@ -181,6 +202,8 @@ void on_introduce(struct controller_link *l, const void *message, struct body *b
     for (size_t i = 0; i < n->shards_count; i++)
         n->shards[i] = m->shards[i];
     snprintf(n->name, sizeof n->name, "%s", m->node);
+    snprintf(in.refusal, sizeof in.refusal, "%s", m->refusal);
+    snprintf(n->site, sizeof n->site, "%s", m->site);
     snprintf(n->zone, sizeof n->zone, "%s", m->zone);
     snprintf(n->cluster_address, sizeof n->cluster_address, "%s", m->cluster_address);
     snprintf(n->client_address, sizeof n->client_address, "%s", m->client_address);
@@ -234,14 +257,19 @@ const char *forming_founder(const struct controller *c) {
     return lowest;
 }
 
-/* All initial nodes are connected, and their folders are empty. */
+static bool is_at_other_site(const struct controller *c, const struct peer *p) {
+    return strcmp(p->introduction.node.site, c->config->site) != 0;
+}
+
+/* All initial nodes are connected and at one site, and their folders are empty. */
 static bool all_empty(struct controller *c) {
     for (size_t i = 0; i < c->config->initial_count; i++) {
         const char *name = c->config->initial[i].name;
         const struct peer *p = controllers_named(c, name);
         if (strcmp(name, c->config->node) == 0)
             continue;
-        if (!p || !p->link || !p->introduced || !p->introduction.empty || p->introduction.cluster_id)
+        if (!p || !p->link || !p->introduced || !p->introduction.empty || p->introduction.cluster_id ||
+            is_at_other_site(c, p))
             return false;
     }
     return true;
@@ -257,6 +285,8 @@ static const char *wait_reason(const struct controller *c, const struct peer *p)
         return NULL; /* this node was in a cluster, and waits for its metadata */
     if (p->introduction.cluster_id)
         return "it already belongs to a cluster; to join that cluster, configure 'join' instead of 'initial'";
+    if (is_at_other_site(c, p))
+        return "its 'site' differs: list only the active site in 'initial', and let the standby 'join'";
     return p->introduction.empty ? NULL : "its data folder is not empty";
 }
 
@@ -267,6 +297,13 @@ static Mr__NodeWait wait_of(const char *node, const char *reason) {
 size_t forming_waits(struct controller *c, Mr__NodeWait out[CONFIG_NODES_MAX]) {
     if (metadata_cluster_id(c->metadata))
         return 0;
+    PEERS_EACH(c, p) {
+        if (!p->link || !(p->introduction.refusal[0] || would_miss_site(c, p)))
+            continue;
+        out[0] = wait_of(p->name, would_miss_site(c, p) ? "its release has no 'site': upgrade it"
+                                                        : p->introduction.refusal);
+        return 1;
+    }
     size_t count = 0;
     for (size_t i = 0; i < c->config->join_count; i++) {
         const char *address = c->config->join[i].text;
@@ -323,6 +360,8 @@ static void propose_form(struct controller *c) {
         uint32_t level = level_of(c, name);
         form.form.level = level < form.form.level ? level : form.form.level;
     }
+    for (uint32_t i = 0; i < form.form.count; i++)
+        strcpy(form.form.nodes[i].site, form.form.level >= LEVEL_TENANTS ? c->config->site : "");
     snprintf(form.form.cluster, sizeof form.form.cluster, "%s", c->config->cluster);
     form.form.cluster_id = rng_next(&c->rng) | 1;
     struct encoder e = {0};
@@ -355,9 +394,12 @@ void forming_check(struct controller *c) {
         if (metadata_node_named(c->metadata, c->config->node) && controllers_any_up(c))
             controllers_set_address(c, c->config->join[i].text, "");
     propose_node(c, &(struct introduction){.node = own_node(c), .level = own_level(c)});
-    PEERS_EACH(c, p)
-    if (p->introduced && p->link)
-        propose_node(c, &p->introduction);
+    PEERS_EACH(c, p) {
+        if (p->introduced && p->link)
+            propose_node(c, &p->introduction);
+        if (is_refused(c, p, NULL) != p->refusal_sent)
+            forming_introduce(c, p);
+    }
     /* after the trial of an upgrade, a higher level enables the new formats */
     struct command raise = {.type = COMMAND_LEVEL, .level = trial_level(c)};
     if (c->leads && raise.level > metadata_level(c->metadata))

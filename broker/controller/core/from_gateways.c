@@ -39,6 +39,16 @@ static bool node_state_of(const Mr__NodeName *m, enum node_state state, struct c
     return true;
 }
 
+static bool switch_of(const Mr__SiteChange *m, struct command *out, struct err_detail *detail) {
+    out->type = COMMAND_SITE_SWITCH;
+    if (!name_valid(m->site) || strlen(m->site) > NODE_NAME_BYTES_MAX) {
+        err_set(detail, ERR_INVALID, TEXT_BAD_NAME, "site", m->site, NODE_NAME_BYTES_MAX);
+        return false;
+    }
+    strcpy(out->site.name, m->site);
+    return true;
+}
+
 /* The gateway has checked the user's rights on the names in the message, so the encoded change must have the
  * same names. */
 static bool exchange_of(const Mr__ExchangeChange *m, struct exchange_change *out) {
@@ -145,8 +155,7 @@ static bool command_of(const struct controller *c, const Mr__Request *m, struct 
             NAME_BYTES_MAX);
     switch (m->what_case) {
     case MR__REQUEST__WHAT_MAILBOX_CREATE:
-        fits = creation_of(c, m->mailbox_create, out);
-        break;
+        return creation_of(c, m->mailbox_create, out);
     case MR__REQUEST__WHAT_MAILBOX_IGNORED:
         return ignored_of(m->mailbox_ignored, out);
     case MR__REQUEST__WHAT_POLICY_CHANGE:
@@ -154,8 +163,9 @@ static bool command_of(const struct controller *c, const Mr__Request *m, struct 
     case MR__REQUEST__WHAT_MAILBOX_UPDATE:
         return update_of(m->mailbox_update, out);
     case MR__REQUEST__WHAT_MAILBOX_DELETE:
-        fits = deletion_of(m->mailbox_delete, out);
-        break;
+        return deletion_of(m->mailbox_delete, out);
+    case MR__REQUEST__WHAT_SITE_SWITCH:
+        return switch_of(m->site_switch, out, detail);
     case MR__REQUEST__WHAT_MAILBOX_RELEASE:
         out->type = COMMAND_RELEASE;
         fits = name_fits(m->mailbox_release->name, out->mailbox.name);

@@ -58,6 +58,8 @@ static void metadata_changed(struct controller *c) {
         shards_level(c); /* at first, they do not know it */
         set_learners(c);
     }
+    if (m->everything || m->sites)
+        sites_changed(c);
     bool deleted = false;
     for (size_t i = 0; i < m->mailboxes_count; i++)
         deleted |= !metadata_mailbox(c->metadata, m->mailboxes[i]);
@@ -186,19 +188,27 @@ bool group_left(const struct controller *c, const struct metadata_node *n) {
     return n->state == NODE_LEFT && !replica_set_has(replica_voters(c->replica), n->info.controller);
 }
 
-/* When its node is drained or removed, the leading controller transfers leadership after all partitions have
- * moved. */
+static bool is_at_voting_site(const struct controller *c, const struct metadata_node *n) {
+    const char *site = sites_voting(c);
+    return !site[0] || strcmp(n->info.site, site) == 0;
+}
+
+/* When its node is drained or removed, or the sites are switched, the leading controller transfers leadership
+ * after all partitions have moved. */
 static void transfer_leadership(struct controller *c) {
     const struct metadata_node *own = metadata_node_named(c->metadata, c->config->node);
     usec_t now = controller_now(c);
-    if (!c->leads || !own || own->state == NODE_ALIVE || now < c->hand_over_at)
+    if (!c->leads || !own || now < c->hand_over_at)
+        return;
+    bool switches = !is_at_voting_site(c, own);
+    if (switches ? replica_config_index(c->replica) > replica_commit(c->replica) : own->state == NODE_ALIVE)
         return;
     c->hand_over_at = now + CONTROLLER_HAND_OVER_US;
-    if (metadata_node_holds(c->metadata, own))
+    if (!switches && metadata_node_holds(c->metadata, own))
         return;
     for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++) {
         const struct metadata_node *n = metadata_node_at(c->metadata, i);
-        if (n->state == NODE_ALIVE && voter_alive(c, n) &&
+        if (n->state == NODE_ALIVE && voter_alive(c, n) && is_at_voting_site(c, n) &&
             election_transfer(c->election, n->info.controller, now, &c->election_effects) == ERR_OK)
             return;
     }
@@ -210,13 +220,16 @@ static void change_voters(struct controller *c) {
     struct replica_set next;
     usec_t now = controller_now(c);
     size_t count = 0;
-    if (!c->leads || replica_commit(c->replica) < replica_last_index(c->replica) ||
-        !metadata_cluster_id(c->metadata))
+    /* With voters at both sites, a busy log may always have an entry that is not committed. */
+    bool switching = metadata_sites(c->metadata)->target[0];
+    uint64_t awaited = switching ? replica_config_index(c->replica) : replica_last_index(c->replica);
+    if (!c->leads || replica_commit(c->replica) < awaited || !metadata_cluster_id(c->metadata))
         return;
     /* If the group has as many voters without the nodes that are being drained or removed, their votes move
      * to other nodes. Otherwise they keep them, so that maintenance does not reduce safety. */
-    size_t in = metadata_nodes_in(c->metadata), stay = metadata_nodes_usable(c->metadata);
-    bool votes_can_move = stay > 0 && election_voters_wanted(in) == election_voters_wanted(stay);
+    struct site_size size = metadata_site_size(c->metadata, sites_voting(c));
+    bool votes_can_move =
+        size.usable > 0 && election_voters_wanted(size.nodes) == election_voters_wanted(size.usable);
     for (size_t i = 0; i < metadata_nodes_count(c->metadata) && count < CANDIDATES_MAX; i++) {
         const struct metadata_node *n = metadata_node_at(c->metadata, i);
         if (group_left(c, n))
@@ -224,7 +237,8 @@ static void change_voters(struct controller *c) {
         usec_t since = detector_dead_since(c->detector, n->id);
         bool own = n->info.controller == c->self;
         bool dead = !own && since != USEC_NEVER;
-        bool left = n->state == NODE_LEFT || (n->state != NODE_ALIVE && votes_can_move);
+        bool left =
+            n->state == NODE_LEFT || (n->state != NODE_ALIVE && votes_can_move) || !is_at_voting_site(c, n);
         all[count] = (struct election_candidate){.member = n->info.controller,
                                                  .alive = voter_alive(c, n),
                                                  .replace = dead && now - since >= c->config->replace_after,
@@ -239,6 +253,8 @@ static void change_voters(struct controller *c) {
     }
     if (!election_next_voters(replica_voters(c->replica), all, count, &next))
         return;
+    if (switching && election_voter(c->election) && !replica_set_has(&next, c->self))
+        return; /* the next leader removes this vote */
     struct body *body = replica_config_encode(&next);
     uint64_t index;
     if (replica_propose(c->replica, ENTRY_CONFIG, body, now, &index, &c->replica_effects) == ERR_OK)
@@ -530,6 +546,7 @@ void group_open(struct controller *c) {
     c->empty = replica_last_index(c->replica) == 0 && replica_promise(c->replica) == 0;
     c->election = election_new(c->replica, &c->rng, c->config->timeout / 2, now);
     metadata_changes_clear(&c->changes);
+    sites_changed(c);
     node_events_changed(c, &(struct metadata_changes){.everything = true});
     note_level(c);
     controller_say(

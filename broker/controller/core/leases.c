@@ -10,6 +10,9 @@
  *
  * A lease is longer than an election, so publishers do not notice a change of the controller. A node that
  * fails delays the confirmation of changes until its lease has ended.
+ *
+ * A node that stands by has no lease, so no change waits for it. After a switch, it keeps its lease until its
+ * last client has left, and then says in its heartbeats that it will take none again.
  */
 #include <string.h>
 
@@ -23,17 +26,38 @@ enum {
 
 /* ---- the own lease ---- */
 
+static bool is_wanted(struct controller *c) {
+    if (!sites_stands_by(c, c->config->node))
+        return true;
+    bool has_clients = false;
+    LINKS_EACH(c, l) {
+        has_clients |= controller_now(c) < l->serves_until;
+    }
+    return has_clients && c->no_lease_after != metadata_sites(c->metadata)->operation;
+}
+
+/* The gateways first get time to say that they have clients. */
+static void give_up_lease(struct controller *c, usec_t now) {
+    if (now >= c->lease_until && now >= c->inherited_until &&
+        now >= c->sites.switched_at + CONTROLLER_CONFIRM_US)
+        c->no_lease_after = metadata_sites(c->metadata)->operation;
+}
+
 void leases_turn(struct controller *c) {
     usec_t now = controller_now(c), length = config_routes_lease(c->config);
     if (now < c->lease_renew_at || metadata_level(c->metadata) < LEVEL_SAFETY || c->stopping)
         return;
+    if (!is_wanted(c)) {
+        give_up_lease(c, now);
+        return;
+    }
     c->lease_renew_at = now + length / LEASE_RENEWALS;
     requests_catch_up(c, &(struct request_terms){.from = FROM_SELF, .timeout = length, .renews = true});
 }
 
 void leases_renewed(struct controller *c, usec_t asked_at) {
     usec_t length = config_routes_lease(c->config), until = asked_at + length - length / LEASE_MARGIN;
-    if (until <= c->lease_until || !c->caught_up)
+    if (until <= c->lease_until || !c->caught_up || !is_wanted(c))
         return;
     c->lease_until = until;
     LINKS_EACH(c, l) {
@@ -82,6 +106,8 @@ static bool may_have_older(struct controller *c, const struct metadata_node *n, 
     const struct peer *p = controllers_named(c, n->info.name);
     const Mr__Heartbeat *heard = p ? p->heartbeat : NULL;
     if (strcmp(n->info.name, c->config->node) == 0 || (heard && heard->leases_index >= r->leases_index))
+        return false;
+    if (sites_apart(c, n) && (p ? p->no_lease_after : 0) == metadata_sites(c->metadata)->operation)
         return false;
     usec_t length = config_routes_lease(c->config);
     if (heard && heard->lease_us > length)

@@ -97,7 +97,8 @@ bool readiness_reaches(const struct controller *c, const struct peer *p) {
 }
 
 static bool misses_this_node(const struct controller *c, const struct peer *p) {
-    return p->link && !p->reaches_us && detector_member(c->detector, p->member) == DETECTOR_UP;
+    return p->link && !p->reaches_us && detector_member(c->detector, p->member) == DETECTOR_UP &&
+           !sites_stands_by(c, p->name);
 }
 
 /* Each of them may become the leading controller, and their gateways use the addresses that they found. */
@@ -156,7 +157,7 @@ struct replica_set readiness_voters(const struct controller *c) {
 
 static bool waits_for_vote(struct controller *c, const struct metadata_node *own) {
     struct replica_set voters = readiness_voters(c);
-    uint32_t wanted = election_voters_wanted(metadata_nodes_in(c->metadata));
+    uint32_t wanted = election_voters_wanted(metadata_nodes_home(c->metadata));
     bool gets_none = own->state != NODE_ALIVE && /* see change_voters */
                      wanted == election_voters_wanted(metadata_nodes_usable(c->metadata));
     bool vacant = metadata_survivors(c->metadata, &voters) < wanted;
@@ -233,7 +234,8 @@ void readiness_tick(struct controller *c) {
     r->reason[0] = 0;
     r->reached |= controller_confirmed(c) && (c->leads || leader->reaches_us || is_removed(c, own));
     bool behind = waits_for_metadata(c, own) || waits_to_be_reached(c) || waits_for_replicas(c);
-    if (!behind && !r->restored && !waits_for_vote(c, own) && !waits_for_copies(c, own))
+    if (!behind && !r->restored &&
+        (metadata_is_away(c->metadata, own) || (!waits_for_vote(c, own) && !waits_for_copies(c, own))))
         r->restored = true;
     r->restored = r->restored && own && own->state == NODE_ALIVE;
     r->state = !r->reason[0]                              ? READINESS_READY

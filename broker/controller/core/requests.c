@@ -146,7 +146,8 @@ static enum err check_table_memory(struct controller *c, const struct exchange_c
         return ERR_OK;
     for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++) {
         const struct metadata_node *n = metadata_node_at(c->metadata, i);
-        uint64_t limit = n->state == NODE_LEFT ? 0 : memory_limit_of(c, n);
+        uint64_t limit =
+            n->state == NODE_LEFT || metadata_stands_by(c->metadata, n) ? 0 : memory_limit_of(c, n);
         if (limit && exchanges_node_memory(x, n->info.shards_count + further_gateways(c, n)) >= limit / 8 * 3)
             return err_set(detail, ERR_FULL,
                            "too many exchanges and bindings: node %s has no memory for more than %zu; delete "
@@ -251,6 +252,8 @@ static void propose_here(struct controller *c, struct request *r) {
         err = check_memory(c, &command, &detail);
     if (err == ERR_OK && command.type == COMMAND_EXCHANGE)
         err = check_table_memory(c, &command.exchange, &detail);
+    if (err == ERR_OK && command.type == COMMAND_SITE_SWITCH)
+        err = sites_check_switch(c, command.site.name, &wait, &detail);
     if (err == ERR_OK) /* last: a removal that is impossible must not raise the level */
         err = trial_check(c, &command, r->terms.from != FROM_SELF, &wait, &detail);
     if (wait) {
@@ -479,7 +482,8 @@ static bool visible(struct controller *c, const struct request *r, uint64_t own)
         return false;
     PEERS_EACH(c, p)
     if (r->proposed && p->link && metadata_node_named(c->metadata, p->name) &&
-        p->applied < r->visible_index && detector_member(c->detector, p->member) != DETECTOR_DEAD)
+        p->applied < r->visible_index && detector_member(c->detector, p->member) != DETECTOR_DEAD &&
+        !sites_apart(c, metadata_node_named(c->metadata, p->name)))
         return false;
     return true;
 }

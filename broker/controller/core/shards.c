@@ -288,8 +288,11 @@ void shards_turn(struct controller *c) {
 
 void shards_ping(struct controller *c) {
     c->ping_due = controller_now(c) + c->config->timeout / 3;
+    bool to_both_sites = controller_now(c) >= c->sites.ping_due;
+    if (to_both_sites)
+        c->sites.ping_due = controller_now(c) + c->config->timeout / 2;
     SHARDS_EACH(c, s)
-    if (s->link.link)
+    if (s->link.link && (to_both_sites || !sites_apart(c, metadata_node(c->metadata, s->node))))
         SEND(s->link.link, ping, .sent_at = controller_now(c));
 }
 

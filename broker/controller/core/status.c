@@ -39,6 +39,7 @@ static Mr__Settings *settings_message(struct controller *c, const struct mailbox
 static Mr__MapNode *map_node(struct controller *c, const struct metadata_node *n) {
     Mr__MapNode *m = PART(c, map_node, .name = (char *)n->info.name, .state = (char *)state_of_node(c, n),
                           .client_address = (char *)n->info.client_address);
+    m->stands_by = metadata_stands_by(c->metadata, n);
     m->shards = controller_part(c, n->info.shards_count * sizeof *m->shards);
     for (uint32_t i = 0; i < n->info.shards_count; i++)
         m->shards[m->n_shards++] = shards_member_address(c, n, i);
@@ -96,6 +97,7 @@ static Mr__Map *map_new(struct controller_link *l, unsigned flags) {
                       .node = (char *)c->config->node, .version = metadata_index(c->metadata),
                       .level = metadata_level(c->metadata), .lease_until = c->lease_until);
     m->superseded = c->superseded[0];
+    m->site = sites_map(c);
     m->stored = m->unconfirmed && !c->caught_up;
     m->nodes = controller_part(c, nodes * sizeof *m->nodes);
     for (; m->n_nodes < nodes; m->n_nodes++)
@@ -208,6 +210,9 @@ static void count_partitions(struct controller *c, Mr__ClusterStatus *out, Mr__N
                 nodes[k]->replicas += strcmp(nodes[k]->name, n->info.name) == 0;
         }
         out->under_replicated += alive < metadata_replicas(c->metadata, &b->settings);
+        const struct metadata_node *copy = metadata_node_of(c->metadata, p->record.standby, NULL);
+        for (size_t k = 0; metadata_stands_by(c->metadata, copy) && k < out->n_nodes; k++)
+            nodes[k]->replicas += strcmp(nodes[k]->name, copy->info.name) == 0;
         const struct metadata_node *n = metadata_node_of(c->metadata, p->record.leader, &shard);
         for (size_t k = 0; led && n && k < out->n_nodes; k++)
             nodes[k]->leaders += strcmp(nodes[k]->name, n->info.name) == 0;
@@ -235,6 +240,8 @@ static Mr__NodeStatus *node_status(struct controller *c, const struct metadata_n
                              .state = (char *)state_of_node(c, n), .address = (char *)n->info.client_address,
                              .certificate_s = heartbeat ? heartbeat->certificate_s : 0,
                              .insecure = heartbeat && heartbeat->insecure, .zone = (char *)n->info.zone);
+    m->site = (char *)n->info.site;
+    m->stands_by = metadata_stands_by(c->metadata, n);
     m->plain_ports = heartbeat && heartbeat->plain_ports;
     /* the last heartbeat of a dead node is outdated */
     if (!heartbeat || (!is_own && detector_node(c->detector, n->id) == DETECTOR_DEAD))
@@ -314,6 +321,7 @@ void status_cluster(struct controller_link *l, const Mr__Request *m) {
     may_go_add(c, status);
     status->node = (char *)c->config->node;
     status->balancing_paused = metadata_balancing_paused(c->metadata);
+    status->sites = sites_status(c);
     warnings_add(c, status);
     trial_add(c, status);
     RESPOND(l, m->request, CLUSTER_STATUS, .cluster_status = status);

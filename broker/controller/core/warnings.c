@@ -44,7 +44,7 @@ static void tally(struct tally *t, const struct metadata_partition *p, bool coun
 static struct survey survey_partitions(const struct metadata *m) {
     struct survey s = {0};
     const struct metadata_partition *p = NULL;
-    bool drained = metadata_nodes_in(m) >= 3 && metadata_nodes_usable(m) < 3;
+    bool drained = metadata_nodes_home(m) >= 3 && metadata_nodes_usable(m) < 3;
     while ((p = metadata_partition_next(m, p ? p->id : 0))) {
         const struct replica_record *r = &p->record;
         const struct mailbox_settings *settings = &metadata_mailbox(m, p->mailbox)->settings;
@@ -154,6 +154,29 @@ static void add_founder(struct controller *c, Mr__ClusterStatus *status, const s
              n->info.name, initial == 1 ? "its disk were" : "the disks of its initial nodes were");
 }
 
+static void add_sites(struct controller *c, Mr__ClusterStatus *status) {
+    struct standby_status standby = safe_point_status(c);
+    char text[TEXT_BYTES];
+    if (sites_describe(c, &standby, text, sizeof text))
+        warn(c, status, "standby", metadata_away_site(c->metadata), "%s", text);
+    for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++) {
+        const struct metadata_node *n = metadata_node_at(c->metadata, i);
+        const char *name = n->info.name, *site = n->info.site, *configured = sites_configured(c, n);
+        if (!configured || n->state == NODE_LEFT || strcmp(configured, site) == 0)
+            continue;
+        if (metadata_level(c->metadata) < LEVEL_TENANTS)
+            warn(c, status, "site", name, "'site' of node %s has no effect until the upgrade is finished",
+                 name);
+        else if (configured[0])
+            warn(c, status, "site", name,
+                 "node %s has 'site: %s', but stays in site %s: give all nodes of a site the same name. To "
+                 "move a node, remove it and let it join again",
+                 name, configured, site[0] ? site : SITE_UNNAMED);
+        else if (strcmp(site, SITE_UNNAMED) != 0)
+            warn(c, status, "site", name, "node %s lacks 'site: %s' in its configuration", name, site);
+    }
+}
+
 void warnings_add(struct controller *c, Mr__ClusterStatus *status) {
     const char *own = c->config->node;
     status->warnings = controller_part(c, WARNINGS_MAX * sizeof *status->warnings);
@@ -173,6 +196,7 @@ void warnings_add(struct controller *c, Mr__ClusterStatus *status) {
         if (clock_differs(p))
             warn(c, status, "clock", p->name, TEXT_CLOCK, CLOCK_ARGUMENTS(c, p));
     }
+    add_sites(c, status);
     add_placement(c, status);
     for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++) {
         const struct metadata_node *n = metadata_node_at(c->metadata, i);

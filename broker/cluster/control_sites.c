@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+/* The leading controller's work for two sites: it assigns standby copies, and checks and paces a switch. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/xalloc.h"
+#include "cluster/control_private.h"
+
+/* ---- copies ---- */
+
+/* At least half of the standby's nodes are up. */
+static bool standby_reached(const struct control *c) {
+    size_t nodes = 0, up = 0;
+    for (size_t i = 0; i < metadata_nodes_count(c->m); i++) {
+        const struct metadata_node *n = metadata_node_at(c->m, i);
+        nodes += metadata_is_away(c->m, n);
+        up += metadata_is_away(c->m, n) && detector_node(c->d, n->id) == DETECTOR_UP;
+    }
+    return up && up * 2 >= nodes;
+}
+
+/* A new copy is incomplete, and crosses the link again. So the grace period of a dead node runs only while
+ * its site is reached. */
+void control_plan_copies(struct control *c, usec_t now, struct control_effects *fx) {
+    if (!metadata_sites(c->m)->active[0])
+        return;
+    if (!standby_reached(c))
+        c->standby_missed_at = now;
+    struct placement_view v;
+    size_t lost = 0;
+    control_view_away(c, &v, now);
+    for (struct placement_node *n = v.nodes; n < v.nodes + v.count; n++) {
+        if (n->stays && now - c->standby_missed_at <= c->options.rebuild_grace)
+            n->lost = false;
+        lost += n->lost;
+    }
+    c->copies_wanted |= c->plan_wanted || lost != c->standby_lost;
+    c->standby_lost = lost;
+    if (c->copies_wanted && now >= c->copies_at) {
+        struct command command = {.type = COMMAND_COPIES};
+        command.copies.items = xcalloc(COMMAND_RECORDS_MAX, sizeof *command.copies.items);
+        command.copies.count = placement_plan_copies(&v, c->m, command.copies.items, &command.copies.even);
+        c->copies_wanted = command.copies.count || command.copies.even;
+        if (c->copies_wanted)
+            control_propose(c, &command, fx);
+        command_free(&command);
+    }
+    free(v.nodes);
+}
+
+void control_place_copies(struct control *c, struct command *create) {
+    if (!metadata_away_site(c->m)[0])
+        return;
+    struct placement_view v;
+    control_view_away(c, &v, c->plan_at);
+    for (uint32_t i = 0; i < create->mailbox_create.count; i++)
+        create->mailbox_create.placing[i].standby = placement_new_copy(&v, c->m);
+    free(v.nodes);
+}
+
+/* ---- a switch ---- */
+
+enum err control_may_switch(const struct control *c, const char *site, struct err_detail *detail) {
+    if (strcmp(site, metadata_away_site(c->m)) != 0 || strcmp(site, metadata_sites(c->m)->active) == 0)
+        return ERR_OK; /* the command is wrong, repeated, or cancels a switch: applying it decides */
+    for (size_t i = 0; i < metadata_nodes_count(c->m); i++) {
+        const struct metadata_node *n = metadata_node_at(c->m, i);
+        if (metadata_is_away(c->m, n) && n->state == NODE_ALIVE && detector_node(c->d, n->id) != DETECTOR_UP)
+            return err_set(detail, ERR_UNSAFE, "node %s of site %s is down: start or remove it first",
+                           n->info.name, site);
+    }
+    const struct metadata_partition *p = NULL;
+    char name[NAME_BYTES_MAX + 16];
+    while ((p = metadata_partition_next(c->m, p ? p->id : 0))) {
+        enum partition_state state = partition_state(p, c->d);
+        if (state == PARTITION_NO_MAJORITY || state == PARTITION_QUARANTINED)
+            return err_set(detail, ERR_UNSAFE,
+                           "partition %s cannot move (%s): repair or delete its mailbox first",
+                           control_name(c, p, name), partition_state_name(state));
+    }
+    return ERR_OK;
+}
+
+void control_sites_changed(struct control *c, usec_t now, struct control_effects *fx) {
+    struct op *op, *next;
+    DL_FOREACH_SAFE(c->ops, op, next) {
+        if (op->stage == STAGE_LEARN && !metadata_set_at_home(c->m, &op->set))
+            change_cancel(c, op, "the sites are being switched", now, fx);
+    }
+    for (struct watch *w = c->watches; w; w = w->hh.next)
+        w->cool_until = w->occupied_until = 0;
+    c->all_at_home = false;
+    c->plan_wanted = true;
+    c->plan_at = now;
+}
+
+/* Small partitions spend their time on round trips, so ever more of them may move at once. A slow change
+ * means that the link is busy. */
+void control_pace_switch(struct control *c, usec_t now) {
+    bool switching = metadata_sites(c->m)->target[0], quick = switching;
+    for (const struct op *op = c->ops; op && quick; op = op->next)
+        quick = now - op->started_at < control_wait(c, CONTROL_PLANNED_US);
+    if (!quick)
+        c->changes_max = CONTROL_CHANGES_MAX;
+    else if (c->changes_max < CONTROL_SWITCH_CHANGES_MAX)
+        c->changes_max *= 2;
+    c->moves_max = switching ? PLACEMENT_STEPS_MAX : CONTROL_MOVES_MAX;
+    c->all_at_home = switching && !metadata_partitions_away(c->m);
+    c->plan_wanted |= switching;
+}
+
+bool control_all_at_home(const struct control *c) {
+    return c->all_at_home;
+}
