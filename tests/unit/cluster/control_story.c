@@ -378,7 +378,7 @@ static void expect_loads(const struct metadata *m) {
             while ((p = metadata_partition_next(m, p ? p->id : 0))) {
                 leads += p->record.leader == member;
                 holds += replica_set_has(&p->record.current, member) ||
-                         replica_set_has(&p->record.learners, member);
+                         replica_set_has(&p->record.learners, member) || p->record.standby == member;
             }
             metadata_member_load(m, member, &leaders, &replicas);
             cr_expect(leaders == leads && replicas == holds, "shard %u of %s: %u leaders, %u replicas", s,
