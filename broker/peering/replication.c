@@ -22,7 +22,7 @@ Mr__Append *replication_append(uint64_t partition, const struct replica_append *
     m->prev_index = a->prev_index;
     m->prev_epoch = a->prev_epoch;
     m->commit = a->commit;
-    m->copied = a->copied;
+    m->standby_match = a->standby_match;
     m->damage = a->damage;
     m->mend_to = a->mend_to;
     m->sent_at = a->sent_at;
@@ -47,7 +47,7 @@ bool replication_read_append(const Mr__Append *m, struct body *frame, size_t *at
                                    .prev_index = m->prev_index,
                                    .prev_epoch = m->prev_epoch,
                                    .commit = m->commit,
-                                   .copied = m->copied,
+                                   .standby_match = m->standby_match,
                                    .damage = m->damage,
                                    .mend_to = m->mend_to,
                                    .sent_at = m->sent_at,

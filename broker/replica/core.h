@@ -87,7 +87,7 @@ struct peer {
     uint64_t damage; /* number of its last known damage */
     uint64_t mend_to;
     uint64_t commit_sent, commit_confirmed;
-    uint64_t copied_sent;
+    uint64_t standby_match_sent;
     usec_t commit_sent_at;
     usec_t matched_at; /* when a reply last raised `match` */
     usec_t takes;      /* recent time from an append to such a reply */
@@ -155,7 +155,7 @@ struct replica {
 
     uint64_t commit, applied;
     uint64_t apply_until;
-    uint64_t copied;     /* the standby copy has stored the log up to here; 0: unknown */
+    uint64_t standby_match; /* the standby copy has stored the log up to here; 0: unknown */
     bool current;        /* see replica_current */
     uint64_t fetch_from; /* to apply: start of the FETCH in progress; 0: none */
     bool fetch_void;     /* the log was truncated below it */

@@ -169,7 +169,7 @@ static void accept(struct replica *r, const struct replica_append *m, bool due, 
         r->verified = last;
     if (m->sent_at > r->last_sent_at)
         r->last_sent_at = m->sent_at;
-    r->copied = m->copied;
+    r->standby_match = m->standby_match;
     r->reply_pending = true;
     if (m->prev_index > r->reported) /* the leader knows this much already */
         r->reported = m->prev_index;

@@ -188,7 +188,7 @@ void replica_on_record(struct replica *r, const struct replica_record *record, u
     if (record->version <= r->record.version)
         return;
     if (record->standby != r->record.standby)
-        r->copied = 0;
+        r->standby_match = 0;
     r->record = *record;
     damage_mark_due(r, fx); /* depends on the record */
     r->cannot = false;
@@ -255,8 +255,8 @@ static void on_stored(struct replica *r, struct peer *p, const struct replica_ap
         p->matched_at = now;
         p->takes = p->takes ? (3 * p->takes + now - m->sent_at) / 4 : now - m->sent_at;
     }
-    if (p->id == r->record.standby)
-        r->copied = p->match;
+    if (p->id == r->record.standby && p->mode != PEER_SNAPSHOT)
+        r->standby_match = p->match;
     if (p->mode == PEER_PROBE) {
         p->mode = PEER_STREAM;
         p->waiting = false;

@@ -78,7 +78,7 @@ static void send(struct replica *r, struct peer *p, const struct entry *entries,
                                  .prev_index = prev,
                                  .prev_epoch = log_epoch_at(&r->log, prev),
                                  .commit = r->commit,
-                                 .copied = r->copied,
+                                 .standby_match = r->standby_match,
                                  .damage = p->damaged ? p->damage : 0,
                                  .mend_to = p->damaged ? p->mend_to : 0,
                                  .sent_at = now,
@@ -92,7 +92,7 @@ static void send(struct replica *r, struct peer *p, const struct entry *entries,
         p->commit_sent = r->commit;
         p->commit_sent_at = now;
     }
-    p->copied_sent = r->copied;
+    p->standby_match_sent = r->standby_match;
     p->sent_at = now;
     p->retry_at = now + retry_pause(r, p, now);
     p->notice_at = USEC_NEVER;
@@ -203,7 +203,7 @@ static usec_t notice_time(const struct replica *r, const struct peer *p, usec_t 
         return USEC_NEVER;
     if (p->commit_confirmed < r->commit)
         return r->config_in_log ? now : now + REPLICA_IDLE_US; /* clients wait for metadata */
-    return p->copied_sent != r->copied && !p->standby ? now + REPLICA_RETRY_US : USEC_NEVER;
+    return p->standby_match_sent != r->standby_match && !p->standby ? now + REPLICA_RETRY_US : USEC_NEVER;
 }
 
 void peer_pump(struct replica *r, struct peer *p, usec_t now, struct replica_effects *fx) {
@@ -213,6 +213,9 @@ void peer_pump(struct replica *r, struct peer *p, usec_t now, struct replica_eff
     if (p->mode != PEER_SNAPSHOT && !can_feed(r, p->next))
         snapshot_send_start(p, fx);
     if (p->mode == PEER_SNAPSHOT) {
+        if (p->id ==
+            r->record.standby) /* all replicas keep their logs, until the copy says where it continues */
+            r->standby_match = 0;
         snapshot_send_pump(r, p, now, fx);
         return;
     }

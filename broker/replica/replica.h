@@ -135,7 +135,7 @@ struct replica_append {
     uint64_t commit;
     uint64_t damage;       /* reply to the damage report with this number: */
     uint64_t mend_to;      /* the repair is complete when everything up to here is stored; 0: no repair */
-    uint64_t copied;       /* see replica_standby_lacks */
+    uint64_t standby_match; /* see replica_standby_lacks */
     usec_t sent_at;        /* the leader's time, returned in the reply: confirms the lease */
     struct entry *entries; /* from prev_index + 1 on, without gaps */
     size_t count;          /* 0: a probe, a commit index or mend_to alone */

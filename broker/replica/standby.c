@@ -25,7 +25,7 @@ void replica_discard(struct replica *r, struct replica_effects *fx) {
 bool replica_standby_lacks(const struct replica *r, uint64_t base, uint64_t index) {
     if (!r->record.standby || r->record.standby == r->self || replica_promoting(r))
         return false;
-    return r->copied < index && (!r->copied || r->copied >= base);
+    return r->standby_match < index && (!r->standby_match || r->standby_match >= base);
 }
 
 uint64_t replica_standby_lag(const struct replica *r, uint64_t stored_bytes) {
@@ -35,9 +35,11 @@ uint64_t replica_standby_lag(const struct replica *r, uint64_t stored_bytes) {
     const struct snapshot_send *g = &p->snapshot_send;
     if (p->mode == PEER_SNAPSHOT && g->live_count)
         return stored_bytes - stored_bytes / (g->states + g->live_count) * g->done;
-    if (!r->copied || r->copied < r->log.base_index)
+    if (!r->standby_match || r->standby_match < r->log.base_index)
         return stored_bytes;
-    return r->commit > r->copied ? (r->commit - r->copied) * (r->log.appended_bytes / r->log.appended) : 0;
+    return r->commit > r->standby_match
+               ? (r->commit - r->standby_match) * (r->log.appended_bytes / r->log.appended)
+               : 0;
 }
 
 bool replica_promoting(const struct replica *r) {

@@ -232,6 +232,7 @@ static void run_until_idle(struct world *w) {
             struct host *h = &w->hosts[i];
             if (!h->p)
                 continue;
+            partition_finish_promotion(h->p, w->now);
             partition_pump(h->p, w->now);
             rlogs_flush(&h->logs);
             if (!h->delay_syncs)
@@ -698,4 +699,113 @@ STORY(damage, an_unreadable_checkpoint_costs_nothing_while_the_log_is_there, ope
     run_until_idle(w);
     recover(w, RECORD_CHECKPOINT, 0);
     cr_assert_eq(stats(w, 1).ready, 10);
+}
+
+/* ---- host 3 as the copy at a standby site ---- */
+
+static struct world *open_standby(void) {
+    struct world *w = open_world(2);
+    w->record.version++;
+    w->record.standby = 3;
+    send_record(w);
+    return w;
+}
+
+static void set_link(struct world *w, bool up) {
+    struct partition *leader = at(w, w->record.leader)->p;
+    w->cut[3] = !up;
+    (up ? replica_peer_up : replica_peer_down)(leader->replica, 3, w->now, &leader->replica_effects);
+    run_for(w, 3 * USEC_S);
+}
+
+STORY(standby, continues_from_the_log_after_a_cut, open_standby()) {
+    set_link(w, false);
+    cr_assert_geq(pass_through(w, 30), 20);
+    set_link(w, true);
+    cr_assert_eq(stats(w, 3).published, 120);
+    cr_assert_eq(replica_base(at(w, 3)->p->replica), 0, "it got a snapshot");
+    cr_assert_lt(pass_through(w, 20), 20);
+}
+
+STORY(standby, does_not_fill_the_active_disk, open_standby()) {
+    mem_disk_limit(at(w, 1)->disk, 60 * MIB);
+    set_link(w, false);
+    for (int i = 0; i < 80; i++) {
+        pass_through(w, 1);
+        cr_assert_not(journal_full(at(w, 1)->logs.journal));
+    }
+    set_link(w, true);
+    cr_assert_eq(stats(w, 3).published, 320);
+}
+
+STORY(standby, a_follower_keeps_the_log_until_the_copy_has_it, open_standby()) {
+    struct partition *follower = at(w, 2)->p;
+    publish(w, 1, 1);
+    set_link(w, false);
+    cr_assert(rlog_checkpoint(follower->log));
+    run_for(w, 3 * USEC_S);
+    cr_assert_eq(replica_base(follower->replica), 0);
+    set_link(w, true);
+    cr_assert_eq(replica_base(follower->replica), replica_last_index(follower->replica));
+}
+
+static void publish_and_ack(struct world *w, uint64_t sequence) {
+    struct host *h = at(w, 1);
+    publish(w, 1, sequence);
+    run_until_idle(w);
+    attach(w, 1);
+    run_until_idle(w);
+    mailbox_settle(h->p->mailbox, (struct mailbox_origin){1, 9}, &consumer, "default", &h->delivered, 1,
+                   w->now, &h->p->mailbox_effects);
+    run_for(w, USEC_S);
+    cr_assert_eq(stats(w, 1).acked, sequence);
+}
+
+/* Host 3 is promoted. Of two acks, the second is after its safe mark. */
+static struct world *open_promoted(void) {
+    struct world *w = open_standby();
+    struct partition *p = at(w, 3)->p;
+    publish_and_ack(w, 1);
+    p->promotion.safe = replica_commit(p->replica);
+    replica_apply_until(p->replica, p->promotion.safe, &p->replica_effects);
+    publish_and_ack(w, 2);
+    cr_assert_eq(stats(w, 3).published, 1);
+    w->cut[1] = w->cut[2] = true;
+    w->text_size = 0, w->text[0] = 0;
+    w->record = (struct replica_record){.version = 9,
+                                        .epoch = 1025,
+                                        .leader = 3,
+                                        .current = {1, {3}},
+                                        .last_epoch = 1,
+                                        .last_index = replica_last_index(p->replica),
+                                        .promoted_epoch = 1025};
+    p->promotion.epoch = 1025;
+    p->promotion.generation = 1;
+    replica_apply_until(p->replica, UINT64_MAX, &p->replica_effects);
+    send_record(w);
+    return w;
+}
+
+STORY(standby, a_promotion_undoes_late_acks_and_skips_offsets, open_promoted()) {
+    cr_assert_eq(stats(w, 3).acked, 1);
+    attach(w, 3);
+    run_until_idle(w);
+    publish(w, 3, 3);
+    run_until_idle(w);
+    expect(w, "3 deliver 1+1 attempt 1\n3 receipt 3 at 1099511627776\n3 deliver 1099511627776+1 attempt 1\n");
+    cr_assert_eq(stats(w, 3).published, 3);
+}
+
+STORY(standby, a_new_replica_gets_the_promoted_state, open_promoted()) {
+    stop(at(w, 2));
+    mem_disk_free(at(w, 2)->disk);
+    at(w, 2)->disk = mem_disk_new();
+    start(at(w, 2));
+    w->cut[2] = false;
+    w->record.version++;
+    w->record.learners = (struct replica_set){1, {2}};
+    send_record(w);
+    run_for(w, 3 * USEC_S);
+    cr_assert_eq(stats(w, 2).acked, 1);
+    cr_assert_eq(mailbox_next_offset(at(w, 2)->p->mailbox), mailbox_next_offset(at(w, 3)->p->mailbox));
 }
