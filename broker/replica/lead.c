@@ -50,8 +50,12 @@ static void add_peers(struct replica *r, const member_t *members, size_t count, 
             p = &r->peers[r->peers_count++];
             peer_init(r, p, members[i]);
         }
-        if (learners && p->standby) /* it has to catch up anew, and to report that */
+        if (learners &&
+            p->standby) { /* it has to catch up anew, and to report that, even if the log is idle */
             p->caught_up = false;
+            if (p->mode == PEER_STREAM && !p->sent_count)
+                peer_probe(r, p, p->next);
+        }
         p->learner = learners;
         p->standby = replica_is_standby(&r->record, p->id);
         p->keep = true;

@@ -69,7 +69,7 @@ class Follow(harness.Case):
         self.assertEqual(status(first)['sites']['active'], 'main')
 
         first.configure({'site': 'east'})
-        first.process.send_signal(signal.SIGHUP)
+        first.cli('node reload n1')
         harness.until(lambda: status(standby)['sites']['active'] == 'east', 'the new name')
         for site, text in ('east', 'but stays in site west'), (None, "lacks 'site: west'"):
             standby.configure({'site': site})
@@ -88,7 +88,7 @@ class Follow(harness.Case):
         cluster = self.start(2, tls=True, start=False, config=lambda node: {'site': f'at-{node.name}'})
         for node in cluster.nodes:
             node.start()
-        harness.until(lambda: "its 'site' differs" in cluster['n1'].http('/readyz')[1], 'the reason')
+        harness.until(lambda: "its 'site' differs" in cluster['n1'].log(), 'the reason')
 
     def test_site_needs_tls(self):
         node = self.start(1, start=False, config={'site': 'east'})['n1']

@@ -193,6 +193,7 @@ void controllers_up(struct controller_link *l, const Mr__Identity *who) {
     p->link = l;
     c->claimed |= who->cluster_id && (!who->nodes || who->dials[0]);
     if (p->instance != who->instance) {
+        p->introduced &= !p->refusal_sent; /* its configuration may be corrected now */
         p->reaches_us = false;
         p->behind = true;
     }

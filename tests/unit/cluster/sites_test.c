@@ -154,7 +154,8 @@ static void propose_end(struct story *s) {
 
 static void expect_arrival(struct story *s, const char *site, uint32_t replicas) {
     for (int i = 0; i < 200 && !control_all_at_home(s->control); i++) {
-        publish_all(s);
+        if (replicas > 1) /* idle partitions have to move too */
+            publish_all(s);
         world_run(s->world, MS(100));
     }
     propose_end(s);
