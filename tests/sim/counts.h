@@ -128,7 +128,8 @@
     X(no_leader)                                                                                             \
     X(failover_meanwhile) /* at the active site, while the standby has a failure */                          \
     X(shown_behind)                                                                                          \
-    X(logs_outlasted) /* a copy takes a snapshot */                                                          \
+    X(logs_outlasted)   /* a copy takes a snapshot */                                                        \
+    X(copies_outlasted) /* a copy applies entries after its safe mark */                                     \
     X(standby_disk_lost)                                                                                     \
     X(shown_incomplete)                                                                                      \
     X(replica_damaged)                                                                                       \

@@ -5,7 +5,7 @@
 #include "base/check.h"
 #include "kept.h"
 #include "shard/process.h"
-#include "sim.h"
+#include "sites.h"
 
 enum { JOBS_CHECKPOINT_ENTRIES = 50 }; /* so that restarts read schedules and ids from checkpoints */
 
@@ -99,6 +99,8 @@ static void on_timer(void *host, struct hosted_partition *h, usec_t at) {
         h->partition->log->checkpoint_entries = JOBS_CHECKPOINT_ENTRIES;
     else if (h && h->partition && is_stepped())
         h->partition->log->checkpoint_entries = STEPPED_CHECKPOINT_ENTRIES;
+    if (h && h->partition && sim_world()->sites)
+        sites_limit_log(process_at(h->shard), h->partition);
     if (at != USEC_NEVER && h && h->partition && rlog_busy(h->partition->log))
         at += STEP_US;
     if (at != USEC_NEVER && !h && journal_unfinished(((struct shard_process *)host)->shard.journal))

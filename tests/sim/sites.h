@@ -76,7 +76,7 @@ struct sites {
     bool copies_harmed;     /* the standby has lost data since */
     bool may_be_incomplete; /* so `promote` may name affected mailboxes */
     bool switching;
-    bool short_logs; /* the shards have little room for logs */
+    bool short_logs; /* the active shards have no room for logs */
     bool flipped[2]; /* by site: a disk may have damage that nobody has noticed */
     struct promotion promotions[PROMOTIONS_MAX];
     int promotions_count;
@@ -114,6 +114,7 @@ const struct metadata *sites_metadata(struct sim *s); /* the newest at the activ
 
 /* ---- sites_failures.c, sites_promotion.c: they return when their part of the story is over ---- */
 void sites_episode(struct sim *s);
+void sites_limit_log(struct process *p, struct partition *at); /* after each turn of a partition */
 void sites_switch(struct sim *s);
 void sites_disaster(struct sim *s);
 void sites_needless_promotion(struct sim *s);

@@ -9,6 +9,7 @@
 enum {
     FAILOVER_US = 3000000, /* as in the theme `lasting` */
     POLL_US = 200000,
+    CHECKPOINT_ENTRIES = 12,
     SWITCH_US_MAX = 90000000
 };
 
@@ -159,6 +160,32 @@ static void no_leader(struct sim *s) {
     heal_or_lose(s);
 }
 
+void sites_limit_log(struct process *p, struct partition *at) {
+    const struct sites *t = p->sim->sites;
+    if (t->short_logs || p->sim->seed % 2)
+        at->log->checkpoint_entries = CHECKPOINT_ENTRIES;
+    if (!t->short_logs || site_of(p->sim, p->node) != t->active)
+        return;
+    at->log->kept.allowed = 0;
+    replica_shrink_cache(at->replica, 0);
+}
+
+/* The safe point stands still, so the other copies keep their logs, until their disks are nearly full. */
+static void copies_outlasted(struct sim *s) {
+    struct sites *t = s->sites;
+    struct process *stuck = some_copy(s);
+    sim_trace(s, "SITES: %s stands still, and the other disks fill", stuck->name);
+    t->may_be_incomplete = true;
+    stuck->stalled_until = s->now + 5 * USEC_S;
+    SITE_FOREACH(s, !t->active, node) {
+        struct mem_disk *disk = sim_shard(s, node, 0)->disk;
+        mem_disk_limit(disk, mem_disk_used(disk) + 6 * s->segment_bytes);
+    }
+    if (shows(s, t->active, "incomplete", 4 * USEC_S))
+        begin(s, SITE_copies_outlasted);
+    heal_or_lose(s);
+}
+
 static bool installs_snapshot(struct sim *s) {
     for (int i = 0; i < s->processes_count; i++) {
         struct process *p = &s->processes[i];
@@ -166,7 +193,8 @@ static bool installs_snapshot(struct sim *s) {
             continue;
         for (uint64_t id = 1; clients_box_of(s, id); id++) {
             const struct partition *at = shard_partition(p, id);
-            if (at && !replica_counts(at->replica) && !replica_damaged(at->replica))
+            if (at && (decoder_left((struct decoder[]){replica_arriving_state(at->replica)}) ||
+                       !replica_counts(at->replica)))
                 return true;
         }
     }
@@ -182,6 +210,7 @@ static void logs_outlasted(struct sim *s) {
     sites_cut(s, true);
     sites_pass(s, 2 * USEC_S, 4 * USEC_S);
     t->short_logs = false;
+    sites_shape(s, (struct sim_path){.latency = t->link.latency, .bytes_per_s = 200000});
     sites_cut(s, false);
     for (usec_t until = s->now + 2 * USEC_S; s->now < until && !installs_snapshot(s);)
         sim_until(s, s->now + USEC_MS);
@@ -291,11 +320,11 @@ static void sudden_disaster(struct sim *s) {
 
 void sites_episode(struct sim *s) {
     /* The first ones move nothing to a disk with unnoticed damage, where it could be the only copy. */
-    enum { HARMLESS = 9 };
+    enum { HARMLESS = 10 };
     static void (*const episodes[])(struct sim *) = {
-        link_down,    standby_node_down, standby_slow,      standby_slow,    standby_full,
-        no_leader,    logs_outlasted,    standby_disk_lost, damage,          sites_switch,
-        sites_switch, switch_cancelled,  lost_in_switch,    sudden_disaster, sudden_disaster};
+        link_down,        standby_node_down, standby_slow,      standby_slow,   standby_full, no_leader,
+        logs_outlasted,   copies_outlasted,  standby_disk_lost, damage,         sites_switch, sites_switch,
+        switch_cancelled, lost_in_switch,    sudden_disaster,   sudden_disaster};
     bool flipped = s->sites->flipped[0] || s->sites->flipped[1];
     sites_maybe_noise(s);
     episodes[rng_below(&s->rng, flipped ? HARMLESS : sizeof episodes / sizeof *episodes)](s);

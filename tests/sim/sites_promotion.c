@@ -59,7 +59,7 @@ static void note_report(struct sim *s, const Mr__SitePromotion *r) {
                       t->generation);
     p->generation = t->generation = r->generation;
     p->safe_point = sites_time(r->safe_point_us);
-    p->floor = t->copies_harmed || r->n_missing ? 0 : t->safe_point;
+    p->floor = t->copies_harmed ? 0 : t->safe_point;
     for (int box = 0; box < s->clients->boxes_count; box++) {
         for (size_t i = 0; i < r->n_affected; i++)
             p->affected[box] |= strcmp(r->affected[i], clients_box(s, box)->name) == 0;
