@@ -71,6 +71,7 @@ static const struct {
                 {"partitions_stuck", "leads partitions that cannot commit", true},
                 {"disk_stalled", "waits for a disk that has stalled", false},
                 {"node_removed", "belongs to a node that was removed from the cluster", false},
+                {"site_superseded", "belongs to a site that a promotion has superseded", false},
                 {"node_superseded", "belongs to a node that has founded a second cluster", false}};
 
 /* Gauges that are only reported: clients would be no better off at another node. */
@@ -100,6 +101,8 @@ static void ready_page(struct admin *a, unsigned probe, struct http_answer *out)
     enum node_readiness node = process_readiness(child_counters_of(a->child, "controller", 0), reason);
     if (probe & PROBE_RESTORED && node != READINESS_READY && node != READINESS_UNKNOWN)
         text_add(&out->body, "%s\n", reason);
+    if (probe == PROBE_SERVING && counters_find(child_counters_of(a->child, "controller", 0), "site_standby"))
+        text_add(&out->body, "this node's site stands by\n");
     for (size_t i = 0; i < count; i++) {
         const struct metrics_process *p = &processes[i];
         /* only the controller knows which partitions have no majority to catch up with */
@@ -136,7 +139,8 @@ static void metrics_page(struct admin *a, struct http_request *request, struct h
     metrics_processes(&out->body, processes, count);
     metrics_counters(&out->body, processes, count);
     /* only one node reports these, so that sums over nodes are right */
-    if (counters_find(child_counters_of(a->child, "controller", 0), "leads_cluster"))
+    const void *controller = child_counters_of(a->child, "controller", 0);
+    if (counters_find(controller, "leads_cluster") && !counters_find(controller, "site_superseded"))
         collector_metrics(&a->api->collector, caller.client, &out->body);
     caller_end(&caller);
 }
@@ -348,6 +352,7 @@ int admin_main(struct child *child) {
     list_budget_start(child_config(child)->memory_bytes_max);
     proxy_set_token(child_token());
     proxy_set_node(local_node);
+    proxy_keep_to_site();
     a.processes.child = a.child = child;
     if (!open_all(&a, &detail)) {
         log_error("admin cannot start: %s", detail.text);

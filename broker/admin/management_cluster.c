@@ -7,6 +7,7 @@
 #include "admin/management.h"
 #include "base/states.h"
 #include "client/json/json.h"
+#include "client/lib/site_status.h"
 #include "model/exchange_arguments.h"
 #include "supervisor/child.h"
 
@@ -76,7 +77,9 @@ bool aliveness_get(struct inquiry *q) {
     const mr_cluster_info *cluster;
     if (mr_cluster_status(q->all->client, MANAGEMENT_CALL_MS, &cluster, &q->by.error) != MR_OK)
         return false;
-    if (cluster->cut_off || cluster->waiting_count)
+    if (!site_serves(cluster))
+        error_of(&q->by.error, MR_ESITE, "%s", mr_error_text(MR_ESITE));
+    else if (cluster->cut_off || cluster->waiting_count)
         error_of(&q->by.error, MR_EUNAVAILABLE, "this node is not part of a working cluster");
     else
         q->object = json_pack("{s:s}", "status", "ok");

@@ -17,6 +17,7 @@
 #include "client/json/arguments.h"
 #include "client/json/json.h"
 #include "client/lib/connections.h"
+#include "client/lib/site_status.h"
 
 enum {
     NAME_BYTES = 2 * ROUTE_NAME_BYTES,
@@ -113,7 +114,7 @@ static bool walk(struct walk *w) {
     for (size_t i = 0; i < cluster->nodes_count && !q->by.error.code; i++) {
         const mr_node_info *n = cluster->nodes[i];
         uint64_t id = w->wanted ? id_on(n->name, w->wanted) : 0;
-        bool runs = !state_is(n->state, STATE_LEFT) && !state_is(n->state, STATE_DEAD);
+        bool runs = site_lists_node(cluster, n) && !state_is(n->state, STATE_DEAD);
         if (runs && (id || !w->wanted))
             walk_node(w, n->name, id);
     }

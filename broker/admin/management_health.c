@@ -5,6 +5,7 @@
 #include "admin/management.h"
 #include "base/states.h"
 #include "client/json/json.h"
+#include "client/lib/site_status.h"
 
 enum { LISTENERS = 6, PORT_MAX = 65535, DAY_S = 86400 };
 
@@ -56,6 +57,8 @@ static size_t count_processes(const mr_node_info *n, const char *role, bool read
 static const char *alarms_of(const struct patient *p, const mr_node_info *const *nodes, size_t count) {
     json_t *list = json_array();
     for (size_t i = 0; i < count; i++) {
+        if (!site_lists_node(p->cluster, nodes[i]))
+            continue;
         if (nodes[i]->disk_full)
             json_array_append_new(list, json_pack("{s:s, s:s}", "node", nodes[i]->name, "resource", "disk"));
         if (nodes[i]->memory_full)
@@ -89,6 +92,8 @@ bool health_local_alarms(struct inquiry *q) {
 
 /* Virtual hosts have no processes of their own, so a node serves all of them or none. */
 static const char *check_service(const struct patient *p) {
+    if (!site_serves(p->cluster))
+        return mr_error_text(MR_ESITE);
     if (p->cluster->cut_off || p->cluster->waiting_count)
         return not_in_cluster;
     if (count_processes(p->node, "shard", false))

@@ -167,6 +167,12 @@ void connection_turn(struct connection *c) {
             connection_end(c);
             return;
         }
+        /* some clients of AMQP 1.0 try no other address after a refused login, whatever the reason */
+        if (retire_check_site(c->server) && c->protocol != &protocol_091) {
+            log_info("closing the AMQP connection of %s: %s", c->stream.peer, c->server->retirement.inactive);
+            connection_end(c);
+            return;
+        }
         c->state = c->protocol->open(c);
     }
     c->protocol->turn(c);
@@ -309,6 +315,13 @@ void connection_login(struct connection *c, const char *user, const char *secret
     struct server *s = c->server;
     static const mr_error no_client = {.code = MR_EBUSY, .advice = MR_RETRYABLE, .text = SERVER_NO_DESCRIPTOR};
     snprintf(c->user, sizeof c->user, "%s", user ? user : USER_ANONYMOUS);
+    if (s->retirement.inactive) {
+        mr_error error = {.code = MR_ESITE, .advice = MR_RETRYABLE};
+        snprintf(error.text, sizeof error.text, "%s", s->retirement.inactive);
+        c->checked = true;
+        checked(c, &error);
+        return;
+    }
     if (!user && c->plain) {
         c->checked = true;
         checked(c, &(mr_error){.code = MR_ELOGIN, .text = "login required: this port admits no anonymous clients"});

@@ -28,6 +28,7 @@
 
 enum { ACCEPTS = 64 /* in one turn */, SWEPT = 256 /* likewise */, BACKLOG = 1024 };
 #define SWEEP_USEC (10 * USEC_S)
+#define SITE_USEC  (200 * USEC_MS)
 #define PAUSE_USEC (100 * USEC_MS)
 #define DEFER_USEC (1 * USEC_MS)
 #define STOP_USEC  (2 * USEC_S)
@@ -48,7 +49,7 @@ struct amqp {
     char address[CONFIG_HOST_BYTES_MAX + 9]; /* of the gateway */
     struct keyfile credentials;              /* of server.anonymous */
     struct loop_watch child_watch;
-    struct loop_timer beat_timer, sweep_timer;
+    struct loop_timer beat_timer, sweep_timer, site_timer;
 };
 #define AMQP_OF(member, field) ((struct amqp *)((char *)(member)-offsetof(struct amqp, field)))
 
@@ -244,6 +245,13 @@ static void on_sweep(struct loop_timer *timer) {
     loop_timer_start(s->loop, timer, loop_now(s->loop) + (s->swept ? USEC_MS : SWEEP_USEC));
 }
 
+/* A node without the setting may still belong to a site, which the other nodes have named. */
+static void on_site(struct loop_timer *timer) {
+    struct server *s = &AMQP_OF(timer, site_timer)->server;
+    retire_check_site(s);
+    loop_timer_start(s->loop, timer, loop_now(s->loop) + (s->config->site[0] ? SITE_USEC : SWEEP_USEC));
+}
+
 static void take_terms(struct amqp *a, const struct child_terms *terms) {
     struct server *s = &a->server;
     a->config.memory_bytes_max = terms->memory_bytes;
@@ -319,6 +327,8 @@ int amqp_main(struct child *child) {
     loop_watch_start(a.server.loop, &a.child_watch);
     a.beat_timer.fire = on_beat;
     a.sweep_timer.fire = on_sweep;
+    a.site_timer.fire = on_site;
+    on_site(&a.site_timer);
     on_beat(&a.beat_timer);
     on_sweep(&a.sweep_timer);
     child_ready(child);

@@ -113,6 +113,7 @@ struct turns {
 struct retirement {
     usec_t since; /* 0: this process has no successor */
     usec_t gap;   /* between two connections that leave; 0: none has yet */
+    const char *inactive; /* why the node's site takes no connections; NULL: it does */
     usec_t next_at;
     struct loop_timer timer;
 };
@@ -200,6 +201,8 @@ struct census {
 struct census server_census(const struct server *s);
 
 /* retire.c */
+/* Reads the role of the node's site again, and returns retirement.inactive. */
+const char *retire_check_site(struct server *s);
 void retire_check(struct server *s);          /* after new terms, and when the last connection has ended */
 void retire_connection(struct connection *c); /* after its turn */
 

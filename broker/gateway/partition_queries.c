@@ -340,12 +340,17 @@ static void add_copies(const struct gateway *g, const struct map_partition *p, c
     for (size_t i = 0; reply && i < reply->n_copies; i++)
         if (state_is(reply->copies[i]->state, STATE_LEARNER))
             add_copy(g, reply->copies[i]->member, reply->copies[i], out);
+    if (reply && reply->standby) {
+        add_copy(g, reply->standby->member, reply->standby, out);
+        out->standby = out->copies[--out->n_copies];
+    }
 }
 
 static void free_lists(Mr__PartitionShow *show) {
     for (size_t i = 0; i < show->n_copies; i++)
         free(show->copies[i]);
     free(show->copies);
+    free(show->standby);
     free(show->replicas);
 }
 

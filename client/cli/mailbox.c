@@ -222,6 +222,14 @@ static void subscription_text(const mr_subscription_state *s) {
     }
 }
 
+static void print_replica(const mr_replica_info *r) {
+    printf(" %s", r->node);
+    if (!state_is(r->state, STATE_LEADER) && !state_is(r->state, STATE_FOLLOWER))
+        printf(" (%s)", r->state);
+    else if (r->lag > 0)
+        printf(" (%" PRId64 " entries behind)", r->lag);
+}
+
 static int show_text(const mr_mailbox_info *m) {
     char note[DECLARED_NOTE_BYTES];
     print_line(
@@ -232,13 +240,11 @@ static int show_text(const mr_mailbox_info *m) {
         const mr_partition_info *p = m->partitions[i];
         printf("  partition %u: %s, leader %s, replicas", p->partition, p->state,
                p->leader[0] ? p->leader : "none");
-        for (size_t k = 0; k < p->copies_count; k++) {
-            const mr_replica_info *r = p->copies[k];
-            printf(" %s", r->node);
-            if (!state_is(r->state, STATE_LEADER) && !state_is(r->state, STATE_FOLLOWER))
-                printf(" (%s)", r->state);
-            else if (r->lag > 0)
-                printf(" (%" PRId64 " entries behind)", r->lag);
+        for (size_t k = 0; k < p->copies_count; k++)
+            print_replica(p->copies[k]);
+        if (p->standby) {
+            printf(", standby");
+            print_replica(p->standby);
         }
         printf(", epoch %" PRIu64, p->epoch);
         if (p->no_reply)

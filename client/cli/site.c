@@ -2,8 +2,8 @@
 /* Commands for a cluster with a standby site: status, switch, promote. */
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
+#include "base/states.h"
 #include "base/units.h"
 #include "client/cli/cli.h"
 
@@ -18,7 +18,7 @@ static void print_safe_point(int64_t at_us, int64_t age_us) {
 }
 
 void print_sites(const mr_site_info *s) {
-    if (strcmp(s->state, "superseded") == 0) {
+    if (state_is(s->state, STATE_SUPERSEDED)) {
         print_line(stdout, "site %s is superseded by a promotion: it only keeps its messages for an export",
                    s->own);
         return;

@@ -886,6 +886,7 @@ typedef struct mr_partition_info {
     int64_t next_due_us; /* of the first of them; 0: there is none */
     uint64_t ids;        /* remembered for the dedup window */
     uint64_t memory_bytes; /* that its messages take on the leader; 0 also if that is not known */
+    const mr_replica_info *standby; /* the copy at the standby site; NULL: none, or not known */
 } mr_partition_info;
 
 /* Where the settings of a mailbox come from. */

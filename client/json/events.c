@@ -11,6 +11,7 @@
 #include "base/units.h"
 #include "base/xalloc.h"
 #include "client/json/json.h"
+#include "client/lib/site_status.h"
 
 enum { EVENTS_NODE_MS = 2000 }; /* if several nodes are asked, slower ones are skipped */
 
@@ -53,7 +54,7 @@ static int read_all(struct events_reader *r, mr_client *client, uint32_t most, i
         return code;
     for (size_t i = 0; i < cluster->nodes_count; i++) {
         const mr_node_info *n = cluster->nodes[i];
-        if (state_is(n->state, STATE_LEFT))
+        if (!site_lists_node(cluster, n))
             continue;
         if (state_is(n->state, STATE_DEAD) ||
             read_node(r, client, n->name, most, wait_ms / (int64_t)cluster->nodes_count, EVENTS_NODE_MS, out,

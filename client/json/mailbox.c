@@ -84,23 +84,26 @@ static json_t *subscription_json(const mr_subscription_state *s) {
     return one;
 }
 
+static json_t *replica_json(const mr_replica_info *r) {
+    return json_pack("{s:s, s:s, s:o}", "node", r->node, "state", r->state, "lag",
+                     r->lag < 0 ? json_null() : json_integer(r->lag));
+}
+
 static json_t *partition_json(const mr_partition_info *p) {
     json_t *replicas = json_array(), *copies = json_array(), *subscriptions = json_array();
     for (size_t i = 0; i < p->replicas_count; i++)
         json_array_append_new(replicas, json_string(p->replicas[i]));
-    for (size_t i = 0; i < p->copies_count; i++) {
-        const mr_replica_info *r = p->copies[i];
-        json_array_append_new(copies, json_pack("{s:s, s:s, s:o}", "node", r->node, "state", r->state, "lag",
-                                                r->lag < 0 ? json_null() : json_integer(r->lag)));
-    }
+    for (size_t i = 0; i < p->copies_count; i++)
+        json_array_append_new(copies, replica_json(p->copies[i]));
     for (size_t i = 0; i < p->subscriptions_count; i++)
         json_array_append_new(subscriptions, subscription_json(p->subscriptions[i]));
-    return json_pack("{s:I, s:s, s:o, s:o, s:I, s:s, s:s, s:b, s:I, s:I, s:I, s:o, s:I, s:o}", "partition",
-                     (json_int_t)p->partition, "leader", p->leader, "replicas", replicas, "copies", copies,
-                     "epoch", (json_int_t)p->epoch, "state", p->state, "reason", p->reason, "no_reply",
-                     p->no_reply, "messages", (json_int_t)p->messages, "bytes", (json_int_t)p->bytes,
-                     "scheduled", (json_int_t)p->scheduled, "next_due", json_time(p->next_due_us), "ids",
-                     (json_int_t)p->ids, "subscriptions", subscriptions);
+    return json_pack("{s:I, s:s, s:o, s:o, s:I, s:s, s:s, s:b, s:I, s:I, s:I, s:o, s:I, s:o, s:o*}",
+                     "partition", (json_int_t)p->partition, "leader", p->leader, "replicas", replicas,
+                     "copies", copies, "epoch", (json_int_t)p->epoch, "state", p->state, "reason", p->reason,
+                     "no_reply", p->no_reply, "messages", (json_int_t)p->messages, "bytes",
+                     (json_int_t)p->bytes, "scheduled", (json_int_t)p->scheduled, "next_due",
+                     json_time(p->next_due_us), "ids", (json_int_t)p->ids, "subscriptions", subscriptions,
+                     "standby", p->standby ? replica_json(p->standby) : NULL);
 }
 
 json_t *json_mailbox(const mr_mailbox_info *m) {

@@ -6,6 +6,7 @@
 #include "base/xalloc.h"
 #include "client/lib/admin.h"
 #include "client/lib/connections.h"
+#include "client/lib/site_status.h"
 
 enum { NODE_MS = 3000 }; /* for a page, when all nodes are asked */
 
@@ -82,7 +83,7 @@ static int read_cluster(mr_client *c, int64_t timeout_ms, usec_t deadline, struc
         return code;
     for (size_t i = 0; i < cluster->nodes_count; i++) {
         const mr_node_info *n = cluster->nodes[i];
-        if (!state_is(n->state, STATE_LEFT) &&
+        if (site_lists_node(cluster, n) &&
             (state_is(n->state, STATE_DEAD) || read_node(c, n->name, deadline, NODE_MS, all, NULL) != MR_OK))
             *complete = 0;
     }

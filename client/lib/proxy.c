@@ -35,6 +35,10 @@ int proxy_publish(mr_client *client, struct proxy_account *account, const char *
     return code;
 }
 
+void proxy_keep_to_site(void) {
+    sites_keep_to_own = true;
+}
+
 void proxy_set_token(uint64_t token) {
     session_token = token;
 }

@@ -37,6 +37,9 @@ MR_API void proxy_set_token(uint64_t token);
 struct local_node;
 MR_API void proxy_set_node(const struct local_node *node);
 
+/* Likewise: clients use only the site of their configured address, also while that site does not serve. */
+MR_API void proxy_keep_to_site(void);
+
 /* A place among the messages of a mailbox. Scheduled ones are ordered by due time, offset and partition; the
  * others by partition and offset. */
 struct proxy_place {

@@ -114,6 +114,11 @@ static void subscription_read(struct info *info, const Mr__SubscriptionShow *in,
     s->consumers = (const mr_consumer_info *const *)list;
 }
 
+static const mr_replica_info *replica_read(const Mr__ReplicaShow *in, mr_replica_info *r) {
+    *r = (mr_replica_info){in->node, in->state, in->lag_known ? (int64_t)in->lag : -1};
+    return r;
+}
+
 static void partition_read(struct info *info, const Mr__PartitionShow *in, mr_partition_info *p) {
     *p = (mr_partition_info){.partition = in->partition,
                              .leader = in->leader,
@@ -132,10 +137,10 @@ static void partition_read(struct info *info, const Mr__PartitionShow *in, mr_pa
                              .memory_bytes = in->memory_bytes,
                              .ids = in->ids};
     mr_replica_info **copies = info_list(info, in->n_copies, sizeof **copies);
-    for (size_t i = 0; i < in->n_copies; i++) {
-        const Mr__ReplicaShow *copy = in->copies[i];
-        *copies[i] = (mr_replica_info){copy->node, copy->state, copy->lag_known ? (int64_t)copy->lag : -1};
-    }
+    for (size_t i = 0; i < in->n_copies; i++)
+        replica_read(in->copies[i], copies[i]);
+    if (in->standby)
+        p->standby = replica_read(in->standby, info_piece(info, sizeof *p->standby));
     p->copies = (const mr_replica_info *const *)copies;
     mr_subscription_state **list = info_list(info, in->n_subscriptions, sizeof **list);
     for (size_t i = 0; i < in->n_subscriptions; i++)

@@ -6,6 +6,8 @@
 
 #include "client/lib/publish.h"
 
+bool sites_keep_to_own;
+
 static uint32_t generation_of(const Mr__Welcome *m) {
     return m->identity ? m->identity->generation : 0;
 }
@@ -39,6 +41,8 @@ const char *sites_decline(mr_client *c, const Mr__Welcome *m) {
     if (is_same_cluster(c, m) && generation_of(m) < s->generation)
         return "the node has missed the promotion of a site";
     k->two_sites |= m->site != NULL;
+    if (sites_keep_to_own && m->site && k->at < k->configured)
+        snprintf(s->wanted, sizeof s->wanted, "%s", m->site->name);
     if (s->round != k->rounds)
         s->declined_in_round = 0;
     s->round = k->rounds;

@@ -29,6 +29,8 @@ struct sites {
     char declined_for[ERR_DETAIL_BYTES];
 };
 
+extern bool sites_keep_to_own; /* see proxy_keep_to_site */
+
 bool sites_want(const struct sites *s, const Mr__WelcomeSite *site);
 /* The reason why the client does not use this gateway; NULL: it does. */
 const char *sites_decline(mr_client *c, const Mr__Welcome *m);

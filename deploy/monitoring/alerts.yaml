@@ -3,6 +3,45 @@
 groups:
   - name: mailroom
     rules:
+      # ---- sites ----
+      # Nodes that serve no clients, as last seen: their troubles are no outage.
+      - record: instance:mailroom_inactive
+        expr: >
+          max by (job, instance) (
+            last_over_time(mailroom_site_standby[7d]) == 1 or mailroom_site_superseded == 1
+            or last_over_time(mailroom_site_generation[7d]) < on (job) group_left max by (job) (mailroom_site_generation))
+      - alert: MailroomStandbyBehind
+        expr: max by (job) (mailroom_safe_point_age_seconds) > 60
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A promotion of the standby could lose the last {{ $value | humanizeDuration }}"
+          action: "Run 'mailroom cluster status'. Check the standby's nodes and the link."
+      - alert: MailroomStandbyIncomplete
+        expr: >
+          count by (job) (mailroom_standby_state == 1 or mailroom_standby_state == 4
+            or (mailroom_standby_state == 3 and mailroom_safe_point_age_seconds == 0))
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby is not known to have a complete copy"
+          action: "Run 'mailroom site status'. Check the standby's nodes, their disks and the link."
+      - alert: MailroomTwoActiveSites
+        expr: >
+          (mailroom_site_generation and mailroom_leads_cluster == 1 and mailroom_site_superseded == 0)
+          < on (job) group_left max by (job) (mailroom_site_generation)
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "The site of {{ $labels.instance }} still confirms messages, although the other was promoted"
+          action: "Stop its nodes, or restore the link between the sites."
+      - alert: MailroomSiteSuperseded
+        expr: sum by (job) (mailroom_site_superseded) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A superseded site is running, and is no standby"
+          action: "Export what you need. Then let its nodes join with empty data folders."
+
       # ---- nodes ----
       - alert: MailroomNodeDown
         expr: up{job="mailroom"} == 0
@@ -15,7 +54,7 @@ groups:
       # also drop their targets: that is reported for a day.
       - alert: MailroomMostNodesDown
         expr: >
-          avg by (job) (up{job="mailroom"}) <= 0.5
+          avg by (job) (up{job="mailroom"} unless on (job, instance) instance:mailroom_inactive) <= 0.5
           or (max by (job) (max_over_time(up{job="mailroom"}[1d])) unless on (job) up)
         for: 1m
         labels: {severity: critical}
@@ -30,13 +69,13 @@ groups:
           summary: "No node leads the cluster: more than half of the controllers are missing"
           action: "Start the missing nodes. Until then, nothing can be created or moved."
       - alert: MailroomSecondCluster
-        expr: mailroom_node_superseded > 0
+        expr: mailroom_node_superseded > 0 unless mailroom_site_superseded == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has founded a second cluster, and confirms no messages"
           action: "Run 'mailroom cluster status' on that node: it says how to rejoin."
       - alert: MailroomPartitionsWithoutLeader
-        expr: sum by (job) (mailroom_partitions_without_leader) > 0
+        expr: sum by (job) (mailroom_partitions_without_leader unless on (job, instance) instance:mailroom_inactive) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -63,14 +102,14 @@ groups:
           summary: "A certificate of {{ $labels.instance }} expires within 14 days"
           action: "See 'mailroom certificate renew --help'."
       - alert: MailroomNodeCutOff
-        expr: mailroom_reaches_cluster == 0
+        expr: mailroom_reaches_cluster == 0 unless on (job, instance) instance:mailroom_inactive
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no contact with the majority of the nodes"
           action: "Run 'mailroom cluster status' through another node."
       - alert: MailroomCannotCommit
-        expr: mailroom_partitions_stuck > 0
+        expr: mailroom_partitions_stuck > 0 unless on (job, instance) instance:mailroom_inactive
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -93,7 +132,7 @@ groups:
 
       # ---- disk and memory ----
       - alert: MailroomDiskFull
-        expr: mailroom_disk_full == 1
+        expr: mailroom_disk_full == 1 unless on (job, instance) instance:mailroom_inactive
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full: publishes are refused"
@@ -120,7 +159,7 @@ groups:
           summary: "The disk of {{ $labels.instance }} completes no writes"
           action: "Check the disk, or drain the node."
       - alert: MailroomMemoryFull
-        expr: mailroom_memory_full == 1
+        expr: mailroom_memory_full == 1 unless on (job, instance) instance:mailroom_inactive
         for: 30s
         labels: {severity: critical}
         annotations:

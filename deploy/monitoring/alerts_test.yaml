@@ -352,3 +352,80 @@ tests:
             exp_annotations:
               summary: "Virtual host shop uses 95% of its limit of queues"
               action: "Run 'mailroom vhost list'. Look for a leak or a backlog, or raise the limit."
+  - name: a lost standby is no outage
+    interval: 1m
+    input_series:
+      - {series: 'up{job="mailroom",instance="e"}', values: '1x20'}
+      - {series: 'up{job="mailroom",instance="w"}', values: '1 0x19'}
+      - {series: 'mailroom_site_standby{job="mailroom",instance="w"}', values: '1 stale'}
+      - {series: 'mailroom_safe_point_age_seconds{job="mailroom",instance="e"}', values: '1+60x20'}
+      - {series: 'mailroom_standby_state{job="mailroom",instance="e"}', values: '2 3x19'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="MailroomNodeDown"}', value: 1}
+          - {labels: '{alertname="MailroomStandbyBehind"}', value: 1}
+  - name: a lost active site is an outage
+    interval: 1m
+    input_series:
+      - {series: 'up{job="mailroom",instance="e"}', values: '1 0x19'}
+      - {series: 'up{job="mailroom",instance="w"}', values: '1x20'}
+      - {series: 'mailroom_site_standby{job="mailroom",instance="e"}', values: '0 stale'}
+      - {series: 'mailroom_site_standby{job="mailroom",instance="w"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="MailroomNodeDown"}', value: 1}
+          - {labels: '{alertname="MailroomMostNodesDown"}', value: 1}
+  - name: a promotion ends that outage
+    interval: 1m
+    input_series:
+      - {series: 'up{job="mailroom",instance="e"}', values: '1 0x19'}
+      - {series: 'up{job="mailroom",instance="w"}', values: '1x20'}
+      - {series: 'mailroom_site_generation{job="mailroom",instance="e"}', values: '0 stale'}
+      - {series: 'mailroom_site_generation{job="mailroom",instance="w"}', values: '0 0 1x18'}
+      - {series: 'mailroom_site_standby{job="mailroom",instance="w"}', values: '1 1 0x18'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="MailroomNodeDown"}', value: 1}
+  - name: a standby that is cut off and full refuses no publishes
+    interval: 1m
+    input_series:
+      - {series: 'mailroom_site_standby{job="mailroom",instance="w"}', values: '1x20'}
+      - {series: 'mailroom_reaches_cluster{job="mailroom",instance="w"}', values: '0x20'}
+      - {series: 'mailroom_disk_full{job="mailroom",instance="w"}', values: '1x20'}
+      - {series: 'mailroom_standby_state{job="mailroom",instance="w"}', values: '4x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="MailroomStandbyIncomplete"}', value: 1}
+  - name: an old site has not heard of the promotion
+    interval: 1m
+    input_series:
+      - {series: 'mailroom_site_generation{job="mailroom",instance="e"}', values: '0x20'}
+      - {series: 'mailroom_site_generation{job="mailroom",instance="w"}', values: '1x20'}
+      - {series: 'mailroom_leads_cluster{job="mailroom",instance="e"}', values: '1x20'}
+      - {series: 'mailroom_site_superseded{job="mailroom",instance="e"}', values: '0x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="MailroomTwoActiveSites"}', value: 1}
+  - name: a superseded site is no second cluster
+    interval: 1m
+    input_series:
+      - {series: 'mailroom_site_generation{job="mailroom",instance="e"}', values: '0x20'}
+      - {series: 'mailroom_site_generation{job="mailroom",instance="w"}', values: '1x20'}
+      - {series: 'mailroom_leads_cluster{job="mailroom",instance="e"}', values: '1x20'}
+      - {series: 'mailroom_site_superseded{job="mailroom",instance="e"}', values: '1x20'}
+      - {series: 'mailroom_node_superseded{job="mailroom",instance="e"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="MailroomSiteSuperseded"}', value: 1}

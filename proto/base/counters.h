@@ -93,6 +93,14 @@
     X(node_load, GAUGE, "controller", "work per second of the partitions that this node leads")              \
     X(node_removed, GAUGE, "controller", "1 if this node was removed from the cluster")                      \
     X(node_superseded, GAUGE, "controller", "1 if this node has founded a second cluster")                   \
+    X(site_standby, GAUGE, "controller", "1 if this node's site stands by")                                  \
+    X(site_superseded, GAUGE, "controller", "1 if a promotion has superseded this node's site")              \
+    X(site_generation, GAUGE, "controller", "rises with each promotion of a site")                           \
+    X(standby_state, GAUGE, "controller",                                                                    \
+      "0 none or switching, 1 copying, 2 following, 3 behind, 4 incomplete")                                 \
+    X(safe_point_age_seconds, GAUGE, "controller", "age of the standby's safe point; 0 if none is known")    \
+    X(standby_behind_bytes, GAUGE, "controller", "bytes that the standby lacks")                             \
+    X(partitions_incomplete, GAUGE, "controller", "partitions without a complete copy at the standby")       \
     X(nodes_foreign, GAUGE, "controller", "nodes whose data folder belongs to another cluster")              \
     X(clock_offset_seconds, GAUGE, "controller", "largest difference to the clock of another node")          \
     X(partitions_rebuilding, GAUGE, "controller", "partitions with a replica that is being copied")          \

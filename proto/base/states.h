@@ -35,6 +35,9 @@
     X(FOLLOWER, "follower")                                                                                  \
     X(LEARNER, "learner")                                                                                    \
     X(UNREACHABLE, "unreachable")                                                                            \
+    /* sites */                                                                                              \
+    X(SWITCHING, "switching")                                                                                \
+    X(SUPERSEDED, "superseded")                                                                              \
     /* messages */                                                                                           \
     X(READY, "ready")                                                                                        \
     X(SCHEDULED, "scheduled")                                                                                \

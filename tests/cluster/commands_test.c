@@ -245,13 +245,12 @@ STORY(commands, servers_and_timeouts_can_be_set, .nodes = 1) {
 
 STORY(commands, the_cluster_shows_its_nodes) {
     SHELL(c, 0, "mailroom mailbox create a --partitions 4 && mailroom --json cluster status --wait");
-    output_members(
-        "",
-        "cluster controller nodes partitions operations waiting_for node cut_off balancing_paused warnings trial");
+    output_members("", "cluster controller nodes partitions operations waiting_for node cut_off "
+                       "balancing_paused warnings trial sites");
     output_members("nodes.0",
                    "name state address leaders replicas processes certificate_s insecure zone load "
                    "disk_free_bytes disk_used_bytes memory_bytes memory_limit_bytes clock_offset_us "
-                   "may_go why_not plain_ports");
+                   "may_go why_not plain_ports site stands_by");
     output_members("nodes.0.processes.0", "role pid state restarts version connections");
     output_members("partitions", "total without_leader under_replicated quarantined rebuilding");
     cr_assert_str_eq(output_text("cluster"), "test");

@@ -45,7 +45,7 @@ export class Feed {
             lastReply = Date.now();
             if (Math.abs(Date.now() - date - clockAhead) > 2000)
                 clockAhead = Date.now() - date; // the header counts whole seconds
-            Object.assign(this, { error }, !error && { value, at: Date.now() });
+            Object.assign(this, { error }, !error && { value, at: Date.now() }, error?.code === 'SITE' && { value: null });
             return true;
         } catch (error) {
             if (abort.aborted)

@@ -2,17 +2,33 @@
 // The state of the cluster in one sentence or two, and how bad it is: ok, warn, bad, unknown.
 import { list, plural } from './format.js';
 
+const standsBy = cluster => cluster?.nodes.some(n => n.name === cluster.node && n.stands_by);
+
+export const siteLevel = ({ state }) => ({ none: 'ok', following: 'ok', superseded: 'bad' })[state] ?? 'warn';
+
+function sites(cluster) {
+    const s = cluster.sites;
+    if (!s || s.state === 'none')
+        return ['ok', ''];
+    const texts = { superseded: `Site ${s.own} is superseded: export its messages.`, switching: 'The sites are switching.' };
+    const own = standsBy(cluster) ? `This is the standby of site ${s.active}. It` : `Standby ${s.standby}`;
+    return [siteLevel(s), texts[s.state] ?? `${own} is ${s.state}.`];
+}
+
 function nodes(cluster) {
     const members = cluster.nodes.filter(n => n.state !== 'left');
     const down = members.filter(n => n.state === 'dead' || n.state === 'suspect').map(n => n.name);
     const up = members.length - down.length;
     if (cluster.waiting_for?.length)
         return ['warn', `The cluster is forming and waits for ${list(cluster.waiting_for.map(w => w.name))}.`];
+    if (cluster.cut_off && standsBy(cluster))
+        return ['bad', `Node ${cluster.node} has no contact with the active site.`];
     if (cluster.cut_off)
         return ['bad', `Node ${cluster.node} is cut off from the majority: ask another node.`];
     if (down.length) {
         const who = `${down.length > 1 ? 'Nodes' : 'Node'} ${list(down)} ${down.length > 1 ? 'are' : 'is'} down`;
-        return ['bad', `${who}, ${up} of ${members.length} ${up === 1 ? 'is' : 'are'} up.`];
+        const serving = members.some(n => down.includes(n.name) && !n.stands_by);
+        return [serving ? 'bad' : 'warn', `${who}, ${up} of ${members.length} ${up === 1 ? 'is' : 'are'} up.`];
     }
     if (!cluster.controller)
         return ['bad', 'The cluster has no controller.'];
@@ -41,7 +57,8 @@ const levels = ['ok', 'unknown', 'warn', 'bad'];
 // cluster null: the user may not see it.
 export function health(cluster, mailboxFeed, vhost) {
     const warnings = cluster?.warnings ?? [], dead = !mailboxFeed.old && mailboxFeed.value.dead_letters;
-    const parts = [...cluster ? [nodes(cluster), processes(cluster)] : [], mailboxes(mailboxFeed, vhost), [warnings.length ? 'warn' : 'ok']];
+    const parts = [...cluster ? [nodes(cluster), processes(cluster), sites(cluster)] : [],
+        standsBy(cluster) ? ['ok'] : mailboxes(mailboxFeed, vhost), [warnings.length ? 'warn' : 'ok']];
     return {
         level: levels[Math.max(...parts.map(([level]) => levels.indexOf(level)))],
         text: parts.map(([, text]) => text).filter(Boolean).join(' '),

@@ -99,7 +99,8 @@ const partitionColumns = [
     ['Partition', p => p.partition],
     ['State', p => html`<span class=${`state ${p.state === 'ok' && !p.reason ? 'ok' : 'warn'}`}>
         ${p.state !== 'ok' ? reason(p.state) : p.reason ? reason(p.reason) : 'OK'}</span>`],
-    ['Copies', p => html`<ul class="copies">${p.copies.map(c => html`<${Copy} key=${c.node} copy=${c} />`)}</ul>`, 'wraps'],
+    ['Copies', p => html`<ul class="copies">${p.copies.map(c => html`<${Copy} key=${c.node} copy=${c} />`)}
+        ${p.standby && html`<${Copy} copy=${{ ...p.standby, node: `${p.standby.node} (standby)` }} />`}</ul>`, 'wraps'],
     ['Scheduled', p => brief(p.scheduled), 'number'],
     ['Messages', p => brief(p.messages), 'number'],
     ['Size', p => size(p.bytes), 'number'],

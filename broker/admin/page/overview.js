@@ -3,6 +3,7 @@
 import { Charts, ratesChart } from './chart.js';
 import { brief, count, duration, Host, latency, Name, plural, printable, rate, reason, size, Text, tone } from './format.js';
 import { nodeNow } from './feed.js';
+import { siteLevel } from './health.js';
 import { html } from './html.js';
 import { NewQueue } from './mailbox_actions.js';
 import { go, link, query } from './place.js';
@@ -37,8 +38,8 @@ function Node({ node: n, controller }) {
     return html`<li class=${`card node ${nodeLevels[n.state] ?? 'warn'}`}>
         <h3>${n.name}</h3>
         <span class=${`state ${nodeLevels[n.state] ?? 'warn'}`}>${nodeStates[n.state] ?? n.state}</span>
-        <p class="quiet">${n.address}${n.zone && `, zone ${n.zone}`}${version && `, version ${version}`}<br />
-            Leads ${count(n.leaders)} of ${plural(n.replicas, 'copy', 'copies')}${controller && ', and the cluster'}</p>
+        <p class="quiet">${n.address}${n.site && `, site ${n.site}`}${n.zone && `, zone ${n.zone}`}${version && `, version ${version}`}<br />
+            ${n.stands_by ? 'Stands by with' : `Leads ${count(n.leaders)} of`} ${plural(n.replicas, 'copy', 'copies')}${controller && ', and the cluster'}</p>
         ${n.disk_free_bytes + n.disk_used_bytes > 0 && n.state !== 'dead' && html`<dl class="usage">
             <div><dt>Load</dt><dd>${brief(n.load)}</dd></div>
             <div><dt>Disk</dt><dd title=${`${size(n.disk_used_bytes)} used`}>${size(n.disk_free_bytes)} free</dd></div>
@@ -50,6 +51,18 @@ function Node({ node: n, controller }) {
 
 const Nodes = ({ cluster }) => html`<ul class="nodes">${cluster.nodes.map(n => html`
     <${Node} key=${n.name} node=${n} controller=${cluster.controller === n.name} />`)}</ul>`;
+
+// ---- sites ----
+
+const Sites = ({ sites: s }) => html`<div class=${`card node ${siteLevel(s)}`}>
+    <h3>${s.state === 'superseded' ? s.own : s.standby ? `${s.active} → ${s.standby}` : s.active}</h3>
+    <span class=${`state ${siteLevel(s)}`}>${s.state === 'none' ? 'No standby' : s.state[0].toUpperCase() + s.state.slice(1)}</span>
+    <p class="quiet">This node is at ${s.own}, generation ${s.generation}</p>
+    ${s.standby && s.state !== 'superseded' && html`<dl class="usage">
+        <div><dt>Safe point</dt><dd title=${s.safe_point}>${s.safe_point ? `${duration(s.safe_age_s)} ago` : 'none'}</dd></div>
+        <div><dt>Behind</dt><dd>${size(s.behind_bytes)}</dd></div>
+        <div><dt>Incomplete</dt><dd>${plural(s.incomplete, 'partition')}</dd></div></dl>`}
+</div>`;
 
 // ---- mailboxes ----
 
@@ -133,6 +146,8 @@ function Overview({ feeds, place }) {
                     <${Mailboxes} feed=${feeds.mailboxes} place=${place} seesAll=${sees_all} />`} />
         </div>
         <div class="narrow">
+            ${feeds.cluster.value?.sites && html`<${Section} title="Sites" feed=${feeds.cluster}
+                body=${() => html`<${Sites} sites=${feeds.cluster.value.sites} />`} />`}
             ${observe && html`<${Section} title="Nodes" feed=${feeds.cluster}
                 body=${() => html`<${Nodes} cluster=${feeds.cluster.value} />`} />`}
             ${sees_all && html`<${Section} title="Events" feed=${feeds.events}

@@ -4,10 +4,12 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/counters.h"
 #include "controller/core/core.h"
 
 enum {
     CHECK_US = 250000,
+    GAUGES_US = 1000000,
     FIRST_ROUNDS_US = 5000000 /* after a switch or an election, the standby may need so long to follow */
 };
 
@@ -143,7 +145,28 @@ static void report_standby(struct controller *c) {
                          text);
 }
 
+/* The amqp and admin processes learn the site's role from these gauges. */
+static void set_gauges(struct controller *c) {
+    const Mr__MapSite *site = sites_map(c);
+    if (!site)
+        return;
+    bool superseded = site->role == MR__SITE_ROLE__SITE_SUPERSEDED;
+    counters_set(COUNTER_site_standby, site->role == MR__SITE_ROLE__SITE_STANDS_BY);
+    counters_set(COUNTER_site_superseded, superseded);
+    counters_set(COUNTER_site_generation, site->generation);
+    controller_sent(c);
+    if (controller_now(c) < c->sites.gauges_at)
+        return;
+    c->sites.gauges_at = controller_now(c) + GAUGES_US;
+    struct standby_status s = superseded ? (struct standby_status){0} : safe_point_status(c);
+    counters_set(COUNTER_standby_state, s.state);
+    counters_set(COUNTER_safe_point_age_seconds, s.age > 0 ? (uint64_t)s.age : 0);
+    counters_set(COUNTER_standby_behind_bytes, s.behind_bytes);
+    counters_set(COUNTER_partitions_incomplete, s.incomplete);
+}
+
 void sites_tick(struct controller *c) {
+    set_gauges(c);
     if (!c->leads || controller_now(c) < c->sites.check_at || metadata_level(c->metadata) < LEVEL_TENANTS)
         return;
     c->sites.check_at = controller_now(c) + CHECK_US;

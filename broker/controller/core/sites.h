@@ -15,7 +15,7 @@ enum { SITES_BEAT_US = 250000 }; /* between heartbeats to the other site */
 struct sites_state {
     struct metadata_sites seen; /* before the latest change */
     usec_t switched_at;         /* when this process learned that a switch had ended; 0: never */
-    usec_t check_at;
+    usec_t check_at, gauges_at;
     usec_t beat_due, ping_due; /* to the other site */
     enum standby_state reported;
 };

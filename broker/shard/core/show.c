@@ -24,6 +24,7 @@ static void free_show(Mr__PartitionShow *show) {
     for (size_t i = 0; i < show->n_copies; i++)
         free(show->copies[i]);
     free(show->copies);
+    free(show->standby);
 }
 
 static Mr__SubscriptionShow *show_subscription(const struct hosted_partition *h, size_t i, bool consumers) {
@@ -154,6 +155,12 @@ static void show(const struct hosted_partition *h, bool leads, bool details, Mr_
     if (details) {
         show_copies(h, &h->record.current, state_word(STATE_FOLLOWER), show);
         show_copies(h, &h->record.learners, state_word(STATE_LEARNER), show);
+        size_t others = show->n_copies;
+        if (h->record.standby)
+            show_copies(h, &(struct replica_set){.count = 1, .members = {h->record.standby}},
+                        state_word(STATE_FOLLOWER), show);
+        if (show->n_copies > others)
+            show->standby = show->copies[--show->n_copies];
     }
 }
 
