@@ -10,6 +10,8 @@
 
 enum { TURN_US_MAX = 150 }; /* from an event to the turn that handles it */
 
+static const struct loop *turning; /* whose turn runs; NULL: none */
+
 static void clock_set(struct sim_loop *l) {
     l->loop.now = l->process ? process_now(l->process) : l->sim->now;
     l->loop.wall = l->process ? process_wall(l->process) : l->sim->now + SIM_WALL_START;
@@ -49,6 +51,7 @@ static void on_turn(struct sim *s, struct event *e) {
     if (e->a != l->turn)
         return; /* a newer turn is scheduled */
     l->turn_at = USEC_NEVER;
+    turning = loop;
     usec_t next = timers_next(loop);
     clock_set(l);
     loop->late = next < loop->now ? loop->now - next : 0;
@@ -65,6 +68,7 @@ static void on_turn(struct sim *s, struct event *e) {
     if (loop->options.turn)
         loop->options.turn(loop->options.ctx, loop);
     deferred_fire(loop);
+    turning = NULL;
     if (timers_next(loop) != USEC_NEVER)
         turn_at(l, s->now + timers_next(loop) - loop->now);
 }
@@ -107,7 +111,9 @@ void loop_defer(struct loop *loop, struct loop_deferred *d) {
     else
         loop->deferred_first = d;
     loop->deferred_last = d;
-    wire_schedule_turn(loop); /* it may be called outside a turn */
+    /* Within a turn, another one is needless. But the stored seeds of the other themes depend on it. */
+    if (loop != turning || !sim_world()->sites)
+        wire_schedule_turn(loop);
 }
 
 void loop_defer_cancel(struct loop *loop, struct loop_deferred *d) {

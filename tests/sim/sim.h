@@ -228,6 +228,7 @@ struct sim {
     struct rng rng;  /* for network, disks and faults */
     struct rng work; /* for publishers and consumers */
     struct rng releases;
+    struct rng story; /* for the episodes of the theme `sites`, so that they outlast changes of the broker */
     uint32_t level;       /* committed by the metadata group */
     bool had_older_level; /* it was lower than RELEASE_LEVEL at some time */
     usec_t now;

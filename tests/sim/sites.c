@@ -15,6 +15,7 @@ enum {
     POLL_US = 100000,
     RECOVER_US_MAX = 90000000,
     NOISE_FAULTS_MAX = 6,
+    BUSY_US = 2500000,
     AFTERMATH_US = 5000000 /* of a fault: leases end, and leaders are balanced again */
 };
 
@@ -37,7 +38,7 @@ usec_t sites_time(int64_t wall) {
 }
 
 void sites_pass(struct sim *s, usec_t low, usec_t high) {
-    sim_until(s, s->now + sim_between(&s->rng, low, high));
+    sim_until(s, s->now + sim_between(&s->story, low, high));
 }
 
 void sites_cut(struct sim *s, bool cut) {
@@ -73,18 +74,19 @@ void sites_draw(struct sim *s) {
     static const int layouts[][2] = {{3, 3}, {3, 3}, {3, 3}, {3, 3}, {3, 3}, {1, 1}, {1, 1}, {3, 1}, {3, 2}};
     struct swarm *w = &s->swarm;
     struct sites *t = s->sites = xcalloc(1, sizeof *t);
-    memcpy(t->sizes, layouts[rng_below(&s->rng, sizeof layouts / sizeof *layouts)], sizeof t->sizes);
-    t->link.latency = sim_between(&s->rng, 5 * USEC_MS, 100 * USEC_MS);
+    s->story.state = rng_next(&s->rng);
+    memcpy(t->sizes, layouts[rng_below(&s->story, sizeof layouts / sizeof *layouts)], sizeof t->sizes);
+    t->link.latency =
+        sim_between(&s->story, 5 * USEC_MS, sim_chance(&s->story, 3000) ? 100 * USEC_MS : 40 * USEC_MS);
     t->steady_from = USEC_NEVER;
     s->nodes_count = t->sizes[0] + t->sizes[1];
-    s->shards_per_node = sim_chance(&s->rng, s->nodes_count == 2 ? 6000 : 1000) ? 2 : 1;
-    s->rebuild_grace = sim_chance(&s->rng, 3000) ? sim_between(&s->rng, USEC_S, 4 * USEC_S) : 60 * USEC_S;
+    s->shards_per_node = sim_chance(&s->story, s->nodes_count == 2 ? 6000 : 1000) ? 2 : 1;
+    s->rebuild_grace = sim_chance(&s->story, 3000) ? sim_between(&s->story, USEC_S, 4 * USEC_S) : 60 * USEC_S;
     w->clocks_differ = true;
-    w->append_entries = sim_chance(&s->rng, 1000) ? 3 : 0;
+    w->append_entries = sim_chance(&s->story, 1000) ? 3 : 0;
     w->outage_max = 1500 * USEC_MS;
     w->slow_percent = 0;
-    w->publish_min = 20 * USEC_MS;
-    w->publish_max = sim_between(&s->rng, 150 * USEC_MS, 500 * USEC_MS);
+    w->publish_max = sim_between(&s->story, 150 * USEC_MS, 500 * USEC_MS);
 }
 
 /* ---- ordinary faults, at both sites ---- */
@@ -104,14 +106,14 @@ static void on_noise(struct sim *s, struct event *e) {
 }
 
 void sites_maybe_noise(struct sim *s) {
-    if (!sim_chance(&s->rng, 3500))
+    if (!sim_chance(&s->story, 3500))
         return;
     sim_trace(s, "SITES: ordinary faults begin");
     sites_unsteady(s);
     s->sites->noisy = true;
-    usec_t span = swarm_rate(s, 500 * USEC_MS, 4 * USEC_S);
-    for (uint64_t n = 1 + rng_below(&s->rng, NOISE_FAULTS_MAX); n > 0; n--)
-        sim_at(s, s->now + sim_between(&s->rng, 0, span), on_noise);
+    usec_t span = sim_between(&s->story, 500 * USEC_MS, 4 * USEC_S);
+    for (uint64_t n = 1 + rng_below(&s->story, NOISE_FAULTS_MAX); n > 0; n--)
+        sim_at(s, s->now + sim_between(&s->story, 0, span), on_noise);
 }
 
 /* ---- recovery ---- */
@@ -178,8 +180,10 @@ void sites_await_following(struct sim *s) {
         if (s->processes[i].disk)
             mem_disk_fail_after(s->processes[i].disk, 0);
     t->safe_point = s->now;
-    t->asked_site = (int)rng_below(&s->rng, 2);
+    t->asked_site = (int)rng_below(&s->story, 2);
+    t->busy_until = 0;
     await(s, t->has_standby ? is_following : is_placed);
+    t->busy_until = s->now + BUSY_US;
     sim_trace(s, "SITES: recovered");
     t->copies_harmed = t->may_be_incomplete = t->calm_switch = false;
     if (t->steady_from == USEC_NEVER)
@@ -229,7 +233,7 @@ void sites_join(struct sim *s) {
 
 static void set_up(struct sim *s) {
     struct sites *t = s->sites;
-    bool later = sim_chance(&s->rng, 3000);
+    bool later = sim_chance(&s->story, 3000);
     sim_trace(s, "SITES: %d+%d nodes of %d shards, %lld ms one way", t->sizes[0], t->sizes[1],
               s->shards_per_node, (long long)(t->link.latency / USEC_MS));
     s->clients = xcalloc(1, sizeof *s->clients);
@@ -265,7 +269,7 @@ void sites_run(struct sim *s) {
     do {
         sites_episode(s);
         sites_await_following(s);
-    } while (t->has_standby && t->promotions_count < PROMOTIONS_MAX && sim_chance(&s->rng, 3000));
+    } while (t->has_standby && t->promotions_count < PROMOTIONS_MAX && sim_chance(&s->story, 3000));
     s->faults_over = s->publishers_stopped = true;
     await(s, is_declared);
     site_check_definitions(s, sites_metadata(s));

@@ -69,6 +69,7 @@ struct sites {
     uint32_t superseded_below; /* all nodes of lower generations have said that they are superseded */
     struct sim_path link;
     usec_t faultless_from;  /* only switches and failures of the standby have happened since */
+    usec_t busy_until;      /* afterwards publishers slow down, which saves processor time */
     bool noisy;             /* ordinary faults are being injected */
     usec_t steady_from;     /* from then on, clients must not wait (guarantee 1); USEC_NEVER: they may */
     bool calm_switch;       /* a switch runs without any fault (guarantee 2) */
@@ -128,6 +129,7 @@ void operator_free(struct sim *s);
 /* The message must stay valid while the call runs. */
 void call_begin(struct call *c, int site, Mr__Request__WhatCase what, void *message);
 const Mr__Response *call_wait(struct call *c);
+const Mr__Response *call_insist(struct call *c); /* repeats a call that is refused as unsafe */
 const Mr__Response *operator_call(struct sim *s, int site, Mr__Request__WhatCase what, void *message);
 const Mr__SiteStatus *operator_status(struct sim *s, int site);
 const Mr__SiteStatus *operator_await(struct sim *s, int site, const char *state);

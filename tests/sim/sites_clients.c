@@ -310,7 +310,8 @@ static void tick(struct sim *s, struct site_client *c) {
         site_check_wait(s, c->outgoing->message->sent.at, "a receipt");
     if (c->source == NO_BOX && !s->publishers_stopped && s->now >= c->publish_at &&
         unconfirmed < UNCONFIRMED_MAX) {
-        c->publish_at = s->now + sim_between(&s->work, s->swarm.publish_min, s->swarm.publish_max);
+        c->publish_at =
+            s->now + sim_between(&s->work, 0, s->now < s->sites->busy_until ? s->swarm.publish_max : USEC_S);
         publish_job(s, c);
     }
     for (struct task *t = c->tasks; t; t = t->next) {

@@ -28,7 +28,7 @@ static struct process *shard_of(struct sim *s, member_t member) {
 /* A standby shard with a copy of the chain. */
 static struct process *some_copy(struct sim *s) {
     const struct metadata *m = sites_metadata(s);
-    uint64_t id = (uint64_t)clients_box(s, (int)rng_below(&s->rng, BOX_JOBS + 1))->first_partition;
+    uint64_t id = (uint64_t)clients_box(s, (int)rng_below(&s->story, BOX_JOBS + 1))->first_partition;
     const struct metadata_partition *p = m ? metadata_partition(m, id) : NULL;
     struct process *shard = p ? shard_of(s, p->record.standby) : NULL;
     return shard ? shard : sim_shard(s, site_some_node(s, !s->sites->active), 0);
@@ -45,7 +45,7 @@ void sites_repair(struct sim *s, int site) {
 }
 
 static void heal_or_lose(struct sim *s) {
-    if (!s->sites->flipped[!s->sites->active] && sim_chance(&s->rng, 5000)) {
+    if (!s->sites->flipped[!s->sites->active] && sim_chance(&s->story, 5000)) {
         sites_disaster(s);
         return;
     }
@@ -58,7 +58,7 @@ static void heal_or_lose(struct sim *s) {
 static void endure(struct sim *s) {
     struct sites *t = s->sites;
     sites_pass(s, 300 * USEC_MS, 2 * USEC_S);
-    if (t->sizes[t->active] < 3 || s->now < t->steady_from || !sim_chance(&s->rng, 2500))
+    if (t->sizes[t->active] < 3 || s->now < t->steady_from || !sim_chance(&s->story, 2500))
         return;
     begin(s, SITE_failover_meanwhile);
     sites_unsteady(s);
@@ -78,7 +78,7 @@ static bool shows(struct sim *s, int site, const char *state, usec_t within) {
 
 /* No round that began after `since` can end. */
 static void expect_standstill(struct sim *s, int site, usec_t since) {
-    if (s->sites->noisy || !sim_chance(&s->rng, 3000))
+    if (s->sites->noisy || !sim_chance(&s->story, 3000))
         return;
     if (sites_time(operator_await(s, site, "behind")->safe_point_us) > since)
         sim_violation(s, "safe", "the safe point has passed the failure at %lld ms",
@@ -91,7 +91,7 @@ static void expect_standstill(struct sim *s, int site, usec_t since) {
 static void link_down(struct sim *s) {
     begin(s, SITE_link_down);
     sites_cut(s, true);
-    expect_standstill(s, (int)rng_below(&s->rng, 2), s->now);
+    expect_standstill(s, (int)rng_below(&s->story, 2), s->now);
     endure(s);
     heal_or_lose(s);
 }
@@ -111,20 +111,21 @@ static void standby_slow(struct sim *s) {
     struct sim_path path = s->sites->link;
     struct process *shard = some_copy(s);
     begin(s, SITE_standby_slow);
-    switch (rng_below(&s->rng, 4)) {
+    switch (rng_below(&s->story, 4)) {
     case 0:
-        path.bytes_per_s = (uint64_t)sim_between(&s->rng, 2000, 30000);
+        path.bytes_per_s = (uint64_t)sim_between(&s->story, 2000, 30000);
         sites_shape(s, path);
         break;
     case 1:
-        shard->stalled_until = s->now + sim_between(&s->rng, USEC_S, 3 * USEC_S);
-        sim_controller(s, shard->node)->stalled_until = sim_chance(&s->rng, 5000) ? shard->stalled_until : 0;
+        shard->stalled_until = s->now + sim_between(&s->story, USEC_S, 3 * USEC_S);
+        sim_controller(s, shard->node)->stalled_until =
+            sim_chance(&s->story, 5000) ? shard->stalled_until : 0;
         break;
     case 2:
-        process_freeze(shard, sim_between(&s->rng, USEC_S, 3 * USEC_S));
+        process_freeze(shard, sim_between(&s->story, USEC_S, 3 * USEC_S));
         break;
     default:
-        path.latency = sim_between(&s->rng, 200 * USEC_MS, USEC_S);
+        path.latency = sim_between(&s->story, 200 * USEC_MS, USEC_S);
         network_shape(s, site_some_node(s, s->sites->active), shard->node, path);
     }
     endure(s);
@@ -136,10 +137,10 @@ static void standby_full(struct sim *s) {
     begin(s, SITE_standby_full);
     s->sites->may_be_incomplete = true;
     s->swarm.large_payloads = 7000;
-    if (sim_chance(&s->rng, 3000))
+    if (sim_chance(&s->story, 3000))
         partial_fill_memory(shard);
     else
-        mem_disk_limit(shard->disk, mem_disk_used(shard->disk) + rng_below(&s->rng, 6) * s->segment_bytes);
+        mem_disk_limit(shard->disk, mem_disk_used(shard->disk) + rng_below(&s->story, 6) * s->segment_bytes);
     endure(s);
     heal_or_lose(s);
 }
@@ -216,7 +217,7 @@ static void logs_outlasted(struct sim *s) {
         sim_until(s, s->now + USEC_MS);
     if (installs_snapshot(s)) {
         begin(s, SITE_logs_outlasted);
-        if (!t->flipped[!t->active] && sim_chance(&s->rng, 5000)) {
+        if (!t->flipped[!t->active] && sim_chance(&s->story, 5000)) {
             begin(s, SITE_lost_in_snapshot);
             sites_disaster(s);
             return;
@@ -230,7 +231,7 @@ static void logs_outlasted(struct sim *s) {
 static void standby_disk_lost(struct sim *s) {
     struct process *shard = some_copy(s);
     /* Without its metadata, the only node of a site could not be promoted. */
-    bool whole = sim_chance(&s->rng, 5000), promotable = !whole || s->sites->sizes[!s->sites->active] == 3;
+    bool whole = sim_chance(&s->story, 5000), promotable = !whole || s->sites->sizes[!s->sites->active] == 3;
     begin(s, SITE_standby_disk_lost);
     s->sites->may_be_incomplete = s->sites->copies_harmed = true;
     if (whole) {
@@ -240,7 +241,7 @@ static void standby_disk_lost(struct sim *s) {
         process_kill(shard, "its disk is replaced");
         mem_disk_wipe(shard->disk);
     }
-    if (shows(s, s->sites->active, "incomplete", sim_between(&s->rng, 0, 2 * USEC_S)))
+    if (shows(s, s->sites->active, "incomplete", sim_between(&s->story, 0, 2 * USEC_S)))
         sim_count(s, SITE_shown_incomplete);
     if (promotable)
         heal_or_lose(s);
@@ -249,9 +250,9 @@ static void standby_disk_lost(struct sim *s) {
 /* At a replica that has a majority beside it, or at a copy. */
 static void damage(struct sim *s) {
     struct sites *t = s->sites;
-    bool active = t->sizes[t->active] == 3 && sim_chance(&s->rng, 5000);
+    bool active = t->sizes[t->active] == 3 && sim_chance(&s->story, 5000);
     struct process *shard = active ? sim_shard(s, site_some_node(s, t->active), 0) : some_copy(s);
-    if (t->flipped[0] || t->flipped[1] || !flips_one(shard, sim_chance(&s->rng, 3000)))
+    if (t->flipped[0] || t->flipped[1] || !flips_one(shard, sim_chance(&s->story, 3000)))
         return;
     sim_count(s, FAULT_bit_flip);
     begin(s, active ? SITE_replica_damaged : SITE_copy_damaged);
@@ -270,9 +271,9 @@ static uint64_t request_switch(struct sim *s, int to) {
     sim_trace(s, "SITES: switch to %s", site_names[to]);
     t->calm_switch |= s->now >= t->steady_from;
     t->steady_from = USEC_NEVER;
-    return operator_call(s, (int)rng_below(&s->rng, 2), MR__REQUEST__WHAT_SITE_SWITCH,
-                         NEW(site_change, .site = (char *)site_names[to]))
-        ->operation;
+    call_begin(&t->calls[0], (int)rng_below(&s->story, 2), MR__REQUEST__WHAT_SITE_SWITCH,
+               NEW(site_change, .site = (char *)site_names[to]));
+    return call_insist(&t->calls[0])->operation; /* another node may not see the state `following` yet */
 }
 
 static void switch_to(struct sim *s, int to) {
@@ -306,7 +307,7 @@ static void lost_in_switch(struct sim *s) {
     request_switch(s, !t->active);
     sites_pass(s, 0, 20 * t->link.latency + 500 * USEC_MS);
     t->may_be_incomplete = t->switching = true;
-    if (sim_chance(&s->rng, 3000)) /* the target is lost */
+    if (sim_chance(&s->story, 3000)) /* the target is lost */
         t->active = !t->active;
     begin(s, SITE_lost_in_switch);
     sites_disaster(s);
@@ -327,5 +328,5 @@ void sites_episode(struct sim *s) {
         switch_cancelled, lost_in_switch,    sudden_disaster,   sudden_disaster};
     bool flipped = s->sites->flipped[0] || s->sites->flipped[1];
     sites_maybe_noise(s);
-    episodes[rng_below(&s->rng, flipped ? HARMLESS : sizeof episodes / sizeof *episodes)](s);
+    episodes[rng_below(&s->story, flipped ? HARMLESS : sizeof episodes / sizeof *episodes)](s);
 }

@@ -10,7 +10,7 @@
 #include "wire/requests.h"
 #include "wire/settings_message.h"
 
-enum { CALL_US_MAX = 60000000, REPLY_US = 10000000, RETRY_US = 100000, STEP_US = 2000, POLL_US = 150000 };
+enum { CALL_US_MAX = 30000000, REPLY_US = 10000000, RETRY_US = 100000, STEP_US = 2000, POLL_US = 150000 };
 
 struct definer {
     struct call call;
@@ -92,6 +92,18 @@ const Mr__Response *call_wait(struct call *c) {
             sim_violation(s, "live", "request %d has no result: %s", (int)c->request.what_case,
                           c->response ? c->response->text : "");
         sim_until(s, s->now + STEP_US);
+    }
+    return c->response;
+}
+
+const Mr__Response *call_insist(struct call *c) {
+    struct sim *s = c->session.sim;
+    for (usec_t until = s->now + CALL_US_MAX; call_wait(c)->code;) {
+        if (c->response->code != ERR_UNSAFE || s->now > until)
+            sim_violation(s, "live", "request %d is refused: %s", (int)c->request.what_case,
+                          c->response->text);
+        sim_until(s, s->now + POLL_US);
+        call_begin(c, c->site, c->request.what_case, c->request.mailbox_show);
     }
     return c->response;
 }

@@ -6,7 +6,7 @@
 #include "cluster/sites.h"
 #include "sites.h"
 
-enum { PROMOTE_US_MAX = 60000000, POLL_US = 200000, IN_FLIGHT_US = 100000 };
+enum { IN_FLIGHT_US = 100000 };
 
 void sites_empty_node(struct sim *s, int node) {
     node_lose(s, node);
@@ -33,16 +33,8 @@ void sites_needless_promotion(struct sim *s) {
         expect_refusal(s, !s->sites->active);
 }
 
-/* The operator repeats the command until it succeeds. */
 static const Mr__SitePromotion *await_report(struct sim *s, struct call *c) {
-    usec_t until = s->now + PROMOTE_US_MAX;
-    while (call_wait(c)->code) {
-        if (s->now > until)
-            sim_violation(s, "live", "the promotion is refused: %s", c->response->text);
-        sim_until(s, s->now + POLL_US);
-        call_begin(c, c->site, MR__REQUEST__WHAT_SITE_PROMOTE, c->request.site_promote);
-    }
-    const Mr__SitePromotion *r = c->response->site_promotion;
+    const Mr__SitePromotion *r = call_insist(c)->site_promotion;
     sim_trace(s,
               "SITES: promoted %d, generation %u, safe point %lld ms, %zu affected, %zu empty, %zu missing",
               r->promoted, r->generation, (long long)(sites_time(r->safe_point_us) / USEC_MS), r->n_affected,
@@ -81,7 +73,7 @@ static void interrupt(struct sim *s, int site) {
     int node = site_some_node(s, site);
     sites_pass(s, 0, swarm_rate(s, 10 * USEC_MS, 200 * USEC_MS));
     sim_count(s, SITE_promotion_interrupted);
-    switch (rng_below(&s->rng, 4)) {
+    switch (rng_below(&s->story, 4)) {
     case 0:
         process_kill(sim_controller(s, node), "killed");
         break;
@@ -89,11 +81,11 @@ static void interrupt(struct sim *s, int site) {
         process_kill(sim_shard(s, node, 0), "killed");
         break;
     case 2:
-        node_power_off(s, node, sim_between(&s->rng, 0, USEC_S));
+        node_power_off(s, node, sim_between(&s->story, 0, USEC_S));
         break;
     default:
         SITE_FOREACH(s, site, each) {
-            node_power_off(s, each, sim_between(&s->rng, 0, 300 * USEC_MS));
+            node_power_off(s, each, sim_between(&s->story, 0, 300 * USEC_MS));
         }
     }
 }
@@ -101,14 +93,14 @@ static void interrupt(struct sim *s, int site) {
 static void promote(struct sim *s, int site) {
     struct sites *t = s->sites;
     Mr__SiteChange *change = NEW(site_change, .site = (char *)site_names[site]);
-    bool twice = sim_chance(&s->rng, 2000);
+    bool twice = sim_chance(&s->story, 2000);
     call_begin(&t->calls[0], site, MR__REQUEST__WHAT_SITE_PROMOTE, change);
     if (await_report(s, &t->calls[0])->promoted)
         sim_violation(s, "generation", "%s is promoted, but nobody has accepted the loss", site_names[site]);
     change->accept_loss = true;
     for (int i = 0; i <= twice; i++)
         call_begin(&t->calls[i], site, MR__REQUEST__WHAT_SITE_PROMOTE, change);
-    if (sim_chance(&s->rng, 3000))
+    if (sim_chance(&s->story, 3000))
         interrupt(s, site);
     note_report(s, await_report(s, &t->calls[0]));
     if (!twice)
@@ -122,7 +114,7 @@ static void old_site_returns(struct sim *s, int site, uint32_t generation) {
     struct sites *t = s->sites;
     sim_trace(s, "SITES: %s returns", site_names[site]);
     sites_repair(s, site);
-    if (sim_chance(&s->rng, 3000))
+    if (sim_chance(&s->story, 3000))
         sites_pass(s, 0, 1500 * USEC_MS);
     sites_cut(s, false);
     SITE_FOREACH(s, site, node) {
@@ -135,7 +127,7 @@ static void old_site_returns(struct sim *s, int site, uint32_t generation) {
     sim_count(s, SITE_superseded_site);
     sim_until(s, s->now + IN_FLIGHT_US);
     t->superseded_below = t->generation;
-    if (sim_chance(&s->rng, 2000)) { /* it must remember that without the other site */
+    if (sim_chance(&s->story, 2000)) { /* it must remember that without the other site */
         sites_cut(s, true);
         SITE_FOREACH(s, site, node) {
             node_power_off(s, node, 0);
@@ -155,7 +147,7 @@ static void way_back(struct sim *s, int site) {
     sites_repair(s, site);
     sites_join(s);
     sites_await_following(s);
-    if (sim_chance(&s->rng, 5000)) {
+    if (sim_chance(&s->story, 5000)) {
         sites_switch(s);
         sim_count(s, SITE_way_back);
     } else if (s->sites->promotions_count < PROMOTIONS_MAX) {
@@ -173,7 +165,7 @@ void sites_disaster(struct sim *s) {
     struct sites *t = s->sites;
     int old = t->active;
     uint32_t generation = t->generation;
-    bool runs_on = sim_chance(&s->rng, 3500);
+    bool runs_on = sim_chance(&s->story, 3500);
     sim_trace(s, "SITES: %s is %s", site_names[old], runs_on ? "cut off" : "lost");
     sim_count(s, runs_on ? SITE_cut_off : SITE_lost);
     sites_unsteady(s);
@@ -181,7 +173,7 @@ void sites_disaster(struct sim *s) {
     if (!runs_on)
         lose_site(s, old);
     sites_repair(s, !old);
-    if (t->sizes[!old] == 3 && !t->copies_harmed && !t->switching && sim_chance(&s->rng, 1000)) {
+    if (t->sizes[!old] == 3 && !t->copies_harmed && !t->switching && sim_chance(&s->story, 1000)) {
         sim_count(s, SITE_promoted_without_node);
         node_lose(s, site_some_node(s, !old));
     }
@@ -191,10 +183,10 @@ void sites_disaster(struct sim *s) {
     sites_maybe_noise(s);
     sites_pass(s, 0, USEC_S);
     sites_repair(s, !old);
-    if (sim_chance(&s->rng, 6000))
+    if (sim_chance(&s->story, 6000))
         old_site_returns(s, old, generation);
     t->switching = false;
     lose_site(s, old);
-    if (sim_chance(&s->rng, 3000))
+    if (sim_chance(&s->story, 3000))
         way_back(s, old);
 }
