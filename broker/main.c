@@ -58,10 +58,11 @@ static const char help[] =
     "       mailroomd --config FILE --upgrade [--close-connections]\n"
     "                                       the same, and switch to a newly installed binary;\n"
     "                                       both are for root and the node's own account\n"
-    "       mailroomd --config FILE --recover-cluster [--accept-loss]\n"
+    "       mailroomd --config FILE --recover-cluster [--keep NODES] [--accept-loss]\n"
     "                                       make this stopped node a cluster of its own\n"
     "                                       after the others are lost for good; without\n"
-    "                                       --accept-loss, only show what that would do\n"
+    "                                       --accept-loss, only show what that would do;\n"
+    "                                       --keep n2,n3 also keeps these nodes\n"
     "       mailroomd --version | --help\n"
     "\n"
     "By default clients connect to 127.0.0.1:7400. The data folder is\n"
@@ -183,7 +184,7 @@ static int check_config(const char *file) {
     return refusal(e);
 }
 
-static int recover_cluster(const char *file, bool accept_loss) {
+static int recover_cluster(const char *file, const char *keep, bool accept_loss) {
     struct config c;
     struct err_detail d = {0};
     char *text;
@@ -192,7 +193,7 @@ static int recover_cluster(const char *file, bool accept_loss) {
     if (code)
         return code;
     log_open(c.node, "supervisor", c.log);
-    enum err e = rescue_cluster(&c, accept_loss, stdout, &d);
+    enum err e = rescue_cluster(&c, keep, accept_loss, stdout, &d);
     fflush(stdout);
     if (e)
         fprintf(stderr, "mailroomd: %s\n", d.text);
@@ -433,6 +434,7 @@ enum option_code {
     OPTION_CHECK,
     OPTION_DATA,
     OPTION_RECOVER,
+    OPTION_KEEP,
     OPTION_ACCEPT_LOSS,
     OPTION_RELOAD,
     OPTION_UPGRADE,
@@ -449,6 +451,7 @@ static const struct option options[] = {{"config", required_argument, NULL, OPTI
                                         {"check-config", required_argument, NULL, OPTION_CHECK},
                                         {"data", required_argument, NULL, OPTION_DATA},
                                         {"recover-cluster", no_argument, NULL, OPTION_RECOVER},
+                                        {"keep", required_argument, NULL, OPTION_KEEP},
                                         {"accept-loss", no_argument, NULL, OPTION_ACCEPT_LOSS},
                                         {"reload", no_argument, NULL, OPTION_RELOAD},
                                         {"upgrade", no_argument, NULL, OPTION_UPGRADE},
@@ -490,7 +493,9 @@ int main(int count, char **arguments) {
     if (values[OPTION_CHECK])
         return check_config(values[OPTION_CHECK]);
     if (values[OPTION_RECOVER])
-        return recover_cluster(values[OPTION_CONFIG], values[OPTION_ACCEPT_LOSS]);
+        return recover_cluster(values[OPTION_CONFIG], values[OPTION_KEEP], values[OPTION_ACCEPT_LOSS]);
+    if (values[OPTION_KEEP])
+        return usage("--keep needs --recover-cluster", "");
     if (values[OPTION_ACCEPT_LOSS])
         return usage("--accept-loss needs --recover-cluster", "");
     if (values[OPTION_UPGRADE])

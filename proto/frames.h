@@ -124,6 +124,7 @@ enum { SUBSCRIBE_SOLE = 1, SUBSCRIBE_PASSIVE = 2 }; /* Subscribe.flags: MR_CONSU
     X(TIMEOUT_NOW, 66, TimeoutNow, timeout_now)                                                              \
     X(PROPOSE, 67, Propose, propose)                                                                         \
     X(PROPOSE_REPLY, 68, ProposeReply, propose_reply)                                                        \
+    X(PROPOSAL, 119, Proposal, proposal)                                                                     \
     X(INTRODUCE, 69, Introduce, introduce)                                                                   \
     FRAMES_FROM_SHARD(X)                                                                                     \
     /* gateway -> shard */                                                                                   \

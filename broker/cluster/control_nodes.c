@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "cluster/control_private.h"
+#include "cluster/rescue.h"
 
 /* Partitions of the node that cannot be moved safely. */
 struct obstacles {
@@ -55,7 +56,8 @@ enum err control_may_leave(const struct control *c, const struct command *reques
         return ERR_OK; /* the same: the last node is refused */
     const struct metadata_partition *p = NULL;
     while ((p = metadata_partition_next(c->m, p ? p->id : 0)))
-        count_obstacles(c, n, p, &o);
+        if (to != NODE_LEAVING || !rescue_awaits_heir(p)) /* that one starts empty: control_volatile.c */
+            count_obstacles(c, n, p, &o);
     if (o.stuck)
         return err_set(
             detail, ERR_UNSAFE,

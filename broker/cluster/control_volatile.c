@@ -4,12 +4,18 @@
  *
  * A partition that has lost most of its disks starts again on one replica, without an
  * operator: it does not promise that its messages survive a failure.
+ * So does one that has waited for its copy since a promotion, when that disk is replaced or its node removed.
  */
 #include "base/xalloc.h"
 #include "cluster/control_private.h"
+#include "cluster/rescue.h"
 
 static bool is_lost(const struct control *c, const struct metadata_partition *p) {
     const struct replica_set *set = p->record.activating ? &p->record.previous : &p->record.current;
+    if (rescue_awaits_heir(p) && !control_usable(c, p->record.leader)) {
+        const struct metadata_node *n = metadata_node_of(c->m, p->record.leader, NULL);
+        return !n || n->state == NODE_LEAVING;
+    }
     return metadata_survivors(c->m, set) * 2 < set->count && control_volatile(c, p);
 }
 

@@ -132,18 +132,6 @@ uint64_t metadata_index(const struct metadata *m);
 void metadata_encode(const struct metadata *m, struct encoder *e);
 bool metadata_restore(struct metadata *m, struct decoder *d, struct metadata_changes *changes);
 
-/* ---- metadata_rescue.c: changes outside the log, while the node is stopped ---- */
-
-/* Skipped in epochs, versions, indexes and ids, to be beyond all that lost disks may have had. */
-#define METADATA_RESCUE_GAP ((uint64_t)1 << 24)
-
-/* The node's replica of the partition, a complete one if possible; 0: it has none. */
-member_t metadata_replica_on(const struct metadata *m, const struct metadata_partition *p, uint32_t node);
-/* Makes the node the only one of a cluster with a new id, and the only replica of every partition. */
-void metadata_keep_only(struct metadata *m, uint32_t node, uint64_t cluster_id);
-/* The node's controller continues with a new journal. */
-void metadata_adopt(struct metadata *m, uint32_t node, member_t controller);
-
 /* ---- questions ---- */
 
 const char *metadata_cluster(const struct metadata *m); /* "" until formed */

@@ -18,7 +18,7 @@
 #include "wire/hello.h"
 #include "wire/refusal.h"
 
-enum { IPC_MODE = 0600 };
+enum { IPC_MODE = 0600, PROMISE_AGAIN_US = 100000 };
 
 #define TEXT_SAME_NAME "node %.64s belongs to another cluster with the same name"
 
@@ -27,6 +27,7 @@ struct process_link {
     struct controller_link link; /* first */
     bool local;                  /* accepted on the node's own socket */
     bool front;                  /* and welcomed there as a gateway or amqp process */
+    bool fenced;                 /* the peer has another generation */
     struct peer *dialled;        /* the controller that this side has dialled; NULL: an accepted link */
     struct loop_timer hello_timer;
 };
@@ -52,12 +53,14 @@ static Mr__Identity identity_of(const struct controller *c) {
 }
 
 /* peer: NULL for a shard. */
-static void send_hello(const struct controller *c, struct link *link, struct peer *peer) {
+static void send_hello(struct controller *c, struct link *link, struct peer *peer) {
     struct hello offer = hello_of_nodes();
     Mr__Identity identity = identity_of(c);
     if (peer && metadata_node_named(c->metadata, peer->name))
         identity.dials = peer->name;
+    fence_identity(c, NULL, &identity);
     hello_send(link, &offer, NEW(hello, .identity = &identity, .name = (char *)c->config->node));
+    controller_sent(c);
 }
 
 /* False: refused. Another process uses this node name, or another node has this journal. */
@@ -129,6 +132,16 @@ static bool role_fits(struct process_link *l, const Mr__Identity *who) {
     return false;
 }
 
+/* A link to another generation carries nothing. It stays open until its timer fires, which spaces the
+ * attempts. */
+static bool generation_fits(struct process_link *l, const Mr__Identity *who) {
+    struct controller *c = l->link.controller;
+    l->fenced = !fence_met(&l->link, who);
+    if (l->fenced && (fence_frozen(c) || (who->announced && who->announced->promised)))
+        loop_timer_start(process_of(c)->loop, &l->hello_timer, controller_now(c) + PROMISE_AGAIN_US);
+    return !l->fenced;
+}
+
 static void on_hello(struct process_link *l, const struct frame *frame) {
     struct controller *c = l->link.controller;
     struct link *link = l->link.link;
@@ -142,8 +155,12 @@ static void on_hello(struct process_link *l, const struct frame *frame) {
     bool controller = strcmp(m->identity->role, "controller") == 0;
     if (controller && m->version_max < LEVEL_OLDEST)
         forming_met_oldest(c, m->identity->node);
-    if ((controller && !name_fits(l, m->identity)) ||
-        hello_answer(link, &offer, m, NEW(welcome, .identity = &identity), &agreed) != ERR_OK)
+    if (controller && generation_fits(l, m->identity) && !name_fits(l, m->identity))
+        return;
+    fence_identity(c, m->identity, &identity);
+    enum err err = hello_answer(link, &offer, m, NEW(welcome, .identity = &identity), &agreed);
+    controller_sent(c);
+    if (err != ERR_OK || l->fenced)
         return;
     loop_timer_stop(process_of(c)->loop, &l->hello_timer);
     l->front = !controller;
@@ -169,7 +186,7 @@ static void on_welcome(struct process_link *l, const struct frame *frame) {
     struct hello_agreed agreed;
     struct hello offer = hello_of_nodes();
     if (!m || !cluster_fits(l, m->identity) || !security_vouches(link, m->identity) ||
-        hello_welcomed(link, &offer, m, &agreed) != ERR_OK)
+        hello_welcomed(link, &offer, m, &agreed) != ERR_OK || !generation_fits(l, m->identity))
         return;
     loop_timer_stop(process_of(c)->loop, &l->hello_timer);
     if (m->identity->member == c->self) {
@@ -185,7 +202,7 @@ static void on_welcome(struct process_link *l, const struct frame *frame) {
 static void on_hello_late(struct loop_timer *timer) {
     struct process_link *l =
         (struct process_link *)((char *)timer - offsetof(struct process_link, hello_timer));
-    link_close(l->link.link, ERR_TIMEOUT, TEXT_NO_HELLO);
+    link_close(l->link.link, ERR_TIMEOUT, l->fenced ? TEXT_OTHER_GENERATION : TEXT_NO_HELLO);
 }
 
 static struct process_link *add(struct controller_process *p, struct link *link) {
@@ -217,6 +234,8 @@ static enum reason reason_of(const struct process_link *l, const Mr__Fail *m) {
 static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
     struct process_link *l = ctx;
     bool counts = frame->type == FRAME_CENSUS_ASK || frame->type == FRAME_CENSUS;
+    if (l->fenced)
+        return;
     if (frame->type == FRAME_FAIL) {
         /* The peer's reason for closing the link. Only a node that this one has dialled may refuse its name:
          * anyone can dial this node and send such a FAIL. */
@@ -260,6 +279,7 @@ static void on_accepted(void *ctx, struct listener *listener, struct link *link)
     struct controller_process *p = ctx;
     struct process_link *l = add(p, link);
     l->local = listener == p->ipc;
+    l->link.remote = !l->local;
     link_attach(link, &accepted_handlers, l);
 }
 
@@ -304,6 +324,7 @@ static void on_dialer_up(void *ctx, struct dialer *dialer, struct link *link) {
     struct peer *peer = ctx;
     struct process_link *l = add(process_of(peer->controller), link);
     l->dialled = peer;
+    l->link.remote = true;
     peer->dialled = &l->link;
     send_hello(peer->controller, link, peer);
 }
@@ -329,6 +350,9 @@ static void on_dialer_down(void *ctx, struct dialer *dialer, const struct link_e
 
 static void on_outage(void *ctx, const char *url, const char *why) {
     const struct peer *peer = ctx;
+    const struct metadata_node *n = metadata_node_named(peer->controller->metadata, peer->name);
+    if (n && rescue_left_behind(n))
+        return;
     log_event(LOG_WARN, EVENT_CONNECTION_FAILED, peer->address, "cannot connect to the node at %s: %s",
               peer->address, why);
 }
@@ -368,6 +392,8 @@ static void on_shard_frame(void *ctx, struct link *link, const struct frame *fra
         return;
     if (!m->identity || !m->identity->member)
         link_refuse(link, ERR_PROTOCOL, "WELCOME without the shard's identity");
+    else if (!s->own && !fence_admits(s->link.controller, m->identity))
+        link_close(link, ERR_STALE, TEXT_OTHER_GENERATION);
     else if (shards_up(s, link, m->identity->member, agreed.version))
         dialer_settled(s->dialer);
     else

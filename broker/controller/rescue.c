@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "base/lineage.h"
 #include "base/log.h"
+#include "base/xalloc.h"
 #include "controller/core/core.h"
 #include "controller/spare.h"
 #include "supervisor/node.h"
@@ -69,22 +70,10 @@ static bool read_checkpoint(struct journal *j, struct metadata *m, struct metada
 static struct contents read_journal(struct journal *j) {
     struct contents c = {.m = metadata_new()};
     struct metadata_changes changes = {0};
-    struct metadata_result result;
     struct journal_partition jp = {0};
     c.whole = journal_get(j, GROUP_PARTITION, &jp) && (!jp.base_index || read_checkpoint(j, c.m, &changes));
-    for (uint64_t i = metadata_index(c.m) + 1; c.whole && i <= jp.last_index; i++) {
-        struct journal_location at;
-        struct body *body = NULL;
-        c.whole =
-            journal_locate(j, GROUP_PARTITION, i, &at) == ERR_OK && journal_read(j, &at, &body) == ERR_OK;
-        if (c.whole && at.type == ENTRY_COMMAND)
-            metadata_apply(c.m, i, body->data, body->size, &result, &changes);
-        else if (c.whole)
-            metadata_skip(c.m, i);
-        body_drop(body);
-    }
     metadata_changes_free(&changes);
-    c.whole = c.whole && !jp.damaged;
+    c.whole = c.whole && group_apply_rest(j, c.m) && !jp.damaged;
     c.promise = jp.promise;
     return c;
 }
@@ -92,24 +81,11 @@ static struct contents read_journal(struct journal *j) {
 /* ---- a new journal from the spare copy ---- */
 
 static enum err install(struct journal *j, member_t self, const struct metadata *m, uint64_t epoch) {
-    uint64_t index = metadata_index(m);
-    struct replica_epoch_start start = {.epoch = epoch, .first_index = index};
-    struct replica_state state = {.promise = epoch,
-                                  .base_index = index,
-                                  .base_epoch = epoch,
-                                  .epochs = &start,
-                                  .epochs_count = 1,
-                                  .config = {.count = 1, .members = {self}}};
-    struct replica *r = replica_new(&(struct replica_options){.self = self, .config_in_log = true}, &state);
     struct encoder e = {0};
-    replica_encode(r, index, &e);
-    replica_free(r);
-    metadata_encode(m, &e);
-    struct journal_checkpoint checkpoint = {
-        .base_index = index, .base_epoch = epoch, .body = encoder_body(&e), .install = true};
-    journal_write_promise(j, GROUP_PARTITION, epoch, 0);
-    enum err err = journal_write_checkpoint(j, GROUP_PARTITION, &checkpoint);
-    body_drop(checkpoint.body);
+    group_encode_start(m, epoch, &(struct replica_set){.count = 1, .members = {self}}, &e);
+    struct body *checkpoint = encoder_body(&e);
+    enum err err = group_write_start(j, checkpoint);
+    body_drop(checkpoint);
     journal_flush(j);
     return err;
 }
@@ -127,7 +103,7 @@ static enum err replace_journal(const struct config *config, struct metadata *m,
     if (err != ERR_OK)
         return err;
     metadata_adopt(m, metadata_node_named(m, config->node)->id, recovered.identity);
-    err = install(j, recovered.identity, m, epoch + METADATA_RESCUE_GAP);
+    err = install(j, recovered.identity, m, epoch);
     journal_close(j);
     return err == ERR_OK ? ERR_OK : err_set(detail, err, "the metadata do not fit into a new journal");
 }
@@ -164,26 +140,65 @@ enum err rescue_open(const struct config *config, const struct journal_options *
 
 /* ---- mailroomd --recover-cluster ---- */
 
-static void describe(const struct contents *c, const struct metadata_node *own, FILE *out) {
-    const struct metadata_partition *p = NULL;
-    size_t missing = 0;
-    fprintf(out, "Recovery makes %s the only node of cluster %s. It removes:", own->info.name,
-            metadata_cluster(c->m));
-    for (size_t i = 0; i < metadata_nodes_count(c->m); i++) {
-        const struct metadata_node *n = metadata_node_at(c->m, i);
-        if (n != own && n->state != NODE_LEFT)
+static enum err keep_node(const struct metadata *m, const char *name, struct node_set *kept,
+                          struct err_detail *detail) {
+    const struct metadata_node *n = metadata_node_named(m, name);
+    if (!n || n->state == NODE_LEFT)
+        return err_set(detail, ERR_NOT_FOUND,
+                       n ? "node %.100s was removed from its cluster and has no replicas"
+                         : "the data folder has no readable metadata of a cluster with node %.100s",
+                       name);
+    if (kept->count && strcmp(n->info.site, metadata_node_of(m, kept->controllers[0], NULL)->info.site) != 0)
+        return err_set(detail, ERR_INVALID, "node %s belongs to another site", name);
+    if (!node_set_has(kept, n->info.controller) && kept->count < CLUSTER_NODES_MAX)
+        kept->controllers[kept->count++] = n->info.controller;
+    return ERR_OK;
+}
+
+static enum err keep_others(const struct metadata *m, const char *names, struct node_set *kept,
+                            struct err_detail *detail) {
+    char *copy = xstrdup(names), *rest = copy;
+    enum err err = ERR_OK;
+    for (const char *name; !err && (name = strsep(&rest, ","));)
+        err = name[0] ? keep_node(m, name, kept, detail)
+                      : err_set(detail, ERR_INVALID, "--keep needs names of nodes, separated by commas");
+    free(copy);
+    if (!err && kept->count > 1 && metadata_level(m) < LEVEL_TENANTS)
+        return err_set(detail, ERR_VERSION,
+                       "--keep needs a cluster whose upgrade to this release was finished");
+    return err;
+}
+
+static void print_nodes(const struct metadata *m, const struct node_set *set, bool inside, FILE *out) {
+    for (size_t i = 0; i < metadata_nodes_count(m); i++) {
+        const struct metadata_node *n = metadata_node_at(m, i);
+        if (n->state != NODE_LEFT && node_set_has(set, n->info.controller) == inside)
             fprintf(out, " %s", n->info.name);
     }
-    fprintf(out, "%s\n", metadata_nodes_in(c->m) > 1 ? "" : " no node");
+}
+
+static void describe(const struct contents *c, const struct rescue *r, FILE *out) {
+    const struct metadata_partition *p = NULL;
+    bool alone = r->kept->count == 1;
+    size_t missing = 0;
+    fprintf(out, "Recovery makes");
+    print_nodes(c->m, r->kept, true, out);
+    fprintf(out, " the only node%s of cluster %s. It removes:", alone ? "" : "s", metadata_cluster(c->m));
+    print_nodes(c->m, r->kept, false, out);
+    fprintf(out, "%s\n", metadata_nodes_in(c->m) > r->kept->count ? "" : " no node");
     while ((p = metadata_partition_next(c->m, p ? p->id : 0)))
-        if (!metadata_replica_on(c->m, p, own->id) && missing++ < NAMED_MAX)
-            fprintf(out, "  %s/%u has no replica here\n", metadata_mailbox(c->m, p->mailbox)->name,
-                    p->number);
+        if (!rescue_heir_of(r, p).holds && missing++ < NAMED_MAX)
+            fprintf(out, "  %s/%u has no replica %s\n", metadata_mailbox(c->m, p->mailbox)->name, p->number,
+                    alone ? "here" : "on these nodes");
     fprintf(out,
-            "Partitions that continue with this node's replica: %zu. Partitions that start empty: %zu.\n"
-            "Messages, acks and changes that had not reached this node are lost.\n%s",
-            metadata_partitions_count(c->m) - missing, missing,
-            c->whole ? "" : "This node's metadata are damaged: changes after the damage are lost too.\n");
+            "Partitions that continue with %s replica: %zu. Partitions that start empty: %zu.\n"
+            "Messages, acks and changes that had not reached %s are lost.\n%s",
+            alone ? "this node's" : "their longest", metadata_partitions_count(c->m) - missing, missing,
+            alone ? "this node" : "these nodes",
+            c->whole || !alone
+                ? ""
+                : "This node's metadata are damaged: changes after the damage are lost too.\n");
+    fflush(out);
 }
 
 static bool write_cluster_id(const struct config *config, uint64_t id) {
@@ -194,22 +209,14 @@ static bool write_cluster_id(const struct config *config, uint64_t id) {
     return f && fclose(f) == 0 && written;
 }
 
-static enum err continue_alone(const struct config *config, const struct contents *c, bool accept_loss,
+static enum err continue_alone(const struct config *config, const struct contents *c, struct rescue *r,
                                FILE *out, struct err_detail *detail) {
-    const struct metadata_node *own = metadata_node_named(c->m, config->node);
     struct spare spare = {0};
     char aside[PATH_MAX];
-    if (!own || own->state == NODE_LEFT)
-        return err_set(detail, ERR_NOT_FOUND,
-                       own ? "node %s was removed from its cluster and has no replicas"
-                           : "the data folder has no readable metadata of a cluster with node %s",
-                       config->node);
-    describe(c, own, out);
-    fflush(out);
-    if (!accept_loss)
-        return err_set(detail, ERR_UNSAFE,
-                       "nothing was changed. If the other nodes are lost for good, add --accept-loss");
-    metadata_keep_only(c->m, own->id, lineage_next(metadata_cluster_id(c->m), (uint32_t)rescue_random()));
+    r->cluster_id = lineage_next(metadata_cluster_id(c->m), (uint32_t)rescue_random());
+    if (metadata_sites(c->m)->active[0]) /* the node may have standby copies */
+        r->generation = rescue_generation(c->m, r->kept);
+    metadata_keep_only(c->m, r);
     bool written = spare_write(&spare, config->data, c->m, c->promise, true) &&
                    write_cluster_id(config, metadata_cluster_id(c->m));
     enum err err = written
@@ -221,7 +228,58 @@ static enum err continue_alone(const struct config *config, const struct content
     return err;
 }
 
-enum err rescue_cluster(struct config *config, bool accept_loss, FILE *out, struct err_detail *detail) {
+/* This node promises a generation. The rest is a promotion, which the nodes carry out when they run. */
+static enum err continue_together(const struct config *config, const struct metadata *m,
+                                  const struct node_set *kept, FILE *out, struct err_detail *detail) {
+    struct fence_record earlier, promise = {FENCE_PROMISED, rescue_generation(m, kept), .nodes = *kept};
+    struct journal *j;
+    struct journal_recovered recovered;
+    enum err err = open_journal(config, &no_hooks, &j, &recovered, detail);
+    if (err != ERR_OK)
+        return err;
+    fence_read(j, &earlier);
+    promise.ballot.round = earlier.ballot.round;
+    if (earlier.stage == FENCE_SUPERSEDED)
+        err = err_set(detail, ERR_UNSAFE,
+                      "this node is superseded: it can only be recovered alone, without --keep");
+    else if (earlier.ballot.accepted)
+        err = err_set(detail, ERR_UNSAFE, "an earlier recovery is nearly complete: start its nodes");
+    else
+        fence_write(j, &promise);
+    body_drop(earlier.proposal);
+    journal_close(j);
+    if (err == ERR_OK)
+        fprintf(out,
+                "Done. Start this node. The cluster continues when all nodes that it keeps are running.\n");
+    return err;
+}
+
+static enum err recover(const struct config *config, const struct contents *c, const char *keep,
+                        bool accept_loss, FILE *out, struct err_detail *detail) {
+    struct node_set kept = {0};
+    if (keep_node(c->m, config->node, &kept, detail) || (keep && keep_others(c->m, keep, &kept, detail)))
+        return detail->code;
+    struct rescue r = {.kept = &kept, .shards = xcalloc(kept.count * NODE_SHARDS_MAX, sizeof *r.shards)};
+    for (size_t i = 0; i < kept.count; i++) {
+        const struct node_info *n = &metadata_node_of(c->m, kept.controllers[i], NULL)->info;
+        for (uint32_t k = 0; k < n->shards_count; k++)
+            r.shards[r.shards_count++].member = n->shards[k];
+    }
+    describe(c, &r, out);
+    enum err err;
+    if (!accept_loss)
+        err = err_set(detail, ERR_UNSAFE,
+                      "nothing was changed. If the other nodes are lost for good, add --accept-loss");
+    else if (kept.count == 1)
+        err = continue_alone(config, c, &r, out, detail);
+    else
+        err = continue_together(config, c->m, &kept, out, detail);
+    free(r.shards);
+    return err;
+}
+
+enum err rescue_cluster(struct config *config, const char *keep, bool accept_loss, FILE *out,
+                        struct err_detail *detail) {
     char folder[PATH_MAX];
     struct stat status;
     struct journal *j;
@@ -239,7 +297,7 @@ enum err rescue_cluster(struct config *config, bool accept_loss, FILE *out, stru
     if (err == ERR_OK) {
         struct contents c = read_journal(j);
         journal_close(j);
-        err = continue_alone(config, &c, accept_loss, out, detail);
+        err = recover(config, &c, keep, accept_loss, out, detail);
         metadata_free(c.m);
     }
     close(lock);

@@ -19,8 +19,11 @@ enum err rescue_open(const struct config *config, const struct journal_options *
                      struct journal_recovered *recovered, struct err_detail *detail);
 
 /* Makes this stopped node a cluster of its own, and describes that on `out`. ERR_UNSAFE without accept_loss:
- * nothing has changed. The file `cluster-id` in the data folder gets the new id, for the shards. */
-enum err rescue_cluster(struct config *config, bool accept_loss, FILE *out, struct err_detail *detail);
+ * nothing has changed. The file `cluster-id` in the data folder gets the new id, for the shards.
+ * keep: names of further nodes, with commas; may be NULL. With these, the cluster keeps its id, and begins a
+ * new generation (core/promotion.h). */
+enum err rescue_cluster(struct config *config, const char *keep, bool accept_loss, FILE *out,
+                        struct err_detail *detail);
 
 uint64_t rescue_random(void);
 

@@ -183,6 +183,7 @@ struct shard_link {
     usec_t down_since; /* since when `link` is NULL */
     unsigned silences; /* links in a row that have ended by silence, all but the first after a short time */
     uint64_t member;
+    uint32_t generation;
     uint64_t owner;        /* number of this connection, for the publishes of its dead letters */
     uint64_t show_request; /* the ShowLed that the shard is replying to; 0: none */
     unsigned peeks;        /* without a reply */

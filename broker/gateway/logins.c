@@ -9,6 +9,7 @@
  * A node that has reached no majority since its start may have missed changes of any age. Its stored users
  * get no rights here; only the admin process learns who they are, so that Prometheus can report the outage.
  * A standby does trust them, because an administrator has to log in there when the active site is gone.
+ * During a switch, both sites trust their stored administrators.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -61,7 +62,8 @@ bool rights_update(struct session *s) {
     else if (!u || !key_valid(s, u) || !address_fits(s, u))
         return false;
     else if (g->users_current || s->visit == VISIT_OUTDATED || s->visit == VISIT_ENDING ||
-             g->site.role == MR__SITE_ROLE__SITE_STANDS_BY)
+             g->site.role == MR__SITE_ROLE__SITE_STANDS_BY ||
+             (g->site.switching && user_allows(u, MAY_ADMINISTER, (struct user_object){0}) == ANSWER_YES))
         s->rights = (struct rights){.user = u, .of_cluster = true};
     else if (s->of_admin)
         s->rights = (struct rights){.stored = u, .of_cluster = true};

@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 #include "gateway/gateway_private.h"
+#include "testing/mutation.h"
 #include "wire/refusal.h"
 
 struct shard_link *shards_connected(const struct gateway *g, uint64_t member) {
@@ -67,6 +68,16 @@ static void mark_down(struct shard_link *l) {
 
 /* ---- frames ---- */
 
+/* False: the link is closed. The shards of this node follow the same controller as this gateway. */
+static bool generation_fits(struct shard_link *l, struct link *link) {
+    const struct gateway *g = l->gateway;
+    if (l->generation == g->site.generation || strcmp(l->node, g->config->node) == 0 ||
+        MUTATED(generation_ignored))
+        return true;
+    link_close(link, ERR_STALE, TEXT_OTHER_GENERATION);
+    return false;
+}
+
 static void on_welcome(void *ctx, struct link *link, const void *header, struct body *body) {
     struct shard_link *l = ctx, *other;
     struct gateway *g = l->gateway;
@@ -84,6 +95,9 @@ static void on_welcome(void *ctx, struct link *link, const void *header, struct 
         link_close(link, ERR_STALE, TEXT_OTHER_SHARD);
         return;
     }
+    l->generation = m->identity->generation;
+    if (!generation_fits(l, link))
+        return;
     dialer_settled(l->dialer);
     l->show_request = 0;
     l->peeks = 0;
@@ -306,6 +320,8 @@ void shards_follow_map(struct gateway *g) {
         bool local = strcmp(l->node, g->config->node) == 0; /* the supervisor reports these */
         if (!local && !(is_in_map(g, l) && site_uses_node(g, l->node)))
             remove_link(g, l);
+        else if (l->link && !generation_fits(l, l->link))
+            mark_down(l);
     }
 }
 

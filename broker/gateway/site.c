@@ -32,6 +32,7 @@ void site_follow_map(struct gateway *g, const Mr__MapSite *m) {
     if (!m)
         return;
     bool promoted = m->generation != site->generation;
+    site->switching = m->switching;
     describe(g, m);
     ask_for_lease(g, site->lingers_until);
     if (m->role == site->role && !promoted)

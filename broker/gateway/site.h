@@ -24,6 +24,7 @@ struct session;
 struct site {
     Mr__SiteRole role;
     uint32_t generation;
+    bool switching;
     char name[CONFIG_NAME_BYTES_MAX + 1]; /* "": the cluster has no sites */
     char refusal[ERR_DETAIL_BYTES];       /* "": it serves */
     usec_t lingers_until;                 /* not 0: sessions from before a switch are still served */

@@ -20,6 +20,7 @@
 #include "replica/replica.h"
 
 #define HISTORY_ID (UINT64_MAX - 1)
+#define FENCE_ID   (UINT64_MAX - 3) /* another partition without a log: see controller/core/fence.h */
 
 enum {
     HISTORY_STARTS_MAX = 64,

@@ -60,6 +60,8 @@ static void on_welcome(struct process_peer *peer, const struct frame *frame) {
         link_close(l->shard.link, ERR_STALE, TEXT_OTHER_SHARD);
         return;
     }
+    if (!links_admit(l, m->identity))
+        return;
     dialer_settled(peer->dialer);
     peer_link_up(l, peer->peer.member);
 }

@@ -54,6 +54,8 @@ struct shard_process {
     const struct config *config;
     struct loop *loop;
     struct security security;
+    uint32_t generation; /* from the latest Level, as the next */
+    bool frozen, generation_told;
     bool settled;   /* reported to the supervisor */
     bool disk_full; /* the full disk was logged */
     bool disk_stalled, memory_full; /* the same */
@@ -104,6 +106,8 @@ struct link_options links_options(const struct shard_process *p);
 struct hello links_hello(void);
 void links_identity(struct shard_process *p, Mr__Identity *out);
 struct process_link *links_add(struct shard_process *p, struct link *link);
+/* False: the generation of this peer does not fit, and the link is closed. */
+bool links_admit(struct process_link *l, const Mr__Identity *who);
 void links_remove(struct process_link *l); /* frees it */
 
 /* ---- peer_links.c: connections to other shards ---- */

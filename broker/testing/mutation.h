@@ -47,6 +47,7 @@
     X(leavers_drop_early, "old replicas keep their data until the new set is active: the new set is not complete yet") \
     X(voters_without_majority, "new voters are chosen so that a majority is alive: the metadata can never be changed again") \
     /* delivery */ \
+    X(generation_ignored, "processes of different generations talk to each other")                           \
     X(set_back_ignored, "a disk that was set back counts")                                                   \
     X(long_lease_not_waited, "a seal does not wait for an extended lease")                                   \
     X(stuck_not_reported, "a leader without progress does not report it")                                    \

@@ -57,6 +57,8 @@ enum { LOG_LINES = 10, LOG_PERIOD_S = 10 };
     X(CONSUMER_REPLACED, "consumer-replaced", 2, 60)                                                         \
     X(ACK_TIMEOUT, "ack-timeout", 2, 600)                                                                    \
     X(SITE, "site", LOG_LINES, LOG_PERIOD_S)                                                                 \
+    X(PROMOTION, "promotion", LOG_LINES, LOG_PERIOD_S)                                                       \
+    X(SUPERSEDED, "superseded", LOG_LINES, LOG_PERIOD_S)                                                     \
     X(UPGRADE, "upgrade", 100, 10)                                                                           \
     X(RELOAD, "reload", 100, 10)
 

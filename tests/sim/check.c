@@ -11,6 +11,7 @@
 #include "base/check.h"
 #include "base/crc.h"
 #include "base/xalloc.h"
+#include "cluster/rescue.h"
 #include "check.h"
 #include "kept.h"
 #include "mailbox/entries.h"

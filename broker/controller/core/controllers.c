@@ -28,6 +28,11 @@ struct peer *controllers_member(const struct controller *c, member_t m) {
     return NULL;
 }
 
+const struct peer *controllers_heard_lately(const struct controller *c, member_t m) {
+    const struct peer *p = controllers_member(c, m);
+    return p && p->link && controller_now(c) - p->heard_at <= 2 * c->config->timeout ? p : NULL;
+}
+
 /* A controller may connect before the metadata or the configuration names it. */
 static struct peer *add(struct controller *c, const char *name) {
     struct peer *p = controllers_named(c, name);
@@ -74,7 +79,8 @@ static void watch_node(struct controller *c, const struct metadata_node *n) {
     struct peer *p;
     if (n->state == NODE_LEFT) {
         detector_forget_node(c->detector, n->id);
-        controllers_set_address(c, n->info.name, ""); /* if the removed node still runs, it dials this one */
+        /* if the removed node still runs, it dials this one, unless it was promoted too */
+        controllers_set_address(c, n->info.name, fence_seeks(c, n) ? n->info.cluster_address : "");
         /* its link may be dead but not closed yet: its old introduction must not compete with that of a new
          * node with this name */
         if ((p = controllers_named(c, n->info.name)) && p->introduction.node.controller == n->info.controller)
@@ -270,6 +276,8 @@ Mr__Heartbeat *heartbeat_new(struct controller *c) {
     m->standby = safe_point_progress(c);
     m->no_lease_after = c->no_lease_after;
     m->initial = (uint32_t)c->config->initial_count;
+    fence_add(c, m);
+    promotion_add(c, m);
     c->calls->processes(c->host, m);
     return m;
 }
@@ -322,6 +330,7 @@ void on_heartbeat(struct controller_link *l, const void *message, struct body *b
     remote_clock_set(&p->clock, m->sent_at, controller_now(c));
     if (m->term)
         election_heard(c->election, p->member, m->term, controller_now(c));
+    fence_heartbeat(l, m);
     requests_go(c);
     requests_tick(c);
 }

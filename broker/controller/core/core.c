@@ -51,6 +51,7 @@ static const struct {
     [FRAME_HEARTBEAT] = {LINK_CONTROLLER, on_heartbeat},
     [FRAME_HEARTBEAT_REPLY] = {LINK_CONTROLLER, on_heartbeat_reply},
     [FRAME_INTRODUCE] = {LINK_CONTROLLER, on_introduce},
+    [FRAME_PROPOSAL] = {LINK_CONTROLLER, on_proposal},
     [FRAME_HISTORY] = {LINK_CONTROLLER, on_history},
     /* administration */
     [FRAME_REQUEST] = {LINK_GATEWAY, on_gateway_request},
@@ -64,6 +65,7 @@ static const struct {
     [FRAME_STORED] = {LINK_SHARD, on_stored},
     [FRAME_BEHIND] = {LINK_SHARD, on_behind},
     [FRAME_COPIES_STATE] = {LINK_SHARD, on_copies_state},
+    [FRAME_INVENTORY] = {LINK_SHARD, on_inventory},
     [FRAME_PONG] = {LINK_SHARD, on_pong},
 };
 
@@ -177,8 +179,9 @@ bool controller_settled(const struct controller *c) {
 
 usec_t controller_deadline(const struct controller *c) {
     usec_t now = controller_now(c), at = now + c->config->heartbeat;
-    usec_t others[] = {election_deadline(c->election), replica_deadline(c->replica),
-                       c->leads ? control_deadline(c->control) : USEC_NEVER, detector_deadline(c->detector)};
+    usec_t others[] = {fence_frozen(c) ? USEC_NEVER : election_deadline(c->election),
+                       replica_deadline(c->replica), c->leads ? control_deadline(c->control) : USEC_NEVER,
+                       detector_deadline(c->detector)};
     for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
         at = others[i] < at ? others[i] : at;
     return at > now + ELECTION_GRAIN_US ? at : now + ELECTION_GRAIN_US;
@@ -189,7 +192,8 @@ void controller_on_timer(struct controller *c) {
     controllers_heard_self(c);
     detector_tick(c->detector, now, &c->detected);
     group_detected(c);
-    election_tick(c->election, now, &c->replica_effects, &c->election_effects);
+    if (!fence_frozen(c))
+        election_tick(c->election, now, &c->replica_effects, &c->election_effects);
     replica_tick(c->replica, now, &c->replica_effects);
     control_measure(c->control, now);
     if (c->leads)
@@ -228,6 +232,7 @@ void controller_beat(struct controller *c) {
  * a request. */
 void controller_turn(struct controller *c) {
     controller_history_turn(c);
+    promotion_turn(c);
     requests_turn(c);
     group_turn(c);
     shards_turn(c);
@@ -253,6 +258,7 @@ void controller_open(struct controller *c, struct journal *journal, member_t sel
     c->leader_heard_at = controller_now(c);
     c->changes.exchange_edits = &c->news.bytes;
     group_open(c);
+    fence_open(c);
     c->inherited_until = controller_now(c) + config_routes_lease(c->config);
     c->routes_index = metadata_index(c->metadata);
     c->exchanges_changed = 1; /* the earlier process may have ended before it sent the table */
@@ -279,6 +285,7 @@ void controller_hang_up(struct controller *c) {
 
 void controller_free(struct controller *c) {
     requests_close(c);
+    promotion_free(c);
     group_close(c);
     shards_free(c);
     stored_sums_free(&c->stored);

@@ -24,6 +24,7 @@
 #include "cluster/election.h"
 #include "config/config.h"
 #include "config/key_texts.h"
+#include "controller/core/promotion.h"
 #include "controller/core/readiness.h"
 #include "controller/core/safe_point.h"
 #include "controller/core/sites.h"
@@ -66,6 +67,7 @@ struct controller_link {
     struct controller *controller;
     struct link *link; /* shards: NULL while disconnected */
     enum link_kind kind;
+    bool remote;              /* to or from the cluster port */
     uint64_t id;              /* unique within the process */
     struct peer *peer;        /* LINK_CONTROLLER */
     bool asked, set_back;     /* LINK_CONTROLLER: see set_back.c */
@@ -122,6 +124,8 @@ struct peer {
     bool refusal_sent;    /* in this node's latest introduction */
     bool introduced;
     struct introduction introduction;
+    usec_t objects_until; /* it has just declined to promise the generation of this node */
+    struct proposal_transfer proposal;
     struct marks_seen marks_seen;
     uint64_t applied;         /* index of the metadata that it has applied */
     Mr__Heartbeat *heartbeat; /* the last one received */
@@ -146,6 +150,7 @@ struct shard_peer {
     size_t records_count, records_capacity;
     uint64_t *behind; /* own shards: partitions whose replicas have not caught up */
     size_t behind_count;
+    struct shard_inventory inventory;
     Mr__CopiesState copies; /* own shards: the latest report */
     bool behind_known; /* the list has arrived on this link */
     uint64_t stored_seen; /* stored.c: the number of its latest report on this link */
@@ -246,7 +251,7 @@ struct controller {
     usec_t cool, settle;          /* for placement; 0: the defaults of cluster/control.h */
     uint64_t control_seed;
     struct rng rng;
-    /* This node has founded a second cluster, and that is a node of the first; "": it has not. */
+    /* The node that has shown this one to be in a second cluster or an old generation; "": none has. */
     char superseded[NODE_NAME_BYTES_MAX + 1];
     /* May be NULL. Called after each entry, with its command if it has one, and when this node starts to
      * lead. */
@@ -318,6 +323,8 @@ struct controller {
     usec_t led_since;
 
     struct sites_state sites;
+    struct fence fence;
+    struct promotion promotion;
     struct readiness readiness;
     struct safe_point safe_point;
     struct stored_sums stored;
@@ -406,6 +413,8 @@ enum err group_propose(struct controller *c, struct body *command, uint64_t *ind
 /* for the files of this folder */
 void group_open(struct controller *c);
 void group_close(struct controller *c);
+void group_resign(struct controller *c);                           /* stop leading or standing for election */
+void group_restart(struct controller *c, struct body *checkpoint); /* see group_encode_start */
 void group_turn(struct controller *c);     /* at the end of each turn */
 void group_form(struct controller *c);     /* founder of a new cluster: start an election as the only voter */
 void group_detected(struct controller *c); /* handles the changes that the failure detector reports */
@@ -427,6 +436,7 @@ void controller_history_turn(struct controller *c);
 /* NULL: unknown. */
 struct peer *controllers_named(struct controller *c, const char *name);
 struct peer *controllers_member(const struct controller *c, member_t m);
+const struct peer *controllers_heard_lately(const struct controller *c, member_t m); /* NULL: silent */
 /* Whether a new link may represent node `name`. ERR_EXISTS: another live process has that name; send *detail
  * to the new one in a FAIL frame. */
 enum err controllers_claim(struct controller *c, const char *name, member_t member, uint64_t instance,
@@ -517,6 +527,8 @@ void trial_add(struct controller *c, Mr__ClusterStatus *status);
 void trial_tick(struct controller *c);
 
 /* ---- second_cluster.c ---- */
+void controller_supersede(struct controller *c, const char *witness);
+const char *controller_superseded_text(const struct controller *c);
 /* A controller of another cluster with the same name has dialled this one. */
 void second_cluster_called(struct controller *c, const Mr__Identity *who);
 /* A controller that this one has dialled says that it belongs to such a cluster. */

@@ -384,7 +384,7 @@ void forming_check(struct controller *c) {
     if (!metadata_cluster_id(c->metadata)) {
         if (c->leads)
             propose_form(c);
-        else if (c->empty && c->config->initial_count && !c->stopping &&
+        else if (c->empty && c->config->initial_count && !c->stopping && fence_may_found(c) &&
                  !(c->claimed && c->config->initial_count == 1) &&
                  strcmp(forming_founder(c), c->config->node) == 0 && all_empty(c))
             group_form(c);

@@ -282,7 +282,7 @@ static void on_change(struct controller_link *l, const Mr__Request *m) {
     struct err_detail detail;
     memset(&command, 0, sizeof command); /* all members of its union */
     if (l->controller->superseded[0]) {
-        controller_refuse(l, m->request, ERR_DENIED, TEXT_SUPERSEDED);
+        controller_refuse(l, m->request, ERR_DENIED, controller_superseded_text(l->controller));
         return;
     }
     bool fits = m->what_case == MR__REQUEST__WHAT_USER_CHANGE
@@ -325,6 +325,11 @@ static void on_recover(struct controller_link *l, const Mr__Request *m) {
     requests_recover(l->controller, &terms, m->mailbox_recover->name, m->mailbox_recover->node);
 }
 
+static void on_promote(struct controller_link *l, const Mr__Request *m) {
+    struct request_terms terms = terms_of(l, m);
+    promotion_request(l, &terms, m->site_promote);
+}
+
 static void on_policy_list(struct controller_link *l, const Mr__Request *m) {
     struct encoder e = {0};
     if (metadata_level(l->controller->metadata) < LEVEL_OLDEST) {
@@ -357,6 +362,7 @@ static request_handler *const own_handlers[] = {
     [MR__REQUEST__WHAT_VHOST_LIST] = on_vhost_list,
     [MR__REQUEST__WHAT_VHOST_KNOWN] = on_vhost_list,
     [MR__REQUEST__WHAT_MAILBOX_RECOVER] = on_recover,
+    [MR__REQUEST__WHAT_SITE_PROMOTE] = on_promote,
     [MR__REQUEST__WHAT_CATCH_UP] = on_catch_up,
     [MR__REQUEST__WHAT_CLUSTER_STATUS] = status_cluster,
     [MR__REQUEST__WHAT_OPERATION_SHOW] = status_operation,

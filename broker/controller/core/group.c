@@ -50,6 +50,8 @@ static void note_level(struct controller *c) {
 
 static void metadata_changed(struct controller *c) {
     struct metadata_changes *m = &c->changes;
+    if (m->everything)
+        fence_metadata_replaced(c);
     note_level(c);
     if (m->everything || m->nodes_count) {
         forming_check_folder(c);
@@ -95,7 +97,7 @@ static void apply(void *owner, const struct entry *entry, usec_t now) {
     }
     if (c->applied)
         c->applied(c->host, entry->type == ENTRY_COMMAND ? entry->body : NULL);
-    if (c->changes.nodes_count) /* after a restart, this process finds the others at these addresses */
+    if (c->changes.nodes_count || c->changes.sites) /* a restart needs the addresses, and this site's role */
         c->log->checkpoint_due = entry->index;
     metadata_changed(c);
     while (c->proposals && c->proposals->index <= entry->index) {
@@ -389,10 +391,12 @@ void group_run(struct controller *c) {
 }
 
 /* A node that restarts without a majority knows only the users of its checkpoint, and observers may read its
- * metrics. An import may change thousands, so at most 1 MB per second is written for this. */
+ * metrics. With sites, an administrator may have to promote it. An import may change thousands, so at most 1
+ * MB per second is written for this. */
 static void save_users(struct controller *c, usec_t now) {
     const struct users *users = metadata_users(c->metadata);
-    if (users->observers_at <= c->users_saved || now < c->users_save_at)
+    uint64_t needed = metadata_sites(c->metadata)->active[0] ? users->version : users->observers_at;
+    if (needed <= c->users_saved || now < c->users_save_at)
         return;
     c->users_saved = users->version;
     c->users_save_at = now + (usec_t)c->log->checkpoint_bytes;
@@ -529,6 +533,28 @@ void group_form(struct controller *c) {
                    c->config->cluster);
     election_stand(c->election, controller_now(c), &c->replica_effects, &c->election_effects);
     group_run(c);
+}
+
+void group_resign(struct controller *c) {
+    struct replica_seal higher = {
+        .to = c->self, .epoch = replica_promise(c->replica) + 1, .candidate = c->self};
+    if (replica_leading(c->replica))
+        replica_on_seal(c->replica, &higher, controller_now(c), &c->replica_effects);
+    election_free(c->election);
+    c->election = election_new(c->replica, &c->rng, c->config->timeout / 2, controller_now(c));
+    group_run(c);
+}
+
+void group_restart(struct controller *c, struct body *checkpoint) {
+    group_run(c);
+    rlog_close(c->log);
+    c->log = NULL;
+    CHECK(group_write_start(c->logs.journal, checkpoint) == ERR_OK);
+    if (history_boot(&c->logs, false)) /* a disk that was set back lacks nothing of this log */
+        journal_write_boot(c->logs.journal, GROUP_PARTITION, history_boot(&c->logs, false));
+    open_log(c, false);
+    group_resign(c);
+    metadata_changed(c);
 }
 
 void group_open(struct controller *c) {

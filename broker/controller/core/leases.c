@@ -107,7 +107,7 @@ static bool may_have_older(struct controller *c, const struct metadata_node *n, 
     const Mr__Heartbeat *heard = p ? p->heartbeat : NULL;
     if (strcmp(n->info.name, c->config->node) == 0 || (heard && heard->leases_index >= r->leases_index))
         return false;
-    if (sites_apart(c, n) && (p ? p->no_lease_after : 0) == metadata_sites(c->metadata)->operation)
+    if (sites_apart(c, n) && (p ? p->no_lease_after : 0) >= metadata_sites(c->metadata)->operation)
         return false;
     usec_t length = config_routes_lease(c->config);
     if (heard && heard->lease_us > length)

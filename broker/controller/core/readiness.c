@@ -70,6 +70,12 @@ static bool is_removed(const struct controller *c, const struct metadata_node *o
 
 static bool waits_for_metadata(struct controller *c, const struct metadata_node *own) {
     char forming[ERR_DETAIL_BYTES];
+    if (fence_superseded(c))
+        return waits(c, "%s", controller_superseded_text(c));
+    if (c->fence.record.stage == FENCE_PROMISED) {
+        promotion_describe(c, forming);
+        return waits(c, "%s", forming);
+    }
     if (c->superseded[0])
         return waits(c, "this node has founded a second cluster: see 'mailroom cluster status'");
     if (!metadata_cluster_id(c->metadata)) {

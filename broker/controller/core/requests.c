@@ -412,7 +412,10 @@ void on_propose(struct controller_link *l, const void *message, struct body *non
             controller_refuse(l, m->request, ERR_INVALID, "malformed request");
             return;
         }
-        requests_to_node(l, &terms, c->config->node, r);
+        if (r->what_case == MR__REQUEST__WHAT_SITE_PROMOTE)
+            promotion_request(l, &terms, r->site_promote);
+        else
+            requests_to_node(l, &terms, c->config->node, r);
         mr__request__free_unpacked(r, NULL);
     } else if (m->command.len) {
         struct body *command = body_copy(m->command.data, m->command.len);

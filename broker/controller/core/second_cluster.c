@@ -11,11 +11,19 @@
 
 #include "controller/core/core.h"
 
-static void supersede(struct controller *c, const char *node) {
-    snprintf(c->superseded, sizeof c->superseded, "%.*s", NODE_NAME_BYTES_MAX, node);
+/* Also by a higher generation: fence.h. */
+void controller_supersede(struct controller *c, const char *witness) {
+    const char *own = c->config->node;
+    snprintf(c->superseded, sizeof c->superseded, "%.*s", NODE_NAME_BYTES_MAX, witness);
     c->map_changed = true;
-    controller_event(c, LOG_ERROR, EVENT_OTHER_CLUSTER, c->config->node, TEXT_SECOND_CLUSTER, c->config->node,
-                     c->superseded);
+    if (fence_superseded(c))
+        controller_event(c, LOG_ERROR, EVENT_SUPERSEDED, own, TEXT_FENCED, own, c->superseded);
+    else
+        controller_event(c, LOG_ERROR, EVENT_OTHER_CLUSTER, own, TEXT_SECOND_CLUSTER, own, c->superseded);
+}
+
+const char *controller_superseded_text(const struct controller *c) {
+    return fence_superseded(c) ? "this node is superseded, see 'mailroom cluster status'" : TEXT_SUPERSEDED;
 }
 
 /* Earlier releases do not say why they dial. But a node dials the addresses of `join` only while it has no
@@ -33,14 +41,15 @@ void second_cluster_called(struct controller *c, const Mr__Identity *who) {
     uint32_t size = !who->nodes                                ? size_of_earlier(c, who)
                     : strcmp(who->dials, c->config->node) == 0 ? who->nodes
                                                                : 0;
-    if (size <= metadata_nodes_count(c->metadata))
+    bool was_promoted = size && who->generation > c->fence.record.generation; /* and seeks its old site */
+    if (size <= metadata_nodes_count(c->metadata) && !was_promoted)
         return;
-    supersede(c, who->node);
+    controller_supersede(c, who->node);
     c->calls->superseded(c->host, c->superseded);
 }
 
 /* Not recorded: it follows from the configuration, which may be the mistake. */
 void second_cluster_refused(struct controller *c, const struct peer *seed) {
     if (!c->superseded[0] && c->config->join_count && metadata_nodes_count(c->metadata) == 1)
-        supersede(c, seed->name);
+        controller_supersede(c, seed->name);
 }

@@ -176,7 +176,8 @@ static void send_members(struct controller *c, struct shard_peer *s) {
 static void send_level(struct controller *c, struct shard_peer *s) {
     if (metadata_cluster_id(c->metadata))
         SEND(s->link.link, level, .level = metadata_level(c->metadata),
-             .cluster_id = metadata_cluster_id(c->metadata));
+             .cluster_id = metadata_cluster_id(c->metadata), .generation = c->fence.record.generation,
+             .frozen = fence_frozen(c));
 }
 
 void shards_level(struct controller *c) {
@@ -467,6 +468,7 @@ void shards_down(struct shard_peer *s) {
     if (s->own) /* it may only hang, and use its table again later */
         s->link.unreached_until = s->link.controller->lease_until;
     s->behind_known = false;
+    s->inventory.request = 0;
     outbox_free(&s->seals);
     s->seals = (struct outbox){0};
 }

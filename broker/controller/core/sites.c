@@ -13,7 +13,7 @@ enum {
     FIRST_ROUNDS_US = 5000000 /* after a switch or an election, the standby may need so long to follow */
 };
 
-static const char *own_site(const struct controller *c) {
+const char *sites_own(const struct controller *c) {
     const struct metadata_node *own = metadata_node_named(c->metadata, c->config->node);
     return own ? own->info.site : c->config->site;
 }
@@ -24,7 +24,7 @@ bool sites_stands_by(const struct controller *c, const char *node) {
 }
 
 bool sites_distant(const struct controller *c, const struct metadata_node *n) {
-    return n && n->info.site[0] && strcmp(n->info.site, own_site(c)) != 0;
+    return n && n->info.site[0] && strcmp(n->info.site, sites_own(c)) != 0;
 }
 
 bool sites_apart(const struct controller *c, const struct metadata_node *n) {
@@ -65,8 +65,8 @@ static void propose_name(struct controller *c, const char *site) {
 
 const char *sites_voting(const struct controller *c) {
     bool stay = metadata_sites(c->metadata)->target[0] && !control_all_at_home(c->control) &&
-                metadata_site_size(c->metadata, own_site(c)).usable;
-    return stay ? own_site(c) : metadata_home_site(c->metadata);
+                metadata_site_size(c->metadata, sites_own(c)).usable;
+    return stay ? sites_own(c) : metadata_home_site(c->metadata);
 }
 
 static bool has_just_begun(const struct controller *c) {
@@ -87,7 +87,7 @@ enum err sites_check_switch(struct controller *c, const char *site, bool *wait, 
 
 static void propose_end(struct controller *c) {
     const struct metadata_sites *s = metadata_sites(c->metadata);
-    if (control_all_at_home(c->control) && strcmp(own_site(c), s->target) == 0 &&
+    if (control_all_at_home(c->control) && strcmp(sites_own(c), s->target) == 0 &&
         metadata_set_at_home(c->metadata, replica_voters(c->replica)) &&
         replica_config_index(c->replica) <= replica_commit(c->replica))
         requests_own_change(c,
@@ -167,7 +167,8 @@ static void set_gauges(struct controller *c) {
 
 void sites_tick(struct controller *c) {
     set_gauges(c);
-    if (!c->leads || controller_now(c) < c->sites.check_at || metadata_level(c->metadata) < LEVEL_TENANTS)
+    if (!c->leads || c->superseded[0] ||
+        controller_now(c) < c->sites.check_at || metadata_level(c->metadata) < LEVEL_TENANTS)
         return;
     c->sites.check_at = controller_now(c) + CHECK_US;
     propose_name(c, metadata_home_site(c->metadata));
@@ -177,23 +178,38 @@ void sites_tick(struct controller *c) {
     report_standby(c);
 }
 
+/* The metadata of a superseded node do not know of the promotion. */
+static const char *active_site(const struct controller *c) {
+    for (size_t i = 0; fence_superseded(c) && i < metadata_nodes_count(c->metadata); i++) {
+        const struct node_info *n = &metadata_node_at(c->metadata, i)->info;
+        if (node_set_has(&c->fence.record.nodes, n->controller))
+            return n->site;
+    }
+    return metadata_sites(c->metadata)->active;
+}
+
 /* A node that is joining the standby, or was removed from it, serves no clients either. */
 Mr__MapSite *sites_map(struct controller *c) {
     const struct metadata_sites *s = metadata_sites(c->metadata);
-    if (!s->active[0])
+    if (!s->active[0] && !s->generation && !fence_superseded(c))
         return NULL;
-    bool serves = s->target[0] || strcmp(own_site(c), s->active) == 0;
-    return PART(c, map_site, .role = serves ? MR__SITE_ROLE__SITE_SERVES : MR__SITE_ROLE__SITE_STANDS_BY,
-                .own = (char *)own_site(c), .active = (char *)s->active, .generation = s->generation);
+    bool serves = s->target[0] || !s->active[0] || strcmp(sites_own(c), s->active) == 0;
+    Mr__SiteRole role = serves ? MR__SITE_ROLE__SITE_SERVES : MR__SITE_ROLE__SITE_STANDS_BY;
+    return PART(c, map_site, .role = fence_superseded(c) ? MR__SITE_ROLE__SITE_SUPERSEDED : role,
+                .own = (char *)sites_own(c), .active = (char *)active_site(c), .generation = s->generation,
+                .switching = s->target[0] != 0);
 }
 
 Mr__SiteStatus *sites_status(struct controller *c) {
     const struct metadata_sites *s = metadata_sites(c->metadata);
     if (!s->active[0])
         return NULL;
+    if (fence_superseded(c))
+        return PART(c, site_status, .own = (char *)sites_own(c), .active = (char *)active_site(c),
+                    .state = (char *)"superseded", .generation = s->generation);
     struct standby_status standby = safe_point_status(c);
     const char *away = metadata_away_site(c->metadata);
-    return PART(c, site_status, .own = (char *)own_site(c), .active = (char *)s->active,
+    return PART(c, site_status, .own = (char *)sites_own(c), .active = (char *)s->active,
                 .standby = (char *)(strcmp(away, s->active) == 0 ? s->target : away),
                 .state = (char *)(s->target[0] ? "switching" : standby_state_name(standby.state)),
                 .generation = s->generation, .safe_point_us = standby.safe_point, .safe_age_us = standby.age,

@@ -20,6 +20,7 @@ struct sites_state {
     enum standby_state reported;
 };
 
+const char *sites_own(const struct controller *c); /* "": none */
 bool sites_stands_by(const struct controller *c, const char *node);
 /* The node is at the other site than this one. n may be NULL. */
 bool sites_distant(const struct controller *c, const struct metadata_node *n);

@@ -181,7 +181,14 @@ void warnings_add(struct controller *c, Mr__ClusterStatus *status) {
     const char *own = c->config->node;
     status->warnings = controller_part(c, WARNINGS_MAX * sizeof *status->warnings);
     status->cut_off = is_cut_off(c);
-    if (c->superseded[0])
+    if (c->fence.record.stage == FENCE_PROMISED) {
+        char text[ERR_DETAIL_BYTES];
+        promotion_describe(c, text);
+        warn(c, status, "promotion", own, "%s", text);
+    }
+    if (fence_superseded(c))
+        warn(c, status, "superseded", own, TEXT_FENCED, own, c->superseded);
+    else if (c->superseded[0])
         warn(c, status, "second-cluster", own, TEXT_SECOND_CLUSTER, own, c->superseded);
     if (is_removed(c))
         warn(c, status, "removed", own, TEXT_REMOVED, own);
