@@ -322,6 +322,8 @@ void checker_partition_apply(struct process *p, struct partition *at, const stru
             memory_applies(p, at->id, entry);
         return;
     }
+    if (entry->epoch < at->promotion.epoch) /* a promotion applies only some of the remaining entries */
+        return;
     uint64_t index = at->log->applied;
     if (index > 0 && index % STATE_EVERY == 0 && at->settings.durability != DURABILITY_NONE &&
         !losses_entry(check_log_at(p, at->id), index, replica_epoch_at(at->replica, index))) {

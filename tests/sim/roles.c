@@ -52,7 +52,7 @@ static void configure(struct config *c, const struct process *p) {
     const struct sim *s = p->sim;
     *c = (struct config){.shards = (unsigned)s->shards_per_node,
                          .cluster = "sim",
-                         .heartbeat = HEARTBEAT_US,
+                         .heartbeat = s->sites ? s->failure_timeout / 4 : HEARTBEAT_US,
                          .timeout = s->failure_timeout,
                          .replace_after = s->rebuild_grace,
                          .rebuild_grace = s->rebuild_grace,

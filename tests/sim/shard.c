@@ -91,6 +91,8 @@ static size_t on_led(void *host, struct partition *at, uint64_t epoch, uint64_t 
 static void on_apply(void *host, struct partition *at, const struct entry *entry) {
     checker_partition_apply(process_at(host), at, entry);
     clocks_applies(process_at(host), at, entry);
+    if (sim_world()->sites)
+        sites_applies(process_at(host), at, entry);
 }
 
 /* Called at the end of a turn for each partition that had an event. */

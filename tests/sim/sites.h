@@ -77,6 +77,10 @@ struct sites {
     bool copies_harmed;     /* the standby has lost data since */
     bool may_be_incomplete; /* so `promote` may name affected mailboxes */
     bool switching;
+    struct { /* what the site to be promoted has of each partition of the chain */
+        uint32_t generation;
+        uint64_t committed[SIM_PARTITIONS_MAX];
+    } longest;
     bool short_logs; /* the active shards have no room for logs */
     bool flipped[2]; /* by site: a disk may have damage that nobody has noticed */
     struct promotion promotions[PROMOTIONS_MAX];
@@ -118,6 +122,7 @@ void sites_episode(struct sim *s);
 void sites_limit_log(struct process *p, struct partition *at); /* after each turn of a partition */
 void sites_switch(struct sim *s);
 void sites_disaster(struct sim *s);
+void sites_applies(struct process *p, const struct partition *at, const struct entry *e);
 void sites_needless_promotion(struct sim *s);
 void sites_repair(struct sim *s, int site);
 void sites_empty_node(struct sim *s, int node); /* it stays off until node_return */

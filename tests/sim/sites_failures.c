@@ -327,6 +327,7 @@ void sites_episode(struct sim *s) {
         logs_outlasted,   copies_outlasted,  standby_disk_lost, damage,         sites_switch, sites_switch,
         switch_cancelled, lost_in_switch,    sudden_disaster,   sudden_disaster};
     bool flipped = s->sites->flipped[0] || s->sites->flipped[1];
+    sites_pass(s, 550 * USEC_MS, USEC_S); /* until heartbeats have told all nodes the state */
     sites_maybe_noise(s);
     episodes[rng_below(&s->story, flipped ? HARMLESS : sizeof episodes / sizeof *episodes)](s);
 }

@@ -230,9 +230,13 @@ void operator_tick(struct sim *s) {
     call_tick(&o->call);
     if (!s->clients->boxes_count)
         return;
-    if (o->call.running)
+    bool awaits_lease = false; /* on the exchanges, of a lost node at the active site */
+    SITE_FOREACH(s, t->active, node) {
+        awaits_lease |= s->nodes[node].lost && o->current && o->current->box == NO_BOX;
+    }
+    if (o->call.running && !awaits_lease)
         site_check_wait(s, o->call.began, "a declaration");
-    else if (o->current)
+    if (!o->call.running && o->current)
         definition_ended(s, o);
     if (o->current || s->now < o->next_at || s->publishers_stopped || t->definitions_count == DEFINITIONS_MAX)
         return;

@@ -69,6 +69,33 @@ static void note_report(struct sim *s, const Mr__SitePromotion *r) {
                       (long long)(p->safe_point / USEC_MS), (long long)(t->safe_point / USEC_MS));
 }
 
+/* In a switch, a site may have several logs of a partition. */
+static void note_longest_logs(struct sim *s, int site) {
+    struct sites *t = s->sites;
+    memset(&t->longest, 0, sizeof t->longest);
+    t->longest.generation = t->generation;
+    for (struct process *p = s->processes; t->switching && !t->noisy && p < s->processes + s->processes_count;
+         p++) {
+        if (p->kind != PROCESS_SHARD || !p->up || site_of(s, p->node) != site)
+            continue;
+        for (uint64_t id = 1; clients_box_of(s, id); id++) {
+            const struct partition *at = shard_partition(p, id);
+            if (at && at->settings.durability == DURABILITY_SYNCED &&
+                replica_commit(at->replica) > t->longest.committed[id])
+                t->longest.committed[id] = replica_commit(at->replica);
+        }
+    }
+}
+
+void sites_applies(struct process *p, const struct partition *at, const struct entry *e) {
+    const struct sites *t = p->sim->sites;
+    if (at->id < SIM_PARTITIONS_MAX && at->promotion.generation > t->longest.generation && e->index &&
+        e->epoch >= at->promotion.epoch && e->index <= t->longest.committed[at->id])
+        sim_violation(p->sim, "safe", "p%d: %s is promoted at index %llu, but its site has %llu", (int)at->id,
+                      p->name, (unsigned long long)e->index,
+                      (unsigned long long)t->longest.committed[at->id]);
+}
+
 static void interrupt(struct sim *s, int site) {
     int node = site_some_node(s, site);
     sites_pass(s, 0, swarm_rate(s, 10 * USEC_MS, 200 * USEC_MS));
@@ -97,6 +124,7 @@ static void promote(struct sim *s, int site) {
     call_begin(&t->calls[0], site, MR__REQUEST__WHAT_SITE_PROMOTE, change);
     if (await_report(s, &t->calls[0])->promoted)
         sim_violation(s, "generation", "%s is promoted, but nobody has accepted the loss", site_names[site]);
+    note_longest_logs(s, site);
     change->accept_loss = true;
     for (int i = 0; i <= twice; i++)
         call_begin(&t->calls[i], site, MR__REQUEST__WHAT_SITE_PROMOTE, change);
