@@ -194,7 +194,9 @@ void control_review(struct control *c, struct watch *w, usec_t now, struct contr
         }
         return;
     }
-    if (!control_led(w, p) || r->activating || (w->heir && move_to_heir(c, w, now, fx)))
+    /* In a switch of sites, clients get over the change of replicas before the leader moves. */
+    bool rests = w->heir && w->heir->reason == PLACEMENT_SITE && now < w->led_at + 4 * c->round_trip;
+    if (!control_led(w, p) || r->activating || rests || (w->heir && move_to_heir(c, w, now, fx)))
         return;
     if (!replica_set_has(&r->current, r->leader)) {
         if (now >= w->cool_until &&

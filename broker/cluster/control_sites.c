@@ -65,9 +65,15 @@ enum err control_may_switch(const struct control *c, const char *site, struct er
         return ERR_OK; /* the command is wrong, repeated, or cancels a switch: applying it decides */
     for (size_t i = 0; i < metadata_nodes_count(c->m); i++) {
         const struct metadata_node *n = metadata_node_at(c->m, i);
-        if (metadata_is_away(c->m, n) && n->state == NODE_ALIVE && detector_node(c->d, n->id) != DETECTOR_UP)
+        struct disk_usage disk = usage_node_disk(&c->usage, &n->info);
+        if (!metadata_is_away(c->m, n) || n->state != NODE_ALIVE)
+            continue;
+        if (detector_node(c->d, n->id) != DETECTOR_UP)
             return err_set(detail, ERR_UNSAFE, "node %s of site %s is down: start or remove it first",
                            n->info.name, site);
+        if (disk_filling(&disk))
+            return err_set(detail, ERR_UNSAFE, "the disk of node %s is filling: it has no room for replicas",
+                           n->info.name);
     }
     const struct metadata_partition *p = NULL;
     char name[NAME_BYTES_MAX + 16];

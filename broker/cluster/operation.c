@@ -23,6 +23,11 @@ static void set(struct operation *out, enum operation_state state, const char *f
     out->state = state;
 }
 
+static bool is_stuck(const struct operation_view *v, const struct metadata_partition *p) {
+    enum partition_state state = partition_state(p, v->d);
+    return state != PARTITION_OK && state != PARTITION_ACTIVATING && state != PARTITION_ELECTING;
+}
+
 /* ---- nodes ---- */
 
 /* The roles and data that a node still has. */
@@ -43,10 +48,9 @@ static struct holdings holdings_of(const struct operation_view *v, const struct 
             holds = metadata_holds(&p->record, n->info.shards[s]);
         if (!holds)
             continue;
-        enum partition_state state = partition_state(p, v->d);
         h.replicas++;
         h.leaders += metadata_node_of(v->m, p->record.leader, NULL) == n;
-        h.stuck += state != PARTITION_OK && state != PARTITION_ACTIVATING && state != PARTITION_ELECTING;
+        h.stuck += is_stuck(v, p);
     }
     for (size_t i = 0; i < metadata_drops_count(v->m); i++)
         h.drops += metadata_node_of(v->m, metadata_drop_at(v->m, i)->member, NULL) == n;
@@ -111,18 +115,23 @@ static void switch_operation(const struct operation_view *v, struct operation *o
         return;
     }
     size_t all = metadata_partitions_count(v->m), away = metadata_partitions_away(v->m);
-    char down[NODE_NAME_BYTES_MAX + 48] = "";
+    char obstacle[NODE_NAME_BYTES_MAX + 48] = "";
     for (size_t i = 0; i < metadata_nodes_count(v->m); i++) {
         const struct metadata_node *n = metadata_node_at(v->m, i);
         if (n->state == NODE_ALIVE && !metadata_is_away(v->m, n) &&
             detector_node(v->d, n->id) == DETECTOR_DEAD)
-            snprintf(down, sizeof down, "; node %s is down: start or remove it", n->info.name);
+            snprintf(obstacle, sizeof obstacle, "; node %s is down: start or remove it", n->info.name);
     }
+    size_t stuck = 0;
+    for (const struct metadata_partition *p = NULL; (p = metadata_partition_next(v->m, p ? p->id : 0));)
+        stuck += !metadata_at_home(v->m, &p->record) && is_stuck(v, p);
+    if (stuck)
+        snprintf(obstacle, sizeof obstacle, "; %zu cannot move: no majority, damaged or quarantined", stuck);
     if (away)
         set(out, OPERATION_RUNNING, "switching to site %s: %zu of %zu partitions are there%s", s->target,
-            all - away, all, down);
+            all - away, all, obstacle);
     else
-        set(out, OPERATION_RUNNING, "switching to site %s: the controller is moving%s", s->target, down);
+        set(out, OPERATION_RUNNING, "switching to site %s: the controller is moving%s", s->target, obstacle);
 }
 
 /* ---- all ---- */

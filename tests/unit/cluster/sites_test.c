@@ -211,6 +211,11 @@ STORY(sites, a_switch_needs_the_nodes_of_its_target, two_sites(3, 3)) {
     kill_node(s, 5, true);
     cr_expect_eq(switch_to(s, "west"), ERR_UNSAFE);
     start_node(s, 5);
+    struct disk_usage disk = {.free = 1 << 20, .reserve = 1 << 30, .used = 1 << 30};
+    usage_add_shard(control_usage(s->control), shard_of(5, 0), 0, USEC_S, disk);
+    cr_expect_eq(switch_to(s, "west"), ERR_UNSAFE);
+    disk.free <<= 20;
+    usage_add_shard(control_usage(s->control), shard_of(5, 0), 0, USEC_S, disk);
     cr_expect_eq(switch_to(s, "west"), ERR_OK);
     kill_node(s, 5, true);
     world_run(s->world, MS(3 * GRACE_MS));
