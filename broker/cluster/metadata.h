@@ -22,6 +22,9 @@ enum {
     METADATA_DEAD_LETTER_DEPTH_MAX = 64
 };
 
+/* Added to the last epoch of a deleted partition: higher than any promise of a seal in progress. */
+#define REMOVED_EPOCH_MARGIN ((uint64_t)1 << 32)
+
 struct metadata;
 
 struct metadata_node {

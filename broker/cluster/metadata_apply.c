@@ -8,9 +8,6 @@
 #include "base/xalloc.h"
 #include "cluster/metadata_apply.h"
 
-/* Added to the last epoch of a deleted partition: higher than any promise of a seal in progress. */
-#define REMOVED_EPOCH_MARGIN ((uint64_t)1 << 32)
-
 /* FROM_FIRST of mailbox/mailbox.h, for the subscription "default". */
 enum { SUBSCRIBE_FROM_FIRST = 1 };
 
@@ -296,7 +293,8 @@ static void partition_delete(struct apply *a, uint64_t id) {
         for (uint32_t i = 0; i < sets[k]->count; i++)
             drop_add(a, id, sets[k]->members[i], epoch, true);
     }
-    if (p->record.standby)
+    /* A standby may be missing for weeks, so it finds the copies of deleted partitions itself. */
+    if (p->record.standby && !metadata_stands_by(a->m, metadata_node_of(a->m, p->record.standby, NULL)))
         drop_add(a, id, p->record.standby, epoch, true);
     /* Former members may have promised a higher epoch since they left, and then refuse their earlier drop. */
     const struct metadata *m = a->m;

@@ -125,7 +125,8 @@ void sites_place_node(struct apply *a, struct node_info *info) {
 
 /* Another command may have made this one pointless. */
 void apply_site_name(struct apply *a, const struct command *c) {
-    if (name_valid(c->site.name) && !metadata_site_size(a->m, c->site.name).nodes)
+    if (a->m->level >= LEVEL_TENANTS && name_valid(c->site.name) &&
+        !metadata_site_size(a->m, c->site.name).nodes)
         rename_site(a, c->site.former, c->site.name);
 }
 

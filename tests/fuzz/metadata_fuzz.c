@@ -96,4 +96,12 @@ void fuzz_seeds(void) {
     host.limits[VHOST_QUEUES] = 1;
     for (enum command_type type = COMMAND_VHOST_CREATE; type <= COMMAND_VHOST_SWEEP; type++)
         seed_command(&(struct command){.type = type, .vhost = {&host, VHOST_SET_ALL}});
+    strcpy(node.node.site, "west");
+    seed_command(&node);
+    placing.standby = shard_of(4, 0);
+    seed_command(&create);
+    struct copy_change copy = {.partition = 1, .to = placing.standby};
+    seed_command(&(struct command){.type = COMMAND_COPIES, .copies = {1, &copy}});
+    for (enum command_type type = COMMAND_SITE_NAME; type <= COMMAND_SITE_SWITCHED; type++)
+        seed_command(&(struct command){.type = type, .site.name = "west"});
 }

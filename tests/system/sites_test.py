@@ -2,7 +2,9 @@
 """A standby site with real nodes: how it joins, that nothing waits for it, and the planned switch."""
 
 import json
+import re
 import signal
+import time
 
 import harness
 import two_sites
@@ -59,6 +61,20 @@ class Follow(harness.Case):
         for node in sites.west.nodes:
             sites.cli('node remove', node.name)
         sites.await_state('none')
+
+    def test_the_standby_deletes_what_it_has_missed_and_reloads(self):
+        sites = self.enterContext(two_sites.Sites(config={**PATIENT, 'log': 'debug'}))
+        standby = sites['n2']
+        sites.cli('mailbox create q')
+        sites.cli('publish q text')
+        published = time.time()
+        harness.until(lambda: sites.await_state('following')['safe_point_us'] > published * 1e6, 'the copy')
+        standby.configure({'failure': {'timeout': '4s'}})
+        standby.cli('node reload n2')
+        standby.signal(signal.SIGSTOP, 'shard')
+        sites.east.cli('mailbox delete q')
+        standby.kill('shard')
+        harness.until(lambda: re.search('deleted its (old )?data', standby.log()), 'the deletion')
 
     def test_a_running_cluster_gets_a_standby_and_a_name(self):
         cluster = self.start(1, tls=True, config=PATIENT)

@@ -489,6 +489,8 @@ bool shards_own_known(const struct controller *c);
 void shards_refresh(struct controller *c);
 void shards_send(struct controller *c, const struct control_effect *e);
 void shards_changed(struct controller *c, const struct metadata_changes *changes);
+/* Deletes the logs of deleted partitions. The metadata list no drops for a standby. */
+void shards_sweep(struct shard_peer *s, const Mr__Inventory *m);
 void shards_lead(struct controller *c);
 void shards_level(struct controller *c); /* sends the cluster's release level to own shards */
 void shards_ping(struct controller *c);

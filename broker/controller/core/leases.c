@@ -38,8 +38,9 @@ static bool is_wanted(struct controller *c) {
 
 /* The gateways first get time to say that they have clients. */
 static void give_up_lease(struct controller *c, usec_t now) {
-    if (now >= c->lease_until && now >= c->inherited_until &&
-        now >= c->sites.switched_at + CONTROLLER_CONFIRM_US)
+    bool never_had_one = c->logs.starts <= 1 && !c->lease_until;
+    if (never_had_one || (now >= c->lease_until && now >= c->inherited_until &&
+                          now >= c->sites.switched_at + CONTROLLER_CONFIRM_US))
         c->no_lease_after = metadata_sites(c->metadata)->operation;
 }
 

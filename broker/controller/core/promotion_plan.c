@@ -18,6 +18,8 @@ enum {
 void on_inventory(struct controller_link *l, const void *message, struct body *body) {
     const Mr__Inventory *m = message;
     struct shard_inventory *in = &l->shard->inventory;
+    if (m->request == SITES_SWEEP)
+        shards_sweep(l->shard, m);
     if (!in->request || m->request != in->request || in->complete ||
         in->count + m->n_logs > 4 * (size_t)CLUSTER_PARTITIONS_MAX)
         return;

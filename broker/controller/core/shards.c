@@ -122,12 +122,26 @@ static void send_all_records(struct controller *c, struct shard_peer *s) {
     }
     send_records(c, s, list, count, s->own && c->caught_up);
     free(list);
+    if (s->own && c->caught_up && sites_stands_by(c, c->config->node))
+        SEND(s->link.link, inventory_ask, .request = SITES_SWEEP);
 }
 
 /* The record is sent once, at the end of the turn (shards_turn). */
 static void queue_record(struct shard_peer *s, uint64_t partition) {
     xgrow(&s->records, &s->records_capacity, s->records_count + 1, sizeof *s->records);
     s->records[s->records_count++] = partition;
+}
+
+void shards_sweep(struct shard_peer *s, const Mr__Inventory *m) {
+    const struct metadata *metadata = s->link.controller->metadata;
+    for (size_t i = 0; i < m->n_logs; i++) {
+        uint64_t id = m->logs[i]->partition;
+        if (id >= metadata_next_partition(metadata) || metadata_partition(metadata, id))
+            continue;
+        SEND(s->link.link, drop_replica, .partition = id,
+             .epoch = m->logs[i]->last_epoch + REMOVED_EPOCH_MARGIN);
+        queue_record(s, id);
+    }
 }
 
 /* ---- addresses of shards ---- */

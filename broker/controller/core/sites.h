@@ -12,6 +12,8 @@ struct controller;
 
 enum { SITES_BEAT_US = 250000 }; /* between heartbeats to the other site */
 
+#define SITES_SWEEP UINT64_MAX /* InventoryAsk.request, for shards_sweep */
+
 struct sites_state {
     struct metadata_sites seen; /* before the latest change */
     usec_t switched_at;         /* when this process learned that a switch had ended; 0: never */

@@ -141,13 +141,15 @@ static void add_placement(struct controller *c, Mr__ClusterStatus *status) {
              zone);
 }
 
-/* If the nodes of its `initial` are no majority, the cluster outlives their disks. */
+/* If the nodes of its `initial` are no majority, or there is a second site, the cluster outlives their disks.
+ */
 static void add_founder(struct controller *c, Mr__ClusterStatus *status, const struct metadata_node *n) {
     const struct peer *p = controllers_named(c, n->info.name);
     size_t initial = n->info.controller == c->self ? c->config->initial_count
                      : p && p->heartbeat           ? p->heartbeat->initial
                                                    : 0;
-    if (initial && initial * 2 <= metadata_nodes_in(c->metadata) && n->state != NODE_LEFT)
+    bool outlived = initial * 2 <= metadata_nodes_in(c->metadata) || metadata_away_site(c->metadata)[0];
+    if (initial && outlived && n->state != NODE_LEFT)
         warn(c, status, "may-found", n->info.name,
              "node %s would found a second cluster if %s replaced: set 'cluster.join' in its configuration, "
              "instead of 'cluster.initial'",
