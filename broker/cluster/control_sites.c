@@ -95,9 +95,10 @@ void control_sites_changed(struct control *c, usec_t now, struct control_effects
     }
     for (struct watch *w = c->watches; w; w = w->hh.next)
         w->cool_until = w->occupied_until = 0;
-    c->all_at_home = false;
+    bool has_ended = c->all_at_home && !metadata_sites(c->m)->target[0];
+    c->plan_at = now + (has_ended ? c->options.settle : 0); /* no balancing while clients change the site */
     c->plan_wanted = true;
-    c->plan_at = now;
+    c->all_at_home = false;
 }
 
 /* Small partitions spend their time on round trips, so ever more of them may move at once. A slow change

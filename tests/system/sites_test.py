@@ -6,6 +6,7 @@ import re
 import signal
 import time
 
+import earlier
 import harness
 import two_sites
 
@@ -44,7 +45,7 @@ class Switch(harness.Case):
         result = json.loads(run.stdout.read())
         self.assertEqual((result['failed'], result['lost'], result['duplicates']), (0, 0, 0))
         sites.cli('site switch east')
-        self.assertEqual(sites.cli('events').stdout.count('switching to site east'), 1)
+        self.assertEqual(sum(node.log().count('switching to site east') for node in sites.nodes), 1)
         self.assertIn("site 'north' not found", sites.cli('site switch north', check=False).stderr)
 
 
@@ -99,6 +100,21 @@ class Follow(harness.Case):
             harness.until(lambda: text in third.log(), text)
             third.kill()
         self.assertEqual([node['site'] for node in status(first)['nodes']], ['east', 'west'])
+
+    def test_a_standby_waits_for_the_end_of_the_upgrade(self):
+        earlier.V0_3.build()
+        cluster = self.start(1, tls=True, config=PATIENT, program=earlier.V0_3.mailroomd)
+        first, standby = cluster['n1'], cluster.add({'site': 'west'}, start=False)
+        first.program = standby.program = harness.MAILROOMD
+        standby.start()
+        harness.until(lambda: "its release has no 'site'" in standby.log(), 'the first reason')
+        first.configure({'site': 'east'})
+        first.restart()
+        harness.until(lambda: "cannot join: 'site' is set" in standby.log(), 'the second reason')
+        self.assertEqual(len(status(first)['nodes']), 1)
+        self.assertIn('no effect until the upgrade is finished', warnings(first))
+        first.cli('cluster finish-upgrade')
+        harness.until(lambda: [node['site'] for node in status(first)['nodes']] == ['east', 'west'], 'both sites')
 
     def test_initial_nodes_are_at_one_site(self):
         cluster = self.start(2, tls=True, start=False, config=lambda node: {'site': f'at-{node.name}'})

@@ -33,7 +33,7 @@ static bool is_wanted(struct controller *c) {
     LINKS_EACH(c, l) {
         has_clients |= controller_now(c) < l->serves_until;
     }
-    return has_clients && c->no_lease_after != metadata_sites(c->metadata)->operation;
+    return has_clients && c->no_lease_after < metadata_sites(c->metadata)->operation;
 }
 
 /* The gateways first get time to say that they have clients. */
