@@ -107,9 +107,10 @@ void collector_run(struct collector *c) {
     const struct collected *before = &c->collected[0];
     const mr_stats *stats = NULL;
     mr_info_free(c->collected[1].stats); /* first, because each copy is large */
-    if (mr_stats_get(c->client, NULL, list_budget_ms(), &stats, NULL) == MR_OK)
+    int code = mr_stats_get(c->client, NULL, list_budget_ms(), &stats, NULL);
+    if (code == MR_OK)
         write_metrics(c, stats);
-    if (stats || mr_client_wait(c->client, 0, NULL) == MR_OK)
+    if (stats || (code != MR_ESITE && mr_client_wait(c->client, 0, NULL) == MR_OK))
         list_budget_adapt(stats);
     if (stats && stats->complete) {
         struct tally t = tally_of(stats, before->stats, (double)(api_now_ms() - before->at_ms) / 1000);

@@ -71,8 +71,8 @@ static const struct {
                 {"partitions_stuck", "leads partitions that cannot commit", true},
                 {"disk_stalled", "waits for a disk that has stalled", false},
                 {"node_removed", "belongs to a node that was removed from the cluster", false},
-                {"site_superseded", "belongs to a site that a promotion has superseded", false},
-                {"node_superseded", "belongs to a node that has founded a second cluster", false}};
+                {"node_superseded",
+                 "belongs to a node that has founded a second cluster, or to a superseded site", false}};
 
 /* Gauges that are only reported: clients would be no better off at another node. */
 static const char *const notes[][2] = {{"partitions_rebuilding", "replicas are still being rebuilt"},

@@ -115,6 +115,10 @@ static void print_promotion(const char *site, const mr_promotion *p) {
     print_names("mailboxes that may also lack earlier messages", p->affected, p->affected_count);
     print_names("mailboxes of which a partition starts empty", p->empty, p->empty_count);
     print_names("nodes that do not answer", p->missing, p->missing_count);
+    print_names("mailboxes that wait until these nodes return ('node remove' gives up their copies)",
+                p->waiting, p->waiting_count);
+    if (p->unlisted)
+        printf("mailboxes that do not fit into these lists: %" PRIu64 "\n", p->unlisted);
     puts("If the old site still runs, it goes on confirming and delivering until the sites meet.\n"
          "Stop it, or keep its clients away from it.");
     if (!p->promoted)

@@ -1429,6 +1429,9 @@ typedef struct mr_promotion {
     const char *const *empty;
     size_t missing_count; /* nodes of the site that do not answer */
     const char *const *missing;
+    size_t waiting_count; /* mailboxes of which a partition waits for such a node */
+    const char *const *waiting;
+    uint64_t unlisted; /* mailboxes for which the lists had no room */
 } mr_promotion;
 
 /* Make the standby site the active one after the loss of the other. What was confirmed after the

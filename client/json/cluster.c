@@ -63,6 +63,8 @@ json_t *json_promotion(const char *site, const mr_promotion *p) {
                   (json_int_t)p->generation, "mailboxes", (json_int_t)p->mailboxes, "affected",
                   names_json(p->affected, p->affected_count), "empty", names_json(p->empty, p->empty_count),
                   "missing", names_json(p->missing, p->missing_count));
+    json_object_set_new(promotion, "waiting", names_json(p->waiting, p->waiting_count));
+    json_object_set_new(promotion, "unlisted", json_integer((json_int_t)p->unlisted));
     return with_safe_point(promotion, p->safe_point_us, p->safe_age_us);
 }
 

@@ -352,6 +352,9 @@ static bool promotion_read(struct info *info, const Mr__Response *response, void
                                           .affected = (const char *const *)in->affected,
                                           .empty_count = in->n_empty,
                                           .empty = (const char *const *)in->empty,
+                                          .waiting_count = in->n_waiting,
+                                          .waiting = (const char *const *)in->waiting,
+                                          .unlisted = in->unlisted,
                                           .missing_count = in->n_missing,
                                           .missing = (const char *const *)in->missing};
     return true;

@@ -198,6 +198,8 @@ class Changes(harness.Case):
     def test_clients_and_backups_after_a_promotion(self):
         sites = self.sites
         sites.cli('subscription create q live')
+        sites.cli('mailbox create two --max-messages 2')
+        sites.cli('publish two first')
         publisher = self.east.background('publish q --lines', stdin=subprocess.PIPE)
         output = sites.folder / 'consumed'
         self.east.background('consume q --subscription live', stdout=self.enterContext(output.open('w')))
@@ -222,6 +224,8 @@ class Changes(harness.Case):
         self.assertGreaterEqual(records(sites.cli('mailbox peek q --format json'))[-1]['offset'], 1 << 40)
         self.assertEqual(bodies(sites, 'mailbox export q'), ['kept', 'new'])
         self.assertEqual(sites.cli('backup after').stderr, '')
+        sites.cli('publish two second')
+        self.assertIn('full', sites.cli('publish two third', check=False).stderr)
 
         sites.east.start()
         sites.await_state('superseded', at=self.east)
