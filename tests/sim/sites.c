@@ -13,7 +13,7 @@
 enum {
     TICK_US = 10000,
     POLL_US = 100000,
-    RECOVER_US_MAX = 90000000,
+    RECOVER_US_MAX = 60000000,
     NOISE_FAULTS_MAX = 6,
     BUSY_US = 2500000,
     AFTERMATH_US = 5000000 /* of a fault: leases end, and leaders are balanced again */

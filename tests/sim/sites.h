@@ -77,6 +77,7 @@ struct sites {
     bool copies_harmed;     /* the standby has lost data since */
     bool may_be_incomplete; /* so `promote` may name affected mailboxes */
     bool switching;
+    bool lost_in_switch; /* at any time: a log may have had the messages of durability none */
     struct { /* what the site to be promoted has of each partition of the chain */
         uint32_t generation;
         uint64_t committed[SIM_PARTITIONS_MAX];

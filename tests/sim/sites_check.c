@@ -77,7 +77,7 @@ static struct place *place_of(struct sim *s, struct site_message *m, uint32_t ge
     if (p)
         return p;
     /* Each generation may give an offset to a delayed message, and store a dead letter. */
-    bool again = m->place && (m->box == BOX_DEAD ? m->place->key.offset >> 32 != offset >> 32
+    bool again = m->place && (m->box == BOX_DEAD ? m->sent.generation < generation
                                                  : m->delay && m->place->generation != generation);
     if (m->place && !again)
         VIOLATION(s, "once", m, "is stored at offsets %llu and %llu",
@@ -141,7 +141,8 @@ struct place *site_check_delivery(struct sim *s, int box, uint32_t generation, c
     bool redelivered = d->delivery_number && !d->unseen;
     check_serving(s, m, generation);
     if (box != BOX_DEAD &&
-        (generation < m->sent.generation || (box == BOX_MEMORY && generation > m->sent.generation)))
+        (generation < m->sent.generation ||
+         (box == BOX_MEMORY && generation > m->sent.generation && !s->sites->lost_in_switch)))
         VIOLATION(s, "generation", m, "of generation %u is delivered by %u", m->sent.generation, generation);
     if (p->generation < generation && !redelivered)
         VIOLATION(s, "told", m, "is not marked as redelivered in generation %u", generation);

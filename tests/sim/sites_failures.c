@@ -306,7 +306,7 @@ static void lost_in_switch(struct sim *s) {
     struct sites *t = s->sites;
     request_switch(s, !t->active);
     sites_pass(s, 0, 20 * t->link.latency + 500 * USEC_MS);
-    t->may_be_incomplete = t->switching = true;
+    t->may_be_incomplete = t->switching = t->lost_in_switch = true;
     if (sim_chance(&s->story, 3000)) /* the target is lost */
         t->active = !t->active;
     begin(s, SITE_lost_in_switch);

@@ -99,6 +99,8 @@ const Mr__Response *call_wait(struct call *c) {
 const Mr__Response *call_insist(struct call *c) {
     struct sim *s = c->session.sim;
     for (usec_t until = s->now + CALL_US_MAX; call_wait(c)->code;) {
+        if (c->response->code == ERR_INVALID && s->sites->switching) /* the site is the active one by now */
+            break;
         if (c->response->code != ERR_UNSAFE || s->now > until)
             sim_violation(s, "live", "request %d is refused: %s", (int)c->request.what_case,
                           c->response->text);

@@ -33,8 +33,11 @@ void sites_needless_promotion(struct sim *s) {
         expect_refusal(s, !s->sites->active);
 }
 
+/* NULL: a switch has ended by itself. */
 static const Mr__SitePromotion *await_report(struct sim *s, struct call *c) {
     const Mr__SitePromotion *r = call_insist(c)->site_promotion;
+    if (!r)
+        return NULL;
     sim_trace(s,
               "SITES: promoted %d, generation %u, safe point %lld ms, %zu affected, %zu empty, %zu missing",
               r->promoted, r->generation, (long long)(sites_time(r->safe_point_us) / USEC_MS), r->n_affected,
@@ -117,12 +120,16 @@ static void interrupt(struct sim *s, int site) {
     }
 }
 
-static void promote(struct sim *s, int site) {
+/* False: that was not necessary. */
+static bool promote(struct sim *s, int site) {
     struct sites *t = s->sites;
     Mr__SiteChange *change = NEW(site_change, .site = (char *)site_names[site]);
     bool twice = sim_chance(&s->story, 2000);
     call_begin(&t->calls[0], site, MR__REQUEST__WHAT_SITE_PROMOTE, change);
-    if (await_report(s, &t->calls[0])->promoted)
+    const Mr__SitePromotion *r = await_report(s, &t->calls[0]);
+    if (!r)
+        return false;
+    if (r->promoted)
         sim_violation(s, "generation", "%s is promoted, but nobody has accepted the loss", site_names[site]);
     note_longest_logs(s, site);
     change->accept_loss = true;
@@ -130,12 +137,16 @@ static void promote(struct sim *s, int site) {
         call_begin(&t->calls[i], site, MR__REQUEST__WHAT_SITE_PROMOTE, change);
     if (sim_chance(&s->story, 3000))
         interrupt(s, site);
-    note_report(s, await_report(s, &t->calls[0]));
-    if (!twice)
-        return;
+    const Mr__SitePromotion *second = twice ? await_report(s, &t->calls[1]) : NULL;
+    r = await_report(s, &t->calls[0]);
+    if (r || second)
+        note_report(s, r ? r : second);
+    if (!second)
+        return r;
     sim_count(s, SITE_promoted_twice);
-    if (await_report(s, &t->calls[1])->generation != t->generation)
+    if (second->generation != t->generation)
         sim_violation(s, "generation", "two promotions at once report different generations");
+    return true;
 }
 
 static void old_site_returns(struct sim *s, int site, uint32_t generation) {
@@ -205,8 +216,14 @@ void sites_disaster(struct sim *s) {
         sim_count(s, SITE_promoted_without_node);
         node_lose(s, site_some_node(s, !old));
     }
-    promote(s, !old);
+    bool promoted = promote(s, !old);
     t->active = !old;
+    if (!promoted) {
+        t->switching = false;
+        sites_cut(s, false);
+        sites_repair(s, old);
+        return;
+    }
     t->has_standby = false;
     sites_maybe_noise(s);
     sites_pass(s, 0, USEC_S);
