@@ -24,6 +24,7 @@ enum {
 };
 
 /* Values in frames. */
+enum { ROUND_PLACES = 4 }; /* Round.place: the marks of so many rounds can wait to become safe */
 enum { SUBSCRIBE_SOLE = 1, SUBSCRIBE_PASSIVE = 2 }; /* Subscribe.flags: MR_CONSUMER_* */
 #define FETCH_NOTHING       UINT32_MAX              /* Credit.fetch: only answer */
 #define FETCHED_UNSUPPORTED UINT64_MAX              /* Fetched.ready: the cluster is below LEVEL_JOBS */

@@ -112,31 +112,46 @@ static void finish_round(struct controller *c) {
     struct safe_point *s = &c->safe_point;
     s->stage = SAFE_RESTS;
     s->finished = s->round;
-    if (s->marks)
-        s->marked = s->round;
+    if (s->place < ROUND_PLACES)
+        s->marked = s->waiting[s->place] = s->round;
     PEERS_EACH(c, p) {
         p->marks_seen.finished = p->marks_seen.running;
     }
 }
 
-static bool has_passed_marks(struct controller *c, const struct metadata_node *n) {
+/* The latest marks of this node that a finished round of the other one has followed; 0: none. */
+static uint64_t passed_by(struct controller *c, const struct metadata_node *n) {
     const Mr__StandbyProgress *theirs = progress_of(controllers_named(c, n->info.name));
     for (size_t i = 0; theirs && i < theirs->n_seen; i++)
-        if (theirs->seen[i]->controller == c->self && theirs->seen[i]->marked == c->safe_point.marked)
-            return true;
-    return MUTATED(safe_without_others);
+        if (theirs->seen[i]->controller == c->self && theirs->seen[i]->marked <= c->safe_point.marked)
+            return theirs->seen[i]->marked;
+    return 0;
 }
 
 /* After its own later round, this node knows all nodes that had copies when the marks were taken. */
-static bool marks_are_safe(struct controller *c) {
-    if (!c->safe_point.marked || c->safe_point.finished == c->safe_point.marked)
-        return false;
-    for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++) {
+static void release_safe_marks(struct controller *c) {
+    struct safe_point *s = &c->safe_point;
+    uint64_t passed = s->finished - 1, safe = 0;
+    for (size_t i = 0; i < metadata_nodes_count(c->metadata) && !MUTATED(safe_without_others); i++) {
         const struct metadata_node *n = metadata_node_at(c->metadata, i);
-        if (!is_own(c, n) && has_copies(c, n) && !has_passed_marks(c, n))
-            return false;
+        if (!is_own(c, n) && has_copies(c, n) && passed_by(c, n) < passed)
+            passed = passed_by(c, n);
     }
-    return true;
+    for (uint32_t place = 0; place < ROUND_PLACES; place++) {
+        if (s->waiting[place] > passed)
+            continue;
+        safe = s->waiting[place] > safe ? s->waiting[place] : safe;
+        s->waiting[place] = 0;
+    }
+    if (safe)
+        tell_shards(c, NEW(round, .safe = safe));
+}
+
+static uint32_t free_place(const struct safe_point *s) {
+    uint32_t place = 0;
+    while (place < ROUND_PLACES && s->waiting[place])
+        place++;
+    return place;
 }
 
 static void advance_round(struct controller *c, const struct metadata_node *own) {
@@ -145,7 +160,7 @@ static void advance_round(struct controller *c, const struct metadata_node *own)
     if (s->stage == SAFE_FLUSHES) {
         s->stage = SAFE_COPIES;
         s->ticket = c->logs.flushed;
-        s->marks = !s->marked;
+        s->place = free_place(s);
         s->repeat_at = now;
     }
     if (s->stage == SAFE_COPIES && shards_finished(c, own) && journal_synced(c->logs.journal) >= s->ticket)
@@ -156,7 +171,7 @@ static void advance_round(struct controller *c, const struct metadata_node *own)
         return;
     s->repeat_at = now + (s->stage == SAFE_COPIES ? REPEAT_US : CATCH_UP_US);
     if (s->stage == SAFE_COPIES)
-        tell_shards(c, NEW(round, .number = s->round, .began = s->began_wall, .marks = s->marks));
+        tell_shards(c, NEW(round, .number = s->round, .began = s->began_wall, .place = s->place));
     else
         requests_catch_up(
             c, &(struct request_terms){.from = FROM_SELF, .timeout = CATCH_UP_US_MAX, .renews = true});
@@ -168,13 +183,11 @@ void safe_point_turn(struct controller *c) {
     if (!metadata_stands_by(c->metadata, own) || c->stopping) {
         s->stage = SAFE_RESTS;
         s->marked = 0;
+        memset(s->waiting, 0, sizeof s->waiting);
         return;
     }
     advance_round(c, own);
-    if (!marks_are_safe(c))
-        return;
-    tell_shards(c, NEW(round, .safe = s->marked));
-    s->marked = 0;
+    release_safe_marks(c);
 }
 
 /* ---- the state ---- */
@@ -188,7 +201,7 @@ Mr__StandbyProgress *safe_point_progress(struct controller *c) {
     m->seen = controller_part(c, CLUSTER_NODES_MAX * sizeof(Mr__RoundSeen *));
     PEERS_EACH(c, p) {
         uint64_t marked = p->marks_seen.finished;
-        if (marked && progress_of(p) && progress_of(p)->marked == marked && m->n_seen < CLUSTER_NODES_MAX)
+        if (marked && progress_of(p) && progress_of(p)->marked && m->n_seen < CLUSTER_NODES_MAX)
             m->seen[m->n_seen++] = PART(c, round_seen, .controller = p->member, .marked = marked);
     }
     return m;

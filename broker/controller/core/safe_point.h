@@ -9,7 +9,7 @@
  *   1. It catches up with the metadata, and so knows all leaders.
  *   2. Its shards ask the leaders what is committed, and wait until the copies have that
  * (shard/core/copies.h).
- *   3. Unless earlier marks still wait, each copy marks what it has. Heartbeats announce this.
+ *   3. Unless too many earlier marks still wait, each copy marks what it has. Heartbeats announce this.
  *
  * The marks are safe when every node with copies has finished a round that began after they were taken:
  * whatever preceded a marked ack has then arrived. The safe point is the start of the round that took them.
@@ -45,8 +45,9 @@ struct safe_point {
     usec_t began_at, began_wall;
     usec_t repeat_at;          /* for the request to catch up, or the message to the shards */
     uint64_t ticket;           /* the metadata of this round are stored with it */
-    bool marks;                /* this round takes marks */
-    uint64_t marked, finished; /* the round whose marks wait, 0: none; the latest finished one */
+    uint32_t place;            /* see Round */
+    uint64_t waiting[ROUND_PLACES]; /* rounds whose marks are not safe yet; 0: the place is free */
+    uint64_t marked, finished;      /* the latest round that took marks; the latest finished one */
     struct {                   /* of the metadata at this index */
         uint64_t index, without_copy, since_sum;
     } survey;

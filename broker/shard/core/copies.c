@@ -117,33 +117,34 @@ static bool have_targets(struct shard *s) {
     return all;
 }
 
-static void take_marks(struct shard *s) {
-    s->copies.marked = s->copies.round.number;
-    s->copies.marked_point = s->copies.round.began;
+static void take_marks(struct shard *s, uint32_t place) {
+    s->copies.marked[place].number = s->copies.round.number;
+    s->copies.marked[place].began = s->copies.round.began;
     COPIES_EACH(s, c) {
         const struct hosted_partition *h = hosted(s, c);
-        c->taken = (struct copy_mark){0};
+        c->taken[place] = (struct copy_mark){0};
         if (h)
-            c->taken = (struct copy_mark){replica_commit(h->partition->replica), h->record.standby_since};
+            c->taken[place] =
+                (struct copy_mark){replica_commit(h->partition->replica), h->record.standby_since};
     }
 }
 
 /* The journal gets the marks before any checkpoint that relies on them. */
-static void use_marks(struct shard *s) {
+static void use_marks(struct shard *s, uint32_t place) {
     struct shard_copies *all = &s->copies;
     bool due = !all->safe_point || shard_now(s) - all->written.at >= IDLE_WRITE_US;
     for (struct copy *c = all->all, *next; c; c = next) {
+        struct copy_mark taken = c->taken[place];
         next = c->hh.next;
         if (!hosted(s, c)) {
             copy_forget(s, c->partition);
-        } else if (c->taken.index && (c->taken.index != c->safe.index || c->taken.since != c->safe.since)) {
-            c->safe = c->taken;
+        } else if (taken.index && (taken.index != c->safe.index || taken.since != c->safe.since)) {
+            c->safe = taken;
             apply_until(hosted(s, c), c->safe.index);
             due = true;
         }
     }
-    all->safe_point = all->marked_point;
-    all->marked = 0;
+    all->safe_point = all->marked[place].began;
     all->advanced_at = shard_now(s);
     all->review_at = 0;
     if (due)
@@ -154,14 +155,15 @@ void on_round(struct shard_link *l, struct hosted_partition *none, const void *m
     const Mr__Round *m = message;
     struct shard *s = l->shard;
     struct shard_copies *all = &s->copies;
-    if (m->safe && m->safe == all->marked)
-        use_marks(s);
+    for (uint32_t place = 0; m->safe && place < ROUND_PLACES; place++)
+        if (m->safe == all->marked[place].number)
+            use_marks(s, place);
     if (!m->number || m->number == all->round.number || !s->records_complete)
         return;
     all->round.stage = ROUND_COPIES;
     all->round.number = m->number;
     all->round.began = m->began;
-    all->round.marks = m->marks;
+    all->round.place = m->place;
     all->round.first_ask = all->asks + 1;
     COPIES_EACH(s, c) {
         c->target = 0;
@@ -237,8 +239,8 @@ void copies_turn(struct shard *s) {
         all->round.look_at = now + visit_pause(s);
         if (have_targets(s))
             all->round.stage = ROUND_FLUSHES;
-        if (all->round.stage == ROUND_FLUSHES && all->round.marks)
-            take_marks(s);
+        if (all->round.stage == ROUND_FLUSHES && all->round.place < ROUND_PLACES)
+            take_marks(s, all->round.place);
     }
     if (now >= all->review_at) {
         all->review_at = now + REVIEW_US + visit_pause(s);

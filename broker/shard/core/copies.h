@@ -23,7 +23,7 @@ struct copy_mark {
 
 struct copy {
     uint64_t partition;
-    struct copy_mark safe, taken; /* taken.index 0: no mark waits to become safe */
+    struct copy_mark safe, taken[ROUND_PLACES]; /* index 0: none */
     uint64_t target;              /* to be committed here in this round; 0: the leader has not said yet */
     struct { /* the leader's latest answer, which holds until it sends another on this link */
         uint64_t link, epoch, index, stored_bytes;
@@ -39,11 +39,14 @@ struct shard_copies {
         enum round_stage stage;
         uint64_t number, first_ask, ticket;
         usec_t began, look_at;
-        bool marks;
+        uint32_t place;
     } round;
     uint64_t asks;                   /* sent so far */
-    uint64_t marked;                 /* the round that took the waiting marks; 0: none */
-    usec_t marked_point, safe_point; /* since 1970 */
+    struct {                         /* the rounds whose marks wait to become safe */
+        uint64_t number;
+        usec_t began;
+    } marked[ROUND_PLACES];
+    usec_t safe_point; /* since 1970 */
     usec_t advanced_at, review_at;
     struct { /* the marks in the journal */
         bool unflushed;
