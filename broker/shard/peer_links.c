@@ -98,6 +98,22 @@ static bool is_unused(void *ctx) {
 static const struct dialer_handlers dialer_calls = {
     .up = on_dialer_up, .frame = on_dialer_frame, .down = on_dialer_down, .unused = is_unused};
 
+/* Another disk answers at this address now. Each HELLO that is meant for an earlier one would replace its
+ * link. */
+static void stop_dialling_others(struct process_peer *current) {
+    for (struct peer *peer = current->process->shard.peers; peer; peer = peer->hh.next) {
+        struct process_peer *p = process_peer_of(peer);
+        if (p == current || strcmp(p->url, current->url) != 0)
+            continue;
+        if (p->dialled)
+            links_remove(p->dialled);
+        dialer_free(p->dialer);
+        p->dialled = NULL;
+        p->dialer = NULL;
+        p->url[0] = 0;
+    }
+}
+
 static void add_peer(struct shard_process *process, const Mr__MemberAddress *m) {
     struct shard *s = &process->shard;
     char url[sizeof((struct process_peer *)0)->url];
@@ -114,6 +130,8 @@ static void add_peer(struct shard_process *process, const Mr__MemberAddress *m) 
     p->peer.sibling = strcmp(m->node, process->config->node) == 0;
     bool moved = strcmp(p->url, url) != 0;
     memcpy(p->url, url, sizeof url);
+    if (moved && m->address[0])
+        stop_dialling_others(p);
     if (s->self > p->peer.member || !m->address[0])
         return; /* the peer dials, or its address is not known yet */
     if (!p->dialer) {
@@ -122,7 +140,7 @@ static void add_peer(struct shard_process *process, const Mr__MemberAddress *m) 
         struct dialer_options options = {.handlers = &dialer_calls,
                                          .ctx = p,
                                          .link = links_options(process),
-                                         .silent = silent,
+                                         .silent = m->distant ? silent * DETECTOR_DISTANT_FACTOR : silent,
                                          .asks = true};
         struct err_detail detail;
         p->dialer = dialer_new(process->loop, p->url, &options, &detail);

@@ -4,6 +4,7 @@
 import shutil
 import signal
 import socket
+import time
 
 import harness
 import network
@@ -23,6 +24,13 @@ def replace_disk(node):
     node.stop()
     shutil.rmtree(node.data)
     node.start()
+
+
+def shard_callers(node):
+    """The connections to the port of its shard, also those that have just ended."""
+    port = node.cluster_port + 1
+    lines = harness.run(['ss', '-Htan', f'sport = :{port} or dport = :{port}']).stdout.splitlines()
+    return [(words[0], frozenset(words[3:5])) for words in map(str.split, lines)]
 
 
 def nodes_of(client):
@@ -67,6 +75,20 @@ class Readiness(harness.Case):
         self.assertEqual(len(cluster.consume('orders', 300)), 300)
         cluster.cli('publish events again')
         cluster.cli('publish only again')
+
+    def test_a_replaced_disk_is_not_dialled_again(self):
+        cluster = self.ready_cluster(3)
+        cluster.cli('bench publish orders --count 30 --partitions 3')
+        node = max(cluster.nodes, key=lambda n: sum(state == 'ESTAB' for state, _ in shard_callers(n)))  # both dial it
+        replace_disk(node)
+        wait_ready(node)
+        first_seen = {}
+
+        def quiet():
+            for _, ends in shard_callers(node):
+                first_seen.setdefault(ends, time.monotonic())
+            return time.monotonic() - max(first_seen.values()) > 3
+        until(quiet, 'three seconds without a new connection')
 
     def test_disk_is_replaced_while_another_node_is_down(self):
         cluster = self.ready_cluster(5, {'failure': {'rebuild_grace': '1s'}})

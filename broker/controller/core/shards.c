@@ -169,7 +169,7 @@ Mr__MemberAddress *shards_member_address(struct controller *c, const struct meta
              !address_is_numeric(named.host)) /* an open link stays, and is not reported again */
         snprintf(address, ADDRESS_BYTES, "%s", s && s->link.link ? link_peer(s->link.link) : "");
     return PART(c, member_address, .member = n->info.shards[index], .node = (char *)n->info.name,
-                .index = index, .address = address,
+                .index = index, .address = address, .distant = sites_distant(c, n),
                 .alive = detector_usable(detector_process(c->detector, n->id, (int)index)));
 }
 

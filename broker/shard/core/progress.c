@@ -52,8 +52,8 @@ static bool is_busy(const struct shard *s, const struct peer *p) {
 
 void progress_postpone_probes(struct hosted_partition *h) {
     const struct replica_set *set = &h->record.current;
-    for (uint32_t i = 0; i < set->count; i++) {
-        const struct peer *p = peers_find(h->shard, set->members[i]);
+    for (uint32_t i = 0; i < set->count + (h->record.standby != 0); i++) {
+        const struct peer *p = peers_find(h->shard, i < set->count ? set->members[i] : h->record.standby);
         if (is_busy(h->shard, p))
             replica_peer_busy(h->partition->replica, p->member, p->progress.answered, shard_now(h->shard));
     }
