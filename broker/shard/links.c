@@ -13,7 +13,6 @@
 #include "base/log.h"
 #include "base/xalloc.h"
 #include "shard/process.h"
-#include "testing/mutation.h"
 #include "wire/hello.h"
 #include "wire/local.h"
 #include "wire/refusal.h"
@@ -42,33 +41,20 @@ void links_identity(struct shard_process *p, Mr__Identity *out) {
     out->instance = child_instance(p->child);
     out->member = p->shard.self;
     out->starts = p->shard.logs.starts;
-    out->generation = p->generation;
+    out->generation = p->shard.generation.number;
 }
 
 /* ---- generations (controller/core/fence.h) ---- */
 
 bool links_admit(struct process_link *l, const Mr__Identity *who) {
     const struct shard_process *p = l->process;
-    struct journal_partition jp;
-    bool unknown =
-        !p->generation_told && (p->config->site[0] || journal_get(p->shard.journal, FENCE_ID, &jp));
-    bool fits =
-        !unknown && who->generation == p->generation && (!p->frozen || strcmp(who->role, "controller") == 0);
-    if (fits || l->local || MUTATED(generation_ignored))
+    if (l->local || shard_admits(&p->shard, who, p->config->site[0]))
         return true;
     link_close(l->shard.link, ERR_STALE, TEXT_OTHER_GENERATION);
     return false;
 }
 
-static void follow_generation(struct shard_process *p, const Mr__Level *m) {
-    p->generation_told = true;
-    p->frozen = m->frozen;
-    if (m->generation == p->generation)
-        return;
-    p->generation = m->generation;
-    p->shard.work.removed_count = 0; /* the new generation may lack the latest deletions */
-    if (m->generation)               /* so that the next process waits for its controller */
-        journal_write_promise(p->shard.journal, FENCE_ID, m->generation, 0);
+static void close_remote(struct shard_process *p) {
     LINKS_EACH(&p->shard, l) {
         if (!((struct process_link *)l)->local)
             link_close(l->link, ERR_STALE, TEXT_OTHER_GENERATION);
@@ -207,18 +193,15 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
             return;
         pong.sent_at = m->sent_at;
         link_send(link, FRAME_PONG, &pong.base, NULL, 0);
-    } else if (frame->type == FRAME_LEVEL && l->shard.kind == LINK_CONTROLLER && l->local) {
-        const Mr__Level *m = frame_read_level(link, frame);
-        if (!m)
-            return;
-        follow_generation(l->process, m);
-        shard_receive(&l->shard, frame);
     } else if (frame->type == FRAME_MEMBERS && l->shard.kind == LINK_CONTROLLER) {
         Mr__Members *m = frame_read_members(link, frame);
         if (m)
             peer_links_members(l->process, m);
     } else {
+        uint32_t generation = l->process->shard.generation.number;
         shard_receive(&l->shard, frame);
+        if (generation != l->process->shard.generation.number)
+            close_remote(l->process);
     }
 }
 

@@ -54,8 +54,6 @@ struct shard_process {
     const struct config *config;
     struct loop *loop;
     struct security security;
-    uint32_t generation; /* from the latest Level, as the next */
-    bool frozen, generation_told;
     bool settled;   /* reported to the supervisor */
     bool disk_full; /* the full disk was logged */
     bool disk_stalled, memory_full; /* the same */

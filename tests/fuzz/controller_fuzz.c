@@ -83,8 +83,20 @@ static void seed_controller(void) {
     fuzz_finish(&e);
 }
 
+static void seed_promotion(void) {
+    struct encoder e = {0};
+    REQUEST(&e, MR__REQUEST__WHAT_SITE_PROMOTE, .site_promote = NEW(site_change, .site = "west"));
+    ROLE_PUT(
+        &e, CONTROLLER, heartbeat, .ballot = NEW(ballot, .promised = true, .round = 1, .candidate = OTHER),
+        .successor = NEW(generation, .number = 1, .controllers = (uint64_t[]){OTHER}, .n_controllers = 1));
+    ROLE_PUT(&e, CONTROLLER, proposal, .round = 1, .last = true);
+    ROLE_PUT(&e, SHARD, inventory, .request = 1, .logs = ONE(inventory_log, .partition = 1), .n_logs = 1);
+    fuzz_finish(&e);
+}
+
 void fuzz_seeds(void) {
     seed_requests();
     seed_shard();
     seed_controller();
+    seed_promotion();
 }

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-/* The spare copy of the metadata: any bytes are read or refused, also if their checksums are right. */
+/* The spare copy of the metadata, and the record of a generation: any bytes are read or refused, also if
+ * their checksums are right. */
 #include "controller/spare.h"
 
 #include "base/crc.h"
+#include "controller/core/fence.h"
 #include "fuzz.h"
 #include "tests/unit/cluster/fixture.h"
 
@@ -10,6 +12,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     struct fuzz_input in = {data, size};
     struct encoder file = {0};
     uint64_t epoch;
+    struct fence_record fence;
+    fence_decode(data, size, &fence);
+    EXPECT(fence.nodes.count <= CLUSTER_NODES_MAX && (fence.proposal || !fence.ballot.chosen));
+    body_drop(fence.proposal);
     metadata_free(spare_decode(data, size, &epoch));
     while (in.size > 0) {
         size_t length;

@@ -71,6 +71,34 @@ class Rescue(harness.Case):
         last.kill()
         self.assertEqual(sorted(m['body'][0] for m in cluster.consume('orders', 90)), ['x'] * 60 + ['y'] * 30)
 
+    def test_surviving_zone_keeps_all_its_nodes(self):
+        cluster = self.start(6, lambda node: {'zone': 'a' if node.name <= 'n3' else 'b'})
+        lost, kept = cluster.nodes[:3], cluster.nodes[3:]
+        cluster.cli('mailbox create orders --partitions 12')
+        cluster.cli('publish orders x --count 120')
+        harness.until(lambda: all(replica['lag'] == 0 for p in cluster.json('mailbox show orders')['partitions']
+                                      for replica in p['copies']), 'all replicas')
+        cluster.kill()
+        self.assertNotIn('start empty: 0', recover(kept[0]).stdout)
+        self.assertIn('start empty: 0', recover(kept[0], '--keep', 'n5,n6').stdout)
+        self.assertIn('node n7', recover(kept[0], '--keep', 'n5,n7', '--accept-loss').stderr)
+        self.assertEqual(recover(kept[0], '--keep', 'n5,n6', '--accept-loss').returncode, 0)
+        for node in kept[:2]:
+            node.start()
+        harness.until(lambda: 'waiting for n6' in kept[0].cli('cluster status').stdout, 'the warning')
+        kept[2].start()
+        cluster.wait()
+        cluster.cli('publish orders y --count 12')
+
+        for node in lost:
+            node.start()
+        harness.until(lambda: all('superseded' in warnings(node) for node in lost), 'the warning')
+        for node in lost:
+            node.kill()
+            shutil.rmtree(node.data)
+        cluster.start()
+        self.assertEqual(sorted(m['body'][0] for m in lost[0].consume('orders', 132)), ['x'] * 120 + ['y'] * 12)
+
     def test_bad_byte_in_a_single_nodes_metadata(self):
         cluster = self.start(1)
         node = cluster['n1']

@@ -195,6 +195,7 @@ struct hosted_partition {
     uint32_t number;
     unsigned crashes; /* in a row, by this or another shard, when this process started; 0 after a release */
     bool crashed;     /* the latest of these crashes is not reported yet */
+    bool outdated;    /* its record may be from an earlier generation */
     bool quarantined;
     uint32_t crashes_known; /* the same count in the metadata, which includes other shards */
     uint64_t seal_link;     /* link id of the controller that sent the latest seal */
@@ -267,6 +268,10 @@ struct shard {
     struct progress progress;
     struct shard_link *links;
     uint32_t cluster_level; /* the cluster's release level, which all nodes can read; 0: not known yet */
+    struct {
+        uint32_t number;
+        bool frozen, told;
+    } generation;           /* from the latest Level */
     uint64_t cluster_id;    /* 0: not known yet */
     uint64_t controller_term;
     uint64_t next_request;    /* to gateways (dead letters) */
@@ -364,6 +369,8 @@ bool shard_may_promise(struct hosted_partition *h); /* false: ignore the seal; t
 extern const struct shard_handler from_controllers[FRAME_TYPES];
 /* The cluster's release level; only a higher one counts. */
 void shard_use_level(struct shard *s, uint32_t level);
+/* Whether the generation of this process of another node allows a link. */
+bool shard_admits(const struct shard *s, const Mr__Identity *who, bool has_site);
 /* Every replica here has caught up with its leader's commit index since startup. */
 bool shard_caught_up(const struct shard *s);
 /* for the files of this folder */

@@ -9,9 +9,10 @@
 
 #include "base/level.h"
 #include "base/xalloc.h"
-#include "shard/core/core.h"
-#include "peering/replication.h"
 #include "model/consumer_timeout.h"
+#include "peering/replication.h"
+#include "shard/core/core.h"
+#include "testing/mutation.h"
 
 /* ---- reports ---- */
 
@@ -310,6 +311,8 @@ static void on_record(struct shard *s, const Mr__PartitionRecord *m, bool from_l
     struct hosted_partition *h = shard_find(s, m->partition);
     struct replica_record record;
     struct mailbox_settings settings;
+    if (h)
+        h->outdated = false;
     if (is_removed(&s->work, m->partition))
         return;
     if (m->removed) {
@@ -348,6 +351,19 @@ static void on_record(struct shard *s, const Mr__PartitionRecord *m, bool from_l
         peers_fence(h);
     if (record.version >= h->record.version)
         apply_record(h, m, &record, &settings, fresh);
+}
+
+/* A new generation has not named these partitions. As after a restart, only the journal keeps them. */
+static void close_outdated(struct shard *s) {
+    for (struct hosted_partition *h = s->partitions, *next; h; h = next) {
+        next = h->hh.next;
+        if (!h->outdated)
+            continue;
+        if (h->partition)
+            price_report(h, NULL);
+        close_partition(h);
+        shard_forget(h);
+    }
 }
 
 static void set_aside(void *ctx, const struct journal_partition *jp) {
@@ -389,6 +405,7 @@ static void on_records(struct shard_link *l, struct hosted_partition *none, cons
         on_record(s, m->records[i], m->term != 0);
     if (!m->complete)
         return;
+    close_outdated(s);
     journal_each(s->journal, set_aside, s);
     journal_trust(s->journal, m->next_partition);
     s->records_complete = true;
@@ -435,10 +452,35 @@ void shard_use_level(struct shard *s, uint32_t level) {
         s->cluster_level = level < s->level ? level : s->level;
 }
 
+bool shard_admits(const struct shard *s, const Mr__Identity *who, bool has_site) {
+    struct journal_partition jp;
+    if (MUTATED(generation_ignored))
+        return true;
+    if (!s->generation.told && (has_site || journal_get(s->journal, FENCE_ID, &jp)))
+        return false;
+    return who->generation == s->generation.number &&
+           (!s->generation.frozen || strcmp(who->role, "controller") == 0);
+}
+
+static void follow_generation(struct shard *s, const Mr__Level *m) {
+    s->generation.told = true;
+    if (m->generation == s->generation.number && m->frozen == s->generation.frozen)
+        return;
+    s->generation.number = m->generation;
+    s->generation.frozen = m->frozen;
+    s->work.removed_count = 0; /* the new generation may lack the latest deletions */
+    for (struct hosted_partition *h = s->partitions; h; h = h->hh.next)
+        h->outdated = true;
+    if (m->generation) /* so that the next process waits for its controller */
+        journal_write_promise(s->journal, FENCE_ID, m->generation, 0);
+}
+
 static void on_level(struct shard_link *l, struct hosted_partition *none, const void *message,
                      struct body *body) {
     struct shard *s = l->shard;
     l->shard->cluster_id = ((const Mr__Level *)message)->cluster_id;
+    if (l->own_node)
+        follow_generation(s, message);
     uint32_t before = s->cluster_level;
     shard_use_level(s, ((const Mr__Level *)message)->level);
     for (struct hosted_partition *h = before != s->cluster_level ? s->partitions : NULL; h; h = h->hh.next) {

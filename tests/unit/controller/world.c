@@ -70,6 +70,7 @@ void link_refuse(struct link *link, enum err code, const char *format, ...) {
     CHECK(!"a frame is refused");
 }
 void link_close(struct link *link, enum err code, const char *text) {
+    link->closed = true;
 }
 struct loop *link_loop(const struct link *link) {
     return &loop;
@@ -135,16 +136,15 @@ static void settle(struct world *w) {
         any = false;
         for (int i = 0; i < w->count; i++) {
             struct host *h = &w->hosts[i];
-            uint64_t before = h->ticket;
             if (!h->up)
                 continue;
             controller_turn(&h->core);
-            if (h->ticket != before)
+            if (h->ticket > h->core.logs.synced)
                 rlogs_synced(&h->core.logs, h->ticket, w->now);
         }
         while (w->first < w->last) {
             struct mail m = w->mails[w->first++ % MAILS_MAX];
-            if (linked(w, m.from, m.to))
+            if (linked(w, m.from, m.to) && (!w->lets_pass || w->lets_pass(w, m.from, m.to)))
                 controller_receive(&w->hosts[m.to].links[m.from], &m.frame);
             arena_reset(&loop.arena);
             mail_clear(&m);
@@ -239,6 +239,7 @@ void world_start(struct world *w, int host) {
     struct host *h = &w->hosts[host];
     struct journal_recovered recovered;
     struct err_detail detail;
+    h->ticket = 0;
     CHECK(journal_open(&(struct journal_options){.disk = mem_disk_disk(h->disk),
                                                  .folder = "j",
                                                  .segment_bytes = MIB,

@@ -23,6 +23,7 @@ struct answer {
 struct link {
     struct host *from;
     int to;
+    bool closed;
 };
 
 struct host {
@@ -56,6 +57,7 @@ struct world {
     int count;
     struct host hosts[HOSTS_MAX];
     bool cut[HOSTS_MAX]; /* all links of this node lose their frames */
+    bool (*lets_pass)(struct world *w, int from, int to); /* each frame; may be NULL */
     struct mail *mails;
     size_t first, last;
 };

@@ -1,0 +1,146 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The promotion of a standby site, the fence against the old site, and the way back."""
+
+import json
+import shutil
+import time
+
+import harness
+import network
+import two_sites
+
+
+def await_safe_point(site):
+    now = time.time() * 1e6
+    harness.until(lambda: site.cluster.await_state('following', site)['safe_point_us'] > now, 'the safe point')
+
+
+def promote(site, words='--accept-loss', **options):
+    """Repeats the command while the other site has not been silent for long enough."""
+    return harness.until(lambda: site.json(f'site promote {site.name} {words}', **options), 'the promotion')
+
+
+def bodies(client, mailbox, count):
+    return [message['body'] for message in client.consume(mailbox, count)]
+
+
+def warnings(node):
+    return {warning['kind'] for warning in node.json('cluster status')['warnings']}
+
+
+class Promotion(harness.Case):
+    def refused(self, client, line, text, **options):
+        result = client.cli(line, check=False, **options)
+        self.assertNotEqual(result.returncode, 0, result.stdout)
+        self.assertIn(text, result.stderr)
+
+    def test_restarted_standby_is_promoted_and_the_old_site_returns(self):
+        sites = self.enterContext(two_sites.Sites(3, 3))
+        east, west = sites.east, sites.west
+        sites.cli('mailbox create jobs')
+        sites.cli('mailbox create cache --durability none')
+        sites.cli('publish jobs done')
+        sites.consume('jobs', 1)
+        sites.cli('publish jobs kept')
+        self.refused(west, 'site promote west --accept-loss', 'the active site still works')
+        self.refused(east, 'site promote east --accept-loss', 'is the active one already')
+        east.cli('user create ann --admin --credentials ann')
+        ann = harness.User('ann', sites.folder / 'ann')
+        await_safe_point(west)
+        west.kill()
+        east.cli('publish jobs stranded')
+        east.kill()
+
+        west.nodes[0].start()
+        self.refused(west, 'site promote west --accept-loss', 'needs a majority', user=ann)
+        west.start()
+        preview = promote(west, '', user=ann)
+        self.assertEqual([preview[key] for key in ('promoted', 'affected', 'empty', 'missing')],
+                         [False, [], ['cache'], []])
+        self.assertEqual(west.json('site status', user=ann)['active'], 'east')
+        calls = [node.background('--json site promote west --accept-loss', user=ann) for node in west.nodes]
+        for result in [json.loads(call.communicate()[0]) for call in calls] + [promote(west)]:
+            self.assertEqual([result[key] for key in ('promoted', 'generation', 'safe_point_us')],
+                             [True, preview['generation'], preview['safe_point_us']])
+        west.cli('publish jobs new')
+        events = west.cli('events').stdout
+        self.assertIn('user ann: site promote west, accepting the loss', events)
+        self.assertIn('site west is promoted', events)
+
+        east.start()
+        for node in east.nodes:
+            self.assertEqual(sites.await_state('superseded', node)['active'], 'west')
+        sites.kill()
+        east.start()  # nobody can tell it again
+        self.assertIn('superseded', warnings(east))
+        self.refused(east, '--timeout 1s publish jobs refused', 'is superseded')
+        self.refused(east, 'site promote east --accept-loss', 'is superseded')
+        self.assertIn('stranded', east.cli('mailbox export jobs').stdout)
+
+        west.start()
+        for node in east.nodes:  # with `initial`, next to nodes that are still superseded
+            node.kill()
+            shutil.rmtree(node.data)
+            node.start()
+            harness.until(lambda: node.json('site status')['standby'] == 'east', 'the join')
+        harness.until(lambda: west.cli('site switch east'), 'the switch')
+        self.assertEqual(bodies(east, 'jobs', 2), ['kept', 'new'])
+
+    def test_partitions_wait_for_a_missing_node(self):
+        sites = self.enterContext(two_sites.Sites(1, 5))
+        west = sites.west
+        late, lost = west.nodes[3:]
+        names = [f'q{i}' for i in range(5)]
+        for name in names:
+            sites.cli('mailbox create', name)
+            sites.cli('publish', name, 'old')
+        await_safe_point(west)
+        sites.east.kill()
+        lost.kill()
+        on_lost, = promote(west, '')['waiting']
+        late.kill()
+        result = promote(west)
+        self.assertEqual((sorted(result['missing']), len(result['waiting']), result['empty']), (['n5', 'n6'], 2, []))
+        self.assertEqual(result['affected'], result['waiting'])
+
+        late.start()
+        west.cli('node remove', lost.name)
+        for name in names:
+            west.cli('publish', name, 'new')
+            expected = ['new'] if name == on_lost else ['old', 'new']
+            self.assertEqual(bodies(west, name, len(expected)), expected)
+
+    def test_sites_take_turns_through_cuts(self):
+        net = self.enterContext(network.Network())
+        sites = self.enterContext(two_sites.Sites(1, 1, network=net))
+        sites.cli('mailbox create jobs')
+        for standby in sites.west, sites.east:
+            await_safe_point(standby)
+            sites.cut()
+            promote(standby)
+            standby.other.cli('publish jobs stranded')
+            standby.cli('publish jobs', standby.name)
+            net.heal()
+            sites.await_state('superseded', standby.other)
+            old, = standby.other.nodes
+            old.kill()
+            shutil.rmtree(old.data)
+            old.start()  # n1 has only itself in `initial`
+        self.assertEqual(bodies(sites, 'jobs', 2), ['west', 'east'])
+
+    def test_emptied_site_that_has_founded_a_cluster_gives_way(self):
+        sites = self.enterContext(two_sites.Sites(1, 1))
+        await_safe_point(sites.west)
+        sites.east.kill()
+        promote(sites.west)
+        sites.west.kill()
+        shutil.rmtree(sites['n1'].data)
+        sites.east.start()
+        sites.east.cli('mailbox create other')
+        sites.west.start()
+        harness.until(lambda: 'second-cluster' in warnings(sites.east), 'the warning')
+        sites.west.cli('mailbox create jobs')
+
+
+if __name__ == '__main__':
+    network.main()
