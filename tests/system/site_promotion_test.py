@@ -4,6 +4,7 @@
 import json
 import shutil
 import time
+from pathlib import Path
 
 import harness
 import network
@@ -26,6 +27,11 @@ def bodies(client, mailbox, count):
 
 def warnings(node):
     return {warning['kind'] for warning in node.json('cluster status')['warnings']}
+
+
+def connections_to(ports):
+    rows = map(str.split, Path('/proc/net/tcp').read_text().splitlines()[1:])
+    return {(row[1], row[2]) for row in rows if row[3] == '01' and int(row[1][-4:], 16) in ports}
 
 
 class Promotion(harness.Case):
@@ -129,7 +135,7 @@ class Promotion(harness.Case):
         self.assertEqual(bodies(sites, 'jobs', 2), ['west', 'east'])
 
     def test_emptied_site_that_has_founded_a_cluster_gives_way(self):
-        sites = self.enterContext(two_sites.Sites(1, 1))
+        sites = self.enterContext(two_sites.Sites(1, 1, config={'shards': 3}))
         await_safe_point(sites.west)
         sites.east.kill()
         promote(sites.west)
@@ -140,6 +146,15 @@ class Promotion(harness.Case):
         sites.west.start()
         harness.until(lambda: 'second-cluster' in warnings(sites.east), 'the warning')
         sites.west.cli('mailbox create jobs')
+
+        def links_last():  # a shard that dials a replaced disk at its old address breaks them once a second
+            ports = {node.cluster_port + i for node in sites.nodes for i in range(4)}
+            before = connections_to(ports)
+            time.sleep(2)
+            return before and before <= connections_to(ports)
+        sites.east.rejoin()
+        await_safe_point(sites.east)
+        harness.until(links_last, 'stable links')
 
 
 if __name__ == '__main__':

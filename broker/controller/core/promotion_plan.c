@@ -40,12 +40,12 @@ bool inventory_take(struct controller *c, const struct node_set *nodes) {
         const struct metadata_node *n = metadata_node(c->metadata, s->node);
         if (s->inventory.complete || !(s->own || (n && node_set_has(nodes, n->info.controller))))
             continue;
-        if (s->link.link && !s->inventory.request) {
+        bool runs = s->own || controllers_heard_lately(c, n->info.controller);
+        if (runs && s->link.link && !s->inventory.request) {
             s->inventory.count = 0;
             s->inventory.request = ++p->inventory;
             SEND(s->link.link, inventory_ask, .request = p->inventory);
         }
-        bool runs = s->own || controllers_heard_lately(c, n->info.controller);
         complete &= waited >= (runs ? INVENTORY_US : INVENTORY_DOWN_US) && sites_own(c)[0];
     }
     return complete && (shards_own_known(c) || waited >= INVENTORY_US);
