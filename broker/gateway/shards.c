@@ -68,11 +68,9 @@ static void mark_down(struct shard_link *l) {
 
 /* ---- frames ---- */
 
-/* False: the link is closed. The shards of this node follow the same controller as this gateway. */
+/* False: the link is closed. */
 static bool generation_fits(struct shard_link *l, struct link *link) {
-    const struct gateway *g = l->gateway;
-    if (l->generation == g->site.generation || strcmp(l->node, g->config->node) == 0 ||
-        MUTATED(generation_ignored))
+    if (l->generation == l->gateway->site.generation || MUTATED(generation_ignored))
         return true;
     link_close(link, ERR_STALE, TEXT_OTHER_GENERATION);
     return false;
@@ -322,6 +320,8 @@ void shards_follow_map(struct gateway *g) {
             remove_link(g, l);
         else if (l->link && !generation_fits(l, l->link))
             mark_down(l);
+        else if (local && !l->link && l->dialer && (g->site.name[0] || g->site.generation))
+            dialer_hurry(l->dialer); /* the shard may have waited for the generation */
     }
 }
 

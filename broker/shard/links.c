@@ -48,15 +48,16 @@ void links_identity(struct shard_process *p, Mr__Identity *out) {
 
 bool links_admit(struct process_link *l, const Mr__Identity *who) {
     const struct shard_process *p = l->process;
-    if (l->local || shard_admits(&p->shard, who, p->config->site[0]))
+    if ((l->local && strcmp(who->role, "controller") == 0) ||
+        shard_admits(&p->shard, who, p->config->site[0]))
         return true;
     link_close(l->shard.link, ERR_STALE, TEXT_OTHER_GENERATION);
     return false;
 }
 
-static void close_remote(struct shard_process *p) {
+static void close_other_generation(struct shard_process *p) {
     LINKS_EACH(&p->shard, l) {
-        if (!((struct process_link *)l)->local)
+        if (!((struct process_link *)l)->local || l->kind == LINK_GATEWAY)
             link_close(l->link, ERR_STALE, TEXT_OTHER_GENERATION);
     }
 }
@@ -201,7 +202,7 @@ static void on_frame(void *ctx, struct link *link, const struct frame *frame) {
         uint32_t generation = l->process->shard.generation.number;
         shard_receive(&l->shard, frame);
         if (generation != l->process->shard.generation.number)
-            close_remote(l->process);
+            close_other_generation(l->process);
     }
 }
 

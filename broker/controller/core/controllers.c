@@ -233,6 +233,8 @@ void controllers_down(struct controller_link *closed) {
         p->link = l;
     if (p->link) { /* frames in flight on the newest link are lost */
         group_peer_up(c, p->member);
+        if (c->empty) /* nobody may dial that link again (fence_seeks) */
+            forming_introduce(c, p);
     } else {
         p->introduction.level = 0; /* it may come back with another release */
         group_peer_down(c, p->member, false);

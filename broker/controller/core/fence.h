@@ -2,7 +2,7 @@
 /*
  * Generations keep a promoted site and the old one apart. Epochs cannot, because an old controller seals
  * above any promise. Each HELLO has the sender's generation, and only equal ones get a link. A controller
- * informs its shards and gateways, and each process closes its links to other nodes when its generation
+ * informs its shards and gateways, and each process closes its other links when its generation
  * changes.
  *
  * A controller also announces who belongs to its generation. A node that meets a higher one:

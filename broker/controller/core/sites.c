@@ -194,7 +194,8 @@ Mr__MapSite *sites_map(struct controller *c) {
     if (!s->active[0] && !s->generation && !fence_superseded(c))
         return NULL;
     bool serves = s->target[0] || !s->active[0] || strcmp(sites_own(c), s->active) == 0;
-    Mr__SiteRole role = serves ? MR__SITE_ROLE__SITE_SERVES : MR__SITE_ROLE__SITE_STANDS_BY;
+    Mr__SiteRole role =
+        serves && !fence_frozen(c) ? MR__SITE_ROLE__SITE_SERVES : MR__SITE_ROLE__SITE_STANDS_BY;
     return PART(c, map_site, .role = fence_superseded(c) ? MR__SITE_ROLE__SITE_SUPERSEDED : role,
                 .own = (char *)sites_own(c), .active = (char *)active_site(c), .generation = s->generation,
                 .switching = s->target[0] != 0);

@@ -369,7 +369,7 @@ bool shard_may_promise(struct hosted_partition *h); /* false: ignore the seal; t
 extern const struct shard_handler from_controllers[FRAME_TYPES];
 /* The cluster's release level; only a higher one counts. */
 void shard_use_level(struct shard *s, uint32_t level);
-/* Whether the generation of this process of another node allows a link. */
+/* Whether the generation of that process allows a link; not for this node's controller. */
 bool shard_admits(const struct shard *s, const Mr__Identity *who, bool has_site);
 /* Every replica here has caught up with its leader's commit index since startup. */
 bool shard_caught_up(const struct shard *s);

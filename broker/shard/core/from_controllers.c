@@ -359,9 +359,10 @@ static void close_outdated(struct shard *s) {
         next = h->hh.next;
         if (!h->outdated)
             continue;
-        if (h->partition)
+        if (h->partition) {
             price_report(h, NULL);
-        close_partition(h);
+            close_partition(h);
+        }
         shard_forget(h);
     }
 }
