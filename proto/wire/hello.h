@@ -36,8 +36,6 @@ enum {
     HELLO_FRAME_BYTES_MIN = 65536 /* smallest frame limit a side may offer */
 };
 
-#define TEXT_OTHER_GENERATION "the peer belongs to another generation"
-
 #define HELLO_TIMEOUT_USEC (5 * USEC_S) /* for HELLO and WELCOME; the roles enforce it */
 
 /* What this binary supports. */

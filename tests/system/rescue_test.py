@@ -77,7 +77,7 @@ class Rescue(harness.Case):
         cluster.cli('mailbox create orders --partitions 12')
         cluster.cli('publish orders x --count 120')
         harness.until(lambda: all(replica['lag'] == 0 for p in cluster.json('mailbox show orders')['partitions']
-                                      for replica in p['copies']), 'all replicas')
+                                  for replica in p['copies']), 'all replicas')
         cluster.kill()
         self.assertNotIn('start empty: 0', recover(kept[0]).stdout)
         self.assertIn('start empty: 0', recover(kept[0], '--keep', 'n5,n6').stdout)

@@ -5,7 +5,6 @@
 
 #include "controller/core/core.h"
 #include "testing/mutation.h"
-#include "wire/hello.h"
 
 enum {
     LISTEN_US = 1200000, /* connections to a distant site are up by then */
