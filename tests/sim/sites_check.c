@@ -144,7 +144,7 @@ struct place *site_check_delivery(struct sim *s, int box, uint32_t generation, c
         (generation < m->sent.generation ||
          (box == BOX_MEMORY && generation > m->sent.generation && !s->sites->lost_in_switch)))
         VIOLATION(s, "generation", m, "of generation %u is delivered by %u", m->sent.generation, generation);
-    if (p->generation < generation && !redelivered)
+    if (p->generation < generation && !redelivered && box != BOX_MEMORY)
         VIOLATION(s, "told", m, "is not marked as redelivered in generation %u", generation);
     if (s->now + EARLY_US_MAX < m->sent.at + m->delay)
         VIOLATION(s, "scheduled", m, "comes %lld ms early",

@@ -10,7 +10,7 @@ enum {
     FAILOVER_US = 3000000, /* as in the theme `lasting` */
     POLL_US = 200000,
     CHECKPOINT_ENTRIES = 12,
-    SWITCH_US_MAX = 90000000
+    SWITCH_US_MAX = 60000000
 };
 
 static void begin(struct sim *s, enum sim_count what) {

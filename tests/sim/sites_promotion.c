@@ -6,7 +6,10 @@
 #include "cluster/sites.h"
 #include "sites.h"
 
-enum { IN_FLIGHT_US = 100000 };
+enum {
+    IN_FLIGHT_US = 100000,
+    IDLE_WRITE_US = 5000000 /* a shard whose marks do not move stores its safe point only so often */
+};
 
 void sites_empty_node(struct sim *s, int node) {
     node_lose(s, node);
@@ -45,6 +48,13 @@ static const Mr__SitePromotion *await_report(struct sim *s, struct call *c) {
     return r;
 }
 
+static bool has_restarted(const struct sim *s, int site) {
+    for (const struct process *p = s->processes; p < s->processes + s->processes_count; p++)
+        if (p->kind == PROCESS_SHARD && site_of(s, p->node) == site && p->down_at > s->sites->safe_point)
+            return true;
+    return false;
+}
+
 static void note_report(struct sim *s, const Mr__SitePromotion *r) {
     struct sites *t = s->sites;
     struct promotion *p = &t->promotions[t->promotions_count++];
@@ -67,9 +77,11 @@ static void note_report(struct sim *s, const Mr__SitePromotion *r) {
         return;
     if (any)
         sim_violation(s, "safe", "%s is affected, although the standby is complete", r->affected[0]);
-    if (p->safe_point < t->safe_point)
+    if (p->safe_point + (has_restarted(s, !t->active) ? IDLE_WRITE_US : 0) < t->safe_point)
         sim_violation(s, "safe", "the safe point is at %lld ms, but status has shown %lld ms",
                       (long long)(p->safe_point / USEC_MS), (long long)(t->safe_point / USEC_MS));
+    if (p->safe_point < t->safe_point) /* what status has shown holds too */
+        p->safe_point = t->safe_point;
 }
 
 /* In a switch, a site may have several logs of a partition. */
