@@ -436,6 +436,7 @@ void on_settled(struct session *s, const Mr__Settled *m) {
     for (size_t i = 0; i < f->count; i++) {
         struct settlement *item = &f->items[i];
         int result = m->results.data[i];
+        item->resent |= m->resent;
         if (result == SETTLE_RESULT_RETRY) {
             item->resent = true;
             k->renewals |= item->renewal;

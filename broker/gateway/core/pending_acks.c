@@ -84,6 +84,7 @@ bool pending_acks_answer(struct pending_acks *t, struct ack_part *part, const ui
         settled(ctx, s, &s->items[index], (enum settlement_result)results[i]);
     }
     part->count = left;
+    s->resent |= left > 0;
     part->sent = false;
     if (left == 0)
         part_remove(t, part);
@@ -125,8 +126,10 @@ void pending_acks_lost(struct pending_acks *t, uint64_t mailbox, uint32_t partit
     struct ack_part *part;
     for (s = pending_acks_of(t, mailbox, NULL); s; s = pending_acks_of(t, mailbox, s)) {
         DL_FOREACH(s->parts, part) {
-            if (part->partition == partition)
-                part->sent = false;
+            if (part->partition != partition)
+                continue;
+            s->resent |= part->sent;
+            part->sent = false;
         }
     }
 }

@@ -76,6 +76,7 @@ Test(pending_acks, only_items_with_an_unknown_result_are_retried) {
     struct ack_part *left = pending_acks_find(&table, number);
     cr_assert_eq(left->count, 1);
     cr_assert_eq(s->items[left->items[0]].range.first, 11);
+    cr_assert(s->resent);
     pending_acks_free(&table);
 }
 
@@ -84,7 +85,9 @@ Test(pending_acks, items_of_a_lost_leader_are_sent_again) {
     send_all();
     send_all();
     cr_assert_eq(sent_count, 0);
+    cr_assert_not(table.all->resent);
     pending_acks_lost(&table, BOX, 2);
+    cr_assert(table.all->resent);
     pending_acks_lost(&table, BOX + 1, 0);
     send_all();
     cr_assert_eq(sent_count, 1);
