@@ -64,7 +64,7 @@ void control_stop(struct control *c) {
     c->blocked = c->blocked_reported = 0;
     c->leaving_count = 0;
     control_forget_walks(c);
-    c->running = c->all_at_home = false;
+    c->running = c->all_at_home = c->standby_follows = false;
 }
 
 void control_free(struct control *c) {
@@ -282,6 +282,7 @@ static void partition_changed(struct control *c, uint64_t id, usec_t now, struct
         return;
     w->version = p->record.version;
     w->proposed_at = 0;
+    c->standby_follows &= p->record.standby_since != p->record.version;
     control_send_record(p, fx);
     restore_promise_all(w, p, fx);
     control_report_quarantine(c, w, p, fx);

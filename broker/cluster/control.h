@@ -201,6 +201,7 @@ void control_tick(struct control *c, usec_t now, struct control_effects *fx);
 struct usage *control_usage(struct control *c);      /* the owner adds the reports of the shards */
 void control_measure(struct control *c, usec_t now); /* call several times a second */
 void control_round_trip(struct control *c, usec_t longest);
+void control_standby_follows(struct control *c, bool follows); /* all copies are complete */
 
 /* ---- requests ---- */
 

@@ -293,7 +293,7 @@ static uint64_t drop_epoch(struct control *c, const struct metadata_drop *d) {
     if (w && MUTATED(leavers_drop_early) && !replica_set_has(&r->current, d->member))
         return r->epoch;
     if (!w || r->activating || !control_led(w, p) || !replica_set_has(&r->current, r->leader) ||
-        metadata_holds(r, d->member))
+        metadata_holds(r, d->member) || control_keeps_old_copy(c, r, d->member))
         return 0;
     return r->epoch > d->epoch ? r->epoch : d->epoch;
 }
@@ -416,6 +416,8 @@ static bool repair_in_progress(const struct watch *w, const struct replica_recor
 static bool may_change(void *ctx, const struct metadata_partition *p) {
     struct may *may = ctx;
     const struct watch *w = watch_of(may->c, p->id);
+    if (!replica_set_has(&p->record.current, p->record.leader))
+        return false; /* it hands over first: it could not be its own learner */
     return w && !w->op && !w->queued && !w->blocked && may->now >= w->cool_until &&
            may->now >= w->occupied_until && control_led(w, p) && !metadata_quarantined(p) &&
            !repair_in_progress(w, &p->record) && detector_majority(may->c->d, &p->record.current);

@@ -166,6 +166,7 @@ struct control {
     size_t moves_max, changes_max;
     bool all_at_home;
     bool copies_wanted;
+    bool standby_follows;     /* and no copy is newer than that news */
     usec_t copies_at;         /* no copies are assigned before */
     usec_t standby_missed_at; /* when most of the standby was last out of reach */
     size_t standby_lost;      /* nodes, at the last plan */
@@ -251,6 +252,7 @@ void control_sweep_vhosts(struct control *c, usec_t now, struct control_effects 
 /* ---- control_sites.c ---- */
 void control_plan_copies(struct control *c, usec_t now, struct control_effects *fx);
 void control_place_copies(struct control *c, struct command *create);
+bool control_keeps_old_copy(const struct control *c, const struct replica_record *r, member_t old);
 enum err control_may_switch(const struct control *c, const char *site, struct err_detail *detail);
 void control_sites_changed(struct control *c, usec_t now, struct control_effects *fx);
 void control_pace_switch(struct control *c, usec_t now); /* before each plan */

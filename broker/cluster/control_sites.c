@@ -58,6 +58,20 @@ void control_place_copies(struct control *c, struct command *create) {
     free(v.nodes);
 }
 
+void control_standby_follows(struct control *c, bool follows) {
+    c->standby_follows = follows;
+}
+
+/* Until the new copy is complete, a promotion needs the old one. But the old one must not stand in the way:
+ * of the other copies on its disk, or of a return from a node that is down. */
+bool control_keeps_old_copy(const struct control *c, const struct replica_record *r, member_t old) {
+    const struct metadata_node *n = metadata_node_of(c->m, old, NULL);
+    if (c->standby_follows || !metadata_stands_by(c->m, n) || !control_usable(c, r->standby))
+        return false;
+    struct disk_usage disk = usage_node_disk(&c->usage, &n->info);
+    return !disk_filling(&disk);
+}
+
 /* ---- a switch ---- */
 
 enum err control_may_switch(const struct control *c, const char *site, struct err_detail *detail) {

@@ -133,9 +133,10 @@ bool sites_describe(const struct controller *c, const struct standby_status *s, 
     return meanings[s->state][0];
 }
 
-static void report_standby(struct controller *c) {
+static void watch_standby(struct controller *c) {
     struct standby_status s = safe_point_status(c);
     char text[ERR_DETAIL_BYTES];
+    control_standby_follows(c->control, s.state == STANDBY_FOLLOWING);
     if (s.state == c->sites.reported || (s.state != STANDBY_FOLLOWING && has_just_begun(c)))
         return;
     c->sites.reported = s.state;
@@ -175,7 +176,7 @@ void sites_tick(struct controller *c) {
     if (metadata_away_site(c->metadata)[0])
         propose_name(c, metadata_away_site(c->metadata));
     propose_end(c);
-    report_standby(c);
+    watch_standby(c);
 }
 
 /* The metadata of a superseded node do not know of the promotion. */

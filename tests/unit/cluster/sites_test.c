@@ -113,6 +113,7 @@ STORY(sites, a_cut_moves_no_copy_but_a_dead_node_does, two_sites(3, 3)) {
     world_run(s->world, MS(GRACE_MS));
     EXPECT_COPIES(s, 9, 9, 0);
     start_node(s, 6);
+    control_standby_follows(s->control, true);
     world_run(s->world, 3 * USEC_S);
     EXPECT_COPIES(s, 9, 9, 0);
     cr_expect_eq(metadata_drops_count(s->m), 0);
@@ -122,8 +123,11 @@ STORY(sites, copies_follow_new_disks_drains_and_removals, two_sites(3, 3)) {
     wipe_node(s, 5);
     world_run(s->world, 3 * USEC_S);
     EXPECT_COPIES(s, 4, 4, 4);
+    control_standby_follows(s->control, true);
     set_state(s, 4, NODE_DRAINING);
     EXPECT_COPIES(s, 0, 6, 6);
+    cr_expect_eq(metadata_drops_count(s->m), 4, "the old copies stay until the new ones are complete");
+    control_standby_follows(s->control, true);
     set_state(s, 4, NODE_ALIVE);
     EXPECT_COPIES(s, 4, 4, 4);
     for (unsigned n = 4; n <= 6; n++)
@@ -205,6 +209,16 @@ Test(sites, a_switch_outlasts_a_cancellation_a_new_controller_or_a_failure_at_an
         expect_arrival(s, i % 3 ? "west" : "main", 3);
         story_free(s);
     }
+}
+
+STORY(sites, a_switch_is_cancelled_before_the_leaders_have_moved, two_sites(1, 1)) {
+    control_round_trip(s->control, MS(200));
+    switch_to(s, "west");
+    for (int i = 0; i < 3000 && record(s, 1)->standby != shard_of(1, 0); i++)
+        world_run(s->world, MS(1));
+    cr_assert_eq(record(s, 1)->leader, record(s, 1)->standby);
+    switch_to(s, "main");
+    expect_arrival(s, "main", 1);
 }
 
 STORY(sites, a_switch_needs_the_nodes_of_its_target, two_sites(3, 3)) {
