@@ -71,6 +71,7 @@ static const struct {
                 {"partitions_stuck", "leads partitions that cannot commit", true},
                 {"disk_stalled", "waits for a disk that has stalled", false},
                 {"node_removed", "belongs to a node that was removed from the cluster", false},
+                {"site_superseded", "belongs to a site that a promotion has superseded", false},
                 {"node_superseded",
                  "belongs to a node that has founded a second cluster, or to a superseded site", false}};
 

@@ -509,8 +509,8 @@ bool connector_returns(mr_client *c, usec_t now);
 void connector_failed(mr_client *c, usec_t now);
 void connector_refused(mr_client *c, usec_t now); /* the login was refused */
 void connector_goaway(struct connector *k);       /* the gateway sent GOAWAY */
-/* These addresses serve: if the client has one of them, a new round begins there. */
-void connector_hint(mr_client *c, char *const *addresses, size_t count);
+/* The addresses of the active site. If the client has one of them, its round begins anew. */
+void connector_note_serving(struct connector *k, char *const *addresses, size_t count);
 void connector_opened(struct connector *k);
 void connector_lost(mr_client *c, bool lasted, usec_t now);
 

@@ -11,8 +11,13 @@
  * While its session is with a named address, the client tries the configured ones in turn, with growing
  * pauses. Otherwise, all clients of a cluster would gather on the node that has been running longest.
  *
+ * With two sites, the first round has only the addresses that are known to serve, so a missing standby delays
+ * no failover. A new client knows none: after its first silent address, it goes on in the other half of its
+ * list.
+ *
  * A proxy tries a gateway's local socket in place of its configured address. It uses that address only if the
- * socket is missing, as with a gateway of release 0.3.0, and keeps trying the socket of its preferred gateway.
+ * socket is missing, as with a gateway of release 0.3.0, and keeps trying the socket of its preferred
+ * gateway.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -31,6 +36,7 @@
 #define CONNECT_HASTE_USEC     (300 * USEC_MS)
 #define CONNECT_FAR_USEC        (750 * USEC_MS) /* for an address of a site that may be lost */
 
+enum { CONNECT_HALVES_MIN = 4 };    /* addresses */
 enum { CONNECT_PATIENT_ROUND = 4 }; /* one in so many rounds waits longer than that */
 
 /* --- addresses as text ------------------------------------------------------ */
@@ -163,6 +169,10 @@ static void connector_wait(mr_client *c, usec_t now) {
     k->dial_at = now + backoff_next(c, &k->backoff, CONNECT_PAUSE_MIN_USEC, CONNECT_PAUSE_MAX_USEC);
 }
 
+static bool tries_only_serving(const struct connector *k) {
+    return k->serving && !k->rounds && !k->indirect && !k->stays_home;
+}
+
 static void connector_advance(struct connector *k) {
     k->begun = false;
     if (k->stays_home)
@@ -173,6 +183,8 @@ static void connector_advance(struct connector *k) {
         k->at = (k->worked + 1 + k->tried) % k->configured;
     else
         k->at = k->configured + k->detour++ % (k->count - k->configured);
+    while (tries_only_serving(k) && !k->servers[k->at].serves)
+        k->at = (k->at + 1) % k->count;
 }
 
 static void return_later(mr_client *c, usec_t now) {
@@ -208,23 +220,18 @@ static bool seeks_socket(const struct connector *k) {
     return local_node && k->returning && k->worked < k->configured;
 }
 
-void connector_hint(mr_client *c, char *const *addresses, size_t count) {
-    struct connector *k = &c->connector;
-    uint64_t matches = 0;
-    for (size_t i = 0; i < (matches || k->stays_home ? k->configured : k->count) && !k->indirect; i++)
-        if (address_among(k->servers[i].address, addresses, count) && loop_random(c->loop, ++matches) == 0)
-            k->hint = i + 1;
+void connector_note_serving(struct connector *k, char *const *addresses, size_t count) {
+    k->serving = 0;
+    for (size_t i = 0; i < k->count; i++)
+        k->serving += k->servers[i].serves = address_among(k->servers[i].address, addresses, count);
+    if (k->serving)
+        k->tried = 0;
 }
 
 void connector_failed(mr_client *c, usec_t now) {
     struct connector *k = &c->connector;
-    if (k->hint) {
-        k->at = k->hint - 1;
-        k->hint = k->tried = 0;
-        k->begun = false;
-        return;
-    }
-    k->met_silence |= !k->returning && now - k->dialled_at >= k->patience;
+    bool first_silence = !k->met_silence && !k->returning && now - k->dialled_at >= k->patience;
+    k->met_silence |= first_silence;
     bool port_is_no_better = k->local >= LOCAL_CONNECTED || seeks_socket(k);
     if (k->begun && !port_is_no_better && resolver_has_next(k->servers[k->at].resolver))
         return; /* another address of the same name */
@@ -232,8 +239,15 @@ void connector_failed(mr_client *c, usec_t now) {
         return_later(c, now);
         return;
     }
+    if (first_silence && !c->ever_open && !tries_only_serving(k) && k->count >= CONNECT_HALVES_MIN) {
+        k->at = (k->at + k->count / 2) % k->count;
+        k->tried = 0;
+        k->begun = false;
+        return;
+    }
+    size_t round = k->stays_home ? k->configured : tries_only_serving(k) ? k->serving + 1 : k->count;
     bool out_of_reach = k->indirect && k->at >= k->configured && now - k->dialled_at >= k->patience;
-    if (++k->tried >= (k->stays_home ? k->configured : k->count) || out_of_reach) {
+    if (++k->tried >= round || out_of_reach) {
         notice_disconnected(c, MR_ECLOSED);
         k->rounds++;
         connector_wait(c, now);

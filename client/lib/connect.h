@@ -11,6 +11,7 @@ enum { ADDRESS_BYTES_MAX = 300 };
 struct connector_server {
     char *address;
     struct resolver *resolver; /* NULL: not tried yet */
+    bool serves;               /* it is at the active site, as far as the client knows */
 };
 
 /* The progress of a try at a gateway's local socket. */
@@ -26,7 +27,7 @@ struct connector {
     unsigned rounds;  /* pauses since the last session */
     bool met_silence; /* since then, an address has not answered at all */
     bool two_sites;   /* half of the addresses may be silent for long */
-    size_t hint;      /* 1 + the server to try next; 0: none */
+    size_t serving;   /* servers with `serves` */
     bool indirect; /* the last session had an address that the cluster does not name */
     size_t worked; /* the server of that session */
     size_t detour; /* counts the tries of named servers while `indirect` */

@@ -35,6 +35,11 @@ static bool has_no_better_choice(const mr_client *c) {
     return !s->found && s->declined_in_round + 1 >= k->count && connector_at_last(k);
 }
 
+static void note_serving(mr_client *c, const Mr__Welcome *m) {
+    bool counts = m->site && !c->sites.wanted[0] && m->site->serving <= m->n_addresses;
+    connector_note_serving(&c->connector, m->addresses, counts ? m->site->serving : 0);
+}
+
 const char *sites_decline(mr_client *c, const Mr__Welcome *m) {
     struct sites *s = &c->sites;
     struct connector *k = &c->connector;
@@ -50,9 +55,9 @@ const char *sites_decline(mr_client *c, const Mr__Welcome *m) {
         return NULL;
     if (s->wanted[0] || k->returning)
         return "the node belongs to another site";
-    if (!s->declined++ && m->site->serving <= m->n_addresses)
-        connector_hint(c, m->addresses, m->site->serving);
-    s->declined_in_round += !k->hint && connector_at_last(k);
+    if (!s->declined++)
+        note_serving(c, m);
+    s->declined_in_round += (!k->serving || k->rounds) && connector_at_last(k);
     snprintf(s->declined_for, sizeof s->declined_for, "%s", m->site->refusal);
     return s->declined_for;
 }
@@ -79,6 +84,7 @@ void sites_enter(mr_client *c, const Mr__Welcome *m) {
         c->cluster_id = m->identity->cluster_id;
         s->generation = generation_of(m);
     }
+    note_serving(c, m);
     s->makeshift = !sites_want(s, m->site);
     s->found |= !s->makeshift;
     s->declined = s->declined_in_round = 0;

@@ -59,6 +59,8 @@ export function health(cluster, mailboxFeed, vhost) {
     const warnings = cluster?.warnings ?? [], dead = !mailboxFeed.old && mailboxFeed.value.dead_letters;
     const parts = [...cluster ? [nodes(cluster), processes(cluster), sites(cluster)] : [],
         standsBy(cluster) ? ['ok'] : mailboxes(mailboxFeed, vhost), [warnings.length ? 'warn' : 'ok']];
+    if (cluster?.sites?.state === 'superseded') // its view of the other site is outdated
+        return { level: 'bad', text: sites(cluster)[1], notes: warnings.filter(w => w.kind === 'superseded').map(w => w.text) };
     return {
         level: levels[Math.max(...parts.map(([level]) => levels.indexOf(level)))],
         text: parts.map(([, text]) => text).filter(Boolean).join(' '),

@@ -6,7 +6,7 @@ import { html } from './html.js';
 
 const DAY_MS = 86400000;
 const levels = { error: 'bad', warn: 'warn' };
-const failures = new Set(['node-lost', 'failover', 'process-death']);
+const failures = new Set(['node-lost', 'failover', 'process-death', 'promotion']);
 
 function when(time) {
     const at = Date.parse(time);

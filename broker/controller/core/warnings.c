@@ -159,7 +159,7 @@ static void add_founder(struct controller *c, Mr__ClusterStatus *status, const s
 static void add_sites(struct controller *c, Mr__ClusterStatus *status) {
     struct standby_status standby = safe_point_status(c);
     char text[TEXT_BYTES];
-    if (sites_describe(c, &standby, text, sizeof text))
+    if (!c->superseded[0] && sites_describe(c, &standby, text, sizeof text))
         warn(c, status, "standby", metadata_away_site(c->metadata), "%s", text);
     for (size_t i = 0; i < metadata_nodes_count(c->metadata); i++) {
         const struct metadata_node *n = metadata_node_at(c->metadata, i);

@@ -117,7 +117,7 @@ Test(cli, wrong_usage_names_the_argument_and_what_was_expected) {
         {"user key frob", "user key remove", "frob: unknown command of 'user key'"},
         {"pubish q hi", "unknown command", "did you mean 'publish'?"},
         {"list", "unknown command", "did you mean 'mailbox list' or 'subscription list' or"},
-        {"status", "unknown command", "did you mean 'cluster status'?"},
+        {"status", "unknown command", "did you mean 'cluster status' or 'site status'?"},
         {"mailbox create", "arguments", "expected NAME"},
         {"mailbox create a b", "b", "expected NAME"},
         {"mailbox create a/b", "NAME", "expected 1 to 128"},

@@ -56,7 +56,9 @@ static void on_hello(void *ctx, struct link *link, const void *header, struct bo
     m.addresses = f->addresses;
     m.sound = f->sound;
     m.identity = f->generation ? NEW(identity, .cluster_id = 1, .generation = f->generation) : NULL;
-    m.site = f->site_refusal ? NEW(welcome_site, .name = "west", .refusal = f->site_refusal) : NULL;
+    m.site = f->site_refusal
+                 ? NEW(welcome_site, .name = "west", .refusal = f->site_refusal, .serving = f->serving)
+                 : NULL;
     m.n_addresses = f->addresses_count;
     hello_answer(link, &ours, header, &m, &agreed);
 }

@@ -78,6 +78,7 @@ struct fake {
     size_t addresses_count;
     bool sound; /* in Welcome */
     uint32_t generation; /* likewise, in cluster 1; 0: no identity */
+    uint32_t serving;    /* likewise */
     char *site_refusal;  /* likewise; NULL: no sites */
     void (*on_hello)(struct fake *f, struct link *link, const Mr__Hello *hello); /* instead of Welcome */
     void (*on_request)(struct fake *f, struct link *link, const Mr__Request *m); /* instead of the answers */

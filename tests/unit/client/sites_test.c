@@ -82,3 +82,17 @@ STORY(sites, a_visitor_keeps_looking_for_the_active_site, f->site_refusal = "sta
     FAKE_WAIT(f, !f->links[1]);
     cr_assert_eq(publish(client), MR_OK);
 }
+
+GATEWAY_STORY(sites, a_failover_tries_the_active_site_first) {
+    struct fake *standby = fake_new();
+    standby->site_refusal = "stands by";
+    SCRIPT(f, f->site_refusal = "", f->addresses[0] = f->address, f->addresses[1] = standby->address,
+           f->addresses_count = 2, f->serving = 1);
+    mr_client *client = fake_client(f, WAIT_MS);
+    cr_assert_eq(publish(client), MR_OK);
+    fake_disconnect(f);
+    cr_assert_eq(publish(client), MR_OK);
+    cr_assert(f->sessions == 2 && standby->sessions == 0);
+    cr_assert_eq(mr_client_close(client, WAIT_MS, NULL), MR_OK);
+    fake_free(standby);
+}
