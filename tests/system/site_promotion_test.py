@@ -134,6 +134,33 @@ class Promotion(harness.Case):
             old.start()  # n1 has only itself in `initial`
         self.assertEqual(bodies(sites, 'jobs', 2), ['west', 'east'])
 
+    def test_restarted_site_is_promoted_during_a_switch(self):
+        net = self.enterContext(network.Network())
+        sites = self.enterContext(two_sites.Sites(1, 1, network=net))
+        sites.cli('mailbox create jobs')
+        sites.cli('publish jobs kept')
+        sites.cli('user create ann --admin --credentials ann')
+        await_safe_point(sites.west)
+        sites.delay(400)  # the switch takes many round trips
+        sites.east.background('site switch west')
+        sites.await_state('switching', sites.west)
+        sites.east.kill()
+        sites['n2'].restart()
+        self.assertEqual(promote(sites.west, user=harness.User('ann', sites.folder / 'ann'))['affected'], ['jobs'])
+        self.assertEqual(bodies(sites.west, 'jobs', 1), ['kept'])
+
+    def test_standby_without_a_majority_is_recovered_from_one_node(self):
+        sites = self.enterContext(two_sites.Sites(1, 2))
+        last = sites['n2']
+        for name in 'ab':
+            sites.cli('mailbox create', name)
+            sites.cli('publish', name, 'kept')
+        await_safe_point(sites.west)
+        sites.kill()
+        result = harness.run([last.program, '--config', last.config_file, '--recover-cluster', '--accept-loss'])
+        last.start()
+        self.assertEqual(bodies(last, 'b' if 'a/0 has no replica' in result.stdout else 'a', 1), ['kept'])
+
     def test_emptied_site_that_has_founded_a_cluster_gives_way(self):
         sites = self.enterContext(two_sites.Sites(1, 1, config={'shards': 3}))
         await_safe_point(sites.west)
