@@ -171,18 +171,21 @@ Test(promotion, a_majority_continues_after_a_failure_at_any_frame) {
     bool finished = false, outcomes[2] = {0};
     for (int frames = 1; !finished; frames++) {
         struct world *w = lost_east();
+        stop(w, 1 << 2); /* the two majorities share only n2 */
         promote(&w->hosts[3]);
         frames_left = frames;
         run(w, 2 * USEC_S);
-        finished = !fence_frozen(&w->hosts[1].core) && !fence_frozen(&w->hosts[2].core);
-        stop(w, WEST_ALL);
+        finished = !fence_frozen(&w->hosts[1].core);
+        bool stored_by_two = w->hosts[1].core.fence.record.ballot.accepted;
+        stop(w, 1 << 1 | 1 << 3);
         frames_left = -1;
         start(w, 1 << 1 | 1 << 2);
-        run(w, 2 * USEC_S);
+        run(w, 3 * USEC_S);
         expect_promoted(w, 1 << 1 | 1 << 2);
         start(w, WEST_ALL);
         run(w, USEC_S);
         expect_promoted(w, WEST_ALL);
+        cr_assert(!stored_by_two || metadata_mailbox_named(w->hosts[2].core.metadata, "late"));
         outcomes[metadata_mailboxes_count(w->hosts[3].core.metadata)] = true;
         world_free(w);
     }
