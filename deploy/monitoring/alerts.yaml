@@ -5,7 +5,7 @@ groups:
     rules:
       # ---- sites ----
       # Nodes that serve no clients, as last seen: their troubles are no outage.
-      - record: instance:mailroom_inactive
+      - record: instance:mailroom_site_standby:or_old
         expr: >
           max by (job, instance) (
             last_over_time(mailroom_site_standby[7d]) == 1 or mailroom_site_superseded == 1
@@ -54,7 +54,7 @@ groups:
       # also drop their targets: that is reported for a day.
       - alert: MailroomMostNodesDown
         expr: >
-          avg by (job) (up{job="mailroom"} unless on (job, instance) instance:mailroom_inactive) <= 0.5
+          avg by (job) (up{job="mailroom"} unless on (job, instance) instance:mailroom_site_standby:or_old) <= 0.5
           or (max by (job) (max_over_time(up{job="mailroom"}[1d])) unless on (job) up)
         for: 1m
         labels: {severity: critical}
@@ -75,7 +75,7 @@ groups:
           summary: "{{ $labels.instance }} has founded a second cluster, and confirms no messages"
           action: "Run 'mailroom cluster status' on that node: it says how to rejoin."
       - alert: MailroomPartitionsWithoutLeader
-        expr: sum by (job) (mailroom_partitions_without_leader unless on (job, instance) instance:mailroom_inactive) > 0
+        expr: sum by (job) (mailroom_partitions_without_leader unless on (job, instance) instance:mailroom_site_standby:or_old) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -102,14 +102,14 @@ groups:
           summary: "A certificate of {{ $labels.instance }} expires within 14 days"
           action: "See 'mailroom certificate renew --help'."
       - alert: MailroomNodeCutOff
-        expr: mailroom_reaches_cluster == 0 unless on (job, instance) instance:mailroom_inactive
+        expr: mailroom_reaches_cluster == 0 unless on (job, instance) instance:mailroom_site_standby:or_old
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no contact with the majority of the nodes"
           action: "Run 'mailroom cluster status' through another node."
       - alert: MailroomCannotCommit
-        expr: mailroom_partitions_stuck > 0 unless on (job, instance) instance:mailroom_inactive
+        expr: mailroom_partitions_stuck > 0 unless on (job, instance) instance:mailroom_site_standby:or_old
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -132,7 +132,7 @@ groups:
 
       # ---- disk and memory ----
       - alert: MailroomDiskFull
-        expr: mailroom_disk_full == 1 unless on (job, instance) instance:mailroom_inactive
+        expr: mailroom_disk_full == 1 unless on (job, instance) instance:mailroom_site_standby:or_old
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full: publishes are refused"
@@ -159,7 +159,7 @@ groups:
           summary: "The disk of {{ $labels.instance }} completes no writes"
           action: "Check the disk, or drain the node."
       - alert: MailroomMemoryFull
-        expr: mailroom_memory_full == 1 unless on (job, instance) instance:mailroom_inactive
+        expr: mailroom_memory_full == 1 unless on (job, instance) instance:mailroom_site_standby:or_old
         for: 30s
         labels: {severity: critical}
         annotations:
