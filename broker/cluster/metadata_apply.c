@@ -92,7 +92,7 @@ static void node_put(struct apply *a, const struct node_info *info) {
         n->state = NODE_ALIVE;
         n->operation = operation_begins(a);
     }
-    m->sites.uneven |= is_empty && metadata_is_away(m, n);
+    m->sites.uneven |= is_empty && m->partitions_count && metadata_is_away(m, n);
     metadata_index_members(m);
     metadata_changed_node(a->changes, n->id);
 }

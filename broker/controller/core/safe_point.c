@@ -255,5 +255,7 @@ struct standby_status safe_point_status(struct controller *c) {
         out.state = STANDBY_INCOMPLETE;
     else
         out.state = out.safe_point && out.age <= BEHIND_US ? STANDBY_FOLLOWING : STANDBY_BEHIND;
+    if (out.state == STANDBY_FOLLOWING && sites_will_spread(c))
+        out.state = STANDBY_COPYING;
     return out;
 }

@@ -31,6 +31,15 @@ bool sites_apart(const struct controller *c, const struct metadata_node *n) {
     return sites_distant(c, n) && !metadata_sites(c->metadata)->target[0];
 }
 
+bool sites_will_spread(const struct controller *c) {
+    bool will = metadata_sites(c->metadata)->uneven && !metadata_balancing_paused(c->metadata);
+    for (size_t i = 0; will && i < metadata_nodes_count(c->metadata); i++) {
+        const struct metadata_node *n = metadata_node_at(c->metadata, i);
+        will = !metadata_is_away(c->metadata, n) || detector_node(c->detector, n->id) != DETECTOR_DEAD;
+    }
+    return will;
+}
+
 /* ---- names ---- */
 
 const char *sites_configured(struct controller *c, const struct metadata_node *n) {
@@ -124,7 +133,7 @@ const char *standby_state_name(enum standby_state state) {
 bool sites_describe(const struct controller *c, const struct standby_status *s, char *text, size_t size) {
     static const char *const meanings[] = {
         [STANDBY_NONE] = "",
-        [STANDBY_COPYING] = ": it has no safe point yet",
+        [STANDBY_COPYING] = ": its nodes do not have all their copies yet",
         [STANDBY_FOLLOWING] = "",
         [STANDBY_BEHIND] = ": a promotion may lose what was confirmed after its safe point",
         [STANDBY_INCOMPLETE] = ": a promotion may also lose messages from before its safe point"};

@@ -28,6 +28,8 @@ bool sites_stands_by(const struct controller *c, const char *node);
 bool sites_distant(const struct controller *c, const struct metadata_node *n);
 /* The same, and no switch is in progress: neither needs frequent news of the other. */
 bool sites_apart(const struct controller *c, const struct metadata_node *n);
+/* A new standby node is about to get its share of the copies. */
+bool sites_will_spread(const struct controller *c);
 /* The site in the node's configuration; NULL: not known. */
 const char *sites_configured(struct controller *c, const struct metadata_node *n);
 /* For the leading controller: the site that should have the votes. In a switch, they move last. */
