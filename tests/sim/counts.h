@@ -124,6 +124,7 @@
     X(link_down)                                                                                             \
     X(standby_node_down)                                                                                     \
     X(standby_slow)                                                                                          \
+    X(copies_diverge) /* one standby node gets no entries */                                                 \
     X(standby_full)                                                                                          \
     X(no_leader)                                                                                             \
     X(failover_meanwhile) /* at the active site, while the standby has a failure */                          \
@@ -140,6 +141,7 @@
     X(lost)                                                                                                  \
     X(cut_off) /* the old site goes on serving */                                                            \
     X(lost_in_snapshot)                                                                                      \
+    X(lost_with_damage) /* at the standby */                                                                 \
     X(lost_in_switch)                                                                                        \
     X(promotion_refused)                                                                                     \
     X(promotion_interrupted)                                                                                 \

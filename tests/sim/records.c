@@ -5,6 +5,7 @@
  * of two epochs might have no replica in common.
  */
 #include "check.h"
+#include "sites.h"
 
 /* A new set may be half of an even old one if the other replicas have lost their disks. */
 static bool survivors(const struct replica_set *old, const struct replica_set *new) {
@@ -45,6 +46,8 @@ void records_changed(struct process *p, const struct metadata *m, const struct m
                 "(%u, activating %d)",
                 (int)at->id, (unsigned long long)new->epoch, new->current.count, new->activating,
                 (unsigned long long)old->epoch, old->current.count, old->activating);
+        if (new->version > old->version && old->standby &&new->standby != old->standby)
+            p->sim->sites->copy_moved_at = p->sim->now;
         if (new->version > old->version)
             *old = *new;
         branches_record(p->sim, at->id, new);

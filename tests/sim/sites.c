@@ -111,6 +111,8 @@ void sites_maybe_noise(struct sim *s) {
     sim_trace(s, "SITES: ordinary faults begin");
     sites_unsteady(s);
     s->sites->noisy = true;
+    if (sim_chance(&s->story, 2000))
+        s->swarm.lost = s->swarm.duplicated = s->swarm.delayed = 200;
     usec_t span = sim_between(&s->story, 500 * USEC_MS, 4 * USEC_S);
     for (uint64_t n = 1 + rng_below(&s->story, NOISE_FAULTS_MAX); n > 0; n--)
         sim_at(s, s->now + sim_between(&s->story, 0, span), on_noise);
@@ -176,6 +178,7 @@ static bool is_following(struct sim *s, char *reason, size_t size) {
 void sites_await_following(struct sim *s) {
     struct sites *t = s->sites;
     t->noisy = false;
+    s->swarm.lost = s->swarm.duplicated = s->swarm.delayed = 0;
     for (int i = 0; i < s->processes_count; i++)
         if (s->processes[i].disk)
             mem_disk_fail_after(s->processes[i].disk, 0);

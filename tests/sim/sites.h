@@ -74,6 +74,7 @@ struct sites {
     usec_t steady_from;     /* from then on, clients must not wait (guarantee 1); USEC_NEVER: they may */
     bool calm_switch;       /* a switch runs without any fault (guarantee 2) */
     usec_t safe_point;      /* the latest that status has shown with the state `following` */
+    usec_t copy_moved_at;   /* to another shard, where it is incomplete at first */
     bool copies_harmed;     /* the standby has lost data since */
     bool may_be_incomplete; /* so `promote` may name affected mailboxes */
     bool switching;

@@ -132,6 +132,22 @@ static void standby_slow(struct sim *s) {
     heal_or_lose(s);
 }
 
+/* Acks reach the standby, but some of the results do not. */
+static void copies_diverge(struct sim *s) {
+    struct sites *t = s->sites;
+    int behind = some_copy(s)->node, active = t->active;
+    begin(s, SITE_copies_diverge);
+    SITE_FOREACH(s, active, node) {
+        network_cut(s, CUT_SHARDS, node, behind, true);
+    }
+    sites_pass(s, 500 * USEC_MS, 2500 * USEC_MS);
+    sites_cut(s, true);
+    SITE_FOREACH(s, active, node) {
+        network_cut(s, CUT_SHARDS, node, behind, false);
+    }
+    sites_disaster(s);
+}
+
 static void standby_full(struct sim *s) {
     struct process *shard = some_copy(s);
     begin(s, SITE_standby_full);
@@ -247,6 +263,13 @@ static void standby_disk_lost(struct sim *s) {
         heal_or_lose(s);
 }
 
+static bool knows_damage(struct process *shard) {
+    for (uint64_t id = 1; shard->up && clients_box_of(shard->sim, id); id++)
+        if (shard_partition(shard, id) && replica_damaged(shard_partition(shard, id)->replica))
+            return true;
+    return false;
+}
+
 /* At a replica that has a majority beside it, or at a copy. */
 static void damage(struct sim *s) {
     struct sites *t = s->sites;
@@ -260,6 +283,16 @@ static void damage(struct sim *s) {
     if (active)
         sites_unsteady(s);
     process_kill(shard, "killed, to find the damage");
+    if (!active && sim_chance(&s->story, 6000)) {
+        sites_cut(s, true);
+        sim_until(s, s->now + USEC_S);
+        if (knows_damage(shard)) {
+            begin(s, SITE_lost_with_damage);
+            t->may_be_incomplete = t->copies_harmed = true;
+            sites_disaster(s);
+            return;
+        }
+    }
     endure(s);
     heal_or_lose(s);
 }
@@ -323,9 +356,9 @@ void sites_episode(struct sim *s) {
     /* The first ones move nothing to a disk with unnoticed damage, where it could be the only copy. */
     enum { HARMLESS = 10 };
     static void (*const episodes[])(struct sim *) = {
-        link_down,        standby_node_down, standby_slow,      standby_slow,   standby_full, no_leader,
-        logs_outlasted,   copies_outlasted,  standby_disk_lost, damage,         sites_switch, sites_switch,
-        switch_cancelled, lost_in_switch,    sudden_disaster,   sudden_disaster};
+        link_down,        standby_node_down, standby_slow,      standby_slow,  standby_full, no_leader,
+        logs_outlasted,   copies_outlasted,  standby_disk_lost, damage,        sites_switch, sites_switch,
+        switch_cancelled, lost_in_switch,    sudden_disaster,   copies_diverge};
     bool flipped = s->sites->flipped[0] || s->sites->flipped[1];
     sites_pass(s, 550 * USEC_MS, USEC_S); /* until heartbeats have told all nodes the state */
     sites_maybe_noise(s);

@@ -73,7 +73,7 @@ static void note_report(struct sim *s, const Mr__SitePromotion *r) {
     sim_count(s, any || !p->safe_point ? SITE_promoted_affected : SITE_promoted_whole);
     if (t->promotions_count > 1)
         sim_count(s, SITE_promoted_again);
-    if (t->may_be_incomplete || r->n_missing)
+    if (t->may_be_incomplete || r->n_missing || t->copy_moved_at > t->safe_point)
         return;
     if (any)
         sim_violation(s, "safe", "%s is affected, although the standby is complete", r->affected[0]);
@@ -115,7 +115,7 @@ static void interrupt(struct sim *s, int site) {
     int node = site_some_node(s, site);
     sites_pass(s, 0, swarm_rate(s, 10 * USEC_MS, 200 * USEC_MS));
     sim_count(s, SITE_promotion_interrupted);
-    switch (rng_below(&s->story, 4)) {
+    switch (rng_below(&s->story, 6)) {
     case 0:
         process_kill(sim_controller(s, node), "killed");
         break;
@@ -124,6 +124,14 @@ static void interrupt(struct sim *s, int site) {
         break;
     case 2:
         node_power_off(s, node, sim_between(&s->story, 0, USEC_S));
+        break;
+    case 3:
+        faults_inject(s, FAULT_isolate);
+        break;
+    case 4:
+        sites_cut(s, false);
+        sites_pass(s, 0, 1500 * USEC_MS);
+        sites_cut(s, true);
         break;
     default:
         SITE_FOREACH(s, site, each) {
@@ -147,7 +155,7 @@ static bool promote(struct sim *s, int site) {
     change->accept_loss = true;
     for (int i = 0; i <= twice; i++)
         call_begin(&t->calls[i], site, MR__REQUEST__WHAT_SITE_PROMOTE, change);
-    if (sim_chance(&s->story, 3000))
+    while (sim_chance(&s->story, 3500))
         interrupt(s, site);
     const Mr__SitePromotion *second = twice ? await_report(s, &t->calls[1]) : NULL;
     r = await_report(s, &t->calls[0]);
