@@ -523,6 +523,8 @@ static void on_partition_report(struct control *c, struct watch *w, const struct
         control_review(c, w, now, fx);
         break;
     case CONTROL_LED:
+        if (now_leads && p->record.current.count == 1) /* an accepted loss ends its damage without a repair */
+            damaged_set(w, r->from, false);
         if (now_leads)
             on_led(c, w, p, r->peer != 0, now, fx);
         break;
