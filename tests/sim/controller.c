@@ -36,6 +36,11 @@ bool controller_reaches(struct process *p, int node) {
     return node == p->node || (peer && peer->link);
 }
 
+bool controller_expects_lease(struct process *p, int node) {
+    const struct peer *peer = controllers_named(&p->controller->controller, p->sim->nodes[node].name);
+    return !peer || peer->no_lease_after < metadata_sites(controller_metadata(p))->operation;
+}
+
 const struct metadata *controller_metadata(const struct process *p) {
     return p->controller->controller.metadata;
 }

@@ -10,10 +10,13 @@ sim = executable('sim', sim_sources,
 # With sanitizers it is several times slower. The fixed seeds 1 .. 2400 reach every branch.
 if get_option('b_sanitize') == 'none'
   sim_args = ['--seeds', '2400', '--must-reach']
+  sites_args = ['--seeds', '300', '--must-reach']
 else
   sim_args = ['--seeds', '200']
+  sites_args = ['--seeds', '15']
 endif
 test('sim', sim, args: sim_args, suite: 'sim', timeout: 900)
+test('sim sites', sim, args: ['--theme', 'sites'] + sites_args, suite: 'sim', timeout: 900)
 test('sim large', sim, args: ['--large', '--nodes', '20', '--partitions', '2000'], suite: 'sim', timeout: 600)
 
 # The simulator with rules that can be disabled (testing/mutation.h). Nothing else is built like this.

@@ -359,6 +359,7 @@ bool controller_voter(const struct process *p, member_t m);
 uint32_t controller_voters(const struct process *p);
 bool controller_all_applied(const struct process *p); /* it has applied its whole log */
 bool controller_reaches(struct process *p, int node); /* it has a link to that node's controller */
+bool controller_expects_lease(struct process *p, int node); /* of a node that stands by since a switch */
 const struct metadata *controller_metadata(const struct process *p);
 /* Sends an administration request to a random controller; to p, if that one is not available. */
 void controller_request(struct process *p, struct command *command);

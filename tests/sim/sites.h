@@ -77,6 +77,7 @@ struct sites {
     usec_t copy_moved_at;   /* to another shard, where it is incomplete at first */
     bool copies_harmed;     /* the standby has lost data since */
     bool may_be_incomplete; /* so `promote` may name affected mailboxes */
+    usec_t switched_at;     /* when the last switch ended; 0: never */
     bool switching;
     bool lost_in_switch; /* at any time: a log may have had the messages of durability none */
     struct { /* what the site to be promoted has of each partition of the chain */

@@ -321,6 +321,7 @@ static void switch_to(struct sim *s, int to) {
             sim_violation(s, "live", "the switch is %s: %s", info->state, info->text);
     }
     s->sites->active = to;
+    s->sites->switched_at = s->now;
     sim_count(s, s->sites->calm_switch ? SITE_switched_calmly : SITE_switched_with_faults);
 }
 

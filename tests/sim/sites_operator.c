@@ -11,6 +11,7 @@
 #include "wire/settings_message.h"
 
 enum { CALL_US_MAX = 30000000, REPLY_US = 10000000, RETRY_US = 100000, STEP_US = 2000, POLL_US = 150000 };
+enum { AFTER_SWITCH_US = 20000000 /* an episode, and a lease after it */ };
 
 struct definer {
     struct call call;
@@ -104,6 +105,7 @@ const Mr__Response *call_insist(struct call *c) {
         if (c->response->code != ERR_UNSAFE || s->now > until)
             sim_violation(s, "live", "request %d is refused: %s", (int)c->request.what_case,
                           c->response->text);
+        leave_gateway(c);
         sim_until(s, s->now + POLL_US);
         call_begin(c, c->site, c->request.what_case, c->request.mailbox_show);
     }
@@ -224,6 +226,19 @@ void operator_create_chain(struct sim *s) {
     s->clients->boxes_count = BOX_LATE;
 }
 
+/* A change of exchanges waits for the lease of a lost active node. So it does for a node that has failed soon
+ * after a switch, before it could give up its lease. */
+static bool awaits_lease(struct sim *s) {
+    const struct sites *t = s->sites;
+    struct process *leading = sim_leading_controller(s);
+    bool switched = leading && t->switched_at && s->now < t->switched_at + AFTER_SWITCH_US;
+    for (int node = 0; node < s->nodes_count; node++)
+        if (site_of(s, node) == t->active ? s->nodes[node].lost
+                                          : switched && controller_expects_lease(leading, node))
+            return true;
+    return false;
+}
+
 void operator_tick(struct sim *s) {
     struct sites *t = s->sites;
     struct definer *o = t->definer;
@@ -232,11 +247,7 @@ void operator_tick(struct sim *s) {
     call_tick(&o->call);
     if (!s->clients->boxes_count)
         return;
-    bool awaits_lease = false; /* on the exchanges, of a lost node at the active site */
-    SITE_FOREACH(s, t->active, node) {
-        awaits_lease |= s->nodes[node].lost && o->current && o->current->box == NO_BOX;
-    }
-    if (o->call.running && !awaits_lease)
+    if (o->call.running && !(o->current->box == NO_BOX && awaits_lease(s)))
         site_check_wait(s, o->call.began, "a declaration");
     if (!o->call.running && o->current)
         definition_ended(s, o);

@@ -239,6 +239,7 @@ void sites_disaster(struct sim *s) {
     bool promoted = promote(s, !old);
     t->active = !old;
     if (!promoted) {
+        t->switched_at = s->now;
         t->switching = false;
         sites_cut(s, false);
         sites_repair(s, old);
