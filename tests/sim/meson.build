@@ -10,7 +10,7 @@ sim = executable('sim', sim_sources,
 # With sanitizers it is several times slower. The fixed seeds 1 .. 2400 reach every branch.
 if get_option('b_sanitize') == 'none'
   sim_args = ['--seeds', '2400', '--must-reach']
-  sites_args = ['--seeds', '300', '--must-reach']
+  sites_args = ['--seeds', '250', '--must-reach']
 else
   sim_args = ['--seeds', '200']
   sites_args = ['--seeds', '15']

@@ -80,7 +80,7 @@ struct sites {
     usec_t switched_at;     /* when the last switch ended; 0: never */
     bool switching;
     bool lost_in_switch; /* at any time: a log may have had the messages of durability none */
-    struct { /* what the site to be promoted has of each partition of the chain */
+    struct {             /* what the site to be promoted has of each partition of the chain */
         uint32_t generation;
         uint64_t committed[SIM_PARTITIONS_MAX];
     } longest;
@@ -137,6 +137,7 @@ void operator_free(struct sim *s);
 /* The message must stay valid while the call runs. */
 void call_begin(struct call *c, int site, Mr__Request__WhatCase what, void *message);
 const Mr__Response *call_wait(struct call *c);
+void call_elsewhere(struct call *c);             /* begins the last call again, at any node of its site */
 const Mr__Response *call_insist(struct call *c); /* repeats a call that is refused as unsafe */
 const Mr__Response *operator_call(struct sim *s, int site, Mr__Request__WhatCase what, void *message);
 const Mr__SiteStatus *operator_status(struct sim *s, int site);

@@ -97,6 +97,13 @@ const Mr__Response *call_wait(struct call *c) {
     return c->response;
 }
 
+void call_elsewhere(struct call *c) {
+    struct sim *s = c->session.sim;
+    leave_gateway(c);
+    sim_until(s, s->now + POLL_US);
+    call_begin(c, c->site, c->request.what_case, c->request.mailbox_show);
+}
+
 const Mr__Response *call_insist(struct call *c) {
     struct sim *s = c->session.sim;
     for (usec_t until = s->now + CALL_US_MAX; call_wait(c)->code;) {
@@ -105,9 +112,7 @@ const Mr__Response *call_insist(struct call *c) {
         if (c->response->code != ERR_UNSAFE || s->now > until)
             sim_violation(s, "live", "request %d is refused: %s", (int)c->request.what_case,
                           c->response->text);
-        leave_gateway(c);
-        sim_until(s, s->now + POLL_US);
-        call_begin(c, c->site, c->request.what_case, c->request.mailbox_show);
+        call_elsewhere(c);
     }
     return c->response;
 }

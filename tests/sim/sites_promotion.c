@@ -8,6 +8,7 @@
 
 enum {
     IN_FLIGHT_US = 100000,
+    REPORT_TRIES = 50,
     IDLE_WRITE_US = 5000000 /* a shard whose marks do not move stores its safe point only so often */
 };
 
@@ -39,6 +40,13 @@ void sites_needless_promotion(struct sim *s) {
 /* NULL: a switch has ended by itself. */
 static const Mr__SitePromotion *await_report(struct sim *s, struct call *c) {
     const Mr__SitePromotion *r = call_insist(c)->site_promotion;
+    for (int tries = 0; r && !r->safe_point_us && !r->n_affected;
+         tries++) { /* a node that has missed the promotion has no report */
+        if (tries == REPORT_TRIES)
+            sim_violation(s, "live", "no node has the report of the promotion");
+        call_elsewhere(c);
+        r = call_insist(c)->site_promotion;
+    }
     if (!r)
         return NULL;
     sim_trace(s,
