@@ -134,6 +134,36 @@ class Promotion(harness.Case):
             old.start()  # n1 has only itself in `initial`
         self.assertEqual(bodies(sites, 'jobs', 2), ['west', 'east'])
 
+    def test_old_site_removes_no_message(self):
+        net = self.enterContext(network.Network())
+        sites = self.enterContext(two_sites.Sites(1, 1, network=net))
+        east, west = sites.east, sites.west
+        channel = sites['n1'].pika(heartbeat=0).channel()
+        queues = {'auto': {}, 'idle': {'x-expires': 3000}, 'ttl': {'x-message-ttl': 3000},
+                  'limit': {'x-queue-type': 'quorum', 'x-delivery-limit': 0}}
+        for name, arguments in queues.items():
+            channel.queue_declare(name, durable=True, auto_delete=name == 'auto', arguments=arguments)
+            channel.basic_consume(name, lambda *_: None)
+        await_safe_point(west)
+        sites.cut()
+        for name in queues:
+            east.cli('publish', name, 'stranded')
+        east.cli('backup nightly')
+        promote(west)
+        net.heal()
+        sites.await_state('superseded', east)
+        for _ in range(2):
+            west.cli('mailbox create clock')
+            west.cli('publish clock tick --delay 4s')
+            west.consume('clock', 1)
+            for name in queues:
+                self.assertIn('stranded', east.cli('mailbox export', name).stdout, name)
+            self.assertEqual(east.json('backup old')['messages'], len(queues))
+            sites['n1'].restart()
+        self.refused(east, 'mailbox export missing', 'not found')
+        self.assertIn('stays in', west.cli('backup nightly').stderr)
+        self.refused(east, 'backup nightly', 'was promoted since')
+
     def test_restarted_site_is_promoted_during_a_switch(self):
         net = self.enterContext(network.Network())
         sites = self.enterContext(two_sites.Sites(1, 1, network=net))

@@ -187,6 +187,7 @@ static void learn(struct controller_link *l, const char *node, const Mr__Generat
         snprintf(r->witness, sizeof r->witness, "%.*s", NODE_NAME_BYTES_MAX, node);
         fence_store(c);
         controller_supersede(c, node);
+        shards_level(c);
         c->beat_wanted = true;
     }
 }

@@ -191,7 +191,7 @@ static void send_level(struct controller *c, struct shard_peer *s) {
     if (metadata_cluster_id(c->metadata))
         SEND(s->link.link, level, .level = metadata_level(c->metadata),
              .cluster_id = metadata_cluster_id(c->metadata), .generation = c->fence.record.generation,
-             .frozen = fence_frozen(c));
+             .frozen = fence_frozen(c), .superseded = fence_superseded(c));
 }
 
 void shards_level(struct controller *c) {

@@ -96,7 +96,7 @@ static Mr__Map *map_new(struct controller_link *l, unsigned flags) {
                       .cluster = (char *)c->config->cluster, .cluster_id = metadata_cluster_id(c->metadata),
                       .node = (char *)c->config->node, .version = metadata_index(c->metadata),
                       .level = metadata_level(c->metadata), .lease_until = c->lease_until);
-    m->superseded = c->superseded[0];
+    m->superseded = c->superseded[0] && !fence_superseded(c); /* `site` has that case */
     m->site = sites_map(c);
     m->stored = m->unconfirmed && !c->caught_up;
     m->nodes = controller_part(c, nodes * sizeof *m->nodes);

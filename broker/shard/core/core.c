@@ -164,6 +164,7 @@ static void on_replica_effect(void *host, struct partition *p, const struct repl
     (void)host;
     switch (e->type) {
     case REPLICA_LEADING:
+        p->preserved = h->shard->generation.superseded;
         peers_leading(h);
         break;
     case REPLICA_ACTIVE:

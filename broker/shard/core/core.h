@@ -270,7 +270,7 @@ struct shard {
     uint32_t cluster_level; /* the cluster's release level, which all nodes can read; 0: not known yet */
     struct {
         uint32_t number;
-        bool frozen, told;
+        bool frozen, superseded, told;
     } generation;           /* from the latest Level */
     uint64_t cluster_id;    /* 0: not known yet */
     uint64_t controller_term;

@@ -465,6 +465,10 @@ bool shard_admits(const struct shard *s, const Mr__Identity *who, bool has_site)
 
 static void follow_generation(struct shard *s, const Mr__Level *m) {
     s->generation.told = true;
+    for (struct hosted_partition *h = s->partitions; h && m->superseded; h = h->hh.next)
+        if (h->partition)
+            h->partition->preserved = true;
+    s->generation.superseded = m->superseded;
     if (m->generation == s->generation.number && m->frozen == s->generation.frozen)
         return;
     s->generation.number = m->generation;

@@ -458,6 +458,8 @@ static void on_notice(struct hosted_partition *h, enum mailbox_notice kind, uint
     switch (kind) {
     case NOTICE_USED:
     case NOTICE_ENDED:
+        if (h->partition->preserved)
+            break;
         controllers_report(h, kind == NOTICE_USED ? CONTROL_USED : CONTROL_IDLE,
                            replica_epoch(h->partition->replica), 0);
         break;

@@ -134,6 +134,8 @@ static bool run_mailbox(struct partition *p, usec_t now) {
             p->host->mailbox_effect(p->host_context, p, e);
             continue;
         }
+        if (p->preserved)
+            continue;
         /* Fails only if the replica no longer leads: then a STOPPED effect follows, and mailbox_unlead()
          * answers the requests that wait. ERR_BUSY is impossible: partition_publish() checks that there
          * is room for a batch, and all other entries are accepted. */
@@ -177,6 +179,10 @@ void partition_run(struct partition *p, usec_t now) {
     p->running = false;
 }
 
+static bool has_work(const struct partition *p) {
+    return !p->preserved && mailbox_dirty(p->mailbox);
+}
+
 void partition_pump(struct partition *p, usec_t now) {
     size_t dead = p->dead_count - p->dead_told < DEAD_PER_TURN ? p->dead_count - p->dead_told : DEAD_PER_TURN;
     int pumps = 0;
@@ -189,18 +195,18 @@ void partition_pump(struct partition *p, usec_t now) {
     pass_clocks(p);
     do {
         pass_surroundings(p, now);
-        if (mailbox_dirty(p->mailbox))
+        if (has_work(p))
             mailbox_pump(p->mailbox, now, &p->mailbox_effects);
         partition_run(p, now);
-    } while (++pumps < PUMPS_PER_TURN && mailbox_dirty(p->mailbox));
+    } while (++pumps < PUMPS_PER_TURN && has_work(p));
     saving_pump(p, now);
     rlog_pump(p->log, now);
     p->untidy = mailbox_tidy(p->mailbox);
 }
 
 usec_t partition_deadline(const struct partition *p) {
-    usec_t a = replica_deadline(p->replica), b = mailbox_deadline(p->mailbox);
-    if (p->dead || p->untidy || rlog_busy(p->log) || mailbox_dirty(p->mailbox))
+    usec_t a = replica_deadline(p->replica), b = p->preserved ? USEC_NEVER : mailbox_deadline(p->mailbox);
+    if (p->dead || p->untidy || rlog_busy(p->log) || has_work(p))
         b = p->pumped_at + 1;
     a = saving_deadline(p) < a ? saving_deadline(p) : a;
     return a < b ? a : b;
@@ -208,7 +214,8 @@ usec_t partition_deadline(const struct partition *p) {
 
 void partition_tick(struct partition *p, usec_t now) {
     replica_tick(p->replica, now, &p->replica_effects);
-    mailbox_tick(p->mailbox, now, &p->mailbox_effects);
+    if (!p->preserved)
+        mailbox_tick(p->mailbox, now, &p->mailbox_effects);
     partition_run(p, now);
 }
 

@@ -100,6 +100,7 @@ struct partition {
     member_t hold_target; /* target of a planned move; 0: none */
     usec_t hold_until;
     bool hold_reported;
+    bool preserved; /* set by the host, for the rest of an epoch: the mailbox neither acts nor writes */
     /* set by the host: see mailbox_publish and mailbox_surroundings */
     struct mailbox_refusal refusal;
     struct mailbox_pressure pressure;

@@ -32,6 +32,16 @@ static uint64_t cluster_id(mr_client *client) {
     return id;
 }
 
+static uint32_t generation(struct backup *b) {
+    const mr_cluster_info *info = NULL;
+    mr_error error;
+    if (mr_cluster_status(b->cli->client, MR_TIMEOUT_DEFAULT, &info, &error) != MR_OK)
+        folder_fail(&b->folder, error.code, "%s", error.text);
+    uint32_t number = info && info->sites ? info->sites->generation : 0;
+    mr_info_free(info);
+    return number;
+}
+
 static void read_back_messages(struct backup *b, const struct source *s) {
     char file[FOLDER_NAME_BYTES], path[PATH_MAX];
     struct reader *in = xcalloc(1, sizeof *in);
@@ -114,8 +124,12 @@ static json_t *commit(struct backup *b, int64_t began_us) {
                               json_sprintf("%" PRIx64, b->folder.cluster), "definitions_crc", (json_int_t)crc,
                               "mailboxes", files);
     json_object_set_new(index, "pins", json_true()); /* see before_pins in struct document */
+    if (b->folder.generation)
+        json_object_set_new(index, "generation", json_integer(b->folder.generation));
     if (b->folder.cluster && backup_goes_on(b) && cluster_id(b->cli->client) != b->folder.cluster)
         folder_fail(&b->folder, MR_EUNAVAILABLE, "another cluster has taken over the address meanwhile");
+    if (backup_goes_on(b) && generation(b) != b->folder.generation)
+        folder_fail(&b->folder, MR_EUNAVAILABLE, "a site was promoted meanwhile");
     if (backup_goes_on(b))
         folder_commit(&b->folder, index);
     json_decref(index);
@@ -188,6 +202,7 @@ static int run_backup(struct cli *cli, char **argv) {
     if (definitions_all_reachable(cli, &b.folder.error)) {
         catch_interrupts();
         b.folder.cluster = cluster_id(cli->client);
+        b.folder.generation = generation(&b);
         if (folder_create(&b.folder))
             copy_cluster(&b);
     }

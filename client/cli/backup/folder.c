@@ -162,6 +162,10 @@ static uint64_t cluster_of(const json_t *index) {
     return text ? strtoull(text, NULL, 16) : 0;
 }
 
+static json_int_t generation_of(const json_t *index) {
+    return json_integer_value(json_object_get(index, "generation"));
+}
+
 /* The index that the new backup is to replace, as index_read. It is an error if it must stay. */
 static json_t *previous_read(struct folder *f, uint8_t id[MR_BACKUP_ID_BYTES]) {
     json_t *index = index_read(f, f->path, id);
@@ -172,6 +176,10 @@ static json_t *previous_read(struct folder *f, uint8_t id[MR_BACKUP_ID_BYTES]) {
             f, MR_EEXISTS,
             "%.150s has the backup of another cluster: choose another folder, or move that backup away",
             f->path);
+    else if (generation_of(index) > f->generation)
+        folder_fail(f, MR_EEXISTS,
+                    "%.150s has a backup of the site that was promoted since: choose another folder",
+                    f->path);
     return index;
 }
 
@@ -247,6 +255,8 @@ static bool write_index(struct folder *f, json_t *index) {
 
 static bool supersedes(const json_t *index, const json_t *previous) {
     const json_t *left_out = json_object_get(json_object_get(index, "summary"), "left_out");
+    if (generation_of(index) != generation_of(previous)) /* the promotion may have lost messages */
+        return false;
     for (size_t i = 0; i < json_array_size(left_out); i++)
         if (json_object_get(json_object_get(previous, "mailboxes"),
                             json_string_value(json_array_get(left_out, i))))

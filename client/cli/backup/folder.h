@@ -22,6 +22,7 @@ struct folder { /* set `path`; the rest starts as 0 */
     int lock; /* a descriptor; 0: none */
     uint8_t id[MR_BACKUP_ID_BYTES];
     uint64_t cluster;     /* set it for folder_create; 0: not known */
+    uint32_t generation;  /* the same; of its sites */
     char aside[PATH_MAX]; /* where folder_commit has put the previous backup; "": nowhere */
     bool unfinished;      /* folder_close removes its files */
     mr_error error;       /* the first */
@@ -32,7 +33,8 @@ struct folder { /* set `path`; the rest starts as 0 */
 /* Starts a new backup, unless the folder has one of another cluster. */
 bool folder_create(struct folder *f);
 /* Adds the format and the id to the index, makes the new backup durable, and removes the previous one. That
- * moves aside instead if its cluster is not known, or if it has a mailbox that the new one has left out. */
+ * moves aside instead if its cluster is not known, if it is from before a promotion, or if it has a mailbox
+ * that the new one has left out. */
 bool folder_commit(struct folder *f, json_t *index);
 /* Opens a backup for reading, and returns its index. */
 json_t *folder_read(struct folder *f);
