@@ -195,6 +195,17 @@ class Changes(harness.Case):
         channel = self.west.pika().channel()
         self.assertEqual([channel.basic_get('q')[2] for _ in range(2)], [b'result', None])
 
+    def test_amqp_publisher_gets_its_last_confirm_before_the_close(self):
+        channel = self.east.pika().channel()
+        channel.confirm_delivery()
+        self.sites.background('site switch west')
+        confirmed = 0
+        with self.assertRaisesRegex(pika.exceptions.ConnectionClosedByBroker, '320'):
+            while True:
+                channel.basic_publish('', 'q', 'job')
+                confirmed += 1
+        self.assertEqual(self.west.json('mailbox show q')['partitions'][0]['messages'], confirmed)
+
     def test_clients_and_backups_after_a_promotion(self):
         sites = self.sites
         sites.cli('subscription create q live')

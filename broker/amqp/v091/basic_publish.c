@@ -148,8 +148,10 @@ static void send_refusal(struct channel *ch, const struct publication *m) {
 /* Confirms `count` messages, up to `last`. */
 static void send_ack(struct channel *ch, uint64_t last, unsigned count) {
     amqp_basic_ack_t m = {.delivery_tag = last, .multiple = count > 1};
-    if (last && count)
-        channel_send(ch, AMQP_BASIC_ACK_METHOD, &m);
+    if (!last || !count)
+        return;
+    channel_send(ch, AMQP_BASIC_ACK_METHOD, &m);
+    ch->all->confirmed_at = loop_now(ch->all->connection->server->loop);
 }
 
 /* Many held messages may precede it. */

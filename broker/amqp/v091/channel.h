@@ -183,6 +183,7 @@ struct channels {
     unsigned settling;          /* channels whose bulk.timer runs */
     struct step *steps;         /* settlements and cancellations that later methods wait for */
     bool step_failed;           /* one of them was not confirmed */
+    usec_t confirmed_at;        /* when a publisher last got a confirm */
     channel_rest rest;          /* runs when all of these are done; NULL: nothing waits */
     struct channel *rest_channel;
     usec_t rest_until;

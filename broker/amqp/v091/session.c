@@ -9,6 +9,7 @@
 #include "base/xalloc.h"
 
 enum { POOL_BYTES = 4096 };
+#define PARTING_USEC (100 * USEC_MS)
 #define CLOSE_USEC (5 * USEC_S) /* time for the client to confirm the close, or to close its socket */
 
 /* ---- frames ---- */
@@ -146,9 +147,24 @@ static bool read_some(struct channels *a) {
     return n;
 }
 
+static bool has_work(const struct channels *a) {
+    for (const struct channel *ch = a->channels; ch; ch = ch->hh.next)
+        if (ch->deliveries || ch->settlements || ch->publications || ch->uncommitted || ch->arriving)
+            return true;
+    return a->in.size || a->steps || a->resting || waits_for_cluster(a);
+}
+
+/* Some clients, such as pika, overlook a confirm that arrives together with the close, and publish its
+ * message again. So a leaving connection reads no more, and is closed a moment after its last confirm. */
+static bool is_parting(const struct channels *a) {
+    const struct connection *c = a->connection;
+    return c->leaves_at && c->leaves_at < a->confirmed_at + PARTING_USEC && a->phase == PHASE_OPENED &&
+           !c->holding.unstored && !has_work(a);
+}
+
 /* A paused connection reads a little ahead, to see the client's heartbeats and its end. */
 static bool wants_input(struct channels *a) {
-    return !is_paused(a) || a->in.size < CONNECTION_FRAME_BYTES;
+    return (!is_paused(a) || a->in.size < CONNECTION_FRAME_BYTES) && !is_parting(a);
 }
 
 /* One read in a turn, so that a fast publisher does not delay the consumers. */
@@ -242,6 +258,8 @@ static void channels_turn(struct connection *c) {
         return;
     }
     review_withheld(a, full);
+    if (is_parting(a) && !a->out.size)
+        connection_wake(c, a->confirmed_at + PARTING_USEC);
     if (a->congested && !full) /* there is room again */
         connection_dirty(c);
     stream_wait(&c->stream, wants_input(a), full);
@@ -285,10 +303,7 @@ static void channels_shut(struct connection *c, const char *reason) {
 
 static bool channels_busy(const struct connection *c) {
     const struct channels *a = c->state;
-    for (const struct channel *ch = a->channels; ch; ch = ch->hh.next)
-        if (ch->deliveries || ch->settlements || ch->publications || ch->uncommitted || ch->arriving)
-            return true;
-    return a->in.size || a->out.size || a->steps || a->resting || waits_for_cluster(a);
+    return has_work(a) || a->out.size || loop_now(c->server->loop) < a->confirmed_at + PARTING_USEC;
 }
 
 const struct protocol protocol_091 = {.greeting = {'A', 'M', 'Q', 'P', 0, 0, 9, 1},
