@@ -245,7 +245,9 @@ struct standby_status safe_point_status(struct controller *c) {
                                  .incomplete = sum.copies.incomplete + c->safe_point.survey.without_copy};
     if (!out.incomplete && !sum.unheard && sum.copies.since_sum < c->safe_point.survey.since_sum)
         out.incomplete = 1;
-    if (!sum.unheard)
+    /* If no copy is complete, the safe point may be from an earlier time as the standby. */
+    bool is_void = sum.copies.copies && sum.copies.incomplete == sum.copies.copies;
+    if (!sum.unheard && !is_void)
         out.safe_point = sum.copies.safe_point < sum.latest ? sum.copies.safe_point : sum.latest;
     usec_t wall = c->calls->wall(c->host);
     out.age = out.safe_point && wall > out.safe_point ? wall - out.safe_point : 0;

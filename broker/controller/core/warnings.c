@@ -114,9 +114,9 @@ static void add_disk(struct controller *c, Mr__ClusterStatus *status, const stru
         warn(c, status, "disk-stalled", n->name, TEXT_STALLED, n->name);
     if (disk_filling(&disk))
         warn(c, status, "disk-filling", n->name,
-             "the disk of node %s is filling: %" PRIu64
-             " MiB are free, and publishes are refused below %" PRIu64 " MiB",
-             n->name, disk.free >> 20, disk.reserve >> 20);
+             "the disk of node %s is filling: %" PRIu64 " MiB are free, and %s refused below %" PRIu64 " MiB",
+             n->name, disk.free >> 20, sites_stands_by(c, n->name) ? "copies are" : "publishes are",
+             disk.reserve >> 20);
 }
 
 static void add_placement(struct controller *c, Mr__ClusterStatus *status) {
